@@ -1,23 +1,25 @@
 # Ployz: one Makefile, no recursion. A program is its folder's *.c plus libployz.a; adding a file
 # needs no edit here.
 #
-#   make demo     install what is needed, build, and show the whole way of a deploy
+#   make demo     install what is needed, build, and show three machines, of which one leaves and one loses its power
 #                 (KEEP=1 leaves it running, make demo-end ends it)
 #   make check    install what the tests need, build, run every test
 #                 (make check-quick: those without containers)
 #   make check-system  the installed system, in a machine with its own systemd
-#                 (make check-units: its units alone; make check-kernel: the mesh in a kernel with WireGuard)
-#   make check-hostile  what a program in a container, a stolen password, a stranger's manifest and an operator of one
-#                 namespace try, and what refuses it
+#                 (make check-units: its units alone; make check-kernel: the mesh in a kernel with WireGuard;
+#                 make check-machines: several machines)
+#   make check-hostile  what a program in a container, a stolen password, a stranger's manifest, an operator of one
+#                 namespace and a stolen machine try, and what refuses it
 #   make check-thread  what shares the bus with nats.c's threads, with ThreadSanitizer looking on
 #   make check-rollouts  random rollouts, RUNS=1000000 of them
+#   make check-mesh    many machines: joins, and every fault of a machine at every phase of a deploy
 #   make check-crash   every fault, at every phase of a deploy: about half an hour
 #   make check-model   the models of the deploy protocol, with all their bounds and mutations
 #   make check-mutants random mutants of FILES, and how many of them the quick tests notice
 #   make fuzz     throw hostile bytes at everything that strangers write: tests/fuzz/NAME.c
 #                 (make fuzz-corpus keeps the inputs that reached something new)
 #   make bench-NAME   measure tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                  gateway, peers
+#                  gateway, peers, lan, reach, stream; MACHINES=3 with deploy and switch: over three machines
 #   make          build into $(BUILD)
 #   make lint     clang-tidy, cppcheck, mandoc
 #   make install  DESTDIR= PREFIX=/usr
@@ -68,7 +70,8 @@ LOG := $(BUILD)/setup.log
 JOBS = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
-	check-mutants check-system check-units check-kernel check-hostile fuzz fuzz-corpus lint lint-files install setup setup-check setup-fuzz
+	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
+	lint lint-files install setup setup-check setup-fuzz
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -87,7 +90,8 @@ $(BUILD)/%.o: %.c
 $(BUILD)/libployz.a: $(LIB_OBJECTS)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
-objects = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)/*.c))
+# A program's directory, with those below it.
+objects = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
 
 $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
@@ -113,6 +117,8 @@ $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call room_objects,$$(call room,$$*)) $(B
 
 # tests/lib/surroundings.h defines what stands around a daemon in the place of the library's.
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -lE "tests/(lib/surroundings|fuzz/fake/loop)\.h" tests/*.c)): LDFLAGS += -Wl,--allow-multiple-definition
+# This one plays engines and the bus itself, and lets the daemon's time run faster.
+$(BUILD)/tests/agentd-copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
 
 $(BUILD)/tool/%: $(BUILD)/tests/tool/%.o $(BUILD)/libployz.a
 	@mkdir -p $(@D)
@@ -149,7 +155,7 @@ $(FUZZ)/obj/libployz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard lib/*.c lib/mo
 $(FUZZ)/obj/fuzz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard tests/fuzz/lib/*.c))
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
-fuzz_objects = $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard $(1)/*.c))
+fuzz_objects = $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
 $(patsubst %,$(FUZZ)/obj/%.a,$(PROGRAMS)): $(FUZZ)/obj/%.a: $$(call fuzz_objects,$$*)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
@@ -184,13 +190,13 @@ check-quick: setup-check
 	@BUILD=$(BUILD) tests/run quick
 
 # What is installed, started by systemd in a machine of namespaces, and what attackers cannot do there.
-check-system: check-units check-kernel
+check-system: check-units check-kernel check-machines check-mesh-short
 
 check-units:
 	@tests/setup/packages -l $(LOG) build run check system
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
 	@. tests/lib/machine.sh; ! machine_is_possible || tests/setup/machine -l $(LOG) $(BUILD)/machine $(BINARIES)
-	@BUILD=$(BUILD) tests/run quick tests/system/units.t
+	@BUILD=$(BUILD) tests/run quick tests/system/units.t tests/system/mesh.t tests/system/installed.t
 
 # The device of the mesh, in a virtual machine whose kernel has WireGuard.
 check-kernel:
@@ -222,6 +228,26 @@ check-rollouts: setup-check
 check-crash: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/crash
+
+# Several machines: each daemon's part, and `ployzctl dev --machines`.
+MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
+	deploys-machines)
+check-machines:
+	@tests/setup/packages -l $(LOG) build run check
+	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
+
+# The machines of `ployzctl dev --machines`: joins, and deploys during which one of them goes away; the last line is the
+# count. The short form has a selection of the cases.
+MESH_TESTS := $(wildcard tests/system/mesh-*.t)
+check-mesh: setup-check
+	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@BUILD=$(BUILD) COUNT=mesh tests/crash $(MESH_TESTS)
+
+check-mesh-short:
+	@tests/setup/packages -l $(LOG) build run check
+	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@BUILD=$(BUILD) COUNT=mesh FAULTS= tests/crash $(MESH_TESTS)
 
 # The models of the deploy protocol in SPIN, each explored completely within its bounds; the last line is the count.
 check-model:

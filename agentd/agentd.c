@@ -15,8 +15,10 @@ static const struct config_row rows[] = {
 	  "127.0.0.1", "ADDRESS", "address for published ports that name none", 0, 0 },
 	{ "isolation", CONFIG_STRING, offsetof(struct agentd_config, isolation), FILTER_CLOSED,
 	  "POLICY", "closed, open or off: who may connect to services of other namespaces", 0, 0 },
-	{ "subnet", CONFIG_STRING, offsetof(struct agentd_config, subnet), "10.101.0.0/16",
-	  "NETWORK", "network of the containers of all machines", 0, 0 },
+	{ "wireguard", CONFIG_STRING, offsetof(struct agentd_config, wireguard), "none", "KIND",
+	  "device of the mesh, as meshd has it; none: there is no mesh", 0, 0 },
+	{ "wireguard-device", CONFIG_STRING, offsetof(struct agentd_config, wireguard_device),
+	  "ployz-mesh", "NAME", "name of this device", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct agentd_config, gateway_http), "*:80",
 	  "ADDRESS:PORT", "where the gateway accepts HTTP; containers may connect there", 0, 0 },
 	{ "machine-port", CONFIG_STRV, offsetof(struct agentd_config, machine_port), NULL,
@@ -172,6 +174,7 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->aborts = abort_new(agentd);
 	agentd->facts = facts_new(agentd);
 	agentd->images = images_new(agentd);
+	agentd->exports = exports_new(agentd);
 	agentd->logs = logs_new(agentd);
 	agentd->runs = runs_new(agentd);
 	r = filter_new(agentd, &agentd->filter);
@@ -194,11 +197,13 @@ void agentd_free(struct agentd *agentd)
 	commands_free(agentd->commands);
 	queries_free(agentd->queries);
 	abort_free(agentd->aborts);
+	map_clear(&agentd->readers, free);
 	heads_free(agentd->heads);
 	map_clear(&agentd->controls, control_free_value);
 	runs_free(agentd->runs);
 	logs_free(agentd->logs);
 	images_free(agentd->images);
+	exports_free(agentd->exports);
 	facts_free(agentd->facts);
 	network_free(&agentd->network);
 	policies_clear(&agentd->policies);

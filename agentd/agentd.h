@@ -36,6 +36,8 @@
 #define LOCK_TERM_USEC                                                             \
 	LEASE_TERM_USEC /* a lock lapses this long after its holder's last message \
 			 */
+#define NETWORK_RETRY_USEC \
+	(30 * 1000000ull) /* until a network that cannot be replaced is checked again */
 #define FILTER_UPDATE_SHARE                                                    \
 	20 /* an update takes at most one part in so many of agentd's time … \
 	    */
@@ -47,6 +49,10 @@
 #define FILTER_RETRY_USEC                                                       \
 	1000000ull /* until refused changes of the packet filter are sent again \
 		    */
+/* The engine changes its rules one by one: they are read after the last one. */
+#define FILTER_FORWARD_USEC 100000ull
+/* Of a mesh whose device does not exist yet, bytes: what meshd gives it over Ethernet. */
+#define MESH_MTU_DEFAULT 1420
 /* Each client's stream has a connection to the engine for each instance: without these limits one
  * client takes the descriptors that the probes of all instances need. */
 #define LOGS_STREAMS_MAX 32		 /* of a namespace */
@@ -55,7 +61,25 @@
 #define LINE_MAX_BYTES (16 * 1024)	 /* a longer line is cut, and marked so */
 #define LOGS_PARTS 5		  /* output takes at most one part in so many of agentd's time */
 #define PULL_EVENT_USEC 200000ull /* progress of a pull: five times a second at most */
-#define REASON_LINES 5		  /* last lines of output that explain a failure */
+/* Images that are copied between machines. */
+#define COPY_USEC (60 * 60 * 1000000ull) /* one image */
+#define COPY_IDLE_USEC (20 * 1000000ull) /* without a byte: the connection is broken */
+#define COPY_PATIENCE_USEC \
+	(60 * 1000000ull) /* without a byte over all connections: the copy has failed */
+#define COPY_LIES_MAX 5			      /* contents that differ from their digest */
+#define COPY_AGAIN_USEC 200000ull	      /* until an export is asked for again … */
+#define COPY_RETRY_USEC 1000000ull	      /* … and after a broken connection */
+#define COPY_OFFER_USEC (5 * 1000000ull)      /* for one answer */
+#define COPY_TOKEN_USEC (30 * 1000000ull)     /* from the offer to the connection */
+#define COPY_GREET_USEC (5 * 1000000ull)      /* from the connection to its token */
+#define COPY_KEEP_USEC (60 * 1000000ull)      /* an export without requests is removed */
+#define COPY_LOAD_USEC (30 * 60 * 1000000ull) /* the engine unpacks the layers */
+#define COPY_CONNECTIONS_MAX 256
+#define COPY_CONFIG_MAX (1024 * 1024) /* bytes of an image's configuration */
+#define COPY_LAYERS_MAX 1000
+#define COPY_IMAGES_MAX 500	       /* whose layers are compared */
+#define COPY_DISK_BYTES (512ull << 20) /* that stay free */
+#define REASON_LINES 5		       /* last lines of output that explain a failure */
 #define REASON_MAX 600
 
 struct agentd;
@@ -67,13 +91,21 @@ struct agentd_config {
 	char *bridge;	       /* the link that it is on the machine */
 	char *publish_address; /* where ports are published that name no address */
 	char *isolation;       /* between namespaces: closed, open or off */
-	char *subnet;	       /* holds the containers of all machines */
+	char *wireguard;       /* `none`: there is no mesh between the machines */
+	char *wireguard_device;
 	char **gateway_http;   /* where the gateway accepts HTTP */
 	char **machine_port;   /* more ports of the machine that containers may connect to */
 	bool temporary_filter; /* the packet filter ends with agentd */
 	bool restore_filter;   /* that is the whole task */
 	char *secrets;	       /* directory of opened ones, on a tmpfs */
 };
+
+/* The device of the mesh; NULL: there is none. */
+static inline const char *agentd_mesh(const struct agentd_config *config)
+{
+	return !config->wireguard || streq(config->wireguard, "none") ? NULL
+								      : config->wireguard_device;
+}
 
 /* engine.c: requests to the container engine */
 struct engine_answer {
@@ -135,6 +167,9 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 		   http_body_fn on_body, http_done_fn done, void *userdata,
 		   struct engine_request **ret);
 void engine_resume(struct engine_request *request);
+/* POST of a file's first `size` bytes, an archive; `file` stays the caller's, and open. */
+void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
+		   engine_fn fn, void *userdata, struct engine_request **ret);
 /* Reports a missing answer: the engine counts as unreachable until it answers again. */
 void engine_lost(struct engine *engine, const char *why);
 /* The engine's message, whose ownership passes; that of a full disk gets the machine and the next
@@ -501,6 +536,12 @@ void images_free(struct images *images);
 void images_prepare(struct images *images, const struct agent_prepare *order,
 		    struct agent_prepared *ret);
 void images_forget(struct images *images, const char *ns);
+/* The same for an operator: copies the image from the machine that the request names, unless it is
+ * there. */
+void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
+/* The image's NAME@DIGEST in a registry, of the repository that `name` has if there is one (pure);
+ * owned by the caller; NULL: there is none. `image`: as the engine describes it. */
+char *images_reference(const json_t *image, const char *name);
 /* `repository` and `tag` of a reference (pure); owned by the caller. */
 void images_split(const char *reference, char **ret_repository, char **ret_tag);
 /* Bytes of a pull (pure): one line of the engine's progress. */
@@ -511,6 +552,60 @@ struct pull_layers {
 void pull_line(struct pull_layers *layers, const char *line, size_t size);
 void pull_sum(const struct pull_layers *layers, int64_t *ret_done, int64_t *ret_total);
 void pull_clear(struct pull_layers *layers);
+
+/* tar.c (pure): archives of images */
+#define TAR_BLOCK 512
+#define TAR_SIZE_MAX (8ull << 30) /* of a member: its header has eleven octal digits */
+struct tar_ops {
+	/* A regular file begins, its content comes in pieces, and it ends. False: stop. */
+	bool (*begin)(uint64_t size, void *userdata);
+	bool (*data)(const void *data, size_t size, void *userdata);
+	bool (*end)(void *userdata);
+};
+struct tar_reader {
+	const struct tar_ops *ops;
+	void *userdata;
+	unsigned char header[TAR_BLOCK];
+	size_t have;	  /* of the header */
+	uint64_t left;	  /* of the member */
+	uint64_t padding; /* behind it */
+	bool regular, inside, ended;
+};
+/* 0; -EINVAL: these bytes are not an archive; -ECANCELED: a function of `ops` returned false. */
+int tar_feed(struct tar_reader *reader, const void *data, size_t size);
+/* The header of a regular file. `size` is below TAR_SIZE_MAX, `name` shorter than 100 bytes. */
+void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
+/* `size` rounded up to whole blocks. */
+uint64_t tar_padded(uint64_t size);
+
+/* layers.c (pure): the layers of an image, and the archive of those that an engine lacks */
+/* The digests (sha256:…) of an image's layers from the lowest one, in its configuration, which has
+ * to have the digest `id`; owned by the caller. NULL with *ret_why, a literal. */
+char **layers_read(const char *id, const char *config, size_t size, const char **ret_why);
+/* How many of the lowest layers both images have. */
+size_t layers_common(char *const *a, char *const *b);
+/* `sha256:` and 64 hex digits. */
+bool layers_digest_valid(const char *digest);
+/* The manifest.json of an archive with this configuration; owned by the caller. */
+char *layers_manifest(const char *id, char *const *layers);
+/* A line of a connection between two agentds, `<digest> <offset>`: 0 or -EINVAL. */
+int layers_request_parse(const char *line, char **ret_digest, int64_t *ret_offset);
+
+/* image-source.c: images that other machines copy from this one */
+struct exports;
+struct exports *exports_new(struct agentd *agentd);
+void exports_free(struct exports *exports);
+/* Answers an image.offer; the answer is owned by the caller. */
+void exports_offer(struct exports *exports, const char *id, struct image_offered *ret);
+
+/* image-copy.c: copies an image from another machine: the layers that this one lacks */
+struct copy;
+/* `progress` is called when bytes have arrived, `done` once, with the reason or NULL: the engine
+ * has the image, without a name. Neither before this has returned. */
+struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
+		      void (*done)(const char *error, void *userdata), void *userdata);
+void copy_free(struct copy *copy);
+void copy_sum(const struct copy *copy, int64_t *ret_done, int64_t *ret_total);
 
 /* lines.c (pure): the engine's multiplexed output becomes lines */
 typedef void (*line_fn)(const char *stream, const char *line, size_t size, bool cut,
@@ -562,17 +657,45 @@ char *address_choose(const struct address_use *use, const char *bridge, unsigned
 /* The MAC address that a container with this address has; owned by the caller. */
 char *address_mac(const char *address);
 
+/* network-plan.c (pure): the engine's network as this machine needs it */
+#define NETWORK_LABEL "ployz.machine"
+struct network_plan {
+	const char *name, *bridge;
+	const char *subnet, *address; /* the bridge's address */
+	const char *machine;
+	const char *mesh;   /* the device that leads to other machines; NULL: there is none */
+	int mtu;	    /* of this device, bytes */
+	const char *engine; /* its version */
+	bool podman;
+};
+/* The body of the request that creates it. */
+json_t *network_body(const struct network_plan *plan);
+enum network_verdict {
+	NETWORK_GOOD,
+	NETWORK_USABLE, /* containers can start, but connections to other machines may fail */
+	NETWORK_WRONG,
+};
+/* Compares it with an inspection of the existing one. `ret_difference` is owned by the caller;
+ * NULL: there is none. */
+enum network_verdict network_compare(const struct network_plan *plan, const json_t *seen,
+				     char **ret_difference);
+
 /* network.c: the containers' bridge */
 struct network {
 	struct agentd *agentd;
 	bool ready;
 	char *subnet;		      /* from the member record; NULL: none yet */
 	char *address;		      /* of the bridge */
+	char *overlay;		      /* this machine's in the mesh, or NULL */
 	unsigned last;		      /* byte of the container's address that was given last */
 	char *error;		      /* why it is not ready */
 	struct stream_follow *follow; /* of the member record and all policies */
 	bool known;		      /* both were read once */
 	struct engine_request *request;
+	enum network_verdict verdict; /* about the engine's network … */
+	char *differs;		      /* … and its reason */
+	struct failure difference;    /* it differs, but containers can start */
+	struct timer *retry;	      /* while it differs */
 };
 void network_new(struct agentd *agentd);
 void network_free(struct network *network);
@@ -651,6 +774,8 @@ void queries_poll(struct queries *queries);
 
 /* bus.c: the endpoints. 0 or negative errno after the reason was logged. */
 int agentd_serve(struct agentd *agentd);
+#define READERS_MAX 1024 /* deploys and streams whose readers are known */
+/* Sends progress of a deploy, or of a stream of output, to the machine that has asked for it. */
 void bus_progress(struct agentd *agentd, const char *id, struct progress *progress);
 
 struct agentd {
@@ -661,6 +786,7 @@ struct agentd {
 	struct engine *engine;
 	struct network network;
 	struct map policies;   /* of policies.c */
+	struct map readers;    /* ids of deploys and streams → machine that gets their progress */
 	struct filter *filter; /* NULL: it is off */
 	struct records *records;
 	struct facts *facts;
@@ -668,6 +794,7 @@ struct agentd {
 	struct commands *commands;
 	struct queries *queries;
 	struct images *images;
+	struct exports *exports;
 	struct logs *logs;
 	struct runs *runs;
 	struct locks locks;

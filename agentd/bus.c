@@ -454,6 +454,44 @@ static void logs(struct bus_call *call, void *object, void *userdata)
 		bus_call_ok(call, &answer);
 }
 
+static void image_copy(struct bus_call *call, void *object, void *userdata)
+{
+	const struct image_copy *order = object;
+	struct agentd *agentd = userdata;
+	struct agent_prepared answer;
+
+	if (!engine_there(call, agentd))
+		return;
+	if (!layers_digest_valid(order->digest)) {
+		bus_call_failf(call, FAILURE_INVALID, NULL,
+			       "cannot copy image %.100s: '%.100s' is not the id of an image",
+			       order->image, order->digest);
+		return;
+	}
+	images_copy(agentd->images, order, &answer);
+	bus_call_ok(call, &answer);
+	codec_clear(&agent_prepared_schema, &answer);
+}
+
+static void image_offer(struct bus_call *call, void *object, void *userdata)
+{
+	const struct image_offer *request = object;
+	struct agentd *agentd = userdata;
+	struct image_offered answer;
+
+	if (!engine_there(call, agentd))
+		return;
+	if (!layers_digest_valid(request->digest)) {
+		bus_call_failf(call, FAILURE_INVALID, NULL,
+			       "cannot export image '%.100s': it is not the id of an image",
+			       request->digest);
+		return;
+	}
+	exports_offer(agentd->exports, request->digest, &answer);
+	bus_call_ok(call, &answer);
+	codec_clear(&image_offered_schema, &answer);
+}
+
 /* --- the endpoints */
 
 static const char *instance_of_ref(const void *request)
@@ -476,14 +514,35 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_FENCE] = { fence, NEEDS_NO_EPOCH, NULL },
 	[SUBJECT_AGENT_LIST] = { list, NEEDS_NOTHING, NULL },
 	[SUBJECT_AGENT_LOGS] = { logs, NEEDS_NOTHING, NULL },
+	[SUBJECT_IMAGE_COPY] = { image_copy, NEEDS_NOTHING, NULL },
+	[SUBJECT_IMAGE_OFFER] = { image_offer, NEEDS_NOTHING, NULL },
 };
+
+/* Progress goes to the machine that has asked for it. After a restart of this agentd it stays here
+ * until the request is repeated. */
+static void note_reader(struct agentd *agentd, const char *id, const struct bus_call *call)
+{
+	_cleanup_free_ char *machine = id ? bus_call_machine(call) : NULL;
+
+	if (!machine)
+		return;
+	if (agentd->readers.count >= READERS_MAX && !map_get(&agentd->readers, id))
+		map_clear(&agentd->readers, free);
+	free(map_put(&agentd->readers, id, steal(machine)));
+}
 
 static void take(struct bus_call *call, struct agentd *agentd, enum subject_id subject)
 {
 	const struct agent_command *command = bus_call_request(call);
+	const struct agent_logs *output = bus_call_request(call);
 
-	if (!(rules[subject].needs & NEEDS_NOTHING) && !id_valid(call, "deploy", command->deploy))
-		return;
+	if (!(rules[subject].needs & NEEDS_NOTHING)) {
+		if (!id_valid(call, "deploy", command->deploy))
+			return;
+		note_reader(agentd, command->deploy, call);
+	} else if (subject == SUBJECT_AGENT_LOGS) {
+		note_reader(agentd, output->stream, call);
+	}
 	commands_take(agentd->commands, call, &rules[subject]);
 }
 
@@ -505,6 +564,8 @@ ENDPOINT(on_remove, SUBJECT_AGENT_REMOVE)
 ENDPOINT(on_fence, SUBJECT_AGENT_FENCE)
 ENDPOINT(on_list, SUBJECT_AGENT_LIST)
 ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
+ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
+ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
 
 static json_t *lock_status(const struct lock *lock)
 {
@@ -523,6 +584,11 @@ static json_t *status(void *userdata)
 		json_object_set_new(network, "subnet", json_string(agentd->network.subnet));
 	if (agentd->network.error)
 		json_object_set_new(network, "error", json_utf8(agentd->network.error));
+	else if (failure_is_set(&agentd->network.difference)) {
+		json_object_set_new(network, "error",
+				    json_utf8(agentd->network.difference.message));
+		json_object_set_new(network, "hint", json_utf8(agentd->network.difference.hint));
+	}
 	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));)
 		json_object_set_new(locks, i->key, lock_status(i->value));
 	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I}", "engine",
@@ -535,13 +601,14 @@ static json_t *status(void *userdata)
 int agentd_serve(struct agentd *agentd)
 {
 	static const struct bus_endpoint verbs[] = {
-		{ SUBJECT_AGENT_LOCK, on_lock },       { SUBJECT_AGENT_UNLOCK, on_unlock },
-		{ SUBJECT_AGENT_PREPARE, on_prepare }, { SUBJECT_AGENT_START, on_start },
-		{ SUBJECT_AGENT_RUN, on_run },	       { SUBJECT_AGENT_PROBE, on_probe },
-		{ SUBJECT_AGENT_DRAIN, on_drain },     { SUBJECT_AGENT_STOP, on_stop },
-		{ SUBJECT_AGENT_RESUME, on_resume },   { SUBJECT_AGENT_REMOVE, on_remove },
-		{ SUBJECT_AGENT_FENCE, on_fence },     { SUBJECT_AGENT_LIST, on_list },
-		{ SUBJECT_AGENT_LOGS, on_logs },
+		{ SUBJECT_AGENT_LOCK, on_lock },	 { SUBJECT_AGENT_UNLOCK, on_unlock },
+		{ SUBJECT_AGENT_PREPARE, on_prepare },	 { SUBJECT_AGENT_START, on_start },
+		{ SUBJECT_AGENT_RUN, on_run },		 { SUBJECT_AGENT_PROBE, on_probe },
+		{ SUBJECT_AGENT_DRAIN, on_drain },	 { SUBJECT_AGENT_STOP, on_stop },
+		{ SUBJECT_AGENT_RESUME, on_resume },	 { SUBJECT_AGENT_REMOVE, on_remove },
+		{ SUBJECT_AGENT_FENCE, on_fence },	 { SUBJECT_AGENT_LIST, on_list },
+		{ SUBJECT_AGENT_LOGS, on_logs },	 { SUBJECT_IMAGE_COPY, on_image_copy },
+		{ SUBJECT_IMAGE_OFFER, on_image_offer },
 	};
 
 	return daemon_serve(agentd->daemon, verbs, ARRAY_SIZE(verbs), status, agentd);
@@ -549,10 +616,13 @@ int agentd_serve(struct agentd *agentd)
 
 void bus_progress(struct agentd *agentd, const char *id, struct progress *progress)
 {
+	const char *reader = map_get(&agentd->readers, id);
+
 	free(progress->machine);
 	progress->machine = xstrdup(agentd->config->daemon.machine);
 	free(progress->at);
 	progress->at = time_format(time_now_usec());
 	/* Progress is not durable: a subscriber that missed it polls. */
-	bus_event(agentd->daemon->bus, SUBJECT_PROGRESS, id, NULL, progress);
+	bus_event(agentd->daemon->bus, SUBJECT_PROGRESS,
+		  reader ? reader : agentd->config->daemon.machine, id, progress);
 }

@@ -221,6 +221,28 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 	*ret = request;
 }
 
+void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
+		   engine_fn fn, void *userdata, struct engine_request **ret)
+{
+	struct engine_request *request = xcalloc(1, sizeof(*request));
+	struct http_options options = {
+		.timeout_usec = usec,
+		.max = ENGINE_ANSWER_MAX,
+		.fresh = true,
+		.type = "application/x-tar",
+		.upload = true,
+		.file = file,
+		.file_size = size,
+		.done = on_answer,
+	};
+
+	request->engine = engine;
+	request->fn = fn;
+	request->userdata = userdata;
+	send_off(request, "POST", path, NULL, &options);
+	*ret = request;
+}
+
 void engine_resume(struct engine_request *request)
 {
 	if (request->http)
@@ -347,6 +369,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->tried = true;
 	free(steal(engine->error));
 	follow_events(engine);
+	filter_check_engine(engine->agentd->filter);
 	network_ensure(&engine->agentd->network);
 	adopt_begin(engine->agentd);
 	boot_begin(engine->agentd);

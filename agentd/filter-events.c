@@ -18,11 +18,35 @@ struct filter_events {
 	sd_event_source *tables_source, *packets_source;
 	char *table;
 	unsigned gone; /* families whose table was removed and not made again */
+	bool forward;  /* a chain of the engine's filter has changed */
 	struct filter_events_ops ops;
 	void *userdata;
 };
 
 /* --- tables */
+
+/* Of iptables' table `filter`: a chain was created, or a rule was removed from it. */
+static bool is_forward(const struct nlmsghdr *header)
+{
+	const struct nfgenmsg *message = mnl_nlmsg_get_payload(header);
+	bool created = header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWCHAIN);
+	uint16_t table_type = created ? NFTA_CHAIN_TABLE : NFTA_RULE_TABLE;
+	uint16_t chain_type = created ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN;
+	const char *table = NULL, *chain = NULL;
+	const struct nlattr *attr;
+
+	if (message->nfgen_family != NFPROTO_IPV4 ||
+	    (!created && header->nlmsg_type != (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_DELRULE)))
+		return false;
+	mnl_attr_for_each(attr, header, sizeof(*message))
+	{
+		if (mnl_attr_get_type(attr) == table_type)
+			table = mnl_attr_get_str(attr);
+		else if (mnl_attr_get_type(attr) == chain_type)
+			chain = mnl_attr_get_str(attr);
+	}
+	return streq(table, "filter") && forward_is_chain(chain);
+}
 
 static int on_table(const struct nlmsghdr *header, void *userdata)
 {
@@ -32,6 +56,7 @@ static int on_table(const struct nlmsghdr *header, void *userdata)
 	unsigned family = message->nfgen_family == NFPROTO_BRIDGE ? 1 : 2;
 	const struct nlattr *attr;
 
+	events->forward = events->forward || is_forward(header);
 	if (!removed && header->nlmsg_type != (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWTABLE))
 		return MNL_CB_OK;
 	mnl_attr_for_each(attr, header, sizeof(*message))
@@ -59,6 +84,10 @@ static int on_tables(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	if (events->gone) {
 		events->gone = 0;
 		events->ops.removed(events->userdata);
+	}
+	if (events->forward) {
+		events->forward = false;
+		events->ops.forward(events->userdata);
 	}
 	return 0;
 }

@@ -1,5 +1,5 @@
-/* Filter links: the ports of the containers' bridge and the MAC address behind each, from
- * rtnetlink. */
+/* Filter links: the ports of the containers' bridge and the MAC address behind each, and the device
+ * of the mesh, from rtnetlink. */
 #include "agentd/agentd.h"
 
 #include <libmnl/libmnl.h>
@@ -23,6 +23,9 @@ struct filter_links {
 	char *name; /* of the bridge */
 	struct link_port bridge;
 	struct map ports; /* index as text → struct link_port */
+	char *mesh;	  /* name of the device that leads to other machines; NULL: none */
+	int mesh_index;	  /* 0: it does not exist */
+	int mesh_mtu;
 	bool changed;
 	void (*fn)(void *userdata);
 	void *userdata;
@@ -31,6 +34,7 @@ struct filter_links {
 struct link_message {
 	int index, master, peer;
 	int netns; /* id of the other end's; -1: this one */
+	int mtu;
 	const char *name;
 	const unsigned char *mac;
 	bool gone;
@@ -58,6 +62,9 @@ static void read_link(const struct nlmsghdr *header, struct link_message *ret)
 			break;
 		case IFLA_LINK_NETNSID:
 			ret->netns = (int)mnl_attr_get_u32(attr);
+			break;
+		case IFLA_MTU:
+			ret->mtu = (int)mnl_attr_get_u32(attr);
 			break;
 		case IFLA_ADDRESS:
 			if (mnl_attr_get_payload_len(attr) == MAC_BYTES)
@@ -110,23 +117,27 @@ static void read_mac(struct filter_links *links, const struct link_message *link
 	netlink_ask(links->requests, header, on_peer, mac);
 }
 
-/* Packets between namespaces come through the machine: it forwards them whatever it does with those
- * of other links. A bridge whose MAC address was never set would take another one with each port.
- */
-static int configure_bridge(struct filter_links *links, const struct link_message *link)
+/* The machine forwards the packets of these two links, whatever it does with those of others:
+ * packets between namespaces go through the machine, even on the same bridge. A bridge whose MAC
+ * address was never set would take another one with each port. */
+static void configure(struct filter_links *links, const struct link_message *link)
 {
 	char buffer[512];
 	struct nlmsghdr *header = request(buffer, RTM_SETLINK, NLM_F_ACK, link->index);
 	struct nlattr *families = mnl_attr_nest_start(header, IFLA_AF_SPEC);
 	struct nlattr *family = mnl_attr_nest_start(header, AF_INET);
 	struct nlattr *options = mnl_attr_nest_start(header, IFLA_INET_CONF);
+	int r;
 
 	mnl_attr_put_u32(header, IPV4_DEVCONF_FORWARDING, 1);
 	mnl_attr_nest_end(header, options);
 	mnl_attr_nest_end(header, family);
 	mnl_attr_nest_end(header, families);
-	mnl_attr_put(header, IFLA_ADDRESS, MAC_BYTES, link->mac);
-	return netlink_ask(links->requests, header, NULL, NULL);
+	if (link->mac)
+		mnl_attr_put(header, IFLA_ADDRESS, MAC_BYTES, link->mac);
+	r = netlink_ask(links->requests, header, NULL, NULL);
+	if (r < 0)
+		log_errno(LOG_ERR, r, "cannot enable forwarding on %s", link->name);
 }
 
 /* --- events */
@@ -134,7 +145,6 @@ static int configure_bridge(struct filter_links *links, const struct link_messag
 static void take_bridge(struct filter_links *links, const struct link_message *link)
 {
 	struct link_port now = { .index = link->gone || !link->mac ? 0 : link->index };
-	int r;
 
 	if (now.index)
 		mac_text(link->mac, now.mac);
@@ -142,9 +152,21 @@ static void take_bridge(struct filter_links *links, const struct link_message *l
 		return;
 	links->bridge = now;
 	links->changed = true;
-	r = now.index ? configure_bridge(links, link) : 0;
-	if (r < 0)
-		log_errno(LOG_ERR, r, "cannot enable forwarding on bridge %s", links->name);
+	if (now.index)
+		configure(links, link);
+}
+
+static void take_mesh(struct filter_links *links, const struct link_message *link)
+{
+	if (link->gone) {
+		links->mesh_index = 0;
+		return;
+	}
+	if (link->index != links->mesh_index)
+		configure(links, link);
+	links->changed = links->changed || link->mtu != links->mesh_mtu;
+	links->mesh_index = link->index;
+	links->mesh_mtu = link->mtu;
 }
 
 static void take_port(struct filter_links *links, const struct link_message *link)
@@ -181,6 +203,8 @@ static int on_link(const struct nlmsghdr *header, void *userdata)
 		return MNL_CB_OK;
 	if (streq(link.name, links->name))
 		take_bridge(links, &link);
+	else if (links->mesh && streq(link.name, links->mesh))
+		take_mesh(links, &link);
 	else if (!link.gone && link.master && link.master == (int)if_nametoindex(links->name))
 		take_port(links, &link);
 	else
@@ -217,13 +241,14 @@ static int on_events(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	return 0;
 }
 
-int filter_links_new(sd_event *loop, const char *bridge, void (*changed)(void *userdata),
-		     void *userdata, struct filter_links **ret)
+int filter_links_new(sd_event *loop, const char *bridge, const char *mesh,
+		     void (*changed)(void *userdata), void *userdata, struct filter_links **ret)
 {
 	struct filter_links *links = xcalloc(1, sizeof(*links));
 	int r;
 
 	links->name = xstrdup(bridge);
+	links->mesh = xstrdup(mesh);
 	links->fn = changed;
 	links->userdata = userdata;
 	r = netlink_open(NETLINK_ROUTE, RTMGRP_LINK, &links->events);
@@ -250,6 +275,7 @@ void filter_links_free(struct filter_links *links)
 	netlink_close(links->requests);
 	map_clear(&links->ports, free);
 	free(links->name);
+	free(links->mesh);
 	free(links);
 }
 
@@ -267,4 +293,9 @@ void filter_links_each(const struct filter_links *links,
 const char *filter_links_bridge(const struct filter_links *links)
 {
 	return links->bridge.index ? links->bridge.mac : NULL;
+}
+
+int filter_links_mtu(const struct filter_links *links)
+{
+	return links->mesh_mtu;
 }

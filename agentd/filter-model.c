@@ -152,17 +152,49 @@ static void add_link(int index, const char *mac, void *userdata)
 		*array_add(all->links, all->n_links) = (struct filter_link){ index, address };
 }
 
+/* --- networks */
+
+/* Machines claim their subnets out of a /16, and mostly out of the same one. */
+static void add_pool(struct map *pools, const char *subnet)
+{
+	_cleanup_free_ char *address = subnet ? network_bridge_address(subnet) : NULL, *pool = NULL;
+	const char *dot = address ? strchr(strchr(address, '.') + 1, '.') : NULL;
+
+	if (!dot)
+		return;
+	pool = xasprintf("%.*s.0.0/16", (int)(dot - address), address);
+	map_put(pools, pool, pools);
+}
+
+static char *pools_of(const char *subnet, const struct filter_view *view)
+{
+	struct map pools = MAP_INIT;
+	struct strbuf text = STRBUF_INIT;
+
+	add_pool(&pools, subnet);
+	for (struct map_item *i = NULL; (i = map_next(&view->members, i));)
+		add_pool(&pools, ((const struct member *)i->value)->subnet);
+	for (struct map_item *i = NULL; (i = map_next(&pools, i));)
+		strbuf_printf(&text, "%s%s", text.size ? ", " : "{ ", i->key);
+	strbuf_puts(&text, " }");
+	map_clear(&pools, NULL);
+	return strbuf_steal(&text);
+}
+
 char *filter_collect(const struct agentd *agentd, const struct filter_view *view,
 		     const struct filter_links *links, unsigned group)
 {
 	const struct agentd_config *config = agentd->config;
 	struct gathered all = { .bridge = agentd->network.address, .view = view };
+	_cleanup_free_ char *pool = pools_of(agentd->network.subnet, view);
 	struct filter_model model = {
 		.bridge = config->bridge,
 		.address = agentd->network.address,
 		.mac = links ? filter_links_bridge(links) : NULL,
-		.pool = config->subnet,
+		.mesh = agentd_mesh(config),
+		.pool = pool,
 		.group = group,
+		.off = streq(config->isolation, FILTER_OFF),
 		.open = streq(config->isolation, FILTER_OPEN),
 		.temporary = config->temporary_filter,
 	};

@@ -14,7 +14,8 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 
-#define NETWORK_BYTES 3 /* of an address on the bridge that all of this machine's have */
+#define STORE_PORT_TEXT "7422" /* for the local buses of other machines */
+#define NETWORK_BYTES 3	       /* of an address on the bridge that all of this machine's have */
 
 bool filter_name_valid(const char *bridge)
 {
@@ -195,6 +196,24 @@ static void put_published(const struct filter_model *model, struct strbuf *rules
 		&at);
 }
 
+/* Another machine may connect to every published port: its operators and its gateway use them. */
+static void put_open_ports(const struct filter_model *model, struct strbuf *rules)
+{
+	struct elements elements = { 0 };
+	struct map seen = MAP_INIT;
+
+	for (size_t i = 0; i < model->n_publishes; i++) {
+		const struct filter_publish *publish = &model->publishes[i];
+		_cleanup_free_ char *port =
+			xasprintf("%s . %d", protocol_name(publish->udp), (int)publish->port);
+
+		if (!map_put(&seen, port, &seen))
+			element(&elements, "%s", port);
+	}
+	put_set(rules, "set", "open-ports", "inet_proto . inet_service", &elements);
+	map_clear(&seen, NULL);
+}
+
 /* --- refusals */
 
 /* Each refusal is reported with the protection's name, at most one a second in the long run. */
@@ -330,11 +349,47 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 /* Connections that are older than the tables: the kernel may take the next packet of either side
  * for their first. Without a SYN nobody opens a connection. */
 #define CONTINUES "ct state established,related accept\n\t\ttcp flags & (syn | ack) != syn accept"
-/* What the machine itself sends has the first address of its network, and passes. */
-#define FROM_CONTAINER "ip saddr %s ip saddr & 0.0.0.255 != 0.0.0.1"
+/* What a machine itself sends has the first address of its network, and passes. */
+#define FROM_MACHINE "ip saddr & 0.0.0.255 == 0.0.0.1"
+#define FROM_CONTAINER "ip saddr & 0.0.0.255 != 0.0.0.1"
+
+/* The engine hides containers behind the machine's address, whatever the network's options are. The
+ * first translation of a connection counts, and this one keeps the address: other machines know
+ * containers by it, and WireGuard accepts no other. */
+static void put_addresses_kept(const struct filter_model *model, const char *network,
+			       struct strbuf *rules)
+{
+	if (model->mesh)
+		strbuf_printf(rules,
+			      "\tchain mesh {\n"
+			      "\t\ttype nat hook postrouting priority 95; policy accept;\n"
+			      "\t\toifname \"%s\" ip saddr %s snat ip to ip saddr\n"
+			      "\t}\n",
+			      model->mesh, network);
+}
+
+/* What other machines themselves may connect to, by IPv4 and IPv6. From 32768 on are the ports on
+ * which daemons of ours listen for one transfer: the kernel chooses them. */
+static void put_machines(const struct filter_model *model, struct strbuf *rules)
+{
+	put_open_ports(model, rules);
+	strbuf_puts(rules, "\tchain other-machine {\n"
+			   "\t\t" CONTINUES "\n"
+			   "\t\tmeta l4proto { 1, 58 } accept\n" /* ICMP, ICMPv6: nft has no names here */
+			   "\t\tmeta l4proto . th dport @ports accept\n"
+			   "\t\tmeta l4proto . th dport @open-ports accept\n"
+			   "\t\ttcp dport { " STORE_PORT_TEXT ", 32768-65535 } accept\n"
+			   "\t\tgoto refuse-machine\n"
+			   "\t}\n");
+}
 
 static void put_inet(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
+	/* The links that packets of containers come from. */
+	_cleanup_free_ char *links =
+		model->mesh ? xasprintf("{ \"%s\", \"%s\" }", model->bridge, model->mesh)
+			    : xasprintf("\"%s\"", model->bridge);
+
 	put_refusal(model, rules, "refuse-source", FILTER_SOURCE, false);
 	put_refusal(model, rules, "refuse-loopback", FILTER_LOOPBACK, false);
 	put_refusal(model, rules, "refuse-machine", FILTER_MACHINE, true);
@@ -353,13 +408,18 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\tip daddr 127.0.0.0/8 goto refuse-loopback\n"
 		      "\t}\n",
 		      model->bridge, network);
+	/* Containers of other machines come through the mesh, where WireGuard has checked their
+	 * addresses; nobody else has such an address. */
 	strbuf_printf(rules,
 		      "\tchain connection {\n"
+		      "\t\tiifname != %s ip saddr %s goto refuse-source\n"
 		      "\t\t" CONTINUES "\n"
-		      "\t\t" FROM_CONTAINER " ip saddr vmap @sources\n"
-		      "\t\t" FROM_CONTAINER " goto refuse-namespace\n"
+		      "\t\tiifname != %s accept\n"
+		      "\t\t" FROM_MACHINE " accept\n"
+		      "\t\tip saddr vmap @sources\n"
+		      "\t\tgoto refuse-namespace\n"
 		      "\t}\n",
-		      model->pool, model->pool);
+		      links, model->pool, links);
 	/* Before the kernel decides to forward a packet to where it came from: it would first
 	 * advise the sender of the direct way, and then be too busy to tell it of the refusal. */
 	strbuf_printf(rules,
@@ -370,9 +430,23 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\tchain forward {\n"
 		      "\t\ttype filter hook forward priority -5; policy accept;\n"
 		      "\t\toifname \"%s\" goto connection\n"
-		      "\t\tiifname \"%s\" ct state new ip daddr " METADATA " goto refuse-machine\n"
-		      "\t}\n",
+		      "\t\tiifname \"%s\" ct state new ip daddr " METADATA " goto refuse-machine\n",
 		      model->bridge, network, model->address, model->bridge, model->bridge);
+	/* No machine is a way into the network of another one. */
+	if (model->mesh)
+		strbuf_printf(rules, "\t\tiifname \"%s\" goto refuse-machine\n", model->mesh);
+	strbuf_puts(rules, "\t}\n");
+	if (model->mesh)
+		put_machines(model, rules);
+	/* The resolver trusts the source address of a question, for which one datagram suffices.
+	 * Other ports stay open to machines whose own network is in the same /16; another cluster
+	 * on this machine has its resolver in the rest of the /16. */
+	strbuf_printf(rules,
+		      "\tchain question {\n"
+		      "\t\tip daddr != %s goto refuse-source\n"
+		      "\t\tip daddr %s goto refuse-source\n"
+		      "\t}\n",
+		      model->pool, network);
 	strbuf_printf(rules,
 		      "\tchain container {\n"
 		      "\t\t" CONTINUES "\n"
@@ -384,9 +458,12 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t}\n"
 		      "\tchain input {\n"
 		      "\t\ttype filter hook input priority -5; policy accept;\n"
-		      "\t\tiifname != \"lo\" " FROM_CONTAINER " goto container\n"
-		      "\t}\n",
-		      model->pool);
+		      "\t\tiifname %s " FROM_CONTAINER " goto container\n"
+		      "\t\tiifname != %s iifname != \"lo\" ip saddr %s udp dport 53 goto question\n",
+		      links, links, model->pool);
+	if (model->mesh)
+		strbuf_printf(rules, "\t\tiifname \"%s\" goto other-machine\n", model->mesh);
+	strbuf_puts(rules, "\t}\n");
 }
 
 static char *network_of(const char *address)
@@ -409,10 +486,12 @@ char *filter_rules(const struct filter_model *model)
 		strbuf_printf(&rules, "table %s %s {\n%s}\ndelete table %s %s\ntable %s %s {\n%s",
 			      families[i], model->bridge, flags, families[i], model->bridge,
 			      families[i], model->bridge, flags);
-		if (i == 0)
+		if (i == 0 && !model->off)
 			put_bridge(model, network, &rules);
-		else
+		if (i == 1 && !model->off)
 			put_inet(model, network, &rules);
+		if (i == 1)
+			put_addresses_kept(model, network, &rules);
 		strbuf_puts(&rules, "}\n");
 	}
 	return strbuf_steal(&rules);

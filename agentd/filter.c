@@ -18,6 +18,8 @@ struct filter {
 	struct filter_events *events; /* NULL: the network is not known yet */
 	struct deferred *ready;
 	struct timer *update, *retry, *save, *rest;
+	struct timer *forward; /* NULL: there is no mesh */
+	int mesh_mtu;	       /* 0: its device does not exist yet */
 	unsigned group;
 	uint64_t refused; /* packets that were reported */
 	bool loaded;	  /* the heads and the other machines' containers are known */
@@ -192,6 +194,36 @@ static void on_removed(void *userdata)
 	filter_touch(filter);
 }
 
+/* --- the mesh */
+
+/* The engine's chains exist once it has started. */
+static void permit_forward(void *userdata)
+{
+	struct filter *filter = userdata;
+	const struct agentd_config *config = filter->agentd->config;
+
+	if (forward_set(config->bridge, agentd_mesh(config), true) < 0)
+		timer_arm(filter->forward, FILTER_RETRY_USEC);
+}
+
+void filter_check_engine(struct filter *filter)
+{
+	if (filter && filter->forward)
+		timer_arm_within(filter->forward, FILTER_FORWARD_USEC);
+}
+
+static void on_forward(void *userdata)
+{
+	filter_check_engine(userdata);
+}
+
+int filter_mesh_mtu(const struct filter *filter)
+{
+	return filter && filter->mesh_mtu ? filter->mesh_mtu : MESH_MTU_DEFAULT;
+}
+
+/* --- */
+
 /* A table that an earlier process has left cannot be taken over by one that ends with agentd. */
 static void remove_left(struct filter *filter)
 {
@@ -236,7 +268,7 @@ bool filter_recall(struct filter *filter)
  * kernel. */
 static void follow_events(struct filter *filter)
 {
-	static const struct filter_events_ops ops = { on_refused, on_removed };
+	static const struct filter_events_ops ops = { on_refused, on_removed, on_forward };
 	const struct agentd *agentd = filter->agentd;
 	unsigned third = 0;
 	int r;
@@ -308,17 +340,30 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 
 static void on_links(void *userdata)
 {
-	filter_touch(userdata);
+	struct filter *filter = userdata;
+	int mtu = filter_links_mtu(filter->links);
+
+	filter_touch(filter);
+	if (mtu == filter->mesh_mtu)
+		return;
+	filter->mesh_mtu = mtu;
+	network_ensure(&filter->agentd->network);
 }
 
 /* --- */
+
+static bool is_off(const struct agentd_config *config)
+{
+	return !config->isolation || streq(config->isolation, FILTER_OFF);
+}
 
 static int check(const struct agentd_config *config)
 {
 	int64_t port;
 	bool udp;
 
-	if (!streq(config->isolation, FILTER_CLOSED) && !streq(config->isolation, FILTER_OPEN)) {
+	if (!is_off(config) && !streq(config->isolation, FILTER_CLOSED) &&
+	    !streq(config->isolation, FILTER_OPEN)) {
 		log_error("cannot use isolation '%s': it must be closed, open or off",
 			  config->isolation);
 		return -EINVAL;
@@ -344,10 +389,10 @@ int filter_new(struct agentd *agentd, struct filter **ret)
 	struct filter *filter;
 	int r;
 
-	if (!config->isolation || streq(config->isolation, FILTER_OFF)) {
+	if (is_off(config))
 		log_notice("namespaces are not separated: the packet filter is off");
+	if (is_off(config) && !agentd_mesh(config))
 		return 0;
-	}
 	r = check(config);
 	if (r < 0)
 		return r;
@@ -360,8 +405,12 @@ int filter_new(struct agentd *agentd, struct filter **ret)
 	filter->retry = timer_new(agentd->daemon->loop, update, filter);
 	filter->rest = timer_new(agentd->daemon->loop, on_rest, filter);
 	filter->nft = nft_new();
-	r = filter_links_new(agentd->daemon->loop, config->bridge, on_links, filter,
-			     &filter->links);
+	if (agentd_mesh(config)) {
+		filter->forward = timer_new(agentd->daemon->loop, permit_forward, filter);
+		timer_arm(filter->forward, 0);
+	}
+	r = filter_links_new(agentd->daemon->loop, config->bridge, agentd_mesh(config), on_links,
+			     filter, &filter->links);
 	if (r < 0) {
 		filter_free(filter);
 		return log_errno(LOG_ERR, r, "cannot follow the ports of bridge %s",
@@ -375,6 +424,9 @@ void filter_free(struct filter *filter)
 {
 	if (!filter)
 		return;
+	if (filter->forward && filter->agentd->config->temporary_filter)
+		forward_set(filter->agentd->config->bridge, agentd_mesh(filter->agentd->config),
+			    false);
 	projection_free(filter->projection);
 	filter_view_clear(&filter->view);
 	filter_links_free(filter->links);
@@ -384,6 +436,7 @@ void filter_free(struct filter *filter)
 	timer_free(filter->retry);
 	timer_free(filter->save);
 	timer_free(filter->rest);
+	timer_free(filter->forward);
 	nft_ctx_free(filter->nft);
 	free(filter->rules);
 	free(filter->error);

@@ -32,8 +32,10 @@ struct filter_model {
 	const char *bridge;  /* the link */
 	const char *address; /* of the bridge: .1 of this machine's /24 */
 	const char *mac;     /* of the bridge; NULL: it does not exist yet */
-	const char *pool;    /* holds the containers of all machines */
+	const char *mesh;    /* the device that leads to other machines; NULL: there is none */
+	const char *pool;    /* networks that hold the containers of all machines */
 	unsigned group; /* of netlink, that reports refused packets; 0: they are not reported */
+	bool off;	/* nothing is refused; only what the mesh needs is left */
 	bool open;	/* namespaces may connect to each other unless reachable_from is set */
 	bool temporary; /* the kernel removes the tables when this process ends */
 	const struct filter_container *containers;
@@ -97,18 +99,32 @@ bool filter_packet_parse(const void *data, size_t size, struct filter_packet *re
 char *filter_packet_refusal(const struct filter_packet *packet, const char *protection,
 			    const char *from, const char *to);
 
-/* filter-links.c: the ports of the bridge, and the containers behind them */
+/* filter-links.c: the ports of the bridge, and the containers behind them; the device of the mesh
+ */
 struct filter_links;
-/* `changed` is called when a port has come, gone, or has another container behind it. 0, or a
- * negative errno. */
-int filter_links_new(sd_event *loop, const char *bridge, void (*changed)(void *userdata),
-		     void *userdata, struct filter_links **ret);
+/* `changed` is called when a port has come, gone, or has another container behind it, and when the
+ * MTU of `mesh` (NULL: there is none) has changed. 0, or a negative errno. */
+int filter_links_new(sd_event *loop, const char *bridge, const char *mesh,
+		     void (*changed)(void *userdata), void *userdata, struct filter_links **ret);
 void filter_links_free(struct filter_links *links);
 /* Index and MAC address of each port whose container is known; borrowed. */
 void filter_links_each(const struct filter_links *links,
 		       void (*fn)(int index, const char *mac, void *userdata), void *userdata);
 /* The bridge's MAC address, which stays the same; borrowed. NULL: there is no bridge. */
 const char *filter_links_bridge(const struct filter_links *links);
+/* Of the device of the mesh when it was last there, bytes; 0: not known. */
+int filter_links_mtu(const struct filter_links *links);
+
+/* filter-forward.c: the engine's own packet filter */
+/* Whether a chain of iptables' table `filter` can be one that forward_set changes. */
+bool forward_is_chain(const char *name);
+/* Commands for nft that add (or remove) our rules (pure). `list`: the chain as nft lists it in
+ * JSON. Owned by the caller; NULL: nothing has to change. */
+char *forward_commands(const json_t *list, const char *chain, const char *bridge, const char *mesh,
+		       bool permit);
+/* Has it accept packets between both links, or not any more. 0, also if there is no such filter, or
+ * a negative errno after logging why. */
+int forward_set(const char *bridge, const char *mesh, bool permit);
 
 /* filter-events.c: messages of the kernel's packet filter */
 struct filter_events;
@@ -117,6 +133,8 @@ struct filter_events_ops {
 	void (*refused)(const char *protection, const struct filter_packet *packet, void *userdata);
 	/* Another process has removed our tables, or may have. */
 	void (*removed)(void *userdata);
+	/* Another process has made a chain that forward_set changes, or removed rules from it. */
+	void (*forward)(void *userdata);
 };
 /* *group becomes 0 where the kernel cannot report packets to it. */
 int filter_events_new(sd_event *loop, const char *table, unsigned *group,
@@ -126,12 +144,15 @@ void filter_events_free(struct filter_events *events);
 
 /* filter.c: keeps the tables in the kernel up to date */
 struct filter;
-/* NULL: the configuration turns it off. 0, or a negative errno after logging why. */
+/* NULL: the configuration turns it off, and there is no mesh. 0, or a negative errno after logging
+ * why. */
 int filter_new(struct agentd *agentd, struct filter **ret);
 void filter_free(struct filter *filter);
 void filter_start(struct filter *filter);
 /* A container, its address or the network has changed. `filter` may be NULL, also below. */
 void filter_touch(struct filter *filter);
+/* The engine's firewall may lack our rules: it has started. */
+void filter_check_engine(struct filter *filter);
 /* Brings the tables up to date. False: no container may start yet; agentd_take_up is called when it
  * may. */
 bool filter_ensure(struct filter *filter);
@@ -145,6 +166,8 @@ const char *filter_problem(const struct filter *filter);
  * logging why. */
 int filter_restore(const struct agentd_config *config);
 json_t *filter_status(const struct filter *filter);
+/* The MTU of the mesh's device, bytes. */
+int filter_mesh_mtu(const struct filter *filter);
 
 /* Values of the option `isolation`. */
 #define FILTER_CLOSED "closed"

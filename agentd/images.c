@@ -1,4 +1,5 @@
-/* Images: fetched once for each deploy, with the progress of the pull. */
+/* Images: fetched once for each deploy, from their registry or from a machine that has them, with
+ * the progress. */
 #include "agentd/agentd.h"
 
 #define PULL_LINE_MAX (64 * 1024)
@@ -7,12 +8,18 @@
  * the same image may differ in `pull`. */
 struct image_job {
 	struct images *images;
-	char *ns, *deploy, *image;
+	char *ns, *deploy; /* NULL: an operator has asked for it */
+	char *image;
 	int pull;
-	char *state; /* pulling, ready, failed */
-	char *digest, *reason;
+	char *wanted;	/* id that the name has to mean, or NULL */
+	char *registry; /* the same as NAME@DIGEST, or NULL */
+	char *from;	/* machine that has it, or NULL */
+	char *state;	/* pulling, ready, failed */
+	char *digest, *reference, *reason;
+	const char *fetched; /* what is pulled: the name, or the reference */
 	struct engine_request *request;
 	struct engine_request *pulling;
+	struct copy *copy;
 	struct pull_layers layers;
 	struct strbuf line;
 	uint64_t reported; /* boot-time clock */
@@ -105,13 +112,18 @@ static void job_free(void *p)
 
 	engine_cancel(job->request);
 	engine_cancel(job->pulling);
+	copy_free(job->copy);
 	pull_clear(&job->layers);
 	strbuf_clear(&job->line);
 	free(job->ns);
 	free(job->deploy);
 	free(job->image);
+	free(job->wanted);
+	free(job->registry);
+	free(job->from);
 	free(job->state);
 	free(job->digest);
+	free(job->reference);
 	free(job->reason);
 	free(job);
 }
@@ -138,44 +150,177 @@ void images_forget(struct images *images, const char *ns)
 	}
 }
 
+static void sum(const struct image_job *job, int64_t *ret_done, int64_t *ret_total)
+{
+	if (job->copy)
+		copy_sum(job->copy, ret_done, ret_total);
+	else
+		pull_sum(&job->layers, ret_done, ret_total);
+}
+
 static void report(struct image_job *job, const char *message)
 {
 	struct progress progress;
 
+	job->reported = boot_now_usec();
+	if (!job->deploy)
+		return;
 	codec_init(&progress_schema, &progress);
 	progress.kind = PROGRESS_PULL;
 	progress.ns = xstrdup(job->ns);
 	progress.slot = -1;
 	progress.state = xstrdup(job->state);
 	progress.message = xstrdup(message);
-	pull_sum(&job->layers, &progress.done_bytes, &progress.total_bytes);
+	sum(job, &progress.done_bytes, &progress.total_bytes);
 	bus_progress(job->images->agentd, job->deploy, &progress);
 	codec_clear(&progress_schema, &progress);
-	job->reported = boot_now_usec();
 }
 
-static void finish(struct image_job *job, const char *state, const char *digest, char *reason)
+static void fail(struct image_job *job, char *reason)
 {
-	/* A pull reports a full disk in its stream, not in an answer. */
-	if (job->layers.error && reason)
-		reason = engine_disk_message(job->images->agentd->engine, reason);
 	free(job->state);
-	job->state = xstrdup(state);
-	job->digest = xstrdup(digest);
+	job->state = xstrdup("failed");
 	job->reason = reason;
-	if (reason)
-		log_warning("%s", reason);
+	log_warning("%s", reason);
 	/* The deploy asks for the result when it gets this. */
 	report(job, reason);
 }
 
-static void inspect(struct image_job *job, engine_fn fn)
+static void inspect(struct image_job *job, const char *image, engine_fn fn)
 {
-	_cleanup_free_ char *name = http_escape(job->image, "/:@");
+	_cleanup_free_ char *name = http_escape(image, "/:@");
 	_cleanup_free_ char *path = xasprintf("/images/%s/json", name);
 
 	engine_ask(job->images->agentd->engine, "GET", path, NULL, ENGINE_USEC, fn, job,
 		   &job->request);
+}
+
+char *images_reference(const json_t *image, const char *name)
+{
+	const json_t *all = json_object_get(image, "RepoDigests"), *item;
+	const char *first = json_string_value(json_array_get(all, 0));
+	_cleanup_free_ char *repository = NULL, *tag = NULL;
+	size_t i;
+
+	images_split(name, &repository, &tag);
+	json_array_foreach (all, i, item) {
+		const char *reference = json_string_value(item);
+		size_t n = reference ? strcspn(reference, "@") : 0;
+
+		if (n && n == strlen(repository) && strncmp(reference, repository, n) == 0)
+			return xstrdup(reference);
+	}
+	return xstrdup(first);
+}
+
+static void ready(struct image_job *job, const json_t *image)
+{
+	job->digest = xstrdup(json_string_value(json_object_get(image, "Id")));
+	job->reference = images_reference(image, job->image);
+	free(job->state);
+	job->state = xstrdup("ready");
+	report(job, NULL);
+}
+
+/* --- the name of an image that was fetched by its digest, or copied */
+
+static void on_named(const struct engine_answer *answer, void *userdata)
+{
+	struct image_job *job = userdata;
+
+	job->request = NULL;
+	if (engine_ok(answer)) {
+		free(job->state);
+		job->state = xstrdup("ready");
+		report(job, NULL);
+	} else {
+		fail(job, xasprintf("cannot name image %s %s: %s", job->digest, job->image,
+				    answer->message));
+	}
+}
+
+/* Containers are made by the image's id; the name keeps the engine from pruning the image, and
+ * means the same on all machines. */
+static void name_it(struct image_job *job, const json_t *image)
+{
+	_cleanup_free_ char *repository = NULL, *tag = NULL, *repo = NULL, *escaped = NULL,
+			    *path = NULL;
+
+	if (strchr(job->image, '@') || str_starts(job->image, "sha256:")) {
+		ready(job, image);
+		return;
+	}
+	job->digest = xstrdup(json_string_value(json_object_get(image, "Id")));
+	job->reference = images_reference(image, job->image);
+	images_split(job->image, &repository, &tag);
+	repo = http_escape(repository, NULL);
+	escaped = http_escape(tag, NULL);
+	path = xasprintf("/images/%s/tag?repo=%s&tag=%s", job->digest, repo, escaped);
+	engine_ask(job->images->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_named, job,
+		   &job->request);
+}
+
+/* --- from another machine */
+
+static void on_copied_seen(const struct engine_answer *answer, void *userdata)
+{
+	struct image_job *job = userdata;
+
+	job->request = NULL;
+	if (engine_ok(answer))
+		name_it(job, answer->json);
+	else
+		fail(job, xasprintf("cannot use image %s after it was copied from machine %s: %s",
+				    job->image, job->from, answer->message));
+}
+
+static void on_copied(const char *error, void *userdata)
+{
+	struct image_job *job = userdata;
+
+	if (error)
+		fail(job, xasprintf("cannot copy image %s from machine %s: %s", job->image,
+				    job->from, error));
+	else
+		inspect(job, job->wanted, on_copied_seen);
+}
+
+static void on_copying(void *userdata)
+{
+	struct image_job *job = userdata;
+	_cleanup_free_ char *message = NULL;
+
+	if (boot_now_usec() - job->reported < PULL_EVENT_USEC)
+		return;
+	message = xasprintf("copying %s from machine %s", job->image, job->from);
+	report(job, message);
+}
+
+static void copy(struct image_job *job)
+{
+	job->copy =
+		copy_new(job->images->agentd, job->wanted, job->from, on_copying, on_copied, job);
+	job->reported = 0;
+	on_copying(job);
+}
+
+/* --- from a registry */
+
+static void not_pulled(struct image_job *job, const char *why)
+{
+	char *reason;
+
+	if (job->from) {
+		log_info("cannot fetch image %s: %s; copying it from machine %s", job->fetched, why,
+			 job->from);
+		copy(job);
+		return;
+	}
+	reason = xasprintf("cannot fetch image %s: %s", job->fetched, why);
+	/* A pull reports a full disk in its stream, not in an answer. */
+	if (job->layers.error)
+		reason = engine_disk_message(job->images->agentd->engine, reason);
+	fail(job, reason);
 }
 
 static void on_inspected_after(const struct engine_answer *answer, void *userdata)
@@ -184,13 +329,16 @@ static void on_inspected_after(const struct engine_answer *answer, void *userdat
 	const char *id = json_string_value(json_object_get(answer->json, "Id"));
 
 	job->request = NULL;
-	if (engine_ok(answer) && id) {
-		finish(job, "ready", id, NULL);
-	} else {
-		finish(job, "failed", NULL,
-		       xasprintf("cannot fetch image %s: %s", job->image,
-				 job->layers.error ? job->layers.error : answer->message));
-	}
+	if (!engine_ok(answer) || !id)
+		not_pulled(job, job->layers.error ? job->layers.error : answer->message);
+	else if (job->fetched != job->image)
+		/* On another architecture the same digest gives another id. */
+		name_it(job, answer->json);
+	else if (job->wanted && !streq(id, job->wanted))
+		fail(job, xasprintf("image %s is now %s, and %s is wanted", job->image, id,
+				    job->wanted));
+	else
+		ready(job, answer->json);
 }
 
 static enum http_flow on_pull(_unused_ int status, const char *data, size_t size, void *userdata)
@@ -226,28 +374,25 @@ static void on_pulled(const struct http_answer *answer, void *userdata)
 	if (job->line.size)
 		pull_line(&job->layers, job->line.text, job->line.size);
 	strbuf_clear(&job->line);
-	if (answer->error < 0) {
-		finish(job, "failed", NULL,
-		       xasprintf("cannot fetch image %s: %s", job->image, answer->text));
-	} else if (answer->status >= 300 || job->layers.error) {
-		const char *why = job->layers.error ? job->layers.error
-				  : message	    ? message
-						    : "the engine refuses it";
-
-		finish(job, "failed", NULL,
-		       xasprintf("cannot fetch image %s: %s", job->image, why));
-	} else {
-		inspect(job, on_inspected_after);
-	}
+	if (answer->error < 0)
+		not_pulled(job, answer->text);
+	else if (answer->status >= 300 || job->layers.error)
+		not_pulled(job, job->layers.error ? job->layers.error
+				: message	  ? message
+						  : "the engine refuses it");
+	else
+		inspect(job, job->fetched, on_inspected_after);
 }
 
-static void pull(struct image_job *job)
+/* `what` is the job's image or its reference. */
+static void pull(struct image_job *job, const char *what)
 {
 	_cleanup_free_ char *repository = NULL, *tag = NULL, *from = NULL, *escaped = NULL,
 			    *path = NULL;
 	_cleanup_free_ char *message = xasprintf("fetching %s", job->image);
 
-	images_split(job->image, &repository, &tag);
+	job->fetched = what;
+	images_split(what, &repository, &tag);
 	from = http_escape(repository, NULL);
 	escaped = http_escape(tag, NULL);
 	path = xasprintf("/images/create?fromImage=%s&tag=%s", from, escaped);
@@ -256,25 +401,69 @@ static void pull(struct image_job *job)
 		      &job->pulling);
 }
 
+/* --- what is there already */
+
+static void fetch(struct image_job *job)
+{
+	if (job->pull == PULL_NEVER)
+		fail(job, xasprintf("cannot use image %s: it is not on this machine, and pull is "
+				    "never",
+				    job->wanted ? job->wanted : job->image));
+	else if (job->registry)
+		pull(job, job->registry);
+	else if (job->from)
+		copy(job);
+	else
+		pull(job, job->image);
+}
+
+static void on_wanted(const struct engine_answer *answer, void *userdata)
+{
+	struct image_job *job = userdata;
+
+	job->request = NULL;
+	if (engine_ok(answer))
+		name_it(job, answer->json);
+	else if (answer->status == 404)
+		fetch(job);
+	else
+		fail(job, xasprintf("cannot inspect image %s: %s", job->wanted, answer->message));
+}
+
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct image_job *job = userdata;
 	const char *id = json_string_value(json_object_get(answer->json, "Id"));
 
 	job->request = NULL;
-	if (engine_ok(answer) && id) {
-		finish(job, "ready", id, NULL);
-	} else if (answer->status == 404 && job->pull == PULL_MISSING) {
-		pull(job);
-	} else if (answer->status == 404) {
-		finish(job, "failed", NULL,
-		       xasprintf("cannot use image %s: it is not on this machine, and pull is "
-				 "never",
-				 job->image));
-	} else {
-		finish(job, "failed", NULL,
-		       xasprintf("cannot inspect image %s: %s", job->image, answer->message));
-	}
+	if (engine_ok(answer) && id && (!job->wanted || streq(id, job->wanted)))
+		ready(job, answer->json);
+	else if ((engine_ok(answer) || answer->status == 404) && job->wanted &&
+		 !streq(job->wanted, job->image))
+		inspect(job, job->wanted, on_wanted);
+	else if (answer->status == 404)
+		fetch(job);
+	else
+		fail(job, xasprintf("cannot inspect image %s: %s", job->image, answer->message));
+}
+
+static void start(struct image_job *job)
+{
+	job->state = xstrdup("pulling");
+	if (job->pull == PULL_ALWAYS && !job->wanted)
+		pull(job, job->image);
+	else
+		inspect(job, job->image, on_inspected);
+}
+
+static void answer_job(const struct image_job *job, struct agent_prepared *ret)
+{
+	codec_init(&agent_prepared_schema, ret);
+	ret->state = xstrdup(job->state);
+	ret->digest = xstrdup(job->digest);
+	ret->reference = xstrdup(job->reference);
+	ret->reason = xstrdup(job->reason);
+	sum(job, &ret->done_bytes, &ret->total_bytes);
 }
 
 void images_prepare(struct images *images, const struct agent_prepare *order,
@@ -291,16 +480,33 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 		job->deploy = xstrdup(order->command.deploy);
 		job->image = xstrdup(order->image);
 		job->pull = order->pull;
-		job->state = xstrdup("pulling");
+		job->wanted = xstrdup(order->digest);
+		job->registry = xstrdup(order->reference);
+		job->from = xstrdup(order->from);
 		map_put(&images->jobs, key, job);
-		if (job->pull == PULL_ALWAYS)
-			pull(job);
-		else
-			inspect(job, on_inspected);
+		start(job);
 	}
-	codec_init(&agent_prepared_schema, ret);
-	ret->state = xstrdup(job->state);
-	ret->digest = xstrdup(job->digest);
-	ret->reason = xstrdup(job->reason);
-	pull_sum(&job->layers, &ret->done_bytes, &ret->total_bytes);
+	answer_job(job, ret);
+}
+
+void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret)
+{
+	_cleanup_free_ char *key = xasprintf("%s/%s", order->digest, order->image);
+	struct image_job *job = map_get(&images->jobs, key);
+
+	if (!job) {
+		job = xcalloc(1, sizeof(*job));
+		job->images = images;
+		job->image = xstrdup(order->image);
+		job->wanted = xstrdup(order->digest);
+		job->from = xstrdup(order->from);
+		map_put(&images->jobs, key, job);
+		start(job);
+	}
+	answer_job(job, ret);
+	/* A request after the end begins again, and finds the image. */
+	if (!streq(job->state, "pulling")) {
+		map_remove(&images->jobs, key);
+		job_free(job);
+	}
 }

@@ -60,9 +60,12 @@ static void on_image(const struct engine_answer *answer, void *userdata)
 	struct image_query *query = userdata;
 	struct listing *listing = query->listing;
 
-	if (engine_ok(answer))
-		listing->listed.images[query->index].digest =
-			xstrdup(json_string_value(json_object_get(answer->json, "Id")));
+	if (engine_ok(answer)) {
+		struct image_seen *seen = &listing->listed.images[query->index];
+
+		seen->digest = xstrdup(json_string_value(json_object_get(answer->json, "Id")));
+		seen->reference = images_reference(answer->json, seen->image);
+	}
 	free(query);
 	finish(listing);
 }

@@ -4,9 +4,6 @@
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
-#include <stdio.h>
-
-#define BRIDGE_OPTION "com.docker.network.bridge.name"
 
 char *network_bridge_address(const char *subnet)
 {
@@ -24,18 +21,28 @@ char *network_bridge_address(const char *subnet)
 	return xstrdup(inet_ntop(AF_INET, &address, text, sizeof(text)));
 }
 
+static void on_retry(void *userdata)
+{
+	network_ensure(userdata);
+}
+
 void network_new(struct agentd *agentd)
 {
 	agentd->network.agentd = agentd;
 	agentd->network.error = xstrdup("the store has no member record of this machine yet");
+	agentd->network.retry = timer_new(agentd->daemon->loop, on_retry, &agentd->network);
 }
 
 void network_free(struct network *network)
 {
 	stream_follow_free(network->follow);
 	engine_cancel(network->request);
+	timer_free(network->retry);
+	failure_clear(&network->difference);
+	free(network->differs);
 	free(network->subnet);
 	free(network->address);
+	free(network->overlay);
 	free(network->error);
 }
 
@@ -54,7 +61,9 @@ static void set_error(struct network *network, char *why)
 static void is_ready(struct network *network)
 {
 	free(steal(network->error));
-	if (!network->ready)
+	if (network->verdict == NETWORK_GOOD)
+		failure_clear(&network->difference);
+	if (!network->ready && !network->differs)
 		log_info("containers' network %s: bridge %s, %s", network->agentd->config->network,
 			 network->agentd->config->bridge, network->subnet);
 	network->ready = true;
@@ -69,6 +78,8 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	network->request = NULL;
 	if (answer->error < 0)
 		return;
+	free(steal(network->differs));
+	network->verdict = NETWORK_GOOD;
 	if (engine_ok(answer))
 		is_ready(network);
 	else
@@ -101,36 +112,31 @@ static char *other_link(const struct network *network)
 	return other;
 }
 
-static json_t *docker_network(const struct network *network)
+/* The plan borrows from the configuration and from the engine's state. */
+static struct network_plan plan_of(const struct network *network)
 {
-	const struct agentd_config *config = network->agentd->config;
+	const struct agentd *agentd = network->agentd;
+	const struct agentd_config *config = agentd->config;
 
-	return json_pack("{s:s, s:s, s:b, s:{s:s, s:[{s:s, s:s}]}, s:{s:s}, s:{s:s}}", "Name",
-			 config->network, "Driver", "bridge", "CheckDuplicate", 1, "IPAM", "Driver",
-			 "default", "Config", "Subnet", network->subnet, "Gateway",
-			 network->address, "Options", BRIDGE_OPTION, config->bridge, "Labels",
-			 "ployz.machine", config->daemon.machine);
-}
-
-/* By Podman's own interface, since Docker's has no field that turns its resolver off: it would
- * listen on the bridge's port 53, which is dnsd's, and where its program is not installed, Podman 5
- * does not get as far as starting a container again (measured with 5.4). */
-static json_t *podman_network(const struct network *network)
-{
-	const struct agentd_config *config = network->agentd->config;
-
-	return json_pack("{s:s, s:s, s:s, s:b, s:[{s:s, s:s}], s:{s:s}}", "name", config->network,
-			 "driver", "bridge", "network_interface", config->bridge, "dns_enabled", 0,
-			 "subnets", "subnet", network->subnet, "gateway", network->address,
-			 "labels", "ployz.machine", config->daemon.machine);
+	return (struct network_plan){
+		.name = config->network,
+		.bridge = config->bridge,
+		.subnet = network->subnet,
+		.address = network->address,
+		.machine = config->daemon.machine,
+		.mesh = agentd_mesh(config),
+		.mtu = filter_mesh_mtu(agentd->filter),
+		.engine = agentd->engine->version,
+		.podman = agentd->engine->podman,
+	};
 }
 
 static void create(struct network *network)
 {
 	const struct agentd_config *config = network->agentd->config;
-	bool podman = network->agentd->engine->podman;
+	const struct network_plan plan = plan_of(network);
 	_cleanup_free_ char *other = other_link(network);
-	_cleanup_json_ json_t *body = podman ? podman_network(network) : docker_network(network);
+	_cleanup_json_ json_t *body = network_body(&plan);
 
 	if (other) {
 		set_error(network,
@@ -140,8 +146,32 @@ static void create(struct network *network)
 		return;
 	}
 	engine_ask(network->agentd->engine, "POST",
-		   podman ? "/libpod/networks/create" : "/networks/create", body, ENGINE_USEC,
+		   plan.podman ? "/libpod/networks/create" : "/networks/create", body, ENGINE_USEC,
 		   on_created, network, &network->request);
+}
+
+/* --- a network that differs from what is wanted */
+
+/* It stays as it is, and is checked again: containers start if their addresses are the right ones.
+ */
+static void keep(struct network *network, const char *reason, const char *hint)
+{
+	const char *name = network->agentd->config->network;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	failure_set(&failure, FAILURE_REFUSED, hint,
+		    "cannot replace the engine's network %s, which has %s: %s", name,
+		    network->differs, reason);
+	timer_arm(network->retry, NETWORK_RETRY_USEC);
+	if (network->verdict == NETWORK_WRONG) {
+		set_error(network, xasprintf("%s; %s", failure.message, hint));
+		return;
+	}
+	if (!streq(failure.message, network->difference.message))
+		log_warning("%s; %s", failure.message, hint);
+	failure_clear(&network->difference);
+	failure_move(&network->difference, &failure);
+	is_ready(network);
 }
 
 static void on_deleted(const struct engine_answer *answer, void *userdata)
@@ -151,60 +181,74 @@ static void on_deleted(const struct engine_answer *answer, void *userdata)
 	network->request = NULL;
 	if (answer->error < 0)
 		return;
-	if (engine_ok(answer))
-		create(network);
-	else
-		set_error(network,
-			  xasprintf("the engine cannot remove network %s, whose subnet is not "
-				    "this machine's %s: %s",
-				    network->agentd->config->network, network->subnet,
-				    answer->message));
-}
-
-/* A network that agentd made for an earlier subnet is replaced while no container is attached to
- * it. Another one is not touched. */
-static void differs(struct network *network, const json_t *json, const char *subnet,
-		    const char *bridge)
-{
-	const struct agentd_config *config = network->agentd->config;
-	const char *owner = json_string_value(
-		json_object_get(json_object_get(json, "Labels"), "ployz.machine"));
-	_cleanup_free_ char *path = xasprintf("/networks/%s", config->network);
-
-	if (owner && json_object_size(json_object_get(json, "Containers")) == 0) {
-		engine_ask(network->agentd->engine, "DELETE", path, NULL, ENGINE_USEC, on_deleted,
-			   network, &network->request);
+	if (!engine_ok(answer)) {
+		keep(network, answer->message, "retrying in 30 s");
 		return;
 	}
-	set_error(network, xasprintf("the engine's network %s has %s on %s, this machine has %s on "
-				     "%s: remove it (docker network rm %s)",
-				     config->network, subnet ? subnet : "no subnet",
-				     bridge ? bridge : "another bridge", network->subnet,
-				     config->bridge, config->network));
+	log_notice("replacing the engine's network %s, which had %s",
+		   network->agentd->config->network, network->differs);
+	create(network);
+}
+
+/* Containers that do not run use it too: they could not start without it. */
+static void on_users(const struct engine_answer *answer, void *userdata)
+{
+	struct network *network = userdata;
+	struct engine *engine = network->agentd->engine;
+	_cleanup_free_ char *path = xasprintf("/networks/%s", network->agentd->config->network);
+
+	network->request = NULL;
+	if (answer->error < 0)
+		return;
+	if (!engine_ok(answer))
+		keep(network, answer->message, "retrying in 30 s");
+	else if (json_array_size(answer->json) || engine->making)
+		keep(network, "containers use it",
+		     "remove all containers from this machine: agentd then replaces it");
+	else
+		engine_ask(engine, "DELETE", path, NULL, ENGINE_USEC, on_deleted, network,
+			   &network->request);
+}
+
+/* A network that agentd has created is replaced while no container uses it. Until then, none is
+ * created. */
+static void replace(struct network *network, const json_t *seen)
+{
+	const char *name = network->agentd->config->network;
+	_cleanup_free_ char *filters = xasprintf("{\"network\":[\"%s\"]}", name);
+	_cleanup_free_ char *escaped = http_escape(filters, NULL);
+	_cleanup_free_ char *path = xasprintf("/containers/json?all=1&filters=%s", escaped);
+	_cleanup_free_ char *hint = xasprintf("remove it (`docker network rm %s`)", name);
+
+	if (!json_object_get(json_object_get(seen, "Labels"), NETWORK_LABEL)) {
+		keep(network, "another program has created it", hint);
+		return;
+	}
+	network->ready = false;
+	engine_ask(network->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_users, network,
+		   &network->request);
 }
 
 static void on_seen(const struct engine_answer *answer, void *userdata)
 {
 	struct network *network = userdata;
-	const json_t *pool =
-		json_array_get(json_object_get(json_object_get(answer->json, "IPAM"), "Config"), 0);
-	const char *subnet = json_string_value(json_object_get(pool, "Subnet"));
-	const char *bridge = json_string_value(
-		json_object_get(json_object_get(answer->json, "Options"), BRIDGE_OPTION));
+	const struct network_plan plan = plan_of(network);
 
 	network->request = NULL;
 	if (answer->error < 0)
 		return;
+	free(steal(network->differs));
+	network->verdict = NETWORK_GOOD;
 	if (answer->status == 404)
 		create(network);
 	else if (!engine_ok(answer))
 		set_error(network, xasprintf("the engine does not show its network %s: %s",
 					     network->agentd->config->network, answer->message));
-	/* Podman does not show which bridge it is. */
-	else if (!streq(subnet, network->subnet) ||
-		 (bridge && !streq(bridge, network->agentd->config->bridge)))
-		differs(network, answer->json, subnet, bridge);
 	else
+		network->verdict = network_compare(&plan, answer->json, &network->differs);
+	if (network->verdict != NETWORK_GOOD)
+		replace(network, answer->json);
+	else if (engine_ok(answer))
 		is_ready(network);
 }
 
@@ -269,6 +313,8 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		failure_clear(&failure);
 		return;
 	}
+	free(network->overlay);
+	network->overlay = steal(member->overlay);
 	address = member->subnet ? network_bridge_address(member->subnet) : NULL;
 	if (!address) {
 		set_error(network,

@@ -124,7 +124,7 @@ static void put_text(struct answer *a)
 		/* An open deploy has no revision yet. */
 		if (committed)
 			text_add(data, &size, "revision", number);
-		snprintf(number, sizeof(number), "%zu/%zu", lookup->service->n_ready,
+		snprintf(number, sizeof(number), "%zu/%zu", lookup->service->ready.count,
 			 lookup->service->n_slots);
 		text_add(data, &size, "ready", number);
 	} else {
@@ -142,7 +142,7 @@ static void put_text(struct answer *a)
 static void rotate(struct answer *a)
 {
 	const struct zone_service *service = a->lookup.service;
-	size_t count = a->lookup.set == LOOKUP_RUNNING ? service->n_running : service->n_ready;
+	size_t count = lookup_count(&a->lookup);
 	size_t skip = count ? a->caller->rotation % count : 0;
 
 	for (a->first = 0; a->first < service->n_slots; a->first++)

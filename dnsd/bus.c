@@ -126,9 +126,47 @@ static void verb_resolve(struct bus_call *call, void *data, void *userdata)
 	resolved_free(resolved);
 }
 
-static json_t *errors(const struct zone *zone)
+/* Ready instances on a machine. */
+static size_t ready_on(const struct zone *zone, const char *machine)
 {
+	size_t count = 0;
+
+	for (struct map_item *i = NULL; zone && (i = map_next(&zone->namespaces, i));) {
+		const struct zone_namespace *ns = i->value;
+
+		for (struct map_item *j = NULL; (j = map_next(&ns->services, j));) {
+			const struct zone_service *service = j->value;
+
+			for (size_t k = 0; k < service->n_slots; k++)
+				count += service->slots[k].ready &&
+					 streq(service->slots[k].machine, machine);
+		}
+	}
+	return count;
+}
+
+static void add_unreachable(const struct dnsd *dnsd, json_t *list)
+{
+	_cleanup_(strv_freep) char **machines =
+		observation_list(observer_observation(dnsd->observer), OBSERVED_UNREACHABLE);
+
+	for (char **machine = machines; machine && *machine; machine++) {
+		size_t count = ready_on(dnsd_zone(dnsd), *machine);
+
+		if (count)
+			json_array_append_new(
+				list, json_sprintf("cannot reach machine %s: answers leave out %zu "
+						   "ready instance%s there where others are left",
+						   *machine, count, count == 1 ? "" : "s"));
+	}
+}
+
+static json_t *errors(const struct dnsd *dnsd)
+{
+	const struct zone *zone = dnsd_zone(dnsd);
 	json_t *list = json_array();
+
+	add_unreachable(dnsd, list);
 
 	for (struct map_item *item = NULL; zone && (item = map_next(&zone->errors, item));) {
 		const struct zone_error *error = item->value;
@@ -199,7 +237,7 @@ static json_t *status(void *userdata)
 			 : zone	      ? "stored view"
 				      : "nothing",
 			 "stored", codec_encode(&watermark_schema, &dnsd->stored), "namespaces",
-			 zone ? (json_int_t)zone->namespaces.count : 0, "errors", errors(zone),
+			 zone ? (json_int_t)zone->namespaces.count : 0, "errors", errors(dnsd),
 			 "listening", listen_status(dnsd), "upstreams", upstreams(dnsd->forward),
 			 "upstream_errors", upstream_errors(dnsd->forward), "bridge_error",
 			 dnsd->bridge_error, "connections", (json_int_t)dnsd->n_connections,
@@ -284,6 +322,24 @@ static void on_stale(bool stale _unused_, void *userdata)
 	dnsd_report(userdata);
 }
 
+static void on_checked(void *userdata)
+{
+	const struct dnsd *dnsd = userdata;
+
+	observer_poll(dnsd->observer);
+}
+
+static void on_observed(void *userdata)
+{
+	struct dnsd *dnsd = userdata;
+	const struct observation *observation = observer_observation(dnsd->observer);
+
+	zone_observe(dnsd->zone, observation);
+	if (dnsd->saved_zone)
+		zone_observe(dnsd->saved_zone, observation);
+	memo_clear(dnsd->memo);
+}
+
 int dnsd_serve(struct dnsd *dnsd)
 {
 	static const struct bus_endpoint verbs[] = {
@@ -294,11 +350,11 @@ int dnsd_serve(struct dnsd *dnsd)
 	return daemon_serve(dnsd->daemon, verbs, ARRAY_SIZE(verbs), status, dnsd);
 }
 
-void dnsd_follow(struct dnsd *dnsd)
+int dnsd_follow(struct dnsd *dnsd)
 {
-	static const struct projection_ops ops = { .entry = on_entry,
-						   .settled = on_settled,
-						   .stale = on_stale };
+	static const struct projection_ops ops = {
+		.entry = on_entry, .settled = on_settled, .stale = on_stale, .checked = on_checked
+	};
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *instances = subject_filter(SUBJECT_INSTANCES);
@@ -311,11 +367,17 @@ void dnsd_follow(struct dnsd *dnsd)
 		.seen = dnsd->saved ? dnsd->saved->seen : NULL,
 	};
 
+	int r;
+
 	dnsd->projection = projection_new(dnsd->bus, &options, &ops, dnsd);
 	confirmation_follow(dnsd);
+	r = observer_new(dnsd->bus, dnsd->machine, dnsd->projection, on_observed, dnsd,
+			 &dnsd->observer);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot follow the reachable machines") : 0;
 }
 
 void dnsd_unfollow(struct dnsd *dnsd)
 {
+	observer_free(steal(dnsd->observer));
 	projection_free(steal(dnsd->projection));
 }

@@ -82,9 +82,11 @@ int dnsd_start(struct dnsd *dnsd)
 
 int dnsd_connect(struct dnsd *dnsd)
 {
+	int r;
+
 	dnsd->bus = dnsd->daemon->bus;
-	dnsd_follow(dnsd);
-	return dnsd_serve(dnsd);
+	r = dnsd_follow(dnsd);
+	return r < 0 ? r : dnsd_serve(dnsd);
 }
 
 static int without_bus(void *userdata)

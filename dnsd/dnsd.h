@@ -117,6 +117,7 @@ struct dnsd {
 	struct bus *bus;	       /* borrowed; NULL before dnsd_connect */
 	const char *machine;	       /* this machine's id; borrowed */
 	struct projection *projection; /* NULL before dnsd_connect */
+	struct observer *observer;     /* machines that this one does not reach; NULL as well */
 	uint64_t started;	       /* CLOCK_REALTIME */
 	struct zone *zone;	       /* what the projection delivered */
 	struct view *view;	       /* the entries in effect, which `zone` was built from */
@@ -187,6 +188,14 @@ struct zone_slot {
 	int state;	  /* enum instance_state of its last fact; -1: no fact */
 	bool ready;	  /* its last fact says so, and it has an address */
 	bool running;	  /* has an address and is starting, unready or ready */
+	int observed;	  /* enum observed_state of its machine */
+};
+/* Those slots of a service that are ready, or that run. Of them only those whose machines are the
+ * nearest are in answers: if no machine is reachable, all of them. */
+struct zone_set {
+	size_t count;
+	int nearest; /* enum observed_state */
+	size_t answered;
 };
 struct zone_port {
 	char *name;
@@ -197,7 +206,7 @@ struct zone_service {
 	char *name;
 	struct zone_slot *slots; /* by number */
 	size_t n_slots;
-	size_t n_ready, n_running;
+	struct zone_set ready, running;
 	struct zone_port *ports;
 	size_t n_ports;
 };
@@ -246,7 +255,8 @@ struct zone_error {
 struct zone {
 	struct map namespaces; /* ns → struct zone_namespace */
 	struct map errors;     /* subject → struct zone_error */
-	struct map removed;    /* ids of removed members: their facts count as absent */
+	struct map members;    /* ids of members; facts of other machines count as absent */
+	const struct observation *observation; /* see zone_observe */
 	struct zone_machine *machines;
 	size_t n_machines;
 	struct zone_hosts hosts[4096]; /* by address */
@@ -266,12 +276,16 @@ void zone_apply(struct zone *zone, const struct watermark *applied);
 bool zone_waits(const struct zone *zone, const char *ns);
 /* Rebuilds what changed since; the number of namespaces rebuilt. */
 size_t zone_settle(struct zone *zone);
+/* From now on answers leave out the machines that this one does not reach (NULL: none). Borrowed;
+ * called again after each of its changes. */
+void zone_observe(struct zone *zone, const struct observation *observation);
 /* Takes an earlier entry of a subject whose last one could not be decoded, or is a head that waits:
  * it takes effect until that does, and the error stays. As zone_entry. */
 int zone_restore(struct zone *zone, const char *subject, const char *data, size_t size);
 /* Why the last entry of a subject could not be decoded, or NULL; borrowed. */
 const char *zone_error(const struct zone *zone, const char *subject);
-/* The same of any item of a namespace (NULL: of any item), facts of removed members aside. */
+/* The same of any item of a namespace (NULL: of any item), facts of machines that are not members
+ * aside. */
 const char *zone_held(const struct zone *zone, const char *ns);
 /* Borrowed until the next zone_settle; NULL: there is none. */
 const struct zone_namespace *zone_find(const struct zone *zone, const char *ns);
@@ -359,8 +373,9 @@ void lookup(const struct zone *zone, const struct caller *caller, const struct n
 	    uint16_t type, struct lookup *ret);
 /* Whether the name exists (NOERROR). */
 bool lookup_exists(const struct lookup *lookup);
-/* Whether this slot of `lookup->service` belongs to the answer. */
+/* Whether this slot of `lookup->service` belongs to the answer; how many do. */
 bool lookup_has(const struct lookup *lookup, const struct zone_slot *slot);
+size_t lookup_count(const struct lookup *lookup);
 /* The reason for the answer; owned by the caller. */
 char *lookup_why(const struct lookup *lookup, const struct name *name, const struct caller *caller,
 		 uint16_t type);
@@ -697,9 +712,10 @@ void confirmation_add(struct dnsd *dnsd, struct bus_call *call);
 void confirmation_poll(struct dnsd *dnsd);
 void confirmation_free(struct dnsd *dnsd);
 
-/* bus.c: the endpoints (0 or a negative errno after logging why), and the projection. */
+/* bus.c: the endpoints, and the projection with the observation (each 0 or a negative errno after
+ * logging why). */
 int dnsd_serve(struct dnsd *dnsd);
-void dnsd_follow(struct dnsd *dnsd);
+int dnsd_follow(struct dnsd *dnsd);
 void dnsd_unfollow(struct dnsd *dnsd);
 /* STATUS= for the service manager. */
 void dnsd_report(struct dnsd *dnsd);

@@ -2,7 +2,9 @@
  *
  * A candidate finds its deploy's instances before their commit, so that members of one service, and
  * services that need each other, can become ready: ready candidates first, then committed
- * instances, then running candidates. Every other caller finds committed instances only. */
+ * instances, then running candidates. Every other caller finds committed instances only.
+ *
+ * Instances on machines that this one does not reach are answered only when there are no others. */
 #include "dnsd/dnsd.h"
 
 #include <stdio.h>
@@ -46,12 +48,23 @@ static enum lookup_set choose(const struct zone_service *candidate, size_t ready
 	return LOOKUP_COMMITTED;
 }
 
+/* Whether ready candidates that are `observed` come before the ready committed instances. */
+static bool comes_first(int observed, bool committed, int committed_observed)
+{
+	return observed != OBSERVED_UNREACHABLE || !committed ||
+	       committed_observed == OBSERVED_UNREACHABLE;
+}
+
 static int choose_service(const struct zone_service *candidate,
 			  const struct zone_service *committed, struct lookup *ret)
 {
-	ret->set = choose(candidate, candidate ? candidate->n_ready : 0,
-			  candidate ? candidate->n_running : 0, committed,
-			  committed ? committed->n_ready : 0);
+	static const struct zone_service none = { .name = NULL };
+	const struct zone_set *ready = &(candidate ? candidate : &none)->ready;
+	const struct zone_set *others = &(committed ? committed : &none)->ready;
+	bool first = comes_first(ready->nearest, others->count, others->nearest);
+
+	ret->set = choose(candidate, first ? ready->count : 0,
+			  candidate ? candidate->running.count : 0, committed, others->count);
 	ret->service = ret->set == LOOKUP_COMMITTED ? committed : candidate;
 	return LOOKUP_SERVICE;
 }
@@ -61,8 +74,9 @@ static int choose_slot(const struct zone_service *candidate, const struct zone_s
 {
 	const struct zone_slot *a = candidate ? zone_slot(candidate, number) : NULL;
 	const struct zone_slot *b = committed ? zone_slot(committed, number) : NULL;
+	bool first = a && comes_first(a->observed, b && b->ready, b ? b->observed : 0);
 
-	ret->set = choose(a ? candidate : NULL, a && a->ready, a && a->running,
+	ret->set = choose(a ? candidate : NULL, first && a->ready, a && a->running,
 			  b ? committed : NULL, b && b->ready);
 	ret->service = committed ? committed : candidate;
 	if (!a && !b)
@@ -239,14 +253,40 @@ bool lookup_exists(const struct lookup *lookup)
 	}
 }
 
+static const struct zone_set *set_of(const struct lookup *lookup)
+{
+	return lookup->set == LOOKUP_RUNNING ? &lookup->service->running : &lookup->service->ready;
+}
+
 bool lookup_has(const struct lookup *lookup, const struct zone_slot *slot)
 {
-	return lookup->set == LOOKUP_RUNNING ? slot->running : slot->ready;
+	if (!(lookup->set == LOOKUP_RUNNING ? slot->running : slot->ready))
+		return false;
+	/* There is no other one with this name. */
+	return lookup->verdict == LOOKUP_SLOT || slot->observed == set_of(lookup)->nearest;
+}
+
+size_t lookup_count(const struct lookup *lookup)
+{
+	return set_of(lookup)->answered;
 }
 
 static const char *state_name(const struct zone_slot *slot)
 {
 	return slot->state < 0 ? "no facts" : instance_state_names[slot->state];
+}
+
+static void why_slot(const struct lookup *lookup, const struct zone_slot *slot, struct strbuf *text)
+{
+	if (!slot->ready)
+		strbuf_printf(text, "; slot %lld: %s", (long long)slot->slot, state_name(slot));
+	else if (!lookup_has(lookup, slot))
+		strbuf_printf(text, "; slot %lld left out: machine %s %s", (long long)slot->slot,
+			      slot->machine,
+			      slot->observed == OBSERVED_UNREACHABLE
+				      ? "does not answer this one"
+				      : "answers again, and the zone is not compared with the "
+					"store yet");
 }
 
 static char *why_service(const struct lookup *lookup, uint16_t type)
@@ -259,11 +299,13 @@ static char *why_service(const struct lookup *lookup, uint16_t type)
 		strbuf_printf(&text, "revision %lld: ", (long long)lookup->ns->revision);
 	else
 		strbuf_printf(&text, "open deploy %s: ", lookup->ns->open);
-	strbuf_printf(&text, "%zu of %zu instances are ready", service->n_ready, service->n_slots);
+	strbuf_printf(&text, "%zu of %zu instances are ready", service->ready.count,
+		      service->n_slots);
 	for (size_t i = 0; i < service->n_slots; i++)
-		if (!service->slots[i].ready)
-			strbuf_printf(&text, "; slot %lld: %s", (long long)service->slots[i].slot,
-				      state_name(&service->slots[i]));
+		why_slot(lookup, &service->slots[i], &text);
+	if (set_of(lookup)->answered && set_of(lookup)->nearest == OBSERVED_UNREACHABLE)
+		strbuf_puts(&text, "; this machine reaches none of their machines, so the answer "
+				   "has all of them");
 	if (type == KNOT_RRTYPE_AAAA)
 		strbuf_puts(&text, "; containers have only IPv4 addresses");
 	if (type == KNOT_RRTYPE_SRV && !lookup->port)

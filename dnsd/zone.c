@@ -98,7 +98,7 @@ void zone_free(struct zone *zone)
 		return;
 	map_clear(&zone->namespaces, drop_namespace);
 	map_clear(&zone->errors, drop_error);
-	map_clear(&zone->removed, NULL);
+	map_clear(&zone->members, NULL);
 	for (size_t i = 0; i < zone->n_machines; i++)
 		free(zone->machines[i].id);
 	free(zone->machines);
@@ -122,15 +122,15 @@ static void touch_facts(struct zone *zone, const char *machine)
 	}
 }
 
-/* Facts of a removed member count as absent. */
-static void set_removed(struct zone *zone, const char *machine, bool removed)
+/* Facts of a machine that is not a member count as absent. */
+static void set_member(struct zone *zone, const char *machine, bool member)
 {
-	if (removed == (map_get(&zone->removed, machine) != NULL))
+	if (member == (map_get(&zone->members, machine) != NULL))
 		return;
-	if (removed)
-		map_put(&zone->removed, machine, zone);
+	if (member)
+		map_put(&zone->members, machine, zone);
 	else
-		map_remove(&zone->removed, machine);
+		map_remove(&zone->members, machine);
 	touch_facts(zone, machine);
 }
 
@@ -160,7 +160,7 @@ static int take_member(struct zone *zone, const char *id, const char *data, size
 		failure_prefix(failure, "subnet");
 		return -EBADMSG;
 	}
-	set_removed(zone, id, member && member->life_cycle == MACHINE_REMOVED);
+	set_member(zone, id, member && member->life_cycle != MACHINE_REMOVED);
 	if (!subnet.mask) {
 		if (machine) {
 			free(machine->id);
@@ -299,7 +299,7 @@ const char *zone_held(const struct zone *zone, const char *ns)
 		const struct zone_error *error = item->value;
 
 		if ((!ns || streq(error->ns, ns)) &&
-		    !(error->ns && error->machine && map_get(&zone->removed, error->machine)))
+		    !(error->ns && error->machine && !map_get(&zone->members, error->machine)))
 			return error->text;
 	}
 	return NULL;
@@ -401,7 +401,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 		const struct instances *facts = item->value;
 		const struct zone_machine *machine = find_machine(zone, item->key);
 
-		if (map_get(&zone->removed, item->key))
+		if (!map_get(&zone->members, item->key))
 			continue;
 		for (size_t i = 0; i < facts->n_instances; i++) {
 			const struct instance *fact = &facts->instances[i];
@@ -451,12 +451,45 @@ static void candidate_finish(struct zone_service *service)
 	service->n_slots = kept;
 }
 
-static void service_count(struct zone_service *service)
+static void set_add(struct zone_set *set, int observed)
 {
+	set->count++;
+	if (set->answered && observed > set->nearest)
+		return;
+	if (!set->answered || observed < set->nearest)
+		set->answered = 0;
+	set->nearest = observed;
+	set->answered++;
+}
+
+static void service_observe(struct zone_service *service, const struct observation *observation)
+{
+	service->ready = service->running = (struct zone_set){ .count = 0 };
 	for (size_t i = 0; i < service->n_slots; i++) {
-		service->n_ready += service->slots[i].ready;
-		service->n_running += service->slots[i].running;
+		struct zone_slot *slot = &service->slots[i];
+
+		slot->observed = (int)observation_of(observation, slot->machine);
+		if (slot->ready)
+			set_add(&service->ready, slot->observed);
+		if (slot->running)
+			set_add(&service->running, slot->observed);
 	}
+}
+
+static void namespace_observe(const struct zone_namespace *ns,
+			      const struct observation *observation)
+{
+	for (struct map_item *item = NULL; (item = map_next(&ns->services, item));)
+		service_observe(item->value, observation);
+	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));)
+		service_observe(item->value, observation);
+}
+
+void zone_observe(struct zone *zone, const struct observation *observation)
+{
+	zone->observation = observation;
+	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));)
+		namespace_observe(item->value, observation);
 }
 
 static void name_slots(const struct map *services, struct map *named)
@@ -491,12 +524,9 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 	name_slots(&ns->services, &named);
 	build_facts(zone, ns, &named);
 	map_clear(&named, NULL);
-	for (struct map_item *item = NULL; (item = map_next(&ns->services, item));)
-		service_count(item->value);
-	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));) {
+	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));)
 		candidate_finish(item->value);
-		service_count(item->value);
-	}
+	namespace_observe(ns, zone->observation);
 	ns->dirty = false;
 }
 

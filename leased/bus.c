@@ -55,6 +55,7 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 		free(request->verb);
 		request->verb = xstrdup(verb);
 	}
+	progress_reader(leased, request->deploy, call);
 	attach_or_execute(leased, call, request);
 }
 
@@ -84,10 +85,12 @@ static void on_attach(struct bus_call *call, void *request, void *userdata)
 	struct leased *leased = userdata;
 	const struct deploy *record = execution_record(leased, ref->deploy);
 
-	if (record && record->phase != DEPLOY_UNKNOWN)
+	if (record && record->phase != DEPLOY_UNKNOWN) {
 		answer_record(call, record, ref->ns);
-	else
-		attach_serve(leased, call, ref);
+		return;
+	}
+	progress_reader(leased, ref->deploy, call);
+	attach_serve(leased, call, ref);
 }
 
 static void on_cancel(struct bus_call *call, void *request, void *userdata)

@@ -12,6 +12,7 @@ void candidate_free(struct candidate *c)
 	draining_free(c->draining);
 	free(c->instance);
 	free(c->digest);
+	free(c->reference);
 	free(c->hash);
 	free(c->address);
 	free(c);

@@ -1,6 +1,8 @@
 /* Confirmation: every gateway and resolver that may send traffic has applied the store up to a
  * watermark. A daemon that is down may have a proxy that still sends traffic to an instance that
- * would be removed, so nothing is removed until every daemon has answered. */
+ * would be removed, so nothing is removed until every daemon has answered. Only those on a machine
+ * that neither the holder nor the machines of these instances reach are omitted: they have left out
+ * these machines' addresses, and use them again only with a view that is as new as the store. */
 #include "leased/rollout.h"
 
 struct confirming {
@@ -8,6 +10,7 @@ struct confirming {
 	char *machine;
 	struct rpc rpc;
 	bool done;
+	bool silent;	     /* there was no answer to the last request that has ended */
 	struct failure last; /* why the last answer does not confirm */
 };
 struct confirmation {
@@ -16,6 +19,7 @@ struct confirmation {
 	uint64_t until_usec;
 	struct confirming *items;
 	size_t n_items;
+	struct reaching *reaching; /* NULL: every daemon has answered so far */
 };
 
 static const enum subject_id confirm_subjects[] = { SUBJECT_ROUTED_APPLIED, SUBJECT_DNSD_APPLIED };
@@ -52,6 +56,7 @@ void confirmation_free(struct confirmation *confirmation)
 		failure_clear(&confirmation->items[i].last);
 	}
 	free(confirmation->items);
+	reaching_free(confirmation->reaching);
 	free(confirmation);
 }
 
@@ -111,6 +116,49 @@ static enum phase_result expired(struct confirmation *confirmation, const struct
 		item->last.message ? item->last.message : "it did not answer");
 }
 
+/* The machines of all daemons that have not confirmed, owned by the caller; NULL when one of them
+ * may not be omitted. */
+static char **omitted(const struct confirmation *confirmation)
+{
+	_cleanup_(strv_freep) char **silent = NULL;
+
+	for (size_t i = 0; i < confirmation->n_items; i++) {
+		const struct confirming *item = &confirmation->items[i];
+
+		if (!item->done && !item->silent)
+			return NULL;
+		if (!item->done && !strv_contains(silent, item->machine))
+			strv_push(&silent, xstrdup(item->machine));
+	}
+	for (char **machine = silent; machine && *machine; machine++)
+		if (!reaching_may_omit(confirmation->reaching, *machine, silent))
+			return NULL;
+	return steal(silent);
+}
+
+/* Whether the clean-up can begin without the daemons that have not confirmed. */
+static bool may_omit(struct confirmation *confirmation)
+{
+	struct rollout *r = confirmation->rollout;
+	bool silent = false;
+
+	for (size_t i = 0; i < confirmation->n_items; i++)
+		silent |= !confirmation->items[i].done && confirmation->items[i].silent;
+	if (!silent)
+		return false;
+	if (!confirmation->reaching)
+		confirmation->reaching = reaching_new(r);
+	reaching_poll(confirmation->reaching);
+	r->omitted = omitted(confirmation);
+	for (char **machine = r->omitted; machine && *machine; machine++)
+		rollout_note(
+			r,
+			"machine %s has not confirmed; it is omitted: neither this machine nor "
+			"those with replaced instances reach it",
+			*machine);
+	return r->omitted != NULL;
+}
+
 enum phase_result confirmation_poll(struct confirmation *confirmation)
 {
 	struct rollout *r = confirmation->rollout;
@@ -126,6 +174,9 @@ enum phase_result confirmation_poll(struct confirmation *confirmation)
 			take(confirmation, item);
 		else if (item->rpc.state == RPC_FAILED && !is_silence_after_reason(item))
 			failure_copy(&item->last, &item->rpc.failure);
+		if (item->rpc.state == RPC_ANSWERED || item->rpc.state == RPC_FAILED)
+			item->silent = item->rpc.state == RPC_FAILED &&
+				       failure_is_no_answer(&item->rpc.failure);
 		if (item->done)
 			continue;
 		missing = item;
@@ -135,7 +186,7 @@ enum phase_result confirmation_poll(struct confirmation *confirmation)
 		if (rpc_is_due(&item->rpc, r->now_usec, behind))
 			ask(confirmation, item);
 	}
-	if (!missing)
+	if (!missing || may_omit(confirmation))
 		return PHASE_DONE;
 	return r->now_usec > confirmation->until_usec ? expired(confirmation, missing) : PHASE_WAIT;
 }

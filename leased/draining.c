@@ -31,10 +31,10 @@ struct draining *draining_new(struct rollout *r, char *const *instances,
 	draining->until_usec = r->now_usec + grace_usec;
 	/* A view that is not live has the last known machines; the grace period limits the wait. */
 	r->ops->members(r, &machines);
-	draining->n_gateways = strv_count(machines);
-	draining->gateways = xcalloc(draining->n_gateways, sizeof(*draining->gateways));
-	for (size_t i = 0; i < draining->n_gateways; i++)
-		draining->gateways[i].machine = xstrdup(machines[i]);
+	for (char **machine = machines; machine && *machine; machine++)
+		if (!strv_contains(r->omitted, *machine))
+			array_add(draining->gateways, draining->n_gateways)->machine =
+				xstrdup(*machine);
 	return draining;
 }
 

@@ -256,13 +256,15 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	if (!bus_is_event(message) || codec_parse(&progress_schema, message->data, message->size,
 						  CODEC_LENIENT, &decoded, NULL) < 0)
 		return;
+	progress_forward(execution, decoded);
 	rollout_on_progress(execution->rollout, decoded);
 	progress_free(decoded);
 }
 
 struct execution *execution_new(struct leased *leased, const struct deploy_request *request)
 {
-	_cleanup_free_ char *subject = subject_make(SUBJECT_PROGRESS, request->deploy, NULL);
+	_cleanup_free_ char *subject =
+		subject_make(SUBJECT_PROGRESS, leased->machine, request->deploy);
 	struct execution *execution = xcalloc(1, sizeof(*execution));
 
 	execution->leased = leased;

@@ -139,6 +139,7 @@ void leased_free(struct leased *leased)
 	sd_event_source_disable_unref(leased->failpoint_watch);
 	projection_free(leased->projection);
 	map_clear(&leased->members, NULL);
+	map_clear(&leased->readers, free);
 	free(leased->incarnation);
 	free(leased);
 }

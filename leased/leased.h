@@ -27,11 +27,12 @@ struct sealing;
 struct leased {
 	struct daemon *daemon;
 	const struct leased_config *config;
-	const char *machine;		    /* this machine's id; borrowed from the configuration */
-	char *incarnation;		    /* id of this start of leased */
-	struct lease_watch *watch;	    /* watches the lease bucket */
-	struct projection *projection;	    /* the machine view: members of the log */
-	struct map members;		    /* ids of the machines that take part → any value */
+	const char *machine;	       /* this machine's id; borrowed from the configuration */
+	char *incarnation;	       /* id of this start of leased */
+	struct lease_watch *watch;     /* watches the lease bucket */
+	struct projection *projection; /* the machine view: members of the log */
+	struct map members;	       /* ids of the machines that take part → any value */
+	struct map readers;	       /* deploys → another machine whose operator follows them */
 	LIST_HEAD(, execution) executions;  /* rollouts under way */
 	LIST_HEAD(, attaching) attachings;  /* deploys whose records are being read or resolved */
 	LIST_HEAD(, breaking) breakings;    /* leases that are being broken */
@@ -127,6 +128,11 @@ void record_closings_free(struct execution *execution);
 void progress_send(struct execution *execution, struct progress *progress);
 /* The end of a deploy, with its record. */
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec);
+/* The sender of this request follows the deploy. Only the last other machine gets its progress; on
+ * the ones before, ployzctl polls. */
+#define READERS_MAX 256
+void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call);
+void progress_forward(const struct execution *execution, const struct progress *progress);
 
 /* attach.c: reports the record of any deploy, and resolves unknown outcomes */
 void attach_serve(struct leased *leased, struct bus_call *call, const struct deploy_ref *ref);

@@ -73,6 +73,8 @@ enum phase_result phase_clean_start(struct rollout *r)
 		return PHASE_DONE;
 	r->removal = removal_new(r);
 	for (size_t i = 0; i < n; i++) {
+		if (strv_contains(r->omitted, targets[i].machine))
+			continue;
 		report_draining(r, &targets[i]);
 		removal_add(r->removal, targets[i].machine, targets[i].instance,
 			    targets[i].grace_usec, targets[i].drain_usec);
@@ -109,11 +111,18 @@ static const char *unrecorded(const struct rollout *r)
 	return NULL;
 }
 
-static enum phase_result cleaned(struct rollout *r)
+static enum phase_result cleaned(struct rollout *r, size_t n_omitted)
 {
+	_cleanup_free_ char *omitted = strv_join(r->omitted, ", ");
 	const char *machine = unrecorded(r);
 
 	r->cleaned = true;
+	if (n_omitted)
+		return rollout_failf(
+			r, FAILURE_CLEANUP_PENDING,
+			"the next deploy or `ployzctl deploy sweep` of the namespace removes them",
+			"cannot remove %zu replaced instance%s: machine %s does not answer",
+			n_omitted, n_omitted == 1 ? "" : "s", omitted);
 	if (machine)
 		return rollout_failf(
 			r, FAILURE_CLEANUP_PENDING,
@@ -130,8 +139,14 @@ enum phase_result phase_clean_poll(struct rollout *r)
 	struct failure failure = FAILURE_INIT;
 	enum phase_result result = removal_poll(r->removal, &failure);
 
+	size_t n_omitted;
+
+	if (result == PHASE_WAIT)
+		return result;
+	/* Their own gateways have not confirmed and may still use them. */
+	n_omitted = cleaning_left_omitted(r, "its machine does not answer");
 	if (result == PHASE_DONE) {
-		result = cleaned(r);
+		result = cleaned(r, n_omitted);
 	} else if (result == PHASE_FAILED) {
 		r->cleaned = true;
 		removal_left(r->removal, r->record);

@@ -1,4 +1,6 @@
-/* Phase prepare: fetches the images on every machine that needs them. */
+/* Phase prepare: fetches the images on every machine that needs them. The name of an image is
+ * resolved once: where the plan does not know the image, the first machine that needs it does it,
+ * and the others then fetch the same one. */
 #include "leased/rollout.h"
 
 /* Judged by the plan: a slot that this phase turns into a kept one still represents its image. */
@@ -7,10 +9,21 @@ static bool needs_image(const struct candidate *c)
 	return c->service && c->slot->action != SLOT_KEEP;
 }
 
-static bool same_image(const struct candidate *a, const struct candidate *b)
+/* A rollback may run different images of one name. */
+static const char *pin_of(const struct candidate *c)
+{
+	return pairs_get(&c->rollout->pinned, c->service->name);
+}
+
+static bool same_name(const struct candidate *a, const struct candidate *b)
 {
 	return needs_image(b) && streq(a->service->image, b->service->image) &&
-	       a->service->pull == b->service->pull && streq(a->slot->machine, b->slot->machine) &&
+	       a->service->pull == b->service->pull && streq(pin_of(a), pin_of(b));
+}
+
+static bool same_image(const struct candidate *a, const struct candidate *b)
+{
+	return same_name(a, b) && streq(a->slot->machine, b->slot->machine) &&
 	       streq(a->slot->digest, b->slot->digest);
 }
 
@@ -25,15 +38,56 @@ static bool is_first_of_image(const struct rollout *r, size_t i)
 	return true;
 }
 
-static void ask(struct rollout *r, struct candidate *c)
+/* Where an image is known to be. All NULL: its name is not resolved yet. */
+struct source {
+	const char *digest, *reference, *machine;
+};
+
+static const struct plan_image *planned(const struct rollout *r, const char *service)
 {
-	const char *pinned = pairs_get(&r->pinned, c->service->name);
-	/* A rollback runs the image that the revision ran. A machine that has the image is asked
-	 * for its id, any other for its name; take() then compares the id. */
-	bool by_id = pinned && c->slot->digest;
+	for (size_t i = 0; i < r->plan->n_images; i++)
+		if (streq(r->plan->images[i].service, service))
+			return &r->plan->images[i];
+	return NULL;
+}
+
+/* False: another machine is resolving the name. */
+static bool find_source(const struct rollout *r, const struct candidate *c, struct source *ret)
+{
+	const struct plan_image *image = planned(r, c->service->name);
+
+	*ret = (struct source){ NULL, NULL, NULL };
+	if (image) {
+		*ret = (struct source){ image->digest, image->reference, image->machine };
+		return true;
+	}
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *first = r->candidates[i];
+
+		if (!same_name(c, first))
+			continue;
+		if (streq(first->slot->machine, c->slot->machine))
+			return true;
+		if (first->prepared)
+			*ret = (struct source){ first->digest, first->reference,
+						first->slot->machine };
+		return first->prepared;
+	}
+	return true;
+}
+
+static void ask(struct rollout *r, struct candidate *c, const struct source *source)
+{
+	const char *pinned = pin_of(c);
+	/* A rollback runs the image that the revision ran, whatever its name means now. Where no
+	 * machine has it, its name is fetched, and take() compares the id. */
+	bool by_id = pinned && source->digest;
 	struct agent_prepare prepare = {
 		.image = by_id ? (char *)pinned : c->service->image,
-		.pull = by_id ? PULL_NEVER : c->service->pull,
+		.pull = c->service->pull,
+		.digest = (char *)source->digest,
+		.reference = (char *)source->reference,
+		.from = streq(source->machine, c->slot->machine) ? NULL : (char *)source->machine,
 	};
 
 	rollout_command(r, &prepare.command);
@@ -43,14 +97,17 @@ static void ask(struct rollout *r, struct candidate *c)
 
 /* A slot is kept if the resolved digest is the image that runs; one whose instance has ended is
  * replaced. */
-static void settle(struct rollout *r, struct candidate *c, const char *digest)
+static void settle(struct rollout *r, struct candidate *c, const struct agent_prepared *prepared)
 {
+	const char *digest = prepared->digest;
 	const struct slot *old =
 		r->base && c->slot->old ? head_instance(r->base, c->slot->old, NULL) : NULL;
 
 	c->prepared = true;
 	free(c->digest);
 	c->digest = xstrdup(digest);
+	free(c->reference);
+	c->reference = xstrdup(prepared->reference);
 	free(c->hash);
 	c->hash = service_hash(c->service, digest);
 	if (c->action != SLOT_REPLACE || c->slot->digest || !old || !c->old_runs ||
@@ -66,7 +123,7 @@ static void settle(struct rollout *r, struct candidate *c, const char *digest)
 static enum phase_result take(struct rollout *r, struct candidate *c)
 {
 	const struct agent_prepared *prepared = c->rpc.answer;
-	const char *pinned = pairs_get(&r->pinned, c->service->name);
+	const char *pinned = pin_of(c);
 
 	if (streq(prepared->state, "failed"))
 		return rollout_failf(r, FAILURE_FAILED,
@@ -88,14 +145,17 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 				     prepared->digest ? prepared->digest : "(unknown)", pinned);
 	for (size_t i = 0; i < r->n_candidates; i++)
 		if (same_image(c, r->candidates[i]))
-			settle(r, r->candidates[i], prepared->digest);
+			settle(r, r->candidates[i], prepared);
 	return PHASE_DONE;
 }
 
 static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 {
 	enum phase_result result;
+	struct source source;
 
+	if (!find_source(r, c, &source))
+		return PHASE_WAIT;
 	switch (rpc_verdict(&c->rpc, r->now_usec, NO_ANSWER_USEC)) {
 	case VERDICT_ERROR:
 		return rollout_rpc_error(r, &c->rpc);
@@ -108,7 +168,7 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 		break;
 	}
 	if (rpc_is_due(&c->rpc, r->now_usec, c->again))
-		ask(r, c);
+		ask(r, c, &source);
 	return PHASE_WAIT;
 }
 

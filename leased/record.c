@@ -161,7 +161,28 @@ void record_writer_free(struct record_writer *writer)
 	free(writer);
 }
 
-/* --- progress */
+/* --- progress: it comes to this machine, also that of the agents. Operators read it on theirs. */
+
+void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call)
+{
+	_cleanup_free_ char *machine = bus_call_machine(call);
+
+	if (!machine || !deploy || streq(machine, leased->machine))
+		return;
+	if (leased->readers.count >= READERS_MAX)
+		map_clear(&leased->readers, free);
+	free(map_put(&leased->readers, deploy, steal(machine)));
+}
+
+void progress_forward(const struct execution *execution, const struct progress *progress)
+{
+	const struct leased *leased = execution->leased;
+	const char *deploy = execution->rollout->request->deploy;
+	const char *reader = map_get(&leased->readers, deploy);
+
+	if (reader)
+		bus_event(leased->daemon->bus, SUBJECT_PROGRESS, reader, deploy, progress);
+}
 
 void progress_send(struct execution *execution, struct progress *progress)
 {
@@ -180,8 +201,8 @@ void progress_send(struct execution *execution, struct progress *progress)
 	if (!progress->machine)
 		progress->machine = (char *)execution->leased->machine;
 	/* Progress is not durable by design: a client that missed it polls the record. */
-	if (bus_event(execution->leased->daemon->bus, SUBJECT_PROGRESS, r->request->deploy, NULL,
-		      progress) < 0)
+	if (bus_event(execution->leased->daemon->bus, SUBJECT_PROGRESS, execution->leased->machine,
+		      r->request->deploy, progress) < 0)
 		log_debug("cannot publish progress of deploy %s; clients poll its record",
 			  r->request->deploy);
 }
@@ -198,10 +219,14 @@ void progress_send_end(struct leased *leased, const struct deploy *record, uint6
 		.record = (struct deploy *)record,
 		.elapsed_ms = (int64_t)(elapsed_usec / 1000),
 	};
+	_cleanup_free_ char *reader = map_remove(&leased->readers, record->deploy);
 
-	if (bus_event(leased->daemon->bus, SUBJECT_PROGRESS, record->deploy, NULL, &end) < 0)
+	if (bus_event(leased->daemon->bus, SUBJECT_PROGRESS, leased->machine, record->deploy,
+		      &end) < 0)
 		log_info("cannot publish the end of deploy %s; clients poll its record",
 			 record->deploy);
+	if (reader)
+		bus_event(leased->daemon->bus, SUBJECT_PROGRESS, reader, record->deploy, &end);
 }
 
 /* --- other deploys' records */

@@ -127,6 +127,21 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 	return PHASE_WAIT;
 }
 
+/* Whether all that is left is on machines that this deploy has given up, and that have not answered
+ * this request either. */
+static bool is_vain(const struct removal *removal)
+{
+	for (size_t i = 0; i < removal->n_items; i++) {
+		const struct removed *item = &removal->items[i];
+		const struct participant *p = rollout_participant(removal->rollout, item->machine);
+
+		if (!item->gone && (!p || !p->silent || !failure_is_set(&item->last) ||
+				    !failure_is_no_answer(&item->last)))
+			return false;
+	}
+	return true;
+}
+
 static void describe(const struct removal *removal, struct failure *ret)
 {
 	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
@@ -170,7 +185,7 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret)
 	}
 	if (all)
 		return PHASE_DONE;
-	if (r->now_usec <= removal->until_usec)
+	if (r->now_usec <= removal->until_usec && !is_vain(removal))
 		return PHASE_WAIT;
 	describe(removal, ret);
 	return PHASE_FAILED;

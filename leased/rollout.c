@@ -66,6 +66,7 @@ void rollout_free(struct rollout *r)
 	if (!r)
 		return;
 	confirmation_free(r->confirmation);
+	strv_free(r->omitted);
 	removal_free(r->removal);
 	claiming_free(r->claiming);
 	rpc_clear(&r->planning);
@@ -209,8 +210,12 @@ enum phase_result rollout_lose(struct rollout *r, const struct failure *failure)
 
 enum phase_result rollout_rpc_error(struct rollout *r, const struct rpc *rpc)
 {
+	struct participant *p = rollout_participant(r, rpc->machine);
+
 	if (rpc->failure.code == FAILURE_FENCED)
 		return rollout_lose(r, &rpc->failure);
+	if (p && streq(subjects[rpc->subject].owner, "agentd"))
+		p->silent = failure_is_no_answer(&rpc->failure);
 	return rollout_fail(r, &rpc->failure);
 }
 

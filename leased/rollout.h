@@ -26,6 +26,10 @@
 #define FACT_USEC (25 * 1000000ull)	    /* until a fact is stored that the rollout waits for */
 #define RESUME_USEC (20 * 1000000ull)	    /* resuming stopped instances */
 #define DEFAULT_GRACE_USEC (10 * 1000000ull) /* stop_grace of a service that the head lacks */
+/* A machine has to be silent for this long before its gateway is omitted: more than twice the time
+ * after which gateways leave out the addresses of a machine that does not answer. After a shorter
+ * absence they use them again at once (lib/observation.h). */
+#define OMIT_USEC (10 * 1000000ull)
 #define PLAN_ATTEMPTS                                                                       \
 	5 /* plans of one rollout: the preview, the plan, and three more if a lock's answer \
 	     contradicts it */
@@ -205,6 +209,7 @@ struct candidate {
 	int action;	/* enum slot_action; a replacement with the same image becomes a keep */
 	char *instance; /* id of the new or of the kept instance */
 	char *digest, *hash, *address;
+	char *reference; /* its image in a registry, as NAME@DIGEST, or NULL */
 	enum candidate_state state;
 	struct rpc rpc;	     /* request about the candidate or its old instance */
 	bool again;	     /* progress arrived: repeat the request */
@@ -235,6 +240,7 @@ struct participant {
 	struct rpc renewal; /* renewal of the lock, with each renewal of the lease */
 	bool listed;	    /* it answered its last list, which fenced it */
 	bool unreachable;   /* it did not answer its list */
+	bool silent;	    /* its agentd has not answered for so long that the deploy failed */
 	bool needed;	    /* the plan names it */
 	bool locked;
 	bool lock_sent;	      /* a lock was sent: it may be held */
@@ -324,6 +330,8 @@ struct rollout {
 				   that of the pending clean-up */
 	char *outcome;		/* for the closing entry */
 	struct confirmation *confirmation;
+	char **omitted; /* machines whose gateways and resolvers have not confirmed: their instances
+			   stay */
 	struct removal *removal;
 	char **unserved; /* routes that a gateway cannot serve */
 	bool ended;
@@ -498,7 +506,18 @@ struct sealed *secrets_of(const struct rollout *rollout, const struct service *s
  * PHASE_FAILED. */
 enum phase_result secrets_check(struct rollout *rollout);
 
-/* confirmation.c: waits until every gateway and resolver has applied a watermark */
+/* reaching.c: the machines that the holder and those of the cleaning targets do not reach */
+struct reaching;
+struct reaching *reaching_new(struct rollout *rollout);
+/* Asks them, and again after REPEAT_USEC. */
+void reaching_poll(struct reaching *reaching);
+/* Whether neither the holder nor a machine with a cleaning target reaches this one, for OMIT_USEC.
+ * The `silent` machines do not count: their instances stay. */
+bool reaching_may_omit(const struct reaching *reaching, const char *machine, char *const *silent);
+void reaching_free(struct reaching *reaching);
+
+/* confirmation.c: waits until every gateway and resolver that may send traffic has applied a
+ * watermark; rollout->omitted then has the machines of the others */
 struct confirmation;
 /* Covers the machines that take part now; NULL with the failure when the machine view is not live.
  */
@@ -527,6 +546,9 @@ struct cleaning_target {
 struct cleaning_target *cleaning_targets(const struct rollout *rollout, size_t *ret_count);
 /* Appends all of them to the record's `left`. */
 void cleaning_left(struct rollout *rollout, const char *reason);
+/* The same for those on the machines in rollout->omitted, and for what the head before the commit
+ * had there; their number. */
+size_t cleaning_left_omitted(struct rollout *rollout, const char *reason);
 
 /* removal.c: drains instances, then has agentd remove them */
 struct removal;

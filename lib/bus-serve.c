@@ -208,6 +208,11 @@ void *bus_call_request(struct bus_call *call)
 	return call->request;
 }
 
+char *bus_call_machine(const struct bus_call *call)
+{
+	return subject_inbox_machine(call->reply);
+}
+
 enum subject_id bus_call_subject(const struct bus_call *call)
 {
 	return call->endpoint->row.subject;

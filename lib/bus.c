@@ -592,9 +592,8 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	bus->handoff = handoff_new();
 	bus->loop = sd_event_ref(loop);
 	bus->user = xstrdup(options->user);
-	bus->inbox = options->user ? xasprintf("_INBOX.%s.%s.%s", options->user,
-					       server ? server : "local", id)
-				   : xasprintf("_INBOX.%s", id);
+	bus->inbox = xasprintf("_INBOX.%s.%s.%s", options->user ? options->user : "anyone",
+			       server ? server : "local", id);
 	s = nats_Open(-1);
 	IFOK(s, nats_SetMessageDeliveryPoolSize(1));
 	IFOK(s, natsStatistics_Create(&bus->statistics));

@@ -158,6 +158,8 @@ void bus_call_name(struct bus_call *call, const char *operator_);
 /* Calls the handler of a request that may be served. */
 void bus_call_serve(struct bus_call *call);
 enum subject_id bus_call_subject(const struct bus_call *call);
+/* The machine that the request comes from; owned by the caller. NULL: not known. */
+char *bus_call_machine(const struct bus_call *call);
 /* Refuses a request that is not signed over this challenge; a client that has a key signs it once
  * more. */
 void bus_call_challenge(struct bus_call *call, const char *challenge,

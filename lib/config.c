@@ -207,6 +207,39 @@ int config_read(const struct config_row *rows, void *config, const char *path, b
 	return 0;
 }
 
+static bool sets(const char *line, const char *key)
+{
+	line += strspn(line, " \t");
+	if (!str_starts(line, key))
+		return false;
+	line += strlen(key);
+	return line[strspn(line, " \t")] == '=';
+}
+
+char *config_text_add(const char *text, const char *key, const char *value)
+{
+	size_t length = strlen(text);
+
+	for (const char *line = text; line; line = strchr(line, '\n')) {
+		line += *line == '\n';
+		if (sets(line, key))
+			return NULL;
+	}
+	return xasprintf("%s%s%s = %s\n", text, length && text[length - 1] != '\n' ? "\n" : "", key,
+			 value);
+}
+
+int config_add(const char *path, const char *key, const char *value)
+{
+	_cleanup_free_ char *text = NULL, *changed = NULL;
+	int r = file_read(path, CONFIG_FILE_MAX, &text, NULL);
+
+	if (r < 0 && r != -ENOENT)
+		return r;
+	changed = config_text_add(text ? text : "", key, value);
+	return changed ? file_replace(path, changed, strlen(changed), 0644) : 0;
+}
+
 int config_arguments(const struct config_row *rows, void *config, int argc, char **argv,
 		     int *ret_rest, struct failure *failure)
 {
@@ -252,9 +285,12 @@ void config_help(const struct config_row *rows, FILE *to)
 	for (; rows->key; rows++) {
 		/* A negative default stands for a missing option; the note says what that means. */
 		const char *initial = rows->initial && *rows->initial != '-' ? rows->initial : NULL;
-		_cleanup_free_ char *left =
-			xasprintf("--%s%s%s", rows->key, rows->argument ? " " : "",
-				  rows->argument ? rows->argument : "");
+		_cleanup_free_ char *left = NULL;
+
+		if (!rows->note)
+			continue;
+		left = xasprintf("--%s%s%s", rows->key, rows->argument ? " " : "",
+				 rows->argument ? rows->argument : "");
 
 		fprintf(to, "  %-28s %s%s%s%s\n", left, rows->note, initial ? " (default " : "",
 			initial ? initial : "", initial ? ")" : "");

@@ -22,7 +22,7 @@ struct config_row {
 	size_t offset;
 	const char *initial;  /* the default, as text; NULL: none */
 	const char *argument; /* name of its value in --help: `URL` */
-	const char *note;     /* one line for --help */
+	const char *note;     /* one line for --help; NULL: not in it */
 	int64_t min, max;     /* CONFIG_INT */
 };
 #define CONFIG_END          \
@@ -46,6 +46,12 @@ int config_set(const struct config_row *rows, void *config, const char *key, con
  * first word that is no option (after `--` too). 0 or -EINVAL with `failure` set. */
 int config_arguments(const struct config_row *rows, void *config, int argc, char **argv,
 		     int *ret_rest, struct failure *failure);
+/* The text of a configuration file with the line `key = value` at its end, owned by the caller.
+ * NULL: it sets the key already. */
+char *config_text_add(const char *text, const char *key, const char *value);
+/* Adds this line to the file, which keeps its mode and owner; a new one can be read by everybody.
+ * 0, also if the file sets the key already, or negative errno. */
+int config_add(const char *path, const char *key, const char *value);
 /* The rows as the lines of --help. */
 void config_help(const struct config_row *rows, FILE *to);
 

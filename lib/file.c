@@ -83,7 +83,9 @@ static int directory_sync(const char *path)
 	return 0;
 }
 
-int file_write_atomic(const char *path, const void *data, size_t size, unsigned mode)
+/* `owner` NULL: this process. */
+static int write_atomic(const char *path, const void *data, size_t size, unsigned mode,
+			const struct stat *owner)
 {
 	_cleanup_free_ char *beside = xasprintf("%s.XXXXXX", path);
 	_cleanup_(closep) int fd = mkostemp(beside, O_CLOEXEC);
@@ -92,6 +94,9 @@ int file_write_atomic(const char *path, const void *data, size_t size, unsigned 
 	if (fd < 0)
 		return -errno;
 	r = fd_write(fd, data, size);
+	/* A change of the owner clears bits of the mode. */
+	if (r == 0 && owner && fchown(fd, owner->st_uid, owner->st_gid) < 0)
+		r = -errno;
 	if (r == 0 && (fchmod(fd, mode) < 0 || fsync(fd) < 0 || rename(beside, path) < 0))
 		r = -errno;
 	if (r < 0) {
@@ -99,6 +104,23 @@ int file_write_atomic(const char *path, const void *data, size_t size, unsigned 
 		return r;
 	}
 	return directory_sync(path);
+}
+
+int file_write_atomic(const char *path, const void *data, size_t size, unsigned mode)
+{
+	return write_atomic(path, data, size, mode, NULL);
+}
+
+int file_replace(const char *path, const void *data, size_t size, unsigned mode)
+{
+	_cleanup_free_ char *real = realpath(path, NULL);
+	struct stat st;
+
+	if (!real)
+		return errno == ENOENT ? file_write_atomic(path, data, size, mode) : -errno;
+	if (stat(real, &st) < 0)
+		return -errno;
+	return write_atomic(real, data, size, st.st_mode & 07777, &st);
 }
 
 int directory_make(const char *path, unsigned mode)

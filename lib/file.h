@@ -14,6 +14,9 @@ int fd_write(int fd, const void *bytes, size_t size);
 /* Writes another file, syncs and renames it: readers see the whole old or the whole new file, also
  * after a power failure. 0 or negative errno. */
 int file_write_atomic(const char *path, const void *data, size_t size, unsigned mode);
+/* The same for a file whose mode and owner stay, and that may be behind a symbolic link. `mode` is
+ * for one that does not exist. */
+int file_replace(const char *path, const void *data, size_t size, unsigned mode);
 /* Creates the directory and its missing parents, each with `mode`. 0 or negative errno. */
 int directory_make(const char *path, unsigned mode);
 /* Removes the directory and the files in it. One with other directories in it stays. */

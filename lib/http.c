@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <sys/epoll.h>
+#include <unistd.h>
 
 #include "lib/curl.h"
 #include "lib/loop.h"
@@ -28,6 +29,8 @@ struct http_request {
 	struct timer *idle;
 	uint64_t idle_usec;
 	size_t max;
+	int file; /* that is sent */
+	uint64_t file_size, file_sent;
 	struct strbuf answer;
 	http_body_fn on_body;
 	http_done_fn done;
@@ -299,6 +302,31 @@ static void on_idle(void *userdata)
 	request_end(request, CURLE_OPERATION_TIMEDOUT);
 }
 
+static size_t on_upload(char *data, size_t one, size_t count, void *userdata)
+{
+	struct http_request *request = userdata;
+	uint64_t left = request->file_size - request->file_sent;
+	ssize_t n = pread(request->file, data, MIN2(one * count, left), (off_t)request->file_sent);
+
+	if (n < 0 || (n == 0 && left)) {
+		request->error = n < 0 ? -errno : -EIO;
+		return CURL_READFUNC_ABORT;
+	}
+	request->file_sent += (uint64_t)n;
+	return (size_t)n;
+}
+
+static void set_upload(struct http_request *request, const struct http_options *options)
+{
+	request->file = options->file;
+	request->file_size = options->file_size;
+	curl.easy_setopt(request->easy, CURLOPT_POST, 1l);
+	curl.easy_setopt(request->easy, CURLOPT_POSTFIELDSIZE_LARGE,
+			 (curl_off_t)options->file_size);
+	curl.easy_setopt(request->easy, CURLOPT_READFUNCTION, on_upload);
+	curl.easy_setopt(request->easy, CURLOPT_READDATA, request);
+}
+
 static void set_request(struct http_request *request, const struct http_options *options)
 {
 	_cleanup_free_ char *type =
@@ -310,7 +338,10 @@ static void set_request(struct http_request *request, const struct http_options 
 	request->headers = curl.slist_append(request->headers, "Expect:");
 	for (const char *const *header = options->headers; header && *header; header++)
 		request->headers = curl.slist_append(request->headers, *header);
-	if (options->body || streq(method, "POST")) {
+	if (options->upload) {
+		request->headers = curl.slist_append(request->headers, type);
+		set_upload(request, options);
+	} else if (options->body || streq(method, "POST")) {
 		request->headers =
 			curl.slist_append(request->headers, options->body ? type : "Content-Type:");
 		curl.easy_setopt(easy, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)options->size);

@@ -48,7 +48,10 @@ struct http_options {
 	const char *const *headers; /* `Name: value`, NULL-terminated; or NULL */
 	const void *body;	    /* copied */
 	size_t size;
-	const char *type;      /* Content-Type of the body; NULL: application/json */
+	const char *type; /* Content-Type of the body; NULL: application/json */
+	bool upload;	  /* the body is the first `file_size` bytes of `file` instead … */
+	int file;	  /* … which stays the caller's, and open until the end */
+	uint64_t file_size;
 	uint64_t timeout_usec; /* for the whole request; 0: none */
 	uint64_t idle_usec;    /* without receiving a byte of the answer; 0: none */
 	size_t max;	       /* of a gathered answer; 0: HTTP_ANSWER_MAX */

@@ -13,6 +13,8 @@
  *   log         journal fields, or a line on stderr
  *   secret      values that only chosen keys open
  *   signature   requests signed with an operator's key
+ *   nkey        keys with which machines sign in at a nats-server
+ *   token       the text with which a new machine joins
  *   challenge   against requests that are sent again
  *   config      one row per option: command line, file, defaults, --help
  *   codec       one row per field: JSON to struct and back
@@ -20,8 +22,8 @@
  *   loop        sd-event with signals and watchdog, timers, deferred work
  *   http        HTTP requests on the loop (libcurl)
  *   model/...   the aggregates: watermark, setting, manifest, privileges, policy, release, machine,
- *               mesh, instance, plan, namespace, route, deploy, lease, secret, agent, store,
- *               operator
+ *               mesh, invite, instance, plan, namespace, route, deploy, lease, secret,
+ *               agent, store, operator
  *   subjects    every subject, stream and bucket
  *   scope       what an operator may request
  *   streams     the configuration of every stream
@@ -33,6 +35,7 @@
  *   cas         an append that is repeated until its outcome is known
  *   lease       leases: observed, held, broken
  *   projection  the last entry of every subject, kept fresh from the store
+ *   observation the machines that this one cannot reach
  *   daemon      the beginning and end of every run() */
 #ifndef PLOYZ_PLOYZ_H
 #define PLOYZ_PLOYZ_H
@@ -55,6 +58,7 @@
 #include "lib/model/agent.h"
 #include "lib/model/deploy.h"
 #include "lib/model/instance.h"
+#include "lib/model/invite.h"
 #include "lib/model/lease.h"
 #include "lib/model/machine.h"
 #include "lib/model/manifest.h"
@@ -70,6 +74,8 @@
 #include "lib/model/store.h"
 #include "lib/model/watermark.h"
 #include "lib/netlink.h"
+#include "lib/observation.h"
+#include "lib/nkey.h"
 #include "lib/projection.h"
 #include "lib/scope.h"
 #include "lib/secret.h"
@@ -79,5 +85,6 @@
 #include "lib/streams.h"
 #include "lib/subjects.h"
 #include "lib/terminal.h"
+#include "lib/token.h"
 
 #endif

@@ -22,6 +22,7 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_PLAN] = { SCOPE_NAMESPACE, true },
 	[SUBJECT_AGENT_LIST] = { SCOPE_ANY, true },
 	[SUBJECT_AGENT_LOGS] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_IMAGE_COPY] = { SCOPE_CLUSTER, false },
 	[SUBJECT_ROUTED_APPLIED] = { SCOPE_ANY, true },
 	[SUBJECT_ROUTED_DRAINED] = { SCOPE_ANY, true },
 	[SUBJECT_ROUTED_ROUTES] = { SCOPE_ANY, true },
@@ -38,6 +39,7 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_MACHINE_STATE] = { SCOPE_CLUSTER, false },
 	[SUBJECT_REGION_SET] = { SCOPE_CLUSTER, false },
 	[SUBJECT_REGION_RM] = { SCOPE_CLUSTER, false },
+	[SUBJECT_INVITE] = { SCOPE_CLUSTER, false },
 };
 static const struct scope_row daemons_only = { SCOPE_NOBODY, false };
 

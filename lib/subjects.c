@@ -5,6 +5,7 @@
 
 #include "lib/model/agent.h"
 #include "lib/model/deploy.h"
+#include "lib/model/invite.h"
 #include "lib/model/lease.h"
 #include "lib/model/machine.h"
 #include "lib/model/mesh.h"
@@ -162,6 +163,13 @@ bool subject_is_inbox_of(const char *reply, const char *users)
 		return true;
 	words = strv_split(reply, ".");
 	return strv_count(words) >= 5 && subject_user_in(users, words[1]);
+}
+
+char *subject_inbox_machine(const char *reply)
+{
+	_cleanup_(strv_freep) char **words = reply ? strv_split(reply, ".") : NULL;
+
+	return strv_count(words) >= 5 && streq(words[0], "_INBOX") ? xstrdup(words[2]) : NULL;
 }
 
 char *subject_status(const char *machine, const char *daemon)

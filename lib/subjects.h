@@ -94,6 +94,9 @@ bool subject_user_in(const char *users, const char *user);
  * `_INBOX.<user>.<machine>.<connection>.<random bits>`. `users` NULL: an inbox of anybody, as on a
  * bus without sign-in. A reply subject NULL is not an inbox. */
 bool subject_is_inbox_of(const char *reply, const char *users);
+/* The machine in such an inbox; owned by the caller. NULL: it has none, as on a bus without
+ * sign-in. */
+char *subject_inbox_machine(const char *reply);
 /* The subject of a daemon's status, which every daemon answers with an object of its own. The
  * caller owns it. */
 char *subject_status(const char *machine, const char *daemon);

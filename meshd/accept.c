@@ -153,7 +153,12 @@ static void on_polled(struct poll *poll, void *userdata)
 void accept_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	struct meshd *meshd = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	if (bootstrap_require_store(meshd, &failure) < 0) {
+		bus_call_fail(call, &failure);
+		return;
+	}
 	if (meshd->accepting || meshd->compaction) {
 		bus_call_failf(call, FAILURE_REFUSED, "repeat the command when it has ended",
 			       "cannot accept the store: another %s is running",

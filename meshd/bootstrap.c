@@ -239,7 +239,7 @@ static bool may_raise_limits(struct meshd *meshd)
 
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		lowered |= is_lowered(&meshd->poll->store[i], (enum streams_id)i);
-	if (!lowered || meshd->compaction) {
+	if (!lowered || meshd->compaction || !meshd->has_store) {
 		meshd->lowered_since = 0;
 		return false;
 	}
@@ -427,6 +427,7 @@ static void on_polled(struct poll *poll, void *userdata)
 		meshd->since = time_now_usec();
 	watch_report(meshd);
 	mesh_judged(meshd->mesh);
+	store_users_judged(meshd->store_users);
 	act(meshd);
 }
 
@@ -468,6 +469,22 @@ int bootstrap_require_good(const struct meshd *meshd, struct failure *failure)
 				    "cannot use the store: %s", step_texts[meshd->step]);
 	}
 	return failure_is_set(failure) ? -EAGAIN : 0;
+}
+
+int bootstrap_require_store(const struct meshd *meshd, struct failure *failure)
+{
+	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
+	_cleanup_free_ char *hint = NULL;
+
+	if (meshd->has_store)
+		return 0;
+	for (size_t i = 0; !hint && peers && i < peers->n_peers; i++)
+		if (peers->peers[i].seat)
+			hint = xasprintf("add --machine %s",
+					 peers->peers[i].name ? peers->peers[i].name
+							      : peers->peers[i].machine);
+	return failure_set(failure, FAILURE_REFUSED, hint,
+			   "cannot change the streams of the store: it is on another machine");
 }
 
 void bootstrap_start(struct meshd *meshd)

@@ -29,6 +29,8 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_REGION_SET, machine_serve },
 	{ SUBJECT_REGION_RM, machine_serve },
 	{ SUBJECT_PEERS, peers_serve },
+	{ SUBJECT_INVITE, invite_serve },
+	{ SUBJECT_ADMIT, admit_serve },
 };
 
 static json_t *status(void *userdata)

@@ -27,6 +27,19 @@ bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 	return kind == SUBJECT_SUBNET || streq(member->name, token);
 }
 
+bool claim_is_interrupted(struct map *seen, const char *name, uint64_t sequence, uint64_t now)
+{
+	struct claim_seen *last = map_get(seen, name);
+
+	if (!last) {
+		last = xcalloc(1, sizeof(*last));
+		map_put(seen, name, last);
+	}
+	if (last->sequence != sequence)
+		*last = (struct claim_seen){ .sequence = sequence, .usec = now };
+	return now - last->usec >= CLAIM_INTERRUPTED_USEC;
+}
+
 static void read_entry(struct claim *claim);
 
 static void finish(struct claim *claim, enum claim_outcome outcome, const struct failure *failure)
@@ -73,6 +86,25 @@ static void write_entry(struct claim *claim)
 	claim->cas = cas_append(claim->meshd->bus, &options, on_written, NULL, claim);
 }
 
+/* The record that follows the claim on a name is missing. */
+static void take_pending(struct claim *claim)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (claim_is_interrupted(&claim->meshd->claims_seen, claim->token, claim->sequence,
+				 boot_now_usec())) {
+		log_notice("machine %s has claimed the name %s and not taken it; it is free",
+			   claim->holder, claim->token);
+		write_entry(claim);
+		return;
+	}
+	failure_set(&failure, FAILURE_REFUSED,
+		    "choose another name, or retry in 20 s: then an interrupted change has lapsed",
+		    "cannot claim the name %s: machine %s is being given it", claim->token,
+		    claim->holder);
+	finish(claim, CLAIM_OTHER, &failure);
+}
+
 static void on_holder(const struct failure *failure, const struct stream_entry *entry,
 		      void *userdata)
 {
@@ -93,8 +125,13 @@ static void on_holder(const struct failure *failure, const struct stream_entry *
 	if (!broken && !claim_binds(claim->kind, claim->token, claim->sequence, member,
 				    entry ? entry->sequence : 0))
 		write_entry(claim);
+	else if (streq(claim->holder, claim->machine))
+		finish(claim, CLAIM_OWN, NULL);
+	else if (!broken && claim->kind == SUBJECT_MACHINE_NAME &&
+		 !(member && streq(member->name, claim->token)))
+		take_pending(claim);
 	else
-		finish(claim, streq(claim->holder, claim->machine) ? CLAIM_OWN : CLAIM_OTHER, NULL);
+		finish(claim, CLAIM_OTHER, NULL);
 }
 
 static void on_entry(const struct failure *failure, const struct stream_entry *entry,

@@ -360,7 +360,8 @@ void compact_serve(struct bus_call *call, _unused_ void *request, void *userdata
 			       meshd->accepting ? "store accept" : "store compact");
 		return;
 	}
-	if (bootstrap_require_good(meshd, &failure) < 0) {
+	if (bootstrap_require_store(meshd, &failure) < 0 ||
+	    bootstrap_require_good(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}

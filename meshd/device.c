@@ -2,9 +2,8 @@
  * userspace program. Only what differs from the wanted state is changed. */
 #include "meshd/mesh.h"
 
-#define KERNEL_HINT                                                                 \
-	"load the kernel's module (`modprobe wireguard`), or install wireguard-go " \
-	"and start ployz-wireguard.service"
+#define PROGRAM_HINT "install wireguard-go and start ployz-wireguard.service"
+#define KERNEL_HINT "load the kernel's module (`modprobe wireguard`), or "
 
 int wireguard_mode_parse(const char *text)
 {
@@ -48,11 +47,14 @@ static int refused(const struct device *device, struct failure *failure, int r, 
 static int without_kernel(const struct device *device, struct failure *failure)
 {
 	if (device->mode == WIREGUARD_USERSPACE)
-		failure_set(failure, FAILURE_NOT_READY,
-			    "install wireguard-go and start ployz-wireguard.service",
+		failure_set(failure, FAILURE_NOT_READY, PROGRAM_HINT,
 			    "cannot use %s: no userspace program has created it", device->name);
 	else
-		failure_set(failure, FAILURE_NOT_READY, KERNEL_HINT,
+		/* The unit of the program does nothing with `wireguard = kernel`. */
+		failure_set(failure, FAILURE_NOT_READY,
+			    device->mode == WIREGUARD_KERNEL ? KERNEL_HINT
+				    "set `wireguard = auto` in ployz.conf, " PROGRAM_HINT
+							     : KERNEL_HINT PROGRAM_HINT,
 			    "cannot create %s: the kernel has no WireGuard", device->name);
 	return -EOPNOTSUPP;
 }

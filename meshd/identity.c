@@ -1,5 +1,5 @@
 /* Identity: this machine's id, the password of each user of the local bus, the keys that secrets
- * are sealed to, and the key of this machine in the mesh. */
+ * are sealed to, the key of the local bus, and the key of this machine in the mesh. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -11,6 +11,7 @@
 #define FILE_MODE 0600
 #define DIRECTORY_MODE 0700
 #define MESH_KEY "wireguard.key"
+#define BUS_SEED "bus.seed"
 
 /* The lines of <user>.conf. */
 struct credential {
@@ -138,6 +139,19 @@ static int credential(const char *directory, const char *file, const char *user,
 	return 0;
 }
 
+char *identity_admin_password(const char *directory)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" USER_ADMIN ".conf", directory);
+	_cleanup_(credential_clear) struct credential credential;
+	int r;
+
+	config_init(rows, &credential);
+	r = read_credential(path, USER_ADMIN, &credential);
+	if (r == 0)
+		log_error("cannot read %s: it does not exist; run `meshd --prepare`", path);
+	return r == 1 ? steal(credential.password) : NULL;
+}
+
 /* meshd may not read the private keys, and publishes these. */
 static int write_public_keys(const char *directory, const struct identity *identity)
 {
@@ -149,6 +163,7 @@ static int write_public_keys(const char *directory, const struct identity *ident
 		if (identity->users[i].public_key)
 			strbuf_printf(&text, "%s = %s\n", identity->users[i].name,
 				      identity->users[i].public_key);
+	strbuf_printf(&text, "bus = %s\n", identity->bus_key);
 	r = file_write_atomic(path, text.text, text.size, FILE_MODE);
 	strbuf_clear(&text);
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
@@ -158,6 +173,7 @@ static const struct config_row public_rows[] = {
 	{ "agentd", CONFIG_STRING, offsetof(struct public_keys, agentd), NULL, NULL, NULL, 0, 0 },
 	{ USER_OPERATOR, CONFIG_STRING, offsetof(struct public_keys, operator_), NULL, NULL, NULL,
 	  0, 0 },
+	{ "bus", CONFIG_STRING, offsetof(struct public_keys, bus), NULL, NULL, NULL, 0, 0 },
 	CONFIG_END,
 };
 
@@ -170,13 +186,43 @@ void identity_public_keys(const char *directory, struct public_keys *ret)
 	if (config_read(public_rows, ret, path, true, &failure) < 0)
 		log_warning(
 			"cannot read the public keys of this machine: %s; secrets are not sealed "
-			"to it; run `meshd --prepare`",
+			"to it, and the store does not know it; run `meshd --prepare`",
 			failure.message);
 }
 
 void identity_public_keys_clear(struct public_keys *keys)
 {
 	config_clear(public_rows, keys);
+}
+
+/* --- the seed of the local bus: one line, as nats-server has it */
+
+/* The store knows this machine by its key: a damaged file is reported and not replaced. */
+static int make_bus_seed(const char *directory, struct identity *identity)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" BUS_SEED, directory);
+	_cleanup_(secret_text_freep) char *text = NULL;
+	int r = file_read(path, FILE_MAX, &text, NULL);
+
+	if (r == -ENOENT) {
+		text = nkey_seed_new();
+		r = file_write_atomic(path, text, strlen(text), FILE_MODE);
+		if (r < 0)
+			return log_errno(LOG_ERR, r, "cannot write the key of the local bus to %s",
+					 path);
+	}
+	if (r < 0)
+		return log_errno(LOG_ERR, r, "cannot read the key of the local bus from %s", path);
+	text[strcspn(text, "\r\n")] = '\0';
+	identity->bus_key = nkey_public(text);
+	if (!identity->bus_key) {
+		log_error("cannot read the key of the local bus from %s: it contains no seed; "
+			  "restore the file, or remove it to get a new one",
+			  path);
+		return -EINVAL;
+	}
+	identity->bus_seed = steal(text);
+	return 0;
 }
 
 /* --- the key in the mesh: one line of base64, as `wg genkey` has it */
@@ -207,11 +253,11 @@ int identity_mesh_key(const char *directory, struct wireguard_key *ret)
 }
 
 /* The other machines know this one by its key: a damaged file is reported and not replaced. */
-static int make_mesh_key(const char *directory)
+static int make_mesh_key(const char *directory, struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" MESH_KEY, directory);
 	_cleanup_(secret_text_freep) char *text = NULL;
-	struct wireguard_key key;
+	struct wireguard_key key, public_key;
 	int r;
 
 	if (access(path, F_OK) == 0) {
@@ -222,6 +268,10 @@ static int make_mesh_key(const char *directory)
 		r = file_write_atomic(path, text, strlen(text), FILE_MODE);
 		if (r < 0)
 			log_errno(LOG_ERR, r, "cannot write this machine's key to %s", path);
+	}
+	if (r >= 0) {
+		wireguard_key_public(&key, &public_key);
+		identity->overlay = overlay_text(&public_key);
 	}
 	wireguard_key_clear(&key);
 	return r;
@@ -260,7 +310,7 @@ int identity_open(const char *path, struct identity *ret)
 	if (r >= 0)
 		r = machine_id(path, &identity.machine);
 	if (r >= 0)
-		r = credential(path, "leaf", identity.machine, &identity.leaf_password, NULL);
+		r = make_bus_seed(path, &identity);
 	if (r >= 0)
 		r = credential(path, USER_ADMIN, USER_ADMIN, &identity.admin_password, NULL);
 	for (size_t i = 0; r >= 0 && permission_users[i]; i++) {
@@ -272,7 +322,7 @@ int identity_open(const char *path, struct identity *ret)
 	if (r >= 0)
 		r = write_public_keys(path, &identity);
 	if (r >= 0)
-		r = make_mesh_key(path);
+		r = make_mesh_key(path, &identity);
 	if (r < 0) {
 		identity_clear(&identity);
 		return r;
@@ -290,7 +340,9 @@ void identity_clear(struct identity *identity)
 	}
 	free(identity->users);
 	free(identity->machine);
-	secret_text_free(identity->leaf_password);
+	free(identity->bus_key);
+	free(identity->overlay);
+	secret_text_free(identity->bus_seed);
 	secret_text_free(identity->admin_password);
 	*identity = (struct identity){ 0 };
 }

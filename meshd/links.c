@@ -91,7 +91,8 @@ static int on_address(const struct nlmsghdr *header, void *userdata)
 {
 	const struct ifaddrmsg *message = mnl_nlmsg_get_payload(header);
 	struct raw_address raw = { .flags = message->ifa_flags };
-	struct local_address address = { .link = (int)message->ifa_index };
+	struct local_address address = { .link = (int)message->ifa_index,
+					 .network = message->ifa_prefixlen };
 	struct links *links = userdata;
 	const struct nlattr *attr;
 

@@ -173,6 +173,21 @@ static int decide_region(struct machine_change *change, const char *name, int ro
 	return 0;
 }
 
+/* A machine could write that it has the store, and so could not be removed: the mesh knows better.
+ */
+static void correct_seats(struct machine_change *change)
+{
+	const struct meshd *meshd = change->meshd;
+
+	for (size_t i = 0; meshd->mesh && i < change->membership.n_members; i++) {
+		struct member *member = change->membership.members[i].member;
+		const struct mesh_peer *peer = mesh_peers_find(meshd->mesh->peers, member->id);
+
+		member->seat =
+			streq(member->id, meshd->machine) ? meshd->has_store : peer && peer->seat;
+	}
+}
+
 /* The membership was read. */
 static void decide(void *userdata)
 {
@@ -189,6 +204,7 @@ static void decide(void *userdata)
 		change_fail(change, &failure);
 		return;
 	}
+	correct_seats(change);
 	member_free(steal(change->member));
 	region_free(steal(change->region));
 	switch (bus_call_subject(change->call)) {

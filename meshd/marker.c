@@ -13,6 +13,7 @@
 #define NOTE_FILE "facts.json"
 #define OPERATOR_FILE "operator.json"
 #define PEERS_FILE "peers.json"
+#define GUESTS_FILE "guests.json"
 
 static const struct codec_field seen_fields[] = {
 	FIELD(struct seen, sequence, CODEC_INT),
@@ -151,10 +152,25 @@ int first_operator_read(const char *state, struct operator_record **ret, struct 
 			   "run `ployzctl init NAME` again", (void **)ret, failure);
 }
 
+int guests_read(const char *state, struct guests **ret, struct failure *failure)
+{
+	return read_object(state, GUESTS_FILE, &guests_schema,
+			   "remove it: the invites that this machine has issued end then",
+			   (void **)ret, failure);
+}
+
+int guests_write(const char *state, const struct guests *guests)
+{
+	return write_object(state, GUESTS_FILE, &guests_schema, guests);
+}
+
 int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure)
 {
-	return read_object(state, PEERS_FILE, &mesh_peers_schema,
-			   "remove it: meshd writes it again from the log", (void **)ret, failure);
+	return read_object(
+		state, PEERS_FILE, &mesh_peers_schema,
+		"restore it; on the machine that has the store, meshd writes it again when it was "
+		"removed",
+		(void **)ret, failure);
 }
 
 int mesh_peers_write(const char *state, const struct mesh_peers *peers)
@@ -190,6 +206,25 @@ int first_operator_write(const char *state, const struct operator_record *record
 	if (r >= 0)
 		r = write_object(state, OPERATOR_FILE, &operator_record_schema, record);
 	return r < 0 ? r : give_to_owner(state, OPERATOR_FILE);
+}
+
+int joined_write(const char *state, const struct mesh_peers *peers, const struct marker *marker)
+{
+	static const char *const files[] = { MARKER_FILE, PEERS_FILE };
+	int r = private_directory(state, 0700);
+
+	if (r >= 0)
+		r = mesh_peers_write(state, peers);
+	if (r >= 0)
+		r = marker_write(state, marker);
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(files); i++)
+		r = give_to_owner(state, files[i]);
+	for (size_t i = 0; r < 0 && i < ARRAY_SIZE(files); i++) {
+		_cleanup_free_ char *path = path_of(state, files[i]);
+
+		unlink(path);
+	}
+	return r;
 }
 
 /* Whether the marker lets this machine be initialised as `name`: 1 when there is nothing to do, 0

@@ -283,11 +283,18 @@ int member_set(const struct membership *membership, const struct machine_set *re
 
 /* --- the life cycle */
 
-static const char *const verbs[] = {
-	[MACHINE_JOINING] = "admit",  [MACHINE_ACTIVE] = "activate",
-	[MACHINE_DRAINING] = "drain", [MACHINE_STANDBY] = "set aside",
-	[MACHINE_REMOVED] = "remove",
-};
+/* What a request does to a machine, as `cannot …`; owned by the caller. */
+static char *cannot(int to, const struct member *member)
+{
+	static const char *const verbs[] = {
+		[MACHINE_JOINING] = "admit",  [MACHINE_ACTIVE] = "activate",
+		[MACHINE_DRAINING] = "drain", [MACHINE_STANDBY] = "hold",
+		[MACHINE_REMOVED] = "remove",
+	};
+
+	return xasprintf("cannot %s machine %s%s", verbs[to], member_name(member),
+			 to == MACHINE_STANDBY ? " in reserve" : "");
+}
 
 static const char *volume_on(const struct head *head, const char *machine)
 {
@@ -334,20 +341,18 @@ static int check_empty(const struct membership *membership, const struct member 
 {
 	_cleanup_free_ char *drain =
 		xasprintf("run `ployzctl machine drain %s` first", member_name(member));
+	_cleanup_free_ char *what = cannot(to, member);
 
 	if (member->life_cycle == MACHINE_ACTIVE)
 		return failure_set(failure, FAILURE_REFUSED, drain,
-				   "cannot %s machine %s: it is active, and deploys may use it",
-				   verbs[to], member_name(member));
+				   "%s: it is active, and deploys may use it", what);
 	for (size_t i = 0; i < membership->n_heads; i++) {
 		_cleanup_free_ char *hint = NULL;
 		_cleanup_free_ char *use =
 			find_use(&membership->heads[i], member->id, to == MACHINE_REMOVED, &hint);
 
 		if (use)
-			return failure_set(failure, FAILURE_REFUSED, hint,
-					   "cannot %s machine %s: %s", verbs[to],
-					   member_name(member), use);
+			return failure_set(failure, FAILURE_REFUSED, hint, "%s: %s", what, use);
 	}
 	return 0;
 }
@@ -391,6 +396,7 @@ int member_state(const struct membership *membership, const struct machine_state
 {
 	const struct member_row *row = membership_find(membership, request->machine, failure);
 	int to = request->life_cycle, r = 0;
+	_cleanup_free_ char *what = row ? cannot(to, row->member) : NULL;
 	struct member *wanted;
 
 	if (!row)
@@ -409,9 +415,7 @@ int member_state(const struct membership *membership, const struct machine_state
 		break;
 	case REFUSE:
 		r = failure_set(failure, FAILURE_REFUSED, "`ployzctl machine ls` lists the states",
-				"cannot %s machine %s: it is %s", verbs[to],
-				member_name(row->member),
-				life_cycle_names[row->member->life_cycle]);
+				"%s: it is %s", what, life_cycle_names[row->member->life_cycle]);
 		break;
 	}
 	if (r < 0)

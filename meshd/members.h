@@ -59,13 +59,24 @@ int member_region(const struct membership *membership, const char *name, int rol
 bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 		 const struct member *member, uint64_t member_sequence);
 
+/* After this time a name that was claimed, and that no record of the claimant has followed, is
+ * free: the change was interrupted. Longer than its deadline. */
+#define CLAIM_INTERRUPTED_USEC 20000000ull
+/* Whether that time has passed since the claim at `sequence` was seen first, in `seen` (name →
+ * struct claim_seen), on the boot-time clock. Pure. */
+struct claim_seen {
+	uint64_t sequence, usec;
+};
+bool claim_is_interrupted(struct map *seen, const char *name, uint64_t sequence, uint64_t now);
+
 enum claim_outcome {
 	CLAIM_OWN,   /* the machine has it already */
 	CLAIM_TAKEN, /* the machine has it now */
 	CLAIM_OTHER, /* another machine has it */
 	CLAIM_FAILED,
 };
-/* `failure` is set for CLAIM_FAILED. The callback may free the claim. */
+/* `failure` is set for CLAIM_FAILED, and for CLAIM_OTHER while the claim may be an interrupted one.
+ * The callback may free the claim. */
 typedef void (*claim_fn)(enum claim_outcome outcome, const struct failure *failure, void *userdata);
 struct claim;
 /* Claims the name or the subnet (SUBJECT_MACHINE_NAME, SUBJECT_SUBNET) `token` for a machine. The
@@ -81,5 +92,91 @@ void claim_free(struct claim *claim);
 struct machine_change;
 void machine_serve(struct bus_call *call, void *request, void *userdata);
 void machines_free(struct meshd *meshd);
+
+/* --- guest.c: pure. What an invite permits, in every order of events. */
+
+/* An invite that this machine has issued. Its guest is the machine that has the token:
+ * <state>/guests.json. */
+struct guest {
+	char *invite;
+	char *boot;	      /* id of this machine's boot: another one ends the invite */
+	int64_t expires_usec; /* boot-time clock */
+	char *public_key;     /* in the mesh, base64 */
+	char *bus_key;	      /* lib/nkey.h */
+	char *region;	      /* of the new machine */
+	char *machine;	      /* that was admitted; NULL: none yet */
+	/* The invite admits no machine any more. Until `expires_usec` the guest can still ask, and
+	 * gets the reason. */
+	bool ended;
+};
+struct guests {
+	struct guest *list;
+	size_t n_list;
+};
+DEFINE_MODEL(guests);
+
+enum admit_step {
+	ADMIT_CONSUME,	/* the invite is marked as used, then the machine is admitted */
+	ADMIT_CONTINUE, /* the same machine asks again: an answer was lost */
+	ADMIT_REFUSE,	/* with `failure` */
+};
+/* Whether the request is that of the guest (NULL: this machine has no such invite), for the cluster
+ * with this fingerprint. 0, or a negative errno with `failure`. */
+int guest_check(const struct guest *guest, const char *fingerprint,
+		const struct admit_request *request, struct failure *failure);
+/* After guest_check. `guest` NULL: its keys were removed meanwhile; `record` NULL: the log has
+ * none. `now` is the boot-time clock. */
+enum admit_step guest_admit(const struct guest *guest, const struct invite *record,
+			    const struct admit_request *request, const char *boot, uint64_t now,
+			    struct failure *failure);
+
+enum guest_step {
+	GUEST_KEEP,    /* the invite can be used, or its machine has time to sign in */
+	GUEST_EXPIRE,  /* it was not used: it ends */
+	GUEST_ABANDON, /* its machine has not signed in: its record ends, too */
+	GUEST_DROP,    /* its keys are removed */
+};
+enum guest_step guest_decide(const struct guest *guest, const char *boot, uint64_t now);
+
+/* The peers with the guests (NULL: none), who have no name and no subnet; owned by the caller. */
+struct mesh_peers;
+struct mesh_peers *guest_peers(const struct mesh_peers *peers, const struct guests *guests);
+/* The packet filter's table for guests, as text for libnftables: they reach the store's port on the
+ * address `overlay` and nothing else. Without guests the table is removed. Owned by the caller. */
+char *guest_rules(const char *device, const char *overlay, const struct guests *guests);
+
+/* --- guest-filter.c */
+
+/* Replaces the table. 0, or a negative errno with `failure`. */
+int guest_filter_apply(const char *rules, struct failure *failure);
+
+/* --- admission.c: a new machine's id, name and subnet are claimed, and its record is written. */
+
+/* `failure`, or the record; borrowed. The callback may free the admission. */
+typedef void (*admission_fn)(const struct failure *failure, const struct member *member,
+			     void *userdata);
+struct admission;
+/* `region` NULL: none. An id that another machine has is refused; a name that another machine has
+ * becomes the next free one. Repeated for the same machine and keys, it gives the same record. */
+struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
+				  const char *region, admission_fn fn, void *userdata);
+void admission_free(struct admission *admission);
+
+/* --- invites.c: invite and admit, and the end of every invite. */
+
+/* A machine that was admitted has this time to sign in with its own keys. */
+#define ARRIVAL_USEC (10 * 60 * 1000000ull)
+/* How long the guest of an ended invite can ask for the reason. */
+#define ENDED_USEC (10 * 60 * 1000000ull)
+
+struct inviting;
+void invite_serve(struct bus_call *call, void *request, void *userdata);
+void admit_serve(struct bus_call *call, void *request, void *userdata);
+/* The guests who may connect to this machine: NULL while there are none, or while the packet filter
+ * does not restrict them. Borrowed. */
+const struct guests *invites_guests(const struct meshd *meshd);
+/* 0, or negative errno after logging why. */
+int invites_start(struct meshd *meshd);
+void invites_free(struct meshd *meshd);
 
 #endif

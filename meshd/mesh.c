@@ -34,17 +34,20 @@ static int apply(struct mesh *mesh, struct links *links, struct wireguard_device
 {
 	_cleanup_(wireguard_device_clear) struct wireguard_device device = { .port = 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct guests *guests = invites_guests(mesh->meshd);
+	_cleanup_(mesh_peers_freep) struct mesh_peers *all =
+		mesh->peers && guests ? guest_peers(mesh->peers, guests) : NULL;
+	const struct mesh_peers *peers = all ? all : mesh->peers;
 	struct prefix overlay;
 	const struct device_wanted wanted = {
 		.device = &device,
-		.peers = mesh->peers,
+		.peers = peers,
 		.overlay = &overlay,
 	};
 	int r;
 
 	overlay_prefix(mesh, &overlay);
-	mesh_device(mesh->peers, &mesh->private_key, (int)mesh->meshd->config->wireguard_port,
-		    &device);
+	mesh_device(peers, &mesh->private_key, (int)mesh->meshd->config->wireguard_port, &device);
 	observe_endpoints(mesh, &device);
 	r = device_apply(&mesh->device, &wanted, links, actual, &failure);
 	report(mesh, &failure);
@@ -87,6 +90,18 @@ static void find_endpoints(struct mesh *mesh, const struct links *links)
 	timer_arm_within(mesh->reflexive_timer, MESH_REFLEXIVE_FIRST_USEC);
 }
 
+static void report_overlaps(struct mesh *mesh, const struct links *links)
+{
+	char *overlaps = mesh_overlaps(mesh->peers, links);
+
+	if (overlaps && !streq(overlaps, mesh->overlaps))
+		log_warning("cannot route to the containers of %s: this machine's own network has "
+			    "these addresses; change `subnet` on the other machine",
+			    overlaps);
+	free(mesh->overlaps);
+	mesh->overlaps = overlaps;
+}
+
 static void check(void *userdata)
 {
 	struct mesh *mesh = userdata;
@@ -97,8 +112,10 @@ static void check(void *userdata)
 		_cleanup_(links_clear) struct links links = { .device = NULL };
 		int r = apply(mesh, &links, &actual);
 
-		if (links.n_links)
+		if (links.n_links) {
 			find_endpoints(mesh, &links);
+			report_overlaps(mesh, &links);
+		}
 		if (r < 0 || !observe_device(mesh, &actual))
 			break;
 	}
@@ -154,6 +171,12 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 			machine_facts_free(map_put(&mesh->facts, machine, object));
 		else if (!data)
 			machine_facts_free(map_remove(&mesh->facts, machine));
+	} else if (subject_match(SUBJECT_SUBNET, subject, &machine, NULL)) {
+		object = data ? decode(&machine_claim_schema, subject, data, size) : NULL;
+		if (object)
+			free(map_put(&mesh->claims, machine,
+				     steal(((struct machine_claim *)object)->machine)));
+		machine_claim_free(object);
 	}
 }
 
@@ -162,22 +185,30 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
 	struct mesh *mesh = userdata;
+	const struct member *self = map_get(&mesh->members, mesh->meshd->machine);
 
+	/* The others cut a removed machine off: it may not be able to read its record later. */
+	if (self && self->life_cycle == MACHINE_REMOVED)
+		records_removed(mesh->meshd, self);
 	mesh->changed = true;
 	bootstrap_poll_within(mesh->meshd, 0);
 }
 
 static void report_refused(struct mesh *mesh, char **refused)
 {
-	char *text = strv_join(refused, "; ");
+	_cleanup_free_ char *text = strv_join(refused, "; ");
 
-	if (*text && !streq(text, mesh->refused))
-		log_warning("cannot add machines to the mesh: %s; on each of them, remove "
-			    "wireguard.key or change `subnet`, and restart ployz.target",
+	strv_free(refused);
+	if (streq(text, mesh->refused))
+		return;
+	if (*text)
+		log_warning("cannot use member records for the mesh: %s; `ployzctl events` shows "
+			    "who has written them; a new machine gets another key or subnet if "
+			    "you remove wireguard.key or change `subnet` there and restart "
+			    "ployz.target",
 			    text);
 	free(mesh->refused);
-	mesh->refused = text;
-	strv_free(refused);
+	mesh->refused = steal(text);
 }
 
 void mesh_judged(struct mesh *mesh)
@@ -190,6 +221,8 @@ void mesh_judged(struct mesh *mesh)
 	mesh->changed = false;
 	peers = mesh_peers_make(&mesh->members, &mesh->facts, mesh->meshd->machine, mesh->peers,
 				&refused);
+	if (peers)
+		mesh_peers_check(peers, &mesh->claims, mesh->peers, &refused);
 	report_refused(mesh, refused);
 	if (!peers)
 		return;
@@ -204,7 +237,9 @@ static void follow(struct mesh *mesh)
 	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *machines = subject_filter(SUBJECT_MACHINE_FACTS);
-	const char *const intent[] = { members, NULL }, *const facts[] = { machines, NULL };
+	_cleanup_free_ char *subnets = subject_filter(SUBJECT_SUBNET);
+	const char *const intent[] = { members, subnets, NULL }, *const facts[] = { machines,
+										    NULL };
 	const struct projection_options options = {
 		.machine = mesh->meshd->machine,
 		.intent = intent,
@@ -338,6 +373,7 @@ void mesh_free(struct mesh *mesh)
 	timer_free(mesh->check);
 	map_clear(&mesh->members, free_member);
 	map_clear(&mesh->facts, free_facts);
+	map_clear(&mesh->claims, free);
 	device_clear(&mesh->device);
 	mesh_peers_free(mesh->peers);
 	wireguard_key_clear(&mesh->private_key);
@@ -348,6 +384,7 @@ void mesh_free(struct mesh *mesh)
 	free(mesh->overlay);
 	free(mesh->written);
 	free(mesh->refused);
+	free(mesh->overlaps);
 	free(mesh);
 }
 

@@ -160,6 +160,7 @@ struct local_link {
 struct local_address {
 	int link;
 	struct prefix prefix;
+	int network; /* bits of its network */
 	bool lasting; /* not temporary, deprecated, or still being checked */
 };
 struct mesh_route {
@@ -208,22 +209,34 @@ struct mesh_peer {
 	char *subnet;	  /* of its containers, or NULL */
 	char **endpoints; /* as the machine reports them */
 	char *endpoint;	  /* the last that worked, or the one that is tried now; NULL: none yet */
+	char *bus_key;	  /* with which its local bus signs in at the store, or NULL */
+	bool seat;	  /* it has a store seat */
 };
 /* <state>/peers.json: what --prepare needs to bring the mesh up before there is a bus. */
 struct mesh_peers {
 	char *subnet; /* of this machine's containers, or NULL */
+	bool seat;    /* this machine has a store seat */
 	struct mesh_peer *peers;
 	size_t n_peers;
 };
 DEFINE_MODEL(mesh_peers);
 struct mesh_peer *mesh_peers_find(const struct mesh_peers *peers, const char *machine);
+/* Whether a store runs on this machine. `peers` NULL: it has not joined another one. */
+bool mesh_has_store(const struct mesh_peers *peers);
+/* host:port where the stores of the other machines accept leaf links; owned by the caller. */
+char **mesh_stores(const struct mesh_peers *peers);
 /* From the member records and facts of all machines (maps of machine ids to struct member and
  * struct machine_facts); endpoints that work are taken over from `last`. Two machines never have
  * the same overlay address or subnet: the one that is not in `last`, or else the later one, is left
- * out and named in `ret_refused` (owned by the caller). NULL: this machine has no record yet. */
+ * out and named in `ret_refused` (owned by the caller). The machines with a store are those of
+ * `last`, with the same keys. NULL: this machine has no record yet. */
 struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *facts,
 				   const char *machine, const struct mesh_peers *last,
 				   char ***ret_refused);
+/* Leaves out the machines that are not in `last` and have a subnet that another machine has claimed
+ * (`claims`: tokens of lib/subjects.def to machine ids), and names them in `refused`. */
+void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
+		      const struct mesh_peers *last, char ***refused);
 /* The device that these peers need; wireguard_device_clear frees it. */
 void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *private_key, int port,
 		 struct wireguard_device *ret);
@@ -231,6 +244,9 @@ void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *pri
  * source, and are omitted until a link has it. The number; *ret is owned by the caller. */
 size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 		   struct mesh_route **ret);
+/* The machines whose subnets are in a network of this machine, as text; NULL: none. They get no
+ * route, which would take packets from that network. */
+char *mesh_overlaps(const struct mesh_peers *peers, const struct links *links);
 /* Whether `routes` has exactly this one. */
 bool mesh_has_route(const struct mesh_route *routes, size_t count, const struct mesh_route *route);
 
@@ -283,6 +299,9 @@ bool reach_due(const struct reach_state *reach, uint64_t now);
 bool reach_answered(struct reach_state *reach, uint64_t asked, uint64_t now);
 /* Whether it has become unreachable. `late`: how long this process has not run before. */
 bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late);
+/* Microseconds since its last answer or, without one, since this process asks; 0: it is reachable.
+ */
+uint64_t reach_silent(const struct reach_state *reach, uint64_t now);
 
 /* --- echo.c: ICMPv6 echoes over the overlay, which the kernels answer. */
 
@@ -340,7 +359,9 @@ struct mesh {
 
 	struct projection *projection;
 	struct map members, facts; /* machine → struct member, struct machine_facts */
+	struct map claims;	   /* `10-101-7` → the machine that has claimed this subnet */
 	bool changed;		   /* since the store was judged last */
+	char *overlaps;		   /* of mesh_overlaps, as reported; NULL: none */
 	char *refused;		   /* members that were left out, as reported; NULL: none */
 
 	struct timer *check;

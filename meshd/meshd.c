@@ -1,6 +1,7 @@
 /* meshd: options, run() and main. */
 #include "meshd/meshd.h"
 
+#include <signal.h>
 #include <sys/sysinfo.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -13,6 +14,9 @@ static const struct config_row rows[] = {
 	  "write identity, credentials and the servers' configuration, and exit", 0, 0 },
 	{ "mesh", CONFIG_BOOL, offsetof(struct meshd_config, mesh), NULL, NULL,
 	  "bring up the device of the mesh, which --prepare does too, and exit", 0, 0 },
+	{ "join", CONFIG_BOOL, offsetof(struct meshd_config, join), NULL, NULL,
+	  "make this machine a member of the cluster whose token is read from stdin, and exit", 0,
+	  0 },
 	{ "init", CONFIG_STRING, offsetof(struct meshd_config, init), NULL, "NAME",
 	  "with --prepare: request the creation of the store of cluster NAME", 0, 0 },
 	{ "operator", CONFIG_STRING, offsetof(struct meshd_config, operator_), NULL, "NAME",
@@ -22,7 +26,7 @@ static const struct config_row rows[] = {
 	{ "region", CONFIG_STRING, offsetof(struct meshd_config, region), "default", "REGION",
 	  "region of this machine, if it has no member record yet", 0, 0 },
 	{ "leaf-listen", CONFIG_STRING, offsetof(struct meshd_config, leaf_listen), "127.0.0.1:423",
-	  "ADDRESS:PORT", "where the store accepts leaf links", 0, 0 },
+	  "ADDRESS:PORT", "where the store accepts leaf links if this machine has no mesh", 0, 0 },
 	{ "store-listen", CONFIG_STRING, offsetof(struct meshd_config, store_listen),
 	  "127.0.0.1:424", "ADDRESS:PORT", "where the store accepts its administrator; on loopback",
 	  0, 0 },
@@ -38,6 +42,11 @@ static const struct config_row rows[] = {
 	  0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct meshd_config, wireguard), "none", "KIND",
 	  "device of the mesh: auto, kernel, userspace, or none", 0, 0 },
+	{ "choose", CONFIG_STRING, offsetof(struct meshd_config, choose), NULL, "KIND",
+	  "with --init or --join: --wireguard, if the file does not set it; it is written there", 0,
+	  0 },
+	{ "no-device", CONFIG_BOOL, offsetof(struct meshd_config, no_device), NULL, NULL,
+	  "with --prepare: leave the device of the mesh to --mesh", 0, 0 },
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct meshd_config, wireguard_device),
 	  "ployz-mesh", "NAME", "name of this device", 0, 0 },
 	{ "wireguard-port", CONFIG_INT, offsetof(struct meshd_config, wireguard_port), "51820",
@@ -45,6 +54,8 @@ static const struct config_row rows[] = {
 	{ "needs-userspace", CONFIG_BOOL, offsetof(struct meshd_config, needs_userspace), NULL,
 	  NULL, "exit with 0 if the device of the mesh needs a userspace program, with 1 if not", 0,
 	  0 },
+	{ "run-userspace", CONFIG_BOOL, offsetof(struct meshd_config, run_userspace), NULL, NULL,
+	  "run wireguard-go, which makes the device of the mesh, in place of meshd", 0, 0 },
 	CONFIG_END,
 };
 
@@ -79,12 +90,15 @@ void meshd_free(struct meshd *meshd)
 {
 	if (!meshd)
 		return;
+	store_users_free(meshd->store_users);
 	mesh_free(meshd->mesh);
 	usage_free(meshd);
 	compact_free(meshd);
 	accept_free(meshd);
 	operators_free(meshd);
 	machines_free(meshd);
+	invites_free(meshd);
+	map_clear(&meshd->claims_seen, free);
 	bootstrap_free(meshd);
 	free(meshd->name);
 	free(meshd->arch);
@@ -96,9 +110,13 @@ void meshd_free(struct meshd *meshd)
 static int read_state(struct meshd *meshd)
 {
 	const char *state = meshd->config->daemon.state;
+	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r = marker_read(state, &meshd->marker, &failure);
+	int r = mesh_peers_read(state, &peers, &failure);
 
+	meshd->has_store = r >= 0 && mesh_has_store(peers);
+	if (r >= 0)
+		r = marker_read(state, &meshd->marker, &failure);
 	if (r >= 0)
 		r = facts_note_read(state, &meshd->note, &failure);
 	if (r < 0)
@@ -110,10 +128,8 @@ static int read_state(struct meshd *meshd)
  * not prevent the machine's start: the other daemons then use the local mirrors. */
 static int bootstrap(struct meshd *meshd)
 {
-	int r = read_state(meshd);
+	int r = 0;
 
-	if (r < 0)
-		return r;
 	bootstrap_start(meshd);
 	while (r >= 0 && !meshd->settled && sd_event_get_state(meshd->loop) < SD_EVENT_EXITING)
 		r = sd_event_run(meshd->loop, UINT64_MAX);
@@ -124,6 +140,34 @@ static bool needs_userspace(const struct meshd_config *config)
 {
 	return device_needs_userspace((enum wireguard_mode)wireguard_mode_parse(config->wireguard),
 				      config->wireguard_device);
+}
+
+/* Returns only after a failure. The program gets the signals that loop_new has blocked. */
+static int run_userspace(const struct meshd_config *config)
+{
+	sigset_t none;
+
+	sigemptyset(&none);
+	sigprocmask(SIG_SETMASK, &none, NULL);
+	signal(SIGPIPE, SIG_DFL);
+	execlp("wireguard-go", "wireguard-go", "-f", config->wireguard_device, (char *)NULL);
+	return log_errno(LOG_ERR, errno, "cannot run wireguard-go for %s; install it",
+			 config->wireguard_device);
+}
+
+/* With --init, the file is changed only when everything else is prepared. */
+static int prepare(struct meshd_config *config)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r = config->init ? choice_make(config) : 0;
+
+	if (r >= 0)
+		r = meshd_prepare(config);
+	if (r >= 0 && config->init)
+		r = choice_record(config, &failure);
+	if (failure_is_set(&failure))
+		log_failure(&failure);
+	return r;
 }
 
 static int run(int argc, char **argv)
@@ -143,6 +187,7 @@ static int run(int argc, char **argv)
 			  config.subnet);
 		return -EINVAL;
 	}
+	choice_begin(&config);
 	if (wireguard_mode_parse(config.wireguard) < 0) {
 		log_error("cannot use wireguard '%s': it is not auto, kernel, userspace or none",
 			  config.wireguard);
@@ -150,6 +195,8 @@ static int run(int argc, char **argv)
 	}
 	if (config.needs_userspace)
 		return needs_userspace(&config) ? 0 : -ENOTSUP;
+	if (config.run_userspace)
+		return run_userspace(&config);
 	if (config.init && !config.prepare) {
 		log_error("cannot initialise cluster %s: --init needs --prepare; run `ployzctl "
 			  "init %s`",
@@ -157,13 +204,21 @@ static int run(int argc, char **argv)
 		return -EINVAL;
 	}
 	if (config.prepare || config.mesh)
-		return config.prepare ? meshd_prepare(&config) : mesh_prepare(&config);
+		return config.prepare ? prepare(&config) : mesh_prepare(&config);
+	if (config.join)
+		return meshd_join(daemon, &config);
 	r = daemon_open_bus(daemon);
 	if (r <= 0)
 		return r;
 	meshd = meshd_new(daemon, &config);
 	meshd->pool = pool;
-	r = mesh_new(meshd, &meshd->mesh);
+	r = read_state(meshd);
+	if (r >= 0)
+		r = invites_start(meshd);
+	if (r >= 0)
+		r = mesh_new(meshd, &meshd->mesh);
+	if (r >= 0)
+		r = store_users_new(meshd, &meshd->store_users);
 	if (r >= 0)
 		r = meshd_serve(meshd);
 	if (r >= 0)
@@ -175,5 +230,7 @@ static int run(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-	return run(argc, argv) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	int r = run(argc, argv);
+
+	return r < 0 ? EXIT_FAILURE : r;
 }

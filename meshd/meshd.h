@@ -10,6 +10,8 @@
 
 #include "lib/cas.h"
 #include "lib/streams.h"
+#include "meshd/join.h"
+#include "meshd/leaves.h"
 #include "meshd/members.h"
 #include "meshd/mesh.h"
 
@@ -65,20 +67,24 @@ struct meshd_config {
 	struct daemon_config daemon;
 	bool mesh;	 /* bring up the device of the mesh, and exit */
 	bool prepare;	 /* write identity, credentials and the servers' configuration, and exit */
+	bool join;	 /* join the cluster whose token is on stdin, and exit */
 	char *init;	 /* with prepare: request the bootstrap of this cluster; NULL: no */
 	char *operator_; /* with init: name of the first operator */
 	char *name;	 /* of a machine without a member record; NULL: the host's */
 	char *region;	 /* of a machine without a member record */
-	char *leaf_listen;  /* address:port where the store accepts leaf links */
+	char *leaf_listen;  /* address:port where the store accepts leaf links without a mesh */
 	char *store_listen; /* address:port on loopback, for its administrator */
 	char *bus_data;	    /* the local bus's JetStream directory */
 	char *store_data;   /* the store's */
 	char *nats_server;  /* the program */
 	char *subnet;	    /* 10.B.0.0/16: one /24 of it is claimed; 10.B.N.0/24: this one */
 	char *wireguard;    /* auto, kernel, userspace; none: this machine has no mesh */
+	char *choose;	/* with init and join: `wireguard`, to be written to a file without it */
+	bool no_device; /* with prepare: leave the device of the mesh to --mesh */
 	char *wireguard_device;
 	int64_t wireguard_port;
 	bool needs_userspace; /* only report whether a userspace program has to make the device */
+	bool run_userspace;   /* become that program */
 };
 
 /* --- permissions.c: pure. What each user may publish and subscribe to. */
@@ -94,6 +100,10 @@ extern const char *const permission_users[];
 void permissions_local(const char *user, const char *machine, struct permissions *ret);
 /* What the store lets a machine's leaf link do: the sum of its users', bound to this machine. */
 void permissions_leaf(const char *machine, struct permissions *ret);
+/* What it lets the guest of an invite do that this machine has issued: ask to be admitted. The
+ * guest's nats-server has the invite's id as its name, and one user. */
+#define GUEST_USER "meshd"
+void permissions_guest(const char *machine, const char *invite, struct permissions *ret);
 /* The store's administrator, a user of the store that only the meshd beside it has: it creates and
  * updates the store's streams, and can do nothing else. */
 #define USER_ADMIN "admin"
@@ -108,9 +118,9 @@ struct render_user {
 	char *public_key; /* of the users that open secrets; not rendered */
 };
 struct render_member { /* one store of the quorum */
-	char *machine;
-	char *route; /* host:port of its cluster listener; NULL while the store stands alone */
-	char *leaf;  /* host:port where it accepts leaf links */
+	const char *machine;
+	const char *route; /* host:port of its cluster listener; NULL while the store is alone */
+	const char *leaf;  /* host:port where it accepts leaf links */
 };
 struct render_bus {
 	const char *machine;
@@ -118,9 +128,8 @@ struct render_bus {
 	const char *data;   /* JetStream's directory */
 	const struct render_user *users;
 	size_t n_users;
-	const struct render_member *stores; /* every store that the leaf link may use */
-	size_t n_stores;
-	const char *leaf_password; /* the machine's own, as the store knows it */
+	char *const *stores; /* host:port of every store that the leaf link may use */
+	const char *seed;    /* with which it signs in there */
 };
 struct render_store {
 	const char *machine; /* where this store runs */
@@ -130,12 +139,14 @@ struct render_store {
 	int64_t generation; /* of the store migration: names the cluster */
 	const struct render_member *members;
 	size_t n_members;
-	const struct render_user *machines; /* whose leaf links are accepted */
-	size_t n_machines;
+	const struct leaves *leaves; /* who may connect */
 };
 /* nats-server's configuration as text, owned by the caller. */
 char *render_bus(const struct render_bus *bus);
 char *render_store(const struct render_store *store);
+/* The same of the temporary server with which a machine asks to be admitted: it has one user, and
+ * no JetStream. */
+char *render_guest(const struct render_bus *bus);
 
 /* --- plan.c: pure. Names, subnets, and whether a record has to be written. */
 
@@ -169,6 +180,8 @@ struct plan_machine {
 	const char *version;
 	const char *agentd_key, *operator_key;
 	const char *public_key, *overlay; /* in the mesh; NULL: there is none */
+	const char *bus_key;
+	bool seat; /* of a machine without a member record */
 	char *const *endpoints;
 	int64_t cpus;
 	uint64_t memory;    /* bytes */
@@ -187,8 +200,9 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 /* --- identity.c: who this machine is; its files. */
 
 struct identity {
-	char *machine; /* id */
-	char *leaf_password;
+	char *machine;		   /* id */
+	char *bus_seed, *bus_key;  /* with which its local bus signs in at the store: lib/nkey.h */
+	char *overlay;		   /* its address in a mesh */
 	char *admin_password;	   /* of the store's administrator */
 	struct render_user *users; /* of the local bus, in the order of permission_users */
 	size_t n_users;
@@ -197,10 +211,14 @@ struct identity {
  * The directory gets mode 0700, files 0600. 0 or negative errno after having logged why. */
 int identity_open(const char *directory, struct identity *ret);
 void identity_clear(struct identity *identity);
-/* The keys that secrets are sealed to, as the last --prepare has written them. */
+/* The password of the store's administrator; owned by the caller, freed with secret_text_free. NULL
+ * after having logged why. */
+char *identity_admin_password(const char *directory);
+/* The keys that secrets are sealed to and that of the local bus, as the last --prepare has written
+ * them. */
 #define PUBLIC_KEYS "public-keys"
 struct public_keys {
-	char *agentd, *operator_; /* NULL: not known, which was logged */
+	char *agentd, *operator_, *bus; /* NULL: not known, which was logged */
 };
 void identity_public_keys(const char *directory, struct public_keys *ret);
 void identity_public_keys_clear(struct public_keys *keys);
@@ -265,6 +283,11 @@ int init_request_make(const char *state, const char *name);
 /* <state>/peers.json: the other machines of the mesh; *ret NULL: the file does not exist. */
 int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure);
 int mesh_peers_write(const char *state, const struct mesh_peers *peers);
+/* <state>/guests.json, for members.h. */
+int guests_read(const char *state, struct guests **ret, struct failure *failure);
+int guests_write(const char *state, const struct guests *guests);
+/* The files of a machine that was admitted: both, or after a negative errno none. */
+int joined_write(const char *state, const struct mesh_peers *peers, const struct marker *marker);
 /* The record of this machine's first operator; *ret NULL: there is none. */
 int first_operator_read(const char *state, struct operator_record **ret, struct failure *failure);
 int first_operator_write(const char *state, const struct operator_record *record);
@@ -502,6 +525,7 @@ struct meshd {
 	struct public_keys keys;
 	int64_t cpus;
 	uint64_t memory; /* bytes */
+	bool has_store;	 /* a store runs on this machine */
 
 	/* bootstrap.c */
 	struct marker *marker;	      /* as written; NULL: none */
@@ -554,7 +578,7 @@ struct meshd {
 	/* watch.c */
 	bool alarmed[STREAMS_COUNT];	  /* reported */
 	bool mirrors_unanswered;	  /* reported */
-	struct watched_server servers[2]; /* the store, the local bus */
+	struct watched_server servers[2]; /* the store (all 0: it is elsewhere), the local bus */
 	uint64_t servers_polled;	  /* boot time of the last poll */
 
 	/* usage.c, compact.c, accept.c */
@@ -563,7 +587,8 @@ struct meshd {
 	int64_t mirror_excess[STREAMS_COUNT]; /* entries beyond the store's, when last measured */
 	struct accepting *accepting;
 
-	struct mesh *mesh; /* NULL: none */
+	struct mesh *mesh;		 /* NULL: none */
+	struct store_users *store_users; /* NULL: this machine has no store */
 
 	/* operators.c */
 	struct operator_record *first_operator; /* NULL: none was made here */
@@ -571,6 +596,10 @@ struct meshd {
 
 	/* machines.c */
 	LIST_HEAD(, machine_change) machine_changes;
+
+	struct inviting *inviting; /* invites.c */
+	/* claim.c */
+	struct map claims_seen; /* name → struct claim_seen: no record has followed the claim */
 };
 
 struct meshd *meshd_new(struct daemon *daemon, const struct meshd_config *config);
@@ -593,6 +622,9 @@ void bootstrap_retry(struct meshd *meshd, const char *what, const struct failure
 int bootstrap_mark(struct meshd *meshd, const struct poll *poll);
 /* Refuses a store verb while the store is not good. 0, or -1 × errno with `failure`. */
 int bootstrap_require_good(const struct meshd *meshd, struct failure *failure);
+/* Refuses a change of the store's streams on a machine without a store. 0, or -1 × errno with
+ * `failure`. */
+int bootstrap_require_store(const struct meshd *meshd, struct failure *failure);
 
 /* records.c */
 /* This machine's facts have changed, and are written when the store is good. */
@@ -602,6 +634,9 @@ void records_stop(struct meshd *meshd);
 /* Whether the last entry of this machine's facts is still its own, and what operators have changed
  * of its member record. */
 void records_check(struct meshd *meshd);
+/* An operator has removed this machine, as `member` shows: it stops writing records. Reported once.
+ */
+void records_removed(struct meshd *meshd, const struct member *member);
 void records_free(struct meshd *meshd);
 
 /* watch.c: reports the results of a poll in log and status. */

@@ -269,6 +269,7 @@ static void add_view(struct peer_list *list, const struct contact *contact)
 	view->handshake = contact->handshake ? time_format(contact->handshake) : NULL;
 	view->reachable = contact->reach.reachable;
 	view->rtt_usec = (int64_t)contact->reach.rtt_usec;
+	view->silent_usec = (int64_t)reach_silent(&contact->reach, boot_now_usec());
 	view->received = contact->received;
 	view->sent = contact->sent;
 }

@@ -1,5 +1,6 @@
 /* Peers (pure): the other machines of the mesh, from their member records and facts, and the device
  * and routes that follow from them. */
+#include "meshd/leaves.h"
 #include "meshd/mesh.h"
 
 #define ENDPOINTS_READ_MAX 32 /* of one machine */
@@ -13,6 +14,8 @@ static const struct codec_field mesh_peer_fields[] = {
 	FIELD(struct mesh_peer, subnet, CODEC_STRING),
 	FIELD(struct mesh_peer, endpoints, CODEC_STRV),
 	FIELD(struct mesh_peer, endpoint, CODEC_STRING),
+	FIELD(struct mesh_peer, bus_key, CODEC_STRING),
+	FIELD(struct mesh_peer, seat, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 static const struct codec_schema mesh_peer_schema = {
@@ -23,6 +26,7 @@ static const struct codec_schema mesh_peer_schema = {
 
 static const struct codec_field mesh_peers_fields[] = {
 	FIELD(struct mesh_peers, subnet, CODEC_STRING),
+	FIELD(struct mesh_peers, seat, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_LIST(struct mesh_peers, peers, n_peers, CODEC_LIST, &mesh_peer_schema),
 	FIELD_END,
 };
@@ -38,6 +42,28 @@ struct mesh_peer *mesh_peers_find(const struct mesh_peers *peers, const char *ma
 		if (streq(peers->peers[i].machine, machine))
 			return &peers->peers[i];
 	return NULL;
+}
+
+bool mesh_has_store(const struct mesh_peers *peers)
+{
+	return !peers || peers->seat;
+}
+
+char **mesh_stores(const struct mesh_peers *peers)
+{
+	char **stores = NULL;
+
+	for (size_t i = 0; peers && i < peers->n_peers; i++) {
+		_cleanup_free_ char *overlay = NULL;
+		struct wireguard_key key;
+
+		if (!peers->peers[i].seat ||
+		    wireguard_key_parse(peers->peers[i].public_key, &key) < 0)
+			continue;
+		overlay = overlay_text(&key);
+		strv_push(&stores, xasprintf("[%s]:%d", overlay, STORE_PORT));
+	}
+	return stores;
 }
 
 /* --- from the log */
@@ -97,6 +123,7 @@ static void add_peer(struct mesh_peers *peers, const struct member *member,
 	peer->name = xstrdup(member->name);
 	peer->public_key = xstrdup(member->public_key);
 	peer->subnet = is_subnet(member->subnet) ? xstrdup(member->subnet) : NULL;
+	peer->bus_key = nkey_valid(member->bus_key) ? xstrdup(member->bus_key) : NULL;
 	for (char **at = facts ? facts->endpoints : NULL;
 	     at && *at && strv_count(peer->endpoints) < ENDPOINTS_READ_MAX; at++)
 		strv_push(&peer->endpoints, xstrdup(*at));
@@ -137,7 +164,7 @@ static void add_peers(struct mesh_peers *peers, const struct source *source, boo
 		const char *what;
 
 		if (member == source->self || !is_in_mesh(member) ||
-		    was_peer(member, source->last) != known)
+		    was_peer(member, source->last) != known || mesh_peers_find(peers, member->id))
 			continue;
 		what = taken(peers, source->self, member);
 		if (what)
@@ -146,6 +173,37 @@ static void add_peers(struct mesh_peers *peers, const struct source *source, boo
 		else
 			add_peer(peers, member, map_get(source->facts, member->id),
 				 mesh_peers_find(source->last, member->id));
+	}
+}
+
+/* Every machine can write member records, and the one with the store is what all others rely on: it
+ * stays as it was when this machine joined, whatever its record says. It cannot be removed, and
+ * with another key it would reach nobody. */
+static void keep_stores(struct mesh_peers *peers, const struct source *source, char ***refused)
+{
+	for (size_t i = 0; source->last && i < source->last->n_peers; i++) {
+		const struct mesh_peer *last = &source->last->peers[i];
+		const struct member *member = map_get(source->members, last->machine);
+
+		if (!last->seat || (member && is_in_mesh(member) && was_peer(member, source->last)))
+			continue;
+		codec_copy_into(&mesh_peer_schema, array_add(peers->peers, peers->n_peers), last);
+		strv_push(refused, xasprintf("%s: it has the store, and cannot be removed or get "
+					     "another key",
+					     last->machine));
+	}
+}
+
+/* No later record makes a machine one with the store. */
+static void mark_stores(struct mesh_peers *peers, const struct source *source)
+{
+	peers->seat = source->last ? source->last->seat : source->self->seat;
+	for (size_t i = 0; i < peers->n_peers; i++) {
+		struct mesh_peer *peer = &peers->peers[i];
+		const struct mesh_peer *last = mesh_peers_find(source->last, peer->machine);
+		const struct member *member = map_get(source->members, peer->machine);
+
+		peer->seat = source->last ? last && last->seat : member->seat;
 	}
 }
 
@@ -162,11 +220,46 @@ struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *
 	peers = codec_new(&mesh_peers_schema);
 	peers->subnet = is_subnet(source.self->subnet) ? xstrdup(source.self->subnet) : NULL;
 	/* A new record never takes the place of a machine that is in the mesh. */
+	keep_stores(peers, &source, ret_refused);
 	add_peers(peers, &source, true, ret_refused);
 	add_peers(peers, &source, false, ret_refused);
+	mark_stores(peers, &source);
 	if (peers->n_peers)
 		qsort(peers->peers, peers->n_peers, sizeof(*peers->peers), by_machine);
 	return peers;
+}
+
+static bool is_claimed_by_other(const struct mesh_peer *peer, const struct map *claims)
+{
+	_cleanup_free_ char *token = NULL;
+	const char *claimant;
+	struct prefix subnet;
+
+	if (!peer->subnet || prefix_parse(peer->subnet, &subnet) < 0)
+		return false;
+	token = xasprintf("%d-%d-%d", subnet.bytes[0], subnet.bytes[1], subnet.bytes[2]);
+	claimant = map_get(claims, token);
+	return claimant && !streq(claimant, peer->machine);
+}
+
+void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
+		      const struct mesh_peers *last, char ***refused)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < peers->n_peers; i++) {
+		struct mesh_peer *peer = &peers->peers[i];
+
+		/* A later claim never puts a machine out of the mesh. */
+		if (!is_claimed_by_other(peer, claims) || mesh_peers_find(last, peer->machine)) {
+			peers->peers[kept++] = *peer;
+			continue;
+		}
+		strv_push(refused,
+			  xasprintf("%s: another machine has claimed its subnet", peer->machine));
+		codec_clear(&mesh_peer_schema, peer);
+	}
+	peers->n_peers = kept;
 }
 
 /* --- what follows */
@@ -213,6 +306,44 @@ static bool find_source(const struct mesh_peers *peers, const struct links *link
 	return false;
 }
 
+static uint32_t network_of(const struct prefix *prefix, int bits)
+{
+	uint32_t word;
+
+	memcpy(&word, prefix->bytes, sizeof(word));
+	return bits > 0 ? be32toh(word) >> (32 - bits) : 0;
+}
+
+/* The subnet of another machine's containers. False: it has none, or this machine is in that
+ * network itself. */
+static bool find_subnet(const struct mesh_peer *peer, const struct links *links, struct prefix *ret)
+{
+	if (!peer->subnet || prefix_parse(peer->subnet, ret) < 0)
+		return false;
+	for (size_t i = 0; i < links->n_addresses; i++) {
+		const struct local_address *own = &links->addresses[i];
+		int bits = MIN2(own->network, ret->bits);
+
+		if (own->prefix.family == AF_INET && bits > 0 &&
+		    !(links->device && own->link == links->device->index) &&
+		    network_of(&own->prefix, bits) == network_of(ret, bits))
+			return false;
+	}
+	return true;
+}
+
+char *mesh_overlaps(const struct mesh_peers *peers, const struct links *links)
+{
+	struct strbuf text = STRBUF_INIT;
+	struct prefix subnet;
+
+	for (size_t i = 0; peers && i < peers->n_peers; i++)
+		if (peers->peers[i].subnet && !find_subnet(&peers->peers[i], links, &subnet))
+			strbuf_printf(&text, "%s%s (%s)", text.size ? ", " : "",
+				      peers->peers[i].machine, peers->peers[i].subnet);
+	return text.size ? strbuf_steal(&text) : NULL;
+}
+
 size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 		   struct mesh_route **ret)
 {
@@ -228,7 +359,7 @@ size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 		if (wireguard_key_parse(peer->public_key, &key) < 0)
 			continue;
 		overlay_of(&key, &array_add(routes, count)->to);
-		if (containers && peer->subnet && prefix_parse(peer->subnet, &subnet) == 0)
+		if (containers && find_subnet(peer, links, &subnet))
 			*array_add(routes, count) =
 				(struct mesh_route){ .to = subnet, .source = source };
 	}

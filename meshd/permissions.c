@@ -222,7 +222,7 @@ void permissions_local(const char *name, const char *machine, struct permissions
 		add_answering(&ret->publish, name);
 	}
 	if (user->tracks)
-		add(&ret->subscribe, subject_filter(SUBJECT_PROGRESS));
+		add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	if (user->observes)
 		add(&ret->subscribe, subject_make(SUBJECT_REACH, machine, NULL));
 	if (streq(name, subjects[SUBJECT_REACH].owner))
@@ -249,7 +249,7 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	/* nats-server tells the leaf of a stream's subscription only if it finds a permitted
 	 * subject below it, and it does not find one that ends with two wildcards. */
 	add(&ret->publish, subject_to_store(STATUS_ALL));
-	add(&ret->subscribe, subject_filter(SUBJECT_PROGRESS));
+	add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	add(&ret->subscribe, xasprintf("_INBOX.*.%s.>", machine));
 	/* A local mirror: nats-server creates its consumer with a reply to the one, and is sent the
 	 * entries on the other. */
@@ -259,6 +259,13 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 				streams_rows[i].name);
 	add(&ret->subscribe, xstrdup("$JSC.R.>"));
 	add(&ret->subscribe, xstrdup("$JS.M.>"));
+}
+
+void permissions_guest(const char *machine, const char *invite, struct permissions *ret)
+{
+	*ret = (struct permissions){ NULL, NULL };
+	add(&ret->publish, subject_make(SUBJECT_ADMIT, machine, NULL));
+	add(&ret->subscribe, xasprintf("_INBOX." GUEST_USER ".%s.>", invite));
 }
 
 /* It signs in to the store itself, which maps its own domain's subjects, as above. */

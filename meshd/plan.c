@@ -176,12 +176,18 @@ struct member *plan_member(const struct member *actual, const struct plan_machin
 		replace(&wanted->region, machine->region);
 		replace(&wanted->since, machine->now);
 		wanted->life_cycle = MACHINE_ACTIVE;
-		wanted->seat = true;
+		wanted->seat = machine->seat;
 		strbuf_puts(&why, "first record");
+	}
+	/* It was admitted by another machine, and has reached the store with its own keys. */
+	if (wanted->life_cycle == MACHINE_JOINING) {
+		wanted->life_cycle = MACHINE_ACTIVE;
+		strbuf_puts(&why, "arrived");
 	}
 	set_text(&wanted->name, machine->name, "name", &why);
 	set_text(&wanted->subnet, machine->subnet, "subnet", &why);
 	set_key(&wanted->public_key, machine->public_key, "the mesh", &why);
+	set_key(&wanted->bus_key, machine->bus_key, "the local bus", &why);
 	if (machine->overlay)
 		set_text(&wanted->overlay, machine->overlay, "overlay address", &why);
 	if (!why.size) {

@@ -67,37 +67,54 @@ static int write_rendered(const char *directory, const char *name, char *text)
 	return 0;
 }
 
-static int render(const struct meshd_config *config, const struct identity *identity,
-		  const char *listen)
+/* The local bus is a leaf of every store, also of that on this machine. */
+static int render_local(const struct meshd_config *config, const struct identity *identity,
+			const char *listen, char *const *stores)
 {
-	const struct render_member member = { .machine = identity->machine,
-					      .leaf = config->leaf_listen };
-	const struct render_user machine = { .name = identity->machine,
-					     .password = identity->leaf_password };
 	const struct render_bus bus = {
 		.machine = identity->machine,
 		.listen = listen,
 		.data = config->bus_data,
 		.users = identity->users,
 		.n_users = identity->n_users,
-		.stores = &member,
-		.n_stores = 1,
-		.leaf_password = identity->leaf_password,
+		.stores = stores,
+		.seed = identity->bus_seed,
 	};
-	const struct render_store store = {
-		.machine = identity->machine,
-		.listen = config->store_listen,
-		.admin_password = identity->admin_password,
-		.data = config->store_data,
-		.generation = 1,
-		.members = &member,
-		.n_members = 1,
-		.machines = &machine,
-		.n_machines = 1,
-	};
-	int r = write_rendered(config->daemon.run, "nats", render_bus(&bus));
 
-	return r < 0 ? r : write_rendered(config->daemon.run, "store", render_store(&store));
+	return write_rendered(config->daemon.run, "nats", render_bus(&bus));
+}
+
+static int render(const struct meshd_config *config, const struct identity *identity,
+		  const char *listen)
+{
+	bool mesh = wireguard_mode_parse(config->wireguard) != WIREGUARD_NONE;
+	const struct leaf self = { .machine = identity->machine, .key = identity->bus_key };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
+	_cleanup_(leaves_clear) struct leaves leaves = { NULL, 0 };
+	_cleanup_(strv_freep) char **stores = NULL;
+	const struct store_config store = {
+		.machine = identity->machine,
+		.admin_password = identity->admin_password,
+		.overlay = mesh ? identity->overlay : NULL,
+		.leaves = &leaves,
+	};
+	int r = mesh_peers_read(config->daemon.state, &peers, &failure);
+
+	if (r < 0) {
+		log_failure(&failure);
+		return r;
+	}
+	stores = mesh_stores(peers);
+	r = store_config_directory(config);
+	if (r >= 0 && mesh_has_store(peers)) {
+		strv_push(&stores, store_config_listen(config, store.overlay));
+		leaves_of_peers(peers, &self, &leaves);
+		r = store_config_write(config, &store);
+	} else if (r >= 0) {
+		store_config_remove(config);
+	}
+	return r < 0 ? r : render_local(config, identity, listen, stores);
 }
 
 int meshd_prepare(const struct meshd_config *config)
@@ -137,11 +154,11 @@ int meshd_prepare(const struct meshd_config *config)
 		r = operator_key_make(config->daemon.credentials, config->daemon.state,
 				      config->operator_);
 	/* nats-server starts after this, and may listen on the overlay address. */
-	if (r >= 0)
+	if (r >= 0 && !config->no_device)
 		r = mesh_prepare(config);
 	if (r < 0)
 		return r;
-	log_info("prepared %s: %s/nats.conf and %s/store.conf", identity.machine,
-		 config->daemon.run, config->daemon.run);
+	log_info("prepared %s: the configuration of its nats-servers in %s", identity.machine,
+		 config->daemon.run);
 	return 0;
 }

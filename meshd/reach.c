@@ -43,3 +43,10 @@ bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late)
 	reach->answers = 0;
 	return true;
 }
+
+uint64_t reach_silent(const struct reach_state *reach, uint64_t now)
+{
+	uint64_t last = MAX2(reach->answered, reach->began);
+
+	return reach->reachable || !last ? 0 : now - last;
+}

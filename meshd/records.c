@@ -86,6 +86,8 @@ static struct plan_machine describe(const struct meshd *meshd, const char *subne
 		.operator_key = meshd->keys.operator_,
 		.public_key = meshd->mesh ? meshd->mesh->public_key : NULL,
 		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
+		.bus_key = meshd->keys.bus,
+		.seat = meshd->has_store,
 		.endpoints = meshd->mesh ? meshd->mesh->endpoints : NULL,
 		.cpus = meshd->cpus,
 		.memory = meshd->memory,
@@ -260,11 +262,8 @@ static void on_check(_unused_ const struct failure *failure, const struct stream
 
 /* --- the member record as it is */
 
-/* A machine that an operator has removed stops writing records. */
-static void report_removal(struct meshd *meshd)
+void records_removed(struct meshd *meshd, const struct member *member)
 {
-	const struct member *member = meshd->member;
-
 	if (failure_is_set(&meshd->excluded))
 		return;
 	failure_set(&meshd->excluded, FAILURE_REFUSED, NULL,
@@ -307,7 +306,7 @@ static void on_member(const struct failure *failure, const struct stream_entry *
 		return;
 	}
 	if (meshd->member && meshd->member->life_cycle == MACHINE_REMOVED) {
-		report_removal(meshd);
+		records_removed(meshd, meshd->member);
 		return;
 	}
 	if (meshd->member)
@@ -337,7 +336,7 @@ static void on_member_check(_unused_ const struct failure *failure,
 		return;
 	if (entry && take_member(meshd, entry, &why) &&
 	    meshd->member->life_cycle == MACHINE_REMOVED)
-		report_removal(meshd);
+		records_removed(meshd, meshd->member);
 }
 
 void records_check(struct meshd *meshd)

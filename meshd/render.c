@@ -28,13 +28,23 @@ static void list(struct strbuf *out, const char *key, char *const *subjects_)
 	strbuf_puts(out, "\t\t\t\t\t]\n");
 }
 
+/* How a user signs in. */
+struct sign_in {
+	const char *name, *password;
+	const char *key; /* in the place of both */
+};
+
 /* `link`: the only type of connection on which it may sign in, or NULL. */
-static void user(struct strbuf *out, const struct render_user *who, const char *link,
+static void user(struct strbuf *out, const struct sign_in *who, const char *link,
 		 const struct permissions *may)
 {
 	strbuf_puts(out, "\t\t\t{\n");
-	row(out, 4, "user", who->name);
-	row(out, 4, "password", who->password);
+	if (who->key) {
+		row(out, 4, "nkey", who->key);
+	} else {
+		row(out, 4, "user", who->name);
+		row(out, 4, "password", who->password);
+	}
 	if (link)
 		strbuf_printf(out, "\t\t\t\tallowed_connection_types: [ \"%s\" ]\n", link);
 	strbuf_puts(out, "\t\t\t\tpermissions: {\n");
@@ -45,7 +55,7 @@ static void user(struct strbuf *out, const struct render_user *who, const char *
 
 static void head(struct strbuf *out, const char *what, const char *server_name, const char *listen)
 {
-	strbuf_printf(out, "# %s. Written by meshd --prepare: changes are lost.\n", what);
+	strbuf_printf(out, "# %s. Written by meshd: changes are lost.\n", what);
 	row(out, 0, "server_name", server_name);
 	row(out, 0, "listen", listen);
 	strbuf_printf(out, "max_payload: %u\n", BUS_PAYLOAD_MAX);
@@ -81,14 +91,19 @@ static void file_store(struct strbuf *out)
 	strbuf_printf(out, "\tmax_file_store: %llu\n", FILE_STORE_MAX_BYTES);
 }
 
-/* Id and password are letters and digits, which need no escaping in a URL. */
-static void remotes(struct strbuf *out, const struct render_bus *bus)
+/* nats-server takes the seed itself, and no file that has it. */
+static void remotes(struct strbuf *out, const struct render_bus *bus, const char *reconnect)
 {
-	strbuf_puts(out, "leafnodes {\n\treconnect: \"1s\"\n\tremotes: [\n\t\t{\n\t\t\taccount: "
-			 "PLOYZ\n\t\t\turls: [\n");
-	for (size_t i = 0; i < bus->n_stores; i++) {
-		_cleanup_free_ char *url = xasprintf("nats-leaf://%s:%s@%s", bus->machine,
-						     bus->leaf_password, bus->stores[i].leaf);
+	if (!strv_count(bus->stores))
+		return;
+	strbuf_printf(
+		out,
+		"leafnodes {\n\treconnect: \"%s\"\n\tremotes: [\n\t\t{\n\t\t\taccount: PLOYZ\n",
+		reconnect);
+	row(out, 3, "nkey", bus->seed);
+	strbuf_puts(out, "\t\t\turls: [\n");
+	for (char *const *store = bus->stores; *store; store++) {
+		_cleanup_free_ char *url = xasprintf("nats-leaf://%s", *store);
 
 		strbuf_puts(out, "\t\t\t\t");
 		quoted(out, url);
@@ -107,14 +122,30 @@ char *render_bus(const struct render_bus *bus)
 	row(&out, 1, "store_dir", bus->data);
 	file_store(&out);
 	strbuf_puts(&out, "}\n");
-	remotes(&out, bus);
+	remotes(&out, bus, "1s");
 	accounts_begin(&out, bus->machine);
 	for (size_t i = 0; i < bus->n_users; i++) {
+		const struct sign_in who = { .name = bus->users[i].name,
+					     .password = bus->users[i].password };
 		_cleanup_(permissions_clear) struct permissions may;
 
-		permissions_local(bus->users[i].name, bus->machine, &may);
-		user(&out, &bus->users[i], NULL, &may);
+		permissions_local(who.name, bus->machine, &may);
+		user(&out, &who, NULL, &may);
 	}
+	accounts_end(&out);
+	return strbuf_steal(&out);
+}
+
+char *render_guest(const struct render_bus *bus)
+{
+	struct strbuf out = STRBUF_INIT;
+
+	head(&out, "The bus of a machine that joins a cluster", bus->machine, bus->listen);
+	remotes(&out, bus, "200ms");
+	strbuf_puts(&out, "accounts {\n\tPLOYZ {\n\t\tusers: [\n\t\t\t{\n");
+	row(&out, 4, "user", bus->users->name);
+	row(&out, 4, "password", bus->users->password);
+	strbuf_puts(&out, "\t\t\t}\n");
 	accounts_end(&out);
 	return strbuf_steal(&out);
 }
@@ -156,7 +187,7 @@ static void cluster(struct strbuf *out, const struct render_store *store,
 
 static void administrator(struct strbuf *out, const char *password)
 {
-	const struct render_user who = { .name = (char *)USER_ADMIN, .password = (char *)password };
+	const struct sign_in who = { .name = USER_ADMIN, .password = password };
 	_cleanup_(permissions_clear) struct permissions may;
 
 	permissions_admin(&may);
@@ -182,11 +213,16 @@ char *render_store(const struct render_store *store)
 	accounts_begin(&out, STORE_DOMAIN);
 	/* Leaf links come from other machines, the administrator from this one. */
 	administrator(&out, store->admin_password);
-	for (size_t i = 0; i < store->n_machines; i++) {
+	for (size_t i = 0; i < store->leaves->count; i++) {
+		const struct leaf *leaf = &store->leaves->all[i];
+		const struct sign_in who = { .key = leaf->key };
 		_cleanup_(permissions_clear) struct permissions may;
 
-		permissions_leaf(store->machines[i].name, &may);
-		user(&out, &store->machines[i], "LEAFNODE", &may);
+		if (leaf->guest)
+			permissions_guest(store->machine, leaf->machine, &may);
+		else
+			permissions_leaf(leaf->machine, &may);
+		user(&out, &who, "LEAFNODE", &may);
 	}
 	accounts_end(&out);
 	return strbuf_steal(&out);

@@ -135,6 +135,8 @@ void servers_poll(struct meshd *meshd)
 	for (size_t i = 0; i < ARRAY_SIZE(meshd->servers); i++) {
 		struct watched_server *server = &meshd->servers[i];
 
+		if (!server->meshd)
+			continue;
 		poll_disk(server);
 		if (!server->request)
 			stream_health(meshd->bus, server->domain, STORE_ASK_USEC, on_health, server,
@@ -152,13 +154,14 @@ bool servers_error(const struct meshd *meshd)
 
 void servers_start(struct meshd *meshd)
 {
-	meshd->servers[0] = (struct watched_server){
-		.label = "the store",
-		.domain = STORE_DOMAIN,
-		.data = meshd->config->store_data,
-		.name = "store",
-		.meshd = meshd,
-	};
+	if (meshd->has_store)
+		meshd->servers[0] = (struct watched_server){
+			.label = "the store",
+			.domain = STORE_DOMAIN,
+			.data = meshd->config->store_data,
+			.name = "store",
+			.meshd = meshd,
+		};
 	meshd->servers[1] = (struct watched_server){
 		.label = "the local bus",
 		.domain = meshd->machine,

@@ -96,6 +96,14 @@ static void drop(struct wireguard_changes *changes, const struct wireguard_peer 
 	add_change(changes, &change);
 }
 
+/* WireGuard has tried to reach a peer whose endpoint it did not have, and repeats the handshake
+ * only 5 s after that. With a peer that is added again it begins at once. */
+static bool must_begin_again(const struct wireguard_peer *wanted,
+			     const struct wireguard_peer *actual)
+{
+	return wanted->endpoint.length && !actual->endpoint.length && !actual->handshake;
+}
+
 static void compare_peers(const struct wireguard_device *wanted,
 			  const struct wireguard_device *actual, struct wireguard_changes *changes)
 {
@@ -111,6 +119,8 @@ static void compare_peers(const struct wireguard_device *wanted,
 			add(changes, w[i++]);
 		else if (order > 0)
 			drop(changes, a[j++]);
+		else if (must_begin_again(w[i], a[j]))
+			drop(changes, a[j++]); /* and, in the next turn, add */
 		else
 			update(changes, w[i++], a[j++]);
 	}

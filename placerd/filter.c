@@ -102,14 +102,19 @@ static char *by_image(const struct placing *placing, const struct host *host)
 	if (placing->pinned) {
 		/* A digest always names the same image; a tag may have moved. */
 		if (host_has_digest(host, placing->pinned) ||
-		    (service->pull != PULL_NEVER && strchr(service->image, '@')))
+		    (service->pull != PULL_NEVER &&
+		     (placing->source || strchr(service->image, '@'))))
 			return NULL;
 		return xasprintf("it does not have image %s, which the service has to run, and %s "
 				 "cannot be pulled by digest",
 				 placing->pinned, service->image);
 	}
-	if (service->pull != PULL_NEVER || host_has_image(host, service->image))
+	if (service->pull != PULL_NEVER || host_digest(host, placing))
 		return NULL;
+	if (host_has_image(host, service->image))
+		return xasprintf("its image %s is not that of machine %s, and the service has "
+				 "pull: never",
+				 service->image, placing->source->view->member->id);
 	return xasprintf("it does not have image %s, and the service has pull: never",
 			 service->image);
 }

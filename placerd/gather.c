@@ -125,6 +125,7 @@ static void answer(struct gathering *g)
 		.n_regions = s->n_regions,
 		.routes = &views.routes,
 		.deploy = g->request->deploy,
+		.self = g->placerd->config->daemon.machine,
 	});
 	for (char **warning = s->warnings; warning && *warning; warning++)
 		strv_push(&plan->warnings, xstrdup(*warning));

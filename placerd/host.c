@@ -37,40 +37,6 @@ const struct instance *host_instance(const struct host *host, const char *id)
 	return NULL;
 }
 
-static const char *image_id(const struct host *host, const char *image)
-{
-	const struct probe *probe = host->view->probe;
-
-	for (size_t i = 0; probe && i < probe->n_images; i++)
-		if (streq(probe->images[i].image, image))
-			return probe->images[i].digest;
-	return NULL;
-}
-
-bool host_has_image(const struct host *host, const char *image)
-{
-	return image_id(host, image);
-}
-
-bool host_has_digest(const struct host *host, const char *digest)
-{
-	const struct probe *probe = host->view->probe;
-
-	for (size_t i = 0; probe && i < probe->n_images; i++)
-		if (streq(probe->images[i].digest, digest))
-			return true;
-	return false;
-}
-
-const char *host_digest(const struct host *host, const struct placing *placing)
-{
-	const struct service *service = placing->service;
-
-	if (placing->pinned)
-		return host_has_digest(host, placing->pinned) ? placing->pinned : NULL;
-	return service->pull == PULL_ALWAYS ? NULL : image_id(host, service->image);
-}
-
 static void add_claim(struct host *host, int64_t port, int protocol, char *owner)
 {
 	*array_add(host->claims, host->n_claims) =

@@ -41,7 +41,7 @@ void find_change(const struct placing *placing, const struct host *host, const s
 {
 	const struct service *service = placing->service, *before = placing->before;
 	const char *running = seen->digest ? seen->digest : placing->head->digest;
-	const char *digest = placing->pinned ? placing->pinned : host_digest(host, placing);
+	const char *digest = placing->digest;
 	const char *image = seen->image ? seen->image : before ? before->image : NULL;
 	_cleanup_free_ char *hash = service_hash(service, digest ? digest : running);
 	_cleanup_free_ char *differs = NULL;
@@ -65,7 +65,7 @@ void find_change(const struct placing *placing, const struct host *host, const s
 				   "not in the store");
 	ret->why =
 		xasprintf("changed: %s%s", differs ? differs : "the way the container is created",
-			  digest ? "" : "; the image is fetched first");
+			  host_digest(host, placing) ? "" : "; the image is fetched first");
 }
 
 /* The order in which slots are kept when there are too many; smaller is better. */

@@ -146,6 +146,7 @@ struct plan_input {
 	size_t n_regions;
 	const struct route_known *routes; /* claims and heads, with the namespace's own; or NULL */
 	const char *deploy; /* the asker's, or NULL: its reservations and candidates do not count */
+	const char *self;   /* the machine that plans; NULL: none is preferred */
 };
 
 /* A host port that a slot of this plan takes, or that a removed slot holds until the commit. */
@@ -189,6 +190,9 @@ struct placing {
 	const struct head_service *head; /* NULL: it is new */
 	const struct service *before;	 /* as committed; NULL: new, or not known any more */
 	const char *pinned;		 /* image id that it has to run, or NULL */
+	const char *digest;	   /* id of the image that all instances run; NULL: not known yet */
+	const char *reference;	   /* the same in a registry, as NAME@DIGEST, or NULL */
+	const struct host *source; /* has this image; NULL: no machine does */
 	enum update_order update;
 	const char *why_update;
 	const struct slot **kept; /* slots of the head that the service keeps, by number */
@@ -212,12 +216,6 @@ void hosts_make(struct planning *planning);
 void hosts_free(struct planning *planning);
 /* Borrowed, or NULL. */
 struct host *host_find(const struct planning *planning, const char *machine);
-/* The id of the image that the service would run on that machine, or NULL: absent, or known once it
- * is pulled. Borrowed. */
-const char *host_digest(const struct host *host, const struct placing *placing);
-bool host_has_image(const struct host *host, const char *image);
-/* Whether an image with this id is there. */
-bool host_has_digest(const struct host *host, const char *digest);
 /* Subtracts the service's requests from the machine's free capacity. */
 void host_take(struct host *host, const char *ns, const struct service *service);
 /* Gives back what an instance of the service had there: it stops before the next one starts. */
@@ -227,6 +225,19 @@ void host_claim(struct host *host, const char *ns, const struct service *service
 const struct instance *host_instance(const struct host *host, const char *id);
 /* Whether an instance in this state runs and continues to run. */
 bool instance_runs(const struct instance *instance);
+
+/* image.c (pure): the image that all instances of a service run */
+/* Sets the service's image; before any slot is placed. */
+void image_find(struct placing *placing);
+/* Adds the image to the plan; after all slots of the service are placed. */
+void image_plan(const struct placing *placing);
+/* The id of the service's image if that machine has it, or NULL. Borrowed. */
+const char *host_digest(const struct host *host, const struct placing *placing);
+/* Whether there is an image of this name, or one with this id. */
+bool host_has_image(const struct host *host, const char *image);
+bool host_has_digest(const struct host *host, const char *digest);
+/* Adds the machines that the plan needs, after all slots are placed. */
+void participants_plan(struct planning *planning);
 
 /* address.c (pure): addresses that are listened on */
 /* Whether one port cannot be listened on at both addresses; NULL, `*`, `0.0.0.0` and `::` stand for

@@ -47,6 +47,7 @@ static struct placing placing_of(struct planning *planning, const struct service
 				 : NULL;
 	placing.pinned = input->digests ? pairs_get(input->digests, service->name) : NULL;
 	placing.update = service_update(input->manifest, service, &placing.why_update);
+	image_find(&placing);
 	return placing;
 }
 
@@ -131,28 +132,6 @@ static void name_missing(struct planning *planning)
 	}
 }
 
-/* Two machines may have two builds under one name; each runs its own. */
-static void name_images(struct planning *planning, const struct service *service)
-{
-	const struct plan *plan = planning->plan;
-	const struct plan_slot *first = NULL;
-
-	for (size_t i = 0; i < plan->n_slots; i++) {
-		const struct plan_slot *slot = &plan->slots[i];
-
-		if (slot->action == SLOT_REMOVE || !slot->digest ||
-		    !streq(slot->service, service->name))
-			continue;
-		if (!first)
-			first = slot;
-		if (streq(first->digest, slot->digest))
-			continue;
-		plan_warn(planning, "service %s: image %s differs between machines %s and %s",
-			  service->name, service->image, first->machine, slot->machine);
-		return;
-	}
-}
-
 /* Whether every instance that the head names stays, and nothing else comes. */
 static bool slots_change(const struct planning *planning)
 {
@@ -205,7 +184,7 @@ static void plan_slots(struct planning *planning)
 		slots_stay(&placings[i]);
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		slots_place(&placings[i]);
-		name_images(planning, &manifest->services[i]);
+		image_plan(&placings[i]);
 		free(placings[i].kept);
 		free(placings[i].lost);
 	}
@@ -240,6 +219,7 @@ struct plan *plan_make(const struct plan_input *input)
 	volumes_check(&planning);
 	routes_check(&planning);
 	plan_slots(&planning);
+	participants_plan(&planning);
 	quota_check(&planning);
 	volumes_plan(&planning);
 	routes_plan(&planning);

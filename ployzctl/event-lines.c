@@ -235,6 +235,22 @@ static void name_lines(const char *name, const struct machine_claim *claim, char
 	add_line(lines, &text);
 }
 
+static void invite_lines(const struct invite *invite, char ***lines)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	if (invite->state == INVITE_USED)
+		strbuf_printf(&text, "%s used invite %s", or_else(invite->machine, "?"),
+			      invite->id);
+	else if (invite->state == INVITE_ISSUED)
+		strbuf_printf(&text, "%s issued invite %s on %s",
+			      or_else(invite->operator_, "unknown operator"), invite->id,
+			      invite->issuer);
+	else
+		strbuf_printf(&text, "invite %s expired", invite->id);
+	add_line(lines, &text);
+}
+
 /* The object of an entry: a namespace, which is in the entry's subject or content, or one of these
  * names. */
 static const struct kind {
@@ -246,7 +262,7 @@ static const struct kind {
 	{ SUBJECT_MACHINE_FACTS, "machine" }, { SUBJECT_REGION, "region" },
 	{ SUBJECT_SUBNET, "subnet" },	      { SUBJECT_MACHINE_NAME, "machine" },
 	{ SUBJECT_ROUTE, "route" },	      { SUBJECT_POLICY, NULL },
-	{ SUBJECT_OPERATOR, "operator" },
+	{ SUBJECT_OPERATOR, "operator" },     { SUBJECT_INVITE_RECORD, "machine" },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -279,6 +295,9 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 		return;
 	case SUBJECT_OPERATOR:
 		operator_lines(object, lines);
+		return;
+	case SUBJECT_INVITE_RECORD:
+		invite_lines(object, lines);
 		return;
 	case SUBJECT_MACHINE_NAME:
 		name_lines(a, object, lines);

@@ -348,7 +348,7 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 			  void *userdata)
 {
 	struct follow *f = xcalloc(1, sizeof(*f));
-	_cleanup_free_ char *subject = subject_make(SUBJECT_PROGRESS, options->deploy, NULL);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_PROGRESS, ctl->local, options->deploy);
 
 	f->ctl = ctl;
 	f->fn = fn;

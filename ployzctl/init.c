@@ -1,17 +1,20 @@
 /* `ployzctl init`: sets up this machine as the first of a cluster. meshd writes its identity, the
  * servers' configuration and the request to create the streams, which it carries out once. */
-#include <spawn.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "ployzctl/ployzctl.h"
 
 struct init_options {
 	char *config;
+	char *wireguard;
 };
 static const struct config_row rows[] = {
 	{ "config", CONFIG_STRING, offsetof(struct init_options, config), "/etc/ployz/ployz.conf",
 	  "FILE", "the configuration of the daemons", 0, 0 },
+	{ "wireguard", CONFIG_STRING, offsetof(struct init_options, wireguard), "auto", "KIND",
+	  "device of the mesh if the configuration does not set it: auto, kernel, userspace, or "
+	  "none",
+	  0, 0 },
 	CONFIG_END,
 };
 
@@ -22,20 +25,6 @@ static int check_config(const char *file)
 		return 0;
 	return session_refuse(FAILURE_INVALID, "write that file, or omit --config",
 			      "cannot read configuration %s: %s", file, strerror(errno));
-}
-
-/* Runs a program to its end: its exit status, or a negative errno. Its output is not redirected. */
-static int run_program(char *const *argv)
-{
-	pid_t pid;
-	int status, r = posix_spawn(&pid, argv[0], NULL, NULL, argv, environ);
-
-	if (r != 0)
-		return -r;
-	while (waitpid(pid, &status, 0) < 0)
-		if (errno != EINTR)
-			return -errno;
-	return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BUG;
 }
 
 static void print_next(const struct ployzctl *ctl, const char *cluster)
@@ -56,16 +45,20 @@ static int init(const struct ployzctl *ctl, const struct init_options *options, 
 	_cleanup_free_ char *directory = programs_directory();
 	_cleanup_free_ char *meshd = xasprintf("%s/meshd", directory),
 			    *operator_ = session_operator();
+	/* The device of the mesh is made when the machine's units start. */
 	char *const argv[] = { meshd,
 			       (char *)"--config",
 			       options->config,
 			       (char *)"--prepare",
+			       (char *)"--no-device",
 			       (char *)"--init",
 			       (char *)cluster,
 			       (char *)"--operator",
 			       operator_,
+			       (char *)"--choose",
+			       options->wireguard,
 			       NULL };
-	int status = run_program(argv);
+	int status = programs_run(argv);
 
 	if (status < 0)
 		return session_refuse(FAILURE_NOT_FOUND, "install all of ployz",

@@ -278,7 +278,7 @@ static int open_output(struct logs *logs, struct output *output, const struct ta
 		output->sources[i] = (struct source){ .logs = logs,
 						      .output = output,
 						      .machine = xstrdup(machines[i]) };
-	subject = subject_make(SUBJECT_PROGRESS, output->id, NULL);
+	subject = subject_make(SUBJECT_PROGRESS, logs->ctl->local, output->id);
 	return bus_subscribe(logs->ctl->bus, subject, on_progress, output, NULL);
 }
 

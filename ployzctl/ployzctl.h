@@ -39,7 +39,8 @@ struct context {
 	char *key;	 /* private: opens secrets */
 	char *operator_; /* who signs the requests, and with what; NULL: they are not signed */
 	char *signing_key;
-	char *logs; /* directory of the programs' logs, in `ployzctl dev`; NULL: the journal */
+	char *network; /* path of the network namespace of the bus, in a lab; NULL: this one */
+	char *logs;    /* directory of the programs' logs, in `ployzctl dev`; NULL: the journal */
 };
 
 struct ployzctl {
@@ -170,9 +171,13 @@ void manifest_source_clear(struct manifest_source *source);
 int manifest_file_read(const char *file, struct manifest **ret, struct manifest_source *ret_source);
 
 /* --- programs.c */
+/* Path of this program; owned by the caller. */
+char *programs_self(void);
 /* The daemons' directory: that of ployzctl where it was built, or the installed one. Owned by the
  * caller. */
 char *programs_directory(void);
+/* Runs argv[0] to its end: its exit status, or a negative errno. Its output is not redirected. */
+int programs_run(char *const *argv);
 
 /* --- plan.c */
 typedef void (*plan_fn)(const struct plan *plan, void *userdata);
@@ -335,6 +340,8 @@ int deploy_task_run(struct deploy_task *task);
 
 /* --- the verbs, each in the file of its family */
 int verb_dev(struct ployzctl *ctl, int argc, char **argv);
+int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
+int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
 int verb_init(struct ployzctl *ctl, int argc, char **argv);
 int verb_plan(struct ployzctl *ctl, int argc, char **argv);
 int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
@@ -359,6 +366,7 @@ int verb_lease_break(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_set(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv);
+int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
 int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_dns_query(struct ployzctl *ctl, int argc, char **argv);
 int verb_events(struct ployzctl *ctl, int argc, char **argv);
@@ -375,6 +383,8 @@ int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
+int verb_join(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_region_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_region_set(struct ployzctl *ctl, int argc, char **argv);

@@ -1,22 +1,41 @@
-/* Where the daemons' programs are. */
+/* Programs beside ployzctl: where the daemons are, and running one to its end. */
+#include <spawn.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "ployzctl/ployzctl.h"
 
 #define INSTALLED "/usr/lib/ployz"
 
-char *programs_directory(void)
+char *programs_self(void)
 {
 	char self[4096];
 	ssize_t n = readlink("/proc/self/exe", self, sizeof(self) - 1);
-	_cleanup_free_ char *beside = NULL;
-	char *slash;
 
-	self[n > 0 ? n : 0] = '\0';
-	slash = strrchr(self, '/');
+	return xstrndup(self, n > 0 ? (size_t)n : 0);
+}
+
+char *programs_directory(void)
+{
+	_cleanup_free_ char *self = programs_self(), *beside = NULL;
+	char *slash = strrchr(self, '/');
+
 	if (!slash)
 		return xstrdup(INSTALLED);
 	*slash = '\0';
 	beside = xasprintf("%s/meshd", self);
 	return access(beside, X_OK) == 0 ? xstrdup(self) : xasprintf("%s/../lib/ployz", self);
+}
+
+int programs_run(char *const *argv)
+{
+	pid_t pid;
+	int status, r = posix_spawn(&pid, argv[0], NULL, NULL, argv, environ);
+
+	if (r != 0)
+		return -r;
+	while (waitpid(pid, &status, 0) < 0)
+		if (errno != EINTR)
+			return -errno;
+	return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BUG;
 }

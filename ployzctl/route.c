@@ -13,16 +13,23 @@ size_t route_ready(const struct route_view *route)
 	return n;
 }
 
+static bool has_state(const struct route_view *route, const char *state)
+{
+	for (size_t i = 0; i < route->n_servers; i++)
+		if (streq(route->servers[i].state, state))
+			return true;
+	return false;
+}
+
 const char *route_state(const struct route_view *route)
 {
 	if (route->error)
 		return "error";
 	if (route_ready(route))
 		return "served";
-	for (size_t i = 0; i < route->n_servers; i++)
-		if (streq(route->servers[i].state, "held"))
-			return "held";
-	return "no server";
+	if (has_state(route, "held"))
+		return "held";
+	return has_state(route, "unreachable") ? "unreachable" : "no server";
 }
 
 struct routes {
@@ -42,7 +49,10 @@ static char *servers_text(const struct route_view *route)
 
 		strbuf_printf(&text, "%s%s", i ? ", " : "",
 			      server->address ? server->address : server->instance);
-		if (!streq(server->state, "ready"))
+		if (streq(server->state, "unreachable"))
+			strbuf_printf(&text, " (left out: machine %s does not answer)",
+				      server->machine);
+		else if (!streq(server->state, "ready"))
 			strbuf_printf(&text, " (%s)", server->state ? server->state : "?");
 	}
 	if (route->n_servers > SERVERS_SHOWN)

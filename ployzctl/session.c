@@ -1,5 +1,7 @@
 /* One connection to the cluster: its context, the loop, error output, and how a verb ends. */
+#include <fcntl.h>
 #include <pwd.h>
+#include <sched.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -13,6 +15,7 @@ static const struct config_row context_rows[] = {
 	{ "user", CONFIG_STRING, offsetof(struct context, user), NULL, NULL, NULL, 0, 0 },
 	{ "password", CONFIG_STRING, offsetof(struct context, password), NULL, NULL, NULL, 0, 0 },
 	{ "machine", CONFIG_STRING, offsetof(struct context, machine), NULL, NULL, NULL, 0, 0 },
+	{ "network", CONFIG_STRING, offsetof(struct context, network), NULL, NULL, NULL, 0, 0 },
 	{ "logs", CONFIG_STRING, offsetof(struct context, logs), NULL, NULL, NULL, 0, 0 },
 	{ "key", CONFIG_STRING, offsetof(struct context, key), NULL, NULL, NULL, 0, 0 },
 	{ "operator", CONFIG_STRING, offsetof(struct context, operator_), NULL, NULL, NULL, 0, 0 },
@@ -151,11 +154,17 @@ static int named_context(struct ployzctl *ctl, const char *name, struct failure 
 	return r;
 }
 
+/* A machine of a lab is asked itself: others may not reach it. */
 static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *failure)
 {
 	_cleanup_free_ char *hint = xasprintf("start it with `ployzctl dev --dir %s`", dir);
-	int r = read_context(ctl, xasprintf("%s/run/operator.conf", dir), failure);
+	const char *machine = ctl->options.machine;
+	int r = -ENOENT;
 
+	if (machine && name_valid(machine))
+		r = read_context(ctl, xasprintf("%s/%s/run/operator.conf", dir, machine), failure);
+	if (r == -ENOENT)
+		r = read_context(ctl, xasprintf("%s/run/operator.conf", dir), failure);
 	if (r == -ENOENT)
 		return failure_set(failure, FAILURE_UNREACHABLE, hint,
 				   "cannot reach the cluster in %s: `ployzctl dev` does not run "
@@ -167,7 +176,7 @@ static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *fa
 static int find_context(struct ployzctl *ctl, struct failure *failure)
 {
 	static const char *const usual[] = { "/etc/ployz/credentials/operator.conf",
-					     "/run/ployz-dev/operator.conf" };
+					     "/var/lib/ployz-dev/run/operator.conf" };
 	const char *context = getenv("PLOYZ_CONTEXT"), *dir = getenv("PLOYZ_DIR");
 	int r;
 
@@ -253,6 +262,23 @@ static int open_loop(struct ployzctl *ctl)
 	return r;
 }
 
+/* A machine of a lab has its own loopback, where its bus listens. */
+static int enter_network(const char *path, struct failure *failure)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	int r = fd < 0 || setns(fd, CLONE_NEWNET) < 0 ? -errno : 0;
+
+	if (fd >= 0)
+		close(fd);
+	if (r == 0)
+		return 0;
+	return failure_set(failure, FAILURE_UNREACHABLE,
+			   r == -EPERM || r == -EACCES ? "run it as root"
+						       : "start it with `ployzctl dev start`",
+			   "cannot reach the machine's network %s: %s", path,
+			   r == -EINVAL ? "the machine is off" : strerror(-r));
+}
+
 int session_open(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -262,6 +288,8 @@ int session_open(struct ployzctl *ctl)
 	if (r < 0)
 		return session_report(&failure);
 	find_machine(ctl);
+	if (ctl->context.network && enter_network(ctl->context.network, &failure) < 0)
+		return session_report(&failure);
 	r = open_loop(ctl);
 	if (r < 0)
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",

@@ -156,6 +156,74 @@ static bool is_mistaken(const struct status *status, const char *machine)
 	return streq(status->ctl->options.machine, machine);
 }
 
+/* Whether none of the daemons of a machine answers: it is away, or cut off. */
+static bool is_away(const struct status *status, const char *machine)
+{
+	size_t asked = 0;
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		if (!streq(status->observed[i].machine, machine))
+			continue;
+		if (status->observed[i].answer)
+			return false;
+		asked++;
+	}
+	return asked > 1;
+}
+
+/* Gateways and resolvers of the other machines report the same. */
+static bool is_about_away(const struct status *status, const char *error)
+{
+	static const char beginning[] = "cannot reach machine ";
+	_cleanup_free_ char *machine = NULL;
+
+	if (!str_starts(error, beginning))
+		return false;
+	error += strlen(beginning);
+	machine = xstrndup(error, strcspn(error, ":"));
+	return is_away(status, machine);
+}
+
+/* Whether this machine reaches no other one, and not the store either: a machine that was removed
+ * while it was away learns nothing more from the others than one whose links are cut. */
+static bool is_alone(const struct status *status)
+{
+	bool others = false;
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (streq(o->machine, status->ctl->local))
+			continue;
+		if (!is_away(status, o->machine))
+			return false;
+		others = true;
+	}
+	return others && status->snapshot->mirror;
+}
+
+static void add_away(const struct status *status, const char *machine, char ***problems)
+{
+	const struct snapshot *snapshot = status->snapshot;
+	bool seat = false;
+
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		seat |= streq(snapshot->members[i]->id, machine) && snapshot->members[i]->seat;
+	if (is_alone(status))
+		add(problems,
+		    "machine %s reaches no other machine: its links are cut, or it was removed "
+		    "from the cluster; run `ployzctl machine ls` on another machine",
+		    status->ctl->local);
+	else if (seat)
+		add(problems, "machine %s does not answer: it has the store; start it again",
+		    machine);
+	else
+		add(problems,
+		    "machine %s does not answer: its instances get no requests; if it does not "
+		    "return, run `ployzctl machine rm --force %s`",
+		    machine, machine);
+}
+
 static void daemon_problems(const struct status *status, char ***problems)
 {
 	for (size_t i = 0; i < status->n_observed; i++) {
@@ -170,6 +238,8 @@ static void daemon_problems(const struct status *status, char ***problems)
 			    "machine %s is not a member of the cluster; give --machine one of "
 			    "those listed above",
 			    o->machine);
+		else if (!o->answer && is_away(status, o->machine))
+			add_away(status, o->machine, problems);
 		else if (!o->answer)
 			add(problems,
 			    "%s of machine %s unreachable: %s; see its log: journalctl -u "
@@ -179,8 +249,9 @@ static void daemon_problems(const struct status *status, char ***problems)
 			add(problems, "%s of machine %s stale since %s%s%s", o->daemon, o->machine,
 			    stale, why ? ": " : "", why ? why : "");
 		for (char **error = errors; error && *error; error++)
-			if (!streq(o->daemon, "routed") ||
-			    !is_route_error(status, o->machine, *error))
+			if (!is_about_away(status, *error) &&
+			    (!streq(o->daemon, "routed") ||
+			     !is_route_error(status, o->machine, *error)))
 				add(problems, "%s of machine %s: %s", o->daemon, o->machine,
 				    *error);
 	}

@@ -72,6 +72,22 @@ static void volumes(const struct plan *plan, struct strbuf *to)
 	}
 }
 
+/* One machine that is ready is nothing to report. */
+static void participants(const struct plan *plan, struct strbuf *to)
+{
+	if (plan->n_participants < 2 && (!plan->n_participants || !plan->participants[0].fetches))
+		return;
+	strbuf_puts(to, "  machines\n");
+	for (size_t i = 0; i < plan->n_participants; i++) {
+		const struct plan_participant *participant = &plan->participants[i];
+		_cleanup_free_ char *fetches = strv_join(participant->fetches, ", ");
+
+		strbuf_printf(to, "    %s %s%s\n", participant->machine,
+			      participant->fetches ? "fetches " : "ready",
+			      participant->fetches ? fetches : "");
+	}
+}
+
 static void totals(const struct plan *plan, struct strbuf *to)
 {
 	size_t counts[4] = { 0 };
@@ -114,6 +130,7 @@ void tree_plan(const struct plan *plan, const struct manifest_source *source, st
 	slots(plan, &text);
 	routes(plan, &text);
 	volumes(plan, &text);
+	participants(plan, &text);
 	totals(plan, &text);
 	for (char **warning = plan->warnings; warning && *warning; warning++)
 		strbuf_printf(&text, "  warning: %s\n", *warning);

@@ -42,19 +42,14 @@ static bool is_awaited(const struct head *head, int state)
 
 /* In a stop-first switch the head still names the instances that were taken out of service while
  * nothing else is ready. */
-static void hold(const struct build *build, const struct head *head, struct table_backend *backend)
+static void hold(struct table_backend *backend)
 {
 	for (size_t i = 0; i < backend->n_servers; i++)
 		if (backend->servers[i].state == SERVER_READY)
 			return;
-	for (size_t i = 0; i < backend->n_servers; i++) {
-		struct table_server *server = &backend->servers[i];
-		const struct instance *fact =
-			view_instance(build->view, server->machine, head->ns, server->instance);
-
-		if (fact && is_awaited(head, fact->state))
-			server->state = SERVER_HELD;
-	}
+	for (size_t i = 0; i < backend->n_servers; i++)
+		if (backend->servers[i].awaited)
+			backend->servers[i].state = SERVER_HELD;
 }
 
 static void add_servers(struct build *build, const struct head *head,
@@ -84,9 +79,10 @@ static void add_servers(struct build *build, const struct head *head,
 			server->address = xstrdup(address);
 		server->port = fact ? port_of(fact, port) : port->port;
 		server->state = fact ? (int)state_of(fact->state) : SERVER_DOWN;
+		server->awaited = fact && is_awaited(head, fact->state);
 	}
 	map_clear(&names, NULL);
-	hold(build, head, backend);
+	hold(backend);
 }
 
 static const char *backend_for(struct build *build, const struct head *head,
@@ -272,9 +268,9 @@ static void add_held(struct build *build, const char *subject, const char *reaso
 	_cleanup_free_ char *a = NULL, *b = NULL;
 	struct table_held *held;
 
-	/* The facts of a removed machine count as absent. */
+	/* The facts of a machine that is not a member count as absent. */
 	if (subject_match(SUBJECT_INSTANCES, subject, &a, &b) &&
-	    view_machine_is_removed(build->view, a))
+	    !view_machine_is_member(build->view, a))
 		return;
 	held = array_add(build->table->held, build->table->n_held);
 	held->reason = xstrdup(reason);
@@ -300,7 +296,7 @@ static void add_needs(struct build *build, const struct map *heads)
 
 static void add_ended(struct build *build, const struct instances *facts)
 {
-	if (view_machine_is_removed(build->view, facts->machine))
+	if (!view_machine_is_member(build->view, facts->machine))
 		return;
 	for (size_t i = 0; i < facts->n_instances; i++) {
 		int state = facts->instances[i].state;

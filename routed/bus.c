@@ -53,6 +53,13 @@ static void on_drained(struct bus_call *call, _unused_ void *request, void *user
 	waiters_add_drained(userdata, call);
 }
 
+static const char *state_name(const struct table_server *server)
+{
+	if (server_is_ready(server) && server->left_out)
+		return server->unreached ? "unreachable" : "returned";
+	return server_state_names[server->address ? server->state : SERVER_DOWN];
+}
+
 static void view_server(const struct routed *routed, const char *backend,
 			const struct table_server *server, struct route_server *view)
 {
@@ -63,7 +70,7 @@ static void view_server(const struct routed *routed, const char *backend,
 	view->machine = xstrdup(server->machine);
 	if (server->address)
 		view->address = xasprintf("%s:%lld", server->address, (long long)server->port);
-	view->state = xstrdup(server_state_names[server->address ? server->state : SERVER_DOWN]);
+	view->state = xstrdup(state_name(server));
 	view->connections = actual ? actual->connections : 0;
 }
 
@@ -138,10 +145,47 @@ static json_t *unserved_list(const struct routed *routed)
 	return list;
 }
 
+/* Instances on a machine, not counted once for each route. */
+static size_t left_out_on(const struct table *table, const char *machine)
+{
+	struct map instances = MAP_INIT;
+	size_t count;
+
+	for (size_t i = 0; i < table->n_backends; i++)
+		for (size_t j = 0; j < table->backends[i].n_servers; j++) {
+			const struct table_server *server = &table->backends[i].servers[j];
+
+			if (server_is_ready(server) && streq(server->machine, machine))
+				map_put(&instances, server->instance, (void *)server);
+		}
+	count = instances.count;
+	map_clear(&instances, NULL);
+	return count;
+}
+
+static json_t *unreachable_list(const struct routed *routed)
+{
+	_cleanup_(strv_freep) char **machines =
+		observation_list(observer_observation(routed->observer), OBSERVED_UNREACHABLE);
+	json_t *list = json_array();
+
+	for (char **machine = machines; machine && *machine; machine++) {
+		size_t count = left_out_on(routed->table, *machine);
+		_cleanup_free_ char *text =
+			xasprintf("cannot reach machine %s: %zu ready instance%s there get%s no "
+				  "requests until it answers",
+				  *machine, count, count == 1 ? "" : "s", count == 1 ? "s" : "");
+
+		if (count)
+			add_text(list, text);
+	}
+	return list;
+}
+
 /* Everything that prevents the gateway from serving the current view. */
 static json_t *error_list(const struct routed *routed, const json_t *held, const json_t *unserved)
 {
-	json_t *list = json_array();
+	json_t *list = unreachable_list(routed);
 
 	add_text(list, routed->proxy_error);
 	add_text(list, routed->reload_error);

@@ -252,7 +252,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		for (size_t j = 0; j < backend->n_servers; j++)
 			if (server_is_open(&backend->servers[j]))
 				open_server(diff, actual, name, &backend->servers[j]);
-		if (table_backend_is_held(backend))
+		if (table_backend_holds(backend))
 			open_hold(diff, actual, name);
 	}
 }
@@ -306,7 +306,7 @@ static void change_map(const struct table *table, const struct actual *actual, c
 static bool is_wanted(const struct table_backend *backend, const struct actual_server *server)
 {
 	if (is_hold(server))
-		return table_backend_is_held(backend);
+		return table_backend_holds(backend);
 	for (size_t i = 0; i < backend->n_servers; i++)
 		if (server_is_open(&backend->servers[i]) &&
 		    streq(backend->servers[i].instance, server->name))
@@ -323,6 +323,16 @@ static void name_backends(const struct table *table, struct map *ret)
 		if (name)
 			map_put(ret, name, &table->backends[i]);
 	}
+}
+
+/* The kernel repeats what a machine has not received for a quarter of an hour, and HAProxy waits
+ * for an answer for minutes: the client learns earlier that there will be none. */
+static bool is_lost(const struct table_backend *backend, const char *instance)
+{
+	for (size_t i = 0; backend && i < backend->n_servers; i++)
+		if (streq(backend->servers[i].instance, instance))
+			return backend->servers[i].lost;
+	return false;
 }
 
 /* A server that is no longer wanted gets no new connections and is deleted after its last one. Not
@@ -349,7 +359,8 @@ static void close_servers(const struct table *table, const struct map *names,
 						server->name));
 		} else if (!is_used(server)) {
 			command(diff, xasprintf("del server %s/%s", server->backend, server->name));
-		} else if (server->connections && strv_contains(table->ended, server->name)) {
+		} else if (server->connections && (strv_contains(table->ended, server->name) ||
+						   is_lost(backend, server->name))) {
 			command(diff, xasprintf("shutdown sessions server %s/%s", server->backend,
 						server->name));
 		}

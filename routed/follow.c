@@ -1,4 +1,5 @@
-/* Follow: entries go into the view; a complete view becomes a table. */
+/* Follow: entries go into the view; a complete view becomes a table. meshd reports the machines
+ * that this one reaches. */
 #include "routed/routed.h"
 
 static void on_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
@@ -27,9 +28,23 @@ static void on_settled(const struct watermark *applied, void *userdata)
 	sync_table(routed, applied);
 }
 
-static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
+static void on_checked(void *userdata)
+{
+	const struct routed *routed = userdata;
 
-void routed_follow(struct routed *routed)
+	observer_poll(routed->observer);
+}
+
+static void on_observed(void *userdata)
+{
+	sync_observed(userdata);
+}
+
+static const struct projection_ops ops = { .entry = on_entry,
+					   .settled = on_settled,
+					   .checked = on_checked };
+
+int routed_follow(struct routed *routed)
 {
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
 	_cleanup_free_ char *claims = subject_filter(SUBJECT_ROUTE);
@@ -43,5 +58,10 @@ void routed_follow(struct routed *routed)
 		.seen = routed->table->seen,
 	};
 
+	int r;
+
 	routed->projection = projection_new(routed->bus, &options, &ops, routed);
+	r = observer_new(routed->bus, routed->config->daemon.machine, routed->projection,
+			 on_observed, routed, &routed->observer);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot follow the reachable machines") : 0;
 }

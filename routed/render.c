@@ -152,7 +152,7 @@ static void render_gateway(struct strbuf *out, const struct render *render)
 static void render_servers(struct strbuf *out, const struct table_backend *backend)
 {
 	for (size_t i = 0; backend && i < backend->n_servers; i++)
-		if (server_is_open(&backend->servers[i]))
+		if (server_is_ready(&backend->servers[i]))
 			strbuf_printf(out, "\tserver %s %s:%lld\n", backend->servers[i].instance,
 				      backend->servers[i].address,
 				      (long long)backend->servers[i].port);

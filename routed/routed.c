@@ -75,8 +75,8 @@ int routed_start(struct routed *routed)
 	if (r < 0)
 		return r;
 	sync_start(routed);
-	routed_follow(routed);
-	return routed_serve(routed);
+	r = routed_follow(routed);
+	return r < 0 ? r : routed_serve(routed);
 }
 
 void routed_free(struct routed *routed)
@@ -84,6 +84,7 @@ void routed_free(struct routed *routed)
 	if (!routed)
 		return;
 	waiters_free(routed);
+	observer_free(routed->observer);
 	projection_free(routed->projection);
 	sync_free(routed);
 	view_clear(&routed->view);

@@ -91,8 +91,8 @@ const struct view_item *view_claim(const struct view *view, const char *key);
 /* The key that a claim's token encodes, or NULL: a token that is not the canonical encoding is
  * refused. Owned by the caller. */
 char *view_claim_key(const char *token);
-/* An instance as its machine reports it. NULL also for a machine that is removed: its facts count
- * as absent. Borrowed. */
+/* An instance as its machine reports it. NULL also when the machine is not a member: its facts
+ * count as absent. Borrowed. */
 const struct instance *view_instance(const struct view *view, const char *machine, const char *ns,
 				     const char *instance);
 /* What is wrong with the facts of this subject: an instance with an address that its machine's
@@ -100,7 +100,8 @@ const struct instance *view_instance(const struct view *view, const char *machin
 char *view_foreign(const struct view *view, const char *subject);
 /* NULL: no such record. */
 const struct member *view_member(const struct view *view, const char *machine);
-bool view_machine_is_removed(const struct view *view, const char *machine);
+/* Whether there is a record of it, and it is not removed. */
+bool view_machine_is_member(const struct view *view, const char *machine);
 
 /* ---- claims.c: which namespace has a route (pure) ---- */
 
@@ -127,6 +128,11 @@ struct table_server {
 	char *address; /* IPv4, or NULL: not known */
 	int64_t port;
 	int state; /* enum server_state */
+	/* Not saved: */
+	bool awaited;	/* requests are held for it when no other is ready */
+	bool left_out;	/* this machine does not reach it, or only with others to choose from */
+	bool unreached; /* the same, and its machine does not answer */
+	bool lost;	/* for so long that its connections are closed */
 };
 struct table_backend {
 	char *owner; /* <ns>/<service>/<port>, for tcp with the listening port behind it */
@@ -176,13 +182,24 @@ DEFINE_MODEL(table);
 struct table_backend *table_backend(const struct table *table, const char *owner);
 /* Puts the backends in the order in which table_backend() looks for them. */
 void table_sort(struct table *table);
-/* Whether new connections go there. */
-static inline bool server_is_open(const struct table_server *server)
+/* Leaves out the servers on machines that this one does not reach; when no other is ready, those on
+ * machines that have returned serve. The observation is in no file: an HAProxy that starts begins
+ * with every server. Whether anything has changed. */
+bool table_observe(struct table *table, const struct observation *observation);
+/* Whether a server is ready, by the log. */
+static inline bool server_is_ready(const struct table_server *server)
 {
 	return server->address && server->state == SERVER_READY;
 }
-/* Whether requests are held there for the next instance. */
+/* Whether new connections go there now. */
+static inline bool server_is_open(const struct table_server *server)
+{
+	return server_is_ready(server) && !server->left_out;
+}
+/* Whether requests are held there for the next instance, by the log … */
 bool table_backend_is_held(const struct table_backend *backend);
+/* … and now. */
+bool table_backend_holds(const struct table_backend *backend);
 /* The name of a backend in HAProxy: p7, tcp-5432-shop; owned by the caller, NULL for one without a
  * slot. The configuration counts a port's connections for its namespace: another namespace needs
  * another backend, and so a reload. */
@@ -334,6 +351,7 @@ struct routed {
 	sd_event *loop;
 	struct bus *bus;
 	struct projection *projection;
+	struct observer *observer; /* machines that this one does not reach */
 	struct view view;
 	bool partial;	      /* entries arrived since the last complete view */
 	bool loaded;	      /* `table` is of the projection, not only of table.json */
@@ -379,6 +397,8 @@ void sync_start(struct routed *routed);
 void sync_free(struct routed *routed);
 /* The view is complete up to `watermark`: the table is built again and applied. */
 void sync_table(struct routed *routed, const struct watermark *watermark);
+/* Other machines are reachable than before. */
+void sync_observed(struct routed *routed);
 /* Reads the connections now rather than at the next poll. */
 void sync_poll(struct routed *routed);
 /* Saves the table that HAProxy has if a request waits for it, and answers such requests. */
@@ -435,9 +455,10 @@ char *routed_proxy_error(const struct routed *routed);
 /* What prevents confirmations now, or NULL; borrowed. */
 const char *routed_error(const struct routed *routed);
 
-/* ---- follow.c: the projection that feeds the table ---- */
+/* ---- follow.c: the projection that feeds the table, and the observation ---- */
 
-void routed_follow(struct routed *routed);
+/* 0 or a negative errno after having logged the reason. */
+int routed_follow(struct routed *routed);
 
 /* ---- routed.c ---- */
 

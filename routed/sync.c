@@ -495,6 +495,7 @@ void sync_table(struct routed *routed, const struct watermark *watermark)
 	routed->table = table_build(&routed->view, watermark, routed->taken, routed->n_taken);
 	routed->version++;
 	routed->loaded = true;
+	table_observe(routed->table, observer_observation(routed->observer));
 	/* Slots do not change while HAProxy may have more than `actual`, or a chosen slot waits for
 	 * its reload. */
 	diff_assign(routed->table, &routed->actual,
@@ -504,6 +505,15 @@ void sync_table(struct routed *routed, const struct watermark *watermark)
 	routed->changed = true;
 	waiters_applied(routed);
 	/* The end of a session or of a reload in progress begins the next cycle. */
+	if (!routed->session && routed->step != SYNC_RELOADING)
+		change(routed);
+}
+
+void sync_observed(struct routed *routed)
+{
+	if (!table_observe(routed->table, observer_observation(routed->observer)))
+		return;
+	routed->changed = true;
 	if (!routed->session && routed->step != SYNC_RELOADING)
 		change(routed);
 }

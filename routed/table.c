@@ -120,6 +120,52 @@ bool table_backend_is_held(const struct table_backend *backend)
 	return false;
 }
 
+bool table_backend_holds(const struct table_backend *backend)
+{
+	bool awaited = false;
+
+	for (size_t i = 0; i < backend->n_servers; i++) {
+		const struct table_server *server = &backend->servers[i];
+
+		if (server->state == SERVER_READY && !server->left_out)
+			return false;
+		awaited |= server->state == SERVER_HELD || server->awaited;
+	}
+	return awaited;
+}
+
+static bool observe_backend(struct table_backend *backend, const struct observation *observation)
+{
+	enum observed_state nearest = OBSERVED_UNREACHABLE;
+	bool changed = false;
+
+	for (size_t i = 0; i < backend->n_servers; i++)
+		if (server_is_ready(&backend->servers[i]))
+			nearest = MIN2(nearest,
+				       observation_of(observation, backend->servers[i].machine));
+	for (size_t i = 0; i < backend->n_servers; i++) {
+		struct table_server *server = &backend->servers[i];
+		enum observed_state state = observation_of(observation, server->machine);
+		bool left_out = state == OBSERVED_UNREACHABLE || state > nearest;
+		bool lost = observation_is_lost(observation, server->machine);
+
+		changed |= left_out != server->left_out || lost != server->lost;
+		server->left_out = left_out;
+		server->unreached = state == OBSERVED_UNREACHABLE;
+		server->lost = lost;
+	}
+	return changed;
+}
+
+bool table_observe(struct table *table, const struct observation *observation)
+{
+	bool changed = false;
+
+	for (size_t i = 0; i < table->n_backends; i++)
+		changed |= observe_backend(&table->backends[i], observation);
+	return changed;
+}
+
 char *table_backend_name(const struct table_backend *backend)
 {
 	if (backend->kind == KIND_TCP)

@@ -262,11 +262,11 @@ char *view_foreign(const struct view *view, const char *subject)
 	return NULL;
 }
 
-bool view_machine_is_removed(const struct view *view, const char *machine)
+bool view_machine_is_member(const struct view *view, const char *machine)
 {
 	const struct member *member = view_member(view, machine);
 
-	return member && member->life_cycle == MACHINE_REMOVED;
+	return member && member->life_cycle != MACHINE_REMOVED;
 }
 
 const struct instance *view_instance(const struct view *view, const char *machine, const char *ns,
@@ -275,7 +275,7 @@ const struct instance *view_instance(const struct view *view, const char *machin
 	_cleanup_free_ char *key = key_pair(machine, ns);
 	const struct view_item *item = map_get(&view->facts, key);
 
-	if (!item || view_machine_is_removed(view, machine))
+	if (!item || !view_machine_is_member(view, machine))
 		return NULL;
 	return instances_find(item->object, instance);
 }

@@ -106,6 +106,51 @@ static void images(void)
 	world_end();
 }
 
+/* The deploy knows which image it is. */
+static void known_images(void)
+{
+	world_with_deploy(&d1);
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'x','digest':'sha256:1'}", command(&d1));
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'x','digest':'sha256:1'}", command(&d1));
+	ok(strstr(answer.text, "\"ready\""), "the name means the wanted image: %s", answer.text);
+	is_asked("/tag?", 0, "  and is left as it is");
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'y:new','digest':'sha256:2'}", command(&d1));
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'y:new','digest':'sha256:2'}", command(&d1));
+	ok(strstr(answer.text, "\"ready\""), "the name means another one: %s", answer.text);
+	is_asked("/images/sha256:1/tag?repo=y&tag=new", 1, "  until the wanted one gets it");
+	engine.no_image = true;
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'z','digest':'sha256:3','pull':'never'}",
+	    command(&d1));
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'z','digest':'sha256:3','pull':'never'}",
+	    command(&d1));
+	ok(strstr(answer.text, "cannot use image sha256:3: it is not on this machine"),
+	   "one that may not be fetched has failed: %s", answer.text);
+	ask(SUBJECT_AGENT_PREPARE,
+	    "{%s,'image':'v','digest':'sha256:1','reference':'v@sha256:r','from':'m2'}",
+	    command(&d1));
+	ask(SUBJECT_AGENT_PREPARE,
+	    "{%s,'image':'v','digest':'sha256:1','reference':'v@sha256:r','from':'m2'}",
+	    command(&d1));
+	ok(strstr(answer.text, "\"ready\""), "one that a registry has: %s", answer.text);
+	is_asked("/images/create?fromImage=v&tag=sha", 1, "  is fetched by its digest");
+	is_asked("/images/sha256:1/tag?repo=v&tag=latest", 1, "  and named");
+	world_end();
+}
+
+static void references(void)
+{
+	_cleanup_json_ json_t *image =
+		json_pack("{s:[s, s]}", "RepoDigests", "a/shop@sha256:1", "b:5000/shop@sha256:2");
+	_cleanup_json_ json_t *local = json_pack("{s:[]}", "RepoDigests");
+	_cleanup_free_ char *own = images_reference(image, "b:5000/shop:3");
+	_cleanup_free_ char *other = images_reference(image, "shop");
+	_cleanup_free_ char *none = images_reference(local, "shop");
+
+	is(own, "b:5000/shop@sha256:2", "an image in the registry that its name has");
+	is(other, "a/shop@sha256:1", "  in another one");
+	is(none, NULL, "  in none");
+}
+
 static void commands(void)
 {
 	_cleanup_free_ char *reason = NULL;
@@ -804,6 +849,8 @@ int main(void)
 	lists();
 	owners();
 	images();
+	known_images();
+	references();
 	commands();
 	output();
 	reports();

@@ -1,4 +1,5 @@
-/* When the packet filter's tables are replaced: at once after a change, and not all the time. */
+/* When the packet filter's tables are replaced: at once after a change, and not all the time; and
+ * the networks in them. */
 #include "tests/lib/surroundings.h"
 
 #include <nftables/libnftables.h>
@@ -47,8 +48,8 @@ int nft_run_cmd_from_buffer(_unused_ struct nft_ctx *context, const char *rules)
 }
 
 int filter_links_new(_unused_ sd_event *loop, _unused_ const char *bridge,
-		     _unused_ void (*changed)(void *userdata), _unused_ void *userdata,
-		     struct filter_links **ret)
+		     _unused_ const char *mesh, _unused_ void (*changed)(void *userdata),
+		     _unused_ void *userdata, struct filter_links **ret)
 {
 	*ret = NULL;
 	return 0;
@@ -119,12 +120,31 @@ static size_t replaced(void)
 	return n;
 }
 
+/* The networks of all machines follow from their records. */
+static void pools(void)
+{
+	static const char member[] = "{\"id\":\"m2\",\"name\":\"m2\",\"life_cycle\":\"active\","
+				     "\"subnet\":\"10.77.3.0/24\"}";
+	struct filter_view view = { 0 };
+	_cleanup_free_ char *before = NULL, *after = NULL;
+
+	world_begin();
+	before = filter_collect(agentd, &view, NULL, 0);
+	ok(strstr(before, "iifname != \"ployz0\" ip saddr { 10.101.0.0/16 } goto refuse-source"),
+	   "containers of other machines have addresses of this machine's /16");
+	filter_view_take(&view, "ployz.v1.intent.member.m2", member, strlen(member));
+	after = filter_collect(agentd, &view, NULL, 0);
+	ok(strstr(after, "ip saddr { 10.101.0.0/16, 10.77.0.0/16 } goto refuse-source"),
+	   "and of the others' networks");
+	filter_view_clear(&view);
+	world_end();
+}
+
 int main(void)
 {
 	struct deploy_of d1 = { "d1", 5, 0 };
 
 	config_.isolation = (char *)FILTER_CLOSED;
-	config_.subnet = (char *)"10.101.0.0/16";
 	config_.temporary_filter = true;
 	world_with_deploy(&d1);
 	change();
@@ -150,5 +170,6 @@ int main(void)
 	pass(SECOND);
 	is_int(replaced(), 1, "the next change is applied within a second all the same");
 	world_end();
+	pools();
 	return tap_done();
 }

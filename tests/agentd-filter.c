@@ -231,6 +231,87 @@ static void test_rules(void)
 	}
 }
 
+/* Parts of the rules that depend on the mesh; with `!` before it: none of them. */
+static void test_mesh(void)
+{
+	static const struct {
+		const char *mesh;
+		bool off;
+		const char *expected;
+	} rows[] = {
+		{ NULL, false, "!type nat" },
+		{ NULL, false, "iifname != \"ployz0\" ip saddr 10.101.0.0/16 goto refuse-source" },
+		{ NULL, false,
+		  "iifname \"ployz0\" ip saddr & 0.0.0.255 != 0.0.0.1 goto container" },
+		{ "wg", false, "oifname \"wg\" ip saddr 10.101.1.0/24 snat ip to ip saddr" },
+		{ "wg", false, "iifname != { \"ployz0\", \"wg\" } ip saddr 10.101.0.0/16 goto" },
+		{ "wg", false,
+		  "iifname { \"ployz0\", \"wg\" } ip saddr & 0.0.0.255 != 0.0.0.1 goto" },
+		{ "wg", false, "iifname \"wg\" goto refuse-machine" },
+		{ "wg", false, "iifname \"wg\" goto other-machine" },
+		{ "wg", false, "!iifname \"ployz0\" goto other-machine" },
+		{ NULL, false, "!other-machine" },
+		{ NULL, false,
+		  "iifname != \"ployz0\" iifname != \"lo\" ip saddr 10.101.0.0/16 udp dport 53 "
+		  "goto" },
+		{ "wg", true, "oifname \"wg\" ip saddr 10.101.1.0/24 snat ip to ip saddr" },
+		{ "wg", true, "!refuse" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct words *words = words_new("ployz0", "10.101.1.1", "02:00:00:00:00:01");
+		const char *expected = rows[i].expected;
+		_cleanup_free_ char *rules = NULL;
+		bool not = *expected == '!';
+
+		words->model.mesh = rows[i].mesh;
+		words->model.off = rows[i].off;
+		rules = filter_rules(&words->model);
+		if (!ok((strstr(rules, expected + not ) != NULL) != not, "%s a mesh%s: %s",
+			rows[i].mesh ? "with" : "without", rows[i].off ? ", filter off" : "",
+			expected))
+			tap_show("rules", rules);
+		words_free(words);
+	}
+}
+
+#define RULE(comment, handle) "{\"rule\":{\"comment\":\"" comment "\",\"handle\":" handle "}}"
+#define IN RULE("ployz: wg to ployz0", "7")
+#define OUT RULE("ployz: ployz0 to wg", "8")
+#define ADD_IN                                                                            \
+	"insert rule ip filter FORWARD iifname \"wg\" oifname \"ployz0\" counter accept " \
+	"comment \"ployz: wg to ployz0\"\n"
+#define ADD_OUT                                                                           \
+	"insert rule ip filter FORWARD iifname \"ployz0\" oifname \"wg\" counter accept " \
+	"comment \"ployz: ployz0 to wg\"\n"
+
+/* The rules in the chain of the engine's firewall. */
+static void test_forward(void)
+{
+	static const struct {
+		const char *rules;
+		bool permit;
+		const char *commands;
+	} rows[] = {
+		{ "{\"chain\":{\"name\":\"FORWARD\"}}", true, ADD_OUT ADD_IN },
+		{ RULE("ployz: wg to other", "1") "," IN, true, ADD_OUT },
+		{ OUT "," RULE("mine", "1") "," IN, true, NULL },
+		{ OUT "," RULE("mine", "1") "," IN, false,
+		  "delete rule ip filter FORWARD handle 8\ndelete rule ip filter FORWARD handle "
+		  "7\n" },
+		{ RULE("mine", "1"), false, NULL },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *text = xasprintf("{\"nftables\":[%s]}", rows[i].rules);
+		_cleanup_json_ json_t *list = json_loads(text, 0, NULL);
+		_cleanup_free_ char *commands =
+			forward_commands(list, "FORWARD", "ployz0", "wg", rows[i].permit);
+
+		is(commands, rows[i].commands, rows[i].rules);
+	}
+}
+
 static void test_names(void)
 {
 	static const struct {
@@ -364,6 +445,8 @@ int main(int argc, char **argv)
 		return print_rules(argc, argv);
 	test_permits();
 	test_rules();
+	test_mesh();
+	test_forward();
 	test_names();
 	test_machine_ports();
 	test_view();

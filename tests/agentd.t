@@ -110,7 +110,7 @@ fact_is() {
 agentd_start() {
 	start "$work/agentd.log" agentd --bus "$bus_url" --machine "$bus_machine" --state "$work/agentd" \
 		--run "$work" --config "$work/none" --credentials "$work/none" --engine "$DOCKER_HOST" \
-		--network "$network" --bridge "$bridge" --subnet "$subnet.0/24" "$@"
+		--network "$network" --bridge "$bridge" "$@"
 	agentd_pid=$started
 }
 
@@ -220,7 +220,7 @@ nft delete table inet "$bridge"
 ok 'a table that somebody removes comes back' within 5 has_tables
 
 # Output.
-start "$work/lines" "$bus" "$bus_url" listen ployz.v1.progress.stream1 100 20
+start "$work/lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.stream1 100 20
 listen_pid=$started
 within 5 test -e "$work/lines"
 sleep 0.3
@@ -350,7 +350,7 @@ ran() {
 	printf '%s' "$out" | grep -q "\"state\":\"$2\""
 }
 good=$(pre good '["/bin/sh","-c","echo migrating; cat /etc/version"]' 5s)
-start "$work/run.lines" "$bus" "$bus_url" listen ployz.v1.progress.d3 2 20
+start "$work/run.lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.d3 2 20
 sleep 0.3
 ok 'a pre_deploy command runs' within 10 ran "$good" 'done'
 ok 'its output comes as progress' within 5 grep -q '"message":"migrating"' "$work/run.lines"

@@ -631,12 +631,12 @@ static void test_event(void)
 
 	blocks = blocks_live;
 	progress.ns = (char *)"shop";
-	ok(bus_event(&fake_bus, SUBJECT_PROGRESS, "d1", NULL, &progress) == 0 &&
-		   streq(fake_last.subject, "ployz.v1.progress.d1"),
+	ok(bus_event(&fake_bus, SUBJECT_PROGRESS, "m1", "d1", &progress) == 0 &&
+		   streq(fake_last.subject, "ployz.v1.progress.m1.d1"),
 	   "an event is published");
 	is_at("message", "hello", "encoded");
 	fake_connection(false);
-	ok(bus_event(&fake_bus, SUBJECT_PROGRESS, "d1", NULL, &progress) == -ENOTCONN,
+	ok(bus_event(&fake_bus, SUBJECT_PROGRESS, "m1", "d1", &progress) == -ENOTCONN,
 	   "unless there is no bus");
 	fake_connection(true);
 	end();

@@ -3,6 +3,7 @@
 #include "lib/str.h"
 
 #include <errno.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/tap.h"
@@ -117,9 +118,61 @@ static void test_files(void)
 	       "a file that is not there is told apart");
 }
 
+static const struct {
+	const char *text, *changed; /* NULL: it has the key */
+} additions[] = {
+	{ "", "name = new\n" },
+	{ "level = 1\n", "level = 1\nname = new\n" },
+	{ "level = 1", "level = 1\nname = new\n" },
+	{ "# name = old\n\n", "# name = old\n\nname = new\n" },
+	{ "name-of = old\n", "name-of = old\nname = new\n" },
+	{ "level = 1 # name = old\n", "level = 1 # name = old\nname = new\n" },
+	{ "name = old\n", NULL },
+	{ "level = 1\n\t name=old", NULL },
+	{ "\n\nname =\n", NULL },
+};
+
+static void test_text_add(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(additions); i++) {
+		_cleanup_free_ char *changed = config_text_add(additions[i].text, "name", "new");
+
+		is(changed, additions[i].changed, "a line is added, unless the key is set");
+	}
+}
+
+static void test_add(void)
+{
+	char directory[] = "/tmp/ployz-config-XXXXXX";
+	_cleanup_free_ char *path = NULL, *link = NULL, *text = NULL;
+	const uid_t owner = geteuid() == 0 ? 12345 : geteuid();
+	struct stat st;
+
+	ok(mkdtemp(directory) != NULL, "a directory");
+	path = xasprintf("%s/file", directory);
+	link = xasprintf("%s/link", directory);
+	is_int(config_add(path, "name", "new"), 0, "a file that does not exist");
+	is_int(stat(path, &st), 0, "  is created");
+	is_int(st.st_mode & 07777, 0644, "  and everybody can read it");
+	file_write_atomic(path, "level = 1\n", 10, 0640);
+	is_int(chown(path, owner, (gid_t)-1), 0, "a file of another user");
+	is_int(symlink("file", link), 0, "  behind a symbolic link");
+	is_int(config_add(link, "name", "new"), 0, "  is changed");
+	is_int(config_add(link, "name", "other"), 0, "  once");
+	file_read(path, 100, &text, NULL);
+	is(text, "level = 1\nname = new\n", "  and has the line");
+	is_int(stat(path, &st), 0, "  It keeps");
+	is_int(st.st_mode & 07777, 0640, "  its mode");
+	is_int(st.st_uid, owner, "  and its owner");
+	is_int(config_add("/proc/version/file", "name", "new"), -ENOTDIR, "an error is reported");
+	directory_remove(directory);
+}
+
 int main(void)
 {
 	test_arguments();
 	test_files();
+	test_text_add();
+	test_add();
 	return tap_done();
 }

@@ -41,6 +41,7 @@ static void add_gaps(struct zone *zone, struct strbuf *head, struct strbuf *fact
 
 static struct zone *make_zone(void)
 {
+	static const char member[] = "{\"id\":\"m\",\"life_cycle\":\"active\"}";
 	struct zone *zone = zone_new();
 	struct strbuf head = STRBUF_INIT, facts = STRBUF_INIT;
 
@@ -59,6 +60,7 @@ static struct zone *make_zone(void)
 	strbuf_puts(&head, "]}]}");
 	strbuf_puts(&facts, "]}");
 	zone_entry(zone, "ployz.v1.intent.namespace.shop", 1, head.text, head.size);
+	zone_entry(zone, "ployz.v1.intent.member.m", 1, member, strlen(member));
 	zone_entry(zone, "ployz.v1.facts.m.shop", 2, facts.text, facts.size);
 	zone_entry(zone, "ployz.v1.intent.namespace.news", 3, "{", 1);
 	strbuf_clear(&head);

@@ -363,6 +363,8 @@ static void test_twice(void)
 	struct zone *zone = make_zone(NULL, "s");
 	struct strbuf text = STRBUF_INIT;
 
+	strbuf_puts(&text, "{\"id\":\"m2\",\"life_cycle\":\"active\"}");
+	take(zone, "ployz.v1.intent.member.m2", &text);
 	strbuf_puts(&text, "{\"machine\":\"m2\",\"namespace\":\"shop\",\"instances\":[");
 	add_fact(&text, "web-0-d2", "web", 0, "d2", "ready", "10.101.1.27");
 	strbuf_puts(&text, "]}");

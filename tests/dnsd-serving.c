@@ -13,6 +13,7 @@
 #include "tests/fuzz/fake/loop.h"
 #include "tests/lib/dns.h"
 #include "tests/lib/fake-calls.h"
+#include "tests/lib/fake-observer.h"
 #include "tests/tap.h"
 
 #define MS 1000ull
@@ -348,12 +349,12 @@ static void say(struct strbuf *said, const char *text)
 	strbuf_printf(said, "%s%s", said->size ? "; " : "", text ? text : "");
 }
 
-/* Others: `settle GENERATION INTENT FACTS`, `fresh`, `stale`, `saved` (waits for the disk), `file`
- * (its first line), `away` and `back` (of the state directory), `damage`, `spoil` (an entry),
- * `restart [unconnected]`, `connect`, `bus` (it does not answer), `wait MS`, `ask NAME`, `tcp
- * NAME`, `refuse ADDRESS ERRNO`, `allow`, `bound`, `sockets` (of the listeners 1 to 3), `log`,
- * `followed`, `expected`, `activity`, `crowd N`, `loops` (the first upstream does). What requests
- * were answered follows each command. */
+/* Others: `reach` and `lose` (m1), `settle GENERATION INTENT FACTS`, `fresh`, `stale`, `saved`
+ * (waits for the disk), `file` (its first line), `away` and `back` (of the state directory),
+ * `damage`, `spoil` (an entry), `restart [unconnected]`, `connect`, `bus` (it does not answer),
+ * `wait MS`, `ask NAME`, `tcp NAME`, `refuse ADDRESS ERRNO`, `allow`, `bound`, `sockets` (of the
+ * listeners 1 to 3), `log`, `followed`, `expected`, `activity`, `crowd N`, `loops` (the first
+ * upstream does). What requests were answered follows each command. */
 static void command(const char *text, struct strbuf *said)
 {
 	_cleanup_(strv_freep) char **words = strv_split(text, " ");
@@ -366,6 +367,8 @@ static void command(const char *text, struct strbuf *said)
 						   atoll(words[3]) };
 
 		store.ops->settled(&applied, store.userdata);
+	} else if (streq(verb, "reach") || streq(verb, "lose")) {
+		observe("m1", *verb == 'r');
 	} else if (streq(verb, "fresh") || streq(verb, "stale")) {
 		store.stale_since = streq(verb, "stale") ? time_now_usec() : 0;
 		store.ops->stale(store.stale_since != 0, store.userdata);
@@ -580,8 +583,8 @@ static const struct {
 		 "serving the stored view as of generation 1, intent 2, facts 1 | listening on "
 		 "10.101.7.1:53; 10.101.7.10; " },
 	{ "the zone replaces it",
-	  SHOP "confirm a shop 1 2 1; saved; restart; wait 2000; log; head shop 2 0; "
-	       "facts shop 10.101.7.10 10.101.7.12; ask " WEB "; settle 1 3 1; ask " WEB
+	  SHOP "confirm a shop 1 2 1; saved; restart; wait 2000; log; member 7; head "
+	       "shop 2 0; facts shop 10.101.7.10 10.101.7.12; ask " WEB "; settle 1 3 1; ask " WEB
 	       "; log; bus; wait 5000; status serving",
 	  LOADED "a 1/2/1; listening on 127.0.0.1:5353 | cannot load the zone: neither the store "
 		 "nor the local mirror answers; serving the stored view as of generation 1, intent "
@@ -592,6 +595,15 @@ static const struct {
 	       "facts shop 10.101.7.10 10.101.7.12; settle 1 3 1; log; wait 5000; ask " WEB "; log",
 	  LOADED
 	  "a 1/2/1; listening on 127.0.0.1:5353; listening on 10.101.7.1:53; 10.101.7.12; " },
+	{ "its machine does not answer, and there is no other one",
+	  SHOP "ask " WEB "; lose; ask " WEB "; resolve " WEB " A; status errors; facts shop "
+	       "10.101.7.12; settle 1 3 2; ask " WEB "; reach; status errors",
+	  LOADED "10.101.7.10; 10.101.7.10; " WEB " NOERROR [" WEB
+		 ". 1 A 10.101.7.10] (web in shop, "
+		 "revision 1: 1 of 1 instances are ready; this machine reaches none of their "
+		 "machines, so the answer has all of them) at 1/2/1; [\"cannot reach machine m1: "
+		 "answers leave out 1 ready instance there where others are left\"]; 10.101.7.12; "
+		 "[]" },
 	{ "without a stored view nothing is served", "wait 5000; log; bus; ask " WEB,
 	  "waits; SERVFAIL" },
 	{ "a damaged one is logged", "damage; restart; log; wait 2000; ask " WEB "; bus",

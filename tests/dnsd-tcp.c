@@ -264,6 +264,7 @@ static const struct {
 /* A service whose answers are long. */
 static void add_service(struct zone *zone)
 {
+	static const char member[] = "{\"id\":\"m1\",\"life_cycle\":\"active\"}";
 	struct strbuf head = STRBUF_INIT, facts = STRBUF_INIT;
 
 	strbuf_puts(&head, "{\"namespace\":\"shop\",\"revision\":1,\"services\":[{\"name\":\"web\","
@@ -279,8 +280,9 @@ static void add_service(struct zone *zone)
 	}
 	strbuf_puts(&head, "]}]}");
 	strbuf_puts(&facts, "]}");
-	if (zone_entry(zone, "ployz.v1.intent.namespace.shop", 1, head.text, head.size) < 0 ||
-	    zone_entry(zone, "ployz.v1.facts.m1.shop", 2, facts.text, facts.size) < 0)
+	if (zone_entry(zone, "ployz.v1.intent.member.m1", 1, member, strlen(member)) < 0 ||
+	    zone_entry(zone, "ployz.v1.intent.namespace.shop", 2, head.text, head.size) < 0 ||
+	    zone_entry(zone, "ployz.v1.facts.m1.shop", 3, facts.text, facts.size) < 0)
 		abort();
 	zone_apply(zone, NULL);
 	zone_settle(zone);

@@ -16,6 +16,7 @@
 #define HEAD(services) \
 	"{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d3\",\"services\":[" services "]}"
 #define SUBNET "\"subnet\":\"10.101.1.0/24\"}"
+#define ACTIVE(id) "{\"id\":\"" id "\",\"life_cycle\":\"active\"}"
 #define MEMBER_M1 "ployz.v1.intent.member.m1"
 #define MEMBER_M2 "ployz.v1.intent.member.m2"
 #define HEAD_SHOP "ployz.v1.intent.namespace.shop"
@@ -146,7 +147,7 @@ static size_t ready(const struct zone *zone)
 	const struct zone_namespace *ns = zone_find(zone, "shop");
 	const struct zone_service *service = ns ? zone_service(ns, "web") : NULL;
 
-	return service ? service->n_ready : 99;
+	return service ? service->ready.count : 99;
 }
 
 static const struct zone_service *web(const struct zone *zone)
@@ -206,7 +207,11 @@ static void test_foreign(struct zone *zone)
 					"\"slot\":0,\"state\":\"ready\",\"address\":\"%s\"}"),
 				  rows[i].address);
 
+		take(zone, MEMBER_M2, NULL);
 		take(zone, FACTS_M2, facts);
+		ok(!zone_host(zone, rows[i].number), "a machine that is not a member: %s",
+		   rows[i].what);
+		take(zone, MEMBER_M2, ACTIVE("m2"));
 		ok(zone_host(zone, rows[i].number), "while its subnet is not known: %s",
 		   rows[i].what);
 		take(zone, MEMBER_M2,
@@ -215,7 +220,6 @@ static void test_foreign(struct zone *zone)
 		   "%s: a machine reports an instance at the address of %s%s",
 		   rows[i].counts ? "served" : "refused", rows[i].what,
 		   rows[i].counts ? "" : " (subnet of a machine)");
-		take(zone, MEMBER_M2, "{\"id\":\"m2\",\"life_cycle\":\"active\"}");
 	}
 	take(zone, FACTS_M2, NULL);
 }
@@ -389,6 +393,7 @@ static void test_ranks(void)
 				order ? rows[i].committed : rows[i].other,
 				order ? rows[i].other : rows[i].committed);
 
+			take(zone, MEMBER_M1, ACTIVE("m1"));
 			take(zone, HEAD_SHOP, head);
 			take(zone, FACTS_M1, facts);
 			is_int(zone_host(zone, 0x0a650102)->slot, rows[i].slot, rows[i].what);
@@ -417,6 +422,7 @@ static void test_changes(void)
 	static const char facts[] = FACTS(FACT(0, "a", "ready", "10.101.1.2"));
 	struct zone *zone = zone_new();
 
+	take(zone, MEMBER_M1, ACTIVE("m1"));
 	zone_entry(zone, HEAD_SHOP, 1, head, strlen(head));
 	zone_entry(zone, "ployz.v1.intent.namespace.blog", 2, "{\"namespace\":\"blog\"}", 20);
 	zone_apply(zone, NULL);
@@ -456,6 +462,7 @@ static void test_size(void)
 	}
 	strbuf_puts(&slots, "]}]}");
 	strbuf_puts(&facts, "]}");
+	take(zone, MEMBER_M1, ACTIVE("m1"));
 	zone_entry(zone, HEAD_SHOP, 1, slots.text, slots.size);
 	zone_entry(zone, FACTS_M1, 2, facts.text, facts.size);
 	started = boot_now_usec();

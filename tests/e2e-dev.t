@@ -198,7 +198,7 @@ run ployzctl init blue --config "$configuration"
 exits 0 'init'
 like "$out" 'systemctl enable --now ployz\.target' 'prints the next step'
 ok 'it has made the identity' test -s "$work/init/credentials/machine"
-ok 'and the configuration of the servers' test -s "$work/init/run/store.conf"
+ok 'and the configuration of the servers' test -s "$work/init/run/store/store.conf"
 id=$(cat "$work/init/credentials/machine")
 run ployzctl init blue --config "$configuration"
 exits 0 'init again with the same name'

@@ -111,8 +111,12 @@ make="make --no-print-directory BUILD=$BUILD"
 DEMO_KEPT=$work/kept
 export DEMO_KEPT
 
-engine_begins() {
-	ls "$ENGINE_TMPDIR"/plt-engine.*/log
+engines_begin() {
+	ls "$TMPDIR"/plt.*/dev/m3/run/engine
+}
+
+demo_store_runs() {
+	ls "$TMPDIR"/plt.*/dev/m1/run/store.pid
 }
 
 store_runs() {
@@ -145,7 +149,16 @@ done
 timeout -k 5 90 terminal -i 'ready in' -i ' ending' ployzctl dev --dir "$dir" >"$said" 2>&1 </dev/null
 nothing_left 'dev, two signals'
 rm -rf "$dir"
-interrupted_when 'make demo starts its engine' engine_begins $make demo
+for moment in 'starting dockerd' 'requested the store' 'm2 +meshd +ready' 'ready in [^:]*: 3 machines'; do
+	dev interrupted "three machines at '$moment'" "$moment" ployzctl dev --machines 3
+done
+ends 0
+for ms in 100 200 400 800 1600; do
+	dev interrupted_after 'three machines' $ms ployzctl dev --machines 3
+done
+timeout -k 5 90 terminal -i 'ready in [^:]*: 3 machines' -i ' ending' ployzctl dev --machines 3 --dir "$dir" >"$said" 2>&1 </dev/null
+nothing_left 'three machines, two signals'
+rm -rf "$dir"
 
 # --- ployzctl dev, with an engine that runs already
 engine_start || bail "$engine_reason"
@@ -160,17 +173,17 @@ for ms in 20 40 60 80 100 120 140 160 180 200 240 300; do
 done
 
 # --- make demo
-for moment in '1  An engine' '2  The cluster' '4  The deploy' 'created on' 'committing' 'ployzctl status' '8  Again' \
-	'replace on' 'draining on' 'Ending everything'; do
+for moment in '1  Three machines' 'ployzctl deploy' '4  m2 leaves' 'machine rm' '5  m3 loses' 'Ending everything'; do
 	interrupted "make demo at '$moment'" "$moment" $make demo
 	isnt "$code" 0 "make demo at '$moment': exit code"
 done
-interrupted_when 'make demo, while its cluster starts' store_runs $make demo
+interrupted_when 'make demo, while its engines start' engines_begin $make demo
+interrupted_when 'make demo, while its cluster starts' demo_store_runs $make demo
 
 # --- make demo KEEP=1, which stays, and make demo-end
 timeout -k 5 90 terminal $make demo KEEP=1 >"$said" 2>&1 </dev/null
 is "$?" 0 'make demo KEEP=1'
-ok 'leaves its cluster running' store_runs
+ok 'leaves its cluster running' demo_store_runs
 start "$said" terminal $make demo-end
 within 30 context_is_gone
 kill -USR1 "$started"

@@ -181,7 +181,7 @@ answers() {
 		test "$(last_of PLOYZ_INTENT)" = "$state_before"
 }
 
-# The machine's own password, with a server that restricts nobody.
+# The machine's own key, with a server that restricts nobody.
 leaf_link() {
 	state_before=$(log_state)
 	rogue_port=$(free_port)
@@ -189,7 +189,7 @@ leaf_link() {
 		listen: "127.0.0.1:$rogue_port"
 		server_name: "$machine"
 		authorization { user: leased, password: rogue }
-		leafnodes { remotes: [ { urls: [ "nats-leaf://$machine:$(secret leaf)@127.0.0.1:$leaf_port" ] } ] }
+		leafnodes { remotes: [ { urls: [ "nats-leaf://127.0.0.1:$leaf_port" ], nkey: "$(cat "$credentials/bus.seed")" } ] }
 	END
 	end_pid "$nats_pid"
 	start "$work/rogue.log" nats-server -c "$work/rogue.conf"
@@ -255,7 +255,7 @@ for version in ${NATS_VERSIONS-2.10.27}; do
 	tries admin "the store's administrator" "$store_port" "$(secret admin)"
 	case $version in
 	2.10.*) skip "$version: the leaf link may do what the tables say" 'this version leaves that to the other end of the link' ;;
-	*) tries "$machine" 'the leaf link' "$leaf_port" "$(secret leaf)" ;;
+	*) tries "$machine" 'the leaf link' "$leaf_port" "$(cat "$credentials/bus.seed")" ;;
 	esac
 	unrestricted
 	as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":1}' 0 >/dev/null

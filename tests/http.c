@@ -18,6 +18,23 @@
 static char socket_path[108];
 static unsigned connections;
 
+/* Reads the rest of a body and answers with its size and its last byte. */
+static void take_upload(int fd, const char *request, ssize_t n)
+{
+	const char *length = strcasestr(request, "Content-Length: ");
+	const char *body = strstr(request, "\r\n\r\n") + 4;
+	size_t size = length ? (size_t)atol(length + strlen("Content-Length: ")) : 0;
+	size_t got = (size_t)(request + n - body);
+	char data[65536], last = got ? request[n - 1] : '-', answer[64];
+
+	while (got < size && (n = read(fd, data, sizeof(data))) > 0) {
+		got += (size_t)n;
+		last = data[n - 1];
+	}
+	snprintf(answer, sizeof(answer), "%zu %c", got, last);
+	dprintf(fd, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(answer), answer);
+}
+
 /* One thread a connection, ended with the process. */
 static void *serve(void *userdata)
 {
@@ -45,6 +62,8 @@ static void *serve(void *userdata)
 			n = write(fd, head, strlen(head));
 			for (unsigned left = BULK; left && n > 0; left -= sizeof(bulk))
 				n = write(fd, bulk, sizeof(bulk));
+		} else if (strstr(request, "POST /upload")) {
+			take_upload(fd, request, n);
 		} else if (strstr(request, "GET /odd")) {
 			dprintf(fd, "HTTP/1.1 042 Odd\r\nContent-Length: 0\r\n\r\n");
 		} else if (strstr(request, "GET /none")) {
@@ -235,6 +254,28 @@ static void cancels(const char *url)
 	end(&seen);
 }
 
+/* The first `size` bytes of a file that has one more. */
+static void uploads(const char *url, uint64_t size, int error, const char *body, const char *name)
+{
+	_cleanup_free_ char *text = xcalloc(1, 1000001);
+	FILE *file = tmpfile();
+
+	if (!file)
+		exit(1);
+	memset(text, 'a', 1000000);
+	text[999999] = 'z';
+	text[1000000] = '!';
+	fwrite(text, 1, 1000001, file);
+	fflush(file);
+	row((struct http_options){ .url = url,
+				   .method = "POST",
+				   .upload = true,
+				   .file = fileno(file),
+				   .file_size = size },
+	    1, error, error ? 0 : 200, body, name);
+	fclose(file);
+}
+
 int main(void)
 {
 	_cleanup_free_ char *base = xasprintf("http://127.0.0.1:%d", listen_tcp());
@@ -242,6 +283,7 @@ int main(void)
 	_cleanup_free_ char *half = xasprintf("%s/half", base), *drip = xasprintf("%s/drip", base);
 	_cleanup_free_ char *bulk = xasprintf("%s/bulk", base), *none = xasprintf("%s/none", base);
 	_cleanup_free_ char *odd = xasprintf("%s/odd", base), *up = xasprintf("%s/a/../none", base);
+	_cleanup_free_ char *upload = xasprintf("%s/upload", base);
 	_cleanup_free_ char *escaped = http_escape("a b/c:ü", "/");
 	unsigned before;
 
@@ -249,6 +291,9 @@ int main(void)
 	row((struct http_options){ .url = plain }, 1, 0, 200, "GET ", "an answer");
 	row((struct http_options){ .url = plain, .method = "POST", .body = "{}", .size = 2 }, 1, 0,
 	    200, "POST{}", "a body is sent");
+	uploads(upload, 1000000, 0, "1000000 z", "a file is sent");
+	uploads(upload, 5, 0, "5 a", "  as much of it as was said");
+	uploads(upload, 2000000, -EIO, NULL, "  not one that is too short");
 	row((struct http_options){ .url = none }, 1, 0, 404, "none",
 	    "another status is an answer too");
 	row((struct http_options){ .url = up }, 1, 0, 200, "GET ",

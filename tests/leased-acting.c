@@ -463,8 +463,8 @@ static void deaf(void)
 static void strange_progress(void)
 {
 	deploy("d1", "slow:1");
-	on_published("ployz.v1.progress.d1", "{", 1);
-	on_published("ployz.v1.progress.d1", "{\"kind\":7}", 10);
+	on_published("ployz.v1.progress.m1.d1", "{", 1);
+	on_published("ployz.v1.progress.m1.d1", "{\"kind\":7}", 10);
 	pass(0.5);
 	is_int((long long)count(&requests, "m1.agentd.start"), 1,
 	       "progress that cannot be decoded is ignored");

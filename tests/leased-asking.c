@@ -285,7 +285,7 @@ static void attach_resolves(void)
 	like(record("d1"),
 	     "\"machine\":\"m1\",\"elapsed_ms\":0,\"note\":\"deploy d1 committed revision 4",
 	     "who did it and the reason");
-	ok(has(&events, "progress.d1 {\"kind\":\"end\""), "and reported");
+	ok(has(&events, "progress.m1.d1 {\"kind\":\"end\""), "and reported");
 	is_int((long long)leased->executed, 0, "without a sweep");
 	/* The record is older than the opening entry. */
 	put_head("d2", OPEN("d2"));

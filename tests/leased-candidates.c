@@ -1,6 +1,15 @@
 /* The phases of a rollout that prepare and start its candidates. */
 #include "tests/rollouts/rows.h"
 
+#define PREPARE                                                                                \
+	"{\"namespace\":\"shop\",\"epoch\":3,\"deploy\":\"d2\",\"generation\":1,\"opened\":5," \
+	"\"image\":\"w:2\",\"pull\":\"missing\""
+#define PLAN_IMAGE                                                                         \
+	"{\"namespace\":\"shop\",\"head\":5,\"sequence\":4,\"changes\":true,\"images\":[{" \
+	"\"service\":"                                                                     \
+	"\"web\",\"digest\":\"sha256:2\",\"machine\":\"m3\"}],\"slots\":[" ROW(            \
+		"web", "0", "start", "m1", "") "," ROW("web", "1", "start", "m2", "") "]}"
+
 /* One line a line of the script. */
 /* clang-format off */
 static const struct script_row rows[] = {
@@ -8,13 +17,28 @@ static const struct script_row rows[] = {
 	{ "an image is fetched once for each machine",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
 	  "enter prepare\n"
-	  "> m1 agentd.prepare\n"
-	  "> m2 agentd.prepare\n"
+	  "> m1 agentd.prepare " PREPARE "}\n"
 	  ">\n"
-	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
+	  "< m1 prepare {\"state\":\"pulling\"}\n"
+	  ">\n"
+	  "tick 1\n"
+	  "> m1 agentd.prepare\n"
+	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\",\"reference\":\"w@sha256:r\"}\n"
+	  "> m2 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"reference\":\"w@sha256:r\",\"from\":\"m1\"}\n"
+	  ">\n"
 	  "< m2 prepare {\"state\":\"failed\",\"reason\":\"no space\"}\n"
 	  "fails FAILED no space\n"
 	  "= close" },
+	{ "an image that the plan knows is fetched on all machines at once",
+	  { .manifest = WEB, .head = HEAD, .plan = PLAN_IMAGE },
+	  "enter prepare\n"
+	  "> m1 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"from\":\"m3\"}\n"
+	  "> m2 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"from\":\"m3\"}\n"
+	  ">\n"
+	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
+	  "= prepare\n"
+	  "< m2 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
+	  "= start" },
 	{ "an instance that has ended is replaced though its image has not changed",
 	  { .manifest = ALWAYS, .head = HEAD_ALWAYS, .plan = STOP_FIRST },
 	  "enter lock\n"
@@ -72,7 +96,10 @@ static const struct script_row rows[] = {
 	  "tick 3\n"
 	  "! m2 start TIMEOUT away\n"
 	  "fails TIMEOUT away\n"
-	  "= abort" },
+	  "= abort\n"
+	  "> m2 agentd.remove\n"
+	  "! m2 remove TIMEOUT away\n"
+	  "= close" },
 	{ "pre_deploy runs after its dependency is ready and before its candidate",
 	  { .manifest = PRE, .plan = PLAN(ROW("db", "0", "start", "m1", "") "," ROW("web", "0", "start", "m1", "")) },
 	  "enter start\n"

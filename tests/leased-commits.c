@@ -3,6 +3,21 @@
 
 /* One line a line of the script. */
 /* clang-format off */
+/* After the commit. */
+#define CONFIRMED_BY_M1                \
+	"enter commit\n"               \
+	"> append\n"                   \
+	"write done 6\n"               \
+	"> m1 routed.applied\n"        \
+	"> m1 dnsd.applied\n"          \
+	"> m2 routed.applied\n"        \
+	"> m2 dnsd.applied\n"          \
+	"< m1 applied " APPLIED(6) "\n" \
+	"< m1 applied " APPLIED(6) "\n"
+#define PEERS(list) "{\"peers\":[" list "]}"
+#define SILENT(machine, usec) \
+	"{\"machine\":\"" machine "\",\"reachable\":false,\"silent_usec\":" usec "}"
+
 static const struct script_row rows[] = {
 	/* --- manifest, query, commit */
 	{ "a release that cannot be read fails the deploy",
@@ -457,6 +472,71 @@ static const struct script_row rows[] = {
 	  "lease released\n"
 	  "state record done\n"
 	  "state left 1" },
+	{ "a machine that nobody reaches is omitted, and its instances stay",
+	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
+	  CONFIRMED_BY_M1
+	  "! m2 applied TIMEOUT\n"
+	  "> m1 meshd.peers {}\n"
+	  "> m2 meshd.peers {}\n"
+	  "! m2 applied UNREACHABLE\n"
+	  "! m2 peers UNREACHABLE\n"
+	  "< m1 peers " PEERS(SILENT("m2", "9999999")) "\n"
+	  "= confirm\n"
+	  "tick 1\n"
+	  "< m1 peers " PEERS(SILENT("m2", "10000000")) "\n"
+	  "= clean\n"
+	  "notes machine m2 has not confirmed; it is omitted\n"
+	  "> m2 routed.applied\n"
+	  "> m2 dnsd.applied\n"
+	  "> m1 meshd.peers\n"
+	  "> m2 meshd.peers\n"
+	  "> m1 routed.drained\n"
+	  ">\n"
+	  "< m1 drained {}\n"
+	  "> m1 agentd.remove\n"
+	  ">\n"
+	  "< m1 remove {}\n"
+	  "fails CLEANUP_PENDING cannot remove 1 replaced instance: machine m2 does not answer\n"
+	  "= release\n"
+	  "lease released\n"
+	  "state record cleanup_pending\n"
+	  "state left 1" },
+	{ "but not while a machine with a replaced instance reaches it",
+	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
+	  "members m1 m2 m3\n" CONFIRMED_BY_M1
+	  "< m2 applied " APPLIED(6) "\n"
+	  "< m2 applied " APPLIED(6) "\n"
+	  "! m3 applied TIMEOUT\n"
+	  "! m3 applied TIMEOUT\n"
+	  "< m1 peers " PEERS(SILENT("m3", "10000001")) "\n"
+	  "< m2 peers " PEERS("{\"machine\":\"m3\",\"reachable\":true}") "\n"
+	  "= confirm\n"
+	  "tick 1\n"
+	  "< m1 peers " PEERS(SILENT("m3", "10000001")) "\n"
+	  "! m2 peers TIMEOUT\n"
+	  "= confirm\n"
+	  "tick 1\n"
+	  "< m1 peers " PEERS(SILENT("m3", "10000001")) "\n"
+	  "< m2 peers " PEERS(SILENT("m3", "10000000")) "\n"
+	  "= clean" },
+	{ "nor while the holder does, or there is no mesh",
+	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
+	  CONFIRMED_BY_M1
+	  "! m2 applied TIMEOUT\n"
+	  "! m2 applied TIMEOUT\n"
+	  "< m1 peers " PEERS("{\"machine\":\"m2\",\"reachable\":true}") "\n"
+	  "tick 1\n"
+	  "< m1 peers {}\n"
+	  "= confirm\n"
+	  UNCONFIRMED },
+	{ "nor when it answers that it is behind",
+	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
+	  CONFIRMED_BY_M1
+	  "! m2 applied TIMEOUT\n"
+	  "! m2 applied NOT_READY\n"
+	  "< m1 peers " PEERS(SILENT("m2", "10000001")) "\n"
+	  "! m2 peers TIMEOUT\n"
+	  "= confirm" },
 	{ "an item that is held back is not confirmed",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
 	  "enter commit\n"

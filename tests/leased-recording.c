@@ -26,7 +26,7 @@ static void progress(void)
 	deploy("d1", "fail:1");
 	ended("d1", "failed", "a deploy that fails");
 	ok(has(&events,
-	       "progress.d1 {\"kind\":\"phase\",\"at\":\"2025-11-24T16:00:00.000Z\","
+	       "progress.m1.d1 {\"kind\":\"phase\",\"at\":\"2025-11-24T16:00:00.000Z\","
 	       "\"machine\":\"m1\",\"namespace\":\"shop\",\"slot\":-1,\"phase\":\"planning\"}"),
 	   "progress names time, machine, namespace and phase");
 	ok(has(&events, "\"kind\":\"slot\""), "slots are reported");
@@ -34,7 +34,7 @@ static void progress(void)
 		   has(&events, "\"elapsed_ms\":20,"),
 	   "and the time since the beginning");
 	ok(has(&events,
-	       "progress.d1 {\"kind\":\"end\",\"at\":\"2025-11-24T16:00:00.020Z\","
+	       "progress.m1.d1 {\"kind\":\"end\",\"at\":\"2025-11-24T16:00:00.020Z\","
 	       "\"machine\":\"m1\",\"namespace\":\"shop\",\"slot\":-1,\"phase\":\"failed\","
 	       "\"record\":{\"deploy\":\"d1\""),
 	   "the end has the record");

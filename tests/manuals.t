@@ -53,7 +53,8 @@ options_agree ployzctl-dev.1 "$(ployzctl dev --help | help_options | sed "s/^\(-
 
 # --- the configuration that the daemons share: key, argument, and the daemons that read it
 
-flags='--config\|--check\|--version\|--help\|--prepare\|--init\|--restore-filter\|--needs-userspace\|--mesh'
+flags='--config\|--check\|--version\|--help\|--prepare\|--init\|--join\|--restore-filter\|--needs-userspace\|--mesh\|--no-device'
+flags="$flags\|--run-userspace\|--choose"
 for program in $daemons; do
 	"$program" --help | help_options | cut -f 1 | grep -v "^\($flags\)" | sed "s/^--//; s/\$/$tab$program/"
 done >"$work/keys"
@@ -121,11 +122,10 @@ page_variables() {
 # systemd's own are read by libsystemd.
 same "$(page_variables ployz.8)" "$(variables lib/*.c; printf 'NOTIFY_SOCKET\nWATCHDOG_PID\nWATCHDOG_USEC')" \
 	'ployz(8) has the variables that daemons read'
-dev='ployzctl/dev*.c ployzctl/supervise*.c'
+dev='ployzctl/dev/*.c'
 # shellcheck disable=SC2086 # patterns of files
 same "$(page_variables ployzctl-dev.1)" "$(variables $dev; defaults $dev)" 'ployzctl-dev(1) has its own'
-# shellcheck disable=SC2046,SC2086
-same "$(page_variables ployzctl.1)" "$(variables $(ls ployzctl/*.c | grep -vxF "$(ls $dev)"))" 'ployzctl(1) has those of the verbs'
+same "$(page_variables ployzctl.1)" "$(variables ployzctl/*.c)" 'ployzctl(1) has those of the verbs'
 for program in $daemons; do
 	is "$(page_variables "$program.8")" "$(variables "$program"/*.c)" "$program(8) has its own"
 done
@@ -149,7 +149,7 @@ explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
 }
 for page in ployz.8:lib meshd.8:meshd leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
-	ployzctl.1:ployzctl ployzctl-dev.1:ployzctl; do
+	ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
 	directories="${page#*:} lib"
 	for directory in $directories; do
 		strings_of "$directory"/*.c

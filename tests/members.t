@@ -62,7 +62,13 @@ exits 0 'and back'
 intent name gamma '{"machine":"mccccccccccc"}'
 ctl machine rename beta gamma
 exits 6 'a name that a joining machine has claimed'
-like "$err" 'another machine has claimed the name gamma' 'is refused'
+like "$err" 'cannot claim the name gamma: machine mccccccccccc is being given it; .*retry in 20 s' 'is refused'
+renamed() {
+	ployzctl --context "$work/operator.conf" machine rename beta gamma
+}
+ok 'but free when that machine has not taken it' within 60 renamed
+ctl machine rename gamma beta
+exits 0 'and back'
 ctl machine rename beta 'No Name'
 exits 2 'an invalid name'
 
@@ -124,7 +130,7 @@ exits 0 'machine activate'
 ctl machine activate beta
 exits 0 'again: nothing to do'
 ctl machine standby beta
-exits 6 'an active machine is not set aside'
+exits 6 'an active machine is not held in reserve'
 ctl machine drain beta
 intent namespace shop '{"namespace":"shop","revision":2}' leased
 ctl machine standby beta

@@ -44,19 +44,21 @@ ok 'the mirrors have it' within 20 mirrored
 end_pid "$nats_pid"
 # As a leaf link, in the place of the local bus: the writes are sent without a reply subject, and nobody else writes.
 leaf_publish() { # leaf_publish SUBJECT EXPECTED JSON
-	perl -MIO::Socket::INET -e '
-		my ($port, $user, $password, $subject, $expected, $data) = @ARGV;
+	perl -MIO::Socket::INET -MIPC::Open2 -e '
+		my ($port, $seed, $subject, $expected, $data) = @ARGV;
 		my $server = IO::Socket::INET->new("127.0.0.1:$port") or die "$!\n";
 		my $headers = "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: $expected\r\n\r\n";
-		<$server>;
-		print $server qq(CONNECT {"user":"$user","pass":"$password","headers":true,"name":"local"}\r\n),
-			"HMSG _R_.$subject ", length $headers, " ", length($headers . $data), "\r\n$headers$data\r\nPING\r\n";
+		open2(my $from, my $to, "leaf", $seed);
+		print $to scalar <$server>;
+		close $to;
+		my $connect = <$from>;
+		print $server $connect, "HMSG _R_.$subject ", length $headers, " ", length($headers . $data), "\r\n$headers$data\r\nPING\r\n";
 		while (my $answer = <$server>) {
 			exit if $answer =~ /^PONG/;
 			die $answer if $answer =~ /^-ERR/;
 		}
 		die "closed\n"' \
-		"$leaf_port" "$machine" "$(sed -n 's/^password = //p' "$credentials/leaf.conf")" "$@"
+		"$leaf_port" "$credentials/bus.seed" "$@"
 }
 for n in 2 3 4; do
 	leaf_publish "ployz.v1.facts.$machine.stall" "$fact" "{\"n\":$n}" || fact=

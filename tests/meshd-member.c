@@ -105,7 +105,8 @@ static const struct {
 	  "expected near 'not'; check "
 	  "that all machines run the same version" },
 	{ "beta", MACHINE_STANDBY, false, NULL,
-	  "cannot set aside machine beta: it is active, and deploys may use it; run `ployzctl "
+	  "cannot hold machine beta in reserve: it is active, and deploys may use it; run "
+	  "`ployzctl "
 	  "machine drain beta` first" },
 	{ "beta", MACHINE_REMOVED, false, NULL,
 	  "cannot remove machine beta: it is active, and deploys may use it; run `ployzctl "
@@ -356,8 +357,33 @@ static void test_claims(void)
 	}
 }
 
+static void test_interrupted(void)
+{
+	static const struct {
+		const char *what, *name;
+		uint64_t sequence, at; /* seconds */
+		bool interrupted;
+	} rows[] = {
+		{ "a claim without a record", "web", 5, 100, false },
+		{ "soon after", "web", 5, 119, false },
+		{ "another name", "api", 6, 119, false },
+		{ "when its change must have ended", "web", 5, 120, true },
+		{ "a newer claim", "web", 7, 121, false },
+		{ "the other name", "api", 6, 139, true },
+		{ "the newer claim", "web", 7, 141, true },
+	};
+	struct map seen = MAP_INIT;
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		is_int(claim_is_interrupted(&seen, rows[i].name, rows[i].sequence,
+					    rows[i].at * 1000000),
+		       rows[i].interrupted, rows[i].what);
+	map_clear(&seen, free);
+}
+
 int main(void)
 {
+	test_interrupted();
 	test_states();
 	test_only();
 	test_sets();

@@ -17,6 +17,7 @@ static void read_addresses(struct links *links, int index, char *text)
 		if (mark)
 			*mark = '\0';
 		address->link = index;
+		address->network = strchr(*at, ':') ? 64 : 24;
 		address->lasting = !mark;
 		if (prefix_parse(*at, &address->prefix) < 0)
 			abort();
@@ -161,6 +162,8 @@ static const struct {
 	{ "n2", "h", "10.101.4.0/024", NULL, MACHINE_ACTIVE },
 };
 
+#define BUS_KEY "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
+
 /* The overlay address follows from the first character alone. */
 static char *key_text(const char *name)
 {
@@ -180,6 +183,8 @@ static struct member *make_member(size_t i)
 	member->public_key = machines[i].key ? key_text(machines[i].key) : NULL;
 	member->subnet = xstrdup(machines[i].subnet);
 	member->life_cycle = machines[i].life_cycle;
+	member->bus_key = xstrdup(streq(member->id, "m2") ? BUS_KEY : "no key");
+	member->seat = streq(member->id, "m4");
 	return member;
 }
 
@@ -269,6 +274,46 @@ static void test_changed_records(const struct map *facts, const struct mesh_peer
 	map_clear(&members, free_member);
 }
 
+/* Another machine has written these records. */
+static void test_stores(const struct map *facts, const struct mesh_peers *last)
+{
+	static const struct {
+		const char *key;
+		int life_cycle;
+		const char *name;
+	} rows[] = {
+		{ "x", MACHINE_ACTIVE, "another key" },
+		{ "d", MACHINE_REMOVED, "a removal" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct map members = MAP_INIT, none = MAP_INIT;
+		struct mesh_peers *peers;
+		struct member *store, *other;
+		char **refused = NULL;
+
+		fill(&members, &none);
+		store = map_get(&members, "m4");
+		free(store->public_key);
+		store->public_key = key_text(rows[i].key);
+		store->life_cycle = rows[i].life_cycle;
+		other = map_get(&members, "m2");
+		other->seat = true;
+		peers = mesh_peers_make(&members, facts, "m1", last, &refused);
+		ok(mesh_peers_find(peers, "m4") && streq(mesh_peers_find(peers, "m4")->public_key,
+							 mesh_peers_find(last, "m4")->public_key),
+		   "the machine with the store keeps its key: %s", rows[i].name);
+		ok(mesh_peers_find(peers, "m4")->seat && !mesh_peers_find(peers, "m2")->seat,
+		   "and alone has it");
+		ok(strv_count(refused) && strstr(refused[0], "m4: it has the store"),
+		   "with a report");
+		strv_free(refused);
+		mesh_peers_free(peers);
+		map_clear(&members, free_member);
+		map_clear(&none, free_facts);
+	}
+}
+
 static void test_peers(void)
 {
 	struct map members = MAP_INIT, facts = MAP_INIT;
@@ -293,7 +338,30 @@ static void test_peers(void)
 	free(text);
 	strv_free(refused);
 	is(peers->subnet, "10.101.1.0/24", "this machine's subnet");
+	is(peers->peers[0].bus_key, BUS_KEY, "the key of a machine's local bus");
+	ok(!peers->peers[1].bus_key, "a text that is not such a key is left out");
+	ok(peers->peers[1].seat && !peers->peers[0].seat, "which machine has a store seat");
 	test_changed_records(&facts, peers);
+	test_stores(&facts, peers);
+
+	struct map claims = MAP_INIT;
+	map_put(&claims, "10-101-2", (void *)"m2");
+	map_put(&claims, "10-101-4", (void *)"m2");
+	mesh_peers_check(peers, &claims, peers, &refused);
+	is_int((long long)peers->n_peers, 4, "a claim does not put a machine out of the mesh");
+	again = mesh_peers_make(&members, &facts, "m1", NULL, &refused);
+	strv_free(steal(refused));
+	mesh_peers_check(again, &claims, NULL, &refused);
+	text = describe(again);
+	is(text, "m2 10.101.2.0/24 192.0.2.2:1; m9 - -; n2 - -",
+	   "a new machine with a subnet that another one has claimed is left out");
+	free(text);
+	text = strv_join(refused, "; ");
+	is(text, "m4: another machine has claimed its subnet", "and named");
+	free(text);
+	strv_free(steal(refused));
+	mesh_peers_free(again);
+	map_clear(&claims, NULL);
 
 	free(peers->peers[1].endpoint);
 	peers->peers[1].endpoint = xstrdup("203.0.113.4:99");
@@ -323,6 +391,10 @@ static void test_peers(void)
 	   "fd62::/128; 10.101.2.0/24 from 10.101.1.1/32; fd64::/128; 10.101.4.0/24 from "
 	   "10.101.1.1/32; fd67::/128; fd68::/128",
 	   "and to their containers, once this machine has an address there");
+	free(text);
+	text = routes_text(peers, "eth0=10.101.2.9 ployz0/bridge=10.101.1.1");
+	is(text, "fd62::/128; fd64::/128; 10.101.4.0/24 from 10.101.1.1/32; fd67::/128; fd68::/128",
+	   "but not to a network that this machine is in itself");
 	free(text);
 	mesh_peers_free(peers);
 	map_clear(&members, free_member);

@@ -10,42 +10,13 @@ command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
 [ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
 apart "$0"
 . tests/lib/meshd.sh
+. tests/lib/second.sh
 
 DETECT_MS=3000
-device=ployz-mesh
 
-# The first machine is this namespace, the second one is `two`. Their devices have one name, and so have the sockets of
-# wireguard-go: each has its own /run.
-start "$work/two.log" unshare --net --mount sh -c 'mount -t tmpfs tmpfs /run && echo ready && exec sleep 1000'
-two_pid=$started
-within 5 grep -q ready "$work/two.log" || bail "no second machine: $(cat "$work/two.log")"
-two() {
-	nsenter -t "$two_pid" -n -m "$@"
-}
-# Another address of the second machine, where nobody reaches it, comes first.
-two ip link add eth1 type veth peer name eth2
-ip link add eth0 type veth peer name eth0 netns "$two_pid"
-ip addr add 10.9.0.1/24 dev eth0
-ip link set eth0 up
-for address in 10.8.0.77/24,eth1 10.9.0.2/24,eth0; do
-	two ip addr add "${address%,*}" dev "${address#*,}"
-	two ip link set "${address#*,}" up
-done
-two ip link set lo up
-sed -i "s/^leaf-listen.*/leaf-listen = 10.9.0.1:$leaf_port/" "$work/ployz.conf"
-
-wireguard_start() { # wireguard_start LOG [COMMAND…]: before wireguard-go
-	wireguard_log=$1
-	shift
-	start "$wireguard_log" "$@" wireguard-go -f "$device"
-	wireguard_pid=$started
-	within 5 "$@" wg show "$device"
-}
+second_begin
 wg_show() {
 	wg show "$device" "$@"
-}
-now_ms() {
-	perl -MTime::HiRes -e 'printf "%d", 1000 * Time::HiRes::clock_gettime(7)'
 }
 # The events, each behind the time at which it came.
 listen() {
@@ -76,24 +47,11 @@ is "$(stat -c %a "$credentials/wireguard.key")" 600 'its key is closed'
 
 # --- The second machine comes up from its file alone.
 
-mkdir -p "$work/2/state"
-cat >"$work/2/ployz.conf" <<END
-bus = nats://127.0.0.1:10422
-leaf-listen = 10.9.0.1:$leaf_port
-store-listen = 127.0.0.1:10424
-credentials = $work/2/credentials
-run = $work/2/run
-state = $work/2/state
-bus-data = $work/2/bus
-store-data = $work/2/store
-name = web-02
-wireguard = userspace
-END
 run two meshd --config "$work/2/ployz.conf" --prepare
 exits 1 'without a program that makes the device it does not come up'
 like "$err" 'no userspace program has created it; .*wireguard-go' 'the message has the next step'
 run two meshd --config "$work/2/ployz.conf" --wireguard kernel --prepare
-like "$code $err" '^0|the kernel has no WireGuard; .*modprobe' 'nor in a kernel that has none'
+like "$code $err" '^0|the kernel has no WireGuard; .*modprobe.*set .wireguard = auto' 'nor in a kernel that has none'
 two ip link del "$device" 2>/dev/null
 run two meshd --config "$work/2/ployz.conf" --needs-userspace
 exits 0 'its unit knows that the program is needed'
@@ -106,11 +64,9 @@ ok 'the mesh waits for a program that is being started' within 5 grep -q 'waitin
 wireguard_start "$work/2/wireguard.log" two || bail "no WireGuard there: $(cat "$work/2/wireguard.log")"
 wait "$early"
 is $? 0 'and comes up with it'
-printf '{"peers":[{"machine":"%s","name":"web-01","public_key":"%s"}]}\n' "$machine" "$key" >"$work/2/state/peers.json"
-run two meshd --config "$work/2/ployz.conf" --prepare
+second_joined
+second_prepare
 exits 0 'prepared without any bus'
-machine2=$(cat "$work/2/credentials/machine")
-key2=$(wg pubkey <"$work/2/credentials/wireguard.key")
 overlay2=$(two ip -6 -o addr show dev "$device" scope global | awk '{ print $4 }')
 like "$overlay2" '^fd.*/128$' 'it has its overlay address'
 overlay2=${overlay2%/128}
@@ -118,24 +74,22 @@ is "$(two wg show "$device" peers)" "$key" 'and the other machine as its peer'
 is "$(two wg show "$device" listen-port)" 51820 'its port'
 like "$(two ip link show "$device")" 'UP.* mtu 1420 ' 'its packets fit'
 
-# --- It signs in at the store of the first one, which has its user.
+# --- The first machine joins the mesh, and the second one its cluster.
 
-perl -0777 -e '
-	my ($machine, $from, $to) = @ARGV;
-	local @ARGV = $from;
-	my ($user) = <> =~ /(\t\t\t\{\n\t\t\t\tuser: "\Q$machine\E".*?\n\t\t\t\}\n)/s or die "no user\n";
-	@ARGV = $to;
-	my $config = <>;
-	$config =~ s/(.*\busers: \[\n)/$1$user/s or die "no users\n";
-	open my $out, ">", $to or die "$!\n";
-	print $out $config' "$machine2" "$work/2/run/store.conf" "$work/run/store.conf" || bail 'no user for the second machine'
+run second_admit
+exits 0 'the second machine has a record'
+end_pid "$meshd_pid"
+end_pid "$nats_pid"
 store_end
+wireguard_start "$work/wireguard.log" || bail "no WireGuard here: $(cat "$work/wireguard.log")"
+echo 'wireguard = auto' >>"$work/ployz.conf"
+prepare
+exits 0 'the first one is prepared for it'
 store_start
-start "$work/2/nats.log" two nats-server -c "$work/2/run/nats.conf"
-start "$work/2/meshd.log" two meshd --config "$work/2/ployz.conf"
-two_says() {
-	grep -Eq -e "$1" "$work/2/meshd.log"
-}
+store_reloads
+local_start
+meshd_start
+second_start
 ok 'the second machine is a member' within 30 two_says 'machine [a-z0-9]* \(web-02\), subnet' ||
 	diag "$(tail -n 20 "$work/2/meshd.log" "$work/2/nats.log")"
 facts_have() {
@@ -144,24 +98,22 @@ facts_have() {
 ok 'its facts have its endpoints' within 60 \
 	facts_have "$machine2" '"endpoints":\["10\.8\.0\.77:51820","10\.9\.0\.2:51820"\]'
 
-# --- The first machine joins the mesh. Like one behind a NAT, it is reached only by answers.
+# --- Like one behind a NAT, the first machine is reached only by answers: no handshake can begin from outside.
 
 nft -f - <<'END' || bail 'no packet filter'
 table inet nat_like {
 	chain input {
 		type filter hook input priority 0;
-		udp dport 51820 ct state new drop
+		udp dport 51820 @th,64,8 1 drop
 	}
 }
 END
 end_pid "$meshd_pid"
-wireguard_start "$work/wireguard.log" || bail "no WireGuard here: $(cat "$work/wireguard.log")"
-echo 'wireguard = auto' >>"$work/ployz.conf"
-cp "$work/run/store.conf" "$work/store.conf"
+end_pid "$wireguard_pid"
+rm "$state/peers.json"
+wireguard_start "$work/wireguard.log"
 prepare
-exits 0 'prepared'
-# The users of the store are those of its last --prepare: the second machine has to stay among them.
-cp "$work/store.conf" "$work/run/store.conf"
+exits 0 'prepared, with a new device'
 start "$work/events" listen
 since_ms=$(now_ms)
 meshd_start

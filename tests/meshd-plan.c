@@ -145,6 +145,8 @@ static const struct plan_machine machine = {
 	.generation = 1,
 	.now = "2026-11-24T00:00:00.000Z",
 	.nonce = "n1",
+	.bus_key = "UA",
+	.seat = true,
 };
 
 static void test_member(void)
@@ -162,7 +164,9 @@ static void test_member(void)
 	is_int(first->life_cycle, MACHINE_ACTIVE, "active");
 	is(first->since, machine.now, "since now");
 	is(first->nonce, "n1", "the nonce of the write");
-	is(why, "first record, name web-01, subnet 10.101.7.0/24", "says what changed");
+	is(first->bus_key, "UA", "the key of the local bus");
+	is(why, "first record, name web-01, subnet 10.101.7.0/24, the key of the local bus",
+	   "says what changed");
 	ok(!plan_member(first, &machine, &changed_why), "the same: nothing to write");
 	/* What operators decide is theirs. */
 	first->life_cycle = MACHINE_DRAINING;

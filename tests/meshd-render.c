@@ -10,16 +10,22 @@ static const struct render_member three[] = {
 	{ .machine = "mbbb", .route = "[fd00::b]:6222", .leaf = "[fd00::b]:7422" },
 	{ .machine = "mccc", .route = "[fd00::c]:6222", .leaf = "[fd00::c]:7422" },
 };
-static const struct render_user machines[] = {
-	{ .name = (char *)"maaa", .password = (char *)"pa" },
-	{ .name = (char *)"mbbb", .password = (char *)"pb" },
+/* Keys and seed from the documentation of nats-server, and made with it. */
+#define SEED "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY"
+#define KEY_A "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
+#define KEY_B "UCL37VAO77SVMVVHIHNKV3XER7QFF7GHSH6F3J5H4RM7BEGMPEGPET75"
+
+static const struct leaves machines = {
+	.all = (struct leaf[]){ { .machine = "maaa", .key = KEY_A },
+				{ .machine = "mbbb", .key = KEY_B } },
+	.count = 2,
 };
 static const struct render_user dnsd[] = {
 	{ .name = (char *)"dnsd", .password = (char *)"secret" },
 };
 
 static const char *const bus_golden =
-	"# The local bus of this machine. Written by meshd --prepare: changes are lost.\n"
+	"# The local bus of this machine. Written by meshd: changes are lost.\n"
 	"server_name: \"maaa\"\n"
 	"listen: \"127.0.0.1:4222\"\n"
 	"max_payload: 8388608\n"
@@ -36,8 +42,9 @@ static const char *const bus_golden =
 	"\tremotes: [\n"
 	"\t\t{\n"
 	"\t\t\taccount: PLOYZ\n"
+	"\t\t\tnkey: \"" SEED "\"\n"
 	"\t\t\turls: [\n"
-	"\t\t\t\t\"nats-leaf://maaa:pa@127.0.0.1:7422\"\n"
+	"\t\t\t\t\"nats-leaf://127.0.0.1:7422\"\n"
 	"\t\t\t]\n"
 	"\t\t}\n"
 	"\t]\n"
@@ -107,21 +114,21 @@ static void test_bus(void)
 		.data = "/var/lib/ployz/\"bus\"",
 		.users = dnsd,
 		.n_users = 1,
-		.stores = alone,
-		.n_stores = 1,
-		.leaf_password = "pa",
+		.stores = (char *[]){ (char *)"127.0.0.1:7422", NULL },
+		.seed = SEED,
 	};
 	struct render_bus many = bus;
-	_cleanup_free_ char *text = render_bus(&bus), *linked = NULL;
+	_cleanup_free_ char *text = render_bus(&bus), *linked = NULL, *cut = NULL;
 
 	is(text, bus_golden, "the local bus of one machine");
-	many.stores = three;
-	many.n_stores = 3;
+	many.stores = (char *[]){ (char *)"[fd00::a]:7422", (char *)"[fd00::b]:7422", NULL };
 	linked = render_bus(&many);
-	ok(strstr(linked, "\"nats-leaf://maaa:pa@[fd00::a]:7422\"\n") &&
-		   strstr(linked, "\"nats-leaf://maaa:pa@[fd00::b]:7422\"\n") &&
-		   strstr(linked, "\"nats-leaf://maaa:pa@[fd00::c]:7422\"\n"),
+	ok(strstr(linked, "\"nats-leaf://[fd00::a]:7422\"\n") &&
+		   strstr(linked, "\"nats-leaf://[fd00::b]:7422\"\n"),
 	   "the leaf link knows every store");
+	many.stores = NULL;
+	cut = render_bus(&many);
+	ok(!strstr(cut, "leafnodes"), "without a store there is no leaf link");
 }
 
 static void test_store(void)
@@ -134,33 +141,31 @@ static void test_store(void)
 		.generation = 4,
 		.members = alone,
 		.n_members = 1,
-		.machines = machines,
-		.n_machines = 2,
+		.leaves = &machines,
 	};
 	_cleanup_free_ char *one = render_store(&store), *clustered = NULL;
 
-	ok(str_starts(one,
-		      "# The store of the cluster. Written by meshd --prepare: changes are lost.\n"
-		      "server_name: \"store-maaa\"\n"
-		      "listen: \"127.0.0.1:424\"\n"
-		      "max_payload: 8388608\n"
-		      "ping_interval: \"2s\"\n"
-		      "ping_max: 2\n"
-		      "logtime: false\n"
-		      "jetstream {\n"
-		      "\tdomain: \"ployz\"\n"
-		      "\tstore_dir: \"/data\"\n"
-		      "\tmax_file_store: 1610612736\n"
-		      "\tsync_interval: always\n"
-		      "}\n"
-		      "leafnodes {\n"
-		      "\tlisten: \"127.0.0.1:7422\"\n"
-		      "}\n"
-		      "system_account: SYS\n"),
+	ok(str_starts(one, "# The store of the cluster. Written by meshd: changes are lost.\n"
+			   "server_name: \"store-maaa\"\n"
+			   "listen: \"127.0.0.1:424\"\n"
+			   "max_payload: 8388608\n"
+			   "ping_interval: \"2s\"\n"
+			   "ping_max: 2\n"
+			   "logtime: false\n"
+			   "jetstream {\n"
+			   "\tdomain: \"ployz\"\n"
+			   "\tstore_dir: \"/data\"\n"
+			   "\tmax_file_store: 1610612736\n"
+			   "\tsync_interval: always\n"
+			   "}\n"
+			   "leafnodes {\n"
+			   "\tlisten: \"127.0.0.1:7422\"\n"
+			   "}\n"
+			   "system_account: SYS\n"),
 	   "the store of one machine: no cluster block, synced always");
-	ok(strstr(one, "user: \"maaa\"\n\t\t\t\tpassword: \"pa\"\n"
+	ok(strstr(one, "nkey: \"" KEY_A "\"\n"
 		       "\t\t\t\tallowed_connection_types: [ \"LEAFNODE\" ]\n") &&
-		   strstr(one, "user: \"mbbb\"\n\t\t\t\tpassword: \"pb\"\n"),
+		   strstr(one, "nkey: \"" KEY_B "\"\n"),
 	   "every machine signs in as itself, with a leaf link alone");
 	ok(strstr(one, "user: \"admin\"\n\t\t\t\tpassword: \"ps\"\n"
 		       "\t\t\t\tallowed_connection_types: [ \"STANDARD\" ]\n"),
@@ -206,8 +211,10 @@ static const struct {
 	{ "leased", true, "ployz.v1.maaa.dnsd.applied", true },
 	{ "leased", true, "ployz.v1.maaa.dnsd.resolve", false },
 	{ "leased", true, "ployz.v1.mbbb.leased.deploy", false },
-	{ "leased", true, "ployz.v1.progress.d1", true },
-	{ "leased", false, "ployz.v1.progress.d1", true },
+	{ "leased", true, "ployz.v1.progress.maaa.d1", true },
+	{ "leased", true, "ployz.v1.progress.mbbb.d1", true },
+	{ "leased", false, "ployz.v1.progress.maaa.d1", true },
+	{ "leased", false, "ployz.v1.progress.mbbb.d1", false },
 	{ "leased", false, "ployz.v1.maaa.leased.deploy", true },
 	{ "leased", false, "ployz.v1.maaa.leased.rollback", true },
 	{ "leased", false, "ployz.v1.mbbb.leased.deploy", false },
@@ -245,7 +252,7 @@ static const struct {
 	{ "agentd", true, "_R_.ployz.v1.facts.maaa.shop", true },
 	{ "agentd", true, "_R_.ployz.v1.facts.mbbb.shop", false },
 	{ "agentd", true, "_R_.ployz.v1.facts.maaa", false },
-	{ "agentd", true, "ployz.v1.progress.d1", true },
+	{ "agentd", true, "ployz.v1.progress.mbbb.d1", true },
 	{ "agentd", true, "ployz.v1.maaa.leased.deploy", false },
 	{ "agentd", true, "ployz.v1.maaa.agentd.list", false },
 	{ "agentd", true, "$JS.ployz.API.STREAM.MSG.GET.PLOYZ_FACTS", true },
@@ -271,7 +278,8 @@ static const struct {
 	{ "meshd", true, "ployz.v1.maaa.meshd.reach", true },
 	{ "meshd", true, "ployz.v1.mbbb.meshd.reach", false },
 	{ "meshd", true, "ployz.v1.mbbb.meshd.peers", true },
-	{ "leased", true, "ployz.v1.mbbb.meshd.peers", false },
+	{ "leased", true, "ployz.v1.mbbb.meshd.peers", true },
+	{ "routed", true, "ployz.v1.mbbb.meshd.peers", false },
 	{ "leased", true, "ployz.v1.maaa.meshd.reach", false },
 	{ "leased", false, "ployz.v1.maaa.meshd.reach", true },
 	{ "routed", false, "ployz.v1.maaa.meshd.reach", true },
@@ -332,8 +340,9 @@ static const struct {
 	{ "operator", true, "ployz.v1.mbbb.routed.routes", true },
 	{ "operator", true, "ployz.v1.mbbb.dnsd.resolve", true },
 	{ "operator", true, "$SRV.PING", true },
-	{ "operator", false, "ployz.v1.progress.d1", true },
-	{ "operator", true, "ployz.v1.progress.d1", false },
+	{ "operator", false, "ployz.v1.progress.maaa.d1", true },
+	{ "operator", false, "ployz.v1.progress.mbbb.d1", false },
+	{ "operator", true, "ployz.v1.progress.maaa.d1", false },
 	{ "operator", true, "_R_.ployz.v1.intent.namespace.shop", false },
 	{ "operator", true, "_R_.ployz.v1.manifest.shop", false },
 	{ "operator", true, "$JS.ployz.API.STREAM.MSG.GET.PLOYZ_MANIFESTS", true },
@@ -367,6 +376,9 @@ static const struct {
 	{ "leaf", false, "ployz.v1.mbbb.agentd.start", false },
 	{ "leaf", false, "ployz.v1.all.placerd.probe", true },
 	{ "leaf", false, "ployz.v1.intent.namespace.shop", false },
+	{ "leaf", true, "ployz.v1.progress.mbbb.d1", true },
+	{ "leaf", false, "ployz.v1.progress.maaa.d1", true },
+	{ "leaf", false, "ployz.v1.progress.mbbb.d1", false },
 	{ "leaf", false, "_INBOX.leased.maaa.1", true },
 	{ "leaf", false, "_INBOX.leased.mbbb.1", false },
 	{ "leaf", true, "_INBOX.leased.mbbb.1", true },
@@ -505,6 +517,32 @@ static void test_leaf_covers(void)
 	}
 }
 
+static void test_guest(void)
+{
+	_cleanup_(permissions_clear) struct permissions may;
+	_cleanup_free_ char *publish = NULL, *subscribe = NULL, *config = NULL;
+	const struct render_user user = { .name = (char *)"meshd", .password = (char *)"secret" };
+	char *const stores[] = { (char *)"[fd00::a]:7422", NULL };
+	const struct render_bus bus = {
+		.machine = "i1",
+		.listen = "127.0.0.1:1",
+		.users = &user,
+		.n_users = 1,
+		.stores = stores,
+		.seed = SEED,
+	};
+
+	permissions_guest("maaa", "i1", &may);
+	publish = strv_join(may.publish, " ");
+	subscribe = strv_join(may.subscribe, " ");
+	is(publish, "ployz.v1.maaa.meshd.admit", "a guest may ask one machine to be admitted");
+	is(subscribe, "_INBOX.meshd.i1.>", "and receive its own answers");
+	config = render_guest(&bus);
+	ok(strstr(config, "nats-leaf://[fd00::a]:7422") && strstr(config, SEED),
+	   "its server connects to the store");
+	ok(!strstr(config, "jetstream"), "and stores nothing");
+}
+
 int main(void)
 {
 	test_bus();
@@ -513,5 +551,6 @@ int main(void)
 	test_nothing_changes();
 	test_verbs();
 	test_leaf_covers();
+	test_guest();
 	return tap_done();
 }

@@ -89,7 +89,7 @@ static void test_keys(void)
 
 /* --- changes. A device in text: `port PEER PEER …`, a peer
  * `name[@endpoint][!][~keepalive][=prefix,prefix…]`;
- * `!` moves the endpoint, `*` is a preshared key. */
+ * `!` moves the endpoint, `*` is a preshared key, `^` means that there was a handshake. */
 
 static struct wireguard_peer *add_peer(struct wireguard_device *device, char name)
 {
@@ -108,6 +108,7 @@ static void read_peer(struct wireguard_device *device, char *text)
 
 	peer->moved = strchr(text, '!') != NULL;
 	peer->preshared = strchr(text, '*') != NULL;
+	peer->handshake = strchr(text, '^') != NULL;
 	peer->keepalive = keepalive ? atoi(keepalive + 1) : 0;
 	for (char **at = list; at && *at; at++)
 		if (prefix_parse(*at, array_add(peer->allowed, peer->n_allowed)) < 0)
@@ -176,8 +177,10 @@ static const struct {
 	{ "the last ones", "1 a", "1 a b c", "-b -c", "added" },
 	{ "an endpoint that the peer has changed is kept", "1 a@1.1.1.1:1", "1 a@2.2.2.2:2", "",
 	  NULL },
-	{ "a missing one is set", "1 a@1.1.1.1:1", "1 a", "a@1.1.1.1:1",
+	{ "a missing one is set", "1 a@1.1.1.1:1", "1 a^", "a@1.1.1.1:1",
 	  "left without an endpoint" },
+	{ "before the first handshake with a peer that begins again", "1 a@1.1.1.1:1 b", "1 a b",
+	  "-a +a@1.1.1.1:1", "added" },
 	{ "one that is not known any more stays", "1 a", "1 a@1.1.1.1:1", "", NULL },
 	{ "a moved one is replaced", "1 a@1.1.1.1:1!", "1 a@2.2.2.2:2", "a@1.1.1.1:1",
 	  "left without an endpoint" },

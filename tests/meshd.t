@@ -42,16 +42,20 @@ machine=$(cat "$credentials/machine")
 like "$machine" '^[a-z][a-z2-7]{11}$' 'an id'
 is "$(stat -c %a "$credentials")" 700 'the credentials are closed'
 is "$(stat -c %a "$credentials"/* "$work"/run/*.conf | sort -u)" 600 'and every file in them, and what was rendered'
+is "$(stat -c %a "$work/run/store")" 700 'so is the directory of the store'\''s configuration'
 is "$(stat -c %a "$work/etc")" 755 'the directory above is not'
 is "$(sed -n 's/^user = //p' "$credentials"/*.conf | sort | tr '\n' ' ')" \
-	"$(printf '%s\n' admin agentd dnsd leased meshd operator placerd routed "$machine" | sort | tr '\n' ' ')" 'a user for each'
-for file in nats store; do
+	"admin agentd dnsd leased meshd operator placerd routed " 'a user for each'
+key=$(sed -n 's/^bus = //p' "$credentials/public-keys")
+like "$key" '^U[A-Z2-7]{55}$' 'the local bus has a key'
+like "$(cat "$work/run/store/store.conf")" "nkey: \"$key\"" 'which the store knows'
+for file in nats store/store; do
 	run nats-server -t -c "$work/run/$file.conf"
 	exits 0 "nats-server takes $file.conf"
 done
-before=$(cat "$credentials"/* "$work"/run/*.conf | sha256sum)
+before=$(cat "$credentials"/* "$work"/run/*.conf "$work"/run/store/* | sha256sum)
 prepare
-is "$(cat "$credentials"/* "$work"/run/*.conf | sha256sum)" "$before" 'prepared again: the same'
+is "$(cat "$credentials"/* "$work"/run/*.conf "$work"/run/store/* | sha256sum)" "$before" 'prepared again: the same'
 chmod 755 "$credentials"
 cp "$credentials/dnsd.conf" "$work/dnsd.conf"
 echo 'user = dnsd' >"$credentials/dnsd.conf"

@@ -235,7 +235,9 @@ run_placerd m2
 plan "$two"
 has '"slot":0,"action":"start","machine":"m2"' 'a plan over two machines: the one with fewer instances first'
 has '"slot":1,"action":"start","machine":"m1"' 'spread over both'
-has 'differs between machines m2 and m1' 'two builds of one name are named'
+has 'differs between machines m1 and m2; all instances run that of machine m1' 'two builds of one name are named'
+has '"images":[{"service":"web","digest":"sha256:one","machine":"m1"}]' 'the machine that plans decides'
+has '"participants":[{"machine":"m1"},{"machine":"m2","fetches":["web:1"]}]' 'the other one fetches that build'
 hasnt unreachable 'both answered'
 
 # Several at once; each gets its own.

@@ -28,7 +28,7 @@ static char *superseded[] = { (char *)"d1", NULL };
 static struct deploy deploys[2], *records_of[] = { &deploys[0], &deploys[1] };
 static struct records records;
 static struct ployzctl ctl = { .machine = "m1", .local = "m1" };
-static struct observed observed[2];
+static struct observed observed[3];
 static struct status status;
 
 static void build(const char *leased, const char *routed)
@@ -76,6 +76,7 @@ static void build(const char *leased, const char *routed)
 	observed[1] = (struct observed){ .machine = M1,
 					 .daemon = (char *)"routed",
 					 .answer = json_loads(routed, 0, NULL) };
+	observed[2] = (struct observed){ .machine = M1, .daemon = (char *)"dnsd" };
 	status = (struct status){ .ctl = &ctl,
 				  .snapshot = &snapshot,
 				  .records = &records,
@@ -122,6 +123,22 @@ static void daemon_silent(void)
 	json_decref(observed[0].answer);
 	observed[0].answer = NULL;
 	observed[0].error = (char *)"does not answer";
+}
+static void machine_away(void)
+{
+	daemon_silent();
+	json_decref(observed[1].answer);
+	observed[1].answer = NULL;
+	observed[0].machine = observed[1].machine = (char *)"m2";
+	observed[2].answer =
+		json_pack("{s:[s, s]}", "errors", "cannot reach machine m2: 1 ready instance there",
+			  "cannot reach machine m3: 1 ready instance there");
+	status.n_observed = 3;
+}
+static void machine_alone(void)
+{
+	machine_away();
+	mirror();
 }
 static void machine_mistaken(void)
 {
@@ -279,6 +296,15 @@ static const struct {
 	{ "a daemon that does not answer", daemon_silent, IDLE, FINE,
 	  "leased of machine m1 unreachable: does not answer; see its log: journalctl -u "
 	  "ployz-leased" },
+	{ "a machine none of whose daemons answers, listed once", machine_away, IDLE, FINE,
+	  "machine m2 does not answer: its instances get no requests; if it does not return, run "
+	  "`ployzctl machine rm --force m2` / dnsd of machine m1: cannot reach machine m3: 1 ready "
+	  "instance there" },
+	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
+	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
+	  "on its machine: journalctl -u ployz-store / machine m1 reaches no other machine: its "
+	  "links are cut, or it was removed from the cluster; run `ployzctl machine ls` on another "
+	  "machine / dnsd of machine m1: cannot reach machine m3: 1 ready instance there" },
 	{ "a machine that the cluster does not have", machine_mistaken, IDLE, FINE,
 	  "machine m1 is not a member of the cluster; give --machine one of those listed above" },
 	{ "a stale projection", nothing, IDLE,
@@ -377,6 +403,7 @@ int main(void)
 		is(joined ? joined : "", rows[i].expected, rows[i].name);
 		json_decref(observed[0].answer);
 		json_decref(observed[1].answer);
+		json_decref(observed[2].answer);
 	}
 	return tap_done();
 }

@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "ployzctl/supervise.h"
+#include "ployzctl/dev/supervise.h"
 #include "tests/tap.h"
 
 #define PATIENCE_USEC 15000000ull
@@ -22,7 +22,8 @@ struct run {
 	bool ready, stopped;
 	unsigned kills; /* to be sent when `victim` is up */
 	bool stop_when_ready;
-	bool trace; /* it is traced when it is killed, and for a while more */
+	bool off_and_on; /* when it is ready */
+	bool trace;	 /* it is traced when it is killed, and for a while more */
 	pid_t tracer;
 	int leash; /* the tracer runs as long as this is open */
 };
@@ -100,6 +101,10 @@ static void on_ready(void *userdata)
 	struct run *run = userdata;
 
 	run->ready = true;
+	if (run->off_and_on) {
+		supervise_off(run->supervise, "victim");
+		supervise_on(run->supervise, "victim");
+	}
 	if (run->stop_when_ready)
 		supervise_stop(run->supervise, NULL);
 }
@@ -227,6 +232,19 @@ static void test_failed(void)
 	run_free(&run);
 	run_new(&run);
 	{
+		struct supervise_child child = { .name = "server",
+						 .ready = SUPERVISE_NOTIFY,
+						 .start_once = true };
+
+		strv_push(&child.argv, supervise_program("false"));
+		supervise_add(run.supervise, &child);
+	}
+	supervise_start(run.supervise);
+	sd_event_loop(run.loop);
+	ok(run.failed && !run.output, "one that is started once has failed at its first end");
+	run_free(&run);
+	run_new(&run);
+	{
 		struct supervise_child child = { .name = "server", .ready = SUPERVISE_EXIT };
 
 		strv_push(&child.argv, xstrdup("/nowhere/program"));
@@ -256,6 +274,19 @@ static void test_again(void)
 	   "at once, then after a pause");
 	if (run.output && !strstr(run.output, "in 100 ms"))
 		tap_show("output", run.output);
+	run_free(&run);
+}
+
+static void test_off(void)
+{
+	struct run run;
+
+	run_new(&run);
+	run.off_and_on = true;
+	add(&run, "victim", "ready(); sleep 60", SUPERVISE_NOTIFY, NULL);
+	supervise_start(run.supervise);
+	ok(sd_event_loop(run.loop) == 0 && run.stopped, "turned off and on, it runs again");
+	is(run.output, "*victim: ready again\n", "and its end is not reported as a failure");
 	run_free(&run);
 }
 
@@ -361,6 +392,7 @@ int main(void)
 	test_log();
 	test_failed();
 	test_again();
+	test_off();
 	test_traced();
 	test_stubborn();
 	return tap_done();

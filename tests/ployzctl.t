@@ -53,7 +53,7 @@ is_submitted() {
 
 # ends DEPLOY RECORD: its leased reports its end.
 ends() {
-	"$bus" "$bus_url" publish "ployz.v1.progress.$1" "{\"kind\":\"end\",\"record\":$2}"
+	"$bus" "$bus_url" publish "ployz.v1.progress.m1.$1" "{\"kind\":\"end\",\"record\":$2}"
 }
 
 # in_background VERB COMMAND…: a verb that submits to leased.VERB; sets $id and $pid.

@@ -97,6 +97,12 @@ static const struct row rows[] = {
 	  TABLE(ROUTE("a.b", "n/w/h"), BACKEND("n/w/h", 0, SERVER("i2", "10.0.0.2", "ready"))),
 	  STATE("p1", "i3", "10.0.0.1", "8") STATE("p1", "i2", "10.0.0.2", "0"), USED("i3", "1"),
 	  "0x1 a.b/ p1|0|n/w/h\n", "shutdown sessions server p1/i3\n", NULL },
+	{ "connections to a machine that was lost long ago are closed",
+	  TABLE(ROUTE("a.b", "n/w/h"),
+		BACKEND("n/w/h", 0,
+			SERVER("i2", "10.0.0.2", "ready") "," SERVER("i4", "10.0.0.4", "ready"))),
+	  STATE("p1", "i4", "10.0.0.4", "8") STATE("p1", "i2", "10.0.0.2", "0"), USED("i4", "1"),
+	  "0x1 a.b/ p1|0|n/w/h\n", "shutdown sessions server p1/i4\n", NULL },
 	{ "a drained server is closed",
 	  TABLE(ROUTE("a.b", "n/w/h"), BACKEND("n/w/h", 0, SERVER("i2", "10.0.0.2", "ready"))),
 	  STATE("p1", "i1", "10.0.0.1", "8") STATE("p1", "i2", "10.0.0.2", "0"), USED("i1", "0"),
@@ -161,6 +167,18 @@ static const struct row rows[] = {
 	  "", "", "", "port 5432 is new" },
 };
 
+/* Its machine has not answered for a long time. */
+static void lose(struct table *table, const char *instance)
+{
+	for (size_t i = 0; i < table->n_backends; i++)
+		for (size_t j = 0; j < table->backends[i].n_servers; j++) {
+			struct table_server *server = &table->backends[i].servers[j];
+
+			if (streq(server->instance, instance))
+				server->left_out = server->unreached = server->lost = true;
+		}
+}
+
 static void test_diffs(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -177,6 +195,7 @@ static void test_diffs(void)
 		    actual_read_connections(&actual, used) || actual_read_map(&actual, rows[i].map))
 			printf("# unreadable\n");
 		diff_assign(table, &actual, NULL);
+		lose(table, "i4");
 		/* i1 drains, i3 has ended. */
 		strv_push(&table->ended, xstrdup("i3"));
 		diff_make(table, &actual, MAP, &diff);

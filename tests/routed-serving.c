@@ -17,6 +17,7 @@
 #include "tests/fuzz/fake/loop.h"
 #include "tests/lib/fake-calls.h"
 #include "tests/lib/fake-haproxy.h"
+#include "tests/lib/fake-observer.h"
 #include "tests/tap.h"
 
 #define MS 1000ull
@@ -45,6 +46,7 @@ struct projection {
 	void *block; /* as long as it is not freed */
 };
 static struct projection store;
+static bool has_member;			 /* routed has the record of m1 */
 static struct strbuf followed, expected; /* what routed has asked of it */
 
 struct projection *projection_new(_unused_ struct bus *bus,
@@ -55,6 +57,7 @@ struct projection *projection_new(_unused_ struct bus *bus,
 	_cleanup_free_ char *intent = strv_join((char *const *)options->intent, " ");
 	_cleanup_free_ char *facts = strv_join((char *const *)options->facts, " ");
 
+	has_member = false;
 	store = (struct projection){ .ops = ops, .userdata = userdata, .block = xmalloc(1) };
 	strbuf_clear(&followed);
 	strbuf_printf(&followed, "%s %s of %s, served %s, seen %s", intent, facts, options->machine,
@@ -285,6 +288,7 @@ static bool put_entry(const char *verb, char **words)
 		subject = subject_make(SUBJECT_NAMESPACE, words[0], NULL);
 		put(subject, head_json(words + 1));
 	} else if (streq(verb, "member")) {
+		has_member = true;
 		put("ployz.v1.intent.member.m1",
 		    json_pack("{s:s, s:s, s:s}", "id", "m1", "life_cycle", "active", "subnet",
 			      words[0]));
@@ -410,11 +414,11 @@ static const char *served(const char *key)
 	return "none";
 }
 
-/* `settle [GENERATION INTENT FACTS]`, `stale`, `fresh`, `wait MS`, `restart`, `away DIRECTORY`,
- * `back DIRECTORY`, `file` (of the saved table: its watermark and what it has seen), `damage` (it),
- * `busy PORT [ERRNO]`, `log`, `quiet` (forgets
- * `asked` and `log`), `served KEY` (its value in HAProxy), `followed`, `expected`, `activity`,
- * `crowd VERB N`, `poll` (when the next timer expires). */
+/* `reach` and `lose` (m1), `settle [GENERATION INTENT FACTS]`, `stale`, `fresh`, `wait MS`,
+ * `restart`, `away DIRECTORY`, `back DIRECTORY`, `file` (of the saved table: its watermark and what
+ * it has seen), `damage` (it), `busy PORT [ERRNO]`, `log`, `quiet` (forgets `asked` and `log`),
+ * `served KEY` (its value in HAProxy), `followed`, `expected`, `activity`, `crowd VERB N`, `poll`
+ * (when the next timer expires). */
 static void command(const char *text, struct strbuf *said)
 {
 	_cleanup_(strv_freep) char **words = strv_split(text, " ");
@@ -425,8 +429,15 @@ static void command(const char *text, struct strbuf *said)
 		;
 	} else if (streq(verb, "settle")) {
 		const struct watermark applied = watermark_of(words + 1);
+		static const char member[] = "{\"id\":\"m1\",\"life_cycle\":\"active\"}";
 
+		if (!has_member)
+			store.ops->entry("ployz.v1.intent.member.m1", 1, member, strlen(member),
+					 store.userdata);
+		has_member = true;
 		store.ops->settled(&applied, store.userdata);
+	} else if (streq(verb, "reach") || streq(verb, "lose")) {
+		observe("m1", *verb == 'r');
 	} else if (streq(verb, "stale") || streq(verb, "fresh")) {
 		store.stale_since = *verb == 's' ? time_now_usec() : 0;
 	} else if (streq(verb, "wait")) {
@@ -624,6 +635,28 @@ static const struct {
 	  "a 0 left" },
 	{ "requests end with routed", SHOP "confirm a shop 1 9 9; drain b 9000 shop1; restart",
 	  "a dropped, b dropped" },
+
+	/* machines that are not reached */
+	{ "a machine that does not answer",
+	  SHOP_QUIET "wait 1000; lose; asked; routes; status errors; reach; asked; routes; status "
+		     "errors",
+	  "set server p1/shop1 state drain, set server p1/shop1 state maint; routes 1/3/3 [h.test/ "
+	  "http "
+	  "shop/web:http <shop1 of m1 at 10.1.0.1:80 unreachable 0>]; [\"cannot reach machine m1: "
+	  "1 "
+	  "ready instance there gets no requests until it answers\"]; set server p1/shop1 state "
+	  "ready; routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; "
+	  "[]" },
+	{ "which is in no file",
+	  SHOP_QUIET "lose; confirm a shop; start; servers; wait 1000; servers",
+	  "a 1/3/3; p1/shop1 ready; p1/shop1 drain" },
+	{ "nor forgotten with the next view",
+	  SHOP_QUIET "lose; facts shop shop1=ready; settle; servers; reach; servers",
+	  "p1/shop1 maint; p1/shop1 ready" },
+	{ "also during a reload",
+	  SHOP_QUIET "claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; lose; wait 20; "
+		     "servers",
+	  "p1/shop1 drain, tcp-5432-shop/shop1 drain" },
 
 	/* HAProxy */
 	{ "HAProxy does not answer",

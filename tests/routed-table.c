@@ -78,6 +78,7 @@ static void test_ports(void)
 		 HTTP("shop.example/", "shop.example",
 		      "/") "," HTTP("b.example/", "b.example",
 				    "/") "," TCP("http", 5432) "," TCP("http", 5433));
+	put_member(&view, "m1", "active");
 	take(&view, "ployz.v1.facts.m1.shop", 1, facts);
 	table = build(&view);
 	text = servers_text(table, "shop/web/http");

@@ -50,6 +50,7 @@ static void test_held(void)
 		put_claim(&view, "old.example", "shop");
 		put_head(&view, "other", "", HTTP("other.example/", "other.example", "/"));
 		put_fact(&view, "m1", "shop", "a", "ready", NULL);
+		put_member(&view, "m2", "active");
 		is_int(view_take(&view, rows[i].subject, 9, rows[i].text, strlen(rows[i].text)),
 		       -EBADMSG, rows[i].name);
 		table = build(&view);
@@ -154,7 +155,7 @@ static void test_restored(void)
 		put_fact(&before, "m2", "shop", "b", "ready", NULL);
 		put_member(&before, "m2", "removed");
 		saved = view_encode(&before);
-		is_int((long long)json_object_size(saved), 5, "every last good entry is saved");
+		is_int((long long)json_object_size(saved), 6, "every last good entry is saved");
 		/* The same entries again, but for one. */
 		for (void *j = json_object_iter(saved); j; j = json_object_iter_next(saved, j)) {
 			const char *key = json_object_iter_key(j);

@@ -57,6 +57,16 @@ static inline void put_head(struct view *view, const char *ns, const char *more,
 			put_claim(view, keys[i], ns);
 }
 
+static inline void put_member(struct view *view, const char *id, const char *life_cycle)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_MEMBER, id, NULL);
+	_cleanup_free_ char *text =
+		xasprintf("{\"id\":\"%s\",\"life_cycle\":\"%s\"}", id, life_cycle);
+
+	take(view, subject, 1, text);
+}
+
+/* Facts of a machine, which is a member from then on. */
 static inline void put_fact(struct view *view, const char *machine, const char *ns,
 			    const char *slot, const char *state, const char *address)
 {
@@ -69,15 +79,8 @@ static inline void put_fact(struct view *view, const char *machine, const char *
 			  machine, ns, ns, slot, ns, state, address ? ",\"address\":\"" : "",
 			  address ? address : "", address ? "\"" : "");
 
-	take(view, subject, 1, text);
-}
-
-static inline void put_member(struct view *view, const char *id, const char *life_cycle)
-{
-	_cleanup_free_ char *subject = subject_make(SUBJECT_MEMBER, id, NULL);
-	_cleanup_free_ char *text =
-		xasprintf("{\"id\":\"%s\",\"life_cycle\":\"%s\"}", id, life_cycle);
-
+	if (!view_member(view, machine))
+		put_member(view, machine, "active");
 	take(view, subject, 1, text);
 }
 

@@ -211,7 +211,9 @@ is "$(get late.example /)" 127.0.0.4 'and still serves the last good one'
 commit late "$(head_json late 2 "$(http_route late.example /)" "$(slot_json 0 late.web.0.a 127.0.0.4)")"
 unlike "$(applied late)" '"held"' 'a good entry ends it'
 seen=$(bus "$bus_url" append ployz.v1.facts.m2.late '{"machine":"m2"}' any)
-like "$(applied late)" '"held":"entry [0-9]* on ployz.v1.facts.m2.late' "facts of any machine hold their namespace back"
+unlike "$(applied late)" '"held"' 'facts of a machine that is not a member count as absent'
+member m2 active
+like "$(applied late)" '"held":"entry [0-9]* on ployz.v1.facts.m2.late' "those of any member hold their namespace back"
 member m2 removed
 unlike "$(applied late)" '"held"' 'unless the machine is removed'
 member m1 removed

@@ -130,6 +130,10 @@ static void test_replies(void)
 		   "'%s' is %s inbox of %s", replies[i].reply ? replies[i].reply : "(none)",
 		   replies[i].is_inbox ? "an" : "no",
 		   replies[i].users ? replies[i].users : "anybody");
+	_cleanup_free_ char *machine = subject_inbox_machine("_INBOX.leased.m1.c.r");
+	is(machine, "m1", "an inbox has the machine of its user");
+	ok(!subject_inbox_machine("_INBOX.c.r") && !subject_inbox_machine(NULL),
+	   "without sign-in it has none");
 	for (int i = 0; i < SUBJECT_COUNT; i++)
 		ok((subjects[i].kind == SUBJECT_REQUEST) == (subjects[i].askers != NULL),
 		   "%s: askers.def has a row for each request, and no other", subjects[i].pattern);

@@ -86,9 +86,9 @@ while :; do
 	id=\$(sed -n 's/.*"stream":"\([a-z2-7]*\)".*/\1/p' "$work/requests.agentd.logs" | tail -n 1)
 	if [ -n "\$id" ] && [ "\$id" != "\${last-}" ]; then
 		last=\$id
-		"$bus" "$bus_url" publish "ployz.v1.progress.\$id" '$line}'
-		"$bus" "$bus_url" publish "ployz.v1.progress.\$id" '$line,"bytes":"/wAbWzMxbQ=="}'
-		"$bus" "$bus_url" publish "ployz.v1.progress.\$id" '{"kind":"end","machine":"m1","slot":-1}'
+		"$bus" "$bus_url" publish "ployz.v1.progress.m1.\$id" '$line}'
+		"$bus" "$bus_url" publish "ployz.v1.progress.m1.\$id" '$line,"bytes":"/wAbWzMxbQ=="}'
+		"$bus" "$bus_url" publish "ployz.v1.progress.m1.\$id" '{"kind":"end","machine":"m1","slot":-1}'
 	fi
 	sleep 0.05
 done
@@ -104,12 +104,12 @@ ok 'and bytes that are no text' perl -e 'local $/; exit(<STDIN> !~ /web\/0 \| \x
 answer leased.attach "{\"ok\":$(printf '%s' "$record" | sed 's/"phase":"failed","operator"/"phase":"starting","operator"/')}"
 cat >"$work/progress" <<END
 while :; do
-	"$bus" "$bus_url" publish ployz.v1.progress.d1abcdefghij '$line}'
-	"$bus" "$bus_url" publish ployz.v1.progress.d1abcdefghij '{"kind":"note","message":"$evil"}'
-	"$bus" "$bus_url" publish ployz.v1.progress.d1abcdefghij '{"kind":"pull","machine":"m1","message":"$evil","state":"pulling"}'
-	"$bus" "$bus_url" publish ployz.v1.progress.d1abcdefghij \
+	"$bus" "$bus_url" publish ployz.v1.progress.m1.d1abcdefghij '$line}'
+	"$bus" "$bus_url" publish ployz.v1.progress.m1.d1abcdefghij '{"kind":"note","message":"$evil"}'
+	"$bus" "$bus_url" publish ployz.v1.progress.m1.d1abcdefghij '{"kind":"pull","machine":"m1","message":"$evil","state":"pulling"}'
+	"$bus" "$bus_url" publish ployz.v1.progress.m1.d1abcdefghij \
 		'{"kind":"slot","machine":"$evil","service":"$evil","slot":0,"state":"failed","message":"$evil"}'
-	"$bus" "$bus_url" publish ployz.v1.progress.d1abcdefghij '{"kind":"end","record":$(printf '%s' "$record" | tr -d '\n')}'
+	"$bus" "$bus_url" publish ployz.v1.progress.m1.d1abcdefghij '{"kind":"end","record":$(printf '%s' "$record" | tr -d '\n')}'
 done
 END
 start "$work/progress.log" sh "$work/progress"

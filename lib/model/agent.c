@@ -48,6 +48,11 @@ static const struct codec_field agent_prepare_fields[] = {
 	FIELD(struct agent_prepare, image, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct agent_prepare, pull, CODEC_ENUM, .names = pull_policy_names,
 	      .initial = PULL_MISSING),
+	FIELD(struct agent_prepare, digest, CODEC_STRING,
+	      .note = "id of the image that the name has to mean; absent: any"),
+	FIELD(struct agent_prepare, reference, CODEC_STRING, .note = "name@digest in a registry"),
+	FIELD(struct agent_prepare, from, CODEC_NAME,
+	      .note = "machine from which the image can be copied"),
 	FIELD_END,
 };
 SCHEMA(agent_prepare);
@@ -60,12 +65,63 @@ static const struct codec_field agent_prepared_fields[] = {
 	FIELD(struct agent_prepared, state, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "pulling, ready, failed"),
 	FIELD(struct agent_prepared, digest, CODEC_STRING, .note = "the image's id"),
+	FIELD(struct agent_prepared, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct agent_prepared, reason, CODEC_STRING),
 	FIELD(struct agent_prepared, done_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct agent_prepared, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 SCHEMA(agent_prepared, .check = prepared_check);
+
+#define IMAGE_BYTES_MAX (1ll << 40)
+
+static const struct codec_field image_copy_fields[] = {
+	FIELD(struct image_copy, image, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "the name that it gets"),
+	FIELD(struct image_copy, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "the image's id"),
+	FIELD(struct image_copy, from, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "a machine that has it"),
+	FIELD_END,
+};
+SCHEMA(image_copy);
+
+static const struct codec_field image_offer_fields[] = {
+	FIELD(struct image_offer, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "the image's id"),
+	FIELD_END,
+};
+SCHEMA(image_offer);
+
+static const struct codec_field image_blob_fields[] = {
+	FIELD(struct image_blob, digest, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct image_blob, size, CODEC_INT, .flags = CODEC_REQUIRED, .max = IMAGE_BYTES_MAX,
+	      .note = "bytes"),
+	FIELD_END,
+};
+static const struct codec_schema image_blob_schema = {
+	.name = "image_blob",
+	.size = sizeof(struct image_blob),
+	.fields = image_blob_fields,
+};
+
+static int offered_check(const void *object, struct failure *failure)
+{
+	static const char *const states[] = { "exporting", "ready", "failed", NULL };
+
+	return one_of(states, ((const struct image_offered *)object)->state, failure);
+}
+static const struct codec_field image_offered_fields[] = {
+	FIELD(struct image_offered, state, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "exporting, ready, failed"),
+	FIELD(struct image_offered, reason, CODEC_STRING),
+	FIELD(struct image_offered, address, CODEC_STRING, .note = "address:port to connect to"),
+	FIELD(struct image_offered, token, CODEC_STRING, .note = "for one connection"),
+	FIELD_LIST(struct image_offered, blobs, n_blobs, CODEC_LIST, &image_blob_schema,
+		   .note = "the configuration, then the layers from the lowest one"),
+	FIELD_END,
+};
+SCHEMA(image_offered, .check = offered_check);
 
 static const struct codec_field agent_start_fields[] = {
 	COMMAND_FIELDS(struct agent_start),

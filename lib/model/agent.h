@@ -33,13 +33,41 @@ struct agent_prepare { /* agentd.prepare: fetches the image; a repeated request 
 	struct agent_command command;
 	char *image;
 	int pull;
+	char *digest;	 /* id of the image that this name has to mean; NULL: whatever it means */
+	char *reference; /* the same in a registry, as NAME@DIGEST, or NULL */
+	char *from;	 /* a machine that has this image, or NULL */
 };
 struct agent_prepared {
 	char *state; /* pulling, ready, failed */
 	char *digest;
+	char *reference; /* NAME@DIGEST in a registry, or NULL */
 	char *reason;
 	int64_t done_bytes;
 	int64_t total_bytes;
+};
+/* agentd.image.copy: copies an image from another machine, unless it is there; a repeated request
+ * returns the progress, as an agent_prepared. */
+struct image_copy {
+	char *image;  /* name that it gets */
+	char *digest; /* the image's id */
+	char *from;   /* machine that has it */
+};
+/* agentd.image.offer: exports an image for another machine, which repeats the request until the
+ * export is ready, and again after each connection that broke. */
+struct image_offer {
+	char *digest; /* the image's id */
+};
+struct image_blob { /* one content: the image's configuration, or the archive of a layer */
+	char *digest;
+	int64_t size; /* bytes */
+};
+struct image_offered {
+	char *state;		  /* exporting, ready, failed */
+	char *reason;		  /* of failed */
+	char *address;		  /* address:port to connect to */
+	char *token;		  /* for one connection, within some seconds */
+	struct image_blob *blobs; /* the configuration, then the layers from the lowest one */
+	size_t n_blobs;
 };
 struct agent_start { /* agentd.start: a repeated request returns the instance and makes no second
 			container */
@@ -137,6 +165,9 @@ DEFINE_MODEL(agent_locked);
 DEFINE_MODEL(agent_unlock);
 DEFINE_MODEL(agent_prepare);
 DEFINE_MODEL(agent_prepared);
+DEFINE_MODEL(image_copy);
+DEFINE_MODEL(image_offer);
+DEFINE_MODEL(image_offered);
 DEFINE_MODEL(agent_start);
 DEFINE_MODEL(agent_instance);
 DEFINE_MODEL(agent_ref);

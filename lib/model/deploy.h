@@ -108,7 +108,7 @@ enum progress_kind {
 };
 extern const char *const progress_kind_names[];
 
-/* ployz.v1.progress.<id> */
+/* ployz.v1.progress.<machine>.<id> */
 struct progress {
 	int kind;
 	char *at; /* RFC 3339 */

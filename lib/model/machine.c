@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <sodium.h>
 
 #include "lib/str.h"
 
@@ -23,6 +24,8 @@ static const struct codec_field member_fields[] = {
 	FIELD(struct member, name, CODEC_STRING),
 	FIELD(struct member, public_key, CODEC_STRING, .note = "WireGuard's, base64"),
 	FIELD(struct member, overlay, CODEC_STRING, .note = "IPv6 address in the mesh"),
+	FIELD(struct member, bus_key, CODEC_STRING,
+	      .note = "public nkey of its local bus for the store"),
 	FIELD(struct member, subnet, CODEC_STRING, .note = "the containers' IPv4 network"),
 	FIELD(struct member, region, CODEC_STRING),
 	FIELD(struct member, zone, CODEC_STRING),
@@ -153,6 +156,22 @@ const struct codec_schema region_ref_schema = {
 	.size = sizeof(struct region_ref),
 	.fields = region_ref_fields,
 };
+
+char *overlay_of_key(const char *public_key)
+{
+	unsigned char bytes[33] = { 0xfd };
+	char text[INET6_ADDRSTRLEN];
+	const char *end = NULL;
+	size_t size = 0;
+
+	crypto_prepare();
+	if (!public_key ||
+	    sodium_base642bin(bytes + 1, sizeof(bytes) - 1, public_key, strlen(public_key), NULL,
+			      &size, &end, sodium_base64_VARIANT_ORIGINAL) != 0 ||
+	    *end || size != sizeof(bytes) - 1)
+		return NULL;
+	return xstrdup(inet_ntop(AF_INET6, bytes, text, sizeof(text)));
+}
 
 int subnet_parse(const char *text, struct subnet *ret)
 {

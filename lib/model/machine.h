@@ -22,6 +22,7 @@ struct member {
 	char *name;
 	char *public_key; /* WireGuard's, base64; NULL while there is no mesh */
 	char *overlay;	  /* IPv6 address in the mesh, or NULL */
+	char *bus_key;	  /* with which its local bus signs in at the store: lib/nkey.h; or NULL */
 	char *subnet;	  /* containers' IPv4 network: 10.101.N.0/24 */
 	char *region;
 	char *zone;
@@ -108,6 +109,11 @@ static inline bool member_takes_part(const struct member *member)
 {
 	return member->life_cycle != MACHINE_JOINING && member->life_cycle != MACHINE_REMOVED;
 }
+
+#define MESH_KEY_LENGTH 44 /* characters of a key in the mesh: 32 bytes as base64 */
+/* The overlay address that belongs to a public key: `fd` and the key's first 15 bytes; owned by the
+ * caller. NULL: it is no key. */
+char *overlay_of_key(const char *public_key);
 
 /* What people call it; borrowed. */
 static inline const char *member_name(const struct member *member)

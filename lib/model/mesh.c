@@ -44,6 +44,8 @@ static const struct codec_field peer_view_fields[] = {
 	FIELD(struct peer_view, reachable, CODEC_BOOL),
 	FIELD(struct peer_view, rtt_usec, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "microseconds; of the last echo"),
+	FIELD(struct peer_view, silent_usec, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "microseconds since its last answer; absent: it is reachable"),
 	FIELD(struct peer_view, received, CODEC_SIZE),
 	FIELD(struct peer_view, sent, CODEC_SIZE),
 	FIELD_END,

@@ -29,6 +29,7 @@ struct peer_view {
 	char *handshake; /* RFC 3339; NULL: none yet */
 	bool reachable;
 	int64_t rtt_usec;
+	int64_t silent_usec;	 /* since its last answer; 0: it is reachable */
 	uint64_t received, sent; /* bytes */
 };
 struct peer_list {

@@ -24,6 +24,7 @@ const struct codec_schema host_port_schema = {
 static const struct codec_field image_seen_fields[] = {
 	FIELD(struct image_seen, image, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct image_seen, digest, CODEC_STRING, .note = "absent: not on this machine"),
+	FIELD(struct image_seen, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD_END,
 };
 const struct codec_schema image_seen_schema = {
@@ -111,6 +112,33 @@ static const struct codec_schema plan_slot_schema = {
 	.fields = plan_slot_fields,
 };
 
+static const struct codec_field plan_image_fields[] = {
+	FIELD(struct plan_image, service, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct plan_image, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "the image's id"),
+	FIELD(struct plan_image, reference, CODEC_STRING, .note = "name@digest in a registry"),
+	FIELD(struct plan_image, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "a machine that has it"),
+	FIELD_END,
+};
+static const struct codec_schema plan_image_schema = {
+	.name = "plan_image",
+	.size = sizeof(struct plan_image),
+	.fields = plan_image_fields,
+};
+
+static const struct codec_field plan_participant_fields[] = {
+	FIELD(struct plan_participant, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct plan_participant, fetches, CODEC_STRV,
+	      .note = "images that it lacks; absent: it is ready"),
+	FIELD_END,
+};
+static const struct codec_schema plan_participant_schema = {
+	.name = "plan_participant",
+	.size = sizeof(struct plan_participant),
+	.fields = plan_participant_fields,
+};
+
 static const struct codec_field plan_route_fields[] = {
 	FIELD(struct plan_route, key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "host/path or tcp/port"),
@@ -165,6 +193,10 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, changes, CODEC_BOOL, .note = "false: nothing would be done"),
 	FIELD(struct plan, removes_all, CODEC_BOOL, .flags = CODEC_OMIT, .note = "needs `yes`"),
 	FIELD_LIST(struct plan, slots, n_slots, CODEC_LIST, &plan_slot_schema),
+	FIELD_LIST(struct plan, images, n_images, CODEC_LIST, &plan_image_schema,
+		   .note = "the one that all instances of a service run, if a machine has it"),
+	FIELD_LIST(struct plan, participants, n_participants, CODEC_LIST, &plan_participant_schema,
+		   .note = "the machines that the deploy needs"),
 	FIELD_LIST(struct plan, volumes, n_volumes, CODEC_LIST, &plan_volume_schema),
 	FIELD_LIST(struct plan, routes, n_routes, CODEC_LIST, &plan_route_schema),
 	FIELD(struct plan, warnings, CODEC_STRV),

@@ -48,7 +48,8 @@ struct probe {
 };
 struct image_seen {
 	char *image;
-	char *digest; /* NULL: not on this machine */
+	char *digest;	 /* NULL: not on this machine */
+	char *reference; /* NAME@DIGEST in a registry, or NULL */
 };
 DEFINE_MODEL(host_port);
 DEFINE_MODEL(image_seen);
@@ -85,6 +86,18 @@ struct plan_volume {
 	int64_t generation; /* as recorded; of a new one: 1 */
 	bool new_;	    /* wire: `new`: the head has no row of it there; it is created */
 };
+/* The image that all instances of a service run. */
+struct plan_image {
+	char *service;
+	char *digest;	 /* the image's id */
+	char *reference; /* NAME@DIGEST in a registry, or NULL */
+	char *machine;	 /* has it */
+};
+/* A machine that the deploy needs. */
+struct plan_participant {
+	char *machine;
+	char **fetches; /* images that it lacks; NULL: ready to start containers */
+};
 struct plan_route {
 	char *key;     /* shop.example/ or tcp/5432 */
 	char *service; /* service that gets the route; NULL: the route is removed */
@@ -102,6 +115,10 @@ struct plan {
 	size_t n_slots;
 	struct plan_volume *volumes;
 	size_t n_volumes;
+	struct plan_image *images; /* those that a machine has */
+	size_t n_images;
+	struct plan_participant *participants; /* sorted by machine */
+	size_t n_participants;
 	struct plan_route *routes;
 	size_t n_routes;
 	char **warnings;

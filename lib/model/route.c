@@ -207,7 +207,8 @@ static const struct codec_field route_server_fields[] = {
 	FIELD(struct route_server, instance, CODEC_STRING),
 	FIELD(struct route_server, machine, CODEC_STRING),
 	FIELD(struct route_server, address, CODEC_STRING, .note = "ip:port"),
-	FIELD(struct route_server, state, CODEC_STRING, .note = "ready, held, drain, down"),
+	FIELD(struct route_server, state, CODEC_STRING,
+	      .note = "ready, held, drain, down, unreachable, returned"),
 	FIELD(struct route_server, connections, CODEC_INT),
 	FIELD_END,
 };

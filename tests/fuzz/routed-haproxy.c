@@ -3,7 +3,7 @@
  * configuration; nothing is confirmed that HAProxy does not have or that is not saved.
  *
  * Steps of one byte: replies (good, good except for some bytes, or arbitrary), the end of a
- * session, an entry, a request, a timer.
+ * session, an entry, a request, a machine that does not answer or answers again, a timer.
  *
  * covers: routed/sync.c routed/actual.c routed/diff.c routed/bus.c routed/waiters.c routed/follow.c
  *
@@ -13,6 +13,7 @@
 #include "tests/fuzz/fake/loop.h"
 #include "tests/fuzz/fake/projection.h"
 #include "tests/fuzz/gateway.h"
+#include "tests/lib/fake-observer.h"
 
 #define STEPS_MAX 14
 #define SOCKET "/run/haproxy.sock"
@@ -247,6 +248,16 @@ static void take_entry(struct routed *routed, uint8_t which, uint64_t sequence)
 			projection->userdata);
 }
 
+/* Facts of other machines do not count. */
+static void take_member(const struct routed *routed)
+{
+	static const char member[] = "{\"id\":\"m1\",\"life_cycle\":\"active\"}";
+	const struct projection *projection = routed->projection;
+
+	projection->ops->entry("ployz.v1.intent.member.m1", 0, member, strlen(member),
+			       projection->userdata);
+}
+
 static void question(uint8_t which)
 {
 	static json_t *known[ARRAY_SIZE(questions)];
@@ -290,6 +301,9 @@ static void step(struct routed *routed, struct cursor *c, uint64_t sequence)
 		disk_full = !disk_full;
 	else if (step == 207)
 		listen_free = !listen_free;
+	else if (step == 208)
+		observe("m1",
+			observation_of(&fake_observer.observation, "m1") == OBSERVED_UNREACHABLE);
 	else
 		tick(routed);
 	holds_marks(routed);
@@ -303,6 +317,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	disk_full = listen_free = false;
 	HOLDS(routed_start(routed) == 0);
+	take_member(routed);
 	for (uint64_t steps = 1; cursor_left(&c) && steps < STEPS_MAX; steps++)
 		step(routed, &c, steps);
 	json_decref(fake_status(fake_server));

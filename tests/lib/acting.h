@@ -456,7 +456,7 @@ static const char *phase_of(const char *id)
 /* Waits at most so many seconds for the end of a deploy. */
 static bool ends_within(double seconds, const char *id)
 {
-	_cleanup_free_ char *subject = xasprintf("ployz.v1.progress.%s {\"kind\":\"end\"", id);
+	_cleanup_free_ char *subject = xasprintf("ployz.v1.progress.m1.%s {\"kind\":\"end\"", id);
 	uint64_t until = fake_now + SECONDS(seconds);
 
 	while (!has(&events, subject) && fake_now < until)

@@ -28,6 +28,42 @@ bench_machine() {
 		"$(uname -r)"
 }
 
+# bench_cluster: of $MACHINES machines, each with an engine of its own: $members (their names), $gateways and $sockets (of
+# their engines, joined by commas). $gateway and $DOCKER_HOST are the first one's, which has the image $image.
+# Sourced are tap.sh, fixture.sh, engine.sh and cluster.sh; of several machines the script has to be `apart`.
+bench_cluster() {
+	if [ "$MACHINES" -eq 1 ]; then
+		engine_start_own || bench_fail "$engine_reason"
+		cluster_start
+		members=m1 gateways=$gateway sockets=${DOCKER_HOST#unix://}
+	else
+		# An engine asks a registry for the image of each task of Swarm. Without a resolver that fails at once.
+		echo 'nameserver 127.0.0.1' >"$work/resolv.conf"
+		[ ! -e /etc/resolv.conf ] || mount --bind "$work/resolv.conf" /etc/resolv.conf
+		. tests/lib/lab.sh
+		lab_start "$MACHINES"
+		gateway=$(address m1):80 gateways='' sockets=''
+		for member in $members; do
+			gateways="$gateways $(address "$member"):80"
+			sockets=$sockets${sockets:+,}$lab/$member/run/docker.sock
+		done
+	fi
+	DOCKER_HOST=unix://${sockets%%,*}
+	export DOCKER_HOST
+	image=plt-bench:v1
+	engine_image "$image" || bench_fail 'the engine takes no image'
+}
+
+# at_each COMMAND…: once with the engine of each machine.
+at_each() {
+	at_first=$DOCKER_HOST
+	for at_socket in $(echo "$sockets" | tr , ' '); do
+		DOCKER_HOST=unix://$at_socket
+		"$@" || return
+	done
+	DOCKER_HOST=$at_first
+}
+
 # twin_make MANIFEST NAMESPACE: deploys it, and leaves in $work/twin.json what its container was created with,
 # under labels of another name: the same container for whoever asks the engine straight.
 twin_make() {
@@ -50,6 +86,7 @@ no_containers() {
 	[ -z "$(engine_containers "$@")" ]
 }
 
+# Those of the engine at $DOCKER_HOST.
 twins_rm() {
 	for twin in $(engine_containers twin.service=web); do
 		engine_api DELETE "/containers/$twin?force=1&v=1" >/dev/null &

@@ -196,6 +196,7 @@ gate_make() {
 	while [ -e "$gates/$2" ]; do
 		sleep 0.05
 	done
+	[ ! -e "\${2-}.three" ] || set -- "\$1" "\$2.three"
 	exec "$3" "\$@"
 	END
 	chmod 755 "$work/gated/$1"

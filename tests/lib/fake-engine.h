@@ -31,8 +31,10 @@ static struct {
 	int exec_code;	     /* of a command in a container */
 	bool no_image;	     /* until it is pulled … */
 	const char *pull;    /* … with this output */
-	unsigned number;     /* of the last container or start */
-	char *output;	     /* of containers, in frames; NULL: none */
+	const char *network; /* its inspection, with ' for "; NULL: as agentd wants it */
+	bool no_network;
+	unsigned number; /* of the last container or start */
+	char *output;	 /* of containers, in frames; NULL: none */
 } engine;
 
 static struct container *engine_find(const char *word)
@@ -409,6 +411,24 @@ static void volume_request(struct http_request *request, const char *name)
 		respond_message(request, 404, "no such volume");
 }
 
+static void network_request(struct http_request *request)
+{
+	_cleanup_free_ char *text = xstrdup(
+		engine.network ? engine.network
+			       : "{'IPAM':{'Config':[{'Subnet':'10.101.1.0/24'}]},'Options':{"
+				 "'com.docker.network.bridge.name':'ployz0'}}");
+
+	for (char *p = text; *p; p++)
+		if (*p == '\'')
+			*p = '"';
+	if (engine.no_network)
+		respond_message(request, 404, "no such network");
+	else
+		respond(request, 200, json_loads(text, 0, NULL));
+	if (streq(request->method, "DELETE"))
+		engine.no_network = true;
+}
+
 /* False: it is not answered now. */
 static bool engine_respond(struct http_request *request, const char *path)
 {
@@ -422,9 +442,12 @@ static bool engine_respond(struct http_request *request, const char *path)
 		respond(request, 200,
 			json_pack("{s:s, s:I, s:I}", "Architecture", "x86_64", "MemTotal",
 				  (json_int_t)1 << 30, "NCPU", (json_int_t)4));
-	else if (str_starts(path, "/networks/"))
-		respond(request, 200,
-			json_pack("{s:{s:[{s:s}]}}", "IPAM", "Config", "Subnet", "10.101.1.0/24"));
+	else if (str_starts(path, "/networks/create")) {
+		engine.no_network = false;
+		engine.network = NULL;
+		respond(request, 201, json_object());
+	} else if (str_starts(path, "/networks/"))
+		network_request(request);
 	else if (str_starts(path, "/containers/json"))
 		respond(request, 200, list_containers());
 	else if (str_starts(path, "/containers/create"))

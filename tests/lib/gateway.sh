@@ -47,8 +47,10 @@ fact_json() {
 		"$1" "$2" "$3" "$4" "$app_port"
 }
 
-# facts NS FACT,FACT…: of machine m1.
+# facts NS FACT,FACT…: of machine m1, which is a member of each store.
 facts() {
+	[ "${member_of-}" = "$generation" ] || member m1 active
+	member_of=$generation
 	seen=$(bus "$bus_url" append "ployz.v1.facts.m1.$1" \
 		"{\"machine\":\"m1\",\"namespace\":\"$1\",\"instances\":[$2]}" any)
 }

@@ -39,7 +39,7 @@ local_start() {
 	within 5 listens "127.0.0.1:$bus_port"
 }
 store_start() {
-	start "$work/store.log" nats-server -c "$work/run/store.conf"
+	start "$work/store.log" nats-server -c "$work/run/store/store.conf"
 	store_pid=$started
 }
 store_end() {

@@ -48,7 +48,7 @@ static void tell(struct neighbours *n, const struct instance *instance, const ch
 		.state = (char *)instance_state_names[instance->state],
 	};
 
-	bus_event(n->bus, SUBJECT_PROGRESS, deploy, NULL, &progress);
+	bus_event(n->bus, SUBJECT_PROGRESS, "m1", deploy, &progress);
 }
 
 static void later_free(struct later *later)

@@ -2,12 +2,18 @@
 #
 #   serve LOG tcp|udp ADDRESS PORT …   accepts connections, answers datagrams, and writes each datagram's text to LOG
 #   connect tcp|udp ADDRESS PORT       open, refused (told so) or silent
-#   forge LINK FIELD=VALUE …           sends one Ethernet frame: a datagram, or an ARP reply with arp=1
+#   seen ADDRESS PORT                  the address that the server there has for this end of the connection
+#   ping ADDRESS BYTES                 answer, large or silent, for an IP packet of so many bytes that is not divided
+#   sink ADDRESS PORT                  accepts one connection, and prints its megabits per second at the end
+#   pour ADDRESS PORT SECONDS          sends as much as it can
+#   forge LINK FIELD=VALUE …           sends one Ethernet frame: a datagram, or an ARP reply with arp=1; LINK `-`: a
+#                                      datagram alone, where the kernel routes it
 #                                      fields: to_mac from_mac from to port text arp
 use strict;
 use warnings;
 use IO::Select;
 use IO::Socket::IP;
+use Time::HiRes qw(clock_gettime CLOCK_MONOTONIC);
 use Socket qw(:DEFAULT IPPROTO_UDP SOL_SOCKET SO_BROADCAST);
 
 my $PATIENCE = 0.4;    # seconds: everything is on this machine
@@ -30,6 +36,7 @@ sub serve {
 		for my $socket (@ready) {
 			if (!$udp{$socket}) {
 				my $connection = $socket->accept;
+				print $connection $connection->peerhost, "\n" if $connection;
 				close $connection if $connection;
 				next;
 			}
@@ -53,6 +60,49 @@ sub connect_to {
 	return defined recv($socket, my $text, 1500, 0) ? 'open' : 'refused';
 }
 
+sub seen {
+	my ($address, $port) = @_;
+	my $socket = IO::Socket::IP->new(PeerHost => $address, PeerPort => $port, Timeout => 5) or return 'nothing';
+	return <$socket> =~ s/^::ffff:|\n//gr;
+}
+
+sub sink {
+	my ($address, $port) = @_;
+	my $server = IO::Socket::IP->new(LocalHost => $address, LocalPort => $port, Listen => 1, ReuseAddr => 1)
+		or die "$address $port: $@\n";
+	print STDERR "ready\n";
+	my $socket = $server->accept;
+	my ($begin, $bytes) = (clock_gettime(CLOCK_MONOTONIC), 0);
+	while (my $size = sysread $socket, my $text, 1 << 18) {
+		$bytes += $size;
+	}
+	printf "%.1f\n", 8e-6 * $bytes / (clock_gettime(CLOCK_MONOTONIC) - $begin);
+}
+
+sub pour {
+	my ($address, $port, $seconds) = @_;
+	my $socket = IO::Socket::IP->new(PeerHost => $address, PeerPort => $port, Timeout => 5) or die "$address: $@\n";
+	my ($end, $text) = (clock_gettime(CLOCK_MONOTONIC) + $seconds, 'x' x (1 << 18));
+	while (clock_gettime(CLOCK_MONOTONIC) < $end) {
+		syswrite $socket, $text or die "write: $!\n";
+	}
+}
+
+sub ping {
+	my ($address, $bytes) = @_;
+	socket my $socket, AF_INET, SOCK_RAW, 1 or die "raw socket: $!\n";
+	setsockopt $socket, 0, 10, pack 'i', 2 or die "IP_MTU_DISCOVER: $!\n";
+	my $text = 'x' x ($bytes - 28);
+	my $echo = pack 'CCnnn', 8, 0, 0, $$ & 0xffff, 1;
+	substr $echo, 2, 2, pack 'n', checksum($echo . $text);
+	send $socket, $echo . $text, 0, pack_sockaddr_in(0, inet_aton($address)) or return $!{EMSGSIZE} ? 'large' : $!;
+	while (IO::Select->new($socket)->can_read(2)) {
+		recv $socket, my $answer, 65536, 0;
+		return 'answer' if unpack('x20 C x3 n', $answer) == 0 && length $answer == $bytes;
+	}
+	return 'silent';
+}
+
 sub mac { pack 'H*', $_[0] =~ tr/://dr }
 
 sub checksum {
@@ -66,13 +116,19 @@ sub forge {
 	my ($link, @words) = @_;
 	my %of = (to_mac => 'ff:ff:ff:ff:ff:ff', port => 9, text => '', map { split /=/, $_, 2 } @words);
 	my ($from, $to) = map { inet_aton($_) } @of{qw(from to)};
-	my $frame = mac($of{to_mac}) . mac($of{from_mac});
+	my $frame = $link eq '-' ? '' : mac($of{to_mac}) . mac($of{from_mac});
 	if ($of{arp}) {
 		$frame .= pack('n nnCCn', 0x0806, 1, 0x0800, 6, 4, 2) . mac($of{from_mac}) . $from . mac($of{to_mac}) . $to;
 	} else {
 		my $header = pack 'CCnnnCCna4a4', 0x45, 0, 28 + length $of{text}, 1, 0, 64, IPPROTO_UDP, 0, $from, $to;
 		substr $header, 10, 2, pack 'n', checksum($header);
-		$frame .= pack('n', 0x0800) . $header . pack('nnnn', 9, $of{port}, 8 + length $of{text}, 0) . $of{text};
+		$header .= pack('nnnn', 9, $of{port}, 8 + length $of{text}, 0) . $of{text};
+		$frame .= $link eq '-' ? $header : pack('n', 0x0800) . $header;
+	}
+	if ($link eq '-') {
+		socket my $socket, AF_INET, SOCK_RAW, 255 or die "raw socket: $!\n";
+		send $socket, $frame, 0, pack_sockaddr_in(0, $to) or die "send: $!\n";
+		return;
 	}
 	socket my $socket, 17, SOCK_RAW, 0 or die "packet socket: $!\n";
 	my $number = `ip -o link show dev $link` =~ /^(\d+):/ ? $1 : die "no link $link\n";
@@ -84,6 +140,14 @@ if ($verb eq 'serve') {
 	serve(@ARGV);
 } elsif ($verb eq 'connect') {
 	print connect_to(@ARGV), "\n";
+} elsif ($verb eq 'sink') {
+	sink(@ARGV);
+} elsif ($verb eq 'pour') {
+	pour(@ARGV);
+} elsif ($verb eq 'seen') {
+	print seen(@ARGV), "\n";
+} elsif ($verb eq 'ping') {
+	print ping(@ARGV), "\n";
 } else {
 	forge(@ARGV);
 }

@@ -120,17 +120,22 @@ void bus_call_drop(struct bus_call *call)
 	call_end(call);
 }
 
+char *bus_call_machine(_unused_ const struct bus_call *call)
+{
+	return NULL;
+}
+
 void *bus_call_request(struct bus_call *call)
 {
 	return call->request;
 }
 
-int bus_event(_unused_ struct bus *bus, enum subject_id subject, const char *a,
-	      _unused_ const char *b, const void *object)
+int bus_event(_unused_ struct bus *bus, enum subject_id subject, _unused_ const char *a,
+	      const char *b, const void *object)
 {
 	_cleanup_json_ json_t *json = codec_encode(subjects[subject].request, object);
 
-	*array_add(progress, n_progress) = (struct progress_line){ xstrdup(a), json_text(json) };
+	*array_add(progress, n_progress) = (struct progress_line){ xstrdup(b), json_text(json) };
 	return 0;
 }
 

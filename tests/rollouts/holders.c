@@ -147,6 +147,8 @@ static void on_arrival(struct world *w, void *userdata)
 	if (f->subject == SUBJECT_PLAN) {
 		if (f->rpc)
 			answer = placer_answer(w, &f->request.plan);
+	} else if (f->subject == SUBJECT_PEERS) {
+		answer = codec_new(&peer_list_schema); /* there is no mesh */
 	} else if (f->subject == SUBJECT_ROUTED_APPLIED || f->subject == SUBJECT_DNSD_APPLIED ||
 		   f->subject == SUBJECT_ROUTED_DRAINED) {
 		answer = gateway_answer(w, f->machine, f->subject, NULL, &f->failure);
@@ -186,7 +188,7 @@ static void copy_request(struct flight *f, const void *request)
 		return;
 	}
 	if (f->subject == SUBJECT_ROUTED_APPLIED || f->subject == SUBJECT_DNSD_APPLIED ||
-	    f->subject == SUBJECT_ROUTED_DRAINED)
+	    f->subject == SUBJECT_ROUTED_DRAINED || f->subject == SUBJECT_PEERS)
 		return;
 	f->request.command = *command;
 	f->request.command.ns = f->ns = xstrdup(command->ns);

@@ -5,15 +5,18 @@
 . tests/lib/fixture.sh
 . tests/lib/machine.sh
 
-running='nats store meshd leased placerd routed dnsd agentd gateway'
+running='wireguard nats store meshd leased placerd routed dnsd agentd gateway'
 EXPOSURE_MAX=2.0
 
 machine_is_possible || skip_all "$machine_reason"
+command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
 tests/setup/machine -l "$BUILD/setup.log" "$BUILD/machine" "$BUILD"/bin/* || bail 'no tree for the machine'
 machine_make "$BUILD/machine"
 make -s install BUILD="$BUILD" DESTDIR="$machine_disk/root" >"$work/install.log" 2>&1 || bail "$(cat "$work/install.log")"
 # The tree's own may be too old.
 cp "$(command -v nats-server)" "$machine_disk/root/usr/sbin/nats-server"
+cp "$(command -v wireguard-go)" "$machine_disk/root/usr/bin/wireguard-go"
 cp tests/system/attempts "$machine_disk/root/usr/lib/ployz/attempts"
 machine_boot || bail "the machine does not boot: $(tail -n 20 "$machine_disk/console")"
 
@@ -46,6 +49,10 @@ all_run() {
 	done
 }
 
+has_mesh() {
+	machine ip -6 addr show dev ployz-mesh scope global | grep -q 'inet6 fd'
+}
+
 is_healthy() {
 	machine ployzctl status
 }
@@ -68,11 +75,13 @@ serves() {
 	[ "$(machine curl -s -m 5 -H 'Host: shop.test' http://127.0.0.1/ | head -n 1)" = web ]
 }
 
-# --- The first start, beside Debian's own nats-server.
+# --- The first start, beside Debian's own nats-server. wireguard-go makes the mesh, also in a kernel that could.
 
 ok "Debian's nats-server has its usual port" within 20 stranger_listens
-run machine sh -c 'systemd-sysusers ployz.conf && umask 077 && ployzctl init test'
+run machine sh -c 'systemd-sysusers ployz.conf && umask 077 && ployzctl init test --wireguard userspace'
 exits 0 'init, by an operator whose files are private'
+is "$(machine stat -c %a /etc/ployz/ployz.conf) $(machine cat /etc/ployz/ployz.conf)" '644 wireguard = userspace' \
+	'it writes the kind of the mesh'
 is "$(machine stat -c %a /etc/ployz /etc/ployz/credentials | xargs)" '755 700' \
 	'every daemon reads the configuration, only root the credentials'
 run machine systemctl enable --now ployz.target
@@ -80,6 +89,7 @@ exits 0 'the target is enabled and started'
 # At boot the service manager would leave out a unit of it.
 is "$(machine systemd-analyze verify --man=no multi-user.target 2>&1 | grep cycle)" '' 'their order has no cycle'
 ok 'every unit runs' within 60 all_run || explain
+ok 'the machine has the device of the mesh' within 10 has_mesh || explain
 ok 'the machine is healthy' within 60 is_healthy || explain
 is "$(failed_units)" '' 'no unit has failed'
 ok 'meshd sees the disks of both servers' within 30 sees_disks
@@ -88,10 +98,11 @@ ployz-dnsd dnsd
 ployz-gateway gateway
 ployz-leased leased
 ployz-meshd meshd
+ployz-meshd wireguard
 ployz-nats nats
 ployz-placerd placerd
 ployz-routed routed
-ployz-store store' 'each program runs as a user of its own'
+ployz-store store' 'each program runs as the user of its unit'
 is "$(connections_to_stranger)" '' "none of them is connected to Debian's nats-server"
 
 # --- A deploy.
@@ -177,6 +188,18 @@ ok 'a restart that meshd requests from its unit' within 30 replaced store "$stor
 machine sh -c 'echo "# an older one" >>/run/ployz/nats.conf && /usr/lib/ployz/meshd --prepare' 2>/dev/null
 ok 'a reload after a change of the configuration' within 30 journal nats 'Reloaded'
 
+cp "$BUILD/tool/bus" "$machine_disk/root/usr/lib/ployz/test-bus"
+password=$(machine sed -n 's/^password = //p' /etc/ployz/credentials/meshd.conf)
+member() { # member LIFE-CYCLE: the record of another machine
+	machine /usr/lib/ployz/test-bus nats://127.0.0.1:422 "meshd:$password" append ployz.v1.intent.member.mother \
+		"{\"id\":\"mother\",\"bus_key\":\"UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4\",\"life_cycle\":\"$1\"}" any
+}
+# The store was just restarted: its link to the local bus may not be there yet.
+ok 'another machine is admitted' within 30 member joining
+ok 'meshd writes its user into the configuration of the store' within 30 machine grep -q UDXU4 /run/ployz/store/store.conf
+ok 'which is reloaded' within 30 journal store 'Reloaded'
+ok 'and removed' within 30 member removed
+
 # --- What each program may do, when it is somebody else's: its unit runs another program.
 
 machine sh -c '
@@ -191,7 +214,7 @@ machine sh -c '
 	systemctl daemon-reload
 	cd /run/systemd/system && systemctl start attempts-*.service'
 is "$(machine sh /usr/lib/ployz/attempts control | grep -v ^SUCCEEDED)" '' 'without its unit root succeeds in all that follows'
-for unit in $running prepare mesh wireguard gateway-prepare filter reload restart; do
+for unit in $running prepare mesh gateway-prepare filter reload restart; do
 	attempts=0
 	while IFS='|' read -r result what protection; do
 		attempts=$((attempts + 1))

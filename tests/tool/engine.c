@@ -2,19 +2,24 @@
  * hundred instances: it speaks the part of Docker's API that agentd and `ployzctl dev` use, and
  * what it starts runs at once and answers every HTTP request with its name. It restarts nothing.
  *
- *   engine SOCKET
+ *   engine SOCKET [FILE PROGRAM]
  *
  * Its containers listen on their own addresses: the machine must take these for its own, which
  * `ip route add local 10.101.N.0/24 dev LINK` says. It has every image, and refuses what it
- * does not know: exec, output. A volume exists once a container that mounts it was made. */
+ * does not know: exec, output. A volume exists once a container that mounts it was made.
+ *
+ * FILE keeps its networks and containers: those that ran run again after a restart. PROGRAM is run
+ * as `PROGRAM BRIDGE GATEWAY SUBNET` for each network, also after a restart, and makes its link. */
 #include <arpa/inet.h>
 #include <curl/curl.h>
 #include <errno.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "lib/ployz.h"
@@ -29,6 +34,7 @@ struct engine {
 	struct map networks;   /* name → json_t, as an inspection shows it */
 	char **volumes;
 	struct map listening; /* id of a connection that follows events → struct connection */
+	const char *file, *program; /* or NULL */
 };
 
 struct container {
@@ -484,6 +490,27 @@ static void containers(struct connection *c, const struct request *request, cons
 		refuse(c, 501, "this engine has no containers that could do that");
 }
 
+/* The network's link, which a real engine makes. */
+static void link_make(const struct engine *engine, const json_t *network)
+{
+	const json_t *pool =
+		json_array_get(json_object_get(json_object_get(network, "IPAM"), "Config"), 0);
+	const char *bridge = json_string_value(json_object_get(json_object_get(network, "Options"),
+							       "com.docker.network.bridge.name"));
+	const char *gateway = json_string_value(json_object_get(pool, "Gateway"));
+	const char *subnet = json_string_value(json_object_get(pool, "Subnet"));
+	const char *const argv[] = { engine->program, bridge, gateway, subnet, NULL };
+	int status = -1;
+	pid_t pid;
+
+	if (!engine->program || !bridge || !gateway || !subnet)
+		return;
+	if (posix_spawn(&pid, engine->program, NULL, NULL, (char **)(uintptr_t)argv, environ) == 0)
+		waitpid(pid, &status, 0);
+	if (status != 0)
+		fprintf(stderr, "engine: %s made no link %s\n", engine->program, bridge);
+}
+
 static void networks(struct connection *c, const struct request *request, const char *name)
 {
 	struct map *all = &c->engine->networks;
@@ -495,6 +522,7 @@ static void networks(struct connection *c, const struct request *request, const 
 		network = json_copy(request->body);
 		json_object_set_new(network, "Containers", json_object());
 		json_decref(map_put(all, wanted ? wanted : "none", network));
+		link_make(c->engine, network);
 		answer_json(c, 201, json_pack("{s:s}", "Id", wanted ? wanted : "none"));
 	} else if (!network) {
 		refuse(c, 404, "no such network");
@@ -546,6 +574,77 @@ static void serve(struct connection *c, const struct request *request)
 		refuse(c, 501, "this engine does not know that");
 }
 
+/* --- what stays after a restart */
+
+static void save(const struct engine *engine)
+{
+	_cleanup_json_ json_t *all = json_pack("{s:{}, s:[]}", "networks", "containers");
+	_cleanup_free_ char *text = NULL;
+
+	if (!engine->file)
+		return;
+	for (struct map_item *i = NULL; (i = map_next(&engine->networks, i));)
+		json_object_set(json_object_get(all, "networks"), i->key, i->value);
+	for (struct map_item *i = NULL; (i = map_next(&engine->containers, i));) {
+		const struct container *c = i->value;
+
+		json_array_append_new(json_object_get(all, "containers"),
+				      json_pack("{s:s, s:s, s:s, s:s*, s:I, s:O}", "id", c->id,
+						"name", c->name, "state", c->state, "address",
+						c->address, "exit_code", (json_int_t)c->exit_code,
+						"body", c->body));
+	}
+	text = json_text(all);
+	if (file_write_atomic(engine->file, text, strlen(text), 0600) < 0)
+		fprintf(stderr, "engine: cannot write %s\n", engine->file);
+}
+
+static int container_load(struct engine *engine, const json_t *from)
+{
+	struct container *container = xcalloc(1, sizeof(*container));
+	const char *address = json_string_value(json_object_get(from, "address"));
+	bool ran = streq(json_string_value(json_object_get(from, "state")), "running");
+
+	container->engine = engine;
+	container->id = xstrdup(json_string_value(json_object_get(from, "id")));
+	container->name = xstrdup(json_string_value(json_object_get(from, "name")));
+	container->exit_code = json_integer_value(json_object_get(from, "exit_code"));
+	container->body = json_incref(json_object_get(from, "body"));
+	container->started_at = time_format(time_now_usec());
+	container->state = ran ? "running" : "exited";
+	map_put(&engine->containers, container->id, container);
+	make_volumes(engine, container->body);
+	if (!ran)
+		return 0;
+	container->address = xstrdup(address);
+	return container_listen(container);
+}
+
+/* 0 or negative errno. */
+static int load(struct engine *engine)
+{
+	_cleanup_free_ char *text = NULL;
+	_cleanup_json_ json_t *all = NULL;
+	const char *name;
+	json_t *item;
+	size_t n;
+	int r = engine->file ? file_read(engine->file, REQUEST_MAX, &text, NULL) : -ENOENT;
+
+	if (r < 0)
+		return r == -ENOENT ? 0 : r;
+	all = json_loads(text, 0, NULL);
+	json_object_foreach (json_object_get(all, "networks"), name, item) {
+		map_put(&engine->networks, name, json_incref(item));
+		link_make(engine, item);
+	}
+	json_array_foreach (json_object_get(all, "containers"), n, item) {
+		r = container_load(engine, item);
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
 /* --- requests as they come */
 
 /* 1: one was served; 0: it is not whole yet; negative: it is none. */
@@ -578,6 +677,8 @@ static int serve_one(struct connection *c)
 	request.body = json_loadb(end + 4, (size_t)size, 0, NULL);
 	if (request.path)
 		serve(c, &request);
+	if (request.path && !c->name && !streq(request.method, "GET"))
+		save(c->engine);
 	json_decref(request.body);
 	strbuf_consume(&c->in, whole);
 	return request.path ? 1 : -EPROTO;
@@ -632,13 +733,19 @@ int main(int argc, char **argv)
 	struct sockaddr_un to = { .sun_family = AF_UNIX };
 	int r;
 
-	if (argc != 2 || strlen(argv[1]) >= sizeof(to.sun_path)) {
-		fprintf(stderr, "usage: engine SOCKET\n");
+	if ((argc != 2 && argc != 4) || strlen(argv[1]) >= sizeof(to.sun_path)) {
+		fprintf(stderr, "usage: engine SOCKET [FILE PROGRAM]\n");
 		return 2;
+	}
+	if (argc == 4) {
+		engine.file = argv[2];
+		engine.program = argv[3];
 	}
 	strncpy(to.sun_path, argv[1], sizeof(to.sun_path) - 1);
 	unlink(argv[1]);
 	r = loop_new(&engine.loop);
+	if (r >= 0)
+		r = load(&engine);
 	if (r >= 0)
 		r = listen_on(&own, (const struct sockaddr *)&to, sizeof(to));
 	if (r >= 0)

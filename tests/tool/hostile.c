@@ -21,6 +21,7 @@
 #include "lib/str.h"
 #include "lib/streams.h"
 #include "lib/subjects.h"
+#include "tests/tool/leaf.h"
 
 #define OTHER "motheraaaaaa" /* the id of another machine */
 #define HEADER "NATS/1.0\r\nNats-Expected-Last-Sequence: 4000000000\r\n\r\n"
@@ -71,15 +72,16 @@ static void add_requests(const char *subject, const char *machine, const char *a
 	add(false, xstrdup(subject), own && is_user(owner));
 }
 
-/* Progress comes from any machine; what a machine observes of the others stays on its own bus. */
-static void add_event(enum subject_id id, const char *subject)
+/* Progress goes to any machine, which reads its own alone; what a machine observes of the others
+ * stays on its own bus. */
+static void add_event(enum subject_id id, const char *subject, bool own)
 {
 	bool progress = id == SUBJECT_PROGRESS;
 
 	add(true, xstrdup(subject),
 	    progress ? is_user("leased agentd") : !matrix.leaf && is_user("meshd"));
 	add(false, xstrdup(subject),
-	    is_user(progress ? "leased operator" : "meshd leased routed dnsd operator"));
+	    own && is_user(progress ? "leased operator" : "meshd leased routed dnsd operator"));
 }
 
 static void add_subject(enum subject_id id, const char *machine)
@@ -94,7 +96,7 @@ static void add_subject(enum subject_id id, const char *machine)
 		add_requests(name, machine, subject->askers ? subject->askers : "", subject->owner);
 		return;
 	case SUBJECT_EVENT:
-		add_event(id, name);
+		add_event(id, name, own);
 		return;
 	case SUBJECT_FACTS:
 		/* On a leaf link nats-server permits every subject with this prefix. */
@@ -119,7 +121,8 @@ static void add_subjects(void)
 	for (size_t m = 0; m < ARRAY_SIZE(machines); m++) {
 		for (int i = 0; i < SUBJECT_COUNT; i++)
 			if (m == 0 || subjects[i].kind == SUBJECT_REQUEST ||
-			    (m == 1 && subjects[i].kind == SUBJECT_FACTS))
+			    (m == 1 &&
+			     (subjects[i].kind == SUBJECT_FACTS || i == SUBJECT_PROGRESS)))
 				add_subject((enum subject_id)i, machines[m]);
 		for (size_t i = 0; i < ARRAY_SIZE(daemons); i++) {
 			_cleanup_free_ char *status = subject_status(machines[m], daemons[i]);
@@ -276,11 +279,19 @@ static FILE *connect_to(const char *host, const char *port)
 	return stream;
 }
 
+/* `password` of a leaf link: the seed of its key. */
 static FILE *sign_in(const char *host, const char *port, const char *password)
 {
 	FILE *stream = connect_to(host, port);
+	char info[65536];
 
-	if (stream)
+	if (stream && matrix.leaf) {
+		_cleanup_free_ char *connect =
+			fgets(info, sizeof(info), stream) ? leaf_connect(info, password) : NULL;
+
+		if (connect)
+			dprintf(fileno(stream), "%s", connect);
+	} else if (stream)
 		dprintf(fileno(stream),
 			"CONNECT {\"verbose\":false,\"pedantic\":false,\"headers\":true,"
 			"\"no_responders\":false,\"name\":\"hostile\",\"user\":\"%s\",\"pass\":"

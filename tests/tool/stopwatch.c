@@ -15,6 +15,8 @@
  *       starts of containers with that label the gateway is not asked: none of its answers could
  *       be the last one, and to ask would be work for the machine that is measured.
  *
+ * SOCKET may be several, joined by commas: the engines of as many machines, which share the COUNT.
+ *
  * Prints `seen_ms N`, and with a command also `returned_ms N exit N`; where starts are waited for
  * `started_ms N`, the last of them, before that. Exit 1 when it was not seen.
  */
@@ -41,6 +43,14 @@
 #define COUNT_MAX 256
 #define TEXT_MAX 65536
 #define TASKS_MAX (1024 * 1024)
+#define ENGINES_MAX 9
+
+struct engine {
+	const char *path;
+	int events; /* the stream of its starts */
+	char text[TEXT_MAX];
+	size_t size;
+};
 
 struct creation {
 	pthread_t thread;
@@ -48,6 +58,8 @@ struct creation {
 	bool done;
 };
 
+static struct engine engines[ENGINES_MAX];
+static size_t n_engines;
 static const char *container_name, *service;
 static char body[TEXT_MAX];
 static size_t body_size;
@@ -165,7 +177,7 @@ static void *create_and_start(void *arg)
 	return NULL;
 }
 
-static int time_engine(const char *path, int count)
+static int time_engine(int count)
 {
 	static struct creation creations[COUNT_MAX];
 	bool done = true;
@@ -173,7 +185,10 @@ static int time_engine(const char *path, int count)
 	body_size = fread(body, 1, sizeof(body), stdin);
 	pthread_barrier_init(&together, NULL, (unsigned)count + 1);
 	for (int i = 0; i < count; i++) {
-		creations[i] = (struct creation){ .fd = engine_open(path), .number = i };
+		creations[i] = (struct creation){
+			.fd = engine_open(engines[(size_t)i % n_engines].path),
+			.number = i,
+		};
 		if (pthread_create(&creations[i].thread, NULL, create_and_start, &creations[i]))
 			die("no thread");
 	}
@@ -236,32 +251,47 @@ static int report(double seen_ms, pthread_t command)
 }
 
 /* Events come one a line; a piece of a chunk's framing on the same stream is no line with a
- * "start". */
-static double count_starts(int fd, int count)
+ * "start". How many came, or -1: the engine has ended the stream. */
+static int read_starts(struct engine *engine)
 {
-	static char text[TEXT_MAX];
-	size_t size = 0;
+	ssize_t n = recv(engine->events, engine->text + engine->size,
+			 sizeof(engine->text) - 1 - engine->size, 0);
+	int starts = 0;
+	char *end;
 
-	for (;;) {
-		struct pollfd ready = { .fd = fd, .events = POLLIN };
-		ssize_t n;
-		char *end;
-
-		if (now_ms() - began_ms > PATIENCE_MS || poll(&ready, 1, PATIENCE_MS) <= 0)
-			return -1;
-		n = recv(fd, text + size, sizeof(text) - 1 - size, 0);
-		if (n <= 0)
-			return -1;
-		size += (size_t)n;
-		text[size] = '\0';
-		while ((end = strchr(text, '\n'))) {
-			*end = '\0';
-			if (strstr(text, "\"Action\":\"start\"") && --count == 0)
-				return now_ms() - began_ms;
-			size -= (size_t)(end + 1 - text);
-			memmove(text, end + 1, size + 1);
-		}
+	if (n <= 0)
+		return -1;
+	engine->size += (size_t)n;
+	engine->text[engine->size] = '\0';
+	while ((end = strchr(engine->text, '\n'))) {
+		*end = '\0';
+		starts += strstr(engine->text, "\"Action\":\"start\"") != NULL;
+		engine->size -= (size_t)(end + 1 - engine->text);
+		memmove(engine->text, end + 1, engine->size + 1);
 	}
+	return starts;
+}
+
+static double count_starts(int count)
+{
+	while (now_ms() - began_ms < PATIENCE_MS) {
+		struct pollfd ready[ENGINES_MAX];
+
+		for (size_t i = 0; i < n_engines; i++)
+			ready[i] = (struct pollfd){ .fd = engines[i].events, .events = POLLIN };
+		if (poll(ready, n_engines, PATIENCE_MS) <= 0)
+			return -1;
+		for (size_t i = 0; i < n_engines; i++) {
+			int starts = ready[i].revents ? read_starts(&engines[i]) : 0;
+
+			if (starts < 0)
+				return -1;
+			count -= starts;
+		}
+		if (count <= 0)
+			return now_ms() - began_ms;
+	}
+	return -1;
 }
 
 static bool never(const char *text)
@@ -270,8 +300,8 @@ static bool never(const char *text)
 	return false;
 }
 
-/* By HTTP/1.0: the answer is whole when the connection ends. */
-static double count_running(const char *path, int count)
+/* By HTTP/1.0: the answer is whole when the connection ends. The first engine is the manager. */
+static double count_running(int count)
 {
 	static const char running[] = "\"State\":\"running\"";
 	static char answer[TASKS_MAX];
@@ -283,7 +313,7 @@ static double count_running(const char *path, int count)
 		 "%%22desired-state%%22:%%5B%%22running%%22%%5D%%7D HTTP/1.0\r\n\r\n",
 		 service);
 	while (now_ms() - began_ms < PATIENCE_MS) {
-		int fd = engine_open(path), n = 0;
+		int fd = engine_open(engines[0].path), n = 0;
 
 		if (send_all(fd, request, strlen(request)))
 			receive(fd, answer, sizeof(answer), never);
@@ -298,10 +328,10 @@ static double count_running(const char *path, int count)
 }
 
 /* The starts of containers with that label, from now on. */
-static int engine_watch(const char *path, const char *label)
+static void engines_watch(const char *label)
 {
 	char request[512], answer[TEXT_MAX];
-	int fd = engine_open(path), n;
+	int n;
 
 	/* {"type":["container"],"event":["start"],"label":["…"]} */
 	n = snprintf(
@@ -311,25 +341,26 @@ static int engine_watch(const char *path, const char *label)
 		"%%5B%%22start%%22%%5D,%%22label%%22:%%5B%%22%s%%22%%5D%%7D HTTP/1.1\r\n"
 		"Host: engine\r\n\r\n",
 		label);
-	if (!send_all(fd, request, (size_t)n) ||
-	    receive(fd, answer, sizeof(answer), whole_head) != 200)
-		die("the engine's events");
-	return fd;
+	for (size_t i = 0; i < n_engines; i++) {
+		engines[i].events = engine_open(engines[i].path);
+		if (!send_all(engines[i].events, request, (size_t)n) ||
+		    receive(engines[i].events, answer, sizeof(answer), whole_head) != 200)
+			die("the engine's events");
+	}
 }
 
-static int time_swarm(const char *path, int count, char **command)
+static int time_swarm(int count, char **command)
 {
 	double started_ms, seen_ms = -1;
 	char label[256];
 	pthread_t thread;
-	int fd;
 
 	snprintf(label, sizeof(label), "com.docker.swarm.service.name=%s", service);
-	fd = engine_watch(path, label);
+	engines_watch(label);
 	thread = run_command(command);
-	started_ms = count_starts(fd, count);
+	started_ms = count_starts(count);
 	if (started_ms >= 0)
-		seen_ms = count_running(path, count);
+		seen_ms = count_running(count);
 	printf("started_ms %.1f ", started_ms);
 	return report(seen_ms, thread);
 }
@@ -392,15 +423,26 @@ static double count_answers(const char *gateway, const char *host, int count)
 
 static int time_routed(char **argv, int count)
 {
-	const char *path = argv[0], *label = argv[2], *gateway = argv[3], *host = argv[4];
-	int fd = engine_watch(path, label);
-	pthread_t thread = run_command(argv + 5);
-	double started_ms = count_starts(fd, count), seen_ms = -1;
+	const char *gateway = argv[1], *host = argv[2];
+	double started_ms, seen_ms = -1;
+	pthread_t thread;
 
+	engines_watch(argv[0]);
+	thread = run_command(argv + 3);
+	started_ms = count_starts(count);
 	if (started_ms >= 0)
 		seen_ms = count_answers(gateway, host, count);
 	printf("started_ms %.1f ", started_ms);
 	return report(seen_ms, thread);
+}
+
+static bool take_engines(char *paths)
+{
+	char *rest = paths;
+
+	while (rest && n_engines < ENGINES_MAX)
+		engines[n_engines++].path = strsep(&rest, ",");
+	return !rest;
 }
 
 int main(int argc, char **argv)
@@ -409,18 +451,18 @@ int main(int argc, char **argv)
 
 	if (argc > 2 && strcmp(argv[1], "command") == 0)
 		return time_command(argv + 2);
-	if (count < 1 || count > COUNT_MAX)
+	if (count < 1 || count > COUNT_MAX || !take_engines(argv[2]))
 		goto usage;
 	if (strcmp(argv[1], "engine") == 0 && argc == 5) {
 		container_name = argv[4];
-		return time_engine(argv[2], count);
+		return time_engine(count);
 	}
 	if (strcmp(argv[1], "swarm") == 0 && argc > 5) {
 		service = argv[4];
-		return time_swarm(argv[2], count, argv + 5);
+		return time_swarm(count, argv + 5);
 	}
 	if (strcmp(argv[1], "routed") == 0 && argc > 7)
-		return time_routed(argv + 2, count);
+		return time_routed(argv + 4, count);
 usage:
 	fputs("usage: stopwatch engine SOCKET COUNT NAME <BODY\n"
 	      "       stopwatch command COMMAND…\n"

@@ -83,6 +83,11 @@ void bus_call_drop(struct bus_call *call)
 	call_end(call);
 }
 
+char *bus_call_machine(_unused_ const struct bus_call *call)
+{
+	return NULL;
+}
+
 void *bus_call_request(struct bus_call *call)
 {
 	return call->request;

@@ -41,6 +41,15 @@ bool projection_is_live(_unused_ const struct projection *projection)
 	return true;
 }
 
+uint64_t projection_checked(_unused_ const struct projection *projection)
+{
+	return UINT64_MAX;
+}
+
+void projection_check(_unused_ struct projection *projection)
+{
+}
+
 uint64_t projection_stale_since(_unused_ const struct projection *projection)
 {
 	return 0;

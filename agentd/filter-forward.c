@@ -1,0 +1,131 @@
+/* Filter forward: has the engine's own packet filter accept packets between the containers' bridge
+ * and the mesh.
+ *
+ * Docker drops all forwarded packets that it does not know. No other table can overrule this, so
+ * that two rules go where Docker has a place for those of others: the chain DOCKER-USER of
+ * iptables' table `filter`. Without it, they go to the chain FORWARD, which other programs close.
+ * Who may connect to whom was decided before, in the tables of filter-rules.c. */
+#include "agentd/agentd.h"
+
+#include <nftables/libnftables.h>
+
+#define TABLE "ip filter"
+
+static const char *const chains[] = { "DOCKER-USER", "FORWARD" };
+
+bool forward_is_chain(const char *name)
+{
+	return streq(name, chains[0]) || streq(name, chains[1]);
+}
+
+/* --- pure: commands for nft, from the chain as nft lists it */
+
+/* The comment tells our rules from those of others, also of another agentd. */
+static char *comment_of(const char *from, const char *to)
+{
+	return xasprintf("ployz: %s to %s", from, to);
+}
+
+static const json_t *find_rule(const json_t *list, const char *comment)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (json_object_get(list, "nftables"), i, item) {
+		const json_t *rule = json_object_get(item, "rule");
+
+		if (streq(json_string_value(json_object_get(rule, "comment")), comment))
+			return rule;
+	}
+	return NULL;
+}
+
+/* iptables must be able to read the rule: it has nothing that iptables does not know. */
+static void add_rule(struct strbuf *commands, const json_t *list, const char *chain,
+		     const char *from, const char *to)
+{
+	_cleanup_free_ char *comment = comment_of(from, to);
+
+	if (!find_rule(list, comment))
+		strbuf_printf(commands,
+			      "insert rule " TABLE " %s iifname \"%s\" oifname \"%s\" counter "
+			      "accept comment \"%s\"\n",
+			      chain, from, to, comment);
+}
+
+static void delete_rule(struct strbuf *commands, const json_t *list, const char *chain,
+			const char *from, const char *to)
+{
+	_cleanup_free_ char *comment = comment_of(from, to);
+	const json_t *rule = find_rule(list, comment);
+
+	if (rule)
+		strbuf_printf(commands, "delete rule " TABLE " %s handle %lld\n", chain,
+			      (long long)json_integer_value(json_object_get(rule, "handle")));
+}
+
+char *forward_commands(const json_t *list, const char *chain, const char *bridge, const char *mesh,
+		       bool permit)
+{
+	struct strbuf commands = STRBUF_INIT;
+	void (*change)(struct strbuf *, const json_t *, const char *, const char *, const char *) =
+		permit ? add_rule : delete_rule;
+
+	change(&commands, list, chain, bridge, mesh);
+	change(&commands, list, chain, mesh, bridge);
+	return commands.size ? strbuf_steal(&commands) : NULL;
+}
+
+/* --- */
+
+/* NULL: the chain does not exist. */
+static json_t *list_chain(struct nft_ctx *nft, const char *chain)
+{
+	_cleanup_free_ char *list = xasprintf("list chain " TABLE " %s", chain);
+
+	return nft_run_cmd_from_buffer(nft, list) == 0
+		       ? json_loads(nft_ctx_get_output_buffer(nft), 0, NULL)
+		       : NULL;
+}
+
+static int change(struct nft_ctx *nft, const char *chain, const json_t *list, const char *bridge,
+		  const char *mesh, bool permit)
+{
+	_cleanup_free_ char *commands = forward_commands(list, chain, bridge, mesh, permit);
+
+	if (!commands)
+		return 0;
+	if (nft_run_cmd_from_buffer(nft, commands) == 0) {
+		if (permit)
+			log_info("packets between %s and %s are accepted in the chain %s", bridge,
+				 mesh, chain);
+		return 0;
+	}
+	log_warning("cannot change the chain %s of the table " TABLE ": %s; retrying in 1 s", chain,
+		    nft_ctx_get_error_buffer(nft));
+	return -EIO;
+}
+
+int forward_set(const char *bridge, const char *mesh, bool permit)
+{
+	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	int r = 0;
+
+	if (!nft)
+		mem_exhausted();
+	nft_ctx_buffer_error(nft);
+	nft_ctx_buffer_output(nft);
+	nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_HANDLE);
+	for (size_t i = 0; i < ARRAY_SIZE(chains); i++) {
+		_cleanup_json_ json_t *list = list_chain(nft, chains[i]);
+
+		if (!list)
+			continue;
+		r = change(nft, chains[i], list, bridge, mesh, permit);
+		/* Those of an earlier time are removed from both. */
+		if (permit)
+			break;
+	}
+	nft_ctx_free(nft);
+	return r;
+}

@@ -1,0 +1,638 @@
+/* Copy: an image from another machine. The layers that the engine lacks arrive over a connection
+ * of their own, each is compared with its digest, and the engine gets them as one archive. After a
+ * broken connection the copy continues where it was. */
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "agentd/agentd.h"
+#include "lib/address.h"
+
+#define RECEIVE_BYTES (64u * 1024)
+#define RECEIVE_TURNS 4 /* in one turn of the loop */
+
+/* The image's configuration, or the archive of a layer. */
+struct content {
+	char *digest;
+	int64_t size, got;
+	off_t position; /* in the archive */
+	crypto_hash_sha256_state hash;
+};
+struct copy {
+	struct agentd *agentd;
+	char *id, *from;
+	loop_fn progress;
+	void (*done)(const char *error, void *userdata);
+	void *userdata;
+
+	struct engine_request *request;
+	char **images; /* ids of this machine's images */
+	size_t next;   /* of them, to be inspected */
+	char ***local; /* their layers */
+	size_t n_local;
+
+	struct bus_request *asking;
+	struct image_offered *offer; /* the last one */
+	struct timer *again, *idle, *patience, *limit;
+	int lies;    /* contents that differed from their digest */
+	char *error; /* of the last connection or request */
+
+	int fd; /* the connection, or -1 */
+	sd_event_source *source;
+	struct strbuf out;
+
+	struct strbuf config;
+	char **layers;
+	size_t have; /* lowest layers that the engine has */
+	bool whole;  /* it turned out not to have them */
+	struct content *contents;
+	size_t n_contents, at;
+	int archive; /* -1: none yet */
+	off_t archive_size;
+};
+
+static void disconnect(struct copy *copy)
+{
+	sd_event_source_disable_unref(steal(copy->source));
+	if (copy->fd >= 0)
+		close(copy->fd);
+	copy->fd = -1;
+	strbuf_clear(&copy->out);
+	timer_disarm(copy->idle);
+}
+
+static void clear_contents(struct copy *copy)
+{
+	for (size_t i = 0; i < copy->n_contents; i++)
+		free(copy->contents[i].digest);
+	free(steal(copy->contents));
+	copy->n_contents = copy->at = 0;
+	if (copy->archive >= 0)
+		close(copy->archive);
+	copy->archive = -1;
+}
+
+/* Frees what only a copy in progress needs. */
+static void release(struct copy *copy)
+{
+	disconnect(copy);
+	bus_request_cancel(steal(copy->asking));
+	engine_cancel(steal(copy->request));
+	timer_disarm(copy->again);
+	timer_disarm(copy->patience);
+	timer_disarm(copy->limit);
+	if (copy->archive >= 0)
+		close(copy->archive);
+	copy->archive = -1;
+}
+
+static void finish(struct copy *copy, const char *error)
+{
+	release(copy);
+	copy->done(error, copy->userdata);
+}
+
+static void finish_errno(struct copy *copy, const char *what, int error)
+{
+	_cleanup_free_ char *text = xasprintf("%s: %s", what, strerror(error));
+
+	finish(copy, text);
+}
+
+/* --- the offer of the other machine */
+
+static void ask_offer(void *userdata);
+
+/* The other agentd may be restarting. */
+static void broken(struct copy *copy, const char *why)
+{
+	disconnect(copy);
+	free(copy->error);
+	copy->error = xstrdup(why);
+	if (copy->lies >= COPY_LIES_MAX)
+		finish(copy, copy->error);
+	else
+		timer_arm(copy->again, COPY_RETRY_USEC);
+}
+
+static void connect_to(struct copy *copy);
+
+static void on_offer(const struct failure *failure, void *answer, void *userdata)
+{
+	const struct image_offered *offered = answer;
+	struct copy *copy = userdata;
+
+	copy->asking = NULL;
+	if (failure) {
+		broken(copy, failure->message);
+	} else if (streq(offered->state, "failed")) {
+		finish(copy, offered->reason ? offered->reason : "it cannot be exported");
+	} else if (!streq(offered->state, "ready") || !offered->address || !offered->token) {
+		timer_arm(copy->patience, COPY_PATIENCE_USEC);
+		timer_arm(copy->again, COPY_AGAIN_USEC);
+	} else {
+		image_offered_free(copy->offer);
+		copy->offer = codec_copy(&image_offered_schema, offered);
+		connect_to(copy);
+	}
+}
+
+static void ask_offer(void *userdata)
+{
+	struct copy *copy = userdata;
+	const struct image_offer request = { .digest = copy->id };
+
+	bus_ask(copy->agentd->daemon->bus, SUBJECT_IMAGE_OFFER, copy->from, &request,
+		COPY_OFFER_USEC, on_offer, copy, &copy->asking);
+}
+
+/* --- the engine gets the archive */
+
+static void next_content(struct copy *copy);
+static int plan_layers(struct copy *copy);
+
+/* The engine reports errors in a stream that began as a success; owned by the caller. */
+static char *load_error(const struct engine_answer *answer)
+{
+	_cleanup_(strv_freep) char **lines = strv_split(answer->body, "\r\n");
+
+	if (!engine_ok(answer))
+		return xstrdup(answer->message);
+	for (char **line = lines; line && *line; line++) {
+		_cleanup_json_ json_t *json = json_bounded(*line, strlen(*line), 0, NULL);
+		const char *error = json_string_value(json_object_get(json, "error"));
+
+		if (error)
+			return xstrdup(error);
+	}
+	return NULL;
+}
+
+static void on_loaded(const struct engine_answer *answer, void *userdata)
+{
+	struct copy *copy = userdata;
+	_cleanup_free_ char *error = load_error(answer), *message = NULL;
+
+	copy->request = NULL;
+	if (!error) {
+		finish(copy, NULL);
+	} else if (copy->have && !copy->whole) {
+		/* An image that had them was removed meanwhile. */
+		log_info("the container engine does not load image %s: %s; copying all of its "
+			 "layers",
+			 copy->id, error);
+		copy->whole = true;
+		timer_arm(copy->patience, COPY_PATIENCE_USEC);
+		if (plan_layers(copy) == 0)
+			ask_offer(copy);
+	} else {
+		message = engine_disk_message(copy->agentd->engine,
+					      xasprintf("the engine does not load it: %s", error));
+		finish(copy, message);
+	}
+}
+
+static void load(struct copy *copy)
+{
+	disconnect(copy);
+	timer_disarm(copy->patience);
+	engine_upload(copy->agentd->engine, "/images/load?quiet=1", copy->archive,
+		      (uint64_t)copy->archive_size, COPY_LOAD_USEC, on_loaded, copy,
+		      &copy->request);
+}
+
+/* --- the archive's layout: each layer that is missing, the configuration, the manifest */
+
+static int write_member(struct copy *copy, const char *name, const char *text, size_t size)
+{
+	unsigned char header[TAR_BLOCK];
+	off_t at = copy->archive_size;
+
+	tar_header(name, size, header);
+	copy->archive_size += (off_t)(TAR_BLOCK + tar_padded(size));
+	/* Padding is what is never written. */
+	if (pwrite(copy->archive, header, TAR_BLOCK, at) != TAR_BLOCK ||
+	    (text && pwrite(copy->archive, text, size, at + TAR_BLOCK) != (ssize_t)size))
+		return errno ? -errno : -EIO;
+	return 0;
+}
+
+static int64_t size_of(const struct copy *copy, const char *digest)
+{
+	for (size_t i = 0; i < copy->offer->n_blobs; i++)
+		if (streq(copy->offer->blobs[i].digest, digest))
+			return copy->offer->blobs[i].size;
+	return -1;
+}
+
+static bool is_planned(const struct copy *copy, const char *digest)
+{
+	for (size_t i = 0; i < copy->n_contents; i++)
+		if (streq(copy->contents[i].digest, digest))
+			return true;
+	return false;
+}
+
+static struct content *add_content(struct copy *copy, const char *digest, int64_t size)
+{
+	struct content *content = array_add(copy->contents, copy->n_contents);
+
+	content->digest = xstrdup(digest);
+	content->size = size;
+	crypto_hash_sha256_init(&content->hash);
+	return content;
+}
+
+static int add_layers(struct copy *copy)
+{
+	int r = 0;
+
+	for (char **layer = copy->layers + copy->have; *layer && r == 0; layer++) {
+		int64_t size = size_of(copy, *layer);
+
+		if (is_planned(copy, *layer))
+			continue;
+		if (size < 0 || (uint64_t)size >= TAR_SIZE_MAX)
+			return -EFBIG;
+		add_content(copy, *layer, size)->position = copy->archive_size + TAR_BLOCK;
+		r = write_member(copy, strchr(*layer, ':') + 1, NULL, (size_t)size);
+	}
+	return r;
+}
+
+static int write_archive(struct copy *copy)
+{
+	_cleanup_free_ char *manifest = layers_manifest(copy->id, copy->layers);
+	int r = add_layers(copy);
+
+	if (r == 0)
+		r = write_member(copy, strchr(copy->id, ':') + 1, copy->config.text,
+				 copy->config.size);
+	if (r == 0)
+		r = write_member(copy, "manifest.json", manifest, strlen(manifest));
+	copy->archive_size += 2 * TAR_BLOCK;
+	if (r == 0 && ftruncate(copy->archive, copy->archive_size) < 0)
+		r = -errno;
+	return r;
+}
+
+/* Without a name: it goes with the process. */
+static int open_archive(struct copy *copy)
+{
+	copy->archive =
+		open(copy->agentd->config->daemon.state, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+	copy->archive_size = 0;
+	return copy->archive < 0 ? -errno : 0;
+}
+
+static bool has_room(const struct copy *copy)
+{
+	struct statvfs fs;
+
+	return fstatvfs(copy->archive, &fs) < 0 ||
+	       (uint64_t)fs.f_bavail * fs.f_frsize >=
+		       (uint64_t)copy->archive_size + COPY_DISK_BYTES;
+}
+
+/* 0, or negative: the copy has ended. */
+static int plan_layers(struct copy *copy)
+{
+	int r;
+
+	clear_contents(copy);
+	copy->have = 0;
+	for (size_t i = 0; i < copy->n_local && !copy->whole; i++)
+		copy->have = MAX2(copy->have, layers_common(copy->layers, copy->local[i]));
+	r = open_archive(copy);
+	if (r == 0)
+		r = write_archive(copy);
+	if (r == 0 && !has_room(copy))
+		r = -ENOSPC;
+	if (r == -EFBIG)
+		finish(copy, "one of its layers is missing there, or larger than 8 GiB");
+	else if (r < 0)
+		finish_errno(copy, "cannot store its layers", -r);
+	return r;
+}
+
+/* --- the connection */
+
+static void request(struct copy *copy, const struct content *content)
+{
+	strbuf_printf(&copy->out, "%s %lld\n", content->digest, (long long)content->got);
+}
+
+static int take_config(struct copy *copy)
+{
+	const char *why;
+
+	copy->layers = layers_read(copy->id, copy->config.text ? copy->config.text : "",
+				   copy->config.size, &why);
+	if (!copy->layers) {
+		finish(copy, why);
+		return -EINVAL;
+	}
+	return plan_layers(copy);
+}
+
+/* What the other machine has sent has to be what its digest says; otherwise it is received again.
+ */
+static bool is_genuine(struct copy *copy, struct content *content)
+{
+	unsigned char hash[crypto_hash_sha256_BYTES];
+	_cleanup_free_ char *hex = NULL;
+
+	crypto_hash_sha256_final(&content->hash, hash);
+	hex = hex_text(hash, sizeof(hash));
+	if (streq(hex, strchr(content->digest, ':') + 1))
+		return true;
+	copy->lies++;
+	content->got = 0;
+	crypto_hash_sha256_init(&content->hash);
+	strbuf_clear(&copy->config);
+	return false;
+}
+
+/* False: the copy has ended, or the connection is broken. */
+static bool end_content(struct copy *copy)
+{
+	if (!is_genuine(copy, &copy->contents[copy->at])) {
+		broken(copy, "it has sent other bytes than their digest says");
+		return false;
+	}
+	copy->at++;
+	if (!copy->layers && take_config(copy) < 0)
+		return false;
+	next_content(copy);
+	return copy->fd >= 0;
+}
+
+static void next_content(struct copy *copy)
+{
+	if (copy->at == copy->n_contents) {
+		load(copy);
+		return;
+	}
+	request(copy, &copy->contents[copy->at]);
+	sd_event_source_set_io_events(copy->source, EPOLLIN | EPOLLOUT);
+}
+
+static int store(struct copy *copy, struct content *content, const char *data, size_t size)
+{
+	if (!copy->layers)
+		strbuf_add(&copy->config, data, size);
+	else if (pwrite(copy->archive, data, size, content->position + content->got) !=
+		 (ssize_t)size)
+		return errno ? -errno : -EIO;
+	crypto_hash_sha256_update(&content->hash, (const unsigned char *)data, size);
+	content->got += (int64_t)size;
+	return 0;
+}
+
+/* False: the copy has ended, or the connection is broken, or has nothing now. */
+static bool receive(struct copy *copy)
+{
+	static char data[RECEIVE_BYTES];
+	struct content *content = &copy->contents[copy->at];
+	size_t wanted = (size_t)MIN2((uint64_t)(content->size - content->got), sizeof(data));
+	ssize_t n = wanted ? recv(copy->fd, data, wanted, 0) : 0;
+	int r;
+
+	if (n < 0 && (errno == EAGAIN || errno == EINTR))
+		return false;
+	if (n < 0 || (n == 0 && wanted)) {
+		broken(copy, n < 0 ? strerror(errno) : "it has closed the connection");
+		return false;
+	}
+	r = store(copy, content, data, (size_t)n);
+	if (r < 0) {
+		finish_errno(copy, "cannot store its layers", -r);
+		return false;
+	}
+	if (n > 0) {
+		timer_arm(copy->idle, COPY_IDLE_USEC);
+		timer_arm(copy->patience, COPY_PATIENCE_USEC);
+	}
+	copy->progress(copy->userdata);
+	return content->got < content->size || end_content(copy);
+}
+
+static bool send_requests(struct copy *copy)
+{
+	ssize_t n = send(copy->fd, copy->out.text, copy->out.size, MSG_NOSIGNAL);
+
+	if (n < 0 && errno != EAGAIN && errno != EINTR) {
+		broken(copy, strerror(errno));
+		return false;
+	}
+	if (n > 0)
+		strbuf_consume(&copy->out, (size_t)n);
+	if (!copy->out.size)
+		sd_event_source_set_io_events(copy->source, EPOLLIN);
+	return true;
+}
+
+static int on_io(_unused_ sd_event_source *source, _unused_ int fd, _unused_ uint32_t revents,
+		 void *userdata)
+{
+	struct copy *copy = userdata;
+
+	if (copy->out.size && !send_requests(copy))
+		return 0;
+	for (int i = 0; i < RECEIVE_TURNS && receive(copy); i++)
+		;
+	return 0;
+}
+
+static void on_idle(void *userdata)
+{
+	broken(userdata, "it has sent nothing for 20 s");
+}
+
+/* The other machine names the address: it is one of the mesh, or without a mesh on loopback. */
+static bool may_connect(const struct copy *copy, const struct address *address)
+{
+	const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)&address->socket;
+
+	if (!copy->agentd->network.overlay)
+		return address_is_loopback(address);
+	return address->socket.ss_family == AF_INET6 && in6->sin6_addr.s6_addr[0] == 0xfd;
+}
+
+static int open_connection(struct copy *copy)
+{
+	struct address address;
+	int r = address_parse(copy->offer->address, 0, &address);
+
+	if (r < 0 || !may_connect(copy, &address))
+		return -EADDRNOTAVAIL;
+	copy->fd = socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (copy->fd < 0)
+		return -errno;
+	if (connect(copy->fd, (struct sockaddr *)&address.socket, address.length) < 0 &&
+	    errno != EINPROGRESS)
+		return -errno;
+	return sd_event_add_io(copy->agentd->daemon->loop, &copy->source, copy->fd,
+			       EPOLLIN | EPOLLOUT, on_io, copy);
+}
+
+static void connect_to(struct copy *copy)
+{
+	int r = open_connection(copy);
+
+	if (r < 0) {
+		_cleanup_free_ char *why =
+			xasprintf("cannot connect to %s: %s", copy->offer->address, strerror(-r));
+
+		broken(copy, why);
+		return;
+	}
+	if (!copy->n_contents) {
+		int64_t size = size_of(copy, copy->id);
+
+		if (size < 1 || size > COPY_CONFIG_MAX) {
+			finish(copy, "its configuration is missing there, or too large");
+			return;
+		}
+		add_content(copy, copy->id, size);
+	}
+	timer_arm(copy->idle, COPY_IDLE_USEC);
+	copy->out.secret = true;
+	strbuf_printf(&copy->out, "%s\n", copy->offer->token);
+	request(copy, &copy->contents[copy->at]);
+}
+
+/* --- the layers that are here */
+
+static void inspect_next(struct copy *copy);
+
+static void take_image(struct copy *copy, const json_t *image)
+{
+	const json_t *layers = json_object_get(json_object_get(image, "RootFS"), "Layers"), *layer;
+	size_t i;
+
+	json_array_foreach (layers, i, layer) {
+		if (i == 0)
+			*array_add(copy->local, copy->n_local) = NULL;
+		if (json_string_value(layer))
+			strv_push(&copy->local[copy->n_local - 1],
+				  xstrdup(json_string_value(layer)));
+	}
+}
+
+static void on_inspected(const struct engine_answer *answer, void *userdata)
+{
+	struct copy *copy = userdata;
+
+	copy->request = NULL;
+	take_image(copy, answer->json);
+	inspect_next(copy);
+}
+
+static void inspect_next(struct copy *copy)
+{
+	_cleanup_free_ char *path = NULL;
+
+	if (!copy->images || !copy->images[copy->next] || copy->next == COPY_IMAGES_MAX) {
+		ask_offer(copy);
+		return;
+	}
+	path = xasprintf("/images/%s/json", copy->images[copy->next++]);
+	engine_ask(copy->agentd->engine, "GET", path, NULL, ENGINE_INFO_USEC, on_inspected, copy,
+		   &copy->request);
+}
+
+static void on_images(const struct engine_answer *answer, void *userdata)
+{
+	struct copy *copy = userdata;
+	const json_t *image;
+	size_t i;
+
+	copy->request = NULL;
+	json_array_foreach (answer->json, i, image) {
+		const char *id = json_string_value(json_object_get(image, "Id"));
+
+		if (id && layers_digest_valid(id))
+			strv_push(&copy->images, xstrdup(id));
+	}
+	inspect_next(copy);
+}
+
+/* --- begin and end */
+
+static void on_patience(void *userdata)
+{
+	struct copy *copy = userdata;
+
+	finish(copy, copy->error ? copy->error : "nothing has arrived for 60 s");
+}
+
+static void on_limit(void *userdata)
+{
+	finish(userdata, "it takes longer than an hour");
+}
+
+struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
+		      void (*done)(const char *error, void *userdata), void *userdata)
+{
+	struct copy *copy = xcalloc(1, sizeof(*copy));
+	sd_event *loop = agentd->daemon->loop;
+
+	copy->agentd = agentd;
+	copy->id = xstrdup(id);
+	copy->from = xstrdup(from);
+	copy->progress = progress;
+	copy->done = done;
+	copy->userdata = userdata;
+	copy->fd = copy->archive = -1;
+	copy->again = timer_new(loop, ask_offer, copy);
+	copy->idle = timer_new(loop, on_idle, copy);
+	copy->patience = timer_new(loop, on_patience, copy);
+	copy->limit = timer_new(loop, on_limit, copy);
+	timer_arm(copy->patience, COPY_PATIENCE_USEC);
+	timer_arm(copy->limit, COPY_USEC);
+	/* Podman 4 loads an archive only if it has every layer. */
+	if (agentd->engine->podman)
+		ask_offer(copy);
+	else
+		engine_ask(agentd->engine, "GET", "/images/json", NULL, ENGINE_USEC, on_images,
+			   copy, &copy->request);
+	return copy;
+}
+
+void copy_free(struct copy *copy)
+{
+	if (!copy)
+		return;
+	release(copy);
+	clear_contents(copy);
+	for (size_t i = 0; i < copy->n_local; i++)
+		strv_free(copy->local[i]);
+	free(copy->local);
+	strv_free(copy->images);
+	strv_free(copy->layers);
+	strbuf_clear(&copy->config);
+	image_offered_free(copy->offer);
+	timer_free(copy->again);
+	timer_free(copy->idle);
+	timer_free(copy->patience);
+	timer_free(copy->limit);
+	free(copy->error);
+	free(copy->id);
+	free(copy->from);
+	free(copy);
+}
+
+void copy_sum(const struct copy *copy, int64_t *ret_done, int64_t *ret_total)
+{
+	*ret_done = *ret_total = 0;
+	for (size_t i = 0; i < copy->n_contents; i++) {
+		*ret_done += copy->contents[i].got;
+		*ret_total += copy->contents[i].size;
+	}
+}

@@ -1,0 +1,560 @@
+/* Exports: images that other machines copy from this one. The engine's archive of an image is
+ * stored by contents, each under its digest. A machine that has a token connects, and requests the
+ * contents that it lacks, from any offset:
+ *
+ *   its token \n
+ *   a digest, blank, an offset \n      → the rest of that content
+ *
+ * A client that breaks these rules, or sends nothing, is disconnected. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "agentd/agentd.h"
+#include "lib/address.h"
+
+#define SEND_BYTES (256u * 1024) /* in one turn of the loop */
+#define LINE_BYTES 128		 /* a digest, an offset */
+#define TOKEN_BYTES 16
+#define DISK_CHECK_BYTES (16u << 20) /* written between two looks at the free space */
+#define TIDY_USEC (5 * 1000000ull)
+#define PART "part"
+
+struct export
+{
+	struct exports *exports;
+	char *id, *directory;
+	struct image_offered offered; /* without address and token */
+	uint64_t used;		      /* boot-time clock: the last request for it */
+	struct engine_request *request;
+	struct tar_reader reader;
+	char *error; /* of the export, until the request has ended */
+	int file;    /* of the content that is being written, or -1 */
+	crypto_hash_sha256_state hash;
+	uint64_t unchecked; /* bytes written since the free space was read */
+};
+struct permit {
+	char *id; /* of the image */
+	uint64_t until;
+};
+struct connection {
+	LIST_ENTRY(connection) entry;
+	struct exports *exports;
+	int fd;
+	sd_event_source *source;
+	struct timer *idle;
+	struct strbuf in;
+	char *id; /* of the image that its token was for; NULL: it has shown none */
+	int file; /* that is being sent, or -1 */
+	off_t at, end;
+};
+struct exports {
+	struct agentd *agentd;
+	char *directory;
+	struct map all;	   /* image id → struct export */
+	struct map tokens; /* token → struct permit */
+	LIST_HEAD(, connection) connections;
+	size_t n_connections;
+	int listener; /* -1: none */
+	sd_event_source *source;
+	char *host;    /* where it listens */
+	char *address; /* the same with its port */
+	struct timer *tidy;
+};
+
+/* --- one export */
+
+static void export_free(void *p)
+{
+	struct export *e = p;
+
+	engine_cancel(e->request);
+	if (e->file >= 0)
+		close(e->file);
+	directory_remove(e->directory);
+	codec_clear(&image_offered_schema, &e->offered);
+	free(e->id);
+	free(e->directory);
+	free(e->error);
+	free(e);
+}
+
+static bool set_error(struct export *e, char *why)
+{
+	if (e->error)
+		free(why);
+	else
+		e->error = why;
+	return false;
+}
+
+static bool on_begin(_unused_ uint64_t size, void *userdata)
+{
+	struct export *e = userdata;
+	_cleanup_free_ char *path = xasprintf("%s/" PART, e->directory);
+
+	crypto_hash_sha256_init(&e->hash);
+	e->file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	return e->file >= 0 ||
+	       set_error(e, xasprintf("cannot write %s: %s", path, strerror(errno)));
+}
+
+static bool on_data(const void *data, size_t size, void *userdata)
+{
+	struct export *e = userdata;
+	int r = fd_write(e->file, data, size);
+	struct statvfs fs;
+
+	crypto_hash_sha256_update(&e->hash, data, size);
+	e->unchecked += size;
+	if (r == 0 && e->unchecked > DISK_CHECK_BYTES) {
+		e->unchecked = 0;
+		if (fstatvfs(e->file, &fs) == 0 &&
+		    (uint64_t)fs.f_bavail * fs.f_frsize < COPY_DISK_BYTES)
+			r = -ENOSPC;
+	}
+	return r == 0 || set_error(e, xasprintf("cannot write its layers to %s: %s", e->directory,
+						strerror(-r)));
+}
+
+static bool on_end(void *userdata)
+{
+	struct export *e = userdata;
+	unsigned char hash[crypto_hash_sha256_BYTES];
+	_cleanup_free_ char *part = xasprintf("%s/" PART, e->directory), *name = NULL, *path = NULL;
+
+	close(e->file);
+	e->file = -1;
+	crypto_hash_sha256_final(&e->hash, hash);
+	name = hex_text(hash, sizeof(hash));
+	path = xasprintf("%s/%s", e->directory, name);
+	return rename(part, path) == 0 ||
+	       set_error(e, xasprintf("cannot rename %s: %s", part, strerror(errno)));
+}
+
+static const struct tar_ops ops = { on_begin, on_data, on_end };
+
+static enum http_flow on_archive(_unused_ int status, const char *data, size_t size, void *userdata)
+{
+	struct export *e = userdata;
+
+	if (tar_feed(&e->reader, data, size) == 0)
+		return HTTP_GO_ON;
+	set_error(e, xstrdup("the engine's archive of it is damaged"));
+	return HTTP_END;
+}
+
+static char *content_path(const struct export *e, const char *digest)
+{
+	return xasprintf("%s/%s", e->directory, strchr(digest, ':') + 1);
+}
+
+static bool add_content(struct export *e, const char *digest)
+{
+	_cleanup_free_ char *path = content_path(e, digest);
+	struct image_blob *blob;
+	struct stat st;
+
+	if (stat(path, &st) < 0)
+		return set_error(e, xasprintf("the engine's archive of it lacks %s", digest));
+	blob = array_add(e->offered.blobs, e->offered.n_blobs);
+	blob->digest = xstrdup(digest);
+	blob->size = st.st_size;
+	return true;
+}
+
+static void list_contents(struct export *e)
+{
+	_cleanup_free_ char *path = content_path(e, e->id), *config = NULL;
+	_cleanup_(strv_freep) char **layers = NULL;
+	const char *why = NULL;
+	size_t size;
+
+	if (!add_content(e, e->id))
+		return;
+	if (file_read(path, COPY_CONFIG_MAX, &config, &size) < 0)
+		why = "its configuration is too large";
+	else
+		layers = layers_read(e->id, config, size, &why);
+	if (why)
+		set_error(e, xstrdup(why));
+	for (char **layer = layers; layer && *layer && !e->error; layer++)
+		add_content(e, *layer);
+}
+
+static void on_exported(const struct http_answer *answer, void *userdata)
+{
+	struct export *e = userdata;
+
+	e->request = NULL;
+	if (answer->error < 0 && !e->error)
+		set_error(e, xstrdup(answer->text));
+	else if (answer->status >= 300)
+		set_error(e, xasprintf("the engine refuses to export it: HTTP status %d",
+				       answer->status));
+	if (!e->error)
+		list_contents(e);
+	free(e->offered.state);
+	e->offered.state = xstrdup(e->error ? "failed" : "ready");
+	e->offered.reason = xstrdup(e->error);
+	if (e->error)
+		log_warning("cannot export image %s: %s", e->id, e->error);
+}
+
+static struct export *export_new(struct exports *exports, const char *id)
+{
+	_cleanup_free_ char *path = xasprintf("/images/%s/get", id);
+	struct export *e = xcalloc(1, sizeof(*e));
+	int r;
+
+	e->exports = exports;
+	e->id = xstrdup(id);
+	e->directory = xasprintf("%s/%s", exports->directory, strchr(id, ':') + 1);
+	e->file = -1;
+	e->reader.ops = &ops;
+	e->reader.userdata = e;
+	codec_init(&image_offered_schema, &e->offered);
+	e->offered.state = xstrdup("exporting");
+	r = directory_make(e->directory, 0700);
+	if (r < 0)
+		set_error(e, xasprintf("cannot create %s: %s", e->directory, strerror(-r)));
+	engine_stream(exports->agentd->engine, "GET", path, NULL, on_archive, on_exported, e,
+		      &e->request);
+	return e;
+}
+
+/* --- connections */
+
+static void connection_free(struct connection *c)
+{
+	LIST_REMOVE(c, entry);
+	c->exports->n_connections--;
+	sd_event_source_disable_unref(c->source);
+	timer_free(c->idle);
+	close(c->fd);
+	if (c->file >= 0)
+		close(c->file);
+	strbuf_clear(&c->in);
+	free(c->id);
+	free(c);
+}
+
+static void on_idle(void *userdata)
+{
+	connection_free(userdata);
+}
+
+static void permit_free(void *p)
+{
+	struct permit *permit = p;
+
+	free(permit->id);
+	free(permit);
+}
+
+/* It is good for one connection. */
+static bool take_token(struct connection *c, const char *text)
+{
+	struct permit *permit = map_remove(&c->exports->tokens, text);
+	bool valid = permit && permit->until > boot_now_usec();
+
+	if (valid)
+		c->id = steal(permit->id);
+	if (permit)
+		permit_free(permit);
+	return valid;
+}
+
+static bool take_request(struct connection *c, const char *line)
+{
+	struct export *e = map_get(&c->exports->all, c->id);
+	_cleanup_free_ char *digest = NULL, *path = NULL;
+	int64_t offset = 0;
+	struct stat st;
+
+	if (!e || layers_request_parse(line, &digest, &offset) < 0)
+		return false;
+	path = content_path(e, digest);
+	c->file = open(path, O_RDONLY | O_CLOEXEC);
+	if (c->file < 0 || fstat(c->file, &st) < 0 || offset > st.st_size)
+		return false;
+	c->at = offset;
+	c->end = st.st_size;
+	return true;
+}
+
+/* False: the connection is over. */
+static bool take_lines(struct connection *c)
+{
+	char *newline;
+
+	while (c->file < 0 && c->in.size && (newline = memchr(c->in.text, '\n', c->in.size))) {
+		bool good;
+
+		*newline = '\0';
+		good = c->id ? take_request(c, c->in.text) : take_token(c, c->in.text);
+		strbuf_consume(&c->in, (size_t)(newline - c->in.text) + 1);
+		if (!good)
+			return false;
+	}
+	return c->in.size <= LINE_BYTES;
+}
+
+static bool send_some(struct connection *c)
+{
+	ssize_t n = sendfile(c->fd, c->file, &c->at, (size_t)MIN2(c->end - c->at, SEND_BYTES));
+
+	if (n < 0 && errno != EAGAIN && errno != EINTR)
+		return false;
+	if (n > 0) {
+		struct export *e = map_get(&c->exports->all, c->id);
+
+		timer_arm(c->idle, COPY_IDLE_USEC);
+		if (e)
+			e->used = boot_now_usec();
+	}
+	if (c->at < c->end)
+		return n != 0;
+	close(c->file);
+	c->file = -1;
+	return take_lines(c);
+}
+
+static bool receive(struct connection *c)
+{
+	char data[LINE_BYTES];
+	ssize_t n = recv(c->fd, data, sizeof(data), 0);
+
+	if (n < 0)
+		return errno == EAGAIN || errno == EINTR;
+	if (n == 0)
+		return false;
+	strbuf_add(&c->in, data, (size_t)n);
+	if (!take_lines(c))
+		return false;
+	if (c->id)
+		timer_arm(c->idle, COPY_IDLE_USEC);
+	return true;
+}
+
+static int on_io(_unused_ sd_event_source *source, _unused_ int fd, uint32_t revents,
+		 void *userdata)
+{
+	struct connection *c = userdata;
+	bool good = !(revents & (EPOLLERR | EPOLLHUP));
+
+	if (good)
+		good = c->file >= 0 ? send_some(c) : receive(c);
+	if (!good)
+		connection_free(c);
+	else
+		sd_event_source_set_io_events(c->source, c->file >= 0 ? EPOLLOUT : EPOLLIN);
+	return 0;
+}
+
+static int on_accept(_unused_ sd_event_source *source, int fd, _unused_ uint32_t revents,
+		     void *userdata)
+{
+	struct exports *exports = userdata;
+	int taken = accept4(fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+	struct connection *c;
+
+	if (taken < 0)
+		return 0;
+	if (exports->n_connections >= COPY_CONNECTIONS_MAX) {
+		close(taken);
+		return 0;
+	}
+	c = xcalloc(1, sizeof(*c));
+	c->exports = exports;
+	c->fd = taken;
+	c->file = -1;
+	c->in.secret = true;
+	c->idle = timer_new(exports->agentd->daemon->loop, on_idle, c);
+	timer_arm(c->idle, COPY_GREET_USEC);
+	LIST_INSERT_HEAD(&exports->connections, c, entry);
+	exports->n_connections++;
+	if (sd_event_add_io(exports->agentd->daemon->loop, &c->source, taken, EPOLLIN, on_io, c) <
+	    0)
+		connection_free(c);
+	return 0;
+}
+
+/* --- the listener: on the overlay, or without a mesh on loopback */
+
+static void stop_listening(struct exports *exports)
+{
+	sd_event_source_disable_unref(steal(exports->source));
+	if (exports->listener >= 0)
+		close(exports->listener);
+	exports->listener = -1;
+	free(steal(exports->host));
+	free(steal(exports->address));
+}
+
+static int listen_on(struct exports *exports, const char *host)
+{
+	struct address address;
+	int r = address_parse(host, 0, &address);
+
+	if (r < 0)
+		return r;
+	exports->listener =
+		socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (exports->listener < 0 ||
+	    bind(exports->listener, (struct sockaddr *)&address.socket, address.length) < 0 ||
+	    listen(exports->listener, SOMAXCONN) < 0 ||
+	    getsockname(exports->listener, (struct sockaddr *)&address.socket, &address.length) < 0)
+		return -errno;
+	exports->host = xstrdup(host);
+	exports->address = address_format(&address);
+	return sd_event_add_io(exports->agentd->daemon->loop, &exports->source, exports->listener,
+			       EPOLLIN, on_accept, exports);
+}
+
+static int ensure_listener(struct exports *exports)
+{
+	const char *overlay = exports->agentd->network.overlay;
+	const char *host = overlay ? overlay : "127.0.0.1";
+	int r;
+
+	if (streq(exports->host, host))
+		return 0;
+	stop_listening(exports);
+	r = listen_on(exports, host);
+	if (r < 0)
+		stop_listening(exports);
+	return r;
+}
+
+/* --- requests */
+
+static char *permit_new(struct exports *exports, const char *id)
+{
+	struct permit *permit = xcalloc(1, sizeof(*permit));
+	char *text = hex_random(TOKEN_BYTES);
+
+	permit->id = xstrdup(id);
+	permit->until = boot_now_usec() + COPY_TOKEN_USEC;
+	map_put(&exports->tokens, text, permit);
+	return text;
+}
+
+void exports_offer(struct exports *exports, const char *id, struct image_offered *ret)
+{
+	struct export *e = map_get(&exports->all, id);
+	const char *host = exports->agentd->network.overlay;
+	int r;
+
+	/* One that has failed is reported once, and tried again with the next request. */
+	if (!e) {
+		e = export_new(exports, id);
+		map_put(&exports->all, id, e);
+	}
+	e->used = boot_now_usec();
+	timer_arm_within(exports->tidy, TIDY_USEC);
+	codec_copy_into(&image_offered_schema, ret, &e->offered);
+	if (streq(ret->state, "failed")) {
+		map_remove(&exports->all, id);
+		export_free(e);
+	}
+	if (!streq(ret->state, "ready"))
+		return;
+	r = ensure_listener(exports);
+	if (r == 0) {
+		ret->address = xstrdup(exports->address);
+		ret->token = permit_new(exports, id);
+		return;
+	}
+	free(ret->state);
+	ret->state = xstrdup("failed");
+	ret->reason = xasprintf("cannot listen on %s: %s", host ? host : "loopback", strerror(-r));
+}
+
+/* --- all */
+
+static char *outdated_export(const struct exports *exports, uint64_t now)
+{
+	for (struct map_item *i = NULL; (i = map_next(&exports->all, i));)
+		if (now - ((struct export *)i->value)->used > COPY_KEEP_USEC)
+			return xstrdup(i->key);
+	return NULL;
+}
+
+static char *outdated_token(const struct exports *exports, uint64_t now)
+{
+	for (struct map_item *i = NULL; (i = map_next(&exports->tokens, i));)
+		if (((struct permit *)i->value)->until <= now)
+			return xstrdup(i->key);
+	return NULL;
+}
+
+static void on_tidy(void *userdata)
+{
+	struct exports *exports = userdata;
+	uint64_t now = boot_now_usec();
+	char *key;
+
+	while ((key = outdated_export(exports, now))) {
+		export_free(map_remove(&exports->all, key));
+		free(key);
+	}
+	while ((key = outdated_token(exports, now))) {
+		permit_free(map_remove(&exports->tokens, key));
+		free(key);
+	}
+	if (exports->all.count || exports->tokens.count)
+		timer_arm(exports->tidy, TIDY_USEC);
+	else if (!exports->n_connections)
+		stop_listening(exports);
+}
+
+/* What an earlier process has left. */
+static void remove_old(const char *directory)
+{
+	DIR *entries = opendir(directory);
+	const struct dirent *entry;
+
+	while (entries && (entry = readdir(entries))) {
+		_cleanup_free_ char *path = xasprintf("%s/%s", directory, entry->d_name);
+
+		if (entry->d_name[0] != '.')
+			directory_remove(path);
+	}
+	if (entries)
+		closedir(entries);
+}
+
+struct exports *exports_new(struct agentd *agentd)
+{
+	struct exports *exports = xcalloc(1, sizeof(*exports));
+
+	exports->agentd = agentd;
+	exports->listener = -1;
+	exports->directory = xasprintf("%s/exports", agentd->config->daemon.state);
+	exports->tidy = timer_new(agentd->daemon->loop, on_tidy, exports);
+	LIST_INIT(&exports->connections);
+	remove_old(exports->directory);
+	return exports;
+}
+
+void exports_free(struct exports *exports)
+{
+	if (!exports)
+		return;
+	while (!LIST_EMPTY(&exports->connections))
+		connection_free(LIST_FIRST(&exports->connections));
+	map_clear(&exports->all, export_free);
+	map_clear(&exports->tokens, permit_free);
+	stop_listening(exports);
+	timer_free(exports->tidy);
+	free(exports->directory);
+	free(exports);
+}

@@ -1,0 +1,155 @@
+#include "lib/model/invite.h"
+
+#include "lib/nkey.h"
+#include "lib/signature.h"
+#include "lib/str.h"
+
+#define MINUTE_USEC (60 * 1000000ll)
+
+const char *const invite_state_names[] = {
+	[INVITE_ISSUED] = "issued",
+	[INVITE_USED] = "used",
+	[INVITE_EXPIRED] = "expired",
+	NULL,
+};
+
+static const struct codec_field invite_fields[] = {
+	FIELD(struct invite, id, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct invite, issuer, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "machine that alone admits with it"),
+	FIELD(struct invite, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = invite_state_names),
+	FIELD(struct invite, machine, CODEC_STRING, .note = "that has used it"),
+	FIELD(struct invite, public_key, CODEC_STRING, .note = "of that machine in the mesh"),
+	FIELD_KEY(struct invite, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
+	FIELD(struct invite, since, CODEC_STRING),
+	FIELD(struct invite, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD_END,
+};
+const struct codec_schema invite_schema = {
+	.name = "invite",
+	.size = sizeof(struct invite),
+	.fields = invite_fields,
+};
+
+static int check_keys(const char *public_key, const char *bus_key, struct failure *failure)
+{
+	_cleanup_free_ char *overlay = overlay_of_key(public_key);
+
+	if (!overlay)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "has a public_key that is not 32 bytes of base64");
+	if (!nkey_valid(bus_key))
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "has a bus_key that is not the public nkey of a user");
+	return 0;
+}
+
+static int check_invite_request(const void *object, struct failure *failure)
+{
+	const struct invite_request *request = object;
+
+	return check_keys(request->public_key, request->bus_key, failure);
+}
+
+static const struct codec_field invite_request_fields[] = {
+	FIELD(struct invite_request, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .max = MESH_KEY_LENGTH, .note = "of the guest in the mesh, base64"),
+	FIELD(struct invite_request, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .max = NKEY_LENGTH, .note = "public nkey of the guest"),
+	FIELD(struct invite_request, lifetime, CODEC_DURATION, .min = MINUTE_USEC,
+	      .max = 24 * 60 * MINUTE_USEC, .initial = 10 * MINUTE_USEC,
+	      .note = "1m to 24h, 10m when absent"),
+	FIELD(struct invite_request, region, CODEC_NAME, .note = "absent: the issuer's"),
+	FIELD_KEY(struct invite_request, operator_, "operator", CODEC_STRING,
+		  .max = TEXT_MAX_OPERATOR),
+	FIELD_END,
+};
+const struct codec_schema invite_request_schema = {
+	.name = "invite_request",
+	.size = sizeof(struct invite_request),
+	.fields = invite_request_fields,
+	.check = check_invite_request,
+};
+
+static const struct codec_field invited_fields[] = {
+	FIELD(struct invited, invite, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct invited, public_key, CODEC_STRING, .note = "of the issuer in the mesh"),
+	FIELD(struct invited, endpoints, CODEC_STRV,
+	      .note = "address:port where WireGuard reaches it"),
+	FIELD(struct invited, fingerprint, CODEC_STRING, .note = "of the cluster"),
+	FIELD_END,
+};
+const struct codec_schema invited_schema = {
+	.name = "invited",
+	.size = sizeof(struct invited),
+	.fields = invited_fields,
+};
+
+static int check_admit_request(const void *object, struct failure *failure)
+{
+	const struct admit_request *request = object;
+
+	return check_keys(request->public_key, request->bus_key, failure);
+}
+
+static const struct codec_field admit_request_fields[] = {
+	FIELD(struct admit_request, invite, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct admit_request, fingerprint, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "of the cluster that the token names"),
+	FIELD(struct admit_request, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "its new id"),
+	FIELD(struct admit_request, name, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "that it would like"),
+	FIELD(struct admit_request, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .max = MESH_KEY_LENGTH, .note = "its new one in the mesh, base64"),
+	FIELD(struct admit_request, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .max = NKEY_LENGTH, .note = "public nkey of its local bus for the store"),
+	FIELD(struct admit_request, signature, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .max = 2 * SIGNATURE_KEY_LENGTH, .note = "with the guest's nkey, hex"),
+	FIELD_END,
+};
+const struct codec_schema admit_request_schema = {
+	.name = "admit_request",
+	.size = sizeof(struct admit_request),
+	.fields = admit_request_fields,
+	.check = check_admit_request,
+};
+
+static const struct codec_field admitted_fields[] = {
+	FIELD(struct admitted, member, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	      .schema = &member_schema),
+	FIELD(struct admitted, cluster, CODEC_STRING),
+	FIELD(struct admitted, store, CODEC_STRING, .flags = CODEC_REQUIRED, .note = "its id"),
+	FIELD(struct admitted, generation, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1,
+	      .max = EPOCH_MAX, .note = "of the store"),
+	FIELD_LIST(struct admitted, members, n_members, CODEC_LIST, &member_schema,
+		   .note = "the other machines"),
+	FIELD_LIST(struct admitted, facts, n_facts, CODEC_LIST, &machine_facts_schema,
+		   .note = "of these"),
+	FIELD_END,
+};
+const struct codec_schema admitted_schema = {
+	.name = "admitted",
+	.size = sizeof(struct admitted),
+	.fields = admitted_fields,
+};
+
+char *admit_text(const struct admit_request *request)
+{
+	return xasprintf("ployz admit 1\ninvite %s\ncluster %s\nmachine %s\nname %s\nkey %s\nbus "
+			 "%s\n",
+			 request->invite, request->fingerprint, request->machine, request->name,
+			 request->public_key, request->bus_key);
+}
+
+bool admit_is_signed(const struct admit_request *request, const char *bus_key)
+{
+	_cleanup_free_ char *text = admit_text(request), *key = NULL;
+	unsigned char bytes[NKEY_BYTES];
+
+	if (nkey_parse(bus_key, bytes) < 0)
+		return false;
+	key = hex_text(bytes, sizeof(bytes));
+	return signature_valid(key, text, request->signature);
+}

@@ -1,0 +1,41 @@
+/* Token (pure): the text with which a new machine joins a cluster. It has a one-time secret, from
+ * which both keys of the guest follow: until the machine is admitted, it uses them in the mesh and
+ * for its request. Only their public halves leave the machine that makes the token. */
+#ifndef PLOYZ_TOKEN_H
+#define PLOYZ_TOKEN_H
+
+#include "lib/failure.h"
+
+#define TOKEN_ENDPOINTS_MAX 8
+#define TOKEN_FINGERPRINT_BYTES 16
+
+struct token {
+	char *invite;	   /* id of the invite's record */
+	char *machine;	   /* that has issued it, and admits with it */
+	char *public_key;  /* of the inviting machine in the mesh, base64 */
+	char **endpoints;  /* address:port where WireGuard reaches it */
+	char *fingerprint; /* of the cluster, hex */
+	char *secret;	   /* 32 random bytes, base64 */
+};
+void token_free(struct token *token);
+DEFINE_CLEANUP(struct token, token_free);
+
+/* A new secret, which is also the guest's private key in the mesh (X25519); freed with
+ * secret_text_free. */
+char *token_secret(void);
+/* The guest's ed25519 key, which follows from the secret, in its two forms: for lib/signature,
+ * freed with signature_key_free, and as the seed of lib/nkey, freed with free_wiped. NULL: it is no
+ * secret. */
+char *token_signing_key(const char *secret);
+char *token_bus_seed(const char *secret);
+/* From the random id of a cluster's store; owned by the caller. */
+char *token_fingerprint(const char *store);
+
+/* The token as one word; owned by the caller, freed with secret_text_free. NULL: a field is not
+ * valid. */
+char *token_print(const struct token *token);
+/* A token that lacks a part or has another character anywhere is refused. 0, or -EINVAL with
+ * `failure`. */
+int token_parse(const char *text, struct token **ret, struct failure *failure);
+
+#endif

@@ -1,0 +1,266 @@
+/* Admission: the record of a new machine. Its first entry claims the id; the claims on name and
+ * subnet bind because they are newer than that entry; the second entry has both. */
+#include "meshd/meshd.h"
+
+struct admission {
+	struct meshd *meshd;
+	struct admit_request *request;
+	char *region;
+	struct member *member; /* as it is written next */
+	uint64_t sequence;     /* of the last entry; 0: none */
+	struct plan_pool pool;
+	unsigned name_attempt, subnet_attempt;
+	struct bus_request *reading;
+	struct claim *claim;
+	struct cas *cas;
+	struct failure refusal; /* reported when the record has been withdrawn */
+	admission_fn fn;
+	void *userdata;
+};
+
+static void read_member(struct admission *admission);
+static void claim_name(struct admission *admission);
+static void claim_subnet(struct admission *admission);
+
+static void finish(struct admission *admission, const struct failure *failure)
+{
+	admission->fn(failure, failure ? NULL : admission->member, admission->userdata);
+}
+
+static void write_member(struct admission *admission, cas_fn fn)
+{
+	struct member *member = admission->member;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_MEMBER, member->id, NULL);
+	_cleanup_free_ char *text = NULL;
+	struct cas_options options = {
+		.stream = STREAM_INTENT,
+		.key = subject,
+		.expected = admission->sequence,
+		.deadline_usec = boot_now_usec() + RECORD_USEC,
+	};
+
+	free(member->nonce);
+	member->nonce = id_new();
+	options.nonce = member->nonce;
+	options.text = text = codec_print(&member_schema, member);
+	admission->cas = cas_append(admission->meshd->bus, &options, fn, NULL, admission);
+}
+
+/* True: the entry is written. Otherwise the record is read again, or the admission has ended. */
+static bool is_written(struct admission *admission, enum cas_outcome outcome, uint64_t sequence,
+		       const struct failure *failure)
+{
+	cas_free(steal(admission->cas));
+	if (outcome == CAS_DONE) {
+		admission->sequence = sequence;
+		return true;
+	}
+	if (outcome == CAS_CONFLICT || outcome == CAS_SUPERSEDED)
+		read_member(admission);
+	else
+		finish(admission, failure);
+	return false;
+}
+
+/* --- name and subnet */
+
+static void on_complete(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
+			void *userdata)
+{
+	struct admission *admission = userdata;
+
+	if (is_written(admission, outcome, sequence, failure))
+		finish(admission, NULL);
+}
+
+static void on_subnet(enum claim_outcome outcome, const struct failure *failure, void *userdata)
+{
+	struct admission *admission = userdata;
+	int third = plan_subnet(&admission->pool, admission->member->id, admission->subnet_attempt);
+
+	claim_free(steal(admission->claim));
+	if (outcome == CLAIM_FAILED) {
+		finish(admission, failure);
+	} else if (outcome == CLAIM_OTHER) {
+		admission->subnet_attempt++;
+		claim_subnet(admission);
+	} else {
+		free(admission->member->subnet);
+		admission->member->subnet = plan_subnet_text(&admission->pool, third);
+		write_member(admission, on_complete);
+	}
+}
+
+static void on_withdrawn(_unused_ enum cas_outcome outcome, _unused_ uint64_t sequence,
+			 _unused_ const struct failure *failure, void *userdata)
+{
+	struct admission *admission = userdata;
+
+	cas_free(steal(admission->cas));
+	finish(admission, &admission->refusal);
+}
+
+/* A machine without a subnet does not stay in the log. If this fails, its invite ends with it. */
+static void refuse_subnet(struct admission *admission)
+{
+	struct member *member = admission->member;
+
+	failure_set(&admission->refusal, FAILURE_REFUSED,
+		    "remove machines that no longer exist, and create another token with `ployzctl "
+		    "machine invite`",
+		    "cannot admit machine %s: no subnet of 10.%d.0.0/16 is left",
+		    admission->request->name, admission->pool.base);
+	member->life_cycle = MACHINE_REMOVED;
+	free(member->why);
+	member->why = xstrdup("no subnet is left for it");
+	write_member(admission, on_withdrawn);
+}
+
+static void claim_subnet(struct admission *admission)
+{
+	int third = plan_subnet(&admission->pool, admission->member->id, admission->subnet_attempt);
+	_cleanup_free_ char *token = NULL;
+
+	if (third < 0) {
+		refuse_subnet(admission);
+		return;
+	}
+	token = plan_subnet_claim(&admission->pool, third);
+	admission->claim = claim_take(admission->meshd, SUBJECT_SUBNET, token,
+				      admission->member->id, on_subnet, admission);
+}
+
+static void on_name(enum claim_outcome outcome, const struct failure *failure, void *userdata)
+{
+	struct admission *admission = userdata;
+
+	claim_free(steal(admission->claim));
+	if (outcome == CLAIM_FAILED) {
+		finish(admission, failure);
+	} else if (outcome == CLAIM_OTHER) {
+		admission->name_attempt++;
+		claim_name(admission);
+	} else {
+		claim_subnet(admission);
+	}
+}
+
+static void claim_name(struct admission *admission)
+{
+	struct member *member = admission->member;
+
+	free(member->name);
+	member->name = plan_name_attempt(admission->request->name, admission->name_attempt);
+	admission->claim = claim_take(admission->meshd, SUBJECT_MACHINE_NAME, member->name,
+				      member->id, on_name, admission);
+}
+
+/* --- the id */
+
+static void on_begun(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
+		     void *userdata)
+{
+	struct admission *admission = userdata;
+
+	if (is_written(admission, outcome, sequence, failure))
+		claim_name(admission);
+}
+
+static struct member *new_member(const struct admission *admission)
+{
+	struct member *member = codec_new(&member_schema);
+
+	member->id = xstrdup(admission->request->machine);
+	member->public_key = xstrdup(admission->request->public_key);
+	member->overlay = overlay_of_key(member->public_key);
+	member->bus_key = xstrdup(admission->request->bus_key);
+	member->region = xstrdup(admission->region);
+	member->life_cycle = MACHINE_JOINING;
+	member->since = time_format(time_now_usec());
+	return member;
+}
+
+/* `member`: the record as it is, or NULL. */
+static void begin(struct admission *admission, struct member *member)
+{
+	const struct admit_request *request = admission->request;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	member_free(steal(admission->member));
+	if (!member || member->life_cycle == MACHINE_REMOVED) {
+		member_free(member);
+		admission->member = new_member(admission);
+		write_member(admission, on_begun);
+		return;
+	}
+	admission->member = member;
+	if (!streq(member->public_key, request->public_key) ||
+	    !streq(member->bus_key, request->bus_key)) {
+		failure_set(&failure, FAILURE_REFUSED,
+			    "remove its credentials directory, so that it gets another id",
+			    "cannot admit machine %s: machine %s has the id %s", request->name,
+			    member_name(member), member->id);
+		finish(admission, &failure);
+	} else if (member->subnet) {
+		finish(admission, NULL);
+	} else {
+		claim_name(admission);
+	}
+}
+
+static void on_member(const struct failure *failure, const struct stream_entry *entry,
+		      void *userdata)
+{
+	struct admission *admission = userdata;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	void *member = NULL;
+
+	admission->reading = NULL;
+	if (!failure && entry)
+		codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT, &member, &why);
+	if (failure || failure_is_set(&why)) {
+		finish(admission, failure ? failure : &why);
+		return;
+	}
+	admission->sequence = entry ? entry->sequence : 0;
+	begin(admission, member);
+}
+
+static void read_member(struct admission *admission)
+{
+	_cleanup_free_ char *subject =
+		subject_make(SUBJECT_MEMBER, admission->request->machine, NULL);
+
+	stream_last(admission->meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC,
+		    on_member, admission, &admission->reading);
+}
+
+struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
+				  const char *region, admission_fn fn, void *userdata)
+{
+	struct admission *admission = xcalloc(1, sizeof(*admission));
+
+	admission->meshd = meshd;
+	admission->request = codec_copy(&admit_request_schema, request);
+	admission->region = xstrdup(region);
+	/* --subnet may name this machine's own /24. */
+	admission->pool = (struct plan_pool){ .base = meshd->pool.base, .third = -1 };
+	admission->fn = fn;
+	admission->userdata = userdata;
+	read_member(admission);
+	return admission;
+}
+
+void admission_free(struct admission *admission)
+{
+	if (!admission)
+		return;
+	bus_request_cancelp(&admission->reading);
+	claim_free(admission->claim);
+	cas_free(admission->cas);
+	admit_request_free(admission->request);
+	member_free(admission->member);
+	failure_clear(&admission->refusal);
+	free(admission->region);
+	free(admission);
+}

@@ -1,0 +1,139 @@
+/* Guest (pure): what an invite permits, in every order of events. */
+#include "meshd/meshd.h"
+
+#define NEXT "create another one with `ployzctl machine invite`"
+
+static const struct codec_field guest_fields[] = {
+	FIELD(struct guest, invite, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct guest, boot, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct guest, expires_usec, CODEC_INT),
+	FIELD(struct guest, public_key, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct guest, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct guest, region, CODEC_STRING),
+	FIELD(struct guest, machine, CODEC_STRING),
+	FIELD(struct guest, ended, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD_END,
+};
+static const struct codec_schema guest_schema = {
+	.name = "guest",
+	.size = sizeof(struct guest),
+	.fields = guest_fields,
+};
+static const struct codec_field guests_fields[] = {
+	FIELD_LIST(struct guests, list, n_list, CODEC_LIST, &guest_schema),
+	FIELD_END,
+};
+const struct codec_schema guests_schema = {
+	.name = "guests",
+	.size = sizeof(struct guests),
+	.fields = guests_fields,
+};
+
+static bool has_ended(const struct guest *guest, const char *boot, uint64_t now)
+{
+	return !streq(guest->boot, boot) || now >= (uint64_t)guest->expires_usec;
+}
+
+static int refuse(struct failure *failure, const struct admit_request *request, const char *why)
+{
+	return failure_set(failure, FAILURE_REFUSED, NEXT, "cannot admit machine %s: %s",
+			   request->name, why);
+}
+
+/* A machine without the token learns nothing more about the invite. */
+int guest_check(const struct guest *guest, const char *fingerprint,
+		const struct admit_request *request, struct failure *failure)
+{
+	if (!guest)
+		return refuse(failure, request,
+			      "the invite has ended, or another machine has issued it");
+	if (!admit_is_signed(request, guest->bus_key))
+		return refuse(failure, request, "the request is not signed with the token's key");
+	if (!streq(request->fingerprint, fingerprint))
+		return refuse(failure, request, "the token is that of another cluster");
+	return 0;
+}
+
+static bool has_used(const struct invite *record, const struct admit_request *request)
+{
+	return streq(record->machine, request->machine) &&
+	       streq(record->public_key, request->public_key);
+}
+
+enum admit_step guest_admit(const struct guest *guest, const struct invite *record,
+			    const struct admit_request *request, const char *boot, uint64_t now,
+			    struct failure *failure)
+{
+	const char *why;
+
+	if (!guest)
+		why = "the invite has ended";
+	else if (!record)
+		why = "the store has no record of the invite";
+	else if (record->state == INVITE_USED && !has_used(record, request))
+		why = "another machine has used the invite";
+	else if (record->state == INVITE_USED && !guest->ended)
+		return ADMIT_CONTINUE;
+	else if (record->state != INVITE_ISSUED || guest->ended || has_ended(guest, boot, now))
+		why = "the invite has expired";
+	else
+		return ADMIT_CONSUME;
+	refuse(failure, request, why);
+	return ADMIT_REFUSE;
+}
+
+enum guest_step guest_decide(const struct guest *guest, const char *boot, uint64_t now)
+{
+	if (!has_ended(guest, boot, now))
+		return GUEST_KEEP;
+	if (guest->ended)
+		return GUEST_DROP;
+	return guest->machine ? GUEST_ABANDON : GUEST_EXPIRE;
+}
+
+/* --- what a guest can reach */
+
+struct mesh_peers *guest_peers(const struct mesh_peers *peers, const struct guests *guests)
+{
+	struct mesh_peers *all = codec_copy(&mesh_peers_schema, peers);
+
+	for (size_t i = 0; guests && i < guests->n_list; i++)
+		*array_add(all->peers, all->n_peers) = (struct mesh_peer){
+			.machine = xstrdup(guests->list[i].invite),
+			.public_key = xstrdup(guests->list[i].public_key),
+		};
+	return all;
+}
+
+static void add_addresses(struct strbuf *out, const struct guests *guests)
+{
+	for (size_t i = 0; i < guests->n_list; i++) {
+		_cleanup_free_ char *overlay = overlay_of_key(guests->list[i].public_key);
+
+		strbuf_printf(out, "%s%s", i ? ", " : "", overlay);
+	}
+}
+
+/* In the raw table's place, before connection tracking and before another program's rules can
+ * change the destination. Packets that are accepted here still pass all other tables. */
+char *guest_rules(const char *device, const char *overlay, const struct guests *guests)
+{
+	struct strbuf out = STRBUF_INIT;
+
+	/* Adding it first lets the removal succeed where there is none. */
+	strbuf_printf(&out, "table inet %s-guests\ndelete table inet %s-guests\n", device, device);
+	if (!guests || !guests->n_list)
+		return strbuf_steal(&out);
+	strbuf_printf(
+		&out,
+		"table inet %s-guests {\n\tset guests {\n\t\ttype ipv6_addr\n\t\telements = { ",
+		device);
+	add_addresses(&out, guests);
+	strbuf_printf(&out,
+		      " }\n\t}\n\tchain guests {\n"
+		      "\t\ttype filter hook prerouting priority -300\n"
+		      "\t\tiifname \"%s\" ip6 saddr @guests ip6 daddr %s tcp dport %d accept\n"
+		      "\t\tiifname \"%s\" ip6 saddr @guests drop\n\t}\n}\n",
+		      device, overlay, STORE_PORT, device);
+	return strbuf_steal(&out);
+}

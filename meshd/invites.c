@@ -1,0 +1,699 @@
+/* Invites: meshd.invite, meshd.admit, and the end of every invite. The record in the log is changed
+ * by compare-and-set from `issued` to `used` before anything else is done for a new machine, so one
+ * invite admits one machine, also when several have the token. */
+#include "meshd/meshd.h"
+
+/* Interval at which each invite is checked: whether it has expired, or its machine has signed in.
+ */
+#define REVIEW_USEC 2000000ull
+/* Interval at which the packet filter's table is written again: another program may have removed
+ * it.
+ */
+#define FILTER_USEC 10000000ull
+#define GUESTS_MAX 64 /* whose invites have not ended; as many others are kept */
+#define BOOT_ID "/proc/sys/kernel/random/boot_id"
+
+/* One request of either kind. */
+struct invite_call {
+	LIST_ENTRY(invite_call) entry;
+	struct inviting *inviting;
+	struct bus_call *call;
+	struct invite *record;	 /* as it is written next */
+	struct invited *invited; /* the answer of meshd.invite */
+	struct bus_request *reading;
+	struct cas *cas;
+	struct admission *admission;
+};
+struct inviting {
+	struct meshd *meshd;
+	struct guests *guests;
+	char *boot;
+	struct timer *timer;
+	LIST_HEAD(, invite_call) calls;
+	bool filtered; /* the packet filter restricts the guests */
+	bool failed;   /* a change of the guests was not applied completely */
+	uint64_t applied_usec;
+	/* the guest that is reviewed now */
+	size_t next;
+	bool arriving; /* its machine's record is read, not the invite's */
+	struct bus_request *reading;
+	struct cas *cas;
+};
+
+/* --- the file */
+
+static struct guest *find_guest(const struct inviting *inviting, const char *invite)
+{
+	for (size_t i = 0; i < inviting->guests->n_list; i++)
+		if (streq(inviting->guests->list[i].invite, invite))
+			return &inviting->guests->list[i];
+	return NULL;
+}
+
+/* Until the packet filter restricts them, guests are not let into the mesh. */
+static int apply_filter(struct inviting *inviting, struct failure *failure)
+{
+	const struct meshd *meshd = inviting->meshd;
+	_cleanup_free_ char *rules = NULL;
+	int r;
+
+	if (!meshd->mesh)
+		return 0;
+	rules = guest_rules(meshd->mesh->device.name, meshd->mesh->overlay, inviting->guests);
+	r = guest_filter_apply(rules, failure);
+	inviting->filtered = r >= 0;
+	return r;
+}
+
+/* Saves the guests, and admits them to the device and the store. 0, or a negative errno with
+ * `failure`. */
+static int guests_changed(struct inviting *inviting, struct failure *failure)
+{
+	const struct meshd *meshd = inviting->meshd;
+	const char *state = meshd->config->daemon.state;
+	int r = guests_write(state, inviting->guests);
+
+	if (r < 0)
+		failure_set(failure, FAILURE_FAILED, "free space there",
+			    "cannot write %s/guests.json: %s", state, strerror(-r));
+	else
+		r = apply_filter(inviting, failure);
+	inviting->failed = r < 0;
+	inviting->applied_usec = boot_now_usec();
+	mesh_check_within(meshd->mesh, 0);
+	store_users_changed(meshd->store_users);
+	return r;
+}
+
+/* The same where no request waits for it: after a failure it is repeated. */
+static void guests_update(struct inviting *inviting)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (guests_changed(inviting, &failure) < 0)
+		log_failure(&failure);
+}
+
+static void guest_clear(struct guest *guest)
+{
+	free(guest->invite);
+	free(guest->boot);
+	free(guest->public_key);
+	free(guest->bus_key);
+	free(guest->region);
+	free(guest->machine);
+}
+
+static void remove_guest(struct inviting *inviting, size_t at)
+{
+	struct guests *guests = inviting->guests;
+
+	guest_clear(&guests->list[at]);
+	memmove(&guests->list[at], &guests->list[at + 1],
+		(guests->n_list - at - 1) * sizeof(*guests->list));
+	guests->n_list--;
+}
+
+static size_t count_guests(const struct inviting *inviting, bool ended)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < inviting->guests->n_list; i++)
+		count += inviting->guests->list[i].ended == ended;
+	return count;
+}
+
+/* The invite has ended; its guest can ask for the reason for a while. Of too many, the oldest is
+ * removed. */
+static void end_guest(struct inviting *inviting, size_t at)
+{
+	struct guests *guests = inviting->guests;
+
+	guests->list[at].ended = true;
+	guests->list[at].expires_usec = (int64_t)(boot_now_usec() + ENDED_USEC);
+	free(guests->list[at].boot);
+	guests->list[at].boot = xstrdup(inviting->boot);
+	for (size_t i = 0; count_guests(inviting, true) > GUESTS_MAX; i++)
+		if (guests->list[i].ended)
+			remove_guest(inviting, i--);
+	guests_update(inviting);
+}
+
+/* --- calls */
+
+static void call_free(struct invite_call *call)
+{
+	LIST_REMOVE(call, entry);
+	bus_request_cancelp(&call->reading);
+	cas_free(call->cas);
+	admission_free(call->admission);
+	invite_free(call->record);
+	invited_free(call->invited);
+	free(call);
+}
+
+static void call_fail(struct invite_call *call, const struct failure *failure)
+{
+	bus_call_fail(call->call, failure);
+	call_free(call);
+}
+
+/* NULL: the store is not good, and the call has ended. */
+static struct invite_call *call_new(struct meshd *meshd, struct bus_call *bus_call)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct invite_call *call;
+
+	if (bootstrap_require_good(meshd, &failure) < 0) {
+		bus_call_fail(bus_call, &failure);
+		return NULL;
+	}
+	call = xcalloc(1, sizeof(*call));
+	call->inviting = meshd->inviting;
+	call->call = bus_call;
+	LIST_INSERT_HEAD(&meshd->inviting->calls, call, entry);
+	return call;
+}
+
+static struct cas *write_record(const struct inviting *inviting, enum subject_id subject,
+				const char *id, const struct codec_schema *schema, void *record,
+				char **nonce, uint64_t expected, cas_fn fn, void *userdata)
+{
+	_cleanup_free_ char *key = subject_make(subject, id, NULL), *text = NULL;
+	struct cas_options options = {
+		.stream = STREAM_INTENT,
+		.key = key,
+		.expected = expected,
+		.deadline_usec = boot_now_usec() + RECORD_USEC,
+	};
+
+	free(*nonce);
+	*nonce = id_new();
+	options.nonce = *nonce;
+	options.text = text = codec_print(schema, record);
+	return cas_append(inviting->meshd->bus, &options, fn, NULL, userdata);
+}
+
+static struct cas *write_invite(const struct inviting *inviting, struct invite *record,
+				uint64_t expected, cas_fn fn, void *userdata)
+{
+	free(record->since);
+	record->since = time_format(time_now_usec());
+	return write_record(inviting, SUBJECT_INVITE_RECORD, record->id, &invite_schema, record,
+			    &record->nonce, expected, fn, userdata);
+}
+
+static void read_invite(const struct inviting *inviting, const char *id, stream_entry_fn fn,
+			void *userdata, struct bus_request **request)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_INVITE_RECORD, id, NULL);
+
+	stream_last(inviting->meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC, fn,
+		    userdata, request);
+}
+
+/* --- meshd.invite */
+
+static void on_issued(enum cas_outcome outcome, _unused_ uint64_t sequence,
+		      const struct failure *failure, void *userdata)
+{
+	struct invite_call *call = userdata;
+
+	cas_free(steal(call->cas));
+	if (outcome != CAS_DONE) {
+		call_fail(call, failure);
+		return;
+	}
+	log_notice("invite %s issued for operator %s", call->record->id,
+		   call->record->operator_ ? call->record->operator_ : "(unknown)");
+	bus_call_ok(call->call, call->invited);
+	call_free(call);
+}
+
+static void add_guest(struct inviting *inviting, const char *invite,
+		      const struct invite_request *request)
+{
+	struct guests *guests = inviting->guests;
+	const struct member *own = inviting->meshd->member;
+	const char *region = request->region ? request->region : own ? own->region : NULL;
+
+	*array_add(guests->list, guests->n_list) = (struct guest){
+		.invite = xstrdup(invite),
+		.boot = xstrdup(inviting->boot),
+		.expires_usec = (int64_t)(boot_now_usec() + request->lifetime),
+		.public_key = xstrdup(request->public_key),
+		.bus_key = xstrdup(request->bus_key),
+		.region = xstrdup(region),
+	};
+}
+
+/* The guest is saved before the record is written: no invite is unknown to its issuer. */
+static void issue(struct invite_call *call)
+{
+	struct inviting *inviting = call->inviting;
+	const struct invite_request *request = bus_call_request(call->call);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct invite *record = codec_new(&invite_schema);
+
+	call->record = record;
+	record->id = id_new();
+	record->issuer = xstrdup(inviting->meshd->machine);
+	record->operator_ = xstrdup(request->operator_);
+	call->invited->invite = xstrdup(record->id);
+	add_guest(inviting, record->id, request);
+	if (guests_changed(inviting, &failure) < 0) {
+		remove_guest(inviting, inviting->guests->n_list - 1);
+		guests_update(inviting);
+		call_fail(call, &failure);
+		return;
+	}
+	timer_arm_within(inviting->timer, REVIEW_USEC);
+	call->cas = write_invite(inviting, record, 0, on_issued, call);
+}
+
+/* 0, or a negative errno with `failure`. */
+static int check_invite(const struct meshd *meshd, const struct invite_request *request,
+			struct failure *failure)
+{
+	const struct guests *guests = meshd->inviting->guests;
+	_cleanup_(failure_clear) struct failure elsewhere = FAILURE_INIT;
+
+	if (!meshd->mesh) {
+		_cleanup_free_ char *next = choice_next_step(meshd->config);
+
+		return failure_set(failure, FAILURE_REFUSED, next,
+				   "cannot issue an invite: machine %s has no mesh", meshd->name);
+	}
+	if (bootstrap_require_store(meshd, &elsewhere) < 0)
+		return failure_set(failure, FAILURE_REFUSED, elsewhere.hint,
+				   "cannot issue an invite: machine %s has no store", meshd->name);
+	if (!strv_count(meshd->mesh->endpoints))
+		return failure_set(failure, FAILURE_NOT_READY,
+				   "connect it to a network that the new machine reaches",
+				   "cannot issue an invite: machine %s has no address outside the "
+				   "mesh",
+				   meshd->name);
+	if (count_guests(meshd->inviting, false) >= GUESTS_MAX)
+		return failure_set(failure, FAILURE_REFUSED, "wait until some have expired",
+				   "cannot issue an invite: %d others have not ended", GUESTS_MAX);
+	for (size_t i = 0; i < guests->n_list; i++)
+		if (streq(guests->list[i].public_key, request->public_key) ||
+		    streq(guests->list[i].bus_key, request->bus_key))
+			return failure_set(failure, FAILURE_INVALID, "make new keys",
+					   "cannot issue an invite: invite %s has the same key",
+					   guests->list[i].invite);
+	return 0;
+}
+
+void invite_serve(struct bus_call *bus_call, void *request, void *userdata)
+{
+	const struct meshd *meshd = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct invite_call *call;
+
+	if (check_invite(meshd, request, &failure) < 0) {
+		bus_call_fail(bus_call, &failure);
+		return;
+	}
+	call = call_new(userdata, bus_call);
+	if (!call)
+		return;
+	call->invited = codec_new(&invited_schema);
+	call->invited->endpoints = strv_copy(meshd->mesh->endpoints);
+	call->invited->public_key = xstrdup(meshd->mesh->public_key);
+	call->invited->fingerprint = token_fingerprint(meshd->marker->store);
+	issue(call);
+}
+
+/* --- meshd.admit */
+
+/* The other machines as the log has them. Their contents are borrowed. */
+static void add_members(struct admitted *admitted, const struct mesh *mesh)
+{
+	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));) {
+		const struct member *member = i->value;
+		const struct machine_facts *facts = map_get(&mesh->facts, i->key);
+
+		if (member->life_cycle == MACHINE_REMOVED || streq(i->key, admitted->member->id))
+			continue;
+		*array_add(admitted->members, admitted->n_members) = *member;
+		if (facts)
+			*array_add(admitted->facts, admitted->n_facts) = *facts;
+	}
+}
+
+static void on_admitted(const struct failure *failure, const struct member *member, void *userdata)
+{
+	struct invite_call *call = userdata;
+	const struct meshd *meshd = call->inviting->meshd;
+	struct guest *guest = find_guest(call->inviting, call->record->id);
+	struct admitted admitted = {
+		.member = (struct member *)member,
+		.cluster = meshd->marker->cluster,
+		.store = meshd->marker->store,
+		.generation = meshd->marker->generation,
+	};
+
+	if (failure) {
+		/* A refusal ends the invite; after another failure the machine repeats its request.
+		 */
+		if (guest && failure->code == FAILURE_REFUSED) {
+			free(steal(guest->machine));
+			guest->expires_usec = 0;
+		}
+		call_fail(call, failure);
+		return;
+	}
+	log_notice("machine %s (%s) admitted with subnet %s", member->id, member->name,
+		   member->subnet);
+	add_members(&admitted, meshd->mesh);
+	bus_call_ok(call->call, &admitted);
+	free(admitted.members);
+	free(admitted.facts);
+	call_free(call);
+}
+
+static void admit(struct invite_call *call)
+{
+	const struct admit_request *request = bus_call_request(call->call);
+	const struct guest *guest = find_guest(call->inviting, request->invite);
+
+	call->admission = admission_start(call->inviting->meshd, request,
+					  guest ? guest->region : NULL, on_admitted, call);
+}
+
+static void read_used(struct invite_call *call);
+
+static void on_used(enum cas_outcome outcome, _unused_ uint64_t sequence,
+		    const struct failure *failure, void *userdata)
+{
+	struct invite_call *call = userdata;
+	struct inviting *inviting = call->inviting;
+	struct guest *guest = find_guest(inviting, call->record->id);
+
+	cas_free(steal(call->cas));
+	if (outcome == CAS_CONFLICT) {
+		read_used(call);
+		return;
+	}
+	if (outcome != CAS_DONE && outcome != CAS_SUPERSEDED) {
+		call_fail(call, failure);
+		return;
+	}
+	if (guest) {
+		free(guest->machine);
+		guest->machine = xstrdup(call->record->machine);
+		guest->expires_usec = (int64_t)(boot_now_usec() + ARRIVAL_USEC);
+		guests_update(inviting);
+	}
+	admit(call);
+}
+
+static void use(struct invite_call *call, uint64_t sequence)
+{
+	const struct admit_request *request = bus_call_request(call->call);
+	struct invite *record = call->record;
+
+	record->state = INVITE_USED;
+	free(record->machine);
+	record->machine = xstrdup(request->machine);
+	free(record->public_key);
+	record->public_key = xstrdup(request->public_key);
+	call->cas = write_invite(call->inviting, record, sequence, on_used, call);
+}
+
+static void on_invite(const struct failure *failure, const struct stream_entry *entry,
+		      void *userdata)
+{
+	struct invite_call *call = userdata;
+	const struct inviting *inviting = call->inviting;
+	const struct admit_request *request = bus_call_request(call->call);
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	uint64_t sequence = entry ? entry->sequence : 0;
+	void *record = NULL;
+
+	call->reading = NULL;
+	if (failure) {
+		call_fail(call, failure);
+		return;
+	}
+	if (entry)
+		codec_parse(&invite_schema, entry->data, entry->size, CODEC_LENIENT, &record, NULL);
+	invite_free(call->record);
+	call->record = record;
+	switch (guest_admit(find_guest(inviting, request->invite), record, request, inviting->boot,
+			    boot_now_usec(), &why)) {
+	case ADMIT_CONSUME:
+		use(call, sequence);
+		return;
+	case ADMIT_CONTINUE:
+		admit(call);
+		return;
+	case ADMIT_REFUSE:
+		call_fail(call, &why);
+		return;
+	}
+}
+
+static void read_used(struct invite_call *call)
+{
+	const struct admit_request *request = bus_call_request(call->call);
+
+	read_invite(call->inviting, request->invite, on_invite, call, &call->reading);
+}
+
+/* A request without the token is refused before anything is read. */
+void admit_serve(struct bus_call *bus_call, void *request, void *userdata)
+{
+	const struct meshd *meshd = userdata;
+	const struct admit_request *admit_request = request;
+	const struct guest *guest = find_guest(meshd->inviting, admit_request->invite);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *fingerprint =
+		meshd->marker ? token_fingerprint(meshd->marker->store) : NULL;
+	struct invite_call *call;
+
+	if (guest_check(guest, fingerprint, admit_request, &failure) < 0) {
+		bus_call_fail(bus_call, &failure);
+		return;
+	}
+	call = call_new(userdata, bus_call);
+	if (call)
+		read_used(call);
+}
+
+/* --- the end of invites: one guest after the other */
+
+static void review(void *userdata);
+
+static void review_next(struct inviting *inviting)
+{
+	inviting->next++;
+	review(inviting);
+}
+
+static void on_ended(enum cas_outcome outcome, _unused_ uint64_t sequence,
+		     _unused_ const struct failure *failure, void *userdata)
+{
+	struct inviting *inviting = userdata;
+
+	cas_free(steal(inviting->cas));
+	if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED) {
+		end_guest(inviting, inviting->next);
+		review(inviting);
+	} else if (outcome == CAS_CONFLICT) {
+		review(inviting);
+	} else {
+		review_next(inviting);
+	}
+}
+
+/* An invite ends when its machine has signed in with its own keys. A machine that has not done so
+ * in time is removed. */
+static void review_machine(struct inviting *inviting, const struct stream_entry *entry,
+			   enum guest_step step)
+{
+	_cleanup_(member_freep) struct member *member = NULL;
+
+	if (entry)
+		codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&member, NULL);
+	if (member && member->life_cycle == MACHINE_JOINING) {
+		if (step == GUEST_KEEP) {
+			review_next(inviting);
+			return;
+		}
+		log_notice("machine %s was admitted and has not signed in: removing it",
+			   member_name(member));
+		member->life_cycle = MACHINE_REMOVED;
+		free(member->why);
+		member->why = xstrdup("it has not signed in after its admission");
+		inviting->cas =
+			write_record(inviting, SUBJECT_MEMBER, member->id, &member_schema, member,
+				     &member->nonce, entry->sequence, on_ended, inviting);
+		return;
+	}
+	if (!member && step == GUEST_KEEP) { /* its admission is under way */
+		review_next(inviting);
+		return;
+	}
+	end_guest(inviting, inviting->next);
+	review(inviting);
+}
+
+static void review_invite(struct inviting *inviting, const struct stream_entry *entry)
+{
+	_cleanup_(invite_freep) struct invite *record = NULL;
+
+	if (entry)
+		codec_parse(&invite_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&record, NULL);
+	if (!record || record->state != INVITE_ISSUED) {
+		end_guest(inviting, inviting->next);
+		review(inviting);
+		return;
+	}
+	log_info("invite %s has expired", record->id);
+	record->state = INVITE_EXPIRED;
+	inviting->cas = write_invite(inviting, record, entry->sequence, on_ended, inviting);
+}
+
+static void on_record(const struct failure *failure, const struct stream_entry *entry,
+		      void *userdata)
+{
+	struct inviting *inviting = userdata;
+	const struct guest *guest = &inviting->guests->list[inviting->next];
+
+	inviting->reading = NULL;
+	if (failure)
+		review_next(inviting);
+	else if (inviting->arriving)
+		review_machine(inviting, entry,
+			       guest_decide(guest, inviting->boot, boot_now_usec()));
+	else if (guest->machine) /* since the request */
+		review(inviting);
+	else
+		review_invite(inviting, entry);
+}
+
+/* The next guest whose record in the log has to be read. The number of guests: none. */
+static size_t next_guest(struct inviting *inviting)
+{
+	const struct guests *guests = inviting->guests;
+	size_t i = inviting->next;
+
+	while (i < guests->n_list) {
+		const struct guest *guest = &guests->list[i];
+		enum guest_step step = guest_decide(guest, inviting->boot, boot_now_usec());
+
+		if (step == GUEST_DROP) {
+			remove_guest(inviting, i);
+			guests_update(inviting);
+		} else if (!guest->ended && (guest->machine || step != GUEST_KEEP)) {
+			break;
+		} else {
+			i++;
+		}
+	}
+	return i;
+}
+
+static void repeat_filter(struct inviting *inviting)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	inviting->applied_usec = boot_now_usec();
+	if (!inviting->filtered || inviting->failed)
+		guests_update(inviting);
+	else if (apply_filter(inviting, &failure) < 0)
+		log_failure(&failure);
+}
+
+static void end_review(struct inviting *inviting)
+{
+	inviting->next = 0;
+	if (!inviting->guests->n_list)
+		return;
+	if (boot_now_usec() > inviting->applied_usec + FILTER_USEC)
+		repeat_filter(inviting);
+	timer_arm(inviting->timer, REVIEW_USEC);
+}
+
+static void review(void *userdata)
+{
+	struct inviting *inviting = userdata;
+	_cleanup_free_ char *subject = NULL;
+	const struct guest *guest;
+
+	if (inviting->reading || inviting->cas)
+		return;
+	inviting->next = next_guest(inviting);
+	if (inviting->next >= inviting->guests->n_list) {
+		end_review(inviting);
+		return;
+	}
+	guest = &inviting->guests->list[inviting->next];
+	inviting->arriving = guest->machine;
+	if (!inviting->arriving) {
+		read_invite(inviting, guest->invite, on_record, inviting, &inviting->reading);
+		return;
+	}
+	subject = subject_make(SUBJECT_MEMBER, guest->machine, NULL);
+	stream_last(inviting->meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC,
+		    on_record, inviting, &inviting->reading);
+}
+
+/* --- */
+
+const struct guests *invites_guests(const struct meshd *meshd)
+{
+	const struct inviting *inviting = meshd->inviting;
+
+	return inviting && inviting->filtered && inviting->guests->n_list ? inviting->guests : NULL;
+}
+
+int invites_start(struct meshd *meshd)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *boot = NULL;
+	struct guests *guests = NULL;
+	struct inviting *inviting;
+	int r = file_read(BOOT_ID, 128, &boot, NULL);
+
+	if (r < 0)
+		return log_errno(LOG_ERR, r, "cannot read " BOOT_ID);
+	boot[strcspn(boot, "\n")] = '\0';
+	r = guests_read(meshd->config->daemon.state, &guests, &failure);
+	if (r < 0) {
+		log_failure(&failure);
+		return r;
+	}
+	inviting = xcalloc(1, sizeof(*inviting));
+	inviting->meshd = meshd;
+	inviting->boot = steal(boot);
+	inviting->guests = guests ? guests : codec_new(&guests_schema);
+	inviting->timer = timer_new(meshd->loop, review, inviting);
+	LIST_INIT(&inviting->calls);
+	meshd->inviting = inviting;
+	/* The device and the store's configuration, which have just been prepared, lack the guests.
+	 */
+	if (inviting->guests->n_list)
+		timer_arm(inviting->timer, 0);
+	return 0;
+}
+
+void invites_free(struct meshd *meshd)
+{
+	struct inviting *inviting = steal(meshd->inviting);
+
+	if (!inviting)
+		return;
+	while (!LIST_EMPTY(&inviting->calls))
+		call_free(LIST_FIRST(&inviting->calls));
+	bus_request_cancelp(&inviting->reading);
+	cas_free(inviting->cas);
+	timer_free(inviting->timer);
+	guests_free(inviting->guests);
+	free(inviting->boot);
+	free(inviting);
+}

@@ -1,0 +1,134 @@
+/* Join, files: until the admission the identity is in a directory beside its own, and the temporary
+ * nats-server's configuration below <run>. */
+#include "meshd/meshd.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+/* wireguard-go makes the directory. */
+#define WIREGUARD_SOCKET "/run/wireguard/" JOIN_DEVICE ".sock"
+
+/* The parents of `path` that do not exist, the innermost first. */
+static void note_parents(char ***made, const char *path)
+{
+	_cleanup_free_ char *parent = xstrdup(path);
+
+	for (char *slash; (slash = strrchr(parent, '/')) && slash > parent;) {
+		*slash = '\0';
+		if (access(parent, F_OK) == 0)
+			return;
+		strv_push(made, xstrdup(parent));
+	}
+}
+
+static bool is_empty(const char *path)
+{
+	DIR *entries = opendir(path);
+	const struct dirent *entry;
+	bool empty = true;
+
+	while (entries && (entry = readdir(entries)))
+		empty &= streq(entry->d_name, ".") || streq(entry->d_name, "..");
+	if (entries)
+		closedir(entries);
+	return empty;
+}
+
+/* meshd itself holds it while it runs. */
+bool join_meshd_runs(const struct meshd_config *config)
+{
+	_cleanup_free_ char *path = xasprintf("%s/lock", config->daemon.state);
+	int fd = open(path, O_RDWR | O_CLOEXEC);
+	bool runs = fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0;
+
+	if (fd >= 0)
+		close(fd);
+	return runs;
+}
+
+/* One `join` at a time. What an earlier one has left, because it was killed, is used again. */
+static int open_directory(struct join_files *files, struct failure *failure)
+{
+	int r;
+
+	files->directory = xasprintf("%s/join", files->config->daemon.run);
+	note_parents(&files->made, files->directory);
+	r = directory_make(files->config->daemon.run, 0755);
+	if (r >= 0)
+		r = directory_make(files->directory, 0700);
+	files->lock = r < 0 ? -1 : open(files->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (files->lock < 0)
+		return failure_set(failure, FAILURE_FAILED, "run the command as root",
+				   "cannot create %s: %s", files->directory,
+				   strerror(r < 0 ? -r : errno));
+	if (flock(files->lock, LOCK_EX | LOCK_NB) == 0)
+		return 0;
+	free(steal(files->directory));
+	return failure_set(failure, FAILURE_REFUSED, "wait until it has ended",
+			   "cannot join a cluster: another `ployzctl join` runs on this machine");
+}
+
+int join_files_open(const struct meshd_config *config, struct join_files *ret,
+		    struct failure *failure)
+{
+	const char *credentials = config->daemon.credentials;
+	int r;
+
+	*ret = (struct join_files){ .config = config, .lock = -1 };
+	if (join_meshd_runs(config))
+		return failure_set(failure, FAILURE_REFUSED, "run `systemctl stop ployz.target`",
+				   "cannot join a cluster: meshd runs on this machine");
+	r = open_directory(ret, failure);
+	if (r < 0)
+		return r;
+	note_parents(&ret->made, WIREGUARD_SOCKET);
+	/* A machine that has an identity keeps it. */
+	ret->staged = is_empty(credentials);
+	ret->credentials = ret->staged ? xasprintf("%s.join", credentials) : xstrdup(credentials);
+	if (ret->staged) {
+		note_parents(&ret->made, credentials);
+		directory_remove(ret->credentials);
+	}
+	return 0;
+}
+
+int join_files_keep(struct join_files *files, const struct mesh_peers *peers,
+		    const struct marker *marker, struct failure *failure)
+{
+	const struct daemon_config *config = &files->config->daemon;
+	int r = files->staged && rename(files->credentials, config->credentials) < 0 ? -errno : 0;
+	const char *path = r < 0 ? config->credentials : config->state;
+
+	if (r >= 0)
+		r = joined_write(config->state, peers, marker);
+	if (r >= 0)
+		files->staged = false;
+	else if (files->staged && path == config->state)
+		rename(config->credentials, files->credentials);
+	if (r < 0)
+		return failure_set(failure, FAILURE_FAILED,
+				   "the cluster removes this machine's record in 10 min; create "
+				   "another token with `ployzctl machine invite`",
+				   "cannot write %s: %s", path, strerror(-r));
+	return 0;
+}
+
+void join_files_close(struct join_files *files)
+{
+	if (files->staged)
+		directory_remove(files->credentials);
+	if (files->directory)
+		directory_remove(files->directory);
+	/* Those that are in use by now stay. */
+	for (char **path = files->made; path && *path; path++)
+		rmdir(*path);
+	if (files->lock >= 0)
+		close(files->lock);
+	strv_free(files->made);
+	free(files->credentials);
+	free(files->directory);
+	*files = (struct join_files){ .lock = -1 };
+}

@@ -1,0 +1,208 @@
+/* Store configuration: <run>/store/store.conf, with a user for each machine whose local bus may
+ * connect. meshd writes it again when the members change. */
+#include "meshd/meshd.h"
+
+#include <grp.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define CONFIG_FILE_MAX (8u << 20) /* 200 machines have 2 MiB */
+
+static char *directory_of(const struct meshd_config *config)
+{
+	return xasprintf("%s/store", config->daemon.run);
+}
+
+static char *path_of(const struct meshd_config *config)
+{
+	return xasprintf("%s/store/store.conf", config->daemon.run);
+}
+
+char *store_config_listen(const struct meshd_config *config, const char *overlay)
+{
+	return overlay ? xasprintf("[%s]:%d", overlay, STORE_PORT) : xstrdup(config->leaf_listen);
+}
+
+/* On an installed system the server and meshd have users of their own: both are in the group that
+ * the directory gets. Elsewhere one user runs everything. */
+int store_config_directory(const struct meshd_config *config)
+{
+	_cleanup_free_ char *path = directory_of(config);
+	const struct group *group = geteuid() == 0 ? getgrnam("ployz-store") : NULL;
+	int r = directory_make(path, 0700);
+
+	if (r == 0 && group && chown(path, (uid_t)-1, group->gr_gid) < 0)
+		r = -errno;
+	if (r == 0 && chmod(path, group ? 0770 : 0700) < 0)
+		r = -errno;
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot create the directory %s", path) : 0;
+}
+
+int store_config_write(const struct meshd_config *config, const struct store_config *store)
+{
+	_cleanup_free_ char *path = path_of(config), *last = NULL, *text = NULL;
+	_cleanup_free_ char *listen = store_config_listen(config, store->overlay);
+	struct render_member member = { .machine = store->machine, .leaf = listen };
+	const struct render_store render = {
+		.machine = store->machine,
+		.listen = config->store_listen,
+		.admin_password = store->admin_password,
+		.data = config->store_data,
+		.generation = 1,
+		.members = &member,
+		.n_members = 1,
+		.leaves = store->leaves,
+	};
+	int r;
+
+	text = render_store(&render);
+	if (file_read(path, CONFIG_FILE_MAX, &last, NULL) == 0 && streq(last, text))
+		return 0;
+	/* The directory is closed. */
+	r = file_write_atomic(path, text, strlen(text), 0644);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
+}
+
+void store_config_remove(const struct meshd_config *config)
+{
+	_cleanup_free_ char *path = path_of(config);
+
+	if (unlink(path) < 0 && errno != ENOENT)
+		log_errno(LOG_WARNING, errno, "cannot remove %s", path);
+}
+
+/* --- while meshd runs */
+
+struct store_users {
+	struct meshd *meshd;
+	struct projection *projection;
+	struct map members; /* machine → struct member */
+	char *admin_password;
+	bool changed; /* since the store was judged last */
+};
+
+static void on_entry(const char *subject, _unused_ uint64_t sequence, const char *data, size_t size,
+		     void *userdata)
+{
+	struct store_users *users = userdata;
+	_cleanup_free_ char *machine = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	void *member = NULL;
+
+	if (!subject_match(SUBJECT_MEMBER, subject, &machine, NULL))
+		return;
+	if (data && codec_parse(&member_schema, data, size, CODEC_LENIENT, &member, &failure) < 0) {
+		log_warning("cannot decode the last entry on %s: %s; keeping the one before",
+			    subject, failure.message);
+		return;
+	}
+	member_free(member ? map_put(&users->members, machine, member)
+			   : map_remove(&users->members, machine));
+}
+
+/* As with the mesh, the store is judged first: if it has lost entries, the machines that still have
+ * them must stay connected. */
+static void on_settled(_unused_ const struct watermark *applied, void *userdata)
+{
+	struct store_users *users = userdata;
+
+	users->changed = true;
+	bootstrap_poll_within(users->meshd, 0);
+}
+
+/* The server has no user for them any more, but does not close their connections. */
+static void close_removed(const struct store_users *users)
+{
+	struct in6_addr *removed = NULL;
+	size_t count = 0;
+	int closed;
+
+	for (struct map_item *i = NULL; (i = map_next(&users->members, i));) {
+		const struct member *member = i->value;
+		struct wireguard_key key;
+		struct prefix overlay;
+
+		if (member->life_cycle != MACHINE_REMOVED ||
+		    wireguard_key_parse(member->public_key, &key) < 0)
+			continue;
+		overlay_of(&key, &overlay);
+		memcpy(array_add(removed, count), overlay.bytes, sizeof(*removed));
+	}
+	closed = count ? connections_close(removed, count, STORE_PORT) : 0;
+	if (closed < 0)
+		log_errno(LOG_WARNING, closed,
+			  "cannot close the connections of removed machines to the store; without "
+			  "answers they end after 6 s");
+	else if (closed)
+		log_notice("closed %d connections of removed machines to the store", closed);
+	free(removed);
+}
+
+void store_users_judged(struct store_users *users)
+{
+	const struct meshd *meshd = users ? users->meshd : NULL;
+	struct leaves leaves;
+
+	if (!users || !users->changed || meshd->verdict.state != STORE_GOOD)
+		return;
+	users->changed = false;
+	leaves_of_members(&users->members,
+			  &(struct leaf){ .machine = meshd->machine, .key = meshd->keys.bus },
+			  &leaves);
+	leaves_add_guests(&leaves, invites_guests(meshd));
+	store_config_write(meshd->config,
+			   &(struct store_config){
+				   .machine = meshd->machine,
+				   .admin_password = users->admin_password,
+				   .overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
+				   .leaves = &leaves,
+			   });
+	leaves_clear(&leaves);
+	if (meshd->mesh)
+		close_removed(users);
+}
+
+void store_users_changed(struct store_users *users)
+{
+	if (!users)
+		return;
+	users->changed = true;
+	store_users_judged(users);
+}
+
+int store_users_new(struct meshd *meshd, struct store_users **ret)
+{
+	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
+	_cleanup_free_ char *filter = subject_filter(SUBJECT_MEMBER);
+	const char *const intent[] = { filter, NULL };
+	const struct projection_options options = { .machine = meshd->machine, .intent = intent };
+	struct store_users *users;
+
+	if (!meshd->has_store)
+		return 0;
+	users = xcalloc(1, sizeof(*users));
+	users->meshd = meshd;
+	users->admin_password = identity_admin_password(meshd->config->daemon.credentials);
+	if (!users->admin_password) {
+		store_users_free(users);
+		return -EINVAL;
+	}
+	users->projection = projection_new(meshd->bus, &options, &ops, users);
+	*ret = users;
+	return 0;
+}
+
+static void free_member(void *member)
+{
+	member_free(member);
+}
+
+void store_users_free(struct store_users *users)
+{
+	if (!users)
+		return;
+	projection_free(users->projection);
+	map_clear(&users->members, free_member);
+	secret_text_free(users->admin_password);
+	free(users);
+}

@@ -1,0 +1,163 @@
+/* `ployzctl dev boot`: the first process of a machine of a lab, in namespaces that its parent has
+ * made. It gives the machine its own mounts, runs one program, and ends with it. */
+#include <fcntl.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/dev.h"
+#include "ployzctl/ployzctl.h"
+
+#define RESOLVERS "/etc/resolv.conf"
+#define RESOLVERS_BEHIND "/run/systemd/resolve/resolv.conf"
+#define RESOLVERS_BYTES 65536
+
+/* What a machine has for itself; the other files are those of the machine that it runs on. Memory
+ * is lost when it is turned off, as with a real one. */
+static const struct {
+	const char *type, *at, *options;
+	bool optional;
+} mounts[] = {
+	{ "proc", "/proc", NULL, false },
+	{ "tmpfs", "/run", "mode=755", false },
+	{ "tmpfs", "/dev/shm", "mode=1777", false },
+	{ "sysfs", "/sys", NULL, false },
+	{ "cgroup2", "/sys/fs/cgroup", NULL, true },
+};
+
+/* Mounts of this machine do not reach others. Where the tree was entered by chroot, the mounts'
+ * root is outside: setns() leads there, and back. */
+static int separate_mounts(void)
+{
+	int root = open("/", O_PATH | O_CLOEXEC), here = open(".", O_PATH | O_CLOEXEC);
+	int own = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC), r = 0;
+
+	if (root < 0 || here < 0 || own < 0 || setns(own, CLONE_NEWNS) < 0 ||
+	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 || fchdir(root) < 0 ||
+	    chroot(".") < 0 || fchdir(here) < 0)
+		r = -errno;
+	close(root);
+	close(here);
+	close(own);
+	return r;
+}
+
+/* The addresses of resolvers. With systemd-resolved, /etc/resolv.conf is a link to a file in /run
+ * that names a resolver on loopback: the machine gets those behind it, in the same place. */
+struct resolvers {
+	char *path; /* NULL: the file is not in /run */
+	char *text;
+};
+
+static void resolvers_clear(struct resolvers *resolvers)
+{
+	free(resolvers->path);
+	free(resolvers->text);
+}
+
+static void read_resolvers(struct resolvers *ret)
+{
+	char *path = realpath(RESOLVERS, NULL);
+
+	if (path && str_starts(path, "/run/") &&
+	    (file_read(RESOLVERS_BEHIND, RESOLVERS_BYTES, &ret->text, NULL) == 0 ||
+	     file_read(path, RESOLVERS_BYTES, &ret->text, NULL) == 0))
+		ret->path = steal(path);
+	free(path);
+}
+
+static int write_resolvers(const struct resolvers *resolvers)
+{
+	_cleanup_free_ char *directory = NULL;
+	int r;
+
+	if (!resolvers->path)
+		return 0;
+	directory = xstrndup(resolvers->path,
+			     (size_t)(strrchr(resolvers->path, '/') - resolvers->path));
+	r = directory_make(directory, 0755);
+	return r < 0 ? r
+		     : file_write_atomic(resolvers->path, resolvers->text, strlen(resolvers->text),
+					 0644);
+}
+
+static int make_machine(const char *name, const char *run)
+{
+	_cleanup_(resolvers_clear) struct resolvers resolvers = { .path = NULL };
+	int r = sethostname(name, strlen(name)) < 0 || unshare(CLONE_NEWCGROUP) < 0
+			? -errno
+			: separate_mounts();
+
+	read_resolvers(&resolvers);
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(mounts); i++)
+		if (mount(mounts[i].type, mounts[i].at, mounts[i].type, MS_NOSUID | MS_NODEV,
+			  mounts[i].options) < 0 &&
+		    !mounts[i].optional)
+			r = -errno;
+	if (r >= 0)
+		r = write_resolvers(&resolvers);
+	/* Process ids and sockets of its last run. */
+	if (r >= 0)
+		dev_remove_tree(run);
+	return r;
+}
+
+static pid_t run_program(char **argv, const sigset_t *before)
+{
+	pid_t pid = fork();
+
+	if (pid != 0)
+		return pid;
+	sigprocmask(SIG_SETMASK, before, NULL);
+	execv(argv[0], argv);
+	fprintf(stderr, "cannot run %s: %s\n", argv[0], strerror(errno));
+	_exit(127);
+}
+
+/* Collects every process that ends, also those that lost their parent, until the program has. */
+static int supervise_program_(pid_t program, const sigset_t *signals)
+{
+	for (;;) {
+		int signal = sigwaitinfo(signals, NULL), status;
+		pid_t pid;
+
+		if (signal > 0 && signal != SIGCHLD)
+			kill(program, signal);
+		while ((pid = waitpid(-1, &status, WNOHANG)) > 0)
+			if (pid == program)
+				return WIFEXITED(status) ? WEXITSTATUS(status)
+							 : 128 + WTERMSIG(status);
+	}
+}
+
+int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
+{
+	static const int taken[] = { SIGCHLD, SIGTERM, SIGINT, SIGHUP };
+	sigset_t signals, before;
+	pid_t program;
+	int r;
+
+	if (argc < 4 || getpid() != 1)
+		return session_refuse(FAILURE_INVALID, "run `ployzctl dev --machines N`",
+				      "cannot boot: this is no machine of a lab");
+	/* A lab that is killed takes its machines with it. */
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	sigemptyset(&signals);
+	for (size_t i = 0; i < ARRAY_SIZE(taken); i++)
+		sigaddset(&signals, taken[i]);
+	sigprocmask(SIG_BLOCK, &signals, &before);
+	r = make_machine(argv[1], argv[2]);
+	if (r < 0)
+		return session_refuse(FAILURE_FAILED, NULL, "cannot boot machine %s: %s", argv[1],
+				      strerror(-r));
+	unsetenv("DOCKER_HOST"); /* an engine outside */
+	program = run_program(argv + 3, &before);
+	if (program < 0)
+		return session_refuse(FAILURE_FAILED, NULL, "cannot run %s: %s", argv[3],
+				      strerror(errno));
+	return supervise_program_(program, &signals);
+}

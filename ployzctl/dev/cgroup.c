@@ -1,0 +1,106 @@
+/* The control group of a machine: pauses all its processes, and has those of its containers. The
+ * hierarchy is reached without a mount point, so that none has to exist. */
+#include <dirent.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/lab.h"
+
+#define EMPTY_MS 2000 /* killed processes leave their group within this time */
+
+int cgroup_hierarchy(void)
+{
+	int fs = fsopen("cgroup2", FSOPEN_CLOEXEC), mount = -1, r = 0;
+
+	if (fs < 0)
+		return -errno;
+	if (fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0)
+		r = -errno;
+	else
+		mount = fsmount(fs, FSMOUNT_CLOEXEC, 0);
+	if (r == 0 && mount < 0)
+		r = -errno;
+	close(fs);
+	return r < 0 ? r : mount;
+}
+
+static int put(int group, const char *file, const char *text)
+{
+	int fd = openat(group, file, O_WRONLY | O_CLOEXEC), r;
+
+	if (fd < 0)
+		return -errno;
+	r = fd_write(fd, text, strlen(text));
+	close(fd);
+	return r;
+}
+
+int cgroup_make(int hierarchy, const char *name)
+{
+	int group;
+
+	cgroup_remove(hierarchy, name);
+	if (mkdirat(hierarchy, name, 0755) < 0 && errno != EEXIST)
+		return -errno;
+	group = openat(hierarchy, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	return group < 0 ? -errno : group;
+}
+
+int cgroup_freeze(int group, bool frozen)
+{
+	return put(group, "cgroup.freeze", frozen ? "1" : "0");
+}
+
+/* Waits until no process is left: cgroup.events changes then. */
+static void await_empty(int group)
+{
+	struct pollfd events = { .fd = openat(group, "cgroup.events", O_RDONLY | O_CLOEXEC),
+				 .events = POLLPRI };
+	char text[128] = "";
+
+	while (events.fd >= 0 && pread(events.fd, text, sizeof(text) - 1, 0) > 0 &&
+	       strstr(text, "populated 1") && poll(&events, 1, EMPTY_MS) > 0)
+		;
+	if (events.fd >= 0)
+		close(events.fd);
+}
+
+/* Removes the groups below this one, which containers had. */
+static void remove_below(int group)
+{
+	DIR *directory = fdopendir(dup(group));
+	const struct dirent *entry;
+
+	while (directory && (entry = readdir(directory))) {
+		int below;
+
+		if (entry->d_type != DT_DIR || entry->d_name[0] == '.')
+			continue;
+		below = openat(group, entry->d_name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+		if (below < 0)
+			continue;
+		remove_below(below);
+		close(below);
+		unlinkat(group, entry->d_name, AT_REMOVEDIR);
+	}
+	if (directory)
+		closedir(directory);
+}
+
+void cgroup_remove(int hierarchy, const char *name)
+{
+	int group = openat(hierarchy, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (group < 0)
+		return;
+	put(group, "cgroup.kill", "1");
+	await_empty(group);
+	remove_below(group);
+	close(group);
+	if (unlinkat(hierarchy, name, AT_REMOVEDIR) < 0)
+		log_warning("cannot remove control group %s: %s", name, strerror(errno));
+}

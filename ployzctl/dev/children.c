@@ -1,0 +1,352 @@
+/* What `ployzctl dev` runs, in the order of its start, and the configuration that it gives them. */
+#include <linux/capability.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/dev.h"
+#include "ployzctl/ployzctl.h"
+
+#define CONFIGURATION "%s/etc/ployz.conf"
+#define DEVICE "ployz-mesh" /* of the mesh */
+#define ENGINE_STOP_USEC 20000000ull
+/* Go collects garbage when its heap has doubled; with 20 % the servers have 54 and 31 MB after 500
+ * deploys in a row, for 13 % more processor time of busy servers. The units set it too. */
+#define NATS_ENVIRONMENT "GOGC=20"
+
+/* Whether agentd may change the packet filter here. */
+static bool may_filter(void)
+{
+	return geteuid() == 0 && prctl(PR_CAPBSET_READ, CAP_NET_ADMIN) == 1;
+}
+
+int dev_configure(struct dev *dev, struct failure *failure)
+{
+	_cleanup_free_ char *path = xasprintf(CONFIGURATION, dev->dir);
+	struct strbuf text = STRBUF_INIT;
+	const char *dir = dev->dir;
+	int r;
+
+	strbuf_puts(&text, "# Written by `ployzctl dev` at each start: changes are lost.\n");
+	strbuf_printf(&text, "bus = nats://127.0.0.1:%d\n", (int)dev->config.bus_port);
+	strbuf_printf(&text, "credentials = %s/etc/credentials\n", dir);
+	strbuf_printf(&text, "run = %s\n", dev->run);
+	strbuf_printf(&text, "secrets = %s\n", dev->secrets);
+	strbuf_printf(&text, "log-level = %d\n", (int)dev->config.log_level);
+	if (dev->config.name)
+		strbuf_printf(&text, "name = %s\n", dev->config.name);
+	strbuf_printf(&text, "leaf-listen = 127.0.0.1:%d\n", (int)dev->config.leaf_port);
+	strbuf_printf(&text, "store-listen = 127.0.0.1:%d\n", (int)dev->config.store_port);
+	strbuf_printf(&text, "bus-data = %s/state/bus\n", dir);
+	strbuf_printf(&text, "store-data = %s/state/store\n", dir);
+	strbuf_printf(&text, "nats-server = %s\n", dev->nats_server);
+	strbuf_printf(&text, "subnet = %s\n", dev->config.subnet);
+	strbuf_printf(&text, "wireguard = %s\n", dev->config.wireguard);
+	strbuf_printf(&text, "engine = unix://%s\n", dev->engine);
+	strbuf_printf(&text, "bridge = %s\n", dev->config.bridge);
+	strbuf_printf(&text, "network = %s\n", dev->config.network);
+	strbuf_puts(&text, may_filter() ? "temporary-filter = yes\n" : "isolation = off\n");
+	strbuf_printf(&text, "gateway-http = %s\n", dev->config.gateway_http);
+	strbuf_printf(&text, "gateway-address = %s\n", dev->config.gateway_address);
+	for (char **at = dev->config.dns_listen; at && *at; at++)
+		strbuf_printf(&text, "dns-listen = %s\n", *at);
+	for (char **to = dev->config.forward; to && *to; to++)
+		strbuf_printf(&text, "forward = %s\n", *to);
+	r = file_write_atomic(path, text.text, text.size, 0644);
+	strbuf_clear(&text);
+	if (r < 0)
+		return failure_set(failure, FAILURE_FAILED, NULL, "cannot write %s: %s", path,
+				   strerror(-r));
+	return 0;
+}
+
+/* nats-server: warnings and errors, without its pid. Passwords are in plain text in a file that
+ * only root can read. */
+static const char *filter_nats(const char *line)
+{
+	const char *level = strstr(line, "] [");
+
+	if (!level || str_starts(level, "] [INF]") || str_starts(level, "] [DBG]") ||
+	    strstr(line, "Plaintext passwords"))
+		return NULL;
+	return level + 2;
+}
+
+/* HAProxy: warnings, except those about what was requested: its end, a server's state. */
+static const char *filter_haproxy(const char *line)
+{
+	static const char *const usual[] = {
+		" : Server p",	       "has no server available", "Exiting Master process",
+		"All workers exited",  "exited with code 0",	  "exited with code 143",
+		"exited with code 130"
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(usual); i++)
+		if (strstr(line, usual[i]))
+			return NULL;
+	return str_starts(line, "[NOTICE]") ? NULL : line;
+}
+
+/* wireguard-go begins with a box of text, which recommends the kernel's. A machine that is invited
+ * and has not come yet has no endpoint. */
+static const char *filter_wireguard(const char *line)
+{
+	return str_starts(line, "\xe2\x94") || strstr(line, "no known endpoint") ? NULL : line;
+}
+
+/* The answer, for programs. */
+static const char *filter_join(const char *line)
+{
+	return line[0] == '{' ? NULL : line;
+}
+
+static const char *filter_dockerd(const char *line)
+{
+	return strstr(line, "level=error") || strstr(line, "level=fatal") || !strstr(line, "level=")
+		       ? line
+		       : NULL;
+}
+
+/* A list of owned strings from owned strings. */
+#define argv(...) argv_of((char *[]){ __VA_ARGS__, NULL })
+static char **argv_of(char **owned)
+{
+	char **v = NULL;
+
+	for (; *owned; owned++)
+		strv_push(&v, *owned);
+	return v;
+}
+
+static char **daemon_argv(const struct dev *dev, const char *daemon)
+{
+	return argv(xasprintf("%s/%s", dev->programs, daemon), xstrdup("--config"),
+		    xasprintf(CONFIGURATION, dev->dir), xstrdup("--state"),
+		    xasprintf("%s/state/%s", dev->dir, daemon));
+}
+
+/* agentd waits for what the engine is creating: no other process knows of it. */
+#define AGENTD_STOP_USEC 20000000ull
+
+static void add_daemon(struct dev *dev, const char *name, const char *also)
+{
+	const struct supervise_child child = {
+		.name = name,
+		.argv = daemon_argv(dev, name),
+		.ready = SUPERVISE_NOTIFY,
+		.after = { "meshd", "bus", also },
+		.stop_usec = streq(name, "agentd") ? AGENTD_STOP_USEC : 0,
+	};
+
+	supervise_add(dev->supervise, &child);
+}
+
+/* `name` runs once: a daemon's --prepare. meshd's also requests the streams, which exist already
+ * where an earlier `dev` has run in this directory: the same request then changes nothing. */
+static void add_prepare(struct dev *dev, const char *name, const char *daemon, const char *after)
+{
+	struct supervise_child child = {
+		.name = name,
+		.argv = daemon_argv(dev, daemon),
+		.ready = SUPERVISE_EXIT,
+		.after = { after },
+	};
+
+	strv_push(&child.argv, xstrdup("--prepare"));
+	if (streq(daemon, "meshd") && !dev->config.join) {
+		strv_push(&child.argv, xstrdup("--init"));
+		strv_push(&child.argv, xstrdup(DEV_CLUSTER));
+		strv_push(&child.argv, xstrdup("--operator"));
+		strv_push(&child.argv, session_operator());
+	}
+	supervise_add(dev->supervise, &child);
+}
+
+/* A machine that joined a cluster has no store: --prepare writes no configuration for it. */
+static void add_server(struct dev *dev, const char *name, const char *file, int port,
+		       const char *after)
+{
+	const struct supervise_child child = {
+		.name = name,
+		.argv = argv(xstrdup(dev->nats_server), xstrdup("-c"),
+			     xasprintf("%s/%s", dev->run, file)),
+		.ready = SUPERVISE_TCP,
+		.address = xasprintf("127.0.0.1:%d", port),
+		.environment = NATS_ENVIRONMENT,
+		.after = { after },
+		.file = xasprintf("%s/%s", dev->run, file),
+		.filter = filter_nats,
+	};
+
+	supervise_add(dev->supervise, &child);
+}
+
+/* A program that gets the path of its socket: Podman in a script, or an engine of tests. */
+static void add_engine_program(struct dev *dev)
+{
+	const struct supervise_child child = {
+		.name = "engine",
+		.argv = argv(xstrdup(dev->engine_program), xstrdup(dev->engine)),
+		.ready = SUPERVISE_UNIX,
+		.address = xstrdup(dev->engine),
+		.stop_usec = ENGINE_STOP_USEC,
+	};
+
+	supervise_add(dev->supervise, &child);
+}
+
+/* Under dev's own directory, without a bridge and without firewall rules, so that nothing of it
+ * stays on the system. */
+static void add_dockerd(struct dev *dev)
+{
+	_cleanup_free_ char *directory = xasprintf("%s/engine", dev->run);
+	const struct supervise_child child = {
+		.name = "engine",
+		.argv = argv(xstrdup(dev->dockerd), xasprintf("--data-root=%s/engine", dev->dir),
+			     xasprintf("--exec-root=%s/engine", dev->run),
+			     xasprintf("--pidfile=%s/dockerd.pid", dev->run),
+			     xasprintf("--host=unix://%s", dev->engine), xstrdup("--bridge=none"),
+			     xstrdup("--iptables=false"), xstrdup("--ip6tables=false"),
+			     xstrdup("--ip-forward=false"), xstrdup("--ip-masq=false")),
+		.ready = SUPERVISE_NOTIFY, /* it accepts connections long before it answers */
+		.stop_usec = ENGINE_STOP_USEC,
+		/* A containerd that hangs writes its stacks there when it is killed. */
+		.tmp = xstrdup(directory),
+		.filter = filter_dockerd,
+	};
+
+	directory_make(directory, 0700);
+	supervise_add(dev->supervise, &child);
+}
+
+static void add_gateway(struct dev *dev)
+{
+	const struct supervise_child child = {
+		.name = "gateway",
+		.argv = argv(xstrdup(dev->haproxy), xstrdup("-W"), xstrdup("-dMglobal,no-tag"),
+			     xstrdup("-S"), xasprintf("%s/haproxy-master.sock", dev->run),
+			     xstrdup("-f"), xasprintf("%s/haproxy.cfg", dev->run)),
+		.ready = SUPERVISE_UNIX,
+		.address = xasprintf("%s/haproxy.sock", dev->run),
+		.after = { "table" },
+		.filter = filter_haproxy,
+	};
+
+	supervise_add(dev->supervise, &child);
+}
+
+/* What ployz-wireguard.service runs where the kernel has no WireGuard. 0 or negative errno. */
+static int add_wireguard(struct dev *dev)
+{
+	struct supervise_child child = { .name = "wireguard",
+					 .ready = SUPERVISE_UNIX,
+					 .filter = filter_wireguard };
+	_cleanup_(strv_freep) char **ask = daemon_argv(dev, "meshd");
+	int r;
+
+	if (streq(dev->config.wireguard, "none"))
+		return 0;
+	strv_push(&ask, xstrdup("--needs-userspace"));
+	r = programs_run(ask);
+	if (r != 0)
+		return MIN2(r, 0);
+	child.argv = argv(supervise_program("wireguard-go"), xstrdup("-f"), xstrdup(DEVICE));
+	if (!child.argv)
+		return -ENOENT;
+	child.address = xstrdup("/run/wireguard/" DEVICE ".sock");
+	supervise_add(dev->supervise, &child);
+	return 0;
+}
+
+/* What `ployzctl join` does, once for a machine. */
+static void add_join(struct dev *dev)
+{
+	struct supervise_child child = {
+		.name = "join",
+		.argv = daemon_argv(dev, "meshd"),
+		.ready = SUPERVISE_EXIT,
+		.after = { "wireguard" },
+		.filter = filter_join,
+	};
+
+	if (!dev->config.join || dev_has_cluster(dev->dir))
+		return;
+	strv_push(&child.argv, xstrdup("--join"));
+	child.input = xstrdup(dev->config.join);
+	supervise_add(dev->supervise, &child);
+}
+
+bool dev_has_cluster(const char *dir)
+{
+	_cleanup_free_ char *peers = xasprintf("%s/state/meshd/peers.json", dir);
+
+	return access(peers, F_OK) == 0;
+}
+
+int dev_children(struct dev *dev)
+{
+	int r = add_wireguard(dev);
+
+	if (r < 0)
+		return r;
+	if (dev->engine_program)
+		add_engine_program(dev);
+	else if (dev->engine_own)
+		add_dockerd(dev);
+	add_join(dev);
+	add_prepare(dev, "prepare", "meshd", dev->config.join ? "join" : "wireguard");
+	add_server(dev, "store", "store/store.conf", (int)dev->config.store_port, "prepare");
+	add_server(dev, "bus", "nats.conf", (int)dev->config.bus_port, "store");
+	add_prepare(dev, "table", "routed", "prepare");
+	add_gateway(dev);
+	{
+		const struct supervise_child meshd = {
+			.name = "meshd",
+			.argv = daemon_argv(dev, "meshd"),
+			.ready = SUPERVISE_NOTIFY,
+			.after = { "bus" },
+		};
+
+		supervise_add(dev->supervise, &meshd);
+	}
+	add_daemon(dev, "agentd", dev->engine_own ? "engine" : NULL);
+	add_daemon(dev, "placerd", NULL);
+	add_daemon(dev, "leased", NULL);
+	add_daemon(dev, "dnsd", NULL);
+	add_daemon(dev, "routed", "gateway");
+	return 0;
+}
+
+void dev_demo(struct dev *dev)
+{
+	/* In the source tree, or installed; the image is built if its script exists. */
+	static const char *const directories[] = { "examples", "/usr/share/doc/ployz/examples" };
+	struct supervise_child image = { .name = "image",
+					 .ready = SUPERVISE_EXIT,
+					 .optional = true };
+	struct supervise_child deploy = { .name = "deploy",
+					  .ready = SUPERVISE_EXIT,
+					  .optional = true };
+	_cleanup_free_ char *engine = xasprintf("unix://%s", dev->engine);
+
+	setenv("DOCKER_HOST", engine, 1);
+	for (size_t i = 0; i < ARRAY_SIZE(directories); i++) {
+		_cleanup_free_ char *manifest = xasprintf("%s/hello.yaml", directories[i]);
+		_cleanup_free_ char *script = xasprintf("%s/image", directories[i]);
+
+		if (access(manifest, R_OK) < 0)
+			continue;
+		if (access(script, X_OK) == 0) {
+			image.argv = argv(steal(script));
+			supervise_add(dev->supervise, &image);
+		}
+		deploy.argv = argv(xstrdup("/proc/self/exe"), xstrdup("--dir"), xstrdup(dev->dir),
+				   xstrdup("deploy"), xstrdup("-f"), steal(manifest));
+		deploy.after[0] = "image";
+		supervise_add(dev->supervise, &deploy);
+		supervise_start(dev->supervise);
+		return;
+	}
+	dev_print(dev,
+		  "cannot deploy the demo: examples/hello.yaml does not exist here; run `ployzctl "
+		  "dev --demo` in the source tree");
+}

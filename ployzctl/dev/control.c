@@ -1,0 +1,160 @@
+/* How `ployzctl dev cut` and the others reach a lab: one packet there, one packet back, over a
+ * socket in the lab's directory. */
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/lab.h"
+#include "ployzctl/ployzctl.h"
+
+#define SOCKET_NAME "machines.sock"
+#define PACKET_BYTES 512
+#define ANSWER_S 10
+#define DONE "done"
+
+static int open_socket(const char *directory, struct sockaddr_un *ret)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" SOCKET_NAME, directory);
+	int fd;
+
+	*ret = (struct sockaddr_un){ .sun_family = AF_UNIX };
+	if (strlen(path) >= sizeof(ret->sun_path))
+		return -ENAMETOOLONG;
+	memcpy(ret->sun_path, path, strlen(path) + 1);
+	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+	return fd < 0 ? -errno : fd;
+}
+
+/* --- the lab */
+
+static int on_request(sd_event_source *source, int fd, _unused_ uint32_t revents, void *userdata)
+{
+	struct lab *lab = userdata;
+	char request[PACKET_BYTES] = "";
+	ssize_t size = recv(fd, request, sizeof(request) - 1, MSG_DONTWAIT);
+
+	if (size > 0) {
+		_cleanup_(strv_freep) char **words = strv_split(request, " ");
+		_cleanup_free_ char *error = faults_run(lab, words);
+		const char *answer = error ? error : DONE;
+
+		dev_print(lab->dev, "%s%s%s", request, error ? ": " : "", error ? error : "");
+		if (send(fd, answer, strlen(answer), MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
+			log_debug("cannot answer: %s", strerror(errno));
+	}
+	/* The loop's reference was the only one. */
+	return sd_event_source_set_floating(source, false);
+}
+
+static int on_connection(_unused_ sd_event_source *source, int fd, _unused_ uint32_t revents,
+			 void *userdata)
+{
+	struct lab *lab = userdata;
+	sd_event_source *request = NULL;
+	int client = accept4(fd, NULL, NULL, SOCK_CLOEXEC), r;
+
+	if (client < 0)
+		return 0;
+	r = sd_event_add_io(lab->dev->loop, &request, client, EPOLLIN, on_request, lab);
+	if (r < 0) {
+		close(client);
+		return 0;
+	}
+	sd_event_source_set_io_fd_own(request, true);
+	sd_event_source_set_floating(request, true);
+	sd_event_source_unref(request);
+	return 0;
+}
+
+int control_new(struct lab *lab)
+{
+	struct sockaddr_un address;
+
+	lab->control = open_socket(lab->dev->run, &address);
+	if (lab->control < 0)
+		return lab->control;
+	unlink(address.sun_path);
+	if (bind(lab->control, (const struct sockaddr *)&address, sizeof(address)) < 0 ||
+	    listen(lab->control, SOMAXCONN) < 0)
+		return -errno;
+	return sd_event_add_io(lab->dev->loop, &lab->control_source, lab->control, EPOLLIN,
+			       on_connection, lab);
+}
+
+void control_free(struct lab *lab)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" SOCKET_NAME, lab->dev->run);
+
+	sd_event_source_disable_unref(lab->control_source);
+	if (lab->control < 0)
+		return;
+	close(lab->control);
+	unlink(path);
+}
+
+/* --- the verbs */
+
+/* The answer's size, or negative errno. */
+static ssize_t ask(const char *directory, const char *request, char answer[PACKET_BYTES])
+{
+	const struct timeval timeout = { .tv_sec = ANSWER_S };
+	struct sockaddr_un address;
+	int fd = open_socket(directory, &address);
+	ssize_t size = -1;
+
+	if (fd < 0)
+		return fd;
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
+	if (connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
+	    send(fd, request, strlen(request), MSG_NOSIGNAL) > 0)
+		size = recv(fd, answer, PACKET_BYTES - 1, 0);
+	if (size < 0)
+		size = -errno;
+	close(fd);
+	return size;
+}
+
+static int request(const char *dir, const char *text)
+{
+	_cleanup_free_ char *run = xasprintf("%s/run", dir);
+	char answer[PACKET_BYTES] = "";
+	ssize_t size = ask(run, text, answer);
+
+	if (size == -ENOENT || size == -ECONNREFUSED || size == 0)
+		return session_refuse(FAILURE_UNREACHABLE,
+				      "start one with `ployzctl dev --machines 3`, or name its "
+				      "directory with --dir",
+				      "cannot reach the machines in %s: no `ployzctl dev "
+				      "--machines` runs there",
+				      dir);
+	if (size < 0)
+		return session_refuse(FAILURE_UNREACHABLE, NULL,
+				      "cannot reach the machines in %s: %s", dir,
+				      strerror((int)-size));
+	if (!streq(answer, DONE))
+		return session_refuse(FAILURE_INVALID, NULL, "cannot run `dev %s`: %s", text,
+				      answer);
+	return EXIT_DONE;
+}
+
+int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_free_ char *name = xasprintf("dev %s", argv[0]), *text = NULL;
+	_cleanup_(strv_freep) char **words = NULL, **all = NULL;
+	size_t min, max;
+	char *dir;
+	int code;
+
+	faults_arguments(argv[0], &min, &max);
+	code = arguments_take(ctl, name, NULL, NULL, NULL, argc, argv, min, max, &words);
+	if (code)
+		return MAX2(code, 0);
+	strv_push(&all, xstrdup(argv[0]));
+	for (char **word = words; word && *word; word++)
+		strv_push(&all, xstrdup(*word));
+	text = strv_join(all, " ");
+	dir = ctl->options.dir ? ctl->options.dir : getenv("PLOYZ_DIR");
+	return request(dir ? dir : DEV_DIR, text);
+}

@@ -1,0 +1,520 @@
+/* `ployzctl dev`: the whole cluster on this machine, in the foreground, under one directory. */
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include <systemd/sd-daemon.h>
+
+#include "ployzctl/dev/lab.h"
+#include "ployzctl/ployzctl.h"
+
+#define NAME_WIDTH 8
+#define OWN_NAME "dev"
+#define ENGINE "engine" /* the child that an own engine is */
+#define CONTEXT_BYTES 4096
+
+static const struct config_row rows[] = {
+	{ "dir", CONFIG_STRING, offsetof(struct dev_config, dir), NULL, "DIR",
+	  "directory of all files; without it, /var/lib/ployz-dev for root, ~/.ployz-dev for "
+	  "others",
+	  0, 0 },
+	{ "keep", CONFIG_BOOL, offsetof(struct dev_config, keep), NULL, NULL,
+	  "leave the containers and their network at the end", 0, 0 },
+	{ "demo", CONFIG_BOOL, offsetof(struct dev_config, demo), NULL, NULL,
+	  "deploy examples/hello.yaml when ready", 0, 0 },
+	{ "machines", CONFIG_INT, offsetof(struct dev_config, machines), NULL, "N",
+	  "run 1 to 9 machines, each in namespaces of its own; without it, this machine alone", 0,
+	  9 },
+	{ "name", CONFIG_STRING, offsetof(struct dev_config, name), NULL, "NAME",
+	  "the machine's name; without it, the host name", 0, 0 },
+	{ "engine", CONFIG_STRING, offsetof(struct dev_config, engine), NULL, "unix://PATH|PROGRAM",
+	  "the container engine, or a program that dev starts with the path of its socket; without "
+	  "it, $DOCKER_HOST, Docker's own socket, or a dockerd that dev starts",
+	  0, 0 },
+	{ "wireguard", CONFIG_STRING, offsetof(struct dev_config, wireguard), "none", "KIND",
+	  "the mesh's device: auto, kernel, userspace, none", 0, 0 },
+	{ "join", CONFIG_STRING, offsetof(struct dev_config, join), NULL, "FIFO", NULL, 0, 0 },
+	{ "operator", CONFIG_STRING, offsetof(struct dev_config, operator_), NULL, "FILE", NULL, 0,
+	  0 },
+	{ "inside", CONFIG_STRING, offsetof(struct dev_config, inside), NULL, "PATH", NULL, 0, 0 },
+	{ "bridge", CONFIG_STRING, offsetof(struct dev_config, bridge), "ployz0", "NAME",
+	  "the containers' bridge", 0, 0 },
+	{ "network", CONFIG_STRING, offsetof(struct dev_config, network), "ployz", "NAME",
+	  "the engine's network on it", 0, 0 },
+	{ "subnet", CONFIG_STRING, offsetof(struct dev_config, subnet), "10.101.0.0/16", "NETWORK",
+	  "for containers: 10.B.0.0/16, to claim a free /24 of it, or a certain 10.B.N.0/24", 0,
+	  0 },
+	{ "bus-port", CONFIG_INT, offsetof(struct dev_config, bus_port), "4222", "PORT",
+	  "of the bus, on loopback", 1, 65535 },
+	{ "leaf-port", CONFIG_INT, offsetof(struct dev_config, leaf_port), "0", "PORT",
+	  "of the store, on loopback; 0: 7422, or any that is free", 0, 65535 },
+	{ "store-port", CONFIG_INT, offsetof(struct dev_config, store_port), "0", "PORT",
+	  "of the store's administrator, on loopback; 0: 7423, or any that is free", 0, 65535 },
+	{ "gateway-http", CONFIG_STRING, offsetof(struct dev_config, gateway_http),
+	  "127.0.0.1:8080", "ADDRESS:PORT", "where the gateway listens for HTTP", 0, 0 },
+	{ "gateway-address", CONFIG_STRING, offsetof(struct dev_config, gateway_address),
+	  "127.0.0.1", "ADDRESS", "where the gateway listens for tcp routes", 0, 0 },
+	{ "dns-listen", CONFIG_STRV, offsetof(struct dev_config, dns_listen), "127.0.0.1:5353",
+	  "ADDRESS:PORT",
+	  "where the resolver listens in addition to the bridge; may be given several times", 0,
+	  0 },
+	{ "forward", CONFIG_STRV, offsetof(struct dev_config, forward), NULL, "ADDRESS:PORT",
+	  "resolver for all other names; without it, those of /etc/resolv.conf", 0, 0 },
+	{ "log-level", CONFIG_INT, offsetof(struct dev_config, log_level), "6", "N",
+	  "of the daemons: 0 to 7", 0, 7 },
+	{ "help", CONFIG_BOOL, offsetof(struct dev_config, help), NULL, NULL, "print this help", 0,
+	  0 },
+	CONFIG_END,
+};
+
+static void stop(struct dev *dev, int exit_code);
+
+/* --- output */
+
+/* A name has the same colour in every run. */
+static int name_colour(const char *name)
+{
+	static const int colours[] = { 36, 32, 33, 34, 35, 96, 92, 93, 94, 95 };
+	unsigned sum = 0;
+
+	for (; *name; name++)
+		sum = sum * 31 + (unsigned char)*name;
+	return colours[sum % ARRAY_SIZE(colours)];
+}
+
+static void show(const struct dev *dev, const char *name, const char *text)
+{
+	_cleanup_free_ char *padded = xasprintf("%-*s", NAME_WIDTH, name);
+
+	if (dev->colour)
+		terminal_coloured(stdout, name_colour(name), padded, text);
+	else
+		terminal_line(stdout, "%s %s", padded, text);
+	fflush(stdout);
+}
+
+void dev_print(const struct dev *dev, const char *format, ...)
+{
+	_cleanup_free_ char *text = NULL;
+	va_list args;
+
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	show(dev, OWN_NAME, text);
+}
+
+static void on_line(const char *name, bool own, const char *text, void *userdata)
+{
+	const struct dev *dev = userdata;
+
+	if (own)
+		dev_print(dev, "%s %s", name, text);
+	else
+		show(dev, name, text);
+}
+
+/* In a machine of a lab, which shows how to reach all. */
+static void report_ready(const struct dev *dev)
+{
+	_cleanup_free_ char *took = duration_human(boot_now_usec() - dev->begun_usec);
+
+	dev_print(dev, "ready in %s", took);
+	/* In the name of the machine's first process, which is the one that the lab knows. */
+	sd_pid_notify(getppid(), 0, "READY=1");
+}
+
+static void show_ready(const struct dev *dev)
+{
+	_cleanup_free_ char *took = duration_human(boot_now_usec() - dev->begun_usec);
+	_cleanup_free_ char *listens = strv_join(dev->config.dns_listen, ", ");
+	const char *first = dev->config.dns_listen ? dev->config.dns_listen[0] : "127.0.0.1:53";
+	const char *colon = strrchr(first, ':');
+	const char *known = getenv("PLOYZ_DIR");
+	bool usual = !dev->config.dir || streq(dev->config.dir, known);
+
+	printf("\nready in %s: store, bus, gateway, meshd, agentd, placerd, leased, dnsd, routed\n",
+	       took);
+	printf("  machine   %s\n", dev->machine);
+	printf("  gateway   http://%s\n", dev->config.gateway_http);
+	printf("  resolver  %s (dig @%.*s -p %s SERVICE.NAMESPACE.ployz.internal)\n", listens,
+	       (int)(colon - first), first, colon + 1);
+	printf("  engine    unix://%s%s\n", dev->engine, dev->engine_own ? " (dev's own)" : "");
+	printf("  state     %s/state\n  logs      %s/log\n", dev->dir, dev->dir);
+	printf("  image     DOCKER_HOST=unix://%s examples/image\n", dev->engine);
+	printf("  deploy    ployzctl%s%s deploy -f examples/hello.yaml\n", usual ? "" : " --dir ",
+	       usual ? "" : dev->dir);
+	printf("  end       ^C%s\n\n", dev->config.keep ? " (--keep: containers stay)" : "");
+	fflush(stdout);
+}
+
+/* --- the operator's context, with which another ployzctl finds this cluster */
+
+static char *context_path(const struct dev *dev)
+{
+	return xasprintf("%s/operator.conf", dev->run);
+}
+
+/* This machine's id, which meshd --prepare has written. 0 or negative errno. */
+static int read_machine(struct dev *dev)
+{
+	_cleanup_free_ char *path = xasprintf("%s/etc/credentials/machine", dev->dir);
+	char *machine;
+	int r;
+
+	if (dev->machine)
+		return 0;
+	r = file_read(path, 128, &machine, NULL);
+	if (r < 0)
+		return r;
+	machine[strcspn(machine, "\n")] = '\0';
+	dev->machine = machine;
+	return 0;
+}
+
+/* A machine that joins a cluster has no operator's key: as on a real one, the operator brings it.
+ */
+static void add_operator(const struct dev *dev, struct strbuf *text)
+{
+	_cleanup_(strv_freep) char **lines = NULL;
+	_cleanup_free_ char *credentials = NULL;
+
+	if (!dev->config.operator_ ||
+	    file_read(dev->config.operator_, CONTEXT_BYTES, &credentials, NULL) < 0)
+		return;
+	lines = strv_split(credentials, "\n");
+	for (char **line = lines; line && *line; line++)
+		if (str_starts(*line, "operator = ") || str_starts(*line, "signing-key = "))
+			strbuf_printf(text, "%s\n", *line);
+}
+
+static int write_context(struct dev *dev)
+{
+	_cleanup_free_ char *from = xasprintf("%s/etc/credentials/operator.conf", dev->dir);
+	_cleanup_free_ char *path = context_path(dev), *credentials = NULL;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	int r = file_read(from, CONTEXT_BYTES, &credentials, NULL);
+
+	if (r >= 0)
+		r = read_machine(dev);
+	if (r < 0)
+		return r;
+	strbuf_printf(&text, "bus = nats://127.0.0.1:%d\nmachine = %s\nlogs = %s/log\n",
+		      (int)dev->config.bus_port, dev->machine, dev->dir);
+	if (dev->config.inside)
+		strbuf_printf(&text, "network = %s\n", dev->config.inside);
+	strbuf_puts(&text, credentials);
+	add_operator(dev, &text);
+	return file_write_atomic(path, text.text, text.size, 0600);
+}
+
+/* --- phases */
+
+static void on_ready(void *userdata)
+{
+	struct dev *dev = userdata;
+	int r = dev->lab ? lab_write_context(dev->lab) : write_context(dev);
+
+	timer_disarm(dev->slow);
+	if (r < 0) {
+		dev_print(dev, "cannot write %s/operator.conf: %s", dev->run, strerror(-r));
+		stop(dev, EXIT_NO);
+		return;
+	}
+	dev->phase = DEV_RUNNING;
+	if (dev->lab)
+		lab_show_ready(dev->lab);
+	else if (dev->config.inside)
+		report_ready(dev);
+	else
+		show_ready(dev);
+	if (dev->config.demo && !dev->config.inside)
+		dev_demo(dev);
+}
+
+static void on_failed(const char *text, void *userdata)
+{
+	struct dev *dev = userdata;
+
+	dev_print(dev, "cannot start: %s", text);
+	stop(dev, EXIT_NO);
+}
+
+static void on_slow(void *userdata)
+{
+	struct dev *dev = userdata;
+	_cleanup_free_ char *waiting = supervise_waiting(dev->supervise);
+
+	dev_print(dev, "still starting; waiting for %s", waiting);
+	timer_arm(dev->slow, DEV_SLOW_USEC);
+}
+
+static void finish(struct dev *dev)
+{
+	/* The last line of a machine has the reason why it could not start. */
+	if (dev->supervise && !dev->config.inside)
+		dev_print(dev, "ended");
+	sd_event_exit(dev->loop, dev->exit_code);
+}
+
+static void on_cleaned(struct dev *dev)
+{
+	if (!dev->engine_own) {
+		finish(dev);
+		return;
+	}
+	dev->phase = DEV_ENGINE_ENDING;
+	supervise_stop(dev->supervise, NULL);
+}
+
+static void on_stopped(void *userdata)
+{
+	struct dev *dev = userdata;
+
+	/* Containers are removed after the daemons have ended and before the engine does. A machine
+	 * without an id has none. */
+	if (dev->lab) {
+		finish(dev);
+	} else if (dev->phase == DEV_ENDING && !dev->config.keep && read_machine(dev) == 0) {
+		dev->phase = DEV_CLEANING;
+		dev_engine_clean(dev, on_cleaned);
+	} else if (dev->phase == DEV_ENDING) {
+		if (dev->machine)
+			dev_print(dev, "--keep: the containers stay%s",
+				  dev->engine_own ? ", stopped, with their engine" : "");
+		on_cleaned(dev);
+	} else {
+		finish(dev);
+	}
+}
+
+static void stop(struct dev *dev, int exit_code)
+{
+	_cleanup_free_ char *context = context_path(dev);
+
+	if (dev->phase >= DEV_ENDING)
+		return;
+	dev->phase = DEV_ENDING;
+	dev->exit_code = exit_code;
+	timer_disarm(dev->slow);
+	unlink(context);
+	if (dev->lab)
+		lab_stop(dev->lab);
+	if (dev->supervise)
+		supervise_stop(dev->supervise, ENGINE);
+	else
+		finish(dev);
+}
+
+/* The first signal ends all in order, the second kills the daemons and then removes the containers,
+ * the third leaves the containers. */
+static int on_signal(_unused_ sd_event_source *source, const struct signalfd_siginfo *info,
+		     void *userdata)
+{
+	struct dev *dev = userdata;
+
+	dev->signals++;
+	if (dev->signals > 2) {
+		dev_print(dev, "ending at once, without removing the containers");
+		dev->exit_code = 128 + (int)info->ssi_signo;
+		return sd_event_exit(dev->loop, 0);
+	}
+	if (dev->phase < DEV_ENDING) {
+		dev_print(dev, "ending (a second signal kills the daemons)");
+		/* A signal after the start is the expected end. */
+		stop(dev, dev->phase == DEV_RUNNING ? EXIT_DONE : EXIT_NO);
+		return 0;
+	}
+	dev_print(dev, "killing the daemons (a third signal ends without removing the containers)");
+	/* Not the engine: it removes the containers. */
+	if (dev->supervise && dev->phase == DEV_ENDING)
+		supervise_kill(dev->supervise, ENGINE);
+	return 0;
+}
+
+static void refuse(struct dev *dev, struct failure *failure)
+{
+	session_report(failure);
+	failure_clear(failure);
+	dev->exit_code = EXIT_NO;
+}
+
+static const struct supervise_ops supervise_ops = {
+	.line = on_line,
+	.ready = on_ready,
+	.failed = on_failed,
+	.stopped = on_stopped,
+};
+
+static int open_supervisor(struct dev *dev, struct failure *failure)
+{
+	_cleanup_free_ char *log = xasprintf("%s/log", dev->dir);
+	int r = supervise_new(dev->loop, dev->run, log, &supervise_ops, dev, &dev->supervise);
+
+	if (r >= 0 && !dev->lab)
+		r = dev_servers_watch(dev);
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "cannot listen in %s: %s",
+				   dev->run, strerror(-r))
+		     : 0;
+}
+
+static void start(struct dev *dev)
+{
+	timer_arm(dev->slow, DEV_SLOW_USEC);
+	supervise_start(dev->supervise);
+}
+
+static void on_engine(struct dev *dev, const char *error)
+{
+	struct failure failure = FAILURE_INIT;
+	int r = 0;
+
+	if (dev->phase != DEV_STARTING)
+		return;
+	if (error)
+		r = dev_check_engine(dev, error, &failure);
+	if (r >= 0)
+		r = dev_configure(dev, &failure);
+	if (r >= 0)
+		r = open_supervisor(dev, &failure);
+	if (r >= 0 && dev_children(dev) < 0)
+		r = failure_set(&failure, FAILURE_FAILED, "run `apt-get install wireguard-go`",
+				"cannot find wireguard-go: the kernel has no WireGuard, and it is "
+				"not installed or not in $PATH");
+	if (r < 0) {
+		refuse(dev, &failure);
+		finish(dev);
+		return;
+	}
+	start(dev);
+}
+
+/* --- the verb */
+
+static int open_loop(struct dev *dev)
+{
+	static const int signals[] = { SIGINT, SIGTERM, SIGHUP };
+	sigset_t set;
+	int r;
+
+	sigemptyset(&set);
+	sigaddset(&set, SIGCHLD);
+	for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
+		sigaddset(&set, signals[i]);
+	sigprocmask(SIG_BLOCK, &set, NULL);
+	signal(SIGPIPE, SIG_IGN);
+	r = sd_event_new(&dev->loop);
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(signals); i++)
+		r = sd_event_add_signal(dev->loop, NULL, signals[i], on_signal, dev);
+	if (r >= 0)
+		r = http_new(dev->loop, &dev->http);
+	if (r >= 0)
+		dev->slow = timer_new(dev->loop, on_slow, dev);
+	return r;
+}
+
+static void dev_clear(struct dev *dev)
+{
+	timer_free(dev->slow);
+	for (size_t i = 0; i < ARRAY_SIZE(dev->requests); i++)
+		sd_event_source_disable_unref(dev->requests[i]);
+	supervise_free(dev->supervise);
+	lab_free(dev->lab);
+	http_free(dev->http);
+	sd_event_unref(dev->loop);
+	/* The lock is released last: until then no other `dev` uses the directory. */
+	if (dev->lock >= 0) {
+		dev_cleanup_run(dev);
+		close(dev->lock);
+	}
+	for (size_t i = 0; i < dev->n_ports; i++)
+		close(dev->ports[i]);
+	free(dev->ports);
+	config_clear(rows, &dev->config);
+	free(dev->dir);
+	free(dev->run);
+	free(dev->secrets);
+	free(dev->programs);
+	free(dev->engine);
+	free(dev->nats_server);
+	free(dev->haproxy);
+	free(dev->dockerd);
+	free(dev->engine_program);
+	strv_free(dev->options);
+	strv_free(dev->leftovers);
+	free(dev->machine);
+}
+
+static int check(struct dev *dev, struct failure *failure)
+{
+	int r = dev_check_programs(dev, failure);
+
+	if (r >= 0)
+		r = dev_check_dir(dev, failure);
+	if (r >= 0 && dev->config.machines)
+		return lab_new(dev, failure);
+	if (r >= 0)
+		r = dev_check_ports(dev, failure);
+	return r < 0 ? r : dev_check_engine(dev, NULL, failure);
+}
+
+/* Each machine finds its own engine. */
+static int run(struct dev *dev, struct failure *failure)
+{
+	int r = check(dev, failure);
+
+	if (r >= 0 && dev->lab)
+		r = open_supervisor(dev, failure);
+	if (r < 0)
+		return r;
+	if (dev->lab) {
+		lab_children(dev->lab);
+		start(dev);
+	} else if (dev->engine_program) {
+		on_engine(dev, NULL);
+	} else {
+		dev_engine_ping(dev, on_engine);
+	}
+	return sd_event_loop(dev->loop);
+}
+
+int verb_dev(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(dev_clear) struct dev dev = { .lock = -1, .begun_usec = boot_now_usec() };
+	struct failure failure = FAILURE_INIT;
+	int rest = 1, r;
+
+	config_init(rows, &dev.config);
+	r = config_arguments(rows, &dev.config, argc, argv, &rest, &failure);
+	if (r >= 0 && rest < argc)
+		r = failure_set(&failure, FAILURE_INVALID, "run `ployzctl dev --help`",
+				"cannot use argument '%s': dev has only options", argv[rest]);
+	if (r < 0) {
+		refuse(&dev, &failure);
+		return EXIT_USAGE;
+	}
+	if (dev.config.help) {
+		printf("Usage: ployzctl dev [OPTION]...\n\nRun the whole cluster on this machine, "
+		       "in the foreground.\n\n");
+		config_help(rows, stdout);
+		printf("\nWith --machines, `ployzctl dev cut`, `loss`, `delay`, `pause`, `resume`, "
+		       "`heal`, `kill` and `start`\ndisturb links and machines.\n");
+		return EXIT_DONE;
+	}
+	if (!dev.config.dir)
+		dev.config.dir = xstrdup(ctl->options.dir ? ctl->options.dir : getenv("PLOYZ_DIR"));
+	dev.colour = isatty(STDOUT_FILENO) && !getenv("NO_COLOR");
+	/* First: from here on a signal is an event of the loop, and everything is cleaned up. */
+	r = open_loop(&dev);
+	if (r < 0) {
+		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",
+				      strerror(-r));
+	}
+	for (int i = 1; i < argc; i++)
+		strv_push(&dev.options, xstrdup(argv[i]));
+	r = run(&dev, &failure);
+	if (failure.message)
+		refuse(&dev, &failure);
+	return dev.exit_code;
+}

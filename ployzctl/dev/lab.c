@@ -1,0 +1,297 @@
+/* A lab: several machines on this one, the switch between them, and this machine's own port. */
+#include "ployzctl/dev/lab.h"
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <ifaddrs.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "ployzctl/ployzctl.h"
+
+/* Sockets are in DIR/mN/run, and a Unix socket's path ends at 107 bytes. */
+#define DIR_MAX 60
+#define NETWORK 0x0ac70000u /* 10.199.0.0/16: the directory's hash chooses one /24 of it */
+
+/* --- preconditions */
+
+int lab_check(const struct dev *dev, struct failure *failure)
+{
+	/* Each machine has its own. */
+	static const char *const own[] = { "/run/", "/var/run/", "/dev/", "/proc/", "/sys/" };
+	bool hidden = false;
+
+	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
+		hidden |= str_starts(dev->dir, own[i]);
+	if (geteuid() != 0)
+		return failure_set(failure, FAILURE_FAILED, "run it as root",
+				   "cannot run %d machines: only root can make their namespaces",
+				   (int)dev->config.machines);
+	if (!hidden && strlen(dev->dir) <= DIR_MAX)
+		return 0;
+	return failure_set(failure, FAILURE_INVALID, "give another directory with --dir",
+			   "cannot use directory %s for machines: %s", dev->dir,
+			   hidden ? "each machine has its own files there"
+				  : "the names of sockets in it would be too long");
+}
+
+static bool has_address_in(uint32_t network)
+{
+	struct ifaddrs *list = NULL;
+	bool found = false;
+
+	if (getifaddrs(&list) < 0)
+		return false;
+	for (const struct ifaddrs *at = list; at; at = at->ifa_next) {
+		struct sockaddr_in in;
+
+		if (!at->ifa_addr || at->ifa_addr->sa_family != AF_INET)
+			continue;
+		memcpy(&in, at->ifa_addr, sizeof(in));
+		found |= (ntohl(in.sin_addr.s_addr) & 0xffffff00) == network;
+	}
+	freeifaddrs(list);
+	return found;
+}
+
+/* Machines need other networks to fetch images, and for nothing else. */
+static void open_uplink(struct lab *lab, const char *card)
+{
+	_cleanup_free_ char *address = ports_address(lab->ports, LAN_HOST);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (uplink_new(card, address, &lab->uplink, &failure) < 0)
+		dev_print(lab->dev, "%s; they reach no other networks", failure.message);
+}
+
+/* The same network in every run: the machines know each other's addresses. */
+static int open_network(struct lab *lab, struct failure *failure)
+{
+	_cleanup_free_ char *hash = hash_hex(lab->dev->dir, strlen(lab->dev->dir)), *card = NULL;
+	uint32_t third = (uint32_t)strtoul(hash + strlen(hash) - 2, NULL, 16);
+	uint32_t network = NETWORK | third << 8;
+	int r;
+
+	if (has_address_in(network))
+		return failure_set(failure, FAILURE_FAILED, "give another directory with --dir",
+				   "cannot use network 10.199.%u.0/24 for the machines: this "
+				   "machine has an address in it",
+				   third);
+	lab->ports = ports_new(lab->dev->loop, network);
+	card = xasprintf("ployz-dev%u", third);
+	r = ports_open(lab->ports, LAN_HOST, card);
+	if (r >= 0) {
+		open_uplink(lab, card);
+		return 0;
+	}
+	return failure_set(failure, FAILURE_FAILED,
+			   r == -ENOENT ? "load the kernel's module: `modprobe tun`" : NULL,
+			   "cannot create network card %s: %s", card, strerror(-r));
+}
+
+/* --- machines */
+
+static int make_fifo(struct lab_machine *machine)
+{
+	machine->token = xasprintf("%s/token", machine->dir);
+	unlink(machine->token);
+	return mkfifo(machine->token, 0600) < 0 ? -errno : 0;
+}
+
+static int add_machine(struct lab *lab, unsigned number, struct failure *failure)
+{
+	struct lab_machine *machine = &lab->machines[lab->n_machines++];
+	_cleanup_free_ char *hash = hash_hex(lab->dev->dir, strlen(lab->dev->dir));
+	int r;
+
+	machine->lab = lab;
+	machine->number = number;
+	machine->name = xasprintf("m%u", number);
+	machine->invite = xasprintf("invite%u", number);
+	machine->dir = xasprintf("%s/%s", lab->dev->dir, machine->name);
+	machine->group_name = xasprintf("ployz-dev-%.8s-%s", hash, machine->name);
+	machine->state = LAB_OFF;
+	machine->group = -1;
+	machine->network = open("/dev/null", O_RDONLY | O_CLOEXEC);
+	r = machine->network < 0 ? -errno : directory_make(machine->dir, 0755);
+	if (r >= 0 && number > 1)
+		r = make_fifo(machine);
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "cannot make %s: %s",
+				   machine->dir, strerror(-r))
+		     : 0;
+}
+
+int lab_new(struct dev *dev, struct failure *failure)
+{
+	struct lab *lab = xcalloc(1, sizeof(*lab));
+	int r = 0;
+
+	dev->lab = lab;
+	lab->dev = dev;
+	lab->hierarchy = lab->control = -1;
+	lab->hierarchy = cgroup_hierarchy();
+	if (lab->hierarchy < 0)
+		return failure_set(failure, FAILURE_FAILED, NULL,
+				   "cannot use control groups (cgroup2): %s",
+				   strerror(-lab->hierarchy));
+	lab->machines = xcalloc((size_t)dev->config.machines, sizeof(*lab->machines));
+	for (unsigned i = 1; r >= 0 && i <= (unsigned)dev->config.machines; i++)
+		r = add_machine(lab, i, failure);
+	/* Where images are built: a deploy copies them to the other machines. */
+	dev->engine = xasprintf("%s/run/docker.sock", lab->machines[0].dir);
+	if (r >= 0)
+		r = open_network(lab, failure);
+	if (r < 0)
+		return r;
+	r = control_new(lab);
+	if (r < 0)
+		return failure_set(failure, FAILURE_FAILED, NULL, "cannot listen in %s: %s",
+				   dev->run, strerror(-r));
+	return 0;
+}
+
+void lab_free(struct lab *lab)
+{
+	if (!lab)
+		return;
+	control_free(lab);
+	uplink_free(lab->uplink);
+	ports_free(lab->ports);
+	for (size_t i = 0; i < lab->n_machines; i++)
+		lab_machine_clear(&lab->machines[i]);
+	free(lab->machines);
+	if (lab->hierarchy >= 0)
+		close(lab->hierarchy);
+	free(lab);
+}
+
+struct lab_machine *lab_find(const struct lab *lab, const char *name)
+{
+	for (size_t i = 0; i < lab->n_machines; i++)
+		if (streq(lab->machines[i].name, name) || streq(lab->machines[i].name + 1, name))
+			return &lab->machines[i];
+	return NULL;
+}
+
+/* --- what runs in a machine */
+
+static void push(char ***argv, const char *option, char *value)
+{
+	strv_push(argv, xstrdup(option));
+	strv_push(argv, value);
+}
+
+/* The options that this `dev` was given hold for each machine, but for those that follow them. */
+static char **command(const struct lab_machine *machine)
+{
+	const struct dev *dev = machine->lab->dev;
+	_cleanup_free_ char *address = ports_address(machine->lab->ports, machine->number);
+	char **argv = NULL;
+
+	strv_push(&argv, programs_self());
+	push(&argv, "dev", xstrdup("boot"));
+	push(&argv, machine->name, xasprintf("%s/run", machine->dir));
+	strv_push(&argv, programs_self());
+	strv_push(&argv, xstrdup("dev"));
+	push(&argv, "--wireguard", xstrdup("auto"));
+	push(&argv, "--gateway-http", xasprintf("%s:80", address));
+	push(&argv, "--gateway-address", xstrdup(address));
+	for (char **option = dev->options; option && *option; option++)
+		strv_push(&argv, xstrdup(*option));
+	push(&argv, "--dns-listen", xasprintf("%s:53", address));
+	push(&argv, "--machines", xstrdup("0"));
+	push(&argv, "--dir", xstrdup(machine->dir));
+	push(&argv, "--name", xstrdup(machine->name));
+	if (machine->token) {
+		push(&argv, "--join", xstrdup(machine->token));
+		push(&argv, "--operator",
+		     xasprintf("%s/etc/credentials/operator.conf", machine->lab->machines[0].dir));
+	}
+	push(&argv, "--inside", xasprintf("/proc/%d/fd/%d", (int)getpid(), machine->network));
+	return argv;
+}
+
+/* The first machine invites one that is no member yet. */
+static void add_invite(struct lab *lab, const struct lab_machine *machine)
+{
+	struct supervise_child child = {
+		.name = machine->invite,
+		.ready = SUPERVISE_EXIT,
+		.after = { lab->machines[0].name },
+		.output = xstrdup(machine->token),
+	};
+
+	strv_push(&child.argv, programs_self());
+	push(&child.argv, "--dir", xstrdup(lab->machines[0].dir));
+	push(&child.argv, "machine", xstrdup("invite"));
+	supervise_add(lab->dev->supervise, &child);
+}
+
+void lab_children(struct lab *lab)
+{
+	for (size_t i = 0; i < lab->n_machines; i++) {
+		struct lab_machine *machine = &lab->machines[i];
+		const struct supervise_child child = {
+			.name = machine->name,
+			.argv = command(machine),
+			.ready = SUPERVISE_NOTIFY,
+			.start_once = true,
+			.stop_usec = LAB_STOP_USEC,
+			.fork = lab_machine_fork,
+			.fork_data = machine,
+		};
+
+		supervise_add(lab->dev->supervise, &child);
+		if (machine->token && !dev_has_cluster(machine->dir))
+			add_invite(lab, machine);
+	}
+}
+
+void lab_stop(struct lab *lab)
+{
+	for (size_t i = 0; i < lab->n_machines; i++)
+		if (lab->machines[i].state == LAB_PAUSED)
+			lab_machine_pause(&lab->machines[i], false);
+}
+
+/* --- */
+
+int lab_write_context(const struct lab *lab)
+{
+	_cleanup_free_ char *from = xasprintf("%s/run/operator.conf", lab->machines[0].dir);
+	_cleanup_free_ char *to = xasprintf("%s/operator.conf", lab->dev->run), *text = NULL;
+	size_t size;
+	int r = file_read(from, 4096, &text, &size);
+
+	return r < 0 ? r : file_write_atomic(to, text, size, 0600);
+}
+
+void lab_show_ready(const struct lab *lab)
+{
+	const struct dev *dev = lab->dev;
+	const struct lab_machine *last = &lab->machines[lab->n_machines - 1];
+	_cleanup_free_ char *took = duration_human(boot_now_usec() - dev->begun_usec);
+	_cleanup_free_ char *ctl = streq(dev->dir, DEV_DIR)
+					   ? xstrdup("ployzctl")
+					   : xasprintf("ployzctl --dir %s", dev->dir);
+
+	printf("\nready in %s: %zu machine%s\n", took, lab->n_machines,
+	       lab->n_machines == 1 ? "" : "s");
+	for (size_t i = 0; i < lab->n_machines; i++) {
+		const struct lab_machine *machine = &lab->machines[i];
+		_cleanup_free_ char *address = ports_address(lab->ports, machine->number);
+
+		printf("  %-8s %-14s gateway http://%s, resolver %s, files %s\n", machine->name,
+		       address, address, address, machine->dir);
+	}
+	printf("  status   %s status\n", ctl);
+	printf("  image    DOCKER_HOST=unix://%s examples/image\n", dev->engine);
+	printf("  deploy   %s deploy -f examples/hello.yaml\n", ctl);
+	printf("  ask one  ployzctl --dir %s machine ls\n", last->dir);
+	printf("  cut      %s dev cut %s\n", ctl, last->name);
+	printf("  heal     %s dev heal\n", ctl);
+	printf("  off, on  %s dev kill %s\n", ctl, last->name);
+	printf("  end      ^C%s\n\n", dev->config.keep ? " (--keep: containers stay)" : "");
+	fflush(stdout);
+}

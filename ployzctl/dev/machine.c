@@ -1,0 +1,131 @@
+/* A machine of a lab: its namespaces, its power switch, its pause button. */
+#include "ployzctl/dev/lab.h"
+
+#include <fcntl.h>
+#include <linux/sched.h>
+#include <sched.h>
+#include <signal.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define CARD "eth0"
+
+/* --- the first process */
+
+/* The descriptor's number is in the machine's context: it stays the same. */
+static int note_network(const struct lab_machine *machine, const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC), r = 0;
+
+	if (fd < 0 || dup3(fd, machine->network, O_CLOEXEC) < 0)
+		r = -errno;
+	if (fd >= 0)
+		close(fd);
+	return r;
+}
+
+/* In the machine's new network namespace. */
+static int prepare(struct lab_machine *machine)
+{
+	int r = note_network(machine, "/proc/self/ns/net");
+
+	ports_close(machine->lab->ports, machine->number);
+	if (r >= 0)
+		r = ports_open(machine->lab->ports, machine->number, CARD);
+	if (r >= 0)
+		r = uplink_forward(true); /* as on each machine with containers */
+	if (machine->group >= 0)
+		close(machine->group);
+	machine->group = r < 0 ? -1 : cgroup_make(machine->lab->hierarchy, machine->group_name);
+	return r < 0 ? r : MIN2(machine->group, 0);
+}
+
+static pid_t clone_into(int group)
+{
+	struct clone_args arguments = {
+		.flags = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWIPC |
+			 CLONE_INTO_CGROUP,
+		.exit_signal = SIGCHLD,
+		.cgroup = (uint64_t)group,
+	};
+
+	return (pid_t)syscall(SYS_clone3, &arguments, sizeof(arguments));
+}
+
+pid_t lab_machine_fork(void *userdata)
+{
+	struct lab_machine *machine = userdata;
+	int here = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC), r;
+	pid_t pid = -1;
+
+	if (here < 0)
+		return -1;
+	r = unshare(CLONE_NEWNET) < 0 ? -errno : 0;
+	if (r >= 0) {
+		r = prepare(machine);
+		if (r >= 0)
+			pid = clone_into(machine->group);
+		if (pid == 0)
+			return 0;
+		if (r >= 0 && pid < 0)
+			r = -errno;
+		/* Everything else that this process does belongs there. */
+		if (setns(here, CLONE_NEWNET) < 0)
+			abort();
+	}
+	close(here);
+	if (r < 0) {
+		ports_close(machine->lab->ports, machine->number);
+		errno = -r;
+		return -1;
+	}
+	machine->state = LAB_ON;
+	return pid;
+}
+
+/* --- faults */
+
+void lab_machine_off(struct lab_machine *machine)
+{
+	/* First the network: the kernel resets the connections of a process that is killed. */
+	ports_close(machine->lab->ports, machine->number);
+	note_network(machine, "/dev/null");
+	machine->state = LAB_OFF;
+	supervise_off(machine->lab->dev->supervise, machine->name);
+}
+
+void lab_machine_start(struct lab_machine *machine)
+{
+	supervise_on(machine->lab->dev->supervise, machine->name);
+}
+
+int lab_machine_pause(struct lab_machine *machine, bool paused)
+{
+	int r = cgroup_freeze(machine->group, paused);
+
+	if (r < 0)
+		return r;
+	ports_lan(machine->lab->ports)->up[machine->number] = !paused;
+	machine->state = paused ? LAB_PAUSED : LAB_ON;
+	return 0;
+}
+
+void lab_machine_clear(struct lab_machine *machine)
+{
+	_cleanup_free_ char *run = xasprintf("%s/run", machine->dir);
+
+	dev_remove_tree(run); /* one that was turned off has left it */
+	if (machine->group >= 0) {
+		close(machine->group);
+		cgroup_remove(machine->lab->hierarchy, machine->group_name);
+	}
+	if (machine->network >= 0)
+		close(machine->network);
+	if (machine->token)
+		unlink(machine->token);
+	free(machine->token);
+	free(machine->name);
+	free(machine->invite);
+	free(machine->dir);
+	free(machine->group_name);
+}

@@ -1,0 +1,43 @@
+/* Servers: what ployz-reload@.path and ployz-restart@.path do on an installed system. A server is
+ * reloaded after a change of its configuration and restarted when meshd requests that. */
+#include <signal.h>
+#include <sys/inotify.h>
+
+#include "ployzctl/dev/dev.h"
+
+static const struct {
+	const char *file, *child;
+	int signal; /* after TERM the supervisor starts it again */
+} requests[] = {
+	{ "nats.conf", "bus", SIGHUP },
+	{ "store.conf", "store", SIGHUP },
+	{ "nats", "bus", SIGTERM },
+	{ "store", "store", SIGTERM },
+};
+
+static int on_file(_unused_ sd_event_source *source, const struct inotify_event *event,
+		   void *userdata)
+{
+	const struct dev *dev = userdata;
+
+	for (size_t i = 0; event->len && dev->supervise && i < ARRAY_SIZE(requests); i++)
+		if (streq(event->name, requests[i].file))
+			supervise_signal(dev->supervise, requests[i].child, requests[i].signal);
+	return 0;
+}
+
+int dev_servers_watch(struct dev *dev)
+{
+	_cleanup_free_ char *restart = xasprintf("%s/restart", dev->run);
+	_cleanup_free_ char *store = xasprintf("%s/store", dev->run);
+	const char *const directories[] = { dev->run, restart, store };
+	int r = directory_make(restart, 0755);
+
+	if (r >= 0)
+		r = directory_make(store, 0700);
+	/* Files are written beside their names and renamed. */
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(directories); i++)
+		r = sd_event_add_inotify(dev->loop, &dev->requests[i], directories[i], IN_MOVED_TO,
+					 on_file, dev);
+	return r;
+}

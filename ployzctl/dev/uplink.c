@@ -1,0 +1,105 @@
+/* The way out of a lab: machines reach other networks through this one, which translates their
+ * addresses. The kernel removes the rules when the lab has ended, also when it was killed. */
+#include <fcntl.h>
+#include <nftables/libnftables.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/lab.h"
+
+#define FORWARD "/proc/sys/net/ipv4/ip_forward"
+#define RULES                                               \
+	"table inet %s { flags owner; chain postrouting { " \
+	"type nat hook postrouting priority srcnat; "       \
+	"ip saddr %s/24 oifname != \"%s\" masquerade; }; }"
+
+struct uplink {
+	struct nft_ctx *nft; /* the table belongs to its socket */
+	int lock;	     /* shared by all labs for which forwarding was turned on; or -1 */
+};
+
+/* In the current network namespace. 0 or negative errno. */
+int uplink_forward(bool on)
+{
+	int fd = open(FORWARD, O_WRONLY | O_CLOEXEC), r;
+
+	if (fd < 0)
+		return -errno;
+	r = fd_write(fd, on ? "1" : "0", 1);
+	close(fd);
+	return r;
+}
+
+static bool is_forwarding(void)
+{
+	_cleanup_free_ char *text = NULL;
+
+	return file_read(FORWARD, 16, &text, NULL) == 0 && text[0] == '1';
+}
+
+/* The first lab turns forwarding on, the last one off; if it is on without any, it stays. */
+static int begin_forwarding(struct uplink *uplink)
+{
+	int lock = open(FORWARD, O_RDONLY | O_CLOEXEC);
+
+	if (lock < 0)
+		return -errno;
+	if (flock(lock, LOCK_EX | LOCK_NB) == 0 && is_forwarding()) {
+		close(lock);
+		return 0;
+	}
+	uplink->lock = lock;
+	return flock(lock, LOCK_SH) < 0 ? -errno : uplink_forward(true);
+}
+
+static void end_forwarding(const struct uplink *uplink)
+{
+	int r = 0;
+
+	if (uplink->lock < 0)
+		return;
+	if (flock(uplink->lock, LOCK_EX | LOCK_NB) == 0)
+		r = uplink_forward(false);
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot restore %s to 0", FORWARD);
+	close(uplink->lock);
+}
+
+/* The first line of what libnftables reports; the rest quotes the rules. */
+static int refuse(struct nft_ctx *nft, struct failure *failure)
+{
+	const char *text = nft_ctx_get_error_buffer(nft);
+
+	return failure_set(failure, FAILURE_FAILED, NULL,
+			   "cannot translate the addresses of the machines: %.*s",
+			   (int)strcspn(text, "\n"), text);
+}
+
+int uplink_new(const char *card, const char *address, struct uplink **ret, struct failure *failure)
+{
+	_cleanup_free_ char *rules = xasprintf(RULES, card, address, card);
+	struct uplink *uplink = xcalloc(1, sizeof(*uplink));
+	int r;
+
+	*ret = uplink;
+	uplink->lock = -1;
+	uplink->nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	if (!uplink->nft)
+		mem_exhausted();
+	nft_ctx_buffer_error(uplink->nft);
+	if (nft_run_cmd_from_buffer(uplink->nft, rules) != 0)
+		return refuse(uplink->nft, failure);
+	r = begin_forwarding(uplink);
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL,
+				   "cannot forward the packets of the machines: %s", strerror(-r))
+		     : 0;
+}
+
+void uplink_free(struct uplink *uplink)
+{
+	if (!uplink)
+		return;
+	end_forwarding(uplink);
+	nft_ctx_free(uplink->nft);
+	free(uplink);
+}

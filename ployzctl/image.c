@@ -1,0 +1,248 @@
+/* `ployzctl image push`: copies an image from a machine that has it to those that lack it. */
+#include "ployzctl/ployzctl.h"
+#include "ployzctl/pure.h"
+
+#define COPY_POLL_USEC 200000ull /* between two requests about one copy */
+#define PROGRESS_USEC (5 * 1000000ull)
+
+struct push_options {
+	char **to;
+};
+static const struct config_row rows[] = {
+	{ "to", CONFIG_STRV, offsetof(struct push_options, to), NULL, "MACHINE",
+	  "copy to this machine; may be given several times; without it, to all active ones", 0,
+	  0 },
+	CONFIG_END,
+};
+
+struct push {
+	struct ployzctl *ctl;
+	const struct push_options *options;
+	char *image;
+	struct agent_list list; /* the request for the ids of the image */
+	const struct snapshot *snapshot;
+	char **machines; /* that answered with an id, … */
+	char **digests;	 /* … which is here */
+	char *digest, *from;
+	struct copying *copies;
+	size_t left;
+	int code;
+};
+/* The copy to one machine. */
+struct copying {
+	struct push *push;
+	const char *machine;
+	struct timer *again;
+	uint64_t begun_usec, shown_usec;
+};
+
+static void end_one(struct push *push)
+{
+	if (--push->left == 0)
+		session_end(push->ctl, push->code);
+}
+
+static void show_json(const struct copying *c, const struct agent_prepared *answer)
+{
+	json_t *json = codec_encode(&agent_prepared_schema, answer);
+
+	json_object_set_new(json, "machine", json_string(c->machine));
+	session_json_value(json);
+}
+
+static void show_end(const struct copying *c, const struct agent_prepared *answer)
+{
+	_cleanup_free_ char *size = size_human((uint64_t)answer->done_bytes);
+	_cleanup_free_ char *took = duration_human(boot_now_usec() - c->begun_usec);
+
+	if (c->push->ctl->options.json)
+		show_json(c, answer);
+	else if (answer->total_bytes)
+		terminal_line(stdout, "machine %s: copied from machine %s, %s in %s", c->machine,
+			      c->push->from, size, took);
+	else
+		terminal_line(stdout, "machine %s: has it", c->machine);
+}
+
+static void show_progress(struct copying *c, const struct agent_prepared *answer)
+{
+	_cleanup_free_ char *done = size_human((uint64_t)answer->done_bytes);
+	_cleanup_free_ char *total = size_human((uint64_t)answer->total_bytes);
+
+	if (boot_now_usec() - c->shown_usec < PROGRESS_USEC)
+		return;
+	c->shown_usec = boot_now_usec();
+	terminal_line(stderr, "machine %s: %s of %s", c->machine, done, total);
+}
+
+static void on_copying(const struct failure *failure, void *object, void *userdata)
+{
+	const struct agent_prepared *answer = object;
+	struct copying *c = userdata;
+
+	if (failure || streq(answer->state, "failed")) {
+		c->push->code = session_refuse(
+			failure ? (enum failure_code)failure->code : FAILURE_NOT_READY,
+			failure && failure->hint ? failure->hint : "then repeat the command",
+			"cannot push image %s to machine %s: %s", c->push->image, c->machine,
+			failure		 ? failure->message
+			: answer->reason ? answer->reason
+					 : "no reason given");
+		end_one(c->push);
+	} else if (streq(answer->state, "ready")) {
+		show_end(c, answer);
+		end_one(c->push);
+	} else {
+		show_progress(c, answer);
+		timer_arm(c->again, COPY_POLL_USEC);
+	}
+}
+
+/* A repeated request continues the copy, and is answered with its progress. */
+static void ask(void *userdata)
+{
+	struct copying *c = userdata;
+	const struct image_copy request = {
+		.image = c->push->image,
+		.digest = c->push->digest,
+		.from = c->push->from,
+	};
+
+	bus_ask(c->push->ctl->bus, SUBJECT_IMAGE_COPY, c->machine, &request, REQUEST_USEC,
+		on_copying, c, NULL);
+}
+
+/* Machines that take part and are not the source; with --to, those alone. */
+static bool is_target(const struct push *push, const struct member *member)
+{
+	if (streq(member->id, push->from))
+		return false;
+	if (push->options->to)
+		return strv_contains(push->options->to, member->id) ||
+		       strv_contains(push->options->to, member->name);
+	return member->life_cycle == MACHINE_ACTIVE;
+}
+
+static void copy_all(struct push *push)
+{
+	const struct snapshot *snapshot = push->snapshot;
+
+	push->copies = xcalloc(snapshot->n_members + 1, sizeof(*push->copies));
+	for (size_t i = 0; i < snapshot->n_members; i++) {
+		struct copying *c = &push->copies[push->left];
+
+		if (snapshot->members[i]->life_cycle == MACHINE_REMOVED ||
+		    !is_target(push, snapshot->members[i]))
+			continue;
+		push->left++;
+		c->push = push;
+		c->machine = snapshot->members[i]->id;
+		c->begun_usec = c->shown_usec = boot_now_usec();
+		c->again = timer_new(push->ctl->loop, ask, c);
+		ask(c);
+	}
+	if (push->left)
+		return;
+	if (!push->ctl->options.json)
+		terminal_line(stdout, "machine %s has image %s, and is the only one", push->from,
+			      push->image);
+	session_end(push->ctl, EXIT_DONE);
+}
+
+/* The connected machine's image, if it has one: it was probably built there. */
+static void choose_source(struct push *push)
+{
+	size_t chosen = 0;
+
+	for (size_t i = 0; push->machines && push->machines[i]; i++)
+		if (streq(push->machines[i], push->ctl->machine))
+			chosen = i;
+	if (!push->machines) {
+		session_end(push->ctl,
+			    session_refuse(FAILURE_NOT_FOUND, "build or load it on one of them",
+					   "cannot push image %s: no machine has it", push->image));
+		return;
+	}
+	push->from = push->machines[chosen];
+	push->digest = push->digests[chosen];
+	copy_all(push);
+}
+
+static void on_listed(const char *machine, const struct failure *failure, void *answer,
+		      void *userdata)
+{
+	const struct agent_listed *listed = answer;
+	struct push *push = userdata;
+
+	if (!machine) {
+		choose_source(push);
+		return;
+	}
+	/* Whether it matters is known when an image is copied to it. */
+	if (failure || !listed->n_images || !listed->images[0].digest)
+		return;
+	strv_push(&push->machines, xstrdup(machine));
+	strv_push(&push->digests, xstrdup(listed->images[0].digest));
+}
+
+static bool is_member(const struct snapshot *snapshot, const char *machine)
+{
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		if (snapshot->members[i]->life_cycle != MACHINE_REMOVED &&
+		    (streq(snapshot->members[i]->id, machine) ||
+		     streq(snapshot->members[i]->name, machine)))
+			return true;
+	return false;
+}
+
+static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+{
+	struct push *push = userdata;
+	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+
+	push->snapshot = snapshot;
+	for (char **to = push->options->to; to && *to; to++)
+		if (!is_member(snapshot, *to)) {
+			session_end(push->ctl,
+				    session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+						   "cannot push image %s to machine %s: no machine "
+						   "has this name or id",
+						   push->image, *to));
+			return;
+		}
+	bus_scatter(push->ctl->bus, SUBJECT_AGENT_LIST, machines, &push->list, REQUEST_USEC,
+		    on_listed, push, NULL);
+}
+
+static int push_image(struct ployzctl *ctl, const struct push_options *options, char *image)
+{
+	char *images[] = { image, NULL };
+	struct push push = {
+		.ctl = ctl, .options = options, .image = image, .list.images = images
+	};
+	int code = session_open(ctl);
+
+	if (code)
+		return code;
+	snapshot_read(ctl, on_snapshot, &push);
+	code = session_run(ctl);
+	for (size_t i = 0; push.copies && push.copies[i].push; i++)
+		timer_free(push.copies[i].again);
+	free(push.copies);
+	strv_free(push.machines);
+	strv_free(push.digests);
+	return code;
+}
+
+int verb_image_push(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	struct push_options options;
+	int code =
+		arguments_take(ctl, "image push", rows, NULL, &options, argc, argv, 1, 1, &words);
+
+	if (!code)
+		code = push_image(ctl, &options, words[0]);
+	config_clear(rows, &options);
+	return MAX2(code, 0);
+}

@@ -1,0 +1,115 @@
+#!/bin/sh
+# What a join refuses: one sentence with the cause and the next step, the exit code for it, and a machine that is as it was.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+apart "$0"
+. tests/lib/meshd.sh
+. tests/lib/second.sh
+. tests/lib/join.sh
+
+first_begin
+machine_new 2
+conf=$work/2/ployz.conf
+cp "$conf" "$work/ployz.2"
+
+# refused WHAT CODE TOKEN REASON NEXT [OPTION…]
+refused() {
+	refused_what=$1 refused_code=$2 refused_token=$3 refused_reason=$4 refused_next=$5
+	shift 5
+	cp "$conf" "$work/before"
+	join 2 "$refused_token" "$@"
+	is "$code" "$refused_code" "$refused_what"
+	like "$err" "^meshd: [^;]*$refused_reason.*; .*$refused_next" '  the cause and the next step'
+	is "$(printf '%s\n' "$err" | wc -l)" 1 '  in one line'
+	is "$(left 2)" '' '  nothing is left'
+	is "$(cat "$conf")" "$(cat "$work/before")" '  the configuration is as it was'
+	cp "$work/ployz.2" "$conf"
+}
+
+# --- the token
+token=$(invite)
+short=${token%?????}
+case $token in
+*AAA) changed=${token%???}BBB ;;
+*) changed=${token%???}AAA ;;
+esac
+refused 'a token that is cut off' 2 "$short" 'cannot use the token: a part of it is missing or was changed' 'copy all of it'
+refused 'a changed one' 2 "$changed" 'a part of it is missing or was changed' 'copy all of it'
+refused 'another text' 2 'hello' 'it does not begin with ployz-' 'ployzctl machine invite'
+refused 'none' 2 '' 'it does not begin with ployz-' 'ployzctl machine invite'
+refused 'one of another version' 2 "ployz-2${token#ployz-1}" 'it is of another version' 'install the version'
+
+# --- this machine
+printf 'wireguard = none\n' >>"$conf"
+refused 'a machine without a mesh' 6 "$token" 'has no mesh' 'set .wireguard = auto.'
+printf 'nats-server = %s/nats/2.9.10/nats-server\n' "$BUILD" >>"$conf"
+refused 'an old nats-server' 6 "$token" '2\.9\.10' '2\.10'
+# hidden PATH: machine 2 cannot use it.
+hidden() {
+	at 2 mount --bind /dev/null "$1"
+}
+program=$(realpath "$(command -v wireguard-go)")
+hidden "$program"
+refused 'no WireGuard in the kernel, and no wireguard-go' 1 "$token" 'the kernel has no WireGuard, and cannot run wireguard-go' \
+	'modprobe wireguard.*install wireguard-go'
+at 2 umount "$program"
+hidden /dev/net/tun
+refused 'no TUN' 1 "$token" 'the kernel has no WireGuard, and cannot run wireguard-go: .*TUN' '/dev/net/tun'
+at 2 umount /dev/net/tun
+printf 'run = /proc/nowhere\n' >>"$conf"
+refused 'a directory that cannot be made' 6 "$token" 'cannot create /proc/nowhere/join' 'as root'
+mkdir -p "$work/2/lib/meshd"
+start "$work/lock" flock "$work/2/lib/meshd/lock" sleep 100
+lock_pid=$started
+within 5 sh -c '! flock -n "$1" true' sh "$work/2/lib/meshd/lock"
+join 2 "$token"
+exits 6 'a meshd that runs'
+like "$err" 'meshd runs on this machine; run .systemctl stop ployz.target' '  is named'
+end_pid "$lock_pid"
+rm -r "$work/2/lib"
+
+# --- the inviting machine
+ip link set port2 down
+refused 'an inviting machine that is cut off' 3 "$token" 'cannot reach the inviting machine at 10\.9\.0\.1:51820' 'UDP port is open'
+joining 2 "$token" >"$work/interrupted" 2>&1 &
+joining_pid=$!
+runs() {
+	pgrep -f 'wireguard-go -f ployz-join'
+}
+within 10 runs
+pkill -INT -f 'meshd --join'
+wait "$joining_pid"
+is $? 6 'an interrupted join'
+like "$(cat "$work/interrupted")" 'cannot join the cluster: interrupted; run the command again' '  reports it'
+is "$(left 2)" '' '  nothing is left'
+ip link set port2 up
+end_pid "$meshd_pid"
+refused 'a stopped meshd there' 3 "$token" 'its store or meshd does not' 'ployz-store and ployz-meshd run'
+sed -i 's/"boot":"[^"]*"/"boot":"another"/g' "$state/guests.json"
+meshd_start
+ended() {
+	grep -q '"ended":true' "$state/guests.json"
+}
+within 20 ended
+refused 'an expired token' 6 "$token" 'the invite has expired' 'ployzctl machine invite'
+
+# --- a join that is killed removes nothing; the next one does
+ip link set port2 down
+joining 2 "$token" >"$work/killed" 2>&1 &
+joining_pid=$!
+within 10 runs
+pkill -KILL -f 'meshd --join'
+wait "$joining_pid"
+none_runs() {
+	! runs
+}
+ok 'the programs of a killed join end' within 5 none_runs
+ip link set port2 up
+join 2 "$(invite)"
+exits 0 'the next join works' || diag "$err"
+is "$(find "$work/2" -name '*join*'; left 2 | grep ployz-join)" '' 'and leaves nothing of the killed one'
+done_testing

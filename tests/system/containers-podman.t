@@ -1,0 +1,7 @@
+#!/bin/sh
+# Containers of two machines on Podman: the test of them, with another engine and its firewall rules.
+command -v podman >/dev/null || {
+	echo '1..0 # SKIP podman is not installed'
+	exit
+}
+PAIR_ENGINE=podman exec sh tests/system/containers-apart.t

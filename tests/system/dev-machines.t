@@ -1,0 +1,245 @@
+#!/bin/sh
+# `ployzctl dev --machines 3`: three machines on this one, with an engine without containers. Their links are cut, lose and
+# delay packets; a machine is paused, turned off without warning, and started again. Nothing is left at the end.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+apart "$0"
+
+lab=$work/lab
+lab_start() {
+	start "$work/lab.log" ployzctl dev --machines 3 --dir "$lab" --engine engine
+	lab_pid=$started
+}
+says() { # says REGEX: a line of the lab
+	grep -Eq -e "$1" "$work/lab.log"
+}
+fault() {
+	ployzctl --dir "$lab" dev "$@"
+}
+address() { # address MACHINE: in the network between the machines
+	sed -n "s/^  $1  *\([0-9.]*\) .*/\1/p" "$work/lab.log"
+}
+overlay() { # overlay MACHINE: in the mesh; a machine that is off has one too
+	[ -s "$work/overlay-$1" ] || inside "$1" ip -6 -o addr show dev ployz-mesh scope global |
+		sed 's|.* inet6 \([^/ ]*\).*|\1|' >"$work/overlay-$1"
+	cat "$work/overlay-$1"
+}
+inside() { # inside MACHINE COMMAND…: in its network
+	inside_network=$(sed -n 's/^network = //p' "$lab/$1/run/operator.conf")
+	shift
+	nsenter --net="$inside_network" "$@"
+}
+pings() { # pings FROM TO: one answer within a second, over the mesh
+	inside "$1" busybox ping -c 1 -W 1 "$(overlay "$2")"
+}
+lost() { # lost FROM TO: it is asked, and nothing comes
+	pings "$@" >"$work/ping"
+	grep -q '0 packets received' "$work/ping"
+}
+# rtt_ms FROM TO: the shortest of three
+rtt_ms() {
+	inside "$1" busybox ping -c 3 -i 0.1 -W 2 "$(overlay "$2")" | sed -n 's|.*min/avg/max = \([0-9]*\)\..*|\1|p'
+}
+runs() { # runs MACHINE
+	pgrep -f "dev boot $1 $lab/"
+}
+off() {
+	! runs "$1"
+}
+# Other tests on this machine share the control groups and /dev/shm: only names that belong to this directory count.
+mark=ployz-dev-$(printf '%s' "$lab" | sha256sum | cut -c 1-8)
+things() {
+	ip -o link | cut -d : -f 2
+	ip route show table all
+	nft list ruleset
+	cut -d ' ' -f 5 /proc/self/mountinfo
+	find /run
+	find /dev/shm /sys/fs/cgroup -name "$mark*"
+	grep "$lab" /proc/net/unix
+	pgrep -fa "$lab"
+}
+left() {
+	things | sort >"$work/after"
+	comm -13 "$work/before" "$work/after"
+}
+nothing_left() {
+	[ -z "$(left)" ]
+}
+
+# Behind this machine is a network that knows no way to the machines. Its own resolver is on loopback, as systemd has it.
+start "$work/beyond.log" unshare --net sleep 1000
+beyond=$started
+within 5 sh -c "! [ /proc/self/ns/net -ef /proc/$beyond/ns/net ]"
+ip link add beyond0 type veth peer name eth0 netns "$beyond"
+ip addr add 10.77.0.1/24 dev beyond0
+ip link set beyond0 addrgenmode none
+ip link set beyond0 up
+nsenter -t "$beyond" -n sh -c 'ip addr add 10.77.0.2/24 dev eth0 && ip link set eth0 up'
+mkdir -p "$work/etc/up" "$work/etc/work" /run/systemd/resolve
+ln -s ../run/systemd/resolve/stub-resolv.conf "$work/etc/up/resolv.conf"
+mount -t overlay -o "lowerdir=/etc,upperdir=$work/etc/up,workdir=$work/etc/work" overlay /etc || bail 'no overlay on /etc'
+echo 'nameserver 127.0.0.53' >/run/systemd/resolve/stub-resolv.conf
+echo 'nameserver 10.77.0.2' >/run/systemd/resolve/resolv.conf
+# A new network namespace has the value of the machine's own.
+echo 0 >/proc/sys/net/ipv4/ip_forward
+things | sort >"$work/before"
+run ployzctl dev --machines 3 --dir /run/lab
+exits 1 'a directory that each machine has for itself is refused'
+like "$err" 'each machine has its own files there; give another directory' 'with the reason'
+run fault cut m1 m2
+exits 3 'without machines there is nothing to cut'
+like "$err" 'no `ployzctl dev --machines` runs there; start one' 'the message has the next step'
+
+# --- Three machines
+
+lab_start
+within 60 says '^ready in' || bail "the machines are not ready: $(tail -n 30 "$work/lab.log")"
+diag "$(grep '^ready in' "$work/lab.log")"
+for machine in m1 m2 m3; do
+	ok "$machine answers on its own" within 60 ployzctl --dir "$lab/$machine" status
+	ok 'and to this machine' busybox ping -c 1 -W 2 "$(address "$machine")"
+	is "$(curl -s -o /dev/null -w '%{http_code}' --max-time 5 "http://$(address "$machine")/")" 404 'so does its gateway'
+done
+ok 'the first one is that of the directory' within 60 ployzctl --dir "$lab" status
+run ployzctl --dir "$lab" --machine m2 machine ls
+like "$out" '^m2 ' 'another one is chosen by --machine'
+run ployzctl --dir "$lab/m3" machine ls
+is "$(printf '%s\n' "$out" | awk 'NR > 1 {print $1, $3}' | sort | tr '\n' ' ')" 'm1 active m2 active m3 active ' \
+	'they are one cluster'
+run ployzctl --dir "$lab/m3" machine label m1 rack=one
+exits 0 'in which the operator may give commands from each'
+ok 'the machines reach each other' within 15 pings m1 m2
+ok 'also those that have joined' within 15 pings m2 m3
+ok 'in both directions' within 15 pings m1 m3
+for line in status 'ask one' cut heal; do
+	ok "the command that is printed for '$line'" within 60 sh -c "$(sed -n "s/^  $line  *//p" "$work/lab.log")"
+done
+ok 'and networks beyond this one' inside m2 busybox ping -c 1 -W 2 10.77.0.2
+ok 'with its resolver' sh -c "tr '\0' ' ' </proc/\$(pgrep -of 'dev boot m1 $lab/')/root/etc/resolv.conf | grep 10.77.0.2"
+run ployzctl dev --machines 1 --dir "$lab"
+exits 1 'one lab in a directory'
+like "$err" 'another `ployzctl dev`, pid [0-9]* runs there' 'the message has its process'
+
+# --- Links
+
+fault cut m1 m2
+ok 'a cut link' lost m1 m2
+ok 'in the other direction too' lost m2 m1
+ok 'others are whole' pings m1 m3
+fault cut m3
+ok 'all links of a machine' lost m1 m3
+ok 'also that to this machine' lost m3 m2
+fault heal m3
+ok 'healed' within 5 pings m1 m3
+ok 'the other cut stays' lost m1 m2
+fault delay m1 m3 60ms
+ok 'a delay, once in each direction' test "$(rtt_ms m1 m3)" -ge 120
+ok 'of one link' test "$(rtt_ms m2 m3)" -lt 60
+fault loss m2 m3 100
+ok 'loss' lost m2 m3
+fault heal
+ok 'everything is healed' within 5 pings m1 m2
+ok 'also the loss' within 5 pings m2 m3
+ok 'and the delay' test "$(rtt_ms m1 m3)" -lt 60
+
+# --- A machine that is paused
+
+fault pause m2
+ok 'a paused machine does not answer' lost m1 m2
+ok 'its processes are stopped' grep -q 'frozen 1' "$(find /sys/fs/cgroup -name "$mark-m2")/cgroup.events"
+fault resume m2
+ok 'it continues' within 5 pings m1 m2
+ok 'with its daemons' within 60 ployzctl --dir "$lab/m2" lease ls
+fault pause m2
+fault heal m2
+ok 'so it does when it is healed' within 5 pings m1 m2
+
+# --- A power cut
+
+id=$(cat "$lab/m2/etc/credentials/machine")
+# A connection to the gateway: a process that ends closes it, a machine that is turned off says nothing.
+start "$work/connection" inside m1 perl -MIO::Socket::INET -e '
+	$| = 1;
+	my $s = IO::Socket::INET->new("$ARGV[0]:80") or die "$!\n";
+	print "connected\n";
+	my $n = sysread($s, my $byte, 1);
+	print defined $n ? "closed\n" : "reset: $!\n"' "$(address m2)"
+connection=$started
+within 5 grep -q connected "$work/connection"
+fault kill m2
+ok 'a machine without power does not answer' lost m1 m2
+run ployzctl --dir "$lab/m2" status
+exits 3 'nor to ployzctl'
+ok 'its processes are gone' within 5 off m2
+sleep 1
+is "$(cat "$work/connection")" connected 'connections to it are neither closed nor reset'
+end_pid "$connection"
+run fault pause m2
+exits 2 'it cannot be paused'
+like "$err" 'cannot run .dev pause m2.: m2 is off; run `ployzctl dev start m2`' 'the message has the next step'
+fault start m2
+ok 'it starts again' within 30 says 'm2 ready again'
+is "$(cat "$lab/m2/etc/credentials/machine")" "$id" 'as the same machine'
+ok 'and answers' within 5 pings m1 m2
+fault kill m3
+fault kill m3
+ok '`kill` twice is a restart' within 30 says 'm3 ready again'
+
+# --- What is refused
+
+while read -r code text arguments; do
+	# shellcheck disable=SC2086 # words
+	run fault $arguments
+	exits "$code" "refused: $arguments"
+	like "$err" "$(printf '%s' "$text" | tr _ ' ')" 'with the reason'
+done <<'END'
+2 there_is_no_machine_m4;_the_machines_are_m1_to_m3 cut m4
+2 m1_has_no_link_to_itself cut m1 m1
+2 '101'_is_not_a_percentage loss m1 101
+2 'soon'_is_not_a_duration delay m1 m2 soon
+2 m1_is_on start m1
+2 an_argument_is_missing kill
+2 too_many_arguments pause m1 m2
+END
+
+# --- The end
+
+fault pause m3
+end_pid "$lab_pid" 100
+like "$(tail -n 1 "$work/lab.log")" '^dev  *ended$' 'it ends in order' || diag "$(tail -n 40 "$work/lab.log")"
+is "$(cat /proc/sys/net/ipv4/ip_forward)" 0 'this machine forwards no packets any more'
+ok 'after the end nothing is left, although one was paused' within 10 nothing_left || diag "$(left)"
+ok 'nor sockets or passwords of the bus' sh -c "! find '$lab' -name '*.sock' -o -name nats.conf | grep ."
+
+lab_start
+ok 'the same machines again' within 60 says '^ready in'
+is "$(cat "$lab/m2/etc/credentials/machine")" "$id" 'with their identity'
+is "$(cat /proc/sys/net/ipv4/ip_forward)" 1 'which forwards packets for them'
+kill -KILL "$lab_pid"
+ok 'a lab that is killed takes its machines with it' within 10 off 'm[1-3]'
+echo 0 >/proc/sys/net/ipv4/ip_forward # this it leaves
+
+lab_start
+ok 'and starts again' within 60 says '^ready in'
+# The directory's name decides which network its machines get.
+network_of() {
+	printf '%s' "$1" | sha256sum | cut -c 63-64
+}
+second=$work/second
+while [ "$(network_of "$second")" = "$(network_of "$lab")" ]; do
+	second=${second}x
+done
+start "$work/second.log" ployzctl dev --machines 1 --dir "$second" --engine engine
+second_pid=$started
+ok 'a second lab beside it' within 60 grep -q '^ready in' "$work/second.log"
+end_pid "$lab_pid" 60
+ok 'needs nothing of the first' nsenter --net="$(sed -n 's/^network = //p' "$second/m1/run/operator.conf")" \
+	busybox ping -c 1 -W 2 10.77.0.2
+end_pid "$second_pid" 60
+is "$(cat /proc/sys/net/ipv4/ip_forward)" 0 'the last one turns forwarding off'
+ok 'nothing is left of either' within 10 nothing_left || diag "$(left)"
+done_testing

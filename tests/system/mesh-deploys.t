@@ -1,0 +1,148 @@
+#!/bin/sh
+# Machines of one cluster, on this one: machines join, a deploy over all of them, and at any phase of it a machine loses its
+# power, hangs or is cut off. After each case the cluster has to be whole: tests/lib/lab.sh, `whole`.
+#
+#   ONLY='FAULT/MACHINE/PHASE[/THROUGH] …'   only these
+#   FAULTS=whole   every fault at every phase; otherwise a selection
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+apart "$0"
+. tests/lib/cluster.sh
+. tests/lib/crash.sh
+. tests/lib/lab.sh
+
+FAULTS_OF='kill pause cut reboot'
+PHASES='lease head preview open list sweep plan lock claim prepare start manifest query commit confirm clean unlock release'
+
+export PLOYZ_FAILPOINT="$work/hold"
+mkdir "$PLOYZ_FAILPOINT"
+
+# --- a fault in the middle of a deploy
+
+# outcome_is_logged: the deploy has committed when it said so, and only then; `attach` reports the same.
+outcome_is_logged() {
+	read_head shop
+	committed=no
+	[ "$head_deploy" != "$mid" ] || committed=yes
+	case $outcome:$committed in
+	0:no | 7:no | [4568]:yes) wrong "committed: $committed, and it ended with $outcome" ;;
+	esac
+	outcome_agrees "$mid" "$committed"
+}
+
+# case_of FAULT MACHINE PHASE [THROUGH]: the deploy is led by the machine THROUGH.
+case_of() {
+	said='' through=${4:-$store}
+	manifest_next "$work/mid.yaml"
+	# shellcheck disable=SC2046
+	traffic $(others "$2")
+	: >"$PLOYZ_FAILPOINT/shop.$3"
+	: >"$work/mid.out"
+	on "$through" deploy -f "$work/mid.yaml" >"$work/mid.out" 2>&1 </dev/null &
+	hand=$!
+	end_later $hand
+	soon 2000 held "$3" "$work/mid.out" || wrong "the rollout does not reach $3: $(cat "$work/mid.out")"
+	mid=$(deploy_id "$work/mid.out")
+	case $1 in
+	reboot) fault kill "$2" && fault start "$2" ;;
+	*) fault "$1" "$2" ;;
+	esac
+	died=$(centiseconds)
+	rm -f "$PLOYZ_FAILPOINT/shop.$3"
+	wait "$hand"
+	outcome=$?
+	said="$said after $(seconds $(($(centiseconds) - died)))"
+	undo "$1" "$2"
+	within 30 all_answer || wrong "machines do not answer: $(cat "$work/answer")"
+	outcome_is_logged
+	next_deploy "$store"
+	becomes_whole
+	# A request that has reached a machine goes with it: one for each connection.
+	traffic_end 4
+	[ -z "${SHOW-}" ] || diag "$(cat "$work/mid.out" "$work/next.out")"
+	case_result "$1 $2 at $3, led by $through: that deploy $(outcome_text "$outcome")$said" "$work/mid.out"
+}
+engine_kept
+lab_start 4 --engine "$work/engine"
+diag "$(grep '^ready in' "$work/lab.log")"
+said=''
+next_deploy "$store"
+becomes_whole 30
+case_result "four machines and a deploy over them$said"
+
+# Without the store traffic continues, and what needs it says so.
+store_away() {
+	said=''
+	# shellcheck disable=SC2046 # a list of names
+	traffic $(others "$store")
+	fault "$1" "$store"
+	manifest_next "$work/mid.yaml"
+	away_since=$(centiseconds)
+	on m2 deploy -f "$work/mid.yaml" >"$work/mid.out" 2>&1 </dev/null
+	away_code=$?
+	said="; a deploy ends with $away_code after $(seconds $(($(centiseconds) - away_since)))"
+	case $away_code in
+	3 | 8) ;;
+	*) wrong 'the deploy does not fail for the lack of the store' ;;
+	esac
+	grep -Eq '^ployzctl: .*store' "$work/mid.out" || wrong "it does not name the store: $(cat "$work/mid.out")"
+	on m2 status >"$work/status" 2>&1
+	grep -q '^  store unreachable' "$work/status" || wrong "status does not say it: $(cat "$work/status")"
+	undo "$1" "$store"
+	next_deploy "$store"
+	becomes_whole
+	traffic_end 4
+	case_result "$1 $store, which has the store$said" "$work/mid.out"
+}
+
+# A machine that is away is one problem, on each of the others, and none after its return.
+named_alone() {
+	for member in $(others "$1"); do
+		problems_of "$member" >"$work/problems"
+		[ "$(grep -c '' "$work/problems")" -eq 1 ] && grep -q "^machine $1 does not answer: " "$work/problems" || return
+	done
+}
+status_names() {
+	said=''
+	# shellcheck disable=SC2046 # a list of names
+	traffic $(others "$2")
+	fault "$1" "$2"
+	within 20 named_alone "$2" || wrong "status says: $(cat "$work/problems")"
+	undo "$1" "$2"
+	becomes_whole
+	traffic_end 4
+	case_result "$1 $2: status names it, and only that$said"
+}
+
+matrix() {
+	matrix_machine=2
+	for phase in $PHASES; do
+		for matrix_fault in $FAULTS_OF; do
+			case_of "$matrix_fault" "m$matrix_machine" "$phase" "m$((matrix_machine % 4 + 1))"
+			matrix_machine=$((matrix_machine % 4 + 1))
+		done
+	done
+}
+
+if [ -n "${ONLY-}" ]; then
+	for one in $ONLY; do
+		# shellcheck disable=SC2046 # its parts
+		case_of $(echo "$one" | tr / ' ')
+	done
+else
+	status_names cut m3
+	store_away kill
+	if [ "${FAULTS-}" = whole ]; then
+		store_away pause
+		store_away cut
+		matrix
+	else
+		case_of reboot m2 prepare
+		case_of kill m3 commit m2
+	fi
+fi
+done_testing
