@@ -1,7 +1,7 @@
 # Ployz: one Makefile, no recursion. A program is its folder's *.c plus libployz.a; adding a file
 # needs no edit here.
 #
-#   make demo     install what is needed, build, and show three machines, of which one leaves and one loses its power
+#   make demo     install what is needed, build, and run three machines; one is then removed and one loses power
 #                 (KEEP=1 leaves it running, make demo-end ends it)
 #   make check    install what the tests need, build, run every test
 #                 (make check-quick: those without containers)
@@ -90,7 +90,7 @@ $(BUILD)/%.o: %.c
 $(BUILD)/libployz.a: $(LIB_OBJECTS)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
-# A program's directory, with those below it.
+# The objects of a program's directory and its subdirectories.
 objects = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
 
 $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
@@ -117,7 +117,7 @@ $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call room_objects,$$(call room,$$*)) $(B
 
 # tests/lib/surroundings.h defines what stands around a daemon in the place of the library's.
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -lE "tests/(lib/surroundings|fuzz/fake/loop)\.h" tests/*.c)): LDFLAGS += -Wl,--allow-multiple-definition
-# This one plays engines and the bus itself, and lets the daemon's time run faster.
+# This test fakes the engines and the bus, and shortens the daemon's timers.
 $(BUILD)/tests/agentd-copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
 
 $(BUILD)/tool/%: $(BUILD)/tests/tool/%.o $(BUILD)/libployz.a
@@ -237,7 +237,7 @@ check-machines:
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
 
-# The machines of `ployzctl dev --machines`: joins, and deploys during which one of them goes away; the last line is the
+# The machines of `ployzctl dev --machines`: joins, and deploys during which one of them fails; the last line is the
 # count. The short form has a selection of the cases.
 MESH_TESTS := $(wildcard tests/system/mesh-*.t)
 check-mesh: setup-check

@@ -51,7 +51,7 @@
 		    */
 /* The engine changes its rules one by one: they are read after the last one. */
 #define FILTER_FORWARD_USEC 100000ull
-/* Of a mesh whose device does not exist yet, bytes: what meshd gives it over Ethernet. */
+/* MTU in bytes until the mesh device exists: the value that meshd sets over Ethernet. */
 #define MESH_MTU_DEFAULT 1420
 /* Each client's stream has a connection to the engine for each instance: without these limits one
  * client takes the descriptors that the probes of all instances need. */
@@ -62,10 +62,9 @@
 #define LOGS_PARTS 5		  /* output takes at most one part in so many of agentd's time */
 #define PULL_EVENT_USEC 200000ull /* progress of a pull: five times a second at most */
 /* Images that are copied between machines. */
-#define COPY_USEC (60 * 60 * 1000000ull) /* one image */
-#define COPY_IDLE_USEC (20 * 1000000ull) /* without a byte: the connection is broken */
-#define COPY_PATIENCE_USEC \
-	(60 * 1000000ull) /* without a byte over all connections: the copy has failed */
+#define COPY_USEC (60 * 60 * 1000000ull)      /* one image */
+#define COPY_IDLE_USEC (20 * 1000000ull)      /* without a byte: the connection is broken */
+#define COPY_PATIENCE_USEC (60 * 1000000ull)  /* the copy fails after this long without data */
 #define COPY_LIES_MAX 5			      /* contents that differ from their digest */
 #define COPY_AGAIN_USEC 200000ull	      /* until an export is asked for again … */
 #define COPY_RETRY_USEC 1000000ull	      /* … and after a broken connection */
@@ -77,8 +76,8 @@
 #define COPY_CONNECTIONS_MAX 256
 #define COPY_CONFIG_MAX (1024 * 1024) /* bytes of an image's configuration */
 #define COPY_LAYERS_MAX 1000
-#define COPY_IMAGES_MAX 500	       /* whose layers are compared */
-#define COPY_DISK_BYTES (512ull << 20) /* that stay free */
+#define COPY_IMAGES_MAX 500	       /* local images searched for layers */
+#define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
 #define REASON_LINES 5		       /* last lines of output that explain a failure */
 #define REASON_MAX 600
 
@@ -167,7 +166,7 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 		   http_body_fn on_body, http_done_fn done, void *userdata,
 		   struct engine_request **ret);
 void engine_resume(struct engine_request *request);
-/* POST of a file's first `size` bytes, an archive; `file` stays the caller's, and open. */
+/* POSTs the first `size` bytes of a tar archive. The caller owns `file` and keeps it open. */
 void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
 		   engine_fn fn, void *userdata, struct engine_request **ret);
 /* Reports a missing answer: the engine counts as unreachable until it answers again. */
@@ -536,8 +535,7 @@ void images_free(struct images *images);
 void images_prepare(struct images *images, const struct agent_prepare *order,
 		    struct agent_prepared *ret);
 void images_forget(struct images *images, const char *ns);
-/* The same for an operator: copies the image from the machine that the request names, unless it is
- * there. */
+/* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
 /* The image's NAME@DIGEST in a registry, of the repository that `name` has if there is one (pure);
  * owned by the caller; NULL: there is none. `image`: as the engine describes it. */
@@ -579,8 +577,8 @@ void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
 uint64_t tar_padded(uint64_t size);
 
 /* layers.c (pure): the layers of an image, and the archive of those that an engine lacks */
-/* The digests (sha256:…) of an image's layers from the lowest one, in its configuration, which has
- * to have the digest `id`; owned by the caller. NULL with *ret_why, a literal. */
+/* Returns the layer digests in an image configuration, lowest first; owned by the caller. The
+ * configuration must have the digest `id`. On failure, returns NULL and a literal in *ret_why. */
 char **layers_read(const char *id, const char *config, size_t size, const char **ret_why);
 /* How many of the lowest layers both images have. */
 size_t layers_common(char *const *a, char *const *b);
@@ -600,8 +598,8 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 
 /* image-copy.c: copies an image from another machine: the layers that this one lacks */
 struct copy;
-/* `progress` is called when bytes have arrived, `done` once, with the reason or NULL: the engine
- * has the image, without a name. Neither before this has returned. */
+/* `progress` is called when data arrives. `done` is called once, with an error, or with NULL when
+ * the engine has loaded the image, untagged. Neither is called before this function returns. */
 struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
 		      void (*done)(const char *error, void *userdata), void *userdata);
 void copy_free(struct copy *copy);
@@ -675,8 +673,8 @@ enum network_verdict {
 	NETWORK_USABLE, /* containers can start, but connections to other machines may fail */
 	NETWORK_WRONG,
 };
-/* Compares it with an inspection of the existing one. `ret_difference` is owned by the caller;
- * NULL: there is none. */
+/* Compares the plan with an inspection of the existing one. `ret_difference` is owned by the
+ * caller; NULL: there is none. */
 enum network_verdict network_compare(const struct network_plan *plan, const json_t *seen,
 				     char **ret_difference);
 
@@ -686,7 +684,7 @@ struct network {
 	bool ready;
 	char *subnet;		      /* from the member record; NULL: none yet */
 	char *address;		      /* of the bridge */
-	char *overlay;		      /* this machine's in the mesh, or NULL */
+	char *overlay;		      /* this machine's overlay address, or NULL */
 	unsigned last;		      /* byte of the container's address that was given last */
 	char *error;		      /* why it is not ready */
 	struct stream_follow *follow; /* of the member record and all policies */

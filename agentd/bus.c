@@ -518,8 +518,8 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_IMAGE_OFFER] = { image_offer, NEEDS_NOTHING, NULL },
 };
 
-/* Progress goes to the machine that has asked for it. After a restart of this agentd it stays here
- * until the request is repeated. */
+/* Progress is sent to the requesting machine. After an agentd restart it is published locally until
+ * the request is repeated. */
 static void note_reader(struct agentd *agentd, const char *id, const struct bus_call *call)
 {
 	_cleanup_free_ char *machine = id ? bus_call_machine(call) : NULL;

@@ -1,10 +1,10 @@
-/* Filter forward: has the engine's own packet filter accept packets between the containers' bridge
- * and the mesh.
+/* Filter forward: makes the engine's firewall accept packets between the containers' bridge and the
+ * mesh.
  *
- * Docker drops all forwarded packets that it does not know. No other table can overrule this, so
- * that two rules go where Docker has a place for those of others: the chain DOCKER-USER of
- * iptables' table `filter`. Without it, they go to the chain FORWARD, which other programs close.
- * Who may connect to whom was decided before, in the tables of filter-rules.c. */
+ * Docker drops forwarded packets that match none of its rules, and no other table can override a
+ * drop. Two accept rules therefore go into DOCKER-USER, the chain of iptables' table `filter` that
+ * Docker reserves for user rules. Without that chain they go into FORWARD, whose policy may be
+ * DROP. The tables of filter-rules.c have already enforced isolation at that point. */
 #include "agentd/agentd.h"
 
 #include <nftables/libnftables.h>
@@ -20,7 +20,7 @@ bool forward_is_chain(const char *name)
 
 /* --- pure: commands for nft, from the chain as nft lists it */
 
-/* The comment tells our rules from those of others, also of another agentd. */
+/* The comment distinguishes these rules from those of other programs, including another agentd. */
 static char *comment_of(const char *from, const char *to)
 {
 	return xasprintf("ployz: %s to %s", from, to);
@@ -122,7 +122,7 @@ int forward_set(const char *bridge, const char *mesh, bool permit)
 		if (!list)
 			continue;
 		r = change(nft, chains[i], list, bridge, mesh, permit);
-		/* Those of an earlier time are removed from both. */
+		/* Rules are added to the first chain that exists, but removed from both. */
 		if (permit)
 			break;
 	}

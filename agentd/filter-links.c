@@ -117,9 +117,9 @@ static void read_mac(struct filter_links *links, const struct link_message *link
 	netlink_ask(links->requests, header, on_peer, mac);
 }
 
-/* The machine forwards the packets of these two links, whatever it does with those of others:
- * packets between namespaces go through the machine, even on the same bridge. A bridge whose MAC
- * address was never set would take another one with each port. */
+/* Enables forwarding on the bridge or the mesh device, regardless of the global setting: packets
+ * between namespaces are routed, even on the same bridge. Also pins the MAC address, which a bridge
+ * would otherwise change as ports are added. */
 static void configure(struct filter_links *links, const struct link_message *link)
 {
 	char buffer[512];

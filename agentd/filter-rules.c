@@ -349,13 +349,14 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 /* Connections that are older than the tables: the kernel may take the next packet of either side
  * for their first. Without a SYN nobody opens a connection. */
 #define CONTINUES "ct state established,related accept\n\t\ttcp flags & (syn | ack) != syn accept"
-/* What a machine itself sends has the first address of its network, and passes. */
+/* A machine's own packets have the first address of its subnet as their source, and are
+ * accepted. */
 #define FROM_MACHINE "ip saddr & 0.0.0.255 == 0.0.0.1"
 #define FROM_CONTAINER "ip saddr & 0.0.0.255 != 0.0.0.1"
 
-/* The engine hides containers behind the machine's address, whatever the network's options are. The
- * first translation of a connection counts, and this one keeps the address: other machines know
- * containers by it, and WireGuard accepts no other. */
+/* The engine masquerades containers regardless of the network's options. Only the first NAT rule
+ * that matches a connection applies, and this one preserves the source address: other machines
+ * identify containers by it, and WireGuard accepts only addresses in this subnet. */
 static void put_addresses_kept(const struct filter_model *model, const char *network,
 			       struct strbuf *rules)
 {
@@ -368,19 +369,20 @@ static void put_addresses_kept(const struct filter_model *model, const char *net
 			      model->mesh, network);
 }
 
-/* What other machines themselves may connect to, by IPv4 and IPv6. From 32768 on are the ports on
- * which daemons of ours listen for one transfer: the kernel chooses them. */
+/* The ports that other machines may connect to, over IPv4 and IPv6. Image transfers listen on
+ * ephemeral ports, 32768 and above. */
 static void put_machines(const struct filter_model *model, struct strbuf *rules)
 {
 	put_open_ports(model, rules);
-	strbuf_puts(rules, "\tchain other-machine {\n"
-			   "\t\t" CONTINUES "\n"
-			   "\t\tmeta l4proto { 1, 58 } accept\n" /* ICMP, ICMPv6: nft has no names here */
-			   "\t\tmeta l4proto . th dport @ports accept\n"
-			   "\t\tmeta l4proto . th dport @open-ports accept\n"
-			   "\t\ttcp dport { " STORE_PORT_TEXT ", 32768-65535 } accept\n"
-			   "\t\tgoto refuse-machine\n"
-			   "\t}\n");
+	strbuf_puts(rules,
+		    "\tchain other-machine {\n"
+		    "\t\t" CONTINUES "\n"
+		    "\t\tmeta l4proto { 1, 58 } accept\n" /* ICMP, ICMPv6: nft has no names here */
+		    "\t\tmeta l4proto . th dport @ports accept\n"
+		    "\t\tmeta l4proto . th dport @open-ports accept\n"
+		    "\t\ttcp dport { " STORE_PORT_TEXT ", 32768-65535 } accept\n"
+		    "\t\tgoto refuse-machine\n"
+		    "\t}\n");
 }
 
 static void put_inet(const struct filter_model *model, const char *network, struct strbuf *rules)
@@ -432,7 +434,7 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\toifname \"%s\" goto connection\n"
 		      "\t\tiifname \"%s\" ct state new ip daddr " METADATA " goto refuse-machine\n",
 		      model->bridge, network, model->address, model->bridge, model->bridge);
-	/* No machine is a way into the network of another one. */
+	/* Packets from the mesh are forwarded only to containers. */
 	if (model->mesh)
 		strbuf_printf(rules, "\t\tiifname \"%s\" goto refuse-machine\n", model->mesh);
 	strbuf_puts(rules, "\t}\n");
@@ -447,20 +449,21 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\tip daddr %s goto refuse-source\n"
 		      "\t}\n",
 		      model->pool, network);
-	strbuf_printf(rules,
-		      "\tchain container {\n"
-		      "\t\t" CONTINUES "\n"
-		      "\t\ticmp type echo-request accept\n"
-		      "\t\tmeta l4proto . th dport @ports accept\n"
-		      "\t\tip saddr . meta l4proto . th dport @published accept\n"
-		      "\t\tip saddr . ip daddr . meta l4proto . th dport @published-at accept\n"
-		      "\t\tgoto refuse-machine\n"
-		      "\t}\n"
-		      "\tchain input {\n"
-		      "\t\ttype filter hook input priority -5; policy accept;\n"
-		      "\t\tiifname %s " FROM_CONTAINER " goto container\n"
-		      "\t\tiifname != %s iifname != \"lo\" ip saddr %s udp dport 53 goto question\n",
-		      links, links, model->pool);
+	strbuf_printf(
+		rules,
+		"\tchain container {\n"
+		"\t\t" CONTINUES "\n"
+		"\t\ticmp type echo-request accept\n"
+		"\t\tmeta l4proto . th dport @ports accept\n"
+		"\t\tip saddr . meta l4proto . th dport @published accept\n"
+		"\t\tip saddr . ip daddr . meta l4proto . th dport @published-at accept\n"
+		"\t\tgoto refuse-machine\n"
+		"\t}\n"
+		"\tchain input {\n"
+		"\t\ttype filter hook input priority -5; policy accept;\n"
+		"\t\tiifname %s " FROM_CONTAINER " goto container\n"
+		"\t\tiifname != %s iifname != \"lo\" ip saddr %s udp dport 53 goto question\n",
+		links, links, model->pool);
 	if (model->mesh)
 		strbuf_printf(rules, "\t\tiifname \"%s\" goto other-machine\n", model->mesh);
 	strbuf_puts(rules, "\t}\n");

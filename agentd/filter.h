@@ -112,7 +112,7 @@ void filter_links_each(const struct filter_links *links,
 		       void (*fn)(int index, const char *mac, void *userdata), void *userdata);
 /* The bridge's MAC address, which stays the same; borrowed. NULL: there is no bridge. */
 const char *filter_links_bridge(const struct filter_links *links);
-/* Of the device of the mesh when it was last there, bytes; 0: not known. */
+/* The last known MTU of the mesh device, in bytes; 0: unknown. */
 int filter_links_mtu(const struct filter_links *links);
 
 /* filter-forward.c: the engine's own packet filter */
@@ -122,8 +122,8 @@ bool forward_is_chain(const char *name);
  * JSON. Owned by the caller; NULL: nothing has to change. */
 char *forward_commands(const json_t *list, const char *chain, const char *bridge, const char *mesh,
 		       bool permit);
-/* Has it accept packets between both links, or not any more. 0, also if there is no such filter, or
- * a negative errno after logging why. */
+/* Adds or removes the rules that accept packets between the two links. Returns 0, even if neither
+ * chain exists, or a negative errno after logging the reason. */
 int forward_set(const char *bridge, const char *mesh, bool permit);
 
 /* filter-events.c: messages of the kernel's packet filter */
@@ -151,7 +151,7 @@ void filter_free(struct filter *filter);
 void filter_start(struct filter *filter);
 /* A container, its address or the network has changed. `filter` may be NULL, also below. */
 void filter_touch(struct filter *filter);
-/* The engine's firewall may lack our rules: it has started. */
+/* Schedules a check of the forwarding rules, for example after the engine has started. */
 void filter_check_engine(struct filter *filter);
 /* Brings the tables up to date. False: no container may start yet; agentd_take_up is called when it
  * may. */

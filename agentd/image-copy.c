@@ -1,6 +1,6 @@
-/* Copy: an image from another machine. The layers that the engine lacks arrive over a connection
- * of their own, each is compared with its digest, and the engine gets them as one archive. After a
- * broken connection the copy continues where it was. */
+/* Copy: fetches an image from another machine. The missing layers arrive over a dedicated
+ * connection, are verified against their digests, and are loaded as one archive. The copy resumes
+ * after a broken connection. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -49,7 +49,7 @@ struct copy {
 	struct strbuf config;
 	char **layers;
 	size_t have; /* lowest layers that the engine has */
-	bool whole;  /* it turned out not to have them */
+	bool whole;  /* a partial load failed: copy all layers */
 	struct content *contents;
 	size_t n_contents, at;
 	int archive; /* -1: none yet */
@@ -182,7 +182,7 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 	if (!error) {
 		finish(copy, NULL);
 	} else if (copy->have && !copy->whole) {
-		/* An image that had them was removed meanwhile. */
+		/* The local image with the shared layers may have been removed in the meantime. */
 		log_info("the container engine does not load image %s: %s; copying all of its "
 			 "layers",
 			 copy->id, error);
@@ -215,7 +215,7 @@ static int write_member(struct copy *copy, const char *name, const char *text, s
 
 	tar_header(name, size, header);
 	copy->archive_size += (off_t)(TAR_BLOCK + tar_padded(size));
-	/* Padding is what is never written. */
+	/* Padding is not written: holes in the file read as zeros. */
 	if (pwrite(copy->archive, header, TAR_BLOCK, at) != TAR_BLOCK ||
 	    (text && pwrite(copy->archive, text, size, at + TAR_BLOCK) != (ssize_t)size))
 		return errno ? -errno : -EIO;
@@ -281,7 +281,7 @@ static int write_archive(struct copy *copy)
 	return r;
 }
 
-/* Without a name: it goes with the process. */
+/* The file has no name, so the kernel deletes it when the process exits. */
 static int open_archive(struct copy *copy)
 {
 	copy->archive =
@@ -340,8 +340,7 @@ static int take_config(struct copy *copy)
 	return plan_layers(copy);
 }
 
-/* What the other machine has sent has to be what its digest says; otherwise it is received again.
- */
+/* Verifies the received content against its digest. After a mismatch it is fetched again. */
 static bool is_genuine(struct copy *copy, struct content *content)
 {
 	unsigned char hash[crypto_hash_sha256_BYTES];
@@ -394,7 +393,7 @@ static int store(struct copy *copy, struct content *content, const char *data, s
 	return 0;
 }
 
-/* False: the copy has ended, or the connection is broken, or has nothing now. */
+/* False: the copy has ended, the connection is broken, or no data is available yet. */
 static bool receive(struct copy *copy)
 {
 	static char data[RECEIVE_BYTES];
@@ -454,7 +453,7 @@ static void on_idle(void *userdata)
 	broken(userdata, "it has sent nothing for 20 s");
 }
 
-/* The other machine names the address: it is one of the mesh, or without a mesh on loopback. */
+/* The peer supplies the address: accept only fd00::/8, or loopback if there is no mesh. */
 static bool may_connect(const struct copy *copy, const struct address *address)
 {
 	const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)&address->socket;

@@ -23,7 +23,7 @@
 #define SEND_BYTES (256u * 1024) /* in one turn of the loop */
 #define LINE_BYTES 128		 /* a digest, an offset */
 #define TOKEN_BYTES 16
-#define DISK_CHECK_BYTES (16u << 20) /* written between two looks at the free space */
+#define DISK_CHECK_BYTES (16u << 20) /* written between two checks of free space */
 #define TIDY_USEC (5 * 1000000ull)
 #define PART "part"
 
@@ -259,7 +259,7 @@ static void permit_free(void *p)
 	free(permit);
 }
 
-/* It is good for one connection. */
+/* A token is valid for one connection. */
 static bool take_token(struct connection *c, const char *text)
 {
 	struct permit *permit = map_remove(&c->exports->tokens, text);
@@ -453,7 +453,7 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 	const char *host = exports->agentd->network.overlay;
 	int r;
 
-	/* One that has failed is reported once, and tried again with the next request. */
+	/* A failed export is reported once and retried on the next request. */
 	if (!e) {
 		e = export_new(exports, id);
 		map_put(&exports->all, id, e);
@@ -516,7 +516,7 @@ static void on_tidy(void *userdata)
 		stop_listening(exports);
 }
 
-/* What an earlier process has left. */
+/* Removes exports left by an earlier process. */
 static void remove_old(const char *directory)
 {
 	DIR *entries = opendir(directory);

@@ -11,7 +11,7 @@ struct image_job {
 	char *ns, *deploy; /* NULL: an operator has asked for it */
 	char *image;
 	int pull;
-	char *wanted;	/* id that the name has to mean, or NULL */
+	char *wanted;	/* required image id, or NULL */
 	char *registry; /* the same as NAME@DIGEST, or NULL */
 	char *from;	/* machine that has it, or NULL */
 	char *state;	/* pulling, ready, failed */
@@ -504,7 +504,7 @@ void images_copy(struct images *images, const struct image_copy *order, struct a
 		start(job);
 	}
 	answer_job(job, ret);
-	/* A request after the end begins again, and finds the image. */
+	/* A later request starts a new job. */
 	if (!streq(job->state, "pulling")) {
 		map_remove(&images->jobs, key);
 		job_free(job);

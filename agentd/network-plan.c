@@ -1,4 +1,4 @@
-/* Network plan (pure): the containers' network as this machine needs it, and how the engine's one
+/* Network plan (pure): the containers' network as this machine needs it, and how the existing one
  * differs from it. */
 #include "agentd/agentd.h"
 
@@ -12,7 +12,7 @@
 #define OPTION_TRUSTED OPTION "bridge.trusted_host_interfaces"
 #define PODMAN_MTU "mtu"
 
-/* What a network without the option has. */
+/* The value that applies when a network does not set the option. */
 static const struct {
 	const char *key, *value;
 } initial[] = {
@@ -33,9 +33,9 @@ static void set_mtu(const struct network_plan *plan, json_t *options)
 		set_option(options, plan->podman ? PODMAN_MTU : OPTION_MTU, mtu);
 }
 
-/* Docker 28 and newer drop packets that other links bring to a container's address. Since 28.2 a
- * network has a list of links that may; before, only a mode without this protection admits them.
- * The mode `routed` admits them too, but publishes no ports on the machine. */
+/* Docker 28 and newer drop packets for a container that arrive on other interfaces. Since 28.2 a
+ * network can list trusted interfaces; earlier versions need the mode `nat-unprotected`. The mode
+ * `routed` also accepts such packets, but publishes no ports on the machine. */
 static void set_trusted(const struct network_plan *plan, json_t *options)
 {
 	unsigned major = 0, minor = 0;

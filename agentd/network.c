@@ -152,8 +152,7 @@ static void create(struct network *network)
 
 /* --- a network that differs from what is wanted */
 
-/* It stays as it is, and is checked again: containers start if their addresses are the right ones.
- */
+/* Keeps the network and checks it again later. Containers can start if subnet and bridge match. */
 static void keep(struct network *network, const char *reason, const char *hint)
 {
 	const char *name = network->agentd->config->network;
@@ -190,7 +189,7 @@ static void on_deleted(const struct engine_answer *answer, void *userdata)
 	create(network);
 }
 
-/* Containers that do not run use it too: they could not start without it. */
+/* Stopped containers count as users: they cannot start without the network. */
 static void on_users(const struct engine_answer *answer, void *userdata)
 {
 	struct network *network = userdata;
@@ -210,8 +209,8 @@ static void on_users(const struct engine_answer *answer, void *userdata)
 			   &network->request);
 }
 
-/* A network that agentd has created is replaced while no container uses it. Until then, none is
- * created. */
+/* Replaces a network that agentd created, if no container uses it. No container is created during
+ * the check and the replacement. */
 static void replace(struct network *network, const json_t *seen)
 {
 	const char *name = network->agentd->config->network;

@@ -117,7 +117,7 @@ struct dnsd {
 	struct bus *bus;	       /* borrowed; NULL before dnsd_connect */
 	const char *machine;	       /* this machine's id; borrowed */
 	struct projection *projection; /* NULL before dnsd_connect */
-	struct observer *observer;     /* machines that this one does not reach; NULL as well */
+	struct observer *observer;     /* unreachable machines; NULL before dnsd_connect */
 	uint64_t started;	       /* CLOCK_REALTIME */
 	struct zone *zone;	       /* what the projection delivered */
 	struct view *view;	       /* the entries in effect, which `zone` was built from */
@@ -190,8 +190,8 @@ struct zone_slot {
 	bool running;	  /* has an address and is starting, unready or ready */
 	int observed;	  /* enum observed_state of its machine */
 };
-/* Those slots of a service that are ready, or that run. Of them only those whose machines are the
- * nearest are in answers: if no machine is reachable, all of them. */
+/* The ready or the running slots of a service. Answers contain only those whose machines have the
+ * best observed state; if no machine is reachable, they contain all slots of the set. */
 struct zone_set {
 	size_t count;
 	int nearest; /* enum observed_state */
@@ -284,8 +284,7 @@ void zone_observe(struct zone *zone, const struct observation *observation);
 int zone_restore(struct zone *zone, const char *subject, const char *data, size_t size);
 /* Why the last entry of a subject could not be decoded, or NULL; borrowed. */
 const char *zone_error(const struct zone *zone, const char *subject);
-/* The same of any item of a namespace (NULL: of any item), facts of machines that are not members
- * aside. */
+/* The same for any item of a namespace (NULL: of all namespaces), except facts of non-members. */
 const char *zone_held(const struct zone *zone, const char *ns);
 /* Borrowed until the next zone_settle; NULL: there is none. */
 const struct zone_namespace *zone_find(const struct zone *zone, const char *ns);

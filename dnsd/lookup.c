@@ -262,7 +262,7 @@ bool lookup_has(const struct lookup *lookup, const struct zone_slot *slot)
 {
 	if (!(lookup->set == LOOKUP_RUNNING ? slot->running : slot->ready))
 		return false;
-	/* There is no other one with this name. */
+	/* The name of a single slot resolves even if its machine is unreachable. */
 	return lookup->verdict == LOOKUP_SLOT || slot->observed == set_of(lookup)->nearest;
 }
 

@@ -1,8 +1,8 @@
 /* Confirmation: every gateway and resolver that may send traffic has applied the store up to a
  * watermark. A daemon that is down may have a proxy that still sends traffic to an instance that
- * would be removed, so nothing is removed until every daemon has answered. Only those on a machine
- * that neither the holder nor the machines of these instances reach are omitted: they have left out
- * these machines' addresses, and use them again only with a view that is as new as the store. */
+ * would be removed, so nothing is removed until every daemon has answered. The exception is a
+ * machine that neither the holder nor the machines of these instances can reach: its daemons have
+ * stopped using the instances, and compare their view with the store when it returns. */
 #include "leased/rollout.h"
 
 struct confirming {

@@ -128,8 +128,8 @@ void record_closings_free(struct execution *execution);
 void progress_send(struct execution *execution, struct progress *progress);
 /* The end of a deploy, with its record. */
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec);
-/* The sender of this request follows the deploy. Only the last other machine gets its progress; on
- * the ones before, ployzctl polls. */
+/* Records the sender's machine as the reader of the deploy's progress. Only the most recent remote
+ * reader receives events; ployzctl on earlier ones polls. */
 #define READERS_MAX 256
 void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call);
 void progress_forward(const struct execution *execution, const struct progress *progress);

@@ -161,7 +161,7 @@ void record_writer_free(struct record_writer *writer)
 	free(writer);
 }
 
-/* --- progress: it comes to this machine, also that of the agents. Operators read it on theirs. */
+/* --- progress: all events arrive on this machine and are forwarded to the operator's machine */
 
 void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call)
 {

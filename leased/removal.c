@@ -127,8 +127,8 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 	return PHASE_WAIT;
 }
 
-/* Whether all that is left is on machines that this deploy has given up, and that have not answered
- * this request either. */
+/* Whether all remaining instances are on machines that already timed out in this deploy and did not
+ * answer the removal either. */
 static bool is_vain(const struct removal *removal)
 {
 	for (size_t i = 0; i < removal->n_items; i++) {

@@ -509,7 +509,7 @@ enum phase_result secrets_check(struct rollout *rollout);
 /* reaching.c: the machines that the holder and those of the cleaning targets do not reach */
 struct reaching;
 struct reaching *reaching_new(struct rollout *rollout);
-/* Asks them, and again after REPEAT_USEC. */
+/* Requests the peer list of each of these machines, every REPEAT_USEC. */
 void reaching_poll(struct reaching *reaching);
 /* Whether neither the holder nor a machine with a cleaning target reaches this one, for OMIT_USEC.
  * The `silent` machines do not count: their instances stay. */

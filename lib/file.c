@@ -94,7 +94,7 @@ static int write_atomic(const char *path, const void *data, size_t size, unsigne
 	if (fd < 0)
 		return -errno;
 	r = fd_write(fd, data, size);
-	/* A change of the owner clears bits of the mode. */
+	/* fchown() clears the set-id bits, so it precedes fchmod(). */
 	if (r == 0 && owner && fchown(fd, owner->st_uid, owner->st_gid) < 0)
 		r = -errno;
 	if (r == 0 && (fchmod(fd, mode) < 0 || fsync(fd) < 0 || rename(beside, path) < 0))

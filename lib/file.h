@@ -14,8 +14,8 @@ int fd_write(int fd, const void *bytes, size_t size);
 /* Writes another file, syncs and renames it: readers see the whole old or the whole new file, also
  * after a power failure. 0 or negative errno. */
 int file_write_atomic(const char *path, const void *data, size_t size, unsigned mode);
-/* The same for a file whose mode and owner stay, and that may be behind a symbolic link. `mode` is
- * for one that does not exist. */
+/* Like file_write_atomic, but follows symbolic links and preserves mode and owner. `mode` applies
+ * only to a new file. */
 int file_replace(const char *path, const void *data, size_t size, unsigned mode);
 /* Creates the directory and its missing parents, each with `mode`. 0 or negative errno. */
 int directory_make(const char *path, unsigned mode);

@@ -75,7 +75,7 @@ static bool base32_decode(const char *text, unsigned char *bytes, size_t size)
 			bytes[written++] = (unsigned char)(value >> bits);
 		}
 	}
-	/* The rest of the last digit has no meaning: only one text is valid. */
+	/* The unused bits of the last digit must be zero, so that each key has one encoding. */
 	return !(value & ((1u << bits) - 1));
 }
 

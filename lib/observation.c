@@ -15,9 +15,9 @@ struct observed_machine {
 	uint64_t reported; /* boot time of the last report */
 	bool reachable;	   /* in that report */
 	enum observed_state state;
-	uint64_t lost;	   /* boot time at which it was reachable no more */
+	uint64_t lost;	   /* boot time at which it became unreachable */
 	bool long_lost;	   /* for OBSERVATION_LOST_USEC */
-	uint64_t returned; /* … and again */
+	uint64_t returned; /* boot time at which it became reachable again */
 };
 
 void observation_take(struct observation *observation, const char *self,
@@ -166,7 +166,7 @@ void observer_poll(struct observer *observer)
 		observer->checks = 0;
 	} else if (observer->checks < CHECKS_MAX) {
 		timer_arm_within(observer->timer, CHECK_USEC);
-		/* Its end calls this function. */
+		/* observer_poll is called again when the check completes. */
 		projection_check(observer->projection);
 	}
 }

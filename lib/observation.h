@@ -10,17 +10,17 @@
 /* A report counts for this long: meshd repeats it every 5 s. */
 #define OBSERVATION_USEC (12 * 1000000ull)
 
-/* No instance is removed from a machine without this one's confirmation before they have not
- * reached each other for 10 s (OMIT_USEC of leased): after a shorter absence the view needs no
- * check. meshd reports it 3 s after it began. */
+/* After an outage shorter than this, the view needs no check against the store: leased removes
+ * instances without this machine's confirmation only after 10 s without contact (OMIT_USEC), and
+ * meshd reports an outage within 3 s. */
 #define OBSERVATION_BRIEF_USEC (5 * 1000000ull)
 
-/* What is in progress with a machine that has been unreachable for this long will not end. */
+/* Connections to a machine that has been unreachable for this long are considered dead. */
 #define OBSERVATION_LOST_USEC (10 * 1000000ull)
 
 /* --- the decisions (pure); times are of the boot-time clock */
 
-/* The nearest first. */
+/* In order of preference. */
 enum observed_state {
 	OBSERVED_REACHABLE,
 	/* Reachable again, but the reader's view of the log may be older: instances that it names

@@ -18,7 +18,7 @@
 #define HINT "copy all of it, or create another one with `ployzctl machine invite`"
 
 /* The payload, in this order: id, public key, fingerprint, secret, machine, number of endpoints,
- * each endpoint; the last ones after their length; then the beginning of its SHA-256. */
+ * each endpoint; then a truncated SHA-256 of these. Machine and endpoints have a length prefix. */
 struct bytes {
 	unsigned char data[BYTES_MAX];
 	size_t size, at;

@@ -1,6 +1,6 @@
-/* Token (pure): the text with which a new machine joins a cluster. It has a one-time secret, from
- * which both keys of the guest follow: until the machine is admitted, it uses them in the mesh and
- * for its request. Only their public halves leave the machine that makes the token. */
+/* Token (pure): the text with which a new machine joins a cluster. It contains a one-time secret
+ * from which the guest's WireGuard key and signing key are derived. The cluster receives only the
+ * public keys. */
 #ifndef PLOYZ_TOKEN_H
 #define PLOYZ_TOKEN_H
 
@@ -11,7 +11,7 @@
 
 struct token {
 	char *invite;	   /* id of the invite's record */
-	char *machine;	   /* that has issued it, and admits with it */
+	char *machine;	   /* id of the inviting machine */
 	char *public_key;  /* of the inviting machine in the mesh, base64 */
 	char **endpoints;  /* address:port where WireGuard reaches it */
 	char *fingerprint; /* of the cluster, hex */
@@ -23,9 +23,9 @@ DEFINE_CLEANUP(struct token, token_free);
 /* A new secret, which is also the guest's private key in the mesh (X25519); freed with
  * secret_text_free. */
 char *token_secret(void);
-/* The guest's ed25519 key, which follows from the secret, in its two forms: for lib/signature,
- * freed with signature_key_free, and as the seed of lib/nkey, freed with free_wiped. NULL: it is no
- * secret. */
+/* The guest's ed25519 key, derived from the secret, in its two forms: for lib/signature, freed with
+ * signature_key_free, and as the seed of lib/nkey, freed with free_wiped. NULL: the secret is
+ * invalid. */
 char *token_signing_key(const char *secret);
 char *token_bus_seed(const char *secret);
 /* From the random id of a cluster's store; owned by the caller. */
@@ -34,8 +34,7 @@ char *token_fingerprint(const char *store);
 /* The token as one word; owned by the caller, freed with secret_text_free. NULL: a field is not
  * valid. */
 char *token_print(const struct token *token);
-/* A token that lacks a part or has another character anywhere is refused. 0, or -EINVAL with
- * `failure`. */
+/* Refuses a truncated or altered token. 0, or -EINVAL with `failure`. */
 int token_parse(const char *text, struct token **ret, struct failure *failure);
 
 #endif

@@ -1,5 +1,6 @@
-/* Admission: the record of a new machine. Its first entry claims the id; the claims on name and
- * subnet bind because they are newer than that entry; the second entry has both. */
+/* Admission: writes the member record of a new machine. The first entry claims the id. The claims
+ * on name and subnet are valid because they are newer than that entry. The second entry adds
+ * both. */
 #include "meshd/meshd.h"
 
 struct admission {
@@ -100,7 +101,7 @@ static void on_withdrawn(_unused_ enum cas_outcome outcome, _unused_ uint64_t se
 	finish(admission, &admission->refusal);
 }
 
-/* A machine without a subnet does not stay in the log. If this fails, its invite ends with it. */
+/* Marks the machine as removed, because no subnet is left for it. */
 static void refuse_subnet(struct admission *admission)
 {
 	struct member *member = admission->member;

@@ -1,5 +1,5 @@
 /* Choice: whether this machine can have a mesh, as `init` and `join` record it in the configuration
- * file. A value that the file has already counts. */
+ * file. An existing value in the file takes precedence. */
 #include "meshd/meshd.h"
 
 #include <stdio.h>
@@ -73,14 +73,14 @@ char *choice_next_step(const struct meshd_config *config)
 			 install ? "install wireguard-go, " : "", config->daemon.config);
 }
 
-/* --- a device on trial, made as that of the mesh */
+/* --- a test device, created in the same way as the mesh device */
 
 static int try_kernel(struct failure *failure)
 {
 	_cleanup_(links_clear) struct links links = { .device = NULL };
 	int r = link_create(TRIAL_DEVICE, "wireguard");
 
-	/* A trial that was killed has left it. */
+	/* An interrupted test may have left the device behind. */
 	if (r == -EEXIST)
 		r = 0;
 	if (r >= 0)
@@ -158,7 +158,7 @@ static int try_device(enum wireguard_mode mode, const char **ret_label, struct f
 
 /* --- init */
 
-/* The mesh of a cluster that exists is changed by its operator. */
+/* `init` does not change the mesh setting of an existing cluster. */
 static bool has_cluster(const struct meshd_config *config)
 {
 	_cleanup_(marker_freep) struct marker *marker = NULL;

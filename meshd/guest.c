@@ -114,7 +114,7 @@ static void add_addresses(struct strbuf *out, const struct guests *guests)
 	}
 }
 
-/* In the raw table's place, before connection tracking and before another program's rules can
+/* The chain runs at raw priority, before connection tracking and before another program's rules can
  * change the destination. Packets that are accepted here still pass all other tables. */
 char *guest_rules(const char *device, const char *overlay, const struct guests *guests)
 {

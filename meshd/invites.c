@@ -10,7 +10,7 @@
  * it.
  */
 #define FILTER_USEC 10000000ull
-#define GUESTS_MAX 64 /* whose invites have not ended; as many others are kept */
+#define GUESTS_MAX 64 /* limit for open invites, and separately for ended ones */
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 
 /* One request of either kind. */
@@ -123,8 +123,8 @@ static size_t count_guests(const struct inviting *inviting, bool ended)
 	return count;
 }
 
-/* The invite has ended; its guest can ask for the reason for a while. Of too many, the oldest is
- * removed. */
+/* Ends the invite. The guest's keys are kept for ENDED_USEC, so that it can be told why it is
+ * refused. Beyond GUESTS_MAX ended invites, the oldest is removed. */
 static void end_guest(struct inviting *inviting, size_t at)
 {
 	struct guests *guests = inviting->guests;
@@ -570,13 +570,13 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	else if (inviting->arriving)
 		review_machine(inviting, entry,
 			       guest_decide(guest, inviting->boot, boot_now_usec()));
-	else if (guest->machine) /* since the request */
+	else if (guest->machine) /* the invite was used during the read */
 		review(inviting);
 	else
 		review_invite(inviting, entry);
 }
 
-/* The next guest whose record in the log has to be read. The number of guests: none. */
+/* The index of the next guest whose record must be read, or n_list if there is none. */
 static size_t next_guest(struct inviting *inviting)
 {
 	const struct guests *guests = inviting->guests;

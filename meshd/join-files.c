@@ -1,5 +1,5 @@
-/* Join, files: until the admission the identity is in a directory beside its own, and the temporary
- * nats-server's configuration below <run>. */
+/* Join files: stages the identity in <credentials>.join until the machine is admitted, and keeps
+ * the temporary nats-server's configuration in <run>/join. */
 #include "meshd/meshd.h"
 
 #include <dirent.h>
@@ -37,7 +37,7 @@ static bool is_empty(const char *path)
 	return empty;
 }
 
-/* meshd itself holds it while it runs. */
+/* A running meshd holds the lock file. */
 bool join_meshd_runs(const struct meshd_config *config)
 {
 	_cleanup_free_ char *path = xasprintf("%s/lock", config->daemon.state);
@@ -49,7 +49,7 @@ bool join_meshd_runs(const struct meshd_config *config)
 	return runs;
 }
 
-/* One `join` at a time. What an earlier one has left, because it was killed, is used again. */
+/* Only one `join` runs at a time. A directory left by a killed one is reused. */
 static int open_directory(struct join_files *files, struct failure *failure)
 {
 	int r;
@@ -122,7 +122,7 @@ void join_files_close(struct join_files *files)
 		directory_remove(files->credentials);
 	if (files->directory)
 		directory_remove(files->directory);
-	/* Those that are in use by now stay. */
+	/* rmdir() leaves directories that are no longer empty. */
 	for (char **path = files->made; path && *path; path++)
 		rmdir(*path);
 	if (files->lock >= 0)

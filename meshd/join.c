@@ -1,4 +1,4 @@
-/* Join, the way to the cluster: device, handshake, nats-server, admission. */
+/* Join: runs the phases of `meshd --join`: device, handshake, nats-server, admission. */
 #include "meshd/meshd.h"
 
 #include <sys/socket.h>
@@ -74,7 +74,8 @@ static void set_peer(struct join *join)
 	wireguard_key_clear(&secret);
 }
 
-/* The device with its address and the route to the inviting machine, which is added later. */
+/* Creates the device, its address and the route to the inviting machine; the peer is added
+ * later. */
 static int apply_device(struct join *join)
 {
 	struct mesh_peer inviter = { .machine = join->token->machine,
@@ -193,7 +194,7 @@ static enum join_result make_request(struct join *join)
 
 /* --- the handshake with the inviting machine */
 
-/* Whether this machine has a route there: a packet without one is lost in silence. */
+/* Whether this machine has a route to the endpoint; WireGuard reports no error if it has none. */
 static bool has_route(const char *endpoint)
 {
 	struct address address;
@@ -291,7 +292,7 @@ static unsigned free_port(void)
 	return found ? ntohs(address.sin_port) : 0;
 }
 
-/* Its name is the invite's id: the permissions of the guest contain it. */
+/* The server is named after the invite's id, because the guest's permissions refer to that name. */
 static int write_config(struct join *join, const char *path)
 {
 	_cleanup_free_ char *overlay = overlay_of_key(join->token->public_key);
@@ -409,7 +410,7 @@ static enum join_result poll_admission(struct join *join)
 	return JOIN_WAIT;
 }
 
-/* --- what stays */
+/* --- persistent state */
 
 static enum join_result keep(struct join *join)
 {
@@ -433,7 +434,7 @@ static enum join_result keep(struct join *join)
 
 /* --- the phases in their order */
 
-/* Programs start while this one is busy with something else. */
+/* Child processes are started early, so that their start-up overlaps with other phases. */
 static const struct {
 	enum join_result (*start)(struct join *join);
 	enum join_result (*poll)(struct join *join); /* NULL: `start` does everything */
@@ -466,7 +467,7 @@ static void proceed(void *userdata)
 		sd_event_exit(join->daemon->loop, 0);
 }
 
-/* A signal ends the loop before the last phase has. */
+/* A signal can end the loop before the last phase has completed. */
 static int run(struct join *join)
 {
 	int r;

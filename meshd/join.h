@@ -1,6 +1,7 @@
 /* Join: `meshd --join` makes this machine a member of a cluster. The token gives it a one-time
- * identity, with which it reaches one machine of the cluster and may ask to be admitted. Device,
- * nats-server and files for that are temporary; what stays is written after the admission. */
+ * identity, with which it reaches one machine of the cluster and may ask to be admitted. The
+ * device, nats-server and files used for this are temporary; persistent state is written after the
+ * admission. */
 #ifndef PLOYZ_MESHD_JOIN_H
 #define PLOYZ_MESHD_JOIN_H
 
@@ -12,18 +13,18 @@ struct meshd_config;
 
 #define JOIN_DEVICE "ployz-join"
 #define JOIN_POLL_USEC 10000ull
-/* How long a program of this machine may take until it answers. */
+/* Start-up timeout of wireguard-go and nats-server. */
 #define JOIN_PROGRAM_USEC 5000000ull
-/* An answer to the request, and all of its repetitions. Across a slow link that loses packets, TCP
- * needs seconds. */
+/* Timeouts for one admit request and for all retries together. TCP can take seconds on a slow,
+ * lossy link. */
 #define JOIN_ANSWER_USEC 5000000ull
 #define JOIN_ADMISSION_USEC 20000000ull
 
 /* --- join-plan.c: pure. */
 
 #define JOIN_ROUNDS 3
-/* The endpoint of the `attempt`-th try to reach the inviting machine, and how long it may take:
- * each round through the endpoints has a second more for each. False: there is no further try. */
+/* The endpoint and timeout of an attempt to reach the inviting machine. The timeout grows by one
+ * second with each round through the endpoints. False: no attempts remain. */
 bool join_attempt(size_t endpoints, unsigned attempt, size_t *ret_endpoint, uint64_t *ret_usec);
 struct marker;
 struct init_request;
@@ -49,7 +50,7 @@ struct child {
 /* argv[0] is looked up in $PATH. 0, or a negative errno with `failure`. */
 int child_start(struct child *child, char *const *argv, const char *directory,
 		struct failure *failure);
-/* Whether it still runs. Otherwise a negative errno with `failure`, which has its last line. */
+/* 0 if the child is running; otherwise a negative errno, with its last output line in `failure`. */
 int child_check(struct child *child, struct failure *failure);
 /* Ends it (blocking, at most 2 s) and frees what `child` has. */
 void child_end(struct child *child);
@@ -59,7 +60,7 @@ void child_end(struct child *child);
 /* With --choose: `wireguard` becomes that value, unless the file sets it; then `choose` becomes
  * NULL, and the functions below do nothing. */
 void choice_begin(struct meshd_config *config);
-/* `init`: tries to create a device (blocking, at most 7 s). Where `auto` finds no way, `wireguard`
+/* `init`: tries to create a device (blocking, at most 7 s). If that fails with `auto`, `wireguard`
  * becomes `none`. 0, or a negative errno after having logged why another value cannot be used. */
 int choice_make(struct meshd_config *config);
 /* Writes `wireguard` to the configuration file. 0, or a negative errno with `failure`. */
@@ -67,7 +68,7 @@ int choice_record(const struct meshd_config *config, struct failure *failure);
 /* How a machine without a mesh gets one, as the end of a message; owned by the caller. */
 char *choice_next_step(const struct meshd_config *config);
 
-/* --- join-files.c: the identity, which is in a directory beside its own until the admission. */
+/* --- join-files.c: the identity, which is staged in a temporary directory until the admission. */
 
 struct join_files {
 	const struct meshd_config *config;

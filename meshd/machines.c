@@ -173,8 +173,7 @@ static int decide_region(struct machine_change *change, const char *name, int ro
 	return 0;
 }
 
-/* A machine could write that it has the store, and so could not be removed: the mesh knows better.
- */
+/* Takes the seats from the mesh state: a machine could forge one in its record to avoid removal. */
 static void correct_seats(struct machine_change *change)
 {
 	const struct meshd *meshd = change->meshd;

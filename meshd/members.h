@@ -59,8 +59,8 @@ int member_region(const struct membership *membership, const char *name, int rol
 bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 		 const struct member *member, uint64_t member_sequence);
 
-/* After this time a name that was claimed, and that no record of the claimant has followed, is
- * free: the change was interrupted. Longer than its deadline. */
+/* A claim on a name expires after this time unless the claimant's member record has followed it.
+ * The time is longer than the deadline of a change. */
 #define CLAIM_INTERRUPTED_USEC 20000000ull
 /* Whether that time has passed since the claim at `sequence` was seen first, in `seen` (name →
  * struct claim_seen), on the boot-time clock. Pure. */

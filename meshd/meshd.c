@@ -142,7 +142,7 @@ static bool needs_userspace(const struct meshd_config *config)
 				      config->wireguard_device);
 }
 
-/* Returns only after a failure. The program gets the signals that loop_new has blocked. */
+/* Returns only after a failure. Unblocks the signals that loop_new blocked. */
 static int run_userspace(const struct meshd_config *config)
 {
 	sigset_t none;

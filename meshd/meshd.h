@@ -100,7 +100,7 @@ extern const char *const permission_users[];
 void permissions_local(const char *user, const char *machine, struct permissions *ret);
 /* What the store lets a machine's leaf link do: the sum of its users', bound to this machine. */
 void permissions_leaf(const char *machine, struct permissions *ret);
-/* What it lets the guest of an invite do that this machine has issued: ask to be admitted. The
+/* The permissions of a guest that this machine has invited: it may only request admission. The
  * guest's nats-server has the invite's id as its name, and one user. */
 #define GUEST_USER "meshd"
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret);
@@ -144,7 +144,7 @@ struct render_store {
 /* nats-server's configuration as text, owned by the caller. */
 char *render_bus(const struct render_bus *bus);
 char *render_store(const struct render_store *store);
-/* The same of the temporary server with which a machine asks to be admitted: it has one user, and
+/* The same for the temporary server with which a machine asks to be admitted: it has one user, and
  * no JetStream. */
 char *render_guest(const struct render_bus *bus);
 

@@ -96,8 +96,8 @@ static void drop(struct wireguard_changes *changes, const struct wireguard_peer 
 	add_change(changes, &change);
 }
 
-/* WireGuard has tried to reach a peer whose endpoint it did not have, and repeats the handshake
- * only 5 s after that. With a peer that is added again it begins at once. */
+/* After a handshake attempt without an endpoint, WireGuard waits 5 s before it retries. Removing
+ * and re-adding the peer starts a handshake at once. */
 static bool must_begin_again(const struct wireguard_peer *wanted,
 			     const struct wireguard_peer *actual)
 {

@@ -58,8 +58,8 @@ static void find_pinned(struct placing *placing)
 	}
 }
 
-/* The machine that plans decides, because an image that was just built is there. Without the name
- * there, it is the committed image if any machine still has it under this name. */
+/* Prefers the image on the planning machine, where it was probably just built. The next choice is
+ * the committed image, if any machine still has it under this name. */
 void image_find(struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
@@ -91,7 +91,7 @@ void image_find(struct placing *placing)
 		take(placing, first, seen_as(first, name));
 }
 
-/* Names one machine whose image of this name is another one. */
+/* Warns about the first machine that has a different image under this name. */
 static void warn_other(const struct placing *placing)
 {
 	const struct plan *plan = placing->planning->plan;

@@ -178,7 +178,7 @@ static void on_listed(const char *machine, const struct failure *failure, void *
 		choose_source(push);
 		return;
 	}
-	/* Whether it matters is known when an image is copied to it. */
+	/* A failure is ignored here; it is reported if the copy to that machine fails too. */
 	if (failure || !listed->n_images || !listed->images[0].digest)
 		return;
 	strv_push(&push->machines, xstrdup(machine));

@@ -1,5 +1,5 @@
 /* `ployzctl machine invite`: the token with which a new machine joins. Its secret is made here and
- * goes into the token alone: meshd gets the public keys that follow from it. */
+ * goes into the token alone: meshd gets the public keys derived from it. */
 #include "ployzctl/ployzctl.h"
 
 struct invite_options {

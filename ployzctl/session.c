@@ -154,7 +154,7 @@ static int named_context(struct ployzctl *ctl, const char *name, struct failure 
 	return r;
 }
 
-/* A machine of a lab is asked itself: others may not reach it. */
+/* In a lab, connects directly to the selected machine, which may be cut off from the others. */
 static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *failure)
 {
 	_cleanup_free_ char *hint = xasprintf("start it with `ployzctl dev --dir %s`", dir);

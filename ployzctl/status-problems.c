@@ -184,8 +184,8 @@ static bool is_about_away(const struct status *status, const char *error)
 	return is_away(status, machine);
 }
 
-/* Whether this machine reaches no other one, and not the store either: a machine that was removed
- * while it was away learns nothing more from the others than one whose links are cut. */
+/* Whether this machine can reach neither another machine nor the store. It cannot distinguish a
+ * network failure from having been removed while it was offline. */
 static bool is_alone(const struct status *status)
 {
 	bool others = false;

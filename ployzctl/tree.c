@@ -72,7 +72,7 @@ static void volumes(const struct plan *plan, struct strbuf *to)
 	}
 }
 
-/* One machine that is ready is nothing to report. */
+/* The section is omitted if the only participant is ready. */
 static void participants(const struct plan *plan, struct strbuf *to)
 {
 	if (plan->n_participants < 2 && (!plan->n_participants || !plan->participants[0].fetches))

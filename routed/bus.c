@@ -145,7 +145,7 @@ static json_t *unserved_list(const struct routed *routed)
 	return list;
 }
 
-/* Instances on a machine, not counted once for each route. */
+/* Counts the ready instances on a machine; an instance with several routes counts once. */
 static size_t left_out_on(const struct table *table, const char *machine)
 {
 	struct map instances = MAP_INIT;

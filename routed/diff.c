@@ -325,8 +325,8 @@ static void name_backends(const struct table *table, struct map *ret)
 	}
 }
 
-/* The kernel repeats what a machine has not received for a quarter of an hour, and HAProxy waits
- * for an answer for minutes: the client learns earlier that there will be none. */
+/* TCP retransmits for about 15 minutes, and HAProxy waits minutes for a response. Closing the
+ * connections to a lost machine lets clients fail sooner. */
 static bool is_lost(const struct table_backend *backend, const char *instance)
 {
 	for (size_t i = 0; backend && i < backend->n_servers; i++)

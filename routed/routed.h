@@ -130,8 +130,8 @@ struct table_server {
 	int state; /* enum server_state */
 	/* Not saved: */
 	bool awaited;	/* requests are held for it when no other is ready */
-	bool left_out;	/* this machine does not reach it, or only with others to choose from */
-	bool unreached; /* the same, and its machine does not answer */
+	bool left_out;	/* its machine is unreachable, or has returned and others are preferred */
+	bool unreached; /* its machine is unreachable */
 	bool lost;	/* for so long that its connections are closed */
 };
 struct table_backend {
@@ -182,9 +182,9 @@ DEFINE_MODEL(table);
 struct table_backend *table_backend(const struct table *table, const char *owner);
 /* Puts the backends in the order in which table_backend() looks for them. */
 void table_sort(struct table *table);
-/* Leaves out the servers on machines that this one does not reach; when no other is ready, those on
- * machines that have returned serve. The observation is in no file: an HAProxy that starts begins
- * with every server. Whether anything has changed. */
+/* Leaves out servers on unreachable machines. Servers on machines in OBSERVED_RETURNED are used
+ * only if no other is ready. This is not saved, so HAProxy starts with every ready server. Returns
+ * whether anything changed. */
 bool table_observe(struct table *table, const struct observation *observation);
 /* Whether a server is ready, by the log. */
 static inline bool server_is_ready(const struct table_server *server)
@@ -198,7 +198,7 @@ static inline bool server_is_open(const struct table_server *server)
 }
 /* Whether requests are held there for the next instance, by the log … */
 bool table_backend_is_held(const struct table_backend *backend);
-/* … and now. */
+/* … and after unreachable servers are left out. */
 bool table_backend_holds(const struct table_backend *backend);
 /* The name of a backend in HAProxy: p7, tcp-5432-shop; owned by the caller, NULL for one without a
  * slot. The configuration counts a port's connections for its namespace: another namespace needs
@@ -397,7 +397,7 @@ void sync_start(struct routed *routed);
 void sync_free(struct routed *routed);
 /* The view is complete up to `watermark`: the table is built again and applied. */
 void sync_table(struct routed *routed, const struct watermark *watermark);
-/* Other machines are reachable than before. */
+/* Applies a change in the set of reachable machines. */
 void sync_observed(struct routed *routed);
 /* Reads the connections now rather than at the next poll. */
 void sync_poll(struct routed *routed);

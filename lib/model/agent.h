@@ -33,7 +33,7 @@ struct agent_prepare { /* agentd.prepare: fetches the image; a repeated request 
 	struct agent_command command;
 	char *image;
 	int pull;
-	char *digest;	 /* id of the image that this name has to mean; NULL: whatever it means */
+	char *digest;	 /* required image id; NULL: any */
 	char *reference; /* the same in a registry, as NAME@DIGEST, or NULL */
 	char *from;	 /* a machine that has this image, or NULL */
 };
@@ -48,7 +48,7 @@ struct agent_prepared {
 /* agentd.image.copy: copies an image from another machine, unless it is there; a repeated request
  * returns the progress, as an agent_prepared. */
 struct image_copy {
-	char *image;  /* name that it gets */
+	char *image;  /* name to give the image */
 	char *digest; /* the image's id */
 	char *from;   /* machine that has it */
 };
@@ -65,7 +65,7 @@ struct image_offered {
 	char *state;		  /* exporting, ready, failed */
 	char *reason;		  /* of failed */
 	char *address;		  /* address:port to connect to */
-	char *token;		  /* for one connection, within some seconds */
+	char *token;		  /* for one connection, within 30 s */
 	struct image_blob *blobs; /* the configuration, then the layers from the lowest one */
 	size_t n_blobs;
 };

@@ -12,9 +12,9 @@ extern const char *const invite_state_names[];
 /* ployz.v1.intent.invite.<id> */
 struct invite {
 	char *id;
-	char *issuer; /* machine that issued it, and alone admits with it */
+	char *issuer; /* the issuing machine; no other accepts the invite */
 	int state;
-	char *machine;	  /* that has used it */
+	char *machine;	  /* the machine that used the invite */
 	char *public_key; /* of that machine in the mesh */
 	char *operator_;
 	char *since;
@@ -40,9 +40,9 @@ struct admit_request { /* meshd.admit */
 	char *invite;
 	char *fingerprint; /* of the cluster that the token names */
 	char *machine;	   /* its new id */
-	char *name;	   /* that it would like */
-	char *public_key;  /* its new one in the mesh, base64 */
-	char *bus_key;	   /* its new one for the store */
+	char *name;	   /* requested name */
+	char *public_key;  /* its own WireGuard key, base64 */
+	char *bus_key;	   /* its own public nkey */
 	char *signature;   /* of admit_text, with the guest's ed25519 key */
 };
 struct admitted {

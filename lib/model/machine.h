@@ -112,7 +112,7 @@ static inline bool member_takes_part(const struct member *member)
 
 #define MESH_KEY_LENGTH 44 /* characters of a key in the mesh: 32 bytes as base64 */
 /* The overlay address that belongs to a public key: `fd` and the key's first 15 bytes; owned by the
- * caller. NULL: it is no key. */
+ * caller. NULL: the key is invalid. */
 char *overlay_of_key(const char *public_key);
 
 /* What people call it; borrowed. */

@@ -91,7 +91,7 @@ struct plan_image {
 	char *service;
 	char *digest;	 /* the image's id */
 	char *reference; /* NAME@DIGEST in a registry, or NULL */
-	char *machine;	 /* has it */
+	char *machine;	 /* a machine that has the image */
 };
 /* A machine that the deploy needs. */
 struct plan_participant {

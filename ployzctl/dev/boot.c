@@ -16,8 +16,8 @@
 #define RESOLVERS_BEHIND "/run/systemd/resolve/resolv.conf"
 #define RESOLVERS_BYTES 65536
 
-/* What a machine has for itself; the other files are those of the machine that it runs on. Memory
- * is lost when it is turned off, as with a real one. */
+/* The private mounts of a machine; all other files are shared with the host. The contents of a
+ * tmpfs are lost when the machine is turned off. */
 static const struct {
 	const char *type, *at, *options;
 	bool optional;
@@ -29,8 +29,8 @@ static const struct {
 	{ "cgroup2", "/sys/fs/cgroup", NULL, true },
 };
 
-/* Mounts of this machine do not reach others. Where the tree was entered by chroot, the mounts'
- * root is outside: setns() leads there, and back. */
+/* Makes all mounts private. In a chroot the root mount is out of reach: setns() moves the process
+ * to it, and chroot() restores the previous root. */
 static int separate_mounts(void)
 {
 	int root = open("/", O_PATH | O_CLOEXEC), here = open(".", O_PATH | O_CLOEXEC);
@@ -47,7 +47,7 @@ static int separate_mounts(void)
 }
 
 /* The addresses of resolvers. With systemd-resolved, /etc/resolv.conf is a link to a file in /run
- * that names a resolver on loopback: the machine gets those behind it, in the same place. */
+ * that names a resolver on loopback: the machine gets the upstream resolvers at the same path. */
 struct resolvers {
 	char *path; /* NULL: the file is not in /run */
 	char *text;
@@ -118,7 +118,7 @@ static pid_t run_program(char **argv, const sigset_t *before)
 	_exit(127);
 }
 
-/* Collects every process that ends, also those that lost their parent, until the program has. */
+/* Forwards signals and reaps all children, including orphans, until the program exits. */
 static int supervise_program_(pid_t program, const sigset_t *signals)
 {
 	for (;;) {
@@ -144,7 +144,7 @@ int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
 	if (argc < 4 || getpid() != 1)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl dev --machines N`",
 				      "cannot boot: this is no machine of a lab");
-	/* A lab that is killed takes its machines with it. */
+	/* The kernel kills the machine when the lab process exits. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	sigemptyset(&signals);
 	for (size_t i = 0; i < ARRAY_SIZE(taken); i++)
@@ -154,7 +154,7 @@ int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
 	if (r < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot boot machine %s: %s", argv[1],
 				      strerror(-r));
-	unsetenv("DOCKER_HOST"); /* an engine outside */
+	unsetenv("DOCKER_HOST"); /* it names the host's engine */
 	program = run_program(argv + 3, &before);
 	if (program < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot run %s: %s", argv[3],

@@ -1,5 +1,5 @@
-/* The control group of a machine: pauses all its processes, and has those of its containers. The
- * hierarchy is reached without a mount point, so that none has to exist. */
+/* The control group of a machine, which contains and can freeze all its processes, including
+ * containers. The hierarchy is opened with fsmount(), so it need not be mounted. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <poll.h>

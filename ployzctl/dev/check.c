@@ -81,7 +81,7 @@ static int make_run(struct dev *dev, struct failure *failure)
 			    *hash = hash_hex(dev->dir, strlen(dev->dir));
 	int r;
 
-	/* Machines have a /run of their own, and reach dev's. */
+	/* Each machine has a private /run, so the lab's sockets are in its directory. */
 	if (streq(dev->dir, DEV_DIR) && !dev->config.machines)
 		dev->run = xstrdup(DEFAULT_RUN);
 	else if (strlen(run) <= RUN_MAX || dev->config.machines)
@@ -323,7 +323,7 @@ static void use_own_engine(struct dev *dev)
 	dev_cleanup_note(dev);
 }
 
-/* Before anything is started: only the address, or where the program is. */
+/* Resolves the socket path or the program; does not contact the engine. */
 static int find_engine(struct dev *dev, const char *wanted, const char *hint,
 		       struct failure *failure)
 {

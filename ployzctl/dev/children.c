@@ -86,14 +86,13 @@ static const char *filter_haproxy(const char *line)
 	return str_starts(line, "[NOTICE]") ? NULL : line;
 }
 
-/* wireguard-go begins with a box of text, which recommends the kernel's. A machine that is invited
- * and has not come yet has no endpoint. */
+/* Hides wireguard-go's banner, and its errors about invited machines that have no endpoint yet. */
 static const char *filter_wireguard(const char *line)
 {
 	return str_starts(line, "\xe2\x94") || strstr(line, "no known endpoint") ? NULL : line;
 }
 
-/* The answer, for programs. */
+/* Hides the JSON result of `meshd --join`. */
 static const char *filter_join(const char *line)
 {
 	return line[0] == '{' ? NULL : line;

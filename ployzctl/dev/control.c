@@ -1,5 +1,5 @@
-/* How `ployzctl dev cut` and the others reach a lab: one packet there, one packet back, over a
- * socket in the lab's directory. */
+/* The control socket in a lab's directory, used by `ployzctl dev cut` and the other fault verbs.
+ * Each connection carries one request and one reply. */
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/time.h>

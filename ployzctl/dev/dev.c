@@ -115,13 +115,13 @@ static void on_line(const char *name, bool own, const char *text, void *userdata
 		show(dev, name, text);
 }
 
-/* In a machine of a lab, which shows how to reach all. */
+/* Reports readiness to the lab, which prints the summary for all machines. */
 static void report_ready(const struct dev *dev)
 {
 	_cleanup_free_ char *took = duration_human(boot_now_usec() - dev->begun_usec);
 
 	dev_print(dev, "ready in %s", took);
-	/* In the name of the machine's first process, which is the one that the lab knows. */
+	/* Sent on behalf of the machine's first process, which the lab supervises. */
 	sd_pid_notify(getppid(), 0, "READY=1");
 }
 
@@ -173,8 +173,7 @@ static int read_machine(struct dev *dev)
 	return 0;
 }
 
-/* A machine that joins a cluster has no operator's key: as on a real one, the operator brings it.
- */
+/* A machine that joined has no operator key, so the context uses the key of the first machine. */
 static void add_operator(const struct dev *dev, struct strbuf *text)
 {
 	_cleanup_(strv_freep) char **lines = NULL;

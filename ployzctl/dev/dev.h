@@ -6,7 +6,7 @@
 #include "lib/ployz.h"
 #include "ployzctl/dev/supervise.h"
 
-#define DEV_DIR "/var/lib/ployz-dev" /* where no directory is given to root */
+#define DEV_DIR "/var/lib/ployz-dev" /* default directory for root */
 #define DEV_CLUSTER "dev"	     /* name of the cluster that it initialises */
 #define DEV_SLOW_USEC 5000000ull     /* after this a start reports what it waits for */
 
@@ -89,7 +89,7 @@ int dev_check_engine(struct dev *dev, const char *why, struct failure *failure);
 bool dev_has_cgroups(void);
 /* Remembers which of the paths that an own engine makes are absent. */
 void dev_cleanup_note(struct dev *dev);
-/* Removes a directory with all that is in it, but for other mounts. */
+/* Removes a directory recursively, without crossing mount points. */
 void dev_remove_tree(const char *path);
 /* Removes sockets, pids, rendered configuration with its passwords, and what an own engine left.
  * Called last, when nothing runs any more. */

@@ -2,7 +2,7 @@
  * `resume`. */
 #include "ployzctl/dev/lab.h"
 
-/* What a verb is about. `b` is NULL for all links of `a`, and `a` for all machines. */
+/* The target of a verb. `b` is NULL for all links of `a`, and `a` for all machines. */
 struct order {
 	struct lab *lab;
 	struct lab_machine *a, *b;
@@ -145,7 +145,7 @@ static const struct verb_row rows[] = {
 	{ "pause", 1, 1, false, pause_ }, { "resume", 1, 1, false, resume },
 };
 
-/* Fills in the machines. NULL, or why there is no such order; owned by the caller. */
+/* Fills in the machines. NULL, or an error message; owned by the caller. */
 static char *read_order(const struct verb_row *row, char *const *words, struct order *order)
 {
 	const struct lab *lab = order->lab;

@@ -18,7 +18,7 @@
 
 int lab_check(const struct dev *dev, struct failure *failure)
 {
-	/* Each machine has its own. */
+	/* These directories are private to each machine. */
 	static const char *const own[] = { "/run/", "/var/run/", "/dev/", "/proc/", "/sys/" };
 	bool hidden = false;
 
@@ -182,7 +182,7 @@ static void push(char ***argv, const char *option, char *value)
 	strv_push(argv, value);
 }
 
-/* The options that this `dev` was given hold for each machine, but for those that follow them. */
+/* Each machine inherits the options of this `dev`; options appended after them take precedence. */
 static char **command(const struct lab_machine *machine)
 {
 	const struct dev *dev = machine->lab->dev;
@@ -212,7 +212,7 @@ static char **command(const struct lab_machine *machine)
 	return argv;
 }
 
-/* The first machine invites one that is no member yet. */
+/* The first machine invites one that is not a member yet. */
 static void add_invite(struct lab *lab, const struct lab_machine *machine)
 {
 	struct supervise_child child = {

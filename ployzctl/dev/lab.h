@@ -46,15 +46,14 @@ int cgroup_freeze(int group, bool frozen);
 /* Kills what still runs in the group, and removes it with all below it. */
 void cgroup_remove(int hierarchy, const char *name);
 
-/* --- uplink.c: the machines' way to other networks. */
+/* --- uplink.c: the machines' access to other networks. */
 
 struct uplink;
-/* `card`: this machine's, through which the machines' packets come, with its `address`; also the
- * name of the packet filter's table. 0, or negative errno with
- * `failure`; *ret is to be freed in each case. */
+/* `card` and `address` are the host's interface to the machines; the nftables table is named after
+ * it. 0, or negative errno with `failure`. The caller frees *ret in either case. */
 int uplink_new(const char *card, const char *address, struct uplink **ret, struct failure *failure);
 void uplink_free(struct uplink *uplink);
-/* Whether the current network namespace forwards packets. 0 or negative errno. */
+/* Turns IPv4 forwarding on or off in the current network namespace. 0 or negative errno. */
 int uplink_forward(bool on);
 
 /* --- machine.c: what is done to one machine. */
@@ -62,7 +61,7 @@ int uplink_forward(bool on);
 /* Makes the machine's namespaces, network card and control group, and its first process, as fork()
  * does. For struct supervise_child. */
 pid_t lab_machine_fork(void *machine);
-/* A power cut: no packet of it arrives after this, and no process ends in order. */
+/* Simulates a power failure: disconnects the machine, then kills its processes. */
 void lab_machine_off(struct lab_machine *machine);
 void lab_machine_start(struct lab_machine *machine);
 /* Stops or continues all processes; its network card is disconnected while they are stopped. 0 or
@@ -86,7 +85,7 @@ void lab_children(struct lab *lab);
 int lab_write_context(const struct lab *lab);
 /* Prints how to reach them. */
 void lab_show_ready(const struct lab *lab);
-/* Lets paused machines end. */
+/* Resumes paused machines so that they can shut down. */
 void lab_stop(struct lab *lab);
 /* m2 or 2; NULL: there is none of this name. */
 struct lab_machine *lab_find(const struct lab *lab, const char *name);

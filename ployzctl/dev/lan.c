@@ -59,7 +59,7 @@ static unsigned addressed(const unsigned char *frame)
 											: 0;
 }
 
-/* A delay may have been changed: a frame does not overtake others that are due at its time. */
+/* Inserts the frame by due time, after others with the same time; delays vary between frames. */
 static void keep(struct lan *lan, struct lan_frame *frame)
 {
 	struct lan_frame *before = TAILQ_LAST(&lan->delayed, lan_frames);

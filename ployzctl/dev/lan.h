@@ -7,8 +7,8 @@
 
 #include "lib/ployz.h"
 
-#define LAN_HOST 0   /* the port of the machine that runs all this */
-#define LAN_PORTS 10 /* it, and machines 1 to 9 */
+#define LAN_HOST 0   /* the host's port */
+#define LAN_PORTS 10 /* the host and machines 1 to 9 */
 #define LAN_MAC_BYTES 6
 #define LAN_FRAME_MIN 14     /* bytes: an ethernet header */
 #define LAN_FRAME_BYTES 1522 /* the largest frame: 1500 bytes, its header, a VLAN tag */
@@ -38,7 +38,7 @@ TAILQ_HEAD(lan_frames, lan_frame);
 struct lan {
 	bool up[LAN_PORTS];
 	struct lan_link links[LAN_PORTS][LAN_PORTS]; /* [lower port][higher port] */
-	struct lan_frames delayed;		     /* the first one that is due first */
+	struct lan_frames delayed;		     /* sorted by due time */
 	size_t delayed_bytes;
 	uint64_t random; /* state of the generator that chooses lost frames; never 0 */
 };
@@ -46,7 +46,7 @@ struct lan {
 /* All ports are down, and no link has a fault. */
 void lan_init(struct lan *lan, uint64_t seed);
 void lan_clear(struct lan *lan);
-/* The ethernet address of a port's machine: each has one, which the switch does not learn. */
+/* The fixed Ethernet address of a port's machine; the switch does not learn addresses. */
 void lan_address(unsigned port, unsigned char ret[LAN_MAC_BYTES]);
 /* The link between two different ports; borrowed. */
 struct lan_link *lan_link(struct lan *lan, unsigned a, unsigned b);
@@ -70,8 +70,8 @@ DEFINE_CLEANUP(struct ports, ports_free);
 struct lan *ports_lan(struct ports *ports);
 /* The address of a port's machine, as text; owned by the caller. */
 char *ports_address(const struct ports *ports, unsigned port);
-/* Makes a network card of this name in the current network namespace, with its address and (but for
- * the host) a default route, and connects it. An earlier one of this port must be closed. 0 or
+/* Makes a network card of this name in the current network namespace, with its address and (except
+ * on the host) a default route, and connects it. An earlier one of this port must be closed. 0 or
  * negative errno. */
 int ports_open(struct ports *ports, unsigned port, const char *name);
 /* Removes the card. Nothing that the machine still sends arrives anywhere. */

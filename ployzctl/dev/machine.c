@@ -1,4 +1,4 @@
-/* A machine of a lab: its namespaces, its power switch, its pause button. */
+/* A machine of a lab: creates its namespaces, and starts, kills and pauses it. */
 #include "ployzctl/dev/lab.h"
 
 #include <fcntl.h>
@@ -69,7 +69,7 @@ pid_t lab_machine_fork(void *userdata)
 			return 0;
 		if (r >= 0 && pid < 0)
 			r = -errno;
-		/* Everything else that this process does belongs there. */
+		/* The parent must return to its original network namespace. */
 		if (setns(here, CLONE_NEWNET) < 0)
 			abort();
 	}
@@ -114,7 +114,7 @@ void lab_machine_clear(struct lab_machine *machine)
 {
 	_cleanup_free_ char *run = xasprintf("%s/run", machine->dir);
 
-	dev_remove_tree(run); /* one that was turned off has left it */
+	dev_remove_tree(run); /* left behind if the machine was killed */
 	if (machine->group >= 0) {
 		close(machine->group);
 		cgroup_remove(machine->lab->hierarchy, machine->group_name);

@@ -108,7 +108,7 @@ static uint32_t host_part(unsigned port)
 	return port == LAN_HOST ? PORTS_HOST_ADDRESS : port;
 }
 
-/* The card's ethernet address, its address, and up. */
+/* Sets the interface's Ethernet and IP addresses and brings it up. */
 static int configure(const struct ports *ports, int socket, unsigned port, const char *name)
 {
 	struct ifreq request = { .ifr_hwaddr.sa_family = ARPHRD_ETHER };
@@ -126,7 +126,7 @@ static int configure(const struct ports *ports, int socket, unsigned port, const
 	return start_link(socket, name);
 }
 
-/* A machine's own network namespace has no loopback yet, and no way out. */
+/* Brings up loopback and adds the default route in a new network namespace. */
 static int complete(const struct ports *ports, int socket)
 {
 	struct rtentry route = { .rt_flags = RTF_UP | RTF_GATEWAY };

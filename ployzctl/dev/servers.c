@@ -35,7 +35,7 @@ int dev_servers_watch(struct dev *dev)
 
 	if (r >= 0)
 		r = directory_make(store, 0700);
-	/* Files are written beside their names and renamed. */
+	/* Files are written under a temporary name and renamed. */
 	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(directories); i++)
 		r = sd_event_add_inotify(dev->loop, &dev->requests[i], directories[i], IN_MOVED_TO,
 					 on_file, dev);

@@ -30,7 +30,7 @@ _noreturn_ static void child_exec(const struct supervise_child *child, int outpu
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	signal(SIGPIPE, SIG_DFL);
-	/* A FIFO is opened last: this waits for the other process, and ends with a signal. */
+	/* Opening a FIFO blocks until its other end is open, so signals are unblocked first. */
 	if (!put(output, STDERR_FILENO) ||
 	    !put(child->output ? open(child->output, O_WRONLY) : output, STDOUT_FILENO) ||
 	    !put(open(child->input ? child->input : "/dev/null", O_RDONLY), STDIN_FILENO))

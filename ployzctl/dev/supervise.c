@@ -43,7 +43,7 @@ struct child {
 	unsigned deaths; /* in a row */
 	bool was_ready;
 	bool wanted_down;
-	bool due_start; /* when it has ended */
+	bool due_start; /* start it again after it has exited */
 };
 
 struct supervise {

@@ -1,5 +1,5 @@
-/* The way out of a lab: machines reach other networks through this one, which translates their
- * addresses. The kernel removes the rules when the lab has ended, also when it was killed. */
+/* Uplink: gives the machines of a lab access to other networks through NAT on the host. The kernel
+ * removes the rules when the lab exits, even if it is killed. */
 #include <fcntl.h>
 #include <nftables/libnftables.h>
 #include <sys/file.h>
@@ -37,7 +37,7 @@ static bool is_forwarding(void)
 	return file_read(FORWARD, 16, &text, NULL) == 0 && text[0] == '1';
 }
 
-/* The first lab turns forwarding on, the last one off; if it is on without any, it stays. */
+/* The first lab enables forwarding and the last one disables it, unless it was already enabled. */
 static int begin_forwarding(struct uplink *uplink)
 {
 	int lock = open(FORWARD, O_RDONLY | O_CLOEXEC);
