@@ -16,7 +16,7 @@ static const struct config_row rows[] = {
 	{ "isolation", CONFIG_STRING, offsetof(struct agentd_config, isolation), FILTER_CLOSED,
 	  "POLICY", "closed, open or off: who may connect to services of other namespaces", 0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct agentd_config, wireguard), "none", "KIND",
-	  "device of the mesh, as meshd has it; none: there is no mesh", 0, 0 },
+	  "type of the mesh device, as in meshd; none: there is no mesh", 0, 0 },
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct agentd_config, wireguard_device),
 	  "ployz-mesh", "NAME", "name of this device", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct agentd_config, gateway_http), "*:80",

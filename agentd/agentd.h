@@ -673,7 +673,7 @@ enum network_verdict {
 	NETWORK_USABLE, /* containers can start, but connections to other machines may fail */
 	NETWORK_WRONG,
 };
-/* Compares the plan with an inspection of the existing one. `ret_difference` is owned by the
+/* Compares the plan with an inspection of the network. `ret_difference` is owned by the
  * caller; NULL: there is none. */
 enum network_verdict network_compare(const struct network_plan *plan, const json_t *seen,
 				     char **ret_difference);

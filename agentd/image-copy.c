@@ -183,16 +183,14 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 		finish(copy, NULL);
 	} else if (copy->have && !copy->whole) {
 		/* The local image with the shared layers may have been removed in the meantime. */
-		log_info("the container engine does not load image %s: %s; copying all of its "
-			 "layers",
-			 copy->id, error);
+		log_info("cannot load image %s: %s; copying all of its layers", copy->id, error);
 		copy->whole = true;
 		timer_arm(copy->patience, COPY_PATIENCE_USEC);
 		if (plan_layers(copy) == 0)
 			ask_offer(copy);
 	} else {
 		message = engine_disk_message(copy->agentd->engine,
-					      xasprintf("the engine does not load it: %s", error));
+					      xasprintf("the engine cannot load it: %s", error));
 		finish(copy, message);
 	}
 }
@@ -361,7 +359,7 @@ static bool is_genuine(struct copy *copy, struct content *content)
 static bool end_content(struct copy *copy)
 {
 	if (!is_genuine(copy, &copy->contents[copy->at])) {
-		broken(copy, "it has sent other bytes than their digest says");
+		broken(copy, "the received data does not match its digest");
 		return false;
 	}
 	copy->at++;
@@ -573,7 +571,7 @@ static void on_patience(void *userdata)
 
 static void on_limit(void *userdata)
 {
-	finish(userdata, "it takes longer than an hour");
+	finish(userdata, "the copy timed out after an hour");
 }
 
 struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,

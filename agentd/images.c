@@ -234,7 +234,7 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 		job->state = xstrdup("ready");
 		report(job, NULL);
 	} else {
-		fail(job, xasprintf("cannot name image %s %s: %s", job->digest, job->image,
+		fail(job, xasprintf("cannot tag image %s as %s: %s", job->digest, job->image,
 				    answer->message));
 	}
 }
@@ -335,7 +335,7 @@ static void on_inspected_after(const struct engine_answer *answer, void *userdat
 		/* On another architecture the same digest gives another id. */
 		name_it(job, answer->json);
 	else if (job->wanted && !streq(id, job->wanted))
-		fail(job, xasprintf("image %s is now %s, and %s is wanted", job->image, id,
+		fail(job, xasprintf("cannot use image %s: its id is now %s, not %s", job->image, id,
 				    job->wanted));
 	else
 		ready(job, answer->json);

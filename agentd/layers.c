@@ -19,7 +19,7 @@ static const char *read_into(const char *id, const char *config, size_t size, ch
 	size_t i;
 
 	if (!streq(digest, id))
-		return "its configuration has another digest";
+		return "its configuration does not match its id";
 	json = json_bounded(config, size, 0, NULL);
 	all = json_object_get(json_object_get(json, "rootfs"), "diff_ids");
 	if (!json_array_size(all))
@@ -30,7 +30,7 @@ static const char *read_into(const char *id, const char *config, size_t size, ch
 		const char *layer = json_string_value(item);
 
 		if (!layer || !layers_digest_valid(layer))
-			return "its configuration has an invalid digest of a layer";
+			return "its configuration has an invalid layer digest";
 		strv_push(layers, xstrdup(layer));
 	}
 	return NULL;

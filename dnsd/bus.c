@@ -156,7 +156,7 @@ static void add_unreachable(const struct dnsd *dnsd, json_t *list)
 		if (count)
 			json_array_append_new(
 				list, json_sprintf("cannot reach machine %s: answers leave out %zu "
-						   "ready instance%s there where others are left",
+						   "ready instance%s there if others are available",
 						   *machine, count, count == 1 ? "" : "s"));
 	}
 }
@@ -373,7 +373,7 @@ int dnsd_follow(struct dnsd *dnsd)
 	confirmation_follow(dnsd);
 	r = observer_new(dnsd->bus, dnsd->machine, dnsd->projection, on_observed, dnsd,
 			 &dnsd->observer);
-	return r < 0 ? log_errno(LOG_ERR, r, "cannot follow the reachable machines") : 0;
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot subscribe to reachability reports") : 0;
 }
 
 void dnsd_unfollow(struct dnsd *dnsd)

@@ -285,8 +285,8 @@ static void why_slot(const struct lookup *lookup, const struct zone_slot *slot, 
 			      slot->machine,
 			      slot->observed == OBSERVED_UNREACHABLE
 				      ? "does not answer this one"
-				      : "answers again, and the zone is not compared with the "
-					"store yet");
+				      : "answers again, but the zone has not been compared with "
+					"the store yet");
 }
 
 static char *why_service(const struct lookup *lookup, uint16_t type)

@@ -146,7 +146,7 @@ static int try_device(enum wireguard_mode mode, const char **ret_label, struct f
 	bool program = device_needs_userspace(mode, TRIAL_DEVICE);
 	int r = program ? try_program(failure) : try_kernel(failure);
 
-	*ret_label = program ? "wireguard-go" : "WireGuard of the kernel";
+	*ret_label = program ? "wireguard-go" : "kernel WireGuard";
 	if (r < 0 && program && mode == WIREGUARD_AUTO) {
 		_cleanup_free_ char *why = steal(failure->message);
 
@@ -179,10 +179,9 @@ static void continue_without(struct meshd_config *config, const struct failure *
 	_cleanup_free_ char *next = choice_next_step(config);
 
 	choose(config, "none");
-	log_warning(
-		"cannot create a mesh: %s; the cluster works on this machine alone; for further "
-		"machines, %s",
-		failure->message, next);
+	log_warning("cannot create a mesh: %s; the cluster works on this machine alone; to add "
+		    "machines, %s",
+		    failure->message, next);
 }
 
 int choice_make(struct meshd_config *config)

@@ -93,15 +93,17 @@ static void take_pending(struct claim *claim)
 
 	if (claim_is_interrupted(&claim->meshd->claims_seen, claim->token, claim->sequence,
 				 boot_now_usec())) {
-		log_notice("machine %s has claimed the name %s and not taken it; it is free",
-			   claim->holder, claim->token);
+		log_notice(
+			"machine %s claimed the name %s but never used it; the claim has expired",
+			claim->holder, claim->token);
 		write_entry(claim);
 		return;
 	}
-	failure_set(&failure, FAILURE_REFUSED,
-		    "choose another name, or retry in 20 s: then an interrupted change has lapsed",
-		    "cannot claim the name %s: machine %s is being given it", claim->token,
-		    claim->holder);
+	failure_set(
+		&failure, FAILURE_REFUSED,
+		"choose another name, or retry in 20 s, when an abandoned claim will have expired",
+		"cannot claim the name %s: machine %s has a pending claim on it", claim->token,
+		claim->holder);
 	finish(claim, CLAIM_OTHER, &failure);
 }
 

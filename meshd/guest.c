@@ -50,7 +50,7 @@ int guest_check(const struct guest *guest, const char *fingerprint,
 	if (!admit_is_signed(request, guest->bus_key))
 		return refuse(failure, request, "the request is not signed with the token's key");
 	if (!streq(request->fingerprint, fingerprint))
-		return refuse(failure, request, "the token is that of another cluster");
+		return refuse(failure, request, "the token belongs to another cluster");
 	return 0;
 }
 

@@ -295,7 +295,7 @@ static int check_invite(const struct meshd *meshd, const struct invite_request *
 				   meshd->name);
 	if (count_guests(meshd->inviting, false) >= GUESTS_MAX)
 		return failure_set(failure, FAILURE_REFUSED, "wait until some have expired",
-				   "cannot issue an invite: %d others have not ended", GUESTS_MAX);
+				   "cannot issue an invite: %d others are still open", GUESTS_MAX);
 	for (size_t i = 0; i < guests->n_list; i++)
 		if (streq(guests->list[i].public_key, request->public_key) ||
 		    streq(guests->list[i].bus_key, request->bus_key))

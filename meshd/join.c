@@ -240,8 +240,8 @@ static enum join_result refuse_handshake(struct join *join)
 		&join->failure, FAILURE_UNREACHABLE,
 		"check that this UDP port is open to this machine, or create another token with "
 		"`ployzctl machine invite`",
-		"cannot reach the inviting machine at %s: it does not answer, or the token has "
-		"ended",
+		"cannot reach the inviting machine at %s: it does not answer, or the token is no "
+		"longer valid",
 		endpoints);
 	return JOIN_FAILED;
 }
@@ -386,8 +386,8 @@ static enum join_result refuse_silence(struct join *join)
 			    "cannot join the cluster: the answer to the request was lost");
 	else
 		failure_set(&join->failure, FAILURE_UNREACHABLE,
-			    "check there that ployz-store and ployz-meshd run, and create another "
-			    "token with `ployzctl machine invite`",
+			    "check that ployz-store and ployz-meshd are running there, and create "
+			    "another token with `ployzctl machine invite`",
 			    "cannot join the cluster: the inviting machine answers, but its store "
 			    "or meshd does not");
 	return JOIN_FAILED;
@@ -509,7 +509,8 @@ static int check_machine(struct join *join)
 		r = join_check(marker, request, config->daemon.state, &join->failure);
 	if (r >= 0 && wireguard_mode_parse(config->wireguard) == WIREGUARD_NONE)
 		r = failure_set(&join->failure, FAILURE_REFUSED, "set `wireguard = auto` there",
-				"cannot join a cluster: %s has no mesh", config->daemon.config);
+				"cannot join a cluster: %s does not enable the mesh",
+				config->daemon.config);
 	return r < 0 ? r : bus_program_check(config->nats_server, &join->failure);
 }
 

@@ -155,7 +155,7 @@ int first_operator_read(const char *state, struct operator_record **ret, struct 
 int guests_read(const char *state, struct guests **ret, struct failure *failure)
 {
 	return read_object(state, GUESTS_FILE, &guests_schema,
-			   "remove it: the invites that this machine has issued end then",
+			   "remove it, which cancels the invites that this machine has issued",
 			   (void **)ret, failure);
 }
 

@@ -43,7 +43,7 @@ static const struct config_row rows[] = {
 	{ "wireguard", CONFIG_STRING, offsetof(struct meshd_config, wireguard), "none", "KIND",
 	  "device of the mesh: auto, kernel, userspace, or none", 0, 0 },
 	{ "choose", CONFIG_STRING, offsetof(struct meshd_config, choose), NULL, "KIND",
-	  "with --init or --join: --wireguard, if the file does not set it; it is written there", 0,
+	  "with --init or --join: value to use and save if the configuration lacks `wireguard`", 0,
 	  0 },
 	{ "no-device", CONFIG_BOOL, offsetof(struct meshd_config, no_device), NULL, NULL,
 	  "with --prepare: leave the device of the mesh to --mesh", 0, 0 },

@@ -61,7 +61,7 @@ static void show_end(const struct copying *c, const struct agent_prepared *answe
 		terminal_line(stdout, "machine %s: copied from machine %s, %s in %s", c->machine,
 			      c->push->from, size, took);
 	else
-		terminal_line(stdout, "machine %s: has it", c->machine);
+		terminal_line(stdout, "machine %s: already has the image", c->machine);
 }
 
 static void show_progress(struct copying *c, const struct agent_prepared *answer)
@@ -83,7 +83,7 @@ static void on_copying(const struct failure *failure, void *object, void *userda
 	if (failure || streq(answer->state, "failed")) {
 		c->push->code = session_refuse(
 			failure ? (enum failure_code)failure->code : FAILURE_NOT_READY,
-			failure && failure->hint ? failure->hint : "then repeat the command",
+			failure && failure->hint ? failure->hint : "fix the cause and retry",
 			"cannot push image %s to machine %s: %s", c->push->image, c->machine,
 			failure		 ? failure->message
 			: answer->reason ? answer->reason
@@ -144,8 +144,8 @@ static void copy_all(struct push *push)
 	if (push->left)
 		return;
 	if (!push->ctl->options.json)
-		terminal_line(stdout, "machine %s has image %s, and is the only one", push->from,
-			      push->image);
+		terminal_line(stdout, "machine %s has image %s; there is no other target",
+			      push->from, push->image);
 	session_end(push->ctl, EXIT_DONE);
 }
 

@@ -63,5 +63,5 @@ int routed_follow(struct routed *routed)
 	routed->projection = projection_new(routed->bus, &options, &ops, routed);
 	r = observer_new(routed->bus, routed->config->daemon.machine, routed->projection,
 			 on_observed, routed, &routed->observer);
-	return r < 0 ? log_errno(LOG_ERR, r, "cannot follow the reachable machines") : 0;
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot subscribe to reachability reports") : 0;
 }

@@ -124,8 +124,8 @@ static void test_why(void)
 		{ "+-+", "web in shop, revision 1: 3 of 3 instances are ready; slot 1 left out: "
 			 "machine m1 does not answer this one" },
 		{ "+b+", "web in shop, revision 1: 3 of 3 instances are ready; slot 1 left out: "
-			 "machine m1 answers again, and the zone is not compared with the store "
-			 "yet" },
+			 "machine m1 answers again, but the zone has not been compared with the "
+			 "store yet" },
 		{ "---",
 		  "web in shop, revision 1: 3 of 3 instances are ready; this machine reaches "
 		  "none of their machines, so the answer has all of them" },

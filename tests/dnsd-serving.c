@@ -598,12 +598,12 @@ static const struct {
 	{ "its machine does not answer, and there is no other one",
 	  SHOP "ask " WEB "; lose; ask " WEB "; resolve " WEB " A; status errors; facts shop "
 	       "10.101.7.12; settle 1 3 2; ask " WEB "; reach; status errors",
-	  LOADED "10.101.7.10; 10.101.7.10; " WEB " NOERROR [" WEB
-		 ". 1 A 10.101.7.10] (web in shop, "
-		 "revision 1: 1 of 1 instances are ready; this machine reaches none of their "
-		 "machines, so the answer has all of them) at 1/2/1; [\"cannot reach machine m1: "
-		 "answers leave out 1 ready instance there where others are left\"]; 10.101.7.12; "
-		 "[]" },
+	  LOADED
+	  "10.101.7.10; 10.101.7.10; " WEB " NOERROR [" WEB ". 1 A 10.101.7.10] (web in shop, "
+	  "revision 1: 1 of 1 instances are ready; this machine reaches none of their "
+	  "machines, so the answer has all of them) at 1/2/1; [\"cannot reach machine m1: "
+	  "answers leave out 1 ready instance there if others are available\"]; 10.101.7.12; "
+	  "[]" },
 	{ "without a stored view nothing is served", "wait 5000; log; bus; ask " WEB,
 	  "waits; SERVFAIL" },
 	{ "a damaged one is logged", "damage; restart; log; wait 2000; ask " WEB "; bus",

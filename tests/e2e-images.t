@@ -65,7 +65,7 @@ like "$out" '^machine m2: copied from machine m1, 8\.0 MiB in ' 'only the layer 
 ok 'nothing of it has passed through the bus' test $(($(bus_bytes m2) - before)) -lt 1000000
 is "$(id_on m2 app:1)" "$(id_on m1 app:1)" 'both machines have the same image'
 run ctl_at m2 image push app:1 --to m1
-like "$out" '^machine m1: has it$' 'a machine that has it gets nothing'
+like "$out" '^machine m1: already has the image$' 'a machine that has it gets nothing'
 run ctl_at m1 image push nosuch:1
 exits 1 'an image that no machine has'
 like "$err" 'cannot push image nosuch:1: no machine has it; build or load it on one of them' '  is refused'

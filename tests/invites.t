@@ -109,7 +109,7 @@ invite
 own=$fingerprint
 fingerprint=$(printf %032d 0)
 admit mccccccccccc other "$(guest key)"
-like "$out" 'the token is that of another cluster' 'the token of another cluster is refused'
+like "$out" 'the token belongs to another cluster' 'the token of another cluster is refused'
 fingerprint=$own
 
 # --- the id of another machine

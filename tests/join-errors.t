@@ -41,11 +41,11 @@ refused 'a token that is cut off' 2 "$short" 'cannot use the token: a part of it
 refused 'a changed one' 2 "$changed" 'a part of it is missing or was changed' 'copy all of it'
 refused 'another text' 2 'hello' 'it does not begin with ployz-' 'ployzctl machine invite'
 refused 'none' 2 '' 'it does not begin with ployz-' 'ployzctl machine invite'
-refused 'one of another version' 2 "ployz-2${token#ployz-1}" 'it is of another version' 'install the version'
+refused 'one of another version' 2 "ployz-2${token#ployz-1}" 'it is from a different version' 'install the version'
 
 # --- this machine
 printf 'wireguard = none\n' >>"$conf"
-refused 'a machine without a mesh' 6 "$token" 'has no mesh' 'set .wireguard = auto.'
+refused 'a machine without a mesh' 6 "$token" 'does not enable the mesh' 'set .wireguard = auto.'
 printf 'nats-server = %s/nats/2.9.10/nats-server\n' "$BUILD" >>"$conf"
 refused 'an old nats-server' 6 "$token" '2\.9\.10' '2\.10'
 # hidden PATH: machine 2 cannot use it.
@@ -88,7 +88,7 @@ like "$(cat "$work/interrupted")" 'cannot join the cluster: interrupted; run the
 is "$(left 2)" '' '  nothing is left'
 ip link set port2 up
 end_pid "$meshd_pid"
-refused 'a stopped meshd there' 3 "$token" 'its store or meshd does not' 'ployz-store and ployz-meshd run'
+refused 'a stopped meshd there' 3 "$token" 'its store or meshd does not' 'ployz-store and ployz-meshd are running'
 sed -i 's/"boot":"[^"]*"/"boot":"another"/g' "$state/guests.json"
 meshd_start
 ended() {

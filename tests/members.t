@@ -62,7 +62,7 @@ exits 0 'and back'
 intent name gamma '{"machine":"mccccccccccc"}'
 ctl machine rename beta gamma
 exits 6 'a name that a joining machine has claimed'
-like "$err" 'cannot claim the name gamma: machine mccccccccccc is being given it; .*retry in 20 s' 'is refused'
+like "$err" 'cannot claim the name gamma: machine mccccccccccc has a pending claim on it; .*retry in 20 s' 'is refused'
 renamed() {
 	ployzctl --context "$work/operator.conf" machine rename beta gamma
 }

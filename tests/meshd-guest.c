@@ -169,7 +169,7 @@ static void test_cluster(void)
 	is_int(guest_admit(NULL, NULL, &request, "b1", 1, &failure), ADMIT_REFUSE,
 	       "a guest whose keys were removed meanwhile");
 	ok(guest_check(&guest, CLUSTER, &request, &failure) < 0, "a token of another cluster");
-	ok(failure.message && strstr(failure.message, "the token is that of another cluster"),
+	ok(failure.message && strstr(failure.message, "the token belongs to another cluster"),
 	   "is refused with the reason");
 	free(guest.bus_key);
 }

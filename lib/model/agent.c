@@ -48,8 +48,7 @@ static const struct codec_field agent_prepare_fields[] = {
 	FIELD(struct agent_prepare, image, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct agent_prepare, pull, CODEC_ENUM, .names = pull_policy_names,
 	      .initial = PULL_MISSING),
-	FIELD(struct agent_prepare, digest, CODEC_STRING,
-	      .note = "id of the image that the name has to mean; absent: any"),
+	FIELD(struct agent_prepare, digest, CODEC_STRING, .note = "required image id; absent: any"),
 	FIELD(struct agent_prepare, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct agent_prepare, from, CODEC_NAME,
 	      .note = "machine from which the image can be copied"),
@@ -77,7 +76,7 @@ SCHEMA(agent_prepared, .check = prepared_check);
 
 static const struct codec_field image_copy_fields[] = {
 	FIELD(struct image_copy, image, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "the name that it gets"),
+	      .note = "name to give the image"),
 	FIELD(struct image_copy, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the image's id"),
 	FIELD(struct image_copy, from, CODEC_NAME, .flags = CODEC_REQUIRED,

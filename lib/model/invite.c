@@ -16,10 +16,10 @@ const char *const invite_state_names[] = {
 static const struct codec_field invite_fields[] = {
 	FIELD(struct invite, id, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct invite, issuer, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "machine that alone admits with it"),
+	      .note = "the only machine that accepts the invite"),
 	FIELD(struct invite, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = invite_state_names),
-	FIELD(struct invite, machine, CODEC_STRING, .note = "that has used it"),
+	FIELD(struct invite, machine, CODEC_STRING, .note = "machine that used the invite"),
 	FIELD(struct invite, public_key, CODEC_STRING, .note = "of that machine in the mesh"),
 	FIELD_KEY(struct invite, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
 	FIELD(struct invite, since, CODEC_STRING),
@@ -100,13 +100,13 @@ static const struct codec_field admit_request_fields[] = {
 	FIELD(struct admit_request, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "its new id"),
 	FIELD(struct admit_request, name, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "that it would like"),
+	      .note = "requested name"),
 	FIELD(struct admit_request, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = MESH_KEY_LENGTH, .note = "its new one in the mesh, base64"),
+	      .max = MESH_KEY_LENGTH, .note = "its own WireGuard key, base64"),
 	FIELD(struct admit_request, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = NKEY_LENGTH, .note = "public nkey of its local bus for the store"),
 	FIELD(struct admit_request, signature, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = 2 * SIGNATURE_KEY_LENGTH, .note = "with the guest's nkey, hex"),
+	      .max = 2 * SIGNATURE_KEY_LENGTH, .note = "made with the guest's nkey, hex"),
 	FIELD_END,
 };
 const struct codec_schema admit_request_schema = {
@@ -126,7 +126,7 @@ static const struct codec_field admitted_fields[] = {
 	FIELD_LIST(struct admitted, members, n_members, CODEC_LIST, &member_schema,
 		   .note = "the other machines"),
 	FIELD_LIST(struct admitted, facts, n_facts, CODEC_LIST, &machine_facts_schema,
-		   .note = "of these"),
+		   .note = "of the other machines"),
 	FIELD_END,
 };
 const struct codec_schema admitted_schema = {

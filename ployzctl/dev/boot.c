@@ -143,7 +143,7 @@ int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
 
 	if (argc < 4 || getpid() != 1)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl dev --machines N`",
-				      "cannot boot: this is no machine of a lab");
+				      "cannot boot a machine: `dev boot` is for internal use");
 	/* The kernel kills the machine when the lab process exits. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	sigemptyset(&signals);

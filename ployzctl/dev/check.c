@@ -334,8 +334,8 @@ static int find_engine(struct dev *dev, const char *wanted, const char *hint,
 	dev->engine_program = strchr(wanted, '/') ? absolute(wanted) : supervise_program(wanted);
 	if (!dev->engine_program || access(dev->engine_program, X_OK) < 0)
 		return failure_set(failure, FAILURE_INVALID, hint,
-				   "cannot use container engine '%s': it is no program, and its "
-				   "address does not begin with unix://",
+				   "cannot use container engine '%s': it is neither a program nor "
+				   "an address that begins with unix://",
 				   wanted);
 	use_own_engine(dev);
 	return 0;

@@ -379,8 +379,7 @@ static void on_engine(struct dev *dev, const char *error)
 		r = open_supervisor(dev, &failure);
 	if (r >= 0 && dev_children(dev) < 0)
 		r = failure_set(&failure, FAILURE_FAILED, "run `apt-get install wireguard-go`",
-				"cannot find wireguard-go: the kernel has no WireGuard, and it is "
-				"not installed or not in $PATH");
+				"cannot find wireguard-go: it is not installed or not in $PATH");
 	if (r < 0) {
 		refuse(dev, &failure);
 		finish(dev);
@@ -498,7 +497,7 @@ int verb_dev(struct ployzctl *ctl, int argc, char **argv)
 		       "in the foreground.\n\n");
 		config_help(rows, stdout);
 		printf("\nWith --machines, `ployzctl dev cut`, `loss`, `delay`, `pause`, `resume`, "
-		       "`heal`, `kill` and `start`\ndisturb links and machines.\n");
+		       "`heal`, `kill` and `start`\ninject faults into links and machines.\n");
 		return EXIT_DONE;
 	}
 	if (!dev.config.dir)

@@ -122,7 +122,7 @@ static char *heal(struct order order)
 static char *start(struct order order)
 {
 	if (order.a->state != LAB_OFF)
-		return xasprintf("%s is on", order.a->name);
+		return xasprintf("%s is already on", order.a->name);
 	lab_machine_start(order.a);
 	return NULL;
 }

@@ -62,7 +62,7 @@ static void open_uplink(struct lab *lab, const char *card)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (uplink_new(card, address, &lab->uplink, &failure) < 0)
-		dev_print(lab->dev, "%s; they reach no other networks", failure.message);
+		dev_print(lab->dev, "%s; they cannot reach other networks", failure.message);
 }
 
 /* The same network in every run: the machines know each other's addresses. */
@@ -87,7 +87,7 @@ static int open_network(struct lab *lab, struct failure *failure)
 	}
 	return failure_set(failure, FAILURE_FAILED,
 			   r == -ENOENT ? "load the kernel's module: `modprobe tun`" : NULL,
-			   "cannot create network card %s: %s", card, strerror(-r));
+			   "cannot create network interface %s: %s", card, strerror(-r));
 }
 
 /* --- machines */
