@@ -134,11 +134,68 @@ static enum phase_result cleaned(struct rollout *r, size_t n_omitted)
 	return PHASE_DONE;
 }
 
+/* A machine that phase list left out may have returned since, or its engine may have started. The
+ * sweep has not covered it. Nothing may be removed there without a confirmation. */
+static void list_again(struct rollout *r)
+{
+	const struct agent_list list = { .command = { .ns = (char *)r->ns } };
+
+	r->relisting = true;
+	if (!r->committed && !has_targets(r))
+		return;
+	for (size_t i = 0; i < r->n_participants; i++) {
+		struct participant *p = r->participants[i];
+
+		if (p->unreachable && !strv_contains(r->omitted, p->machine))
+			rpc_ask(r, &p->rpc, SUBJECT_AGENT_LIST, p->machine, &list, AGENT_USEC);
+	}
+}
+
+static void add_strays(struct rollout *r, struct participant *p)
+{
+	const struct agent_listed *listed = p->rpc.answer;
+
+	if (!listed || !listed->engine || listed->epoch > r->lease.epoch)
+		return;
+	p->listed = true;
+	for (size_t i = 0; i < listed->n_instances; i++) {
+		const struct instance *instance = &listed->instances[i];
+		uint64_t grace = rollout_grace(r, instance->service);
+
+		if (instance->state == INSTANCE_GONE ||
+		    head_instance(r->head, instance->id, NULL) ||
+		    streq(instance->deploy, r->request->deploy))
+			continue;
+		rollout_note(r, "removing %s, which deploy %s left on machine %s", instance->id,
+			     instance->deploy ? instance->deploy : "(unknown)", p->machine);
+		removal_add(r->removal, p->machine, instance->id, grace, grace);
+	}
+}
+
+/* Removes the known instances, then those on the machines that have returned. */
+static enum phase_result remove_all(struct rollout *r, struct failure *failure)
+{
+	if (r->removal) {
+		enum phase_result result = removal_poll(r->removal, failure);
+
+		if (result != PHASE_DONE || r->relisting)
+			return result;
+		removal_free(steal(r->removal));
+		list_again(r);
+	}
+	for (size_t i = 0; i < r->n_participants; i++)
+		if (r->participants[i]->rpc.state == RPC_WAITING)
+			return PHASE_WAIT;
+	r->removal = removal_new(r);
+	for (size_t i = 0; i < r->n_participants; i++)
+		add_strays(r, r->participants[i]);
+	return removal_poll(r->removal, failure);
+}
+
 enum phase_result phase_clean_poll(struct rollout *r)
 {
 	struct failure failure = FAILURE_INIT;
-	enum phase_result result = removal_poll(r->removal, &failure);
-
+	enum phase_result result = remove_all(r, &failure);
 	size_t n_omitted;
 
 	if (result == PHASE_WAIT)

@@ -83,6 +83,20 @@ static bool is_clean(const struct rollout *r)
 	return !r->previous && !(r->head && r->head->open) && !has_strays(r);
 }
 
+/* A failed deploy may have left candidates on a machine that has not answered. */
+static char *nothing_to_clean(const struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_participants; i++) {
+		const struct agent_listed *listed = r->participants[i]->list.answer;
+
+		if (!listed || (!listed->engine && listed->engine_error))
+			return xasprintf(
+				"nothing to clean; cannot list the instances on machine %s",
+				r->participants[i]->machine);
+	}
+	return xstrdup("nothing to clean");
+}
+
 static enum phase_result check_size(struct rollout *r)
 {
 	size_t limit, size = head_size(r, &limit);
@@ -139,7 +153,7 @@ enum phase_result phase_preview_poll(struct rollout *r)
 			return PHASE_WAIT;
 	if (!r->manifest) {
 		r->nothing = is_clean(r);
-		r->outcome = xstrdup(r->nothing ? "nothing to clean" : "cleaned");
+		r->outcome = r->nothing ? nothing_to_clean(r) : xstrdup("cleaned");
 		return PHASE_DONE;
 	}
 	if (!r->plan) {

@@ -323,9 +323,10 @@ struct rollout {
 
 	bool committing; /* the append of the commit was sent at least once */
 	bool committed;
-	bool cleaned; /* the clean-up has ended: the record has what it could not remove */
-	bool unknown; /* the commit's outcome is not known */
-	bool lost;    /* no more appends, no more commands */
+	bool relisting; /* the clean-up has asked the machines again that phase list left out */
+	bool cleaned;	/* the clean-up has ended: the record has what it could not remove */
+	bool unknown;	/* the commit's outcome is not known */
+	bool lost;	/* no more appends, no more commands */
 	struct failure failure; /* the outcome's failure: before the commit its reason, afterwards
 				   that of the pending clean-up */
 	char *outcome;		/* for the closing entry */

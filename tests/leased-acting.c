@@ -544,6 +544,34 @@ static void failpoints(void)
 	is(phase_of("d1"), "done", "the deploy continues at once");
 }
 
+static bool exists_on_m2(const char *id)
+{
+	const struct instance *instance = find(&machines[1], id);
+
+	return instance && instance->state != INSTANCE_GONE;
+}
+
+static void returned_machine(void)
+{
+	deploy("d1", "ok:1");
+	ended("d1", "done", "a deploy");
+	fault("m2.agentd.start", NULL, STORE_LOSES_ACK, -1);
+	fault("m2.agentd.remove", NULL, STORE_SILENT, -1);
+	deploy("d2", "ok:2");
+	ended("d2", "failed", "the next one loses a machine");
+	ok(exists_on_m2("shop.web.1.d2"), "where its candidate stays");
+	faults_clear();
+	fault("m2.agentd.list", NULL, STORE_SILENT, 1);
+	ask("sweep", "{" DEPLOY ",'namespace':'shop'}", "s1", "s1");
+	ended("s1", "done", "a sweep without that machine");
+	like(record("s1"), "nothing to clean; cannot list the instances on machine m2", "names it");
+	fault("m2.agentd.fence", NULL, STORE_SILENT, -1);
+	deploy("d3", "ok:3");
+	ended("d3", "done", "the machine returns after the sweep of the next deploy");
+	ok(!exists_on_m2("shop.web.1.d2"), "the candidate is removed");
+	ok(exists_on_m2("shop.web.1.d3"), "the new instance is not");
+}
+
 static void nothing(void)
 {
 }
@@ -586,6 +614,7 @@ int main(void)
 	in_world("a raised epoch", raised_epoch);
 	in_world("members", members);
 	in_world("a late member", late_member);
+	in_world("a machine that returns", returned_machine);
 	in_world("a late check of the view", late_check);
 	in_world("a raised generation", raised_generation);
 	in_world("a refused commit", commit_refused);
