@@ -79,13 +79,28 @@ static void take(struct draining *draining, struct drained_gateway *gateway)
 			     (long long)drained->connections, gateway->machine);
 }
 
+static bool is_unanswered(const struct rpc *rpc)
+{
+	return rpc->state == RPC_FAILED && failure_is_no_answer(&rpc->failure);
+}
+
+/* Its machine answers neither echoes nor requests. With stop-first, the service would be down while
+ * the rollout waits for it. */
+static bool is_away(struct rollout *r, const struct drained_gateway *gateway)
+{
+	const struct participant *p = rollout_participant(r, gateway->machine);
+
+	return !r->committed && !r->ops->reaches(r, gateway->machine) &&
+	       (is_unanswered(&gateway->rpc) || (p && !p->locked && is_unanswered(&p->list)));
+}
+
 static bool poll_gateway(struct draining *draining, struct drained_gateway *gateway)
 {
 	struct rollout *r = draining->rollout;
 
 	if (gateway->rpc.state == RPC_ANSWERED)
 		take(draining, gateway);
-	if (gateway->done)
+	if (gateway->done || is_away(r, gateway))
 		return true;
 	if (r->now_usec >= draining->until_usec && gateway->rpc.state == RPC_FAILED) {
 		rollout_note(r, "cannot count the connections of the gateway on machine %s: %s",

@@ -138,6 +138,12 @@ static bool members(struct rollout *r, char ***ret)
 	return leased_members(of(r)->leased, ret) && r->generation == generation;
 }
 
+static bool reaches(struct rollout *r, const char *machine)
+{
+	return observation_of(observer_observation(of(r)->leased->observer), machine) !=
+	       OBSERVED_UNREACHABLE;
+}
+
 static bool stopped(struct rollout *r, const char *point)
 {
 	return failpoint_is_set(of(r)->leased, r->ns, point);
@@ -189,6 +195,7 @@ static const struct rollout_ops ops = {
 	.lease_release = lease_release,
 	.checking = checking,
 	.members = members,
+	.reaches = reaches,
 	.stopped = stopped,
 	.progress = progress,
 	.record = record,

@@ -39,7 +39,7 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	daemon_status(leased->daemon, "%zu machines take part in deploys", leased->members.count);
 }
 
-/* Executions that wait for the machine view are polled. */
+/* Executions that wait for the machine view, or for a machine, are polled. */
 static void on_checked(void *userdata)
 {
 	struct leased *leased = userdata;
@@ -120,6 +120,10 @@ int leased_start(struct leased *leased)
 		return r;
 	leased->projection = projection_new(leased->daemon->bus, &options, &projection_ops, leased);
 	leased->watch = lease_watch_new(leased->daemon->bus, on_lease, leased);
+	r = observer_new(leased->daemon->bus, leased->machine, leased->projection, on_checked,
+			 leased, &leased->observer);
+	if (r < 0)
+		return log_errno(LOG_ERR, r, "cannot subscribe to the reachability of machines");
 	return leased_serve(leased);
 }
 
@@ -137,6 +141,7 @@ void leased_free(struct leased *leased)
 		deploy_free(leased->ended[i]);
 	lease_watch_free(leased->watch);
 	sd_event_source_disable_unref(leased->failpoint_watch);
+	observer_free(leased->observer);
 	projection_free(leased->projection);
 	map_clear(&leased->members, NULL);
 	map_clear(&leased->readers, free);

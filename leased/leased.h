@@ -31,6 +31,7 @@ struct leased {
 	char *incarnation;	       /* id of this start of leased */
 	struct lease_watch *watch;     /* watches the lease bucket */
 	struct projection *projection; /* the machine view: members of the log */
+	struct observer *observer;     /* the machines that this one does not reach */
 	struct map members;	       /* ids of the machines that take part → any value */
 	struct map readers;	       /* deploys → another machine whose operator follows them */
 	LIST_HEAD(, execution) executions;  /* rollouts under way */

@@ -184,7 +184,7 @@ static enum phase_result remove_all(struct rollout *r, struct failure *failure)
 		list_again(r);
 	}
 	for (size_t i = 0; i < r->n_participants; i++)
-		if (r->participants[i]->rpc.state == RPC_WAITING)
+		if (rpc_await(&r->participants[i]->rpc))
 			return PHASE_WAIT;
 	r->removal = removal_new(r);
 	for (size_t i = 0; i < r->n_participants; i++)

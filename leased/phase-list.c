@@ -54,12 +54,15 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 {
 	/* A machine with committed instances may only be restarting its agentd, and without its
 	 * answer they would be placed elsewhere: the request is repeated. Any other machine gets
-	 * one request. */
-	uint64_t limit_usec = is_named(r, p->machine) ? RETRY_LIMIT_USEC : 0;
+	 * one request, and so does one that this machine does not reach. */
+	uint64_t limit_usec =
+		is_named(r, p->machine) && r->ops->reaches(r, p->machine) ? RETRY_LIMIT_USEC : 0;
 	const struct agent_listed *listed;
 
 	if (p->listed || p->unreachable)
 		return PHASE_DONE;
+	if (rpc_await(&p->list))
+		return PHASE_WAIT;
 	switch (rpc_verdict(&p->list, r->now_usec, limit_usec)) {
 	case VERDICT_PENDING:
 		if (rpc_is_due(&p->list, r->now_usec, false))

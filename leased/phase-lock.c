@@ -153,7 +153,7 @@ enum phase_result phase_unlock_start(struct rollout *r)
 enum phase_result phase_unlock_poll(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_participants; i++)
-		if (r->participants[i]->rpc.state == RPC_WAITING)
+		if (rpc_await(&r->participants[i]->rpc))
 			return PHASE_WAIT;
 	/* A lock that is not released lapses by itself. */
 	return PHASE_DONE;

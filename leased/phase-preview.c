@@ -84,17 +84,19 @@ static bool is_clean(const struct rollout *r)
 }
 
 /* A failed deploy may have left candidates on a machine that has not answered. */
-static char *nothing_to_clean(const struct rollout *r)
+static void note_unlisted(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_participants; i++) {
-		const struct agent_listed *listed = r->participants[i]->list.answer;
+		const struct participant *p = r->participants[i];
+		const struct agent_listed *listed = p->list.answer;
 
 		if (!listed || (!listed->engine && listed->engine_error))
-			return xasprintf(
-				"nothing to clean; cannot list the instances on machine %s",
-				r->participants[i]->machine);
+			rollout_note(r,
+				     "cannot list the instances on machine %s: %s; repeat the "
+				     "sweep when it answers",
+				     p->machine,
+				     listed ? listed->engine_error : p->list.failure.message);
 	}
-	return xstrdup("nothing to clean");
 }
 
 static enum phase_result check_size(struct rollout *r)
@@ -149,11 +151,13 @@ enum phase_result phase_preview_poll(struct rollout *r)
 	if (r->read.state == RPC_ANSWERED)
 		take_previous(r);
 	for (size_t i = 0; i < r->n_participants; i++)
-		if (r->participants[i]->list.state == RPC_WAITING)
+		if (rpc_await(&r->participants[i]->list))
 			return PHASE_WAIT;
 	if (!r->manifest) {
 		r->nothing = is_clean(r);
-		r->outcome = r->nothing ? nothing_to_clean(r) : xstrdup("cleaned");
+		r->outcome = xstrdup(r->nothing ? "nothing to clean" : "cleaned");
+		if (r->nothing)
+			note_unlisted(r);
 		return PHASE_DONE;
 	}
 	if (!r->plan) {

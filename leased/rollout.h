@@ -15,6 +15,9 @@
 #define AGENT_USEC \
 	(5 * 1000000ull) /* agentd answers at once; it accepts long work and reports it later */
 #define STORE_READ_USEC (5 * 1000000ull) /* one read of several entries from the leader */
+/* One answer of a machine that this one does not reach. It is asked nevertheless: requests pass
+ * through the store, which may reach it. */
+#define UNREACHED_USEC 1000000ull
 /* A request is repeated for this long before anything was started: the daemon may be restarting. */
 #define RETRY_LIMIT_USEC (10 * 1000000ull)
 /* A deploy that has not committed fails after this time without an answer of an agentd. It is
@@ -136,6 +139,8 @@ struct rollout_ops {
 	/* Machines that take part, sorted, owned by the caller, as the machine view has them now.
 	 * False: the view is not loaded or not live. */
 	bool (*members)(struct rollout *rollout, char ***ret);
+	/* False: this machine's meshd reports that the other one does not answer its echoes. */
+	bool (*reaches)(struct rollout *rollout, const char *machine);
 	/* Whether a failpoint stops the rollout here; rollout_poll() is called when it may
 	 * continue. */
 	bool (*stopped)(struct rollout *rollout, const char *point);
@@ -408,6 +413,9 @@ void rpc_clear(struct rpc *rpc);
 /* Whether to send the request now: it is idle, or its last answer was not final and is older than
  * REPEAT_USEC or `again` is set. */
 bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool again);
+/* For a request that the rollout can do without: whether its answer is still awaited. After
+ * UNREACHED_USEC it fails if this machine does not reach the other one. */
+bool rpc_await(struct rpc *rpc);
 /* A missing answer is VERDICT_PENDING until there was none for `limit_usec`. */
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec);
 bool failure_is_no_answer(const struct failure *failure);

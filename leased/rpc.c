@@ -61,6 +61,22 @@ void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer)
 	rollout->ops->schedule(rollout);
 }
 
+bool rpc_await(struct rpc *rpc)
+{
+	struct rollout *r = rpc->rollout;
+
+	if (rpc->state != RPC_WAITING)
+		return false;
+	if (r->now_usec - rpc->sent_usec < UNREACHED_USEC || r->ops->reaches(r, rpc->machine))
+		return true;
+	forget(rpc);
+	rpc->state = RPC_FAILED;
+	failure_set(&rpc->failure, FAILURE_UNREACHABLE,
+		    "`ployzctl status` shows which machines answer", "machine %s does not answer",
+		    rpc->machine);
+	return false;
+}
+
 bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool again)
 {
 	if (rpc->state == RPC_WAITING)

@@ -564,12 +564,27 @@ static void returned_machine(void)
 	fault("m2.agentd.list", NULL, STORE_SILENT, 1);
 	ask("sweep", "{" DEPLOY ",'namespace':'shop'}", "s1", "s1");
 	ended("s1", "done", "a sweep without that machine");
-	like(record("s1"), "nothing to clean; cannot list the instances on machine m2", "names it");
+	like(events.text, "cannot list the instances on machine m2", "names it");
 	fault("m2.agentd.fence", NULL, STORE_SILENT, -1);
 	deploy("d3", "ok:3");
 	ended("d3", "done", "the machine returns after the sweep of the next deploy");
 	ok(!exists_on_m2("shop.web.1.d2"), "the candidate is removed");
 	ok(exists_on_m2("shop.web.1.d3"), "the new instance is not");
+}
+
+#define M2_UNREACHABLE "{\"machines\":[{\"machine\":\"m2\",\"reachable\":false}]}"
+
+static void unreachable_machine(void)
+{
+	deliver("ployz.v1.m1.meshd.reach", NULL, M2_UNREACHABLE);
+	deploy("d1", "ok:1");
+	ended("d1", "done", "an unreachable machine that answers through the store takes part");
+	fault("ployz.v1.m2.", NULL, STORE_SILENT, -1);
+	forget();
+	deploy("d2", "ok:2");
+	pass(4.5);
+	is_int((long long)count(&requests, "placerd.plan"), 2,
+	       "one that does not answer either is left out within seconds");
 }
 
 static void nothing(void)
@@ -615,6 +630,7 @@ int main(void)
 	in_world("members", members);
 	in_world("a late member", late_member);
 	in_world("a machine that returns", returned_machine);
+	in_world("an unreachable machine", unreachable_machine);
 	in_world("a late check of the view", late_check);
 	in_world("a raised generation", raised_generation);
 	in_world("a refused commit", commit_refused);

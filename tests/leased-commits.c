@@ -778,6 +778,25 @@ static const struct script_row rows[] = {
 	  "tick 1\n"
 	  "= end\n"
 	  "state record done" },
+	{ "stop-first does not wait for the gateway of a dead machine",
+	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },
+	  "unreached m2\n"
+	  "enter start\n"
+	  "< m1 drain " STATE("shop.web.0.d1", "draining") "\n"
+	  "< m1 drained {}\n"
+	  "! m2 drained UNREACHABLE\n"
+	  "> m1 agentd.stop" },
+	{ "nor for the time limit of the request, if phase list has left the machine out",
+	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },
+	  "unreached m2\n"
+	  "enter list\n"
+	  "< m1 fence {}\n"
+	  "tick 1\n"
+	  "< m1 plan " STOP_FIRST "\n"
+	  "enter start\n"
+	  "< m1 drain " STATE("shop.web.0.d1", "draining") "\n"
+	  "< m1 drained {}\n"
+	  "> m1 agentd.stop" },
 	{ "a resumed instance has the grace of its service",
 	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },
 	  "enter start\n"

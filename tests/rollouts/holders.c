@@ -417,6 +417,11 @@ static bool members(struct rollout *r, char ***ret)
 	return !world_chance(holder_of(r)->world, 2);
 }
 
+static bool reaches(_unused_ struct rollout *r, _unused_ const char *machine)
+{
+	return true;
+}
+
 static void progress(struct rollout *r, struct progress *p)
 {
 	const struct holder *h = holder_of(r);
@@ -480,6 +485,7 @@ static const struct rollout_ops ops = {
 	.lease_release = lease_release,
 	.checking = checking,
 	.members = members,
+	.reaches = reaches,
 	.progress = progress,
 	.record = record,
 	.close_record = close_record,

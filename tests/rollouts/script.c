@@ -12,7 +12,7 @@ struct script {
 	uint64_t now;
 	char **commands; /* sent, and not matched by a line yet */
 	char **notes;
-	char **members;
+	char **members, **unreached;
 	bool members_live, members_checking, store_lost;
 	struct rpc *waiting[64];
 	size_t n_waiting;
@@ -159,6 +159,11 @@ static bool members(struct rollout *r, char ***ret)
 	return of(r)->members_live;
 }
 
+static bool reaches(struct rollout *r, const char *machine)
+{
+	return !strv_contains(of(r)->unreached, machine);
+}
+
 static void progress(struct rollout *r, struct progress *p)
 {
 	if (p->kind == PROGRESS_NOTE)
@@ -208,6 +213,7 @@ static const struct rollout_ops ops = {
 	.lease_release = lease_release,
 	.checking = checking,
 	.members = members,
+	.reaches = reaches,
 	.progress = progress,
 	.record = record,
 	.close_record = close_record,
@@ -532,6 +538,8 @@ static void run_line(struct script *s, char *line)
 		line_lease(s, line);
 	else if (streq(kind, "members"))
 		line_members(s, line);
+	else if (streq(kind, "unreached"))
+		strv_push(&s->unreached, xstrdup(line));
 	else if (streq(kind, "progress"))
 		line_progress(s, line);
 	else if (streq(kind, "tick"))
@@ -611,6 +619,7 @@ char *script_run(const struct script_options *options, const char *text)
 	strv_free(s.commands);
 	strv_free(s.notes);
 	strv_free(s.members);
+	strv_free(s.unreached);
 	free(s.read_subject);
 	free(s.wrong);
 	return result;

@@ -13,6 +13,7 @@
  *   lease STATE [EPOCH]    held, lost, refused, released; `renewed` moves its deadline
  *   members M…             the machine view from now on; `members -` is not live, `members ?` is being
  *                          compared with the store, `members !`: the store has lost entries
+ *   unreached MACHINE      meshd reports from now on that it does not reach this machine
  *   progress INSTANCE STATE   progress of an agent
  *   cancel                 by an operator
  *   tick SECONDS           time passes, one poll each second
