@@ -354,7 +354,8 @@ static bool is_genuine(struct copy *copy, struct content *content)
 	copy->lies++;
 	content->got = 0;
 	crypto_hash_sha256_init(&content->hash);
-	strbuf_clear(&copy->config);
+	if (!copy->layers)
+		strbuf_clear(&copy->config);
 	return false;
 }
 

@@ -540,11 +540,14 @@ static const struct row rows[] = {
 	  .offers = 0 },
 };
 
-/* The image that had the lower layer was removed while the upper one arrived. */
+/* The image that had the lower layer was removed while the upper one arrived, which was
+ * damaged at first. */
 static void lose_base(void)
 {
+	static const struct connection_fault damaged[8] = { { LIE, IN_LAYER } };
 	struct copy *copy;
 
+	relay_start(damaged, ARRAY_SIZE(damaged));
 	has_base = has_lost_base = true;
 	loads = 0;
 	result.ended = false;
@@ -554,6 +557,7 @@ static void lose_base(void)
 	   "all layers are copied if the engine has lost one: %s",
 	   result.error ? result.error : "no error");
 	copy_free(copy);
+	relay_end();
 	has_lost_base = false;
 }
 
