@@ -8,6 +8,7 @@ struct admission {
 	char *region;
 	struct member *member; /* as it is written next */
 	uint64_t sequence;     /* of the last entry; 0: none */
+	uint64_t used;	       /* sequence at which the invite was used */
 	struct plan_pool pool;
 	unsigned name_attempt, subnet_attempt;
 	struct bus_request *reading;
@@ -91,16 +92,17 @@ static void on_subnet(enum claim_outcome outcome, const struct failure *failure,
 	}
 }
 
-static void on_withdrawn(_unused_ enum cas_outcome outcome, _unused_ uint64_t sequence,
-			 _unused_ const struct failure *failure, void *userdata)
+static void on_withdrawn(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
+			 void *userdata)
 {
 	struct admission *admission = userdata;
 
-	cas_free(steal(admission->cas));
-	finish(admission, &admission->refusal);
+	if (is_written(admission, outcome, sequence, failure))
+		finish(admission, &admission->refusal);
 }
 
-/* A machine without a subnet does not stay in the log. If this fails, its invite ends with it. */
+/* A machine without a subnet does not stay in the log. If this fails, the end of its invite removes
+ * it. */
 static void refuse_subnet(struct admission *admission)
 {
 	struct member *member = admission->member;
@@ -187,15 +189,22 @@ static void begin(struct admission *admission, struct member *member)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	member_free(steal(admission->member));
-	if (!member || member->life_cycle == MACHINE_REMOVED) {
+	if (!member ||
+	    (member->life_cycle == MACHINE_REMOVED && admission->sequence < admission->used)) {
 		member_free(member);
 		admission->member = new_member(admission);
 		write_member(admission, on_begun);
 		return;
 	}
 	admission->member = member;
-	if (!streq(member->public_key, request->public_key) ||
-	    !streq(member->bus_key, request->bus_key)) {
+	if (member->life_cycle == MACHINE_REMOVED) {
+		failure_set(&failure, FAILURE_REFUSED,
+			    "create another token with `ployzctl machine invite`",
+			    "cannot admit machine %s: it was removed%s%s", request->name,
+			    member->why ? ": " : "", member->why ? member->why : "");
+		finish(admission, &failure);
+	} else if (!streq(member->public_key, request->public_key) ||
+		   !streq(member->bus_key, request->bus_key)) {
 		failure_set(&failure, FAILURE_REFUSED,
 			    "remove its credentials directory, so that it gets another id",
 			    "cannot admit machine %s: machine %s has the id %s", request->name,
@@ -236,12 +245,14 @@ static void read_member(struct admission *admission)
 }
 
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
-				  const char *region, admission_fn fn, void *userdata)
+				  uint64_t used, const char *region, admission_fn fn,
+				  void *userdata)
 {
 	struct admission *admission = xcalloc(1, sizeof(*admission));
 
 	admission->meshd = meshd;
 	admission->request = codec_copy(&admit_request_schema, request);
+	admission->used = used;
 	admission->region = xstrdup(region);
 	/* --subnet may name this machine's own /24. */
 	admission->pool = (struct plan_pool){ .base = meshd->pool.base, .third = -1 };

@@ -105,11 +105,20 @@ static void take_pending(struct claim *claim)
 	finish(claim, CLAIM_OTHER, &failure);
 }
 
+/* The machine's own claim from before its removal, after which it was admitted again. Another
+ * machine may have read it as lapsed in between: only compare-and-set decides between the two. */
+static bool had_lapsed(const struct claim *claim, const struct member *member, uint64_t sequence)
+{
+	return streq(claim->holder, claim->machine) && member && !member->subnet &&
+	       claim->kind == SUBJECT_SUBNET && claim->sequence < sequence;
+}
+
 static void on_holder(const struct failure *failure, const struct stream_entry *entry,
 		      void *userdata)
 {
 	struct claim *claim = userdata;
 	_cleanup_(member_freep) struct member *member = NULL;
+	uint64_t sequence = entry ? entry->sequence : 0;
 	bool broken;
 
 	claim->request = NULL;
@@ -122,8 +131,9 @@ static void on_holder(const struct failure *failure, const struct stream_entry *
 			    (void **)&member, NULL);
 	/* A claimant whose record cannot be decoded keeps what it has. */
 	broken = entry && !member;
-	if (!broken && !claim_binds(claim->kind, claim->token, claim->sequence, member,
-				    entry ? entry->sequence : 0))
+	if (!broken &&
+	    (!claim_binds(claim->kind, claim->token, claim->sequence, member, sequence) ||
+	     had_lapsed(claim, member, sequence)))
 		write_entry(claim);
 	else if (streq(claim->holder, claim->machine))
 		finish(claim, CLAIM_OWN, NULL);

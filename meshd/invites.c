@@ -373,23 +373,29 @@ static void on_admitted(const struct failure *failure, const struct member *memb
 	call_free(call);
 }
 
-static void admit(struct invite_call *call)
+/* The machine is noted before its record is written, so that the record is removed if it does not
+ * sign in. An earlier request may have used the invite and ended before it noted the machine. */
+static void admit(struct invite_call *call, uint64_t used)
 {
 	const struct admit_request *request = bus_call_request(call->call);
-	const struct guest *guest = find_guest(call->inviting, request->invite);
+	struct guest *guest = find_guest(call->inviting, request->invite);
 
-	call->admission = admission_start(call->inviting->meshd, request,
+	if (guest && !guest->machine) {
+		guest->machine = xstrdup(request->machine);
+		guest->expires_usec = (int64_t)(boot_now_usec() + ARRIVAL_USEC);
+		guest->ended = false;
+		guests_update(call->inviting);
+	}
+	call->admission = admission_start(call->inviting->meshd, request, used,
 					  guest ? guest->region : NULL, on_admitted, call);
 }
 
 static void read_used(struct invite_call *call);
 
-static void on_used(enum cas_outcome outcome, _unused_ uint64_t sequence,
-		    const struct failure *failure, void *userdata)
+static void on_used(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
+		    void *userdata)
 {
 	struct invite_call *call = userdata;
-	struct inviting *inviting = call->inviting;
-	struct guest *guest = find_guest(inviting, call->record->id);
 
 	cas_free(steal(call->cas));
 	if (outcome == CAS_CONFLICT) {
@@ -400,13 +406,7 @@ static void on_used(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		call_fail(call, failure);
 		return;
 	}
-	if (guest) {
-		free(guest->machine);
-		guest->machine = xstrdup(call->record->machine);
-		guest->expires_usec = (int64_t)(boot_now_usec() + ARRIVAL_USEC);
-		guests_update(inviting);
-	}
-	admit(call);
+	admit(call, sequence);
 }
 
 static void use(struct invite_call *call, uint64_t sequence)
@@ -447,7 +447,7 @@ static void on_invite(const struct failure *failure, const struct stream_entry *
 		use(call, sequence);
 		return;
 	case ADMIT_CONTINUE:
-		admit(call);
+		admit(call, sequence);
 		return;
 	case ADMIT_REFUSE:
 		call_fail(call, &why);
@@ -533,7 +533,8 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 				     &member->nonce, entry->sequence, on_ended, inviting);
 		return;
 	}
-	if (!member && step == GUEST_KEEP) { /* its admission is under way */
+	/* Its admission may be under way, also after an earlier removal. */
+	if ((!member || member->life_cycle == MACHINE_REMOVED) && step == GUEST_KEEP) {
 		review_next(inviting);
 		return;
 	}
@@ -567,11 +568,12 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	inviting->reading = NULL;
 	if (failure)
 		review_next(inviting);
+	else if (inviting->arriving !=
+		 (guest->machine != NULL)) /* used or refused since the read */
+		review(inviting);
 	else if (inviting->arriving)
 		review_machine(inviting, entry,
 			       guest_decide(guest, inviting->boot, boot_now_usec()));
-	else if (guest->machine) /* since the request */
-		review(inviting);
 	else
 		review_invite(inviting, entry);
 }

@@ -157,9 +157,11 @@ typedef void (*admission_fn)(const struct failure *failure, const struct member 
 			     void *userdata);
 struct admission;
 /* `region` NULL: none. An id that another machine has is refused; a name that another machine has
- * becomes the next free one. Repeated for the same machine and keys, it gives the same record. */
+ * becomes the next free one. Repeated for the same machine and keys, it gives the same record.
+ * `used` is the sequence at which the invite was used: a machine removed since is refused. */
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
-				  const char *region, admission_fn fn, void *userdata);
+				  uint64_t used, const char *region, admission_fn fn,
+				  void *userdata);
 void admission_free(struct admission *admission);
 
 /* --- invites.c: invite and admit, and the end of every invite. */

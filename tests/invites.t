@@ -145,6 +145,36 @@ wait "$pair_2" "$pair_3"
 is "$(cat "$work"/pair.? | grep -c '"ok"') $(cat "$work"/pair.? | grep -c 'has used the invite')" '1 1' \
 	'one token admits one of two machines'
 
+# --- the invite is used in the log, and meshd has not received the acknowledgement
+invite
+key=$(guest key)
+run guest admit "$guest_secret" "$invite" "$fingerprint" mhhhhhhhhhhh unacknowledged "$key"
+public_key=$(json '$j->{public_key}')
+as meshd append "ployz.v1.intent.invite.$invite" \
+	"{\"id\":\"$invite\",\"issuer\":\"$machine\",\"state\":\"used\",\"machine\":\"mhhhhhhhhhhh\",\"public_key\":\"$public_key\"}" any >/dev/null
+admit mhhhhhhhhhhh unacknowledged "$key"
+like "$out" '"life_cycle":"joining"' 'an admission continues after a lost acknowledgement'
+ok 'and the issuer waits for that machine' grep -q mhhhhhhhhhhh "$state/guests.json"
+
+# --- an operator removes a machine that has not signed in
+invite
+key=$(guest key)
+admit miiiiiiiiiii unwanted "$key"
+subnet=$(json '$j->{ok}{member}{subnet}' | cut -d . -f 1-3 | tr . -)
+log_of subnet "$subnet"
+claim=$out
+ctl machine rm unwanted --yes
+exits 0 'a joining machine is removed'
+admit miiiiiiiiiii unwanted "$key"
+like "$out" 'cannot admit machine unwanted' 'its repeated request is refused'
+log_of member miiiiiiiiiii
+like "$out" '"life_cycle":"removed"' 'and does not undo the removal'
+invite
+admit miiiiiiiiiii unwanted "$key"
+like "$out" '"life_cycle":"joining"' 'another invite admits it again'
+log_of subnet "$subnet"
+isnt "$out" "$claim" 'with a new claim on its subnet: the old one had lapsed, and others may be replacing it'
+
 # --- no subnet is left
 seq 0 255 | xargs -P 4 -I N env BUS_SIGN="$credentials/meshd.conf" bus "$url" "meshd:$(secret meshd)" append \
 	ployz.v1.intent.subnet.10-101-N '{"machine":"mffffffffff"}' any >/dev/null
@@ -153,7 +183,7 @@ key=$(guest key)
 # Like a machine that joins, it repeats a request that the store has not finished.
 refused_late() {
 	admit mgggggggggg late "$key"
-	printf '%s' "$out" | grep -q 'cannot admit machine late: no subnet of 10\.101\.0\.0/16 is left'
+	printf '%s' "$out" | grep -Eq 'cannot admit machine late: (no subnet of 10\.101\.0\.0/16|it was removed: no subnet) is left'
 }
 ok 'without a free subnet a machine is refused' within 100 refused_late
 log_of member mgggggggggg
@@ -183,8 +213,10 @@ removed() {
 	log_of member mddddddddd22 && printf '%s' "$out" | grep -q '"life_cycle":"removed"'
 }
 ok 'and removes machines that have not signed in' within 20 removed
-ctl machine ls
-unlike "$out" ' joining ' 'none is left half-joined'
+none_joining() {
+	ctl machine ls && [ "$code" -eq 0 ] && ! printf '%s' "$out" | grep -q ' joining '
+}
+ok 'none is left half-joined' within 10 none_joining
 
 # --- who may do it
 ctl operator add bob --namespaces '*' --file "$work/bob.conf"
