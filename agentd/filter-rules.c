@@ -462,7 +462,12 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\tiifname != %s iifname != \"lo\" ip saddr %s udp dport 53 goto question\n",
 		      links, links, model->pool);
 	if (model->mesh)
-		strbuf_printf(rules, "\t\tiifname \"%s\" goto other-machine\n", model->mesh);
+		/* Other machines may connect to instances. Only with an engine without containers
+		 * are their addresses local, so that the packets pass this chain. */
+		strbuf_printf(rules,
+			      "\t\tiifname \"%s\" ip daddr %s ip daddr != %s tcp flags syn accept\n"
+			      "\t\tiifname \"%s\" goto other-machine\n",
+			      model->mesh, network, model->address, model->mesh);
 	strbuf_puts(rules, "\t}\n");
 }
 

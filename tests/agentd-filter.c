@@ -250,6 +250,7 @@ static void test_mesh(void)
 		{ "wg", false, "iifname \"wg\" goto refuse-machine" },
 		{ "wg", false, "iifname \"wg\" goto other-machine" },
 		{ "wg", false, "!iifname \"ployz0\" goto other-machine" },
+		{ "wg", false, "\"wg\" ip daddr 10.101.1.0/24 ip daddr != 10.101.1.1 tcp " },
 		{ NULL, false, "!other-machine" },
 		{ NULL, false,
 		  "iifname != \"ployz0\" iifname != \"lo\" ip saddr 10.101.0.0/16 udp dport 53 "
