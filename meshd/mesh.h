@@ -160,7 +160,7 @@ struct local_link {
 struct local_address {
 	int link;
 	struct prefix prefix;
-	int network; /* bits of its network */
+	int network;  /* bits of its network */
 	bool lasting; /* not temporary, deprecated, or still being checked */
 };
 struct mesh_route {
@@ -228,8 +228,9 @@ char **mesh_stores(const struct mesh_peers *peers);
 /* From the member records and facts of all machines (maps of machine ids to struct member and
  * struct machine_facts); endpoints that work are taken over from `last`. Two machines never have
  * the same overlay address or subnet: the one that is not in `last`, or else the later one, is left
- * out and named in `ret_refused` (owned by the caller). The machines with a store are those of
- * `last`, with the same keys. NULL: this machine has no record yet. */
+ * out and named in `ret_refused` (owned by the caller); if both are in `last`, they keep their
+ * subnets. The machines with a store are those of `last`, with the same keys. NULL: this machine
+ * has no record yet. */
 struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *facts,
 				   const char *machine, const struct mesh_peers *last,
 				   char ***ret_refused);

@@ -155,6 +155,40 @@ struct source {
 	const struct mesh_peers *last;
 };
 
+/* Whether this machine has the subnet, or another one that is or stays a peer. */
+static bool is_held(const char *subnet, const struct mesh_peers *peers, const struct source *source)
+{
+	for (size_t i = 0; i < peers->n_peers; i++)
+		if (streq(peers->peers[i].subnet, subnet))
+			return true;
+	for (size_t i = 0; i < source->last->n_peers; i++) {
+		const struct mesh_peer *last = &source->last->peers[i];
+		const struct member *member = map_get(source->members, last->machine);
+
+		if (streq(last->subnet, subnet) && member && is_in_mesh(member) &&
+		    was_peer(member, source->last))
+			return true;
+	}
+	return streq(source->self->subnet, subnet);
+}
+
+/* No conflict puts a peer out of the mesh, for any machine may have written the record that causes
+ * it. A peer keeps its subnet if the new one is another machine's. */
+static void keep_peer(struct mesh_peers *peers, const struct source *source,
+		      const struct member *member, char ***refused)
+{
+	const struct mesh_peer *last = mesh_peers_find(source->last, member->id);
+	struct member kept = *member;
+
+	if (member->subnet && !streq(member->subnet, last->subnet) &&
+	    is_held(member->subnet, peers, source)) {
+		kept.subnet = last->subnet;
+		strv_push(refused,
+			  xasprintf("%s: it has the subnet of another machine", member->id));
+	}
+	add_peer(peers, &kept, map_get(source->facts, member->id), last);
+}
+
 /* `known`: adds the machines that were peers already; otherwise, the others. */
 static void add_peers(struct mesh_peers *peers, const struct source *source, bool known,
 		      char ***refused)
@@ -166,6 +200,10 @@ static void add_peers(struct mesh_peers *peers, const struct source *source, boo
 		if (member == source->self || !is_in_mesh(member) ||
 		    was_peer(member, source->last) != known || mesh_peers_find(peers, member->id))
 			continue;
+		if (known) {
+			keep_peer(peers, source, member, refused);
+			continue;
+		}
 		what = taken(peers, source->self, member);
 		if (what)
 			strv_push(refused, xasprintf("%s: it has the %s of another machine",

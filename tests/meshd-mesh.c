@@ -314,6 +314,43 @@ static void test_stores(const struct map *facts, const struct mesh_peers *last)
 	}
 }
 
+/* One record is changed so that it has what another machine of the mesh has. */
+static void test_conflicts(const struct map *facts, const struct mesh_peers *last)
+{
+	static const struct {
+		const char *machine, *key, *subnet, *name;
+	} rows[] = {
+		{ "m2", "b", "10.101.4.0/24", "a peer does not take the subnet of a later one" },
+		{ "m4", "d", "10.101.2.0/24", "nor that of an earlier one" },
+		{ "m4", "d", "10.101.1.0/24", "nor that of this machine" },
+		{ "m1", "a", "10.101.4.0/24",
+		  "a peer stays if this machine's record has its subnet" },
+		{ "m1", "d", "10.101.1.0/24", "or its key" },
+	};
+	_cleanup_free_ char *before = describe(last);
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct map members = MAP_INIT, none = MAP_INIT;
+		_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
+		_cleanup_(strv_freep) char **refused = NULL;
+		_cleanup_free_ char *after = NULL;
+		struct member *member;
+
+		fill(&members, &none);
+		member_free(map_remove(&members, "m7")); /* it has the key of m1 */
+		member = map_get(&members, rows[i].machine);
+		free(member->public_key);
+		member->public_key = key_text(rows[i].key);
+		free(member->subnet);
+		member->subnet = xstrdup(rows[i].subnet);
+		peers = mesh_peers_make(&members, facts, "m1", last, &refused);
+		after = describe(peers);
+		is(after, before, rows[i].name);
+		map_clear(&members, free_member);
+		map_clear(&none, free_facts);
+	}
+}
+
 static void test_peers(void)
 {
 	struct map members = MAP_INIT, facts = MAP_INIT;
@@ -343,6 +380,7 @@ static void test_peers(void)
 	ok(peers->peers[1].seat && !peers->peers[0].seat, "which machine has a store seat");
 	test_changed_records(&facts, peers);
 	test_stores(&facts, peers);
+	test_conflicts(&facts, peers);
 
 	struct map claims = MAP_INIT;
 	map_put(&claims, "10-101-2", (void *)"m2");
