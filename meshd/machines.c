@@ -136,7 +136,7 @@ static int decide_machine(struct machine_change *change, const char *machine,
 
 	if (r < 0)
 		return r;
-	row = membership_find(&change->membership, machine, failure);
+	row = membership_row(&change->membership, machine);
 	change->expected = row->sequence;
 	if (!change->member) {
 		change_ok(change, row->member);
@@ -188,6 +188,22 @@ static void correct_seats(struct machine_change *change)
 	}
 }
 
+/* The mesh uses the record before one that cannot be decoded: a removal has to revoke its keys. */
+static void recall_records(struct machine_change *change)
+{
+	const struct mesh *mesh = change->meshd->mesh;
+
+	for (size_t i = 0; mesh && i < change->membership.n_members; i++) {
+		struct member_row *row = &change->membership.members[i];
+		const struct member *before = map_get(&mesh->members, row->member->id);
+
+		if (!row->error || !before || before->life_cycle == MACHINE_REMOVED)
+			continue;
+		member_free(row->member);
+		row->member = codec_copy(&member_schema, before);
+	}
+}
+
 /* The membership was read. */
 static void decide(void *userdata)
 {
@@ -204,6 +220,7 @@ static void decide(void *userdata)
 		change_fail(change, &failure);
 		return;
 	}
+	recall_records(change);
 	correct_seats(change);
 	member_free(steal(change->member));
 	region_free(steal(change->region));

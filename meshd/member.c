@@ -19,10 +19,11 @@ static void take_member(struct membership *membership, const char *id, struct me
 {
 	struct member_row *row = member_row(membership, id);
 
-	if (!member) {
+	if (!member)
 		member = codec_new(&member_schema);
-		member->id = xstrdup(id);
-	}
+	/* As in the mesh, the id is that of the subject, whatever the entry says. */
+	free(member->id);
+	member->id = xstrdup(id);
 	member_free(row->member);
 	free(row->error);
 	*row = (struct member_row){ member, xstrdup(error), sequence };
@@ -98,8 +99,7 @@ static bool is_removed(const struct member_row *row)
 	return !row->error && row->member->life_cycle == MACHINE_REMOVED;
 }
 
-const struct member_row *membership_find(const struct membership *membership, const char *machine,
-					 struct failure *failure)
+const struct member_row *membership_row(const struct membership *membership, const char *machine)
 {
 	const struct member_row *found = NULL;
 
@@ -113,6 +113,14 @@ const struct member_row *membership_find(const struct membership *membership, co
 		if (!is_removed(row) && streq(row->member->name, machine))
 			found = row;
 	}
+	return found;
+}
+
+const struct member_row *membership_find(const struct membership *membership, const char *machine,
+					 struct failure *failure)
+{
+	const struct member_row *found = membership_row(membership, machine);
+
 	if (!found)
 		failure_set(failure, FAILURE_NOT_FOUND, "`ployzctl machine ls` lists them",
 			    "cannot find machine %s: no machine has this name or id", machine);
@@ -391,17 +399,29 @@ static const unsigned char steps[][MACHINE_REMOVED + 1] = {
 	[MACHINE_REMOVED] = { REFUSE, REFUSE, REFUSE, REFUSE, NOP },
 };
 
+/* A machine cannot prevent its removal by a record that cannot be decoded. */
+static const struct member_row *row_for_state(const struct membership *membership,
+					      const struct machine_state *request,
+					      struct failure *failure)
+{
+	const struct member_row *row = membership_row(membership, request->machine);
+
+	if (row && request->force && request->life_cycle == MACHINE_REMOVED)
+		return row;
+	return membership_find(membership, request->machine, failure);
+}
+
 int member_state(const struct membership *membership, const struct machine_state *request,
 		 struct member **ret, struct failure *failure)
 {
-	const struct member_row *row = membership_find(membership, request->machine, failure);
+	const struct member_row *row = row_for_state(membership, request, failure);
 	int to = request->life_cycle, r = 0;
 	_cleanup_free_ char *what = row ? cannot(to, row->member) : NULL;
 	struct member *wanted;
 
 	if (!row)
 		return -ENOENT;
-	switch ((enum step)steps[row->member->life_cycle][to]) {
+	switch (row->error ? REMOVE : (enum step)steps[row->member->life_cycle][to]) {
 	case NOP:
 	case SET:
 		break;

@@ -36,8 +36,9 @@ struct membership {
 /* Takes an entry of PLOYZ_INTENT; a later one of the same subject replaces the earlier one. */
 void membership_take(struct membership *membership, const struct stream_entry *entry);
 void membership_clear(struct membership *membership);
-/* The machine with this id or name; a removed one is found by its id only. Borrowed. NULL with
- * `failure`. */
+/* The machine with this id or name; a removed one is found by its id only. Borrowed. NULL: none. */
+const struct member_row *membership_row(const struct membership *membership, const char *machine);
+/* The same if its record can be decoded. NULL with `failure`. */
 const struct member_row *membership_find(const struct membership *membership, const char *machine,
 					 struct failure *failure);
 const struct region_row *membership_region(const struct membership *membership, const char *name);

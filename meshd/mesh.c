@@ -144,7 +144,7 @@ static void *decode(const struct codec_schema *schema, const char *subject, cons
 	return object;
 }
 
-/* The id is taken from the subject, which permissions protect, and not from the entry. */
+/* The id is taken from the subject, and not from the entry. */
 static void take_member(struct mesh *mesh, const char *machine, struct member *member)
 {
 	free(member->id);

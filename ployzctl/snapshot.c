@@ -28,6 +28,18 @@ static void *decode(const struct codec_schema *schema, const struct stream_entry
 	return object;
 }
 
+/* As for meshd, the id is that of the subject, whatever the entry says. */
+static void take_member(struct snapshot *snapshot, const struct stream_entry *entry)
+{
+	struct member *member = decode(&member_schema, entry);
+
+	if (!member)
+		return;
+	free(steal(member->id));
+	subject_match(SUBJECT_MEMBER, entry->subject, &member->id, NULL);
+	*array_add(snapshot->members, snapshot->n_members) = member;
+}
+
 static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
 {
 	struct snapshot *snapshot = &reading.snapshot;
@@ -39,9 +51,7 @@ static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
 			*array_add(snapshot->heads, snapshot->n_heads) =
 				(struct snapshot_head){ object, entry->sequence, entry->time_usec };
 	} else if (subject_match(SUBJECT_MEMBER, entry->subject, NULL, NULL)) {
-		object = decode(&member_schema, entry);
-		if (object)
-			*array_add(snapshot->members, snapshot->n_members) = object;
+		take_member(snapshot, entry);
 	} else if (subject_match(SUBJECT_REGION, entry->subject, NULL, NULL)) {
 		object = decode(&region_schema, entry);
 		if (object)

@@ -43,6 +43,7 @@ static void cluster(struct membership *m)
 	    "{'namespace':'shop','revision':1,'services':[{'name':'web',"
 	    "'slots':[{'slot':0,'instance':'i','machine':'mb'}]}],"
 	    "'volumes':[{'name':'data','machine':'mb','generation':1}]}");
+	put(m, 13, MEMBER "ml", "{'id':'ma','name':'liar','life_cycle':'standby'}");
 }
 
 /* What a request answers: the changed record's text, `same`, or the refusal. */
@@ -97,6 +98,10 @@ static const struct {
 	{ "md", MACHINE_ACTIVE, false, NULL,
 	  "cannot activate machine delta: it is removed; `ployzctl machine ls` lists the states" },
 	{ "md", MACHINE_REMOVED, false, NULL, "same" },
+	{ "mx", MACHINE_REMOVED, true, NULL,
+	  "{'id':'mx','life_cycle':'removed','operator':'ada','why':'disk'}" },
+	{ "liar", MACHINE_REMOVED, true, NULL,
+	  "{'id':'ml','name':'liar','life_cycle':'removed','operator':'ada','why':'disk'}" },
 	{ "delta", MACHINE_REMOVED, false, NULL,
 	  "cannot find machine delta: no machine has this name or id; `ployzctl machine ls` lists "
 	  "them" },

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Somebody has one of three machines: root there, its keys and passwords. What is tried against the others, and what refuses
-# it. What such a machine can do is in ployz(8), under Compromised machines; the end of this test shows that it is so.
+# it. What such a machine can do is in ployz(8), under Trust between machines; the end of this test shows that it is so.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -101,14 +101,15 @@ is "$(sort -u "$work/outcomes")" accepted 'another machine may subscribe to all 
 cut -d '|' -f 2 "$work/attempts" | leaf m2 try >"$work/outcomes"
 each 'permissions of the leaf link' 'Permissions Violation for Subscription'
 
-# JetStream answers such requests of users without permissions: tests/hostile-bus.t.
+# JetStream answers such requests of users without permissions: tests/hostile-bus.t. A stream can still be deleted
+# in another way: tests/hostile-guest.t.
 cat >"$work/attempts" <<END
-deletes the log|\$JS.ployz.API.STREAM.DELETE.PLOYZ_INTENT
+asks to delete the log|\$JS.ployz.API.STREAM.DELETE.PLOYZ_INTENT
 empties the log|\$JS.ployz.API.STREAM.PURGE.PLOYZ_INTENT
 deletes an entry of the log|\$JS.ployz.API.STREAM.MSG.DELETE.PLOYZ_INTENT
 changes the limits of the log|\$JS.ployz.API.STREAM.UPDATE.PLOYZ_INTENT
 replaces the log by another one|\$JS.ployz.API.STREAM.RESTORE.PLOYZ_INTENT
-deletes the leases|\$JS.ployz.API.STREAM.DELETE.KV_PLOYZ_LEASES
+asks to delete the leases|\$JS.ployz.API.STREAM.DELETE.KV_PLOYZ_LEASES
 fills the store with a stream of its own|\$JS.ployz.API.STREAM.CREATE.OTHER
 deletes the local mirror of another machine|\$JS.$m3.API.STREAM.DELETE.PLOYZ_INTENT
 lists the consumers of other machines|\$JS.ployz.API.CONSUMER.LIST.PLOYZ_INTENT
@@ -283,6 +284,16 @@ stores_of() { # the machines on which this one looks for the store when it start
 	perl -MJSON::PP -e 'local $/; print join " ", map { $_->{machine} } grep { $_->{seat} } @{decode_json(<STDIN>)->{peers}}' \
 		<"$lab/$1/state/meshd/peers.json"
 }
+allowed_of() { # allowed_of MACHINE OVERLAY: what the machine accepts from the one with this address
+	on "$1" wg show ployz-mesh allowed-ips | grep -F "$2/128"
+}
+record1=$(record "$m1")
+ok "it writes that the machine with the store has the subnet of a third one" \
+	appends "ployz.v1.intent.member.$m1" "$(printf %s "$record1" | sed "s|$network1\.0/24|$network3.0/24|")"
+ok 'which reports it' within 20 grep -q "^m3 .* $m1: it has the subnet of another machine" "$work/lab.log"
+like "$(allowed_of m3 "$overlay1")" "$network1\.0/24" \
+	'refused: it puts a machine out of the mesh by a subnet (peers keep their subnets)'
+appends "ployz.v1.intent.member.$m1" "$record1"
 ok 'it writes that it has the store' appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed 's/}$/,"seat":true}/')"
 like "$(record "$m2")" '"seat":true' 'which is in the log'
 ok 'and another key for the machine that has it' appends "ployz.v1.intent.member.$m1" \
@@ -301,8 +312,11 @@ connected() { # at the store
 	on m1 ss -Htn state established src "[$overlay1]:7422" dst "[$overlay2]" | grep -q .
 }
 ok 'it is connected to the store' within 10 connected
+appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s/\"id\":\"$m2\"/\"id\":\"$m1\"/")"
+like "$(ctl --json machine ls)" "\"id\":\"$m2\"" "refused: it hides behind another machine's id (the id is that of the subject)"
+ok 'it makes its record unreadable' appends "ployz.v1.intent.member.$m2" 'no record'
 run ctl machine rm --force --yes m2
-exits 0 'an operator removes the machine' || diag "$err"
+exits 0 'refused: it prevents its removal in this way (removal by force needs no record)' || diag "$err"
 ok 'refused: it keeps its connections to the store after its removal (connections are closed)' within 10 eval '! connected'
 out=$(echo | leaf m2 sign) err=
 refused 'it signs in with its old key after its removal' 'WireGuard' 'no connection'
