@@ -129,6 +129,8 @@ static char *asker_of(const struct bus_call *call)
 
 	if (call->operator_)
 		return xasprintf("operator %s", call->operator_);
+	if (subject_is_guest_reply(call->reply))
+		return xstrdup("a guest");
 	return call->service->bus->user && strv_count(inbox) > 2
 		       ? xasprintf("user %s on machine %s", inbox[1], inbox[2])
 		       : NULL;
@@ -266,12 +268,16 @@ static void refuse_unknown(struct bus_service *service, const char *word, struct
 
 /* Who may send this request has an inbox that this daemon may answer to. A message with another
  * reply subject, or none, was not sent as a request: a consumer of JetStream, for example, delivers
- * ($JS.ACK.…) also where its maker may not publish. */
+ * ($JS.ACK.…) also where its maker may not publish. Without an `endpoint` operators may ask. */
 static bool reply_suits(struct bus_service *service, const struct bus_message *message,
-			const char *users)
+			const struct endpoint *endpoint)
 {
+	const char *users = endpoint ? subjects[endpoint->row.subject].askers : USER_OPERATOR;
 	uint64_t now = boot_now_usec();
 
+	if (endpoint && endpoint->row.subject == SUBJECT_ADMIT &&
+	    subject_is_guest_reply(message->reply))
+		return true;
 	if (!users)
 		users = "nobody";
 	if (subject_is_inbox_of(message->reply, service->bus->user ? users : NULL))
@@ -322,9 +328,7 @@ static void on_request(const struct bus_message *message, void *userdata)
 	for (size_t i = 0; word && i < service->n_endpoints; i++)
 		if (streq(subject_verb(service->endpoints[i].row.subject), word))
 			endpoint = &service->endpoints[i];
-	if (!reply_suits(service, message,
-			 endpoint ? subjects[endpoint->row.subject].askers : USER_OPERATOR) ||
-	    !word)
+	if (!reply_suits(service, message, endpoint) || !word)
 		return;
 	call = call_new(service, endpoint, message->reply);
 	if (streq(word, STATUS_VERB)) {
@@ -398,7 +402,7 @@ static void on_services(const struct bus_message *message, void *userdata)
 	json_t *list;
 	bool ping;
 
-	if (!reply_suits(service, message, USER_OPERATOR) || n < 2 || n > 4 ||
+	if (!reply_suits(service, message, NULL) || n < 2 || n > 4 ||
 	    (n > 2 && !streq(words[2], service->daemon)) ||
 	    (n > 3 && !streq(words[3], service->id)))
 		return;

@@ -165,6 +165,13 @@ bool subject_is_inbox_of(const char *reply, const char *users)
 	return strv_count(words) >= 5 && subject_user_in(users, words[1]);
 }
 
+bool subject_is_guest_reply(const char *reply)
+{
+	_cleanup_(strv_freep) char **words = reply ? strv_split(reply, ".") : NULL;
+
+	return strv_count(words) == 3 && str_starts(reply, SUBJECT_STORED);
+}
+
 char *subject_inbox_machine(const char *reply)
 {
 	_cleanup_(strv_freep) char **words = reply ? strv_split(reply, ".") : NULL;

@@ -67,6 +67,11 @@ char *subject_to_store(const char *subject);
 /* The reverse; borrowed from `stored`. */
 const char *subject_from_store(const char *stored);
 
+/* The reply subjects that nats-server gives to requests from another account, those of guests.
+ * Every stored subject has more words. */
+#define SUBJECT_GUEST_REPLIES "_R_.*.*"
+bool subject_is_guest_reply(const char *reply);
+
 /* Longest subject that is sent. nats-server closes a connection whose control line, which holds the
  * subject, the reply subject and the sizes, has more than 4096 bytes. */
 #define SUBJECT_MAX 2000

@@ -327,16 +327,22 @@ void invite_serve(struct bus_call *bus_call, void *request, void *userdata)
 
 /* --- meshd.admit */
 
-/* The other machines as the log has them. Their contents are borrowed. */
+/* The other machines as the log has them, with the seats that the mesh knows: a machine can write
+ * that it has the store. Their contents are borrowed. */
 static void add_members(struct admitted *admitted, const struct mesh *mesh)
 {
 	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));) {
 		const struct member *member = i->value;
 		const struct machine_facts *facts = map_get(&mesh->facts, i->key);
+		const struct mesh_peer *peer = mesh_peers_find(mesh->peers, i->key);
+		struct member *told;
 
 		if (member->life_cycle == MACHINE_REMOVED || streq(i->key, admitted->member->id))
 			continue;
-		*array_add(admitted->members, admitted->n_members) = *member;
+		told = array_add(admitted->members, admitted->n_members);
+		*told = *member;
+		told->seat = streq(i->key, mesh->meshd->machine) ? mesh->meshd->has_store
+								 : peer && peer->seat;
 		if (facts)
 			*array_add(admitted->facts, admitted->n_facts) = *facts;
 	}
@@ -367,7 +373,11 @@ static void on_admitted(const struct failure *failure, const struct member *memb
 	log_notice("machine %s (%s) admitted with subnet %s", member->id, member->name,
 		   member->subnet);
 	add_members(&admitted, meshd->mesh);
+	if (guest)
+		admitted.proof =
+			join_proof(&admitted, &meshd->mesh->private_key, guest->public_key);
 	bus_call_ok(call->call, &admitted);
+	free(admitted.proof);
 	free(admitted.members);
 	free(admitted.facts);
 	call_free(call);

@@ -2,6 +2,8 @@
  */
 #include "meshd/meshd.h"
 
+#include <sodium.h>
+
 #define ATTEMPT_USEC 1000000ull
 
 bool join_attempt(size_t endpoints, unsigned attempt, size_t *ret_endpoint, uint64_t *ret_usec)
@@ -39,6 +41,47 @@ int join_check(const struct marker *marker, const struct init_request *request, 
 	return 0;
 }
 
+static void add_proven(json_t *list, const struct member *member)
+{
+	json_array_append_new(list, json_pack("[s?, s?, s?, b]", member->id, member->public_key,
+					      member->subnet, member->seat));
+}
+
+char *join_proof(const struct admitted *admitted, const struct wireguard_key *private_key,
+		 const char *public_key)
+{
+	_cleanup_json_ json_t *list =
+		json_pack("[s, s?, s?, I]", "ployz admitted 1", admitted->cluster, admitted->store,
+			  (json_int_t)admitted->generation);
+	unsigned char shared[crypto_box_BEFORENMBYTES], proof[crypto_auth_BYTES];
+	_cleanup_free_ char *text = NULL;
+	struct wireguard_key other;
+
+	if (wireguard_key_parse(public_key, &other) < 0 ||
+	    crypto_box_beforenm(shared, other.bytes, private_key->bytes) < 0)
+		return NULL;
+	add_proven(list, admitted->member);
+	for (size_t i = 0; i < admitted->n_members; i++)
+		add_proven(list, &admitted->members[i]);
+	text = json_dumps(list, JSON_COMPACT);
+	crypto_auth(proof, (const unsigned char *)text, strlen(text), shared);
+	sodium_memzero(shared, sizeof(shared));
+	return hex_text(proof, sizeof(proof));
+}
+
+/* A join checks one answer, so the time of the comparison tells nothing. */
+static bool is_proven(const struct admitted *admitted, const struct token *token)
+{
+	_cleanup_free_ char *proof = NULL;
+	struct wireguard_key secret;
+
+	if (wireguard_key_parse(token->secret, &secret) < 0)
+		return false;
+	proof = join_proof(admitted, &secret, token->public_key);
+	wireguard_key_clear(&secret);
+	return proof && streq(proof, admitted->proof);
+}
+
 static struct mesh_peers *peers_of(const struct admitted *admitted)
 {
 	struct map members = { .count = 0 }, facts = { .count = 0 };
@@ -66,7 +109,7 @@ struct mesh_peers *join_peers(const struct admitted *admitted, const struct toke
 	_cleanup_(strv_freep) char **stores = NULL;
 	struct mesh_peer *inviter;
 
-	if (streq(fingerprint, token->fingerprint) &&
+	if (is_proven(admitted, token) && streq(fingerprint, token->fingerprint) &&
 	    streq(admitted->member->id, request->machine) &&
 	    streq(admitted->member->public_key, request->public_key))
 		peers = peers_of(admitted);

@@ -380,9 +380,11 @@ static enum join_result refuse_silence(struct join *join)
 {
 	if (join->asked)
 		failure_set(&join->failure, FAILURE_UNKNOWN,
-			    "create another token with `ployzctl machine invite`; if this machine "
-			    "was admitted, the cluster removes it in 10 min",
-			    "cannot join the cluster: the answer to the request was lost");
+			    "check there that ployz-meshd runs, and create another token with "
+			    "`ployzctl machine invite`; if this machine was admitted, the cluster "
+			    "removes it in 10 min",
+			    "cannot join the cluster: no answer to the request has come from the "
+			    "inviting machine");
 	else
 		failure_set(&join->failure, FAILURE_UNREACHABLE,
 			    "check there that ployz-store and ployz-meshd run, and create another "

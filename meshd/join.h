@@ -32,9 +32,16 @@ struct init_request;
 int join_check(const struct marker *marker, const struct init_request *request, const char *state,
 	       struct failure *failure);
 struct mesh_peers;
+struct wireguard_key;
+/* With nats-server 2.10 one guest can answer another one. The proof of an answer covers what the
+ * new machine keeps whatever the log says. Only issuer and guest can compute it, each from its
+ * private key in the mesh and the other's public one. Owned by the caller; NULL: that is not a key.
+ */
+char *join_proof(const struct admitted *admitted, const struct wireguard_key *private_key,
+		 const char *public_key);
 /* The other machines as the answer has them; `endpoint` is where the inviting one was reached.
- * Owned by the caller. NULL with `failure`: the answer has no machine with a store, or is that of
- * another cluster or machine. */
+ * Owned by the caller. NULL with `failure`: the answer has no proof or no machine with a store, or
+ * is that of another cluster or machine. */
 struct mesh_peers *join_peers(const struct admitted *admitted, const struct token *token,
 			      const struct admit_request *request, const char *endpoint,
 			      struct failure *failure);

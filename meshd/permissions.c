@@ -204,6 +204,8 @@ static void add_outgoing(char ***publish, const struct user *user, const char *m
 		add(publish, subject_filter(SUBJECT_PROGRESS));
 	add_asking(publish, user->name);
 	add_appending(publish, user->name, machine);
+	if (streq(user->name, subjects[SUBJECT_ADMIT].owner))
+		add(publish, xstrdup(SUBJECT_GUEST_REPLIES));
 	if (user->leases)
 		add(publish, subject_to_store("$KV." BUCKET_LEASES ".*"));
 	if (user->health)

@@ -194,6 +194,40 @@ static void administrator(struct strbuf *out, const char *password)
 	user(out, &who, "STANDARD", &may);
 }
 
+static void leaf_users(struct strbuf *out, const struct render_store *store, bool guests)
+{
+	for (size_t i = 0; i < store->leaves->count; i++) {
+		const struct leaf *leaf = &store->leaves->all[i];
+		const struct sign_in who = { .key = leaf->key };
+		_cleanup_(permissions_clear) struct permissions may = { NULL, NULL };
+
+		if (leaf->guest != guests)
+			continue;
+		if (guests)
+			permissions_guest(store->machine, leaf->machine, &may);
+		else
+			permissions_leaf(leaf->machine, &may);
+		user(out, &who, "LEAFNODE", &may);
+	}
+}
+
+/* Ends the members' account and begins that of the guests: permissions do not hold a leaf link that
+ * ignores them, an account does. There is one for all guests, also when there are none, because the
+ * imports of an account that a reload adds do not work. Every account has the services of the
+ * server, and 2.10 lets a request to them name another account: the mappings lead such requests
+ * nowhere. */
+static void guests_begin(struct strbuf *out, const char *machine)
+{
+	_cleanup_free_ char *admit = subject_make(SUBJECT_ADMIT, machine, NULL);
+
+	strbuf_printf(out,
+		      "\t\t]\n\t\texports: [ { service: \"%s\" } ]\n\t}\n\tGUESTS {\n"
+		      "\t\timports: [ { service: { account: PLOYZ, subject: \"%s\" } } ]\n"
+		      "\t\tmappings: { \"$JS.>\": \"refused.>\", \"$SYS.>\": \"refused.>\" }\n"
+		      "\t\tusers: [\n",
+		      admit, admit);
+}
+
 char *render_store(const struct render_store *store)
 {
 	const struct render_member *own = member_find(store, store->machine);
@@ -208,22 +242,15 @@ char *render_store(const struct render_store *store)
 	strbuf_puts(&out, "\tsync_interval: always\n}\n");
 	strbuf_puts(&out, "leafnodes {\n");
 	row(&out, 1, "listen", own->leaf);
-	strbuf_puts(&out, "}\n");
+	/* With compression 2.10 executes commands before the link has signed in, and crashes. */
+	strbuf_puts(&out, "\tcompression: off\n}\n");
 	cluster(&out, store, own);
 	accounts_begin(&out, STORE_DOMAIN);
 	/* Leaf links come from other machines, the administrator from this one. */
 	administrator(&out, store->admin_password);
-	for (size_t i = 0; i < store->leaves->count; i++) {
-		const struct leaf *leaf = &store->leaves->all[i];
-		const struct sign_in who = { .key = leaf->key };
-		_cleanup_(permissions_clear) struct permissions may;
-
-		if (leaf->guest)
-			permissions_guest(store->machine, leaf->machine, &may);
-		else
-			permissions_leaf(leaf->machine, &may);
-		user(&out, &who, "LEAFNODE", &may);
-	}
+	leaf_users(&out, store, false);
+	guests_begin(&out, store->machine);
+	leaf_users(&out, store, true);
 	accounts_end(&out);
 	return strbuf_steal(&out);
 }

@@ -104,6 +104,14 @@ like "$out" 'the invite has expired' 'and admits nobody any more'
 admit mccccccccccc other "$(guest key)"
 like "$out" 'another machine has used the invite' 'a second machine is told why'
 
+# --- a member writes that it has the store
+log_of member mbbbbbbbbbbb
+as meshd append ployz.v1.intent.member.mbbbbbbbbbbb "$(printf '%s' "$out" | sed 's/}$/,"seat":true}/; s/^[^{]*//')" any >/dev/null
+invite
+admit mhhhhhhhhhhh later "$(guest key)"
+is "$(json 'join " ", map { $_->{id} } grep { $_->{seat} } @{$j->{ok}{members}}')" "$machine" \
+	'a new machine is told where the store is, whatever the records say'
+
 # --- the token of another cluster
 invite
 own=$fingerprint

@@ -88,7 +88,7 @@ like "$(cat "$work/interrupted")" 'cannot join the cluster: interrupted; run the
 is "$(left 2)" '' '  nothing is left'
 ip link set port2 up
 end_pid "$meshd_pid"
-refused 'a stopped meshd there' 3 "$token" 'its store or meshd does not' 'ployz-store and ployz-meshd run'
+refused 'a stopped meshd there' 9 "$token" 'no answer to the request has come' 'that ployz-meshd runs'
 sed -i 's/"boot":"[^"]*"/"boot":"another"/g' "$state/guests.json"
 meshd_start
 ended() {

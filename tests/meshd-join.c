@@ -65,13 +65,37 @@ static void test_check(void)
 }
 
 /* What is changed in a good answer. */
-enum change { NOTHING, OTHER_STORE, OTHER_MACHINE, OTHER_KEY, NO_SEAT, NO_INVITER };
+enum change {
+	NOTHING,
+	OTHER_STORE,
+	OTHER_MACHINE,
+	OTHER_KEY,
+	NO_SEAT,
+	NO_INVITER,
+	NO_PROOF,
+	OTHER_PROOF,
+	ALTERED
+};
+
+static char *public_text(const struct wireguard_key *private_key)
+{
+	struct wireguard_key key;
+
+	wireguard_key_public(private_key, &key);
+	return wireguard_key_text(&key);
+}
 
 static struct mesh_peers *answer(enum change change, struct failure *failure)
 {
 	_cleanup_free_ char *fingerprint = token_fingerprint(STORE);
 	char *endpoints[] = { (char *)"10.0.0.1:51820", (char *)AT, NULL };
-	const struct token token = { .machine = (char *)"m1", .fingerprint = fingerprint };
+	const struct wireguard_key issuer = { { 8 } }, guest = { { 16 } }, thief = { { 24 } };
+	_cleanup_free_ char *issuer_key = public_text(&issuer), *guest_key = public_text(&guest);
+	_cleanup_free_ char *secret = wireguard_key_text(&guest), *proof = NULL;
+	const struct token token = { .machine = (char *)"m1",
+				     .fingerprint = fingerprint,
+				     .public_key = issuer_key,
+				     .secret = secret };
 	const struct admit_request request = { .machine = (char *)"m2",
 					       .public_key = (char *)OWN_KEY };
 	struct member own = {
@@ -88,7 +112,7 @@ static struct mesh_peers *answer(enum change change, struct failure *failure)
 		.seat = change != NO_SEAT,
 	};
 	struct machine_facts facts = { .machine = (char *)"m1", .endpoints = endpoints };
-	const struct admitted admitted = {
+	struct admitted admitted = {
 		.member = &own,
 		.store = (char *)(change == OTHER_STORE ? "s2" : STORE),
 		.members = &inviter,
@@ -97,6 +121,10 @@ static struct mesh_peers *answer(enum change change, struct failure *failure)
 		.n_facts = 1,
 	};
 
+	proof = join_proof(&admitted, change == OTHER_PROOF ? &thief : &issuer, guest_key);
+	admitted.proof = change == NO_PROOF ? NULL : proof;
+	if (change == ALTERED)
+		inviter.public_key = guest_key;
 	return join_peers(&admitted, &token, &request, AT, failure);
 }
 
@@ -108,6 +136,9 @@ static void test_answer(void)
 		[OTHER_KEY] = "another key",
 		[NO_SEAT] = "no machine with a store",
 		[NO_INVITER] = "without the inviting machine",
+		[NO_PROOF] = "without a proof",
+		[OTHER_PROOF] = "with the proof of another guest",
+		[ALTERED] = "changed after the proof",
 	};
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = answer(NOTHING, &failure);

@@ -160,6 +160,7 @@ static void test_store(void)
 			   "}\n"
 			   "leafnodes {\n"
 			   "\tlisten: \"127.0.0.1:7422\"\n"
+			   "\tcompression: off\n"
 			   "}\n"
 			   "system_account: SYS\n"),
 	   "the store of one machine: no cluster block, synced always");

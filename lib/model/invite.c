@@ -127,6 +127,7 @@ static const struct codec_field admitted_fields[] = {
 		   .note = "the other machines"),
 	FIELD_LIST(struct admitted, facts, n_facts, CODEC_LIST, &machine_facts_schema,
 		   .note = "of these"),
+	FIELD(struct admitted, proof, CODEC_STRING, .note = "that the issuer has answered, hex"),
 	FIELD_END,
 };
 const struct codec_schema admitted_schema = {

@@ -55,6 +55,7 @@ struct admitted {
 	size_t n_members;
 	struct machine_facts *facts;
 	size_t n_facts;
+	char *proof;
 };
 DEFINE_MODEL(invite_request);
 DEFINE_MODEL(invited);

@@ -7,6 +7,8 @@
 #                              nothing; prints `accepted` or the server's error
 #   try                        the same for each line of the protocol; a payload follows it behind a tab
 #   listen SECONDS SUBJECT…    prints the subjects of what arrives
+#   overhear SECONDS SUBJECT…  the same after it has told the server that it may receive everything
+#   unsigned LINE              sends this line in the place of signing in
 #   replay SUBJECT OTHER       sends the second message on SUBJECT once more, on OTHER: same headers, signature and reply;
 #                              the first one was signed without the receiver's challenge
 #   subscribe COUNT PREFIX     so many subscriptions; prints `done` when the server has them, and keeps them
@@ -21,6 +23,7 @@ my ($address, $port, $seed, $verb, @words) = @ARGV;
 my $socket;
 my $buffer = '';
 $| = 1;
+$SIG{PIPE} = 'IGNORE';
 
 # line SECONDS: the next one; undef: none in this time, or the connection has ended.
 sub fill {
@@ -106,18 +109,27 @@ if ($verb eq 'sign' || $verb eq 'try') {
 		chomp $line;
 		my $answer = sign($verb eq 'sign' ? $line : undef);
 		if ($verb eq 'try' && $answer eq 'accepted') {
-			send_all(join '', map { "$_\r\n" } split /\t/, $line);
+			send_all(join '', map { "$_\r\n" } split /\t/, $line, -1);
 			$answer = outcome();
 		}
 		print "$answer\n";
 	}
 	exit;
 }
+if ($verb eq 'unsigned') {
+	$socket = IO::Socket::IP->new(PeerHost => $address, PeerPort => $port, Timeout => 5) or die "no connection\n";
+	line(soon);
+	send_all("$words[0]\r\n");
+	print outcome(), "\n";
+	exit;
+}
 my $signed = sign();
 if ($signed ne 'accepted') {
 	print "$signed\n";
-} elsif ($verb eq 'listen') {
+} elsif ($verb eq 'listen' || $verb eq 'overhear') {
 	my $until = soon(shift @words);
+	# The first of these lines only settles the compression.
+	send_all(qq(INFO {"import":{"allow":[">"]},"export":{"allow":[">"]}}\r\n) x 2) if $verb eq 'overhear';
 	send_all(join '', map { "LS+ $_\r\n" } @words);
 	print "ready\n" if outcome() eq 'accepted';
 	while (my ($head) = next_message($until)) {
