@@ -283,6 +283,7 @@ void bootstrap_records_done(struct meshd *meshd)
 {
 	_cleanup_free_ char *subnet = plan_subnet_text(&meshd->pool, meshd->subnet);
 
+	meshd->record_step = RECORD_DONE;
 	succeeded(meshd);
 	set_step(meshd, BOOTSTRAP_DONE);
 	if (!meshd->started)

@@ -486,11 +486,11 @@ static void on_region_written(enum cas_outcome outcome, _unused_ uint64_t sequen
 	case CAS_DONE:
 		log_info("region %s: role %s", meshd->member->region,
 			 region_role_names[REGION_COMPUTE]);
-		step(meshd, RECORD_DONE);
+		step(meshd, RECORD_OPERATOR);
 		return;
 	case CAS_SUPERSEDED:
 	case CAS_CONFLICT:
-		step(meshd, RECORD_DONE);
+		step(meshd, RECORD_OPERATOR);
 		return;
 	case CAS_REFUSED:
 	case CAS_UNKNOWN:
@@ -522,7 +522,7 @@ static void on_region(const struct failure *failure, const struct stream_entry *
 	}
 	actual = decode(&region_schema, entry, &why);
 	if (entry && !(actual && actual->removed)) {
-		step(meshd, RECORD_DONE);
+		step(meshd, RECORD_OPERATOR);
 		return;
 	}
 	new_nonce(meshd);
@@ -536,7 +536,7 @@ static void read_region(struct meshd *meshd)
 	_cleanup_free_ char *subject = NULL;
 
 	if (!meshd->member->region) {
-		step(meshd, RECORD_DONE);
+		step(meshd, RECORD_OPERATOR);
 		return;
 	}
 	subject = subject_make(SUBJECT_REGION, meshd->member->region, NULL);
@@ -567,8 +567,10 @@ static void step(struct meshd *meshd, enum record_step to)
 	case RECORD_REGION:
 		read_region(meshd);
 		break;
-	case RECORD_DONE:
+	case RECORD_OPERATOR:
 		operators_first(meshd);
+		break;
+	case RECORD_DONE:
 		break;
 	}
 }

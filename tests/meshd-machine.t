@@ -12,6 +12,18 @@ as leased append '$KV.PLOYZ_LEASES.shop' '{"namespace":"shop"}' 0 >/dev/null
 as leased append ployz.v1.status.deploy.shop.d1 '{"deploy":"d1"}' 0 >/dev/null
 ok 'the mirrors have all' within 10 mirrored
 
+# The last step of the start is repeated like every other one.
+relay_port=$(free_port)
+mkfifo "$work/tell"
+start "$work/relay.log" sh -c 'exec perl tests/lib/relay-nats.pl "$1" "$2" <>"$3"' sh "$relay_port" "$bus_port" "$work/tell"
+within 5 grep -q ready "$work/relay.log"
+echo 'request 1 MSG.GET.*intent.operator' >"$work/tell"
+meshd_restart --bus "nats://127.0.0.1:$relay_port"
+ok "the request for the operator's record is lost" within 20 grep -q '^request' "$work/relay.log"
+ok 'meshd becomes ready nevertheless' within 30 says ': ready'
+meshd_restart
+within 20 says ': ready'
+
 # A cloned machine writes with the same id.
 facts="{\"machine\":\"$machine\",\"version\":\"9\",\"since\":\"yesterday\",\"nonce\":\"stranger\"}"
 run as meshd append "ployz.v1.facts.$machine" "$facts" any
