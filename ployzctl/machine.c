@@ -99,21 +99,6 @@ int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv)
 
 /* --- inspect */
 
-static const struct member *find_member(const struct snapshot *snapshot, const char *machine)
-{
-	const struct member *found = NULL;
-
-	for (size_t i = 0; i < snapshot->n_members; i++) {
-		const struct member *member = snapshot->members[i];
-
-		if (streq(member->id, machine))
-			return member;
-		if (member->life_cycle != MACHINE_REMOVED && streq(member->name, machine))
-			found = member;
-	}
-	return found;
-}
-
 static void add(struct strbuf *text, const char *what, const char *value)
 {
 	_cleanup_free_ char *safe = terminal_text(value);
@@ -177,7 +162,7 @@ static void print_instances(const struct snapshot *snapshot, const char *machine
 static void on_inspected(const struct snapshot *snapshot, void *userdata)
 {
 	struct machine_task *task = userdata;
-	const struct member *member = find_member(snapshot, task->machine);
+	const struct member *member = snapshot_member(snapshot, task->machine);
 	const struct machine_facts *facts;
 	const struct region *region = NULL;
 	_cleanup_free_ char *text = NULL;

@@ -235,7 +235,7 @@ struct snapshot {
 	char **errors;		     /* entries that cannot be decoded */
 	struct snapshot_head *heads; /* by name */
 	size_t n_heads;
-	struct member **members;
+	struct member **members; /* by name */
 	size_t n_members;
 	struct region **regions; /* without those that were removed */
 	size_t n_regions;
@@ -253,6 +253,8 @@ const struct instance *snapshot_instance(const struct snapshot *snapshot, const 
 					 const char *id);
 const struct machine_facts *snapshot_machine_facts(const struct snapshot *snapshot,
 						   const char *machine);
+/* By id or name; a removed one is found by its id only. */
+const struct member *snapshot_member(const struct snapshot *snapshot, const char *machine);
 /* Members that are not removed; owned by the caller. */
 char **snapshot_machines(const struct snapshot *snapshot);
 
@@ -384,6 +386,7 @@ int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
 int verb_join(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_region_ls(struct ployzctl *ctl, int argc, char **argv);

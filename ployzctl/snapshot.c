@@ -65,6 +65,13 @@ static int compare_heads(const void *a, const void *b)
 	return strcmp(x->head->ns, y->head->ns);
 }
 
+static int compare_members(const void *a, const void *b)
+{
+	const struct member *const *x = a, *const *y = b;
+
+	return strverscmp(member_name(*x), member_name(*y));
+}
+
 static bool removed(const struct snapshot *snapshot, const char *machine)
 {
 	for (size_t i = 0; i < snapshot->n_members; i++)
@@ -106,6 +113,9 @@ static void on_live(uint64_t sequence, _unused_ void *userdata)
 	snapshot->applied.facts = (int64_t)sequence;
 	if (snapshot->n_heads)
 		qsort(snapshot->heads, snapshot->n_heads, sizeof(*snapshot->heads), compare_heads);
+	if (snapshot->n_members)
+		qsort(snapshot->members, snapshot->n_members, sizeof(struct member *),
+		      compare_members);
 	drop_removed(snapshot);
 	for (char **error = snapshot->errors; error && *error; error++)
 		session_refuse(FAILURE_INVALID, "skipping it", "%s", *error);
@@ -207,6 +217,21 @@ const struct machine_facts *snapshot_machine_facts(const struct snapshot *snapsh
 		if (streq(snapshot->machine_facts[i]->machine, machine))
 			return snapshot->machine_facts[i];
 	return NULL;
+}
+
+const struct member *snapshot_member(const struct snapshot *snapshot, const char *machine)
+{
+	const struct member *found = NULL;
+
+	for (size_t i = 0; i < snapshot->n_members; i++) {
+		const struct member *member = snapshot->members[i];
+
+		if (streq(member->id, machine))
+			return member;
+		if (member->life_cycle != MACHINE_REMOVED && streq(member->name, machine))
+			found = member;
+	}
+	return found;
 }
 
 char **snapshot_machines(const struct snapshot *snapshot)

@@ -96,6 +96,8 @@ const struct verb verbs[] = {
 	{ "machine ls", "[--all]", "List machines", verb_machine_ls, 0 },
 	{ "machine inspect", "MACHINE", "Show a machine: state, labels, size, instances",
 	  verb_machine_inspect, 0 },
+	{ "machine rtt", "[MACHINE]", "Show the round-trip times between machines",
+	  verb_machine_rtt, 0 },
 	{ "machine label", "MACHINE [--region REGION] [--zone ZONE] [KEY=VALUE]...",
 	  "Set a machine's labels, region and zone", verb_machine_label, 0 },
 	{ "machine rename", "MACHINE NAME", "Rename a machine", verb_machine_rename, 0 },

@@ -108,7 +108,7 @@ ok 'the first one is that of the directory' within 60 ployzctl --dir "$lab" stat
 run ployzctl --dir "$lab" --machine m2 machine ls
 like "$out" '^m2 ' 'another one is chosen by --machine'
 run ployzctl --dir "$lab/m3" machine ls
-is "$(printf '%s\n' "$out" | awk 'NR > 1 {print $1, $3}' | sort | tr '\n' ' ')" 'm1 active m2 active m3 active ' \
+is "$(printf '%s\n' "$out" | awk 'NR > 1 {print $1, $3}' | tr '\n' ' ')" 'm1 active m2 active m3 active ' \
 	'they are one cluster'
 run ployzctl --dir "$lab/m3" machine label m1 rack=one
 exits 0 'in which the operator may give commands from each'
@@ -125,6 +125,19 @@ exits 1 'one lab in a directory'
 like "$err" 'another `ployzctl dev`, pid [0-9]* runs there' 'the message has its process'
 
 # --- Links
+
+rtt_says() { # rtt_says REGEX [MACHINE]
+	run ployzctl --dir "$lab" machine rtt ${2:+"$2"}
+	printf '%s\n' "$out" | grep -Eq -e "$1"
+}
+ok '`machine rtt` finds all links whole' within 30 ployzctl --dir "$lab" machine rtt
+is "$(ployzctl --dir "$lab" machine rtt | awk 'NR > 1 {print $1 $2}' | xargs)" 'm1m2 m1m3 m2m1 m2m3 m3m1 m3m2' 'and lists each'
+fault delay m2 m3 100ms
+ok 'with its time and endpoint' within 15 rtt_says "^m2 +m3 +2[0-9]{2}\.[0-9] ms +$(address m3):51820 " m2
+fault cut m2 m3
+ok 'a link that is cut has no time' within 15 rtt_says '^m3 +m2 +no answer for '
+exits 1 'and the answer is no'
+fault heal
 
 fault cut m1 m2
 ok 'a cut link' lost m1 m2

@@ -1,0 +1,129 @@
+/* `ployzctl machine rtt`: what each machine observes of its links to the others. */
+#include "ployzctl/ployzctl.h"
+
+struct rtt_task {
+	struct ployzctl *ctl;
+	const char *machine; /* id or name; NULL: all */
+	char **machines;     /* ids of all members, in the order of their names */
+	struct map answers;  /* machine id → struct peer_list */
+	int code;
+	struct bus_scatter *scatter;
+};
+
+static char *rtt_text(const struct peer_view *peer)
+{
+	_cleanup_free_ char *silent = duration_human((uint64_t)peer->silent_usec);
+
+	return peer->reachable ? xasprintf("%.1f ms", (double)peer->rtt_usec / 1000)
+			       : xasprintf("no answer for %s", silent);
+}
+
+static void add_link(struct table *table, const char *machine, const struct peer_view *peer)
+{
+	_cleanup_free_ char *rtt = rtt_text(peer);
+	_cleanup_free_ char *sent = size_human(peer->sent), *received = size_human(peer->received);
+
+	table_row(table, machine, peer->machine, rtt, peer->endpoint, sent, received);
+}
+
+static void add_links(struct table *table, const struct rtt_task *task, const char *machine)
+{
+	const struct peer_list *list = map_get(&task->answers, machine);
+
+	for (char **to = task->machines; list && *to; to++)
+		for (size_t i = 0; i < list->n_peers; i++)
+			if (streq(list->peers[i].machine, *to))
+				add_link(table, machine, &list->peers[i]);
+}
+
+static void print_table(const struct rtt_task *task)
+{
+	static const char *const heading[] = { "FROM", "TO",	   "RTT", "ENDPOINT",
+					       "SENT", "RECEIVED", NULL };
+	struct table table;
+
+	table_init(&table, heading);
+	for (char **from = task->machines; from && *from; from++)
+		add_links(&table, task, *from);
+	table_print(&table);
+	table_clear(&table);
+}
+
+static void print_json(const char *machine, const struct peer_list *list)
+{
+	json_t *json = codec_encode(&peer_list_schema, list);
+
+	json_object_set_new(json, "machine", json_string(machine));
+	session_json_value(json);
+}
+
+static void on_peers(const char *machine, const struct failure *failure, void *answer,
+		     void *userdata)
+{
+	struct rtt_task *task = userdata;
+	const struct peer_list *list = answer;
+
+	if (!machine) {
+		task->scatter = NULL;
+		if (!task->ctl->options.json)
+			print_table(task);
+		session_end(task->ctl, task->code);
+		return;
+	}
+	if (failure) {
+		session_report(failure);
+		task->code = EXIT_NO;
+		return;
+	}
+	for (size_t i = 0; i < list->n_peers; i++)
+		if (!list->peers[i].reachable)
+			task->code = EXIT_NO;
+	if (task->ctl->options.json)
+		print_json(machine, list);
+	else
+		map_put(&task->answers, machine, codec_copy(&peer_list_schema, list));
+}
+
+static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+{
+	static const struct peers_request all = { .machine = NULL };
+	struct rtt_task *task = userdata;
+	const struct member *member =
+		task->machine ? snapshot_member(snapshot, task->machine) : NULL;
+	char *one[] = { member ? member->id : NULL, NULL };
+
+	if (task->machine && !member) {
+		session_end(task->ctl,
+			    session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+					   "cannot find machine %s: no machine has this name or id",
+					   task->machine));
+		return;
+	}
+	task->machines = snapshot_machines(snapshot);
+	bus_scatter(task->ctl->bus, SUBJECT_PEERS, member ? one : task->machines, &all,
+		    REQUEST_USEC, on_peers, task, &task->scatter);
+}
+
+static void free_answer(void *list)
+{
+	peer_list_free(list);
+}
+
+int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	struct rtt_task task = { .ctl = ctl };
+	int code = arguments_take(ctl, "machine rtt", NULL, NULL, NULL, argc, argv, 0, 1, &words);
+
+	if (!code)
+		code = session_open(ctl);
+	if (code)
+		return MAX2(code, 0);
+	task.machine = words ? words[0] : NULL;
+	snapshot_read(ctl, on_snapshot, &task);
+	code = session_run(ctl);
+	bus_scatter_cancel(task.scatter);
+	map_clear(&task.answers, free_answer);
+	strv_free(task.machines);
+	return code;
+}
