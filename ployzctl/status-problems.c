@@ -184,6 +184,12 @@ static bool is_about_away(const struct status *status, const char *error)
 	return is_away(status, machine);
 }
 
+/* A number of machines in the status of a meshd: `machines` or `reachable`. 0 of other daemons. */
+static int64_t mesh_count(const struct observed *observed, const char *key)
+{
+	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
+}
+
 /* Whether this machine reaches no other one, and not the store either: a machine that was removed
  * while it was away learns nothing more from the others than one whose links are cut. */
 static bool is_alone(const struct status *status)
@@ -193,6 +199,8 @@ static bool is_alone(const struct status *status)
 	for (size_t i = 0; i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];
 
+		if (mesh_count(o, "reachable") > 0)
+			return false;
 		if (streq(o->machine, status->ctl->local))
 			continue;
 		if (!is_away(status, o->machine))
@@ -217,6 +225,11 @@ static void add_away(const struct status *status, const char *machine, char ***p
 	else if (seat)
 		add(problems, "machine %s does not answer: it has the store; start it again",
 		    machine);
+	else if (snapshot->mirror)
+		add(problems,
+		    "other machines cannot be asked without the store; `ployzctl machine rtt %s` "
+		    "shows which of them are reachable",
+		    status->ctl->local);
 	else
 		add(problems,
 		    "machine %s does not answer: its instances get no requests; if it does not "
@@ -254,6 +267,27 @@ static void daemon_problems(const struct status *status, char ***problems)
 			     !is_route_error(status, o->machine, *error)))
 				add(problems, "%s of machine %s: %s", o->daemon, o->machine,
 				    *error);
+	}
+}
+
+/* Requests pass through the store, so two machines answer also when the link between them is cut.
+ * Machines that are away are listed already. */
+static void link_problems(const struct status *status, char ***problems)
+{
+	int64_t away = 0;
+
+	for (size_t i = 0; i < status->n_observed; i++)
+		away += streq(status->observed[i].daemon, "meshd") &&
+			is_away(status, status->observed[i].machine);
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		int64_t all = mesh_count(o, "machines"), reachable = mesh_count(o, "reachable");
+
+		if (all > away && reachable < all - away)
+			add(problems,
+			    "machine %s reaches only %lld of %lld other machines; run `ployzctl "
+			    "machine rtt %s`",
+			    o->machine, (long long)reachable, (long long)all, o->machine);
 	}
 }
 
@@ -303,8 +337,15 @@ static void slot_problem(const struct snapshot *snapshot, const struct head *hea
 {
 	const struct instance *fact = snapshot_instance(snapshot, slot->machine, slot->instance);
 	_cleanup_free_ char *problem = instance_problem(head, service, slot, fact);
+	const struct member *member = snapshot_member(snapshot, slot->machine);
 
-	if (problem)
+	if (member && member->life_cycle == MACHINE_REMOVED)
+		add(problems,
+		    "instance %s of %s/%s lost: machine %s was removed; run `ployzctl rollback %s "
+		    "--to %lld` to replace it",
+		    slot->instance, head->ns, service->name, slot->machine, head->ns,
+		    (long long)head->revision);
+	else if (problem)
 		add(problems, "%s", problem);
 }
 
@@ -518,6 +559,7 @@ char **status_problems(const struct status *status)
 
 	store_problems(status, &problems);
 	daemon_problems(status, &problems);
+	link_problems(status, &problems);
 	route_problems(status, &problems);
 	instance_problems(status, &problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)

@@ -90,6 +90,26 @@ static void print_streams(const struct store_usage *usage)
 	table_clear(&table);
 }
 
+static void print_seats(const struct snapshot *snapshot)
+{
+	_cleanup_(strv_freep) char **seats = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		if (snapshot->members[i]->seat &&
+		    snapshot->members[i]->life_cycle != MACHINE_REMOVED)
+			strv_push(&seats, xstrdup(snapshot->members[i]->id));
+	if (!seats)
+		return;
+	text = strv_join(seats, ", ");
+	if (seats[1])
+		terminal_line(stdout, "  on machines %s", text);
+	else
+		terminal_line(stdout,
+			      "  on machine %s alone: while it is away, nothing can be changed",
+			      text);
+}
+
 static void print_store(const struct status *status)
 {
 	static const char *const heading[] = { "  NAMESPACE", "BYTES", "MESSAGES", NULL };
@@ -98,6 +118,7 @@ static void print_store(const struct status *status)
 	puts("");
 	terminal_line(stdout, "STORE (sizes reported by meshd of machine %s)",
 		      status->ctl->machine);
+	print_seats(status->snapshot);
 	if (!status->usage) {
 		terminal_line(stdout, "  unreadable: %s",
 			      status->usage_error ? status->usage_error : "-");

@@ -140,6 +140,17 @@ static void machine_alone(void)
 	machine_away();
 	mirror();
 }
+static void store_away(void)
+{
+	machine_alone();
+	observed[0].daemon = (char *)"meshd";
+	json_decref(observed[2].answer);
+	observed[2].answer = json_pack("{s:{s:i, s:i}}", "mesh", "machines", 2, "reachable", 1);
+}
+static void machine_removed(void)
+{
+	member.life_cycle = MACHINE_REMOVED;
+}
 static void machine_mistaken(void)
 {
 	daemon_silent();
@@ -305,6 +316,15 @@ static const struct {
 	  "on its machine: journalctl -u ployz-store / machine m1 reaches no other machine: its "
 	  "links are cut, or it was removed from the cluster; run `ployzctl machine ls` on another "
 	  "machine / dnsd of machine m1: cannot reach machine m3: 1 ready instance there" },
+	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
+	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
+	  "on its machine: journalctl -u ployz-store / other machines cannot be asked without the "
+	  "store; `ployzctl machine rtt m1` shows which of them are reachable" },
+	{ "a link that is cut", nothing, IDLE, "{\"mesh\":{\"machines\":2,\"reachable\":1}}",
+	  "machine m1 reaches only 1 of 2 other machines; run `ployzctl machine rtt m1`" },
+	{ "an instance of a removed machine", machine_removed, IDLE, FINE,
+	  "instance i1 of shop/web lost: machine m1 was removed; run `ployzctl rollback shop --to "
+	  "3` to replace it" },
 	{ "a machine that the cluster does not have", machine_mistaken, IDLE, FINE,
 	  "machine m1 is not a member of the cluster; give --machine one of those listed above" },
 	{ "a stale projection", nothing, IDLE,
