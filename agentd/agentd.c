@@ -5,8 +5,8 @@
 
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct agentd_config, daemon, "agentd"),
-	{ "engine", CONFIG_STRING, offsetof(struct agentd_config, engine),
-	  "unix:///var/run/docker.sock", "URL", "the container engine's socket", 0, 0 },
+	{ "engine", CONFIG_STRING, offsetof(struct agentd_config, engine), ENGINE_DEFAULT, "URL",
+	  "the container engine's socket", 0, 0 },
 	{ "network", CONFIG_STRING, offsetof(struct agentd_config, network), "ployz", "NAME",
 	  "the engine's name of the containers' network", 0, 0 },
 	{ "bridge", CONFIG_STRING, offsetof(struct agentd_config, bridge), "ployz0", "LINK",

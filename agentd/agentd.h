@@ -7,7 +7,6 @@
 
 #include "lib/ployz.h"
 
-#define ENGINE_API "/v1.41"
 #define PODMAN_API "/v4.0.0"	      /* of its own paths, which begin with /libpod */
 #define ENGINE_USEC (60 * 1000000ull) /* an engine under load creates a container in seconds */
 #define ENGINE_INFO_USEC                                                        \

@@ -167,8 +167,10 @@ int verb_join(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code) {
 		token = read_token(words[0], argv);
-		code = token ? join(ctl, &options, token) : EXIT_USAGE;
+		code = token ? engine_version_check(options.config) : EXIT_USAGE;
 	}
+	if (!code)
+		code = join(ctl, &options, token);
 	config_clear(rows, &options);
 	return MAX2(code, 0);
 }

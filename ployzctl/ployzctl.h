@@ -179,6 +179,11 @@ char *programs_directory(void);
 /* Runs argv[0] to its end: its exit status, or a negative errno. Its output is not redirected. */
 int programs_run(char *const *argv);
 
+/* --- engine-version.c */
+/* Asks the engine that the file `config` names: 0, also if it does not run, or the exit code after
+ * the error was printed. */
+int engine_version_check(const char *config);
+
 /* --- plan.c */
 typedef void (*plan_fn)(const struct plan *plan, void *userdata);
 /* Requests a plan; `digests` (may be NULL) pins images. A failure ends the session. */

@@ -23,7 +23,7 @@ refused() {
 	cp "$conf" "$work/before"
 	join 2 "$refused_token" "$@"
 	is "$code" "$refused_code" "$refused_what"
-	like "$err" "^meshd: [^;]*$refused_reason.*; .*$refused_next" '  the cause and the next step'
+	like "$err" "^[a-z]*: [^;]*$refused_reason.*; .*$refused_next" '  the cause and the next step'
 	is "$(printf '%s\n' "$err" | wc -l)" 1 '  in one line'
 	is "$(left 2)" '' '  nothing is left'
 	is "$(cat "$conf")" "$(cat "$work/before")" '  the configuration is as it was'
@@ -48,6 +48,15 @@ printf 'wireguard = none\n' >>"$conf"
 refused 'a machine without a mesh' 6 "$token" 'has no mesh' 'set .wireguard = auto.'
 printf 'nats-server = %s/nats/2.9.10/nats-server\n' "$BUILD" >>"$conf"
 refused 'an old nats-server' 6 "$token" '2\.9\.10' '2\.10'
+start "$work/engine.log" perl -MIO::Socket::UNIX -e '
+	my $listener = IO::Socket::UNIX->new(Local => $ARGV[0], Listen => 1) or die "$!\n";
+	my $client = $listener->accept;
+	1 while <$client> =~ /\S/;
+	print $client "HTTP/1.0 400 Bad Request\r\n\r\n",
+		q({"message":"client version 1.41 is too new. Maximum supported API version is 1.40"})' "$work/old.sock"
+within 5 test -S "$work/old.sock"
+printf 'engine = unix://%s/old.sock\n' "$work" >>"$conf"
+refused 'an old container engine' 6 "$token" 'its version is not supported .*1\.40' 'install Docker 20\.10'
 # hidden PATH: machine 2 cannot use it.
 hidden() {
 	at 2 mount --bind /dev/null "$1"

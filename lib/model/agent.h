@@ -5,6 +5,9 @@
 #include "lib/model/plan.h"
 #include "lib/model/secret.h"
 
+#define ENGINE_API "/v1.41" /* the version of Docker's API that agentd uses */
+#define ENGINE_DEFAULT "unix:///var/run/docker.sock"
+
 /* Every command begins with these five fields (COMMAND_FIELDS). agentd accepts a command only if
  * the namespace's head, read at `opened` or later, shows this generation, epoch and deploy: those
  * of the open deploy or, once that is closed, of the entry's writer. Otherwise it answers FENCED.
