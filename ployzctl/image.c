@@ -144,8 +144,7 @@ static void copy_all(struct push *push)
 	if (push->left)
 		return;
 	if (!push->ctl->options.json)
-		terminal_line(stdout, "machine %s has image %s, and is the only one", push->from,
-			      push->image);
+		terminal_line(stdout, "machine %s: has it", push->from);
 	session_end(push->ctl, EXIT_DONE);
 }
 

@@ -67,9 +67,10 @@ static int invite(struct invite_task *task)
 	struct invite_request request = { .region = task->options.region };
 	int code;
 
-	if (duration_parse(task->options.lifetime, &request.lifetime) < 0)
+	if (duration_parse(task->options.lifetime, &request.lifetime) < 0 ||
+	    request.lifetime < INVITE_MIN_USEC || request.lifetime > INVITE_MAX_USEC)
 		return session_refuse(FAILURE_INVALID, "write it as 10m or 2h",
-				      "cannot use the lifetime '%s': not a duration",
+				      "cannot use the lifetime '%s': not a duration from 1m to 24h",
 				      task->options.lifetime);
 	code = session_open(task->ctl);
 	if (code)

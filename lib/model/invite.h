@@ -5,6 +5,8 @@
 #include "lib/model/machine.h"
 
 #define INVITE_LIFETIME "10m"
+#define INVITE_MIN_USEC (60 * 1000000ll)
+#define INVITE_MAX_USEC (24 * 3600000000ll)
 
 enum invite_state { INVITE_ISSUED, INVITE_USED, INVITE_EXPIRED };
 extern const char *const invite_state_names[];

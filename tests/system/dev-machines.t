@@ -222,6 +222,11 @@ done <<'END'
 2 too_many_arguments pause m1 m2
 END
 
+run ployzctl --dir "$lab" machine invite --lifetime 1s
+like "$err" 'not a duration from 1m to 24h; write it as' 'refused: a lifetime that is too short'
+run ployzctl --dir "$lab" image push any:1 --to m1
+is "$out" 'machine m1: has it' 'an image is not pushed to its source'
+
 # --- The end
 
 fault pause m3
