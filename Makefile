@@ -62,6 +62,7 @@ BINARIES := $(addprefix $(BUILD)/bin/,$(PROGRAMS))
 TESTS := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/*.c))
 # tests/tool/NAME.c is a program that tests use.
 TOOLS := $(patsubst tests/tool/%.c,$(BUILD)/tool/%,$(wildcard tests/tool/*.c))
+TOOL_SCRIPTS := $(BUILD)/tool/engine-fake $(BUILD)/tool/engine-link
 
 UNITS := $(wildcard $(foreach kind,service socket path target,*/ployz*.$(kind)))
 MANUALS := $(wildcard man/*.[1-9])
@@ -80,7 +81,7 @@ all: $(BINARIES)
 	@:
 tests: $(TESTS) tools
 	@:
-tools: $(TOOLS)
+tools: $(TOOLS) $(TOOL_SCRIPTS)
 	@:
 
 $(BUILD)/%.o: %.c
@@ -119,6 +120,9 @@ $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call room_objects,$$(call room,$$*)) $(B
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -lE "tests/(lib/surroundings|fuzz/fake/loop)\.h" tests/*.c)): LDFLAGS += -Wl,--allow-multiple-definition
 # This one plays engines and the bus itself, and lets the daemon's time run faster.
 $(BUILD)/tests/agentd-copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
+
+$(TOOL_SCRIPTS): $(BUILD)/tool/%: tests/lib/%
+	@install -D $< $@
 
 $(BUILD)/tool/%: $(BUILD)/tests/tool/%.o $(BUILD)/libployz.a
 	@mkdir -p $(@D)
@@ -231,7 +235,7 @@ check-crash: setup-check
 
 # Several machines: each daemon's part, and `ployzctl dev --machines`.
 MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
-	deploys-machines)
+	dev-podman deploys-machines)
 check-machines:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools

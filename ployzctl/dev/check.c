@@ -323,6 +323,26 @@ static void use_own_engine(struct dev *dev)
 	dev_cleanup_note(dev);
 }
 
+/* Both change the network and the mounts of the machine that they run on. */
+static int find_lab_engine(struct dev *dev, const char *name, struct failure *failure)
+{
+	bool podman = streq(name, DEV_PODMAN);
+
+	if (!dev->config.inside)
+		return failure_set(
+			failure, FAILURE_INVALID, "add --machines 1",
+			"cannot start container engine %s: it needs a machine of its own", name);
+	dev->engine_program = podman ? supervise_program(name)
+				     : xasprintf("%s/../tool/engine-fake", dev->programs);
+	if (!dev->engine_program || access(dev->engine_program, X_OK) < 0)
+		return failure_set(failure, FAILURE_FAILED,
+				   podman ? "run `apt-get install podman`"
+					  : "run `make all tools`, and use build/bin/ployzctl",
+				   "cannot find container engine %s: not installed", name);
+	use_own_engine(dev);
+	return podman ? dev_podman_prepare(dev, failure) : 0;
+}
+
 /* Before anything is started: only the address, or where the program is. */
 static int find_engine(struct dev *dev, const char *wanted, const char *hint,
 		       struct failure *failure)
@@ -331,6 +351,8 @@ static int find_engine(struct dev *dev, const char *wanted, const char *hint,
 		dev->engine = xstrdup(wanted + 7);
 		return 0;
 	}
+	if (streq(wanted, DEV_PODMAN) || streq(wanted, DEV_FAKE))
+		return find_lab_engine(dev, wanted, failure);
 	dev->engine_program = strchr(wanted, '/') ? absolute(wanted) : supervise_program(wanted);
 	if (!dev->engine_program || access(dev->engine_program, X_OK) < 0)
 		return failure_set(failure, FAILURE_INVALID, hint,

@@ -180,12 +180,14 @@ static void add_server(struct dev *dev, const char *name, const char *file, int 
 	supervise_add(dev->supervise, &child);
 }
 
-/* A program that gets the path of its socket: Podman in a script, or an engine of tests. */
+/* A program that gets the path of its socket: an engine of tests, for example. */
 static void add_engine_program(struct dev *dev)
 {
 	const struct supervise_child child = {
 		.name = "engine",
-		.argv = argv(xstrdup(dev->engine_program), xstrdup(dev->engine)),
+		.argv = streq(dev->config.engine, DEV_PODMAN)
+				? dev_podman_command(dev)
+				: argv(xstrdup(dev->engine_program), xstrdup(dev->engine)),
 		.ready = SUPERVISE_UNIX,
 		.address = xstrdup(dev->engine),
 		.stop_usec = ENGINE_STOP_USEC,

@@ -30,7 +30,8 @@ static const struct config_row rows[] = {
 	  "the machine's name; without it, the host name", 0, 0 },
 	{ "engine", CONFIG_STRING, offsetof(struct dev_config, engine), NULL, "unix://PATH|PROGRAM",
 	  "the container engine, or a program that dev starts with the path of its socket; without "
-	  "it, $DOCKER_HOST, Docker's own socket, or a dockerd that dev starts",
+	  "it, $DOCKER_HOST, Docker's own socket, or a dockerd that dev starts; with --machines "
+	  "also podman or fake",
 	  0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct dev_config, wireguard), "none", "KIND",
 	  "the mesh's device: auto, kernel, userspace, none", 0, 0 },

@@ -6,6 +6,8 @@
 #include "lib/ployz.h"
 #include "ployzctl/dev/supervise.h"
 
+#define DEV_PODMAN "podman" /* values of --engine for the machines of a lab */
+#define DEV_FAKE "fake"
 #define DEV_DIR "/var/lib/ployz-dev" /* where no directory is given to root */
 #define DEV_CLUSTER "dev"	     /* name of the cluster that it initialises */
 #define DEV_SLOW_USEC 5000000ull     /* after this a start reports what it waits for */
@@ -111,6 +113,15 @@ void dev_demo(struct dev *dev);
 
 /* 0 or negative errno. */
 int dev_servers_watch(struct dev *dev);
+
+/* --- podman.c */
+
+/* In a lab: remembers which of the directories that its machines mount over are absent. */
+void dev_podman_note(struct dev *dev);
+/* In a machine: separates its Podman from the others. 0, or negative errno with `failure`. */
+int dev_podman_prepare(const struct dev *dev, struct failure *failure);
+/* Owned by the caller. */
+char **dev_podman_command(const struct dev *dev);
 
 /* --- engine.c */
 

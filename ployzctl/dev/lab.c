@@ -28,6 +28,11 @@ int lab_check(const struct dev *dev, struct failure *failure)
 		return failure_set(failure, FAILURE_FAILED, "run it as root",
 				   "cannot run %d machines: only root can make their namespaces",
 				   (int)dev->config.machines);
+	if (dev->config.engine && str_starts(dev->config.engine, "unix://"))
+		return failure_set(
+			failure, FAILURE_INVALID, "omit --engine, or give podman or fake",
+			"cannot use container engine %s for machines: each needs its own",
+			dev->config.engine);
 	if (!hidden && strlen(dev->dir) <= DIR_MAX)
 		return 0;
 	return failure_set(failure, FAILURE_INVALID, "give another directory with --dir",
@@ -138,6 +143,8 @@ int lab_new(struct dev *dev, struct failure *failure)
 	lab->machines = xcalloc((size_t)dev->config.machines, sizeof(*lab->machines));
 	for (unsigned i = 1; r >= 0 && i <= (unsigned)dev->config.machines; i++)
 		r = add_machine(lab, i, failure);
+	if (streq(dev->config.engine, DEV_PODMAN))
+		dev_podman_note(dev);
 	/* Where images are built: a deploy copies them to the other machines. */
 	dev->engine = xasprintf("%s/run/docker.sock", lab->machines[0].dir);
 	if (r >= 0)

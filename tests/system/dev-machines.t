@@ -11,7 +11,7 @@ apart "$0"
 
 lab=$work/lab
 lab_start() {
-	start "$work/lab.log" ployzctl dev --machines 3 --dir "$lab" --engine engine
+	start "$work/lab.log" ployzctl dev --machines 3 --dir "$lab" --engine fake
 	lab_pid=$started
 }
 says() { # says REGEX: a line of the lab
@@ -90,6 +90,8 @@ things | sort >"$work/before"
 run ployzctl dev --machines 3 --dir /run/lab
 exits 1 'a directory that each machine has for itself is refused'
 like "$err" 'each machine has its own files there; give another directory' 'with the reason'
+run timeout 20 ployzctl dev --machines 3 --dir "$lab" --engine unix:///nowhere
+like "$err" 'for machines: each needs its own; ' 'so is one engine for all machines'
 run fault cut m1 m2
 exits 3 'without machines there is nothing to cut'
 like "$err" 'no `ployzctl dev --machines` runs there; start one' 'the message has the next step'

@@ -1,0 +1,30 @@
+#!/bin/sh
+# `ployzctl dev --machines 2 --engine podman`: the example runs over two machines, each with a Podman of its own.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+command -v podman >/dev/null || skip_all 'podman is not installed'
+[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+apart "$0"
+. tests/lib/lab.sh
+
+lab=$ENGINE_TMPDIR/lab # on the disk: /tmp may be memory
+greets() {             # greets MACHINE
+	curl -s --max-time 10 -H 'Host: hello.localhost' "http://$(address "$1")/cgi-bin/index.cgi" | grep '^Greetings'
+}
+
+lab_start 2 --engine podman
+ok "the example's image finds the engine of the first machine" env PLOYZ_DIR="$lab" examples/image
+within 60 on m1 status
+run on m1 deploy -f examples/hello.yaml
+exits 0 'a deploy' || diag "$err"
+for machine in $members; do
+	like "$(on m1 ps)" " $machine  *ready " "$machine has instances"
+	ok 'its gateway answers' within 20 greets "$machine"
+done
+is "$(grep "replacing the engine's network" "$work/lab.log")" '' 'each machine has its own network'
+end_pid "$lab_pid" 100
+like "$(tail -n 1 "$work/lab.log")" '^dev  *ended$' 'it ends in order'
+done_testing
