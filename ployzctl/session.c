@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
 #define CONFIGURATION "/etc/ployz/ployz.conf"
@@ -155,9 +156,8 @@ static int named_context(struct ployzctl *ctl, const char *name, struct failure 
 }
 
 /* A machine of a lab is asked itself: others may not reach it. */
-static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *failure)
+static int read_dev_context(struct ployzctl *ctl, const char *dir, struct failure *failure)
 {
-	_cleanup_free_ char *hint = xasprintf("start it with `ployzctl dev --dir %s`", dir);
 	const char *machine = ctl->options.machine;
 	int r = -ENOENT;
 
@@ -165,6 +165,14 @@ static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *fa
 		r = read_context(ctl, xasprintf("%s/%s/run/operator.conf", dir, machine), failure);
 	if (r == -ENOENT)
 		r = read_context(ctl, xasprintf("%s/run/operator.conf", dir), failure);
+	return r;
+}
+
+static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *failure)
+{
+	_cleanup_free_ char *hint = xasprintf("start it with `ployzctl dev --dir %s`", dir);
+	int r = read_dev_context(ctl, dir, failure);
+
 	if (r == -ENOENT)
 		return failure_set(failure, FAILURE_UNREACHABLE, hint,
 				   "cannot reach the cluster in %s: `ployzctl dev` does not run "
@@ -176,7 +184,7 @@ static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *fa
 static int find_context(struct ployzctl *ctl, struct failure *failure)
 {
 	static const char *const usual[] = { "/etc/ployz/credentials/operator.conf",
-					     "/var/lib/ployz-dev/run/operator.conf" };
+					     DEV_DIR "/run/operator.conf" };
 	const char *context = getenv("PLOYZ_CONTEXT"), *dir = getenv("PLOYZ_DIR");
 	int r;
 
@@ -192,12 +200,11 @@ static int find_context(struct ployzctl *ctl, struct failure *failure)
 	r = config_read(context_rows, &ctl->context, CONFIGURATION, true, failure);
 	if (r < 0 && r != -ENOENT)
 		return r;
-	for (size_t i = 0; i < ARRAY_SIZE(usual); i++) {
-		r = read_context(ctl, xstrdup(usual[i]), failure);
-
-		if (r != -ENOENT)
-			return r;
-	}
+	r = read_context(ctl, xstrdup(usual[0]), failure);
+	if (r == -ENOENT)
+		r = read_dev_context(ctl, DEV_DIR, failure);
+	if (r != -ENOENT)
+		return r;
 	if (ctl->options.bus)
 		return 0;
 	return failure_set(failure, FAILURE_UNREACHABLE,

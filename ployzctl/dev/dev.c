@@ -190,10 +190,17 @@ static void add_operator(const struct dev *dev, struct strbuf *text)
 			strbuf_printf(text, "%s\n", *line);
 }
 
+/* In a lab a problem may be that of any machine: the pattern matches the directories of all. */
+static char *logs_path(const struct dev *dev)
+{
+	return dev->config.inside ? xasprintf("%.*s?/log", (int)strlen(dev->dir) - 1, dev->dir)
+				  : xasprintf("%s/log", dev->dir);
+}
+
 static int write_context(struct dev *dev)
 {
 	_cleanup_free_ char *from = xasprintf("%s/etc/credentials/operator.conf", dev->dir);
-	_cleanup_free_ char *path = context_path(dev), *credentials = NULL;
+	_cleanup_free_ char *path = context_path(dev), *logs = logs_path(dev), *credentials = NULL;
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	int r = file_read(from, CONTEXT_BYTES, &credentials, NULL);
 
@@ -201,8 +208,8 @@ static int write_context(struct dev *dev)
 		r = read_machine(dev);
 	if (r < 0)
 		return r;
-	strbuf_printf(&text, "bus = nats://127.0.0.1:%d\nmachine = %s\nlogs = %s/log\n",
-		      (int)dev->config.bus_port, dev->machine, dev->dir);
+	strbuf_printf(&text, "bus = nats://127.0.0.1:%d\nmachine = %s\nlogs = %s\n",
+		      (int)dev->config.bus_port, dev->machine, logs);
 	if (dev->config.inside)
 		strbuf_printf(&text, "network = %s\n", dev->config.inside);
 	strbuf_puts(&text, credentials);

@@ -207,6 +207,23 @@ fault kill m3
 fault kill m3
 ok '`kill` twice is a restart' within 30 says 'm3 ready again'
 
+# --- Without the first machine
+
+by_default() { # by_default VERB…: as if the lab were in the default directory
+	unshare --mount sh -c 'mount -t tmpfs tmpfs /var/lib && ln -s "$0" /var/lib/ployz-dev && exec ployzctl "$@"' "$lab" "$@"
+}
+store_is_missed() {
+	by_default --machine m2 status >"$work/status"
+	grep -q '^  machine m1 does not answer: it has the store' "$work/status"
+}
+within 30 test -s "$lab/m3/state/agentd/filter.nft"
+fault kill m1
+ok '--machine chooses another machine, also without --dir' within 40 store_is_missed || diag "$(cat "$work/status")"
+ok "the store's log is where it says" sh -c "test -f $(sed -n 's/^  store unreachable.*: //p' "$work/status")"
+fault start m1
+within 60 says 'm1 ready again'
+within 60 ployzctl --dir "$lab" status
+
 # --- What is refused
 
 while read -r code text arguments; do
