@@ -177,6 +177,10 @@ static void on_lost(const struct failure *why, void *userdata)
 	facts->failing = true;
 	log_warning("cannot read this machine's facts from %s: %s; retrying until it answers",
 		    STREAM_FACTS, why->message);
+	/* The engine may have started containers, and a temporary filter ended with the last
+	 * agentd. */
+	if (facts->agentd->config->temporary_filter)
+		filter_recall(facts->agentd->filter);
 	agentd_update_status(facts->agentd);
 }
 

@@ -220,6 +220,9 @@ within 30 test -s "$lab/m3/state/agentd/filter.nft"
 fault kill m1
 ok '--machine chooses another machine, also without --dir' within 40 store_is_missed || diag "$(cat "$work/status")"
 ok "the store's log is where it says" sh -c "test -f $(sed -n 's/^  store unreachable.*: //p' "$work/status")"
+fault kill m3
+fault start m3
+ok 'a machine that starts meanwhile separates its namespaces' within 60 inside m3 nft list table inet ployz0
 fault start m1
 within 60 says 'm1 ready again'
 within 60 ployzctl --dir "$lab" status
