@@ -12,6 +12,7 @@
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
+#define GROUPS "/sys/fs/cgroup"
 #define RESOLVERS "/etc/resolv.conf"
 #define RESOLVERS_BEHIND "/run/systemd/resolve/resolv.conf"
 #define RESOLVERS_BYTES 65536
@@ -26,7 +27,7 @@ static const struct {
 	{ "tmpfs", "/run", "mode=755", false },
 	{ "tmpfs", "/dev/shm", "mode=1777", false },
 	{ "sysfs", "/sys", NULL, false },
-	{ "cgroup2", "/sys/fs/cgroup", NULL, true },
+	{ "cgroup2", GROUPS, NULL, true },
 };
 
 /* Mounts of this machine do not reach others. Where the tree was entered by chroot, the mounts'
@@ -85,6 +86,24 @@ static int write_resolvers(const struct resolvers *resolvers)
 					 0644);
 }
 
+/* A group that has processes cannot pass the memory controller on to the groups of containers. */
+static int leave_root_group(void)
+{
+	int fd, r;
+
+	if (access(GROUPS "/cgroup.procs", F_OK) < 0)
+		return 0;
+	r = directory_make(GROUPS "/init", 0755);
+	if (r < 0)
+		return r;
+	fd = open(GROUPS "/init/cgroup.procs", O_WRONLY | O_CLOEXEC);
+	if (fd < 0)
+		return -errno;
+	r = fd_write(fd, "0", 1);
+	close(fd);
+	return r;
+}
+
 static int make_machine(const char *name, const char *run)
 {
 	_cleanup_(resolvers_clear) struct resolvers resolvers = { .path = NULL };
@@ -98,6 +117,8 @@ static int make_machine(const char *name, const char *run)
 			  mounts[i].options) < 0 &&
 		    !mounts[i].optional)
 			r = -errno;
+	if (r >= 0)
+		r = leave_root_group();
 	if (r >= 0)
 		r = write_resolvers(&resolvers);
 	/* Process ids and sockets of its last run. */

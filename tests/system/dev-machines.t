@@ -169,6 +169,7 @@ ok 'and the delay' test "$(rtt_ms m1 m3)" -lt 60
 fault pause m2
 ok 'a paused machine does not answer' lost m1 m2
 ok 'its processes are stopped' grep -q 'frozen 1' "$(find /sys/fs/cgroup -name "$mark-m2")/cgroup.events"
+is "$(cat "$(find /sys/fs/cgroup -name "$mark-m2")/cgroup.procs")" '' 'they are in a group beside those of containers'
 fault resume m2
 ok 'it continues' within 5 pings m1 m2
 ok 'with its daemons' within 60 ployzctl --dir "$lab/m2" lease ls
@@ -219,7 +220,7 @@ store_is_missed() {
 within 30 test -s "$lab/m3/state/agentd/filter.nft"
 fault kill m1
 ok '--machine chooses another machine, also without --dir' within 40 store_is_missed || diag "$(cat "$work/status")"
-ok "the store's log is where it says" sh -c "test -f $(sed -n 's/^  store unreachable.*: //p' "$work/status")"
+ok "the store's log is where it says" sh -c "grep -l JetStream $(sed -n 's/^  store unreachable.*: //p' "$work/status")"
 fault kill m3
 fault start m3
 ok 'a machine that starts meanwhile separates its namespaces' within 60 inside m3 nft list table inet ployz0
@@ -267,7 +268,7 @@ ok 'a lab that is killed takes its machines with it' within 10 off 'm[1-3]'
 echo 0 >/proc/sys/net/ipv4/ip_forward # this it leaves
 
 lab_start
-ok 'and starts again' within 60 says '^ready in'
+ok 'and starts again' within 60 says '^ready in' || diag "$(tail -n 30 "$work/lab.log")"
 # The directory's name decides which network its machines get.
 network_of() {
 	printf '%s' "$1" | sha256sum | cut -c 63-64

@@ -18,6 +18,8 @@ greets() {             # greets MACHINE
 lab_start 2 --engine podman
 ok "the example's image finds the engine of the first machine" env PLOYZ_DIR="$lab" examples/image
 within 60 on m1 status
+# Podman gives every image a registry's digest: a deploy would wait for that registry first.
+ok 'it is copied to the other' on m1 image push ployz-hello:1
 run on m1 deploy -f examples/hello.yaml
 exits 0 'a deploy' || diag "$err"
 for machine in $members; do
