@@ -21,9 +21,8 @@ static char *rtt_text(const struct peer_view *peer)
 static void add_link(struct table *table, const char *machine, const struct peer_view *peer)
 {
 	_cleanup_free_ char *rtt = rtt_text(peer);
-	_cleanup_free_ char *sent = size_human(peer->sent), *received = size_human(peer->received);
 
-	table_row(table, machine, peer->machine, rtt, peer->endpoint, sent, received);
+	table_row(table, machine, peer->machine, rtt, peer->endpoint);
 }
 
 static void add_links(struct table *table, const struct rtt_task *task, const char *machine)
@@ -38,8 +37,7 @@ static void add_links(struct table *table, const struct rtt_task *task, const ch
 
 static void print_table(const struct rtt_task *task)
 {
-	static const char *const heading[] = { "FROM", "TO",	   "RTT", "ENDPOINT",
-					       "SENT", "RECEIVED", NULL };
+	static const char *const heading[] = { "FROM", "TO", "RTT", "ENDPOINT", NULL };
 	struct table table;
 
 	table_init(&table, heading);

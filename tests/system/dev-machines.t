@@ -135,7 +135,7 @@ rtt_says() { # rtt_says REGEX [MACHINE]
 ok '`machine rtt` finds all links whole' within 30 ployzctl --dir "$lab" machine rtt
 is "$(ployzctl --dir "$lab" machine rtt | awk 'NR > 1 {print $1 $2}' | xargs)" 'm1m2 m1m3 m2m1 m2m3 m3m1 m3m2' 'and lists each'
 fault delay m2 m3 100ms
-ok 'with its time and endpoint' within 15 rtt_says "^m2 +m3 +2[0-9]{2}\.[0-9] ms +$(address m3):51820 " m2
+ok 'with its time and endpoint' within 15 rtt_says "^m2 +m3 +2[0-9]{2}\.[0-9] ms +$(address m3):51820" m2
 fault cut m2 m3
 ok 'a link that is cut has no time' within 15 rtt_says '^m3 +m2 +no answer for '
 exits 1 'and the answer is no'
