@@ -341,6 +341,40 @@ static void follow_events(struct engine *engine)
 	engine_stream(engine, "GET", path, NULL, on_events, on_events_end, engine, &engine->events);
 }
 
+static void set_up(struct engine *engine)
+{
+	if (engine->tried)
+		log_notice("container engine reachable again at %s", engine->socket);
+	else
+		log_info("container engine %s at %s", engine->version, engine->socket);
+	engine->up = true;
+	engine->tried = true;
+	free(steal(engine->error));
+	follow_events(engine);
+	filter_check_engine(engine->agentd->filter);
+	network_ensure(&engine->agentd->network);
+	adopt_begin(engine->agentd);
+	boot_begin(engine->agentd);
+	agentd_update_status(engine->agentd);
+}
+
+static void on_controllers(const struct engine_answer *answer, void *userdata)
+{
+	struct engine *engine = userdata;
+	const json_t *host = json_object_get(answer->json, "host"), *name;
+	size_t i;
+
+	engine->info = NULL;
+	if (!engine_ok(answer)) {
+		engine_lost(engine, answer->message);
+		return;
+	}
+	engine->limits_pids = false;
+	json_array_foreach (json_object_get(host, "cgroupControllers"), i, name)
+		engine->limits_pids |= streq(json_string_value(name), "pids");
+	set_up(engine);
+}
+
 static void on_info(const struct engine_answer *answer, void *userdata)
 {
 	struct engine *engine = userdata;
@@ -361,19 +395,12 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->cpus = json_integer_value(json_object_get(answer->json, "NCPU"));
 	engine->limits_memory = json_is_true(json_object_get(answer->json, "MemoryLimit"));
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
-	if (engine->tried)
-		log_notice("container engine reachable again at %s", engine->socket);
+	/* Podman reports PidsLimit with every cgroup2, also with one that has no controllers. */
+	if (engine->podman && engine->limits_pids && !engine->limits_memory)
+		engine_ask(engine, "GET", "/libpod/info", NULL, ENGINE_INFO_USEC, on_controllers,
+			   engine, &engine->info);
 	else
-		log_info("container engine %s at %s", engine->version, engine->socket);
-	engine->up = true;
-	engine->tried = true;
-	free(steal(engine->error));
-	follow_events(engine);
-	filter_check_engine(engine->agentd->filter);
-	network_ensure(&engine->agentd->network);
-	adopt_begin(engine->agentd);
-	boot_begin(engine->agentd);
-	agentd_update_status(engine->agentd);
+		set_up(engine);
 }
 
 static void on_version(const struct engine_answer *answer, void *userdata)
