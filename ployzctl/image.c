@@ -144,8 +144,7 @@ static void copy_all(struct push *push)
 	if (push->left)
 		return;
 	if (!push->ctl->options.json)
-		terminal_line(stdout, "machine %s has image %s; there is no other target",
-			      push->from, push->image);
+		terminal_line(stdout, "machine %s: already has the image", push->from);
 	session_end(push->ctl, EXIT_DONE);
 }
 

@@ -11,7 +11,7 @@ apart "$0"
 
 lab=$work/lab
 lab_start() {
-	start "$work/lab.log" ployzctl dev --machines 3 --dir "$lab" --engine engine
+	start "$work/lab.log" ployzctl dev --machines 3 --dir "$lab" --engine fake
 	lab_pid=$started
 }
 says() { # says REGEX: a line of the lab
@@ -90,6 +90,8 @@ things | sort >"$work/before"
 run ployzctl dev --machines 3 --dir /run/lab
 exits 1 'a directory that each machine has for itself is refused'
 like "$err" 'each machine has its own files there; give another directory' 'with the reason'
+run timeout 20 ployzctl dev --machines 3 --dir "$lab" --engine unix:///nowhere
+like "$err" 'for machines: each needs its own; ' 'so is one engine for all machines'
 run fault cut m1 m2
 exits 3 'without machines there is nothing to cut'
 like "$err" 'no `ployzctl dev --machines` runs there; start one' 'the message has the next step'
@@ -108,7 +110,7 @@ ok 'the first one is that of the directory' within 60 ployzctl --dir "$lab" stat
 run ployzctl --dir "$lab" --machine m2 machine ls
 like "$out" '^m2 ' 'another one is chosen by --machine'
 run ployzctl --dir "$lab/m3" machine ls
-is "$(printf '%s\n' "$out" | awk 'NR > 1 {print $1, $3}' | sort | tr '\n' ' ')" 'm1 active m2 active m3 active ' \
+is "$(printf '%s\n' "$out" | awk 'NR > 1 {print $1, $3}' | tr '\n' ' ')" 'm1 active m2 active m3 active ' \
 	'they are one cluster'
 run ployzctl --dir "$lab/m3" machine label m1 rack=one
 exits 0 'in which the operator may give commands from each'
@@ -125,6 +127,22 @@ exits 1 'one lab in a directory'
 like "$err" 'another `ployzctl dev`, pid [0-9]* runs there' 'the message has its process'
 
 # --- Links
+
+rtt_says() { # rtt_says REGEX [MACHINE]
+	run ployzctl --dir "$lab" machine rtt ${2:+"$2"}
+	printf '%s\n' "$out" | grep -Eq -e "$1"
+}
+ok '`machine rtt` finds all links whole' within 30 ployzctl --dir "$lab" machine rtt
+is "$(ployzctl --dir "$lab" machine rtt | awk 'NR > 1 {print $1 $2}' | xargs)" 'm1m2 m1m3 m2m1 m2m3 m3m1 m3m2' 'and lists each'
+fault delay m2 m3 100ms
+ok 'with its time and endpoint' within 15 rtt_says "^m2 +m3 +2[0-9]{2}\.[0-9] ms +$(address m3):51820" m2
+fault cut m2 m3
+ok 'a link that is cut has no time' within 15 rtt_says '^m3 +m2 +no answer for '
+exits 1 'and the answer is no'
+run ployzctl --dir "$lab" status
+like "$out" '^  machine m3 reaches only 1 of 2 other machines' '`status` lists it'
+like "$out" '^  on machine m1 alone' 'and names the machine that has the store'
+fault heal
 
 fault cut m1 m2
 ok 'a cut link' lost m1 m2
@@ -151,6 +169,7 @@ ok 'and the delay' test "$(rtt_ms m1 m3)" -lt 60
 fault pause m2
 ok 'a paused machine does not answer' lost m1 m2
 ok 'its processes are stopped' grep -q 'frozen 1' "$(find /sys/fs/cgroup -name "$mark-m2")/cgroup.events"
+is "$(cat "$(find /sys/fs/cgroup -name "$mark-m2")/cgroup.procs")" '' 'they are in a group beside those of containers'
 fault resume m2
 ok 'it continues' within 5 pings m1 m2
 ok 'with its daemons' within 60 ployzctl --dir "$lab/m2" lease ls
@@ -189,6 +208,26 @@ fault kill m3
 fault kill m3
 ok '`kill` twice is a restart' within 30 says 'm3 ready again'
 
+# --- Without the first machine
+
+by_default() { # by_default VERB…: as if the lab were in the default directory
+	unshare --mount sh -c 'mount -t tmpfs tmpfs /var/lib && ln -s "$0" /var/lib/ployz-dev && exec ployzctl "$@"' "$lab" "$@"
+}
+store_is_missed() {
+	by_default --machine m2 status >"$work/status"
+	grep -q '^  machine m1 does not answer: it has the store' "$work/status"
+}
+within 30 test -s "$lab/m3/state/agentd/filter.nft"
+fault kill m1
+ok '--machine chooses another machine, also without --dir' within 40 store_is_missed || diag "$(cat "$work/status")"
+ok "the store's log is where it says" sh -c "grep -l JetStream $(sed -n 's/^  store unreachable.*: //p' "$work/status")"
+fault kill m3
+fault start m3
+ok 'a machine that starts meanwhile separates its namespaces' within 60 inside m3 nft list table inet ployz0
+fault start m1
+within 60 says 'm1 ready again'
+within 60 ployzctl --dir "$lab" status
+
 # --- What is refused
 
 while read -r code text arguments; do
@@ -205,6 +244,11 @@ done <<'END'
 2 an_argument_is_missing kill
 2 too_many_arguments pause m1 m2
 END
+
+run ployzctl --dir "$lab" machine invite --lifetime 1s
+like "$err" 'not a duration from 1m to 24h; write it as' 'refused: a lifetime that is too short'
+run ployzctl --dir "$lab" image push any:1 --to m1
+is "$out" 'machine m1: already has the image' 'an image is not pushed to its source'
 
 # --- The end
 
@@ -224,7 +268,7 @@ ok 'a lab that is killed takes its machines with it' within 10 off 'm[1-3]'
 echo 0 >/proc/sys/net/ipv4/ip_forward # this it leaves
 
 lab_start
-ok 'and starts again' within 60 says '^ready in'
+ok 'and starts again' within 60 says '^ready in' || diag "$(tail -n 30 "$work/lab.log")"
 # The directory's name decides which network its machines get.
 network_of() {
 	printf '%s' "$1" | sha256sum | cut -c 63-64
