@@ -14,7 +14,8 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 
-#define STORE_PORT_TEXT "7422" /* for the local buses of other machines */
+/* The store's routes, which meshd restricts further; meshd itself; the store's leaf links. */
+#define MESH_PORTS "6222, 7421, 7422"
 #define NETWORK_BYTES 3	       /* of an address on the bridge that all of this machine's have */
 
 bool filter_name_valid(const char *bridge)
@@ -380,7 +381,7 @@ static void put_machines(const struct filter_model *model, struct strbuf *rules)
 		    "\t\tmeta l4proto { 1, 58 } accept\n" /* ICMP, ICMPv6: nft has no names here */
 		    "\t\tmeta l4proto . th dport @ports accept\n"
 		    "\t\tmeta l4proto . th dport @open-ports accept\n"
-		    "\t\ttcp dport { " STORE_PORT_TEXT ", 32768-65535 } accept\n"
+		    "\t\ttcp dport { " MESH_PORTS ", 32768-65535 } accept\n"
 		    "\t\tgoto refuse-machine\n"
 		    "\t}\n");
 }

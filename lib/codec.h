@@ -113,6 +113,13 @@ struct codec_schema {
 		.key = NULL \
 	}
 
+/* The schema of struct NAME with the rows NAME_fields; further members may follow. */
+#define SCHEMA(name_, ...)                                                              \
+	{                                                                               \
+		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, \
+		__VA_ARGS__                                                             \
+	}
+
 enum codec_mode {
 	CODEC_LENIENT, /* unknown keys are ignored: on the bus */
 	CODEC_COPY,    /* the same for objects that this program has encoded: strings may have any

@@ -299,7 +299,7 @@ int daemon_sign_in(const struct daemon *daemon, const char *user, const struct b
 	if (r < 0)
 		return r;
 	signed_in.name = daemon->name;
-	signed_in.user = credentials.user;
+	signed_in.user = options->user ? options->user : credentials.user;
 	signed_in.password = credentials.password;
 	return bus_open(daemon->loop, &signed_in, ret, failure);
 }

@@ -74,8 +74,8 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
  * and waits for it, logging that once. Returns 1 to continue; 0 when a signal ended the daemon
  * meanwhile; a negative errno after logging why. */
 int daemon_open_bus(struct daemon *daemon);
-/* Connects to another nats-server, as the user of <credentials>/<user>.conf. `options` names
- * neither user nor password. 0, or a negative errno with `failure`. */
+/* Connects to another nats-server, with the password of <credentials>/<user>.conf, and as its
+ * user unless `options` names one. 0, or a negative errno with `failure`. */
 int daemon_sign_in(const struct daemon *daemon, const char *user, const struct bus_options *options,
 		   struct bus **ret, struct failure *failure);
 /* Serves its endpoints on the bus (see bus_serve). 0, or a negative errno after logging why. */

@@ -45,6 +45,7 @@ enum exit_code {
 	X(FAILURE_CLEANUP_PENDING, "CLEANUP_PENDING", EXIT_CLEANUP_PENDING) \
 	X(FAILURE_NO_QUORUM, "NO_QUORUM", EXIT_NO_QUORUM)                   \
 	X(FAILURE_UNKNOWN, "UNKNOWN", EXIT_UNKNOWN)                         \
+	X(FAILURE_HAS_STORE, "HAS_STORE", EXIT_FAILED)                      \
 	X(FAILURE_BUG, "BUG", EXIT_BUG)
 
 enum failure_code {

@@ -67,6 +67,7 @@
 #include "lib/model/operator.h"
 #include "lib/model/plan.h"
 #include "lib/model/policy.h"
+#include "lib/model/quorum.h"
 #include "lib/model/release.h"
 #include "lib/model/route.h"
 #include "lib/model/secret.h"

@@ -40,6 +40,9 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_REGION_SET] = { SCOPE_CLUSTER, false },
 	[SUBJECT_REGION_RM] = { SCOPE_CLUSTER, false },
 	[SUBJECT_INVITE] = { SCOPE_CLUSTER, false },
+	[SUBJECT_QUORUM_PLAN] = { SCOPE_ANY, true },
+	[SUBJECT_QUORUM_CHANGE] = { SCOPE_CLUSTER, false },
+	[SUBJECT_QUORUM_PROGRESS] = { SCOPE_ANY, true },
 };
 static const struct scope_row daemons_only = { SCOPE_NOBODY, false };
 

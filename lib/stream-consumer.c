@@ -24,6 +24,9 @@ json_t *stream_consumer_config(const struct stream_consumer *c)
 	const char *policy = "all";
 	json_t *filters;
 
+	/* As for a mirror, the stream's leader creates it on its own. Otherwise the servers would
+	 * vote on each consumer, and for minutes place some on a server that has died. */
+	json_object_set_new(config, "direct", json_true());
 	if (c->start) {
 		policy = "by_start_sequence";
 		json_object_set_new(config, "opt_start_seq", json_integer((json_int_t)c->start));

@@ -25,7 +25,9 @@ bool stream_disk_full(const char *message, const char *server, struct failure *f
 	if (!strstr(message, "no space left on device") && !strstr(message, "disk quota exceeded"))
 		return false;
 	if (str_starts(server ? server : "", STORE_NAME))
-		where = xasprintf(" on machine %s", server + strlen(STORE_NAME));
+		where = xasprintf(" on machine %.*s",
+				  (int)strcspn(server + strlen(STORE_NAME), "_"),
+				  server + strlen(STORE_NAME));
 	failure_set(
 		failure, FAILURE_REFUSED,
 		"free space on that disk; writing then continues by itself, and running instances "
@@ -64,17 +66,27 @@ static void on_health(int error, const struct bus_message *reply, void *userdata
 	free(call);
 }
 
-void stream_health(struct bus *bus, const char *domain, uint64_t timeout_usec, stream_health_fn fn,
-		   void *userdata, struct bus_request **ret)
+void stream_health_of(struct bus *bus, const char *domain, const char *server,
+		      uint64_t timeout_usec, stream_health_fn fn, void *userdata,
+		      struct bus_request **ret)
 {
 	_cleanup_free_ char *subject = stream_health_subject(domain);
+	_cleanup_free_ char *filter =
+		server ? xasprintf("{\"server_name\":\"%s\"}", server) : xstrdup("");
 	struct health_call *call = xcalloc(1, sizeof(*call));
 	struct bus_request *handle;
 
 	call->fn = fn;
 	call->userdata = userdata;
-	bus_request(bus, subject, NULL, "", 0, timeout_usec, on_health, call, &handle);
+	bus_request(bus, subject, NULL, filter, strlen(filter), timeout_usec, on_health, call,
+		    &handle);
 	bus_request_own(handle, free);
 	if (ret)
 		*ret = handle;
+}
+
+void stream_health(struct bus *bus, const char *domain, uint64_t timeout_usec, stream_health_fn fn,
+		   void *userdata, struct bus_request **ret)
+{
+	stream_health_of(bus, domain, NULL, timeout_usec, fn, userdata, ret);
 }

@@ -91,6 +91,10 @@ typedef void (*stream_health_fn)(const struct failure *failure, const char *serv
 				 const char *error, void *userdata);
 void stream_health(struct bus *bus, const char *domain, uint64_t timeout_usec, stream_health_fn fn,
 		   void *userdata, struct bus_request **ret);
+/* The same for one of the domain's servers, by its name; NULL: the first that answers. */
+void stream_health_of(struct bus *bus, const char *domain, const char *server,
+		      uint64_t timeout_usec, stream_health_fn fn, void *userdata,
+		      struct bus_request **ret);
 /* The subject of that request (the servers' configuration imports it); owned by the caller. */
 char *stream_health_subject(const char *domain);
 /* Whether a server's error text says that its disk is full; `failure` (may be NULL) is the message

@@ -109,3 +109,34 @@ const char *streams_store(const json_t *info)
 {
 	return metadata_get(info, STREAMS_STORE);
 }
+
+const struct streams_row *streams_find(const char *name)
+{
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (streq(streams_rows[i].name, name))
+			return &streams_rows[i];
+	return NULL;
+}
+
+char *streams_paused_subject(enum streams_id id)
+{
+	_cleanup_free_ char *subject = xasprintf(PAUSED_PREFIX "%s", streams_rows[id].name);
+
+	return subject_to_store(subject);
+}
+
+void streams_pause(json_t *config, enum streams_id id, bool paused)
+{
+	_cleanup_free_ char *subject =
+		paused ? streams_paused_subject(id) : subject_to_store(streams_rows[id].subject);
+
+	json_object_set_new(config, "subjects", json_pack("[s]", subject));
+}
+
+bool streams_is_paused(const json_t *config)
+{
+	const char *subject =
+		json_string_value(json_array_get(json_object_get(config, "subjects"), 0));
+
+	return subject && str_starts(subject_from_store(subject), PAUSED_PREFIX);
+}

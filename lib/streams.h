@@ -30,6 +30,8 @@ struct streams_row {
 	uint64_t max_entry;
 };
 extern const struct streams_row streams_rows[STREAMS_COUNT];
+/* The row of the stream with this name (may be NULL), or NULL. */
+const struct streams_row *streams_find(const char *name);
 
 /* Metadata keys of a stream's configuration (nats-server 2.10: StreamConfig.metadata). */
 #define STREAMS_GENERATION "ployz.generation" /* a decimal number */
@@ -46,8 +48,14 @@ json_t *streams_mirror_config(enum streams_id id);
 /* Sets the metadata of a StreamConfig, as streams_config does; a local mirror has those of the
  * store that it was created from. Other keys of the metadata stay. */
 void streams_mark(json_t *config, int64_t generation, const char *store);
-/* Reads them from a STREAM.INFO answer: the generation (0: none) and the store's id (NULL: none;
- * borrowed from `info`). */
+/* Changes a StreamConfig so that the stream takes no entries, or takes them again. A paused stream
+ * has one subject, which no writer uses: appends find no responder and are repeated. */
+void streams_pause(json_t *config, enum streams_id id, bool paused);
+bool streams_is_paused(const json_t *config);
+/* That subject; owned by the caller. */
+char *streams_paused_subject(enum streams_id id);
+/* Reads the metadata from a STREAM.INFO answer: the generation (0: none) and the store's id (NULL:
+ * none; borrowed from `info`). */
 int64_t streams_generation(const json_t *info);
 const char *streams_store(const json_t *info);
 

@@ -55,6 +55,7 @@ extern const struct subject subjects[SUBJECT_COUNT];
  * `>` at the end, nats-server 2.10.27 gives a leaf with these permissions no way to the stream. */
 #define SECRETS_ALL "ployz.v1.secret.sealed.*.*"
 #define STATUS_ALL "ployz.v1.status.>"
+#define PAUSED_PREFIX "ployz.paused." /* see streams_pause */
 
 /* A stream takes and stores an entry on the entry's subject behind this prefix, which nats-server
  * reserves: it refuses a client's message whose reply subject begins so. JetStream answers on any

@@ -155,7 +155,8 @@ void accept_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 	struct meshd *meshd = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (bootstrap_require_store(meshd, &failure) < 0) {
+	if (bootstrap_require_store(meshd, &failure) < 0 ||
+	    seating_require_writable(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}

@@ -239,7 +239,7 @@ static bool may_raise_limits(struct meshd *meshd)
 
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		lowered |= is_lowered(&meshd->poll->store[i], (enum streams_id)i);
-	if (!lowered || meshd->compaction || !meshd->has_store) {
+	if (!lowered || meshd->compaction || !meshd->has_store || meshd->seating->note->next) {
 		meshd->lowered_since = 0;
 		return false;
 	}
@@ -274,7 +274,9 @@ static bool update_streams(struct meshd *meshd)
 
 static void watch_on(struct meshd *meshd)
 {
-	timer_arm(meshd->timer, servers_error(meshd) || failure_is_set(&meshd->excluded)
+	timer_arm(meshd->timer, servers_error(meshd) || poll_is_paused(meshd->poll) ||
+						meshd->seating->behind ||
+						failure_is_set(&meshd->excluded)
 					? WATCH_ERROR_USEC
 					: WATCH_USEC);
 }
@@ -427,6 +429,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	if (before != meshd->verdict.state)
 		meshd->since = time_now_usec();
 	watch_report(meshd);
+	seating_polled(meshd->seating);
 	mesh_judged(meshd->mesh);
 	store_users_judged(meshd->store_users);
 	act(meshd);
@@ -460,6 +463,8 @@ int bootstrap_require_good(const struct meshd *meshd, struct failure *failure)
 {
 	if (failure_is_set(&meshd->error)) {
 		failure_copy(failure, &meshd->error);
+	} else if (seating_require_writable(meshd, failure) < 0) {
+		failure->code = FAILURE_NO_QUORUM; /* a machine that joins repeats its request */
 	} else if (!meshd->poll) {
 		failure_set(failure, FAILURE_NO_QUORUM, "repeat the command in 2 s",
 			    "cannot use the store: it has not been polled yet");

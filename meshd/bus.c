@@ -12,6 +12,8 @@ static void check_serve(struct bus_call *call, _unused_ void *request, void *use
 	if (store_is_error(meshd->verdict.state)) {
 		store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, &failure);
 		bus_call_fail(call, &failure);
+	} else if (seating_require_writable(meshd, &failure) < 0) {
+		bus_call_fail(call, &failure);
 	} else {
 		bus_call_ok(call, NULL);
 	}
@@ -31,6 +33,20 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_PEERS, peers_serve },
 	{ SUBJECT_INVITE, invite_serve },
 	{ SUBJECT_ADMIT, admit_serve },
+	{ SUBJECT_QUORUM_PLAN, planning_serve },
+	{ SUBJECT_QUORUM_CHANGE, change_serve },
+	{ SUBJECT_QUORUM_PROGRESS, planning_serve_progress },
+};
+
+const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {
+	[DIRECT_SYNC] = { "sync", &quorum_sync_schema, &quorum_sync_schema, seating_serve },
+	[DIRECT_PROBE] = { "probe", &empty_schema, &store_probe_schema, probe_serve },
+	[DIRECT_PROGRESS] = { "progress", &change_ref_schema, &quorum_change_schema,
+			      change_serve_progress },
+	[DIRECT_SAVE] = { "save", &save_request_schema, &saved_stream_schema, saved_serve_save },
+	[DIRECT_READ] = { "read", &read_request_schema, &saved_chunk_schema, saved_serve_read },
+	[DIRECT_LOAD] = { "load", &load_request_schema, &stream_view_schema, load_serve },
+	[DIRECT_FLUSH] = { "flush", &empty_schema, &empty_schema, load_serve_flush },
 };
 
 static json_t *status(void *userdata)
@@ -52,6 +68,7 @@ static json_t *status(void *userdata)
 		json_object_set_new(json, "hint", json_utf8(meshd->excluded.hint));
 	}
 	json_object_set_new(json, "store", watch_status(meshd));
+	json_object_set_new(json, "quorum", seating_status(meshd->seating));
 	if (meshd->mesh)
 		json_object_set_new(json, "mesh", mesh_status(meshd->mesh));
 	return json;

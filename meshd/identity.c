@@ -271,6 +271,7 @@ static int make_mesh_key(const char *directory, struct identity *identity)
 	}
 	if (r >= 0) {
 		wireguard_key_public(&key, &public_key);
+		identity->public_key = wireguard_key_text(&public_key);
 		identity->overlay = overlay_text(&public_key);
 	}
 	wireguard_key_clear(&key);
@@ -341,6 +342,7 @@ void identity_clear(struct identity *identity)
 	free(identity->users);
 	free(identity->machine);
 	free(identity->bus_key);
+	free(identity->public_key);
 	free(identity->overlay);
 	secret_text_free(identity->bus_seed);
 	secret_text_free(identity->admin_password);

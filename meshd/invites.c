@@ -60,7 +60,7 @@ static int apply_filter(struct inviting *inviting, struct failure *failure)
 	if (!meshd->mesh)
 		return 0;
 	rules = guest_rules(meshd->mesh->device.name, meshd->mesh->overlay, inviting->guests);
-	r = guest_filter_apply(rules, failure);
+	r = filter_apply(rules, "the guests of the mesh", failure);
 	inviting->filtered = r >= 0;
 	return r;
 }
@@ -101,6 +101,7 @@ static void guest_clear(struct guest *guest)
 	free(guest->public_key);
 	free(guest->bus_key);
 	free(guest->region);
+	free(guest->grow_for);
 	free(guest->machine);
 }
 
@@ -244,6 +245,7 @@ static void add_guest(struct inviting *inviting, const char *invite,
 		.public_key = xstrdup(request->public_key),
 		.bus_key = xstrdup(request->bus_key),
 		.region = xstrdup(region),
+		.grow_for = request->keep_store ? NULL : xstrdup(request->operator_),
 	};
 }
 
@@ -502,6 +504,19 @@ static void review_next(struct inviting *inviting)
 	review(inviting);
 }
 
+/* A migration would interrupt other joins, so the last one that is under way starts it. */
+static void grow_store(const struct inviting *inviting)
+{
+	const struct guests *guests = inviting->guests;
+	const char *operator_ = guests->list[inviting->next].grow_for;
+
+	for (size_t i = 0; i < guests->n_list; i++)
+		if (i != inviting->next && guests->list[i].machine && !guests->list[i].ended)
+			return;
+	if (operator_)
+		planning_grow(inviting->meshd, operator_);
+}
+
 static void on_ended(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		     _unused_ const struct failure *failure, void *userdata)
 {
@@ -548,6 +563,8 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 		review_next(inviting);
 		return;
 	}
+	if (member && member_takes_part(member))
+		grow_store(inviting);
 	end_guest(inviting, inviting->next);
 	review(inviting);
 }

@@ -42,6 +42,8 @@ struct store_config {
 	const char *machine;
 	const char *admin_password;
 	const char *overlay; /* this machine's address in the mesh; NULL: there is no mesh */
+	const struct quorum *quorum;
+	bool closed; /* as in struct render_store */
 	const struct leaves *leaves;
 };
 /* host:port where the store on this machine accepts leaf links; owned by the caller. */
@@ -53,10 +55,18 @@ int store_config_write(const struct meshd_config *config, const struct store_con
 /* A machine without a store has no such file. */
 void store_config_remove(const struct meshd_config *config);
 
-/* Follows the member records. NULL in *ret: this machine has no store. 0 or negative errno,
- * logged. */
+/* The list of stores, which the configuration of the local bus includes: meshd may not read the
+ * rest of it. Relative to <run>. */
+#define REMOTES_DIRECTORY "remotes"
+#define REMOTES_FILE REMOTES_DIRECTORY "/remotes.conf"
+/* The local bus reads it at its next start. 0 or negative errno, logged. */
+int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum);
+
+/* Follows the member records, if this machine has a store. 0 or negative errno, logged. */
 struct store_users;
-int store_users_new(struct meshd *meshd, struct store_users **ret);
+int store_users_start(struct meshd *meshd);
+/* Writes or removes the configuration after a change of the quorum. 0 or negative errno, logged. */
+int store_users_apply(struct meshd *meshd);
 void store_users_free(struct store_users *users);
 /* Applies changes of the log if the last verdict on the store is good. Takes NULL. */
 void store_users_judged(struct store_users *users);

@@ -382,10 +382,6 @@ static int check_removal(const struct membership *membership, const struct membe
 				   "cannot remove machine %s: it is the only machine of the "
 				   "cluster",
 				   member_name(member));
-	if (member->seat)
-		return failure_set(failure, FAILURE_REFUSED, NULL,
-				   "cannot remove machine %s: the store of the cluster is on it",
-				   member_name(member));
 	return 0;
 }
 
@@ -429,6 +425,11 @@ int member_state(const struct membership *membership, const struct machine_state
 		r = check_removal(membership, row->member, failure);
 		if (r >= 0 && !request->force)
 			r = check_empty(membership, row->member, to, failure);
+		/* Last: ployzctl then moves the store and repeats the request. */
+		if (r >= 0 && row->member->seat)
+			r = failure_set(failure, FAILURE_HAS_STORE,
+					"run `ployzctl quorum replace` first", "%s: it has a store",
+					what);
 		break;
 	case EMPTY:
 		r = check_empty(membership, row->member, to, failure);

@@ -109,6 +109,8 @@ struct guest {
 	/* The invite admits no machine any more. Until `expires_usec` the guest can still ask, and
 	 * gets the reason. */
 	bool ended;
+	char *grow_for; /* operator for whom one store becomes three after the join; NULL: it stays
+			 */
 };
 struct guests {
 	struct guest *list;
@@ -145,11 +147,6 @@ struct mesh_peers *guest_peers(const struct mesh_peers *peers, const struct gues
 /* The packet filter's table for guests, as text for libnftables: they reach the store's port on the
  * address `overlay` and nothing else. Without guests the table is removed. Owned by the caller. */
 char *guest_rules(const char *device, const char *overlay, const struct guests *guests);
-
-/* --- guest-filter.c */
-
-/* Replaces the table. 0, or a negative errno with `failure`. */
-int guest_filter_apply(const char *rules, struct failure *failure);
 
 /* --- admission.c: a new machine's id, name and subnet are claimed, and its record is written. */
 

@@ -177,6 +177,10 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 			free(map_put(&mesh->claims, machine,
 				     steal(((struct machine_claim *)object)->machine)));
 		machine_claim_free(object);
+	} else if (subject_match(SUBJECT_OPERATOR, subject, &machine, NULL)) {
+		object = data ? decode(&operator_record_schema, subject, data, size) : NULL;
+		operator_record_free(object ? map_put(&mesh->operators, machine, object)
+					    : map_remove(&mesh->operators, machine));
 	}
 }
 
@@ -232,14 +236,26 @@ void mesh_judged(struct mesh *mesh)
 	check(mesh);
 }
 
+void mesh_seats(struct mesh *mesh, const struct quorum *quorum)
+{
+	if (!mesh || !mesh->peers)
+		return;
+	note_mark_peers(quorum, mesh->meshd->machine, mesh->peers);
+	/* A machine that was removed has stayed a peer for as long as it had a seat. */
+	mesh->changed |= projection_is_live(mesh->projection);
+	observe_peers(mesh);
+	mesh_check_within(mesh, 0);
+}
+
 static void follow(struct mesh *mesh)
 {
 	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *machines = subject_filter(SUBJECT_MACHINE_FACTS);
 	_cleanup_free_ char *subnets = subject_filter(SUBJECT_SUBNET);
-	const char *const intent[] = { members, subnets, NULL }, *const facts[] = { machines,
-										    NULL };
+	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
+	const char *const intent[] = { members, subnets, operators, NULL };
+	const char *const facts[] = { machines, NULL };
 	const struct projection_options options = {
 		.machine = mesh->meshd->machine,
 		.intent = intent,
@@ -362,6 +378,11 @@ static void free_facts(void *facts)
 	machine_facts_free(facts);
 }
 
+static void free_operator(void *record)
+{
+	operator_record_free(record);
+}
+
 void mesh_free(struct mesh *mesh)
 {
 	if (!mesh)
@@ -374,6 +395,7 @@ void mesh_free(struct mesh *mesh)
 	map_clear(&mesh->members, free_member);
 	map_clear(&mesh->facts, free_facts);
 	map_clear(&mesh->claims, free);
+	map_clear(&mesh->operators, free_operator);
 	device_clear(&mesh->device);
 	mesh_peers_free(mesh->peers);
 	wireguard_key_clear(&mesh->private_key);

@@ -360,6 +360,7 @@ struct mesh {
 
 	struct projection *projection;
 	struct map members, facts; /* machine → struct member, struct machine_facts */
+	struct map operators;	   /* name → struct operator_record: who may sign a quorum */
 	struct map claims;	   /* `10-101-7` → the machine that has claimed this subnet */
 	bool changed;		   /* since the store was judged last */
 	char *overlaps;		   /* of mesh_overlaps, as reported; NULL: none */
@@ -385,6 +386,8 @@ int mesh_new(struct meshd *meshd, struct mesh **ret);
 void mesh_free(struct mesh *mesh);
 /* Applies the changes in the log if the last verdict on the store is good. Takes NULL. */
 void mesh_judged(struct mesh *mesh);
+/* Marks the seats of the quorum among the peers. Takes NULL. */
+void mesh_seats(struct mesh *mesh, const struct quorum *quorum);
 /* Checks the device within `usec`. Takes NULL. */
 void mesh_check_within(struct mesh *mesh, uint64_t usec);
 json_t *mesh_status(const struct mesh *mesh);

@@ -90,6 +90,7 @@ void meshd_free(struct meshd *meshd)
 {
 	if (!meshd)
 		return;
+	seating_free(meshd);
 	store_users_free(meshd->store_users);
 	mesh_free(meshd->mesh);
 	usage_free(meshd);
@@ -110,13 +111,9 @@ void meshd_free(struct meshd *meshd)
 static int read_state(struct meshd *meshd)
 {
 	const char *state = meshd->config->daemon.state;
-	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r = mesh_peers_read(state, &peers, &failure);
+	int r = marker_read(state, &meshd->marker, &failure);
 
-	meshd->has_store = r >= 0 && mesh_has_store(peers);
-	if (r >= 0)
-		r = marker_read(state, &meshd->marker, &failure);
 	if (r >= 0)
 		r = facts_note_read(state, &meshd->note, &failure);
 	if (r < 0)
@@ -131,6 +128,7 @@ static int bootstrap(struct meshd *meshd)
 	int r = 0;
 
 	bootstrap_start(meshd);
+	change_resume(meshd);
 	while (r >= 0 && !meshd->settled && sd_event_get_state(meshd->loop) < SD_EVENT_EXITING)
 		r = sd_event_run(meshd->loop, UINT64_MAX);
 	return r;
@@ -218,7 +216,9 @@ static int run(int argc, char **argv)
 	if (r >= 0)
 		r = mesh_new(meshd, &meshd->mesh);
 	if (r >= 0)
-		r = store_users_new(meshd, &meshd->store_users);
+		r = seating_start(meshd, direct_endpoints);
+	if (r >= 0)
+		r = store_users_start(meshd);
 	if (r >= 0)
 		r = meshd_serve(meshd);
 	if (r >= 0)

@@ -14,6 +14,7 @@
 #include "meshd/leaves.h"
 #include "meshd/members.h"
 #include "meshd/mesh.h"
+#include "meshd/quorum/quorum.h"
 
 /* Limit of all streams of a server: more than the sum of lib/streams.c, so that a stream can be
  * restored beside the one that it replaces. */
@@ -105,9 +106,17 @@ void permissions_leaf(const char *machine, struct permissions *ret);
 #define GUEST_USER "meshd"
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret);
 /* The store's administrator, a user of the store that only the meshd beside it has: it creates and
- * updates the store's streams, and can do nothing else. */
+ * updates the store's streams and moves their leaders. Only while a store is `closed`, before a
+ * migration is decided, may it also restore them. */
 #define USER_ADMIN "admin"
-void permissions_admin(struct permissions *ret);
+void permissions_admin(bool closed, struct permissions *ret);
+/* Its counterpart in the system account, with the same password, which manages the servers of a
+ * quorum. */
+#define USER_SYSTEM "system"
+#define SYSTEM_JSZ "$SYS.REQ.SERVER.PING.JSZ"
+#define SYSTEM_STEP_DOWN "$JS.API.META.LEADER.STEPDOWN"
+#define SYSTEM_REMOVE "$JS.API.SERVER.REMOVE"
+void permissions_system(struct permissions *ret);
 void permissions_clear(struct permissions *permissions);
 
 /* --- render.c: pure. The configurations of the two nats-servers. */
@@ -117,11 +126,6 @@ struct render_user {
 	char *password;
 	char *public_key; /* of the users that open secrets; not rendered */
 };
-struct render_member { /* one store of the quorum */
-	const char *machine;
-	const char *route; /* host:port of its cluster listener; NULL while the store is alone */
-	const char *leaf;  /* host:port where it accepts leaf links */
-};
 struct render_bus {
 	const char *machine;
 	const char *listen; /* host:port for clients; loopback */
@@ -129,6 +133,7 @@ struct render_bus {
 	const struct render_user *users;
 	size_t n_users;
 	char *const *stores; /* host:port of every store that the leaf link may use */
+	const char *remotes; /* instead of `stores`: relative path of a file from render_remotes */
 	const char *seed;    /* with which it signs in there */
 };
 struct render_store {
@@ -136,14 +141,16 @@ struct render_store {
 	const char *listen;  /* host:port for its administrator; loopback */
 	const char *admin_password;
 	const char *data;
-	int64_t generation; /* of the store migration: names the cluster */
-	const struct render_member *members;
-	size_t n_members;
+	const char *leaf;	     /* host:port where it accepts leaf links */
+	const struct quorum *quorum; /* has a seat for `machine` */
+	bool closed;		     /* its migration is not decided: it admits no machine */
 	const struct leaves *leaves; /* who may connect */
 };
 /* nats-server's configuration as text, owned by the caller. */
 char *render_bus(const struct render_bus *bus);
 char *render_store(const struct render_store *store);
+/* The part of the local bus's configuration that lists the stores. */
+char *render_remotes(const struct quorum *quorum);
 /* The same for the temporary server with which a machine asks to be admitted: it has one user, and
  * no JetStream. */
 char *render_guest(const struct render_bus *bus);
@@ -181,7 +188,7 @@ struct plan_machine {
 	const char *agentd_key, *operator_key;
 	const char *public_key, *overlay; /* in the mesh; NULL: there is none */
 	const char *bus_key;
-	bool seat; /* of a machine without a member record */
+	bool seat; /* it has a store */
 	char *const *endpoints;
 	int64_t cpus;
 	uint64_t memory;    /* bytes */
@@ -190,7 +197,7 @@ struct plan_machine {
 	const char *nonce;  /* of the write that may follow */
 };
 /* The record to write: `actual` (NULL: there is none) with the changed values, owned by the caller;
- * NULL when nothing has changed. Values that operators set (life cycle, region, zone, labels, seat)
+ * NULL when nothing has changed. Values that operators set (life cycle, region, zone, labels)
  * are kept. `ret_why` names the changes; owned by the caller. */
 struct member *plan_member(const struct member *actual, const struct plan_machine *machine,
 			   char **ret_why);
@@ -202,6 +209,7 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 struct identity {
 	char *machine;		   /* id */
 	char *bus_seed, *bus_key;  /* with which its local bus signs in at the store: lib/nkey.h */
+	char *public_key;	   /* in a mesh */
 	char *overlay;		   /* its address in a mesh */
 	char *admin_password;	   /* of the store's administrator */
 	struct render_user *users; /* of the local bus, in the order of permission_users */
@@ -283,6 +291,11 @@ int init_request_make(const char *state, const char *name);
 /* <state>/peers.json: the other machines of the mesh; *ret NULL: the file does not exist. */
 int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure);
 int mesh_peers_write(const char *state, const struct mesh_peers *peers);
+/* <state>/quorum.json; without the file, the quorum is the one that peers.json marks. `public_key`
+ * is this machine's, or NULL. */
+int quorum_note_read(const char *state, const char *machine, const char *public_key,
+		     struct quorum_note **ret, struct failure *failure);
+int quorum_note_write(const char *state, const struct quorum_note *note);
 /* <state>/guests.json, for members.h. */
 int guests_read(const char *state, struct guests **ret, struct failure *failure);
 int guests_write(const char *state, const struct guests *guests);
@@ -305,6 +318,7 @@ struct polled_stream {
 	int64_t per_subject;	/* entries that a subject keeps; 0: no limit */
 	int64_t replicas;
 	json_t *config; /* its whole StreamConfig */
+	json_t *cluster; /* its ClusterInfo, or NULL */
 };
 struct poll {
 	struct polled_stream store[STREAMS_COUNT];
@@ -314,6 +328,8 @@ struct poll {
 	struct failure unanswered; /* why a stream of the store is POLL_UNANSWERED */
 };
 void poll_free(struct poll *poll);
+/* Whether a migration has paused a stream of the store. Takes NULL. */
+bool poll_is_paused(const struct poll *poll);
 struct polling;
 /* Passes ownership of `poll`. Called once, after poll_start has returned, unless cancelled. */
 typedef void (*poll_fn)(struct poll *poll, void *userdata);
@@ -461,6 +477,34 @@ size_t operations_count(const struct operations *operations);
 /* Sends them. With none, operations_fn is called from the loop all the same. */
 void operations_run(struct operations *operations);
 void operations_free(struct operations *operations);
+/* Connects to this machine's store as USER_ADMIN or USER_SYSTEM; blocks for at most 1 s. 0, or a
+ * negative errno with `failure`. */
+int operations_connect(const struct meshd *meshd, const char *user, struct bus **ret,
+		       struct failure *failure);
+
+/* --- filter.c */
+
+/* Replaces a table of the packet filter, which restricts `what`. 0, or a negative errno with
+ * `failure`. */
+int filter_apply(const char *rules, const char *what, struct failure *failure);
+
+/* --- snapshot.c: a stream in a file. */
+
+/* A file without a name in this directory: its descriptor, or a negative errno with `failure`. */
+int snapshot_file(const char *directory, struct failure *failure);
+/* Decodes an answer of nats-server: a new reference, or NULL. A refusal sets `failure`, too. */
+json_t *snapshot_answer(int error, const struct bus_message *reply, struct failure *failure);
+struct snapshot_copy;
+/* `state` is the stream's StreamState, borrowed. Called once, from the loop; may free the copy. */
+typedef void (*snapshot_copy_fn)(const struct failure *failure, json_t *state, void *userdata);
+/* `fd` is borrowed until the copy is freed. */
+struct snapshot_copy *snapshot_save(struct bus *bus, const char *domain, const char *stream, int fd,
+				    snapshot_copy_fn fn, void *userdata);
+/* Creates the stream of `config`, which must not exist. FAILURE_NOT_READY: the server has
+ * refused to begin. */
+struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain, json_t *config,
+				       json_t *state, int fd, snapshot_copy_fn fn, void *userdata);
+void snapshot_copy_free(struct snapshot_copy *copy);
 
 /* --- rebuild.c: a local mirror from a snapshot of the store. */
 
@@ -589,6 +633,7 @@ struct meshd {
 	struct accepting *accepting;
 
 	struct mesh *mesh;		 /* NULL: none */
+	struct seating *seating;	 /* the quorum */
 	struct store_users *store_users; /* NULL: this machine has no store */
 
 	/* operators.c */
@@ -643,10 +688,14 @@ void records_free(struct meshd *meshd);
 /* watch.c: reports the results of a poll in log and status. */
 void watch_report(struct meshd *meshd);
 json_t *watch_status(const struct meshd *meshd);
+/* Sets `error` and `hint` of a status object, if the failure is set. */
+void watch_add_error(json_t *json, const struct failure *failure);
 
 /* servers.c: whether the two nats-servers can write, and what is done when they cannot: a file
  * <run>/restart/<nats or store> requests the server's restart of its supervisor. */
 #define SERVERS_RESTART "restart"
+/* Requests the restart of `nats` or `store`; a failure is logged. */
+void servers_restart(const struct meshd_config *config, const char *name);
 void servers_start(struct meshd *meshd);
 void servers_free(struct meshd *meshd);
 void servers_poll(struct meshd *meshd);

@@ -87,21 +87,27 @@ size_t operations_count(const struct operations *operations)
 	return operations->count;
 }
 
-/* Without the connection the operations on the store fail, and those on local mirrors do not. */
-static void open_store(struct operations *operations)
+int operations_connect(const struct meshd *meshd, const char *user, struct bus **ret,
+		       struct failure *failure)
 {
-	const struct meshd *meshd = operations->meshd;
 	_cleanup_free_ char *url = xasprintf("nats://%s", meshd->config->store_listen);
 	const struct bus_options options = {
 		.url = url,
+		.user = user,
 		.service = "ployz-store",
 		.connect_usec = ADMIN_CONNECT_USEC,
 	};
 
+	return daemon_sign_in(meshd->daemon, USER_ADMIN, &options, ret, failure);
+}
+
+/* Without the connection the operations on the store fail, and those on local mirrors do not. */
+static void open_store(struct operations *operations)
+{
 	for (size_t i = 0; i < operations->count; i++)
 		if (!operations->all[i]->mirror) {
-			daemon_sign_in(meshd->daemon, USER_ADMIN, &options, &operations->store,
-				       &operations->failure);
+			operations_connect(operations->meshd, USER_ADMIN, &operations->store,
+					   &operations->failure);
 			return;
 		}
 }

@@ -9,10 +9,10 @@ struct user {
 	const char *reads;   /* of the store: single entries */
 	const char *follows; /* of the store, through a consumer; these are read too */
 	const char *mirrors; /* local mirrors that it reads and follows */
+	const char *leases;  /* keys of the leases that it writes, or NULL */
 	bool reports;	     /* publishes progress */
 	bool tracks;	     /* subscribes to progress */
 	bool manages;	     /* creates, updates and replaces the local mirrors */
-	bool leases;	     /* writes leases */
 	bool health;	     /* requests the store's health */
 	bool observes;	     /* subscribes to the machines that this one can reach */
 };
@@ -32,6 +32,7 @@ static const struct user users[] = {
 	  .follows = "IFMXSL",
 	  .mirrors = "IF",
 	  .manages = true,
+	  .leases = LEASE_CLUSTER,
 	  .health = true },
 	{ .name = "leased",
 	  .reads = "MXS",
@@ -39,7 +40,7 @@ static const struct user users[] = {
 	  .mirrors = "I",
 	  .reports = true,
 	  .tracks = true,
-	  .leases = true,
+	  .leases = "*",
 	  .health = true,
 	  .observes = true },
 	{ .name = "placerd", .reads = "M", .follows = "I", .mirrors = "I" },
@@ -61,12 +62,17 @@ const char *const permission_users[] = { "meshd", "leased", "placerd",	   "route
 static const char *const reading[] = { "STREAM.INFO.%s", "STREAM.MSG.GET.%s", NULL };
 static const char *const following[] = { "CONSUMER.CREATE.%s.>", "CONSUMER.DELETE.%s.*", NULL };
 static const char *const copying[] = { "CONSUMER.CREATE.%s", NULL };
-static const char *const managing[] = { "STREAM.CREATE.%s", "STREAM.UPDATE.%s", NULL };
+static const char *const managing[] = { "STREAM.INFO.%s", "STREAM.CREATE.%s", "STREAM.UPDATE.%s",
+					"STREAM.LEADER.STEPDOWN.%s", NULL };
 /* A local mirror, in the machine's own domain, is replaced by a snapshot of the store when it is of
  * an earlier generation or has stopped. */
-static const char *const mirroring[] = { "STREAM.INFO.%s",    "STREAM.CREATE.%s",
-					 "STREAM.UPDATE.%s",  "STREAM.DELETE.%s",
-					 "STREAM.RESTORE.%s", NULL };
+static const char *const mirroring[] = { "STREAM.INFO.%s",
+					 "STREAM.CREATE.%s",
+					 "STREAM.UPDATE.%s",
+					 "STREAM.DELETE.%s",
+					 "STREAM.RESTORE.%s",
+					 "STREAM.SNAPSHOT.%s",
+					 NULL };
 static const char *const snapshot[] = { "STREAM.SNAPSHOT.%s", NULL };
 
 static void add(char ***list, char *subject)
@@ -108,7 +114,7 @@ static void add_streams(char ***publish, const struct user *user)
 			add_api(publish, "$JS." STORE_DOMAIN ".API", reading, streams_rows[i].name);
 		if (has(user->follows, i))
 			add_following(publish, "$JS." STORE_DOMAIN ".API", streams_rows[i].name);
-		if (user->manages && streams_rows[i].mirrored) {
+		if (user->manages) {
 			add_api(publish, "$JS." STORE_DOMAIN ".API", snapshot,
 				streams_rows[i].name);
 			add(publish, xasprintf("$JS.SNAPSHOT.ACK.%s.>", streams_rows[i].name));
@@ -206,8 +212,11 @@ static void add_outgoing(char ***publish, const struct user *user, const char *m
 	add_appending(publish, user->name, machine);
 	if (streq(user->name, subjects[SUBJECT_ADMIT].owner))
 		add(publish, xstrdup(SUBJECT_GUEST_REPLIES));
-	if (user->leases)
-		add(publish, subject_to_store("$KV." BUCKET_LEASES ".*"));
+	if (user->leases) {
+		_cleanup_free_ char *keys = xasprintf("$KV." BUCKET_LEASES ".%s", user->leases);
+
+		add(publish, subject_to_store(keys));
+	}
 	if (user->health)
 		add(publish, stream_health_subject(STORE_DOMAIN));
 	add_streams(publish, user);
@@ -271,12 +280,27 @@ void permissions_guest(const char *machine, const char *invite, struct permissio
 }
 
 /* It signs in to the store itself, which maps its own domain's subjects, as above. */
-void permissions_admin(struct permissions *ret)
+void permissions_admin(bool closed, struct permissions *ret)
 {
 	*ret = (struct permissions){ NULL, NULL };
 	add(&ret->subscribe, xstrdup("_INBOX." USER_ADMIN ".>"));
-	for (size_t i = 0; i < STREAMS_COUNT; i++)
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		add_api(&ret->publish, "$JS.API", managing, streams_rows[i].name);
+		add(&ret->publish, streams_paused_subject((enum streams_id)i));
+	}
+	if (!closed)
+		return;
+	add(&ret->publish, xstrdup("$JS.API.STREAM.RESTORE.*"));
+	add(&ret->publish, xstrdup("$JS.SNAPSHOT.RESTORE.>"));
+}
+
+void permissions_system(struct permissions *ret)
+{
+	*ret = (struct permissions){ NULL, NULL };
+	add(&ret->subscribe, xstrdup("_INBOX." USER_SYSTEM ".>"));
+	add(&ret->publish, xstrdup(SYSTEM_JSZ));
+	add(&ret->publish, xstrdup(SYSTEM_STEP_DOWN));
+	add(&ret->publish, xstrdup(SYSTEM_REMOVE));
 }
 
 void permissions_clear(struct permissions *permissions)

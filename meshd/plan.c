@@ -184,6 +184,10 @@ struct member *plan_member(const struct member *actual, const struct plan_machin
 		wanted->life_cycle = MACHINE_ACTIVE;
 		strbuf_puts(&why, "arrived");
 	}
+	if (wanted->seat != machine->seat)
+		strbuf_printf(&why, "%s%s", why.size ? ", " : "",
+			      machine->seat ? "has a store" : "has no store");
+	wanted->seat = machine->seat;
 	set_text(&wanted->name, machine->name, "name", &why);
 	set_text(&wanted->subnet, machine->subnet, "subnet", &why);
 	set_key(&wanted->public_key, machine->public_key, "the mesh", &why);

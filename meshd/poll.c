@@ -25,6 +25,7 @@ static void polled_clear(struct polled_stream *stream)
 {
 	free(stream->store);
 	json_decref(stream->config);
+	json_decref(stream->cluster);
 }
 
 void poll_free(struct poll *poll)
@@ -37,6 +38,14 @@ void poll_free(struct poll *poll)
 	}
 	failure_clear(&poll->unanswered);
 	free(poll);
+}
+
+bool poll_is_paused(const struct poll *poll)
+{
+	for (size_t i = 0; poll && i < STREAMS_COUNT; i++)
+		if (streams_is_paused(poll->store[i].config))
+			return true;
+	return false;
 }
 
 void poll_cancel(struct polling *polling)
@@ -86,6 +95,7 @@ static void read_info(struct polled_stream *stream, const json_t *info)
 	stream->per_subject = (int64_t)number(config, "max_msgs_per_subject");
 	stream->replicas = (int64_t)number(config, "num_replicas");
 	stream->config = json_incref(config);
+	stream->cluster = json_incref(json_object_get(info, "cluster"));
 }
 
 static void on_info(const struct failure *failure, const json_t *info, void *userdata)

@@ -69,15 +69,17 @@ static int write_rendered(const char *directory, const char *name, char *text)
 
 /* The local bus is a leaf of every store, also of that on this machine. */
 static int render_local(const struct meshd_config *config, const struct identity *identity,
-			const char *listen, char *const *stores)
+			const char *listen, bool mesh)
 {
+	char *const own[] = { config->leaf_listen, NULL };
 	const struct render_bus bus = {
 		.machine = identity->machine,
 		.listen = listen,
 		.data = config->bus_data,
 		.users = identity->users,
 		.n_users = identity->n_users,
-		.stores = stores,
+		.stores = own,
+		.remotes = mesh ? REMOTES_FILE : NULL,
 		.seed = identity->bus_seed,
 	};
 
@@ -92,8 +94,8 @@ static int render(const struct meshd_config *config, const struct identity *iden
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
 	_cleanup_(leaves_clear) struct leaves leaves = { NULL, 0 };
-	_cleanup_(strv_freep) char **stores = NULL;
-	const struct store_config store = {
+	_cleanup_(quorum_note_freep) struct quorum_note *note = NULL;
+	struct store_config store = {
 		.machine = identity->machine,
 		.admin_password = identity->admin_password,
 		.overlay = mesh ? identity->overlay : NULL,
@@ -101,20 +103,23 @@ static int render(const struct meshd_config *config, const struct identity *iden
 	};
 	int r = mesh_peers_read(config->daemon.state, &peers, &failure);
 
+	if (r >= 0)
+		r = quorum_note_read(config->daemon.state, identity->machine, identity->public_key,
+				     &note, &failure);
 	if (r < 0) {
 		log_failure(&failure);
 		return r;
 	}
-	stores = mesh_stores(peers);
+	store.quorum = note->current;
+	leaves_of_peers(peers, &self, &leaves);
 	r = store_config_directory(config);
-	if (r >= 0 && mesh_has_store(peers)) {
-		strv_push(&stores, store_config_listen(config, store.overlay));
-		leaves_of_peers(peers, &self, &leaves);
+	if (r >= 0 && note_serves(note->current, identity->machine))
 		r = store_config_write(config, &store);
-	} else if (r >= 0) {
+	else if (r >= 0)
 		store_config_remove(config);
-	}
-	return r < 0 ? r : render_local(config, identity, listen, stores);
+	if (r >= 0 && mesh)
+		r = store_config_remotes(config, note->current);
+	return r < 0 ? r : render_local(config, identity, listen, mesh);
 }
 
 int meshd_prepare(const struct meshd_config *config)

@@ -65,13 +65,28 @@ static void head(struct strbuf *out, const char *what, const char *server_name, 
 	strbuf_puts(out, "logtime: false\n");
 }
 
-/* The system account has no users. Of its services one is exported, the server's health, under the
- * name of the server's domain, so that it can be asked for across a leaf link. */
-static void accounts_begin(struct strbuf *out, const char *domain)
+static void system_user(struct strbuf *out, const char *password)
+{
+	const struct sign_in who = { .name = USER_SYSTEM, .password = password };
+	_cleanup_(permissions_clear) struct permissions may;
+
+	permissions_system(&may);
+	strbuf_puts(out, "\t\tusers: [\n");
+	user(out, &who, "STANDARD", &may);
+	strbuf_puts(out, "\t\t]\n");
+}
+
+/* The system account has a user only with a `password`. Of its services one is exported, the
+ * server's health, under the name of the server's domain, so that it can be asked for across a leaf
+ * link. */
+static void accounts_begin(struct strbuf *out, const char *domain, const char *password)
 {
 	_cleanup_free_ char *subject = stream_health_subject(domain);
 
-	strbuf_puts(out, "system_account: SYS\naccounts {\n\tSYS {\n\t\texports: [ { service: "
+	strbuf_puts(out, "system_account: SYS\naccounts {\n\tSYS {\n");
+	if (password)
+		system_user(out, password);
+	strbuf_puts(out, "\t\texports: [ { service: "
 			 "\"$SYS.REQ.SERVER.PING.HEALTHZ\" } ]\n\t}\n\tPLOYZ {\n\t\tjetstream: "
 			 "enabled\n\t\timports: [ { service: { account: SYS, subject: "
 			 "\"$SYS.REQ.SERVER.PING.HEALTHZ\" }, to: ");
@@ -91,25 +106,53 @@ static void file_store(struct strbuf *out)
 	strbuf_printf(out, "\tmax_file_store: %llu\n", FILE_STORE_MAX_BYTES);
 }
 
+static void urls(struct strbuf *out, char *const *stores)
+{
+	strbuf_puts(out, "\t\t\turls: [\n");
+	for (; stores && *stores; stores++) {
+		_cleanup_free_ char *url = xasprintf("nats-leaf://%s", *stores);
+
+		strbuf_puts(out, "\t\t\t\t");
+		quoted(out, url);
+		strbuf_puts(out, "\n");
+	}
+	strbuf_puts(out, "\t\t\t]\n");
+}
+
 /* nats-server takes the seed itself, and no file that has it. */
 static void remotes(struct strbuf *out, const struct render_bus *bus, const char *reconnect)
 {
-	if (!strv_count(bus->stores))
+	if (!bus->remotes && !strv_count(bus->stores))
 		return;
 	strbuf_printf(
 		out,
 		"leafnodes {\n\treconnect: \"%s\"\n\tremotes: [\n\t\t{\n\t\t\taccount: PLOYZ\n",
 		reconnect);
 	row(out, 3, "nkey", bus->seed);
-	strbuf_puts(out, "\t\t\turls: [\n");
-	for (char *const *store = bus->stores; *store; store++) {
-		_cleanup_free_ char *url = xasprintf("nats-leaf://%s", *store);
+	if (bus->remotes)
+		strbuf_printf(out, "\t\t\tinclude \"%s\"\n", bus->remotes);
+	else
+		urls(out, bus->stores);
+	strbuf_puts(out, "\t\t}\n\t]\n}\n");
+}
 
-		strbuf_puts(out, "\t\t\t\t");
-		quoted(out, url);
-		strbuf_puts(out, "\n");
-	}
-	strbuf_puts(out, "\t\t\t]\n\t\t}\n\t]\n}\n");
+/* host:port on the seat's address in the mesh; owned by the caller. */
+static char *seat_address(const struct seat *seat, int port)
+{
+	_cleanup_free_ char *overlay = overlay_of_key(seat->public_key);
+
+	return xasprintf("[%s]:%d", overlay, port);
+}
+
+char *render_remotes(const struct quorum *quorum)
+{
+	_cleanup_(strv_freep) char **stores = NULL;
+	struct strbuf out = STRBUF_INIT;
+
+	for (size_t i = 0; i < quorum->n_seats; i++)
+		strv_push(&stores, seat_address(&quorum->seats[i], STORE_PORT));
+	urls(&out, stores);
+	return strbuf_steal(&out);
 }
 
 char *render_bus(const struct render_bus *bus)
@@ -122,8 +165,10 @@ char *render_bus(const struct render_bus *bus)
 	row(&out, 1, "store_dir", bus->data);
 	file_store(&out);
 	strbuf_puts(&out, "}\n");
-	remotes(&out, bus, "1s");
-	accounts_begin(&out, bus->machine);
+	/* It tries one store after the other; of the failed attempts, few are logged. */
+	strbuf_puts(&out, "reconnect_error_reports: 100\n");
+	remotes(&out, bus, "250ms");
+	accounts_begin(&out, bus->machine, NULL);
 	for (size_t i = 0; i < bus->n_users; i++) {
 		const struct sign_in who = { .name = bus->users[i].name,
 					     .password = bus->users[i].password };
@@ -150,34 +195,29 @@ char *render_guest(const struct render_bus *bus)
 	return strbuf_steal(&out);
 }
 
-static const struct render_member *member_find(const struct render_store *store,
-					       const char *machine)
-{
-	for (size_t i = 0; i < store->n_members; i++)
-		if (streq(store->members[i].machine, machine))
-			return &store->members[i];
-	return NULL;
-}
-
 /* A single store has no cluster block: with a route to itself alone it elects no leader and serves
  * nothing. */
-static void cluster(struct strbuf *out, const struct render_store *store,
-		    const struct render_member *own)
+static void cluster(struct strbuf *out, const struct quorum *quorum, const struct seat *own)
 {
-	_cleanup_free_ char *name = xasprintf("ployz-%lld", (long long)store->generation);
+	_cleanup_free_ char *name = NULL, *listen = NULL;
 
-	if (store->n_members < 2 || !own->route)
+	if (quorum->n_seats < 2)
 		return;
+	name = xasprintf("ployz-%lld-%s", (long long)quorum->generation, quorum->cluster);
+	listen = seat_address(own, ROUTE_PORT);
 	strbuf_puts(out, "cluster {\n");
 	row(out, 1, "name", name);
-	row(out, 1, "listen", own->route);
-	strbuf_puts(out, "\troutes: [\n");
-	for (size_t i = 0; i < store->n_members; i++) {
-		_cleanup_free_ char *url = NULL;
+	row(out, 1, "listen", listen);
+	strbuf_puts(out, "\tauthorization {\n");
+	row(out, 2, "user", "store");
+	row(out, 2, "password", quorum->password);
+	strbuf_puts(out, "\t}\n\troutes: [\n");
+	/* Its own route is listed too: a new server takes the size of the quorum from this list. */
+	for (size_t i = 0; i < quorum->n_seats; i++) {
+		_cleanup_free_ char *address = seat_address(&quorum->seats[i], ROUTE_PORT);
+		_cleanup_free_ char *url =
+			xasprintf("nats-route://store:%s@%s", quorum->password, address);
 
-		if (&store->members[i] == own)
-			continue;
-		url = xasprintf("nats-route://%s", store->members[i].route);
 		strbuf_puts(out, "\t\t");
 		quoted(out, url);
 		strbuf_puts(out, "\n");
@@ -185,12 +225,12 @@ static void cluster(struct strbuf *out, const struct render_store *store,
 	strbuf_puts(out, "\t]\n}\n");
 }
 
-static void administrator(struct strbuf *out, const char *password)
+static void administrator(struct strbuf *out, const struct render_store *store)
 {
-	const struct sign_in who = { .name = USER_ADMIN, .password = password };
+	const struct sign_in who = { .name = USER_ADMIN, .password = store->admin_password };
 	_cleanup_(permissions_clear) struct permissions may;
 
-	permissions_admin(&may);
+	permissions_admin(store->closed, &may);
 	user(out, &who, "STANDARD", &may);
 }
 
@@ -207,7 +247,10 @@ static void leaf_users(struct strbuf *out, const struct render_store *store, boo
 			permissions_guest(store->machine, leaf->machine, &may);
 		else
 			permissions_leaf(leaf->machine, &may);
-		user(out, &who, "LEAFNODE", &may);
+		/* Without any key, nats-server would bind a leaf to its default account and keep it
+		 * there. So a closed store has the keys, for a kind of connection that it does not
+		 * offer. */
+		user(out, &who, store->closed ? "WEBSOCKET" : "LEAFNODE", &may);
 	}
 }
 
@@ -230,24 +273,26 @@ static void guests_begin(struct strbuf *out, const char *machine)
 
 char *render_store(const struct render_store *store)
 {
-	const struct render_member *own = member_find(store, store->machine);
-	_cleanup_free_ char *name = xasprintf("store-%s", store->machine);
+	const struct seat *own = quorum_seat(store->quorum, store->machine);
+	_cleanup_free_ char *name = replicas_server(own);
+	_cleanup_free_ char *data =
+		own->id ? xasprintf("%s/%s", store->data, own->id) : xstrdup(store->data);
 	struct strbuf out = STRBUF_INIT;
 
 	head(&out, "The store of the cluster", name, store->listen);
 	/* An acknowledged entry is on the disk: sync_interval. */
 	strbuf_puts(&out, "jetstream {\n\tdomain: \"" STORE_DOMAIN "\"\n");
-	row(&out, 1, "store_dir", store->data);
+	row(&out, 1, "store_dir", data);
 	file_store(&out);
 	strbuf_puts(&out, "\tsync_interval: always\n}\n");
 	strbuf_puts(&out, "leafnodes {\n");
-	row(&out, 1, "listen", own->leaf);
+	row(&out, 1, "listen", store->leaf);
 	/* With compression 2.10 executes commands before the link has signed in, and crashes. */
 	strbuf_puts(&out, "\tcompression: off\n}\n");
-	cluster(&out, store, own);
-	accounts_begin(&out, STORE_DOMAIN);
+	cluster(&out, store->quorum, own);
+	accounts_begin(&out, STORE_DOMAIN, own->id ? store->admin_password : NULL);
 	/* Leaf links come from other machines, the administrator from this one. */
-	administrator(&out, store->admin_password);
+	administrator(&out, store);
 	leaf_users(&out, store, false);
 	guests_begin(&out, store->machine);
 	leaf_users(&out, store, true);

@@ -29,19 +29,26 @@ bool server_has_room(const struct watched_server *server, uint64_t bytes)
 }
 
 /* The supervisor watches the directory: ployz-restart@.path, or `ployzctl dev`. */
-static int request_restart(const struct watched_server *server)
+static int request_restart(const struct meshd_config *config, const char *name)
 {
-	_cleanup_free_ char *directory =
-		xasprintf("%s/" SERVERS_RESTART, server->meshd->config->daemon.run);
-	_cleanup_free_ char *path = xasprintf("%s/%s", directory, server->name);
+	_cleanup_free_ char *directory = xasprintf("%s/" SERVERS_RESTART, config->daemon.run);
+	_cleanup_free_ char *path = xasprintf("%s/%s", directory, name);
 	int r = directory_make(directory, 0755);
 
 	return r < 0 ? r : file_write_atomic(path, "", 0, 0644);
 }
 
+void servers_restart(const struct meshd_config *config, const char *name)
+{
+	int r = request_restart(config, name);
+
+	if (r < 0)
+		log_errno(LOG_ERR, r, "cannot request the restart of ployz-%s", name);
+}
+
 static void restart(struct watched_server *server)
 {
-	int r = request_restart(server);
+	int r = request_restart(server->meshd->config, server->name);
 
 	server->restart_usec = boot_now_usec();
 	server->restarts++;
@@ -139,8 +146,9 @@ void servers_poll(struct meshd *meshd)
 			continue;
 		poll_disk(server);
 		if (!server->request)
-			stream_health(meshd->bus, server->domain, STORE_ASK_USEC, on_health, server,
-				      &server->request);
+			stream_health_of(meshd->bus, server->domain,
+					 i == 0 ? meshd->seating->server : NULL, STORE_ASK_USEC,
+					 on_health, server, &server->request);
 	}
 }
 
@@ -175,7 +183,8 @@ void servers_free(struct meshd *meshd)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(meshd->servers); i++) {
 		bus_request_cancelp(&meshd->servers[i].request);
-		free(steal(meshd->servers[i].error));
+		free(meshd->servers[i].error);
+		meshd->servers[i] = (struct watched_server){ .label = NULL };
 	}
 }
 

@@ -8,11 +8,6 @@
 
 #define CONFIG_FILE_MAX (8u << 20) /* 200 machines have 2 MiB */
 
-static char *directory_of(const struct meshd_config *config)
-{
-	return xasprintf("%s/store", config->daemon.run);
-}
-
 static char *path_of(const struct meshd_config *config)
 {
 	return xasprintf("%s/store/store.conf", config->daemon.run);
@@ -25,42 +20,62 @@ char *store_config_listen(const struct meshd_config *config, const char *overlay
 
 /* On an installed system the server and meshd have users of their own: both are in the group that
  * the directory gets. Elsewhere one user runs everything. */
-int store_config_directory(const struct meshd_config *config)
+static int make_directory(const struct meshd_config *config, const char *name, mode_t others)
 {
-	_cleanup_free_ char *path = directory_of(config);
+	_cleanup_free_ char *path = xasprintf("%s/%s", config->daemon.run, name);
 	const struct group *group = geteuid() == 0 ? getgrnam("ployz-store") : NULL;
 	int r = directory_make(path, 0700);
 
 	if (r == 0 && group && chown(path, (uid_t)-1, group->gr_gid) < 0)
 		r = -errno;
-	if (r == 0 && chmod(path, group ? 0770 : 0700) < 0)
+	if (r == 0 && chmod(path, group ? 0770 | others : 0700) < 0)
 		r = -errno;
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot create the directory %s", path) : 0;
 }
 
+int store_config_directory(const struct meshd_config *config)
+{
+	int r = make_directory(config, "store", 0);
+
+	return r < 0 ? r : make_directory(config, REMOTES_DIRECTORY, 05);
+}
+
+/* The mode of the directory decides who can read the file. */
+static int write_changed(const char *path, const char *text)
+{
+	_cleanup_free_ char *last = NULL;
+	int r;
+
+	if (file_read(path, CONFIG_FILE_MAX, &last, NULL) == 0 && streq(last, text))
+		return 0;
+	r = file_write_atomic(path, text, strlen(text), 0644);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
+}
+
 int store_config_write(const struct meshd_config *config, const struct store_config *store)
 {
-	_cleanup_free_ char *path = path_of(config), *last = NULL, *text = NULL;
-	_cleanup_free_ char *listen = store_config_listen(config, store->overlay);
-	struct render_member member = { .machine = store->machine, .leaf = listen };
+	_cleanup_free_ char *leaf = store_config_listen(config, store->overlay);
 	const struct render_store render = {
 		.machine = store->machine,
 		.listen = config->store_listen,
 		.admin_password = store->admin_password,
 		.data = config->store_data,
-		.generation = 1,
-		.members = &member,
-		.n_members = 1,
+		.leaf = leaf,
+		.quorum = store->quorum,
+		.closed = store->closed,
 		.leaves = store->leaves,
 	};
-	int r;
+	_cleanup_free_ char *path = path_of(config), *text = render_store(&render);
 
-	text = render_store(&render);
-	if (file_read(path, CONFIG_FILE_MAX, &last, NULL) == 0 && streq(last, text))
-		return 0;
-	/* The directory is closed. */
-	r = file_write_atomic(path, text, strlen(text), 0644);
-	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
+	return write_changed(path, text);
+}
+
+int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" REMOTES_FILE, config->daemon.run);
+	_cleanup_free_ char *text = render_remotes(quorum);
+
+	return write_changed(path, text);
 }
 
 void store_config_remove(const struct meshd_config *config)
@@ -138,28 +153,53 @@ static void close_removed(const struct store_users *users)
 	free(removed);
 }
 
+/* `judged`: the member records can be trusted; otherwise the machines of the mesh are admitted. */
+static int write_users(const struct store_users *users, bool judged)
+{
+	const struct meshd *meshd = users->meshd;
+	const struct leaf self = { .machine = meshd->machine, .key = meshd->keys.bus };
+	const struct quorum *served = seating_served(meshd->seating);
+	_cleanup_(leaves_clear) struct leaves leaves;
+	const struct store_config store = {
+		.machine = meshd->machine,
+		.admin_password = users->admin_password,
+		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
+		.quorum = served,
+		.closed = served == meshd->seating->note->next,
+		.leaves = &leaves,
+	};
+
+	if (judged)
+		leaves_of_members(&users->members, &self, &leaves);
+	else
+		leaves_of_peers(meshd->mesh ? meshd->mesh->peers : NULL, &self, &leaves);
+	leaves_add_guests(&leaves, invites_guests(meshd));
+	return store_config_write(meshd->config, &store);
+}
+
 void store_users_judged(struct store_users *users)
 {
-	const struct meshd *meshd = users ? users->meshd : NULL;
-	struct leaves leaves;
-
-	if (!users || !users->changed || meshd->verdict.state != STORE_GOOD)
+	if (!users || !users->changed || users->meshd->verdict.state != STORE_GOOD)
 		return;
-	users->changed = false;
-	leaves_of_members(&users->members,
-			  &(struct leaf){ .machine = meshd->machine, .key = meshd->keys.bus },
-			  &leaves);
-	leaves_add_guests(&leaves, invites_guests(meshd));
-	store_config_write(meshd->config,
-			   &(struct store_config){
-				   .machine = meshd->machine,
-				   .admin_password = users->admin_password,
-				   .overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
-				   .leaves = &leaves,
-			   });
-	leaves_clear(&leaves);
-	if (meshd->mesh)
+	users->changed = write_users(users, projection_applied(users->projection)->intent) < 0;
+	if (users->meshd->mesh)
 		close_removed(users);
+}
+
+int store_users_apply(struct meshd *meshd)
+{
+	int r;
+
+	if (!seating_served(meshd->seating)) {
+		store_users_free(steal(meshd->store_users));
+		store_config_remove(meshd->config);
+		return 0;
+	}
+	r = store_users_start(meshd);
+	if (r < 0)
+		return r;
+	meshd->store_users->changed = true;
+	return write_users(meshd->store_users, false);
 }
 
 void store_users_changed(struct store_users *users)
@@ -170,7 +210,7 @@ void store_users_changed(struct store_users *users)
 	store_users_judged(users);
 }
 
-int store_users_new(struct meshd *meshd, struct store_users **ret)
+int store_users_start(struct meshd *meshd)
 {
 	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
 	_cleanup_free_ char *filter = subject_filter(SUBJECT_MEMBER);
@@ -178,7 +218,7 @@ int store_users_new(struct meshd *meshd, struct store_users **ret)
 	const struct projection_options options = { .machine = meshd->machine, .intent = intent };
 	struct store_users *users;
 
-	if (!meshd->has_store)
+	if (meshd->store_users || !seating_served(meshd->seating))
 		return 0;
 	users = xcalloc(1, sizeof(*users));
 	users->meshd = meshd;
@@ -188,7 +228,7 @@ int store_users_new(struct meshd *meshd, struct store_users **ret)
 		return -EINVAL;
 	}
 	users->projection = projection_new(meshd->bus, &options, &ops, users);
-	*ret = users;
+	meshd->store_users = users;
 	return 0;
 }
 

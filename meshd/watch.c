@@ -103,7 +103,7 @@ static json_t *streams_status(const struct meshd *meshd)
 	return streams;
 }
 
-static void add_error(json_t *json, const struct failure *failure)
+void watch_add_error(json_t *json, const struct failure *failure)
 {
 	if (!failure_is_set(failure))
 		return;
@@ -125,7 +125,7 @@ json_t *watch_status(const struct meshd *meshd)
 		json_object_set_new(json, "id", json_string(marker->store));
 		json_object_set_new(json, "generation", json_integer(marker->generation));
 	}
-	add_error(json, &meshd->error);
+	watch_add_error(json, &meshd->error);
 	json_object_set_new(json, "streams", streams_status(meshd));
 	json_object_set_new(json, "disks", servers_status(meshd));
 	return json;

@@ -5,6 +5,7 @@
 struct invite_options {
 	char *lifetime;
 	char *region;
+	bool keep_store;
 };
 struct invite_task {
 	struct ployzctl *ctl;
@@ -16,6 +17,8 @@ static const struct config_row invite_rows[] = {
 	  "DURATION", "how long the token can be used, 1m to 24h", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct invite_options, region), NULL, "REGION",
 	  "region of the new machine; that of the inviting one when not given", 0, 0 },
+	{ "keep-store", CONFIG_BOOL, offsetof(struct invite_options, keep_store), NULL, NULL,
+	  "keep a single store, even if the cluster then has three machines", 0, 0 },
 	CONFIG_END,
 };
 
@@ -64,7 +67,8 @@ static int invite(struct invite_task *task)
 {
 	_cleanup_free_ char *public_key = NULL, *bus_key = NULL;
 	char *seed;
-	struct invite_request request = { .region = task->options.region };
+	struct invite_request request = { .region = task->options.region,
+					  .keep_store = task->options.keep_store };
 	int code;
 
 	if (duration_parse(task->options.lifetime, &request.lifetime) < 0 ||

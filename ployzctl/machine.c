@@ -14,6 +14,8 @@ struct machine_task {
 	struct machine_options options;
 	const char *machine; /* id or name */
 	struct member *changed;
+	int life_cycle;		   /* that is requested */
+	struct quorum_task quorum; /* moves the store off a machine before its removal */
 };
 
 /* --- ls */
@@ -140,7 +142,7 @@ char *machine_text(const struct member *member, const struct machine_facts *fact
 	add(&text, "labels", labels);
 	add(&text, "containers", member->subnet);
 	add(&text, "overlay", member->overlay);
-	add(&text, "store", member->seat ? "the store of the cluster is on it" : NULL);
+	add(&text, "store", member->seat ? "it runs a store of the cluster" : NULL);
 	add(&text, "since", since);
 	if (facts)
 		add_facts(&text, facts);
@@ -191,7 +193,7 @@ static void on_inspected(const struct snapshot *snapshot, void *userdata)
 	session_end(task->ctl, EXIT_DONE);
 }
 
-static int machine_argument(const char *word)
+int machine_argument(const char *word)
 {
 	return name_valid(word)
 		       ? 0
@@ -371,10 +373,30 @@ static void on_drained(const struct snapshot *snapshot, void *userdata)
 	session_end(task->ctl, EXIT_DONE);
 }
 
+static void ask_state(void *userdata);
+
+static void move_store(struct machine_task *task)
+{
+	task->quorum = (struct quorum_task){
+		.ctl = task->ctl,
+		.request = { .verb = QUORUM_VACATE,
+			     .machine = (char *)task->machine,
+			     .force = task->options.force },
+		.done = ask_state,
+		.userdata = task,
+	};
+	quorum_task_start(&task->quorum);
+}
+
 static void on_changed(const struct failure *failure, void *answer, void *userdata)
 {
 	struct machine_task *task = userdata;
 	const struct member *member = answer;
+
+	if (failure && failure->code == FAILURE_HAS_STORE && !task->quorum.ctl) {
+		move_store(task);
+		return;
+	}
 
 	if (failure) {
 		session_fail(task->ctl, failure);
@@ -395,23 +417,32 @@ static void on_changed(const struct failure *failure, void *answer, void *userda
 	snapshot_read(task->ctl, on_drained, task);
 }
 
-static int send_state(struct machine_task *task, int life_cycle)
+static void ask_state(void *userdata)
 {
+	struct machine_task *task = userdata;
 	const struct machine_state request = {
 		.machine = (char *)task->machine,
-		.life_cycle = life_cycle,
+		.life_cycle = task->life_cycle,
 		.force = task->options.force,
 		.why = task->options.why,
 	};
+
+	bus_ask(task->ctl->bus, SUBJECT_MACHINE_STATE, task->ctl->machine, &request, CHANGE_USEC,
+		on_changed, task, NULL);
+}
+
+static int send_state(struct machine_task *task, int life_cycle)
+{
 	int code = machine_argument(task->machine);
 
 	if (!code)
 		code = session_open(task->ctl);
 	if (code)
 		return code;
-	bus_ask(task->ctl->bus, SUBJECT_MACHINE_STATE, task->ctl->machine, &request, CHANGE_USEC,
-		on_changed, task, NULL);
+	task->life_cycle = life_cycle;
+	ask_state(task);
 	code = session_run(task->ctl);
+	quorum_task_clear(&task->quorum);
 	member_free(task->changed);
 	return code;
 }

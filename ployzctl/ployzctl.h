@@ -278,6 +278,10 @@ typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *use
 void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
 		    revisions_fn fn, void *userdata);
 
+/* --- machine.c */
+/* Refuses what cannot be a machine: 0, or the exit code after the error was printed. */
+int machine_argument(const char *word);
+
 /* --- ns.c */
 /* The failure of a namespace that has no entry in the log. */
 void namespace_unknown(const char *ns, struct failure *ret);
@@ -345,6 +349,43 @@ void deploy_task_start(struct deploy_task *task);
 /* Opens the session, runs the task; returns the exit code. */
 int deploy_task_run(struct deploy_task *task);
 
+/* --- quorum-task.c: a change of the quorum is planned, ordered and followed */
+struct quorum_task {
+	struct ployzctl *ctl;
+	struct quorum_request request;
+	/* Sees the plan; false: it has ended the session. NULL: every plan is executed. */
+	bool (*planned)(struct quorum_task *task, const struct quorum_plan *plan);
+	loop_fn done; /* after the result was printed; NULL: the session ends */
+	void *userdata;
+
+	struct change_ref ref; /* of the change that is followed */
+	bool waits;	       /* it is another command's: this one is planned again afterwards */
+	size_t printed;	       /* steps */
+	uint64_t answered;     /* boot time of the coordinator's last answer */
+	struct timer *timer;
+};
+/* Within an open session; a failure ends it. */
+void quorum_task_start(struct quorum_task *task);
+/* Signs and sends an order, and follows it. */
+void quorum_task_order(struct quorum_task *task, struct quorum_order *order);
+/* Opens the session, runs the task and clears it; returns the exit code. */
+int quorum_task_run(struct quorum_task *task);
+void quorum_task_clear(struct quorum_task *task);
+
+/* --- quorum-text.c (pure): each text is owned by the caller */
+/* Where the store runs and what that means, in one line, for a cluster of `machines`. */
+char *quorum_summary(const struct quorum *quorum, size_t machines);
+char *quorum_machines_table(const struct quorum_plan *plan);
+char *quorum_streams_table(const struct quorum_plan *plan);
+/* What the plan's order does, in one line. */
+char *quorum_order_text(const struct quorum_plan *plan);
+/* The first thing that is wrong with the quorum; NULL: nothing. */
+char *quorum_problem(const struct quorum_plan *plan);
+/* The mirrors that a recovery can use, and what each lacks. */
+char *recover_table(const struct quorum_plan *plan, uint64_t now_usec);
+/* The machines in the order of a rolling upgrade. */
+char *upgrade_table(const struct quorum_plan *plan);
+
 /* --- the verbs, each in the file of its family */
 int verb_dev(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
@@ -380,6 +421,13 @@ int verb_events(struct ployzctl *ctl, int argc, char **argv);
 int verb_store_usage(struct ployzctl *ctl, int argc, char **argv);
 int verb_store_compact(struct ployzctl *ctl, int argc, char **argv);
 int verb_store_accept(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_plan(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_set(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_replace(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_step_down(struct ployzctl *ctl, int argc, char **argv);
+int verb_recover(struct ployzctl *ctl, int argc, char **argv);
+int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_add(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv);

@@ -210,21 +210,45 @@ static bool is_alone(const struct status *status)
 	return others && status->snapshot->mirror;
 }
 
+struct quorum *status_quorum(const struct status *status)
+{
+	void *quorum = NULL;
+
+	for (size_t i = 0; !quorum && i < status->n_observed; i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (streq(status->observed[i].machine, status->ctl->local))
+			codec_decode_new(&quorum_schema,
+					 json_object_get(status->observed[i].answer, "quorum"),
+					 CODEC_LENIENT, &quorum, &failure);
+	}
+	return quorum;
+}
+
 static void add_away(const struct status *status, const char *machine, char ***problems)
 {
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
 	const struct snapshot *snapshot = status->snapshot;
-	bool seat = false;
+	bool seat = quorum_seat(quorum, machine);
 
-	for (size_t i = 0; i < snapshot->n_members; i++)
-		seat |= streq(snapshot->members[i]->id, machine) && snapshot->members[i]->seat;
 	if (is_alone(status))
 		add(problems,
 		    "machine %s reaches no other machine: its links are cut, or it was removed "
 		    "from the cluster; run `ployzctl machine ls` on another machine",
 		    status->ctl->local);
-	else if (seat)
-		add(problems, "machine %s does not answer: it has the store; start it again",
+	else if (seat && quorum->n_seats == 1)
+		add(problems,
+		    "machine %s does not answer: it has the store; start it again, or run "
+		    "`ployzctl recover` if it is lost",
 		    machine);
+	else if (seat && snapshot->mirror)
+		add(problems, "the store has no quorum; start the machines that `ployzctl quorum "
+			      "show` cannot reach, or run `ployzctl recover` if they are lost");
+	else if (seat)
+		add(problems,
+		    "machine %s does not answer: it has one of the %zu stores; if it does not "
+		    "return, run `ployzctl machine rm --force %s`",
+		    machine, quorum->n_seats, machine);
 	else if (snapshot->mirror)
 		add(problems,
 		    "other machines cannot be asked without the store; `ployzctl machine rtt %s` "

@@ -90,24 +90,14 @@ static void print_streams(const struct store_usage *usage)
 	table_clear(&table);
 }
 
-static void print_seats(const struct snapshot *snapshot)
+static void print_seats(const struct status *status)
 {
-	_cleanup_(strv_freep) char **seats = NULL;
-	_cleanup_free_ char *text = NULL;
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+	_cleanup_(strv_freep) char **machines = snapshot_machines(status->snapshot);
+	_cleanup_free_ char *text = quorum ? quorum_summary(quorum, strv_count(machines)) : NULL;
 
-	for (size_t i = 0; i < snapshot->n_members; i++)
-		if (snapshot->members[i]->seat &&
-		    snapshot->members[i]->life_cycle != MACHINE_REMOVED)
-			strv_push(&seats, xstrdup(snapshot->members[i]->id));
-	if (!seats)
-		return;
-	text = strv_join(seats, ", ");
-	if (seats[1])
-		terminal_line(stdout, "  on machines %s", text);
-	else
-		terminal_line(stdout,
-			      "  on machine %s alone: while it is away, nothing can be changed",
-			      text);
+	if (text)
+		terminal_line(stdout, "  %s", text);
 }
 
 static void print_store(const struct status *status)
@@ -118,7 +108,7 @@ static void print_store(const struct status *status)
 	puts("");
 	terminal_line(stdout, "STORE (sizes reported by meshd of machine %s)",
 		      status->ctl->machine);
-	print_seats(status->snapshot);
+	print_seats(status);
 	if (!status->usage) {
 		terminal_line(stdout, "  unreadable: %s",
 			      status->usage_error ? status->usage_error : "-");

@@ -58,6 +58,9 @@ const char *status_stale(const struct observed *observed);
  * nothing. Owned by the caller. */
 char **status_errors(const struct observed *observed);
 
+/* The quorum as the local meshd knows it; NULL: that meshd does not answer. Owned by the caller. */
+struct quorum *status_quorum(const struct status *status);
+
 /* --- status-show.c */
 
 void status_print(const struct status *status, char *const *problems);

@@ -25,11 +25,6 @@ static int one_of(const char *const *names, const char *value, struct failure *f
 			  .flags = CODEC_REQUIRED, .max = EPOCH_MAX, .note = "of the store"),   \
 		FIELD_KEY(type, command.opened, "opened", CODEC_INT, .flags = CODEC_REQUIRED,   \
 			  .note = "sequence of the opening entry")
-#define SCHEMA(type, ...)                                                                        \
-	const struct codec_schema type##_schema = {                                              \
-		.name = #type, .size = sizeof(struct type), .fields = type##_fields, __VA_ARGS__ \
-	}
-
 static const struct codec_field agent_lock_fields[] = {
 	COMMAND_FIELDS(struct agent_lock),
 	FIELD(struct agent_lock, holder, CODEC_STRING,
@@ -37,11 +32,11 @@ static const struct codec_field agent_lock_fields[] = {
 	FIELD(struct agent_lock, reserve, CODEC_STRUCT, .schema = &reservation_schema),
 	FIELD_END,
 };
-SCHEMA(agent_lock);
+const struct codec_schema agent_lock_schema = SCHEMA(agent_lock);
 
 static const struct codec_field agent_unlock_fields[] = { COMMAND_FIELDS(struct agent_unlock),
 							  FIELD_END };
-SCHEMA(agent_unlock);
+const struct codec_schema agent_unlock_schema = SCHEMA(agent_unlock);
 
 static const struct codec_field agent_prepare_fields[] = {
 	COMMAND_FIELDS(struct agent_prepare),
@@ -54,7 +49,7 @@ static const struct codec_field agent_prepare_fields[] = {
 	      .note = "machine from which the image can be copied"),
 	FIELD_END,
 };
-SCHEMA(agent_prepare);
+const struct codec_schema agent_prepare_schema = SCHEMA(agent_prepare);
 
 static int prepared_check(const void *object, struct failure *failure)
 {
@@ -70,7 +65,7 @@ static const struct codec_field agent_prepared_fields[] = {
 	FIELD(struct agent_prepared, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD_END,
 };
-SCHEMA(agent_prepared, .check = prepared_check);
+const struct codec_schema agent_prepared_schema = SCHEMA(agent_prepared, .check = prepared_check);
 
 #define IMAGE_BYTES_MAX (1ll << 40)
 
@@ -83,14 +78,14 @@ static const struct codec_field image_copy_fields[] = {
 	      .note = "a machine that has it"),
 	FIELD_END,
 };
-SCHEMA(image_copy);
+const struct codec_schema image_copy_schema = SCHEMA(image_copy);
 
 static const struct codec_field image_offer_fields[] = {
 	FIELD(struct image_offer, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the image's id"),
 	FIELD_END,
 };
-SCHEMA(image_offer);
+const struct codec_schema image_offer_schema = SCHEMA(image_offer);
 
 static const struct codec_field image_blob_fields[] = {
 	FIELD(struct image_blob, digest, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -120,7 +115,7 @@ static const struct codec_field image_offered_fields[] = {
 		   .note = "the configuration, then the layers from the lowest one"),
 	FIELD_END,
 };
-SCHEMA(image_offered, .check = offered_check);
+const struct codec_schema image_offered_schema = SCHEMA(image_offered, .check = offered_check);
 
 static const struct codec_field agent_start_fields[] = {
 	COMMAND_FIELDS(struct agent_start),
@@ -136,7 +131,7 @@ static const struct codec_field agent_start_fields[] = {
 	      .note = "the image's id; absent: by its name"),
 	FIELD_END,
 };
-SCHEMA(agent_start);
+const struct codec_schema agent_start_schema = SCHEMA(agent_start);
 
 static const struct codec_field agent_instance_fields[] = {
 	FIELD(struct agent_instance, instance, CODEC_POINTER, .schema = &instance_schema,
@@ -145,7 +140,7 @@ static const struct codec_field agent_instance_fields[] = {
 	      .note = "of the entry in PLOYZ_FACTS that holds this state"),
 	FIELD_END,
 };
-SCHEMA(agent_instance);
+const struct codec_schema agent_instance_schema = SCHEMA(agent_instance);
 
 static const struct codec_field agent_ref_fields[] = {
 	COMMAND_FIELDS(struct agent_ref),
@@ -154,7 +149,7 @@ static const struct codec_field agent_ref_fields[] = {
 	      .note = "-1: the service's own"),
 	FIELD_END,
 };
-SCHEMA(agent_ref);
+const struct codec_schema agent_ref_schema = SCHEMA(agent_ref);
 
 static const struct codec_field agent_run_fields[] = {
 	COMMAND_FIELDS(struct agent_run),
@@ -167,7 +162,7 @@ static const struct codec_field agent_run_fields[] = {
 	FIELD(struct agent_run, digest, CODEC_STRING),
 	FIELD_END,
 };
-SCHEMA(agent_run);
+const struct codec_schema agent_run_schema = SCHEMA(agent_run);
 
 static int ran_check(const void *object, struct failure *failure)
 {
@@ -181,14 +176,14 @@ static const struct codec_field agent_ran_fields[] = {
 	FIELD(struct agent_ran, reason, CODEC_STRING),
 	FIELD_END,
 };
-SCHEMA(agent_ran, .check = ran_check);
+const struct codec_schema agent_ran_schema = SCHEMA(agent_ran, .check = ran_check);
 
 static const struct codec_field agent_list_fields[] = {
 	FIELD_KEY(struct agent_list, command.ns, "namespace", CODEC_NAME, .note = "absent: all"),
 	FIELD(struct agent_list, images, CODEC_STRV, .note = "whose ids the answer should contain"),
 	FIELD_END,
 };
-SCHEMA(agent_list);
+const struct codec_schema agent_list_schema = SCHEMA(agent_list);
 
 static const struct codec_field agent_command_fields[] = {
 	FIELD_KEY(struct agent_command, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -200,26 +195,26 @@ static const struct codec_field agent_command_fields[] = {
 	      .note = "sequence of the opening entry"),
 	FIELD_END,
 };
-SCHEMA(agent_command);
+const struct codec_schema agent_command_schema = SCHEMA(agent_command);
 
 static const struct codec_field agent_probe_fields[] = {
 	COMMAND_FIELDS(struct agent_probe),
 	FIELD(struct agent_probe, instances, CODEC_STRV, .flags = CODEC_REQUIRED),
 	FIELD_END,
 };
-SCHEMA(agent_probe);
+const struct codec_schema agent_probe_schema = SCHEMA(agent_probe);
 
 static const struct codec_field agent_probed_fields[] = {
 	FIELD_LIST(struct agent_probed, instances, n_instances, CODEC_LIST, &agent_instance_schema),
 	FIELD_END,
 };
-SCHEMA(agent_probed);
+const struct codec_schema agent_probed_schema = SCHEMA(agent_probed);
 
 static const struct codec_field agent_locked_fields[] = {
 	FIELD_LIST(struct agent_locked, instances, n_instances, CODEC_LIST, &instance_schema),
 	FIELD_END,
 };
-SCHEMA(agent_locked);
+const struct codec_schema agent_locked_schema = SCHEMA(agent_locked);
 
 static const struct codec_field agent_listed_fields[] = {
 	FIELD(struct agent_listed, epoch, CODEC_INT, .flags = CODEC_OMIT,
@@ -237,7 +232,7 @@ static const struct codec_field agent_listed_fields[] = {
 	FIELD_LIST(struct agent_listed, images, n_images, CODEC_LIST, &image_seen_schema),
 	FIELD_END,
 };
-SCHEMA(agent_listed);
+const struct codec_schema agent_listed_schema = SCHEMA(agent_listed);
 
 static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, stream, CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -252,13 +247,13 @@ static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, stop, CODEC_BOOL),
 	FIELD_END,
 };
-SCHEMA(agent_logs);
+const struct codec_schema agent_logs_schema = SCHEMA(agent_logs);
 
 static const struct codec_field agent_streaming_fields[] = {
 	FIELD(struct agent_streaming, instances, CODEC_INT),
 	FIELD_END,
 };
-SCHEMA(agent_streaming);
+const struct codec_schema agent_streaming_schema = SCHEMA(agent_streaming);
 
 static const struct codec_field empty_fields[] = { FIELD_END };
-SCHEMA(empty);
+const struct codec_schema empty_schema = SCHEMA(empty);

@@ -30,6 +30,7 @@ struct invite_request {	  /* meshd.invite */
 	char *bus_key; /* with which it signs in at the store and signs its request: lib/nkey.h */
 	uint64_t lifetime; /* µs */
 	char *region;	   /* of the new machine; NULL: the issuer's */
+	bool keep_store;   /* one store does not become three when the machine has joined */
 	char *operator_;
 };
 struct invited { /* what the token needs besides the guest's secret */

@@ -4,8 +4,18 @@
 
 const char *const lease_state_names[] = { [LEASE_FREE] = "free", [LEASE_HELD] = "held", NULL };
 
+static int lease_check(const void *object, struct failure *failure)
+{
+	const char *ns = ((const struct lease *)object)->ns;
+
+	if (name_valid(ns) || streq(ns, LEASE_CLUSTER))
+		return 0;
+	return failure_set(failure, FAILURE_INVALID, NULL, "its namespace is not a valid name");
+}
+
 static const struct codec_field lease_fields[] = {
-	FIELD_KEY(struct lease, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD_KEY(struct lease, ns, "namespace", CODEC_STRING, .flags = CODEC_REQUIRED,
+		  .note = "`" LEASE_CLUSTER "`: the lease for changes of the quorum"),
 	FIELD(struct lease, state, CODEC_ENUM, .flags = CODEC_REQUIRED, .names = lease_state_names),
 	FIELD(struct lease, epoch, CODEC_INT, .flags = CODEC_REQUIRED, .max = EPOCH_MAX,
 	      .note = "raised by one with each change of holder"),
@@ -19,9 +29,7 @@ static const struct codec_field lease_fields[] = {
 	FIELD(struct lease, nonce, CODEC_STRING, .note = "of this write"),
 	FIELD_END,
 };
-const struct codec_schema lease_schema = { .name = "lease",
-					   .size = sizeof(struct lease),
-					   .fields = lease_fields };
+const struct codec_schema lease_schema = SCHEMA(lease, .check = lease_check);
 
 static const struct codec_field lease_view_fields[] = {
 	FIELD(struct lease_view, lease, CODEC_STRUCT, .flags = CODEC_REQUIRED,
@@ -89,6 +97,14 @@ void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_
 		since = now_realtime_usec;
 	age = duration_human(now_realtime_usec - since);
 	left = duration_human(quiet_usec < LEASE_TERM_USEC ? LEASE_TERM_USEC - quiet_usec : 0);
+	if (streq(lease->ns, LEASE_CLUSTER)) {
+		hint = xasprintf("if that machine is down, repeat the command in %s", left);
+		failure_set(failure, FAILURE_LEASE_HELD, hint,
+			    "cannot change the quorum: machine %s has held the lease of the "
+			    "cluster for %s",
+			    lease->machine ? lease->machine : "unknown", age);
+		return;
+	}
 	hint = xasprintf("wait for it (`ployzctl deploy attach %s`), or `ployzctl lease break %s`",
 			 lease->deploy ? lease->deploy : "ID", lease->ns);
 	failure_set(failure, FAILURE_LEASE_HELD, hint,

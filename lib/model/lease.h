@@ -10,6 +10,9 @@ extern const char *const lease_state_names[];
 #define LEASE_RENEW_USEC (10 * 1000000ull)
 #define LEASE_TERM_USEC (30 * 1000000ull)
 
+/* The key of the lease for changes of the quorum; no namespace can have this name. */
+#define LEASE_CLUSTER "_cluster"
+
 /* The value of key <ns> in PLOYZ_LEASES. */
 struct lease {
 	char *ns;

@@ -170,11 +170,6 @@ void reach_copy(struct reach *to, const struct reach *from)
 		strv_push(&to->namespaces, xstrdup(*ns));
 }
 
-#define SCHEMA(name_, ...)                                                              \
-	{                                                                               \
-		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, \
-		__VA_ARGS__                                                             \
-	}
 #define PORT_NUMBER .flags = CODEC_REQUIRED, .min = 1, .max = 65535
 
 static const struct codec_field port_fields[] = {

@@ -15,7 +15,7 @@
 /* Ports of the local bus, of the store's leaf links and of its administrator, as installed and in
  * `ployzctl dev`; then the stores' routes and WireGuard. A container that took one while its
  * program is down would be connected to in its place. */
-static const int64_t system_ports[] = { 422, 423, 424, 4222, 7422, 7423, 6222, 51820 };
+static const int64_t system_ports[] = { 422, 423, 424, 4222, 7421, 7422, 7423, 6222, 51820 };
 
 struct port_rule {
 	char *address; /* NULL: any */

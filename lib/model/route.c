@@ -148,11 +148,6 @@ char **route_claim_keys(const struct head *head)
 	return keys;
 }
 
-#define SCHEMA(name_)                                                                  \
-	{                                                                              \
-		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields \
-	}
-
 static const struct codec_field route_claim_fields[] = {
 	FIELD(struct route_claim, key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "host, host/path or tcp/port"),

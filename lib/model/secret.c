@@ -2,11 +2,6 @@
 
 #include "lib/str.h"
 
-#define SCHEMA(name_, ...)                                                              \
-	{                                                                               \
-		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, \
-		__VA_ARGS__                                                             \
-	}
 #define NAMES(type)                                                            \
 	FIELD_KEY(type, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED), \
 		FIELD(type, name, CODEC_NAME, .flags = CODEC_REQUIRED)

@@ -1,10 +1,5 @@
 #include "lib/model/store.h"
 
-#define SCHEMA(name_)                                                                  \
-	{                                                                              \
-		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields \
-	}
-
 static const struct codec_field stream_usage_fields[] = {
 	FIELD(struct stream_usage, stream, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct stream_usage, bytes, CODEC_SIZE),

@@ -17,6 +17,7 @@ struct dev_config {
 	bool keep;
 	bool demo;
 	bool help;
+	bool keep_store;  /* on the first machine alone */
 	int64_t machines; /* 0: this machine alone */
 	char *join; /* FIFO with the token of the cluster to join; NULL: a cluster of its own */
 	char *operator_; /* with join: credentials of the operator who uses the machine, or NULL */

@@ -232,11 +232,29 @@ static void add_invite(struct lab *lab, const struct lab_machine *machine)
 	strv_push(&child.argv, programs_self());
 	push(&child.argv, "--dir", xstrdup(lab->machines[0].dir));
 	push(&child.argv, "machine", xstrdup("invite"));
+	strv_push(&child.argv, xstrdup("--keep-store"));
+	supervise_add(lab->dev->supervise, &child);
+}
+
+/* The machines join at once, so the store becomes three after the last of them. */
+static void add_quorum(struct lab *lab)
+{
+	struct supervise_child child = { .name = "quorum", .ready = SUPERVISE_EXIT };
+
+	for (size_t i = 0; i < lab->n_machines; i++)
+		child.after[i] = lab->machines[i].name;
+	strv_push(&child.argv, programs_self());
+	push(&child.argv, "--dir", xstrdup(lab->machines[0].dir));
+	push(&child.argv, "quorum", xstrdup("set"));
+	push(&child.argv, "3", xstrdup("--force"));
 	supervise_add(lab->dev->supervise, &child);
 }
 
 void lab_children(struct lab *lab)
 {
+	if (lab->n_machines >= 3 && !lab->dev->config.keep_store &&
+	    !dev_has_cluster(lab->machines[2].dir))
+		add_quorum(lab);
 	for (size_t i = 0; i < lab->n_machines; i++) {
 		struct lab_machine *machine = &lab->machines[i];
 		const struct supervise_child child = {

@@ -43,6 +43,7 @@ struct child {
 	unsigned deaths; /* in a row */
 	bool was_ready;
 	bool wanted_down;
+	bool restarting; /* its end was requested, and is not a failure */
 	bool due_start; /* start it again after it has exited */
 };
 
@@ -270,7 +271,9 @@ static void start(struct child *child)
 {
 	int r;
 
-	if (child->spec.file && !child->was_ready && access(child->spec.file, F_OK) < 0) {
+	child->restarting = false;
+
+	if (child->spec.file && access(child->spec.file, F_OK) < 0) {
 		child->state = ENDED;
 		child->was_ready = true;
 		deferred_schedule(child->supervise->next);
@@ -382,6 +385,9 @@ static int on_exit_(_unused_ sd_event_source *source, const siginfo_t *info, voi
 		child->wanted_down = !child->due_start;
 		child->due_start = false;
 		deferred_schedule(child->supervise->next);
+	} else if (child->restarting) {
+		own_line(child, "ended on request");
+		start(child);
 	} else {
 		died(child, info);
 	}
@@ -518,10 +524,15 @@ void supervise_signal(const struct supervise *supervise, const char *name, int s
 {
 	struct child *child = find(supervise, name);
 
+	if (child && child->pid && signal == SIGTERM)
+		child->restarting = true;
 	if (child && child->state == READY)
 		kill(child->pid, signal);
-	else if (child && child->pid)
+	else if (child && child->pid && child->due_signal != SIGTERM)
 		child->due_signal = signal;
+	else if (child && child->state == ENDED && child->spec.file && child->was_ready &&
+		 !child->wanted_down)
+		start(child);
 }
 
 static void list_waiting(const struct supervise *supervise, bool started, struct strbuf *text)

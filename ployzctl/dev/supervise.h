@@ -18,7 +18,7 @@ struct supervise_child {
 	enum supervise_ready ready;
 	char *address;		 /* owned by the supervisor from then on, or NULL */
 	const char *environment; /* NAME=VALUE where dev's own has no NAME; or NULL */
-	const char *after[6];	 /* names of those that have to be ready first */
+	const char *after[9];	 /* names of those that have to be ready first */
 	char *file;	    /* without it the child is not needed, and counts as ready; owned by the
 			       supervisor from then on, or NULL */
 	bool start_once;    /* its first death before it is ready is a failed start */
@@ -64,7 +64,8 @@ void supervise_kill(struct supervise *supervise, const char *except);
 /* KILL to one child, which is not started again before supervise_on. */
 void supervise_off(struct supervise *supervise, const char *name);
 void supervise_on(struct supervise *supervise, const char *name);
-/* Sends a signal to a child, if it runs. */
+/* Sends a signal to a child, if it runs; after TERM it is started again. A child that has lacked
+ * its `file` is started. */
 void supervise_signal(const struct supervise *supervise, const char *name, int signal);
 /* Names of those that have been started and are not ready, with their STATUS=: `agentd (waiting for
  * …), dnsd`; if there are none, of those that will be started next. Owned by the caller. */

@@ -1,4 +1,4 @@
-/* Guest filter: the packet filter's table that restricts the guests of this machine. */
+/* Filter: replaces one of meshd's tables in the packet filter. */
 #include "meshd/meshd.h"
 
 #include <nftables/libnftables.h>
@@ -16,7 +16,7 @@ static char *reason_of(struct nft_ctx *nft)
 }
 
 /* libnftables needs megabytes, which are returned to the kernel at once. */
-int guest_filter_apply(const char *rules, struct failure *failure)
+int filter_apply(const char *rules, const char *what, struct failure *failure)
 {
 	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	_cleanup_free_ char *reason = NULL;
@@ -30,8 +30,7 @@ int guest_filter_apply(const char *rules, struct failure *failure)
 		reason = reason_of(nft);
 		r = failure_set(failure, FAILURE_FAILED,
 				"meshd needs CAP_NET_ADMIN, and a kernel with nf_tables",
-				"cannot restrict the guests of the mesh in the packet filter: %s",
-				reason);
+				"cannot restrict %s in the packet filter: %s", what, reason);
 	}
 	nft_ctx_free(nft);
 	daemon_keep_memory(false);

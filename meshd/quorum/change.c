@@ -1,0 +1,328 @@
+/* Change: the lists of steps, and the dispatcher that executes them. */
+#include "meshd/quorum/change.h"
+
+#include <unistd.h>
+
+#define REPEAT_USEC 100000ull	    /* between two attempts of a step … */
+#define REPEAT_SLOW_USEC 1000000ull /* … and once it has taken STEP_USEC */
+
+/* clang-format off */
+static const struct step *const migration[] = {
+	&step_lease, &step_announce, &step_start, &step_idle, &step_inspect, &step_pause,
+	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_scale,
+	&step_replicas, &step_flush,
+	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
+};
+static const struct step *const recovery[] = {
+	&step_announce, &step_save, &step_switch, &step_load, &step_flush,
+	&step_decide, &step_spread, &step_attach, &step_record, NULL,
+};
+static const struct step *const seats[] = {
+	&step_lease, &step_transition, &step_add, &step_join, &step_down, &step_remove,
+	&step_scale, &step_replicas,
+	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
+};
+static const struct step *const leaders[] = {
+	&step_lease, &step_down, &step_record, &step_release, NULL,
+};
+static const struct step *const undo_migration[] = {
+	&step_revert, &step_resume,
+	&step_spread, &step_attach, &step_record, &step_release, NULL,
+};
+static const struct step *const undo_recovery[] = { &step_revert, NULL };
+static const struct step *const closing[] = {
+	&step_spread, &step_record, &step_release, NULL,
+};
+static const struct step *const nothing[] = { NULL };
+/* clang-format on */
+
+static const struct {
+	const struct step *const *steps, *const *undo;
+	const char *hint; /* after a failure */
+} methods[] = {
+	[METHOD_MIGRATION] = { migration, undo_migration,
+			       "the store is unchanged; correct that and repeat the command" },
+	[METHOD_SEATS] = { seats, closing,
+			   "`ployzctl quorum show` shows what was done; repeat the command to "
+			   "finish it" },
+	[METHOD_STEP_DOWN] = { leaders, closing, "run `ployzctl quorum show`" },
+	[METHOD_RECOVERY] = { recovery, undo_recovery, "nothing has changed; repeat the command" },
+};
+
+static bool needs_replicas(const struct step *step)
+{
+	return step == &step_join || step == &step_scale || step == &step_replicas;
+}
+
+static void enter(struct change *change, const struct step *const *step)
+{
+	while (needs_replicas(*step) && change->order->next->n_seats == 1)
+		step++;
+	batch_free(steal(change->batch));
+	bus_free(steal(change->admin));
+	bus_free(steal(change->system));
+	change->step = step;
+	change->began = 0;
+	change->stopped = false;
+	timer_arm(change->timer, 0);
+}
+
+static void change_free(struct change *change)
+{
+	if (!change)
+		return;
+	enter(change, nothing);
+	timer_free(change->timer);
+	held_lease_free(change->lease);
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		json_decref(change->streams[i].info);
+		saved_stream_free(change->streams[i].saved);
+	}
+	json_decref(change->meta);
+	strv_free(change->newcomers);
+	strv_free(change->attached);
+	failure_clear(&change->why);
+	quorum_order_free(change->order);
+	quorum_change_free(change->record);
+	free(change);
+}
+
+void change_free_all(struct seating *seating)
+{
+	change_free(steal(seating->change));
+}
+
+/* --- the dispatcher */
+
+/* The first failure is the one that is reported. */
+static void fail(struct change *change, const char *what, const struct step *const *undo)
+{
+	struct quorum_change *record = change->record;
+
+	if (!record->error) {
+		record->error = what ? xasprintf("cannot %s: %s", what, change->why.message)
+				     : xstrdup(change->why.message);
+		record->code = change->why.code == FAILURE_LEASE_HELD ? FAILURE_LEASE_HELD
+								      : FAILURE_FAILED;
+		record->hint =
+			xstrdup(record->code == FAILURE_LEASE_HELD ? change->why.hint
+								   : methods[record->method].hint);
+		log_warning("%s", record->error);
+	}
+	change->needs_lease = false;
+	enter(change, undo);
+}
+
+static void finish(struct change *change)
+{
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+
+	quorum_order_free(steal(note->order));
+	if (step_update(change, note) != STEP_DONE) {
+		timer_arm(change->timer, REPEAT_SLOW_USEC);
+		return;
+	}
+	held_lease_free(steal(change->lease));
+	change->record->ended = true;
+	log_notice("change %s of the quorum %s", change->order->id,
+		   change->record->error ? "failed" : "done");
+}
+
+/* Whether the note has a quorum that neither this change nor its plan has made. */
+static bool is_superseded(const struct change *change)
+{
+	const struct quorum *current = change->seating->note->current, *next = change->order->next;
+	bool own = streq(current->cluster, next->cluster) && current->revision <= next->revision;
+
+	return current->revision != change->order->revision && !own;
+}
+
+static void on_answered(void *userdata)
+{
+	struct change *change = userdata;
+	const struct step *step = *change->step;
+	uint64_t elapsed = boot_now_usec() - change->began;
+	enum step_result result = STEP_REPEAT;
+
+	if (is_superseded(change))
+		step_wait(change, "another change has replaced it");
+	else
+		result = step->judge ? step->judge(change) : step_answered(change);
+	if (result == STEP_REPEAT && (!step->limit_usec || elapsed < step->limit_usec)) {
+		log_debug("step %s: %s", step->name, change->why.message);
+		batch_free(steal(change->batch));
+		timer_arm(change->timer, elapsed < STEP_USEC ? REPEAT_USEC : REPEAT_SLOW_USEC);
+	} else if (result == STEP_DONE) {
+		log_debug("step %s: done after %llu ms", step->name,
+			  (unsigned long long)elapsed / 1000);
+		enter(change, change->step + 1);
+	} else if (step->optional) {
+		log_warning("cannot %s: %s; continuing", step->what, change->why.message);
+		strv_push(&change->record->steps,
+			  xasprintf("cannot %s: %s; continuing", step->what, change->why.message));
+		enter(change, change->step + 1);
+	} else if (step == &step_lease) {
+		fail(change, NULL, nothing);
+	} else {
+		fail(change, step->what, methods[change->order->method].undo);
+	}
+}
+
+/* While the directory PLOYZ_FAILPOINT has a file _cluster.STEP, a change waits before that step. */
+static bool is_stopped(struct change *change)
+{
+	const char *directory = getenv("PLOYZ_FAILPOINT"), *name = (*change->step)->name;
+	_cleanup_free_ char *path =
+		directory ? xasprintf("%s/" LEASE_CLUSTER ".%s", directory, name) : NULL;
+
+	if (!path || change->began || access(path, F_OK) < 0)
+		return false;
+	if (!change->stopped)
+		strv_push(&change->record->steps, xasprintf("stopped at failpoint %s", name));
+	change->stopped = true;
+	return true;
+}
+
+static void attempt(struct change *change)
+{
+	const struct step *step = *change->step;
+
+	if (!change->began) {
+		change->began = boot_now_usec();
+		strv_push(&change->record->steps, xstrdup(step->what));
+	}
+	change->batch = batch_new(change->meshd, on_answered, change);
+	if (step->ask)
+		step->ask(change);
+	batch_run(change->batch);
+}
+
+static void dispatch(void *userdata)
+{
+	struct change *change = userdata;
+
+	if (!*change->step) {
+		finish(change);
+	} else if (is_superseded(change)) {
+		step_wait(change, "another change has replaced it");
+		fail(change, "finish the change of the quorum", nothing);
+	} else if (change->needs_lease && boot_now_usec() >= held_lease_deadline(change->lease)) {
+		step_wait(change, "the lease of the cluster was lost");
+		fail(change, (*change->step)->what, methods[change->order->method].undo);
+	} else if (is_stopped(change)) {
+		timer_arm(change->timer, REPEAT_USEC);
+	} else {
+		attempt(change);
+	}
+}
+
+/* --- the beginning */
+
+static struct change *change_new(struct meshd *meshd)
+{
+	struct change *change = xcalloc(1, sizeof(*change));
+	struct quorum_change *record = codec_new(&quorum_change_schema);
+
+	change_free_all(meshd->seating);
+	meshd->seating->change = change;
+	change->meshd = meshd;
+	change->seating = meshd->seating;
+	change->order = codec_copy(&quorum_order_schema, meshd->seating->note->order);
+	change->timer = timer_new(meshd->loop, dispatch, change);
+	change->record = record;
+	record->id = xstrdup(change->order->id);
+	record->method = change->order->method;
+	record->coordinator = xstrdup(meshd->machine);
+	record->operator_ = xstrdup(change->order->operator_);
+	record->since = time_format(time_now_usec());
+	return change;
+}
+
+/* A change that has failed may wait for a store that never returns: a recovery replaces it. */
+static int check_order(const struct meshd *meshd, const struct quorum_order *order,
+		       struct failure *failure)
+{
+	const struct seating *seating = meshd->seating;
+
+	if (seating->note->order &&
+	    !(order->method == METHOD_RECOVERY && seating->change->record->error))
+		return failure_set(failure, FAILURE_STALE, "repeat the command when it has ended",
+				   "cannot change the quorum: another change is running");
+	if (meshd->compaction || meshd->accepting)
+		return failure_set(failure, FAILURE_STALE, "repeat the command when it has ended",
+				   "cannot change the quorum: `store %s` is running",
+				   meshd->accepting ? "accept" : "compact");
+	if (!meshd->marker || !streq(order->next->store, meshd->marker->store))
+		return failure_set(failure, FAILURE_REFUSED, "repeat the command",
+				   "cannot change the quorum: the order is for another store");
+	if (order->method == METHOD_RECOVERY && meshd->verdict.state == STORE_GOOD &&
+	    !poll_is_paused(meshd->poll))
+		return failure_set(failure, FAILURE_REFUSED, "run `ployzctl status`",
+				   "cannot recover the store: it has a quorum again");
+	return choose_check(seating->note->current, order, meshd->machine, failure);
+}
+
+int change_begin(struct meshd *meshd, const struct quorum_order *order, struct failure *failure)
+{
+	_cleanup_free_ char *machines = quorum_machines(order->next), *random = hex_random(24);
+	struct quorum_note *note;
+	struct quorum *next;
+	int r = check_order(meshd, order, failure);
+
+	if (r < 0)
+		return r;
+	note = codec_copy(&quorum_note_schema, meshd->seating->note);
+	quorum_order_free(note->order);
+	note->order = codec_copy(&quorum_order_schema, order);
+	next = note->order->next;
+	free(next->password);
+	next->password = streq(next->cluster, note->current->cluster)
+				 ? xstrdup(note->current->password)
+				 : xasprintf("p%s", random);
+	r = seating_update(meshd->seating, note, failure);
+	if (r < 0)
+		return r;
+	log_notice("change %s of the quorum (%s) for operator %s: %s", order->id,
+		   quorum_method_names[order->method],
+		   order->operator_ ? order->operator_ : "(unknown)", machines);
+	enter(change_new(meshd), methods[order->method].steps);
+	return 0;
+}
+
+void change_resume(struct meshd *meshd)
+{
+	const struct quorum_note *note = meshd->seating->note;
+	struct change *change;
+
+	if (!note->order)
+		return;
+	change = change_new(meshd);
+	if (quorum_compare(note->current, note->order->next) == 0) {
+		enter(change, closing);
+		return;
+	}
+	step_wait(change, "meshd on machine %s was restarted", meshd->machine);
+	fail(change, "finish the change of the quorum", methods[note->order->method].undo);
+}
+
+void change_serve(struct bus_call *call, void *request, void *userdata)
+{
+	struct meshd *meshd = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (change_begin(meshd, request, &failure) < 0)
+		bus_call_fail(call, &failure);
+	else
+		bus_call_ok(call, meshd->seating->change->record);
+}
+
+void change_serve_progress(struct meshd *meshd, struct direct_call *call, const void *request)
+{
+	const struct change *change = meshd->seating->change;
+	const struct change_ref *ref = request;
+
+	if (change && streq(change->record->id, ref->id))
+		direct_call_end(call, NULL, change->record);
+	else
+		direct_call_refuse(call, "it does not execute change %s", ref->id);
+}

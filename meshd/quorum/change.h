@@ -1,0 +1,85 @@
+/* Change: one change of the quorum, as its coordinator executes it.
+ *
+ * A change is a list of steps. One attempt of a step sends a batch of requests and judges their
+ * answers; the dispatcher repeats attempts until the step is done or its time is over. */
+#ifndef PLOYZ_MESHD_CHANGE_H
+#define PLOYZ_MESHD_CHANGE_H
+
+#include "lib/lease.h"
+#include "meshd/meshd.h"
+
+#define STEP_USEC 30000000ull /* covers the start of a server and two elections */
+
+enum step_result { STEP_DONE, STEP_REPEAT, STEP_FAILED };
+struct step {
+	const char *name;		    /* of its failpoint */
+	const char *what;		    /* completes "cannot …" */
+	void (*ask)(struct change *change); /* adds requests to change->batch; may be NULL */
+	/* Sets change->why unless it is done. NULL: done when every request has succeeded. */
+	enum step_result (*judge)(struct change *change);
+	uint64_t limit_usec; /* 0: it is repeated until it is done */
+	bool optional;	     /* its failure is logged, and the change continues */
+};
+
+struct change_stream {
+	json_t *info;		    /* the last answer to STREAM.INFO, or NULL */
+	int64_t last;		    /* sequence that every new replica must have */
+	struct saved_stream *saved; /* NULL: none */
+	bool loaded;
+};
+struct change {
+	struct meshd *meshd;
+	struct seating *seating;
+	struct quorum_order *order;
+	struct quorum_change *record;
+	const struct step *const *step; /* in a list that ends with NULL */
+	uint64_t began;			/* boot time of the step; 0: it has not begun */
+	bool stopped;			/* at its failpoint */
+	struct failure why;		/* the last attempt was not done */
+	struct batch *batch;
+	struct timer *timer;
+	struct bus *admin, *system; /* connections to this machine's store, during one step */
+	struct held_lease *lease;
+	bool needs_lease; /* its loss ends the change */
+	uint64_t paused;  /* boot time since when the store takes no entries; 0: it does */
+	struct change_stream streams[STREAMS_COUNT];
+	uint64_t ordered; /* boot time of the last order to the servers */
+	char **newcomers; /* machines that get a seat */
+	char **attached;  /* machines that use the new quorum */
+	json_t *meta;	  /* ClusterInfo of the servers' own Raft group, or NULL */
+};
+
+/* --- steps.c: what every kind of change has. */
+
+extern const struct step step_lease, step_inspect, step_replicas, step_decide, step_spread,
+	step_attach, step_record, step_release;
+/* The connection as USER_ADMIN, or as USER_SYSTEM; NULL: the store does not answer. */
+struct bus *step_admin(struct change *change);
+struct bus *step_system(struct change *change);
+/* Sets change->why; STEP_REPEAT. */
+enum step_result step_wait(struct change *change, const char *format, ...) _printf_(2, 3);
+/* Done when every request has succeeded. */
+enum step_result step_answered(struct change *change);
+/* Takes the answers of batch_streams, which begin the batch. */
+enum step_result step_take_streams(struct change *change);
+/* Done when this Raft group has a leader, and each seat that step_awaits is current in it. */
+enum step_result step_current(struct change *change, const char *what, const json_t *cluster);
+/* Writes a changed copy of the note. */
+enum step_result step_update(struct change *change, struct quorum_note *note);
+/* Exchanges notes with every machine that is reachable. */
+void step_sync_all(struct change *change);
+/* Done when each seat of the order that has been asked runs its server. */
+enum step_result step_servers_run(struct change *change);
+/* Whether the order gives the machine a server that it does not have yet, or the machine is up. */
+bool step_awaits(const struct change *change, const char *machine);
+
+/* --- steps-migration.c */
+
+extern const struct step step_announce, step_start, step_idle, step_pause, step_settle, step_save,
+	step_switch, step_load, step_flush, step_revert, step_resume;
+
+/* --- steps-seats.c */
+
+extern const struct step step_transition, step_add, step_join, step_down, step_remove, step_scale;
+
+#endif

@@ -1,0 +1,516 @@
+/* Choose (pure): the change of the quorum that fulfils a request, or why there is none. */
+#include "meshd/meshd.h"
+
+/* A machine may report any generation; one that is this far ahead is made up. */
+#define GENERATIONS_AHEAD_MAX 65536
+
+struct choice {
+	struct quorum_plan *plan;
+	const struct quorum_request *request;
+	const struct probed_machine *self;
+	const struct probed_machine *named; /* by the request, or NULL */
+	struct quorum *next;
+	char *what; /* completes "cannot …" */
+	struct failure *failure;
+};
+
+static int refuse(struct choice *choice, enum failure_code code, const char *hint,
+		  const char *format, ...) _printf_(4, 5);
+static int refuse(struct choice *choice, enum failure_code code, const char *hint,
+		  const char *format, ...)
+{
+	_cleanup_free_ char *reason = NULL;
+	va_list args;
+
+	va_start(args, format);
+	reason = xvasprintf(format, args);
+	va_end(args);
+	return failure_set(choice->failure, code, hint, "cannot %s: %s", choice->what, reason);
+}
+
+/* NULL: the machine does not answer. */
+static const struct store_probe *probe_of(const struct quorum_plan *plan, const char *machine)
+{
+	const struct probed_machine *view = quorum_plan_machine(plan, machine);
+
+	return view ? view->probe : NULL;
+}
+
+/* The first seat that answers and stays, or NULL. */
+static const char *first_answering(const struct quorum_plan *plan, const struct quorum *quorum)
+{
+	for (size_t i = 0; i < quorum->n_seats; i++)
+		if (!quorum->seats[i].leaving &&
+		    quorum_seat(plan->current, quorum->seats[i].machine) &&
+		    probe_of(plan, quorum->seats[i].machine))
+			return quorum->seats[i].machine;
+	return NULL;
+}
+
+/* --- candidates */
+
+static bool is_behind(const struct quorum_plan *plan, const struct probed_machine *view)
+{
+	const struct mirror_view *mirror = probed_machine_mirror(view, STREAM_INTENT);
+
+	for (size_t i = 0; mirror && i < plan->n_streams; i++)
+		if (streq(plan->streams[i].stream, STREAM_INTENT))
+			return plan->streams[i].sequence - mirror->sequence > SEAT_LAG_MAX;
+	return false;
+}
+
+/* The machine in `quorum` that has the same zone, or NULL. */
+static const char *zone_neighbour(const struct quorum_plan *plan, const struct quorum *quorum,
+				  const struct probed_machine *view)
+{
+	for (size_t i = 0; view->zone && i < quorum->n_seats; i++) {
+		const struct probed_machine *other =
+			quorum_plan_machine(plan, quorum->seats[i].machine);
+
+		if (other && streq(other->zone, view->zone))
+			return other->name;
+	}
+	return NULL;
+}
+
+/* Why the machine cannot get a seat even with --force, or NULL. */
+static char *obstacle(const struct quorum_plan *plan, const struct probed_machine *view)
+{
+	if (!view->probe)
+		return xstrdup("does not answer");
+	if (view->life_cycle != MACHINE_ACTIVE && view->life_cycle != MACHINE_STANDBY)
+		return xasprintf("is %s", life_cycle_names[view->life_cycle]);
+	if (!view->probe->usable)
+		return xstrdup("cannot use the store");
+	if (is_behind(plan, view))
+		return xstrdup("has a local mirror that is behind");
+	if (view->probe->room < FILE_STORE_MAX_BYTES)
+		return xasprintf("has less than %llu MiB of free disk space",
+				 FILE_STORE_MAX_BYTES >> 20);
+	return NULL;
+}
+
+/* Why the machine gets a seat beside those of `quorum` only with --force, or NULL. */
+static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
+		       const struct probed_machine *view)
+{
+	const struct store_probe *store = probe_of(plan, first_answering(plan, plan->current));
+	const char *neighbour = zone_neighbour(plan, quorum, view);
+
+	if (store && !streq(view->probe->version, store->version))
+		return xasprintf("runs Ployz %s instead of %s", view->probe->version,
+				 store->version);
+	if (store && !streq(view->probe->nats_version, store->nats_version))
+		return xasprintf("runs nats-server %s instead of %s", view->probe->nats_version,
+				 store->nats_version);
+	if (view->rtt_usec > SEAT_RTT_MAX_USEC)
+		return xasprintf("has a round-trip time of %lld ms",
+				 (long long)view->rtt_usec / 1000);
+	if (neighbour)
+		return xasprintf("shares zone %s with %s", view->zone, neighbour);
+	return NULL;
+}
+
+static bool is_listed(const struct choice *choice, const struct probed_machine *view)
+{
+	char *const *with = choice->request->with;
+
+	return !strv_count(with) || strv_contains(with, view->machine) ||
+	       strv_contains(with, view->name);
+}
+
+/* Sets `unfit` of every machine without a seat. The first one that fits beside the seats of
+ * `quorum`, or NULL; *ret_forced is the first one that fits with --force. */
+static struct probed_machine *judge_candidates(struct choice *choice, const struct quorum *quorum,
+					       struct probed_machine **ret_forced)
+{
+	const struct quorum_plan *plan = choice->plan;
+	struct probed_machine *fit = NULL;
+
+	*ret_forced = NULL;
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		struct probed_machine *view = &plan->machines[i];
+
+		free(steal(view->unfit));
+		if (quorum_seat(plan->current, view->machine) ||
+		    quorum_seat(quorum, view->machine) || !is_listed(choice, view))
+			continue;
+		view->unfit = obstacle(plan, view);
+		if (view->unfit)
+			continue;
+		view->unfit = objection(plan, quorum, view);
+		if (!fit && !view->unfit)
+			fit = view;
+		if (!*ret_forced)
+			*ret_forced = view;
+	}
+	return fit;
+}
+
+static int refuse_candidates(struct choice *choice, bool force_helps)
+{
+	_cleanup_(strbuf_clear) struct strbuf why = STRBUF_INIT;
+
+	for (size_t i = 0; i < choice->plan->n_machines; i++) {
+		const struct probed_machine *view = &choice->plan->machines[i];
+
+		if (view->unfit)
+			strbuf_printf(&why, "%smachine %s %s", why.size ? ", " : "", view->name,
+				      view->unfit);
+	}
+	if (!why.size)
+		return refuse(choice, FAILURE_REFUSED,
+			      "add a machine with `ployzctl machine invite`",
+			      "no further machine is available for a store");
+	return refuse(choice, FAILURE_REFUSED,
+		      force_helps ? "correct that, or accept it with --force"
+				  : "correct that, or add another machine",
+		      "%s", why.text);
+}
+
+static int add_seats(struct choice *choice, size_t count)
+{
+	struct quorum *next = choice->next;
+
+	while (next->n_seats < count) {
+		struct probed_machine *forced, *view = judge_candidates(choice, next, &forced);
+
+		if (!view && choice->request->force)
+			view = forced;
+		if (!view)
+			return refuse_candidates(choice, forced);
+		array_add(next->seats, next->n_seats)->machine = xstrdup(view->machine);
+	}
+	return 0;
+}
+
+/* --- the seats that stay */
+
+static int merit(const struct choice *choice, const struct seat *seat)
+{
+	const struct probed_machine *view = quorum_plan_machine(choice->plan, seat->machine);
+
+	if (!view || !view->probe)
+		return 0;
+	return 1 + 8 * is_listed(choice, view) + 4 * (view->life_cycle != MACHINE_DRAINING) +
+	       2 * !zone_neighbour(choice->plan, choice->next, view);
+}
+
+static void keep_seats(struct choice *choice, size_t count, const char *except)
+{
+	const struct quorum *current = choice->plan->current;
+	struct quorum *next = choice->next;
+
+	while (next->n_seats < count) {
+		const struct seat *best = NULL;
+
+		for (size_t i = 0; i < current->n_seats; i++) {
+			const struct seat *seat = &current->seats[i];
+
+			if (seat->leaving || streq(seat->machine, except) ||
+			    quorum_seat(next, seat->machine))
+				continue;
+			if (!best || merit(choice, seat) > merit(choice, best))
+				best = seat;
+		}
+		if (!best)
+			return;
+		codec_copy_into(&seat_schema, array_add(next->seats, next->n_seats), best);
+	}
+}
+
+/* --- the order */
+
+static int64_t highest_generation(const struct choice *choice)
+{
+	int64_t own = MAX2(choice->self->probe->generation, choice->plan->current->generation),
+		highest = own;
+
+	for (size_t i = 0; i < choice->plan->n_machines; i++) {
+		const struct store_probe *probe = choice->plan->machines[i].probe;
+
+		if (probe && probe->generation - own <= GENERATIONS_AHEAD_MAX)
+			highest = MAX2(highest, probe->generation);
+	}
+	return highest;
+}
+
+static struct quorum_order *make_order(struct choice *choice, enum quorum_method method,
+				       const char *coordinator)
+{
+	const struct quorum *current = choice->plan->current;
+	struct quorum_order *order = codec_new(&quorum_order_schema);
+	struct quorum *next = steal(choice->next);
+
+	order->method = method;
+	order->coordinator = xstrdup(coordinator);
+	order->revision = current->revision;
+	order->next = next;
+	/* The revision in between is that of note_transition. */
+	next->revision = current->revision + 2;
+	if (method == METHOD_MIGRATION || method == METHOD_RECOVERY) {
+		next->generation = highest_generation(choice) + 1;
+		for (size_t i = 0; i < next->n_seats; i++)
+			free(steal(next->seats[i].id));
+	} else {
+		next->generation = current->generation;
+		next->cluster = xstrdup(current->cluster);
+	}
+	return choice->plan->order = order;
+}
+
+static int require_store(struct choice *choice)
+{
+	if (choice->self->probe->usable)
+		return 0;
+	return refuse(choice, FAILURE_NO_QUORUM,
+		      "start the machines of the store; if they are lost, run `ployzctl recover`",
+		      "machine %s cannot use the store", choice->self->name);
+}
+
+static int refuse_silent_seats(struct choice *choice)
+{
+	return refuse(choice, FAILURE_UNREACHABLE, "run `ployzctl quorum show`",
+		      "meshd does not answer on the machines that keep the store");
+}
+
+/* `count` seats, none of them on the machine `except` (may be NULL). */
+static int choose_seats(struct choice *choice, size_t count, const char *except)
+{
+	const struct quorum *current = choice->plan->current;
+	const char *coordinator;
+	int r = require_store(choice);
+
+	if (r < 0 || (count == current->n_seats && !except && !current->unfinished))
+		return r;
+	keep_seats(choice, count, except);
+	r = add_seats(choice, count);
+	if (r < 0)
+		return r;
+	coordinator = first_answering(choice->plan, current->n_seats == 1 ? current : choice->next);
+	if (!coordinator)
+		return refuse_silent_seats(choice);
+	make_order(choice, count == 1 || current->n_seats == 1 ? METHOD_MIGRATION : METHOD_SEATS,
+		   coordinator);
+	return 0;
+}
+
+static bool is_size(int64_t count)
+{
+	return count == 1 || count == 3 || count == QUORUM_MAX;
+}
+
+static int choose_set(struct choice *choice)
+{
+	int64_t count = choice->request->count;
+
+	choice->what = xasprintf("run the store on %lld machine%s", (long long)count,
+				 count == 1 ? "" : "s");
+	if (!is_size(count))
+		return refuse(choice, FAILURE_INVALID, "choose 1, 3 or 5", "%s",
+			      count == 2 || count == 4 ? "an even number tolerates no more "
+							 "failures than the odd number below it"
+						       : "that number is not supported");
+	return choose_seats(choice, (size_t)count, NULL);
+}
+
+static int require_seat(struct choice *choice)
+{
+	if (quorum_seat(choice->plan->current, choice->named->machine))
+		return 0;
+	return refuse(choice, FAILURE_REFUSED, "`ployzctl quorum show` lists the stores",
+		      "it has no store");
+}
+
+static int choose_replace(struct choice *choice)
+{
+	const struct quorum_plan *plan = choice->plan;
+	size_t count = quorum_size(plan->current), left = 0;
+
+	choice->what = xasprintf("move the store off machine %s", choice->named->name);
+	if (require_seat(choice) < 0)
+		return -EINVAL;
+	for (size_t i = 0; i < plan->n_machines; i++)
+		left += &plan->machines[i] != choice->named &&
+			plan->machines[i].life_cycle != MACHINE_JOINING;
+	while (choice->request->verb == QUORUM_VACATE && count > left && count > 2)
+		count -= 2;
+	return choose_seats(choice, count, choice->named->machine);
+}
+
+static int choose_step_down(struct choice *choice)
+{
+	const struct quorum *current = choice->plan->current;
+	const char *coordinator = first_answering(choice->plan, current);
+
+	choice->what = xasprintf("make machine %s step down", choice->named->name);
+	if (require_seat(choice) < 0 || require_store(choice) < 0)
+		return -EINVAL;
+	if (current->n_seats == 1)
+		return refuse(choice, FAILURE_REFUSED, "run `ployzctl quorum set 3` first",
+			      "it has the only store");
+	if (!coordinator)
+		return refuse_silent_seats(choice);
+	keep_seats(choice, QUORUM_MAX, NULL);
+	make_order(choice, METHOD_STEP_DOWN, coordinator)->machine =
+		xstrdup(choice->named->machine);
+	return 0;
+}
+
+/* --- recovery */
+
+static int require_lost(struct choice *choice)
+{
+	const struct quorum_plan *plan = choice->plan;
+	const struct store_probe *own = choice->self->probe;
+	size_t running = 0;
+
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+
+		/* A store that has lost entries seems usable to machines that never saw them. */
+		if (view->probe && view->probe->usable && !own->damaged)
+			return refuse(choice, FAILURE_REFUSED,
+				      "replace a lost store with `ployzctl quorum replace MACHINE`",
+				      "it has a quorum, and machine %s uses it", view->name);
+		running += view->probe && quorum_seat(plan->current, view->machine);
+	}
+	if (2 * running > plan->current->n_seats && !own->damaged &&
+	    own->silent_usec < STORE_LOST_USEC)
+		return refuse(choice, FAILURE_REFUSED,
+			      "repeat the command if it has not returned in 30 s",
+			      "a majority of its machines runs, so it may be starting or electing "
+			      "a leader");
+	return 0;
+}
+
+static int choose_recover(struct choice *choice)
+{
+	struct quorum_order *order;
+
+	choice->what = xstrdup("recover the store");
+	if (require_lost(choice) < 0)
+		return -EINVAL;
+	array_add(choice->next->seats, choice->next->n_seats)->machine =
+		xstrdup(choice->self->machine);
+	order = make_order(choice, METHOD_RECOVERY, choice->self->machine);
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		const struct probed_machine *source =
+			choice->named ? choice->named
+				      : quorum_plan_freshest(choice->plan, streams_rows[i].name,
+							     choice->self);
+
+		if (!streams_rows[i].mirrored)
+			continue;
+		if (!probed_machine_mirror(source, streams_rows[i].name))
+			return refuse(choice, FAILURE_REFUSED,
+				      "start another machine of the cluster, or restore a backup",
+				      "no mirror of %s is reachable", streams_rows[i].name);
+		pairs_add(&order->sources, streams_rows[i].name, source->machine);
+	}
+	return 0;
+}
+
+/* --- */
+
+static int choose_nothing(struct choice *choice)
+{
+	struct probed_machine *forced;
+
+	judge_candidates(choice, choice->plan->current, &forced);
+	return 0;
+}
+
+static const struct {
+	int (*choose)(struct choice *choice);
+	bool needs_machine;
+} verbs[] = {
+	[QUORUM_SHOW] = { choose_nothing, false },
+	[QUORUM_SET] = { choose_set, false },
+	[QUORUM_REPLACE] = { choose_replace, true },
+	[QUORUM_VACATE] = { choose_replace, true },
+	[QUORUM_STEP_DOWN] = { choose_step_down, true },
+	[QUORUM_RECOVER] = { choose_recover, false },
+};
+
+static void choice_clear(struct choice *choice)
+{
+	quorum_free(choice->next);
+	free(choice->what);
+}
+
+static int refuse_unknown(const char *machine, struct failure *failure)
+{
+	return failure_set(failure, FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+			   "cannot find machine %s: no machine has this name or id",
+			   machine ? machine : "''");
+}
+
+int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
+		 const char *machine, struct failure *failure)
+{
+	_cleanup_(choice_clear) struct choice choice = {
+		.plan = plan,
+		.request = request,
+		.self = quorum_plan_machine(plan, machine),
+		.named = quorum_plan_machine(plan, request->machine),
+		.next = codec_new(&quorum_schema),
+		.failure = failure,
+	};
+
+	if (!choice.named && (request->machine || verbs[request->verb].needs_machine))
+		return refuse_unknown(request->machine, failure);
+	for (char **with = request->with; with && *with; with++)
+		if (!quorum_plan_machine(plan, *with))
+			return refuse_unknown(*with, failure);
+	if (!choice.self || !choice.self->probe)
+		return failure_set(
+			failure, FAILURE_NOT_READY, "run `ployzctl status`",
+			"cannot examine the quorum: the local bus of machine %s does not answer",
+			machine);
+	/* A recovery may be the only way to end a change that cannot continue. */
+	if (plan->running && request->verb != QUORUM_RECOVER)
+		return 0;
+	return verbs[request->verb].choose(&choice);
+}
+
+static bool fits_method(const struct quorum *current, const struct quorum_order *order,
+			const char *machine)
+{
+	const struct quorum *next = order->next;
+	bool has_seat = quorum_seat(current, machine), gets_seat = quorum_seat(next, machine);
+	bool migrates = next->generation > current->generation;
+
+	switch ((enum quorum_method)order->method) {
+	case METHOD_MIGRATION:
+		if (current->n_seats == 1)
+			return migrates && has_seat && (gets_seat || next->n_seats == 1);
+		return migrates && has_seat && gets_seat && next->n_seats == 1;
+	case METHOD_RECOVERY:
+		return migrates && gets_seat && next->n_seats == 1;
+	case METHOD_SEATS:
+	case METHOD_STEP_DOWN:
+		break;
+	}
+	return has_seat && gets_seat && current->n_seats > 1 && next->n_seats > 1 &&
+	       next->generation == current->generation && streq(next->cluster, current->cluster);
+}
+
+int choose_check(const struct quorum *current, const struct quorum_order *order,
+		 const char *machine, struct failure *failure)
+{
+	const struct quorum *next = order->next;
+	bool named = next->cluster;
+
+	if (order->revision != current->revision)
+		return failure_set(failure, FAILURE_STALE, "repeat the command",
+				   "cannot change the quorum: it has changed since the plan");
+	for (size_t i = 0; i < next->n_seats; i++)
+		named &= next->seats[i].id && !next->seats[i].leaving;
+	if (!named || !is_size((int64_t)next->n_seats) || next->revision != current->revision + 2 ||
+	    !streq(order->coordinator, machine) || !fits_method(current, order, machine))
+		return failure_set(
+			failure, FAILURE_INVALID, "send the order that quorum.plan returns",
+			"cannot change the quorum: the order is not valid for machine %s", machine);
+	return 0;
+}

@@ -1,0 +1,262 @@
+/* Load: fills the store of the next generation on this machine with a stream that some machine has
+ * saved, and writes the store's files to the disk. */
+#include "meshd/meshd.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <sodium.h>
+#include <unistd.h>
+
+static const struct codec_field load_request_fields[] = {
+	FIELD(struct load_request, config, CODEC_JSON, .flags = CODEC_REQUIRED),
+	FIELD(struct load_request, saved, CODEC_POINTER, .schema = &saved_stream_schema),
+	FIELD_END,
+};
+const struct codec_schema load_request_schema = SCHEMA(load_request);
+
+struct loading {
+	struct meshd *meshd;
+	struct direct_call *call;
+	const struct load_request *load;
+	const char *stream;
+	struct bus *store;
+	int fd;
+	int64_t size; /* bytes received */
+	struct direct_request *reading;
+	struct bus_request *request;
+	struct snapshot_copy *copy;
+};
+
+/* Only the coordinator may fill a store, and only one that is not in use yet. */
+static bool is_permitted(struct seating *seating, struct direct_call *call)
+{
+	if (streq(direct_call_machine(call), seating->note->coordinator) &&
+	    seating_served(seating) == seating->note->next && seating_server_runs(seating))
+		return true;
+	direct_call_refuse(call, "it does not run a store of the next generation");
+	return false;
+}
+
+static void loading_free(void *userdata)
+{
+	struct loading *loading = userdata;
+
+	direct_cancel(loading->reading);
+	bus_request_cancelp(&loading->request);
+	snapshot_copy_free(loading->copy);
+	bus_free(loading->store);
+	if (loading->fd >= 0)
+		close(loading->fd);
+	free(loading);
+}
+
+static void on_restored(const struct failure *failure, json_t *state, void *userdata)
+{
+	struct loading *loading = userdata;
+	const struct stream_view view = {
+		.stream = (char *)loading->stream,
+		.sequence = json_integer_value(json_object_get(state, "last_seq")),
+		.messages = json_integer_value(json_object_get(state, "messages")),
+	};
+
+	direct_call_end(loading->call, failure, &view);
+}
+
+/* A failure after which the request may be repeated: no restore has begun. */
+static void fail_early(struct loading *loading, const struct failure *failure)
+{
+	struct failure early = *failure;
+
+	early.code = FAILURE_NOT_READY;
+	direct_call_end(loading->call, &early, NULL);
+}
+
+static void on_created(const struct failure *failure, void *userdata)
+{
+	struct loading *loading = userdata;
+
+	loading->request = NULL;
+	if (failure)
+		fail_early(loading, failure);
+	else
+		on_restored(NULL, NULL, loading);
+}
+
+static void create_stream(struct loading *loading)
+{
+	const struct load_request *load = loading->load;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (operations_connect(loading->meshd, USER_ADMIN, &loading->store, &failure) < 0)
+		fail_early(loading, &failure);
+	else if (load->saved)
+		loading->copy =
+			snapshot_restore(loading->store, STORE_DOMAIN, load->config,
+					 load->saved->state, loading->fd, on_restored, loading);
+	else
+		stream_manage(loading->store, STORE_DOMAIN, STREAM_CREATE, loading->stream,
+			      load->config, on_created, loading, &loading->request);
+}
+
+static void read_more(struct loading *loading);
+
+static int write_chunk(struct loading *loading, const char *text)
+{
+	size_t length = strlen(text), size = 0;
+	_cleanup_free_ unsigned char *bytes = xmalloc(length);
+
+	if (sodium_base642bin(bytes, length, text, length, NULL, &size, NULL,
+			      sodium_base64_VARIANT_ORIGINAL) != 0 ||
+	    !size)
+		return -EBADMSG;
+	loading->size += (int64_t)size;
+	return fd_write(loading->fd, bytes, size);
+}
+
+static void on_chunk(const struct failure *failure, void *answer, void *userdata)
+{
+	_cleanup_(saved_chunk_freep) struct saved_chunk *chunk = answer;
+	struct loading *loading = userdata;
+	int r = failure ? 0 : write_chunk(loading, chunk->data);
+
+	loading->reading = NULL;
+	if (failure)
+		fail_early(loading, failure);
+	else if (r < 0)
+		direct_call_refuse(loading->call, "cannot write the snapshot of %s: %s",
+				   loading->stream, strerror(-r));
+	else
+		read_more(loading);
+}
+
+static void read_more(struct loading *loading)
+{
+	struct seating *seating = loading->meshd->seating;
+	const struct saved_stream *saved = loading->load->saved;
+
+	if (saved && loading->size < saved->size)
+		loading->reading = direct_ask(
+			seating->direct, saved->machine, DIRECT_READ,
+			&(struct read_request){ .id = saved->id, .offset = loading->size },
+			PROBE_USEC, on_chunk, loading);
+	else if (is_permitted(seating, loading->call))
+		create_stream(loading);
+}
+
+void load_serve(struct meshd *meshd, struct direct_call *call, const void *request)
+{
+	const struct load_request *load = request;
+	const struct streams_row *row =
+		streams_find(json_string_value(json_object_get(load->config, "name")));
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct loading *loading;
+
+	if (!is_permitted(meshd->seating, call))
+		return;
+	if (!row) {
+		direct_call_refuse(call, "the request names no stream of the store");
+		return;
+	}
+	loading = xmalloc(sizeof(*loading));
+	*loading = (struct loading){
+		.meshd = meshd,
+		.call = call,
+		.load = load,
+		.stream = row->name,
+		.fd = snapshot_file(meshd->config->daemon.state, &failure),
+	};
+	direct_call_own(call, loading_free, loading);
+	if (loading->fd < 0)
+		direct_call_end(call, &failure, NULL);
+	else
+		read_more(loading);
+}
+
+/* --- nats-server does not sync the files of a restored stream, and meshd cannot open them. It
+ * syncs their file system, in a thread because that may take seconds. */
+
+struct flush {
+	int directory; /* -1: all file systems */
+	int result;    /* socket that gets the errno */
+};
+
+static void *flush_thread(void *userdata)
+{
+	_cleanup_free_ struct flush *flush = userdata;
+	int error = 0;
+
+	if (flush->directory < 0) {
+		sync();
+	} else {
+		error = syncfs(flush->directory) < 0 ? errno : 0;
+		close(flush->directory);
+	}
+	send(flush->result, &error, sizeof(error), MSG_NOSIGNAL);
+	close(flush->result);
+	return NULL;
+}
+
+static void end_flush(struct direct_call *call, int error)
+{
+	if (error)
+		direct_call_refuse(call, "cannot write the store to the disk: %s", strerror(error));
+	else
+		direct_call_end(call, NULL, NULL);
+}
+
+static int on_flushed(sd_event_source *source, int fd, _unused_ uint32_t revents, void *userdata)
+{
+	int error = 0;
+
+	if (recv(fd, &error, sizeof(error), 0) != sizeof(error))
+		error = EIO;
+	end_flush(userdata, error);
+	return sd_event_source_set_enabled(source, SD_EVENT_OFF);
+}
+
+static void release_source(void *source)
+{
+	sd_event_source_disable_unref(source);
+}
+
+/* Takes `result` over. 0 or an errno. */
+static int start_flush(const char *directory, int result)
+{
+	struct flush *flush = xmalloc(sizeof(*flush));
+	pthread_t thread;
+	int error;
+
+	flush->directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	flush->result = result;
+	error = pthread_create(&thread, NULL, flush_thread, flush);
+	if (!error)
+		return pthread_detach(thread);
+	if (flush->directory >= 0)
+		close(flush->directory);
+	close(result);
+	free(flush);
+	return error;
+}
+
+void load_serve_flush(struct meshd *meshd, struct direct_call *call, _unused_ const void *request)
+{
+	sd_event_source *source = NULL;
+	int pair[2], error;
+
+	if (!is_permitted(meshd->seating, call))
+		return;
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) {
+		end_flush(call, errno);
+		return;
+	}
+	error = start_flush(meshd->config->store_data, pair[1]);
+	if (!error)
+		error = -sd_event_add_io(meshd->loop, &source, pair[0], EPOLLIN, on_flushed, call);
+	if (error > 0) {
+		close(pair[0]);
+		end_flush(call, error);
+		return;
+	}
+	sd_event_source_set_io_fd_own(source, true);
+	direct_call_own(call, release_source, source);
+}

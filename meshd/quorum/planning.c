@@ -1,0 +1,195 @@
+/* Planning: meshd.quorum.plan asks every machine and the store, and choose.c decides.
+ * meshd.quorum.progress asks the coordinator of a change. */
+#include "meshd/meshd.h"
+
+struct planning {
+	LIST_ENTRY(planning) entry;
+	struct meshd *meshd;
+	struct bus_call *call; /* NULL: a join has requested the plan, and it is executed */
+	char *operator_;       /* who has invited that machine */
+	struct batch *batch;
+};
+
+static struct planning *planning_new(struct meshd *meshd, struct bus_call *call, loop_fn done)
+{
+	struct planning *planning = xcalloc(1, sizeof(*planning));
+
+	planning->meshd = meshd;
+	planning->call = call;
+	planning->batch = batch_new(meshd, done, planning);
+	LIST_INSERT_HEAD(&meshd->seating->plannings, planning, entry);
+	return planning;
+}
+
+static void planning_free(struct planning *planning)
+{
+	LIST_REMOVE(planning, entry);
+	batch_free(planning->batch);
+	free(planning->operator_);
+	free(planning);
+}
+
+static void planning_end(struct planning *planning, const struct failure *failure,
+			 const void *answer)
+{
+	if (planning->call && failure)
+		bus_call_fail(planning->call, failure);
+	else if (planning->call)
+		bus_call_ok(planning->call, answer);
+	else if (failure)
+		log_notice("%s; run `ployzctl quorum set 3` later", failure->message);
+	planning_free(planning);
+}
+
+void planning_free_all(struct seating *seating)
+{
+	while (!LIST_EMPTY(&seating->plannings))
+		planning_free(LIST_FIRST(&seating->plannings));
+}
+
+/* --- the answers as a plan */
+
+static void add_machine(struct quorum_plan *plan, const struct planning *planning,
+			const char *machine, const char *name)
+{
+	const struct meshd *meshd = planning->meshd;
+	const struct member *member =
+		meshd->mesh ? map_get(&meshd->mesh->members, machine) : meshd->member;
+	const struct contact *contact =
+		meshd->mesh ? map_get(&meshd->mesh->contacts, machine) : NULL;
+	const struct store_probe *probe = batch_answer(planning->batch, machine, DIRECT_PROBE);
+	const struct quorum_sync *sync = batch_answer(planning->batch, machine, DIRECT_SYNC);
+
+	*array_add(plan->machines, plan->n_machines) = (struct probed_machine){
+		.machine = xstrdup(machine),
+		.name = xstrdup(member ? member_name(member)
+				: name ? name
+				       : machine),
+		.zone = member ? xstrdup(member->zone) : NULL,
+		.life_cycle = member ? member->life_cycle : MACHINE_JOINING,
+		.rtt_usec = contact ? (int64_t)contact->reach.rtt_usec : 0,
+		.probe = probe ? codec_copy(&store_probe_schema, probe) : NULL,
+	};
+	if (!sync || !sync->change || plan->running || !quorum_seat(plan->current, machine))
+		return;
+	plan->running = codec_new(&change_ref_schema);
+	plan->running->coordinator = xstrdup(machine);
+	plan->running->id = xstrdup(sync->change);
+}
+
+static int by_name(const void *a, const void *b)
+{
+	return strverscmp(((const struct probed_machine *)a)->name,
+			  ((const struct probed_machine *)b)->name);
+}
+
+static struct quorum_plan *observed(const struct planning *planning)
+{
+	const struct meshd *meshd = planning->meshd;
+	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
+	struct quorum_plan *plan = codec_new(&quorum_plan_schema);
+
+	plan->current = note_share(meshd->seating->note->current, NULL);
+	add_machine(plan, planning, meshd->machine, meshd->name);
+	for (size_t i = 0; peers && i < peers->n_peers; i++)
+		add_machine(plan, planning, peers->peers[i].machine, peers->peers[i].name);
+	qsort(plan->machines, plan->n_machines, sizeof(*plan->machines), by_name);
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (!failure_is_set(&planning->batch->items[i]->failure))
+			replicas_stream(streams_rows[i].name, planning->batch->items[i]->json,
+					plan->current, array_add(plan->streams, plan->n_streams));
+	return plan;
+}
+
+/* Adds what choose.c leaves out: random ids, and how the seats are reached. */
+static void complete(struct quorum_order *order, const struct meshd *meshd)
+{
+	const struct mesh *mesh = meshd->mesh;
+	struct quorum *next = order->next;
+
+	order->id = id_new();
+	next->store = xstrdup(meshd->marker->store);
+	if (!next->cluster)
+		next->cluster = id_new();
+	for (size_t i = 0; i < next->n_seats; i++) {
+		struct seat *seat = &next->seats[i];
+		const struct mesh_peer *peer =
+			mesh ? mesh_peers_find(mesh->peers, seat->machine) : NULL;
+
+		if (!seat->id)
+			seat->id = id_new();
+		if (!mesh || (!peer && !streq(seat->machine, meshd->machine)))
+			continue;
+		free(seat->public_key);
+		seat->public_key = xstrdup(peer ? peer->public_key : mesh->public_key);
+		strv_free(seat->endpoints);
+		seat->endpoints = strv_copy(peer ? peer->endpoints : mesh->endpoints);
+	}
+}
+
+static void on_observed(void *userdata)
+{
+	static const struct quorum_request three = { .verb = QUORUM_SET, .count = 3 };
+	struct planning *planning = userdata;
+	struct meshd *meshd = planning->meshd;
+	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = observed(planning);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r = choose_order(plan, planning->call ? bus_call_request(planning->call) : &three,
+			     meshd->machine, &failure);
+
+	if (r >= 0 && plan->order)
+		complete(plan->order, meshd);
+	if (r >= 0 && plan->order && !planning->call) {
+		plan->order->operator_ = xstrdup(planning->operator_);
+		r = change_begin(meshd, plan->order, &failure);
+	}
+	planning_end(planning, r < 0 ? &failure : NULL, plan);
+}
+
+static void ask_machine(struct batch *batch, const char *machine)
+{
+	batch_sync(batch, machine);
+	batch_ask(batch, machine, DIRECT_PROBE, NULL, PROBE_USEC);
+}
+
+static struct planning *observe(struct meshd *meshd, struct bus_call *call)
+{
+	struct planning *planning = planning_new(meshd, call, on_observed);
+
+	batch_streams(planning->batch, meshd->bus);
+	ask_machine(planning->batch, meshd->machine);
+	batch_others(planning->batch, ask_machine);
+	batch_run(planning->batch);
+	return planning;
+}
+
+void planning_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	observe(userdata, call);
+}
+
+void planning_grow(struct meshd *meshd, const char *operator_)
+{
+	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
+
+	if (peers && peers->n_peers >= 2 && meshd->seating->note->current->n_seats == 1)
+		observe(meshd, NULL)->operator_ = xstrdup(operator_);
+}
+
+/* --- progress */
+
+static void on_progress(void *userdata)
+{
+	struct planning *planning = userdata;
+
+	planning_end(planning, batch_failure(planning->batch), planning->batch->items[0]->answer);
+}
+
+void planning_serve_progress(struct bus_call *call, void *request, void *userdata)
+{
+	const struct change_ref *ref = request;
+	struct planning *planning = planning_new(userdata, call, on_progress);
+
+	batch_ask(planning->batch, ref->coordinator, DIRECT_PROGRESS, ref, DIRECT_USEC);
+	batch_run(planning->batch);
+}

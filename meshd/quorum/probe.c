@@ -1,0 +1,141 @@
+/* Probe: what this machine reports about itself before the quorum changes. */
+#include "meshd/meshd.h"
+
+#include <sys/statvfs.h>
+
+#define RECENT_MAX 32 /* entries that are named */
+
+struct probing {
+	struct meshd *meshd;
+	struct direct_call *call;
+	struct store_probe *probe;
+	struct polling *polling;
+	struct stream_follow *follow;
+};
+
+static void probing_free(void *userdata)
+{
+	struct probing *probing = userdata;
+
+	poll_cancel(probing->polling);
+	stream_follow_free(probing->follow);
+	store_probe_free(probing->probe);
+	free(probing);
+}
+
+static void on_entry(const struct stream_entry *entry, void *userdata)
+{
+	struct store_probe *probe = ((struct probing *)userdata)->probe;
+
+	*array_add(probe->recent, probe->n_recent) = (struct entry_name){
+		.sequence = (int64_t)entry->sequence,
+		.subject = xstrdup(entry->subject),
+	};
+}
+
+static void on_live(_unused_ uint64_t sequence, void *userdata)
+{
+	struct probing *probing = userdata;
+
+	direct_call_end(probing->call, NULL, probing->probe);
+}
+
+/* The sequences suffice for a recovery; the names only explain them. */
+static void on_lost(_unused_ const struct failure *why, void *userdata)
+{
+	on_live(0, userdata);
+}
+
+static void read_recent(struct probing *probing, int64_t last)
+{
+	static const struct stream_follow_ops ops = { .entry = on_entry,
+						      .live = on_live,
+						      .lost = on_lost };
+	const struct stream_follow_options options = {
+		.domain = probing->meshd->machine,
+		.stream = STREAM_INTENT,
+		.from = STREAM_FROM_SEQUENCE,
+		.sequence = (uint64_t)MAX2(last - RECENT_MAX + 1, 1),
+		.once = true,
+		.headers_only = true,
+	};
+
+	probing->follow = stream_follow_new(probing->meshd->bus, &options, &ops, probing);
+}
+
+static void add_mirrors(struct store_probe *probe, const struct poll *poll, const char *store)
+{
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		const struct polled_stream *mirror = &poll->mirrors[i];
+
+		if (mirror->result == POLL_PRESENT && streq(mirror->store, store))
+			*array_add(probe->mirrors, probe->n_mirrors) = (struct mirror_view){
+				.stream = xstrdup(streams_rows[i].name),
+				.generation = mirror->generation,
+				.sequence = mirror->last_sequence,
+				.time_usec = mirror->last_time_usec,
+			};
+	}
+}
+
+static void on_polled(struct poll *poll, void *userdata)
+{
+	struct probing *probing = userdata;
+	struct meshd *meshd = probing->meshd;
+	const struct quorum_note *note = meshd->seating->note;
+	struct store_probe *probe = probing->probe;
+	_cleanup_(marker_freep) struct marker *known = store_known(meshd->marker, poll);
+	enum store_state state = store_judge(meshd->marker, known, NULL, poll).state;
+	int64_t last = poll->mirrors[STREAMS_INTENT].last_sequence;
+	bool paused = poll_is_paused(poll);
+
+	probing->polling = NULL;
+	if (state != meshd->verdict.state || paused != poll_is_paused(meshd->poll))
+		bootstrap_poll_within(meshd, 0);
+	probe->generation = MAX2(store_accept_generation(known, poll) - 1, note->announced);
+	probe->usable =
+		state == STORE_GOOD && !paused && known->generation >= note->current->generation;
+	probe->damaged =
+		(store_is_error(state) && failure_is_set(&meshd->error)) || (paused && !note->next);
+	if (meshd->unreachable.since)
+		probe->silent_usec = (int64_t)(boot_now_usec() - meshd->unreachable.since);
+	add_mirrors(probe, poll, known->store);
+	poll_free(poll);
+	if (!probe->usable && last)
+		read_recent(probing, last);
+	else
+		on_live(0, probing);
+}
+
+/* A machine that has never had a store lacks its directory. */
+static uint64_t free_bytes(const struct meshd_config *config)
+{
+	struct statvfs disk;
+
+	if (statvfs(config->store_data, &disk) < 0 && statvfs(config->daemon.state, &disk) < 0)
+		return 0;
+	return (uint64_t)disk.f_bavail * disk.f_frsize;
+}
+
+void probe_serve(struct meshd *meshd, struct direct_call *call, _unused_ const void *request)
+{
+	struct probing *probing;
+	char *version = NULL;
+
+	if (!meshd->marker ||
+	    bus_server_version(meshd->config->daemon.bus, ADMIN_CONNECT_USEC, &version, NULL) < 0) {
+		direct_call_refuse(call, "%s",
+				   meshd->marker ? "the local bus does not answer"
+						 : "it belongs to no cluster yet");
+		return;
+	}
+	probing = xcalloc(1, sizeof(*probing));
+	probing->meshd = meshd;
+	probing->call = call;
+	probing->probe = codec_new(&store_probe_schema);
+	probing->probe->version = xstrdup(PLOYZ_VERSION);
+	probing->probe->nats_version = version;
+	probing->probe->room = free_bytes(meshd->config);
+	probing->polling = poll_start(meshd, on_polled, probing);
+	direct_call_own(call, probing_free, probing);
+}

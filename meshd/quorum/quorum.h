@@ -1,0 +1,308 @@
+/* Quorum: which machines run the store, and how that changes.
+ *
+ * A change between three and five stores, or of one of their machines, adds servers to the running
+ * ones and removes others. Every other change is a migration to the next generation. One side of a
+ * migration is always a single store, and its machine is the coordinator: it alone decides, by one
+ * write of its note. That costs no availability, because the cluster depends on this machine just
+ * before or just after the migration anyway. */
+#ifndef PLOYZ_MESHD_QUORUM_H
+#define PLOYZ_MESHD_QUORUM_H
+
+#include <sys/queue.h>
+
+#include "lib/ployz.h"
+#include "lib/streams.h"
+
+struct meshd;
+struct meshd_config;
+struct mesh_peers;
+
+/* TCP ports on a machine's address in the mesh. */
+#define ROUTE_PORT 6222	 /* of a store, for the other stores */
+#define DIRECT_PORT 7421 /* of meshd, for other meshds */
+
+#define DIRECT_USEC 2000000ull	   /* an answer that needs no server */
+#define PROBE_USEC 8000000ull	   /* an answer that needs a poll of mirrors and store */
+#define TRANSFER_USEC 120000000ull /* a whole stream */
+
+/* --- note.c: pure. What a machine knows of the quorum, and what it accepts from others. */
+
+/* <state>/quorum.json. */
+struct quorum_note {
+	struct quorum *current;
+	struct quorum *next;	    /* of a migration that is not decided; NULL: none */
+	char *coordinator;	    /* of that migration */
+	int64_t announced;	    /* the highest generation that `next` has had */
+	struct quorum_order *order; /* that this machine executes; NULL: none */
+	bool bus_outdated;	    /* the running local bus may not know the current stores */
+};
+DEFINE_MODEL(quorum_note);
+/* What two machines exchange of their notes. */
+struct quorum_sync {
+	struct quorum *current;
+	struct quorum *next; /* only from its coordinator */
+	char *change;	     /* id of the change that the sender executes, or NULL */
+	char *server;	     /* name of the store's server that runs on the sender, or NULL */
+};
+DEFINE_MODEL(quorum_sync);
+
+/* Revision 0: the seats that `peers` (may be NULL) marks. Owned by the caller. */
+struct quorum *note_first(const struct mesh_peers *peers, const char *machine,
+			  const char *public_key);
+/* Marks the seats among the peers, and adds those that are missing. */
+void note_mark_peers(const struct quorum *quorum, const char *machine, struct mesh_peers *peers);
+/* A copy for the machine `to` (NULL: an operator), with the password only if it has a seat. Owned
+ * by the caller; NULL for NULL. */
+struct quorum *note_share(const struct quorum *quorum, const char *to);
+/* Takes what the machine `from` has sent. A newer quorum counts if it comes from a seat, or if an
+ * operator with the scope for the cluster has signed it (`operators`: name → struct
+ * operator_record). `store` is the id of this machine's store. Whether the note has changed. */
+bool note_merge(struct quorum_note *note, const char *store, const struct map *operators,
+		const char *from, const struct quorum_sync *sync);
+void note_announce(struct quorum_note *note, const struct quorum *next, const char *coordinator);
+void note_withdraw(struct quorum_note *note);
+/* Makes a copy of `quorum` the current one. */
+void note_adopt(struct quorum_note *note, const struct quorum *quorum);
+/* Whether the machine has a seat, and all that it needs to run its server. */
+bool note_serves(const struct quorum *quorum, const char *machine);
+/* Whether a local bus that lists the stores of `old` must be restarted for `quorum`: it would find
+ * no store, or could find one of an earlier generation. */
+bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
+/* The quorum while `current` becomes `next` by METHOD_SEATS; owned by the caller. */
+struct quorum *note_transition(const struct quorum *current, const struct quorum *next);
+/* The packet filter's table, as text for libnftables: only seats reach ROUTE_PORT on `overlay`.
+ * `quorum` NULL: the table is removed. Owned by the caller. */
+char *note_rules(const char *device, const char *overlay, const struct quorum *quorum);
+
+/* --- replicas.c: pure. nats-server's ClusterInfo (2.10) in terms of seats. */
+
+/* The name of a seat's server; owned by the caller. */
+char *replicas_server(const struct seat *seat);
+/* Fills leader and replicas of `view`. `cluster` NULL: a single store. */
+void replicas_read(const json_t *cluster, const struct quorum *quorum, struct stream_view *view);
+/* The whole view from an answer to STREAM.INFO. */
+void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
+		     struct stream_view *ret);
+/* The last sequence of a stream in one server's answer to JSZ; -1: it lacks the stream. */
+int64_t replicas_sequence(const json_t *jsz, const char *stream);
+/* The Raft peer id of a follower that has no seat in `quorum`, borrowed, or NULL. */
+const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
+
+/* --- choose.c: pure. The change that fulfils a request. */
+
+/* A machine that is farther away slows every write. */
+#define SEAT_RTT_MAX_USEC 250000
+/* Entries by which a candidate's mirror may be behind. */
+#define SEAT_LAG_MAX 1000
+/* While a majority of the stores runs, the store counts as lost only after this time: an election
+ * takes up to 8 s, a restart of all stores 12 s. */
+#define STORE_LOST_USEC 30000000
+
+/* Sets `unfit` of the machines and `order`, without its ids and keys. `machine` is the one that
+ * plans. 0, or a negative errno with `failure`. */
+int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
+		 const char *machine, struct failure *failure);
+/* Whether `machine` may execute an order on this quorum. 0, or a negative errno with `failure`. */
+int choose_check(const struct quorum *current, const struct quorum_order *order,
+		 const char *machine, struct failure *failure);
+
+/* --- direct.c: requests to the meshd of another machine over the mesh. The bus cannot carry them:
+ * it connects machines through the store. */
+
+enum direct_verb {
+	DIRECT_SYNC,
+	DIRECT_PROBE,
+	DIRECT_PROGRESS,
+	DIRECT_SAVE,
+	DIRECT_READ,
+	DIRECT_LOAD,
+	DIRECT_FLUSH,
+	DIRECT_VERBS
+};
+struct direct;
+struct direct_call;
+struct direct_request;
+struct direct_endpoint {
+	const char *name;
+	const struct codec_schema *request, *answer;
+	/* `request` is valid until the call ends. */
+	void (*handler)(struct meshd *meshd, struct direct_call *call, const void *request);
+};
+/* `endpoints` has DIRECT_VERBS rows. Without a mesh, only this machine can be asked. */
+struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *endpoints);
+/* Listens, unless it does already. 0 or a negative errno. */
+int direct_listen(struct direct *direct);
+void direct_free(struct direct *direct);
+/* `fn` is called once, after this has returned, unless the request is cancelled. It owns the
+ * answer. `machine` may be this one. */
+struct direct_request *direct_ask(struct direct *direct, const char *machine, enum direct_verb verb,
+				  const void *body, uint64_t timeout_usec, bus_answer_fn fn,
+				  void *userdata);
+/* Takes NULL. */
+void direct_cancel(struct direct_request *request);
+/* The machine that has sent the call; borrowed. */
+const char *direct_call_machine(const struct direct_call *call);
+/* For a handler that answers later: `release` is called when the call ends, answered or not. */
+void direct_call_own(struct direct_call *call, loop_fn release, void *userdata);
+/* Ends the call with `failure` or, if that is NULL, with `answer`. */
+void direct_call_end(struct direct_call *call, const struct failure *failure, const void *answer);
+void direct_call_refuse(struct direct_call *call, const char *format, ...) _printf_(2, 3);
+
+/* --- batch.c: requests that are sent at once and awaited together. */
+
+struct batch_item {
+	struct batch *batch;
+	char *key;		/* the machine or the subject that was asked */
+	struct failure failure; /* empty: it has answered */
+	void *answer;		/* of a machine */
+	json_t *json;		/* of a server, also with a refusal */
+	enum direct_verb verb;
+	struct direct_request *direct;
+	struct bus_request *request;
+};
+struct batch {
+	struct meshd *meshd;
+	struct batch_item **items; /* in the order of the requests */
+	size_t count, left;
+	struct deferred *done;
+};
+struct batch *batch_new(struct meshd *meshd, loop_fn done, void *userdata);
+void batch_free(struct batch *batch);
+void batch_ask(struct batch *batch, const char *machine, enum direct_verb verb, const void *body,
+	       uint64_t timeout_usec);
+/* Exchanges notes with a machine. */
+void batch_sync(struct batch *batch, const char *machine);
+/* Sends a request to a nats-server. `body` (may be NULL) is taken over. `bus` NULL: the request
+ * fails. */
+void batch_request(struct batch *batch, struct bus *bus, const char *subject,
+		   const struct bus_headers *headers, json_t *body);
+/* The same with `STREAM.<verb>` for a stream of the store, and with STREAM.INFO for each. */
+void batch_stream(struct batch *batch, struct bus *bus, const char *verb, enum streams_id id,
+		  json_t *body);
+void batch_streams(struct batch *batch, struct bus *bus);
+/* Calls `ask` for every other machine that is reachable. */
+void batch_others(struct batch *batch, void (*ask)(struct batch *batch, const char *machine));
+/* After the last request: `done` is called from the loop when all have ended. */
+void batch_run(struct batch *batch);
+/* The first failure, borrowed, or NULL. */
+const struct failure *batch_failure(const struct batch *batch);
+/* The first answer of this machine to this verb, borrowed, or NULL. */
+void *batch_answer(const struct batch *batch, const char *machine, enum direct_verb verb);
+
+/* --- seating.c: keeps this machine's note current, and its servers as the note describes them. */
+
+struct seating {
+	struct meshd *meshd;
+	struct quorum_note *note;
+	struct direct *direct;
+	bool switched;	    /* the coordinator runs the server of `next` */
+	char *server;	    /* name of the store's server as last configured; NULL: none */
+	bool server_runs;   /* that server was seen running */
+	uint64_t restarted; /* boot time of the last request to restart it */
+	char *rules;	    /* in the packet filter; NULL: none */
+	uint64_t adopted;   /* boot time when the current quorum arrived */
+	bool reattached;    /* a poll has found its store since */
+	uint64_t announced; /* boot time when the coordinator last confirmed `next` */
+	uint64_t synced;    /* boot time of the last round of requests */
+	size_t turn;	    /* of the machines that are asked one after the other */
+	size_t reachable;   /* machines, at the last tick */
+	struct batch *syncing;
+	struct timer *tick;
+	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
+	bool behind_confirmed;
+	struct failure error; /* of applying the note; empty: none */
+
+	struct map saved;		 /* saved.c: `MACHINE STREAM` → struct saved */
+	LIST_HEAD(, planning) plannings; /* planning.c */
+	struct change *change;		 /* change.c: the last one; NULL: none */
+	struct lease_watch *leases;	 /* from the first change on */
+	char *incarnation;
+};
+/* Reads the note. 0, or a negative errno after logging why. */
+int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
+void seating_free(struct meshd *meshd);
+/* Writes a changed copy of the note, which it takes over, and applies it. 0, or a negative errno
+ * with `failure`: the note is unchanged then. */
+int seating_update(struct seating *seating, struct quorum_note *note, struct failure *failure);
+void seating_apply(struct seating *seating);
+/* The quorum whose server runs on this machine, borrowed, or NULL. */
+const struct quorum *seating_served(const struct seating *seating);
+/* Whether that server answers; blocks for at most 0.5 s. */
+bool seating_server_runs(struct seating *seating);
+/* What is sent to another machine; owned by the caller. */
+struct quorum_sync *seating_offer(struct seating *seating, const char *to);
+void seating_take(struct seating *seating, const char *from, const struct quorum_sync *sync);
+void seating_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+/* Whether the machine is this one or answers its echoes. */
+bool seating_reaches(const struct seating *seating, const char *machine);
+/* Refuses writers during a migration. 0, or a negative errno with `failure`. */
+int seating_require_writable(const struct meshd *meshd, struct failure *failure);
+/* After each poll of the store. */
+void seating_polled(struct seating *seating);
+json_t *seating_status(const struct seating *seating);
+
+/* --- probe.c */
+
+void probe_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+
+/* --- saved.c: snapshots of streams, kept until another machine has loaded them. */
+
+struct save_request {
+	char *stream;
+	bool mirror; /* of this machine; otherwise the store's stream */
+};
+struct saved_stream {
+	char *machine; /* that keeps it */
+	char *id;
+	int64_t size;  /* bytes */
+	json_t *state; /* StreamState */
+};
+struct read_request {
+	char *id;
+	int64_t offset;
+};
+struct saved_chunk {
+	char *data; /* base64 */
+};
+struct load_request {
+	json_t *config;		    /* StreamConfig */
+	struct saved_stream *saved; /* NULL: the stream is created empty */
+};
+DEFINE_MODEL(save_request);
+DEFINE_MODEL(saved_stream);
+DEFINE_MODEL(read_request);
+DEFINE_MODEL(saved_chunk);
+DEFINE_MODEL(load_request);
+void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void *request);
+void saved_serve_read(struct meshd *meshd, struct direct_call *call, const void *request);
+void saved_free_all(struct seating *seating);
+
+/* --- load.c: fills the store of the next generation on this machine. */
+
+void load_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+/* Answers when the store's files are on the disk. */
+void load_serve_flush(struct meshd *meshd, struct direct_call *call, const void *request);
+
+/* --- planning.c: meshd.quorum.plan and meshd.quorum.progress. */
+
+void planning_serve(struct bus_call *call, void *request, void *userdata);
+void planning_serve_progress(struct bus_call *call, void *request, void *userdata);
+/* The last step of a join: the cluster's first store becomes three, if there are three machines. */
+void planning_grow(struct meshd *meshd, const char *operator_);
+void planning_free_all(struct seating *seating);
+
+/* --- change.c: meshd.quorum.change; change.h has its steps. */
+
+void change_serve(struct bus_call *call, void *request, void *userdata);
+void change_serve_progress(struct meshd *meshd, struct direct_call *call, const void *request);
+/* 0, or a negative errno with `failure`. */
+int change_begin(struct meshd *meshd, const struct quorum_order *order, struct failure *failure);
+/* Ends the change that the note names, which a restart has interrupted. */
+void change_resume(struct meshd *meshd);
+void change_free_all(struct seating *seating);
+
+/* --- ../bus.c */
+
+extern const struct direct_endpoint direct_endpoints[DIRECT_VERBS];
+
+#endif

@@ -1,0 +1,123 @@
+/* Replicas (pure): nats-server's ClusterInfo (2.10, STREAM.INFO and JSZ) in terms of seats. */
+#include "meshd/meshd.h"
+
+#include <sodium.h>
+
+#define PEER_ID_LENGTH 8
+
+char *replicas_server(const struct seat *seat)
+{
+	return xasprintf("store-%s%s%s", seat->machine, seat->id ? "_" : "",
+			 seat->id ? seat->id : "");
+}
+
+/* A leader does not know the name of a server that has been down since the leader started. The peer
+ * id follows from the name: the first bytes of its SHA-256, each as one digit of base 62. */
+static bool has_peer_id(const char *server, const char *peer)
+{
+	static const char digits[] =
+		"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+	unsigned char hash[crypto_hash_sha256_BYTES];
+	char id[PEER_ID_LENGTH + 1] = "";
+
+	crypto_hash_sha256(hash, (const unsigned char *)server, strlen(server));
+	for (size_t i = 0; i < PEER_ID_LENGTH; i++)
+		id[i] = digits[hash[i] % (sizeof(digits) - 1)];
+	return streq(id, peer);
+}
+
+static const struct seat *seat_of(const struct quorum *quorum, const char *name, const char *peer)
+{
+	for (size_t i = 0; i < quorum->n_seats; i++) {
+		_cleanup_free_ char *server = replicas_server(&quorum->seats[i]);
+
+		if (streq(server, name) || has_peer_id(server, peer))
+			return &quorum->seats[i];
+	}
+	return NULL;
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text && *text ? text : NULL;
+}
+
+static char *machine_of(const struct quorum *quorum, const char *name, const char *peer)
+{
+	const struct seat *seat = seat_of(quorum, name, peer);
+
+	return xstrdup(seat ? seat->machine : name ? name : "unknown");
+}
+
+void replicas_read(const json_t *cluster, const struct quorum *quorum, struct stream_view *view)
+{
+	const char *leader = text_of(cluster, "leader");
+	const json_t *followers = json_object_get(cluster, "replicas");
+
+	if (leader)
+		view->leader = machine_of(quorum, leader, NULL);
+	else if (quorum->n_seats == 1 && !followers)
+		view->leader = xstrdup(quorum->seats[0].machine);
+	if (view->leader)
+		*array_add(view->replicas, view->n_replicas) =
+			(struct replica_view){ .machine = xstrdup(view->leader), .current = true };
+	for (size_t i = 0; i < json_array_size(followers); i++) {
+		const json_t *follower = json_array_get(followers, i);
+		json_int_t lag = json_integer_value(json_object_get(follower, "lag"));
+
+		*array_add(view->replicas, view->n_replicas) = (struct replica_view){
+			.machine = machine_of(quorum, text_of(follower, "name"),
+					      text_of(follower, "peer")),
+			.current = json_is_true(json_object_get(follower, "current")) &&
+				   !json_is_true(json_object_get(follower, "offline")),
+			.lag = MAX2(lag, 0),
+		};
+	}
+}
+
+const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum)
+{
+	const json_t *followers = json_object_get(cluster, "replicas");
+
+	for (size_t i = 0; i < json_array_size(followers); i++) {
+		const json_t *follower = json_array_get(followers, i);
+
+		if (!seat_of(quorum, text_of(follower, "name"), text_of(follower, "peer")))
+			return text_of(follower, "peer");
+	}
+	return NULL;
+}
+
+void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
+		     struct stream_view *ret)
+{
+	const json_t *state = json_object_get(info, "state");
+
+	*ret = (struct stream_view){
+		.stream = xstrdup(stream),
+		.sequence = json_integer_value(json_object_get(state, "last_seq")),
+		.messages = json_integer_value(json_object_get(state, "messages")),
+	};
+	replicas_read(json_object_get(info, "cluster"), quorum, ret);
+}
+
+int64_t replicas_sequence(const json_t *jsz, const char *stream)
+{
+	const json_t *accounts = json_object_get(json_object_get(jsz, "data"), "account_details");
+
+	for (size_t i = 0; i < json_array_size(accounts); i++) {
+		const json_t *streams =
+			json_object_get(json_array_get(accounts, i), "stream_detail");
+
+		for (size_t k = 0; k < json_array_size(streams); k++) {
+			const json_t *detail = json_array_get(streams, k);
+
+			if (streq(text_of(detail, "name"), stream))
+				return (int64_t)json_number_value(json_object_get(
+					json_object_get(detail, "state"), "last_seq"));
+		}
+	}
+	return -1;
+}

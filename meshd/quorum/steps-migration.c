@@ -1,0 +1,305 @@
+/* Steps of a migration and of a recovery: the streams are copied to the servers of the next
+ * generation, which admit no machine before the decision. */
+#include "meshd/quorum/change.h"
+
+#define IDLE_USEC 5000000ull /* for deploys that are about to end */
+
+static bool recovers(const struct change *change)
+{
+	return change->order->method == METHOD_RECOVERY;
+}
+
+static enum step_result announce(struct change *change)
+{
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+
+	change->seating->switched = false;
+	note_announce(note, change->order->next, change->meshd->machine);
+	return step_update(change, note);
+}
+
+/* A deploy cannot continue in another generation. The announcement refuses new ones. */
+static enum step_result judge_idle(struct change *change)
+{
+	_cleanup_free_ char *hint = NULL;
+	struct seating *seating = change->seating;
+	const struct map *leases = lease_watch_all(seating->leases);
+	const struct lease_seen *own = map_get(leases, LEASE_CLUSTER);
+
+	if (!own || !streq(own->lease->deploy, change->order->id))
+		return step_wait(change, "the leases cannot be read");
+	for (struct map_item *i = NULL; (i = map_next(leases, i));) {
+		const struct lease_seen *seen = i->value;
+
+		if (seen == own || seen->lease->state != LEASE_HELD)
+			continue;
+		hint = xasprintf(
+			"repeat the command when it has ended, or run `ployzctl lease break %s`",
+			i->key);
+		failure_set(&change->why, FAILURE_LEASE_HELD, hint,
+			    "a deploy holds the lease of namespace %s", i->key);
+		return STEP_REPEAT;
+	}
+	return STEP_DONE;
+}
+
+const struct step step_announce = { "announce", "announce the next generation",
+				    NULL,	announce,
+				    IDLE_USEC,	false };
+const struct step step_start = { "start",	"start the new stores",
+				 step_sync_all, step_servers_run,
+				 STEP_USEC,	false };
+const struct step step_idle = { "idle", "wait for running deploys", NULL, judge_idle, IDLE_USEC,
+				false };
+
+/* --- The pause is part of the streams' configuration. So it is replicated and durable: the old
+ * generation takes no entry even on stores that never learn of the decision. */
+
+static void set_paused(struct change *change, enum streams_id id, bool paused)
+{
+	json_t *config = json_deep_copy(json_object_get(change->streams[id].info, "config"));
+
+	streams_pause(config, id, paused);
+	batch_stream(change->batch, step_admin(change), "UPDATE", id, config);
+}
+
+static void ask_pause(struct change *change)
+{
+	/* From here on, no other machine can take the lease either. */
+	change->needs_lease = false;
+	if (!change->paused)
+		change->paused = boot_now_usec();
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		set_paused(change, (enum streams_id)i, true);
+}
+
+/* Appends that a stream took just before the pause may still be acknowledged. An append that must
+ * fail queues behind them, and its refusal names the final sequence. */
+static void ask_settle(struct change *change)
+{
+	static const struct bus_headers impossible = {
+		.keys = { "Nats-Expected-Last-Sequence" },
+		.values = { "999999999999999999" },
+		.count = 1,
+	};
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		_cleanup_free_ char *subject = streams_paused_subject((enum streams_id)i);
+
+		batch_request(change->batch, step_admin(change), subject, &impossible, NULL);
+	}
+}
+
+static enum step_result judge_settled(struct change *change)
+{
+	static const char refusal[] = "wrong last sequence: ";
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		const char *message = change->batch->items[i]->failure.message;
+		const char *at = message ? strstr(message, refusal) : NULL;
+
+		if (!at ||
+		    int_parse(at + strlen(refusal), 0, INT64_MAX, &change->streams[i].last) < 0)
+			return step_wait(change, "%s: %s", streams_rows[i].name,
+					 message ? message : "it is not paused");
+	}
+	return STEP_DONE;
+}
+
+const struct step step_pause = { "pause", "pause the writers", ask_pause, NULL, STEP_USEC, false };
+const struct step step_settle = { "settle",   "complete the last writes",
+				  ask_settle, judge_settled,
+				  STEP_USEC,  false };
+
+/* --- the copy */
+
+/* The machine that saves a stream; NULL: the stream starts empty. */
+static const char *source_of(const struct change *change, size_t id)
+{
+	if (recovers(change))
+		return pairs_get(&change->order->sources, streams_rows[id].name);
+	return change->streams[id].last ? change->meshd->machine : NULL;
+}
+
+static int64_t saved_number(const struct saved_stream *saved, const char *key)
+{
+	return saved ? json_integer_value(json_object_get(saved->state, key)) : 0;
+}
+
+static void ask_save(struct change *change)
+{
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		const struct save_request request = { .stream = (char *)streams_rows[i].name,
+						      .mirror = recovers(change) };
+
+		if (source_of(change, i))
+			batch_ask(change->batch, source_of(change, i), DIRECT_SAVE, &request,
+				  TRANSFER_USEC);
+	}
+}
+
+static enum step_result judge_saved(struct change *change)
+{
+	struct batch_item **item = change->batch->items;
+
+	if (step_answered(change) != STEP_DONE)
+		return STEP_REPEAT;
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		struct change_stream *stream = &change->streams[i];
+
+		saved_stream_free(steal(stream->saved));
+		if (!source_of(change, i))
+			continue;
+		stream->saved = steal((*item)->answer);
+		item++;
+		if (saved_number(stream->saved, "last_seq") < stream->last)
+			return step_wait(change, "the snapshot of %s lacks entry %lld",
+					 streams_rows[i].name, (long long)stream->last);
+	}
+	return STEP_DONE;
+}
+
+static enum step_result switch_server(struct change *change)
+{
+	if (!change->seating->switched) {
+		change->seating->switched = true;
+		seating_apply(change->seating);
+	}
+	if (seating_server_runs(change->seating))
+		return STEP_DONE;
+	return step_wait(change, "the store on machine %s does not start", change->meshd->machine);
+}
+
+/* One replica at first: nats-server 2.10 reports a stream as unhealthy for good after restoring it
+ * with several. */
+static json_t *next_config(const struct change *change, enum streams_id id)
+{
+	const struct quorum *next = change->order->next;
+	json_t *config = streams_config(id, 1, next->generation, next->store);
+	json_t *limit =
+		json_object_get(json_object_get(change->streams[id].info, "config"), "max_bytes");
+
+	/* nats-server 2.10 applies no defaults here, and later refuses to change this value. */
+	json_object_set_new(config, "max_consumers", json_integer(-1));
+	if (json_integer_value(limit) > (json_int_t)streams_rows[id].max_bytes)
+		json_object_set(config, "max_bytes", limit);
+	return config;
+}
+
+static void ask_load(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+	const char *target = next->n_seats > 1 ? change->meshd->machine : next->seats[0].machine;
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		const struct change_stream *stream = &change->streams[i];
+		_cleanup_json_ json_t *config = next_config(change, (enum streams_id)i);
+		const struct load_request request = {
+			.config = config,
+			.saved = saved_number(stream->saved, "last_seq") ? stream->saved : NULL,
+		};
+
+		if (!stream->loaded)
+			batch_ask(change->batch, target, DIRECT_LOAD, &request, TRANSFER_USEC);
+	}
+}
+
+/* Entries of a stream with an age limit may expire during the copy. */
+static enum step_result judge_loaded(struct change *change)
+{
+	struct batch_item **item = change->batch->items;
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		struct change_stream *stream = &change->streams[i];
+		const struct stream_view *view = stream->loaded ? NULL : (*item++)->answer;
+		int64_t sequence = saved_number(stream->saved, "last_seq"),
+			messages = saved_number(stream->saved, "messages");
+
+		if (!view)
+			continue;
+		stream->loaded = view->sequence == sequence &&
+				 (view->messages == messages || streams_rows[i].max_age_usec);
+		json_decref(steal(stream->info));
+		if (stream->loaded)
+			continue;
+		step_wait(change,
+			  "the copy of %s has %lld entries up to sequence %lld instead of %lld up "
+			  "to %lld",
+			  view->stream, (long long)view->messages, (long long)view->sequence,
+			  (long long)messages, (long long)sequence);
+		return STEP_FAILED;
+	}
+	/* A restore that was abandoned deletes its stream when it times out, even if a second one
+	 * has created it. So these servers are given up. */
+	for (item = change->batch->items; item < change->batch->items + change->batch->count;
+	     item++)
+		if (!(*item)->answer && (*item)->failure.code != FAILURE_NOT_READY) {
+			failure_copy(&change->why, &(*item)->failure);
+			return STEP_FAILED;
+		}
+	return step_answered(change);
+}
+
+static void ask_flush(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+
+	for (size_t i = 0; i < next->n_seats; i++)
+		batch_ask(change->batch, next->seats[i].machine, DIRECT_FLUSH, NULL, STEP_USEC);
+}
+
+const struct step step_save = {
+	"save", "save the streams", ask_save, judge_saved, STEP_USEC, false
+};
+const struct step step_switch = { "switch",  "switch to the new stores",
+				  NULL,	     switch_server,
+				  STEP_USEC, false };
+const struct step step_load = { "load",	   "load the streams into the new stores",
+				ask_load,  judge_loaded,
+				STEP_USEC, false };
+const struct step step_flush = { "flush",   "write the new stores to their disks",
+				 ask_flush, NULL,
+				 STEP_USEC, false };
+
+/* --- after a failure */
+
+static enum step_result revert(struct change *change)
+{
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		json_decref(steal(change->streams[i].info));
+	note_withdraw(note);
+	return step_update(change, note);
+}
+
+static bool is_paused(const struct change *change, size_t id)
+{
+	return streams_is_paused(json_object_get(change->streams[id].info, "config"));
+}
+
+static void ask_resume(struct change *change)
+{
+	bool runs = seating_server_runs(change->seating);
+
+	batch_streams(change->batch, runs ? step_admin(change) : NULL);
+	for (size_t i = 0; runs && i < STREAMS_COUNT; i++)
+		if (is_paused(change, i))
+			set_paused(change, (enum streams_id)i, false);
+}
+
+static enum step_result judge_resumed(struct change *change)
+{
+	if (step_take_streams(change) != STEP_DONE)
+		return STEP_REPEAT;
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (is_paused(change, i))
+			return step_wait(change, "%s is still paused", streams_rows[i].name);
+	return STEP_DONE;
+}
+
+const struct step step_revert = {
+	"revert", "return to the old generation", NULL, revert, 0, false
+};
+const struct step step_resume = { "resume", "resume the writers", ask_resume, judge_resumed, 0,
+				  false };

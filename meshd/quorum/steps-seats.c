@@ -1,0 +1,204 @@
+/* Steps that add servers to a running quorum and remove others. Each attempt reads what the servers
+ * have and corrects what the attempt before has read, so any seat can finish an interrupted change.
+ */
+#include "meshd/quorum/change.h"
+
+#define META_GROUP "the group of the stores"
+/* An order to the servers takes effect after its answer; it is not repeated within this time. */
+#define ORDER_USEC 1000000ull
+
+static enum step_result begin_transition(struct change *change)
+{
+	const struct quorum *current = change->seating->note->current, *next = change->order->next;
+	_cleanup_(quorum_freep) struct quorum *both = note_transition(current, next);
+	struct quorum_note *note;
+
+	if (both->n_seats > (size_t)2 * QUORUM_MAX) {
+		step_wait(change, "too many earlier changes are not finished");
+		return STEP_FAILED;
+	}
+	for (size_t i = 0; i < next->n_seats; i++)
+		if (!quorum_seat(current, next->seats[i].machine))
+			strv_push(&change->newcomers, xstrdup(next->seats[i].machine));
+	note = codec_copy(&quorum_note_schema, change->seating->note);
+	note_adopt(note, both);
+	return step_update(change, note);
+}
+
+const struct step step_transition = { "transition", "announce the new seats",
+				      NULL,	    begin_transition,
+				      ORDER_USEC,   false };
+const struct step step_add = { "add",	      "start the new stores",
+			       step_sync_all, step_servers_run,
+			       STEP_USEC,     false };
+
+/* --- the servers' own Raft group */
+
+static void ask_meta(struct change *change)
+{
+	batch_request(change->batch, step_system(change), SYSTEM_JSZ, NULL,
+		      json_pack("{s:b}", "leader_only", 1));
+}
+
+static enum step_result take_meta(struct change *change, size_t index)
+{
+	const json_t *data = json_object_get(change->batch->items[index]->json, "data");
+
+	json_decref(change->meta);
+	change->meta = json_incref(json_object_get(data, "meta_cluster"));
+	return change->meta ? STEP_DONE : step_wait(change, META_GROUP " has no leader");
+}
+
+static enum step_result judge_joined(struct change *change)
+{
+	return take_meta(change, 0) == STEP_DONE ? step_current(change, META_GROUP, change->meta)
+						 : STEP_REPEAT;
+}
+
+const struct step step_join = { "join",	   "connect the stores to each other",
+				ask_meta,  judge_joined,
+				STEP_USEC, false };
+
+static void ask_all(struct change *change)
+{
+	batch_streams(change->batch, step_admin(change));
+	ask_meta(change);
+}
+
+static enum step_result take_all(struct change *change)
+{
+	enum step_result meta = take_meta(change, STREAMS_COUNT);
+
+	return step_take_streams(change) == STEP_DONE ? meta : STEP_REPEAT;
+}
+
+static bool may_order(struct change *change)
+{
+	uint64_t now = boot_now_usec();
+
+	if (!change->meta || !change->streams[STREAMS_COUNT - 1].info ||
+	    (change->ordered > change->began && now - change->ordered < ORDER_USEC))
+		return false;
+	change->ordered = now;
+	return true;
+}
+
+static const json_t *cluster_of(const struct change *change, size_t id)
+{
+	return json_object_get(change->streams[id].info, "cluster");
+}
+
+/* --- leaders */
+
+static bool has_wrong_leader(const struct change *change, const json_t *cluster)
+{
+	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
+
+	replicas_read(cluster, change->order->next, view);
+	return !quorum_seat(change->order->next, view->leader) ||
+	       streq(view->leader, change->order->machine);
+}
+
+/* Whether it has sent an order. */
+static bool order_step_down(struct change *change)
+{
+	size_t before = change->batch->count;
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (has_wrong_leader(change, cluster_of(change, i)))
+			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
+				     (enum streams_id)i, NULL);
+	/* Streams take no orders while the group of the stores elects its leader. */
+	if (change->batch->count == before && has_wrong_leader(change, change->meta))
+		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
+	return change->batch->count > before;
+}
+
+static void ask_down(struct change *change)
+{
+	ask_all(change);
+	if (may_order(change))
+		order_step_down(change);
+}
+
+static enum step_result judge_down(struct change *change)
+{
+	if (take_all(change) != STEP_DONE)
+		return STEP_REPEAT;
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (has_wrong_leader(change, cluster_of(change, i)))
+			return step_wait(change, "%s has no other leader", streams_rows[i].name);
+	return has_wrong_leader(change, change->meta)
+		       ? step_wait(change, META_GROUP " has no other leader")
+		       : STEP_DONE;
+}
+
+const struct step step_down = { "step-down", "move the leaders", ask_down,
+				judge_down,  STEP_USEC,		 false };
+
+/* --- members: nats-server gives the replicas of a removed server to one that has none */
+
+static void ask_remove(struct change *change)
+{
+	const char *peer = replicas_unseated(change->meta, change->order->next);
+
+	ask_all(change);
+	if (may_order(change) && !order_step_down(change) && peer)
+		batch_request(change->batch, step_system(change), SYSTEM_REMOVE, NULL,
+			      json_pack("{s:s}", "peer_id", peer));
+}
+
+static enum step_result judge_removed(struct change *change)
+{
+	if (judge_down(change) != STEP_DONE)
+		return STEP_REPEAT;
+	if (replicas_unseated(change->meta, change->order->next))
+		return step_answered(change) == STEP_DONE
+			       ? step_wait(change, "an old store is still a member")
+			       : STEP_REPEAT;
+	return STEP_DONE;
+}
+
+static bool has_wrong_size(const struct change *change, size_t id)
+{
+	const json_t *config = json_object_get(change->streams[id].info, "config");
+
+	return json_integer_value(json_object_get(config, "num_replicas")) !=
+	       (json_int_t)change->order->next->n_seats;
+}
+
+static void ask_scale(struct change *change)
+{
+	ask_all(change);
+	if (!may_order(change))
+		return;
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		json_t *config;
+
+		if (!has_wrong_size(change, i))
+			continue;
+		config = json_deep_copy(json_object_get(change->streams[i].info, "config"));
+		json_object_set_new(config, "num_replicas",
+				    json_integer((json_int_t)change->order->next->n_seats));
+		batch_stream(change->batch, step_admin(change), "UPDATE", (enum streams_id)i,
+			     config);
+	}
+}
+
+static enum step_result judge_scaled(struct change *change)
+{
+	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
+		return STEP_REPEAT;
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (has_wrong_size(change, i))
+			return step_wait(change, "%s has another number of replicas",
+					 streams_rows[i].name);
+	return STEP_DONE;
+}
+
+const struct step step_remove = { "remove",   "remove the old stores",
+				  ask_remove, judge_removed,
+				  STEP_USEC,  false };
+const struct step step_scale = { "scale",   "set the number of replicas",
+				 ask_scale, judge_scaled,
+				 STEP_USEC, false };

@@ -1,0 +1,322 @@
+/* Steps: those that every kind of change of the quorum has. */
+#include "meshd/quorum/change.h"
+
+#define SPREAD_USEC 5000000ull	/* a machine that misses it asks for the quorum itself */
+#define ATTACH_USEC 20000000ull /* covers the restart of a local bus that finds no store */
+
+struct bus *step_admin(struct change *change)
+{
+	if (!change->admin)
+		operations_connect(change->meshd, USER_ADMIN, &change->admin, &change->why);
+	return change->admin;
+}
+
+struct bus *step_system(struct change *change)
+{
+	if (!change->system)
+		operations_connect(change->meshd, USER_SYSTEM, &change->system, &change->why);
+	return change->system;
+}
+
+enum step_result step_wait(struct change *change, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	failure_vset(&change->why, FAILURE_FAILED, NULL, format, args);
+	va_end(args);
+	return STEP_REPEAT;
+}
+
+enum step_result step_answered(struct change *change)
+{
+	const struct failure *failure = batch_failure(change->batch);
+
+	return failure ? step_wait(change, "%s", failure->message) : STEP_DONE;
+}
+
+enum step_result step_update(struct change *change, struct quorum_note *note)
+{
+	return seating_update(change->seating, note, &change->why) < 0 ? STEP_REPEAT : STEP_DONE;
+}
+
+void step_sync_all(struct change *change)
+{
+	batch_others(change->batch, batch_sync);
+}
+
+bool step_awaits(const struct change *change, const char *machine)
+{
+	return change->order->method != METHOD_SEATS || strv_contains(change->newcomers, machine) ||
+	       seating_reaches(change->seating, machine);
+}
+
+enum step_result step_servers_run(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+
+	for (size_t i = 0; i < next->n_seats; i++) {
+		const char *machine = next->seats[i].machine;
+		const struct quorum_sync *sync = batch_answer(change->batch, machine, DIRECT_SYNC);
+		_cleanup_free_ char *server = replicas_server(&next->seats[i]);
+
+		if (streq(machine, change->meshd->machine) || !step_awaits(change, machine))
+			continue;
+		if (!sync)
+			return step_wait(change, "machine %s does not answer", machine);
+		if (!streq(sync->server, server))
+			return step_wait(change, "the store on machine %s does not start", machine);
+	}
+	return STEP_DONE;
+}
+
+/* --- the lease */
+
+static void on_lease(_unused_ void *userdata)
+{
+	/* The dispatcher polls it. */
+}
+
+static bool executes(const char *id, void *userdata)
+{
+	return streq(((struct change *)userdata)->order->id, id);
+}
+
+static void take_lease(struct change *change)
+{
+	static const struct held_lease_ops ops = { .changed = on_lease, .executes = executes };
+	struct seating *seating = change->seating;
+	const struct lease holder = {
+		.ns = (char *)LEASE_CLUSTER,
+		.machine = (char *)change->meshd->machine,
+		.incarnation = seating->incarnation,
+		.operator_ = change->order->operator_,
+		.deploy = change->order->id,
+		.verb = (char *)"quorum",
+	};
+
+	if (!seating->leases)
+		seating->leases = lease_watch_new(change->meshd->bus, NULL, NULL);
+	if (!change->lease)
+		change->lease =
+			held_lease_new(change->meshd->bus, seating->leases, &holder, &ops, change);
+}
+
+static enum step_result judge_lease(struct change *change)
+{
+	enum held_state state = held_lease_state(change->lease);
+
+	if (state == HELD_TAKING)
+		return step_wait(change, "the store does not answer");
+	if (state != HELD_HELD) {
+		failure_copy(&change->why, held_lease_failure(change->lease));
+		return STEP_FAILED;
+	}
+	change->needs_lease = true;
+	return STEP_DONE;
+}
+
+/* After a restart, or a pause that was longer than its term, the lease is taken again to free it.
+ */
+static void retake_lease(struct change *change)
+{
+	if (change->lease && held_lease_state(change->lease) == HELD_LOST) {
+		held_lease_free(steal(change->lease));
+		free(change->seating->incarnation);
+		change->seating->incarnation = id_new();
+	}
+	take_lease(change);
+}
+
+static enum step_result release_lease(struct change *change)
+{
+	change->needs_lease = false;
+	retake_lease(change);
+	if (held_lease_state(change->lease) == HELD_HELD)
+		held_lease_release(change->lease);
+	if (held_lease_state(change->lease) == HELD_TAKING ||
+	    held_lease_state(change->lease) == HELD_RELEASING)
+		return step_wait(change, "the store does not answer");
+	failure_copy(&change->why, held_lease_failure(change->lease));
+	return failure_is_set(&change->why) ? STEP_FAILED : STEP_DONE;
+}
+
+const struct step step_lease = { "lease",    "take the lease of the cluster",
+				 take_lease, judge_lease,
+				 0,	     false };
+const struct step step_release = { "release", "release the lease of the cluster",
+				   NULL,      release_lease,
+				   STEP_USEC, true };
+
+/* --- the streams */
+
+static void ask_streams(struct change *change)
+{
+	batch_streams(change->batch, step_admin(change));
+}
+
+enum step_result step_take_streams(struct change *change)
+{
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		json_decref(steal(change->streams[i].info));
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		const struct batch_item *item = change->batch->items[i];
+
+		if (failure_is_set(&item->failure))
+			return step_wait(change, "%s: %s", streams_rows[i].name,
+					 item->failure.message);
+		if (!json_is_object(json_object_get(item->json, "config")))
+			return step_wait(change, "%s has no configuration", streams_rows[i].name);
+		change->streams[i].info = json_incref(item->json);
+	}
+	return STEP_DONE;
+}
+
+enum step_result step_current(struct change *change, const char *what, const json_t *cluster)
+{
+	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
+	const struct quorum *next = change->order->next;
+
+	replicas_read(cluster, next, view);
+	if (!view->leader)
+		return step_wait(change, "%s has no leader", what);
+	for (size_t i = 0; i < next->n_seats; i++) {
+		const char *machine = next->seats[i].machine;
+		const struct replica_view *replica = stream_view_replica(view, machine);
+
+		if (step_awaits(change, machine) && (!replica || !replica->current))
+			return step_wait(change, "%s is not current on machine %s", what, machine);
+	}
+	return STEP_DONE;
+}
+
+/* The leader calls a follower current that has the Raft log, even while it still fetches the
+ * entries. So each server is asked for its own streams, too. */
+static void ask_replicas(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+
+	ask_streams(change);
+	for (size_t i = 0; i < next->n_seats; i++) {
+		_cleanup_free_ char *server = replicas_server(&next->seats[i]);
+
+		if (step_awaits(change, next->seats[i].machine))
+			batch_request(change->batch, step_system(change), SYSTEM_JSZ, NULL,
+				      json_pack("{s:s, s:b, s:b}", "server_name", server,
+						"accounts", 1, "streams", 1));
+	}
+}
+
+static enum step_result judge_replicas(struct change *change)
+{
+	const struct batch *batch = change->batch;
+
+	if (step_take_streams(change) != STEP_DONE || step_answered(change) != STEP_DONE)
+		return STEP_REPEAT;
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		struct change_stream *stream = &change->streams[i];
+		const char *name = streams_rows[i].name;
+
+		if (!stream->last)
+			stream->last = json_integer_value(json_object_get(
+				json_object_get(stream->info, "state"), "last_seq"));
+		if (step_current(change, name, json_object_get(stream->info, "cluster")) !=
+		    STEP_DONE)
+			return STEP_REPEAT;
+		for (size_t k = STREAMS_COUNT; k < batch->count; k++)
+			if (replicas_sequence(batch->items[k]->json, name) < stream->last)
+				return step_wait(change,
+						 "a replica of %s has not reached entry %lld", name,
+						 (long long)stream->last);
+	}
+	return STEP_DONE;
+}
+
+const struct step step_inspect = { "inspect",	"read the configuration of the streams",
+				   ask_streams, step_take_streams,
+				   STEP_USEC,	false };
+const struct step step_replicas = { "replicas",	   "bring every replica up to date",
+				    ask_replicas,  judge_replicas,
+				    2 * STEP_USEC, false };
+
+/* --- the decision, and what follows it */
+
+static enum step_result decide(struct change *change)
+{
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+
+	note_adopt(note, change->order->next);
+	if (step_update(change, note) != STEP_DONE)
+		return STEP_REPEAT;
+	change->needs_lease = false;
+	return STEP_DONE;
+}
+
+static enum step_result judge_spread(struct change *change)
+{
+	for (size_t i = 0; i < change->batch->count; i++) {
+		const struct batch_item *item = change->batch->items[i];
+		const struct quorum_sync *sync = item->answer;
+
+		if (!sync)
+			return step_wait(change, "%s", item->failure.message);
+		if (quorum_compare(sync->current, change->seating->note->current) < 0)
+			return step_wait(change, "machine %s does not accept the quorum",
+					 item->key);
+	}
+	return STEP_DONE;
+}
+
+static void probe_machine(struct batch *batch, const char *machine)
+{
+	if (!strv_contains(batch->meshd->seating->change->attached, machine))
+		batch_ask(batch, machine, DIRECT_PROBE, NULL, PROBE_USEC);
+}
+
+static void ask_attached(struct change *change)
+{
+	probe_machine(change->batch, change->meshd->machine);
+	batch_others(change->batch, probe_machine);
+}
+
+static enum step_result judge_attached(struct change *change)
+{
+	enum step_result result = STEP_DONE;
+
+	for (size_t i = 0; i < change->batch->count; i++) {
+		const struct batch_item *item = change->batch->items[i];
+		const struct store_probe *probe = item->answer;
+
+		if (probe && probe->usable)
+			strv_push(&change->attached, xstrdup(item->key));
+		else if (item->failure.code != FAILURE_UNREACHABLE)
+			result =
+				step_wait(change, "machine %s cannot use the store yet", item->key);
+	}
+	if (change->paused)
+		change->record->paused_ms = (int64_t)(boot_now_usec() - change->paused) / 1000;
+	return result;
+}
+
+static void append_record(struct change *change)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_QUORUM_STATUS, change->order->id, NULL);
+	_cleanup_free_ char *stored = subject_to_store(subject);
+	struct quorum_change record = *change->record;
+
+	record.ended = true;
+	batch_request(change->batch, change->meshd->bus, stored, NULL,
+		      codec_encode(&quorum_change_schema, &record));
+}
+
+const struct step step_decide = { "decide",    "make the new quorum the current one",
+				  NULL,	       decide,
+				  SPREAD_USEC, false };
+const struct step step_spread = { "spread",	 "inform the other machines",
+				  step_sync_all, judge_spread,
+				  SPREAD_USEC,	 true };
+const struct step step_attach = { "attach",	"connect the machines to the store",
+				  ask_attached, judge_attached,
+				  ATTACH_USEC,	true };
+const struct step step_record = { "record", "record the change", append_record,
+				  NULL,	    STEP_USEC,		 true };

@@ -1,0 +1,247 @@
+/* The quorum as text (pure). */
+#include "lib/streams.h"
+#include "ployzctl/ployzctl.h"
+
+#define MISSING_MAX 4 /* subjects that are named */
+
+char *quorum_summary(const struct quorum *quorum, size_t machines)
+{
+	_cleanup_free_ char *seats = quorum_machines(quorum);
+	size_t size = quorum_size(quorum);
+
+	if (size > 1)
+		return xasprintf("the store runs on %s, and tolerates the loss of %s of them",
+				 seats, size == 3 ? "one" : "two");
+	if (machines < 2)
+		return xasprintf("the store runs on %s alone", seats);
+	return xasprintf("the store runs on %s alone: while that machine is down, traffic "
+			 "continues but nothing can be changed; %s",
+			 seats,
+			 machines == 2 ? "a third machine removes this limit"
+				       : "run `ployzctl quorum set 3`");
+}
+
+static const char *store_role(const struct quorum_plan *plan, const struct probed_machine *view)
+{
+	const struct seat *seat = quorum_seat(plan->current, view->machine);
+
+	if (!seat)
+		return NULL;
+	if (seat->leaving)
+		return "leaving";
+	for (size_t i = 0; i < plan->n_streams; i++)
+		if (streq(plan->streams[i].leader, view->machine))
+			return "leader";
+	return view->probe ? "follower" : "unknown";
+}
+
+char *quorum_machines_table(const struct quorum_plan *plan)
+{
+	static const char *const heading[] = { "MACHINE", "STORE", "ZONE", "RTT",
+					       "FREE",	  "NATS",  "NOTE", NULL };
+	_cleanup_(table_clear) struct table table;
+
+	table_init(&table, heading);
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+		const struct store_probe *probe = view->probe;
+		_cleanup_free_ char *rtt =
+			probe && view->rtt_usec
+				? xasprintf("%.1f ms", (double)view->rtt_usec / 1000)
+				: NULL;
+		_cleanup_free_ char *room = probe ? size_human(probe->room) : NULL;
+
+		table_row(&table, view->name, store_role(plan, view), view->zone, rtt, room,
+			  probe ? probe->nats_version : NULL,
+			  probe ? view->unfit : "does not answer");
+	}
+	return table_render(&table);
+}
+
+char *quorum_streams_table(const struct quorum_plan *plan)
+{
+	static const char *const heading[] = { "STREAM",  "SEQUENCE", "LEADER", "REPLICAS",
+					       "CURRENT", "LAG",      NULL };
+	_cleanup_(table_clear) struct table table;
+
+	table_init(&table, heading);
+	for (size_t i = 0; i < plan->n_streams; i++) {
+		const struct stream_view *view = &plan->streams[i];
+		_cleanup_free_ char *sequence = xasprintf("%lld", (long long)view->sequence);
+		_cleanup_free_ char *replicas = xasprintf("%zu", view->n_replicas), *current = NULL,
+				    *lag = NULL;
+		size_t count = 0;
+		int64_t most = 0;
+
+		for (size_t k = 0; k < view->n_replicas; k++) {
+			count += view->replicas[k].current;
+			most = MAX2(most, view->replicas[k].lag);
+		}
+		current = xasprintf("%zu", count);
+		lag = xasprintf("%lld", (long long)most);
+		table_row(&table, view->stream, sequence, view->leader, replicas, current, lag);
+	}
+	return table_render(&table);
+}
+
+char *quorum_order_text(const struct quorum_plan *plan)
+{
+	const struct quorum_order *order = plan->order;
+	_cleanup_free_ char *from = quorum_machines(plan->current),
+			    *to = quorum_machines(order->next);
+	long long generation = (long long)order->next->generation;
+
+	switch ((enum quorum_method)order->method) {
+	case METHOD_MIGRATION:
+		return xasprintf("migrate the store from %s to %s as generation %lld; writers wait "
+				 "meanwhile",
+				 from, to, generation);
+	case METHOD_SEATS:
+		if (streq(from, to))
+			return xasprintf("finish moving the store to %s", to);
+		return xasprintf("move the store from %s to %s", from, to);
+	case METHOD_STEP_DOWN:
+		return xasprintf("move the leaders off %s", order->machine);
+	case METHOD_RECOVERY:
+		break;
+	}
+	return xasprintf("create generation %lld of the store on %s", generation, to);
+}
+
+char *quorum_problem(const struct quorum_plan *plan)
+{
+	char *problem = NULL;
+
+	if (plan->running)
+		return xasprintf("machine %s is changing the quorum", plan->running->coordinator);
+	if (plan->n_streams < STREAMS_COUNT)
+		return xstrdup("the store has no quorum, or this machine cannot reach it");
+	if (plan->current->unfinished)
+		return xstrdup("a change of the quorum is not finished");
+	for (size_t i = 0; i < plan->current->n_seats; i++) {
+		const char *machine = plan->current->seats[i].machine;
+		const struct probed_machine *view = quorum_plan_machine(plan, machine);
+
+		if (!view || !view->probe)
+			return xasprintf("machine %s has a store and does not answer", machine);
+		if (!view->probe->usable)
+			return xasprintf("machine %s cannot use the store", machine);
+	}
+	for (size_t i = 0; !problem && i < plan->n_streams; i++)
+		problem = stream_view_problem(&plan->streams[i], plan->current);
+	return problem;
+}
+
+/* --- recover */
+
+/* The newest subjects of PLOYZ_INTENT that `fresher` has beyond `sequence`. */
+static void add_names(struct strbuf *text, const struct store_probe *fresher, int64_t sequence)
+{
+	const size_t prefix = strlen(INTENT_ALL) - 1;
+	_cleanup_(strv_freep) char **names = NULL;
+	size_t i = fresher->n_recent;
+
+	for (;
+	     i > 0 && fresher->recent[i - 1].sequence > sequence && strv_count(names) < MISSING_MAX;
+	     i--) {
+		const char *subject = fresher->recent[i - 1].subject;
+
+		if (strlen(subject) <= prefix || strv_contains(names, subject))
+			continue;
+		strbuf_printf(text, "%s%s", names ? ", " : ": ", subject + prefix);
+		strv_push(&names, xstrdup(subject));
+	}
+	if (names && fresher->recent[i].sequence > sequence + 1)
+		strbuf_puts(text, ", ...");
+}
+
+static char *missing_text(const struct quorum_plan *plan, const struct mirror_view *mirror,
+			  const char *age)
+{
+	const struct probed_machine *best = quorum_plan_freshest(plan, mirror->stream, NULL);
+	const struct mirror_view *freshest = probed_machine_mirror(best, mirror->stream);
+	int64_t count = freshest->sequence - mirror->sequence;
+	struct strbuf text = STRBUF_INIT;
+
+	if (freshest->generation > mirror->generation)
+		return xasprintf("generation %lld, which %s has", (long long)freshest->generation,
+				 best->name);
+	if (count <= 0)
+		return age ? xasprintf("any entries of the last %s", age) : xstrdup("any entries");
+	strbuf_printf(&text, "%lld entr%s that %s has", (long long)count, count == 1 ? "y" : "ies",
+		      best->name);
+	if (streq(mirror->stream, STREAM_INTENT))
+		add_names(&text, best->probe, mirror->sequence);
+	return strbuf_steal(&text);
+}
+
+static void add_mirror(struct table *table, const struct quorum_plan *plan,
+		       const struct probed_machine *view, const struct mirror_view *mirror,
+		       uint64_t now_usec)
+{
+	_cleanup_free_ char *generation = xasprintf("%lld", (long long)mirror->generation);
+	_cleanup_free_ char *sequence = xasprintf("%lld", (long long)mirror->sequence);
+	_cleanup_free_ char *age =
+		mirror->time_usec
+			? duration_human(now_usec - MIN2(now_usec, (uint64_t)mirror->time_usec))
+			: NULL;
+	_cleanup_free_ char *missing = missing_text(plan, mirror, age);
+	bool used = streq(pairs_get(&plan->order->sources, mirror->stream), view->machine);
+
+	table_row(table, mirror->stream, view->name, generation, sequence, age, used ? "yes" : "no",
+		  missing);
+}
+
+char *recover_table(const struct quorum_plan *plan, uint64_t now_usec)
+{
+	static const char *const heading[] = { "STREAM", "MIRROR", "GENERATION", "SEQUENCE",
+					       "AGE",	 "USED",   "LACKS",	 NULL };
+	_cleanup_(table_clear) struct table table;
+
+	table_init(&table, heading);
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		for (size_t k = 0; k < plan->n_machines; k++) {
+			const struct mirror_view *mirror =
+				probed_machine_mirror(&plan->machines[k], streams_rows[i].name);
+
+			if (mirror)
+				add_mirror(&table, plan, &plan->machines[k], mirror, now_usec);
+		}
+	return table_render(&table);
+}
+
+/* --- upgrade */
+
+static char *upgrade_note(const struct quorum_plan *plan, const struct probed_machine *view)
+{
+	if (!view->probe)
+		return xstrdup("start it");
+	if (!store_role(plan, view))
+		return NULL;
+	if (plan->current->n_seats == 1)
+		return xstrdup("let deploys end: nothing can be changed while it restarts");
+	return xasprintf("ployzctl quorum show && ployzctl quorum step-down %s", view->name);
+}
+
+char *upgrade_table(const struct quorum_plan *plan)
+{
+	static const char *const heading[] = {
+		"MACHINE", "PLOYZ", "NATS", "STORE", "BEFORE ITS UPGRADE", NULL
+	};
+	static const char *const roles[] = { NULL, "leaving", "unknown", "follower", "leader" };
+	_cleanup_(table_clear) struct table table;
+
+	table_init(&table, heading);
+	for (size_t i = 0; i < ARRAY_SIZE(roles); i++)
+		for (size_t k = 0; k < plan->n_machines; k++) {
+			const struct probed_machine *view = &plan->machines[k];
+			_cleanup_free_ char *note = upgrade_note(plan, view);
+
+			if (streq(store_role(plan, view), roles[i]))
+				table_row(&table, view->name,
+					  view->probe ? view->probe->version : NULL,
+					  view->probe ? view->probe->nats_version : NULL, roles[i],
+					  note);
+		}
+	return table_render(&table);
+}
