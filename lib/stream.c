@@ -84,6 +84,13 @@ static void transport_failure(int error, const char *what, struct failure *failu
 /* JetStream's text for a stream that has reached its own limit of bytes. */
 #define STREAM_FULL "maximum bytes exceeded"
 
+static void leader_failure(const char *what, struct failure *failure)
+{
+	failure_set(failure, FAILURE_NO_QUORUM,
+		    "retry in 10 s; `ployzctl quorum show` shows which stores answer",
+		    "cannot use %s: the store has no leader", what);
+}
+
 static int api_error(const json_t *json, const char *what, struct failure *failure)
 {
 	const json_t *error = json_object_get(json, "error");
@@ -92,6 +99,10 @@ static int api_error(const json_t *json, const char *what, struct failure *failu
 
 	if (!error)
 		return 0;
+	if (code == JS_ERR_UNAVAILABLE || code == JS_ERR_STREAM_OFFLINE) {
+		leader_failure(what, failure);
+		return code;
+	}
 	if (code == JS_ERR_STORE_FAILED && text && stream_disk_full(text, NULL, failure))
 		return code;
 	failure_set(failure,
@@ -286,6 +297,14 @@ void stream_at(struct bus *bus, const char *domain, const char *stream, uint64_t
 	message_get(bus, domain, stream, which, what, timeout_usec, fn, userdata, ret);
 }
 
+bool stream_is_leaderless(const json_t *info)
+{
+	const json_t *cluster = json_object_get(info, "cluster");
+
+	return json_array_size(json_object_get(cluster, "replicas")) &&
+	       !json_string_length(json_object_get(cluster, "leader"));
+}
+
 static void on_info(int error, const struct bus_message *reply, void *userdata)
 {
 	struct js_call *call = userdata;
@@ -293,6 +312,8 @@ static void on_info(int error, const struct bus_message *reply, void *userdata)
 	_cleanup_json_ json_t *json = NULL;
 
 	stream_answer(error, reply, call->what, &json, &failure);
+	if (stream_is_leaderless(json))
+		leader_failure(call->what, &failure);
 	call->fn.info(failure_is_set(&failure) ? &failure : NULL,
 		      failure_is_set(&failure) ? NULL : json, call->userdata);
 	failure_clear(&failure);

@@ -9,6 +9,8 @@
 /* JetStream's error codes that this library distinguishes (server/errors.json). */
 #define JS_ERR_WRONG_LAST_SEQUENCE 10071
 #define JS_ERR_WRONG_LAST_SEQUENCE_CONSTANT 10164
+#define JS_ERR_UNAVAILABLE 10008
+#define JS_ERR_STREAM_OFFLINE 10118
 #define JS_ERR_NO_MESSAGE 10037
 #define JS_ERR_STREAM_NOT_FOUND 10059
 #define JS_ERR_STREAM_NAME_IN_USE 10058
@@ -74,7 +76,9 @@ enum stream_verb { STREAM_CREATE, STREAM_UPDATE, STREAM_DELETE };
 void stream_manage(struct bus *bus, const char *domain, enum stream_verb verb, const char *stream,
 		   const json_t *config, stream_done_fn fn, void *userdata,
 		   struct bus_request **ret);
-/* STREAM.INFO; `info` is borrowed. */
+/* Whether an answer to STREAM.INFO comes from a replica without a leader, which may be behind. */
+bool stream_is_leaderless(const json_t *info);
+/* STREAM.INFO, of the leader; `info` is borrowed. */
 typedef void (*stream_info_fn)(const struct failure *failure, const json_t *info, void *userdata);
 void stream_info(struct bus *bus, const char *domain, const char *stream, uint64_t timeout_usec,
 		 stream_info_fn fn, void *userdata, struct bus_request **ret);

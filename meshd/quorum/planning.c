@@ -95,7 +95,8 @@ static struct quorum_plan *observed(const struct planning *planning)
 		add_machine(plan, planning, peers->peers[i].machine, peers->peers[i].name);
 	qsort(plan->machines, plan->n_machines, sizeof(*plan->machines), by_name);
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
-		if (!failure_is_set(&planning->batch->items[i]->failure))
+		if (!failure_is_set(&planning->batch->items[i]->failure) &&
+		    !stream_is_leaderless(planning->batch->items[i]->json))
 			replicas_stream(streams_rows[i].name, planning->batch->items[i]->json,
 					plan->current, array_add(plan->streams, plan->n_streams));
 	return plan;

@@ -165,8 +165,9 @@ enum step_result step_take_streams(struct change *change)
 		if (failure_is_set(&item->failure))
 			return step_wait(change, "%s: %s", streams_rows[i].name,
 					 item->failure.message);
-		if (!json_is_object(json_object_get(item->json, "config")))
-			return step_wait(change, "%s has no configuration", streams_rows[i].name);
+		if (!json_is_object(json_object_get(item->json, "config")) ||
+		    stream_is_leaderless(item->json))
+			return step_wait(change, "%s has no leader", streams_rows[i].name);
 		change->streams[i].info = json_incref(item->json);
 	}
 	return STEP_DONE;
