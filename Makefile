@@ -13,6 +13,7 @@
 #   make check-thread  what shares the bus with nats.c's threads, with ThreadSanitizer looking on
 #   make check-rollouts  random rollouts, RUNS=1000000 of them
 #   make check-mesh    many machines: joins, and every fault of a machine at every phase of a deploy
+#   make check-quorum  the store on several machines: faults at every step of each change; about an hour
 #   make check-crash   every fault, at every phase of a deploy: about half an hour
 #   make check-model   the models of the deploy protocol, with all their bounds and mutations
 #   make check-mutants random mutants of FILES, and how many of them the quick tests notice
@@ -72,7 +73,7 @@ JOBS = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
-	lint lint-files install setup setup-check setup-fuzz
+	check-quorum check-quorum-short lint lint-files install setup setup-check setup-fuzz
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -194,7 +195,7 @@ check-quick: setup-check
 	@BUILD=$(BUILD) tests/run quick
 
 # What is installed, started by systemd in a machine of namespaces, and what attackers cannot do there.
-check-system: check-units check-kernel check-machines check-mesh-short
+check-system: check-units check-kernel check-machines check-mesh-short check-quorum-short
 
 check-units:
 	@tests/setup/packages -l $(LOG) build run check system
@@ -252,6 +253,14 @@ check-mesh-short:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=mesh FAULTS= tests/crash $(MESH_TESTS)
+
+# The store on several machines, with both versions of nats-server; the last line is the count. The short form has a
+# selection of the cases.
+QUORUM_TESTS := $(wildcard tests/system/quorum-*.t)
+check-quorum-short: export FAULTS :=
+check-quorum check-quorum-short: setup-check
+	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@BUILD=$(BUILD) COUNT=quorum tests/crash $(QUORUM_TESTS)
 
 # The models of the deploy protocol in SPIN, each explored completely within its bounds; the last line is the count.
 check-model:

@@ -7,6 +7,7 @@ struct machine_options {
 	bool all;
 	char *region, *zone;
 	bool force, yes;
+	char **with;
 	char *why;
 };
 struct machine_task {
@@ -335,6 +336,8 @@ static const struct config_row state_rows[] = {
 static const struct config_row rm_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct machine_options, force), NULL, NULL,
 	  "also while it is active, or has instances or volumes", 0, 0 },
+	{ "with", CONFIG_STRV, offsetof(struct machine_options, with), NULL, "MACHINE",
+	  "if it has a store, move that to this machine", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct machine_options, yes), NULL, NULL, "do not ask", 0,
 	  0 },
 	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",
@@ -380,6 +383,7 @@ static void move_store(struct machine_task *task)
 	task->quorum = (struct quorum_task){
 		.ctl = task->ctl,
 		.request = { .verb = QUORUM_VACATE,
+			     .with = task->options.with,
 			     .machine = (char *)task->machine,
 			     .force = task->options.force },
 		.done = ask_state,

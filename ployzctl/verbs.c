@@ -125,7 +125,7 @@ const struct verb verbs[] = {
 	  verb_machine_drain, 0 },
 	{ "machine invite", "[--lifetime DURATION] [--region REGION] [--keep-store]",
 	  "Print the token with which a new machine joins", verb_machine_invite, 0 },
-	{ "machine rm", "MACHINE [--force] [--yes] [--why TEXT]",
+	{ "machine rm", "MACHINE [--force] [--with MACHINE] [--yes] [--why TEXT]",
 	  "Remove a machine from the cluster", verb_machine_rm, 0 },
 	{ "region ls", "", "List regions and their roles", verb_region_ls, 0 },
 	{ "region set", "NAME ROLE", "Set a region's role in placement", verb_region_set, 0 },

@@ -9,9 +9,10 @@ who=/ # what an instance answers there tells it from others
 number=0 # of the last deploy
 
 # lab_start COUNT [OPTION…]: ready, or the test ends with what it said. $members: its machines.
+# The store stays on m1, unless $lab_store is empty.
 lab_start() {
 	members=$(seq -f m%g -s ' ' "$1")
-	start_patience=60 start "$work/lab.log" "${lab_program-ployzctl}" dev --machines "$@" --dir "$lab"
+	start_patience=60 start "$work/lab.log" "${lab_program-ployzctl}" dev --machines "$@" ${lab_store---keep-store} --dir "$lab"
 	lab_pid=$started
 	within 90 lab_is_up
 	says '^ready in' || bail "the machines are not ready: $(tail -n 30 "$work/lab.log")"

@@ -1,0 +1,224 @@
+#!/bin/sh
+# A store's machine loses its power, hangs or is cut off at a step of a deploy, a join, a removal, a migration or a
+# recovery; or all machines lose their power. tests/lib/quorum.sh, `case_end`, has what must hold afterwards.
+# m1 has the instances and no store; the stores are on m2 to m5.
+#
+#   FAULTS=whole   every fault at every step, on one store after the other; the two versions of nats-server share them
+#   FAULTS=every   the same on each store with each version, which takes hours
+#   PART=I/N       of these, every N-th, beginning with the I-th
+#   ONLY='KIND/STEP/FAULT/STORE …'   only these; STORE counts from 1, the coordinator first
+. tests/lib/quorum.sh
+
+DEPLOY='lease head preview open list sweep plan lock claim prepare start manifest query commit confirm clean unlock release'
+JOIN='invited admitted'
+REMOVAL='lease transition add join step-down remove scale replicas decide spread attach record release'
+GROWTH='lease announce start idle inspect pause settle save switch join load scale replicas flush decide spread attach record release'
+SHRINKING='announce pause save switch load decide spread release'
+RECOVERY='announce save switch load flush decide spread attach record'
+ABSENCE_S=8 # longer than the servers need to notice it
+
+lab_of=
+# prepare MACHINES STORES
+prepare() {
+	if [ "$lab_of" != "$1" ]; then
+		quorum_lab "$1" m1
+		must m1 quorum replace m1 --with m2
+		lab_of=$1
+	fi
+	candidates=$(others m1 | sed 's/m[0-9]/--with &/g')
+	# shellcheck disable=SC2086 # a list of options
+	must m1 quorum set "$2" $candidates
+	case_begin
+}
+nth() { # nth N WORD…
+	shift "$1"
+	echo "$1"
+}
+
+# hold FAILPOINT MACHINE VERB…: the command runs until that failpoint.
+hold() {
+	holding=$PLOYZ_FAILPOINT/$1
+	shift
+	: >"$holding"
+	on "$@" >"$work/mid.out" 2>&1 </dev/null &
+	hand=$!
+	end_later $hand
+	within 60 grep -Eq "(failpoint|before phase) ${holding##*.}\$" "$work/mid.out" || wrong 'the command does not reach its failpoint'
+}
+
+# interrupt FAULT MACHINE: the command continues without it for a while; its exit code in $outcome.
+interrupt() {
+	if [ "$1" = power ]; then
+		traffic_end 0
+		for member in $members; do
+			fault kill "$member"
+		done
+		rm "$holding"
+		kill "$(pgrep -P "$hand")"
+		for member in $members; do
+			fault start "$member"
+		done
+		within 60 curl -fs --max-time 1 -H 'Host: shop.test' "http://$(address m1)/" || wrong 'the gateway does not return'
+		all_write
+		traffic m1
+	else
+		fault "$1" "$2"
+		rm "$holding"
+		within "$ABSENCE_S" gone "$hand"
+		undo "$1" "$2"
+		# Its bus has gone with the machine.
+		[ "$1 $2" != "kill ${3-}" ] || kill "$(pgrep -P "$hand")"
+	fi 2>/dev/null
+	within 180 gone "$hand" || { wrong 'the command does not end' && kill "$(pgrep -P "$hand")"; }
+	wait "$hand"
+	outcome=$?
+}
+
+# --- the kinds: each takes STEP FAULT STORE
+
+# The first store is the leader. The deploy must finish by itself.
+deploy() {
+	prepare 4 3
+	victim=$(leader)
+	# shellcheck disable=SC2046 # a list of names
+	victim=$(nth "$3" "$victim" $(seats | sed "s/$victim//"))
+	manifest_next "$work/mid.yaml"
+	hold "shop.$1" m1 deploy -f "$work/mid.yaml"
+	fault "$2" "$victim"
+	rm "$holding"
+	wait "$hand" || wrong "the deploy ends with $?"
+	undo "$2" "$victim"
+	case_end "$2 store $3 at $1 of a deploy"
+}
+
+spare() {
+	others m1 | tr ' ' '\n' | grep -vxE "$(seats | tr ' ' '|')"
+}
+
+# The token ends with a reboot of its issuer, so that store is disturbed only after the admission.
+join() {
+	prepare 5 3
+	joining=$(spare)
+	# shellcheck disable=SC2046 # a list of names
+	victim=$(nth "$3" $(seats)) issuer=$(nth 1 $(seats))
+	# shellcheck disable=SC2046
+	[ "$1 $3" != 'invited 1' ] || issuer=$(nth 2 $(seats))
+	must m1 machine rm --force --yes "$joining"
+	: >"$PLOYZ_FAILPOINT/bus-$joining"
+	reinstall "$joining"
+	token=$(on "$issuer" machine invite 2>/dev/null)
+	[ "$1" != invited ] || fault "$2" "$victim"
+	echo "$token" >"$lab/$joining/token"
+	within 60 test -e "$lab/$joining/state/meshd/store.json" || wrong "$joining is not admitted"
+	[ "$1" != admitted ] || fault "$2" "$victim"
+	rm "$PLOYZ_FAILPOINT/bus-$joining"
+	arrives "$joining"
+	undo "$2" "$victim"
+	case_end "$2 store $3 when a machine is $1"
+}
+
+# Store 3 is removed; store 4 is its replacement.
+removal() {
+	prepare 5 3
+	replacement=$(spare)
+	# shellcheck disable=SC2046 # a list of names
+	victim=$(nth "$3" $(seats) "$replacement") leaving=$(nth 3 $(seats))
+	hold "_cluster.$1" m1 machine rm --force --yes "$leaving" --with "$replacement"
+	interrupt "$2" "$victim"
+	[ "$outcome" -eq 0 ] || eventually m1 machine rm --force --yes "$(id_of "$leaving")" --with "$replacement"
+	members=$(others "$leaving")
+	# shellcheck disable=SC2046
+	expect_seats $(others m1)
+	rejoin "$leaving"
+	case_end "$2 store $3 at $1 of a removal, which ends with $outcome"
+}
+
+# migration FROM TO STEP FAULT STORE: either generation is whole afterwards, and the exit code tells which.
+migration() {
+	prepare 4 "$1"
+	first=$(seats | cut -d ' ' -f 1)
+	# shellcheck disable=SC2046,SC2086 # lists
+	victim=$(nth "$5" "$first" $(others m1 | sed "s/$first//")) && hold "_cluster.$3" m1 quorum set "$2" $candidates
+	interrupt "$4" "$victim"
+	eventually m1 quorum show
+	size=$(seats | wc -w)
+	case $outcome:$size in
+	"0:$1" | "6:$2") wrong "the command ends with $outcome, and there are $size stores" ;;
+	esac
+	[ "$4" = power ] && what='power cut' || what="$4 store $5"
+	case_end "$what at $3 of a migration from $1 to $2 stores, which leaves $size"
+}
+growth() {
+	migration 1 3 "$@"
+}
+shrinking() {
+	migration 3 1 "$@"
+}
+
+is_lost() {
+	on "$1" recover 2>&1 </dev/null | grep -q 'needs a confirmation'
+}
+is_recovered() {
+	[ "$(seats "$1")" = "$1" ] || try "$1" recover --yes
+}
+# Two stores are lost, and return when the third has recovered.
+recovery() {
+	prepare 4 3
+	# shellcheck disable=SC2046 # a list of names
+	survivor=$(nth "$3" $(seats))
+	dead=$(seats | sed "s/$survivor//")
+	for member in $dead; do
+		fault kill "$member"
+	done
+	within 60 is_lost "$survivor" || wrong "recover is refused: $(on "$survivor" recover 2>&1 </dev/null)"
+	hold "_cluster.$1" "$survivor" recover --yes
+	interrupt "$2" "$survivor" "$survivor"
+	within 90 is_recovered "$survivor" || wrong "it cannot recover: $(cat "$work/must.out")"
+	for member in $dead; do
+		fault start "$member"
+	done
+	expect_seats "$survivor"
+	case_end "$2 store $3 at $1 of its recovery" may-lose
+}
+
+# --- the cases
+
+# matrix KIND STEPS STORES FAULT…
+matrix() {
+	kind=$1 steps=$2 stores=$3 row=0
+	shift 3
+	[ "$version" = 2.10.27 ] && share=0 || share=1
+	for step in $steps; do
+		row=$((row + 1)) turn=$row
+		for one; do
+			turn=$((turn + 1))
+			if [ "$FAULTS" = every ]; then
+				seq -f "$kind/$step/$one/%g" "$([ "$one" = power ] && echo 1 || echo "$stores")"
+			elif [ $((turn % 2)) -eq "$share" ]; then
+				echo "$kind/$step/$one/$(((turn + turn / 12) % stores + 1))"
+			fi
+		done
+	done
+}
+
+cases() {
+	case ${FAULTS-}:$version in
+	:2.10.27) echo growth/decide/power/1 deploy/commit/kill/1 ;;
+	:*) echo removal/remove/kill/3 ;;
+	*)
+		matrix growth "$GROWTH" 3 kill pause cut power
+		matrix shrinking "$SHRINKING" 3 kill cut power
+		matrix deploy "$DEPLOY" 3 kill pause cut
+		matrix recovery "$RECOVERY" 3 kill pause cut
+		matrix removal "$REMOVAL" 4 kill pause cut
+		matrix join "$JOIN" 3 kill pause cut
+		;;
+	esac | sed -n "$(echo "${PART-1/1}" | tr / '~')p"
+}
+
+for one_case in ${ONLY:-$(cases)}; do
+	# shellcheck disable=SC2046 # its parts
+	set -- $(echo "$one_case" | tr / ' ')
+	"$@" || lab_of=
+done
+done_testing

@@ -1,0 +1,207 @@
+#!/bin/sh
+# The life of a cluster whose machines come and go, and whose stores and disks fail. tests/lib/quorum.sh, `case_end`,
+# has what must hold after each case.
+#
+#   ONLY='STORY …'   only these, by the names of their functions
+#   FAULTS=whole     every story; otherwise a selection
+. tests/lib/quorum.sh
+
+remove() { # remove THROUGH MACHINE
+	must "$1" machine rm --force --yes "$2"
+	members=$(others "$2")
+}
+
+down_and_up() {
+	quorum_lab 6 m6
+	case_begin
+	must m6 quorum set 5
+	remove m1 m1
+	expect_seats m2 m3 m4 m5 m6
+	case_end 'the founder removes itself from five stores' || return
+
+	case_begin
+	remove m6 m2
+	expect_seats m3 m4 m5
+	remove m3 m3
+	remove m6 m4
+	expect_seats m5
+	on m6 status | grep -q 'alone: .*a third machine' || wrong 'status does not explain two machines'
+	remove m5 m5
+	expect_seats m6
+	refuses 6 'only machine' m6 machine rm --force --yes m6
+	case_end 'five machines become one' || return
+
+	case_begin
+	rejoin m2
+	expect_seats m6
+	rejoin m3
+	expect_seats m2 m3 m6
+	rejoin m4
+	rejoin m5
+	eventually m2 quorum set 5
+	expect_seats m2 m3 m4 m5 m6
+	case_end 'one becomes five, and the third join makes three stores'
+}
+
+held_lease() {
+	quorum_lab 3 m1
+	case_begin
+	remove m1 m3
+	manifest_next "$work/mid.yaml"
+	: >"$PLOYZ_FAILPOINT/shop.commit"
+	ctl_start "$work/mid.out" deploy -f "$work/mid.yaml"
+	within 30 held commit "$work/mid.out" || wrong 'the deploy does not reach its commit'
+	rejoin m3
+	refuses 4 'a deploy holds the lease of namespace shop' m2 quorum set 3
+	on m1 status | grep -q 'ployzctl quorum set 3' || wrong 'status does not name the command'
+	rm "$PLOYZ_FAILPOINT/shop.commit"
+	within 30 grep -qx 'exit 0' "$work/mid.out" || wrong 'the deploy does not finish'
+	: >"$PLOYZ_FAILPOINT/_cluster.save"
+	ctl_start "$work/mid.out" quorum set 3
+	within 30 grep -q 'failpoint save' "$work/mid.out" || wrong 'the migration does not begin'
+	manifest_next "$work/mid.yaml"
+	refuses 6 'machine m1 is migrating it' m2 deploy -f "$work/mid.yaml"
+	rm "$PLOYZ_FAILPOINT/_cluster.save"
+	expect_seats m1 m2 m3
+	case_end 'a deploy excludes a migration, and a migration a deploy'
+}
+
+has_no_quorum() {
+	on "$1" quorum show
+	[ $? -eq 8 ]
+}
+minority() {
+	quorum_lab 3 m1
+	must m1 quorum set 3
+	case_begin
+	refuses 6 'it has a quorum' m1 recover --yes
+	fault cut m1 m2
+	fault cut m1 m3
+	within 40 has_no_quorum m1 || wrong 'the minority does not notice it'
+	written=$(counted acked m1)
+	manifest_next "$work/mid.yaml"
+	refuses 8 'store' m1 deploy -f "$work/mid.yaml"
+	refuses 1 'no quorum|reaches no other machine' m1 status
+	eventually m2 region set north compute
+	[ "$(counted acked m1)" -eq "$written" ] || wrong 'the minority acknowledges writes'
+	fault heal
+	case_end 'a minority refuses writes and serves'
+}
+
+away() {
+	quorum_lab 5 m4
+	must m4 quorum set 3
+	case_begin
+	fault kill m5
+	fault kill m2
+	eventually m4 machine rm --force --yes m2
+	members=$(others m2)
+	written=$(counted acked m2)
+	fault start m2
+	must m4 quorum set 1 --with m4
+	remove m4 m1
+	remove m4 m3
+	fault start m5
+	all_write
+	has_no_quorum m2 >/dev/null 2>&1 && [ "$(counted acked m2)" -eq "$written" ] || wrong 'the removed machine uses a store'
+	case_end 'a machine that was removed while away stays out; one that knows none of the stores finds them'
+}
+
+mirror_of() {
+	on "$1" --json quorum show 2>/dev/null | perl -MJSON::PP -ne '
+		for (@{decode_json($_)->{machines}}) { print $_->{probe}{mirrors}[0]{sequence} if $_->{name} eq "'"$1"'" }'
+}
+mirror_beyond() {
+	[ "$(mirror_of "$1")" -gt "$2" ]
+}
+sequence() {
+	on m1 quorum show | awk '$1 == "PLOYZ_INTENT" { print $2 }'
+}
+lists() {
+	on m4 recover >"$work/mid.out" 2>&1 </dev/null
+	grep -Eq "$1" "$work/mid.out"
+}
+# m4 has the oldest mirror, m3 a fresher one, and m2, which is away during the recovery, the freshest.
+mirrors() {
+	quorum_lab 4 m4
+	case_begin
+	within 60 mirror_beyond m4 "$(sequence)"
+	fault cut m1 m4
+	must m1 region set kept compute
+	within 60 mirror_beyond m3 "$(sequence)"
+	fault cut m1 m3
+	must m1 region set dropped compute
+	within 60 mirror_beyond m2 "$(($(sequence) + 40))"
+	fault kill m2
+	fault kill m1
+	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries that m3 has: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
+	must m4 recover --yes
+	fault heal
+	fault start m2
+	fault start m1
+	expect_seats m4
+	[ "$(on m4 region ls | grep -Eo 'kept|dropped')" = kept ] || wrong "regions: $(on m4 region ls)"
+	within 60 grep -q '^lost ' "$work/ledger-m2" || wrong 'the ledger does not notice the loss'
+	case_end 'a recovery takes the freshest mirror; the old store and a mirror that is ahead return' may-lose
+}
+
+reports() {
+	problems_of "$host" | grep -Eq "$1"
+}
+disks() {
+	quorum_lab 4 m4
+	disk=$lab/m2/state/store
+	mkdir -p "$disk"
+	inside m2 mount -t tmpfs -o size=2g tmpfs "$disk"
+	must m4 quorum set 3
+	case_begin
+	inside m2 mount -o remount,size=16m "$disk"
+	inside m2 dd if=/dev/zero of="$disk/filler" bs=4k 2>/dev/null
+	within 40 reports 'machine m2: the disk of the store is full' || wrong "status says: $(problems_of m4)"
+	within 120 counts_beyond m4 $(($(counted acked m4) + 30)) || wrong 'the other stores take no entries'
+	next_deploy m4
+	inside m2 mount -o remount,size=2g "$disk"
+	case_end 'the disk of a store is full for a while' || return
+
+	case_begin
+	fault kill m3
+	within 10 eval '! boot_pid m3'
+	find "$lab/m3/state/store" -name '*.blk' | while read -r file; do
+		truncate -s $(($(stat -c %s "$file") / 2)) "$file"
+	done
+	fault start m3
+	all_write
+	# The damaged store gets its turn to lead.
+	for attempt in $(seq 12); do
+		[ "$(leader)" != m3 ] || break
+		eventually m4 quorum step-down "$(leader)"
+	done
+	case_end "a store has lost the end of each file, and leads after $attempt elections"
+}
+
+upgrade() {
+	quorum_lab 4 m4
+	must m4 quorum set 3
+	must m4 upgrade plan
+	for upgraded in $(grep -o '^m[0-9]' "$work/must.out"); do
+		[ "$upgraded" = m4 ] || eventually m4 quorum step-down "$upgraded"
+		case_begin
+		echo 2.15.1 >"$work/version-$upgraded"
+		for server in store bus; do
+			[ ! -e "$lab/$upgraded/run/$server.pid" ] || inside "$upgraded" kill "$(cat "$lab/$upgraded/run/$server.pid")"
+		done
+		within 30 eval "on m4 upgrade plan | grep -q '^$upgraded .* 2.15.1'" || wrong 'the plan does not show the new version'
+		case_end "$upgraded gets nats-server 2.15.1" || return
+	done
+}
+
+case ${FAULTS-}:$version in
+:2.10.27) stories=down_and_up ;;
+:*) stories=mirrors ;;
+*:2.10.27) stories='down_and_up held_lease minority away mirrors disks upgrade' ;;
+*) stories='down_and_up minority away mirrors disks' ;;
+esac
+for story in ${ONLY:-$stories}; do
+	"$story"
+done
+done_testing
