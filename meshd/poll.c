@@ -5,6 +5,7 @@
 struct question {
 	struct polling *polling;
 	enum streams_id id;
+	bool repeated;
 	bool mirror;
 	struct bus_request *request;
 };
@@ -98,6 +99,17 @@ static void read_info(struct polled_stream *stream, const json_t *info)
 	stream->cluster = json_incref(json_object_get(info, "cluster"));
 }
 
+static void ask(struct question *question);
+
+/* A server loses requests while it reloads its configuration, which it does at every join. */
+static bool may_repeat(const struct question *question)
+{
+	for (size_t i = 0; !question->mirror && !question->repeated && i < STREAMS_COUNT; i++)
+		if (question->polling->poll->store[i].result == POLL_PRESENT)
+			return true;
+	return false;
+}
+
 static void on_info(const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct question *question = userdata;
@@ -110,6 +122,10 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 		read_info(stream, info);
 	} else if (failure->code == FAILURE_NOT_FOUND) {
 		stream->result = POLL_ABSENT;
+	} else if (may_repeat(question)) {
+		question->repeated = true;
+		ask(question);
+		return;
 	} else {
 		stream->result = POLL_UNANSWERED;
 		if (!question->mirror)
@@ -119,9 +135,17 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 		polling->next(polling);
 }
 
+static void ask(struct question *question)
+{
+	const struct meshd *meshd = question->polling->meshd;
+
+	stream_info(meshd->bus, question->mirror ? meshd->machine : STORE_DOMAIN,
+		    streams_rows[question->id].name, STORE_ASK_USEC, on_info, question,
+		    &question->request);
+}
+
 static void ask_all(struct polling *polling, bool mirror, void (*next)(struct polling *polling))
 {
-	struct meshd *meshd = polling->meshd;
 
 	polling->next = next;
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
@@ -137,9 +161,7 @@ static void ask_all(struct polling *polling, bool mirror, void (*next)(struct po
 			.id = (enum streams_id)i,
 			.mirror = mirror,
 		};
-		stream_info(meshd->bus, mirror ? meshd->machine : STORE_DOMAIN,
-			    streams_rows[i].name, STORE_ASK_USEC, on_info, question,
-			    &question->request);
+		ask(question);
 	}
 }
 
