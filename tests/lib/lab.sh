@@ -126,7 +126,7 @@ whole() {
 	} >"$work/whole" 2>&1
 	[ -s "$work/whole" ] || return 0
 	cp "$work/whole" "$work/whole-before"
-	sleep 0.5 # it takes much of the processors that the cluster needs
+	sleep 2 # it takes much of the processors that the cluster needs
 	return 1
 }
 
@@ -167,7 +167,7 @@ traffic() {
 	traffic_of=$*
 	traffic_pids=
 	for member; do
-		load -k 2 -n 2 -r 25 -H shop.test "$(address "$member"):80" / >"$work/load-$member" 2>"$work/load-$member.err" &
+		load -k 2 -n 2 -r 3 -H shop.test "$(address "$member"):80" / >"$work/load-$member" 2>"$work/load-$member.err" &
 		traffic_pids="$traffic_pids $!"
 		end_later $!
 	done

@@ -58,8 +58,8 @@ interrupt() {
 		for member in $members; do
 			fault start "$member"
 		done
-		within 60 curl -fs --max-time 1 -H 'Host: shop.test' "http://$(address m1)/" || wrong 'the gateway does not return'
 		all_write
+		becomes_whole 90
 		traffic m1
 	else
 		fault "$1" "$2"

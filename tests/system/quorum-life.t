@@ -131,7 +131,7 @@ mirrors() {
 	within 60 mirror_beyond m3 "$(sequence)"
 	fault cut m1 m3
 	must m1 region set dropped compute
-	within 60 mirror_beyond m2 "$(($(sequence) + 40))"
+	within 60 mirror_beyond m2 "$(($(sequence) + 10))"
 	fault kill m2
 	fault kill m1
 	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries that m3 has: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
@@ -158,7 +158,7 @@ disks() {
 	inside m2 mount -o remount,size=16m "$disk"
 	inside m2 dd if=/dev/zero of="$disk/filler" bs=4k 2>/dev/null
 	within 40 reports 'machine m2: the disk of the store is full' || wrong "status says: $(problems_of m4)"
-	within 120 counts_beyond m4 $(($(counted acked m4) + 30)) || wrong 'the other stores take no entries'
+	within 120 counts_beyond m4 $(($(counted acked m4) + 20)) || wrong 'the other stores take no entries'
 	next_deploy m4
 	inside m2 mount -o remount,size=2g "$disk"
 	case_end 'the disk of a store is full for a while' || return

@@ -17,7 +17,7 @@
 #include "lib/ployz.h"
 #include "lib/streams.h"
 
-#define ROUND_USEC 500000ull
+#define ROUND_USEC 1000000ull
 
 struct ledger {
 	char *user, *password;
