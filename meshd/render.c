@@ -208,8 +208,7 @@ static void cluster(struct strbuf *out, const struct quorum *quorum, const struc
 	strbuf_puts(out, "cluster {\n");
 	row(out, 1, "name", name);
 	row(out, 1, "listen", listen);
-	/* One connection for each pair: of a pool, 2.10 may lose one for good when both sides dial
-	 * at once. */
+	/* One connection for each pair of stores instead of four, each with its own pings. */
 	strbuf_puts(out, "\tpool_size: -1\n\tcompression: off\n");
 	strbuf_puts(out, "\tauthorization {\n");
 	row(out, 2, "user", "store");

@@ -52,6 +52,7 @@ struct ployzctl {
 	sd_event *loop;	     /* after session_open */
 	struct bus *bus;
 	int exit_code;
+	bool writes;	     /* the verb has VERB_WRITES */
 	bool signalled;	     /* SIGINT or SIGTERM was received */
 	loop_fn interrupted; /* on SIGINT and SIGTERM; NULL: the program ends */
 	void *interrupted_data;
@@ -60,6 +61,7 @@ struct ployzctl {
 enum verb_flag {
 	VERB_HIDDEN = 1 << 0, /* not in --help */
 	VERB_RAW = 1 << 1,    /* parses its own options */
+	VERB_WRITES = 1 << 2, /* through leased; refused at once during a migration of the store */
 };
 struct verb {
 	const char *name; /* one word or two: `ns show` */

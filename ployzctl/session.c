@@ -286,6 +286,41 @@ static int enter_network(const char *path, struct failure *failure)
 			   r == -EINVAL ? "the machine is off" : strerror(-r));
 }
 
+struct migration_check {
+	struct bus_request *request;
+	int exit_code;
+};
+
+static void on_meshd_status(int error, const struct bus_message *reply, void *userdata)
+{
+	struct migration_check *check = userdata;
+	_cleanup_json_ json_t *json =
+		error < 0 ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
+	const char *message, *hint;
+	int paused = 0;
+
+	check->request = NULL;
+	if (json_unpack(json, "{s:{s:{s:b, s:s, s:s}}}", "ok", "quorum", "paused", &paused, "error",
+			&message, "hint", &hint) == 0 &&
+	    paused)
+		check->exit_code = session_refuse(FAILURE_REFUSED, hint, "%s", message);
+}
+
+/* During a migration a write would only time out; meshd knows the reason. Runs the loop meanwhile.
+ */
+static int check_migration(const struct ployzctl *ctl)
+{
+	_cleanup_free_ char *subject = subject_status(ctl->local, "meshd");
+	struct migration_check check = { .request = NULL };
+
+	bus_request(ctl->bus, subject, NULL, "{}", 2, GATHER_USEC, on_meshd_status, &check,
+		    &check.request);
+	while (check.request && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
+		;
+	bus_request_cancelp(&check.request);
+	return check.exit_code;
+}
+
 int session_open(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -318,8 +353,9 @@ int session_open(struct ployzctl *ctl)
 				      "cannot choose a machine: the context names none");
 	names_read(ctl);
 	names_show(true);
+	r = ctl->writes ? check_migration(ctl) : 0;
 	/* A signal has ended the loop meanwhile. */
-	return sd_event_get_state(ctl->loop) == SD_EVENT_FINISHED ? ctl->exit_code : 0;
+	return sd_event_get_state(ctl->loop) == SD_EVENT_FINISHED ? ctl->exit_code : r;
 }
 
 int session_run(struct ployzctl *ctl)

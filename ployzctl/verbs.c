@@ -43,16 +43,16 @@ const struct verb verbs[] = {
 	{ "plan", "-f FILE",
 	  "Show what a deploy would do, and why; ends with 1 if there are changes", verb_plan, 0 },
 	{ "deploy", "-f FILE [--yes] [--plan-seq N] [--why TEXT] [-v]",
-	  "Deploy a namespace and show its progress", verb_deploy, 0 },
+	  "Deploy a namespace and show its progress", verb_deploy, VERB_WRITES },
 	{ "deploy attach", "ID [-v]", "Follow a deploy to its end, and resolve an unknown outcome",
 	  verb_deploy_attach, 0 },
 	{ "deploy cancel", "ID [-v]", "Stop a deploy that has not committed", verb_deploy_cancel,
 	  0 },
-	{ "deploy sweep", "[NS] [-v]", "Finish pending clean-ups", verb_deploy_sweep, 0 },
+	{ "deploy sweep", "[NS] [-v]", "Finish pending clean-ups", verb_deploy_sweep, VERB_WRITES },
 	{ "deploy ls", "[NS]", "List deploys, the latest last", verb_deploy_ls, 0 },
 	{ "deploy show", "ID", "Show a deploy's phases and outcome", verb_deploy_show, 0 },
 	{ "rollback", "NS [--to N] [--yes] [--why TEXT] [-v]",
-	  "Deploy an earlier revision again, with the images it ran", verb_rollback, 0 },
+	  "Deploy an earlier revision again, with the images it ran", verb_rollback, VERB_WRITES },
 	{ "diff", "NS A [B]", "Compare two revisions; ends with 1 if they differ", verb_diff, 0 },
 	{ "ns ls", "", "List namespaces", verb_ns_ls, 0 },
 	{ "ns show", "NS", "Show a namespace: services, slots, routes, volumes", verb_ns_show, 0 },
@@ -61,7 +61,7 @@ const struct verb verbs[] = {
 	  "Show or set what a namespace may use: instances, memory, cpus, log, secrets, ports",
 	  verb_ns_policy, 0 },
 	{ "ns rm", "NS [--yes] [--why TEXT] [-v]", "Remove all services and routes of a namespace",
-	  verb_ns_rm, 0 },
+	  verb_ns_rm, VERB_WRITES },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0 },
 	{ "logs", "[-f] [--since DURATION] [--tail N] [--raw] TARGET...",
 	  "Show the output of services: web, shop/web, or all of shop", verb_logs, 0 },
@@ -78,9 +78,10 @@ const struct verb verbs[] = {
 	{ "lease break", "NS [--yes] [--why TEXT]", "Take the lease from its holder",
 	  verb_lease_break, 0 },
 	{ "secret set", "NS/NAME [-f FILE]", "Store a secret; the value comes from standard input",
-	  verb_secret_set, 0 },
+	  verb_secret_set, VERB_WRITES },
 	{ "secret ls", "[NS]", "List secrets, without their values", verb_secret_ls, 0 },
-	{ "secret rm", "NS/NAME [--yes]", "Remove every version of a secret", verb_secret_rm, 0 },
+	{ "secret rm", "NS/NAME [--yes]", "Remove every version of a secret", verb_secret_rm,
+	  VERB_WRITES },
 	{ "image push", "IMAGE [--to MACHINE]...",
 	  "Copy an image to machines that lack it, without a registry", verb_image_push, 0 },
 	{ "store usage", "", "Show the bytes of each stream and namespace", verb_store_usage, 0 },
@@ -236,6 +237,7 @@ int verbs_run(struct ployzctl *ctl, int argc, char **argv)
 	int used;
 	const struct verb *verb = verb_match(argc, argv, &used);
 
+	ctl->writes = verb && verb->flags & VERB_WRITES;
 	if (verb)
 		return verb->run(ctl, argc - used + 1, argv + used - 1);
 	if (argc == 2 && streq(argv[1], "--help") && family_help(argv[0]))

@@ -80,6 +80,9 @@ extern const struct step step_announce, step_start, step_idle, step_pause, step_
 
 /* --- steps-seats.c */
 
+/* Whether the servers have been read, and the last order to them has had time to take effect. */
+bool step_may_order(struct change *change);
+
 extern const struct step step_transition, step_add, step_join, step_down, step_remove, step_scale;
 
 #endif

@@ -357,13 +357,13 @@ static void find_problem(const struct seating *seating, struct failure *failure)
 
 	if (failure_is_set(&seating->error)) {
 		failure_copy(failure, &seating->error);
-	} else if (seating_require_writable(seating->meshd, failure) == 0 && current->unfinished) {
+	} else if (current->unfinished) {
 		_cleanup_free_ char *hint =
 			xasprintf("run `ployzctl quorum set %zu`", quorum_size(current));
 
 		failure_set(failure, FAILURE_FAILED, hint,
 			    "a change of the quorum is not finished");
-	} else if (!failure_is_set(failure) && seating->behind_confirmed) {
+	} else if (seating->behind_confirmed) {
 		failure_set(failure, FAILURE_FAILED,
 			    "read the log of its store, or move the store with `ployzctl quorum "
 			    "replace`",
@@ -377,7 +377,10 @@ json_t *seating_status(const struct seating *seating)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	json_t *json = codec_encode(&quorum_schema, current);
 
-	find_problem(seating, &failure);
+	if (seating_require_writable(seating->meshd, &failure) < 0)
+		json_object_set_new(json, "paused", json_true());
+	else
+		find_problem(seating, &failure);
 	watch_add_error(json, &failure);
 	return json;
 }

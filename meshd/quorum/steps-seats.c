@@ -72,7 +72,7 @@ static enum step_result take_all(struct change *change)
 	return step_take_streams(change) == STEP_DONE ? meta : STEP_REPEAT;
 }
 
-static bool may_order(struct change *change)
+bool step_may_order(struct change *change)
 {
 	uint64_t now = boot_now_usec();
 
@@ -117,7 +117,7 @@ static bool order_step_down(struct change *change)
 static void ask_down(struct change *change)
 {
 	ask_all(change);
-	if (may_order(change))
+	if (step_may_order(change))
 		order_step_down(change);
 }
 
@@ -143,7 +143,7 @@ static void ask_remove(struct change *change)
 	const char *peer = replicas_unseated(change->meta, change->order->next);
 
 	ask_all(change);
-	if (may_order(change) && !order_step_down(change) && peer)
+	if (step_may_order(change) && !order_step_down(change) && peer)
 		batch_request(change->batch, step_system(change), SYSTEM_REMOVE, NULL,
 			      json_pack("{s:s}", "peer_id", peer));
 }
@@ -170,7 +170,7 @@ static bool has_wrong_size(const struct change *change, size_t id)
 static void ask_scale(struct change *change)
 {
 	ask_all(change);
-	if (!may_order(change))
+	if (!step_may_order(change))
 		return;
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		json_t *config;

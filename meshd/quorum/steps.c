@@ -185,10 +185,33 @@ enum step_result step_current(struct change *change, const char *what, const jso
 		const char *machine = next->seats[i].machine;
 		const struct replica_view *replica = stream_view_replica(view, machine);
 
-		if (step_awaits(change, machine) && (!replica || !replica->current))
-			return step_wait(change, "%s is not current on machine %s", what, machine);
+		if (!step_awaits(change, machine))
+			continue;
+		if (!replica)
+			return step_wait(change, "%s has no replica on machine %s", what, machine);
+		if (!replica->current)
+			return step_wait(change,
+					 "%s is not current on machine %s (%lld operations behind)",
+					 what, machine, (long long)replica->lag);
 	}
 	return STEP_DONE;
+}
+
+static int64_t leader_sequence(const struct change_stream *stream)
+{
+	return json_integer_value(
+		json_object_get(json_object_get(stream->info, "state"), "last_seq"));
+}
+
+/* When one replica becomes several, 2.10 may elect an empty one. The others get the entries as soon
+ * as the first one leads. */
+static void depose_empty_leaders(struct change *change)
+{
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (change->streams[i].info &&
+		    leader_sequence(&change->streams[i]) < change->streams[i].last)
+			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
+				     (enum streams_id)i, NULL);
 }
 
 /* The leader calls a follower current that has the Raft log, even while it still fetches the
@@ -206,6 +229,8 @@ static void ask_replicas(struct change *change)
 				      json_pack("{s:s, s:b, s:b}", "server_name", server,
 						"accounts", 1, "streams", 1));
 	}
+	if (step_may_order(change))
+		depose_empty_leaders(change);
 }
 
 static enum step_result judge_replicas(struct change *change)
@@ -219,8 +244,7 @@ static enum step_result judge_replicas(struct change *change)
 		const char *name = streams_rows[i].name;
 
 		if (!stream->last)
-			stream->last = json_integer_value(json_object_get(
-				json_object_get(stream->info, "state"), "last_seq"));
+			stream->last = leader_sequence(stream);
 		if (step_current(change, name, json_object_get(stream->info, "cluster")) !=
 		    STEP_DONE)
 			return STEP_REPEAT;
