@@ -450,9 +450,9 @@ like "$out" 'REFUSED.*is committed' 'what the head names is not removed'
 # A pre_deploy command is known by its address while it runs.
 ask run "$(pre slow '["/bin/sh","-c","sleep 2"]' 10s)"
 address_of_run() {
-	printf '%s' "$(fact "$ns.slow.-1.$deploy" address)" | grep -q "^$subnet\."
+	printf '%s' "$(fact "$ns.$1.-1.$deploy" address)" | grep -q "^$subnet\."
 }
-ok 'a pre_deploy command is in the facts while it runs' within 5 address_of_run
+ok 'a pre_deploy command is in the facts while it runs' within 5 address_of_run slow
 run_gone() {
 	! fact_lines | grep -q -- '--1-'
 }
@@ -472,7 +472,8 @@ ask remove "$(ref "$ns.removed.-1.$deploy")"
 ok 'removed, it ends' within 10 none_left
 like "$(ask run "$(sleeps removed)" && echo "$out")" 'REFUSED.*its deploy has removed it' 'and does not run again'
 ask run "$(sleeps early)"
-within 5 run_is_there early
+# agentd lists a command before the engine has created its container; the address exists only afterwards.
+within 20 address_of_run early
 end_pid "$renew_pid"
 kill -9 "$agentd_pid"
 within 5 gone "$agentd_pid"

@@ -64,7 +64,7 @@ same "$(items ployz.8 CONFIGURATION | awk -F "$tab" '$1 == "" {print $3}')" "$re
 
 # --- ployzctl's verbs: the arguments of each, its own options and no others
 
-verbs=$(ployzctl help | sed -n 's/^  \([a-z]\{2,\}\( [a-z]\{2,\}\)\{0,1\}\) .*/\1/p')
+verbs=$(ployzctl help | sed -n 's/^  \([a-z]\{2,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p')
 verbs="$verbs
 schema"
 usages=$(printf '%s\n' "$verbs" | grep -vx help | while read -r verb; do
@@ -127,7 +127,8 @@ dev='ployzctl/dev/*.c'
 same "$(page_variables ployzctl-dev.1)" "$(variables $dev; defaults $dev)" 'ployzctl-dev(1) has its own'
 same "$(page_variables ployzctl.1)" "$(variables ployzctl/*.c)" 'ployzctl(1) has those of the verbs'
 for program in $daemons; do
-	is "$(page_variables "$program.8")" "$(variables "$program"/*.c)" "$program(8) has its own"
+	# shellcheck disable=SC2046 # a list of files
+	is "$(page_variables "$program.8")" "$(variables $(find "$program" -name '*.c') | sort -u)" "$program(8) has its own"
 done
 
 # --- failures
@@ -148,7 +149,7 @@ strings_of() {
 explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
 }
-for page in ployz.8:lib meshd.8:meshd leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
+for page in ployz.8:lib 'meshd.8:meshd meshd/quorum' leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
 	ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
 	directories="${page#*:} lib"
 	for directory in $directories; do

@@ -30,7 +30,7 @@ ctl machine inspect beta
 exits 0 'machine inspect, by name'
 like "$out" '^id +mbbbbbbbbbbb$' 'has the id'
 ctl machine inspect "$machine"
-like "$out" '^store +the store of the cluster is on it$' 'by id'
+like "$out" '^store +it runs a store of the cluster$' 'by id'
 ctl machine inspect nobody
 exits 1 'a machine that does not exist'
 like "$err" 'cannot find machine nobody: .*; run .ployzctl machine ls.' 'what, why and the next step'

@@ -120,7 +120,7 @@ static const struct {
 	  "{'id':'mb','name':'beta','region':'eu','labels':{'disk':'ssd'},'life_cycle':'removed',"
 	  "'operator':'ada','why':'disk'}" },
 	{ "alpha", MACHINE_REMOVED, true, NULL,
-	  "cannot remove machine alpha: the store of the cluster is on it" },
+	  "cannot remove machine alpha: it has a store; run `ployzctl quorum replace` first" },
 	/* gamma with something on it */
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','services':[{'name':'a','slots':[{'slot':0,'instance':'i','machine':"

@@ -2,13 +2,25 @@
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 
-static const struct render_member alone[] = {
-	{ .machine = "maaa", .leaf = "127.0.0.1:7422" },
+/* Their addresses in the mesh are fd04::, fd08:: and fd0c::. */
+static struct seat seats[] = {
+	{ .machine = "maaa",
+	  .id = "s1",
+	  .public_key = "BAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" },
+	{ .machine = "mbbb",
+	  .id = "s2",
+	  .public_key = "CAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" },
+	{ .machine = "mccc",
+	  .id = "s3",
+	  .public_key = "DAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" },
 };
-static const struct render_member three[] = {
-	{ .machine = "maaa", .route = "[fd00::a]:6222", .leaf = "[fd00::a]:7422" },
-	{ .machine = "mbbb", .route = "[fd00::b]:6222", .leaf = "[fd00::b]:7422" },
-	{ .machine = "mccc", .route = "[fd00::c]:6222", .leaf = "[fd00::c]:7422" },
+static const struct quorum alone = { .seats = &(struct seat){ .machine = "maaa" }, .n_seats = 1 };
+static const struct quorum three = {
+	.generation = 4,
+	.cluster = "c1",
+	.password = "pw",
+	.seats = seats,
+	.n_seats = 3,
 };
 /* Keys and seed from the documentation of nats-server, and made with it. */
 #define SEED "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY"
@@ -37,8 +49,9 @@ static const char *const bus_golden =
 	"\tstore_dir: \"/var/lib/ployz/\\\"bus\\\"\"\n"
 	"\tmax_file_store: 1610612736\n"
 	"}\n"
+	"reconnect_error_reports: 100\n"
 	"leafnodes {\n"
-	"\treconnect: \"1s\"\n"
+	"\treconnect: \"250ms\"\n"
 	"\tremotes: [\n"
 	"\t\t{\n"
 	"\t\t\taccount: PLOYZ\n"
@@ -119,6 +132,7 @@ static void test_bus(void)
 	};
 	struct render_bus many = bus;
 	_cleanup_free_ char *text = render_bus(&bus), *linked = NULL, *cut = NULL;
+	_cleanup_free_ char *including = NULL, *remotes = render_remotes(&three);
 
 	is(text, bus_golden, "the local bus of one machine");
 	many.stores = (char *[]){ (char *)"[fd00::a]:7422", (char *)"[fd00::b]:7422", NULL };
@@ -129,6 +143,18 @@ static void test_bus(void)
 	many.stores = NULL;
 	cut = render_bus(&many);
 	ok(!strstr(cut, "leafnodes"), "without a store there is no leaf link");
+	many.remotes = "remotes/remotes.conf";
+	including = render_bus(&many);
+	ok(strstr(including, "\t\t\tinclude \"remotes/remotes.conf\"\n") &&
+		   !strstr(including, "urls"),
+	   "with a mesh, the list of stores is a separate file");
+	is(remotes,
+	   "\t\t\turls: [\n"
+	   "\t\t\t\t\"nats-leaf://[fd04::]:7422\"\n"
+	   "\t\t\t\t\"nats-leaf://[fd08::]:7422\"\n"
+	   "\t\t\t\t\"nats-leaf://[fd0c::]:7422\"\n"
+	   "\t\t\t]\n",
+	   "that file lists every seat");
 }
 
 static void test_store(void)
@@ -138,12 +164,11 @@ static void test_store(void)
 		.listen = "127.0.0.1:424",
 		.admin_password = "ps",
 		.data = "/data",
-		.generation = 4,
-		.members = alone,
-		.n_members = 1,
+		.leaf = "127.0.0.1:7422",
+		.quorum = &alone,
 		.leaves = &machines,
 	};
-	_cleanup_free_ char *one = render_store(&store), *clustered = NULL;
+	_cleanup_free_ char *one = render_store(&store), *clustered = NULL, *closed = NULL;
 
 	ok(str_starts(one, "# The store of the cluster. Written by meshd: changes are lost.\n"
 			   "server_name: \"store-maaa\"\n"
@@ -171,18 +196,31 @@ static void test_store(void)
 	ok(strstr(one, "user: \"admin\"\n\t\t\t\tpassword: \"ps\"\n"
 		       "\t\t\t\tallowed_connection_types: [ \"STANDARD\" ]\n"),
 	   "the administrator does not come over a leaf link");
-	store.members = three;
-	store.n_members = 3;
+	ok(!strstr(one, "user: \"" USER_SYSTEM "\""), "the system account has no user");
+	store.quorum = &three;
 	clustered = render_store(&store);
 	ok(strstr(clustered, "cluster {\n"
-			     "\tname: \"ployz-4\"\n"
-			     "\tlisten: \"[fd00::a]:6222\"\n"
+			     "\tname: \"ployz-4-c1\"\n"
+			     "\tlisten: \"[fd04::]:6222\"\n"
+			     "\tauthorization {\n"
+			     "\t\tuser: \"store\"\n"
+			     "\t\tpassword: \"pw\"\n"
+			     "\t}\n"
 			     "\troutes: [\n"
-			     "\t\t\"nats-route://[fd00::b]:6222\"\n"
-			     "\t\t\"nats-route://[fd00::c]:6222\"\n"
+			     "\t\t\"nats-route://store:pw@[fd04::]:6222\"\n"
+			     "\t\t\"nats-route://store:pw@[fd08::]:6222\"\n"
+			     "\t\t\"nats-route://store:pw@[fd0c::]:6222\"\n"
 			     "\t]\n"
 			     "}\n") != NULL,
-	   "one store of three: named for its generation, with routes to the others");
+	   "one store of three: named for its generation, with routes to all three");
+	ok(strstr(clustered, "server_name: \"store-maaa_s1\"\n") &&
+		   strstr(clustered, "store_dir: \"/data/s1\"\n"),
+	   "the seat's id names the server and its directory");
+	ok(strstr(clustered, "user: \"" USER_SYSTEM "\""), "the system account has a user");
+	store.closed = true;
+	closed = render_store(&store);
+	ok(strstr(closed, KEY_B) && !strstr(closed, "LEAFNODE"),
+	   "a closed store knows the machines and admits none of them");
 }
 
 /* One row: a user (or the leaf link of maaa), what it would do, and whether it may. */
@@ -371,6 +409,18 @@ static const struct {
 	{ "admin", true, "$JS.API.STREAM.PURGE.PLOYZ_INTENT", false },
 	{ "admin", true, "$JS.API.STREAM.MSG.GET.PLOYZ_SECRETS", false },
 	{ "admin", true, "_R_.ployz.v1.intent.namespace.shop", false },
+	{ "admin", true, "$JS.API.STREAM.LEADER.STEPDOWN.PLOYZ_INTENT", true },
+	{ "admin", true, "$JS.API.STREAM.RESTORE.PLOYZ_INTENT", false },
+	{ "admin of a closed store", true, "$JS.API.STREAM.RESTORE.PLOYZ_INTENT", true },
+	{ "admin of a closed store", true, "$JS.API.STREAM.DELETE.PLOYZ_INTENT", false },
+	{ "system", true, "$JS.API.SERVER.REMOVE", true },
+	{ "system", true, "$JS.API.ACCOUNT.PURGE.PLOYZ", false },
+	{ "system", false, "$SYS.ACCOUNT.PLOYZ.CONNECT", false },
+	{ "meshd", true, "_R_.$KV.PLOYZ_LEASES._cluster", true },
+	{ "meshd", true, "_R_.$KV.PLOYZ_LEASES.shop", false },
+	{ "operator", true, "ployz.v1.mbbb.meshd.quorum.change", true },
+	{ "leased", true, "ployz.v1.mbbb.meshd.quorum.change", false },
+	{ "leaf", true, "$JS.ployz.API.STREAM.LEADER.STEPDOWN.PLOYZ_INTENT", false },
 	{ "admin", false, "_INBOX.admin.store-maaa.1", true },
 	{ "admin", false, "_INBOX.leased.maaa.1", false },
 	{ "leaf", false, "ployz.v1.maaa.agentd.start", true },
@@ -421,7 +471,11 @@ static void test_permissions(void)
 		if (streq(rows[i].user, "leaf"))
 			permissions_leaf("maaa", &may);
 		else if (streq(rows[i].user, "admin"))
-			permissions_admin(&may);
+			permissions_admin(false, &may);
+		else if (streq(rows[i].user, "admin of a closed store"))
+			permissions_admin(true, &may);
+		else if (streq(rows[i].user, "system"))
+			permissions_system(&may);
 		else
 			permissions_local(rows[i].user, "maaa", &may);
 		ok(any_fits(rows[i].publish ? may.publish : may.subscribe, rows[i].subject) ==
@@ -437,12 +491,12 @@ static void test_nothing_changes(void)
 {
 	static const struct {
 		const char *verb;
-		bool store, mirror; /* whether meshd may, for a stream that is mirrored */
+		bool store, mirror; /* whether meshd may */
 	} verbs[] = {
 		{ "STREAM.CREATE.", false, true },	{ "STREAM.UPDATE.", false, true },
 		{ "STREAM.DELETE.", false, true },	{ "STREAM.PURGE.", false, false },
 		{ "STREAM.MSG.DELETE.", false, false }, { "STREAM.RESTORE.", false, true },
-		{ "STREAM.SNAPSHOT.", true, false },
+		{ "STREAM.SNAPSHOT.", true, true },
 	};
 
 	for (const char *const *user = permission_users; *user; user++) {
@@ -459,7 +513,7 @@ static void test_nothing_changes(void)
 				xasprintf("$JS.ployz.API.%s%s", verbs[verb].verb, row->name);
 			_cleanup_free_ char *mirror =
 				xasprintf("$JS.maaa.API.%s%s", verbs[verb].verb, row->name);
-			bool on_store = verbs[verb].store && row->mirrored;
+			bool on_store = verbs[verb].store;
 			bool on_mirror = verbs[verb].mirror && row->mirrored;
 
 			if (any_fits(may.publish, store) != (meshd && on_store) ||

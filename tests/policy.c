@@ -44,6 +44,7 @@ static const struct {
 	{ "shop", NULL, PUBLISH("51820", ""), "port 51820 is not permitted" },
 	{ "shop", NULL, LISTEN("5432"), NULL },
 	{ "shop", NULL, LISTEN("443"), "routes[0].tcp.listen: port 443 is not permitted" },
+	{ "shop", NULL, LISTEN("7421"), "port 7421 is not permitted" },
 	{ "shop", NULL, LISTEN("7422"), "port 7422 is not permitted" },
 	{ "shop", NULL, LISTEN("7423"), "port 7423 is not permitted" },
 	{ "shop", NULL, PUBLISH("422", ""), "port 422 is not permitted" },

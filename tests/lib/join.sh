@@ -45,7 +45,7 @@ join() {
 }
 # invite: prints a token. On a busy machine the store may not answer in time.
 invite() {
-	within 60 sh -c 'ployzctl --context "$1/operator.conf" machine invite >"$1/invited" 2>"$1/invite.err"' sh "$work" &&
+	within 60 sh -c 'ployzctl --context "$1/operator.conf" machine invite --keep-store >"$1/invited" 2>"$1/invite.err"' sh "$work" &&
 		cat "$work/invited"
 	rm -f "$work/invited"
 }

@@ -11,7 +11,7 @@ apart "$0"
 
 lab=$work/lab
 lab_start() {
-	start "$work/lab.log" ployzctl dev --machines 3 --dir "$lab" --engine fake
+	start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine fake
 	lab_pid=$started
 }
 says() { # says REGEX: a line of the lab

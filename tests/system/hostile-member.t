@@ -13,7 +13,7 @@ apart "$0"
 PATH=$BUILD/nats/2.15.1:$PATH
 
 lab=$work/lab
-start "$work/lab.log" ployzctl dev --machines 3 --dir "$lab" --engine engine
+start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine engine
 within 120 grep -q '^ready in' "$work/lab.log" || bail "the machines are not ready: $(tail -n 30 "$work/lab.log")"
 
 for machine in m1 m2 m3; do

@@ -32,7 +32,7 @@ reinstall() {
 invite() { # invite MACHINE [OPTION…]: a token, asked for there
 	invite_at=$1
 	shift
-	on "$invite_at" machine invite "$@" 2>"$work/invite.err" || wrong "no invite through $invite_at: $(cat "$work/invite.err")"
+	on "$invite_at" machine invite --keep-store "$@" 2>"$work/invite.err" || wrong "no invite through $invite_at: $(cat "$work/invite.err")"
 }
 # joined MACHINE: with the token that it was given.
 joined() {
