@@ -519,9 +519,10 @@ static int check_machine(struct join *join)
 static void report(const struct join *join)
 {
 	const struct member *member = join->admitted->member;
-	_cleanup_json_ json_t *json =
-		json_pack("{s:s, s:s, s:s*, s:s*}", "machine", member->id, "name", member->name,
-			  "subnet", member->subnet, "cluster", join->admitted->cluster);
+	_cleanup_json_ json_t *json = json_pack(
+		"{s:s, s:s, s:s*, s:s*, s:s, s:I}", "machine", member->id, "name", member->name,
+		"subnet", member->subnet, "cluster", join->admitted->cluster, "issuer",
+		join->token->machine, "machines", (json_int_t)join->admitted->n_members + 1);
 	_cleanup_free_ char *text = json_text(json);
 
 	puts(text);

@@ -4,22 +4,27 @@
 #include <signal.h>
 #include <spawn.h>
 #include <sys/wait.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "ployzctl/ployzctl.h"
 
 #define TOKEN_MAX 4096
 #define ANSWER_MAX 65536
+#define UNITS_CONFIG "/etc/ployz/ployz.conf" /* the only one that the units read */
 
 struct join_options {
 	char *config;
 	char *name;
+	bool no_start;
 };
 static const struct config_row rows[] = {
-	{ "config", CONFIG_STRING, offsetof(struct join_options, config), "/etc/ployz/ployz.conf",
-	  "FILE", "the configuration of the daemons", 0, 0 },
+	{ "config", CONFIG_STRING, offsetof(struct join_options, config), UNITS_CONFIG, "FILE",
+	  "the configuration of the daemons", 0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct join_options, name), NULL, "NAME",
 	  "name of this machine; the host name when not given", 0, 0 },
+	{ "no-start", CONFIG_BOOL, offsetof(struct join_options, no_start), NULL, NULL,
+	  "do not enable and start ployz.target", 0, 0 },
 	CONFIG_END,
 };
 
@@ -112,27 +117,31 @@ static int finish_meshd(const struct meshd_run *meshd, const char *token, char *
 	return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BUG;
 }
 
-static int print_joined(const struct ployzctl *ctl, const char *answer)
+static int finish_join(struct ployzctl *ctl, const struct join_options *options, const char *answer)
 {
-	json_t *json = json_bounded(answer, strlen(answer), 0, NULL);
+	_cleanup_json_ json_t *json = json_bounded(answer, strlen(answer), 0, NULL);
 	const char *name = json_string_value(json_object_get(json, "name"));
 	const char *cluster = json_string_value(json_object_get(json, "cluster"));
 	const char *subnet = json_string_value(json_object_get(json, "subnet"));
+	const char *issuer = json_string_value(json_object_get(json, "issuer"));
+	size_t machines = (size_t)json_integer_value(json_object_get(json, "machines"));
 
-	if (ctl->options.json) {
-		session_json_value(json);
-		return EXIT_DONE;
-	}
-	terminal_line(stdout, "machine %s: joined cluster %s%s%s", name ? name : "?",
-		      cluster ? cluster : "?", subnet ? ", containers in " : "",
-		      subnet ? subnet : "");
-	puts("  start    systemctl enable --now ployz.target\n"
-	     "  check    ployzctl machine ls");
-	json_decref(json);
+	if (ctl->options.json)
+		session_json_value(json_incref(json));
+	else
+		terminal_line(stdout, "machine %s: joined cluster %s%s%s", name ? name : "?",
+			      cluster ? cluster : "?", subnet ? ", containers in " : "",
+			      subnet ? subnet : "");
+	fflush(stdout);
+	if (issuer && !options->no_start && streq(options->config, UNITS_CONFIG) && sd_booted() > 0)
+		return join_start(ctl, issuer, machines);
+	if (!ctl->options.json)
+		puts("  start    systemctl enable --now ployz.target\n"
+		     "  check    ployzctl machine ls");
 	return EXIT_DONE;
 }
 
-static int join(const struct ployzctl *ctl, const struct join_options *options, const char *token)
+static int join(struct ployzctl *ctl, const struct join_options *options, const char *token)
 {
 	_cleanup_free_ char *directory = programs_directory(), *answer = NULL;
 	_cleanup_free_ char *program = xasprintf("%s/meshd", directory);
@@ -155,7 +164,8 @@ static int join(const struct ployzctl *ctl, const struct join_options *options, 
 		return session_refuse(FAILURE_NOT_FOUND, "install all of ployz",
 				      "cannot run %s: %s", program, strerror(-r));
 	code = finish_meshd(&meshd, token, &answer);
-	return code ? code : print_joined(ctl, answer);
+	signal(SIGINT, SIG_DFL);
+	return code ? code : finish_join(ctl, options, answer);
 }
 
 int verb_join(struct ployzctl *ctl, int argc, char **argv)

@@ -280,6 +280,11 @@ typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *use
 void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
 		    revisions_fn fn, void *userdata);
 
+/* --- join-start.c */
+/* Starts this machine's units and prints where the store runs once `issuer`, the inviting machine,
+ * has finished the join. `machines` includes this one. Returns the exit code. */
+int join_start(struct ployzctl *ctl, const char *issuer, size_t machines);
+
 /* --- machine.c */
 /* Refuses what cannot be a machine: 0, or the exit code after the error was printed. */
 int machine_argument(const char *word);
@@ -355,7 +360,7 @@ int deploy_task_run(struct deploy_task *task);
 struct quorum_task {
 	struct ployzctl *ctl;
 	struct quorum_request request;
-	/* Sees the plan; false: it has ended the session. NULL: every plan is executed. */
+	/* Inspects the plan; false: it has ended the session. NULL: every plan is executed. */
 	bool (*planned)(struct quorum_task *task, const struct quorum_plan *plan);
 	loop_fn done; /* after the result was printed; NULL: the session ends */
 	void *userdata;

@@ -1,12 +1,12 @@
 /* Planning: meshd.quorum.plan asks every machine and the store, and choose.c decides.
  * meshd.quorum.progress asks the coordinator of a change. */
-#include "meshd/meshd.h"
+#include "meshd/quorum/change.h"
 
 struct planning {
 	LIST_ENTRY(planning) entry;
 	struct meshd *meshd;
 	struct bus_call *call; /* NULL: a join has requested the plan, and it is executed */
-	char *operator_;       /* who has invited that machine */
+	char *operator_;       /* who invited that machine */
 	struct batch *batch;
 };
 
@@ -29,6 +29,13 @@ static void planning_free(struct planning *planning)
 	free(planning);
 }
 
+static void refuse_growth(struct seating *seating, const struct failure *failure)
+{
+	log_notice("%s; run `ployzctl quorum set 3` later", failure->message);
+	free(seating->not_grown);
+	seating->not_grown = xstrdup(failure->message);
+}
+
 static void planning_end(struct planning *planning, const struct failure *failure,
 			 const void *answer)
 {
@@ -37,7 +44,7 @@ static void planning_end(struct planning *planning, const struct failure *failur
 	else if (planning->call)
 		bus_call_ok(planning->call, answer);
 	else if (failure)
-		log_notice("%s; run `ployzctl quorum set 3` later", failure->message);
+		refuse_growth(planning->meshd->seating, failure);
 	planning_free(planning);
 }
 
@@ -173,8 +180,39 @@ void planning_grow(struct meshd *meshd, const char *operator_)
 {
 	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
 
+	free(steal(meshd->seating->not_grown));
 	if (peers && peers->n_peers >= 2 && meshd->seating->note->current->n_seats == 1)
 		observe(meshd, NULL)->operator_ = xstrdup(operator_);
+}
+
+/* From the admission of a machine until the end of the migration that its join starts. */
+static bool is_growing(const struct seating *seating)
+{
+	const struct guests *guests = invites_guests(seating->meshd);
+	const struct quorum_note *note = seating->note;
+	const struct planning *planning;
+
+	if (note->order)
+		return note->order->method == METHOD_MIGRATION && note->order->next->n_seats > 1;
+	LIST_FOREACH (planning, &seating->plannings, entry)
+		if (!planning->call)
+			return true;
+	for (size_t i = 0; note->current->n_seats == 1 && guests && i < guests->n_list; i++)
+		if (guests->list[i].grow_for && guests->list[i].machine && !guests->list[i].ended)
+			return true;
+	return false;
+}
+
+void planning_status(const struct seating *seating, json_t *status)
+{
+	const char *reason = seating->not_grown;
+
+	if (!reason && seating->change)
+		reason = seating->change->record->error;
+	if (is_growing(seating))
+		json_object_set_new(status, "growing", json_true());
+	else if (reason && seating->note->current->n_seats == 1)
+		json_object_set_new(status, "not_grown", json_utf8(reason));
 }
 
 /* --- progress */

@@ -63,7 +63,7 @@ void note_announce(struct quorum_note *note, const struct quorum *next, const ch
 void note_withdraw(struct quorum_note *note);
 /* Makes a copy of `quorum` the current one. */
 void note_adopt(struct quorum_note *note, const struct quorum *quorum);
-/* Whether the machine has a seat, and all that it needs to run its server. */
+/* Whether the machine has a seat, and everything it needs to run its server. */
 bool note_serves(const struct quorum *quorum, const char *machine);
 /* Whether a local bus that lists the stores of `old` must be restarted for `quorum`: it would find
  * no store, or could find one of an earlier generation. */
@@ -90,7 +90,7 @@ const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum
 
 /* --- choose.c: pure. The change that fulfils a request. */
 
-/* A machine that is farther away slows every write. */
+/* A longer round trip would slow down every write. */
 #define SEAT_RTT_MAX_USEC 250000
 /* Entries by which a candidate's mirror may be behind. */
 #define SEAT_LAG_MAX 1000
@@ -148,7 +148,7 @@ void direct_call_own(struct direct_call *call, loop_fn release, void *userdata);
 void direct_call_end(struct direct_call *call, const struct failure *failure, const void *answer);
 void direct_call_refuse(struct direct_call *call, const char *format, ...) _printf_(2, 3);
 
-/* --- batch.c: requests that are sent at once and awaited together. */
+/* --- batch.c: requests that are sent together and awaited together. */
 
 struct batch_item {
 	struct batch *batch;
@@ -217,6 +217,7 @@ struct seating {
 	struct change *change;		 /* change.c: the last one; NULL: none */
 	struct lease_watch *leases;	 /* from the first change on */
 	char *incarnation;
+	char *not_grown; /* why the last join started no migration, or NULL */
 };
 /* Reads the note. 0, or a negative errno after logging why. */
 int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
@@ -287,8 +288,10 @@ void load_serve_flush(struct meshd *meshd, struct direct_call *call, const void 
 
 void planning_serve(struct bus_call *call, void *request, void *userdata);
 void planning_serve_progress(struct bus_call *call, void *request, void *userdata);
-/* The last step of a join: the cluster's first store becomes three, if there are three machines. */
+/* The last step of a join: migrates a single store to three, if there are three machines. */
 void planning_grow(struct meshd *meshd, const char *operator_);
+/* Adds `growing` and `not_grown`, which `ployzctl join` polls, to the status of the quorum. */
+void planning_status(const struct seating *seating, json_t *status);
 void planning_free_all(struct seating *seating);
 
 /* --- change.c: meshd.quorum.change; change.h has its steps. */

@@ -162,15 +162,15 @@ int seating_update(struct seating *seating, struct quorum_note *note, struct fai
 				   strerror(-r));
 	}
 	if (note->next && !seating->note->next)
-		log_notice("machine %s migrates the store to generation %lld", note->coordinator,
-			   (long long)note->next->generation);
+		log_notice("machine %s is migrating the store to generation %lld",
+			   note->coordinator, (long long)note->next->generation);
 	quorum_note_free(seating->note);
 	seating->note = note;
 	seating->switched &= coordinates(seating);
 	seating_apply(seating);
 	if (adopted) {
-		log_notice("the store %s %s", note->current->unfinished ? "moves to" : "runs on",
-			   machines);
+		log_notice("the store %s %s",
+			   note->current->unfinished ? "is moving to" : "runs on", machines);
 		seating->reattached = false;
 		seating->adopted = boot_now_usec();
 		bootstrap_poll_within(meshd, 0);
@@ -316,10 +316,11 @@ int seating_require_writable(const struct meshd *meshd, struct failure *failure)
 			"cannot use the store: machine %s is migrating it to generation %lld",
 			note->coordinator, (long long)note->next->generation);
 	if (poll_is_paused(meshd->poll))
-		return failure_set(failure, FAILURE_REFUSED,
-				   "start the machine that began it; if that machine is lost, run "
-				   "`ployzctl recover`",
-				   "cannot use the store: an unfinished migration has paused it");
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"start the machine that started it; if that machine is lost, run "
+			"`ployzctl recover`",
+			"cannot use the store: an unfinished migration has paused it");
 	if (meshd->verdict.state == STORE_GOOD && !is_attached(meshd))
 		return failure_set(
 			failure, FAILURE_REFUSED, "repeat the command in 10 s",
@@ -382,6 +383,7 @@ json_t *seating_status(const struct seating *seating)
 	else
 		find_problem(seating, &failure);
 	watch_add_error(json, &failure);
+	planning_status(seating, json);
 	return json;
 }
 
@@ -432,6 +434,7 @@ void seating_free(struct meshd *meshd)
 	quorum_note_free(seating->note);
 	failure_clear(&seating->error);
 	free(seating->incarnation);
+	free(seating->not_grown);
 	free(seating->server);
 	free(seating->rules);
 	free(steal(meshd->seating));

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Two installed systems become one cluster by the commands of README, and nobody writes a configuration. Each is a machine
-# with its own systemd; a cable connects them.
+# Three installed systems become one cluster with three stores by the commands of README, and nobody writes a
+# configuration. One is rebooted and one is removed. Each is a machine with its own systemd; a bridge connects them.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/machine.sh
@@ -21,9 +21,12 @@ installed() {
 	cp "$(command -v wireguard-go)" "$machine_disk/root/usr/bin/wireguard-go"
 	machine_boot || bail "machine $1 does not boot: $(tail -n 20 "$machine_disk/console")"
 	machine systemd-sysusers ployz.conf
-	eval "disk_$1=$machine_disk outside_$1=$machine_outside init_$1=$machine_pid"
+	machine_note "$1"
 	# `machine_make` has registered what removes it.
 	at_end "machine_choose $1"
+}
+machine_note() {
+	eval "disk_$1=$machine_disk outside_$1=$machine_outside init_$1=$machine_pid"
 }
 machine_choose() {
 	machine_name=plt-$$-$1
@@ -42,15 +45,31 @@ has_mesh() {
 both_are_members() {
 	[ "$(machine ployzctl --json machine ls | grep -o '"life_cycle":"active"' | wc -l)" = 2 ]
 }
-
-installed 1
-first=$machine_pid
-installed 2
-nsenter -t "$first" -n ip link add eth0 type veth peer name eth0 netns "$machine_pid" || bail 'no cable'
-for i in 1 2; do
-	machine_choose $i
-	machine ip addr add "10.9.0.$i/24" dev eth0
+store_is() {
+	[ "$(machine systemctl is-active ployz-store.service)" = "$1" ]
+}
+failed_units() {
+	machine systemctl list-units --failed --plain --no-legend 'ployz*' 2>&1
+}
+as_user() {
+	as_name=$1
+	shift
+	machine setpriv --reuid "$as_name" --regid "$as_name" --init-groups "$@"
+}
+# connect N: connects the chosen machine to the bridge.
+connect() {
+	nsenter -t "$switch" -n ip link add "port$machine_pid" up master lan type veth \
+		peer name eth0 address "02:00:00:00:00:0$1" netns "$machine_pid" || bail 'no cable'
+	machine ip addr add "10.9.0.$1/24" dev eth0
 	machine ip link set eth0 up
+}
+
+start "$work/switch.log" unshare --net sh -c 'ip link add lan up type bridge && echo ready && exec sleep infinity'
+switch=$started
+within 10 grep -q ready "$work/switch.log" || bail "no bridge: $(cat "$work/switch.log")"
+for i in 1 2 3; do
+	installed $i
+	connect $i
 done
 
 # --- the first machine
@@ -71,12 +90,61 @@ token=$out
 
 # --- the second machine
 machine_choose 2
-run machine ployzctl join "$token"
-exits 0 'join' || diag "$err"
+run machine ployzctl join --no-start "$token"
+exits 0 'join --no-start' || diag "$err"
+is "$(machine systemctl is-active ployz.target)" inactive 'starts nothing'
 is "$(machine cat $file)" 'wireguard = auto' 'records the mesh'
 run machine systemctl enable --now ployz.target
 exits 0 'start'
 ok 'the second machine is ready' within 90 is_ready || explain
 machine_choose 1
 ok 'both are members' within 60 both_are_members || diag "$(machine ployzctl machine ls)"
+
+# --- the third machine
+token=$(machine ployzctl machine invite)
+machine_choose 3
+run machine ployzctl join "$token"
+exits 0 'join' || { diag "$err"; explain; }
+like "$out" '^the store runs on .*, .*, .*, and tolerates the loss of one' 'ends with three stores' ||
+	{ diag "$err"; explain; machine_choose 1; explain; bail 'the store has not grown'; }
+is "$(machine systemctl is-enabled ployz.target)" enabled 'and has enabled the units'
+for i in 1 2 3; do
+	machine_choose $i
+	ok "machine $i runs a store" store_is active || explain
+	is "$(failed_units)" '' 'and has no failed unit'
+done
+ok 'the local bus can read the list of stores' as_user ployz-nats test -r /run/ployz/remotes/remotes.conf
+ok 'but cannot replace it' as_user ployz-nats test ! -w /run/ployz/remotes
+for secret in /run/ployz/store/store.conf /var/lib/ployz/meshd/quorum.json; do
+	ok "$secret has the password of the routes" machine grep -q password $secret
+	ok 'and other users cannot read it' as_user ployz-nats test ! -r $secret
+done
+machine_choose 1
+ok 'every replica is current' within 30 machine ployzctl quorum show || explain
+
+# --- a reboot
+machine_choose 3
+machine_reboot
+rebooted=$?
+machine_note 3
+[ $rebooted = 0 ] || bail 'machine 3 does not boot again'
+connect 3
+ok 'after a reboot the third machine is ready' within 90 is_ready || explain
+ok 'and runs its store' store_is active || explain
+machine_choose 1
+ok 'every replica is current again' within 60 machine ployzctl quorum show || diag "$(machine ployzctl quorum show 2>&1)"
+
+# --- the removal of a machine with a store
+run machine ployzctl machine drain "plt-$$-2"
+exits 0 'machine drain' || diag "$err"
+run machine ployzctl machine rm --yes "plt-$$-2"
+exits 0 'machine rm' || { diag "$err"; explain; }
+like "$out" "^the store runs on plt-$$-1 alone" 'leaves one store for two machines'
+ok 'that store is usable' within 30 machine ployzctl quorum show || explain
+is "$(failed_units)" '' 'machine 1 has no failed unit'
+for i in 2 3; do
+	machine_choose $i
+	ok "machine $i has stopped its store" within 30 store_is inactive || explain
+	is "$(failed_units)" '' 'and has no failed unit'
+done
 done_testing

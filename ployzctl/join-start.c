@@ -1,0 +1,99 @@
+/* The end of `ployzctl join`: starts the daemons, and waits while the inviting machine migrates the
+ * store to three machines. A new machine has no operator's key, so it can only poll `status`. */
+#include "ployzctl/ployzctl.h"
+
+#define STATUS_USEC 250000ull
+/* The inviting machine cannot be reached while it copies the streams. */
+#define MIGRATION_USEC (180 * 1000000ull)
+
+struct growth_task {
+	struct ployzctl *ctl;
+	const char *issuer;
+	size_t machines;
+	struct timer *timer;
+	uint64_t deadline; /* boot time */
+};
+
+static void report(const struct growth_task *task, const json_t *status)
+{
+	const char *refusal = json_string_value(json_object_get(status, "not_grown"));
+	_cleanup_(quorum_freep) struct quorum *quorum = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *summary = NULL;
+
+	if (codec_decode_new(&quorum_schema, status, CODEC_LENIENT, (void **)&quorum, &failure) < 0)
+		return; /* an earlier version reports no quorum */
+	if (refusal && quorum->n_seats == 1)
+		terminal_line(stderr, "%s", refusal);
+	summary = quorum_summary(quorum, task->machines);
+	terminal_line(task->ctl->options.json ? stderr : stdout, "%s", summary);
+}
+
+static void on_status(int error, const struct bus_message *reply, void *userdata)
+{
+	struct growth_task *task = userdata;
+	_cleanup_json_ json_t *json =
+		error ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
+	const json_t *status = json_object_get(json, "quorum");
+
+	if (json && !json_is_true(json_object_get(status, "growing"))) {
+		report(task, status);
+		session_end(task->ctl, EXIT_DONE);
+	} else if (boot_now_usec() < task->deadline) {
+		timer_arm(task->timer, STATUS_USEC);
+	} else {
+		session_end(task->ctl,
+			    session_refuse(FAILURE_UNKNOWN, "run `ployzctl status`",
+					   "cannot confirm where the store runs: machine %s %s",
+					   task->issuer,
+					   json ? "has not finished the join" : "does not answer"));
+	}
+}
+
+static void ask_status(void *userdata)
+{
+	struct growth_task *task = userdata;
+	_cleanup_free_ char *subject = subject_status(task->issuer, "meshd");
+
+	bus_request(task->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_status, task, NULL);
+}
+
+static int await_growth(struct ployzctl *ctl, const char *issuer, size_t machines)
+{
+	struct growth_task task = {
+		.ctl = ctl,
+		.issuer = issuer,
+		.machines = machines,
+		.deadline = boot_now_usec() + MIGRATION_USEC,
+	};
+	int code;
+
+	/* They may name another cluster. */
+	unsetenv("PLOYZ_CONTEXT");
+	unsetenv("PLOYZ_DIR");
+	code = session_open(ctl);
+	if (code)
+		return code;
+	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
+	task.timer = timer_new(ctl->loop, ask_status, &task);
+	ask_status(&task);
+	code = session_run(ctl);
+	timer_free(task.timer);
+	return code;
+}
+
+int join_start(struct ployzctl *ctl, const char *issuer, size_t machines)
+{
+	char *const argv[] = { (char *)"/bin/systemctl", (char *)"--quiet",	 (char *)"enable",
+			       (char *)"--now",		 (char *)"ployz.target", NULL };
+	int r;
+
+	terminal_line(stderr, "starting ployz.target");
+	r = programs_run(argv);
+	if (r)
+		return session_refuse(FAILURE_CLEANUP_PENDING,
+				      "run `systemctl enable --now ployz.target` within 10 minutes",
+				      "cannot start ployz.target: %s",
+				      r < 0 ? strerror(-r) : "systemctl failed");
+	return await_growth(ctl, issuer, machines);
+}
