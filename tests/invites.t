@@ -156,13 +156,13 @@ is "$(cat "$work"/pair.? | grep -c '"ok"') $(cat "$work"/pair.? | grep -c 'has u
 # --- the invite is used in the log, and meshd has not received the acknowledgement
 invite
 key=$(guest key)
-run guest admit "$guest_secret" "$invite" "$fingerprint" mhhhhhhhhhhh unacknowledged "$key"
+run guest admit "$guest_secret" "$invite" "$fingerprint" muuuuuuuuuuu unacknowledged "$key"
 public_key=$(json '$j->{public_key}')
 as meshd append "ployz.v1.intent.invite.$invite" \
-	"{\"id\":\"$invite\",\"issuer\":\"$machine\",\"state\":\"used\",\"machine\":\"mhhhhhhhhhhh\",\"public_key\":\"$public_key\"}" any >/dev/null
-admit mhhhhhhhhhhh unacknowledged "$key"
+	"{\"id\":\"$invite\",\"issuer\":\"$machine\",\"state\":\"used\",\"machine\":\"muuuuuuuuuuu\",\"public_key\":\"$public_key\"}" any >/dev/null
+admit muuuuuuuuuuu unacknowledged "$key"
 like "$out" '"life_cycle":"joining"' 'an admission continues after a lost acknowledgement'
-ok 'and the issuer waits for that machine' grep -q mhhhhhhhhhhh "$state/guests.json"
+ok 'and the issuer waits for that machine' grep -q muuuuuuuuuuu "$state/guests.json"
 
 # --- an operator removes a machine that has not signed in
 invite

@@ -65,7 +65,7 @@ static void test_check(void)
 }
 
 /* What is changed in a good answer. */
-enum change {
+enum alteration {
 	NOTHING,
 	OTHER_STORE,
 	OTHER_MACHINE,
@@ -85,7 +85,7 @@ static char *public_text(const struct wireguard_key *private_key)
 	return wireguard_key_text(&key);
 }
 
-static struct mesh_peers *answer(enum change change, struct failure *failure)
+static struct mesh_peers *answer(enum alteration change, struct failure *failure)
 {
 	_cleanup_free_ char *fingerprint = token_fingerprint(STORE);
 	char *endpoints[] = { (char *)"10.0.0.1:51820", (char *)AT, NULL };
@@ -152,7 +152,8 @@ static void test_answer(void)
 	is(peers->peers[0].endpoint, AT, "which is reached where it has answered");
 	for (size_t i = OTHER_STORE; i < ARRAY_SIZE(names); i++) {
 		_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
-		_cleanup_(mesh_peers_freep) struct mesh_peers *none = answer((enum change)i, &why);
+		_cleanup_(mesh_peers_freep) struct mesh_peers *none =
+			answer((enum alteration)i, &why);
 
 		ok(!none && failure_is_set(&why) && why.hint, "refused: %s", names[i]);
 	}

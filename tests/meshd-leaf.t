@@ -30,7 +30,7 @@ second_joined
 second_prepare
 exits 0 'the second machine is prepared'
 ok 'it has no store' test ! -e "$work/2/run/store/store.conf"
-like "$(cat "$work/2/run/nats.conf")" "\"nats-leaf://\[$overlay\]:7422\"" 'its local bus connects to that of the first one'
+like "$(cat "$work/2/run/remotes/remotes.conf")" "\"nats-leaf://\[$overlay\]:7422\"" 'its local bus connects to that of the first one'
 run two meshd --config "$work/2/ployz.conf" --prepare
 is "$(stat -c %a "$work/2/credentials/bus.seed" "$work/2/run/nats.conf" | xargs)" '600 600' 'its seed is closed'
 

@@ -181,7 +181,7 @@ static const struct {
 
 /* MIRRORS: the consumer of a local mirror, which nats-server itself creates through the leaf link.
  */
-enum who { NOBODY, READS, FOLLOWS, MIRRORS, ADMINISTERS, MANAGES, COPIES };
+enum who { NOBODY, READS, FOLLOWS, MIRRORS, ADMINISTERS, MANAGES };
 static const struct {
 	const char *verb, *more;
 	enum who store, mirror;
@@ -196,12 +196,12 @@ static const struct {
 	{ "CONSUMER.LIST", "", NOBODY, NOBODY },
 	{ "STREAM.CREATE", "", ADMINISTERS, MANAGES },
 	{ "STREAM.UPDATE", "", ADMINISTERS, MANAGES },
-	{ "STREAM.SNAPSHOT", "", COPIES, NOBODY },
+	{ "STREAM.SNAPSHOT", "", MANAGES, MANAGES },
 	{ "STREAM.RESTORE", "", NOBODY, MANAGES },
 	{ "STREAM.DELETE", "", NOBODY, MANAGES },
 	{ "STREAM.PURGE", "", NOBODY, NOBODY },
 	{ "STREAM.MSG.DELETE", "", NOBODY, NOBODY },
-	{ "STREAM.LEADER.STEPDOWN", "", NOBODY, NOBODY },
+	{ "STREAM.LEADER.STEPDOWN", "", ADMINISTERS, NOBODY },
 	{ "STREAM.PEER.REMOVE", "", NOBODY, NOBODY },
 	{ "DIRECT.GET", "", NOBODY, NOBODY },
 };
@@ -225,8 +225,6 @@ static bool may(enum who who, size_t stream, bool mirror)
 		return streq(matrix.user, ADMIN);
 	case MANAGES:
 		return exists && is_user("meshd");
-	case COPIES:
-		return streams_rows[stream].mirrored && is_user("meshd");
 	}
 	return false;
 }
@@ -243,7 +241,7 @@ static void add_streams(void)
 
 		add(true,
 		    xasprintf("$JS.ployz.API.%s.%s%s", verbs[verb].verb, name, verbs[verb].more),
-		    may(verbs[verb].store, stream, false));
+		    may(verbs[verb].store, stream, false) || (info && streq(matrix.user, ADMIN)));
 		add(true,
 		    xasprintf("$JS.%s.API.%s.%s%s", matrix.machine, verbs[verb].verb, name,
 			      verbs[verb].more),
@@ -254,6 +252,7 @@ static void add_streams(void)
 	add(true, xstrdup("$JS.ployz.API.STREAM.NAMES"), false);
 	add(true, xstrdup("$JS.ployz.API.META.LEADER.STEPDOWN"), false);
 	add(true, subject_to_store("$KV." BUCKET_LEASES ".hostile"), is_user("leased"));
+	add(true, subject_to_store("$KV." BUCKET_LEASES "._cluster"), is_user("meshd leased"));
 	add(true, xstrdup("$KV." BUCKET_LEASES ".hostile"), false);
 }
 
