@@ -25,7 +25,7 @@ json_t *stream_consumer_config(const struct stream_consumer *c)
 	json_t *filters;
 
 	/* As for a mirror, the stream's leader creates it on its own. Otherwise the servers would
-	 * vote on each consumer, and for minutes place some on a server that has died. */
+	 * vote on each consumer, and keep placing some on a failed server for minutes. */
 	json_object_set_new(config, "direct", json_true());
 	if (c->start) {
 		policy = "by_start_sequence";

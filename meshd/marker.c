@@ -195,7 +195,7 @@ int quorum_note_read(const char *state, const char *machine, const char *public_
 		note = codec_new(&quorum_note_schema);
 	if (!note->current)
 		note->current = note_first(peers, machine, public_key);
-	/* A single machine may have got its mesh since. */
+	/* A single machine may have enabled the mesh after the note was written. */
 	if (note->current->n_seats == 1 && !note->current->seats[0].public_key)
 		note->current->seats[0].public_key = xstrdup(public_key);
 	*ret = steal(note);

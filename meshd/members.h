@@ -109,8 +109,8 @@ struct guest {
 	/* The invite admits no machine any more. Until `expires_usec` the guest can still ask, and
 	 * gets the reason. */
 	bool ended;
-	char *grow_for; /* operator for whom one store becomes three after the join; NULL: it stays
-			 */
+	/* The operator on whose behalf the join migrates one store to three; NULL: it does not. */
+	char *grow_for;
 };
 struct guests {
 	struct guest *list;

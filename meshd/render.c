@@ -165,7 +165,7 @@ char *render_bus(const struct render_bus *bus)
 	row(&out, 1, "store_dir", bus->data);
 	file_store(&out);
 	strbuf_puts(&out, "}\n");
-	/* It tries one store after the other; of the failed attempts, few are logged. */
+	/* The server tries the stores in turn, and logs only every 100th failed attempt. */
 	strbuf_puts(&out, "reconnect_error_reports: 100\n");
 	remotes(&out, bus, "250ms");
 	accounts_begin(&out, bus->machine, NULL);

@@ -156,8 +156,7 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		terminal_line(stderr, "%s", text);
 		quorum_task_order(task, plan->order);
 	} else if (plan->running) {
-		terminal_line(stderr,
-			      "waiting for the change of the quorum that machine %s executes",
+		terminal_line(stderr, "waiting for machine %s to finish changing the quorum",
 			      plan->running->coordinator);
 		follow_change(task, plan->running->coordinator, plan->running->id, true);
 		ask_progress(task);

@@ -167,7 +167,8 @@ static char *missing_text(const struct quorum_plan *plan, const struct mirror_vi
 		return xasprintf("generation %lld, which %s has", (long long)freshest->generation,
 				 best->name);
 	if (count <= 0)
-		return age ? xasprintf("any entries of the last %s", age) : xstrdup("any entries");
+		return age ? xasprintf("any entries from the last %s", age)
+			   : xstrdup("any entries");
 	strbuf_printf(&text, "%lld entr%s that %s has", (long long)count, count == 1 ? "y" : "ies",
 		      best->name);
 	if (streq(mirror->stream, STREAM_INTENT))
@@ -219,7 +220,8 @@ static char *upgrade_note(const struct quorum_plan *plan, const struct probed_ma
 	if (!store_role(plan, view))
 		return NULL;
 	if (plan->current->n_seats == 1)
-		return xstrdup("let deploys end: nothing can be changed while it restarts");
+		return xstrdup(
+			"wait for running deploys: nothing can be changed while it restarts");
 	return xasprintf("ployzctl quorum show && ployzctl quorum step-down %s", view->name);
 }
 

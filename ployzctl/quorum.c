@@ -11,7 +11,7 @@ static const struct config_row seat_rows[] = {
 	{ "with", CONFIG_STRV, offsetof(struct quorum_options, with), NULL, "MACHINE",
 	  "give a store only to this machine; may be given several times", 0, 0 },
 	{ "force", CONFIG_BOOL, offsetof(struct quorum_options, force), NULL, NULL,
-	  "accept a machine in the same zone, with another version or with a slow link", 0, 0 },
+	  "accept a machine in the same zone, with a different version or a slow link", 0, 0 },
 	CONFIG_END,
 };
 static const struct config_row recover_rows[] = {
@@ -83,9 +83,9 @@ static bool show_upgrade(struct quorum_task *task, const struct quorum_plan *pla
 static bool confirm_recovery(struct quorum_task *task, const struct quorum_plan *plan)
 {
 	static const char question[] =
-		"Entries that these mirrors lack are lost for good, even if the old stores "
+		"Entries that these mirrors lack are lost permanently, even if the old stores "
 		"return.\n"
-		"Make sure that the old stores are down, and not only cut off from this machine.\n"
+		"Make sure that the old stores are down, not just cut off from this machine.\n"
 		"Create a new store on this machine?";
 	const struct quorum_options *options = task->userdata;
 	int code = EXIT_DONE;

@@ -61,7 +61,7 @@ static const struct codec_field invite_request_fields[] = {
 	      .max = INVITE_MAX_USEC, .initial = 10 * MINUTE_USEC,
 	      .note = "1m to 24h, 10m when absent"),
 	FIELD(struct invite_request, keep_store, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "one store does not become three when the machine has joined"),
+	      .note = "the join does not migrate a single store to three"),
 	FIELD(struct invite_request, region, CODEC_NAME, .note = "absent: the issuer's"),
 	FIELD_KEY(struct invite_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),

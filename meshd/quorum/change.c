@@ -128,7 +128,7 @@ static void finish(struct change *change)
 		   change->record->error ? "failed" : "done");
 }
 
-/* Whether the note has a quorum that neither this change nor its plan has made. */
+/* Whether the note has a quorum that is neither the start nor a result of this change. */
 static bool is_superseded(const struct change *change)
 {
 	const struct quorum *current = change->seating->note->current, *next = change->order->next;
@@ -324,5 +324,5 @@ void change_serve_progress(struct meshd *meshd, struct direct_call *call, const 
 	if (change && streq(change->record->id, ref->id))
 		direct_call_end(call, NULL, change->record);
 	else
-		direct_call_refuse(call, "it does not execute change %s", ref->id);
+		direct_call_refuse(call, "it is not executing change %s", ref->id);
 }

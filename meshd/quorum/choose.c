@@ -1,7 +1,7 @@
 /* Choose (pure): the change of the quorum that fulfils a request, or why there is none. */
 #include "meshd/meshd.h"
 
-/* A machine may report any generation; one that is this far ahead is made up. */
+/* A machine may report any generation; one that is further ahead than this is ignored. */
 #define GENERATIONS_AHEAD_MAX 65536
 
 struct choice {
@@ -90,7 +90,7 @@ static char *obstacle(const struct quorum_plan *plan, const struct probed_machin
 	return NULL;
 }
 
-/* Why the machine gets a seat beside those of `quorum` only with --force, or NULL. */
+/* Why the machine gets a seat alongside those of `quorum` only with --force, or NULL. */
 static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
 		       const struct probed_machine *view)
 {
@@ -119,7 +119,7 @@ static bool is_listed(const struct choice *choice, const struct probed_machine *
 	       strv_contains(with, view->name);
 }
 
-/* Sets `unfit` of every machine without a seat. The first one that fits beside the seats of
+/* Sets `unfit` of every machine without a seat. The first one that fits alongside the seats of
  * `quorum`, or NULL; *ret_forced is the first one that fits with --force. */
 static struct probed_machine *judge_candidates(struct choice *choice, const struct quorum *quorum,
 					       struct probed_machine **ret_forced)
@@ -161,7 +161,7 @@ static int refuse_candidates(struct choice *choice, bool force_helps)
 	if (!why.size)
 		return refuse(choice, FAILURE_REFUSED,
 			      "add a machine with `ployzctl machine invite`",
-			      "no further machine is available for a store");
+			      "no other machine is available for a store");
 	return refuse(choice, FAILURE_REFUSED,
 		      force_helps ? "correct that, or accept it with --force"
 				  : "correct that, or add another machine",
@@ -271,7 +271,7 @@ static int require_store(struct choice *choice)
 static int refuse_silent_seats(struct choice *choice)
 {
 	return refuse(choice, FAILURE_UNREACHABLE, "run `ployzctl quorum show`",
-		      "meshd does not answer on the machines that keep the store");
+		      "meshd does not answer on the machines that run the store");
 }
 
 /* `count` seats, none of them on the machine `except` (may be NULL). */
@@ -377,10 +377,11 @@ static int require_lost(struct choice *choice)
 	}
 	if (2 * running > plan->current->n_seats && !own->damaged &&
 	    own->silent_usec < STORE_LOST_USEC)
-		return refuse(choice, FAILURE_REFUSED,
-			      "repeat the command if it has not returned in 30 s",
-			      "a majority of its machines runs, so it may be starting or electing "
-			      "a leader");
+		return refuse(
+			choice, FAILURE_REFUSED,
+			"repeat the command if the store is still down in 30 s",
+			"a majority of its machines are running, so it may be starting or electing "
+			"a leader");
 	return 0;
 }
 

@@ -145,7 +145,7 @@ static bool merge_current(struct quorum_note *note, const struct map *operators,
 	return true;
 }
 
-/* A machine that executes a change itself takes no announcement. */
+/* A machine ignores announcements while it executes a change itself. */
 static bool merge_next(struct quorum_note *note, const char *store, const char *from,
 		       const struct quorum *sent)
 {

@@ -1,4 +1,4 @@
-/* Saved: snapshots of streams in files without a name, kept until another machine has read them. */
+/* Saved: snapshots of streams in unnamed files, kept until another machine has read them. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -155,7 +155,7 @@ void saved_serve_read(struct meshd *meshd, struct direct_call *call, const void 
 	if (size <= 0) {
 		direct_call_refuse(call, "cannot read the snapshot: %s",
 				   size < 0 ? strerror(errno)
-				   : saved  ? "it is shorter"
+				   : saved  ? "it is truncated"
 					    : "it has expired");
 		return;
 	}

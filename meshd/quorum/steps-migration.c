@@ -18,7 +18,7 @@ static enum step_result announce(struct change *change)
 	return step_update(change, note);
 }
 
-/* A deploy cannot continue in another generation. The announcement refuses new ones. */
+/* A deploy cannot continue in another generation. New ones are refused after the announcement. */
 static enum step_result judge_idle(struct change *change)
 {
 	_cleanup_free_ char *hint = NULL;
@@ -167,11 +167,11 @@ static enum step_result switch_server(struct change *change)
 	}
 	if (seating_server_runs(change->seating))
 		return STEP_DONE;
-	return step_wait(change, "the store on machine %s does not start", change->meshd->machine);
+	return step_wait(change, "the store on machine %s has not started", change->meshd->machine);
 }
 
-/* One replica at first: nats-server 2.10 reports a stream as unhealthy for good after restoring it
- * with several. */
+/* One replica at first: nats-server 2.10 reports a stream as permanently unhealthy after restoring
+ * it with several. */
 static json_t *next_config(const struct change *change, enum streams_id id)
 {
 	const struct quorum *next = change->order->next;
@@ -230,7 +230,7 @@ static enum step_result judge_loaded(struct change *change)
 		return STEP_FAILED;
 	}
 	/* A restore that was abandoned deletes its stream when it times out, even if a second one
-	 * has created it. So these servers are given up. */
+	 * has created it. So the migration is not retried on these servers. */
 	for (item = change->batch->items; item < change->batch->items + change->batch->count;
 	     item++)
 		if (!(*item)->answer && (*item)->failure.code != FAILURE_NOT_READY) {
@@ -257,7 +257,7 @@ const struct step step_switch = { "switch",  "switch to the new stores",
 const struct step step_load = { "load",	   "load the streams into the new stores",
 				ask_load,  judge_loaded,
 				STEP_USEC, false };
-const struct step step_flush = { "flush",   "write the new stores to their disks",
+const struct step step_flush = { "flush",   "flush the new stores to disk",
 				 ask_flush, NULL,
 				 STEP_USEC, false };
 

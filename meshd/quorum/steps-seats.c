@@ -1,9 +1,8 @@
-/* Steps that add servers to a running quorum and remove others. Each attempt reads what the servers
- * have and corrects what the attempt before has read, so any seat can finish an interrupted change.
- */
+/* Steps that add servers to a running quorum and remove others. Each attempt reads the state of the
+ * servers and acts on the previous reading, so any seat can finish an interrupted change. */
 #include "meshd/quorum/change.h"
 
-#define META_GROUP "the group of the stores"
+#define META_GROUP "the JetStream meta group"
 /* An order to the servers takes effect after its answer; it is not repeated within this time. */
 #define ORDER_USEC 1000000ull
 
@@ -108,7 +107,7 @@ static bool order_step_down(struct change *change)
 		if (has_wrong_leader(change, cluster_of(change, i)))
 			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
 				     (enum streams_id)i, NULL);
-	/* Streams take no orders while the group of the stores elects its leader. */
+	/* Streams take no orders while the meta group elects its leader. */
 	if (change->batch->count == before && has_wrong_leader(change, change->meta))
 		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
 	return change->batch->count > before;
@@ -191,7 +190,7 @@ static enum step_result judge_scaled(struct change *change)
 		return STEP_REPEAT;
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has_wrong_size(change, i))
-			return step_wait(change, "%s has another number of replicas",
+			return step_wait(change, "%s has the wrong number of replicas",
 					 streams_rows[i].name);
 	return STEP_DONE;
 }

@@ -65,7 +65,8 @@ enum step_result step_servers_run(struct change *change)
 		if (!sync)
 			return step_wait(change, "machine %s does not answer", machine);
 		if (!streq(sync->server, server))
-			return step_wait(change, "the store on machine %s does not start", machine);
+			return step_wait(change, "the store on machine %s has not started",
+					 machine);
 	}
 	return STEP_DONE;
 }
@@ -116,8 +117,7 @@ static enum step_result judge_lease(struct change *change)
 	return STEP_DONE;
 }
 
-/* After a restart, or a pause that was longer than its term, the lease is taken again to free it.
- */
+/* After a restart, or a pause longer than its term, the lease is retaken to release it. */
 static void retake_lease(struct change *change)
 {
 	if (change->lease && held_lease_state(change->lease) == HELD_LOST) {
@@ -214,8 +214,8 @@ static void depose_empty_leaders(struct change *change)
 				     (enum streams_id)i, NULL);
 }
 
-/* The leader calls a follower current that has the Raft log, even while it still fetches the
- * entries. So each server is asked for its own streams, too. */
+/* The leader reports a follower as current once it has the Raft log, even while it is still
+ * fetching the entries. So each server is asked for its own streams, too. */
 static void ask_replicas(struct change *change)
 {
 	const struct quorum *next = change->order->next;
