@@ -517,6 +517,16 @@ static void grow_store(const struct inviting *inviting)
 		planning_grow(inviting->meshd, operator_);
 }
 
+/* A machine can sign in before it has answered its first echoes, and would then get no seat. */
+static bool growth_awaits(const struct inviting *inviting, const char *machine)
+{
+	const struct meshd *meshd = inviting->meshd;
+
+	return inviting->guests->list[inviting->next].grow_for &&
+	       meshd->seating->note->current->n_seats == 1 &&
+	       !seating_reaches(meshd->seating, machine);
+}
+
 static void on_ended(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		     _unused_ const struct failure *failure, void *userdata)
 {
@@ -560,6 +570,10 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 	}
 	/* Its admission may be under way, also after an earlier removal. */
 	if ((!member || member->life_cycle == MACHINE_REMOVED) && step == GUEST_KEEP) {
+		review_next(inviting);
+		return;
+	}
+	if (member && step == GUEST_KEEP && growth_awaits(inviting, member->id)) {
 		review_next(inviting);
 		return;
 	}

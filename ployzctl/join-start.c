@@ -34,19 +34,21 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	struct growth_task *task = userdata;
 	_cleanup_json_ json_t *json =
 		error ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
-	const json_t *status = json_object_get(json, "quorum");
+	const json_t *answer = json_object_get(json, "ok");
+	const json_t *status = json_object_get(answer, "quorum");
 
-	if (json && !json_is_true(json_object_get(status, "growing"))) {
+	if (answer && !json_is_true(json_object_get(status, "growing"))) {
 		report(task, status);
 		session_end(task->ctl, EXIT_DONE);
 	} else if (boot_now_usec() < task->deadline) {
 		timer_arm(task->timer, STATUS_USEC);
 	} else {
-		session_end(task->ctl,
-			    session_refuse(FAILURE_UNKNOWN, "run `ployzctl status`",
-					   "cannot confirm where the store runs: machine %s %s",
-					   task->issuer,
-					   json ? "has not finished the join" : "does not answer"));
+		session_end(
+			task->ctl,
+			session_refuse(FAILURE_UNKNOWN, "run `ployzctl status`",
+				       "cannot confirm where the store runs: machine %s %s",
+				       task->issuer,
+				       answer ? "has not finished the join" : "does not answer"));
 	}
 }
 

@@ -19,6 +19,7 @@ installed() {
 	make -s install BUILD="$BUILD" DESTDIR="$machine_disk/root" >"$work/install.log" 2>&1 || bail "$(cat "$work/install.log")"
 	cp "$(command -v nats-server)" "$machine_disk/root/usr/sbin/nats-server"
 	cp "$(command -v wireguard-go)" "$machine_disk/root/usr/bin/wireguard-go"
+	echo "m$1" >"$machine_disk/root/etc/hostname"
 	machine_boot || bail "machine $1 does not boot: $(tail -n 20 "$machine_disk/console")"
 	machine systemd-sysusers ployz.conf
 	machine_note "$1"
@@ -101,11 +102,12 @@ machine_choose 1
 ok 'both are members' within 60 both_are_members || diag "$(machine ployzctl machine ls)"
 
 # --- the third machine
-token=$(machine ployzctl machine invite)
+run machine ployzctl machine invite
+token=$out
 machine_choose 3
 run machine ployzctl join "$token"
 exits 0 'join' || { diag "$err"; explain; }
-like "$out" '^the store runs on .*, .*, .*, and tolerates the loss of one' 'ends with three stores' ||
+like "$out" '^the store runs on m1, m2, m3, and tolerates the loss of one' 'ends with three stores' ||
 	{ diag "$err"; explain; machine_choose 1; explain; bail 'the store has not grown'; }
 is "$(machine systemctl is-enabled ployz.target)" enabled 'and has enabled the units'
 for i in 1 2 3; do
@@ -135,11 +137,11 @@ machine_choose 1
 ok 'every replica is current again' within 60 machine ployzctl quorum show || diag "$(machine ployzctl quorum show 2>&1)"
 
 # --- the removal of a machine with a store
-run machine ployzctl machine drain "plt-$$-2"
+run machine ployzctl machine drain m2
 exits 0 'machine drain' || diag "$err"
-run machine ployzctl machine rm --yes "plt-$$-2"
+run machine ployzctl machine rm --yes m2
 exits 0 'machine rm' || { diag "$err"; explain; }
-like "$out" "^the store runs on plt-$$-1 alone" 'leaves one store for two machines'
+like "$out" '^the store runs on m1 alone' 'leaves one store for two machines'
 ok 'that store is usable' within 30 machine ployzctl quorum show || explain
 is "$(failed_units)" '' 'machine 1 has no failed unit'
 for i in 2 3; do
