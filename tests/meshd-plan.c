@@ -170,7 +170,6 @@ static void test_member(void)
 	ok(!plan_member(first, &machine, &changed_why), "the same: nothing to write");
 	/* What operators decide is theirs. */
 	first->life_cycle = MACHINE_DRAINING;
-	first->seat = false;
 	free(first->region);
 	first->region = xstrdup("north");
 	pairs_add(&first->labels, "disk", "ssd");
@@ -184,18 +183,19 @@ static void test_member(void)
 	   "time, facts and what an operator set change nothing");
 	later.subnet = "10.101.8.0/24";
 	later.name = "web-02";
+	later.seat = false;
 	changed = plan_member(first, &later, &changed_why);
 	ok(changed != NULL, "another subnet and name: written");
 	if (!changed)
 		return;
-	is(changed_why, "name web-01 → web-02, subnet 10.101.7.0/24 → 10.101.8.0/24",
+	is(changed_why, "has no store, name web-01 → web-02, subnet 10.101.7.0/24 → 10.101.8.0/24",
 	   "says what changed");
 	is(changed->name, "web-02", "new name");
+	is_int(changed->seat, false, "the seat follows the quorum");
 	is(changed->nonce, "n2", "new nonce");
 	is(changed->since, machine.now, "its age is kept");
 	is(changed->region, "north", "the operator's region is kept");
 	is_int(changed->life_cycle, MACHINE_DRAINING, "and the life cycle");
-	is_int(changed->seat, false, "and the seat");
 	is(pairs_get(&changed->labels, "disk"), "ssd", "and the labels");
 	is(changed->operator_, NULL, "the operator did not make this change");
 	is(changed->why, NULL, "and gave no reason for it");

@@ -240,7 +240,7 @@ done <<'END'
 2 m1_has_no_link_to_itself cut m1 m1
 2 '101'_is_not_a_percentage loss m1 101
 2 'soon'_is_not_a_duration delay m1 m2 soon
-2 m1_is_on start m1
+2 m1_is_already_on start m1
 2 an_argument_is_missing kill
 2 too_many_arguments pause m1 m2
 END

@@ -149,4 +149,18 @@ for i in 2 3; do
 	ok "machine $i has stopped its store" within 30 store_is inactive || explain
 	is "$(failed_units)" '' 'and has no failed unit'
 done
+
+# --- a join after which the store cannot grow
+machine_choose 1
+for name in m1 m3; do
+	run machine ployzctl machine label $name --zone north
+done
+run machine ployzctl machine invite
+token=$out
+installed 4
+connect 4
+run machine ployzctl join "$token"
+exits 0 'a join succeeds although the migration is refused' || { diag "$err"; explain; }
+like "$err" 'machine m3 shares zone north with m1' 'it prints the reason'
+like "$out" 'runs on m1 alone: .* run `ployzctl quorum set 3`' 'and the next step'
 done_testing
