@@ -3,7 +3,7 @@
 
 #include <sys/statvfs.h>
 
-#define RECENT_MAX 32 /* entries that are named */
+#define RECENT_MAX 32 /* subjects that are named */
 
 struct probing {
 	struct meshd *meshd;
@@ -27,6 +27,11 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct store_probe *probe = ((struct probing *)userdata)->probe;
 
+	if (probe->n_recent == RECENT_MAX) {
+		free(probe->recent[0].subject);
+		memmove(probe->recent, probe->recent + 1,
+			--probe->n_recent * sizeof(*probe->recent));
+	}
 	*array_add(probe->recent, probe->n_recent) = (struct entry_name){
 		.sequence = (int64_t)entry->sequence,
 		.subject = xstrdup(entry->subject),
@@ -46,7 +51,7 @@ static void on_lost(_unused_ const struct failure *why, void *userdata)
 	on_live(0, userdata);
 }
 
-static void read_recent(struct probing *probing, int64_t last)
+static void read_recent(struct probing *probing)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
 						      .live = on_live,
@@ -54,8 +59,7 @@ static void read_recent(struct probing *probing, int64_t last)
 	const struct stream_follow_options options = {
 		.domain = probing->meshd->machine,
 		.stream = STREAM_INTENT,
-		.from = STREAM_FROM_SEQUENCE,
-		.sequence = (uint64_t)MAX2(last - RECENT_MAX + 1, 1),
+		.from = STREAM_FROM_LAST_PER_SUBJECT,
 		.once = true,
 		.headers_only = true,
 	};
@@ -88,6 +92,8 @@ static void on_polled(struct poll *poll, void *userdata)
 	enum store_state state = store_judge(meshd->marker, known, NULL, poll).state;
 	int64_t last = poll->mirrors[STREAMS_INTENT].last_sequence;
 	bool paused = poll_is_paused(poll);
+	/* The coordinator of a change repeats its probe meanwhile, and needs no names. */
+	bool attaches = note->bus_outdated && !meshd->seating->reattached;
 
 	probing->polling = NULL;
 	if (state != meshd->verdict.state || paused != poll_is_paused(meshd->poll))
@@ -101,8 +107,8 @@ static void on_polled(struct poll *poll, void *userdata)
 		probe->silent_usec = (int64_t)(boot_now_usec() - meshd->unreachable.since);
 	add_mirrors(probe, poll, known->store);
 	poll_free(poll);
-	if (!probe->usable && last)
-		read_recent(probing, last);
+	if (!probe->usable && last && !attaches)
+		read_recent(probing);
 	else
 		on_live(0, probing);
 }
