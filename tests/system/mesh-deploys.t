@@ -4,6 +4,7 @@
 #
 #   ONLY='FAULT/MACHINE/PHASE[/THROUGH] …'   only these
 #   FAULTS=whole   every fault at every phase; otherwise a selection
+#   PART=I/N       of that matrix, every N-th case, beginning with the I-th
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -122,24 +123,30 @@ matrix() {
 	matrix_machine=2
 	for phase in $PHASES; do
 		for matrix_fault in $FAULTS_OF; do
-			case_of "$matrix_fault" "m$matrix_machine" "$phase" "m$((matrix_machine % 4 + 1))"
+			echo "$matrix_fault/m$matrix_machine/$phase/m$((matrix_machine % 4 + 1))"
 			matrix_machine=$((matrix_machine % 4 + 1))
 		done
-	done
+		# Each machine gets each fault.
+		matrix_machine=$((matrix_machine % 4 + 1))
+	done | sed -n "$(echo "${PART-1/1}" | tr / '~')p"
 }
-
-if [ -n "${ONLY-}" ]; then
-	for one in $ONLY; do
+run_cases() {
+	for one; do
 		# shellcheck disable=SC2046 # its parts
 		case_of $(echo "$one" | tr / ' ')
 	done
+}
+
+# shellcheck disable=SC2046,SC2086 # lists of cases
+if [ -n "${ONLY-}${PART-}" ]; then
+	run_cases ${ONLY:-$(matrix)}
 else
 	status_names cut m3
 	store_away kill
 	if [ "${FAULTS-}" = whole ]; then
 		store_away pause
 		store_away cut
-		matrix
+		run_cases $(matrix)
 	else
 		case_of reboot m2 prepare
 		case_of kill m3 commit m2
