@@ -23,7 +23,7 @@
  *   http        HTTP requests on the loop (libcurl)
  *   model/...   the aggregates: watermark, setting, manifest, privileges, policy, release, machine,
  *               mesh, invite, instance, plan, namespace, route, deploy, lease, secret,
- *               agent, store, operator
+ *               agent, store, operator, backup, quorum
  *   subjects    every subject, stream and bucket
  *   scope       what an operator may request
  *   streams     the configuration of every stream
@@ -56,6 +56,7 @@
 #include "lib/map.h"
 #include "lib/mem.h"
 #include "lib/model/agent.h"
+#include "lib/model/backup.h"
 #include "lib/model/deploy.h"
 #include "lib/model/instance.h"
 #include "lib/model/invite.h"

@@ -43,6 +43,10 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_QUORUM_PLAN] = { SCOPE_ANY, true },
 	[SUBJECT_QUORUM_CHANGE] = { SCOPE_CLUSTER, false },
 	[SUBJECT_QUORUM_PROGRESS] = { SCOPE_ANY, true },
+	[SUBJECT_BACKUP_ORIGIN] = { SCOPE_EVERY, false },
+	[SUBJECT_BACKUP_SAVE] = { SCOPE_EVERY, false },
+	[SUBJECT_BACKUP_READ] = { SCOPE_EVERY, false },
+	[SUBJECT_BACKUP_UPLOAD] = { SCOPE_EVERY, false },
 };
 static const struct scope_row daemons_only = { SCOPE_NOBODY, false };
 
@@ -133,6 +137,11 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 	case SCOPE_NAMESPACE:
 		return check_namespaces(record, subject, request, failure);
 	case SCOPE_CLUSTER:
+		return record->cluster ? 0 : refuse(record, subject, "the cluster", failure);
+	case SCOPE_EVERY:
+		if (!scope_has_namespace(record, NULL))
+			return refuse(record, subject, "every namespace, including system",
+				      failure);
 		return record->cluster ? 0 : refuse(record, subject, "the cluster", failure);
 	case SCOPE_NOBODY:
 		break;

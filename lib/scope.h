@@ -12,6 +12,7 @@ enum scope {
 	SCOPE_ANY,	 /* every operator */
 	SCOPE_NAMESPACE, /* operators of each namespace that the request names */
 	SCOPE_CLUSTER,	 /* operators with `cluster` */
+	SCOPE_EVERY,	 /* operators with `cluster`, `system` and every namespace */
 };
 struct scope_row {
 	enum scope scope;

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "lib/model/agent.h"
+#include "lib/model/backup.h"
 #include "lib/model/deploy.h"
 #include "lib/model/invite.h"
 #include "lib/model/lease.h"

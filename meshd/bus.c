@@ -36,6 +36,10 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_QUORUM_PLAN, planning_serve },
 	{ SUBJECT_QUORUM_CHANGE, change_serve },
 	{ SUBJECT_QUORUM_PROGRESS, planning_serve_progress },
+	{ SUBJECT_BACKUP_ORIGIN, backup_serve_origin },
+	{ SUBJECT_BACKUP_SAVE, backup_serve_save },
+	{ SUBJECT_BACKUP_READ, backup_serve_read },
+	{ SUBJECT_BACKUP_UPLOAD, backup_serve_upload },
 };
 
 const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {

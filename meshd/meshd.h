@@ -107,7 +107,7 @@ void permissions_leaf(const char *machine, struct permissions *ret);
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret);
 /* The store's administrator, a user of the store that only the meshd beside it has: it creates and
  * updates the store's streams and moves their leaders. Only while a store is `closed`, before a
- * migration is decided, may it also restore them. */
+ * migration is decided, may it also restore them and append intent and secrets. */
 #define USER_ADMIN "admin"
 void permissions_admin(bool closed, struct permissions *ret);
 /* Its counterpart in the system account, with the same password, which manages the servers of a

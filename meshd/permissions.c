@@ -290,6 +290,8 @@ void permissions_admin(bool closed, struct permissions *ret)
 	}
 	if (!closed)
 		return;
+	add(&ret->publish, subject_to_store(INTENT_ALL));
+	add(&ret->publish, subject_to_store(SECRETS_ALL));
 	add(&ret->publish, xstrdup("$JS.API.STREAM.RESTORE.*"));
 	add(&ret->publish, xstrdup("$JS.SNAPSHOT.RESTORE.>"));
 }

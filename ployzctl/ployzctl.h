@@ -310,6 +310,9 @@ struct recipient *recipients_missing(const struct snapshot *snapshot,
 /* Seals the value key to each of them; drops those whose key is invalid. Returns the number left.
  */
 size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key);
+/* The value key of a version. False: `private_key` is NULL or does not open it. */
+bool version_open(const struct secret_version *version, const char *private_key,
+		  struct secret_value_key *ret);
 /* Chooses the versions of the secrets that a manifest names and, with `share`, seals them to the
  * machines that cannot open them yet; then calls `fn`. A failure ends the session. */
 void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share, loop_fn fn,
@@ -434,6 +437,10 @@ int verb_quorum_set(struct ployzctl *ctl, int argc, char **argv);
 int verb_quorum_replace(struct ployzctl *ctl, int argc, char **argv);
 int verb_quorum_step_down(struct ployzctl *ctl, int argc, char **argv);
 int verb_recover(struct ployzctl *ctl, int argc, char **argv);
+int verb_backup(struct ployzctl *ctl, int argc, char **argv);
+int verb_backup_key(struct ployzctl *ctl, int argc, char **argv);
+int verb_backup_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_restore(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_add(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv);

@@ -159,12 +159,11 @@ static void send_next(struct sharing *sharing)
 			&sharing->requests[sharing->sent++], STORE_USEC, on_stored, sharing, NULL);
 }
 
-/* The value key of a version, opened with the operator's key. */
-static bool open_key(const struct ployzctl *ctl, const struct secret_version *version,
-		     struct secret_value_key *ret)
+bool version_open(const struct secret_version *version, const char *private_key,
+		  struct secret_value_key *ret)
 {
-	for (size_t i = 0; ctl->context.key && i < version->n_recipients; i++)
-		if (secret_unwrap(version->recipients[i].key, ctl->context.key, ret) == 0)
+	for (size_t i = 0; private_key && i < version->n_recipients; i++)
+		if (secret_unwrap(version->recipients[i].key, private_key, ret) == 0)
 			return true;
 	return false;
 }
@@ -180,7 +179,7 @@ static void add_request(struct sharing *sharing, const struct secret *secret, in
 	struct secret_value_key key;
 
 	set.recipients = recipients_missing(snapshot, version, &set.n_recipients);
-	if (set.n_recipients && open_key(sharing->ctl, version, &key)) {
+	if (set.n_recipients && version_open(version, sharing->ctl->context.key, &key)) {
 		set.n_recipients = recipients_seal(set.recipients, set.n_recipients, &key);
 		secret_key_clear(&key);
 		*array_add(sharing->requests, sharing->n_requests) = set;

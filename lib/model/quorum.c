@@ -146,6 +146,8 @@ static const struct codec_field quorum_request_fields[] = {
 	FIELD(struct quorum_request, with, CODEC_STRV,
 	      .note = "the only machines that may get a seat"),
 	FIELD(struct quorum_request, force, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct quorum_request, backup, CODEC_POINTER, .schema = &backup_ref_schema,
+	      .note = "used instead of the mirrors"),
 	FIELD_END,
 };
 const struct codec_schema quorum_request_schema = SCHEMA(quorum_request);
@@ -161,6 +163,8 @@ static const struct codec_field quorum_order_fields[] = {
 	FIELD(struct quorum_order, machine, CODEC_NAME, .note = "that steps down"),
 	FIELD(struct quorum_order, sources, CODEC_PAIRS,
 	      .note = "for each stream, the machine whose mirror is used"),
+	FIELD(struct quorum_order, backup, CODEC_POINTER, .schema = &backup_ref_schema,
+	      .note = "used instead of the mirrors"),
 	FIELD_KEY(struct quorum_order, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD_END,
@@ -193,6 +197,8 @@ static const struct codec_field change_ref_fields[] = {
 const struct codec_schema change_ref_schema = SCHEMA(change_ref);
 
 static const struct codec_field quorum_plan_fields[] = {
+	FIELD(struct quorum_plan, cluster, CODEC_STRING, .note = "its name"),
+	FIELD(struct quorum_plan, store, CODEC_STRING, .note = "id of the store"),
 	FIELD(struct quorum_plan, current, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &quorum_schema),
 	FIELD_LIST(struct quorum_plan, machines, n_machines, CODEC_LIST, &probed_machine_schema),

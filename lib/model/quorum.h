@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_QUORUM_H
 #define PLOYZ_MODEL_QUORUM_H
 
-#include "lib/codec.h"
+#include "lib/model/backup.h"
 
 #define QUORUM_MAX 5 /* replicas that nats-server permits */
 
@@ -112,6 +112,7 @@ struct quorum_request { /* meshd.quorum.plan */
 	char *machine; /* id or name; QUORUM_RECOVER: the only mirror to use, or NULL */
 	char **with;   /* the only machines that may get a seat; NULL: any */
 	bool force;    /* accept a shared zone, another version, a slow link */
+	struct backup_ref *backup; /* QUORUM_RECOVER: used instead of the mirrors, or NULL */
 };
 DEFINE_MODEL(quorum_request);
 
@@ -119,7 +120,7 @@ enum quorum_method {
 	METHOD_MIGRATION, /* the streams are copied to the servers of the next generation */
 	METHOD_SEATS,	  /* servers are added to the running ones, or removed */
 	METHOD_STEP_DOWN,
-	METHOD_RECOVERY, /* a migration from mirrors */
+	METHOD_RECOVERY, /* a migration from mirrors or from a backup */
 };
 extern const char *const quorum_method_names[];
 struct quorum_order { /* meshd.quorum.change, sent to the coordinator */
@@ -130,6 +131,7 @@ struct quorum_order { /* meshd.quorum.change, sent to the coordinator */
 	struct quorum *next;
 	char *machine;	      /* METHOD_STEP_DOWN */
 	struct pairs sources; /* METHOD_RECOVERY: stream → machine whose mirror is used */
+	struct backup_ref *backup; /* used instead of `sources`, or NULL */
 	char *operator_;
 };
 DEFINE_MODEL(quorum_order);
@@ -154,6 +156,7 @@ struct change_ref { /* meshd.quorum.progress */
 DEFINE_MODEL(change_ref);
 
 struct quorum_plan {
+	char *cluster, *store; /* name and id; NULL: not known */
 	struct quorum *current;
 	struct probed_machine *machines;
 	size_t n_machines;

@@ -17,6 +17,10 @@ static const struct step *const recovery[] = {
 	&step_announce, &step_save, &step_switch, &step_load, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, NULL,
 };
+static const struct step *const restore[] = {
+	&step_uploads, &step_announce, &step_switch, &step_load, &step_amend, &step_flush,
+	&step_decide, &step_spread, &step_attach, &step_record, NULL,
+};
 static const struct step *const seats[] = {
 	&step_lease, &step_transition, &step_add, &step_join, &step_down, &step_remove,
 	&step_scale, &step_replicas,
@@ -238,6 +242,12 @@ static struct change *change_new(struct meshd *meshd)
 	return change;
 }
 
+static bool replaces_empty_store(const struct meshd *meshd, const struct quorum_order *order)
+{
+	return order->backup && !streq(order->backup->store, meshd->marker->store) &&
+	       !meshd->marker->seen[STREAMS_MANIFESTS].sequence;
+}
+
 /* A change that has failed may wait for a store that never returns: a recovery replaces it. */
 static int check_order(const struct meshd *meshd, const struct quorum_order *order,
 		       struct failure *failure)
@@ -256,7 +266,7 @@ static int check_order(const struct meshd *meshd, const struct quorum_order *ord
 		return failure_set(failure, FAILURE_REFUSED, "repeat the command",
 				   "cannot change the quorum: the order is for another store");
 	if (order->method == METHOD_RECOVERY && meshd->verdict.state == STORE_GOOD &&
-	    !poll_is_paused(meshd->poll))
+	    !poll_is_paused(meshd->poll) && !replaces_empty_store(meshd, order))
 		return failure_set(failure, FAILURE_REFUSED, "run `ployzctl status`",
 				   "cannot recover the store: it has a quorum again");
 	return choose_check(seating->note->current, order, meshd->machine, failure);
@@ -285,7 +295,7 @@ int change_begin(struct meshd *meshd, const struct quorum_order *order, struct f
 	log_notice("change %s of the quorum (%s) for operator %s: %s", order->id,
 		   quorum_method_names[order->method],
 		   order->operator_ ? order->operator_ : "(unknown)", machines);
-	enter(change_new(meshd), methods[order->method].steps);
+	enter(change_new(meshd), order->backup ? restore : methods[order->method].steps);
 	return 0;
 }
 

@@ -47,6 +47,8 @@ struct change {
 	char **newcomers; /* machines that get a seat */
 	char **attached;  /* machines that use the new quorum */
 	json_t *meta;	  /* ClusterInfo of the servers' own Raft group, or NULL */
+	int64_t amended;  /* bytes of UPLOAD_RECORDS that the store has taken */
+	int64_t amending; /* bytes after them that the batch appends */
 };
 
 /* --- steps.c: what every kind of change has. */
@@ -77,6 +79,10 @@ bool step_awaits(const struct change *change, const char *machine);
 
 extern const struct step step_announce, step_start, step_idle, step_pause, step_settle, step_save,
 	step_switch, step_load, step_flush, step_revert, step_resume;
+
+/* --- steps-restore.c */
+
+extern const struct step step_uploads, step_amend;
 
 /* --- steps-seats.c */
 

@@ -359,7 +359,8 @@ static int choose_step_down(struct choice *choice)
 
 /* --- recovery */
 
-static int require_lost(struct choice *choice)
+/* `hint` is the next step while the store has a quorum. */
+static int require_lost(struct choice *choice, const char *hint)
 {
 	const struct quorum_plan *plan = choice->plan;
 	const struct store_probe *own = choice->self->probe;
@@ -370,18 +371,65 @@ static int require_lost(struct choice *choice)
 
 		/* A store that has lost entries seems usable to machines that never saw them. */
 		if (view->probe && view->probe->usable && !own->damaged)
-			return refuse(choice, FAILURE_REFUSED,
-				      "replace a lost store with `ployzctl quorum replace MACHINE`",
+			return refuse(choice, FAILURE_REFUSED, hint,
 				      "it has a quorum, and machine %s uses it", view->name);
 		running += view->probe && quorum_seat(plan->current, view->machine);
 	}
 	if (2 * running > plan->current->n_seats && !own->damaged &&
 	    own->silent_usec < STORE_LOST_USEC)
+		return refuse(choice, FAILURE_REFUSED,
+			      "repeat the command if the store is still down in 30 s",
+			      "a majority of its machines are running, so it may be "
+			      "starting or electing a leader");
+	return 0;
+}
+
+/* Whether the cluster is as `init` has left it: one machine, no deploy, no secret. */
+static bool is_empty(const struct quorum_plan *plan)
+{
+	return plan->n_machines == 1 && plan->n_streams == STREAMS_COUNT &&
+	       !plan->streams[STREAMS_MANIFESTS].sequence &&
+	       !plan->streams[STREAMS_SECRETS].sequence;
+}
+
+/* A backup replaces its own store if that is lost, or an empty one of the same name. */
+static int require_replaceable(struct choice *choice, const struct backup_ref *backup)
+{
+	const struct quorum_plan *plan = choice->plan;
+	_cleanup_free_ char *hint = xasprintf(
+		"run `ployzctl init %s` on a new machine, and restore it there", backup->cluster);
+
+	if (streq(backup->store, plan->store))
+		return require_lost(choice, hint);
+	if (!streq(backup->cluster, plan->cluster))
+		return refuse(choice, FAILURE_REFUSED, hint,
+			      "the backup belongs to cluster %s, and this machine to cluster %s",
+			      backup->cluster, plan->cluster ? plan->cluster : "(unknown)");
+	if (!is_empty(plan))
 		return refuse(
-			choice, FAILURE_REFUSED,
-			"repeat the command if the store is still down in 30 s",
-			"a majority of its machines are running, so it may be starting or electing "
-			"a leader");
+			choice, FAILURE_REFUSED, hint,
+			"the backup belongs to another cluster named %s, and this one is not empty",
+			backup->cluster);
+	return 0;
+}
+
+static struct quorum_order *make_recovery(struct choice *choice)
+{
+	array_add(choice->next->seats, choice->next->n_seats)->machine =
+		xstrdup(choice->self->machine);
+	return make_order(choice, METHOD_RECOVERY, choice->self->machine);
+}
+
+static int choose_restore(struct choice *choice, const struct backup_ref *backup)
+{
+	struct quorum_order *order;
+
+	choice->what = xstrdup("restore the store");
+	if (require_replaceable(choice, backup) < 0)
+		return -EINVAL;
+	order = make_recovery(choice);
+	order->backup = codec_copy(&backup_ref_schema, backup);
+	order->next->generation = MAX2(order->next->generation, backup->generation + 1);
 	return 0;
 }
 
@@ -389,12 +437,12 @@ static int choose_recover(struct choice *choice)
 {
 	struct quorum_order *order;
 
+	if (choice->request->backup)
+		return choose_restore(choice, choice->request->backup);
 	choice->what = xstrdup("recover the store");
-	if (require_lost(choice) < 0)
+	if (require_lost(choice, "replace a lost store with `ployzctl quorum replace MACHINE`") < 0)
 		return -EINVAL;
-	array_add(choice->next->seats, choice->next->n_seats)->machine =
-		xstrdup(choice->self->machine);
-	order = make_order(choice, METHOD_RECOVERY, choice->self->machine);
+	order = make_recovery(choice);
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		const struct probed_machine *source =
 			choice->named ? choice->named
@@ -482,6 +530,8 @@ static bool fits_method(const struct quorum *current, const struct quorum_order 
 	bool has_seat = quorum_seat(current, machine), gets_seat = quorum_seat(next, machine);
 	bool migrates = next->generation > current->generation;
 
+	if (order->backup && order->method != METHOD_RECOVERY)
+		return false;
 	switch ((enum quorum_method)order->method) {
 	case METHOD_MIGRATION:
 		if (current->n_seats == 1)

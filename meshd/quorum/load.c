@@ -4,7 +4,6 @@
 
 #include <fcntl.h>
 #include <pthread.h>
-#include <sodium.h>
 #include <unistd.h>
 
 static const struct codec_field load_request_fields[] = {
@@ -102,12 +101,10 @@ static void read_more(struct loading *loading);
 
 static int write_chunk(struct loading *loading, const char *text)
 {
-	size_t length = strlen(text), size = 0;
-	_cleanup_free_ unsigned char *bytes = xmalloc(length);
+	size_t size;
+	_cleanup_free_ void *bytes = saved_decode(text, &size);
 
-	if (sodium_base642bin(bytes, length, text, length, NULL, &size, NULL,
-			      sodium_base64_VARIANT_ORIGINAL) != 0 ||
-	    !size)
+	if (!bytes)
 		return -EBADMSG;
 	loading->size += (int64_t)size;
 	return fd_write(loading->fd, bytes, size);

@@ -96,6 +96,10 @@ static struct quorum_plan *observed(const struct planning *planning)
 	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
 	struct quorum_plan *plan = codec_new(&quorum_plan_schema);
 
+	if (meshd->marker) {
+		plan->cluster = xstrdup(meshd->marker->cluster);
+		plan->store = xstrdup(meshd->marker->store);
+	}
 	plan->current = note_share(meshd->seating->note->current, NULL);
 	add_machine(plan, planning, meshd->machine, meshd->name);
 	for (size_t i = 0; peers && i < peers->n_peers; i++)

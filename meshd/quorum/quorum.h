@@ -212,7 +212,7 @@ struct seating {
 	bool behind_confirmed;
 	struct failure error; /* of applying the note; empty: none */
 
-	struct map saved;		 /* saved.c: `MACHINE STREAM` → struct saved */
+	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */
 	LIST_HEAD(, planning) plannings; /* planning.c */
 	struct change *change;		 /* change.c: the last one; NULL: none */
 	struct lease_watch *leases;	 /* from the first change on */
@@ -246,40 +246,53 @@ json_t *seating_status(const struct seating *seating);
 
 void probe_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 
-/* --- saved.c: snapshots of streams, kept until another machine has loaded them. */
+/* --- saved.c: snapshots of streams, kept until they have been read. */
 
-struct save_request {
-	char *stream;
-	bool mirror; /* of this machine; otherwise the store's stream */
+struct saved {
+	struct seating *seating;
+	char *key, *id;
+	int fd;
+	struct timer *expiry;
+	struct snapshot_copy *copy; /* that writes it, or NULL */
+	struct direct_call *call;   /* of the machine that waits for it, or NULL */
+	struct bus_call *bus_call;  /* the same of an operator */
+	json_t *state;		    /* of an upload that is complete; otherwise NULL */
 };
-struct saved_stream {
-	char *machine; /* that keeps it */
-	char *id;
-	int64_t size;  /* bytes */
-	json_t *state; /* StreamState */
-};
-struct read_request {
-	char *id;
-	int64_t offset;
-};
-struct saved_chunk {
-	char *data; /* base64 */
-};
-struct load_request {
-	json_t *config;		    /* StreamConfig */
-	struct saved_stream *saved; /* NULL: the stream is created empty */
-};
-DEFINE_MODEL(save_request);
-DEFINE_MODEL(saved_stream);
-DEFINE_MODEL(read_request);
-DEFINE_MODEL(saved_chunk);
-DEFINE_MODEL(load_request);
+/* An empty one, which expires by itself. It replaces the owner's earlier one of this stream. NULL
+ * with `failure`. */
+struct saved *saved_new(struct seating *seating, const char *owner, const char *stream,
+			struct failure *failure);
+void saved_free(void *userdata);
+/* Borrowed, or NULL. */
+struct saved *saved_get(const struct seating *seating, const char *owner, const char *stream);
+/* Postpones the expiry of all. */
+void saved_renew(struct seating *seating);
+/* The members of the result are borrowed. */
+struct saved_stream saved_describe(const struct saved *saved, json_t *state);
+/* The `data` of a chunk, owned by the caller. NULL with `failure`. */
+char *saved_read(const struct seating *seating, const struct read_request *request,
+		 struct failure *failure);
 void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void *request);
 void saved_serve_read(struct meshd *meshd, struct direct_call *call, const void *request);
 void saved_free_all(struct seating *seating);
 
+/* --- backup.c: meshd.backup.origin, save, read and upload. */
+
+void backup_serve_origin(struct bus_call *call, void *request, void *userdata);
+void backup_serve_save(struct bus_call *call, void *request, void *userdata);
+void backup_serve_read(struct bus_call *call, void *request, void *userdata);
+void backup_serve_upload(struct bus_call *call, void *request, void *userdata);
+/* A complete part of the upload that the order names, borrowed, or NULL. */
+const struct saved *backup_uploaded(const struct seating *seating, const struct quorum_order *order,
+				    const char *part);
+
 /* --- load.c: fills the store of the next generation on this machine. */
 
+struct load_request {
+	json_t *config;		    /* StreamConfig */
+	struct saved_stream *saved; /* NULL: the stream is created empty */
+};
+DEFINE_MODEL(load_request);
 void load_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Answers when the store's files are on the disk. */
 void load_serve_flush(struct meshd *meshd, struct direct_call *call, const void *request);

@@ -121,11 +121,6 @@ static const char *source_of(const struct change *change, size_t id)
 	return change->streams[id].last ? change->meshd->machine : NULL;
 }
 
-static int64_t saved_number(const struct saved_stream *saved, const char *key)
-{
-	return saved ? json_integer_value(json_object_get(saved->state, key)) : 0;
-}
-
 static void ask_save(struct change *change)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {

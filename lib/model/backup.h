@@ -1,0 +1,77 @@
+/* Backup: snapshots of the store's streams, as they are fetched from meshd and uploaded to it. */
+#ifndef PLOYZ_MODEL_BACKUP_H
+#define PLOYZ_MODEL_BACKUP_H
+
+#include "lib/codec.h"
+
+/* As base64, a chunk fits into an operator's request. */
+#define SAVED_CHUNK_BYTES (320u * 1024)
+#define SAVED_MAX_BYTES (1536ll << 20)
+
+struct save_request { /* meshd.backup.save */
+	char *stream;
+	bool mirror; /* of this machine; otherwise the store's stream */
+};
+struct saved_stream {
+	char *machine; /* that keeps it */
+	char *id;
+	int64_t size;  /* bytes */
+	json_t *state; /* StreamState */
+};
+struct read_request { /* meshd.backup.read */
+	char *id;
+	int64_t offset;
+};
+struct saved_chunk {
+	char *data; /* base64 */
+};
+DEFINE_MODEL(save_request);
+DEFINE_MODEL(saved_stream);
+DEFINE_MODEL(read_request);
+DEFINE_MODEL(saved_chunk);
+/* A number of the StreamState; 0 if `saved` is NULL. */
+int64_t saved_number(const struct saved_stream *saved, const char *key);
+/* The `data` of a chunk; owned by the caller. */
+char *saved_encode(const void *bytes, size_t size);
+/* Its bytes, owned by the caller. NULL: the text is empty or not base64. */
+void *saved_decode(const char *data, size_t *ret_size);
+
+struct backup_origin { /* meshd.backup.origin */
+	char *cluster; /* name */
+	char *store;   /* id */
+	int64_t generation;
+	char *machine; /* name */
+	char *version;
+	char *since;	     /* RFC 3339 */
+	char *configuration; /* the machine's ployz.conf; NULL: it has none */
+};
+DEFINE_MODEL(backup_origin);
+
+/* One entry of a stream. */
+struct backup_record {
+	char *subject;
+	json_t *value;
+};
+DEFINE_MODEL(backup_record);
+
+/* The part of an upload that is appended to the restored streams: one backup_record per line. */
+#define UPLOAD_RECORDS "records"
+struct upload_request { /* meshd.backup.upload */
+	char *upload;	/* random id of all parts */
+	char *part;	/* a stream, or UPLOAD_RECORDS */
+	int64_t offset;
+	char *data;    /* base64; may be NULL */
+	json_t *state; /* completes the part: its StreamState, or {} */
+	char *operator_;
+};
+DEFINE_MODEL(upload_request);
+
+/* The backup that a recovery uses instead of mirrors. */
+struct backup_ref {
+	char *cluster, *store;
+	int64_t generation;
+	char *upload;
+};
+DEFINE_MODEL(backup_ref);
+
+#endif

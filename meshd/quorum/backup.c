@@ -1,0 +1,143 @@
+/* Backup: the requests with which ployzctl fetches snapshots of the streams, and uploads them. */
+#include "meshd/meshd.h"
+
+#define CONFIGURATION_MAX (64u * 1024)
+
+void backup_serve_origin(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	const struct meshd *meshd = userdata;
+	const struct marker *marker = meshd->marker;
+	const char *path = meshd->config->daemon.config;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *now = time_format(time_now_usec()), *configuration = NULL;
+	int r = file_read(path, CONFIGURATION_MAX, &configuration, NULL);
+
+	if (r < 0 && r != -ENOENT)
+		bus_call_failf(call, FAILURE_FAILED, "make the backup on another machine",
+			       "cannot read %s: %s", path, strerror(-r));
+	else if (bootstrap_require_good(meshd, &failure) < 0)
+		bus_call_fail(call, &failure);
+	else if (!marker->cluster)
+		bus_call_failf(call, FAILURE_REFUSED, "make the backup on another machine",
+			       "cannot back up the store: machine %s lacks the name of the cluster",
+			       meshd->name);
+	else
+		bus_call_ok(call, &(struct backup_origin){
+					  .cluster = marker->cluster,
+					  .store = marker->store,
+					  .generation = marker->generation,
+					  .machine = meshd->name,
+					  .version = (char *)PLOYZ_VERSION,
+					  .since = now,
+					  .configuration = configuration,
+				  });
+}
+
+static void on_saved(const struct failure *failure, json_t *state, void *userdata)
+{
+	struct saved *saved = userdata;
+
+	snapshot_copy_free(steal(saved->copy));
+	if (failure) {
+		bus_call_failf(steal(saved->bus_call), (enum failure_code)failure->code,
+			       "run `ployzctl status`", "cannot back up the store: %s",
+			       failure->message);
+		saved_free(saved);
+	} else {
+		const struct saved_stream answer = saved_describe(saved, state);
+
+		bus_call_ok(steal(saved->bus_call), &answer);
+	}
+}
+
+void backup_serve_save(struct bus_call *call, void *request, void *userdata)
+{
+	struct meshd *meshd = userdata;
+	const struct save_request *save = request;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct saved *saved = NULL;
+
+	if (streams_find(save->stream) && !save->mirror)
+		saved = saved_new(meshd->seating, "/backup", save->stream, &failure);
+	else
+		failure_set(&failure, FAILURE_INVALID, NULL,
+			    "cannot save %.64s: it is not a stream of the store", save->stream);
+	if (!saved) {
+		bus_call_fail(call, &failure);
+		return;
+	}
+	saved->bus_call = call;
+	saved->copy =
+		snapshot_save(meshd->bus, STORE_DOMAIN, save->stream, saved->fd, on_saved, saved);
+}
+
+void backup_serve_read(struct bus_call *call, void *request, void *userdata)
+{
+	struct meshd *meshd = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *data = saved_read(meshd->seating, request, &failure);
+
+	saved_renew(meshd->seating);
+	if (data)
+		bus_call_ok(call, &(struct saved_chunk){ .data = data });
+	else
+		bus_call_fail(call, &failure);
+}
+
+/* Only the operator who has made an upload can order its restore. */
+static char *upload_owner(const char *operator_, const char *upload)
+{
+	return xasprintf("/%s/%s", operator_ ? operator_ : "", upload);
+}
+
+const struct saved *backup_uploaded(const struct seating *seating, const struct quorum_order *order,
+				    const char *part)
+{
+	_cleanup_free_ char *owner = upload_owner(order->operator_, order->backup->upload);
+	const struct saved *saved = saved_get(seating, owner, part);
+
+	return saved && saved->state ? saved : NULL;
+}
+
+static int take_chunk(struct seating *seating, const struct upload_request *upload,
+		      struct failure *failure)
+{
+	_cleanup_free_ char *owner = upload_owner(upload->operator_, upload->upload);
+	struct saved *saved = saved_get(seating, owner, upload->part);
+	size_t size = 0;
+	_cleanup_free_ void *bytes = upload->data ? saved_decode(upload->data, &size) : NULL;
+	int r;
+
+	if ((upload->data && !bytes) ||
+	    (!streams_find(upload->part) && !streq(upload->part, UPLOAD_RECORDS)))
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "cannot upload %s: it is not a part of a backup", upload->part);
+	if (!saved)
+		saved = saved_new(seating, owner, upload->part, failure);
+	if (!saved)
+		return -EIO;
+	if (saved->state || saved_describe(saved, NULL).size != upload->offset)
+		return failure_set(failure, FAILURE_FAILED, "repeat the command",
+				   "cannot upload %s: the upload was interrupted", upload->part);
+	r = fd_write(saved->fd, bytes, size);
+	if (r < 0) {
+		saved_free(saved);
+		return failure_set(failure, FAILURE_FAILED, "free space there",
+				   "cannot upload %s to %s: %s", upload->part,
+				   seating->meshd->config->daemon.state, strerror(-r));
+	}
+	saved->state = json_incref(upload->state);
+	saved_renew(seating);
+	return 0;
+}
+
+void backup_serve_upload(struct bus_call *call, void *request, void *userdata)
+{
+	struct meshd *meshd = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (take_chunk(meshd->seating, request, &failure) < 0)
+		bus_call_fail(call, &failure);
+	else
+		bus_call_ok(call, NULL);
+}
