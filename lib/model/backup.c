@@ -5,6 +5,7 @@
 
 #include "lib/str.h"
 
+#define SAVED_MAX_BYTES (1536ll << 20) /* all that a store may hold */
 /* Leaves room for the generations after a restore. */
 #define GENERATION_MAX (EPOCH_MAX / 2)
 

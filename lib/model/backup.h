@@ -6,7 +6,6 @@
 
 /* As base64, a chunk fits into an operator's request. */
 #define SAVED_CHUNK_BYTES (320u * 1024)
-#define SAVED_MAX_BYTES (1536ll << 20)
 
 struct save_request { /* meshd.backup.save */
 	char *stream;
