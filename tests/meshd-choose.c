@@ -6,6 +6,7 @@
 /* clang-format off */
 #define SET(n, ...) { .verb = QUORUM_SET, .count = n, __VA_ARGS__ }
 #define ON(verb_, machine_) { .verb = QUORUM_##verb_, .machine = machine_ }
+#define RESTORE(...) { .verb = QUORUM_RECOVER, .backup = &(struct backup_ref){ __VA_ARGS__, "u" } }
 #define WITH(...) .with = (char *[]){ __VA_ARGS__, NULL }
 
 /* Machine a plans. An order reads "METHOD by COORDINATOR: SEATS in GENERATION". */
@@ -37,6 +38,8 @@ static const struct row {
 	{ "abc", "abc", "a:cut bc:down", ON(RECOVER, NULL), "recovery by a: a in 3" },
 	{ "abc", "abc", "abc:cut abc:silent", ON(RECOVER, NULL), "recovery by a: a in 3" },
 	{ "ab", "b", "a:cut a:damaged", ON(RECOVER, NULL), "recovery by a: a in 3" },
+	{ "abc", "abc", "a:cut bc:down", RESTORE("prod", "store", 1), "recovery by a: a in 3" },
+	{ "abc", "abc", "a:cut bc:down", RESTORE("prod", "store", 6), "recovery by a: a in 7" },
 }, refusals[] = {
 	{ "abcd", "a", "", SET(2), "an even number" },
 	{ "abcd", "a", "", SET(4), "an even number" },
@@ -64,6 +67,10 @@ static const struct row {
 	{ "abc", "abc", "a:cut", ON(RECOVER, NULL), "machine b uses it" },
 	{ "abc", "abc", "abc:cut", ON(RECOVER, NULL), "electing a leader" },
 	{ "abc", "abc", "a:cut bc:down", ON(RECOVER, "b"), "no mirror of PLOYZ_INTENT" },
+	{ "abc", "abc", "", RESTORE("prod", "store", 2), "it has a quorum" },
+	{ "a", "a", "", RESTORE("test", "other", 2), "belongs to cluster test" },
+	{ "a", "a", "", RESTORE("prod", "other", 2), "this one is not empty" },
+	{ "abc", "abc", "a:cut bc:down", RESTORE("prod", "other", 2), "another cluster" },
 }, sources[] = { /* of PLOYZ_INTENT and PLOYZ_FACTS */
 	{ "abc", "c", "ab:cut c:down", ON(RECOVER, NULL), "a a" },
 	{ "abc", "c", "ab:cut c:down a:behind", ON(RECOVER, NULL), "b a" },

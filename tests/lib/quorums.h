@@ -48,6 +48,8 @@ static inline struct quorum_plan *healthy_plan(const char *machines, const char 
 {
 	struct quorum_plan *plan = codec_new(&quorum_plan_schema);
 
+	plan->cluster = xstrdup("prod");
+	plan->store = xstrdup("store");
 	plan->current = quorum_of(seats, 2, 4);
 	for (; *machines; machines++)
 		*array_add(plan->machines, plan->n_machines) = (struct probed_machine){

@@ -77,7 +77,7 @@ refuses 6 'no scope for every namespace' m3 --context "$work/former.conf" backup
 refuses 2 'this key does not open it' m2 restore "$file" --key "$work/other" --yes
 refuses 2 'it is truncated' m2 restore "$work/short" --key "$key" --yes
 refuses 2 'it is damaged' m2 restore "$work/altered" --key "$key" --yes
-refuses 6 'the store has a quorum' m2 restore "$file" --key "$key" --yes
+refuses 6 'it has a quorum' m2 restore "$file" --key "$key" --yes
 result 'wrong keys, damaged files, a narrow scope and a store with a quorum are refused'
 
 must m3 operator rm former
