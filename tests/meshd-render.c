@@ -413,6 +413,8 @@ static const struct {
 	{ "admin", true, "$JS.API.STREAM.RESTORE.PLOYZ_INTENT", false },
 	{ "admin of a closed store", true, "$JS.API.STREAM.RESTORE.PLOYZ_INTENT", true },
 	{ "admin of a closed store", true, "$JS.API.STREAM.DELETE.PLOYZ_INTENT", false },
+	{ "admin of a closed store", true, "_R_.ployz.v1.intent.member.mbbb", true },
+	{ "admin", true, "_R_.ployz.v1.intent.member.mbbb", false },
 	{ "system", true, "$JS.API.SERVER.REMOVE", true },
 	{ "system", true, "$JS.API.ACCOUNT.PURGE.PLOYZ", false },
 	{ "system", false, "$SYS.ACCOUNT.PLOYZ.CONNECT", false },
