@@ -190,6 +190,16 @@ static void begin(struct admission *admission, struct member *member)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	member_free(steal(admission->member));
+	if ((member && member_is_revoked(member)) ||
+	    revoked_has(admission->meshd->revoked, request->machine, request->public_key)) {
+		member_free(member);
+		failure_set(&failure, FAILURE_REFUSED,
+			    "remove its credentials directory, so that it gets another id and "
+			    "other keys, and create another token",
+			    "cannot admit machine %s: an operator has removed it", request->name);
+		finish(admission, &failure);
+		return;
+	}
 	if (!member ||
 	    (member->life_cycle == MACHINE_REMOVED && admission->sequence < admission->used)) {
 		member_free(member);

@@ -432,6 +432,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	seating_polled(meshd->seating);
 	mesh_judged(meshd->mesh);
 	store_users_judged(meshd->store_users);
+	revoked_polled(meshd->revoked);
 	act(meshd);
 }
 

@@ -561,6 +561,7 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 		log_notice("machine %s was admitted and has not signed in: removing it",
 			   member_name(member));
 		member->life_cycle = MACHINE_REMOVED;
+		free(steal(member->operator_));
 		free(member->why);
 		member->why = xstrdup("it has not signed in after its admission");
 		inviting->cas =

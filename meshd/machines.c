@@ -17,6 +17,7 @@ struct machine_change {
 	struct deferred *next; /* after it was read */
 	struct claim *claim;
 	struct cas *cas;
+	struct bus_request *append; /* of a removal by force, after a conflict */
 	struct member *member; /* the next record; or … */
 	struct region *region;
 	uint64_t expected; /* the entry that it replaces */
@@ -30,6 +31,7 @@ static void change_free(struct machine_change *change)
 	deferred_free(change->next);
 	claim_free(change->claim);
 	cas_free(change->cas);
+	bus_request_cancelp(&change->append);
 	membership_clear(&change->membership);
 	failure_clear(&change->lost);
 	member_free(change->member);
@@ -50,26 +52,38 @@ static void change_ok(struct machine_change *change, const void *record)
 	change_free(change);
 }
 
+/* The request if it is a removal, or NULL. */
+static const struct machine_state *removal_of(const struct machine_change *change)
+{
+	const struct machine_state *request = bus_call_request(change->call);
+
+	if (bus_call_subject(change->call) != SUBJECT_MACHINE_STATE)
+		return NULL;
+	return request->life_cycle == MACHINE_REMOVED ? request : NULL;
+}
+
+/* A removal is confirmed only when no later record can revert it. */
+static void confirm(struct machine_change *change, const void *record)
+{
+	const struct machine_state *removal = removal_of(change);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (removal &&
+	    revoked_add(change->meshd->revoked, record, removal->operator_, &failure) < 0)
+		change_fail(change, &failure);
+	else
+		change_ok(change, record);
+}
+
 static void read_membership(struct machine_change *change);
 
 /* --- the write */
 
-static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
-		       const struct failure *failure, void *userdata)
+static void finish_write(struct machine_change *change)
 {
-	struct machine_change *change = userdata;
 	const struct member *member = change->member;
 	const struct region *region = change->region;
 
-	cas_free(steal(change->cas));
-	if (outcome == CAS_CONFLICT && boot_now_usec() < change->deadline_usec) {
-		read_membership(change);
-		return;
-	}
-	if (outcome != CAS_DONE && outcome != CAS_SUPERSEDED) {
-		change_fail(change, failure);
-		return;
-	}
 	if (member)
 		log_notice("machine %s was %s, is %s %s, by %s%s%s", member->id, change->was,
 			   member_name(member), life_cycle_names[member->life_cycle],
@@ -81,7 +95,52 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 			   region->who);
 	/* This machine's own record may have changed. */
 	records_check(change->meshd);
-	change_ok(change, member ? (const void *)member : region);
+	confirm(change, member ? (const void *)member : region);
+}
+
+static void on_forced(enum stream_outcome outcome, _unused_ uint64_t sequence,
+		      const struct failure *failure, void *userdata)
+{
+	struct machine_change *change = userdata;
+
+	change->append = NULL;
+	if (outcome == STREAM_DONE)
+		finish_write(change);
+	else
+		change_fail(change, failure);
+}
+
+/* A machine can win every compare-and-set, or make its record too large to be extended. */
+static void force_removal(struct machine_change *change)
+{
+	const struct member *member = change->member;
+	const struct member removal = {
+		.id = member->id,
+		.name = name_valid(member->name) ? member->name : NULL,
+		.public_key = member->public_key,
+		.life_cycle = MACHINE_REMOVED,
+		.operator_ = member->operator_,
+		.why = member->why,
+	};
+
+	revoked_append(change->meshd->bus, &removal, on_forced, change, &change->append);
+}
+
+static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
+		       const struct failure *failure, void *userdata)
+{
+	struct machine_change *change = userdata;
+	const struct machine_state *removal = removal_of(change);
+
+	cas_free(steal(change->cas));
+	if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED)
+		finish_write(change);
+	else if (outcome != CAS_UNKNOWN && removal && removal->force)
+		force_removal(change);
+	else if (outcome == CAS_CONFLICT && boot_now_usec() < change->deadline_usec)
+		read_membership(change);
+	else
+		change_fail(change, failure);
 }
 
 static void write_record(struct machine_change *change)
@@ -125,6 +184,25 @@ static void on_claimed(enum claim_outcome outcome, const struct failure *failure
 
 /* --- the decision */
 
+/* The stores refuse the keys in a removal, and a machine can put those of others into its record.
+ */
+static void correct_keys(const struct meshd *meshd, struct member *member)
+{
+	const struct mesh_peers *peers = meshd->mesh->peers;
+	const struct mesh_peer *peer = mesh_peers_find(peers, member->id);
+	bool shared = streq(member->bus_key, meshd->keys.bus);
+
+	if (streq(member->id, meshd->machine))
+		return;
+	for (size_t i = 0; peers && i < peers->n_peers; i++)
+		shared |=
+			&peers->peers[i] != peer && streq(peers->peers[i].bus_key, member->bus_key);
+	if (shared)
+		free(steal(member->bus_key));
+	free(member->public_key);
+	member->public_key = peer ? xstrdup(peer->public_key) : NULL;
+}
+
 static int decide_machine(struct machine_change *change, const char *machine,
 			  struct failure *failure)
 {
@@ -139,9 +217,11 @@ static int decide_machine(struct machine_change *change, const char *machine,
 	row = membership_row(&change->membership, machine);
 	change->expected = row->sequence;
 	if (!change->member) {
-		change_ok(change, row->member);
+		confirm(change, row->member);
 		return 0;
 	}
+	if (removal_of(change) && change->meshd->mesh)
+		correct_keys(change->meshd, change->member);
 	free(change->was);
 	change->was = xasprintf("%s %s", member_name(row->member),
 				life_cycle_names[row->member->life_cycle]);

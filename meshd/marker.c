@@ -14,6 +14,7 @@
 #define OPERATOR_FILE "operator.json"
 #define PEERS_FILE "peers.json"
 #define GUESTS_FILE "guests.json"
+#define REVOKED_FILE "revoked.json"
 #define QUORUM_FILE "quorum.json"
 
 static const struct codec_field seen_fields[] = {
@@ -163,6 +164,17 @@ int guests_read(const char *state, struct guests **ret, struct failure *failure)
 int guests_write(const char *state, const struct guests *guests)
 {
 	return write_object(state, GUESTS_FILE, &guests_schema, guests);
+}
+
+int removals_read(const char *state, struct removals **ret, struct failure *failure)
+{
+	return read_object(state, REVOKED_FILE, &removals_schema,
+			   "copy it from another machine, or remove it", (void **)ret, failure);
+}
+
+int removals_write(const char *state, const struct removals *removals)
+{
+	return write_object(state, REVOKED_FILE, &removals_schema, removals);
 }
 
 int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure)

@@ -94,6 +94,11 @@ void membership_clear(struct membership *membership)
 	*membership = (struct membership){ .members = NULL };
 }
 
+bool member_is_revoked(const struct member *member)
+{
+	return member->life_cycle == MACHINE_REMOVED && member->operator_;
+}
+
 static bool is_removed(const struct member_row *row)
 {
 	return !row->error && row->member->life_cycle == MACHINE_REMOVED;
@@ -425,11 +430,6 @@ int member_state(const struct membership *membership, const struct machine_state
 		r = check_removal(membership, row->member, failure);
 		if (r >= 0 && !request->force)
 			r = check_empty(membership, row->member, to, failure);
-		/* Last: ployzctl then moves the store and repeats the request. */
-		if (r >= 0 && row->member->seat)
-			r = failure_set(failure, FAILURE_HAS_STORE,
-					"run `ployzctl quorum replace` first", "%s: it has a store",
-					what);
 		break;
 	case EMPTY:
 		r = check_empty(membership, row->member, to, failure);
@@ -441,6 +441,11 @@ int member_state(const struct membership *membership, const struct machine_state
 	}
 	if (r < 0)
 		return r;
+	/* Last: ployzctl then moves the store and repeats the request. */
+	if (to == MACHINE_REMOVED && row->member->seat)
+		return failure_set(failure, FAILURE_HAS_STORE,
+				   "run `ployzctl quorum replace` first", "%s: it has a store",
+				   what);
 	wanted = codec_copy(&member_schema, row->member);
 	wanted->life_cycle = to;
 	*ret = next_record(row->member, wanted, request->operator_, request->why);

@@ -52,6 +52,34 @@ int member_state(const struct membership *membership, const struct machine_state
 int member_region(const struct membership *membership, const char *name, int role,
 		  struct region **ret, struct failure *failure);
 
+/* Whether an operator has removed the machine. That is final, unlike the end of a failed join. */
+bool member_is_revoked(const struct member *member);
+
+/* --- revoked.c: the machines that an operator has removed, whatever the log says later. */
+
+/* <state>/revoked.json. */
+struct removals {
+	struct member *list;
+	size_t n_list;
+};
+DEFINE_MODEL(removals);
+struct revoked;
+/* 0, or a negative errno with `failure`. */
+int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
+void revoked_free(struct revoked *revoked);
+/* Whether the id or the key (may be NULL) is revoked. Never true of this machine or of a seat. */
+bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key);
+/* Revokes a machine. 0, or a negative errno with `failure`: that is not on the disk yet. */
+int revoked_add(struct revoked *revoked, const struct member *member, const char *operator_,
+		struct failure *failure);
+/* The same if this record of the log is the removal of a peer. */
+void revoked_learn(struct revoked *revoked, const struct member *member);
+/* Appends a removal without a condition, as stream_append does. */
+void revoked_append(struct bus *bus, const struct member *removal, stream_append_fn fn,
+		    void *userdata, struct bus_request **ret);
+/* After each poll of the store. */
+void revoked_polled(struct revoked *revoked);
+
 /* --- claim.c: a name and a subnet belong to one machine each. */
 
 /* Whether a claim excludes other machines. It does from its entry on until the claimant is removed,

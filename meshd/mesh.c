@@ -150,6 +150,7 @@ static void take_member(struct mesh *mesh, const char *machine, struct member *m
 	free(member->id);
 	member->id = xstrdup(machine);
 	member_free(map_put(&mesh->members, machine, member));
+	revoked_learn(mesh->meshd->revoked, member);
 }
 
 static void on_entry(const char *subject, _unused_ uint64_t sequence, const char *data, size_t size,
@@ -215,23 +216,48 @@ static void report_refused(struct mesh *mesh, char **refused)
 	mesh->refused = steal(text);
 }
 
-void mesh_judged(struct mesh *mesh)
+/* Whether the peers were replaced. */
+static bool take_log(struct mesh *mesh)
 {
 	struct mesh_peers *peers;
 	char **refused = NULL;
 
-	if (!mesh || !mesh->changed || mesh->meshd->verdict.state != STORE_GOOD)
-		return;
+	if (!mesh->changed || mesh->meshd->verdict.state != STORE_GOOD)
+		return false;
 	mesh->changed = false;
+	/* A machine may have had a seat when its removal arrived. */
+	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));)
+		revoked_learn(mesh->meshd->revoked, i->value);
 	peers = mesh_peers_make(&mesh->members, &mesh->facts, mesh->meshd->machine, mesh->peers,
 				&refused);
 	if (peers)
 		mesh_peers_check(peers, &mesh->claims, mesh->peers, &refused);
 	report_refused(mesh, refused);
 	if (!peers)
-		return;
+		return false;
 	mesh_peers_free(mesh->peers);
 	mesh->peers = peers;
+	return true;
+}
+
+void mesh_judged(struct mesh *mesh)
+{
+	bool changed;
+
+	if (!mesh)
+		return;
+	changed = take_log(mesh);
+	/* Whatever the verdict is: a machine must not stay by damaging the store. */
+	for (size_t i = mesh->peers ? mesh->peers->n_peers : 0; i-- > 0;) {
+		const struct mesh_peer *peer = &mesh->peers->peers[i];
+
+		if (!revoked_has(mesh->meshd->revoked, peer->machine, peer->public_key))
+			continue;
+		mesh_peers_remove(mesh->peers, i);
+		changed = true;
+	}
+	if (!changed)
+		return;
 	observe_peers(mesh);
 	check(mesh);
 }

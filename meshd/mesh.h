@@ -221,6 +221,7 @@ struct mesh_peers {
 };
 DEFINE_MODEL(mesh_peers);
 struct mesh_peer *mesh_peers_find(const struct mesh_peers *peers, const char *machine);
+void mesh_peers_remove(struct mesh_peers *peers, size_t index);
 /* Whether a store runs on this machine. `peers` NULL: it has not joined another one. */
 bool mesh_has_store(const struct mesh_peers *peers);
 /* host:port where the stores of the other machines accept leaf links; owned by the caller. */

@@ -93,6 +93,7 @@ void meshd_free(struct meshd *meshd)
 	seating_free(meshd);
 	store_users_free(meshd->store_users);
 	mesh_free(meshd->mesh);
+	revoked_free(meshd->revoked);
 	usage_free(meshd);
 	compact_free(meshd);
 	accept_free(meshd);
@@ -116,6 +117,8 @@ static int read_state(struct meshd *meshd)
 
 	if (r >= 0)
 		r = facts_note_read(state, &meshd->note, &failure);
+	if (r >= 0)
+		r = revoked_new(meshd, &meshd->revoked, &failure);
 	if (r < 0)
 		log_failure(&failure);
 	return r;

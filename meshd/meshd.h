@@ -299,6 +299,8 @@ int quorum_note_write(const char *state, const struct quorum_note *note);
 /* <state>/guests.json, for members.h. */
 int guests_read(const char *state, struct guests **ret, struct failure *failure);
 int guests_write(const char *state, const struct guests *guests);
+int removals_read(const char *state, struct removals **ret, struct failure *failure);
+int removals_write(const char *state, const struct removals *removals);
 /* The files of a machine that was admitted: both, or after a negative errno none. */
 int joined_write(const char *state, const struct mesh_peers *peers, const struct marker *marker);
 /* The record of this machine's first operator; *ret NULL: there is none. */
@@ -634,6 +636,7 @@ struct meshd {
 
 	struct mesh *mesh;		 /* NULL: none */
 	struct seating *seating;	 /* the quorum */
+	struct revoked *revoked;	 /* machines that operators have removed */
 	struct store_users *store_users; /* NULL: this machine has no store */
 
 	/* operators.c */

@@ -44,6 +44,14 @@ struct mesh_peer *mesh_peers_find(const struct mesh_peers *peers, const char *ma
 	return NULL;
 }
 
+void mesh_peers_remove(struct mesh_peers *peers, size_t index)
+{
+	struct mesh_peer *peer = &peers->peers[index];
+
+	codec_clear(&mesh_peer_schema, peer);
+	memmove(peer, peer + 1, (--peers->n_peers - index) * sizeof(*peer));
+}
+
 bool mesh_has_store(const struct mesh_peers *peers)
 {
 	return !peers || peers->seat;

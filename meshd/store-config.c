@@ -111,6 +111,12 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 			    subject, failure.message);
 		return;
 	}
+	/* The removal stays in force. */
+	if (member && !member_is_revoked(member) &&
+	    revoked_has(users->meshd->revoked, machine, NULL)) {
+		member_free(member);
+		return;
+	}
 	member_free(member ? map_put(&users->members, machine, member)
 			   : map_remove(&users->members, machine));
 }

@@ -168,9 +168,6 @@ ok 'and the issuer waits for that machine' grep -q muuuuuuuuuuu "$state/guests.j
 invite
 key=$(guest key)
 admit miiiiiiiiiii unwanted "$key"
-subnet=$(json '$j->{ok}{member}{subnet}' | cut -d . -f 1-3 | tr . -)
-log_of subnet "$subnet"
-claim=$out
 ctl machine rm unwanted --yes
 exits 0 'a joining machine is removed'
 admit miiiiiiiiiii unwanted "$key"
@@ -179,6 +176,18 @@ log_of member miiiiiiiiiii
 like "$out" '"life_cycle":"removed"' 'and does not undo the removal'
 invite
 admit miiiiiiiiiii unwanted "$key"
+like "$out" 'an operator has removed it' 'nor does another invite'
+
+# --- a machine whose join was abandoned
+invite
+key=$(guest key)
+admit mjjjjjjjjjjj slow "$key"
+subnet=$(json '$j->{ok}{member}{subnet}' | cut -d . -f 1-3 | tr . -)
+log_of subnet "$subnet"
+claim=$out
+as meshd append ployz.v1.intent.member.mjjjjjjjjjjj '{"id":"mjjjjjjjjjjj","life_cycle":"removed"}' any >/dev/null
+invite
+admit mjjjjjjjjjjj slow "$key"
 like "$out" '"life_cycle":"joining"' 'another invite admits it again'
 log_of subnet "$subnet"
 isnt "$out" "$claim" 'with a new claim on its subnet: the old one had lapsed, and others may be replacing it'
