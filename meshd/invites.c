@@ -343,6 +343,9 @@ static void add_members(struct admitted *admitted, const struct mesh *mesh)
 			continue;
 		told = array_add(admitted->members, admitted->n_members);
 		*told = *member;
+		/* The new machine cannot check claims yet. */
+		if (!streq(i->key, mesh->meshd->machine))
+			told->subnet = peer ? peer->subnet : NULL;
 		told->seat = streq(i->key, mesh->meshd->machine) ? mesh->meshd->has_store
 								 : peer && peer->seat;
 		if (facts)

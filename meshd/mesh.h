@@ -235,8 +235,9 @@ char **mesh_stores(const struct mesh_peers *peers);
 struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *facts,
 				   const char *machine, const struct mesh_peers *last,
 				   char ***ret_refused);
-/* Leaves out the machines that are not in `last` and have a subnet that another machine has claimed
- * (`claims`: tokens of lib/subjects.def to machine ids), and names them in `refused`. */
+/* A machine gets a new subnet only with its claim (`claims`: tokens of lib/subjects.def to machine
+ * ids). Otherwise it is named in `refused` and keeps what it has in `last`; a new machine with the
+ * subnet of another one is left out. */
 void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
 		      const struct mesh_peers *last, char ***refused);
 /* The device that these peers need; wireguard_device_clear frees it. */

@@ -275,37 +275,46 @@ struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *
 	return peers;
 }
 
-static bool is_claimed_by_other(const struct mesh_peer *peer, const struct map *claims)
+/* The machine that has claimed the subnet, or NULL. */
+static const char *claimant_of(const char *text, const struct map *claims)
 {
 	_cleanup_free_ char *token = NULL;
-	const char *claimant;
 	struct prefix subnet;
 
-	if (!peer->subnet || prefix_parse(peer->subnet, &subnet) < 0)
-		return false;
+	if (!text || prefix_parse(text, &subnet) < 0)
+		return NULL;
 	token = xasprintf("%d-%d-%d", subnet.bytes[0], subnet.bytes[1], subnet.bytes[2]);
-	claimant = map_get(claims, token);
-	return claimant && !streq(claimant, peer->machine);
+	return map_get(claims, token);
+}
+
+static bool is_used(const struct mesh_peers *peers, const char *subnet)
+{
+	for (size_t i = 0; i < peers->n_peers; i++)
+		if (streq(peers->peers[i].subnet, subnet))
+			return true;
+	return streq(peers->subnet, subnet);
 }
 
 void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
 		      const struct mesh_peers *last, char ***refused)
 {
-	size_t kept = 0;
-
 	for (size_t i = 0; i < peers->n_peers; i++) {
 		struct mesh_peer *peer = &peers->peers[i];
+		const struct mesh_peer *before = mesh_peers_find(last, peer->machine);
+		const char *claimant = claimant_of(peer->subnet, claims);
 
-		/* A later claim never puts a machine out of the mesh. */
-		if (!is_claimed_by_other(peer, claims) || mesh_peers_find(last, peer->machine)) {
-			peers->peers[kept++] = *peer;
+		/* A later claim never takes a subnet from a peer. */
+		if (!peer->subnet || streq(claimant, peer->machine) ||
+		    (before && streq(before->subnet, peer->subnet)))
 			continue;
-		}
-		strv_push(refused,
-			  xasprintf("%s: another machine has claimed its subnet", peer->machine));
-		codec_clear(&mesh_peer_schema, peer);
+		strv_push(refused, xasprintf("%s: %s machine has claimed its subnet", peer->machine,
+					     claimant ? "another" : "no"));
+		free(steal(peer->subnet));
+		if (before && !is_used(peers, before->subnet))
+			peer->subnet = xstrdup(before->subnet);
+		else if (!before && claimant)
+			mesh_peers_remove(peers, i--);
 	}
-	peers->n_peers = kept;
 }
 
 /* --- what follows */

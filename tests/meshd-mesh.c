@@ -401,6 +401,17 @@ static void test_peers(void)
 	mesh_peers_free(again);
 	map_clear(&claims, NULL);
 
+	again = codec_copy(&mesh_peers_schema, peers);
+	free(again->peers[0].subnet);
+	again->peers[0].subnet = xstrdup("10.101.77.0/24");
+	mesh_peers_check(again, &claims, peers, &refused);
+	is(again->peers[0].subnet, "10.101.2.0/24", "without a claim a peer keeps its subnet");
+	is(refused[0], "m2: no machine has claimed its subnet", "and is named");
+	mesh_peers_check(again, &claims, NULL, &refused);
+	ok(!again->peers[0].subnet, "without a claim a new machine gets no subnet");
+	strv_free(steal(refused));
+	mesh_peers_free(again);
+
 	free(peers->peers[1].endpoint);
 	peers->peers[1].endpoint = xstrdup("203.0.113.4:99");
 	again = mesh_peers_make(&members, &facts, "m1", peers, &refused);

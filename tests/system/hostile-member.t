@@ -301,6 +301,9 @@ ok 'and another key for the machine that has it' appends "ployz.v1.intent.member
 ok 'others report it' within 20 grep -q "^m3 .* $m1: it has the store, and cannot be removed or get another key" "$work/lab.log"
 ok 'it writes that its containers have the addresses of the network between the machines' \
 	appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s|\"subnet\":\"[^\"]*\"|\"subnet\":\"${lan1%.*}.0/24\"|")"
+ok 'others report that it has no claim' within 20 grep -q "^m3 .* $m2: no machine has claimed its subnet" "$work/lab.log"
+unlike "$(allowed_of m3 "$overlay2")" "${lan1%.*}\.0/24" 'refused: it takes a subnet without a claim (claims)'
+appends "ployz.v1.intent.subnet.$(echo "${lan1%.*}" | tr . -)" "{\"machine\":\"$m2\"}"
 ok "refused: it has the others' own network routed to it (own networks)" within 20 \
 	grep -q "^m3 .*cannot route to the containers of $m2 (${lan1%.*}.0/24): this machine's own network" "$work/lab.log"
 is "$(stores_of m3)" "$m1" 'refused: it takes the place of the store (stores are those of the admission)'
