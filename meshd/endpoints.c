@@ -129,6 +129,17 @@ char **endpoints_find(const struct links *links, int port, const char *reflexive
 	return endpoints;
 }
 
+char **endpoints_select(char *const *endpoints, size_t max)
+{
+	size_t count = strv_count(endpoints), last = max / 2;
+	char **selected = NULL;
+
+	for (size_t i = 0; i < count; i++)
+		if (i < max - last || count - i <= last)
+			strv_push(&selected, xstrdup(endpoints[i]));
+	return selected;
+}
+
 int endpoints_mtu(const struct links *links)
 {
 	int mtu = MESH_MTU + TUNNEL_BYTES;

@@ -321,7 +321,7 @@ void invite_serve(struct bus_call *bus_call, void *request, void *userdata)
 	if (!call)
 		return;
 	call->invited = codec_new(&invited_schema);
-	call->invited->endpoints = strv_copy(meshd->mesh->endpoints);
+	call->invited->endpoints = endpoints_select(meshd->mesh->endpoints, TOKEN_ENDPOINTS_MAX);
 	call->invited->public_key = xstrdup(meshd->mesh->public_key);
 	call->invited->fingerprint = token_fingerprint(meshd->marker->store);
 	issue(call);

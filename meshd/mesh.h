@@ -193,6 +193,9 @@ bool endpoint_is_usable(const struct address *address);
 /* This machine's own addresses with the port, the nearest kind of network first; `reflexive` (NULL:
  * none) is the address that other machines see. Owned by the caller. */
 char **endpoints_find(const struct links *links, int port, const char *reflexive);
+/* At most `max` of them: the first and the last ones, so that private and public addresses remain.
+ * Owned by the caller. */
+char **endpoints_select(char *const *endpoints, size_t max);
 /* Largest packet of the overlay over the links that have these addresses. */
 int endpoints_mtu(const struct links *links);
 /* The endpoint to try after `current`, which may be unknown; borrowed. NULL: no other can be used.
