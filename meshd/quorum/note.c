@@ -85,6 +85,8 @@ void note_announce(struct quorum_note *note, const struct quorum *next, const ch
 {
 	note_withdraw(note);
 	note->next = codec_copy(&quorum_schema, next);
+	/* With the signature, any machine could present it to the others as decided. */
+	free(steal(note->next->signature));
 	note->coordinator = xstrdup(coordinator);
 	note->announced = MAX2(note->announced, next->generation);
 }
