@@ -108,6 +108,10 @@ void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void 
 		direct_call_refuse(call, "stream %.64s does not exist", save->stream);
 		return;
 	}
+	if (!save->mirror && !streq(direct_call_machine(call), meshd->machine)) {
+		direct_call_refuse(call, "it saves only its mirrors for other machines");
+		return;
+	}
 	saved = saved_new(meshd->seating, direct_call_machine(call), row->name, &failure);
 	if (!saved) {
 		direct_call_end(call, &failure, NULL);
