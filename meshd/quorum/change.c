@@ -132,13 +132,9 @@ static void finish(struct change *change)
 		   change->record->error ? "failed" : "done");
 }
 
-/* Whether the note has a quorum that is neither the start nor a result of this change. */
 static bool is_superseded(const struct change *change)
 {
-	const struct quorum *current = change->seating->note->current, *next = change->order->next;
-	bool own = streq(current->cluster, next->cluster) && current->revision <= next->revision;
-
-	return current->revision != change->order->revision && !own;
+	return note_supersedes(change->seating->note->current, change->order, change->generation);
 }
 
 static void on_answered(void *userdata)
@@ -233,6 +229,7 @@ static struct change *change_new(struct meshd *meshd)
 	change->seating = meshd->seating;
 	change->order = codec_copy(&quorum_order_schema, meshd->seating->note->order);
 	change->timer = timer_new(meshd->loop, dispatch, change);
+	change->generation = meshd->seating->note->current->generation;
 	change->record = record;
 	record->id = xstrdup(change->order->id);
 	record->method = change->order->method;

@@ -31,6 +31,7 @@ struct change {
 	struct meshd *meshd;
 	struct seating *seating;
 	struct quorum_order *order;
+	int64_t generation; /* of the quorum when the change began */
 	struct quorum_change *record;
 	const struct step *const *step; /* in a list that ends with NULL */
 	uint64_t began;			/* boot time of the step; 0: it has not begun */

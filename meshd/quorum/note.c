@@ -174,6 +174,16 @@ bool note_merge(struct quorum_note *note, const char *store, const struct map *o
 
 /* --- what follows from a quorum */
 
+/* The revision does not suffice: a recovery on a machine that has missed a change repeats one. */
+bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
+		     int64_t generation)
+{
+	const struct quorum *next = order->next;
+	bool own = streq(current->cluster, next->cluster) && current->revision <= next->revision;
+
+	return !own && (current->revision != order->revision || current->generation != generation);
+}
+
 struct quorum *note_transition(const struct quorum *current, const struct quorum *next)
 {
 	struct quorum *both = codec_copy(&quorum_schema, next);

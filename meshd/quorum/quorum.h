@@ -68,6 +68,10 @@ bool note_serves(const struct quorum *quorum, const char *machine);
 /* Whether a local bus that lists the stores of `old` must be restarted for `quorum`: it would find
  * no store, or could find one of an earlier generation. */
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
+/* Whether `current` is neither made by the order nor the quorum that it began with, which had this
+ * generation. */
+bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
+		     int64_t generation);
 /* The quorum while `current` becomes `next` by METHOD_SEATS; owned by the caller. */
 struct quorum *note_transition(const struct quorum *current, const struct quorum *next);
 /* The packet filter's table, as text for libnftables: only seats reach ROUTE_PORT on `overlay`.
