@@ -1,6 +1,10 @@
 /* Filter: replaces one of meshd's tables in the packet filter. */
 #include "meshd/meshd.h"
 
+#include <libmnl/libmnl.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <nftables/libnftables.h>
 
 /* The first line of what libnftables reports; the rest quotes the rules. Owned by the caller. */
@@ -35,4 +39,28 @@ int filter_apply(const char *rules, const char *what, struct failure *failure)
 	nft_ctx_free(nft);
 	daemon_keep_memory(false);
 	return r;
+}
+
+static int on_rule(_unused_ const struct nlmsghdr *header, void *found)
+{
+	*(bool *)found = true;
+	return MNL_CB_OK;
+}
+
+bool filter_has(const char *device, const char *name)
+{
+	_cleanup_(netlink_closep) struct mnl_socket *socket = NULL;
+	_cleanup_free_ char *table = xasprintf("%s-%s", device, name);
+	_Alignas(struct nlmsghdr) char buffer[NFT_NAME_MAXLEN];
+	struct nlmsghdr *header = mnl_nlmsg_put_header(buffer);
+	struct nfgenmsg *body = mnl_nlmsg_put_extra_header(header, sizeof(*body));
+	bool found = false;
+
+	header->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETRULE;
+	header->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
+	body->nfgen_family = NFPROTO_INET;
+	if (mnl_attr_put_strz_check(header, sizeof(buffer), NFTA_RULE_TABLE, table) &&
+	    netlink_open(NETLINK_NETFILTER, 0, &socket) >= 0)
+		netlink_ask(socket, header, on_rule, &found);
+	return found;
 }

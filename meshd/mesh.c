@@ -342,6 +342,7 @@ static int read_files(struct mesh *mesh, const struct meshd_config *config)
 int mesh_prepare(const struct meshd_config *config)
 {
 	struct meshd meshd = { .config = config };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(wireguard_device_clear) struct wireguard_device actual = { .port = 0 };
 	_cleanup_(links_clear) struct links links = { .device = NULL };
 	struct mesh *mesh;
@@ -352,6 +353,9 @@ int mesh_prepare(const struct meshd_config *config)
 	mesh = xcalloc(1, sizeof(*mesh));
 	mesh->meshd = &meshd;
 	r = read_files(mesh, config);
+	/* The containers need the mesh in any case. meshd retries, and reports it in its status. */
+	if (r >= 0 && ports_prepare(mesh, &failure) < 0)
+		log_failure(&failure);
 	if (r >= 0 && device_needs_userspace(mesh->device.mode, mesh->device.name))
 		wireguard_userspace_wait(mesh->device.name, MESH_PROGRAM_USEC);
 	if (r >= 0)

@@ -489,6 +489,8 @@ int operations_connect(const struct meshd *meshd, const char *user, struct bus *
 /* Replaces a table of the packet filter, which restricts `what`. 0, or a negative errno with
  * `failure`. */
 int filter_apply(const char *rules, const char *what, struct failure *failure);
+/* Whether the table <device>-<name> has rules. It does not need the memory of libnftables. */
+bool filter_has(const char *device, const char *name);
 
 /* --- snapshot.c: a stream in a file. */
 

@@ -13,6 +13,7 @@
 #include "lib/ployz.h"
 #include "lib/streams.h"
 
+struct mesh;
 struct meshd;
 struct meshd_config;
 struct mesh_peers;
@@ -245,6 +246,13 @@ int seating_require_writable(const struct meshd *meshd, struct failure *failure)
 /* After each poll of the store. */
 void seating_polled(struct seating *seating);
 json_t *seating_status(const struct seating *seating);
+
+/* --- ports.c: only the store's user listens on its ports, or opens a route. */
+
+/* Both return 0, or a negative errno with `failure`. */
+int ports_reserve(const struct mesh *mesh, struct failure *failure);
+/* At boot, before the store starts: also applies note_rules. */
+int ports_prepare(const struct mesh *mesh, struct failure *failure);
 
 /* --- probe.c */
 

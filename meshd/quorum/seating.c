@@ -81,11 +81,20 @@ static void apply_filter(struct seating *seating, struct failure *failure)
 	if (!mesh || (!routes && !seating->rules))
 		return;
 	rules = note_rules(mesh->device.name, mesh->overlay, routes ? served : NULL);
-	if (streq(rules, seating->rules) ||
+	if ((streq(rules, seating->rules) && filter_has(mesh->device.name, "stores")) ||
 	    filter_apply(rules, "the routes between the stores", failure) < 0)
 		return;
 	free(seating->rules);
 	seating->rules = routes ? steal(rules) : NULL;
+}
+
+/* Another program may flush the packet filter. */
+static bool lacks_filter(const struct seating *seating)
+{
+	const struct mesh *mesh = seating->meshd->mesh;
+
+	return mesh && (!filter_has(mesh->device.name, "ports") ||
+			(seating->rules && !filter_has(mesh->device.name, "stores")));
 }
 
 static void apply_server(struct seating *seating, struct failure *failure)
@@ -127,6 +136,8 @@ void seating_apply(struct seating *seating)
 	if (r < 0)
 		failure_set(&failure, FAILURE_FAILED, "stop the program that uses this port",
 			    "cannot listen on port %d in the mesh: %s", DIRECT_PORT, strerror(-r));
+	if (meshd->mesh && !filter_has(meshd->mesh->device.name, "ports"))
+		ports_reserve(meshd->mesh, &failure);
 	if (seated != meshd->has_store) {
 		meshd->has_store = seated;
 		servers_free(meshd);
@@ -292,7 +303,7 @@ static void on_tick(void *userdata)
 	uint64_t now = boot_now_usec();
 
 	timer_arm(seating->tick, meshd->mesh ? TICK_USEC : SYNC_USEC);
-	if (failure_is_set(&seating->error))
+	if (failure_is_set(&seating->error) || lacks_filter(seating))
 		seating_apply(seating);
 	seating_server_runs(seating);
 	expire(seating, now);

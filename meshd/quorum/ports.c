@@ -1,0 +1,61 @@
+/* Ports: reserves the ports of the store in the packet filter.
+ *
+ * Any user can listen on them while no store runs, and nats-server trusts what it connects to: it
+ * sends the password of the routes, and accepts every message. Each machine has these rules,
+ * because others may learn of its seat before it does. */
+#include "meshd/meshd.h"
+
+#include <pwd.h>
+#include <unistd.h>
+
+/* Without an installed system, the store runs as meshd's user. */
+static uid_t store_user(void)
+{
+	const struct passwd *user = getpwnam("ployz-store");
+
+	return user ? user->pw_uid : geteuid();
+}
+
+/* A SYN cookie has no owner, and is dropped too. */
+static char *port_rules(const struct mesh *mesh)
+{
+	const char *device = mesh->device.name;
+
+	return xasprintf("table inet %s-ports\ndelete table inet %s-ports\n"
+			 "table inet %s-ports {\n"
+			 "\tchain owner {\n"
+			 "\t\tmeta skuid %u accept\n"
+			 "\t\tmeta skuid %u accept\n"
+			 "\t\tdrop\n"
+			 "\t}\n"
+			 "\tchain output {\n"
+			 "\t\ttype filter hook output priority -10\n"
+			 "\t\tip6 saddr %s tcp flags & syn == syn tcp sport { %d, %d } goto owner\n"
+			 "\t\tip6 saddr %s tcp flags & syn == syn tcp dport %d goto owner\n"
+			 "\t}\n"
+			 "}\n",
+			 device, device, device, (unsigned)store_user(), (unsigned)geteuid(),
+			 mesh->overlay, ROUTE_PORT, STORE_PORT, mesh->overlay, ROUTE_PORT);
+}
+
+int ports_reserve(const struct mesh *mesh, struct failure *failure)
+{
+	_cleanup_free_ char *rules = port_rules(mesh);
+
+	return filter_apply(rules, "the ports of the store", failure);
+}
+
+int ports_prepare(const struct mesh *mesh, struct failure *failure)
+{
+	_cleanup_(quorum_note_freep) struct quorum_note *note = NULL;
+	_cleanup_free_ char *rules = NULL;
+	int r = ports_reserve(mesh, failure);
+
+	if (r >= 0)
+		r = quorum_note_read(mesh->meshd->config->daemon.state, NULL, mesh->public_key,
+				     &note, failure);
+	if (r < 0 || !mesh_has_store(mesh->peers) || note->current->n_seats < 2)
+		return r;
+	rules = note_rules(mesh->device.name, mesh->overlay, note->current);
+	return filter_apply(rules, "the routes between the stores", failure);
+}
