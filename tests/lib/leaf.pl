@@ -11,6 +11,7 @@
 #   unsigned LINE              sends this line in the place of signing in
 #   replay SUBJECT OTHER       sends the second message on SUBJECT once more, on OTHER: same headers, signature and reply;
 #                              the first one was signed without the receiver's challenge
+#   repeat SUBJECT TEXT        publishes the text every 2 ms, until the link ends
 #   subscribe COUNT PREFIX     so many subscriptions; prints `done` when the server has them, and keeps them
 use strict;
 use warnings;
@@ -144,6 +145,9 @@ if ($signed ne 'accepted') {
 	$head =~ s/ \S+/ $other/;
 	send_all("$head\r\n$payload");
 	print 'replayed: ', outcome(), "\n";
+} elsif ($verb eq 'repeat') {
+	my ($subject, $text) = @words;
+	next_message(soon(0.002)) while syswrite $socket, "LMSG $subject " . length($text) . "\r\n$text\r\n";
 } elsif ($verb eq 'subscribe') {
 	my ($count, $prefix) = @words;
 	send_all(join '', map { "LS+ $prefix$_\r\n" } 1 .. $count);
