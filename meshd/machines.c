@@ -17,7 +17,8 @@ struct machine_change {
 	struct deferred *next; /* after it was read */
 	struct claim *claim;
 	struct cas *cas;
-	struct bus_request *append; /* of a removal by force, after a conflict */
+	struct batch *revoking;	    /* of force_removal */
+	struct bus_request *append; /* the same */
 	struct member *member; /* the next record; or … */
 	struct region *region;
 	uint64_t expected; /* the entry that it replaces */
@@ -31,6 +32,7 @@ static void change_free(struct machine_change *change)
 	deferred_free(change->next);
 	claim_free(change->claim);
 	cas_free(change->cas);
+	batch_free(change->revoking);
 	bus_request_cancelp(&change->append);
 	membership_clear(&change->membership);
 	failure_clear(&change->lost);
@@ -98,23 +100,23 @@ static void finish_write(struct machine_change *change)
 	confirm(change, member ? (const void *)member : region);
 }
 
+/* Seats that have saved the removal append it themselves, when the store takes entries again. */
 static void on_forced(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		      const struct failure *failure, void *userdata)
 {
 	struct machine_change *change = userdata;
 
 	change->append = NULL;
-	if (outcome == STREAM_DONE)
+	if (outcome == STREAM_DONE || (change->revoking->count && !batch_failure(change->revoking)))
 		finish_write(change);
 	else
 		change_fail(change, failure);
 }
 
-/* A machine can win every compare-and-set, or make its record too large to be extended. */
-static void force_removal(struct machine_change *change)
+/* The fields that a removal needs; borrowed. */
+static struct member short_removal(const struct member *member)
 {
-	const struct member *member = change->member;
-	const struct member removal = {
+	return (struct member){
 		.id = member->id,
 		.name = name_valid(member->name) ? member->name : NULL,
 		.public_key = member->public_key,
@@ -122,20 +124,46 @@ static void force_removal(struct machine_change *change)
 		.operator_ = member->operator_,
 		.why = member->why,
 	};
+}
+
+static void on_revoked(void *userdata)
+{
+	struct machine_change *change = userdata;
+	const struct member removal = short_removal(change->member);
 
 	revoked_append(change->meshd->bus, &removal, on_forced, change, &change->append);
+}
+
+/* A machine can win every compare-and-set, make its record too large to be extended, or append
+ * faster than the store writes. So the seats cut it off first, and the append has no condition. */
+static void force_removal(struct machine_change *change)
+{
+	struct meshd *meshd = change->meshd;
+	const struct quorum *quorum = meshd->seating->note->current;
+	const struct member removal = short_removal(change->member);
+	bool other = meshd->mesh && !streq(removal.id, meshd->machine);
+
+	change->revoking = batch_new(meshd, on_revoked, change);
+	for (size_t i = 0; other && i < quorum->n_seats; i++)
+		batch_ask(change->revoking, quorum->seats[i].machine, DIRECT_REVOKE, &removal,
+			  2 * DIRECT_USEC);
+	batch_run(change->revoking);
+}
+
+static bool is_forced_removal(const struct machine_change *change)
+{
+	return removal_of(change) && removal_of(change)->force;
 }
 
 static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		       const struct failure *failure, void *userdata)
 {
 	struct machine_change *change = userdata;
-	const struct machine_state *removal = removal_of(change);
 
 	cas_free(steal(change->cas));
 	if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED)
 		finish_write(change);
-	else if (outcome != CAS_UNKNOWN && removal && removal->force)
+	else if (is_forced_removal(change))
 		force_removal(change);
 	else if (outcome == CAS_CONFLICT && boot_now_usec() < change->deadline_usec)
 		read_membership(change);
@@ -159,6 +187,8 @@ static void write_record(struct machine_change *change)
 		.deadline_usec = change->deadline_usec,
 	};
 
+	if (is_forced_removal(change))
+		options.deadline_usec = boot_now_usec() + CAS_STORE_USEC;
 	free(*nonce);
 	*nonce = id_new();
 	options.nonce = *nonce;

@@ -74,6 +74,9 @@ int revoked_add(struct revoked *revoked, const struct member *member, const char
 		struct failure *failure);
 /* The same if this record of the log is the removal of a peer. */
 void revoked_learn(struct revoked *revoked, const struct member *member);
+/* The same on a seat, for a removal that another machine cannot append. */
+struct direct_call;
+void revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Appends a removal without a condition, as stream_append does. */
 void revoked_append(struct bus *bus, const struct member *removal, stream_append_fn fn,
 		    void *userdata, struct bus_request **ret);

@@ -94,6 +94,26 @@ void revoked_learn(struct revoked *revoked, const struct member *member)
 		log_failure(&failure);
 }
 
+/* A peer of a working store could append the removal itself. Other machines may have been away, and
+ * have a removed machine as a peer. */
+void revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request)
+{
+	const struct member *removal = request;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r;
+
+	if (!meshd->has_store || meshd->verdict.state != STORE_GOOD ||
+	    is_exempt(meshd, removal->id)) {
+		direct_call_refuse(call, "it has no working store, or the machine has a seat");
+		return;
+	}
+	log_notice("machine %s is revoked at the request of machine %s", removal->id,
+		   direct_call_machine(call));
+	r = revoked_add(meshd->revoked, removal, removal->operator_, &failure);
+	mesh_judged(meshd->mesh);
+	direct_call_end(call, r < 0 ? &failure : NULL, NULL);
+}
+
 /* --- the log */
 
 static const struct member *find_contradicted(const struct revoked *revoked)

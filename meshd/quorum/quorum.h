@@ -122,6 +122,7 @@ enum direct_verb {
 	DIRECT_READ,
 	DIRECT_LOAD,
 	DIRECT_FLUSH,
+	DIRECT_REVOKE,
 	DIRECT_VERBS
 };
 struct direct;

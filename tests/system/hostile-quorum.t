@@ -110,6 +110,7 @@ unlike "$(ask m2 sync "{\"current\":$current}")" password 'refused: it asks for 
 like "$(ask m2 probe '{}')" '"mirrors"' 'it can probe a machine'
 is "$(ask m2 probe '{}' "$(wg genkey)")" closed "refused: a local user sends requests to meshd's port (key of the machine)"
 like "$(ask m2 save '{"stream":"PLOYZ_STATUS"}')" REFUSED 'refused: it makes another machine save the store (only mirrors)'
+like "$(ask m2 revoke "{\"id\":\"$m1\",\"life_cycle\":\"removed\"}")" REFUSED 'refused: it revokes a machine with a store (seats stay)'
 like "$(ask m2 read '{"id":"guessed"}')" REFUSED "refused: it reads another machine's snapshot (random id)"
 is "$(ask m2 probe "\"$(printf %070000d 0)\"")" closed 'refused: it sends meshd a request of 70 kB (largest request)'
 is "$(echo | leaf "$overlay2" sign)" accepted 'the new store accepts its key'
@@ -166,9 +167,9 @@ forged=$(record m1 | edit "\$j->{why} = 'resists'; \$j")
 start "$work/resist" leaf "$overlay1" repeat "_R_.ployz.v1.intent.member.$m4" "$forged"
 ok 'it keeps appending its record' within 20 eval 'record m1 | grep -q resists'
 run on m1 machine rm --force --yes "$m4"
-exits 0 'refused: it prevents its removal by appending its record (removal by force has no condition)' || diag "$err"
+exits 0 'refused: it prevents its removal by appending its record (the seats cut it off first)' || diag "$err"
 ok 'refused: it reverts its removal by appending its record (saved removals)' within 20 eval '! is_peer m1 && ! is_peer m2'
-ok 'the removal is its last record' within 30 is_removed m1
+ok 'the removal is its last record' within 90 is_removed m1
 ok 'and it does not reach the store' not opens "$overlay1" 7422 net m4
 
 # --- a token whose key is that of m4's device
