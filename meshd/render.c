@@ -266,7 +266,8 @@ static void guests_begin(struct strbuf *out, const char *machine)
 	_cleanup_free_ char *admit = subject_make(SUBJECT_ADMIT, machine, NULL);
 
 	strbuf_printf(out,
-		      "\t\t]\n\t\texports: [ { service: \"%s\" } ]\n\t}\n\tGUESTS {\n"
+		      "\t\t]\n\t\texports: [ { service: \"%s\" } ]\n\t}\n"
+		      "\tANONYMOUS { limits: { max_leafnodes: 0 } }\n\tGUESTS {\n"
 		      "\t\timports: [ { service: { account: PLOYZ, subject: \"%s\" } } ]\n"
 		      "\t\tmappings: { \"$JS.>\": \"refused.>\", \"$SYS.>\": \"refused.>\" }\n"
 		      "\t\tusers: [\n",
@@ -290,7 +291,9 @@ char *render_store(const struct render_store *store)
 	strbuf_puts(&out, "leafnodes {\n");
 	row(&out, 1, "listen", store->leaf);
 	/* With compression 2.10 executes commands before the link has signed in, and crashes. */
-	strbuf_puts(&out, "\tcompression: off\n}\n");
+	strbuf_puts(&out, "\tcompression: off\n");
+	/* 2.10 accepts a link that names neither key nor user, and binds it to this account. */
+	strbuf_puts(&out, "\tauthorization { account: ANONYMOUS }\n}\n");
 	cluster(&out, store->quorum, own);
 	accounts_begin(&out, STORE_DOMAIN, own->id ? store->admin_password : NULL);
 	/* Leaf links come from other machines, the administrator from this one. */

@@ -119,6 +119,11 @@ ok 'as ployz(8) says: it deletes a stream' within 10 deletes
 
 # --- without a key
 
+is "$(printf '%s\n' '"verbose":false' '"pass":"x"' '"auth_token":"x"' | leaf thief sign | sort -u)" 'Authorization Violation' \
+	'refused: it opens a leaf link without a key (an account without links)'
+printf 'HMSG $JS.API.STREAM.DELETE.PLOYZ_SECRETS %s %d %d\tNATS/1.0\t%s\t%s\t\t\n' "$inbox" $size $size "$header" "$header" |
+	leaf thief try '"verbose":false' >/dev/null
+ok 'refused: it deletes a stream without a key (an account without links)' never is_deleted PLOYZ_SECRETS
 like "$(leaf thief unsigned 'LS+ a')" 'Authorization Violation' \
 	'refused: it ends the store by a subscription before it signs in (leaf links without compression)'
 ok 'the store runs' signs_in member || diag "$(grep -A8 panic "$work/store.log")"

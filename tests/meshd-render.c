@@ -186,6 +186,7 @@ static void test_store(void)
 			   "leafnodes {\n"
 			   "\tlisten: \"127.0.0.1:7422\"\n"
 			   "\tcompression: off\n"
+			   "\tauthorization { account: ANONYMOUS }\n"
 			   "}\n"
 			   "system_account: SYS\n"),
 	   "the store of one machine: no cluster block, synced always");

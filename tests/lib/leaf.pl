@@ -5,7 +5,7 @@
 #
 #   sign                       signs in once for each line of the input, which has JSON fields in the place of the key's, or
 #                              nothing; prints `accepted` or the server's error
-#   try                        the same for each line of the protocol; a payload follows it behind a tab
+#   try [FIELDS]               the same for each line of the protocol; a payload follows it behind a tab
 #   listen SECONDS SUBJECT…    prints the subjects of what arrives
 #   overhear SECONDS SUBJECT…  the same after it has told the server that it may receive everything
 #   unsigned LINE              sends this line in the place of signing in
@@ -108,7 +108,7 @@ sub greeting {
 if ($verb eq 'sign' || $verb eq 'try') {
 	while (my $line = <STDIN>) {
 		chomp $line;
-		my $answer = sign($verb eq 'sign' ? $line : undef);
+		my $answer = sign($verb eq 'sign' ? $line : $words[0]);
 		if ($verb eq 'try' && $answer eq 'accepted') {
 			send_all(join '', map { "$_\r\n" } split /\t/, $line, -1);
 			$answer = outcome();
