@@ -505,7 +505,7 @@ typedef void (*snapshot_copy_fn)(const struct failure *failure, json_t *state, v
 struct snapshot_copy *snapshot_save(struct bus *bus, const char *domain, const char *stream, int fd,
 				    snapshot_copy_fn fn, void *userdata);
 /* Creates the stream of `config`, which must not exist. FAILURE_NOT_READY: the server has
- * refused to begin. */
+ * refused to begin; FAILURE_INVALID: it is too old for the snapshot. */
 struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain, json_t *config,
 				       json_t *state, int fd, snapshot_copy_fn fn, void *userdata);
 void snapshot_copy_free(struct snapshot_copy *copy);
@@ -599,6 +599,7 @@ struct meshd {
 	bool started;		    /* the first complete bootstrap is done */
 
 	struct rebuilding *rebuilding;	    /* NULL: none */
+	bool bus_too_old; /* the local bus cannot read the snapshots of the store */
 	struct stall stalls[STREAMS_COUNT]; /* of the local mirrors */
 
 	/* records.c */

@@ -40,6 +40,7 @@ static void finish(const struct failure *failure, _unused_ json_t *state, void *
 	struct meshd *meshd = rebuilding->meshd;
 	const char *name = streams_rows[rebuilding->id].name;
 
+	meshd->bus_too_old = failure && failure->code == FAILURE_INVALID;
 	if (failure)
 		log_warning("cannot rebuild the local mirror of %s: %s; retrying", name,
 			    failure->message);

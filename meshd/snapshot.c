@@ -146,11 +146,20 @@ static struct snapshot_copy *copy_new(struct bus *bus, int fd, snapshot_copy_fn 
 
 /* --- into a server */
 
+/* nats-server 2.10 expects a tar archive, which a snapshot of 2.15 is not. */
+static void check_format(struct snapshot_copy *copy)
+{
+	if (copy->failure.message && strstr(copy->failure.message, "archive/tar"))
+		failure_set(&copy->failure, FAILURE_INVALID, "upgrade nats-server on that machine",
+			    "nats-server cannot read the snapshot of a newer nats-server");
+}
+
 static void on_last_chunk(int error, const struct bus_message *reply, void *userdata)
 {
 	struct snapshot_copy *copy = userdata;
 
 	copy->state = take_answer(copy, error, reply, "state");
+	check_format(copy);
 	end(copy);
 }
 
@@ -169,6 +178,7 @@ static void on_chunk_sent(int error, const struct bus_message *reply, void *user
 		fail(copy, "nats-server refuses the snapshot: %.200s", reply->data);
 	else
 		send_chunk(copy);
+	check_format(copy);
 }
 
 static void send_chunk(struct snapshot_copy *copy)

@@ -98,6 +98,12 @@ void change_free_all(struct seating *seating)
 
 /* --- the dispatcher */
 
+/* Whether repeating the command is not enough. */
+static bool has_own_hint(const struct failure *why)
+{
+	return why->hint && (why->code == FAILURE_LEASE_HELD || why->code == FAILURE_INVALID);
+}
+
 /* The first failure is the one that is reported. */
 static void fail(struct change *change, const char *what, const struct step *const *undo)
 {
@@ -108,9 +114,8 @@ static void fail(struct change *change, const char *what, const struct step *con
 				     : xstrdup(change->why.message);
 		record->code = change->why.code == FAILURE_LEASE_HELD ? FAILURE_LEASE_HELD
 								      : FAILURE_FAILED;
-		record->hint =
-			xstrdup(record->code == FAILURE_LEASE_HELD ? change->why.hint
-								   : methods[record->method].hint);
+		record->hint = xstrdup(has_own_hint(&change->why) ? change->why.hint
+								  : methods[record->method].hint);
 		log_warning("%s", record->error);
 	}
 	change->needs_lease = false;

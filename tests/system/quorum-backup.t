@@ -95,9 +95,18 @@ result 'a lost store is restored, the other machine follows, and a removed opera
 
 end_pid "$lab_pid" 60
 rm -rf "$lab"
-echo "${RESTORE_VERSION-2.15.1}" >"$work/version-m1"
+echo 2.10.27 >"$work/version-m1"
 host=m1 store=m1 cluster_dir=$lab/m1
 lab_start 1 --engine "$work/engine"
+generation=4
+if [ "$version" != 2.10.27 ]; then
+	refuses 6 'of a newer nats-server; upgrade' m1 restore "$file" --key "$key" --yes
+	result 'an older nats-server cannot take the backup'
+	generation=5
+fi
+echo 2.15.1 >"$work/version-m1"
+inside m1 kill "$(pid_of bus)" "$(pid_of store)"
+within 30 eval 'on m1 quorum show >"$work/must.out" && grep -q 2.15.1 "$work/must.out"' || wrong 'm1 is not upgraded'
 refuses 2 'needs a confirmation' m1 restore "$file" --key "$key"
 : >"$work/hold/_cluster.decide"
 on m1 restore "$file" --key "$key" --yes >"$work/held.out" 2>&1 </dev/null &
@@ -111,7 +120,7 @@ result 'a restore that is interrupted before its decision changes nothing'
 
 must m1 restore "$file" --key "$key" --yes
 expect_revision 1
-works_in 4
+works_in $generation
 must m1 backup "$file.2" --to "$public"
 result 'a new machine takes the backup, and deploys with its secret'
 
