@@ -79,6 +79,8 @@ static char *namespace_of(const struct account *account, const char *subject)
 {
 	const char *key_prefix = "$KV." BUCKET_LEASES ".";
 
+	if (streq(subject, "$KV." BUCKET_LEASES "." LEASE_CLUSTER))
+		return NULL;
 	if (str_starts(subject, key_prefix))
 		return xstrdup(subject + strlen(key_prefix));
 	for (size_t i = 0; i < SUBJECT_COUNT; i++) {

@@ -383,7 +383,8 @@ static int check_removal(const struct membership *membership, const struct membe
 			  (row->error || member_takes_part(row->member));
 	}
 	if (!others)
-		return failure_set(failure, FAILURE_REFUSED, NULL,
+		return failure_set(failure, FAILURE_REFUSED,
+				   "add another one with `ployzctl machine invite` first",
 				   "cannot remove machine %s: it is the only machine of the "
 				   "cluster",
 				   member_name(member));

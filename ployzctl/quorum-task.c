@@ -23,8 +23,8 @@ static void on_result(const struct failure *failure, void *answer, void *userdat
 	} else if (task->ctl->options.json) {
 		session_json(&quorum_plan_schema, plan);
 	} else {
-		_cleanup_free_ char *summary = quorum_summary(
-			plan->current, plan->n_machines - (task->request.verb == QUORUM_VACATE));
+		_cleanup_free_ char *summary = quorum_plan_summary(
+			plan, task->request.verb == QUORUM_VACATE ? task->request.machine : NULL);
 		_cleanup_free_ char *streams = quorum_streams_table(plan);
 
 		fputs(streams, stdout);

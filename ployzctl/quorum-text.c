@@ -21,6 +21,25 @@ char *quorum_summary(const struct quorum *quorum, size_t machines)
 				       : "run `ployzctl quorum set 3`");
 }
 
+char *quorum_plan_summary(const struct quorum_plan *plan, const char *except)
+{
+	const struct probed_machine *leaving = quorum_plan_machine(plan, except);
+	_cleanup_free_ char *seats = quorum_machines(plan->current);
+	size_t size = quorum_size(plan->current), machines = 0, stores = 0;
+
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+		const struct seat *seat = quorum_seat(plan->current, view->machine);
+
+		machines += view->probe && view != leaving;
+		stores += view->probe && seat && !seat->leaving;
+	}
+	if (size == 1 || stores == size)
+		return quorum_summary(plan->current, machines);
+	return xasprintf("the store runs on %s; it needs %zu of them, and %zu answer%s", seats,
+			 size / 2 + 1, stores, stores == 1 ? "s" : "");
+}
+
 static const char *store_role(const struct quorum_plan *plan, const struct probed_machine *view)
 {
 	const struct seat *seat = quorum_seat(plan->current, view->machine);

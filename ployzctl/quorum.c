@@ -42,22 +42,29 @@ static bool end_with_problem(struct quorum_task *task, const struct quorum_plan 
 	_cleanup_free_ char *problem = quorum_problem(plan);
 
 	fflush(stdout);
-	session_end(task->ctl, problem ? session_refuse(plan->n_streams ? FAILURE_NOT_READY
-									: FAILURE_NO_QUORUM,
-							hint, "%s", problem)
-				       : EXIT_DONE);
+	session_end(task->ctl,
+		    problem ? session_refuse(plan->n_streams == STREAMS_COUNT ? FAILURE_NOT_READY
+									      : FAILURE_NO_QUORUM,
+					     hint, "%s", problem)
+			    : EXIT_DONE);
 	return false;
 }
 
 static bool show(struct quorum_task *task, const struct quorum_plan *plan)
 {
 	_cleanup_free_ char *streams = quorum_streams_table(plan);
-	_cleanup_free_ char *summary = quorum_summary(plan->current, plan->n_machines);
+	_cleanup_free_ char *summary = quorum_plan_summary(plan, NULL);
 
 	if (print_plan(task, plan, quorum_machines_table(plan))) {
-		printf("\n%s\n", streams);
+		if (plan->n_streams)
+			printf("\n%s", streams);
+		puts("");
 		terminal_line(stdout, "%s", summary);
 	}
+	if (plan->n_streams < STREAMS_COUNT && !plan->running)
+		return end_with_problem(task, plan,
+					"start the machines of the store; if they are lost, run "
+					"`ployzctl recover`");
 	return end_with_problem(task, plan, "`ployzctl status` shows the next step");
 }
 

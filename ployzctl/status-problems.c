@@ -234,7 +234,8 @@ static void add_away(const struct status *status, const char *machine, char ***p
 	if (is_alone(status))
 		add(problems,
 		    "machine %s reaches no other machine: its links are cut, or it was removed "
-		    "from the cluster; run `ployzctl machine ls` on another machine",
+		    "from the cluster; run `ployzctl machine ls` on another machine, or "
+		    "`ployzctl recover` here if all others are lost",
 		    status->ctl->local);
 	else if (seat && quorum->n_seats == 1)
 		add(problems,

@@ -5,7 +5,7 @@
 
 static char *summary(const struct quorum_plan *plan)
 {
-	return quorum_summary(plan->current, plan->n_machines);
+	return quorum_plan_summary(plan, NULL);
 }
 
 static const struct {
@@ -17,6 +17,8 @@ static const struct {
 	{ summary, "abc", "a", "", "nothing can be changed; run `ployzctl quorum set 3`" },
 	{ summary, "abcd", "abc", "", "on a, b, c, and tolerates the loss of one of them" },
 	{ summary, "abcde", "abcde", "", "the loss of two of them" },
+	{ summary, "abc", "abc", "c:down", "it needs 2 of them, and 2 answer" },
+	{ summary, "abc", "a", "c:down", "a third machine removes this limit" },
 	{ quorum_problem, "abcd", "abc", "d:down", NULL },
 	{ quorum_problem, "abc", "abc", "c:down", "machine c has a store and does not answer" },
 	{ quorum_problem, "abc", "abc", "c:cut", "machine c cannot use the store" },

@@ -315,7 +315,8 @@ static const struct {
 	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
 	  "on its machine: journalctl -u ployz-store / machine m1 reaches no other machine: its "
 	  "links are cut, or it was removed from the cluster; run `ployzctl machine ls` on another "
-	  "machine / dnsd of machine m1: cannot reach machine m3: 1 ready instance there" },
+	  "machine, or `ployzctl recover` here if all others are lost / dnsd of machine m1: cannot "
+	  "reach machine m3: 1 ready instance there" },
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
 	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
 	  "on its machine: journalctl -u ployz-store / other machines cannot be asked without the "

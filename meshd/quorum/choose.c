@@ -158,6 +158,9 @@ static int refuse_candidates(struct choice *choice, bool force_helps)
 			strbuf_printf(&why, "%smachine %s %s", why.size ? ", " : "", view->name,
 				      view->unfit);
 	}
+	if (!why.size && strv_count(choice->request->with))
+		return refuse(choice, FAILURE_REFUSED, "name more of them, or omit --with",
+			      "--with names too few machines that have no store");
 	if (!why.size)
 		return refuse(choice, FAILURE_REFUSED,
 			      "add a machine with `ployzctl machine invite`",
@@ -451,10 +454,16 @@ static int choose_recover(struct choice *choice)
 
 		if (!streams_rows[i].mirrored)
 			continue;
-		if (!probed_machine_mirror(source, streams_rows[i].name))
+		if (choice->named && !probed_machine_mirror(source, streams_rows[i].name))
 			return refuse(choice, FAILURE_REFUSED,
-				      "start another machine of the cluster, or restore a backup",
-				      "no mirror of %s is reachable", streams_rows[i].name);
+				      "name another machine, or omit --from",
+				      "no mirror of %s is reachable on machine %s",
+				      streams_rows[i].name, choice->named->name);
+		if (!probed_machine_mirror(source, streams_rows[i].name))
+			return refuse(
+				choice, FAILURE_REFUSED,
+				"start another machine of the cluster, or run `ployzctl restore`",
+				"no mirror of %s is reachable", streams_rows[i].name);
 		pairs_add(&order->sources, streams_rows[i].name, source->machine);
 	}
 	return 0;
