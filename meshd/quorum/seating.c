@@ -375,6 +375,9 @@ static void find_problem(const struct seating *seating, struct failure *failure)
 
 		failure_set(failure, FAILURE_FAILED, hint,
 			    "a change of the quorum is not finished");
+	} else if (seating->meshd->bus_too_old) {
+		failure_set(failure, FAILURE_FAILED, "upgrade nats-server on that machine",
+			    "cannot rebuild the local mirrors: the store runs a newer nats-server");
 	} else if (seating->behind_confirmed) {
 		failure_set(failure, FAILURE_FAILED,
 			    "read the log of its store, or move the store with `ployzctl quorum "
