@@ -525,8 +525,7 @@ static bool growth_awaits(const struct inviting *inviting, const char *machine)
 {
 	const struct meshd *meshd = inviting->meshd;
 
-	return inviting->guests->list[inviting->next].grow_for &&
-	       meshd->seating->note->current->n_seats == 1 &&
+	return inviting->guests->list[inviting->next].grow_for && planning_may_grow(meshd) &&
 	       !seating_reaches(meshd->seating, machine);
 }
 

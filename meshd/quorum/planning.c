@@ -180,12 +180,17 @@ void planning_serve(struct bus_call *call, _unused_ void *request, void *userdat
 	observe(userdata, call);
 }
 
-void planning_grow(struct meshd *meshd, const char *operator_)
+bool planning_may_grow(const struct meshd *meshd)
 {
 	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
 
+	return peers && peers->n_peers >= 2 && meshd->seating->note->current->n_seats == 1;
+}
+
+void planning_grow(struct meshd *meshd, const char *operator_)
+{
 	free(steal(meshd->seating->not_grown));
-	if (peers && peers->n_peers >= 2 && meshd->seating->note->current->n_seats == 1)
+	if (planning_may_grow(meshd))
 		observe(meshd, NULL)->operator_ = xstrdup(operator_);
 }
 

@@ -314,7 +314,9 @@ void load_serve_flush(struct meshd *meshd, struct direct_call *call, const void 
 
 void planning_serve(struct bus_call *call, void *request, void *userdata);
 void planning_serve_progress(struct bus_call *call, void *request, void *userdata);
-/* The last step of a join: migrates a single store to three, if there are three machines. */
+/* Whether the cluster has a single store and at least three machines. */
+bool planning_may_grow(const struct meshd *meshd);
+/* The last step of a join: migrates such a store to three machines. */
 void planning_grow(struct meshd *meshd, const char *operator_);
 /* Adds `growing` and `not_grown`, which `ployzctl join` polls, to the status of the quorum. */
 void planning_status(const struct seating *seating, json_t *status);
