@@ -583,7 +583,7 @@ static void test_disk(void)
 	o.eager = true;
 	cas = cas_append(&fake_bus, &o, on_end, on_waiting, NULL);
 	store_run();
-	ok(calls == 0 && waits == 1 && strstr(told, "no leader"), "unavailable: repeated");
+	ok(calls == 0 && waits == 1 && strstr(told, "electing a leader"), "unavailable: repeated");
 	store_appends = STORE_ANSWERS;
 	store_pass(SECONDS(1));
 	ok(ended(CAS_DONE, 1), "by an eager one too");

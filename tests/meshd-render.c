@@ -203,6 +203,8 @@ static void test_store(void)
 	ok(strstr(clustered, "cluster {\n"
 			     "\tname: \"ployz-4-c1\"\n"
 			     "\tlisten: \"[fd04::]:6222\"\n"
+			     "\tpool_size: -1\n"
+			     "\tcompression: off\n"
 			     "\tauthorization {\n"
 			     "\t\tuser: \"store\"\n"
 			     "\t\tpassword: \"pw\"\n"

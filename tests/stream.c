@@ -123,7 +123,7 @@ static const struct {
 	  "exceeded\"}}",
 	  STREAM_UNKNOWN, FAILURE_REFUSED, "the store's disk is full" },
 	{ "{\"error\":{\"code\":503,\"err_code\":10008,\"description\":\"unavailable\"}}",
-	  STREAM_UNKNOWN, FAILURE_REFUSED, "unavailable" },
+	  STREAM_UNKNOWN, FAILURE_NO_QUORUM, "has no leader" },
 	{ "{\"error\":{\"code\":503}}", STREAM_UNKNOWN, FAILURE_REFUSED, "no reason given" },
 	{ "{\"error\":{\"code\":400}}", STREAM_REFUSED, FAILURE_REFUSED, "no reason given" },
 	{ "{\"error\":{\"code\":404,\"err_code\":10059,\"description\":\"stream not found\"}}",
@@ -572,11 +572,11 @@ static void test_verdicts(void)
 	}
 	info = json_loads(
 		"{\"created\":\"c\",\"state\":{\"last_seq\":7,\"last_ts\":\"2025-11-24T16:"
-		"00:00.000001999Z\"},\"config\":{\"metadata\":{\"ployz.generation\":\"5\","
+		"00:00.000001999Z\"},\"config\":{\"metadata\":{\"ployz.generation\":\"1\","
 		"\"ployz.store\":\"s\"}}}",
 		0, NULL);
 	stream_seen_parse(info, &seen);
-	ok(streq(seen.created, "c") && streq(seen.store, "s") && seen.generation == 5 &&
+	ok(streq(seen.created, "c") && streq(seen.store, "s") && seen.generation == 1 &&
 		   seen.sequence == 7 && seen.time_usec == 1764000000000001ull,
 	   "what a stream's description says");
 	stream_seen_copy(&copy, &seen);
@@ -587,6 +587,12 @@ static void test_verdicts(void)
 	stream_seen_clear(&copy);
 	stream_seen_clear(&seen);
 	ok(!seen.created && !seen.store && !seen.generation && !seen.sequence, "and cleared");
+	json_object_set_new(json_object_get(json_object_get(info, "config"), "metadata"),
+			    "ployz.generation", json_string("5"));
+	stream_seen_parse(info, &seen);
+	ok(seen.generation == 5 && !seen.created,
+	   "after generation 1 its creation time is ignored");
+	stream_seen_clear(&seen);
 	json_decref(info);
 	info = json_loads("{\"state\":{\"last_seq\":0,\"last_ts\":\"2025-11-24T16:00:00Z\"}}", 0,
 			  NULL);
@@ -615,7 +621,8 @@ static const struct {
 } consumers[] = {
 	{ { .start = 0 },
 	  "{\"ack_policy\":\"none\",\"deliver_policy\":\"all\",\"deliver_subject\":\"i\","
-	  "\"flow_control\":true,\"idle_heartbeat\":7000000,\"inactive_threshold\":60000000000,"
+	  "\"direct\":true,\"flow_control\":true,\"idle_heartbeat\":7000000,"
+	  "\"inactive_threshold\":60000000000,"
 	  "\"max_deliver\":1,\"mem_storage\":true,\"name\":\"n\",\"num_replicas\":1,"
 	  "\"replay_policy\":\"instant\"}" },
 	{ { .start = 1, .last_per_subject = true },
