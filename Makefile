@@ -20,7 +20,8 @@
 #   make fuzz     throw hostile bytes at everything that strangers write: tests/fuzz/NAME.c
 #                 (make fuzz-corpus keeps the inputs that reached something new)
 #   make bench-NAME   measure tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                  gateway, peers, lan, reach, stream; MACHINES=3 with deploy and switch: over three machines
+#                  gateway, peers, lan, reach, stream, failover, lease, quorum, fleet;
+#                  MACHINES=3 with deploy and switch: over three machines
 #   make          build into $(BUILD)
 #   make lint     clang-tidy, cppcheck, mandoc
 #   make install  DESTDIR= PREFIX=/usr
@@ -286,6 +287,7 @@ fuzz-corpus: setup-fuzz
 
 # Measurements: tests/bench/NAME says what and how; the last line is the figures.
 bench-peers: $(BUILD)/tests/meshd-device
+bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-%: tests/bench/%
 	@tests/setup/packages -l $(LOG) build run bench
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools

@@ -99,3 +99,25 @@ bench_fail() {
 	echo "$*" >&2
 	exit 1
 }
+
+# percentile P: of the numbers on standard input, by nearest rank.
+percentile() {
+	sort -g | awk -v p="$1" '{ n[NR] = $1 } END { if (NR) print n[int((NR * p + 99) / 100)] }'
+}
+
+boot_ms() {
+	read -r up _ </proc/uptime
+	echo "${up%.*}${up#*.}0"
+}
+
+# at_most WHAT VALUE LIMIT: a miss is reported, and fails the measurement at `bench_end FIGURES…`.
+at_most() {
+	[ "$2" -le "$3" ] && return
+	echo "missed: $1 is $2, and $3 is allowed"
+	bench_missed=yes
+}
+bench_end() {
+	echo "$*"
+	[ -z "${bench_missed-}" ]
+	exit
+}
