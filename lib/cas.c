@@ -6,6 +6,12 @@
 #include "lib/str.h"
 #include "lib/streams.h"
 
+/* nats-server elects a leader 4 to 9 s after it has lost one, and drops the reads until then. In
+ * that time a read is repeated sooner. */
+#define ELECTION_MIN_USEC 4000000ull
+#define ELECTION_MAX_USEC 9000000ull
+#define ELECTION_READ_USEC 250000ull
+
 struct cas {
 	struct bus *bus;
 	char *stream, *subject;
@@ -193,9 +199,17 @@ static bool is_ours(const struct cas *cas, const struct stream_entry *entry)
 	return streq(json_string_value(json_object_get(json, "nonce")), cas->nonce);
 }
 
+static uint64_t read_usec(const struct cas *cas)
+{
+	uint64_t waited = boot_now_usec() - cas->began_usec;
+	bool electing = !cas->found && waited >= ELECTION_MIN_USEC && waited < ELECTION_MAX_USEC;
+
+	return electing ? MIN2(ELECTION_READ_USEC, request_usec(cas)) : request_usec(cas);
+}
+
 static void read_next(struct cas *cas, uint64_t sequence, stream_entry_fn fn)
 {
-	stream_next(cas->bus, STORE_DOMAIN, cas->stream, cas->subject, sequence, request_usec(cas),
+	stream_next(cas->bus, STORE_DOMAIN, cas->stream, cas->subject, sequence, read_usec(cas),
 		    fn, cas, &cas->request);
 }
 
