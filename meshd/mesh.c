@@ -185,18 +185,27 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 	}
 }
 
+static void judge(void *userdata)
+{
+	struct mesh *mesh = userdata;
+
+	mesh->judge_after = boot_now_usec() + mesh->contacts.count * MESH_JUDGE_USEC;
+	bootstrap_poll_within(mesh->meshd, 0);
+}
+
 /* The store is judged first: if it has lost entries, the connections to the machines that still
  * have them must stay. */
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
 	struct mesh *mesh = userdata;
 	const struct member *self = map_get(&mesh->members, mesh->meshd->machine);
+	uint64_t now = boot_now_usec();
 
 	/* The others cut a removed machine off: it may not be able to read its record later. */
 	if (self && self->life_cycle == MACHINE_REMOVED)
 		records_removed(mesh->meshd, self);
 	mesh->changed = true;
-	bootstrap_poll_within(mesh->meshd, 0);
+	timer_arm_within(mesh->judge, MAX2(mesh->judge_after, now) - now);
 }
 
 static void report_refused(struct mesh *mesh, char **refused)
@@ -376,6 +385,7 @@ int mesh_new(struct meshd *meshd, struct mesh **ret)
 		return 0;
 	mesh = xcalloc(1, sizeof(*mesh));
 	mesh->meshd = meshd;
+	mesh->judge = timer_new(meshd->loop, judge, mesh);
 	mesh->check = timer_new(meshd->loop, check, mesh);
 	r = read_files(mesh, meshd->config);
 	if (r >= 0) {
@@ -421,6 +431,7 @@ void mesh_free(struct mesh *mesh)
 	projection_free(mesh->projection);
 	sd_event_source_disable_unref(mesh->events_source);
 	netlink_close(mesh->events);
+	timer_free(mesh->judge);
 	timer_free(mesh->check);
 	map_clear(&mesh->members, free_member);
 	map_clear(&mesh->facts, free_facts);

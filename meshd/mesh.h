@@ -325,6 +325,9 @@ void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now);
  * answer gets its next endpoint. WireGuard repeats a handshake after 5 s: the endpoint is set
  * before. */
 #define MESH_CHECK_USEC 4500000ull
+/* Between two polls for changed records, for each member. Every machine sees each change, so
+ * together they cause at most 40 polls a second. */
+#define MESH_JUDGE_USEC 25000ull
 /* Several addresses often change together: they are read once, after this time. */
 #define MESH_ADDRESSES_USEC 300000ull
 /* How often other machines are asked where they see this one. */
@@ -371,6 +374,8 @@ struct mesh {
 	char *overlaps;		   /* of mesh_overlaps, as reported; NULL: none */
 	char *refused;		   /* members that were left out, as reported; NULL: none */
 
+	struct timer *judge; /* requests the poll after a change */
+	uint64_t judge_after; /* boot time before which it does not */
 	struct timer *check;
 	struct mnl_socket *events; /* changed addresses */
 	sd_event_source *events_source;
