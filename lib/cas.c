@@ -209,8 +209,8 @@ static uint64_t read_usec(const struct cas *cas)
 
 static void read_next(struct cas *cas, uint64_t sequence, stream_entry_fn fn)
 {
-	stream_next(cas->bus, STORE_DOMAIN, cas->stream, cas->subject, sequence, read_usec(cas),
-		    fn, cas, &cas->request);
+	stream_next(cas->bus, STORE_DOMAIN, cas->stream, cas->subject, sequence, read_usec(cas), fn,
+		    cas, &cas->request);
 }
 
 /* Our entry is stored at `found`; this is the next one of the subject. */

@@ -341,7 +341,7 @@ struct held_lease *held_lease_new(struct bus *bus, struct lease_watch *watch,
 	held->give_up_usec = boot_now_usec() + LEASE_TAKE_USEC;
 	held->next = timer_new(bus_loop(bus), on_next, held);
 	held->deadline = timer_new(bus_loop(bus), on_deadline, held);
-	timer_arm(held->next, 0);
+	read_lease(held);
 	return held;
 }
 
