@@ -374,7 +374,7 @@ struct mesh {
 	char *overlaps;		   /* of mesh_overlaps, as reported; NULL: none */
 	char *refused;		   /* members that were left out, as reported; NULL: none */
 
-	struct timer *judge; /* requests the poll after a change */
+	struct timer *judge;  /* requests the poll after a change */
 	uint64_t judge_after; /* boot time before which it does not */
 	struct timer *check;
 	struct mnl_socket *events; /* changed addresses */

@@ -6,6 +6,7 @@
  * snapshot is complete. */
 #include "meshd/meshd.h"
 
+#include <sodium.h>
 #include <unistd.h>
 
 struct rebuilding {
@@ -34,6 +35,14 @@ void rebuild_free(struct meshd *meshd)
 	free(rebuilding);
 }
 
+/* nats-server makes one snapshot of a stream at a time and refuses the others. After a migration
+ * all machines ask at once: they must not retry at once, too. */
+static uint64_t retry_usec(void)
+{
+	crypto_prepare();
+	return WATCH_ERROR_USEC / 4 + randombytes_uniform(WATCH_ERROR_USEC);
+}
+
 static void finish(const struct failure *failure, _unused_ json_t *state, void *userdata)
 {
 	struct rebuilding *rebuilding = userdata;
@@ -47,7 +56,7 @@ static void finish(const struct failure *failure, _unused_ json_t *state, void *
 	else
 		log_info("rebuilt the local mirror of %s from the store", name);
 	rebuild_free(meshd);
-	bootstrap_poll_within(meshd, failure ? WATCH_ERROR_USEC : 0);
+	bootstrap_poll_within(meshd, failure ? retry_usec() : 0);
 }
 
 static void on_deleted(const struct failure *failure, void *userdata)

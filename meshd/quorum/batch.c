@@ -6,6 +6,7 @@ struct batch *batch_new(struct meshd *meshd, loop_fn done, void *userdata)
 	struct batch *batch = xcalloc(1, sizeof(*batch));
 
 	batch->meshd = meshd;
+	batch->server_usec = STORE_ASK_USEC;
 	batch->done = deferred_new(meshd->loop, done, userdata);
 	return batch;
 }
@@ -104,7 +105,7 @@ void batch_request(struct batch *batch, struct bus *bus, const char *subject,
 		return;
 	}
 	batch->left++;
-	bus_request(bus, subject, headers, text, strlen(text), STORE_ASK_USEC, on_reply, item,
+	bus_request(bus, subject, headers, text, strlen(text), batch->server_usec, on_reply, item,
 		    &item->request);
 }
 

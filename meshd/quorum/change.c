@@ -5,6 +5,7 @@
 
 #define REPEAT_USEC 100000ull	    /* between two attempts of a step … */
 #define REPEAT_SLOW_USEC 1000000ull /* … and once it has taken STEP_USEC */
+#define ELECTION_ASK_USEC 250000ull
 
 /* clang-format off */
 static const struct step *const migration[] = {
@@ -188,6 +189,15 @@ static bool is_stopped(struct change *change)
 	return true;
 }
 
+/* A Raft group that elects its leader drops requests, and writers wait for these steps. So their
+ * time limit is short at first, and grows for servers that are slow. */
+static uint64_t election_usec(const struct change *change)
+{
+	uint64_t usec = ELECTION_ASK_USEC + (boot_now_usec() - change->began) / 8;
+
+	return MIN2(usec, STORE_ASK_USEC);
+}
+
 static void attempt(struct change *change)
 {
 	const struct step *step = *change->step;
@@ -197,6 +207,8 @@ static void attempt(struct change *change)
 		strv_push(&change->record->steps, xstrdup(step->what));
 	}
 	change->batch = batch_new(change->meshd, on_answered, change);
+	if (change->paused && needs_replicas(step))
+		change->batch->server_usec = election_usec(change);
 	if (step->ask)
 		step->ask(change);
 	batch_run(change->batch);

@@ -170,6 +170,7 @@ struct batch {
 	struct meshd *meshd;
 	struct batch_item **items; /* in the order of the requests */
 	size_t count, left;
+	uint64_t server_usec; /* time limit of a request to a server */
 	struct deferred *done;
 };
 struct batch *batch_new(struct meshd *meshd, loop_fn done, void *userdata);
