@@ -47,7 +47,8 @@ static void await_state(struct locks *l, const struct held_lease *held, enum hel
 static void run_lease(struct locks *l)
 {
 	static const struct held_lease_ops ops = { .changed = on_changed };
-	_cleanup_(held_lease_freep) struct held_lease *held = held_lease_new(l->bus, l->watch, &l->holder, &ops, l);
+	_cleanup_(held_lease_freep) struct held_lease *held =
+		held_lease_new(l->bus, l->watch, &l->holder, &ops, l);
 
 	await_state(l, held, HELD_HELD);
 	held_lease_release(held);
@@ -131,7 +132,8 @@ static void run_round(struct locks *l, long round)
 		uint64_t began = boot_now_usec();
 
 		kinds[kind].run(l);
-		printf("%s %llu\n", kinds[kind].name, (unsigned long long)(boot_now_usec() - began));
+		printf("%s %llu\n", kinds[kind].name,
+		       (unsigned long long)(boot_now_usec() - began));
 	}
 }
 

@@ -51,7 +51,8 @@ int main(int argc, char **argv)
 	_cleanup_free_ char *written = subject_filter(SUBJECT_INVITE_RECORD);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *instances = subject_filter(SUBJECT_INSTANCES);
-	const char *const intent[] = { written, members, NULL }, *const facts[] = { instances, NULL };
+	const char *const intent[] = { written, members, NULL }, *const facts[] = { instances,
+										    NULL };
 	struct bus *bus;
 
 	if (argc != 3)

@@ -15,12 +15,15 @@ static inline struct bus *signin(const char *credentials)
 {
 	static const struct config_row rows[] = {
 		{ "user", CONFIG_STRING, offsetof(struct signin, user), NULL, NULL, NULL, 0, 0 },
-		{ "password", CONFIG_STRING, offsetof(struct signin, password), NULL, NULL, NULL, 0, 0 },
+		{ "password", CONFIG_STRING, offsetof(struct signin, password), NULL, NULL, NULL, 0,
+		  0 },
 		CONFIG_END,
 	};
 	static struct signin who;
 	struct failure failure = FAILURE_INIT;
-	struct bus_options options = { .url = "nats://127.0.0.1:4222", .name = "bench", .connect_usec = 30000000 };
+	struct bus_options options = { .url = "nats://127.0.0.1:4222",
+				       .name = "bench",
+				       .connect_usec = 30000000 };
 	struct bus *bus;
 	sd_event *loop;
 

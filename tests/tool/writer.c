@@ -40,7 +40,9 @@ static void append(struct writer *w)
 {
 	_cleanup_free_ char *subject = xasprintf("%s-%zu", w->prefix, w->acked);
 	_cleanup_free_ char *nonce = id_new(), *text = NULL;
-	struct cas_options options = { .key = subject, .nonce = nonce, .deadline_usec = UINT64_MAX };
+	struct cas_options options = { .key = subject,
+				       .nonce = nonce,
+				       .deadline_usec = UINT64_MAX };
 
 	w->sent_ms = boot_now_usec() / 1000;
 	options.text = text = xasprintf("{\"sent_ms\":%llu,\"nonce\":\"%s\"}", w->sent_ms, nonce);
@@ -65,7 +67,8 @@ static void proceed(void *userdata)
 	} else if (w->read < w->acked) {
 		_cleanup_free_ char *subject = xasprintf("%s-%zu", w->prefix, w->read);
 
-		stream_last(w->bus, STORE_DOMAIN, STREAM_INTENT, subject, CAS_STORE_USEC, on_read, w, NULL);
+		stream_last(w->bus, STORE_DOMAIN, STREAM_INTENT, subject, CAS_STORE_USEC, on_read,
+			    w, NULL);
 	} else {
 		printf("lost %zu\n", w->lost);
 		sd_event_exit(bus_loop(w->bus), 0);
