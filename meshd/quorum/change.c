@@ -148,13 +148,14 @@ static void on_answered(void *userdata)
 	struct change *change = userdata;
 	const struct step *step = *change->step;
 	uint64_t elapsed = boot_now_usec() - change->began;
+	uint64_t stalled = boot_now_usec() - MAX2(change->began, change->advanced);
 	enum step_result result = STEP_REPEAT;
 
 	if (is_superseded(change))
 		step_wait(change, "another change has replaced it");
 	else
 		result = step->judge ? step->judge(change) : step_answered(change);
-	if (result == STEP_REPEAT && (!step->limit_usec || elapsed < step->limit_usec)) {
+	if (result == STEP_REPEAT && (!step->limit_usec || stalled < step->limit_usec)) {
 		log_debug("step %s: %s", step->name, change->why.message);
 		batch_free(steal(change->batch));
 		timer_arm(change->timer, elapsed < STEP_USEC ? REPEAT_USEC : REPEAT_SLOW_USEC);

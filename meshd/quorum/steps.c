@@ -233,10 +233,29 @@ static void ask_replicas(struct change *change)
 		depose_empty_leaders(change);
 }
 
+/* A new replica syncs each entry that it fetches, so no fixed time suffices for a long stream. */
+static void note_progress(struct change *change)
+{
+	int64_t copied = 0;
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		for (size_t k = STREAMS_COUNT; k < change->batch->count; k++) {
+			int64_t sequence = replicas_sequence(change->batch->items[k]->json,
+							     streams_rows[i].name);
+
+			copied += MIN2(sequence, change->streams[i].last);
+		}
+	if (copied <= change->copied)
+		return;
+	change->copied = copied;
+	change->advanced = boot_now_usec();
+}
+
 static enum step_result judge_replicas(struct change *change)
 {
 	const struct batch *batch = change->batch;
 
+	note_progress(change);
 	if (step_take_streams(change) != STEP_DONE || step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
