@@ -28,12 +28,14 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 {
 	struct writer *w = userdata;
 
-	if (outcome != CAS_DONE)
+	if (outcome != CAS_DONE && outcome != CAS_UNKNOWN)
 		errx(1, "%s", failure ? failure->message : "another writer uses the prefix");
 	cas_free(steal(w->cas));
+	timer_arm(w->timer, w->pause_usec);
+	if (outcome == CAS_UNKNOWN)
+		return;
 	printf("acked %llu %llu\n", w->sent_ms, (unsigned long long)boot_now_usec() / 1000);
 	w->acked++;
-	timer_arm(w->timer, w->pause_usec);
 }
 
 static void append(struct writer *w)
