@@ -526,7 +526,7 @@ static void test_disk(void)
 	o = options(0, 30);
 	o.eager = true;
 	cas = cas_append(&fake_bus, &o, on_end, on_waiting, NULL);
-	store_pass(SECONDS(5));
+	store_pass(SECONDS(4.6));
 	ok(store_n_reads == 2, "while a read is under way");
 	store_healths = STORE_ANSWERS;
 	store_health = "{\"server\":{\"name\":\"store-m1\"},\"data\":{\"status\":\"error\","
@@ -590,12 +590,21 @@ static void test_disk(void)
 	end();
 	store_refusal = refusal;
 
+	begin();
+	store_appends = store_reads = STORE_SILENT;
+	start(0, 20);
+	store_pass(SECONDS(7.1));
+	store_appends = store_reads = STORE_ANSWERS;
+	store_pass(SECONDS(0.5));
+	ok(ended(CAS_DONE, 1), "a write ends within 0.5 s after an election");
+	end();
+
 	/* Health is asked again with each doubtful answer, one question at a time. */
 	begin();
 	store_appends = store_reads = STORE_SILENT;
 	start(0, 20);
 	store_pass(SECONDS(12));
-	ok(store_n_healths >= 4 && store_n_healths <= 6, "health is asked again (%zu)",
+	ok(store_n_healths >= 11 && store_n_healths <= 13, "health is asked again (%zu)",
 	   store_n_healths);
 	store_n_healths = 0;
 	store_healths = STORE_SILENT;

@@ -238,7 +238,6 @@ static void test_take_trouble(void)
 	/* Another writer is faster. */
 	begin();
 	take();
-	fake_tick();
 	store_answer(store_oldest());
 	put(LEASE_HELD, "m2", "x", 3, "d0");
 	store_run();
@@ -251,7 +250,6 @@ static void test_take_trouble(void)
 	begin();
 	put(LEASE_HELD, "m1", "before", 3, "d0");
 	take();
-	fake_tick();
 	store_answer(store_oldest());
 	put(LEASE_HELD, "m1", "before", 4, "d2");
 	store_pass(S(0.25));
@@ -631,7 +629,6 @@ static void test_release(void)
 	end();
 	begin();
 	take();
-	fake_tick();
 	store_answer(store_oldest());
 	held_lease_release(held);
 	store_run();
@@ -641,7 +638,6 @@ static void test_release(void)
 	end();
 	begin();
 	take();
-	fake_tick();
 	store_answer(store_oldest());
 	held_lease_release(held);
 	put(LEASE_HELD, "m2", "x", 3, "d0");
