@@ -58,6 +58,12 @@ bool stream_refuses(enum streams_id id, const struct polled_stream *stream)
 	return !streams_rows[id].discard_old && stream_alarm(stream->bytes, stream->max_bytes);
 }
 
+/* nats-server adds this to a stream's metadata from 2.11 on. */
+static bool has_api_level(const struct polled_stream *stream)
+{
+	return json_object_get(json_object_get(stream->config, "metadata"), "_nats.level");
+}
+
 enum mirror_step mirror_decide(const struct polled_stream *mirror,
 			       const struct polled_stream *stream, const struct marker *marker,
 			       int64_t per_subject, bool stalled)
@@ -70,7 +76,9 @@ enum mirror_step mirror_decide(const struct polled_stream *mirror,
 		return empty ? MIRROR_CREATE : MIRROR_REBUILD;
 	if (mirror_outdated(mirror, marker))
 		return empty ? MIRROR_DELETE : MIRROR_REBUILD;
-	if (stalled && !empty)
+	/* During an upgrade a mirror that is behind is kept: 2.10 could not read its replacement.
+	 */
+	if (stalled && !empty && (has_api_level(mirror) || !has_api_level(stream)))
 		return MIRROR_REBUILD;
 	return mirror->per_subject == per_subject ? MIRROR_LEAVE : MIRROR_UPDATE;
 }

@@ -523,6 +523,25 @@ static void test_mirror(void)
 	}
 }
 
+static void test_newer_store(void)
+{
+	_cleanup_json_ json_t *newer = json_pack("{s:{s:s}}", "metadata", "_nats.level", "3");
+	_cleanup_(marker_freep) struct marker *marker = make_marker("s:2");
+	struct polled_stream mirror = { .store = NULL }, stream = { .store = NULL };
+
+	set_stream(&mirror, "s:2:4@1");
+	set_stream(&stream, "s:2:5@1");
+	mirror.per_subject = 256;
+	stream.config = newer;
+	is_int(mirror_decide(&mirror, &stream, marker, 256, true), MIRROR_LEAVE,
+	       "a stalled mirror of 2.10 is kept under a newer store");
+	mirror.config = newer;
+	is_int(mirror_decide(&mirror, &stream, marker, 256, true), MIRROR_REBUILD,
+	       "and rebuilt after its upgrade");
+	free(mirror.store);
+	free(stream.store);
+}
+
 static void test_stall(void)
 {
 	static const struct {
@@ -566,6 +585,7 @@ int main(void)
 	test_alarm();
 	test_outdated();
 	test_mirror();
+	test_newer_store();
 	test_stall();
 	return tap_done();
 }
