@@ -238,3 +238,9 @@ bool note_needs_restart(const struct quorum *old, const struct quorum *quorum)
 		kept += quorum_seat(quorum, old->seats[i].machine) != NULL;
 	return !kept || (kept < old->n_seats && quorum->generation > old->generation);
 }
+
+bool note_is_rival(const struct quorum *current, const struct quorum *sent)
+{
+	return current->cluster && sent->cluster && sent->generation == current->generation &&
+	       !streq(sent->cluster, current->cluster);
+}

@@ -60,6 +60,8 @@ struct quorum *note_share(const struct quorum *quorum, const char *to);
  * operator_record). `store` is the id of this machine's store. Whether the note has changed. */
 bool note_merge(struct quorum_note *note, const char *store, const struct map *operators,
 		const char *from, const struct quorum_sync *sync);
+/* Whether two recoveries that did not know of each other have created the two quorums. */
+bool note_is_rival(const struct quorum *current, const struct quorum *sent);
 void note_announce(struct quorum_note *note, const struct quorum *next, const char *coordinator);
 void note_withdraw(struct quorum_note *note);
 /* Makes a copy of `quorum` the current one. */
@@ -215,6 +217,7 @@ struct seating {
 	size_t reachable;   /* machines, at the last tick */
 	struct batch *syncing;
 	struct timer *tick;
+	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
 	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
 	bool behind_confirmed;
 	struct failure error; /* of applying the note; empty: none */

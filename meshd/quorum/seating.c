@@ -211,6 +211,11 @@ struct quorum_sync *seating_offer(struct seating *seating, const char *to)
 	return sync;
 }
 
+static bool has_rival(const struct seating *seating)
+{
+	return seating->rival && seating_reaches(seating, seating->rival);
+}
+
 void seating_take(struct seating *seating, const char *from, const struct quorum_sync *sync)
 {
 	const struct meshd *meshd = seating->meshd;
@@ -221,6 +226,11 @@ void seating_take(struct seating *seating, const char *from, const struct quorum
 	note = codec_copy(&quorum_note_schema, seating->note);
 	if (note_merge(note, meshd->marker->store, &meshd->mesh->operators, from, sync))
 		update_or_report(seating, steal(note));
+	if (!has_rival(seating) || streq(from, seating->rival)) {
+		free(seating->rival);
+		seating->rival =
+			note_is_rival(seating->note->current, sync->current) ? xstrdup(from) : NULL;
+	}
 	if (streq(from, seating->note->coordinator))
 		seating->announced = boot_now_usec();
 }
@@ -375,6 +385,12 @@ static void find_problem(const struct seating *seating, struct failure *failure)
 
 		failure_set(failure, FAILURE_FAILED, hint,
 			    "a change of the quorum is not finished");
+	} else if (has_rival(seating)) {
+		failure_set(failure, FAILURE_FAILED,
+			    "keep one store: remove the machines that use the other one, and join "
+			    "them again",
+			    "the store was recovered twice: machine %s uses another one",
+			    seating->rival);
 	} else if (seating->meshd->bus_too_old) {
 		failure_set(failure, FAILURE_FAILED, "upgrade nats-server on that machine",
 			    "cannot rebuild the local mirrors: the store runs a newer nats-server");
@@ -448,6 +464,7 @@ void seating_free(struct meshd *meshd)
 	quorum_note_free(seating->note);
 	failure_clear(&seating->error);
 	free(seating->incarnation);
+	free(seating->rival);
 	free(seating->not_grown);
 	free(seating->server);
 	free(seating->rules);

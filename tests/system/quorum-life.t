@@ -148,6 +148,20 @@ mirrors() {
 reports() {
 	problems_of "$host" | grep -Eq "$1"
 }
+recovered_twice() {
+	quorum_lab 3 m2
+	case_begin
+	fault cut m2 m3
+	fault kill m1
+	eventually m2 recover --yes
+	eventually m3 recover --yes
+	fault heal
+	within 70 reports 'recovered twice: machine m3' || wrong "status says: $(problems_of m2)"
+	remove m2 m3
+	remove m2 m1
+	case_end 'two recoveries do not merge, and status reports them' may-lose
+}
+
 disks() {
 	quorum_lab 4 m4
 	disk=$lab/m2/state/store
@@ -198,7 +212,7 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease minority away mirrors disks upgrade' ;;
+*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks upgrade' ;;
 *) stories='down_and_up minority away mirrors disks' ;;
 esac
 for story in ${ONLY:-$stories}; do
