@@ -60,7 +60,9 @@ case_of() {
 	undo "$1" "$2"
 	within 30 all_answer || wrong "machines do not answer: $(cat "$work/answer")"
 	outcome_is_logged
-	next_deploy "$store"
+	# A lease that could not be released without the store expires for other machines only after its term.
+	[ "$2" = "$store" ] && next=$through || next=$store
+	next_deploy "$next"
 	becomes_whole
 	# A request that has reached a machine goes with it: one for each connection.
 	traffic_end 4
