@@ -36,8 +36,9 @@ END
 chmod +x "$root/init"
 (cd "$root" && find . | cpio --quiet -o -H newc | gzip -1) >"$work/initrd"
 
+# Emulated: within some virtual machines KVM opens, and the kernel then hangs.
 # On a busy machine the emulated timer fails the kernel's check of it.
-run timeout 240 qemu-system-x86_64 -accel kvm -accel tcg -m 512 -kernel "$kernel/vmlinuz" -initrd "$work/initrd" \
+run timeout 240 qemu-system-x86_64 -accel tcg -m 512 -kernel "$kernel/vmlinuz" -initrd "$work/initrd" \
 	-append 'console=ttyS0 quiet panic=-1 no_timer_check' -nographic -no-reboot
 said=$(printf '%s\n' "$out" | tr -d '\r')
 like "$said" '^exit 0$' 'the test ends well'
