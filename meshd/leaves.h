@@ -43,7 +43,7 @@ struct store_config {
 	const char *admin_password;
 	const char *overlay; /* this machine's address in the mesh; NULL: there is no mesh */
 	const struct quorum *quorum;
-	bool closed; /* as in struct render_store */
+	bool closed, unsynced; /* as in struct render_store */
 	const struct leaves *leaves;
 };
 /* host:port where the store on this machine accepts leaf links; owned by the caller. */

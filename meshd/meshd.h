@@ -143,6 +143,7 @@ struct render_store {
 	const char *data;
 	const char *leaf;	     /* host:port where it accepts leaf links */
 	const struct quorum *quorum; /* has a seat for `machine` */
+	bool unsynced;		     /* while it is closed: entries are not synced one by one */
 	bool closed;		     /* its migration is not decided: it admits no machine */
 	const struct leaves *leaves; /* who may connect */
 };

@@ -287,7 +287,8 @@ char *render_store(const struct render_store *store)
 	strbuf_puts(&out, "jetstream {\n\tdomain: \"" STORE_DOMAIN "\"\n");
 	row(&out, 1, "store_dir", data);
 	file_store(&out);
-	strbuf_puts(&out, "\tsync_interval: always\n}\n");
+	strbuf_puts(&out,
+		    store->closed && store->unsynced ? "}\n" : "\tsync_interval: always\n}\n");
 	strbuf_puts(&out, "leafnodes {\n");
 	row(&out, 1, "listen", store->leaf);
 	/* With compression 2.10 executes commands before the link has signed in, and crashes. */

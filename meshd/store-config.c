@@ -63,6 +63,7 @@ int store_config_write(const struct meshd_config *config, const struct store_con
 		.leaf = leaf,
 		.quorum = store->quorum,
 		.closed = store->closed,
+		.unsynced = store->unsynced,
 		.leaves = store->leaves,
 	};
 	_cleanup_free_ char *path = path_of(config), *text = render_store(&render);
@@ -171,6 +172,7 @@ static int write_users(const struct store_users *users, bool judged)
 		.admin_password = users->admin_password,
 		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
 		.quorum = served,
+		.unsynced = meshd->seating->unsynced,
 		.closed = served == meshd->seating->note->next,
 		.leaves = &leaves,
 	};

@@ -11,7 +11,7 @@
 static const struct step *const migration[] = {
 	&step_lease, &step_announce, &step_start, &step_idle, &step_inspect, &step_pause,
 	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_scale,
-	&step_replicas, &step_flush,
+	&step_replicas, &step_restart, &step_verify, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
 };
 static const struct step *const recovery[] = {
@@ -56,12 +56,20 @@ static const struct {
 
 static bool needs_replicas(const struct step *step)
 {
-	return step == &step_join || step == &step_scale || step == &step_replicas;
+	return step == &step_join || step == &step_scale || step == &step_replicas ||
+	       step == &step_restart || step == &step_verify;
+}
+
+static bool is_skipped(const struct change *change, const struct step *step)
+{
+	if (step == &step_restart || step == &step_verify)
+		return !change->unsynced;
+	return needs_replicas(step) && change->order->next->n_seats == 1;
 }
 
 static void enter(struct change *change, const struct step *const *step)
 {
-	while (needs_replicas(*step) && change->order->next->n_seats == 1)
+	while (is_skipped(change, *step))
 		step++;
 	batch_free(steal(change->batch));
 	bus_free(steal(change->admin));

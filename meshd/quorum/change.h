@@ -41,6 +41,7 @@ struct change {
 	struct timer *timer;
 	struct bus *admin, *system; /* connections to this machine's store, during one step */
 	struct held_lease *lease;
+	bool unsynced;	  /* the new servers are filled without syncs, and restarted */
 	bool needs_lease; /* its loss ends the change */
 	uint64_t paused;  /* boot time since when the store takes no entries; 0: it does */
 	struct change_stream streams[STREAMS_COUNT];
@@ -56,8 +57,8 @@ struct change {
 
 /* --- steps.c: what every kind of change has. */
 
-extern const struct step step_lease, step_inspect, step_replicas, step_decide, step_spread,
-	step_attach, step_record, step_release;
+extern const struct step step_lease, step_inspect, step_replicas, step_verify, step_decide,
+	step_spread, step_attach, step_record, step_release;
 /* The connection as USER_ADMIN, or as USER_SYSTEM; NULL: the store does not answer. */
 struct bus *step_admin(struct change *change);
 struct bus *step_system(struct change *change);
@@ -69,6 +70,8 @@ enum step_result step_answered(struct change *change);
 enum step_result step_take_streams(struct change *change);
 /* Done when this Raft group has a leader, and each seat that step_awaits is current in it. */
 enum step_result step_current(struct change *change, const char *what, const json_t *cluster);
+/* Sends JSZ to the server of each seat that step_awaits. */
+void step_ask_servers(struct change *change);
 /* Writes a changed copy of the note. */
 enum step_result step_update(struct change *change, struct quorum_note *note);
 /* Exchanges notes with every machine that is reachable. */
@@ -81,7 +84,7 @@ bool step_awaits(const struct change *change, const char *machine);
 /* --- steps-migration.c */
 
 extern const struct step step_announce, step_start, step_idle, step_pause, step_settle, step_save,
-	step_switch, step_load, step_flush, step_revert, step_resume;
+	step_switch, step_load, step_restart, step_flush, step_revert, step_resume;
 
 /* --- steps-restore.c */
 

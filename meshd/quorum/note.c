@@ -5,6 +5,7 @@ static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, current, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_note, next, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_note, coordinator, CODEC_NAME),
+	FIELD(struct quorum_note, unsynced, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, announced, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, order, CODEC_POINTER, .schema = &quorum_order_schema),
 	FIELD(struct quorum_note, bus_outdated, CODEC_BOOL, .flags = CODEC_OMIT),
@@ -16,6 +17,7 @@ static const struct codec_field quorum_sync_fields[] = {
 	FIELD(struct quorum_sync, current, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &quorum_schema),
 	FIELD(struct quorum_sync, next, CODEC_POINTER, .schema = &quorum_schema),
+	FIELD(struct quorum_sync, unsynced, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_sync, change, CODEC_NAME),
 	FIELD(struct quorum_sync, server, CODEC_STRING),
 	FIELD_END,
@@ -79,6 +81,7 @@ void note_withdraw(struct quorum_note *note)
 {
 	quorum_free(steal(note->next));
 	free(steal(note->coordinator));
+	note->unsynced = false;
 }
 
 void note_announce(struct quorum_note *note, const struct quorum *next, const char *coordinator)
@@ -169,7 +172,15 @@ bool note_merge(struct quorum_note *note, const char *store, const struct map *o
 	bool changed = streq(sync->current->store, store) &&
 		       merge_current(note, operators, from, sync->current);
 
-	return merge_next(note, store, from, sync->next) || changed;
+	if (merge_next(note, store, from, sync->next)) {
+		note->unsynced = note->next && sync->unsynced;
+		return true;
+	}
+	/* Only in this direction: a late message must not undo it. */
+	if (!note->unsynced || sync->unsynced || !streq(from, note->coordinator))
+		return changed;
+	note->unsynced = false;
+	return true;
 }
 
 /* --- what follows from a quorum */

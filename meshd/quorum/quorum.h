@@ -33,6 +33,7 @@ struct quorum_note {
 	struct quorum *current;
 	struct quorum *next;	    /* of a migration that is not decided; NULL: none */
 	char *coordinator;	    /* of that migration */
+	bool unsynced; /* the servers of `next` are being filled, and do not sync each entry */
 	int64_t announced;	    /* the highest generation that `next` has had */
 	struct quorum_order *order; /* that this machine executes; NULL: none */
 	bool bus_outdated;	    /* the running local bus may not know the current stores */
@@ -42,6 +43,7 @@ DEFINE_MODEL(quorum_note);
 struct quorum_sync {
 	struct quorum *current;
 	struct quorum *next; /* only from its coordinator */
+	bool unsynced;	     /* as in its note */
 	char *change;	     /* id of the change that the sender executes, or NULL */
 	char *server;	     /* name of the store's server that runs on the sender, or NULL */
 };
@@ -206,6 +208,7 @@ struct seating {
 	struct direct *direct;
 	bool switched;	    /* the coordinator runs the server of `next` */
 	char *server;	    /* name of the store's server as last configured; NULL: none */
+	bool unsynced;	    /* it was configured not to sync each entry */
 	bool server_runs;   /* that server was seen running */
 	uint64_t restarted; /* boot time of the last request to restart it */
 	char *rules;	    /* in the packet filter; NULL: none */

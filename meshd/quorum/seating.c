@@ -102,8 +102,10 @@ static void apply_server(struct seating *seating, struct failure *failure)
 	struct meshd *meshd = seating->meshd;
 	const struct seat *seat = quorum_seat(seating_served(seating), meshd->machine);
 	char *server = seat ? replicas_server(seat) : NULL;
-	bool other = !streq(server, seating->server);
+	bool unsynced = seating->note->unsynced && seating_served(seating) == seating->note->next;
+	bool other = !streq(server, seating->server) || (seating->unsynced && !unsynced);
 
+	seating->unsynced = unsynced;
 	if (store_users_apply(meshd) < 0)
 		failure_set(failure, FAILURE_FAILED, "read the log of meshd",
 			    "cannot configure the store of this machine");
@@ -206,6 +208,7 @@ struct quorum_sync *seating_offer(struct seating *seating, const char *to)
 
 	sync->current = note_share(note->current, to);
 	sync->next = coordinates(seating) ? note_share(note->next, to) : NULL;
+	sync->unsynced = note->unsynced;
 	sync->change = note->order ? xstrdup(note->order->id) : NULL;
 	sync->server = seating->server_runs ? xstrdup(seating->server) : NULL;
 	return sync;

@@ -4,9 +4,22 @@
 
 #define IDLE_USEC 5000000ull /* for deploys that are about to end */
 
+/* A new replica syncs each entry that it fetches. From this many on, it is faster to fill the
+ * servers without that and to restart them. */
+#define UNSYNCED_ENTRIES 20000
+
 static bool recovers(const struct change *change)
 {
 	return change->order->method == METHOD_RECOVERY;
+}
+
+static bool is_large(const struct poll *poll)
+{
+	uint64_t entries = 0;
+
+	for (size_t i = 0; poll && i < STREAMS_COUNT; i++)
+		entries += poll->store[i].messages;
+	return entries >= UNSYNCED_ENTRIES;
 }
 
 static enum step_result announce(struct change *change)
@@ -15,6 +28,8 @@ static enum step_result announce(struct change *change)
 
 	change->seating->switched = false;
 	note_announce(note, change->order->next, change->meshd->machine);
+	change->unsynced = change->order->next->n_seats > 1 && is_large(change->meshd->poll);
+	note->unsynced = change->unsynced;
 	return step_update(change, note);
 }
 
@@ -255,6 +270,44 @@ const struct step step_load = { "load",	   "load the streams into the new stores
 const struct step step_flush = { "flush",   "flush the new stores to disk",
 				 ask_flush, NULL,
 				 STEP_USEC, false };
+
+/* --- servers that were filled without syncs */
+
+static void ask_synced(struct change *change)
+{
+	if (change->seating->note->unsynced)
+		return;
+	step_ask_servers(change);
+	step_sync_all(change);
+}
+
+static enum step_result judge_synced(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+	struct quorum_note *note;
+
+	if (change->seating->note->unsynced) {
+		note = codec_copy(&quorum_note_schema, change->seating->note);
+		note->unsynced = false;
+		return step_update(change, note) == STEP_DONE
+			       ? step_wait(change, "they are restarting")
+			       : STEP_REPEAT;
+	}
+	bus_free(steal(change->system));
+	for (size_t i = 0; i < next->n_seats; i++) {
+		const json_t *data = json_object_get(change->batch->items[i]->json, "data");
+
+		if (!json_is_true(json_object_get(json_object_get(data, "config"), "sync_always")))
+			return step_wait(change,
+					 "the store on machine %s does not sync its entries",
+					 next->seats[i].machine);
+	}
+	return STEP_DONE;
+}
+
+const struct step step_restart = { "restart",  "restart the new stores",
+				   ask_synced, judge_synced,
+				   STEP_USEC,  false };
 
 /* --- after a failure */
 

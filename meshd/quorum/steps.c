@@ -214,13 +214,10 @@ static void depose_empty_leaders(struct change *change)
 				     (enum streams_id)i, NULL);
 }
 
-/* The leader reports a follower as current once it has the Raft log, even while it is still
- * fetching the entries. So each server is asked for its own streams, too. */
-static void ask_replicas(struct change *change)
+void step_ask_servers(struct change *change)
 {
 	const struct quorum *next = change->order->next;
 
-	ask_streams(change);
 	for (size_t i = 0; i < next->n_seats; i++) {
 		_cleanup_free_ char *server = replicas_server(&next->seats[i]);
 
@@ -229,6 +226,14 @@ static void ask_replicas(struct change *change)
 				      json_pack("{s:s, s:b, s:b}", "server_name", server,
 						"accounts", 1, "streams", 1));
 	}
+}
+
+/* The leader reports a follower as current once it has the Raft log, even while it is still
+ * fetching the entries. So each server is asked for its own streams, too. */
+static void ask_replicas(struct change *change)
+{
+	ask_streams(change);
+	step_ask_servers(change);
 	if (step_may_order(change))
 		depose_empty_leaders(change);
 }
@@ -282,6 +287,9 @@ const struct step step_inspect = { "inspect",	"read the configuration of the str
 const struct step step_replicas = { "replicas",	   "bring every replica up to date",
 				    ask_replicas,  judge_replicas,
 				    2 * STEP_USEC, false };
+
+const struct step step_verify = { "verify",	  "verify the replicas", ask_replicas,
+				  judge_replicas, 2 * STEP_USEC,	 false };
 
 /* --- the decision, and what follows it */
 

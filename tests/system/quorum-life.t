@@ -193,6 +193,18 @@ disks() {
 	case_end "a store has lost the end of each file, and leads after $attempt elections"
 }
 
+large() {
+	quorum_lab 3 m3
+	inside m1 bus nats://127.0.0.1:4222 "meshd:$(sed -n 's/^password = //p' "$lab/m1/etc/credentials/meshd.conf")" \
+		fill ployz.v1.intent.invite 21000 >/dev/null || wrong 'cannot fill the store'
+	must m1 machine label m1 polled=yes
+	case_begin
+	must m3 quorum set 3
+	grep -q 'restart the new stores' "$work/must.out" || wrong "the stores were not restarted: $(cat "$work/must.out")"
+	[ "$(cat "$lab"/m?/run/store/store.conf | grep -c 'sync_interval: always')" -eq 3 ] || wrong 'a store does not sync'
+	case_end 'a large store is copied without syncs, and syncs afterwards'
+}
+
 upgrade() {
 	quorum_lab 4 m4
 	must m4 quorum set 3
@@ -212,8 +224,8 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks upgrade' ;;
-*) stories='down_and_up minority away mirrors disks' ;;
+*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks large upgrade' ;;
+*) stories='down_and_up minority away mirrors disks large' ;;
 esac
 for story in ${ONLY:-$stories}; do
 	"$story"
