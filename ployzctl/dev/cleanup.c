@@ -13,11 +13,12 @@
 /* In <dir>/run, by name: other programs may use the directory that --dir names. The servers'
  * configuration has passwords. */
 static const char *const rendered[] = {
-	"operator.conf",      "notify",	       "nats.conf",
-	"store/store.conf",   "store",	       "haproxy.cfg",
-	"haproxy-routes.map", "haproxy.sock",  "haproxy-master.sock",
-	"docker.sock",	      "dockerd.pid",   "haproxy-relay.sock",
-	"restart/nats",	      "restart/store", "restart"
+	"operator.conf",	"notify",	 "nats.conf",
+	"store/store.conf",	"store",	 "haproxy.cfg",
+	"haproxy-routes.map",	"haproxy.sock",	 "haproxy-master.sock",
+	"docker.sock",		"dockerd.pid",	 "haproxy-relay.sock",
+	"restart/nats",		"restart/store", "restart",
+	"remotes/remotes.conf", "remotes"
 };
 
 /* dockerd and containerd make these in addition to the directories that they are given. */
