@@ -559,6 +559,13 @@ void projection_check(struct projection *p)
 			stream_follow_check(part->store);
 }
 
+void projection_reattach(struct projection *p)
+{
+	for (struct part *part = NULL; (part = next_part(p, part));)
+		if (part->store)
+			stream_follow_kick(part->store);
+}
+
 uint64_t projection_checked(const struct projection *p)
 {
 	uint64_t checked = UINT64_MAX;

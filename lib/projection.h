@@ -46,6 +46,8 @@ const struct watermark *projection_applied(const struct projection *projection);
 char *projection_seen(const struct projection *projection);
 /* Asks the store's leaders for their state now, unless that is under way. */
 void projection_check(struct projection *projection);
+/* Replaces its consumers now, because their server may have gone. */
+void projection_reattach(struct projection *projection);
 /* The view has everything that the leaders had at this time (boot_now_usec), and their generation;
  * 0: it is not live. */
 uint64_t projection_checked(const struct projection *projection);

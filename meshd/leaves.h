@@ -72,6 +72,8 @@ void store_users_free(struct store_users *users);
 void store_users_judged(struct store_users *users);
 /* The same after a change of the guests. */
 void store_users_changed(struct store_users *users);
+/* See projection_reattach. Takes NULL. */
+void store_users_reattach(struct store_users *users);
 
 /* --- connections.c: a reload of nats-server does not close the leaf links of removed users. */
 

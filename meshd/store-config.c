@@ -210,6 +210,12 @@ int store_users_apply(struct meshd *meshd)
 	return write_users(meshd->store_users, false);
 }
 
+void store_users_reattach(struct store_users *users)
+{
+	if (users)
+		projection_reattach(users->projection);
+}
+
 void store_users_changed(struct store_users *users)
 {
 	if (!users)

@@ -2,11 +2,16 @@
  * meshd.quorum.progress asks the coordinator of a change. */
 #include "meshd/quorum/change.h"
 
+#define MEMBERS_USEC 10000000ull /* from the request until the member records are current */
+#define MEMBERS_POLL_USEC 50000ull
+
 struct planning {
 	LIST_ENTRY(planning) entry;
 	struct meshd *meshd;
 	struct bus_call *call; /* NULL: a join has requested the plan, and it is executed */
 	char *operator_;       /* who invited that machine */
+	uint64_t began;	       /* boot time */
+	struct timer *timer;
 	struct batch *batch;
 };
 
@@ -16,6 +21,8 @@ static struct planning *planning_new(struct meshd *meshd, struct bus_call *call,
 
 	planning->meshd = meshd;
 	planning->call = call;
+	planning->began = boot_now_usec();
+	planning->timer = timer_new(meshd->loop, done, planning);
 	planning->batch = batch_new(meshd, done, planning);
 	LIST_INSERT_HEAD(&meshd->seating->plannings, planning, entry);
 	return planning;
@@ -25,6 +32,7 @@ static void planning_free(struct planning *planning)
 {
 	LIST_REMOVE(planning, entry);
 	batch_free(planning->batch);
+	timer_free(planning->timer);
 	free(planning->operator_);
 	free(planning);
 }
@@ -67,6 +75,9 @@ static void add_machine(struct quorum_plan *plan, const struct planning *plannin
 	const struct store_probe *probe = batch_answer(planning->batch, machine, DIRECT_PROBE);
 	const struct quorum_sync *sync = batch_answer(planning->batch, machine, DIRECT_SYNC);
 
+	if (member && member->life_cycle == MACHINE_REMOVED && !streq(machine, meshd->machine) &&
+	    !quorum_seat(plan->current, machine))
+		return;
 	*array_add(plan->machines, plan->n_machines) = (struct probed_machine){
 		.machine = xstrdup(machine),
 		.name = xstrdup(member ? member_name(member)
@@ -139,10 +150,9 @@ static void complete(struct quorum_order *order, const struct meshd *meshd)
 	}
 }
 
-static void on_observed(void *userdata)
+static void decide(struct planning *planning)
 {
 	static const struct quorum_request three = { .verb = QUORUM_SET, .count = 3 };
-	struct planning *planning = userdata;
 	struct meshd *meshd = planning->meshd;
 	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = observed(planning);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -156,6 +166,37 @@ static void on_observed(void *userdata)
 		r = change_begin(meshd, plan->order, &failure);
 	}
 	planning_end(planning, r < 0 ? &failure : NULL, plan);
+}
+
+/* With old member records, a machine that was just removed could get a seat. */
+static bool lacks_members(const struct planning *planning)
+{
+	const struct meshd *meshd = planning->meshd;
+	const struct quorum_request *request =
+		planning->call ? bus_call_request(planning->call) : NULL;
+	const struct store_probe *own = batch_answer(planning->batch, meshd->machine, DIRECT_PROBE);
+
+	if (!meshd->mesh || !own || !own->usable || (request && request->verb == QUORUM_SHOW))
+		return false;
+	return projection_checked(meshd->mesh->projection) < planning->began;
+}
+
+static void on_observed(void *userdata)
+{
+	struct planning *planning = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (!lacks_members(planning)) {
+		decide(planning);
+	} else if (boot_now_usec() - planning->began < MEMBERS_USEC) {
+		projection_check(planning->meshd->mesh->projection);
+		timer_arm(planning->timer, MEMBERS_POLL_USEC);
+	} else {
+		failure_set(
+			&failure, FAILURE_NO_QUORUM, "repeat the command in 10 s",
+			"cannot plan the quorum: the store does not deliver the member records");
+		planning_end(planning, &failure, NULL);
+	}
 }
 
 static void ask_machine(struct batch *batch, const char *machine)

@@ -371,6 +371,13 @@ void seating_polled(struct seating *seating)
 		if (view->leader && (!own || !own->current))
 			behind = streams_rows[i].name;
 	}
+	/* The removal of a machine follows the move of its store, and must not wait for a
+	 * heartbeat. */
+	if (seating->note->bus_outdated && !seating->reattached && is_attached(meshd) &&
+	    meshd->mesh) {
+		projection_reattach(meshd->mesh->projection);
+		store_users_reattach(meshd->store_users);
+	}
 	seating->reattached |= is_attached(meshd);
 	seating->behind_confirmed = behind && seating->behind;
 	seating->behind = behind;
