@@ -13,7 +13,7 @@
 #   make check-thread  what shares the bus with nats.c's threads, with ThreadSanitizer looking on
 #   make check-rollouts  random rollouts, RUNS=1000000 of them
 #   make check-mesh    many machines: joins, and every fault of a machine at every phase of a deploy
-#   make check-quorum  the store on several machines: faults at every step of each change; about an hour
+#   make check-quorum  the store on several machines: faults at every step of each change; about 90 minutes
 #   make check-crash   every fault, at every phase of a deploy: about half an hour
 #   make check-model   the models of the deploy protocol, with all their bounds and mutations
 #   make check-mutants random mutants of FILES, and how many of them the quick tests notice

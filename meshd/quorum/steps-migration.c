@@ -58,14 +58,25 @@ static enum step_result judge_idle(struct change *change)
 	return STEP_DONE;
 }
 
-const struct step step_announce = { "announce", "announce the next generation",
-				    NULL,	announce,
-				    IDLE_USEC,	false };
-const struct step step_start = { "start",	"start the new stores",
-				 step_sync_all, step_servers_run,
-				 STEP_USEC,	false };
-const struct step step_idle = { "idle", "wait for running deploys", NULL, judge_idle, IDLE_USEC,
-				false };
+const struct step step_announce = {
+	.name = "announce",
+	.what = "announce the next generation",
+	.judge = announce,
+	.limit_usec = IDLE_USEC,
+};
+const struct step step_start = {
+	.name = "start",
+	.what = "start the new stores",
+	.ask = step_sync_all,
+	.judge = step_servers_run,
+	.limit_usec = STEP_USEC,
+};
+const struct step step_idle = {
+	.name = "idle",
+	.what = "wait for running deploys",
+	.judge = judge_idle,
+	.limit_usec = IDLE_USEC,
+};
 
 /* --- The pause is part of the streams' configuration. So it is replicated and durable: the old
  * generation takes no entry even on stores that never learn of the decision. */
@@ -121,10 +132,19 @@ static enum step_result judge_settled(struct change *change)
 	return STEP_DONE;
 }
 
-const struct step step_pause = { "pause", "pause the writers", ask_pause, NULL, STEP_USEC, false };
-const struct step step_settle = { "settle",   "complete the last writes",
-				  ask_settle, judge_settled,
-				  STEP_USEC,  false };
+const struct step step_pause = {
+	.name = "pause",
+	.what = "pause the writers",
+	.ask = ask_pause,
+	.limit_usec = STEP_USEC,
+};
+const struct step step_settle = {
+	.name = "settle",
+	.what = "complete the last writes",
+	.ask = ask_settle,
+	.judge = judge_settled,
+	.limit_usec = STEP_USEC,
+};
 
 /* --- the copy */
 
@@ -259,17 +279,31 @@ static void ask_flush(struct change *change)
 }
 
 const struct step step_save = {
-	"save", "save the streams", ask_save, judge_saved, STEP_USEC, false
+	.name = "save",
+	.what = "save the streams",
+	.ask = ask_save,
+	.judge = judge_saved,
+	.limit_usec = STEP_USEC,
 };
-const struct step step_switch = { "switch",  "switch to the new stores",
-				  NULL,	     switch_server,
-				  STEP_USEC, false };
-const struct step step_load = { "load",	   "load the streams into the new stores",
-				ask_load,  judge_loaded,
-				STEP_USEC, false };
-const struct step step_flush = { "flush",   "flush the new stores to disk",
-				 ask_flush, NULL,
-				 STEP_USEC, false };
+const struct step step_switch = {
+	.name = "switch",
+	.what = "switch to the new stores",
+	.judge = switch_server,
+	.limit_usec = STEP_USEC,
+};
+const struct step step_load = {
+	.name = "load",
+	.what = "load the streams into the new stores",
+	.ask = ask_load,
+	.judge = judge_loaded,
+	.limit_usec = STEP_USEC,
+};
+const struct step step_flush = {
+	.name = "flush",
+	.what = "flush the new stores to disk",
+	.ask = ask_flush,
+	.limit_usec = STEP_USEC,
+};
 
 /* --- servers that were filled without syncs */
 
@@ -305,9 +339,13 @@ static enum step_result judge_synced(struct change *change)
 	return STEP_DONE;
 }
 
-const struct step step_restart = { "restart",  "restart the new stores",
-				   ask_synced, judge_synced,
-				   STEP_USEC,  false };
+const struct step step_restart = {
+	.name = "restart",
+	.what = "restart the new stores",
+	.ask = ask_synced,
+	.judge = judge_synced,
+	.limit_usec = STEP_USEC,
+};
 
 /* --- after a failure */
 
@@ -347,7 +385,13 @@ static enum step_result judge_resumed(struct change *change)
 }
 
 const struct step step_revert = {
-	"revert", "return to the old generation", NULL, revert, 0, false
+	.name = "revert",
+	.what = "return to the old generation",
+	.judge = revert,
 };
-const struct step step_resume = { "resume", "resume the writers", ask_resume, judge_resumed, 0,
-				  false };
+const struct step step_resume = {
+	.name = "resume",
+	.what = "resume the writers",
+	.ask = ask_resume,
+	.judge = judge_resumed,
+};

@@ -77,8 +77,16 @@ static enum step_result judge_amended(struct change *change)
 				: lacks(change, "the records");
 }
 
-const struct step step_uploads = { "uploads",	 "check the upload", NULL,
-				   take_uploads, STEP_USEC,	     false };
-const struct step step_amend = { "amend",	"update machines, operators and secrets",
-				 ask_amend,	judge_amended,
-				 TRANSFER_USEC, false };
+const struct step step_uploads = {
+	.name = "uploads",
+	.what = "check the upload",
+	.judge = take_uploads,
+	.limit_usec = STEP_USEC,
+};
+const struct step step_amend = {
+	.name = "amend",
+	.what = "update machines, operators and secrets",
+	.ask = ask_amend,
+	.judge = judge_amended,
+	.limit_usec = TRANSFER_USEC,
+};

@@ -24,12 +24,19 @@ static enum step_result begin_transition(struct change *change)
 	return step_update(change, note);
 }
 
-const struct step step_transition = { "transition", "announce the new seats",
-				      NULL,	    begin_transition,
-				      ORDER_USEC,   false };
-const struct step step_add = { "add",	      "start the new stores",
-			       step_sync_all, step_servers_run,
-			       STEP_USEC,     false };
+const struct step step_transition = {
+	.name = "transition",
+	.what = "announce the new seats",
+	.judge = begin_transition,
+	.limit_usec = ORDER_USEC,
+};
+const struct step step_add = {
+	.name = "add",
+	.what = "start the new stores",
+	.ask = step_sync_all,
+	.judge = step_servers_run,
+	.limit_usec = STEP_USEC,
+};
 
 /* --- the servers' own Raft group */
 
@@ -54,9 +61,13 @@ static enum step_result judge_joined(struct change *change)
 						 : STEP_REPEAT;
 }
 
-const struct step step_join = { "join",	   "connect the stores to each other",
-				ask_meta,  judge_joined,
-				STEP_USEC, false };
+const struct step step_join = {
+	.name = "join",
+	.what = "connect the stores to each other",
+	.ask = ask_meta,
+	.judge = judge_joined,
+	.limit_usec = STEP_USEC,
+};
 
 static void ask_all(struct change *change)
 {
@@ -132,8 +143,13 @@ static enum step_result judge_down(struct change *change)
 		       : STEP_DONE;
 }
 
-const struct step step_down = { "step-down", "move the leaders", ask_down,
-				judge_down,  STEP_USEC,		 false };
+const struct step step_down = {
+	.name = "step-down",
+	.what = "move the leaders",
+	.ask = ask_down,
+	.judge = judge_down,
+	.limit_usec = STEP_USEC,
+};
 
 /* --- members: nats-server gives the replicas of a removed server to one that has none */
 
@@ -195,9 +211,17 @@ static enum step_result judge_scaled(struct change *change)
 	return STEP_DONE;
 }
 
-const struct step step_remove = { "remove",   "remove the old stores",
-				  ask_remove, judge_removed,
-				  STEP_USEC,  false };
-const struct step step_scale = { "scale",   "set the number of replicas",
-				 ask_scale, judge_scaled,
-				 STEP_USEC, false };
+const struct step step_remove = {
+	.name = "remove",
+	.what = "remove the old stores",
+	.ask = ask_remove,
+	.judge = judge_removed,
+	.limit_usec = STEP_USEC,
+};
+const struct step step_scale = {
+	.name = "scale",
+	.what = "set the number of replicas",
+	.ask = ask_scale,
+	.judge = judge_scaled,
+	.limit_usec = STEP_USEC,
+};

@@ -141,12 +141,19 @@ static enum step_result release_lease(struct change *change)
 	return failure_is_set(&change->why) ? STEP_FAILED : STEP_DONE;
 }
 
-const struct step step_lease = { "lease",    "take the lease of the cluster",
-				 take_lease, judge_lease,
-				 0,	     false };
-const struct step step_release = { "release", "release the lease of the cluster",
-				   NULL,      release_lease,
-				   STEP_USEC, true };
+const struct step step_lease = {
+	.name = "lease",
+	.what = "take the lease of the cluster",
+	.ask = take_lease,
+	.judge = judge_lease,
+};
+const struct step step_release = {
+	.name = "release",
+	.what = "release the lease of the cluster",
+	.judge = release_lease,
+	.limit_usec = STEP_USEC,
+	.optional = true,
+};
 
 /* --- the streams */
 
@@ -281,15 +288,28 @@ static enum step_result judge_replicas(struct change *change)
 	return STEP_DONE;
 }
 
-const struct step step_inspect = { "inspect",	"read the configuration of the streams",
-				   ask_streams, step_take_streams,
-				   STEP_USEC,	false };
-const struct step step_replicas = { "replicas",	   "bring every replica up to date",
-				    ask_replicas,  judge_replicas,
-				    2 * STEP_USEC, false };
+const struct step step_inspect = {
+	.name = "inspect",
+	.what = "read the configuration of the streams",
+	.ask = ask_streams,
+	.judge = step_take_streams,
+	.limit_usec = STEP_USEC,
+};
+const struct step step_replicas = {
+	.name = "replicas",
+	.what = "bring every replica up to date",
+	.ask = ask_replicas,
+	.judge = judge_replicas,
+	.limit_usec = 2 * STEP_USEC,
+};
 
-const struct step step_verify = { "verify",	  "verify the replicas", ask_replicas,
-				  judge_replicas, 2 * STEP_USEC,	 false };
+const struct step step_verify = {
+	.name = "verify",
+	.what = "verify the replicas",
+	.ask = ask_replicas,
+	.judge = judge_replicas,
+	.limit_usec = 2 * STEP_USEC,
+};
 
 /* --- the decision, and what follows it */
 
@@ -361,14 +381,32 @@ static void append_record(struct change *change)
 		      codec_encode(&quorum_change_schema, &record));
 }
 
-const struct step step_decide = { "decide",    "make the new quorum the current one",
-				  NULL,	       decide,
-				  SPREAD_USEC, false };
-const struct step step_spread = { "spread",	 "inform the other machines",
-				  step_sync_all, judge_spread,
-				  SPREAD_USEC,	 true };
-const struct step step_attach = { "attach",	"connect the machines to the store",
-				  ask_attached, judge_attached,
-				  ATTACH_USEC,	true };
-const struct step step_record = { "record", "record the change", append_record,
-				  NULL,	    STEP_USEC,		 true };
+const struct step step_decide = {
+	.name = "decide",
+	.what = "make the new quorum the current one",
+	.judge = decide,
+	.limit_usec = SPREAD_USEC,
+};
+const struct step step_spread = {
+	.name = "spread",
+	.what = "inform the other machines",
+	.ask = step_sync_all,
+	.judge = judge_spread,
+	.limit_usec = SPREAD_USEC,
+	.optional = true,
+};
+const struct step step_attach = {
+	.name = "attach",
+	.what = "connect the machines to the store",
+	.ask = ask_attached,
+	.judge = judge_attached,
+	.limit_usec = ATTACH_USEC,
+	.optional = true,
+};
+const struct step step_record = {
+	.name = "record",
+	.what = "record the change",
+	.ask = append_record,
+	.limit_usec = STEP_USEC,
+	.optional = true,
+};
