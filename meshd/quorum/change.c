@@ -74,6 +74,7 @@ static void enter(struct change *change, const struct step *const *step)
 	batch_free(steal(change->batch));
 	bus_free(steal(change->admin));
 	bus_free(steal(change->system));
+	lease_watch_free(steal(change->leases));
 	change->step = step;
 	change->began = 0;
 	change->stopped = false;

@@ -41,6 +41,7 @@ struct change {
 	struct timer *timer;
 	struct bus *admin, *system; /* connections to this machine's store, during one step */
 	struct held_lease *lease;
+	struct lease_watch *leases; /* during one step */
 	bool unsynced;	  /* the new servers are filled without syncs, and restarted */
 	bool needs_lease; /* its loss ends the change */
 	uint64_t paused;  /* boot time since when the store takes no entries; 0: it does */

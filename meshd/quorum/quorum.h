@@ -126,6 +126,7 @@ enum direct_verb {
 	DIRECT_READ,
 	DIRECT_LOAD,
 	DIRECT_FLUSH,
+	DIRECT_RESTART,
 	DIRECT_REVOKE,
 	DIRECT_VERBS
 };
@@ -223,6 +224,8 @@ struct seating {
 	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
 	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
 	bool behind_confirmed;
+	uint64_t mute_since; /* boot time since when none of its replicas is current; 0: one is */
+	unsigned mute_restarts;
 	struct failure error; /* of applying the note; empty: none */
 
 	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */
@@ -253,6 +256,8 @@ bool seating_reaches(const struct seating *seating, const char *machine);
 int seating_require_writable(const struct meshd *meshd, struct failure *failure);
 /* After each poll of the store. */
 void seating_polled(struct seating *seating);
+/* Restarts the store for a seat that changes the quorum. */
+void seating_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
 json_t *seating_status(const struct seating *seating);
 
 /* --- ports.c: only the store's user listens on its ports, or opens a route. */

@@ -13,6 +13,7 @@
 /* The local bus learns of new stores from the one that it is connected to. It is restarted with the
  * current list if it finds none within this time. */
 #define REATTACH_USEC 10000000ull
+#define MUTE_USEC 30000000ull
 #define RESTART_AGAIN_USEC 5000000ull
 
 bool seating_reaches(const struct seating *seating, const char *machine)
@@ -248,6 +249,21 @@ void seating_serve(struct meshd *meshd, struct direct_call *call, const void *re
 	direct_call_end(call, NULL, sync);
 }
 
+void seating_serve_restart(struct meshd *meshd, struct direct_call *call,
+			   _unused_ const void *request)
+{
+	const struct quorum_note *note = meshd->seating->note;
+
+	if (!quorum_seat(note->current, direct_call_machine(call)) ||
+	    (!note->next && !note->current->unfinished)) {
+		direct_call_refuse(call, "the sender does not change the quorum");
+		return;
+	}
+	log_warning("the new store on this machine has not joined the others; restarting it");
+	servers_restart(meshd->config, "store");
+	direct_call_end(call, NULL, NULL);
+}
+
 /* --- once a second */
 
 static void on_synced(void *userdata)
@@ -353,6 +369,25 @@ int seating_require_writable(const struct meshd *meshd, struct failure *failure)
 	return 0;
 }
 
+/* After a race at its start, nats-server 2.10.27 sends no Raft message until it is restarted. None
+ * of its replicas is current then, although every stream has a leader. */
+static void restart_mute(struct seating *seating, bool mute)
+{
+	uint64_t now = boot_now_usec();
+
+	if (!mute || !seating->mute_since)
+		seating->mute_since = mute ? now : 0;
+	if (!mute || now - seating->mute_since < MUTE_USEC ||
+	    seating->mute_restarts >= SERVER_RESTARTS_MAX)
+		return;
+	seating->mute_since = 0;
+	seating->mute_restarts++;
+	log_warning("the store on this machine does not answer the other stores; requested its "
+		    "restart (%u of at most %d)",
+		    seating->mute_restarts, SERVER_RESTARTS_MAX);
+	servers_restart(seating->meshd->config, "store");
+}
+
 /* Each seat reports its own replicas. A follower is briefly behind after every write, so a problem
  * counts from the second poll that finds it. */
 void seating_polled(struct seating *seating)
@@ -360,6 +395,7 @@ void seating_polled(struct seating *seating)
 	const struct meshd *meshd = seating->meshd;
 	const struct quorum *current = seating->note->current;
 	const char *behind = NULL;
+	size_t silent = 0, following = 0;
 
 	for (size_t i = 0; meshd->has_store && current->n_seats > 1 && i < STREAMS_COUNT; i++) {
 		_cleanup_(stream_view_freep) struct stream_view *view =
@@ -370,7 +406,12 @@ void seating_polled(struct seating *seating)
 		own = stream_view_replica(view, meshd->machine);
 		if (view->leader && (!own || !own->current))
 			behind = streams_rows[i].name;
+		silent += view->leader && own && !own->current;
+		following += own && own->current;
 	}
+	if (following)
+		seating->mute_restarts = 0;
+	restart_mute(seating, silent == STREAMS_COUNT && !meshd->servers[0].full);
 	/* The removal of a machine follows the move of its store, and must not wait for a
 	 * heartbeat. */
 	if (seating->note->bus_outdated && !seating->reattached && is_attached(meshd) &&

@@ -33,12 +33,18 @@ static enum step_result announce(struct change *change)
 	return step_update(change, note);
 }
 
+/* The watch of an earlier change may not have noticed yet that its consumer is gone. */
+static void watch_leases(struct change *change)
+{
+	if (!change->leases)
+		change->leases = lease_watch_new(change->meshd->bus, NULL, NULL);
+}
+
 /* A deploy cannot continue in another generation. New ones are refused after the announcement. */
 static enum step_result judge_idle(struct change *change)
 {
 	_cleanup_free_ char *hint = NULL;
-	struct seating *seating = change->seating;
-	const struct map *leases = lease_watch_all(seating->leases);
+	const struct map *leases = lease_watch_all(change->leases);
 	const struct lease_seen *own = map_get(leases, LEASE_CLUSTER);
 
 	if (!own || !streq(own->lease->deploy, change->order->id))
@@ -74,6 +80,7 @@ const struct step step_start = {
 const struct step step_idle = {
 	.name = "idle",
 	.what = "wait for running deploys",
+	.ask = watch_leases,
 	.judge = judge_idle,
 	.limit_usec = IDLE_USEC,
 };

@@ -5,6 +5,7 @@
 #define META_GROUP "the JetStream meta group"
 /* An order to the servers takes effect after its answer; it is not repeated within this time. */
 #define ORDER_USEC 1000000ull
+#define JOIN_USEC 8000000ull /* until the leader must know a new server */
 
 static enum step_result begin_transition(struct change *change)
 {
@@ -55,6 +56,24 @@ static enum step_result take_meta(struct change *change, size_t index)
 	return change->meta ? STEP_DONE : step_wait(change, META_GROUP " has no leader");
 }
 
+/* A new server that is mute (see restart_mute) never appears in the leader's list. */
+static void ask_joined(struct change *change)
+{
+	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
+	const struct quorum *next = change->order->next;
+	uint64_t now = boot_now_usec();
+
+	ask_meta(change);
+	if (!change->meta || now - MAX2(change->began, change->ordered) < JOIN_USEC)
+		return;
+	change->ordered = now;
+	replicas_read(change->meta, next, view);
+	for (size_t i = 0; i < next->n_seats; i++)
+		if (view->leader && !stream_view_replica(view, next->seats[i].machine))
+			batch_ask(change->batch, next->seats[i].machine, DIRECT_RESTART, NULL,
+				  DIRECT_USEC);
+}
+
 static enum step_result judge_joined(struct change *change)
 {
 	return take_meta(change, 0) == STEP_DONE ? step_current(change, META_GROUP, change->meta)
@@ -64,9 +83,9 @@ static enum step_result judge_joined(struct change *change)
 const struct step step_join = {
 	.name = "join",
 	.what = "connect the stores to each other",
-	.ask = ask_meta,
+	.ask = ask_joined,
 	.judge = judge_joined,
-	.limit_usec = STEP_USEC,
+	.limit_usec = 2 * STEP_USEC,
 };
 
 static void ask_all(struct change *change)

@@ -163,6 +163,7 @@ case_end() {
 	lost_before=$(counted lost) reverted_before=$(counted reverted) violated=$problems
 	[ -z "$violated" ] || [ -z "${KEEP_LOGS-}" ] ||
 		(cd "$work" && tar -cf "$KEEP_LOGS/$version-$(echo "$1" | tr -cs 'a-z0-9\n' -).tar" lab.log lab/m*/log lab/m*/state/meshd)
+	! says 'has not joined the others' || diag 'a new store of this lab had to be restarted'
 	case_result "$version: $1; $(seconds $(($(centiseconds) - began)))" "$work/mid.out"
 	[ -z "$violated" ]
 }

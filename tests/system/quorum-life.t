@@ -103,7 +103,8 @@ away() {
 	remove m4 m3
 	fault start m5
 	all_write
-	has_no_quorum m2 >/dev/null 2>&1 && [ "$(counted acked m2)" -eq "$written" ] || wrong 'the removed machine uses a store'
+	within 40 has_no_quorum m2 || wrong "the removed machine says: $(on m2 quorum show 2>&1)"
+	[ "$(counted acked m2)" -eq "$written" ] || wrong 'the removed machine writes'
 	case_end 'a machine that was removed while away stays out; one that knows none of the stores finds them'
 }
 
