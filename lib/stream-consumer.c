@@ -24,7 +24,7 @@ json_t *stream_consumer_config(const struct stream_consumer *c)
 	const char *policy = "all";
 	json_t *filters;
 
-	/* As for a mirror, the stream's leader creates it on its own. Otherwise the servers would
+	/* The stream's leader alone creates a direct consumer. Otherwise the servers would
 	 * vote on each consumer, and keep placing some on a failed server for minutes. */
 	json_object_set_new(config, "direct", json_true());
 	if (c->start) {

@@ -134,8 +134,9 @@ static void on_revoked(void *userdata)
 	revoked_append(change->meshd->bus, &removal, on_forced, change, &change->append);
 }
 
-/* A machine can win every compare-and-set, make its record too large to be extended, or append
- * faster than the store writes. So the seats cut it off first, and the append has no condition. */
+/* A hostile machine can win every compare-and-set, make its record too large to be extended, or
+ * append faster than the store writes. So the seats cut it off first, and the append has no
+ * condition. */
 static void force_removal(struct machine_change *change)
 {
 	struct meshd *meshd = change->meshd;

@@ -442,7 +442,7 @@ int member_state(const struct membership *membership, const struct machine_state
 	}
 	if (r < 0)
 		return r;
-	/* Last: ployzctl then moves the store and repeats the request. */
+	/* Checked last: ployzctl then moves the store and repeats the request. */
 	if (to == MACHINE_REMOVED && row->member->seat)
 		return failure_set(failure, FAILURE_HAS_STORE,
 				   "run `ployzctl quorum replace` first", "%s: it has a store",

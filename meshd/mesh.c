@@ -256,7 +256,7 @@ void mesh_judged(struct mesh *mesh)
 	if (!mesh)
 		return;
 	changed = take_log(mesh);
-	/* Whatever the verdict is: a machine must not stay by damaging the store. */
+	/* Regardless of the verdict: damaging the store must not prevent a removal. */
 	for (size_t i = mesh->peers ? mesh->peers->n_peers : 0; i-- > 0;) {
 		const struct mesh_peer *peer = &mesh->peers->peers[i];
 
@@ -276,7 +276,7 @@ void mesh_seats(struct mesh *mesh, const struct quorum *quorum)
 	if (!mesh || !mesh->peers)
 		return;
 	note_mark_peers(quorum, mesh->meshd->machine, mesh->peers);
-	/* A machine that was removed has stayed a peer for as long as it had a seat. */
+	/* A removed machine remains a peer until it loses its seat. */
 	mesh->changed |= projection_is_live(mesh->projection);
 	observe_peers(mesh);
 	mesh_check_within(mesh, 0);

@@ -36,7 +36,7 @@ void rebuild_free(struct meshd *meshd)
 }
 
 /* nats-server makes one snapshot of a stream at a time and refuses the others. After a migration
- * all machines ask at once: they must not retry at once, too. */
+ * all machines ask at once: their retries must be spread out. */
 static uint64_t retry_usec(void)
 {
 	crypto_prepare();

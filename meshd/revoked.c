@@ -94,8 +94,8 @@ void revoked_learn(struct revoked *revoked, const struct member *member)
 		log_failure(&failure);
 }
 
-/* A peer of a working store could append the removal itself. Other machines may have been away, and
- * have a removed machine as a peer. */
+/* Only a seat with a working store accepts this request: its peers could append the removal anyway.
+ * Any other machine may have been offline, and still have a removed machine as a peer. */
 void revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request)
 {
 	const struct member *removal = request;

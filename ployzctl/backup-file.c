@@ -67,7 +67,7 @@ int backup_file_create(const char *path, const char *public_key, struct backup_f
 	if (!wrapped)
 		return failure_set(failure, FAILURE_INVALID,
 				   "`ployzctl backup key FILE` prints one",
-				   "cannot encrypt backup %s: --to gives no public key", path);
+				   "cannot encrypt backup %s: --to is not a public key", path);
 	if (access(path, F_OK) == 0)
 		return cannot_write(file, EEXIST, failure);
 	fd = mkostemp(temporary, O_CLOEXEC);

@@ -1,4 +1,4 @@
-/* Backup records (pure): what a backup has beside its streams, and what a restore appends. */
+/* Backup records (pure): what a backup has besides its streams, and what a restore appends. */
 #include "ployzctl/backup.h"
 
 #define RECIPIENT_BACKUP "backup"

@@ -63,7 +63,7 @@ static int read_key(const char *path, char **ret, struct failure *failure)
 	}
 	if (!public_key)
 		return failure_set(failure, FAILURE_INVALID,
-				   "name a file that `ployzctl backup key` has written",
+				   "name a file created by `ployzctl backup key`",
 				   "cannot read key %s: %s", path,
 				   r < 0 ? strerror(-r) : "it is not a private key for backups");
 	*ret = xstrdup(text + strlen(KEY_PREFIX));
@@ -161,7 +161,7 @@ int backup_read(struct backup *backup, const char *path, const char *key_path,
 		r = backup_file_read(backup->file, &frame, failure);
 		if (r >= 0 && !take_frame(backup, &frame))
 			r = failure_set(failure, FAILURE_INVALID,
-					"use the version of ployzctl that has written it",
+					"use the version of ployzctl that wrote it",
 					"cannot read backup %s: its content is not valid", path);
 	}
 	return r;

@@ -37,7 +37,7 @@ int backup_file_rewind(struct backup_file *file, struct failure *failure);
 void backup_file_free(struct backup_file *file);
 DEFINE_CLEANUP(struct backup_file, backup_file_free);
 
-/* --- backup-records.c (pure): the records that a backup has beside its streams, and those that a
+/* --- backup-records.c (pure): the records that a backup has besides its streams, and those that a
  * restore appends. */
 
 struct record_list {

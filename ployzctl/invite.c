@@ -18,7 +18,7 @@ static const struct config_row invite_rows[] = {
 	{ "region", CONFIG_STRING, offsetof(struct invite_options, region), NULL, "REGION",
 	  "region of the new machine; that of the inviting one when not given", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct invite_options, keep_store), NULL, NULL,
-	  "keep a single store, even if the cluster then has three machines", 0, 0 },
+	  "keep a single store, even with three or more machines", 0, 0 },
 	CONFIG_END,
 };
 

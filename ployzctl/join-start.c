@@ -70,7 +70,7 @@ static int await_growth(struct ployzctl *ctl, const char *issuer, size_t machine
 	};
 	int code;
 
-	/* They may name another cluster. */
+	/* These variables may name another cluster. */
 	unsetenv("PLOYZ_CONTEXT");
 	unsetenv("PLOYZ_DIR");
 	code = session_open(ctl);

@@ -337,7 +337,7 @@ static const struct config_row rm_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct machine_options, force), NULL, NULL,
 	  "also while it is active, or has instances or volumes", 0, 0 },
 	{ "with", CONFIG_STRV, offsetof(struct machine_options, with), NULL, "MACHINE",
-	  "if it has a store, move that to this machine", 0, 0 },
+	  "the machine that takes over its store", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct machine_options, yes), NULL, NULL, "do not ask", 0,
 	  0 },
 	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",

@@ -2,7 +2,7 @@
 #include "lib/streams.h"
 #include "ployzctl/ployzctl.h"
 
-#define MISSING_MAX 4 /* subjects that are named */
+#define MISSING_MAX 4 /* missing subjects listed per mirror */
 
 char *quorum_summary(const struct quorum *quorum, size_t machines)
 {

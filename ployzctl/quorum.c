@@ -9,14 +9,14 @@ struct quorum_options {
 };
 static const struct config_row seat_rows[] = {
 	{ "with", CONFIG_STRV, offsetof(struct quorum_options, with), NULL, "MACHINE",
-	  "give a store only to this machine; may be given several times", 0, 0 },
+	  "give a new store only to MACHINE; may be given several times", 0, 0 },
 	{ "force", CONFIG_BOOL, offsetof(struct quorum_options, force), NULL, NULL,
 	  "accept a machine in the same zone, with a different version or a slow link", 0, 0 },
 	CONFIG_END,
 };
 static const struct config_row recover_rows[] = {
 	{ "from", CONFIG_STRING, offsetof(struct quorum_options, from), NULL, "MACHINE",
-	  "use the mirrors of this machine instead of the freshest ones", 0, 0 },
+	  "use the mirrors of MACHINE instead of the freshest ones", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct quorum_options, yes), NULL, NULL, "do not ask", 0,
 	  0 },
 	CONFIG_END,
@@ -73,7 +73,7 @@ static bool show_order(struct quorum_task *task, const struct quorum_plan *plan)
 	_cleanup_free_ char *text = plan->order ? quorum_order_text(plan) : NULL;
 
 	if (plan->running)
-		return end_with_problem(task, plan, "repeat the command when that has ended");
+		return end_with_problem(task, plan, "repeat the command when it has finished");
 	if (print_plan(task, plan, quorum_machines_table(plan)))
 		terminal_line(stdout, "plan: %s", text ? text : "nothing to change");
 	session_end(task->ctl, plan->order ? EXIT_NO : EXIT_DONE);
@@ -84,7 +84,7 @@ static bool show_upgrade(struct quorum_task *task, const struct quorum_plan *pla
 {
 	if (print_plan(task, plan, upgrade_table(plan)))
 		puts("upgrade one machine at a time, in this order");
-	return end_with_problem(task, plan, "correct that before the upgrade");
+	return end_with_problem(task, plan, "fix this before the upgrade");
 }
 
 static bool confirm_recovery(struct quorum_task *task, const struct quorum_plan *plan)

@@ -154,7 +154,7 @@ static int upload(struct restore *restore)
 {
 	int r = backup_file_rewind(restore->backup.file, &restore->failure);
 
-	terminal_line(stderr, "upload the backup to %s", restore->ctl->machine);
+	terminal_line(stderr, "uploading the backup to %s", restore->ctl->machine);
 	for (size_t i = 0; r >= 0 && i < STREAMS_COUNT; i++)
 		r = upload_stream(restore, i);
 	return r < 0 ? r : upload_records(restore);
@@ -177,11 +177,11 @@ static int prepare(struct restore *restore, const struct quorum_request *request
 static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 {
 	static const char on_new[] =
-		"The machines in the backup become removed, and their instances are not started.\n"
+		"The machines in the backup are marked as removed; no instance is started.\n"
 		"Replace the store of this machine with the backup?";
 	static const char on_member[] =
-		"Deploys and secrets since the backup are lost for good.\n"
-		"Make sure that the old stores are down, and not only cut off from this machine.\n"
+		"Deploys and secrets since the backup are lost permanently.\n"
+		"Make sure that the old stores are down, not just cut off from this machine.\n"
 		"Create a new store on this machine?";
 	const struct probed_machine *freshest =
 		quorum_plan_freshest(restore->plan, STREAM_INTENT, NULL);

@@ -60,7 +60,7 @@ const struct codec_schema backup_record_schema = SCHEMA(backup_record);
 
 static const struct codec_field upload_request_fields[] = {
 	FIELD(struct upload_request, upload, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "random id of all parts"),
+	      .note = "random id shared by all parts"),
 	FIELD(struct upload_request, part, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = NAME_LENGTH_MAX, .note = "a stream, or " UPLOAD_RECORDS),
 	FIELD(struct upload_request, offset, CODEC_INT, .max = SAVED_MAX_BYTES),

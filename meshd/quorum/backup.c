@@ -19,7 +19,7 @@ void backup_serve_origin(struct bus_call *call, _unused_ void *request, void *us
 		bus_call_fail(call, &failure);
 	else if (!marker->cluster)
 		bus_call_failf(call, FAILURE_REFUSED, "make the backup on another machine",
-			       "cannot back up the store: machine %s lacks the name of the cluster",
+			       "cannot back up the store: machine %s has no cluster name",
 			       meshd->name);
 	else
 		bus_call_ok(call, &(struct backup_origin){
@@ -84,7 +84,7 @@ void backup_serve_read(struct bus_call *call, void *request, void *userdata)
 		bus_call_fail(call, &failure);
 }
 
-/* Only the operator who has made an upload can order its restore. */
+/* Only the operator who uploaded a backup can restore it. */
 static char *upload_owner(const char *operator_, const char *upload)
 {
 	return xasprintf("/%s/%s", operator_ ? operator_ : "", upload);

@@ -46,7 +46,7 @@ static const struct {
 	const char *hint; /* after a failure */
 } methods[] = {
 	[METHOD_MIGRATION] = { migration, undo_migration,
-			       "the store is unchanged; correct that and repeat the command" },
+			       "the store is unchanged; fix the cause and repeat the command" },
 	[METHOD_SEATS] = { seats, closing,
 			   "`ployzctl quorum show` shows what was done; repeat the command to "
 			   "finish it" },
@@ -108,7 +108,7 @@ void change_free_all(struct seating *seating)
 
 /* --- the dispatcher */
 
-/* Whether repeating the command is not enough. */
+/* Whether the operator must do more than repeat the command. */
 static bool has_own_hint(const struct failure *why)
 {
 	return why->hint && (why->code == FAILURE_LEASE_HELD || why->code == FAILURE_INVALID);
@@ -199,7 +199,7 @@ static bool is_stopped(struct change *change)
 	return true;
 }
 
-/* A Raft group that elects its leader drops requests, and writers wait for these steps. So their
+/* A Raft group drops requests during an election, and writers wait for these steps. So their
  * time limit is short at first, and grows for servers that are slow. */
 static uint64_t election_usec(const struct change *change)
 {
@@ -243,7 +243,7 @@ static void dispatch(void *userdata)
 	}
 }
 
-/* --- the beginning */
+/* --- starting a change */
 
 static struct change *change_new(struct meshd *meshd)
 {

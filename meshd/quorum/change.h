@@ -1,7 +1,7 @@
 /* Change: one change of the quorum, as its coordinator executes it.
  *
  * A change is a list of steps. One attempt of a step sends a batch of requests and judges their
- * answers; the dispatcher repeats attempts until the step is done or its time is over. */
+ * answers; the dispatcher repeats attempts until the step is done or its time limit expires. */
 #ifndef PLOYZ_MESHD_CHANGE_H
 #define PLOYZ_MESHD_CHANGE_H
 
@@ -36,7 +36,7 @@ struct change {
 	const struct step *const *step; /* in a list that ends with NULL */
 	uint64_t began;			/* boot time of the step; 0: it has not begun */
 	bool stopped;			/* at its failpoint */
-	struct failure why;		/* the last attempt was not done */
+	struct failure why;		/* why the last attempt did not succeed */
 	struct batch *batch;
 	struct timer *timer;
 	struct bus *admin, *system; /* connections to this machine's store, during one step */
@@ -44,7 +44,7 @@ struct change {
 	struct lease_watch *leases; /* during one step */
 	bool unsynced;	  /* the new servers are filled without syncs, and restarted */
 	bool needs_lease; /* its loss ends the change */
-	uint64_t paused;  /* boot time since when the store takes no entries; 0: it does */
+	uint64_t paused;  /* boot time when the store was paused; 0: it was not */
 	struct change_stream streams[STREAMS_COUNT];
 	int64_t copied;	   /* sum of the sequences that the replicas have reached */
 	uint64_t advanced; /* boot time when it last rose; a step's limit counts from then */
@@ -56,30 +56,30 @@ struct change {
 	int64_t amending; /* bytes after them that the batch appends */
 };
 
-/* --- steps.c: what every kind of change has. */
+/* --- steps.c: the steps shared by all kinds of change. */
 
 extern const struct step step_lease, step_inspect, step_replicas, step_verify, step_decide,
 	step_spread, step_attach, step_record, step_release;
 /* The connection as USER_ADMIN, or as USER_SYSTEM; NULL: the store does not answer. */
 struct bus *step_admin(struct change *change);
 struct bus *step_system(struct change *change);
-/* Sets change->why; STEP_REPEAT. */
+/* Sets change->why and returns STEP_REPEAT. */
 enum step_result step_wait(struct change *change, const char *format, ...) _printf_(2, 3);
 /* Done when every request has succeeded. */
 enum step_result step_answered(struct change *change);
-/* Takes the answers of batch_streams, which begin the batch. */
+/* Stores the answers to batch_streams, which must be first in the batch. */
 enum step_result step_take_streams(struct change *change);
-/* Done when this Raft group has a leader, and each seat that step_awaits is current in it. */
+/* Done when this Raft group has a leader, and each awaited seat (step_awaits) is current in it. */
 enum step_result step_current(struct change *change, const char *what, const json_t *cluster);
-/* Sends JSZ to the server of each seat that step_awaits. */
+/* Sends JSZ to the server of each awaited seat. */
 void step_ask_servers(struct change *change);
 /* Writes a changed copy of the note. */
 enum step_result step_update(struct change *change, struct quorum_note *note);
 /* Exchanges notes with every machine that is reachable. */
 void step_sync_all(struct change *change);
-/* Done when each seat of the order that has been asked runs its server. */
+/* Done when every other awaited seat runs its server. */
 enum step_result step_servers_run(struct change *change);
-/* Whether the order gives the machine a server that it does not have yet, or the machine is up. */
+/* Whether steps wait for this seat. METHOD_SEATS skips existing seats that are unreachable. */
 bool step_awaits(const struct change *change, const char *machine);
 
 /* --- steps-migration.c */

@@ -119,8 +119,8 @@ static bool is_listed(const struct choice *choice, const struct probed_machine *
 	       strv_contains(with, view->name);
 }
 
-/* Sets `unfit` of every machine without a seat. The first one that fits alongside the seats of
- * `quorum`, or NULL; *ret_forced is the first one that fits with --force. */
+/* Sets `unfit` of every machine without a seat. Returns the first suitable addition to `quorum`, or
+ * NULL; *ret_forced is the first that is suitable with --force. */
 static struct probed_machine *judge_candidates(struct choice *choice, const struct quorum *quorum,
 					       struct probed_machine **ret_forced)
 {
@@ -166,8 +166,8 @@ static int refuse_candidates(struct choice *choice, bool force_helps)
 			      "add a machine with `ployzctl machine invite`",
 			      "no other machine is available for a store");
 	return refuse(choice, FAILURE_REFUSED,
-		      force_helps ? "correct that, or accept it with --force"
-				  : "correct that, or add another machine",
+		      force_helps ? "fix the cause, or accept it with --force"
+				  : "fix the cause, or add another machine",
 		      "%s", why.text);
 }
 
@@ -387,7 +387,7 @@ static int require_lost(struct choice *choice, const char *hint)
 	return 0;
 }
 
-/* Whether the cluster is as `init` has left it: one machine, no deploy, no secret. */
+/* Whether the cluster is as `init` left it: one machine, no deploy, no secret. */
 static bool is_empty(const struct quorum_plan *plan)
 {
 	return plan->n_machines == 1 && plan->n_streams == STREAMS_COUNT &&

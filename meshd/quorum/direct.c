@@ -4,7 +4,7 @@
  * nonce and a crypto_secretbox of JSON: {"verb", "body"}, then {"ok"} or {"code", "message",
  * "hint"}. WireGuard proves only which machine a connection comes from. The keys prove that it is
  * meshd and not another program there: they are derived from the two machines' keys in the mesh,
- * and that of an answer also from the request's nonce. */
+ * and the key of an answer also depends on the request's nonce. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -15,7 +15,7 @@
 #define FRAME_MIN (LENGTH_BYTES + NONCE_BYTES + crypto_secretbox_MACBYTES)
 #define REQUEST_MAX (64u << 10)
 #define ANSWER_MAX (1u << 20)
-#define CALLS_MAX 32 /* of one machine at a time */
+#define CALLS_MAX 32 /* concurrent calls per machine */
 #define KEY_LABEL "ployz direct 1"
 
 /* One end of a connection. */
@@ -156,7 +156,7 @@ static void channel_clear(struct channel *channel)
 	sodium_memzero(channel->key, sizeof(channel->key));
 }
 
-/* --- calls of other machines */
+/* --- calls from other machines */
 
 static void call_release(struct direct_call *call)
 {
@@ -267,7 +267,7 @@ static void call_new(struct direct *direct, int fd, const struct contact *peer)
 		call_free(call);
 }
 
-/* Any program of a machine can open connections: its oldest one without a request makes room. */
+/* Any program on a machine can connect. At the limit, the oldest idle connection is closed. */
 static bool make_room(struct direct *direct, const char *machine)
 {
 	struct direct_call *call, *idle = NULL;
@@ -351,7 +351,7 @@ int direct_listen(struct direct *direct)
 	return r;
 }
 
-/* --- requests of this machine */
+/* --- requests from this machine */
 
 void direct_cancel(struct direct_request *request)
 {

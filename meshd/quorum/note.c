@@ -121,8 +121,7 @@ static bool is_signed(const struct quorum *quorum, const struct map *operators)
 	       signature_valid(by->key, text, quorum->signature);
 }
 
-/* Two recoveries that did not know of each other create the same generation; neither replaces the
- * other. */
+/* Two independent recoveries create the same generation; neither replaces the other. */
 static bool succeeds(const struct quorum *quorum, const struct quorum *current)
 {
 	return quorum->n_seats && quorum_compare(quorum, current) > 0 &&
@@ -185,7 +184,7 @@ bool note_merge(struct quorum_note *note, const char *store, const struct map *o
 
 /* --- what follows from a quorum */
 
-/* The revision does not suffice: a recovery on a machine that has missed a change repeats one. */
+/* The revision does not suffice: a recovery on a machine that has missed a change reuses one. */
 bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
 		     int64_t generation)
 {

@@ -2,7 +2,7 @@
  * meshd.quorum.progress asks the coordinator of a change. */
 #include "meshd/quorum/change.h"
 
-#define MEMBERS_USEC 10000000ull /* from the request until the member records are current */
+#define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
 
 struct planning {
@@ -194,7 +194,7 @@ static void on_observed(void *userdata)
 	} else {
 		failure_set(
 			&failure, FAILURE_NO_QUORUM, "repeat the command in 10 s",
-			"cannot plan the quorum: the store does not deliver the member records");
+			"cannot plan the change: the store does not deliver the member records");
 		planning_end(planning, &failure, NULL);
 	}
 }

@@ -3,7 +3,7 @@
 
 #include <sys/statvfs.h>
 
-#define RECENT_MAX 32 /* subjects that are named */
+#define RECENT_MAX 32 /* recent entries listed in a probe */
 
 struct probing {
 	struct meshd *meshd;
@@ -45,7 +45,7 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	direct_call_end(probing->call, NULL, probing->probe);
 }
 
-/* The sequences suffice for a recovery; the names only explain them. */
+/* The sequences suffice for a recovery; the subjects only inform the operator. */
 static void on_lost(_unused_ const struct failure *why, void *userdata)
 {
 	on_live(0, userdata);
@@ -92,7 +92,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	enum store_state state = store_judge(meshd->marker, known, NULL, poll).state;
 	int64_t last = poll->mirrors[STREAMS_INTENT].last_sequence;
 	bool paused = poll_is_paused(poll);
-	/* The coordinator of a change repeats its probe meanwhile, and needs no names. */
+	/* While the local bus reattaches, the coordinator probes often and needs no subjects. */
 	bool attaches = note->bus_outdated && !meshd->seating->reattached;
 
 	probing->polling = NULL;

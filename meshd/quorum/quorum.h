@@ -62,7 +62,7 @@ struct quorum *note_share(const struct quorum *quorum, const char *to);
  * operator_record). `store` is the id of this machine's store. Whether the note has changed. */
 bool note_merge(struct quorum_note *note, const char *store, const struct map *operators,
 		const char *from, const struct quorum_sync *sync);
-/* Whether two recoveries that did not know of each other have created the two quorums. */
+/* Whether two independent recoveries created the two quorums. */
 bool note_is_rival(const struct quorum *current, const struct quorum *sent);
 void note_announce(struct quorum_note *note, const struct quorum *next, const char *coordinator);
 void note_withdraw(struct quorum_note *note);
@@ -73,8 +73,8 @@ bool note_serves(const struct quorum *quorum, const char *machine);
 /* Whether a local bus that lists the stores of `old` must be restarted for `quorum`: it would find
  * no store, or could find one of an earlier generation. */
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
-/* Whether `current` is neither made by the order nor the quorum that it began with, which had this
- * generation. */
+/* Whether another change has replaced the order: `current` is neither its result nor the quorum
+ * that it started from. `generation` is that of the latter. */
 bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
 		     int64_t generation);
 /* The quorum while `current` becomes `next` by METHOD_SEATS; owned by the caller. */
@@ -104,7 +104,7 @@ const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum
 /* Entries by which a candidate's mirror may be behind. */
 #define SEAT_LAG_MAX 1000
 /* While a majority of the stores runs, the store counts as lost only after this time: an election
- * takes up to 8 s, a restart of all stores 12 s. */
+ * takes up to 9 s, a restart of all stores 12 s. */
 #define STORE_LOST_USEC 30000000
 
 /* Sets `unfit` of the machines and `order`, without its ids and keys. `machine` is the one that
@@ -141,7 +141,7 @@ struct direct_endpoint {
 };
 /* `endpoints` has DIRECT_VERBS rows. Without a mesh, only this machine can be asked. */
 struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *endpoints);
-/* Listens, unless it does already. 0 or a negative errno. */
+/* Starts listening, if necessary. 0 or a negative errno. */
 int direct_listen(struct direct *direct);
 void direct_free(struct direct *direct);
 /* `fn` is called once, after this has returned, unless the request is cancelled. It owns the
@@ -166,7 +166,7 @@ struct batch_item {
 	char *key;		/* the machine or the subject that was asked */
 	struct failure failure; /* empty: it has answered */
 	void *answer;		/* of a machine */
-	json_t *json;		/* of a server, also with a refusal */
+	json_t *json;		/* a server's answer, even if it is an error */
 	enum direct_verb verb;
 	struct direct_request *direct;
 	struct bus_request *request;
@@ -214,17 +214,17 @@ struct seating {
 	uint64_t restarted; /* boot time of the last request to restart it */
 	char *rules;	    /* in the packet filter; NULL: none */
 	uint64_t adopted;   /* boot time when the current quorum arrived */
-	bool reattached;    /* a poll has found its store since */
+	bool reattached;    /* a poll has reached its store since then */
 	uint64_t announced; /* boot time when the coordinator last confirmed `next` */
 	uint64_t synced;    /* boot time of the last round of requests */
-	size_t turn;	    /* of the machines that are asked one after the other */
+	size_t turn;	    /* round-robin index of the next peer to ask */
 	size_t reachable;   /* machines, at the last tick */
 	struct batch *syncing;
 	struct timer *tick;
 	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
 	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
 	bool behind_confirmed;
-	uint64_t mute_since; /* boot time since when none of its replicas is current; 0: one is */
+	uint64_t mute_since; /* boot time when all its replicas fell behind; 0: one is current */
 	unsigned mute_restarts;
 	struct failure error; /* of applying the note; empty: none */
 
@@ -256,7 +256,7 @@ bool seating_reaches(const struct seating *seating, const char *machine);
 int seating_require_writable(const struct meshd *meshd, struct failure *failure);
 /* After each poll of the store. */
 void seating_polled(struct seating *seating);
-/* Restarts the store for a seat that changes the quorum. */
+/* Restarts this machine's store at the request of a seat, during a change. */
 void seating_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
 json_t *seating_status(const struct seating *seating);
 
@@ -280,17 +280,17 @@ struct saved {
 	struct timer *expiry;
 	struct snapshot_copy *copy; /* that writes it, or NULL */
 	struct direct_call *call;   /* of the machine that waits for it, or NULL */
-	struct bus_call *bus_call;  /* the same of an operator */
+	struct bus_call *bus_call;  /* the same for an operator */
 	json_t *state;		    /* of an upload that is complete; otherwise NULL */
 };
-/* An empty one, which expires by itself. It replaces the owner's earlier one of this stream. NULL
- * with `failure`. */
+/* Creates an empty snapshot with an expiry. It replaces the owner's earlier one of this stream.
+ * NULL with `failure`. */
 struct saved *saved_new(struct seating *seating, const char *owner, const char *stream,
 			struct failure *failure);
 void saved_free(void *userdata);
 /* Borrowed, or NULL. */
 struct saved *saved_get(const struct seating *seating, const char *owner, const char *stream);
-/* Postpones the expiry of all. */
+/* Postpones the expiry of all snapshots. */
 void saved_renew(struct seating *seating);
 /* The members of the result are borrowed. */
 struct saved_stream saved_describe(const struct saved *saved, json_t *state);

@@ -54,7 +54,7 @@ static char *running_server(const struct seating *seating)
 	return bus_server_version(url, ADMIN_CONNECT_USEC, &version, &name) < 0 ? NULL : name;
 }
 
-/* Name and directory of a server cannot change by a reload. The restart is requested for as long as
+/* A reload cannot change a server's name or directory. The restart is requested for as long as
  * the wrong server runs, so that a crash of meshd cannot lose it. */
 bool seating_server_runs(struct seating *seating)
 {
@@ -256,7 +256,7 @@ void seating_serve_restart(struct meshd *meshd, struct direct_call *call,
 
 	if (!quorum_seat(note->current, direct_call_machine(call)) ||
 	    (!note->next && !note->current->unfinished)) {
-		direct_call_refuse(call, "the sender does not change the quorum");
+		direct_call_refuse(call, "the sender is not changing the quorum");
 		return;
 	}
 	log_warning("the new store on this machine has not joined the others; restarting it");
@@ -288,7 +288,7 @@ static void exchange(struct seating *seating)
 	batch_run(seating->syncing);
 }
 
-/* Machines that return after a partition may know of a recovery, or not know of one. */
+/* After a partition, either side may have missed a recovery. */
 static bool machines_returned(struct seating *seating)
 {
 	size_t before = seating->reachable;
@@ -356,11 +356,10 @@ int seating_require_writable(const struct meshd *meshd, struct failure *failure)
 			"cannot use the store: machine %s is migrating it to generation %lld",
 			note->coordinator, (long long)note->next->generation);
 	if (poll_is_paused(meshd->poll))
-		return failure_set(
-			failure, FAILURE_REFUSED,
-			"start the machine that started it; if that machine is lost, run "
-			"`ployzctl recover`",
-			"cannot use the store: an unfinished migration has paused it");
+		return failure_set(failure, FAILURE_REFUSED,
+				   "start the machine that began the migration; if it is lost, run "
+				   "`ployzctl recover`",
+				   "cannot use the store: an unfinished migration has paused it");
 	if (meshd->verdict.state == STORE_GOOD && !is_attached(meshd))
 		return failure_set(
 			failure, FAILURE_REFUSED, "repeat the command in 10 s",

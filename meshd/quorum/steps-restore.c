@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-/* Of one attempt. The store syncs each entry, and must answer all within STORE_ASK_USEC. */
+/* Limits per attempt. The store syncs each entry, and must answer all within STORE_ASK_USEC. */
 #define RECORDS_MAX 64
 #define RECORDS_MAX_BYTES BUS_PAYLOAD_MAX
 
@@ -73,7 +73,7 @@ static enum step_result judge_amended(struct change *change)
 	change->amended += change->amending;
 	if (saved && change->amended == saved_describe(saved, NULL).size)
 		return STEP_DONE;
-	return change->amending ? step_wait(change, "the store takes them too slowly")
+	return change->amending ? step_wait(change, "the store writes the records too slowly")
 				: lacks(change, "the records");
 }
 

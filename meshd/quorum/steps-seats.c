@@ -5,7 +5,7 @@
 #define META_GROUP "the JetStream meta group"
 /* An order to the servers takes effect after its answer; it is not repeated within this time. */
 #define ORDER_USEC 1000000ull
-#define JOIN_USEC 8000000ull /* until the leader must know a new server */
+#define JOIN_USEC 8000000ull /* time limit for the leader to list a new server */
 
 static enum step_result begin_transition(struct change *change)
 {
@@ -56,7 +56,7 @@ static enum step_result take_meta(struct change *change, size_t index)
 	return change->meta ? STEP_DONE : step_wait(change, META_GROUP " has no leader");
 }
 
-/* A new server that is mute (see restart_mute) never appears in the leader's list. */
+/* The leader never lists a new server that sends no Raft messages (see restart_mute). */
 static void ask_joined(struct change *change)
 {
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
@@ -128,7 +128,7 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 	       streq(view->leader, change->order->machine);
 }
 
-/* Whether it has sent an order. */
+/* Returns whether a request was sent. */
 static bool order_step_down(struct change *change)
 {
 	size_t before = change->batch->count;
@@ -137,7 +137,7 @@ static bool order_step_down(struct change *change)
 		if (has_wrong_leader(change, cluster_of(change, i)))
 			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
 				     (enum streams_id)i, NULL);
-	/* Streams take no orders while the meta group elects its leader. */
+	/* Requests for streams fail while the meta group elects its leader. */
 	if (change->batch->count == before && has_wrong_leader(change, change->meta))
 		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
 	return change->batch->count > before;

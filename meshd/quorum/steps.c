@@ -1,4 +1,4 @@
-/* Steps: those that every kind of change of the quorum has. */
+/* Steps shared by all kinds of change of the quorum. */
 #include "meshd/quorum/change.h"
 
 #define SPREAD_USEC 5000000ull	/* a machine that misses it asks for the quorum itself */
@@ -210,8 +210,8 @@ static int64_t leader_sequence(const struct change_stream *stream)
 		json_object_get(json_object_get(stream->info, "state"), "last_seq"));
 }
 
-/* When one replica becomes several, 2.10 may elect an empty one. The others get the entries as soon
- * as the first one leads. */
+/* When one replica becomes several, 2.10 may elect an empty one. The new replicas get the entries
+ * as soon as the original one is the leader. */
 static void depose_empty_leaders(struct change *change)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++)

@@ -27,7 +27,7 @@ static const struct config_row rows[] = {
 	  "run 1 to 9 machines, each in namespaces of its own; without it, this machine alone", 0,
 	  9 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct dev_config, keep_store), NULL, NULL,
-	  "keep the store on the first machine; without it, three machines run it", 0, 0 },
+	  "keep the store on the first machine; by default three machines run it", 0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct dev_config, name), NULL, "NAME",
 	  "the machine's name; without it, the host name", 0, 0 },
 	{ "engine", CONFIG_STRING, offsetof(struct dev_config, engine), NULL, "unix://PATH|PROGRAM",

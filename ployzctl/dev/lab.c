@@ -236,7 +236,7 @@ static void add_invite(struct lab *lab, const struct lab_machine *machine)
 	supervise_add(lab->dev->supervise, &child);
 }
 
-/* The machines join at once, so the store becomes three after the last of them. */
+/* The machines join concurrently, so the store is migrated after the last join. */
 static void add_quorum(struct lab *lab)
 {
 	struct supervise_child child = { .name = "quorum", .ready = SUPERVISE_EXIT };

@@ -1,4 +1,4 @@
-# A lab whose store changes its machines, and what must hold after every case. Each machine counts in the store all the
+# A lab whose store moves between machines, and the invariants of every case. Each machine increments a counter all the
 # time (tests/tool/ledger.c). The instances run on the machine $host, whose gateway is under load during a case.
 # Sourced first; the test continues in namespaces of its own.
 . tests/lib/tap.sh

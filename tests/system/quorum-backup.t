@@ -71,7 +71,7 @@ ployzctl backup key "$work/other" >/dev/null 2>&1
 head -c -1 "$file" >"$work/short"
 perl -0777 -pe 'substr($_, 5000, 1) ^= "\1"' "$file" >"$work/altered"
 refuses 6 'File exists' m2 backup "$file" --to "$public"
-refuses 2 'no public key' m2 backup "$file.2" --to "$(cat "$key")"
+refuses 2 'not a public key' m2 backup "$file.2" --to "$(cat "$key")"
 refuses 6 'no scope for every namespace' m3 --context "$work/former.conf" backup "$file.2" --to "$public"
 [ -z "$(find "$work" -maxdepth 1 -name 'backup.*')" ] || wrong 'a backup that failed has left a file'
 refuses 2 'this key does not open it' m2 restore "$file" --key "$work/other" --yes

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The life of a cluster whose machines come and go, and whose stores and disks fail. tests/lib/quorum.sh, `case_end`,
+# Machines join and leave a cluster, and its stores and disks fail. tests/lib/quorum.sh, `case_end`,
 # has what must hold after each case.
 #
 #   ONLY='STORY …'   only these, by the names of their functions
@@ -186,7 +186,7 @@ disks() {
 	done
 	fault start m3
 	all_write
-	# The damaged store gets its turn to lead.
+	# The damaged store also becomes the leader once.
 	for attempt in $(seq 12); do
 		[ "$(leader)" != m3 ] || break
 		eventually m4 quorum step-down "$(leader)"
