@@ -481,15 +481,20 @@ int bootstrap_require_good(const struct meshd *meshd, struct failure *failure)
 int bootstrap_require_store(const struct meshd *meshd, struct failure *failure)
 {
 	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
+	const struct mesh_peer *seat = NULL;
 	_cleanup_free_ char *hint = NULL;
 
 	if (meshd->has_store)
 		return 0;
-	for (size_t i = 0; !hint && peers && i < peers->n_peers; i++)
-		if (peers->peers[i].seat)
-			hint = xasprintf("add --machine %s",
-					 peers->peers[i].name ? peers->peers[i].name
-							      : peers->peers[i].machine);
+	for (size_t i = 0; peers && i < peers->n_peers; i++) {
+		const struct mesh_peer *peer = &peers->peers[i];
+		const struct contact *contact = map_get(&meshd->mesh->contacts, peer->machine);
+
+		if (peer->seat && (!seat || (contact && contact->reach.reachable)))
+			seat = peer;
+	}
+	if (seat)
+		hint = xasprintf("add --machine %s", seat->name ? seat->name : seat->machine);
 	return failure_set(failure, FAILURE_REFUSED, hint,
 			   "cannot change the streams of the store: it is on another machine");
 }

@@ -67,6 +67,7 @@ static const struct row {
 	{ "ab", "a", "", ON(STEP_DOWN, "a"), "it has the only store" },
 	{ "abc", "abc", "a:cut", ON(RECOVER, NULL), "machine b uses it" },
 	{ "abc", "abc", "abc:cut", ON(RECOVER, NULL), "electing a leader" },
+	{ "ab", "b", "a:cut a:removed b:down", ON(RECOVER, NULL), "machine a was removed" },
 	{ "abc", "abc", "a:cut bc:down", ON(RECOVER, "b"), "no mirror of PLOYZ_INTENT" },
 	{ "abc", "abc", "", RESTORE("prod", "store", 2), "it has a quorum" },
 	{ "a", "a", "", RESTORE("test", "other", 2), "belongs to cluster test" },

@@ -526,6 +526,11 @@ int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 			failure, FAILURE_NOT_READY, "run `ployzctl status`",
 			"cannot examine the quorum: the local bus of machine %s does not answer",
 			machine);
+	if (choice.self->life_cycle == MACHINE_REMOVED && request->verb != QUORUM_SHOW)
+		return failure_set(
+			failure, FAILURE_REFUSED, "run the command on a member",
+			"cannot change the store: machine %s was removed from the cluster",
+			choice.self->name);
 	/* A recovery may be the only way to end a change that cannot continue. */
 	if (plan->running && request->verb != QUORUM_RECOVER)
 		return 0;

@@ -87,6 +87,7 @@ static void take_lease(struct change *change)
 {
 	static const struct held_lease_ops ops = { .changed = on_lease, .executes = executes };
 	struct seating *seating = change->seating;
+	_cleanup_free_ char *now = time_format(time_now_usec());
 	const struct lease holder = {
 		.ns = (char *)LEASE_CLUSTER,
 		.machine = (char *)change->meshd->machine,
@@ -94,6 +95,7 @@ static void take_lease(struct change *change)
 		.operator_ = change->order->operator_,
 		.deploy = change->order->id,
 		.verb = (char *)"quorum",
+		.since = now,
 	};
 
 	if (!seating->leases)

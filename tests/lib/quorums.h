@@ -80,6 +80,8 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 		store_probe_free(steal(view->probe));
 	else if (streq(condition, "draining"))
 		view->life_cycle = MACHINE_DRAINING;
+	else if (streq(condition, "removed"))
+		view->life_cycle = MACHINE_REMOVED;
 	else if (streq(condition, "zone"))
 		view->zone = xstrdup("z");
 	else if (streq(condition, "slow"))
