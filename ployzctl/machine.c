@@ -15,6 +15,7 @@ struct machine_task {
 	struct machine_options options;
 	const char *machine; /* id or name */
 	struct member *changed;
+	struct quorum *current;	   /* as the local meshd knows it, or NULL */
 	int life_cycle;		   /* that is requested */
 	struct quorum_task quorum; /* moves the store off a machine before its removal */
 };
@@ -168,6 +169,7 @@ static void on_inspected(const struct snapshot *snapshot, void *userdata)
 	const struct member *member = snapshot_member(snapshot, task->machine);
 	const struct machine_facts *facts;
 	const struct region *region = NULL;
+	struct member shown;
 	_cleanup_free_ char *text = NULL;
 
 	if (!member) {
@@ -181,17 +183,35 @@ static void on_inspected(const struct snapshot *snapshot, void *userdata)
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		if (streq(snapshot->regions[i]->name, member->region))
 			region = snapshot->regions[i];
+	/* A machine that is down or removed does not update the seat in its record. */
+	shown = *member;
+	if (task->current)
+		shown.seat = quorum_seat(task->current, member->id);
 	if (task->ctl->options.json) {
-		session_json(&member_schema, member);
+		session_json(&member_schema, &shown);
 		if (facts)
 			session_json(&machine_facts_schema, facts);
 	} else {
 		names_show(false);
-		text = machine_text(member, facts, region, time_now_usec());
+		text = machine_text(&shown, facts, region, time_now_usec());
 		fputs(text, stdout);
 		print_instances(snapshot, member->id);
 	}
 	session_end(task->ctl, EXIT_DONE);
+}
+
+static void on_meshd_status(int error, const struct bus_message *reply, void *userdata)
+{
+	struct machine_task *task = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_json_ json_t *json =
+		error < 0 ? NULL : json_bounded(reply->data, reply->size, JSON_ALLOW_NUL, NULL);
+	void *quorum = NULL;
+
+	codec_decode_new(&quorum_schema, json_object_get(json_object_get(json, "ok"), "quorum"),
+			 CODEC_LENIENT, &quorum, &failure);
+	task->current = quorum;
+	snapshot_read(task->ctl, on_inspected, task);
 }
 
 int machine_argument(const char *word)
@@ -206,6 +226,7 @@ int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct machine_task task = { .ctl = ctl };
+	_cleanup_free_ char *subject = NULL;
 	int code =
 		arguments_take(ctl, "machine inspect", NULL, NULL, NULL, argc, argv, 1, 1, &words);
 
@@ -216,8 +237,11 @@ int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	task.machine = words[0];
-	snapshot_read(ctl, on_inspected, &task);
-	return session_run(ctl);
+	subject = subject_status(ctl->local, "meshd");
+	bus_request(ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_meshd_status, &task, NULL);
+	code = session_run(ctl);
+	quorum_free(task.current);
+	return code;
 }
 
 /* --- label, rename */

@@ -385,6 +385,8 @@ void quorum_task_clear(struct quorum_task *task);
 /* --- quorum-text.c (pure): each text is owned by the caller */
 /* Where the store runs and what that means, in one line, for a cluster of `machines`. */
 char *quorum_summary(const struct quorum *quorum, size_t machines);
+/* The same if only `stores` of its stores answer. */
+char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores);
 /* The same for the machines that answer, without the machine `except` (may be NULL). */
 char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);
 char *quorum_machines_table(const struct quorum_plan *plan);

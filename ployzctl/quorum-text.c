@@ -21,23 +21,44 @@ char *quorum_summary(const struct quorum *quorum, size_t machines)
 				       : "run `ployzctl quorum set 3`");
 }
 
+char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores)
+{
+	_cleanup_free_ char *seats = quorum_machines(quorum);
+	size_t size = quorum_size(quorum);
+
+	if (size == 1 || stores == size)
+		return quorum_summary(quorum, machines);
+	return xasprintf("the store runs on %s; it needs %zu of them, and %zu answer%s", seats,
+			 size / 2 + 1, stores, stores == 1 ? "s" : "");
+}
+
+/* Whether the leaders report none of the replicas on this machine as current. */
+static bool store_is_silent(const struct quorum_plan *plan, const char *machine)
+{
+	for (size_t i = 0; i < plan->n_streams; i++) {
+		const struct replica_view *replica =
+			stream_view_replica(&plan->streams[i], machine);
+
+		if (replica && replica->current)
+			return false;
+	}
+	return plan->n_streams > 0;
+}
+
 char *quorum_plan_summary(const struct quorum_plan *plan, const char *except)
 {
 	const struct probed_machine *leaving = quorum_plan_machine(plan, except);
-	_cleanup_free_ char *seats = quorum_machines(plan->current);
-	size_t size = quorum_size(plan->current), machines = 0, stores = 0;
+	size_t machines = 0, stores = 0;
 
 	for (size_t i = 0; i < plan->n_machines; i++) {
 		const struct probed_machine *view = &plan->machines[i];
 		const struct seat *seat = quorum_seat(plan->current, view->machine);
 
 		machines += view->probe && view != leaving;
-		stores += view->probe && seat && !seat->leaving;
+		stores += view->probe && seat && !seat->leaving &&
+			  !store_is_silent(plan, view->machine);
 	}
-	if (size == 1 || stores == size)
-		return quorum_summary(plan->current, machines);
-	return xasprintf("the store runs on %s; it needs %zu of them, and %zu answer%s", seats,
-			 size / 2 + 1, stores, stores == 1 ? "s" : "");
+	return quorum_observed_summary(plan->current, machines, stores);
 }
 
 static const char *store_role(const struct quorum_plan *plan, const struct probed_machine *view)

@@ -39,8 +39,11 @@ static bool print_plan(const struct quorum_task *task, const struct quorum_plan 
 static bool end_with_problem(struct quorum_task *task, const struct quorum_plan *plan,
 			     const char *hint)
 {
+	const struct probed_machine *self = quorum_plan_machine(plan, task->ctl->machine);
 	_cleanup_free_ char *problem = quorum_problem(plan);
 
+	if (self && self->life_cycle == MACHINE_REMOVED)
+		hint = "this machine was removed from the cluster: run the command on a member";
 	fflush(stdout);
 	session_end(task->ctl,
 		    problem ? session_refuse(plan->n_streams == STREAMS_COUNT ? FAILURE_NOT_READY

@@ -115,6 +115,9 @@ static void on_live(uint64_t sequence, _unused_ void *userdata)
 	struct snapshot *snapshot = &reading.snapshot;
 
 	if (!reading.facts) {
+		if (snapshot->mirror)
+			snapshot->applied.generation =
+				stream_follow_seen(reading.follow)->generation;
 		snapshot->applied.intent = (int64_t)sequence;
 		reading.facts = true;
 		deferred_schedule(reading.next);

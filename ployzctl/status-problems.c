@@ -210,7 +210,8 @@ static bool is_alone(const struct status *status)
 	return others && status->snapshot->mirror;
 }
 
-struct quorum *status_quorum(const struct status *status)
+/* The quorum as the local meshd knows it; NULL: that meshd does not answer. */
+static struct quorum *status_quorum(const struct status *status)
 {
 	void *quorum = NULL;
 
@@ -225,13 +226,53 @@ struct quorum *status_quorum(const struct status *status)
 	return quorum;
 }
 
+static bool stores_report_error(const struct status *status, const struct quorum *quorum)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (quorum_seat(quorum, o->machine) &&
+		    json_object_get(json_object_get(o->answer, "quorum"), "error"))
+			return true;
+	}
+	return false;
+}
+
+char *status_store_summary(const struct status *status)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+	_cleanup_(strv_freep) char **machines = snapshot_machines(status->snapshot);
+	_cleanup_free_ char *seats = quorum ? quorum_machines(quorum) : NULL;
+	size_t count = strv_count(machines), stores = 0;
+
+	if (!quorum)
+		return NULL;
+	/* Without the store, a machine that does not answer may still be running. */
+	if (status->snapshot->mirror && quorum_size(quorum) > 1)
+		return xasprintf("the store runs on %s; this machine cannot use it", seats);
+	if (stores_report_error(status, quorum) && quorum_size(quorum) > 1)
+		return xasprintf("the store runs on %s; see its problems below", seats);
+	for (size_t i = 0; i < quorum->n_seats; i++)
+		stores += !quorum->seats[i].leaving && !is_away(status, quorum->seats[i].machine);
+	/* `quorum set 3` needs three machines that answer. */
+	for (char **machine = machines; count > 2 && *machine; machine++)
+		count -= is_away(status, *machine);
+	return quorum_observed_summary(quorum, count, stores);
+}
+
 static void add_away(const struct status *status, const char *machine, char ***problems)
 {
 	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
 	const struct snapshot *snapshot = status->snapshot;
+	const struct member *self = snapshot_member(snapshot, status->ctl->local);
 	bool seat = quorum_seat(quorum, machine);
 
-	if (is_alone(status))
+	if (self && self->life_cycle == MACHINE_REMOVED)
+		add(problems,
+		    "machine %s reaches no other machine: it was removed from the cluster; run "
+		    "the command on a member",
+		    status->ctl->local);
+	else if (is_alone(status))
 		add(problems,
 		    "machine %s reaches no other machine: its links are cut, or it was removed "
 		    "from the cluster; run `ployzctl machine ls` on another machine, or "

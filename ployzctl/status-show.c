@@ -92,9 +92,7 @@ static void print_streams(const struct store_usage *usage)
 
 static void print_seats(const struct status *status)
 {
-	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
-	_cleanup_(strv_freep) char **machines = snapshot_machines(status->snapshot);
-	_cleanup_free_ char *text = quorum ? quorum_summary(quorum, strv_count(machines)) : NULL;
+	_cleanup_free_ char *text = status_store_summary(status);
 
 	if (text)
 		terminal_line(stdout, "  %s", text);

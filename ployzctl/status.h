@@ -58,8 +58,9 @@ const char *status_stale(const struct observed *observed);
  * nothing. Owned by the caller. */
 char **status_errors(const struct observed *observed);
 
-/* The quorum as the local meshd knows it; NULL: that meshd does not answer. Owned by the caller. */
-struct quorum *status_quorum(const struct status *status);
+/* Where the store runs and what that means now; NULL: the local meshd does not answer. Owned by the
+ * caller. */
+char *status_store_summary(const struct status *status);
 
 /* --- status-show.c */
 

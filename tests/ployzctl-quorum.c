@@ -55,6 +55,10 @@ static void test_problems(void)
 	plan->streams[0].replicas[1].lag = 12;
 	has(quorum_problem(plan), "the replica of PLOYZ_INTENT on machine b is not current");
 	has(quorum_streams_table(plan), "|PLOYZ_INTENT 5000 a 3 2 12|");
+	has(summary(plan), "tolerates the loss of one");
+	for (size_t i = 0; i < plan->n_streams; i++)
+		plan->streams[i].replicas[1].current = false;
+	has(summary(plan), "it needs 2 of them, and 2 answer");
 	free(steal(plan->streams[0].leader));
 	has(quorum_problem(plan), "PLOYZ_INTENT has no leader");
 	plan->current->unfinished = true;

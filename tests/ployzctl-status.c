@@ -1,5 +1,6 @@
 /* What `ployzctl status` lists as a problem: each thing that can be wrong, alone. */
 #include "ployzctl/status.h"
+#include "tests/lib/quorums.h"
 #include "tests/tap.h"
 
 #define M1 (char *)"m1"
@@ -150,6 +151,13 @@ static void store_away(void)
 static void machine_removed(void)
 {
 	member.life_cycle = MACHINE_REMOVED;
+}
+static void self_removed(void)
+{
+	machine_away();
+	machine_removed();
+	snapshot.n_heads = 0;
+	json_object_clear(observed[2].answer);
 }
 static void machine_mistaken(void)
 {
@@ -321,6 +329,9 @@ static const struct {
 	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
 	  "on its machine: journalctl -u ployz-store / other machines cannot be asked without the "
 	  "store; `ployzctl machine rtt m1` shows which of them are reachable" },
+	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
+	  "machine m1 reaches no other machine: it was removed from the cluster; run the command "
+	  "on a member" },
 	{ "a link that is cut", nothing, IDLE, "{\"mesh\":{\"machines\":2,\"reachable\":1}}",
 	  "machine m1 reaches only 1 of 2 other machines; run `ployzctl machine rtt m1`" },
 	{ "an instance of a removed machine", machine_removed, IDLE, FINE,
@@ -410,8 +421,44 @@ static const struct {
 	{ "an open deploy without a record, under way", open_without_record, BUSY, FINE, "" },
 };
 
+/* A cluster of the machines a, b and c, as a sees it. */
+static void test_summary(const char *seats, bool c_answers, bool mirrors, const char *error,
+			 const char *expected)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = quorum_of(seats, 2, 2);
+	_cleanup_json_ json_t *answer =
+		json_pack("{s:o}", "quorum", codec_encode(&quorum_schema, quorum));
+	struct member a = { .id = (char *)"a", .life_cycle = MACHINE_ACTIVE }, b = a, c = a;
+	struct member *all[] = { &a, &b, &c };
+	struct observed answers[] = {
+		{ .machine = (char *)"a", .answer = answer },
+		{ .machine = (char *)"c", .answer = c_answers ? answer : NULL },
+		{ .machine = (char *)"c" },
+	};
+	struct ployzctl on_a = { .local = "a" };
+	const struct snapshot three = { .members = all, .n_members = 3, .mirror = mirrors };
+	const struct status seen = {
+		.ctl = &on_a, .snapshot = &three, .observed = answers, .n_observed = 3
+	};
+	_cleanup_free_ char *text = NULL;
+
+	b.id = (char *)"b";
+	c.id = (char *)"c";
+	if (error)
+		json_object_set_new(json_object_get(answer, "quorum"), "error", json_string(error));
+	text = status_store_summary(&seen);
+	if (!ok(text && strstr(text, expected), "%s", expected))
+		tap_show("got", text);
+}
+
 int main(void)
 {
+	test_summary("abc", true, false, NULL, "tolerates the loss of one");
+	test_summary("abc", false, false, NULL, "it needs 2 of them, and 2 answer");
+	test_summary("abc", true, true, NULL, "this machine cannot use it");
+	test_summary("abc", true, false, "not current", "see its problems below");
+	test_summary("a", true, false, NULL, "run `ployzctl quorum set 3`");
+	test_summary("a", false, false, NULL, "a third machine removes this limit");
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_(strv_freep) char **problems = NULL;
 		_cleanup_free_ char *joined = NULL;

@@ -136,7 +136,10 @@ mirrors() {
 	fault kill m2
 	fault kill m1
 	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries that m3 has: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
+	refuses 1 '^INTENT .generation [1-9].*local mirrors' m4 status
 	must m4 recover --yes
+	must m4 machine inspect m1
+	! grep -q '^store ' "$work/must.out" || wrong 'machine inspect shows the lost store'
 	fault heal
 	fault start m2
 	fault start m1
