@@ -4,6 +4,8 @@
 
 #define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
+/* Of each verb at a time. Every operator may send them, and a change needs the same connections. */
+#define REQUESTS_MAX 8
 
 struct planning {
 	LIST_ENTRY(planning) entry;
@@ -54,6 +56,23 @@ static void planning_end(struct planning *planning, const struct failure *failur
 	else if (failure)
 		refuse_growth(planning->meshd->seating, failure);
 	planning_free(planning);
+}
+
+/* If there are too many calls of its verb, the call is answered. */
+static bool admit(const struct meshd *meshd, struct bus_call *call)
+{
+	enum subject_id subject = bus_call_subject(call);
+	const struct planning *planning;
+	size_t count = 0;
+
+	LIST_FOREACH (planning, &meshd->seating->plannings, entry)
+		count += planning->call && bus_call_subject(planning->call) == subject;
+	if (count < REQUESTS_MAX)
+		return true;
+	bus_call_failf(call, FAILURE_REFUSED, "repeat the command",
+		       "cannot request %s: %zu such requests are still running",
+		       subject_verb(subject), count);
+	return false;
 }
 
 void planning_free_all(struct seating *seating)
@@ -218,7 +237,8 @@ static struct planning *observe(struct meshd *meshd, struct bus_call *call)
 
 void planning_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 {
-	observe(userdata, call);
+	if (admit(userdata, call))
+		observe(userdata, call);
 }
 
 bool planning_may_grow(const struct meshd *meshd)
@@ -277,8 +297,11 @@ static void on_progress(void *userdata)
 void planning_serve_progress(struct bus_call *call, void *request, void *userdata)
 {
 	const struct change_ref *ref = request;
-	struct planning *planning = planning_new(userdata, call, on_progress);
+	struct planning *planning;
 
+	if (!admit(userdata, call))
+		return;
+	planning = planning_new(userdata, call, on_progress);
 	batch_ask(planning->batch, ref->coordinator, DIRECT_PROGRESS, ref, DIRECT_USEC);
 	batch_run(planning->batch);
 }

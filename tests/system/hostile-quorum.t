@@ -1,6 +1,6 @@
 #!/bin/sh
 # Attacks on the stores of m1, m2 and m3: by root on m4, which has no seat, by a local user, from the network of a container,
-# and with the key of a token.
+# by an operator of one namespace, and with the key of a token.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -149,6 +149,28 @@ net m2 nft flush ruleset
 run inside m2 meshd --mesh --wireguard auto --credentials "$lab/m2/etc/credentials" --state "$lab/m2/state/meshd"
 ok 'at boot they are set with the device, before the store starts' has_tables || diag "$err"
 tell_meshd CONT
+
+# --- an operator of one namespace
+
+on m1 operator add shopper --namespaces shop --file "$work/shopper.conf" >/dev/null
+grep '^network' "$lab/m1/run/operator.conf" >>"$work/shopper.conf"
+shopper() {
+	on m1 --context "$work/shopper.conf" "$@" 2>&1
+}
+ok 'refused: an operator of a namespace changes the quorum (scope)' \
+	within 30 eval 'shopper quorum set 1 | grep -q "no scope for the cluster"'
+# Each plan waits for the probe of m2.
+tell_meshd STOP
+plans=
+for i in $(seq 12); do
+	shopper quorum show >>"$work/plans" &
+	plans="$plans $!"
+done
+ok 'refused: an operator of a namespace overloads meshd with plans (8 at a time)' \
+	within 20 grep -q '8 such requests are still running' "$work/plans"
+tell_meshd CONT
+# shellcheck disable=SC2086 # a list of pids
+wait $plans
 
 # --- it resists its removal, which m3 misses
 
