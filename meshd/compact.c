@@ -91,7 +91,8 @@ static void set_limits(struct compaction *compaction, bool lowered, operations_f
 
 		if (!compaction->keep[i])
 			continue;
-		if (compaction->call)
+		/* The polled configuration would end the pause of a migration. */
+		if (compaction->call && !compaction->meshd->seating->note->next)
 			add_limit(compaction, &compaction->poll->store[i], id, false, limit);
 		if (compaction->poll->mirrors[i].result == POLL_PRESENT)
 			add_limit(compaction, &compaction->poll->mirrors[i], id, true, limit);

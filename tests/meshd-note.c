@@ -117,6 +117,23 @@ static void test_password(void)
 	is(note->current->password, "pw", "and keeps it in the next revision");
 }
 
+/* Machine d has recovered the store, and a join has then made three stores of it. */
+static void test_missed_recovery(enum variant variant, const char *from, int generation)
+{
+	const struct row row = { .seats = "d", .generation = 3, .revision = 6, .variant = variant };
+	_cleanup_(quorum_note_freep) struct quorum_note *away = new_note(), *sender = new_note();
+	_cleanup_(quorum_freep) struct quorum *recovered = sent_quorum(&row);
+	_cleanup_(quorum_freep) struct quorum *grown = quorum_of("def", 4, 8);
+
+	note_adopt(sender, recovered);
+	note_adopt(sender, grown);
+	note_merge(away, "store", &operators, from,
+		   &(struct quorum_sync){ .current = grown, .last_signed = sender->last_signed });
+	ok(away->current->generation == generation,
+	   "a machine that has missed a %s recovery and a join has generation %d after asking %s",
+	   variant == SIGNED ? "signed" : "forged", generation, from);
+}
+
 static void test_restart(void)
 {
 	static const struct {
@@ -175,6 +192,9 @@ int main(void)
 	for (size_t i = 0; i < ARRAY_SIZE(announcements); i++)
 		test_announcement(&announcements[i]);
 	test_password();
+	test_missed_recovery(SIGNED, "d", 4);
+	test_missed_recovery(SIGNED, "e", 3);
+	test_missed_recovery(ALTERED, "d", 2);
 	test_restart();
 	test_transition();
 	map_clear(&operators, NULL);

@@ -22,6 +22,9 @@ static const struct {
 	  LED("{'name':'unknown','peer':'9YGcpRXe'}"), "a:1:0 b:0:0 ", NULL },
 	{ "the server of an earlier seat", "abc", LED("{'name':'store-b_old','peer':'P'}"),
 	  "a:1:0 store-b_old:0:0 ", "P" },
+	{ "an old server that is down is removed first", "abc",
+	  LED("{'name':'d','peer':'D','current':true},{'name':'e','peer':'E','offline':true}"),
+	  "a:1:0 d:1:0 e:0:0 ", "E" },
 	{ "invalid values", "abc", LED("{'name':3,'lag':-1}"), "a:1:0 unknown:0:0 ", NULL },
 };
 

@@ -235,12 +235,25 @@ static int start_flush(const char *directory, int result)
 	return error;
 }
 
+/* After a power cut, the server starts with any part of what it had received. */
+static bool is_uninterrupted(const struct seating *seating, struct direct_call *call)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (seating->note->next->generation != seating->inherited)
+		return true;
+	failure_set(&failure, FAILURE_STALE, NULL,
+		    "it was restarted during the migration and may have lost entries");
+	direct_call_end(call, &failure, NULL);
+	return false;
+}
+
 void load_serve_flush(struct meshd *meshd, struct direct_call *call, _unused_ const void *request)
 {
 	sd_event_source *source = NULL;
 	int pair[2], error;
 
-	if (!is_permitted(meshd->seating, call))
+	if (!is_permitted(meshd->seating, call) || !is_uninterrupted(meshd->seating, call))
 		return;
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) {
 		end_flush(call, errno);

@@ -3,6 +3,7 @@
 
 static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, current, CODEC_POINTER, .schema = &quorum_schema),
+	FIELD(struct quorum_note, last_signed, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_note, next, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_note, coordinator, CODEC_NAME),
 	FIELD(struct quorum_note, unsynced, CODEC_BOOL, .flags = CODEC_OMIT),
@@ -16,6 +17,7 @@ const struct codec_schema quorum_note_schema = SCHEMA(quorum_note);
 static const struct codec_field quorum_sync_fields[] = {
 	FIELD(struct quorum_sync, current, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &quorum_schema),
+	FIELD(struct quorum_sync, last_signed, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_sync, next, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_sync, unsynced, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_sync, change, CODEC_NAME),
@@ -103,6 +105,10 @@ void note_adopt(struct quorum_note *note, const struct quorum *quorum)
 
 	if (!copy->password && streq(known->cluster, copy->cluster))
 		copy->password = steal(known->password);
+	if (copy->signature || note->current->signature) {
+		quorum_free(note->last_signed);
+		note->last_signed = copy->signature ? NULL : note_share(note->current, NULL);
+	}
 	quorum_free(note->current);
 	note->current = copy;
 	note->bus_outdated = true;
@@ -149,6 +155,22 @@ static bool merge_current(struct quorum_note *note, const struct map *operators,
 	return true;
 }
 
+/* Nobody signs the quorum that follows a join. A machine that has also missed the change before it
+ * learns from that one which machines have a seat. */
+static bool merge_quorums(struct quorum_note *note, const char *store, const struct map *operators,
+			  const char *from, const struct quorum_sync *sync)
+{
+	if (!streq(sync->current->store, store))
+		return false;
+	if (merge_current(note, operators, from, sync->current))
+		return true;
+	if (!sync->last_signed || !streq(sync->last_signed->store, store) ||
+	    !merge_current(note, operators, from, sync->last_signed))
+		return false;
+	merge_current(note, operators, from, sync->current);
+	return true;
+}
+
 /* A machine ignores announcements while it executes a change itself. */
 static bool merge_next(struct quorum_note *note, const char *store, const char *from,
 		       const struct quorum *sent)
@@ -168,8 +190,7 @@ static bool merge_next(struct quorum_note *note, const char *store, const char *
 bool note_merge(struct quorum_note *note, const char *store, const struct map *operators,
 		const char *from, const struct quorum_sync *sync)
 {
-	bool changed = streq(sync->current->store, store) &&
-		       merge_current(note, operators, from, sync->current);
+	bool changed = merge_quorums(note, store, operators, from, sync);
 
 	if (merge_next(note, store, from, sync->next)) {
 		note->unsynced = note->next && sync->unsynced;

@@ -31,6 +31,7 @@ struct mesh_peers;
 /* <state>/quorum.json. */
 struct quorum_note {
 	struct quorum *current;
+	struct quorum *last_signed; /* while `current` has no signature; may be NULL */
 	struct quorum *next;	    /* of a migration that is not decided; NULL: none */
 	char *coordinator;	    /* of that migration */
 	bool unsynced; /* the servers of `next` are being filled, and do not sync each entry */
@@ -42,6 +43,7 @@ DEFINE_MODEL(quorum_note);
 /* What two machines exchange of their notes. */
 struct quorum_sync {
 	struct quorum *current;
+	struct quorum *last_signed;
 	struct quorum *next; /* only from its coordinator */
 	bool unsynced;	     /* as in its note */
 	char *change;	     /* id of the change that the sender executes, or NULL */
@@ -94,7 +96,8 @@ void replicas_stream(const char *stream, const json_t *info, const struct quorum
 		     struct stream_view *ret);
 /* The last sequence of a stream in one server's answer to JSZ; -1: it lacks the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);
-/* The Raft peer id of a follower that has no seat in `quorum`, borrowed, or NULL. */
+/* The Raft peer id of a follower that has no seat in `quorum`, borrowed, or NULL. One that is down
+ * comes first: the others may be needed for the majority that removes it. */
 const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
 
 /* --- choose.c: pure. The change that fulfils a request. */
@@ -217,6 +220,7 @@ struct seating {
 	bool reattached;    /* a poll has reached its store since then */
 	uint64_t announced; /* boot time when the coordinator last confirmed `next` */
 	uint64_t synced;    /* boot time of the last round of requests */
+	int64_t inherited;  /* the last generation that was announced before meshd started */
 	size_t turn;	    /* round-robin index of the next peer to ask */
 	size_t reachable;   /* machines, at the last tick */
 	struct batch *syncing;

@@ -80,14 +80,16 @@ void replicas_read(const json_t *cluster, const struct quorum *quorum, struct st
 const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum)
 {
 	const json_t *followers = json_object_get(cluster, "replicas");
+	const char *peer = NULL;
 
 	for (size_t i = 0; i < json_array_size(followers); i++) {
 		const json_t *follower = json_array_get(followers, i);
 
-		if (!seat_of(quorum, text_of(follower, "name"), text_of(follower, "peer")))
-			return text_of(follower, "peer");
+		if (!seat_of(quorum, text_of(follower, "name"), text_of(follower, "peer")) &&
+		    (!peer || json_is_true(json_object_get(follower, "offline"))))
+			peer = text_of(follower, "peer");
 	}
-	return NULL;
+	return peer;
 }
 
 void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,

@@ -208,6 +208,7 @@ struct quorum_sync *seating_offer(struct seating *seating, const char *to)
 	const struct quorum_note *note = seating->note;
 
 	sync->current = note_share(note->current, to);
+	sync->last_signed = note_share(note->last_signed, to);
 	sync->next = coordinates(seating) ? note_share(note->next, to) : NULL;
 	sync->unsynced = note->unsynced;
 	sync->change = note->order ? xstrdup(note->order->id) : NULL;
@@ -486,6 +487,7 @@ int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints)
 	seating->meshd = meshd;
 	seating->note = note;
 	seating->direct = direct_new(meshd, endpoints);
+	seating->inherited = note->announced;
 	seating->incarnation = id_new();
 	seating->adopted = seating->announced = boot_now_usec();
 	seat = quorum_seat(seating_served(seating), meshd->machine);

@@ -8,6 +8,8 @@
  * servers without that and to restart them. */
 #define UNSYNCED_ENTRIES 20000
 
+#define PAUSED_BY "ployz.paused-by" /* in a stream's metadata: the id of the change */
+
 static bool recovers(const struct change *change)
 {
 	return change->order->method == METHOD_RECOVERY;
@@ -91,7 +93,12 @@ const struct step step_idle = {
 static void set_paused(struct change *change, enum streams_id id, bool paused)
 {
 	json_t *config = json_deep_copy(json_object_get(change->streams[id].info, "config"));
+	json_t *metadata = json_object_get(config, "metadata");
 
+	if (paused)
+		json_object_set_new(metadata, PAUSED_BY, json_string(change->order->id));
+	else
+		json_object_del(metadata, PAUSED_BY);
 	streams_pause(config, id, paused);
 	batch_stream(change->batch, step_admin(change), "UPDATE", id, config);
 }
@@ -285,6 +292,14 @@ static void ask_flush(struct change *change)
 		batch_ask(change->batch, next->seats[i].machine, DIRECT_FLUSH, NULL, STEP_USEC);
 }
 
+static enum step_result judge_flushed(struct change *change)
+{
+	const struct failure *failure = batch_failure(change->batch);
+	enum step_result result = step_answered(change);
+
+	return failure && failure->code == FAILURE_STALE ? STEP_FAILED : result;
+}
+
 const struct step step_save = {
 	.name = "save",
 	.what = "save the streams",
@@ -309,6 +324,7 @@ const struct step step_flush = {
 	.name = "flush",
 	.what = "flush the new stores to disk",
 	.ask = ask_flush,
+	.judge = judge_flushed,
 	.limit_usec = STEP_USEC,
 };
 
@@ -366,9 +382,13 @@ static enum step_result revert(struct change *change)
 	return step_update(change, note);
 }
 
+/* Only this change's pause counts: another one may have begun while this machine was away. */
 static bool is_paused(const struct change *change, size_t id)
 {
-	return streams_is_paused(json_object_get(change->streams[id].info, "config"));
+	const json_t *config = json_object_get(change->streams[id].info, "config");
+	const json_t *by = json_object_get(json_object_get(config, "metadata"), PAUSED_BY);
+
+	return streams_is_paused(config) && streq(json_string_value(by), change->order->id);
 }
 
 static void ask_resume(struct change *change)

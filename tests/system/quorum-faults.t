@@ -155,6 +155,40 @@ shrinking() {
 	migration 3 1 "$@"
 }
 
+# The only new store loses its power, and with it the entries that were not on its disk yet.
+unflushed() {
+	prepare 4 1
+	first=$(seats) victim=$(spare | head -n 1)
+	hold "_cluster.$1" m1 quorum replace "$first" --with "$victim"
+	fault kill "$victim"
+	within 10 eval "! boot_pid $victim"
+	find "$lab/$victim/state/store" -name '*.blk' -exec truncate -s 0 {} +
+	fault start "$victim"
+	rm "$holding"
+	! wait "$hand" || wrong 'the migration succeeds'
+	expect_seats "$first"
+	case_end "the new store loses its files at $1 of a migration"
+}
+
+# A coordinator returns and undoes its migration while that of another machine has paused the store.
+overtaken() {
+	prepare 4 3
+	first=$(seats | cut -d ' ' -f 1) second=$(seats | cut -d ' ' -f 2)
+	hold _cluster.lease m1 quorum set 1 --with "$first"
+	fault kill "$first"
+	kill "$(pgrep -P "$hand")"
+	within 10 eval "! boot_pid $first"
+	rm "$holding"
+	manifest_next "$work/mid.yaml"
+	eventually m1 deploy -f "$work/mid.yaml"
+	hold "_cluster.$1" m1 quorum set 1 --with "$second"
+	fault start "$first"
+	! within 20 counts_beyond m1 "$(($(counted acked m1) + 1))" || wrong 'the paused store takes entries'
+	rm "$holding"
+	wait "$hand" || wrong "the migration ends with $?"
+	case_end "an earlier coordinator returns at $1 of a migration"
+}
+
 is_lost() {
 	on "$1" recover 2>&1 </dev/null | grep -q 'needs a confirmation'
 }
@@ -208,6 +242,7 @@ cases() {
 	*)
 		matrix growth "$GROWTH" 3 kill pause cut power
 		matrix shrinking "$SHRINKING" 3 kill cut power
+		printf '%s\n' unflushed/flush overtaken/switch
 		matrix deploy "$DEPLOY" 3 kill pause cut
 		matrix recovery "$RECOVERY" 3 kill pause cut
 		matrix removal "$REMOVAL" 4 kill pause cut
