@@ -69,7 +69,7 @@ static bool is_skipped(const struct change *change, const struct step *step)
 
 static void enter(struct change *change, const struct step *const *step)
 {
-	while (is_skipped(change, *step))
+	while (*step && is_skipped(change, *step))
 		step++;
 	batch_free(steal(change->batch));
 	bus_free(steal(change->admin));
