@@ -235,7 +235,7 @@ static int start_flush(const char *directory, int result)
 	return error;
 }
 
-/* After a power cut, the server starts with any part of what it had received. */
+/* After a power cut, the server may have only part of what it had received. */
 static bool is_uninterrupted(const struct seating *seating, struct direct_call *call)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -4,7 +4,7 @@
 
 #define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
-/* Of each verb at a time. Every operator may send them, and a change needs the same connections. */
+/* Concurrent calls per verb. Any operator may send them, and changes need the same connections. */
 #define REQUESTS_MAX 8
 
 struct planning {
@@ -58,7 +58,7 @@ static void planning_end(struct planning *planning, const struct failure *failur
 	planning_free(planning);
 }
 
-/* If there are too many calls of its verb, the call is answered. */
+/* Refuses the call if too many of its verb are running. */
 static bool admit(const struct meshd *meshd, struct bus_call *call)
 {
 	enum subject_id subject = bus_call_subject(call);
