@@ -135,13 +135,13 @@ struct observer {
 	struct bus_subscription *subscription;
 	struct timer *timer; /* the end of a report, or the next check */
 	int checks;	     /* since a machine has returned */
+	uint64_t check_due;  /* boot time before which no other check begins */
 };
 
 static void on_timer(void *userdata)
 {
 	struct observer *observer = userdata;
 
-	observer->checks++;
 	observer_poll(observer);
 }
 
@@ -162,13 +162,17 @@ void observer_poll(struct observer *observer)
 	timer_disarm(observer->timer);
 	if (expires)
 		timer_arm(observer->timer, expires - now);
-	if (!returned) {
+	if (!returned)
 		observer->checks = 0;
-	} else if (observer->checks < CHECKS_MAX) {
-		timer_arm_within(observer->timer, CHECK_USEC);
-		/* observer_poll is called again when the check completes. */
+	if (!returned || observer->checks >= CHECKS_MAX)
+		return;
+	/* This function is called again when the check of either stream completes. */
+	if (!observer->checks || now >= observer->check_due) {
+		observer->checks++;
+		observer->check_due = now + CHECK_USEC;
 		projection_check(observer->projection);
 	}
+	timer_arm_within(observer->timer, observer->check_due - now);
 }
 
 static void on_report(const struct bus_message *message, void *userdata)

@@ -186,7 +186,7 @@ static void check_complete(struct stream_follow *f)
 	uint64_t reached = MAX2(f->last, f->head);
 	bool was_live = f->live;
 
-	if (!f->attached || f->targets_pending || (f->live && !f->checking))
+	if (!f->attached || f->request || f->targets_pending || (f->live && !f->checking))
 		return;
 	if (!is_complete(f)) {
 		if (!timer_is_armed(f->lag))

@@ -257,6 +257,21 @@ static void test_verify(void)
 	ok(losses > 0, "one that answers half too");
 	follow_end();
 
+	follow_begin();
+	start(STREAM_FROM_ALL, NULL);
+	store_run();
+	forget();
+	store_infos = STORE_SILENT;
+	stream_follow_check(follow);
+	put(A);
+	store_run();
+	ok(has_heard("1 "),
+	   "a delivery does not complete a check that the leader has not answered");
+	stream_follow_check(follow);
+	store_run();
+	is_int((long long)store_n_infos, 2, "so no second check runs beside it");
+	follow_end();
+
 	/* Asked at once. */
 	follow_begin();
 	fill();
