@@ -35,7 +35,8 @@ local_configure() {
 
 # store_start [NUMBER]
 store_start() {
-	start "$work/store${1-}.log" "${NATS_SERVER:-nats-server}" -c "$work/store${1-}.conf"
+	# One thread: see restart_mute in meshd/quorum/seating.c; no meshd watches these servers.
+	start "$work/store${1-}.log" env ${1:+GOMAXPROCS=1} "${NATS_SERVER:-nats-server}" -c "$work/store${1-}.conf"
 	eval "store_pid${1:+_$1}=$started"
 	within 10 listens "127.0.0.1:$(eval "echo \$leaf_port${1-}")"
 }

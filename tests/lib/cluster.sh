@@ -196,7 +196,7 @@ gate_make() {
 	while [ -e "$gates/$2" ]; do
 		sleep 0.05
 	done
-	[ ! -e "\${2-}.three" ] || set -- "\$1" "\$2.three"
+	[ ! -e "\${2-}.three" ] || { set -- "\$1" "\$2.three" && export GOMAXPROCS=1; }
 	exec "$3" "\$@"
 	END
 	chmod 755 "$work/gated/$1"
@@ -225,7 +225,8 @@ let_back() {
 	done
 }
 
-# --- a store of three replicas: dev's own nats-server is the first, store_run runs the others
+# --- a store of three replicas: dev's own nats-server is the first, store_run runs the others. meshd does not know of
+# them and cannot restart a mute one (meshd/quorum/seating.c, restart_mute); GOMAXPROCS=1 avoids that race.
 
 # three_choose: after gates_make, and before cluster_run, which needs leaf_port=$leaf_port_1.
 three_choose() {
@@ -247,7 +248,7 @@ store_run() {
 		trap "kill -TERM \$server; wait; exit" TERM
 		while :; do
 			if [ -e "$1.conf" ] && [ ! -e "$2" ]; then
-				nats-server -c "$1.conf" &
+				GOMAXPROCS=1 nats-server -c "$1.conf" &
 				server=$!
 				echo $server >"$1.pid"
 				wait $server
