@@ -624,6 +624,7 @@ struct meshd {
 	char *name_tried;
 	struct claim *claim;		  /* a step's name or subnet */
 	struct bus_request *facts_check;  /* is the last entry still this machine's? */
+	uint64_t facts_sequence;	  /* of this machine's last known entry */
 	struct bus_request *member_check; /* what have operators changed? */
 
 	/* watch.c */

@@ -157,10 +157,14 @@ static int note_confirm(struct meshd *meshd, const char *nonce)
 	return note_write(meshd);
 }
 
-/* Noted before the write, which may be stored even if this process ends. */
-static int note_pending(struct meshd *meshd)
+/* Noted before the write, which may be stored even if this process ends. If it is not stored,
+ * `actual` (or NULL) remains the last entry, and must still count as this machine's. */
+static int note_pending(struct meshd *meshd, const struct machine_facts *actual)
 {
 	struct facts_note *note = meshd->note;
+
+	free(note->written);
+	note->written = actual ? xstrdup(actual->nonce) : NULL;
 
 	if (strv_count(note->pending) >= NOTE_PENDING_MAX) {
 		free(note->pending[0]);
@@ -182,6 +186,7 @@ static void on_facts_written(enum cas_outcome outcome, uint64_t sequence,
 	case CAS_DONE:
 		log_info("this machine's facts are entry %llu: %s", (unsigned long long)sequence,
 			 meshd->wanted_why);
+		meshd->facts_sequence = sequence;
 		if (note_confirm(meshd, meshd->nonce) == 0)
 			step(meshd, RECORD_MEMBER);
 		return;
@@ -203,6 +208,7 @@ static void write_facts(struct meshd *meshd, const struct machine_facts *actual,
 	_cleanup_free_ char *now = time_format(time_now_usec());
 	struct plan_machine machine;
 
+	meshd->facts_sequence = sequence;
 	new_nonce(meshd);
 	machine = describe(meshd, NULL, now);
 	machine_facts_free(steal(meshd->facts_wanted));
@@ -212,7 +218,7 @@ static void write_facts(struct meshd *meshd, const struct machine_facts *actual,
 		/* Without an entry there is always something to write. */
 		if (note_confirm(meshd, actual ? actual->nonce : NULL) == 0)
 			step(meshd, RECORD_MEMBER);
-	} else if (note_pending(meshd) == 0) {
+	} else if (note_pending(meshd, actual) == 0) {
 		append(meshd, STREAM_FACTS, subject, &machine_facts_schema, meshd->facts_wanted,
 		       sequence, on_facts_written);
 	}
@@ -256,7 +262,8 @@ static void on_check(_unused_ const struct failure *failure, const struct stream
 
 	meshd->facts_check = NULL;
 	facts = decode(&machine_facts_schema, entry, &why);
-	if (facts && !is_own(meshd, facts))
+	/* A leader that has just been replaced may answer with an earlier entry. */
+	if (facts && entry->sequence > meshd->facts_sequence && !is_own(meshd, facts))
 		report_clone(meshd, facts, entry->sequence);
 }
 

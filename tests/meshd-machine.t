@@ -24,6 +24,17 @@ ok 'meshd becomes ready nevertheless' within 30 says ': ready'
 meshd_restart
 within 20 says ': ready'
 
+# A new generation empties the note. Its first write is lost, and meshd ends before it repeats it.
+end_pid "$meshd_pid"
+rm "$state/facts.json"
+run as meshd append "ployz.v1.facts.$machine" "{\"machine\":\"$machine\",\"version\":\"8\",\"nonce\":\"earlier\"}" any
+echo "request 100 ^_R_.ployz.v1.facts.$machine" >"$work/tell"
+meshd_start --bus "nats://127.0.0.1:$relay_port"
+ok 'the first write of the facts is lost' within 20 grep -q '^request.*v1.facts' "$work/relay.log"
+meshd_restart
+ok 'the entry before it is not taken for that of a clone' within 20 says "this machine's facts are entry .*version 8 → "
+within 20 says ': ready'
+
 # A cloned machine writes with the same id.
 facts="{\"machine\":\"$machine\",\"version\":\"9\",\"since\":\"yesterday\",\"nonce\":\"stranger\"}"
 run as meshd append "ployz.v1.facts.$machine" "$facts" any
