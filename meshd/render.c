@@ -205,6 +205,8 @@ static void cluster(struct strbuf *out, const struct quorum *quorum, const struc
 		return;
 	name = xasprintf("ployz-%lld-%s", (long long)quorum->generation, quorum->cluster);
 	listen = seat_address(own, ROUTE_PORT);
+	/* A migration places the first replica of a stream by this tag. */
+	row(out, 0, "server_tags", own->machine);
 	strbuf_puts(out, "cluster {\n");
 	row(out, 1, "name", name);
 	row(out, 1, "listen", listen);

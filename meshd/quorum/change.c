@@ -11,7 +11,7 @@
 static const struct step *const migration[] = {
 	&step_lease, &step_announce, &step_start, &step_idle, &step_inspect, &step_pause,
 	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_scale,
-	&step_replicas, &step_restart, &step_verify, &step_flush,
+	&step_replicas, &step_down, &step_restart, &step_verify, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
 };
 static const struct step *const recovery[] = {
@@ -56,13 +56,14 @@ static const struct {
 
 static bool needs_replicas(const struct step *step)
 {
-	return step == &step_join || step == &step_scale || step == &step_replicas ||
-	       step == &step_restart || step == &step_verify;
+	return step == &step_join || step == &step_down || step == &step_scale ||
+	       step == &step_replicas || step == &step_restart || step == &step_verify;
 }
 
 static bool is_skipped(const struct change *change, const struct step *step)
 {
-	if (step == &step_restart || step == &step_verify)
+	if (step == &step_restart || step == &step_verify ||
+	    (step == &step_down && change->order->method == METHOD_MIGRATION))
 		return !change->unsynced;
 	return needs_replicas(step) && change->order->next->n_seats == 1;
 }

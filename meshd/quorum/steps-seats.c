@@ -104,9 +104,11 @@ static enum step_result take_all(struct change *change)
 bool step_may_order(struct change *change)
 {
 	uint64_t now = boot_now_usec();
+	uint64_t pause =
+		change->unsynced && *change->step == &step_down ? ORDER_USEC / 4 : ORDER_USEC;
 
 	if (!change->meta || !change->streams[STREAMS_COUNT - 1].info ||
-	    (change->ordered > change->began && now - change->ordered < ORDER_USEC))
+	    (change->ordered > change->began && now - change->ordered < pause))
 		return false;
 	change->ordered = now;
 	return true;
@@ -124,6 +126,9 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
 
 	replicas_read(cluster, change->order->next, view);
+	/* Leaders that outlive the restart of the other stores save an election of 4 to 9 s. */
+	if (change->unsynced)
+		return !streq(view->leader, change->meshd->machine);
 	return !quorum_seat(change->order->next, view->leader) ||
 	       streq(view->leader, change->order->machine);
 }
@@ -212,6 +217,7 @@ static void ask_scale(struct change *change)
 		if (!has_wrong_size(change, i))
 			continue;
 		config = json_deep_copy(json_object_get(change->streams[i].info, "config"));
+		json_object_del(config, "placement");
 		json_object_set_new(config, "num_replicas",
 				    json_integer((json_int_t)change->order->next->n_seats));
 		batch_stream(change->batch, step_admin(change), "UPDATE", (enum streams_id)i,
