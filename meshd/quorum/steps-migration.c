@@ -105,8 +105,6 @@ static void set_paused(struct change *change, enum streams_id id, bool paused)
 
 static void ask_pause(struct change *change)
 {
-	/* From here on, no other machine can take the lease either. */
-	change->needs_lease = false;
 	if (!change->paused)
 		change->paused = boot_now_usec();
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
@@ -146,10 +144,20 @@ static enum step_result judge_settled(struct change *change)
 	return STEP_DONE;
 }
 
+/* Once the leases are paused, this one cannot be renewed, and no other machine can take it. */
+static enum step_result judge_paused(struct change *change)
+{
+	if (step_answered(change) != STEP_DONE)
+		return STEP_REPEAT;
+	change->needs_lease = false;
+	return STEP_DONE;
+}
+
 const struct step step_pause = {
 	.name = "pause",
 	.what = "pause the writers",
 	.ask = ask_pause,
+	.judge = judge_paused,
 	.limit_usec = STEP_USEC,
 };
 const struct step step_settle = {
