@@ -241,7 +241,7 @@ static void decide(struct held_lease *held, struct lease *lease, uint64_t revisi
 	decision = lease_decide(lease, held->lease->machine,
 				executes || !held->ops->executes ? held->lease->incarnation : "",
 				quiet);
-	if (decision == LEASE_REFUSE) {
+	if (lease && decision == LEASE_REFUSE) {
 		bool waits = waits_for_sweep(held, lease);
 
 		lease_refusal(lease, quiet, time_now_usec(), &failure);

@@ -60,7 +60,7 @@ json_t *streams_config(enum streams_id id, int replicas, int64_t generation, con
 	json_object_set_new(config, "allow_direct", json_false());
 	if (row->max_age_usec)
 		json_object_set_new(config, "max_age",
-				    json_integer((json_int_t)(row->max_age_usec * 1000)));
+				    json_integer((json_int_t)row->max_age_usec * 1000));
 	streams_mark(config, generation, store);
 	return config;
 }

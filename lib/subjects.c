@@ -171,14 +171,15 @@ bool subject_is_guest_reply(const char *reply)
 {
 	_cleanup_(strv_freep) char **words = reply ? strv_split(reply, ".") : NULL;
 
-	return strv_count(words) == 3 && str_starts(reply, SUBJECT_STORED);
+	return reply && strv_count(words) == 3 && str_starts(reply, SUBJECT_STORED);
 }
 
 char *subject_inbox_machine(const char *reply)
 {
 	_cleanup_(strv_freep) char **words = reply ? strv_split(reply, ".") : NULL;
 
-	return strv_count(words) >= 5 && streq(words[0], "_INBOX") ? xstrdup(words[2]) : NULL;
+	return words && strv_count(words) >= 5 && streq(words[0], "_INBOX") ? xstrdup(words[2])
+									    : NULL;
 }
 
 char *subject_status(const char *machine, const char *daemon)

@@ -332,6 +332,14 @@ static void act_take(struct meshd *meshd)
 	failure_clear(&failure);
 }
 
+/* All machines lose the store at once; their polls must not delay its return. */
+static uint64_t unreachable_usec(const struct meshd *meshd)
+{
+	size_t machines = meshd->mesh ? meshd->mesh->contacts.count : 0;
+
+	return WATCH_ERROR_USEC + machines * MESH_JUDGE_USEC;
+}
+
 static void act_unreachable(struct meshd *meshd)
 {
 	records_stop(meshd);
@@ -340,7 +348,7 @@ static void act_unreachable(struct meshd *meshd)
 		set_step(meshd, BOOTSTRAP_POLL);
 	report_failing(meshd, &meshd->unreachable, "reach the store", &meshd->poll->unanswered);
 	if (meshd->started)
-		timer_arm(meshd->timer, WATCH_ERROR_USEC);
+		timer_arm(meshd->timer, unreachable_usec(meshd));
 	else
 		pause_then_poll(meshd);
 }

@@ -3,6 +3,8 @@
  * invite admits one machine, also when several have the token. */
 #include "meshd/meshd.h"
 
+#include <assert.h>
+
 /* Interval at which each invite is checked: whether it has expired, or its machine has signed in.
  */
 #define REVIEW_USEC 2000000ull
@@ -459,6 +461,7 @@ static void on_invite(const struct failure *failure, const struct stream_entry *
 	switch (guest_admit(find_guest(inviting, request->invite), record, request, inviting->boot,
 			    boot_now_usec(), &why)) {
 	case ADMIT_CONSUME:
+		assert(record);
 		use(call, sequence);
 		return;
 	case ADMIT_CONTINUE:

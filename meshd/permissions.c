@@ -255,7 +255,10 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 		if (!streq(users[i].name, USER_OPERATOR))
 			add_endpoints(&ret->subscribe, users[i].name, machine);
 		add_outgoing(&ret->publish, &users[i], machine);
-		add(&ret->publish, xasprintf("_INBOX.%s.>", users[i].name));
+		/* The longer inboxes of daemons get messages from the store only. The store
+		 * announces each subscription to every leaf that may publish to it. */
+		add(&ret->publish, xasprintf("_INBOX.%s.%s", users[i].name,
+					     streq(users[i].name, USER_OPERATOR) ? ">" : "*.*.*"));
 	}
 	/* nats-server tells the leaf of a stream's subscription only if it finds a permitted
 	 * subject below it, and it does not find one that ends with two wildcards. */

@@ -142,7 +142,7 @@ struct wireguard_peer *wireguard_find(const struct wireguard_device *device,
 				      const struct wireguard_key *key)
 {
 	for (size_t i = 0; i < device->n_peers; i++)
-		if (wireguard_key_equal(&device->peers[i].key, key))
+		if (memcmp(&device->peers[i].key, key, sizeof(*key)) == 0) /* public keys */
 			return &device->peers[i];
 	return NULL;
 }

@@ -437,7 +437,9 @@ static const struct {
 	{ "leaf", false, "ployz.v1.progress.mbbb.d1", false },
 	{ "leaf", false, "_INBOX.leased.maaa.1", true },
 	{ "leaf", false, "_INBOX.leased.mbbb.1", false },
-	{ "leaf", true, "_INBOX.leased.mbbb.1", true },
+	{ "leaf", true, "_INBOX.leased.mbbb.c.1", true },
+	{ "leaf", true, "_INBOX.routed.mbbb.c.x.1", false },
+	{ "leaf", true, "_INBOX.operator.mbbb.c.x.1", true },
 };
 
 /* Whether a subject fits a pattern with `*` and `>`. */

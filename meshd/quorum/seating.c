@@ -7,6 +7,9 @@
 #define TICK_USEC 1000000ull
 /* Interval of exchanges while the store is usable; otherwise there is one at each tick. */
 #define SYNC_USEC 30000000ull
+/* When a store is lost, all machines ask at once: each waits this long per machine of the cluster.
+ */
+#define SYNC_PER_MACHINE_USEC 100000ull
 /* An announcement is dropped when its coordinator has been silent for this long. That is safe,
  * because the coordinator alone decides. */
 #define ANNOUNCEMENT_USEC 15000000ull
@@ -339,6 +342,9 @@ static void on_tick(void *userdata)
 	seating_server_runs(seating);
 	expire(seating, now);
 	if (!meshd->mesh || seating->syncing || failure_is_set(&meshd->excluded))
+		return;
+	if (!seating->note->next && !meshd->has_store &&
+	    now - seating->synced < meshd->mesh->contacts.count * SYNC_PER_MACHINE_USEC)
 		return;
 	if (machines_returned(seating) || seating->note->next ||
 	    seating->note->current->unfinished || !is_attached(meshd) ||

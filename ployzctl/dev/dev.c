@@ -521,7 +521,7 @@ int verb_dev(struct ployzctl *ctl, int argc, char **argv)
 	}
 	for (int i = 1; i < argc; i++)
 		strv_push(&dev.options, xstrdup(argv[i]));
-	r = run(&dev, &failure);
+	run(&dev, &failure);
 	if (failure.message)
 		refuse(&dev, &failure);
 	return dev.exit_code;
