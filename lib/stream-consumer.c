@@ -17,9 +17,9 @@ json_t *stream_consumer_config(const struct stream_consumer *c)
 {
 	json_t *config = json_pack("{s:s, s:s, s:s, s:s, s:b, s:I, s:b, s:i, s:I, s:i}", "name",
 				   c->name, "deliver_subject", c->inbox, "ack_policy", "none",
-				   "replay_policy", "instant", "flow_control", 1, "idle_heartbeat",
-				   (json_int_t)c->heartbeat_usec * 1000, "mem_storage", 1,
-				   "num_replicas", 1, "inactive_threshold",
+				   "replay_policy", "instant", "flow_control", !c->no_flow_control,
+				   "idle_heartbeat", (json_int_t)c->heartbeat_usec * 1000,
+				   "mem_storage", 1, "num_replicas", 1, "inactive_threshold",
 				   (json_int_t)STREAMS_INACTIVE_USEC * 1000, "max_deliver", 1);
 	const char *policy = "all";
 	json_t *filters;

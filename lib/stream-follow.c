@@ -18,6 +18,11 @@
 #define LAG_ONCE_MAX 5		/* consumers that a follower with `once` replaces for that */
 #define VERIFY_USEC 30000000ull /* between two requests to the leader while live */
 
+/* Flow control needs a subscription that the store announces to every machine. A consumer does
+ * without it if the stream has at most this size, or if it lacks at most this many entries. */
+#define BURST_BYTES (4 << 20)
+#define BURST_ENTRIES 32
+
 /* The request for the last entry of one filter. */
 struct target {
 	struct stream_follow *follow;
@@ -41,6 +46,8 @@ struct stream_follow {
 	struct stream_seen seen; /* the stream as known from earlier attachments */
 	struct stream_seen now;	 /* the stream as the leader last described it */
 	uint64_t last;		 /* last stream sequence that was handed over */
+	uint64_t reached;	 /* nothing up to this sequence is missing; 0: unknown */
+	json_int_t bytes;	 /* size of the stream at this attachment */
 	uint64_t consumer_sequence; /* last delivery of this consumer */
 	bool attached;		    /* the consumer's creation was answered */
 	bool live;
@@ -198,6 +205,7 @@ static void check_complete(struct stream_follow *f)
 	f->live = true;
 	f->checking = false;
 	f->checked_usec = f->asked_usec;
+	f->reached = reached;
 	f->retry_usec = 0;
 	f->busy++;
 	if (!was_live && f->ops->live)
@@ -374,6 +382,12 @@ static void on_created(int error, const struct bus_message *reply, void *userdat
 	check_complete(f);
 }
 
+static bool lacks_little(const struct stream_follow *f)
+{
+	return f->bytes <= BURST_BYTES ||
+	       (f->reached && f->head <= MAX2(f->reached, f->last) + BURST_ENTRIES);
+}
+
 static void create(struct stream_follow *f)
 {
 	struct stream_consumer consumer = {
@@ -382,6 +396,7 @@ static void create(struct stream_follow *f)
 		.start = f->last ? f->last + 1 : f->start,
 		.heartbeat_usec = f->heartbeat_usec,
 		.headers_only = f->headers_only,
+		.no_flow_control = lacks_little(f),
 	};
 	_cleanup_json_ json_t *request = NULL;
 	_cleanup_free_ char *api = NULL, *text = NULL, *more = NULL;
@@ -419,7 +434,7 @@ static void begin(struct stream_follow *f)
 
 static void begin_anew(struct stream_follow *f)
 {
-	f->last = 0;
+	f->last = f->reached = 0;
 	if (f->from == STREAM_FROM_NEW)
 		f->start = 0;
 	f->busy++;
@@ -465,6 +480,7 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	}
 	stream_seen_clear(&f->now);
 	stream_seen_parse(info, &f->now);
+	f->bytes = json_integer_value(json_object_get(json_object_get(info, "state"), "bytes"));
 	switch (stream_seen_compare(&f->seen, &f->now, f->stream, &foreign)) {
 	case STREAM_FOREIGN:
 		/* A higher generation was set by an operator, who has accepted the store. */

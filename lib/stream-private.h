@@ -24,6 +24,7 @@ struct stream_consumer {
 	uint64_t start; /* sequence; 0: from the beginning */
 	uint64_t heartbeat_usec;
 	bool headers_only;
+	bool no_flow_control;
 };
 /* JetStream's ConsumerConfig; an own reference. */
 json_t *stream_consumer_config(const struct stream_consumer *consumer);

@@ -3,6 +3,8 @@
  * contradicts it is reported and not changed. The same poll then watches the store. */
 #include "meshd/meshd.h"
 
+#define POLLING_MACHINES 64 /* up to this many machines poll at the full rate */
+
 static const char *const step_texts[] = {
 	[BOOTSTRAP_POLL] = "polling the store",
 	[BOOTSTRAP_WAIT] = "waiting for `ployzctl init NAME`",
@@ -272,13 +274,21 @@ static bool update_streams(struct meshd *meshd)
 
 /* --- the verdict, carried out */
 
+/* In a large cluster, machines without a store poll less often, which bounds the stores' load. */
+static uint64_t poll_usec(const struct meshd *meshd, uint64_t usec)
+{
+	size_t machines = meshd->mesh && !meshd->has_store ? meshd->mesh->contacts.count : 0;
+
+	return MAX2(usec, usec * machines / POLLING_MACHINES);
+}
+
 static void watch_on(struct meshd *meshd)
 {
 	timer_arm(meshd->timer, servers_error(meshd) || poll_is_paused(meshd->poll) ||
 						meshd->seating->behind ||
 						failure_is_set(&meshd->excluded)
 					? WATCH_ERROR_USEC
-					: WATCH_USEC);
+					: poll_usec(meshd, WATCH_USEC));
 }
 
 void bootstrap_records_done(struct meshd *meshd)
@@ -332,14 +342,6 @@ static void act_take(struct meshd *meshd)
 	failure_clear(&failure);
 }
 
-/* All machines lose the store at once; their polls must not delay its return. */
-static uint64_t unreachable_usec(const struct meshd *meshd)
-{
-	size_t machines = meshd->mesh ? meshd->mesh->contacts.count : 0;
-
-	return WATCH_ERROR_USEC + machines * MESH_JUDGE_USEC;
-}
-
 static void act_unreachable(struct meshd *meshd)
 {
 	records_stop(meshd);
@@ -348,7 +350,7 @@ static void act_unreachable(struct meshd *meshd)
 		set_step(meshd, BOOTSTRAP_POLL);
 	report_failing(meshd, &meshd->unreachable, "reach the store", &meshd->poll->unanswered);
 	if (meshd->started)
-		timer_arm(meshd->timer, unreachable_usec(meshd));
+		timer_arm(meshd->timer, poll_usec(meshd, WATCH_ERROR_USEC));
 	else
 		pause_then_poll(meshd);
 }

@@ -167,6 +167,8 @@ char *render_bus(const struct render_bus *bus)
 	strbuf_puts(&out, "}\n");
 	/* The server tries the stores in turn, and logs only every 100th failed attempt. */
 	strbuf_puts(&out, "reconnect_error_reports: 100\n");
+	/* The server would search this cache for each subscription of each other machine. */
+	strbuf_puts(&out, "no_sublist_cache: true\n");
 	remotes(&out, bus, "250ms");
 	accounts_begin(&out, bus->machine, NULL);
 	for (size_t i = 0; i < bus->n_users; i++) {

@@ -50,6 +50,7 @@ static const char *const bus_golden =
 	"\tmax_file_store: 1610612736\n"
 	"}\n"
 	"reconnect_error_reports: 100\n"
+	"no_sublist_cache: true\n"
 	"leafnodes {\n"
 	"\treconnect: \"250ms\"\n"
 	"\tremotes: [\n"

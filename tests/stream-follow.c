@@ -90,7 +90,7 @@ static void test_policies(void)
 	ok(strstr(store_last_creation,
 		  "\"ack_policy\":\"none\",\"deliver_policy\":\"last_per_subject\""),
 	   "the consumer is ephemeral and wants no acknowledgements");
-	ok(strstr(store_last_creation, "\"flow_control\":true,\"idle_heartbeat\":5000000000,"
+	ok(strstr(store_last_creation, "\"flow_control\":false,\"idle_heartbeat\":5000000000,"
 				       "\"inactive_threshold\":60000000000,\"max_deliver\":1,"
 				       "\"mem_storage\":true"),
 	   "has heartbeats and ends by itself");
@@ -447,6 +447,31 @@ static void test_silence(void)
 	follow_end();
 }
 
+static bool attaches_with_flow_control(void)
+{
+	stream_follow_kick(follow);
+	store_run();
+	return strstr(store_last_creation, "\"flow_control\":true");
+}
+
+static void test_flow_control(void)
+{
+	follow_begin();
+	fill();
+	free(intent->entries[0].data);
+	intent->entries[0].data = xasprintf("%*s", 5 << 20, "{}");
+	start(STREAM_FROM_LAST_PER_SUBJECT, members);
+	ok(attaches_with_flow_control(), "a large stream is read with flow control");
+	put(A);
+	ok(!attaches_with_flow_control(), "a consumer that lacks few entries has none");
+	for (int i = 0; i < 33; i++)
+		put(D);
+	ok(attaches_with_flow_control(), "one that lacks many has it");
+	intent->generation++;
+	ok(attaches_with_flow_control(), "and so has the first one of a new generation");
+	follow_end();
+}
+
 int main(void)
 {
 	blocks_begin();
@@ -455,5 +480,6 @@ int main(void)
 	test_lag();
 	test_verify();
 	test_silence();
+	test_flow_control();
 	return tap_done();
 }
