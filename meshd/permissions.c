@@ -62,8 +62,9 @@ const char *const permission_users[] = { "meshd", "leased", "placerd",	   "route
 static const char *const reading[] = { "STREAM.INFO.%s", "STREAM.MSG.GET.%s", NULL };
 static const char *const following[] = { "CONSUMER.CREATE.%s.>", "CONSUMER.DELETE.%s.*", NULL };
 static const char *const copying[] = { "CONSUMER.CREATE.%s", NULL };
-static const char *const managing[] = { "STREAM.INFO.%s", "STREAM.CREATE.%s", "STREAM.UPDATE.%s",
-					"STREAM.LEADER.STEPDOWN.%s", NULL };
+static const char *const managing[] = { "STREAM.INFO.%s",	 "STREAM.CREATE.%s",
+					"STREAM.UPDATE.%s",	 "STREAM.LEADER.STEPDOWN.%s",
+					"STREAM.PEER.REMOVE.%s", NULL };
 /* A local mirror, in the machine's own domain, is replaced by a snapshot of the store when it is of
  * an earlier generation or has stopped. */
 static const char *const mirroring[] = { "STREAM.INFO.%s",

@@ -48,6 +48,7 @@ struct change {
 	struct change_stream streams[STREAMS_COUNT];
 	int64_t copied;	   /* sum of the sequences that the replicas have reached */
 	uint64_t advanced; /* boot time when it last rose; a step's limit counts from then */
+	uint64_t scaled;   /* boot time of the last order that changes the replicas of a stream */
 	uint64_t ordered; /* boot time of the last order to the servers */
 	char **newcomers; /* machines that get a seat */
 	char **attached;  /* machines that use the new quorum */

@@ -99,6 +99,8 @@ int64_t replicas_sequence(const json_t *jsz, const char *stream);
 /* The Raft peer id of a follower that has no seat in `quorum`, borrowed, or NULL. One that is down
  * comes first: the others may be needed for the majority that removes it. */
 const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
+/* The name of the server with this Raft peer id, owned by the caller; NULL if it has no seat. */
+char *replicas_peer_server(const struct quorum *quorum, const char *peer);
 
 /* --- choose.c: pure. The change that fulfils a request. */
 

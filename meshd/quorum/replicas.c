@@ -92,6 +92,13 @@ const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum
 	return peer;
 }
 
+char *replicas_peer_server(const struct quorum *quorum, const char *peer)
+{
+	const struct seat *seat = seat_of(quorum, NULL, peer);
+
+	return seat ? replicas_server(seat) : NULL;
+}
+
 void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
 		     struct stream_view *ret)
 {

@@ -5,6 +5,7 @@
 #define META_GROUP "the JetStream meta group"
 /* An order to the servers takes effect after its answer; it is not repeated within this time. */
 #define ORDER_USEC 1000000ull
+#define REASSIGN_USEC 4000000ull /* for nats-server to move the replicas of a removed server */
 #define JOIN_USEC 8000000ull /* time limit for the leader to list a new server */
 
 static enum step_result begin_transition(struct change *change)
@@ -206,31 +207,74 @@ static bool has_wrong_size(const struct change *change, size_t id)
 	       (json_int_t)change->order->next->n_seats;
 }
 
+static size_t count_replicas(const struct change *change, size_t id)
+{
+	return 1 + json_array_size(json_object_get(cluster_of(change, id), "replicas"));
+}
+
+/* nats-server 2.10 makes one attempt to move the replicas of a removed server. It fails if its
+ * leader changes at that moment, or does not have the statistics of the new server yet. */
+static bool lacks_replica(const struct change *change, size_t id)
+{
+	const struct quorum *next = change->order->next;
+	size_t seated =
+		count_replicas(change, id) - !!replicas_unseated(cluster_of(change, id), next);
+
+	return change->order->method == METHOD_SEATS && seated < next->n_seats;
+}
+
+static void order_size(struct change *change, size_t id, size_t size)
+{
+	json_t *config = json_deep_copy(json_object_get(change->streams[id].info, "config"));
+
+	json_object_del(config, "placement");
+	json_object_set_new(config, "num_replicas", json_integer((json_int_t)size));
+	batch_stream(change->batch, step_admin(change), "UPDATE", (enum streams_id)id, config);
+}
+
+/* The server chooses a new peer when one is removed, or when the configured number rises. So that
+ * number is lowered to the actual one, and the next attempt raises it. */
+static void order_replica(struct change *change, size_t id)
+{
+	const char *peer = replicas_unseated(cluster_of(change, id), change->order->next);
+	_cleanup_free_ char *server = replicas_peer_server(change->seating->note->current, peer);
+
+	log_notice("%s lacks a replica; requesting one", streams_rows[id].name);
+	if (server)
+		batch_stream(change->batch, step_admin(change), "PEER.REMOVE", (enum streams_id)id,
+			     json_pack("{s:s}", "peer", server));
+	else if (!peer && count_replicas(change, id) > 1)
+		order_size(change, id, count_replicas(change, id));
+}
+
 static void ask_scale(struct change *change)
 {
+	uint64_t now = boot_now_usec();
+	bool overdue = now - MAX2(change->began, change->scaled) >= REASSIGN_USEC;
+	size_t questions;
+
 	ask_all(change);
+	questions = change->batch->count;
 	if (!step_may_order(change))
 		return;
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
-		json_t *config;
-
-		if (!has_wrong_size(change, i))
-			continue;
-		config = json_deep_copy(json_object_get(change->streams[i].info, "config"));
-		json_object_del(config, "placement");
-		json_object_set_new(config, "num_replicas",
-				    json_integer((json_int_t)change->order->next->n_seats));
-		batch_stream(change->batch, step_admin(change), "UPDATE", (enum streams_id)i,
-			     config);
+		if (has_wrong_size(change, i))
+			order_size(change, i, change->order->next->n_seats);
+		else if (overdue && lacks_replica(change, i))
+			order_replica(change, i);
 	}
+	if (change->batch->count > questions)
+		change->scaled = now;
 }
 
 static enum step_result judge_scaled(struct change *change)
 {
 	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;
+	if (change->batch->count > STREAMS_COUNT + 1)
+		return step_wait(change, "the last order has not taken effect");
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
-		if (has_wrong_size(change, i))
+		if (has_wrong_size(change, i) || lacks_replica(change, i))
 			return step_wait(change, "%s has the wrong number of replicas",
 					 streams_rows[i].name);
 	return STEP_DONE;
@@ -248,5 +292,5 @@ const struct step step_scale = {
 	.what = "set the number of replicas",
 	.ask = ask_scale,
 	.judge = judge_scaled,
-	.limit_usec = STEP_USEC,
+	.limit_usec = 2 * STEP_USEC,
 };

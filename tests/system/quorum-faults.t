@@ -170,6 +170,27 @@ unflushed() {
 	case_end "the new store loses its files at $1 of a migration"
 }
 
+# A stream is left with two replicas, as when nats-server 2.10 finds no server for those of a removed one.
+unassigned() {
+	prepare 5 3
+	first=$(seats | cut -d ' ' -f 1) replacement=$(spare)
+	hold "_cluster.$1" m1 quorum replace "$(seats | cut -d ' ' -f 3)" --with "$replacement"
+	within 20 loses_replica || wrong "the replica cannot be removed: $(cat "$work/must.out")"
+	rm "$holding"
+	wait "$hand" || wrong "the change ends with $?"
+	case_end "a stream lacks a replica at $1 of a replacement"
+}
+store_setting() { # store_setting MACHINE KEY
+	sed -n "s/^$2: \"\(.*\)\"/\1/p" "$lab/$1/run/store/store.conf"
+}
+loses_replica() {
+	inside "$first" bus "nats://$(store_setting "$first" listen)" \
+		"admin:$(sed -n 's/^password = //p' "$lab/$first/etc/credentials/admin.conf")" \
+		request '$JS.ployz.API.STREAM.PEER.REMOVE.PLOYZ_INTENT' \
+		"{\"peer\":\"$(store_setting "$replacement" server_name)\"}" >"$work/must.out" 2>&1
+	grep -Eq 'peer remap failed|peer not a member' "$work/must.out"
+}
+
 # A coordinator returns and undoes its migration while that of another machine has paused the store.
 overtaken() {
 	prepare 4 3
@@ -247,6 +268,7 @@ cases() {
 		matrix recovery "$RECOVERY" 3 kill pause cut
 		matrix removal "$REMOVAL" 4 kill pause cut
 		matrix join "$JOIN" 3 kill pause cut
+		[ "$version" != 2.10.27 ] || echo unassigned/scale
 		;;
 	esac | sed -n "$(echo "${PART-1/1}" | tr / '~')p"
 }
