@@ -10,8 +10,8 @@
 /* clang-format off */
 static const struct step *const migration[] = {
 	&step_lease, &step_announce, &step_start, &step_idle, &step_inspect, &step_pause,
-	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_scale,
-	&step_replicas, &step_down, &step_restart, &step_verify, &step_flush,
+	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_reopen,
+	&step_scale, &step_replicas, &step_down, &step_restart, &step_verify, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
 };
 static const struct step *const recovery[] = {
@@ -56,12 +56,15 @@ static const struct {
 
 static bool needs_replicas(const struct step *step)
 {
-	return step == &step_join || step == &step_down || step == &step_scale ||
-	       step == &step_replicas || step == &step_restart || step == &step_verify;
+	return step == &step_join || step == &step_reopen || step == &step_down ||
+	       step == &step_scale || step == &step_replicas || step == &step_restart ||
+	       step == &step_verify;
 }
 
 static bool is_skipped(const struct change *change, const struct step *step)
 {
+	if (step == &step_reopen)
+		return !change->seating->loads_unsynced;
 	if (step == &step_restart || step == &step_verify ||
 	    (step == &step_down && change->order->method == METHOD_MIGRATION))
 		return !change->unsynced;

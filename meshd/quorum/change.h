@@ -86,7 +86,7 @@ bool step_awaits(const struct change *change, const char *machine);
 /* --- steps-migration.c */
 
 extern const struct step step_announce, step_start, step_idle, step_pause, step_settle, step_save,
-	step_switch, step_load, step_restart, step_flush, step_revert, step_resume;
+	step_switch, step_load, step_reopen, step_restart, step_flush, step_revert, step_resume;
 
 /* --- steps-restore.c */
 

@@ -214,6 +214,7 @@ struct seating {
 	struct direct *direct;
 	bool switched;	    /* the coordinator runs the server of `next` */
 	char *server;	    /* name of the store's server as last configured; NULL: none */
+	bool loads_unsynced; /* the coordinator's new store does not sync until it is loaded */
 	bool unsynced;	    /* it was configured not to sync each entry */
 	bool server_runs;   /* that server was seen running */
 	uint64_t restarted; /* boot time of the last request to restart it */

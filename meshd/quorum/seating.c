@@ -106,7 +106,8 @@ static void apply_server(struct seating *seating, struct failure *failure)
 	struct meshd *meshd = seating->meshd;
 	const struct seat *seat = quorum_seat(seating_served(seating), meshd->machine);
 	char *server = seat ? replicas_server(seat) : NULL;
-	bool unsynced = seating->note->unsynced && !coordinates(seating) &&
+	bool unsynced = seating->note->unsynced &&
+			(!coordinates(seating) || seating->loads_unsynced) &&
 			seating_served(seating) == seating->note->next;
 	bool other = !streq(server, seating->server) || (seating->unsynced && !unsynced);
 

@@ -2,6 +2,7 @@
  * generation, which admit no machine before the decision. */
 #include "meshd/quorum/change.h"
 
+#define REELECTION_USEC 3500000ull
 #define IDLE_USEC 5000000ull /* for deploys that are about to end */
 
 /* A new replica syncs each entry that it fetches. From this many on, it is faster to fill the
@@ -24,6 +25,16 @@ static bool is_large(const struct poll *poll)
 	return entries >= UNSYNCED_ENTRIES;
 }
 
+/* nats-server 2.10 unpacks the files of a snapshot; 2.15 stores its entries one by one. */
+static bool restores_by_entry(const struct meshd *meshd)
+{
+	_cleanup_free_ char *url = xasprintf("nats://%s", meshd->config->store_listen),
+			    *version = NULL;
+
+	return bus_server_version(url, ADMIN_CONNECT_USEC, &version, NULL) < 0 ||
+	       !str_starts(version, "2.10.");
+}
+
 static enum step_result announce(struct change *change)
 {
 	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
@@ -32,6 +43,7 @@ static enum step_result announce(struct change *change)
 	note_announce(note, change->order->next, change->meshd->machine);
 	change->unsynced = change->order->next->n_seats > 1 && is_large(change->meshd->poll);
 	note->unsynced = change->unsynced;
+	change->seating->loads_unsynced = change->unsynced && restores_by_entry(change->meshd);
 	return step_update(change, note);
 }
 
@@ -66,6 +78,16 @@ static enum step_result judge_idle(struct change *change)
 	return STEP_DONE;
 }
 
+/* In 2.15, a new group elects its first leader only with the votes of all servers. The first
+ * attempt of the other stores fails, and the next one follows after 4 s or more: writers need not
+ * wait for that. */
+static enum step_result judge_started(struct change *change)
+{
+	if (change->seating->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
+		return step_wait(change, "their next election is not due yet");
+	return step_servers_run(change);
+}
+
 const struct step step_announce = {
 	.name = "announce",
 	.what = "announce the next generation",
@@ -76,7 +98,7 @@ const struct step step_start = {
 	.name = "start",
 	.what = "start the new stores",
 	.ask = step_sync_all,
-	.judge = step_servers_run,
+	.judge = judge_started,
 	.limit_usec = STEP_USEC,
 };
 const struct step step_idle = {
@@ -342,6 +364,39 @@ const struct step step_flush = {
 
 /* --- servers that were filled without syncs */
 
+/* Judges the answer of one seat to step_ask_servers. */
+static enum step_result judge_syncs(struct change *change, size_t seat)
+{
+	const json_t *data = json_object_get(change->batch->items[seat]->json, "data");
+
+	bus_free(steal(change->system));
+	if (json_is_true(json_object_get(json_object_get(data, "config"), "sync_always")))
+		return STEP_DONE;
+	return step_wait(change, "the store on machine %s does not sync its entries",
+			 change->order->next->seats[seat].machine);
+}
+
+/* A stream with one replica needs no election after the restart. */
+static enum step_result judge_reopened(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+
+	if (change->seating->loads_unsynced) {
+		change->seating->loads_unsynced = false;
+		seating_apply(change->seating);
+	}
+	return judge_syncs(change,
+			   (size_t)(quorum_seat(next, change->meshd->machine) - next->seats));
+}
+
+const struct step step_reopen = {
+	.name = "reopen",
+	.what = "restart the loaded store",
+	.ask = step_ask_servers,
+	.judge = judge_reopened,
+	.limit_usec = STEP_USEC,
+};
+
 static void ask_synced(struct change *change)
 {
 	if (change->seating->note->unsynced)
@@ -362,15 +417,9 @@ static enum step_result judge_synced(struct change *change)
 			       ? step_wait(change, "they are restarting")
 			       : STEP_REPEAT;
 	}
-	bus_free(steal(change->system));
-	for (size_t i = 0; i < next->n_seats; i++) {
-		const json_t *data = json_object_get(change->batch->items[i]->json, "data");
-
-		if (!json_is_true(json_object_get(json_object_get(data, "config"), "sync_always")))
-			return step_wait(change,
-					 "the store on machine %s does not sync its entries",
-					 next->seats[i].machine);
-	}
+	for (size_t i = 0; i < next->n_seats; i++)
+		if (judge_syncs(change, i) != STEP_DONE)
+			return STEP_REPEAT;
 	return STEP_DONE;
 }
 
