@@ -56,6 +56,9 @@ static void finish(const struct failure *failure, _unused_ json_t *state, void *
 	else
 		log_info("rebuilt the local mirror of %s from the store", name);
 	rebuild_free(meshd);
+	/* A poll that began while the mirror was absent would have it rebuilt again. */
+	if (!failure)
+		poll_cancel(steal(meshd->polling));
 	bootstrap_poll_within(meshd, failure ? retry_usec() : 0);
 }
 

@@ -106,6 +106,9 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 	server->request = NULL;
 	if (failure)
 		return; /* the poll of its streams reports a missing answer */
+	/* 2.10 renames the directory of a stream while it deletes it, and takes it for a stream. */
+	if (error && strstr(error, "stream 'PLOYZ > ."))
+		return;
 	if (error && !server->error)
 		log_warning("%s reports an error: %s", server->label, error);
 	else if (!error && server->error)

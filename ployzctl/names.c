@@ -99,7 +99,8 @@ static bool read_members(const struct ployzctl *ctl, const char *domain)
 		if (sd_event_run(ctl->loop, deadline - now) < 0)
 			break;
 	stream_follow_free(follow);
-	return reading.complete;
+	/* A mirror that is being rebuilt may appear empty. */
+	return reading.complete && reading.n_members > 0;
 }
 
 /* The local mirror answers also without the store, and is at most a moment behind it. */
@@ -118,6 +119,18 @@ void names_read(struct ployzctl *ctl)
 	if (streq(ctl->local, asked))
 		ctl->local = found;
 	ctl->machine = found;
+}
+
+void names_learn(const char *id, const char *name)
+{
+	struct member *member;
+
+	if (!name || map_get(&reading.names, id) || names_find(&reading.names, name))
+		return;
+	member = codec_new(&member_schema);
+	member->name = xstrdup(name);
+	*array_add(reading.members, reading.n_members) = member;
+	map_put(&reading.names, id, member->name);
 }
 
 void names_show(bool show)

@@ -138,6 +138,8 @@ void session_close(struct ployzctl *ctl);
 void names_read(struct ployzctl *ctl);
 /* Whether names are printed in the place of ids. */
 void names_show(bool show);
+/* Adds a copy of a name that names_read has not found. */
+void names_learn(const char *id, const char *name);
 void names_clear(void);
 
 /* --- table.c (pure but for table_print) */

@@ -149,6 +149,9 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		session_fail(task->ctl, failure);
 		return;
 	}
+	/* Just after a change, neither the mirror nor the store may have provided the names. */
+	for (size_t i = 0; i < plan->n_machines; i++)
+		names_learn(plan->machines[i].machine, plan->machines[i].name);
 	if (task->planned && !task->planned(task, plan))
 		return;
 	if (plan->order) {

@@ -28,6 +28,8 @@ prepare() {
 	candidates=$(others m1 | sed 's/m[0-9]/--with &/g')
 	# shellcheck disable=SC2086 # a list of options
 	must m1 quorum set "$2" $candidates
+	on m1 quorum show >"$work/shown" 2>&1
+	grep -q '^the store runs on m[0-9]' "$work/shown" || wrong "quorum show names no store: $(cat "$work/shown")"
 	case_begin
 }
 nth() { # nth N WORD…
