@@ -90,7 +90,7 @@ minority() {
 
 away() {
 	quorum_lab 5 m4
-	must m4 quorum set 3
+	eventually m4 quorum set 3 --with m2 --with m3
 	case_begin
 	fault kill m5
 	fault kill m2
@@ -171,7 +171,7 @@ disks() {
 	disk=$lab/m2/state/store
 	mkdir -p "$disk"
 	inside m2 mount -t tmpfs -o size=2g tmpfs "$disk"
-	must m4 quorum set 3
+	eventually m4 quorum set 3 --with m2 --with m3
 	case_begin
 	inside m2 mount -o remount,size=16m "$disk"
 	inside m2 dd if=/dev/zero of="$disk/filler" bs=4k 2>/dev/null
@@ -211,7 +211,7 @@ large() {
 
 upgrade() {
 	quorum_lab 4 m4
-	must m4 quorum set 3
+	eventually m4 quorum set 3 --with m2 --with m3
 	must m4 upgrade plan
 	for upgraded in $(grep -o '^m[0-9]' "$work/must.out"); do
 		[ "$upgraded" = m4 ] || eventually m4 quorum step-down "$upgraded"
