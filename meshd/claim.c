@@ -18,10 +18,11 @@ struct claim {
 bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 		 const struct member *member, uint64_t member_sequence)
 {
+	/* A machine may claim once more before it learns of its removal. */
+	if (member && member->life_cycle == MACHINE_REMOVED)
+		return false;
 	if (!member || sequence > member_sequence)
 		return true;
-	if (member->life_cycle == MACHINE_REMOVED)
-		return false;
 	/* The containers of a machine that has another subnet now may still have addresses in this
 	 * one. */
 	return kind == SUBJECT_SUBNET || streq(member->name, token);

@@ -344,12 +344,14 @@ static void test_claims(void)
 		{ "renamed since", SUBJECT_MACHINE_NAME, 5, 6, "api", MACHINE_ACTIVE, false },
 		{ "being renamed", SUBJECT_MACHINE_NAME, 7, 6, "api", MACHINE_ACTIVE, true },
 		{ "removed", SUBJECT_MACHINE_NAME, 5, 6, "web", MACHINE_REMOVED, false },
-		{ "joins again", SUBJECT_MACHINE_NAME, 7, 6, "web", MACHINE_REMOVED, true },
+		{ "claimed after its removal", SUBJECT_MACHINE_NAME, 7, 6, "web", MACHINE_REMOVED,
+		  false },
+		{ "joins again", SUBJECT_MACHINE_NAME, 7, 6, "web", MACHINE_JOINING, true },
 		{ "a subnet", SUBJECT_SUBNET, 5, 6, "api", MACHINE_ACTIVE, true },
 		{ "a subnet of a removed one", SUBJECT_SUBNET, 5, 6, "api", MACHINE_REMOVED,
 		  false },
-		{ "a subnet of one that joins again", SUBJECT_SUBNET, 7, 6, "api", MACHINE_REMOVED,
-		  true },
+		{ "a subnet claimed after the removal", SUBJECT_SUBNET, 7, 6, "api",
+		  MACHINE_REMOVED, false },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
