@@ -46,6 +46,11 @@ quorum_lab() {
 	lab_start "$1" --engine "$work/bin/engine" --log-level "${LOG_LEVEL-6}"
 	host=$2 store=$2 cluster_dir=$lab/$2 lost_before=0 reverted_before=0 last_revision=0
 	next_deploy "$host"
+	within 30 all_are_fit || wrong "a machine cannot get a store: $(cat "$work/must.out")"
+}
+# Just after the joins, some machines do not reach each other yet, and would be passed over for a seat.
+all_are_fit() {
+	try "$host" --json quorum show && ! grep -q '"unfit"' "$work/must.out"
 }
 
 manifest_next() {
