@@ -256,7 +256,11 @@ static void test_verify(void)
 	store_pass(S(30));
 	ok(losses > 0, "one that answers half too");
 	follow_end();
+}
 
+/* Checks that the reader requests. */
+static void test_check(void)
+{
 	follow_begin();
 	start(STREAM_FROM_ALL, NULL);
 	store_run();
@@ -479,6 +483,7 @@ int main(void)
 	test_policies();
 	test_lag();
 	test_verify();
+	test_check();
 	test_silence();
 	test_flow_control();
 	return tap_done();

@@ -11,7 +11,7 @@
 static const struct step *const migration[] = {
 	&step_lease, &step_announce, &step_start, &step_idle, &step_inspect, &step_pause,
 	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_reopen,
-	&step_scale, &step_replicas, &step_down, &step_restart, &step_verify, &step_flush,
+	&step_scale, &step_replicas, &step_lead, &step_restart, &step_verify, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
 };
 static const struct step *const recovery[] = {
@@ -56,7 +56,7 @@ static const struct {
 
 static bool needs_replicas(const struct step *step)
 {
-	return step == &step_join || step == &step_reopen || step == &step_down ||
+	return step == &step_join || step == &step_reopen || step == &step_lead ||
 	       step == &step_scale || step == &step_replicas || step == &step_restart ||
 	       step == &step_verify;
 }
@@ -65,8 +65,7 @@ static bool is_skipped(const struct change *change, const struct step *step)
 {
 	if (step == &step_reopen)
 		return !change->seating->loads_unsynced;
-	if (step == &step_restart || step == &step_verify ||
-	    (step == &step_down && change->order->method == METHOD_MIGRATION))
+	if (step == &step_lead || step == &step_restart || step == &step_verify)
 		return !change->unsynced;
 	return needs_replicas(step) && change->order->next->n_seats == 1;
 }

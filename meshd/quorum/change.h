@@ -97,6 +97,7 @@ extern const struct step step_uploads, step_amend;
 /* Whether the servers have been read, and the last order to them has had time to take effect. */
 bool step_may_order(struct change *change);
 
-extern const struct step step_transition, step_add, step_join, step_down, step_remove, step_scale;
+extern const struct step step_transition, step_add, step_join, step_down, step_lead, step_remove,
+	step_scale;
 
 #endif

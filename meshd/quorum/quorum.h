@@ -261,6 +261,8 @@ void seating_serve(struct meshd *meshd, struct direct_call *call, const void *re
 bool seating_reaches(const struct seating *seating, const char *machine);
 /* Refuses writers during a migration. 0, or a negative errno with `failure`. */
 int seating_require_writable(const struct meshd *meshd, struct failure *failure);
+/* bus_server_version for the store's server on this machine. */
+int seating_ask_server(const struct seating *seating, char **ret_version, char **ret_name);
 /* After each poll of the store. */
 void seating_polled(struct seating *seating);
 /* Restarts this machine's store at the request of a seat, during a change. */

@@ -47,14 +47,20 @@ const struct quorum *seating_served(const struct seating *seating)
 
 /* --- the servers */
 
+int seating_ask_server(const struct seating *seating, char **ret_version, char **ret_name)
+{
+	_cleanup_free_ char *url = xasprintf("nats://%s", seating->meshd->config->store_listen);
+
+	return bus_server_version(url, ADMIN_CONNECT_USEC, ret_version, ret_name);
+}
+
 /* The name of the store's server that runs on this machine, or NULL; owned by the caller. */
 static char *running_server(const struct seating *seating)
 {
-	_cleanup_free_ char *url = xasprintf("nats://%s", seating->meshd->config->store_listen),
-			    *version = NULL;
+	_cleanup_free_ char *version = NULL;
 	char *name = NULL;
 
-	return bus_server_version(url, ADMIN_CONNECT_USEC, &version, &name) < 0 ? NULL : name;
+	return seating_ask_server(seating, &version, &name) < 0 ? NULL : name;
 }
 
 /* A reload cannot change a server's name or directory. The restart is requested for as long as

@@ -26,13 +26,11 @@ static bool is_large(const struct poll *poll)
 }
 
 /* nats-server 2.10 unpacks the files of a snapshot; 2.15 stores its entries one by one. */
-static bool restores_by_entry(const struct meshd *meshd)
+static bool restores_by_entry(const struct seating *seating)
 {
-	_cleanup_free_ char *url = xasprintf("nats://%s", meshd->config->store_listen),
-			    *version = NULL;
+	_cleanup_free_ char *version = NULL;
 
-	return bus_server_version(url, ADMIN_CONNECT_USEC, &version, NULL) < 0 ||
-	       !str_starts(version, "2.10.");
+	return seating_ask_server(seating, &version, NULL) < 0 || !str_starts(version, "2.10.");
 }
 
 static enum step_result announce(struct change *change)
@@ -43,7 +41,7 @@ static enum step_result announce(struct change *change)
 	note_announce(note, change->order->next, change->meshd->machine);
 	change->unsynced = change->order->next->n_seats > 1 && is_large(change->meshd->poll);
 	note->unsynced = change->unsynced;
-	change->seating->loads_unsynced = change->unsynced && restores_by_entry(change->meshd);
+	change->seating->loads_unsynced = change->unsynced && restores_by_entry(change->seating);
 	return step_update(change, note);
 }
 
@@ -257,7 +255,7 @@ static json_t *next_config(const struct change *change, enum streams_id id)
 	json_object_set_new(config, "max_consumers", json_integer(-1));
 	if (json_integer_value(limit) > (json_int_t)streams_rows[id].max_bytes)
 		json_object_set(config, "max_bytes", limit);
-	/* The first replica becomes the leader, and this store is not restarted. */
+	/* The first replica becomes the leader, and step_restart spares this store. */
 	if (change->unsynced)
 		json_object_set_new(config, "placement",
 				    json_pack("{s:[s]}", "tags", change->meshd->machine));

@@ -95,6 +95,12 @@ static void ask_all(struct change *change)
 	ask_meta(change);
 }
 
+/* Whether the batch has requests besides those of ask_all. */
+static bool has_orders(const struct change *change)
+{
+	return change->batch->count > STREAMS_COUNT + 1;
+}
+
 static enum step_result take_all(struct change *change)
 {
 	enum step_result meta = take_meta(change, STREAMS_COUNT);
@@ -105,8 +111,7 @@ static enum step_result take_all(struct change *change)
 bool step_may_order(struct change *change)
 {
 	uint64_t now = boot_now_usec();
-	uint64_t pause =
-		change->unsynced && *change->step == &step_down ? ORDER_USEC / 4 : ORDER_USEC;
+	uint64_t pause = *change->step == &step_lead ? ORDER_USEC / 4 : ORDER_USEC;
 
 	if (!change->meta || !change->streams[STREAMS_COUNT - 1].info ||
 	    (change->ordered > change->began && now - change->ordered < pause))
@@ -128,7 +133,7 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 
 	replicas_read(cluster, change->order->next, view);
 	/* Leaders that outlive the restart of the other stores save an election of 4 to 9 s. */
-	if (change->unsynced)
+	if (*change->step == &step_lead)
 		return !streq(view->leader, change->meshd->machine);
 	return !quorum_seat(change->order->next, view->leader) ||
 	       streq(view->leader, change->order->machine);
@@ -137,16 +142,14 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 /* Returns whether a request was sent. */
 static bool order_step_down(struct change *change)
 {
-	size_t before = change->batch->count;
-
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has_wrong_leader(change, cluster_of(change, i)))
 			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
 				     (enum streams_id)i, NULL);
 	/* Requests for streams fail while the meta group elects its leader. */
-	if (change->batch->count == before && has_wrong_leader(change, change->meta))
+	if (!has_orders(change) && has_wrong_leader(change, change->meta))
 		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
-	return change->batch->count > before;
+	return has_orders(change);
 }
 
 static void ask_down(struct change *change)
@@ -169,6 +172,15 @@ static enum step_result judge_down(struct change *change)
 }
 
 const struct step step_down = {
+	.name = "step-down",
+	.what = "move the leaders",
+	.ask = ask_down,
+	.judge = judge_down,
+	.limit_usec = STEP_USEC,
+};
+
+/* The same in a migration, where all leaders move to the coordinator. */
+const struct step step_lead = {
 	.name = "step-down",
 	.what = "move the leaders",
 	.ask = ask_down,
@@ -251,10 +263,8 @@ static void ask_scale(struct change *change)
 {
 	uint64_t now = boot_now_usec();
 	bool overdue = now - MAX2(change->began, change->scaled) >= REASSIGN_USEC;
-	size_t questions;
 
 	ask_all(change);
-	questions = change->batch->count;
 	if (!step_may_order(change))
 		return;
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
@@ -263,7 +273,7 @@ static void ask_scale(struct change *change)
 		else if (overdue && lacks_replica(change, i))
 			order_replica(change, i);
 	}
-	if (change->batch->count > questions)
+	if (has_orders(change))
 		change->scaled = now;
 }
 
@@ -271,7 +281,7 @@ static enum step_result judge_scaled(struct change *change)
 {
 	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;
-	if (change->batch->count > STREAMS_COUNT + 1)
+	if (has_orders(change))
 		return step_wait(change, "the last order has not taken effect");
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has_wrong_size(change, i) || lacks_replica(change, i))
