@@ -2,6 +2,7 @@
  * are sealed to, the key of the local bus, and the key of this machine in the mesh. */
 #include "meshd/meshd.h"
 
+#include <grp.h>
 #include <sodium.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -10,6 +11,10 @@
 #define FILE_MAX 4096
 #define FILE_MODE 0600
 #define DIRECTORY_MODE 0700
+#define SHARED_FILE_MODE 0640
+#define SHARED_DIRECTORY_MODE 0710
+#define INSTALLED_CREDENTIALS "/etc/ployz/credentials"
+#define OPERATORS_GROUP "ployz"
 #define MESH_KEY "wireguard.key"
 #define BUS_SEED "bus.seed"
 
@@ -290,11 +295,45 @@ int private_directory(const char *path, unsigned mode)
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot create the directory %s", path) : 0;
 }
 
+/* The group that may use ployzctl with these credentials; 0: none, as with `ployzctl dev`. */
+static gid_t operators_group(const char *directory)
+{
+	const struct group *group =
+		streq(directory, INSTALLED_CREDENTIALS) ? getgrnam(OPERATORS_GROUP) : NULL;
+
+	return group ? group->gr_gid : 0;
+}
+
+static int share(const char *path, gid_t group, mode_t mode)
+{
+	if (chown(path, (uid_t)-1, group) < 0 || chmod(path, mode) < 0)
+		return log_errno(LOG_ERR, errno, "cannot give group %s access to %s",
+				 OPERATORS_GROUP, path);
+	return 0;
+}
+
+int identity_share(const char *directory)
+{
+	static const char *const files[] = { USER_OPERATOR ".conf", "machine" };
+	gid_t group = operators_group(directory);
+	int r = 0;
+
+	for (size_t i = 0; group && r >= 0 && i < ARRAY_SIZE(files); i++) {
+		_cleanup_free_ char *path = xasprintf("%s/%s", directory, files[i]);
+
+		r = share(path, group, SHARED_FILE_MODE);
+	}
+	return r;
+}
+
 /* Also narrows the mode of one that exists. */
 static int closed_directory(const char *path)
 {
+	gid_t group = operators_group(path);
 	int r = private_directory(path, DIRECTORY_MODE);
 
+	if (r == 0 && group)
+		return share(path, group, SHARED_DIRECTORY_MODE);
 	if (r == 0 && chmod(path, DIRECTORY_MODE) < 0)
 		r = log_errno(LOG_ERR, errno, "cannot set the mode of %s", path);
 	return r;

@@ -219,6 +219,9 @@ struct identity {
 /* Reads what `directory` holds and makes what it lacks: the id, a random password for each user.
  * The directory gets mode 0700, files 0600. 0 or negative errno after having logged why. */
 int identity_open(const char *directory, struct identity *ret);
+/* On an installed system, lets group ployz read the operator's credentials and the id; there,
+ * identity_open lets it search the directory. 0 or negative errno after having logged why. */
+int identity_share(const char *directory);
 void identity_clear(struct identity *identity);
 /* The password of the store's administrator; owned by the caller, freed with secret_text_free. NULL
  * after having logged why. */

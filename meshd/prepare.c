@@ -158,6 +158,8 @@ int meshd_prepare(const struct meshd_config *config)
 	if (r >= 0 && config->init)
 		r = operator_key_make(config->daemon.credentials, config->daemon.state,
 				      config->operator_);
+	if (r >= 0)
+		r = identity_share(config->daemon.credentials);
 	/* nats-server starts after this, and may listen on the overlay address. */
 	if (r >= 0 && !config->no_device)
 		r = mesh_prepare(config);
