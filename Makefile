@@ -8,6 +8,7 @@
 #   make check-system  the installed system, in a machine with its own systemd
 #                 (make check-units: its units alone; make check-kernel: the mesh in a kernel with WireGuard;
 #                 make check-machines: several machines)
+#   make check-lab     the package on booted machines, from its installation to its purge; RELEASES="12 13"
 #   make check-hostile  what a program in a container, a stolen password, a stranger's manifest, an operator of one
 #                 namespace and a stolen machine try, and what refuses it
 #   make check-thread  what shares the bus with nats.c's threads, with ThreadSanitizer looking on
@@ -24,6 +25,7 @@
 #                  MACHINES=3 with deploy and switch: over three machines
 #   make          build into $(BUILD)
 #   make lint     clang-tidy, cppcheck, mandoc
+#   make deb      the packages for Debian, into $(BUILD)/deb/RELEASE; RELEASES="12 13"
 #   make install  DESTDIR= PREFIX=/usr
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
@@ -74,7 +76,7 @@ JOBS = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
-	check-quorum check-quorum-short lint lint-files install setup setup-check setup-fuzz
+	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files install setup setup-check setup-fuzz
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -119,7 +121,7 @@ $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call room_objects,$$(call room,$$*)) $(B
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 # tests/lib/surroundings.h defines what stands around a daemon in the place of the library's.
-$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -lE "tests/(lib/surroundings|fuzz/fake/loop)\.h" tests/*.c)): LDFLAGS += -Wl,--allow-multiple-definition
+$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/surroundings|fuzz/fake/loop)\.h" tests/*.c)): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the engines and the bus, and shortens the daemon's timers.
 $(BUILD)/tests/agentd-copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
 
@@ -127,6 +129,10 @@ $(TOOL_SCRIPTS): $(BUILD)/tool/%: tests/lib/%
 	@install -D $< $@
 
 $(BUILD)/tool/%: $(BUILD)/tests/tool/%.o $(BUILD)/libployz.a
+	@mkdir -p $(@D)
+	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
+$(BUILD)/tool/switch: $(addprefix $(BUILD)/,tests/tool/switch.o ployzctl/dev/lan.o ployzctl/dev/ports.o libployz.a)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
@@ -196,12 +202,31 @@ check-quick: setup-check
 	@BUILD=$(BUILD) tests/run quick
 
 # What is installed, started by systemd in a machine of namespaces, and what attackers cannot do there.
-check-system: check-units check-kernel check-machines check-mesh-short check-quorum-short
+check-system: check-lab-short check-units check-kernel check-machines check-mesh-short check-quorum-short
 
-check-units:
-	@tests/setup/packages -l $(LOG) build run check system
+# The releases of Debian that packages are built for and tested on.
+RELEASES = $(shell . tests/setup/mirror.sh && debian_release)
+deb check-lab: RELEASES = 12 13
+for_releases = set -e; export BUILD=$(BUILD); for release in $(RELEASES); do $(1); done
+
+deb:
+	@tests/setup/packages -l $(LOG) build system
+	@$(call for_releases,debian/build-package release $$release)
+
+# What a lab needs: the package from the objects that are already built, and the machines' tree.
+lab-deb:
+	@tests/setup/packages -l $(LOG) build system
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
-	@. tests/lib/machine.sh; ! machine_is_possible || tests/setup/machine -l $(LOG) $(BUILD)/machine $(BINARIES)
+	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { \
+		$(call for_releases,debian/build-package test $$release; tests/setup/tree machine $$release >/dev/null); }
+
+# The short form has a selection of the cases, on this machine's release.
+check-lab-short: export LAB_SHORT := yes
+check-lab check-lab-short: lab-deb
+	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); }
+	@BUILD=$(BUILD) tests/lab/run $(RELEASES)
+
+check-units: lab-deb
 	@BUILD=$(BUILD) tests/run quick tests/system/units.t tests/system/mesh.t tests/system/installed.t
 
 # The device of the mesh, in a virtual machine whose kernel has WireGuard.
@@ -211,8 +236,7 @@ check-kernel:
 	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
 
 # Four attackers, each attempt on a line; the last line is their count.
-check-hostile: setup-check
-	@tests/setup/packages -l $(LOG) build run check system
+check-hostile: setup-check lab-deb
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/hostile
 
@@ -306,15 +330,17 @@ install: all
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
 	install -m 755 $(BUILD)/bin/ployzctl $(DESTDIR)$(PREFIX)/bin/
 	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS)) $(DESTDIR)$(PREFIX)/lib/ployz/
-	install -m 644 $(wildcard examples/*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
+	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
+	install -m 755 examples/image $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install -m 644 $(UNITS) $(DESTDIR)$(PREFIX)/lib/systemd/system/
+	cd $(DESTDIR)$(PREFIX)/lib/systemd/system && sed -i 's,=/usr/lib/ployz/,=$(PREFIX)/lib/ployz/,' $(notdir $(UNITS))
 	install -D -m 644 meshd/ployz.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/ployz.conf
 	$(foreach page,$(MANUALS),install -D -m 644 $(page) \
 		$(DESTDIR)$(PREFIX)/share/man/man$(subst .,,$(suffix $(page)))/$(notdir $(page)) &&) :
-	$(if $(DESTDIR),,systemd-sysusers ployz.conf)
+	$(if $(DESTDIR),,systemd-sysusers $(PREFIX)/lib/sysusers.d/ployz.conf)
 
 clean:
 	rm -rf $(BUILD)
 
--include $(shell find $(BUILD) -path '$(BUILD)/machine*' -prune -o -name '*.d' -print 2>/dev/null)
+-include $(shell find $(BUILD) \( -path $(BUILD)/trees -o -path $(BUILD)/deb \) -prune -o -type f -name '*.d' -print 2>/dev/null)

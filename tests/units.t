@@ -33,5 +33,13 @@ is "$(sed -n 's/^Documentation=//p' ./*/ployz*.service | tr ' ' '\n' | sed -n 's
 	while read -r page; do [ -e "man/$page.8" ] || echo "$page"; done)" '' 'their pages are there'
 is "$(sed -n 's/^User=//p' ./*/ployz*.service | sort | uniq -d | tr '\n' ' ')" 'ployz-%i ployz-agentd ployz-meshd ployz-routed ' \
 	"no user has two units, but those that prepare the packet filter and the gateway's files, run the mesh, and signal a server"
-is "$(grep -L '^User=' ./*/ployz*.service)" ./meshd/ployz-prepare.service 'only what prepares the credentials runs as root'
+is "$(grep -L '^User=' ./*/ployz*.service | xargs)" './agentd/ployz-podman.service ./meshd/ployz-prepare.service' \
+	'only the engine and what prepares the credentials run as root'
+
+for prefix in /usr /usr/local; do
+	root=$work/root${prefix##*/}
+	ok "make install PREFIX=$prefix" make -s -o all install BUILD="$BUILD" DESTDIR="$root" PREFIX=$prefix
+	is "$(sed -n 's,^Exec[A-Za-z]*=\([^ ]*/ployz/[^ ]*\).*,\1,p' "$root$prefix"/lib/systemd/system/* | sort -u)" \
+		"$(find "$root" -path '*/lib/ployz/*' -printf '/%P\n' | sort)" 'the units run the programs that it installs'
+done
 done_testing
