@@ -10,7 +10,7 @@ struct admission {
 	struct member *member; /* as it is written next */
 	uint64_t sequence;     /* of the last entry; 0: none */
 	uint64_t used;	       /* sequence at which the invite was used */
-	struct plan_pool pool;
+	struct subnet_pool pool;
 	unsigned name_attempt, subnet_attempt;
 	struct bus_request *reading;
 	struct claim *claim;
@@ -266,7 +266,7 @@ struct admission *admission_start(struct meshd *meshd, const struct admit_reques
 	admission->used = used;
 	admission->region = xstrdup(region);
 	/* --subnet may name this machine's own /24. */
-	admission->pool = (struct plan_pool){ .base = meshd->pool.base, .third = -1 };
+	admission->pool = (struct subnet_pool){ .base = meshd->pool.base, .third = -1 };
 	admission->fn = fn;
 	admission->userdata = userdata;
 	read_member(admission);

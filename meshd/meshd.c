@@ -176,13 +176,13 @@ static int run(int argc, char **argv)
 	_cleanup_(config_freep) struct meshd_config config = { 0 };
 	_cleanup_(daemon_freep) struct daemon *daemon = NULL;
 	_cleanup_(meshd_freep) struct meshd *meshd = NULL;
-	struct plan_pool pool;
+	struct subnet_pool pool;
 	int r;
 
 	r = daemon_new("meshd", SUMMARY, rows, &config, argc, argv, &daemon);
 	if (r <= 0)
 		return r;
-	if (plan_pool_parse(config.subnet, &pool) < 0) {
+	if (subnet_pool_parse(config.subnet, &pool) < 0) {
 		log_error("cannot use subnet '%s': it must be 10.B.0.0/16 or 10.B.N.0/24; change "
 			  "--subnet",
 			  config.subnet);

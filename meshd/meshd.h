@@ -163,21 +163,14 @@ char *plan_name(const char *hostname);
 /* The name that a machine tries when others have the earlier ones: `web`, `web-2`, `web-3` …; owned
  * by the caller. */
 char *plan_name_attempt(const char *name, unsigned attempt);
-/* Where the containers' /24 may come from: 10.<base>.<third>.0/24, third -1: any. */
-struct plan_pool {
-	int base;
-	int third;
-};
-/* `10.101.0.0/16` or `10.101.7.0/24`. 0 or -EINVAL. */
-int plan_pool_parse(const char *text, struct plan_pool *ret);
 /* The `attempt`-th third byte that this machine tries: begins at a hash of its id and wraps;
  * -1 when all were tried. */
-int plan_subnet(const struct plan_pool *pool, const char *machine, unsigned attempt);
+int plan_subnet(const struct subnet_pool *pool, const char *machine, unsigned attempt);
 /* `10.101.7.0/24`, and the token of its claim's subject: `10-101-7`; owned by the caller. */
-char *plan_subnet_text(const struct plan_pool *pool, int third);
-char *plan_subnet_claim(const struct plan_pool *pool, int third);
+char *plan_subnet_text(const struct subnet_pool *pool, int third);
+char *plan_subnet_claim(const struct subnet_pool *pool, int third);
 /* The third byte of a subnet's text when the pool contains it, or -1. */
-int plan_subnet_parse(const struct plan_pool *pool, const char *text);
+int plan_subnet_parse(const struct subnet_pool *pool, const char *text);
 /* What meshd knows of its machine at this start. */
 struct plan_machine {
 	const char *machine;
@@ -621,7 +614,7 @@ struct meshd {
 	struct member *member_wanted;
 	struct machine_facts *facts_wanted;
 	char *wanted_why;
-	struct plan_pool pool;
+	struct subnet_pool pool;
 	int subnet; /* third byte, or -1 */
 	unsigned subnet_attempt, name_attempt;
 	char *name_tried;

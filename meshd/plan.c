@@ -47,23 +47,7 @@ char *plan_name_attempt(const char *name, unsigned attempt)
 #define SUBNET_FIRST 1
 #define SUBNET_COUNT 254
 
-int plan_pool_parse(const char *text, struct plan_pool *ret)
-{
-	_cleanup_free_ char *canonical = NULL;
-	int base = -1, third = -1, bits = 0;
-
-	if (!text || sscanf(text, "10.%3d.%3d.0/%2d", &base, &third, &bits) != 3 || base < 0 ||
-	    base > 255 || third < 0 || third > 255 || (bits != 24 && (bits != 16 || third != 0)))
-		return -EINVAL;
-	/* Only the canonical form is accepted: no leading zeros, nothing after it. */
-	canonical = xasprintf("10.%d.%d.0/%d", base, third, bits);
-	if (!streq(canonical, text))
-		return -EINVAL;
-	*ret = (struct plan_pool){ .base = base, .third = bits == 24 ? third : -1 };
-	return 0;
-}
-
-int plan_subnet(const struct plan_pool *pool, const char *machine, unsigned attempt)
+int plan_subnet(const struct subnet_pool *pool, const char *machine, unsigned attempt)
 {
 	_cleanup_free_ char *hash = hash_hex(machine, strlen(machine));
 	char word[9] = { 0 };
@@ -76,21 +60,21 @@ int plan_subnet(const struct plan_pool *pool, const char *machine, unsigned atte
 	return SUBNET_FIRST + (int)((strtoul(word, NULL, 16) + attempt) % SUBNET_COUNT);
 }
 
-char *plan_subnet_text(const struct plan_pool *pool, int third)
+char *plan_subnet_text(const struct subnet_pool *pool, int third)
 {
 	return xasprintf("10.%d.%d.0/24", pool->base, third);
 }
 
-char *plan_subnet_claim(const struct plan_pool *pool, int third)
+char *plan_subnet_claim(const struct subnet_pool *pool, int third)
 {
 	return xasprintf("10-%d-%d", pool->base, third);
 }
 
-int plan_subnet_parse(const struct plan_pool *pool, const char *text)
+int plan_subnet_parse(const struct subnet_pool *pool, const char *text)
 {
-	struct plan_pool one;
+	struct subnet_pool one;
 
-	if (plan_pool_parse(text, &one) < 0 || one.third < 0 || one.base != pool->base)
+	if (subnet_pool_parse(text, &one) < 0 || one.third < 0 || one.base != pool->base)
 		return -1;
 	return pool->third < 0 || pool->third == one.third ? one.third : -1;
 }

@@ -82,8 +82,8 @@ static void test_pool(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		struct plan_pool pool = { .base = -1 };
-		int r = plan_pool_parse(rows[i].text, &pool);
+		struct subnet_pool pool = { .base = -1 };
+		int r = subnet_pool_parse(rows[i].text, &pool);
 
 		ok(rows[i].base < 0
 			   ? r == -EINVAL
@@ -94,8 +94,8 @@ static void test_pool(void)
 
 static void test_subnets(void)
 {
-	const struct plan_pool pool = { .base = 101, .third = -1 },
-			       one = { .base = 101, .third = 7 };
+	const struct subnet_pool pool = { .base = 101, .third = -1 },
+				 one = { .base = 101, .third = 7 };
 	bool seen[256] = { false };
 	int first = plan_subnet(&pool, "maaa", 0), distinct = 0;
 	_cleanup_free_ char *text = plan_subnet_text(&pool, 7),

@@ -239,6 +239,8 @@ static const struct codec_field agent_logs_fields[] = {
 	FIELD_KEY(struct agent_logs, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct agent_logs, service, CODEC_NAME),
 	FIELD(struct agent_logs, instance, CODEC_STRING),
+	FIELD(struct agent_logs, deploy, CODEC_NAME,
+	      .note = "the output that was kept of this failed deploy"),
 	FIELD(struct agent_logs, follow, CODEC_BOOL),
 	FIELD(struct agent_logs, tail, CODEC_INT, .min = -1, .max = INT32_MAX, .initial = -1,
 	      .note = "-1: all"),

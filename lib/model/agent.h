@@ -152,6 +152,7 @@ struct agent_logs {   /* agentd.logs: lines are published as PROGRESS_LINE on pr
 	char *ns;
 	char *service;	/* NULL: all of the namespace */
 	char *instance; /* NULL: all of the service */
+	char *deploy;	/* the output that was kept of this failed deploy; NULL: of containers */
 	bool follow;
 	int64_t tail;	  /* lines of each; -1: all */
 	int64_t since_ms; /* ago; -1: from the beginning */

@@ -84,6 +84,8 @@ static const struct codec_field deploy_fields[] = {
 	      .note = "earlier deploys whose pending clean-up passes to this one with its commit"),
 	FIELD(struct deploy, unserved, CODEC_STRV,
 	      .note = "routes that a gateway cannot serve, with the reason"),
+	FIELD(struct deploy, aborted, CODEC_STRV,
+	      .note = "services that it started before it failed; their output is kept"),
 	FIELD_LIST(struct deploy, phases, n_phases, CODEC_LIST, &phase_change_schema),
 	FIELD(struct deploy, failure, CODEC_POINTER, .schema = &error_schema),
 	FIELD(struct deploy, at, CODEC_STRING),

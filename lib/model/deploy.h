@@ -63,6 +63,7 @@ struct deploy {
 	char **supersedes; /* earlier deploys whose pending clean-up passes to this one with its
 			      commit */
 	char **unserved;   /* routes of this deploy that a gateway cannot serve, with the reason */
+	char **aborted;	   /* services that it started before it failed; their output is kept */
 	struct phase_change *phases;
 	size_t n_phases;
 	struct error *failure;

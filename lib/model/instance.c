@@ -37,6 +37,7 @@ static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, exit_code, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = 255,
 	      .initial = -1, .note = "-1: none"),
 	FIELD(struct instance, restarts, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct instance, ended, CODEC_STRING, .note = "how its process last ended"),
 	FIELD(struct instance, started, CODEC_STRING,
 	      .note = "when its process was started, as the engine writes it"),
 	FIELD(struct instance, since, CODEC_STRING, .note = "when the state last changed"),

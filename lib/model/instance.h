@@ -40,6 +40,7 @@ struct instance {
 	char *reason;	   /* of unready, failed, gone */
 	int64_t exit_code; /* -1: none */
 	int64_t restarts;
+	char *ended;   /* how its process last ended; it outlasts a restart; NULL: it never has */
 	char *started; /* when its process was started, as the engine writes it */
 	char *since;   /* when the state last changed; RFC 3339 */
 };

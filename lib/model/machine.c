@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <sodium.h>
+#include <stdio.h>
 
 #include "lib/str.h"
 
@@ -205,4 +206,20 @@ bool member_has_container(const struct member *member, const char *address)
 		subnet_parse(member->subnet, &subnet);
 	return address && inet_pton(AF_INET, address, &in) == 1 &&
 	       subnet_has_container(&subnet, ntohl(in.s_addr));
+}
+
+int subnet_pool_parse(const char *text, struct subnet_pool *ret)
+{
+	_cleanup_free_ char *canonical = NULL;
+	int base = -1, third = -1, bits = 0;
+
+	if (!text || sscanf(text, "10.%3d.%3d.0/%2d", &base, &third, &bits) != 3 || base < 0 ||
+	    base > 255 || third < 0 || third > 255 || (bits != 24 && (bits != 16 || third != 0)))
+		return -EINVAL;
+	/* Only the canonical form is accepted: no leading zeros, nothing after it. */
+	canonical = xasprintf("10.%d.%d.0/%d", base, third, bits);
+	if (!streq(canonical, text))
+		return -EINVAL;
+	*ret = (struct subnet_pool){ .base = base, .third = bits == 24 ? third : -1 };
+	return 0;
 }
