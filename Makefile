@@ -92,6 +92,9 @@ $(BUILD)/%.o: %.c
 	@mkdir -p $(@D)
 	$(call say,CC,$<)$(CC) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
 
+# The assembler includes the script, so the compiler does not list it as a dependency.
+$(BUILD)/ployzctl/setup/remote.o: ployzctl/setup/remote.sh
+
 $(BUILD)/libployz.a: $(LIB_OBJECTS)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 

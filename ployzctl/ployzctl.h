@@ -127,6 +127,8 @@ char *session_operator(void);
 /* Asks for a confirmation at the terminal. False with *ret_code if it is declined or there is no
  * terminal. `what` completes "cannot …". */
 bool session_confirm(bool yes, const char *question, const char *what, int *ret_code);
+/* Creates ctl->loop, which handles SIGINT and SIGTERM. 0 or negative errno. */
+int session_loop(struct ployzctl *ctl);
 /* Context, loop and bus: 0, or the exit code after the error was printed. */
 int session_open(struct ployzctl *ctl);
 /* Runs the loop until session_end; returns the exit code. */
@@ -182,11 +184,6 @@ char *programs_self(void);
 char *programs_directory(void);
 /* Runs argv[0] to its end: its exit status, or a negative errno. Its output is not redirected. */
 int programs_run(char *const *argv);
-
-/* --- engine-version.c */
-/* Asks the engine that the file `config` names: 0, also if it does not run, or the exit code after
- * the error was printed. */
-int engine_version_check(const char *config);
 
 /* --- plan.c */
 typedef void (*plan_fn)(const struct plan *plan, void *userdata);
@@ -282,10 +279,12 @@ typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *use
 void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
 		    revisions_fn fn, void *userdata);
 
-/* --- join-start.c */
-/* Starts this machine's units and prints where the store runs once `issuer`, the inviting machine,
- * has finished the join. `machines` includes this one. Returns the exit code. */
-int join_start(struct ployzctl *ctl, const char *issuer, size_t machines);
+/* --- invite.c */
+/* Asks the session's machine for an invite with new keys, and runs the loop meanwhile. The token is
+ * freed with secret_text_free. 0, -EINTR if the loop has ended, or a negative errno with `failure`.
+ */
+int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char **ret_token,
+		 struct failure *failure);
 
 /* --- machine.c */
 /* Refuses what cannot be a machine: 0, or the exit code after the error was printed. */
@@ -367,6 +366,7 @@ struct quorum_task {
 	struct quorum_request request;
 	/* Inspects the plan; false: it has ended the session. NULL: every plan is executed. */
 	bool (*planned)(struct quorum_task *task, const struct quorum_plan *plan);
+	bool quiet;   /* prints no result */
 	loop_fn done; /* after the result was printed; NULL: the session ends */
 	void *userdata;
 
@@ -399,7 +399,8 @@ char *quorum_order_text(const struct quorum_plan *plan);
 char *quorum_problem(const struct quorum_plan *plan);
 /* The mirrors that a recovery can use, and what each lacks. */
 char *recover_table(const struct quorum_plan *plan, uint64_t now_usec);
-/* The machines in the order of a rolling upgrade. */
+/* The machines in the order of a rolling upgrade: a NULL-terminated array, and a table. */
+const struct probed_machine **upgrade_order(const struct quorum_plan *plan);
 char *upgrade_table(const struct quorum_plan *plan);
 
 /* --- the verbs, each in the file of its family */
@@ -407,6 +408,7 @@ int verb_dev(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
 int verb_init(struct ployzctl *ctl, int argc, char **argv);
+int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
 int verb_plan(struct ployzctl *ctl, int argc, char **argv);
 int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
 int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv);
@@ -448,6 +450,7 @@ int verb_backup_key(struct ployzctl *ctl, int argc, char **argv);
 int verb_backup_show(struct ployzctl *ctl, int argc, char **argv);
 int verb_restore(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
+int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_add(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv);
@@ -461,6 +464,7 @@ int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
 int verb_join(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_add(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_region_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_region_set(struct ployzctl *ctl, int argc, char **argv);

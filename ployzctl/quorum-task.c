@@ -12,11 +12,9 @@ static void ask_plan(struct quorum_task *task, const struct quorum_request *requ
 		task, NULL);
 }
 
-static void on_result(const struct failure *failure, void *answer, void *userdata)
+static void print_result(const struct quorum_task *task, const struct failure *failure,
+			 const struct quorum_plan *plan)
 {
-	struct quorum_task *task = userdata;
-	const struct quorum_plan *plan = answer;
-
 	if (failure) {
 		terminal_line(stderr, "the quorum has changed, but its state cannot be read: %s",
 			      failure->message);
@@ -30,6 +28,14 @@ static void on_result(const struct failure *failure, void *answer, void *userdat
 		fputs(streams, stdout);
 		terminal_line(stdout, "%s", summary);
 	}
+}
+
+static void on_result(const struct failure *failure, void *answer, void *userdata)
+{
+	struct quorum_task *task = userdata;
+
+	if (!task->quiet)
+		print_result(task, failure, answer);
 	if (task->done)
 		task->done(task->userdata);
 	else
@@ -46,7 +52,7 @@ static void report_end(struct quorum_task *task, const struct quorum_change *cha
 		quorum_task_start(task);
 		return;
 	}
-	if (task->ctl->options.json)
+	if (task->ctl->options.json && !task->quiet)
 		session_json(&quorum_change_schema, change);
 	if (change->error) {
 		session_fail(task->ctl,

@@ -265,25 +265,35 @@ static char *upgrade_note(const struct quorum_plan *plan, const struct probed_ma
 	return xasprintf("ployzctl quorum show && ployzctl quorum step-down %s", view->name);
 }
 
+const struct probed_machine **upgrade_order(const struct quorum_plan *plan)
+{
+	static const char *const roles[] = { NULL, "leaving", "unknown", "follower", "leader" };
+	const struct probed_machine **order = xcalloc(plan->n_machines + 1, sizeof(void *));
+	size_t count = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(roles); i++)
+		for (size_t k = 0; k < plan->n_machines; k++)
+			if (streq(store_role(plan, &plan->machines[k]), roles[i]))
+				order[count++] = &plan->machines[k];
+	return order;
+}
+
 char *upgrade_table(const struct quorum_plan *plan)
 {
 	static const char *const heading[] = {
 		"MACHINE", "PLOYZ", "NATS", "STORE", "BEFORE ITS UPGRADE", NULL
 	};
-	static const char *const roles[] = { NULL, "leaving", "unknown", "follower", "leader" };
+	_cleanup_free_ const struct probed_machine **order = upgrade_order(plan);
 	_cleanup_(table_clear) struct table table;
 
 	table_init(&table, heading);
-	for (size_t i = 0; i < ARRAY_SIZE(roles); i++)
-		for (size_t k = 0; k < plan->n_machines; k++) {
-			const struct probed_machine *view = &plan->machines[k];
-			_cleanup_free_ char *note = upgrade_note(plan, view);
+	for (size_t i = 0; order[i]; i++) {
+		const struct probed_machine *view = order[i];
+		_cleanup_free_ char *note = upgrade_note(plan, view);
 
-			if (streq(store_role(plan, view), roles[i]))
-				table_row(&table, view->name,
-					  view->probe ? view->probe->version : NULL,
-					  view->probe ? view->probe->nats_version : NULL, roles[i],
-					  note);
-		}
+		table_row(&table, view->name, view->probe ? view->probe->version : NULL,
+			  view->probe ? view->probe->nats_version : NULL, store_role(plan, view),
+			  note);
+	}
 	return table_render(&table);
 }

@@ -86,7 +86,8 @@ static bool show_order(struct quorum_task *task, const struct quorum_plan *plan)
 static bool show_upgrade(struct quorum_task *task, const struct quorum_plan *plan)
 {
 	if (print_plan(task, plan, upgrade_table(plan)))
-		puts("upgrade one machine at a time, in this order");
+		puts("upgrade one machine at a time, in this order; `ployzctl upgrade run` does "
+		     "that");
 	return end_with_problem(task, plan, "fix this before the upgrade");
 }
 

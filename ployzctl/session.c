@@ -250,7 +250,7 @@ static int on_signal(_unused_ sd_event_source *source, _unused_ const struct sig
 	return 0;
 }
 
-static int open_loop(struct ployzctl *ctl)
+int session_loop(struct ployzctl *ctl)
 {
 	sigset_t set;
 	int r;
@@ -332,7 +332,7 @@ int session_open(struct ployzctl *ctl)
 	find_machine(ctl);
 	if (ctl->context.network && enter_network(ctl->context.network, &failure) < 0)
 		return session_report(&failure);
-	r = open_loop(ctl);
+	r = ctl->loop ? 0 : session_loop(ctl);
 	if (r < 0)
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",
 				      strerror(-r));

@@ -150,7 +150,7 @@ explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
 }
 for page in ployz.8:lib 'meshd.8:meshd meshd/quorum' leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
-	ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
+	'ployzctl.1:ployzctl ployzctl/setup' ployzctl-dev.1:ployzctl/dev; do
 	directories="${page#*:} lib"
 	for directory in $directories; do
 		strings_of "$directory"/*.c

@@ -1,6 +1,6 @@
-/* The end of `ployzctl join`: starts the daemons, and waits while the inviting machine migrates the
+/* The end of `ployzctl join`: waits while the inviting machine migrates the
  * store to three machines. A new machine has no operator's key, so it can only poll `status`. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/setup/setup.h"
 
 #define STATUS_USEC 250000ull
 /* The inviting machine cannot be reached while it copies the streams. */
@@ -60,7 +60,7 @@ static void ask_status(void *userdata)
 	bus_request(task->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_status, task, NULL);
 }
 
-static int await_growth(struct ployzctl *ctl, const char *issuer, size_t machines)
+int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 {
 	struct growth_task task = {
 		.ctl = ctl,
@@ -70,32 +70,11 @@ static int await_growth(struct ployzctl *ctl, const char *issuer, size_t machine
 	};
 	int code;
 
-	/* These variables may name another cluster. */
-	unsetenv("PLOYZ_CONTEXT");
-	unsetenv("PLOYZ_DIR");
-	code = session_open(ctl);
-	if (code)
-		return code;
+	ctl->interrupted = NULL;
 	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
 	task.timer = timer_new(ctl->loop, ask_status, &task);
 	ask_status(&task);
 	code = session_run(ctl);
 	timer_free(task.timer);
 	return code;
-}
-
-int join_start(struct ployzctl *ctl, const char *issuer, size_t machines)
-{
-	char *const argv[] = { (char *)"/bin/systemctl", (char *)"--quiet",	 (char *)"enable",
-			       (char *)"--now",		 (char *)"ployz.target", NULL };
-	int r;
-
-	terminal_line(stderr, "starting ployz.target");
-	r = programs_run(argv);
-	if (r)
-		return session_refuse(FAILURE_CLEANUP_PENDING,
-				      "run `systemctl enable --now ployz.target` within 10 minutes",
-				      "cannot start ployz.target: %s",
-				      r < 0 ? strerror(-r) : "systemctl failed");
-	return await_growth(ctl, issuer, machines);
 }

@@ -1,0 +1,270 @@
+/* Preconditions of init and join, checked before the first change. */
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netinet/in.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/supervise.h"
+#include "ployzctl/setup/setup.h"
+
+#define FREE_MIN_BYTES (256ull << 20)
+/* The bridge does not exist yet. Like its address, this unused one conflicts only with a listener
+ * on every address. */
+#define RESOLVER_PROBE "127.53.53.53:53"
+
+static int check_membership(struct setup *setup, struct failure *failure)
+{
+	static const char hint[] = "`ployzctl uninit` removes that cluster from this machine";
+	const char *cluster = setup->survey.cluster;
+
+	if (!cluster || streq(cluster, setup->cluster))
+		return 0;
+	if (!setup->cluster)
+		return failure_set(failure, FAILURE_REFUSED, hint,
+				   "cannot join a cluster: this machine belongs to cluster %s",
+				   cluster);
+	return failure_set(failure, FAILURE_NOT_READY, hint,
+			   "cannot initialise cluster %s: this machine belongs to cluster %s",
+			   setup->cluster, cluster);
+}
+
+static int check_units(struct setup *setup, struct failure *failure)
+{
+	if (!setup->survey.systemd)
+		return failure_set(failure, FAILURE_REFUSED,
+				   "add --no-start, or run a cluster with `ployzctl dev`",
+				   "cannot start " SETUP_TARGET
+				   ": this machine does not run systemd");
+	if (!strv_contains(setup->survey.loaded, SETUP_TARGET))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "install the package ployz, or unmask the unit",
+				   "cannot start " SETUP_TARGET ": it is not installed, or masked");
+	return 0;
+}
+
+static int check_servers(_unused_ struct setup *setup, struct failure *failure)
+{
+	_cleanup_free_ char *haproxy = supervise_program("haproxy");
+
+	if (!haproxy)
+		return failure_set(failure, FAILURE_REFUSED, "run `apt-get install haproxy`",
+				   "cannot run haproxy: it is not installed");
+	return bus_program_check("nats-server", failure);
+}
+
+static int check_daemons(struct setup *setup, struct failure *failure)
+{
+	_cleanup_free_ char *directory = programs_directory();
+
+	for (const char *const *daemon = ARGV(DAEMON_NAMES); *daemon; daemon++) {
+		_cleanup_free_ char *program = xasprintf("%s/%s", directory, *daemon);
+		const struct process_options options = { .argv = ARGV(program, "--check"),
+							 .timeout_usec = SETUP_STEP_USEC };
+		_cleanup_(process_freep) struct process *check = process_run(setup->ctl, &options);
+
+		if (check->status)
+			return failure_set(failure, FAILURE_REFUSED,
+					   check->status < 0 ? "install all of ployz"
+							     : "correct " SETUP_CONFIG,
+					   "cannot run %s: %s", *daemon, check->errors);
+	}
+	return 0;
+}
+
+/* An engine that has to be started is checked by a later step. */
+static int check_engine(struct setup *setup, struct failure *failure)
+{
+	const struct survey *survey = &setup->survey;
+	const struct engine_kind *kind = engine_kind_find(survey->settings.engine);
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+
+	if (kind && plan_starts(setup) && !strv_contains(survey->engines, kind->name)) {
+		_cleanup_free_ char *hint = xasprintf(
+			"run `apt-get install %s`, or choose another with --engine", kind->package);
+
+		return failure_set(failure, FAILURE_REFUSED, hint,
+				   "cannot use the container engine %s: it is not installed",
+				   kind->name);
+	}
+	if (plan_stopped_engine(survey) || engine_check(setup, &why) >= 0 ||
+	    (why.code == FAILURE_ENGINE && !plan_starts(setup)))
+		return 0;
+	return failure_set(failure, FAILURE_REFUSED, why.hint,
+			   "cannot use the container engine at %s: %s", survey->settings.engine,
+			   why.message);
+}
+
+static int check_disks(_unused_ struct setup *setup, struct failure *failure)
+{
+	const char *state = access(SETUP_STATE, F_OK) == 0 ? SETUP_STATE : "/var/lib";
+	_cleanup_free_ char *available = NULL, *needed = size_human(FREE_MIN_BYTES);
+	struct statvfs disk;
+
+	if (access(state, W_OK) < 0 || statvfs(state, &disk) < 0)
+		return failure_set(failure, FAILURE_REFUSED, "mount a writable file system there",
+				   "cannot write to %s: %s", state, strerror(errno));
+	if ((uint64_t)disk.f_bavail * disk.f_frsize >= FREE_MIN_BYTES)
+		return 0;
+	available = size_human((uint64_t)disk.f_bavail * disk.f_frsize);
+	return failure_set(failure, FAILURE_REFUSED, "free space there",
+			   "cannot keep the store in %s: %s is free, %s is needed", state,
+			   available, needed);
+}
+
+/* --- the network */
+
+static int try_bind(const struct address *address, int type)
+{
+	int fd = socket(address->socket.ss_family, type | SOCK_CLOEXEC, 0), r = 0;
+	int reuse = type == SOCK_STREAM;
+
+	if (fd < 0)
+		return -errno;
+	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse)) < 0 ||
+	    bind(fd, (const struct sockaddr *)&address->socket, address->length) < 0)
+		r = -errno;
+	close(fd);
+	return r;
+}
+
+/* The configuration may have a host name, which only the server resolves. */
+static int check_port(const char *text, int type, const char *user, const char *alternative,
+		      struct failure *failure)
+{
+	const char *port = strrchr(text, ':');
+	_cleanup_free_ char *hint = NULL;
+	struct address address;
+	int r = port && listen_parse(text, &address) >= 0 ? try_bind(&address, type) : 0;
+
+	if (r >= 0)
+		return 0;
+	if (r != -EADDRINUSE)
+		return failure_set(failure, FAILURE_REFUSED, alternative,
+				   "cannot listen on %s for %s: %s", text, user, strerror(-r));
+	hint = xasprintf("stop it (`ss -lntup sport %s` names it), or %s", port, alternative);
+	return failure_set(failure, FAILURE_REFUSED, hint,
+			   "cannot listen on %s port %s for %s: another program uses it",
+			   type == SOCK_DGRAM ? "UDP" : "TCP", port + 1, user);
+}
+
+static int check_ports(struct setup *setup, struct failure *failure)
+{
+	const struct site_config *settings = &setup->survey.settings;
+	const char *kind = settings->wireguard ? settings->wireguard : setup->options.wireguard;
+	const char *bus = strrchr(settings->bus, '/');
+	_cleanup_free_ char *mesh = xasprintf("*:%d", (int)settings->wireguard_port);
+	const struct {
+		const char *address; /* NULL: not used */
+		int type;
+		const char *user, *alternative;
+	} ports[] = {
+		{ bus ? bus + 1 : settings->bus, SOCK_STREAM, "the bus",
+		  "set `bus` in " SETUP_CONFIG },
+		{ settings->store_listen, SOCK_STREAM, "the store",
+		  "set `store-listen` in " SETUP_CONFIG },
+		{ RESOLVER_PROBE, SOCK_DGRAM, "the resolver", "bind it to specific addresses" },
+		{ RESOLVER_PROBE, SOCK_STREAM, "the resolver", "bind it to specific addresses" },
+		{ streq(kind, "none") ? NULL : mesh, SOCK_DGRAM, "the mesh",
+		  "set `wireguard-port` in " SETUP_CONFIG },
+	};
+	int r = 0;
+
+	for (char **address = settings->gateway_http; r >= 0 && *address; address++)
+		r = check_port(*address, SOCK_STREAM, "the gateway",
+			       "give another address with --gateway", failure);
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(ports); i++)
+		if (ports[i].address)
+			r = check_port(ports[i].address, ports[i].type, ports[i].user,
+				       ports[i].alternative, failure);
+	return r;
+}
+
+static int check_links(struct setup *setup, struct failure *failure)
+{
+	const struct site_config *settings = &setup->survey.settings;
+
+	for (const char *const *name = ARGV(settings->bridge, settings->wireguard_device); *name;
+	     name++)
+		if (if_nametoindex(*name))
+			return failure_set(failure, FAILURE_REFUSED,
+					   "end `ployzctl dev`, or remove the containers and the "
+					   "network of the earlier cluster",
+					   "cannot create the link %s: it exists", *name);
+	return 0;
+}
+
+static bool is_in_subnet(const struct sockaddr *address, const struct subnet *subnet)
+{
+	struct sockaddr_in in;
+
+	if (!address || address->sa_family != AF_INET)
+		return false;
+	memcpy(&in, address, sizeof(in));
+	return (ntohl(in.sin_addr.s_addr) & subnet->mask) == subnet->network;
+}
+
+/* A machine that joins gets its subnet from the cluster. */
+static int check_subnet(struct setup *setup, struct failure *failure)
+{
+	static const char hint[] = "set `subnet = 10.B.0.0/16` in " SETUP_CONFIG;
+	const char *text = setup->survey.settings.subnet;
+	struct ifaddrs *addresses;
+	struct subnet subnet;
+	int r = 0;
+
+	if (!setup->cluster)
+		return 0;
+	if (subnet_parse(text, &subnet) < 0)
+		return failure_set(failure, FAILURE_INVALID, hint,
+				   "cannot use subnet '%s': not a network", text);
+	if (getifaddrs(&addresses) < 0)
+		return failure_set(failure, FAILURE_FAILED, NULL,
+				   "cannot list the addresses of this machine: %s",
+				   strerror(errno));
+	for (const struct ifaddrs *i = addresses; r >= 0 && i; i = i->ifa_next)
+		if (is_in_subnet(i->ifa_addr, &subnet))
+			r = failure_set(failure, FAILURE_REFUSED, hint,
+					"cannot use %s for containers: %s has an address in it",
+					text, i->ifa_name);
+	freeifaddrs(addresses);
+	return r;
+}
+
+/* --- */
+
+/* Each scope includes the earlier ones. */
+enum check_scope {
+	CHECK_FILES, /* no unit is started */
+	CHECK_START, /* Ployz may have its ports and links already */
+	CHECK_FIRST_START,
+};
+
+static enum check_scope checked_scope(const struct setup *setup)
+{
+	if (!plan_starts(setup))
+		return CHECK_FILES;
+	if (setup->survey.cluster || strv_contains(setup->survey.active, SETUP_TARGET))
+		return CHECK_START;
+	return CHECK_FIRST_START;
+}
+
+int check_machine(struct setup *setup, struct failure *failure)
+{
+	static const struct {
+		enum check_scope scope;
+		int (*check)(struct setup *setup, struct failure *failure);
+	} checks[] = {
+		{ CHECK_FILES, check_membership },  { CHECK_FILES, plan_settings },
+		{ CHECK_START, check_units },	    { CHECK_START, check_servers },
+		{ CHECK_START, check_daemons },	    { CHECK_FILES, check_engine },
+		{ CHECK_FIRST_START, check_disks }, { CHECK_FIRST_START, check_ports },
+		{ CHECK_FIRST_START, check_links }, { CHECK_FIRST_START, check_subnet },
+	};
+	int r = 0;
+
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(checks); i++)
+		if (checks[i].scope <= checked_scope(setup))
+			r = checks[i].check(setup, failure);
+	return r;
+}

@@ -1,0 +1,119 @@
+/* Requests of init, join and uninit to the container engine. */
+#include "ployzctl/setup/setup.h"
+
+#define SCHEME "unix://"
+#define MACHINE_LABEL "ployz.machine"
+#define VERSION_USEC (20 * 1000000ull) /* the request may activate the engine */
+#define ANSWER_MAX_BYTES (16u << 20)   /* a list of some hundred containers */
+
+struct engine_reply {
+	bool ended;
+	int error, status;
+	json_t *body;
+};
+
+static void engine_reply_clear(struct engine_reply *reply)
+{
+	json_decref(reply->body);
+}
+
+static void on_answer(const struct http_answer *answer, void *userdata)
+{
+	*(struct engine_reply *)userdata = (struct engine_reply){
+		.ended = true,
+		.error = answer->error,
+		.status = answer->status,
+		.body = json_loadb(answer->body, answer->size, 0, NULL),
+	};
+}
+
+/* 304 and 404 are no failures: the object has stopped or is gone already. */
+static int ask(const struct setup *setup, const char *method, const char *path, uint64_t usec,
+	       struct engine_reply *reply, struct failure *failure)
+{
+	const char *engine = setup->survey.settings.engine, *message;
+	_cleanup_free_ char *url = xasprintf("http://engine" ENGINE_API "%s", path);
+	_cleanup_(http_freep) struct http *http = NULL;
+	const struct http_options options = {
+		.socket = str_starts(engine, SCHEME) ? engine + strlen(SCHEME) : engine,
+		.method = method,
+		.url = url,
+		.timeout_usec = usec,
+		.max = ANSWER_MAX_BYTES,
+		.done = on_answer,
+		.userdata = reply,
+	};
+	int r = http_new(setup->ctl->loop, &http);
+
+	if (r >= 0)
+		r = http_start(http, &options, NULL);
+	while (r >= 0 && !reply->ended)
+		r = sd_event_run(setup->ctl->loop, UINT64_MAX);
+	if (r < 0 || reply->error)
+		return failure_set(failure, FAILURE_ENGINE, "start or restart the engine", "%s",
+				   strerror(r < 0 ? -r : -reply->error));
+	if (reply->status < 400 || reply->status == 404)
+		return 0;
+	message = json_string_value(json_object_get(reply->body, "message"));
+	return failure_set(failure, FAILURE_ENGINE, NULL, "%s",
+			   message ? message : "no reason given");
+}
+
+/* Docker answers 400 to a version of the API that it does not have. */
+int engine_check(const struct setup *setup, struct failure *failure)
+{
+	_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };
+	_cleanup_free_ char *reason = NULL;
+	int r = ask(setup, "GET", "/version", VERSION_USEC, &reply, failure);
+
+	if (reply.status != 400 && reply.status != 404)
+		return r;
+	reason = steal(failure->message);
+	return failure_set(
+		failure, FAILURE_REFUSED, "install Docker 20.10 to 28, or Podman 4 or newer",
+		"its version is not supported (%s)", reason ? reason : "it lacks Docker's API");
+}
+
+/* Sends a request for each container or network that carries this machine's id. */
+static int for_each_own(const struct setup *setup, const json_t *list, const char *method,
+			const char *collection, const char *suffix, struct failure *failure)
+{
+	_cleanup_free_ char *machine = survey_machine();
+	int r = 0;
+
+	for (size_t i = 0; machine && r >= 0 && i < json_array_size(list); i++) {
+		_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };
+		_cleanup_free_ char *escaped = NULL, *path = NULL;
+		const char *id, *owner;
+
+		if (json_unpack(json_array_get(list, i), "{s:s, s:{s:s}}", "Id", &id, "Labels",
+				MACHINE_LABEL, &owner) < 0 ||
+		    !streq(owner, machine))
+			continue;
+		escaped = http_escape(id, "");
+		path = xasprintf("/%s/%s%s", collection, escaped, suffix);
+		r = ask(setup, method, path, SETUP_STEP_USEC, &reply, failure);
+	}
+	return r;
+}
+
+/* Named volumes stay, so each container is stopped cleanly first. */
+int engine_remove_containers(const struct setup *setup, struct failure *failure)
+{
+	_cleanup_(engine_reply_clear) struct engine_reply list = { .body = NULL };
+	int r = ask(setup, "GET", "/containers/json?all=1", SETUP_STEP_USEC, &list, failure);
+
+	if (r >= 0)
+		r = for_each_own(setup, list.body, "POST", "containers", "/stop", failure);
+	if (r >= 0)
+		r = for_each_own(setup, list.body, "DELETE", "containers", "?force=1&v=1", failure);
+	return r;
+}
+
+int engine_remove_network(const struct setup *setup, struct failure *failure)
+{
+	_cleanup_(engine_reply_clear) struct engine_reply list = { .body = NULL };
+	int r = ask(setup, "GET", "/networks", SETUP_STEP_USEC, &list, failure);
+
+	return r < 0 ? r : for_each_own(setup, list.body, "DELETE", "networks", "", failure);
+}

@@ -1,0 +1,47 @@
+/* `ployzctl init`: sets up this machine as the first of a cluster. */
+#include "ployzctl/setup/setup.h"
+
+static const struct config_row rows[] = {
+	SETUP_ROWS,
+	{ "wireguard", CONFIG_STRING, offsetof(struct setup_options, wireguard), "auto", "KIND",
+	  "device of the mesh if the configuration does not set it: auto, kernel, userspace, or "
+	  "none",
+	  0, 0 },
+	CONFIG_END,
+};
+
+static int init(struct setup *setup, const char *cluster)
+{
+	int code;
+
+	if (!name_valid(cluster))
+		return session_refuse(FAILURE_INVALID,
+				      "use 1 to 63 of a-z, 0-9 and '-', a letter first",
+				      "cannot initialise cluster '%s': not a valid name", cluster);
+	setup->cluster = cluster;
+	code = setup_run(setup);
+	if (code)
+		return code;
+	if (setup->ctl->options.json) {
+		setup_print_json(setup, json_pack("{s:s}", "cluster", cluster));
+		return EXIT_DONE;
+	}
+	terminal_line(stdout, "cluster %s: this machine is %s", cluster,
+		      plan_starts(setup) ? "ready" : "prepared");
+	setup_print_result(setup);
+	puts("  deploy   ployzctl deploy -f FILE");
+	return EXIT_DONE;
+}
+
+int verb_init(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
+	int code =
+		arguments_take(ctl, "init", rows, NULL, &setup.options, argc, argv, 1, 1, &words);
+
+	if (!code)
+		code = init(&setup, words[0]);
+	config_clear(rows, &setup.options);
+	return MAX2(code, 0);
+}

@@ -1,0 +1,268 @@
+/* The steps of init, join and uninit, from the options and the survey (pure). */
+#include "ployzctl/setup/setup.h"
+
+#define HTTP_PORT 80
+
+const struct engine_kind engine_kinds[] = {
+	{ "docker", "dockerd", "docker.io", ENGINE_DEFAULT, "docker.service",
+	  ARGV("docker.socket", "docker.service", "containerd.service") },
+	{ "podman", "podman", "podman", "unix:///run/ployz-podman.sock", "ployz-podman.socket",
+	  ARGV("ployz-podman.socket", "ployz-podman.service") },
+};
+
+const struct engine_kind *engine_kind_find(const char *word)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(engine_kinds); i++)
+		if (streq(word, engine_kinds[i].name) || streq(word, engine_kinds[i].url))
+			return &engine_kinds[i];
+	return NULL;
+}
+
+static void add(struct steps *steps, enum step_kind kind, const char *object)
+{
+	*array_add(steps->list, steps->count) = (struct step){ kind, object, NULL };
+}
+
+void steps_clear(struct steps *steps)
+{
+	free(steal(steps->list));
+	steps->count = 0;
+}
+
+/* --- options and settings */
+
+/* `*` and `*:80` or, without an address, `:80`; returns what follows the address, or NULL. */
+static const char *after_wildcard(const char *text)
+{
+	if (streq(text, "*") || str_starts(text, "*:"))
+		return text + 1;
+	return strrchr(text, ':') == text ? text : NULL;
+}
+
+int listen_parse(const char *text, struct address *ret)
+{
+	const char *port = after_wildcard(text);
+	_cleanup_free_ char *numeric = port ? xasprintf("0.0.0.0%s", port) : xstrdup(text);
+
+	return address_parse(numeric, HTTP_PORT, ret);
+}
+
+/* The value of `gateway-http`, owned by the caller; NULL: the option is invalid. */
+static char *gateway_value(const char *option)
+{
+	_cleanup_free_ char *text = NULL;
+	struct address address;
+
+	if (listen_parse(option, &address) < 0)
+		return NULL;
+	text = address_format(&address);
+	return after_wildcard(option) ? xasprintf("*%s", strrchr(text, ':')) : steal(text);
+}
+
+int plan_check_options(const struct setup_options *options, struct failure *failure)
+{
+	static const char *const meshes[] = { "auto", "kernel", "userspace", "none", NULL };
+	const char *engine = options->engine;
+	struct address address;
+
+	if (engine && !engine_kind_find(engine) &&
+	    (!str_starts(engine, "unix:///") || strpbrk(engine, "# \t\r\n")))
+		return failure_set(failure, FAILURE_INVALID, "write docker, podman or unix:///PATH",
+				   "cannot use --engine '%s': not a container engine", engine);
+	if (options->gateway && listen_parse(options->gateway, &address) < 0)
+		return failure_set(failure, FAILURE_INVALID,
+				   "write it as 192.0.2.1, 192.0.2.1:8080 or :8080",
+				   "cannot use --gateway '%s': not an address", options->gateway);
+	if (options->wireguard && !strv_contains((char *const *)meshes, options->wireguard))
+		return failure_set(
+			failure, FAILURE_INVALID, "write auto, kernel, userspace or none",
+			"cannot use --wireguard '%s': not a kind of device", options->wireguard);
+	if (options->name && !name_valid(options->name))
+		return failure_set(failure, FAILURE_INVALID,
+				   "use 1 to 63 of a-z, 0-9 and '-', a letter first",
+				   "cannot use --name '%s': not a valid name", options->name);
+	return 0;
+}
+
+static bool is_configured(const struct survey *survey, const char *key)
+{
+	_cleanup_free_ char *text =
+		config_text_add(survey->config_text ? survey->config_text : "", key, "");
+
+	return !text;
+}
+
+static int set(struct setup *setup, const char *key, char **setting, const char *value,
+	       struct failure *failure)
+{
+	if (!value || streq(*setting, value))
+		return 0;
+	if (is_configured(&setup->survey, key))
+		return failure_set(failure, FAILURE_REFUSED, "omit the option, or edit that file",
+				   "cannot set %s to %s: %s sets it to %s", key, value,
+				   setup->options.config, *setting);
+	if (setup->survey.cluster)
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"omit the option, or edit " SETUP_CONFIG " and restart " SETUP_TARGET,
+			"cannot set %s to %s: this machine is already set up", key, value);
+	free(*setting);
+	*setting = xstrdup(value);
+	*array_add(setup->changes.list, setup->changes.count) =
+		(struct step){ STEP_SET, key, *setting };
+	return 0;
+}
+
+/* NULL: the setting stays. */
+static const char *engine_value(const struct setup *setup)
+{
+	const struct survey *survey = &setup->survey;
+	const char *word = setup->options.engine;
+	const struct engine_kind *kind;
+
+	if (!word && survey->engines && !survey->cluster && !is_configured(survey, "engine"))
+		word = survey->engines[0];
+	kind = engine_kind_find(word);
+	return kind ? kind->url : word;
+}
+
+int plan_settings(struct setup *setup, struct failure *failure)
+{
+	const struct setup_options *options = &setup->options;
+	struct site_config *settings = &setup->survey.settings;
+	_cleanup_free_ char *gateway = options->gateway ? gateway_value(options->gateway) : NULL;
+	int r = set(setup, "engine", &settings->engine, engine_value(setup), failure);
+
+	if (r >= 0)
+		r = set(setup, "gateway-http", &settings->gateway_http[0], gateway, failure);
+	/* A machine that joins sends its name with its request. */
+	if (r >= 0 && setup->cluster)
+		r = set(setup, "name", &settings->name, options->name, failure);
+	return r;
+}
+
+/* --- steps */
+
+bool plan_starts(const struct setup *setup)
+{
+	return setup->survey.system && !setup->options.no_start;
+}
+
+const struct engine_kind *plan_stopped_engine(const struct survey *survey)
+{
+	const struct engine_kind *kind = engine_kind_find(survey->settings.engine);
+
+	return kind && strv_contains(survey->loaded, kind->unit) &&
+			       !strv_contains(survey->active, kind->unit)
+		       ? kind
+		       : NULL;
+}
+
+static void add_engine_stop(const struct survey *survey, const struct engine_kind *kind,
+			    struct steps *steps)
+{
+	for (const char *const *unit = kind->units; *unit; unit++)
+		if (strv_contains(survey->loaded, *unit) && !strv_contains(survey->active, *unit))
+			add(steps, STEP_STOP, *unit);
+}
+
+/* meshd tests WireGuard before it writes anything, so STEP_CREATE comes first. An admission cannot
+ * be undone, so STEP_JOIN comes as late as possible. */
+void plan_setup(const struct setup *setup, struct steps *steps)
+{
+	const struct survey *survey = &setup->survey;
+	const struct engine_kind *engine = plan_stopped_engine(survey);
+	bool starts = plan_starts(setup);
+
+	if (starts && !survey->cluster && strv_contains(survey->active, SETUP_TARGET))
+		add(steps, STEP_STOP_ALL, NULL);
+	if (setup->cluster && !survey->cluster)
+		add(steps, STEP_CREATE, setup->cluster);
+	for (size_t i = 0; i < setup->changes.count; i++)
+		*array_add(steps->list, steps->count) = setup->changes.list[i];
+	if (starts && engine) {
+		add(steps, STEP_START, engine->unit);
+		add(steps, STEP_CHECK_ENGINE, survey->settings.engine);
+	}
+	if (setup->token)
+		add(steps, STEP_JOIN, NULL);
+	if (!starts)
+		return;
+	if (!strv_contains(survey->enabled, SETUP_TARGET))
+		add(steps, STEP_ENABLE, SETUP_TARGET);
+	add(steps, STEP_START, SETUP_TARGET);
+	add(steps, STEP_AWAIT, NULL);
+}
+
+/* agentd would create the network again. Podman's API is one of Ployz's units, and stops later. */
+static void add_teardown(const struct survey *survey, bool containers, struct steps *steps)
+{
+	if (containers) {
+		if (strv_contains(survey->loaded, SETUP_AGENTD))
+			add(steps, STEP_STOP, SETUP_AGENTD);
+		add(steps, STEP_REMOVE_CONTAINERS, NULL);
+		add(steps, STEP_REMOVE_NETWORK, survey->settings.network);
+	}
+	if (survey->systemd)
+		add(steps, STEP_STOP_ALL, NULL);
+	add(steps, STEP_REMOVE_RULES, NULL);
+	add(steps, STEP_REMOVE_LINK, survey->settings.wireguard_device);
+}
+
+static bool has_step(const struct step *list, size_t count, enum step_kind kind, const char *object)
+{
+	for (size_t i = 0; i < count; i++)
+		if (list[i].kind == kind && streq(list[i].object, object))
+			return true;
+	return false;
+}
+
+/* A machine that was a member before keeps its containers and files. */
+void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
+	       struct steps *steps)
+{
+	const struct survey *survey = &setup->survey;
+	const struct engine_kind *engine = plan_stopped_engine(survey);
+	bool started = has_step(done, begun, STEP_START, SETUP_TARGET);
+
+	if (has_step(done, begun, STEP_ENABLE, SETUP_TARGET))
+		add(steps, STEP_DISABLE, SETUP_TARGET);
+	if (started && !survey->cluster)
+		add_teardown(survey, true, steps);
+	else if (started && !strv_contains(survey->active, SETUP_TARGET))
+		add(steps, STEP_STOP, SETUP_TARGET);
+	if (engine && has_step(done, begun, STEP_START, engine->unit))
+		add_engine_stop(survey, engine, steps);
+	if (begun && !survey->cluster)
+		add(steps, STEP_RESTORE, NULL);
+	if (has_step(done, begun, STEP_STOP_ALL, NULL))
+		add(steps, STEP_START, SETUP_TARGET);
+}
+
+/* The configuration goes last: a repeated uninit needs it and the machine's id. */
+void plan_removal(const struct setup *setup, struct steps *steps)
+{
+	const struct survey *survey = &setup->survey;
+	const struct engine_kind *kind = engine_kind_find(survey->settings.engine);
+	bool containers = !setup->options.keep_containers && survey->cluster &&
+			  (!kind || strv_contains(survey->engines, kind->name));
+	const struct engine_kind *engine = containers ? plan_stopped_engine(survey) : NULL;
+	bool enabled = strv_contains(survey->enabled, SETUP_TARGET);
+
+	if (!survey->paths && !enabled && !strv_contains(survey->active, SETUP_TARGET))
+		return;
+	if (engine)
+		add(steps, STEP_START, engine->unit);
+	if (containers)
+		add(steps, STEP_CHECK_ENGINE, survey->settings.engine);
+	if (enabled && !setup->options.keep_state)
+		add(steps, STEP_DISABLE, SETUP_TARGET);
+	add_teardown(survey, containers, steps);
+	if (engine)
+		add_engine_stop(survey, engine, steps);
+	add(steps, STEP_REMOVE_TREE, SETUP_RUN);
+	if (setup->options.keep_state)
+		return;
+	add(steps, STEP_REMOVE_TREE, SETUP_STATE);
+	add(steps, STEP_REMOVE_TREE, SETUP_ETC);
+}

@@ -1,0 +1,284 @@
+/* Runs the actions of remote.sh on several machines at once, and reports their results. */
+#include "ployzctl/setup/remote.h"
+
+#include "ployzctl/backup.h"
+
+#define SSH_FAILED 255 /* exit status for ssh's own errors */
+
+__asm__(".pushsection .rodata\n"
+	"remote_script: .incbin \"ployzctl/setup/remote.sh\"\n"
+	".byte 0\n"
+	".popsection");
+extern const char remote_script[] __attribute__((visibility("hidden")));
+
+int remote_quorum(struct ployzctl *ctl, struct quorum_plan **ret, struct failure *failure)
+{
+	static const struct quorum_request show = { .verb = QUORUM_SHOW };
+	int r = await_answer(ctl, SUBJECT_QUORUM_PLAN, &show, PLAN_USEC, ret, failure);
+
+	if (r == -EINTR)
+		return failure_set(failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
+				   "cannot read the quorum: the connection to the bus has ended");
+	for (size_t i = 0; r >= 0 && i < (*ret)->n_machines; i++)
+		names_learn((*ret)->machines[i].machine, (*ret)->machines[i].name);
+	return r;
+}
+
+int remote_open(struct remote *remote)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = process_prepare(remote->ctl);
+
+	if (!code && remote->options.packages && remote_archive(remote, &failure) < 0)
+		code = session_report(&failure);
+	if (!code)
+		code = session_open(remote->ctl);
+	if (!code && remote_quorum(remote->ctl, &remote->plan, &failure) < 0)
+		code = session_report(&failure);
+	return code;
+}
+
+/* --- actions */
+
+/* The command for the login shell is constant: all input reaches the script on standard input. */
+static char *login_command(void)
+{
+	struct strbuf command = STRBUF_INIT;
+
+	strbuf_puts(&command, "sh -c '");
+	for (const char *c = remote_script; *c; c++)
+		if (*c == '\'')
+			strbuf_puts(&command, "'\\''");
+		else
+			strbuf_add(&command, c, 1);
+	strbuf_puts(&command, "'");
+	return strbuf_steal(&command);
+}
+
+/* ssh uses the first value of an option, so the operator's come first. */
+static char **command_for(const struct remote *remote, const char *destination)
+{
+	const char *const *fixed =
+		ARGV("-oBatchMode=yes", "-oConnectTimeout=10", "-oLogLevel=ERROR",
+		     "-oServerAliveInterval=10", "-T", "--", destination);
+	char **argv = NULL;
+
+	if (!destination)
+		return strv_copy((char *const *)ARGV("sh", "-c", remote_script));
+	strv_push(&argv, xstrdup("ssh"));
+	for (char **option = remote->options.ssh; option && *option; option++) {
+		strv_push(&argv, xstrdup("-o"));
+		strv_push(&argv, xstrdup(*option));
+	}
+	for (; *fixed; fixed++)
+		strv_push(&argv, xstrdup(*fixed));
+	strv_push(&argv, login_command());
+	return argv;
+}
+
+static struct process *start_script(const struct remote *remote, const char *destination,
+				    const struct remote_action *action)
+{
+	_cleanup_(strv_freep) char **argv = command_for(remote, destination);
+	_cleanup_(strbuf_clear) struct strbuf input = { .secret = true };
+
+	for (const char *const *word = action->words; *word; word++)
+		strbuf_printf(&input, "%s\n", *word);
+	strbuf_puts(&input, "\n");
+	if (action->data)
+		strbuf_add(&input, action->data, action->size);
+	return process_start(remote->ctl,
+			     &(struct process_options){
+				     .argv = (const char *const *)argv,
+				     .input = input.text,
+				     .input_size = input.size,
+				     .timeout_usec = action->timeout_usec ? action->timeout_usec
+									  : REMOTE_WORK_USEC,
+			     });
+}
+
+int remote_archive(struct remote *remote, struct failure *failure)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+
+	if (!remote->archive) {
+		strv_push(&words, xstrdup("archive"));
+		for (char **file = remote->options.packages; file && *file; file++)
+			strv_push(&words, xasprintf("%s%s", **file == '/' ? "" : "./", *file));
+		remote->archive = start_script(
+			remote, NULL,
+			&(struct remote_action){ .words = (const char *const *)words });
+		process_wait(remote->ctl, remote->archive, false);
+	}
+	if (!remote->archive->status)
+		return 0;
+	return failure_set(failure, FAILURE_INVALID, "give a file from `make deb` with --package",
+			   "cannot read the package: %s", remote->archive->errors);
+}
+
+static void failure_of(const struct host *host, const struct process *process, struct failure *ret)
+{
+	_cleanup_free_ char *errors = str_valid(process->errors, strlen(process->errors));
+	_cleanup_(strv_freep) char **lines = strv_split(errors, "\r\n");
+	_cleanup_free_ char *reason = strv_join(lines, "\n"), *hint = NULL;
+
+	if (process->status == -ENOENT) {
+		failure_set(ret, FAILURE_FAILED, "run `apt-get install openssh-client`",
+			    "cannot reach %s: ssh is not installed", host->label);
+	} else if (process->status == -ETIMEDOUT || process->status == SSH_FAILED) {
+		if (host->destination)
+			hint = xasprintf("check that `ssh %s true` works without a question",
+					 host->destination);
+		failure_set(ret, FAILURE_UNREACHABLE, hint, "cannot reach %s: %s", host->label,
+			    reason);
+	} else {
+		failure_set(ret, FAILURE_FAILED, NULL, "cannot %s %s: %s", host->doing, host->label,
+			    reason);
+	}
+}
+
+static void collect(struct host *host)
+{
+	_cleanup_(process_freep) struct process *process = steal(host->process);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	host->status = process->status;
+	host_facts_read(&host->facts, process->output);
+	terminal_line(stderr, "%s: %s %s", host->label, host->stage,
+		      host->status ? "failed" : "done");
+	if (!host->status)
+		return;
+	failure_of(host, process, &failure);
+	if (failure_is_set(&host->failure))
+		session_report(&failure);
+	else
+		failure_move(&host->failure, &failure);
+}
+
+/* Returns the number of actions that still run. */
+static size_t collect_ended(struct remote *remote)
+{
+	size_t running = 0;
+
+	for (struct host *host = remote->hosts; host < remote->hosts + remote->n_hosts; host++) {
+		/* Without a loop, the wait fails at once. */
+		if (host->process && sd_event_get_state(remote->ctl->loop) == SD_EVENT_FINISHED)
+			process_wait(remote->ctl, host->process, false);
+		if (host->process && host->process->ended)
+			collect(host);
+		running += host->process != NULL;
+	}
+	return running;
+}
+
+static void wait_for_at_most(struct remote *remote, size_t most)
+{
+	while (collect_ended(remote) > most) {
+		bool signalled = remote->ctl->signalled;
+		int r = sd_event_run(remote->ctl->loop, UINT64_MAX);
+
+		if (r < 0)
+			sd_event_exit(remote->ctl->loop, r);
+		if (remote->ctl->signalled && !signalled)
+			terminal_line(stderr,
+				      "interrupted; waiting for the stages that have begun");
+	}
+}
+
+void remote_wait(struct remote *remote)
+{
+	wait_for_at_most(remote, 0);
+}
+
+void remote_stage(struct host *host, const char *stage)
+{
+	host->stage = stage;
+	terminal_line(stderr, "%s: %s ...", host->label, stage);
+}
+
+void remote_start(struct remote *remote, struct host *host, const struct remote_action *action)
+{
+	wait_for_at_most(remote, REMOTE_PARALLEL - 1);
+	remote_stage(host, action->stage);
+	host->doing = action->doing;
+	host->process = start_script(remote, host->destination, action);
+}
+
+void remote_probe(struct remote *remote)
+{
+	const struct remote_action probe = { "connect", "inspect", ARGV("probe"),
+					     .timeout_usec = REMOTE_PROBE_USEC };
+	size_t begun = 0;
+
+	while (begun < remote->n_hosts && !remote->ctl->signalled)
+		remote_start(remote, &remote->hosts[begun++], &probe);
+	remote_wait(remote);
+	for (struct host *host = remote->hosts; host < remote->hosts + begun; host++) {
+		if (host->status)
+			continue;
+		host->stage = "check";
+		if (!host->facts.root)
+			failure_set(&host->failure, FAILURE_REFUSED,
+				    "use root, or a user who may run sudo without a password",
+				    "cannot change %s: the user cannot become root", host->label);
+	}
+}
+
+/* --- the report */
+
+static const char *result_of(const struct host *host)
+{
+	if (host->result)
+		return host->result;
+	return failure_is_set(&host->failure) ? "failed, left as it was" : "left as it was";
+}
+
+static void print_hosts(const struct remote *remote)
+{
+	_cleanup_(table_clear) struct table table;
+
+	table_init(&table, ARGV("HOST", "STAGE", "RESULT"));
+	for (const struct host *host = remote->hosts; host < remote->hosts + remote->n_hosts;
+	     host++)
+		if (remote->ctl->options.json)
+			session_json_value(json_pack(
+				"{s:s, s:s*, s:s*, s:s, s:s*}", "host", host->label, "machine",
+				host->facts.machine, "stage", host->stage, "result",
+				result_of(host), "error", host->failure.message));
+		else
+			table_row(&table, host->label, host->stage, result_of(host));
+	if (!table_is_empty(&table))
+		table_print(&table);
+	fflush(stdout);
+}
+
+int remote_report(const struct remote *remote)
+{
+	int highest = EXIT_DONE;
+
+	print_hosts(remote);
+	for (size_t i = 0; i < remote->n_hosts; i++) {
+		const struct failure *failure = &remote->hosts[i].failure;
+		int code = failure_is_set(failure) ? session_report(failure) : EXIT_DONE;
+
+		highest = MAX2(highest, code);
+	}
+	return remote->ctl->signalled ? EXIT_INTERRUPTED : highest;
+}
+
+void remote_clear(struct remote *remote)
+{
+	for (size_t i = 0; i < remote->n_hosts; i++) {
+		struct host *host = &remote->hosts[i];
+
+		free(host->label);
+		free(host->destination);
+		free(host->machine);
+		secret_text_free(host->token);
+		host_facts_clear(&host->facts);
+		failure_clear(&host->failure);
+	}
+	free(remote->hosts);
+	process_free(remote->archive);
+	quorum_plan_free(remote->plan);
+}

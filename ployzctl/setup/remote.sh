@@ -1,0 +1,176 @@
+# What `machine add` and `upgrade run` execute on a machine, which may lack Ployz. It is compiled into ployzctl.
+#
+# Standard input has an action and its arguments, one per line, then an empty line, then a token or an archive of
+# packages. The result is lines of KEY=VALUE on standard output; the reason for a failure is on standard error.
+set -eu
+export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
+umask 022
+
+fail() {
+	echo "$*" >&2
+	exit 1
+}
+
+as_root() {
+	[ "$(id -u)" = 0 ] || set -- sudo -n "$@"
+	"$@"
+}
+
+has() {
+	command -v "$1" >/dev/null
+}
+
+# The output goes to a file, so a lost connection does not interrupt dpkg.
+apt_get() {
+	as_root env DEBIAN_FRONTEND=noninteractive apt-get --yes --quiet -o DPkg::Lock::Timeout=120 -o Dpkg::Use-Pty=0 \
+		-o Dpkg::Options::=--force-confold "$@" >"$work/apt.log" 2>&1 </dev/null
+}
+
+apt_fail() {
+	fail "$(grep -E -A 1 '^(E:|dpkg: error)|Depends:' "$work/apt.log" | grep -vx -e -- || tail -n 3 "$work/apt.log")"
+}
+
+is_member() {
+	as_root test -e /var/lib/ployz/meshd/store.json || as_root test -e /var/lib/ployz/meshd/init.json
+}
+
+# --- on the machine of the operator
+
+# Rebuilds the installed package, without files that the configuration of dpkg excludes.
+repack() {
+	dpkg-query --listfiles ployz >"$work/files" 2>&1 || fail "this machine has not installed Ployz from a package"
+	mkdir -p "$work/root/DEBIAN"
+	grep ^/ "$work/files" | while read -r path; do
+		if [ -d "$path" ]; then
+			mkdir -p "$work/root$path"
+		elif [ -e "$path" ] || [ -L "$path" ]; then
+			cp -P --preserve=mode,timestamps "$path" "$work/root$path"
+		fi
+	done
+	for name in $(dpkg-query --control-list ployz); do
+		dpkg-query --control-show ployz "$name" >"$work/root/DEBIAN/$name"
+		case $name in pre* | post* | config) chmod 755 "$work/root/DEBIAN/$name" ;; esac
+	done
+	dpkg-query --status ployz | grep -vE '^(Status|Config-Version):' >"$work/root/DEBIAN/control"
+	dpkg-deb --root-owner-group -Zgzip --build "$work/root" "$work/packages/ployz.deb" >/dev/null
+}
+
+# Prints an archive of these package files, or of the installed package.
+action_archive() {
+	[ $# -gt 0 ] || repack
+	for file; do
+		name=$(dpkg-deb --field -- "$file" Package)
+		[ ! -e "$work/packages/$name.deb" ] || fail "two files contain the package $name"
+		cat -- "$file" >"$work/packages/$name.deb"
+	done
+	tar -c -C "$work/packages" .
+}
+
+# --- machine add
+
+action_probe() {
+	ID=unknown VERSION_ID=
+	[ ! -e /etc/os-release ] || . /etc/os-release
+	echo "system=$ID"
+	echo "release=$VERSION_ID"
+	echo "boot=$(cat /proc/sys/kernel/random/boot_id) $(readlink /proc/self/ns/pid)"
+	[ ! -d /run/systemd/system ] || echo "systemd=$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')"
+	! has apt-get || echo apt=yes
+	! has ployzctl || echo "version=$(ployzctl version | cut -d ' ' -f 2)"
+	as_root true || return 0
+	echo root=yes
+	! is_member || echo "machine=$(as_root cat /etc/ployz/credentials/machine)"
+}
+
+# Prints the packages that dpkg knows, except those in these states.
+packages_except() {
+	dpkg-query --show --showformat '${db:Status-Status} ${binary:Package}\n' | grep -vE "^($1) " | cut -d ' ' -f 2 | sort
+}
+
+# Installs the archive and the named packages. Also after a failure, it prints the arguments of action_uninstall.
+action_install() {
+	tar -x --no-same-owner -C "$work/packages"
+	set -- install --no-remove "$work"/packages/*.deb "$@"
+	apt_get --download-only "$@" || { apt_get update && apt_get --download-only "$@"; } || apt_fail
+	packages_except not-installed >"$work/known"
+	packages_except 'not-installed|config-files' >"$work/installed"
+	installed=true
+	apt_get "$@" || installed=false
+	packages_except 'not-installed|config-files' | comm -23 - "$work/installed" >"$work/new"
+	comm -12 "$work/new" "$work/known" | sed 's/^/undo=remove:/'
+	comm -23 "$work/new" "$work/known" | sed 's/^/undo=purge:/'
+	$installed || apt_fail
+}
+
+# A package whose configuration was there before is only removed.
+action_uninstall() {
+	! is_member || fail "it has joined a cluster"
+	# shellcheck disable=SC2046 # names of packages
+	apt_get remove $(printf '%s\n' "$@" | cut -d : -f 2-) || apt_fail
+	printf '%s\n' "$@" | sed -n 's/^purge://p' |
+		as_root env DEBIAN_FRONTEND=noninteractive xargs -r dpkg --purge >"$work/apt.log" 2>&1 || apt_fail
+}
+
+# Passes on the exit status and the errors, without the progress.
+action_join() {
+	status=0
+	as_root ployzctl join "$@" - >"$work/join.log" 2>&1 || status=$?
+	! is_member || echo "machine=$(as_root cat /etc/ployz/credentials/machine)"
+	[ $status = 0 ] || sed -En 's/^(ployzctl|meshd|sudo): //p' "$work/join.log" >&2
+	return $status
+}
+
+# --- upgrade run; the argument is `archive` or `sources`
+
+# The servers are not restarted by the package, and policy-rc.d can prevent the other restarts.
+outdated_units() {
+	for name in store nats meshd agentd placerd leased routed dnsd; do
+		pid=$(systemctl show --property=MainPID --value "ployz-$name.service")
+		case $(as_root readlink "/proc/$pid/exe") in *' (deleted)') echo "ployz-$name.service" ;; esac
+	done
+}
+
+is_installed() {
+	dpkg-query --show --showformat '${Package} ${Version} ${db:Status-Status}\n' |
+		grep -qxF "$(dpkg-deb --show --showformat '${Package} ${Version} installed' "$1")"
+}
+
+# A file whose version is installed is left out: apt would install another build of it again.
+apt_upgrade() {
+	if [ "$1" = archive ]; then
+		tar -x --no-same-owner -C "$work/packages"
+		for file in "$work"/packages/*.deb; do
+			is_installed "$file" || set -- "$@" "$file"
+		done
+	else
+		set -- "$@" ployz
+	fi
+	shift
+	apt_get install --no-remove "$@" || apt_fail
+}
+
+action_preview() {
+	[ "$1" = archive ] || apt_get update || apt_fail
+	apt_upgrade "$1" --simulate
+	sed -n 's/^Conf \([^ ]*\) (\([^ ]*\) .*/change=install \1 \2/p' "$work/apt.log"
+	outdated_units | sed 's/^/change=restart /'
+}
+
+action_upgrade() {
+	apt_upgrade "$1"
+	for unit in $(outdated_units); do
+		as_root systemctl restart "$unit"
+	done
+}
+
+read -r action
+while IFS= read -r argument && [ -n "$argument" ]; do
+	set -- "$@" "$argument"
+done
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+trap 'exit 1' HUP PIPE TERM
+# apt reads packages as a user of its own.
+chmod 755 "$work"
+mkdir "$work/packages"
+"action_$action" "$@"

@@ -1,0 +1,246 @@
+/* The text and the action of each step; an action's failure has only the reason. */
+#include "ployzctl/setup/setup.h"
+
+#define ALL_UNITS "ployz.target*", "ployz-*" /* patterns, which need not match */
+
+/* meshd prints its own errors. */
+static int run_meshd(struct setup *setup, const char *const *arguments, struct failure *failure)
+{
+	_cleanup_free_ char *directory = programs_directory();
+	_cleanup_(process_freep) struct process *meshd = NULL;
+	_cleanup_(strv_freep) char **argv = NULL;
+
+	strv_push(&argv, xasprintf("%s/meshd", directory));
+	strv_push(&argv, xasprintf("--config=%s", setup->options.config));
+	for (; *arguments; arguments++)
+		strv_push(&argv, xstrdup(*arguments));
+	meshd = process_run(setup->ctl,
+			    &(struct process_options){
+				    .argv = (const char *const *)argv,
+				    .input = setup->token,
+				    .input_size = setup->token ? strlen(setup->token) : 0,
+				    .timeout_usec = SETUP_STEP_USEC,
+				    .prints_errors = true,
+				    .interruptible = true,
+			    });
+	if (meshd->status > 0 && meshd->status < 128)
+		setup->reported = meshd->status;
+	if (meshd->status)
+		return failure_set(failure, FAILURE_FAILED, NULL, "%s: %s", argv[0], meshd->errors);
+	setup->admission = json_bounded(meshd->output, meshd->output_size, 0, NULL);
+	return 0;
+}
+
+/* The device of the mesh is created when the units start. */
+static int create(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	_cleanup_free_ char *operator_ = session_operator();
+
+	return run_meshd(setup,
+			 ARGV("--prepare", "--no-device", "--init", step->object, "--operator",
+			      operator_, "--choose", setup->options.wireguard),
+			 failure);
+}
+
+static int join(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	const char *name = setup->options.name;
+
+	return run_meshd(
+		setup,
+		ARGV("--join", "--log-level=4", "--choose=auto", name ? "--name" : NULL, name),
+		failure);
+}
+
+static int set(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	const char *path = setup->options.config;
+	int r = setup->survey.system ? directory_make(SETUP_ETC, 0755) : 0;
+
+	if (r >= 0)
+		r = config_add(path, step->object, step->value);
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "%s: %s", path, strerror(-r)) : 0;
+}
+
+static int restore(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	const struct survey *survey = &setup->survey;
+	const char *config = setup->options.config, *before = survey->config_text;
+	_cleanup_free_ char *now = NULL;
+	int r = 0;
+
+	for (const char *const *path = ARGV(SETUP_DIRECTORIES); survey->system && r >= 0 && *path;
+	     path++)
+		r = remove_tree(*path, survey->paths, failure);
+	if (r < 0 || !before ||
+	    (file_read(config, SETUP_FILE_MAX_BYTES, &now, NULL) >= 0 && streq(now, before)))
+		return r;
+	r = file_replace(config, before, strlen(before), 0644);
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "%s: %s", config, strerror(-r))
+		     : 0;
+}
+
+/* --- units */
+
+static int systemctl(struct setup *setup, const char *const *argv, bool interruptible,
+		     struct failure *failure)
+{
+	const struct process_options options = { .argv = argv,
+						 .timeout_usec = SETUP_STEP_USEC,
+						 .interruptible = interruptible };
+	_cleanup_(process_freep) struct process *process = process_run(setup->ctl, &options);
+
+	if (!process->status)
+		return 0;
+	return failure_set(failure, FAILURE_FAILED, "see `journalctl -e`", "%s", process->errors);
+}
+
+static int start(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return systemctl(setup, ARGV("systemctl", "start", step->object),
+			 !setup->ctl->signalled && !setup->admission, failure);
+}
+
+static int stop(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return systemctl(setup, ARGV("systemctl", "stop", step->object), false, failure);
+}
+
+/* A unit that is stopped during its start counts as failed. */
+static int stop_all(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	int r = systemctl(setup, ARGV("systemctl", "stop", ALL_UNITS), false, failure);
+
+	return r < 0 ? r
+		     : systemctl(setup, ARGV("systemctl", "reset-failed", ALL_UNITS), false,
+				 failure);
+}
+
+static int enable(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return systemctl(setup, ARGV("systemctl", "enable", step->object), false, failure);
+}
+
+static int disable(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return systemctl(setup, ARGV("systemctl", "disable", step->object), false, failure);
+}
+
+static int await(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	struct ployzctl *ctl = setup->ctl;
+
+	/* These variables may name another cluster. */
+	unsetenv("PLOYZ_CONTEXT");
+	unsetenv("PLOYZ_DIR");
+	if (session_open(ctl))
+		return failure_set(failure, FAILURE_FAILED, "see `journalctl -u ployz-nats`",
+				   "the local bus does not answer");
+	return health_await(ctl, health_of_daemons, ctl->local, SETUP_READY_USEC, failure);
+}
+
+/* --- the engine, and removals */
+
+static int engine(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	return engine_check(setup, failure);
+}
+
+static int containers(struct setup *setup, _unused_ const struct step *step,
+		      struct failure *failure)
+{
+	return engine_remove_containers(setup, failure);
+}
+
+static int network(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	return engine_remove_network(setup, failure);
+}
+
+static int rules(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	return remove_rules(&setup->survey.settings, failure);
+}
+
+static int device(_unused_ struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return remove_link(step->object, failure);
+}
+
+static int tree(_unused_ struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return remove_tree(step->object, NULL, failure);
+}
+
+/* --- */
+
+static const struct {
+	const char *text; /* the step's object follows */
+	int (*act)(struct setup *setup, const struct step *step, struct failure *failure);
+} kinds[] = {
+	[STEP_CREATE] = { "write the keys and the configuration of cluster", create },
+	[STEP_JOIN] = { "join the cluster that issued the token", join },
+	[STEP_SET] = { "configure", set },
+	[STEP_START] = { "start", start },
+	[STEP_STOP] = { "stop", stop },
+	[STEP_STOP_ALL] = { "stop all units of Ployz", stop_all },
+	[STEP_ENABLE] = { "enable", enable },
+	[STEP_DISABLE] = { "disable", disable },
+	[STEP_CHECK_ENGINE] = { "connect to the container engine at", engine },
+	[STEP_AWAIT] = { "confirm that every daemon is ready", await },
+	[STEP_REMOVE_CONTAINERS] = { "remove the containers of Ployz", containers },
+	[STEP_REMOVE_NETWORK] = { "remove the container network", network },
+	[STEP_REMOVE_RULES] = { "remove the packet filter rules of Ployz", rules },
+	[STEP_REMOVE_LINK] = { "remove the link", device },
+	[STEP_REMOVE_TREE] = { "remove", tree },
+	[STEP_RESTORE] = { "remove the new files and settings", restore },
+};
+
+char *step_text(const struct step *step)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_puts(&text, kinds[step->kind].text);
+	if (step->object)
+		strbuf_printf(&text, " %s", step->object);
+	if (step->value)
+		strbuf_printf(&text, " = %s", step->value);
+	return strbuf_steal(&text);
+}
+
+void steps_print(const struct setup *setup, const struct steps *steps)
+{
+	bool json = setup->ctl->options.json;
+	_cleanup_json_ json_t *list = json_array();
+	FILE *to = json ? stderr : stdout;
+
+	terminal_line(to, "plan:%s", steps->count ? "" : " nothing to change");
+	for (size_t i = 0; i < steps->count; i++) {
+		_cleanup_free_ char *text = step_text(&steps->list[i]);
+
+		terminal_line(to, "%3zu. %s", i + 1, text);
+		json_array_append_new(list, json_string(text));
+	}
+	if (json && setup->options.dry_run)
+		session_json_value(json_pack("{s:O}", "steps", list));
+	fflush(to);
+}
+
+int step_run(struct setup *setup, const struct steps *steps, size_t index)
+{
+	const struct step *step = &steps->list[index];
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *text = step_text(step);
+	bool signalled = setup->ctl->signalled;
+
+	if (setup->survey.system)
+		terminal_line(stderr, "[%zu/%zu] %s", index + 1, steps->count, text);
+	setup->reported = 0;
+	if (kinds[step->kind].act(setup, step, &failure) >= 0)
+		return 0;
+	if (setup->ctl->signalled && !signalled)
+		return EXIT_INTERRUPTED;
+	if (setup->reported)
+		return setup->reported;
+	return session_refuse(FAILURE_FAILED, failure.hint, "cannot %s: %s", text, failure.message);
+}

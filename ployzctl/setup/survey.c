@@ -1,0 +1,192 @@
+/* Survey: reads the configuration, membership, engines, units and files of this machine. */
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <systemd/sd-daemon.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/supervise.h"
+#include "ployzctl/setup/setup.h"
+
+#define LOCK "/run/ployz-setup.lock"
+#define UNITS_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#define MESHD_STATE SETUP_STATE "/meshd"
+
+#define ROW(key, type, member, initial)                                                  \
+	{                                                                                \
+		key, type, offsetof(struct site_config, member), initial, NULL, NULL, 1, \
+			UINT16_MAX                                                       \
+	}
+/* The defaults are those of the daemons. */
+static const struct config_row rows[] = {
+	ROW("engine", CONFIG_STRING, engine, ENGINE_DEFAULT),
+	ROW("network", CONFIG_STRING, network, "ployz"),
+	ROW("bridge", CONFIG_STRING, bridge, "ployz0"),
+	ROW("subnet", CONFIG_STRING, subnet, "10.101.0.0/16"),
+	ROW("name", CONFIG_STRING, name, NULL),
+	ROW("bus", CONFIG_STRING, bus, SESSION_BUS),
+	ROW("store-listen", CONFIG_STRING, store_listen, "127.0.0.1:424"),
+	ROW("gateway-http", CONFIG_STRV, gateway_http, "*:80"),
+	ROW("wireguard", CONFIG_STRING, wireguard, NULL),
+	ROW("wireguard-device", CONFIG_STRING, wireguard_device, "ployz-mesh"),
+	ROW("wireguard-port", CONFIG_INT, wireguard_port, "51820"),
+	CONFIG_END,
+};
+
+/* The holder unlinks the file at its end; a lock on an unlinked file excludes nobody. */
+static int take_lock(struct setup *setup, struct failure *failure)
+{
+	struct stat st;
+	int fd;
+
+	if (geteuid() != 0)
+		return failure_set(failure, FAILURE_REFUSED, "run the command with sudo",
+				   "cannot change this machine: only root may do that");
+	fd = open(LOCK, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return failure_set(failure, FAILURE_FAILED, NULL, "cannot create " LOCK ": %s",
+				   strerror(errno));
+	if (flock(fd, LOCK_EX | LOCK_NB) == 0 && fstat(fd, &st) == 0 && st.st_nlink > 0) {
+		setup->lock = fd;
+		return 0;
+	}
+	close(fd);
+	return failure_set(failure, FAILURE_REFUSED, "wait until it has ended",
+			   "cannot change this machine: another init, join or uninit runs");
+}
+
+static int read_config(struct setup *setup, struct failure *failure)
+{
+	struct survey *survey = &setup->survey;
+	const char *path = setup->options.config;
+	int r = file_read(path, SETUP_FILE_MAX_BYTES, &survey->config_text, NULL);
+
+	config_init(rows, &survey->settings);
+	if (r == -ENOENT && survey->system)
+		return 0;
+	if (r < 0)
+		return failure_set(failure, FAILURE_INVALID,
+				   survey->system ? NULL : "write that file, or omit --config",
+				   "cannot read configuration %s: %s", path, strerror(-r));
+	return config_read(rows, &survey->settings, path, true, failure);
+}
+
+/* A damaged file still proves a membership. */
+static char *read_cluster(const char *path)
+{
+	_cleanup_json_ json_t *json = json_load_file(path, 0, NULL);
+	const char *name = json_string_value(json_object_get(json, "cluster"));
+
+	return access(path, F_OK) == 0 ? xstrdup(name ? name : "(unknown)") : NULL;
+}
+
+static void read_membership(struct survey *survey)
+{
+	_cleanup_json_ json_t *peers = json_load_file(MESHD_STATE "/peers.json", 0, NULL);
+
+	survey->peers = json_array_size(json_object_get(peers, "peers"));
+	survey->cluster = read_cluster(MESHD_STATE "/store.json");
+	if (!survey->cluster)
+		survey->cluster = read_cluster(MESHD_STATE "/init.json");
+}
+
+static int read_unit(struct setup *setup, const char *unit, struct failure *failure)
+{
+	const struct process_options options = {
+		.argv = ARGV("systemctl", "show", "--property=LoadState,ActiveState,UnitFileState",
+			     unit),
+		.timeout_usec = SETUP_STEP_USEC,
+	};
+	_cleanup_(process_freep) struct process *show = process_run(setup->ctl, &options);
+	_cleanup_(strv_freep) char **lines = strv_split(show->output, "\n");
+
+	if (show->status)
+		return failure_set(failure, FAILURE_FAILED, "run `systemctl status`",
+				   "cannot read the state of %s: %s", unit, show->errors);
+	if (strv_contains(lines, "LoadState=loaded"))
+		strv_push(&setup->survey.loaded, xstrdup(unit));
+	if (strv_contains(lines, "ActiveState=active"))
+		strv_push(&setup->survey.active, xstrdup(unit));
+	if (strv_contains(lines, "UnitFileState=enabled"))
+		strv_push(&setup->survey.enabled, xstrdup(unit));
+	return 0;
+}
+
+static int read_units(struct setup *setup, const char *const *units, struct failure *failure)
+{
+	int r = 0;
+
+	for (; setup->survey.systemd && r >= 0 && *units; units++)
+		r = read_unit(setup, *units, failure);
+	return r;
+}
+
+static int read_system(struct setup *setup, struct failure *failure)
+{
+	struct survey *survey = &setup->survey;
+	int r;
+
+	/* Programs are found as the units find them, and the daemons can read new files. */
+	setenv("PATH", UNITS_PATH, 1);
+	umask(022);
+	survey->systemd = sd_booted() > 0;
+	read_membership(survey);
+	r = read_units(setup, ARGV(SETUP_TARGET, SETUP_AGENTD, SETUP_UNUSED), failure);
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(engine_kinds); i++) {
+		_cleanup_free_ char *program = supervise_program(engine_kinds[i].program);
+
+		if (!program)
+			continue;
+		strv_push(&survey->engines, xstrdup(engine_kinds[i].name));
+		r = read_units(setup, engine_kinds[i].units, failure);
+	}
+	for (const char *const *path = ARGV(SETUP_DIRECTORIES); r >= 0 && *path; path++)
+		r = tree_list(*path, &survey->paths, failure);
+	return r;
+}
+
+int survey_take(struct setup *setup, struct failure *failure)
+{
+	const struct global_options *global = &setup->ctl->options;
+	bool system = streq(setup->options.config, SETUP_CONFIG);
+	int r;
+
+	if (global->machine || global->context || global->dir || global->bus)
+		return failure_set(failure, FAILURE_INVALID, "run it on the machine that you mean",
+				   "cannot use --machine, --context, --dir or --bus: the command "
+				   "changes this machine");
+	r = system ? take_lock(setup, failure) : 0;
+	setup->survey.system = system;
+	if (r >= 0)
+		r = read_config(setup, failure);
+	return r >= 0 && system ? read_system(setup, failure) : r;
+}
+
+char *survey_machine(void)
+{
+	char *text = NULL;
+
+	if (file_read(SETUP_ETC "/credentials/machine", NAME_LENGTH_MAX + 1, &text, NULL) >= 0)
+		text[strcspn(text, "\n")] = '\0';
+	return text;
+}
+
+void setup_clear(struct setup *setup)
+{
+	struct survey *survey = &setup->survey;
+
+	if (setup->lock >= 0) {
+		unlink(LOCK);
+		close(setup->lock);
+	}
+	config_clear(rows, &survey->settings);
+	free(survey->config_text);
+	free(survey->cluster);
+	strv_free(survey->engines);
+	strv_free(survey->loaded);
+	strv_free(survey->active);
+	strv_free(survey->enabled);
+	strv_free(survey->paths);
+	steps_clear(&setup->changes);
+	json_decref(setup->admission);
+}

@@ -1,0 +1,100 @@
+/* `ployzctl uninit`: removes what init or join and the daemons have created on this machine. */
+#include "ployzctl/setup/setup.h"
+
+static const struct config_row rows[] = {
+	{ "keep-containers", CONFIG_BOOL, offsetof(struct setup_options, keep_containers), NULL,
+	  NULL, "leave the containers and their network", 0, 0 },
+	{ "keep-state", CONFIG_BOOL, offsetof(struct setup_options, keep_state), NULL, NULL,
+	  "leave the configuration, the keys and the store", 0, 0 },
+	{ "dry-run", CONFIG_BOOL, offsetof(struct setup_options, dry_run), NULL, NULL,
+	  "print the steps, and change nothing", 0, 0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct setup_options, yes), NULL, NULL, "do not ask", 0, 0 },
+	CONFIG_END,
+};
+
+static void warn(const struct setup *setup)
+{
+	const struct survey *survey = &setup->survey;
+
+	if (!survey->cluster || setup->options.keep_state)
+		return;
+	if (survey->peers)
+		terminal_line(stderr,
+			      "cluster %s has other machines, and may need this one's store and "
+			      "keys until `ployzctl machine rm` has removed it",
+			      survey->cluster);
+	else
+		terminal_line(stderr, "the revisions, secrets and keys of cluster %s will be lost",
+			      survey->cluster);
+}
+
+/* A removal cannot be undone, so after the first one a signal no longer ends the command. */
+static int execute(struct setup *setup, const struct steps *steps)
+{
+	bool changed = false;
+
+	for (size_t i = 0; i < steps->count; i++) {
+		enum step_kind kind = steps->list[i].kind;
+
+		if (setup->ctl->signalled && !changed)
+			return EXIT_INTERRUPTED;
+		changed |= kind != STEP_START && kind != STEP_CHECK_ENGINE;
+		if (step_run(setup, steps, i) == 0)
+			continue;
+		terminal_line(stderr, "%s",
+			      changed ? "repeat the command to finish the removal"
+				      : "nothing was removed; --keep-containers needs no engine");
+		return changed ? EXIT_CLEANUP_PENDING : EXIT_FAILED;
+	}
+	return EXIT_DONE;
+}
+
+static void print_result(const struct setup *setup, bool changed)
+{
+	const struct setup_options *options = &setup->options;
+
+	if (setup->ctl->options.json)
+		session_json_value(json_pack("{s:s*, s:b}", "cluster", setup->survey.cluster,
+					     "changed", changed));
+	else if (changed)
+		terminal_line(stdout,
+			      "Ployz no longer runs on this machine; kept: %s%svolumes, images",
+			      options->keep_state ? SETUP_ETC ", " SETUP_STATE ", " : "",
+			      options->keep_containers ? "containers, " : "");
+}
+
+static int uninit(struct setup *setup)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(steps_clear) struct steps steps = { NULL, 0 };
+	int code = process_prepare(setup->ctl);
+
+	if (code)
+		return code;
+	if (survey_take(setup, &failure) < 0)
+		return session_report(&failure);
+	plan_removal(setup, &steps);
+	steps_print(setup, &steps);
+	warn(setup);
+	if (setup->options.dry_run || !process_confirm(setup->options.yes || !steps.count,
+						       "remove Ployz from this machine", &code))
+		return code;
+	code = execute(setup, &steps);
+	if (!code)
+		print_result(setup, steps.count > 0);
+	return code;
+}
+
+int verb_uninit(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
+	int code =
+		arguments_take(ctl, "uninit", rows, NULL, &setup.options, argc, argv, 0, 0, &words);
+
+	setup.options.config = (char *)SETUP_CONFIG;
+	if (!code)
+		code = uninit(&setup);
+	config_clear(rows, &setup.options);
+	return MAX2(code, 0);
+}

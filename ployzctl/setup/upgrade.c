@@ -1,0 +1,276 @@
+/* `ployzctl upgrade run`: upgrades the package on one machine at a time, and stops at the first
+ * that does not work afterwards. */
+#include "ployzctl/backup.h"
+#include "ployzctl/setup/remote.h"
+#include "ployzctl/setup/setup.h"
+
+static const struct config_row rows[] = {
+	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
+	  "install this instead of the newest ployz that apt offers; may be given several times", 0,
+	  0 },
+	REMOTE_SSH_ROW,
+	{ "yes", CONFIG_BOOL, offsetof(struct remote_options, yes), NULL, NULL, "do not ask", 0,
+	  0 },
+	CONFIG_END,
+};
+
+/* --- conditions for health_await */
+
+static int quorum_is_whole(struct ployzctl *ctl, _unused_ const char *machine,
+			   struct failure *failure)
+{
+	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
+	int r = remote_quorum(ctl, &plan, failure);
+	_cleanup_free_ char *problem = r < 0 ? NULL : quorum_problem(plan);
+
+	if (!problem)
+		return r;
+	return failure_set(failure, FAILURE_NO_QUORUM, "run `ployzctl quorum show`",
+			   "cannot continue the upgrade: %s", problem);
+}
+
+static int may_restart(struct ployzctl *ctl, const char *machine, struct failure *failure)
+{
+	_cleanup_(lease_list_freep) struct lease_list *list = NULL;
+	int r = quorum_is_whole(ctl, machine, failure);
+
+	if (r >= 0)
+		r = await_answer(ctl, SUBJECT_LEASE_LIST, NULL, REQUEST_USEC, &list, failure);
+	for (size_t i = 0; r >= 0 && i < list->n_leases; i++)
+		if (list->leases[i].lease.state == LEASE_HELD && list->leases[i].free_in_ms > 0)
+			r = failure_set(failure, FAILURE_LEASE_HELD, "run `ployzctl lease ls`",
+					"cannot continue the upgrade: a deploy is running");
+	return r;
+}
+
+static int works_again(struct ployzctl *ctl, const char *machine, struct failure *failure)
+{
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+
+	if (health_of_daemons(ctl, machine, &why) < 0)
+		return failure_set(failure, FAILURE_FAILED, why.hint,
+				   "cannot continue the upgrade: on machine %s, %s", machine,
+				   why.message);
+	return quorum_is_whole(ctl, machine, failure);
+}
+
+/* --- the stages of one machine; each sets host->failure if it fails */
+
+static void start_action(struct remote *remote, struct host *host, const char *stage,
+			 const char *action)
+{
+	const struct process *archive = remote->archive;
+
+	remote_start(remote, host,
+		     &(struct remote_action){
+			     .stage = stage,
+			     .doing = "upgrade",
+			     .words = ARGV(action, archive ? "archive" : "sources"),
+			     .data = archive ? archive->output : NULL,
+			     .size = archive ? archive->output_size : 0,
+		     });
+}
+
+static void await_quorum(struct remote *remote, struct host *host)
+{
+	remote_stage(host, "quorum");
+	health_await(remote->ctl, may_restart, host->machine, REMOTE_QUORUM_USEC, &host->failure);
+}
+
+static void on_stepped_down(void *done)
+{
+	*(bool *)done = true;
+}
+
+/* The task prints a failure and ends the loop. */
+static void step_down(struct remote *remote, struct host *host)
+{
+	struct ployzctl *ctl = remote->ctl;
+	loop_fn interrupted = ctl->interrupted;
+	bool done = false;
+	_cleanup_(quorum_task_clear) struct quorum_task task = {
+		.ctl = ctl,
+		.request = { .verb = QUORUM_STEP_DOWN, .machine = host->machine },
+		.quiet = true,
+		.done = on_stepped_down,
+		.userdata = &done,
+	};
+
+	if (quorum_size(remote->plan->current) == 1 ||
+	    !quorum_seat(remote->plan->current, host->machine))
+		return;
+	remote_stage(host, "step-down");
+	quorum_task_start(&task);
+	while (!done && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
+		;
+	ctl->interrupted = interrupted;
+	if (!done)
+		failure_set(&host->failure, FAILURE_FAILED, "repeat the command",
+			    "cannot upgrade %s: its store has not stepped down", host->label);
+}
+
+static void install(struct remote *remote, struct host *host)
+{
+	start_action(remote, host, "install", "upgrade");
+	remote_wait(remote);
+	host->result = host->status ? "failed, may be partly upgraded" : "upgraded, not verified";
+}
+
+static void verify(struct remote *remote, struct host *host)
+{
+	remote_stage(host, "verify");
+	if (health_await(remote->ctl, works_again, host->machine, REMOTE_QUORUM_USEC,
+			 &host->failure) >= 0)
+		host->result = "upgraded";
+}
+
+/* Whether the next machine may follow. */
+static bool upgrade_host(struct remote *remote, struct host *host)
+{
+	static void (*const stages[])(struct remote *, struct host *) = { await_quorum, step_down,
+									  install, verify };
+
+	for (size_t i = 0; i < ARRAY_SIZE(stages); i++) {
+		stages[i](remote, host);
+		if (failure_is_set(&host->failure) && host->result)
+			host->failure.code = FAILURE_CLEANUP_PENDING;
+		if (failure_is_set(&host->failure) || remote->ctl->signalled)
+			return false;
+	}
+	return true;
+}
+
+/* --- the machines, and the checks before the first change */
+
+/* The machine of an argument MACHINE[=DESTINATION]; borrowed, or NULL. */
+static const struct probed_machine *named_machine(const struct remote *remote, const char *word)
+{
+	_cleanup_free_ char *name = xstrndup(word, strcspn(word, "="));
+
+	return quorum_plan_machine(remote->plan, name);
+}
+
+static int check_words(const struct remote *remote, char *const *words, struct failure *failure)
+{
+	for (; words && *words; words++) {
+		const char *destination = strchr(*words, '=');
+
+		if (!named_machine(remote, *words))
+			return failure_set(failure, FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+					   "cannot upgrade '%s': no such machine", *words);
+		if (destination && host_check_destination(destination + 1, failure) < 0)
+			return -EINVAL;
+	}
+	return 0;
+}
+
+static void add_if_selected(struct remote *remote, const struct probed_machine *view,
+			    char *const *words)
+{
+	_cleanup_free_ char *own = survey_machine();
+	const char *name = view->name ? view->name : view->machine;
+	const char *destination = streq(own, view->machine) ? NULL : name;
+
+	while (words && *words && named_machine(remote, *words) != view)
+		words++;
+	if (words && !*words)
+		return;
+	if (words && strchr(*words, '='))
+		destination = strchr(*words, '=') + 1;
+	*array_add(remote->hosts, remote->n_hosts) = (struct host){
+		.label = xstrdup(name),
+		.destination = xstrdup(destination),
+		.machine = xstrdup(view->machine),
+	};
+}
+
+static void preview(struct remote *remote, struct host *host)
+{
+	if (failure_is_set(&host->failure) || remote->ctl->signalled)
+		return;
+	if (streq(host->facts.machine, host->machine))
+		start_action(remote, host, "check", "preview");
+	else
+		failure_set(&host->failure, FAILURE_REFUSED,
+			    "write the argument as MACHINE=USER@HOST",
+			    "cannot upgrade %s: ssh reaches another machine", host->label);
+}
+
+/* A machine that has the package already must work: an earlier run may have stopped there. */
+static bool check_hosts(struct remote *remote)
+{
+	bool good = true;
+
+	remote_probe(remote);
+	for (size_t i = 0; i < remote->n_hosts; i++)
+		preview(remote, &remote->hosts[i]);
+	remote_wait(remote);
+	for (size_t i = 0; i < remote->n_hosts && !remote->ctl->signalled; i++) {
+		struct host *host = &remote->hosts[i];
+
+		if (!failure_is_set(&host->failure) && !host->facts.changes &&
+		    works_again(remote->ctl, host->machine, &host->failure) >= 0)
+			host->result = "up to date";
+		good &= !failure_is_set(&host->failure);
+	}
+	return good && !remote->ctl->signalled;
+}
+
+/* Returns the number of machines that change. */
+static size_t print_plan(const struct remote *remote)
+{
+	FILE *to = remote->ctl->options.json ? stderr : stdout;
+	size_t count = 0;
+
+	for (size_t i = 0; i < remote->n_hosts; i++) {
+		const struct host *host = &remote->hosts[i];
+		_cleanup_free_ char *changes = strv_join(host->facts.changes, ", ");
+
+		if (!host->facts.changes)
+			continue;
+		if (!count)
+			terminal_line(to, "plan:");
+		terminal_line(to, "%3zu. %s: %s", ++count, host->label, changes);
+	}
+	fflush(to);
+	return count;
+}
+
+static int upgrade(struct remote *remote, char *const *words)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ const struct probed_machine **order = upgrade_order(remote->plan);
+	_cleanup_free_ char *problem = quorum_problem(remote->plan);
+	int code;
+
+	if (check_words(remote, words, &failure) < 0)
+		return session_report(&failure);
+	if (problem)
+		return session_refuse(FAILURE_NO_QUORUM, "run `ployzctl quorum show`",
+				      "cannot begin the upgrade: %s", problem);
+	for (size_t i = 0; order[i]; i++)
+		add_if_selected(remote, order[i], words);
+	if (!check_hosts(remote) || !print_plan(remote))
+		return remote_report(remote);
+	if (!process_confirm(remote->options.yes, "upgrade the machines", &code))
+		return code;
+	for (size_t i = 0; i < remote->n_hosts; i++)
+		if (remote->hosts[i].facts.changes && !upgrade_host(remote, &remote->hosts[i]))
+			break;
+	return remote_report(remote);
+}
+
+int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(remote_clear) struct remote remote = { .ctl = ctl };
+	int code = arguments_take(ctl, "upgrade run", rows, NULL, &remote.options, argc, argv, 0,
+				  SIZE_MAX, &words);
+
+	if (!code)
+		code = remote_open(&remote);
+	if (!code)
+		code = upgrade(&remote, words);
+	config_clear(rows, &remote.options);
+	return MAX2(code, 0);
+}
