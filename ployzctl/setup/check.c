@@ -210,14 +210,16 @@ static int check_subnet(struct setup *setup, struct failure *failure)
 	static const char hint[] = "set `subnet = 10.B.0.0/16` in " SETUP_CONFIG;
 	const char *text = setup->survey.settings.subnet;
 	struct ifaddrs *addresses;
+	struct subnet_pool pool;
 	struct subnet subnet;
 	int r = 0;
 
 	if (!setup->cluster)
 		return 0;
-	if (subnet_parse(text, &subnet) < 0)
-		return failure_set(failure, FAILURE_INVALID, hint,
-				   "cannot use subnet '%s': not a network", text);
+	if (subnet_pool_parse(text, &pool) < 0 || subnet_parse(text, &subnet) < 0)
+		return failure_set(
+			failure, FAILURE_INVALID, hint,
+			"cannot use subnet '%s': it is neither 10.B.0.0/16 nor 10.B.N.0/24", text);
 	if (getifaddrs(&addresses) < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL,
 				   "cannot list the addresses of this machine: %s",

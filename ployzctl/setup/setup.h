@@ -19,7 +19,7 @@
 
 #define SETUP_FILE_MAX_BYTES (1u << 20)
 #define SETUP_STEP_USEC (180 * 1000000ull) /* longer than systemd waits for a unit */
-#define SETUP_READY_USEC (60 * 1000000ull) /* a large mirror is copied within this time */
+#define SETUP_READY_USEC (60 * 1000000ull) /* a first machine is ready in seconds */
 
 struct setup_options {
 	char *config, *engine, *gateway, *name, *wireguard;

@@ -1,8 +1,6 @@
 /* The text and the action of each step; an action's failure has only the reason. */
 #include "ployzctl/setup/setup.h"
 
-#define ALL_UNITS "ployz.target*", "ployz-*" /* patterns, which need not match */
-
 /* meshd prints its own errors. */
 static int run_meshd(struct setup *setup, const char *const *arguments, struct failure *failure)
 {
@@ -11,9 +9,9 @@ static int run_meshd(struct setup *setup, const char *const *arguments, struct f
 	_cleanup_(strv_freep) char **argv = NULL;
 
 	strv_push(&argv, xasprintf("%s/meshd", directory));
-	strv_push(&argv, xasprintf("--config=%s", setup->options.config));
 	for (; *arguments; arguments++)
 		strv_push(&argv, xstrdup(*arguments));
+	strv_push(&argv, xasprintf("--config=%s", setup->options.config));
 	meshd = process_run(setup->ctl,
 			    &(struct process_options){
 				    .argv = (const char *const *)argv,
@@ -101,19 +99,25 @@ static int start(struct setup *setup, const struct step *step, struct failure *f
 			 !setup->ctl->signalled && !setup->admission, failure);
 }
 
-static int stop(struct setup *setup, const struct step *step, struct failure *failure)
+/* A unit that is stopped during its start counts as failed. Only a pattern may match no unit. */
+static int stop_matching(struct setup *setup, const char *pattern, struct failure *failure)
 {
-	return systemctl(setup, ARGV("systemctl", "stop", step->object), false, failure);
-}
-
-/* A unit that is stopped during its start counts as failed. */
-static int stop_all(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
-{
-	int r = systemctl(setup, ARGV("systemctl", "stop", ALL_UNITS), false, failure);
+	int r = systemctl(setup, ARGV("systemctl", "stop", pattern), false, failure);
 
 	return r < 0 ? r
-		     : systemctl(setup, ARGV("systemctl", "reset-failed", ALL_UNITS), false,
-				 failure);
+		     : systemctl(setup, ARGV("systemctl", "reset-failed", pattern), false, failure);
+}
+
+static int stop(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	_cleanup_free_ char *pattern = xasprintf("%s*", step->object);
+
+	return stop_matching(setup, pattern, failure);
+}
+
+static int stop_all(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
+{
+	return stop_matching(setup, "ployz[-.]*", failure);
 }
 
 static int enable(struct setup *setup, const struct step *step, struct failure *failure)
@@ -128,6 +132,8 @@ static int disable(struct setup *setup, const struct step *step, struct failure 
 
 static int await(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
 {
+	/* A machine that joins copies the streams, and the store may be migrated meanwhile. */
+	uint64_t usec = setup->token ? SETUP_STEP_USEC : SETUP_READY_USEC;
 	struct ployzctl *ctl = setup->ctl;
 
 	/* These variables may name another cluster. */
@@ -136,7 +142,7 @@ static int await(struct setup *setup, _unused_ const struct step *step, struct f
 	if (session_open(ctl))
 		return failure_set(failure, FAILURE_FAILED, "see `journalctl -u ployz-nats`",
 				   "the local bus does not answer");
-	return health_await(ctl, health_of_daemons, ctl->local, SETUP_READY_USEC, failure);
+	return health_await(ctl, health_of_daemons, ctl->local, usec, failure);
 }
 
 /* --- the engine, and removals */

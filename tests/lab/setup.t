@@ -132,6 +132,13 @@ if is_long; then
 	on m1 systemctl stop docker.socket docker.service containerd.service
 	unchanged m1
 
+	override m1 docker 'ExecStartPre=/bin/false'
+	run on m1 ployzctl init shop
+	exits 6 'init with an engine that cannot start'
+	like "$err" 'cannot start docker\.service' '  names it'
+	unchanged m1
+	override m1 docker
+
 	override m1 ployz-placerd 'ExecStartPre=/bin/false'
 	on m1 sh -c 'mkdir /etc/ployz && echo "pool = 64" >/etc/ployz/ployz.conf'
 	remember m1
@@ -274,6 +281,19 @@ for machine in m1 m2 m3; do
 done
 run on m1 ployzctl upgrade run --package /root/next.deb
 is "$code $(echo "$out" | grep -c 'up to date$')" '0 3' 'a second upgrade run has nothing to do'
+if is_long; then
+	package offered 92
+	on m1 sh -ec 'cd /root && cp offered.deb /srv && cd /srv
+		dpkg-deb --field offered.deb >Packages
+		printf "Filename: ./offered.deb\nSize: %s\nSHA256: %.64s\n" "$(wc -c <offered.deb)" "$(sha256sum offered.deb)" >>Packages
+		rm -f /etc/apt/sources.list.d/*
+		echo "deb [trusted=yes] file:/srv ./" >/etc/apt/sources.list
+		cp /usr/sbin/nats-server /usr/sbin/new && mv /usr/sbin/new /usr/sbin/nats-server'
+	run on m1 ployzctl upgrade run --yes m1
+	exits 0 'upgrade run from the sources of apt'
+	is "$(versions)" '91 91 92' '  changes only the named machine'
+	unlike "$(on m1 sh -c 'readlink /proc/[0-9]*/exe')" 'nats-server.*deleted' '  and restarts servers whose program was replaced'
+fi
 
 # --- uninit
 
