@@ -136,6 +136,7 @@ struct dnsd {
 	size_t n_confirmations;
 	struct listener **listeners;
 	size_t n_listeners;
+	int n_inherited;	  /* sockets from the service manager, until the bridge is bound */
 	struct timer *bind_timer; /* while the bridge's address cannot be bound */
 	uint32_t bridge;	  /* bound address of the bridge, host order; 0: none yet */
 	char *bridge_error;	  /* why it is not bound, or NULL */

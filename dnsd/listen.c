@@ -2,6 +2,8 @@
 #include "dnsd/dnsd.h"
 
 #include <arpa/inet.h>
+#include <fcntl.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 struct listener {
@@ -45,6 +47,38 @@ static int on_tcp(sd_event_source *source _unused_, int fd, uint32_t events _unu
 	return 0;
 }
 
+/* The socket that an earlier process had on this address, or a new one; or a negative errno. */
+static int socket_open(const struct dnsd *dnsd, int type, const struct address *address,
+		       bool bridge)
+{
+	for (int fd = SD_LISTEN_FDS_START; fd < SD_LISTEN_FDS_START + dnsd->n_inherited; fd++)
+		if (sd_is_socket_sockaddr(fd, type, (const struct sockaddr *)&address->socket,
+					  address->length, -1) > 0) {
+			int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+
+			return copy < 0 ? -errno : copy;
+		}
+	/* The engine creates and removes the bridge: its address may be bound before it exists. */
+	return type == SOCK_DGRAM ? udp_open(address, bridge) : tcp_open(address, bridge);
+}
+
+/* The service manager keeps the bridge's sockets open while dnsd is restarted, so that queries wait
+ * for the next process and are not refused. */
+static void sockets_store(struct dnsd *dnsd, const struct listener *listener)
+{
+	const int fds[] = { listener->udp, listener->tcp };
+	int r = sd_notify(false, "FDSTOREREMOVE=1\nFDNAME=bridge");
+
+	if (r > 0)
+		r = sd_pid_notify_with_fds(0, false, "FDSTORE=1\nFDNAME=bridge", fds,
+					   ARRAY_SIZE(fds));
+	if (r < 0)
+		log_errno(LOG_WARNING, r,
+			  "cannot pass the bridge's sockets to the service manager");
+	while (dnsd->n_inherited > 0)
+		close(SD_LISTEN_FDS_START + --dnsd->n_inherited);
+}
+
 static int listener_add(struct dnsd *dnsd, const struct address *address, bool bridge)
 {
 	_cleanup_(listener_freep) struct listener *listener = xcalloc(1, sizeof(*listener));
@@ -55,11 +89,10 @@ static int listener_add(struct dnsd *dnsd, const struct address *address, bool b
 	listener->address = *address;
 	listener->bridge = bridge;
 	listener->tcp = -1;
-	/* The engine creates and removes the bridge: its address may be bound before it exists. */
-	listener->udp = udp_open(address, bridge);
+	listener->udp = socket_open(dnsd, SOCK_DGRAM, address, bridge);
 	if (listener->udp < 0)
 		return listener->udp;
-	listener->tcp = tcp_open(address, bridge);
+	listener->tcp = socket_open(dnsd, SOCK_STREAM, address, bridge);
 	if (listener->tcp < 0)
 		return listener->tcp;
 	r = sd_event_add_io(dnsd->loop, &listener->udp_source, listener->udp, EPOLLIN, on_udp,
@@ -69,6 +102,8 @@ static int listener_add(struct dnsd *dnsd, const struct address *address, bool b
 				    on_tcp, listener);
 	if (r < 0)
 		return r;
+	if (bridge)
+		sockets_store(dnsd, listener);
 	*array_add(dnsd->listeners, dnsd->n_listeners) = steal(listener);
 	return 0;
 }
@@ -96,6 +131,10 @@ static char *listen_error(const char *address, int error)
 
 int listen_start(struct dnsd *dnsd)
 {
+	dnsd->n_inherited = sd_listen_fds(true);
+	if (dnsd->n_inherited < 0)
+		return log_errno(LOG_ERR, dnsd->n_inherited,
+				 "cannot take the sockets of the service manager");
 	for (char **text = dnsd->config->listen; text && *text; text++) {
 		_cleanup_free_ char *formatted = NULL, *message = NULL;
 		struct address address;
