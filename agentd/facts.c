@@ -175,8 +175,12 @@ static void on_lost(const struct failure *why, void *userdata)
 	if (facts->failing)
 		return;
 	facts->failing = true;
-	log_warning("cannot read this machine's facts from %s: %s; retrying until it answers",
-		    STREAM_FACTS, why->message);
+	if (why->code == FAILURE_NOT_FOUND)
+		log_info("%s does not exist; waiting for meshd to create it", STREAM_FACTS);
+	else
+		log_warning(
+			"cannot read this machine's facts from %s: %s; retrying until it answers",
+			STREAM_FACTS, why->message);
 	/* The engine may have started containers, and a temporary filter ended with the last
 	 * agentd. */
 	if (facts->agentd->config->temporary_filter)

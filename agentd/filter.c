@@ -151,7 +151,7 @@ static int load(struct nft_ctx *nft, const struct agentd_config *config)
 	_cleanup_free_ char *path = file_of(config), *reason = NULL;
 
 	if (access(path, F_OK) < 0) {
-		log_info("no packet filter to restore: %s does not exist yet", path);
+		log_debug("no packet filter to restore: %s does not exist yet", path);
 		return 0;
 	}
 	if (nft_run_cmd_from_filename(nft, path) == 0)

@@ -340,7 +340,7 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 		network_ensure(network);
 	}
 	if (!network->subnet)
-		log_notice("cannot start containers: %s; waiting for the record", network->error);
+		log_info("%s; waiting for the record", network->error);
 	agentd_update_status(network->agentd);
 }
 

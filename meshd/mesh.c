@@ -370,8 +370,9 @@ int mesh_prepare(const struct meshd_config *config)
 	if (r >= 0)
 		r = apply(mesh, &links, &actual);
 	if (r >= 0)
-		log_info("%s (%s): %s, %zu machines", mesh->device.name, mesh->device.ops->label,
-			 mesh->overlay, mesh->peers ? mesh->peers->n_peers : 0);
+		log_info("device %s (%s) has address %s, peers: %zu", mesh->device.name,
+			 mesh->device.ops->label, mesh->overlay,
+			 mesh->peers ? mesh->peers->n_peers : 0);
 	mesh_free(mesh);
 	return r;
 }
