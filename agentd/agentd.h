@@ -134,7 +134,6 @@ struct engine {
 	bool up;    /* it answered, and its events are followed */
 	bool tried; /* it answered or failed at least once */
 	bool podman;
-	bool no_policy; /* it cannot change a restart policy */
 	char *version;
 	char *arch;
 	char *root;	 /* its data directory */

@@ -3,6 +3,8 @@
 #include "agentd/agentd.h"
 
 #define LABEL "ployz."
+#define NEVER "0001-"	     /* the start time of a container that was never started */
+#define EXIT_INTERRUPTED 255 /* as Docker reports it after a power failure */
 
 static const char *text(const json_t *object, const char *key)
 {
@@ -35,6 +37,15 @@ static bool is_one_of(const char *status, const char *const *list)
 	return false;
 }
 
+/* After a reboot, Podman shows a container that was running as created, without an exit code. */
+static void read_interrupted(struct container_seen *seen)
+{
+	if (!seen->created || !seen->started_at || str_starts(seen->started_at, NEVER))
+		return;
+	seen->created = false;
+	seen->exit_code = EXIT_INTERRUPTED;
+}
+
 /* Docker's states, and those that Podman has besides: configured, initialized, stopped, stopping.
  */
 static void read_state(const json_t *json, struct container_seen *seen)
@@ -52,6 +63,7 @@ static void read_state(const json_t *json, struct container_seen *seen)
 	seen->exit_code = -1;
 	if (json_is_object(state) && !seen->running && !seen->created)
 		seen->exit_code = json_integer_value(json_object_get(state, "ExitCode")) & 255;
+	read_interrupted(seen);
 }
 
 static bool read_restarts(const json_t *json)

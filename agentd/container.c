@@ -361,6 +361,9 @@ static int common(const struct service *service, const char *ns,
 		json_object_set_new(body, "User", json_string(service->user));
 	if (service->hostname)
 		json_object_set_new(body, "Hostname", json_string(service->hostname));
+	/* Seconds; for a stop that agentd does not request, as when the machine shuts down. */
+	json_object_set_new(body, "StopTimeout",
+			    json_integer((json_int_t)((service->stop_grace + 999999) / 1000000)));
 	if (service->stop_signal)
 		json_object_set_new(body, "StopSignal", json_string(service->stop_signal));
 	set_privileges(service, host);

@@ -148,7 +148,6 @@ void control_start(struct control *control)
 static void on_policy(const struct engine_answer *answer, void *userdata)
 {
 	struct control *control = userdata;
-	struct engine *engine = control->agentd->engine;
 
 	control->policy = NULL;
 	control->engine_restarts = engine_ok(answer);
@@ -156,16 +155,14 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
 		return;
 	records_set_restart(control->agentd->records, control->fact->id,
 			    !engine_ok(answer) && control->fact->state == INSTANCE_READY);
-	if (engine_ok(answer) || engine->no_policy)
-		return;
-	/* Podman 4 has no such request. */
-	engine->no_policy = engine->podman;
-	log_info("cannot set the restart policy of %s: %s; agentd restarts it itself",
-		 engine->no_policy ? "instances" : control->fact->id, answer->message);
+	if (!engine_ok(answer))
+		log_info("cannot set the restart policy of %s: %s; agentd restarts it itself",
+			 control->fact->id, answer->message);
 }
 
 /* The engine does not restart a service with secrets in files: after a reboot they are gone, and
- * only agentd can open them again.
+ * only agentd can open them again. Podman restarts none: version 4 cannot change a policy, and
+ * version 5 does not apply it after a reboot.
  *
  * Until the end of the deploy that started it, agentd restarts every instance itself: to change a
  * policy the engine runs a program, and that would compete with the switch of the traffic. */
@@ -182,7 +179,7 @@ void control_allow_restarts(struct control *control)
 		return;
 	if (control->engine_restarts || control->policy)
 		return;
-	if (secrets_in_files(control->service) || control->agentd->engine->no_policy ||
+	if (secrets_in_files(control->service) || control->agentd->engine->podman ||
 	    locks_held(lock, fact->deploy, boot_now_usec())) {
 		records_set_restart(control->agentd->records, fact->id, true);
 		return;

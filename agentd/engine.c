@@ -417,7 +417,6 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 	}
 	name = json_string_value(json_object_get(json_array_get(components, 0), "Name"));
 	engine->podman = name && str_starts(name, "Podman");
-	engine->no_policy = false;
 	free(engine->version);
 	engine->version = xasprintf("%s%s", engine->podman ? "podman " : "", version);
 	engine_ask(engine, "GET", "/info", NULL, ENGINE_INFO_USEC, on_info, engine, &engine->info);

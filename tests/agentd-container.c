@@ -302,9 +302,10 @@ static void states(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_json_ json_t *json =
-			json_pack("{s:s, s:s, s:{s:s, s:i, s:s}}", "Id", "c", "Name", "/x", "State",
-				  "Status", rows[i].status, "ExitCode", 256 + 3, "StartedAt", "t");
+		const char *started = rows[i].created ? "0001-01-01T00:00:00Z" : "t";
+		_cleanup_json_ json_t *json = json_pack(
+			"{s:s, s:s, s:{s:s, s:i, s:s}}", "Id", "c", "Name", "/x", "State", "Status",
+			rows[i].status, "ExitCode", 256 + 3, "StartedAt", started);
 		_cleanup_json_ json_t *listed =
 			json_pack("{s:s, s:s}", "Id", "c", "State", rows[i].status);
 		struct container_seen seen, item;
@@ -312,7 +313,7 @@ static void states(void)
 		container_read(json, "ployz", &seen);
 		container_read(listed, "ployz", &item);
 		ok(seen.running == rows[i].running && seen.created == rows[i].created &&
-			   seen.exit_code == rows[i].exit_code && streq(seen.started_at, "t"),
+			   seen.exit_code == rows[i].exit_code && streq(seen.started_at, started),
 		   "%s: %s", rows[i].status,
 		   rows[i].running   ? "it runs"
 		   : rows[i].created ? "it was never started"
@@ -323,6 +324,19 @@ static void states(void)
 		container_clear(&seen);
 		container_clear(&item);
 	}
+}
+
+static void interrupted(void)
+{
+	_cleanup_json_ json_t *json =
+		json_pack("{s:s, s:{s:s, s:i, s:s}}", "Id", "c", "State", "Status", "created",
+			  "ExitCode", 0, "StartedAt", "2026-01-01T00:00:00Z");
+	struct container_seen seen;
+
+	container_read(json, "ployz", &seen);
+	ok(!seen.created && !seen.running && seen.exit_code == 255,
+	   "created, with a start time: a reboot has ended it");
+	container_clear(&seen);
 }
 
 static void policies(void)
@@ -468,6 +482,7 @@ int main(void)
 	labels();
 	pre_deploy();
 	states();
+	interrupted();
 	policies();
 	ports();
 	owners();

@@ -264,8 +264,8 @@ restarted() {
 }
 curl -s --max-time 5 "http://$(fact "$two" address):8080/exit/3" >"$work/out"
 ok 'it ends by itself and the engine starts it again' within 15 restarted
-# A kill by the engine's own interface counts as a stop: the engine leaves it, and Podman 5 does so
-# ever after: it comes last. Podman 4 cannot be told to restart: there agentd does it at once.
+# A kill by the engine's own interface counts as a stop: the engine leaves it. With Podman, agentd
+# restarts it at once.
 fell() {
 	fact_is "$two" state failed || fact_is "$two" restarts 2
 }

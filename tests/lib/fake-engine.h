@@ -190,7 +190,7 @@ static json_t *inspect(const struct container *c)
 	return json_pack("{s:s, s:s, s:s, s:{s:s, s:I, s:s}, s:I, s:{s:{s:s}}, s:{s:O}, s:o}", "Id",
 			 c->id, "Name", name, "Image", c->image, "State", "Status", c->state,
 			 "ExitCode", (json_int_t)c->exit_code, "StartedAt",
-			 c->started_at ? c->started_at : "", "RestartCount",
+			 c->started_at ? c->started_at : "0001-01-01T00:00:00Z", "RestartCount",
 			 (json_int_t)c->restarts, "HostConfig", "RestartPolicy", "Name", c->policy,
 			 "Config", "Labels", c->labels, "NetworkSettings", networks_of(c));
 }
