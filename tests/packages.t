@@ -8,7 +8,10 @@ policy=$work/root/usr/sbin/policy-rc.d
 mkdir -p "$work/bin" "$work/root/usr/sbin" "$work/root/etc/apt/sources.list.d" "$work/root/etc/apt/preferences.d"
 SETUP_ROOT=$work/root
 PATH=$work/bin:$PATH
-export SETUP_ROOT work
+wants=$work/root/etc/systemd/system/multi-user.target.wants
+mkdir -p "$wants"
+ln -s /nowhere "$wants/haproxy.service"
+export SETUP_ROOT work wants
 
 # Fetching and installing take until they are told to end; an install that is told half way is in pieces.
 cat >"$work/bin/apt-get" <<'END'
@@ -26,7 +29,11 @@ echo "$phase" >>"$work/apt"
 [ -e "$SETUP_ROOT/usr/sbin/policy-rc.d" ] && echo "$phase held" >>"$work/apt"
 until [ -e "$work/$phase.may" ]; do sleep 0.05; done
 echo "$phase whole" >>"$work/apt"
-[ "$phase" = fetch ] || touch "$work/installed"
+[ "$phase" = fetch ] && exit
+touch "$work/installed"
+for unit in docker haproxy nats-server; do
+	ln -sf /nowhere "$wants/$unit.service"
+done
 END
 # Everything is there but pkg-config, until it is installed.
 cat >"$work/bin/dpkg-query" <<'END'
@@ -57,6 +64,8 @@ ended
 is "$code" 0 'uninterrupted: done'
 ok 'the install is held from starting services' has 'install held'
 ok 'no policy-rc.d stays' test ! -e "$policy"
+is "$(ls "$wants" | xargs)" 'docker.service haproxy.service' 'a new server is disabled; the engine and an earlier one are not'
+is "$(grep -o '[^ ]* is enabled' "$work/said")" 'docker.service is enabled' 'it prints what it has enabled'
 run tests/setup/packages -l "$work/log" build
 exits 0 'again'
 is "$out$err" '' 'says nothing: all are there'
@@ -81,6 +90,7 @@ touch "$work/install.may"
 ended
 is "$code" 130 'ends afterwards'
 ok 'the install is whole' has 'install whole'
+ok 'the new server is disabled' test ! -L "$wants/nats-server.service"
 ok 'apt-get heard nothing of it' sh -c '! grep -q "install told" "$work/apt"'
 ok 'no policy-rc.d stays' test ! -e "$policy"
 
