@@ -234,17 +234,16 @@ static void own_restarts(void)
 	_cleanup_free_ char *restarts = NULL;
 
 	world_with_deploy(&d1);
-	engine.no_update = engine.podman = true;
+	engine.podman = true;
 	agentd_restart();
 	ask_start(&d1, "web", 0, RUNNING);
 	ask_start(&d1, "web", 1, RUNNING ",'restart':'on-failure'");
 	pass(3 * SECOND);
 	ask_unlock(&d1);
 	pass(0);
-	is_state(WEB, "ready", "an engine without such a request");
+	is_state(WEB, "ready", "Podman, even one that can change a policy");
 	is(engine_find(WEB)->policy, "no", "does not restart");
-	is(count(log_lines, "cannot set the restart policy") == 1 ? "once" : log_lines, "once",
-	   "that is logged once");
+	ok(count(log_lines, "restart policy") == 0, "that is no failure");
 	engine_die(WEB, 0);
 	engine_die("shop.web.1.d1", 0);
 	pass(SECOND);
