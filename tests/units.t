@@ -19,8 +19,7 @@ for name in $programs; do
 		'LoadCredential=machine:/etc/ployz/credentials/machine' \
 		"ExecStart=/usr/lib/ployz/$name --credentials=\\\$\\{CREDENTIALS_DIRECTORY\\}.*" 'Restart=always' \
 		"User=ployz-$name" "StateDirectory=ployz/$name" 'CapabilityBoundingSet=.*' 'NoNewPrivileges=yes' \
-		'MemoryDenyWriteExecute=yes' 'ProtectSystem=strict' 'PrivateTmp=yes' 'SystemCallFilter=@system-service' \
-		'WantedBy=ployz\.target'; do
+		'MemoryDenyWriteExecute=yes' 'ProtectSystem=strict' 'PrivateTmp=yes' 'SystemCallFilter=@system-service'; do
 		has "$unit" "$line" || missing="$missing
 $line"
 	done
@@ -35,6 +34,7 @@ is "$(sed -n 's/^User=//p' ./*/ployz*.service | sort | uniq -d | tr '\n' ' ')" '
 	"no user has two units, but those that prepare the packet filter and the gateway's files, run the mesh, and signal a server"
 is "$(grep -L '^User=' ./*/ployz*.service | xargs)" './agentd/ployz-podman.service ./meshd/ployz-prepare.service' \
 	'only the engine and what prepares the credentials run as root'
+is "$(grep -l '^.Install' ./*/ployz[-.]*)" ./meshd/ployz.target 'only the target can be enabled'
 
 for prefix in /usr /usr/local; do
 	root=$work/root${prefix##*/}
