@@ -4,6 +4,7 @@
 
 #include "lib/document.h"
 #include "lib/model/manifest-check.h"
+#include "lib/model/manifest-hint.h"
 #include "lib/map.h"
 #include "lib/str.h"
 
@@ -70,25 +71,44 @@ int manifest_recheck(const struct manifest *manifest, struct failure *failure)
 	return manifest_decode(json, &checked, failure);
 }
 
+struct position {
+	int line, column;
+};
+
 /* Errors are collected by repairing a copy: each reported part is removed or filled in, and the
  * rest is decoded again until it has no error. */
 struct collector {
 	const char *name;
 	const struct document *document;
-	char **errors;
+	char **errors; /* in the order of their positions */
+	struct position positions[ERRORS_MAX];
 	struct map tries; /* path → how often it was repaired, 1 + n */
 	struct map taint; /* top-level key, or `services.web`: parts with a reported error, whose
 			     rules are not checked */
 };
 
+static bool is_before(struct position a, struct position b)
+{
+	return a.line != b.line ? a.line < b.line : a.column < b.column;
+}
+
+/* There are fewer than ERRORS_MAX errors so far. */
 static void report(struct collector *c, const char *path, const char *message, const char *hint)
 {
-	int line, column;
+	size_t i = strv_count(c->errors);
+	struct position at;
+	char *error;
 
-	document_where(c->document, path, &line, &column);
-	strv_push(&c->errors, xasprintf("%s:%d:%d: %s%s%s%s%s%s", c->name, line, column,
-					path ? path : "", path ? ": " : "", message,
-					hint ? " (" : "", hint ? hint : "", hint ? ")" : ""));
+	document_where(c->document, path, &at.line, &at.column);
+	error = xasprintf("%s:%d:%d: %s%s%s%s%s", c->name, at.line, at.column, path ? path : "",
+			  path ? ": " : "", message, hint ? "; " : "", hint ? hint : "");
+	strv_push(&c->errors, error);
+	for (; i > 0 && is_before(at, c->positions[i - 1]); i--) {
+		c->errors[i] = c->errors[i - 1];
+		c->positions[i] = c->positions[i - 1];
+	}
+	c->errors[i] = error;
+	c->positions[i] = at;
 }
 
 static char *part_of(const struct collector *c, const char *path)
@@ -191,8 +211,10 @@ static struct manifest *collect(struct collector *c)
 		part = part_of(c, failure.path);
 		map_put(&c->taint, part, c);
 		tries = (uintptr_t)map_get(&c->tries, failure.path ? failure.path : "");
-		if (!tries)
+		if (!tries) {
+			manifest_hint(work, &failure);
 			report(c, failure.path, failure.message, failure.hint);
+		}
 		map_put(&c->tries, failure.path ? failure.path : "", (void *)(tries + 1));
 		if (!failure.path || strv_count(c->errors) >= ERRORS_MAX ||
 		    !mend(work, failure.path, tries))

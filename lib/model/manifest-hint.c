@@ -1,0 +1,186 @@
+/* Hints for the errors of a manifest, as tables of paths. */
+#include "lib/model/manifest-hint.h"
+
+#include <regex.h>
+
+#include "lib/document.h"
+#include "lib/str.h"
+
+#define UNKNOWN_KEY "unknown key"
+#define COMMAND_MAX 200 /* bytes of a command that a hint repeats */
+
+/* Paths are extended regular expressions in which a slash separates the keys. */
+#define NAME "[^/]+"
+#define ITEM "(\\[[0-9]+])?"
+#define SERVICE "services/" NAME "/"
+
+#define ENV "`env: {KEY: \"value\"}`"
+#define SECRET "run `ployzctl secret set NS/db`, and write `env: {KEY: {secret: db}}`"
+#define FILES "`files: {/etc/app.conf: \"text\"}`"
+#define PORTS "`ports: {http: {port: 8080}}`"
+#define PUBLISH "`publish: [{port: http, host_port: 80}]`"
+#define ROUTES "`routes: [{http: {port: http, hosts: [example.com]}}]`"
+#define READY "`ready: {http: {port: http, path: /health}}` or `ready: {exec: [/bin/check]}`"
+#define MOUNTS "`mounts: [{volume: data, target: /data}]`"
+#define RESOURCES "`resources: {cpus: 0.5, memory: 512M}`"
+#define PLACEMENT "`placement: {labels: {disk: ssd}}`"
+#define NETWORKS                                                                         \
+	"remove it: services of a namespace reach each other by name; to admit another " \
+	"namespace, write `reachable_from: [blog]`"
+
+struct hint {
+	const char *path;
+	const char *text;
+};
+
+/* Keys that a manifest does not have. */
+static const struct hint keys[] = {
+	{ "version", "remove it: a manifest has no version" },
+	{ "name", "`name` is called `namespace` here" },
+	{ "(" SERVICE ")?x-.*", "remove it: a manifest has no extension keys" },
+	{ "(" SERVICE ")?(networks|links|external_links)", NETWORKS },
+	{ "(" SERVICE ")?secrets", SECRET " in the service" },
+	{ "(" SERVICE ")?configs", "write " FILES " in the service" },
+	{ "(" SERVICE ")?(include|extends|profiles)",
+	  "remove it: one manifest lists all services of its namespace in full" },
+	{ "volumes/" NAME "/(external|name|driver_opts|labels)",
+	  "remove it: a deploy creates and names the volume" },
+	{ SERVICE "environment", "`environment` is called `env` here: write " ENV },
+	{ SERVICE "env_file", "write " ENV "; for a secret, " SECRET },
+	{ SERVICE "build", "build the image first, and write `image: app:1`" },
+	{ SERVICE "(cmd|args)", "write `command: [/bin/app, --flag]`" },
+	{ SERVICE "(expose|port)", "write " PORTS },
+	{ SERVICE "volumes", "`volumes` of a service is called `mounts` here: write " MOUNTS
+			     ", and list data under `volumes` at the top" },
+	{ SERVICE "volumes_from", "write " MOUNTS " in both services" },
+	{ SERVICE "tmpfs", "write `mounts: [{tmpfs: 64M, target: /tmp}]`" },
+	{ SERVICE "mounts" ITEM "/(type|source)", "write " MOUNTS },
+	{ SERVICE "healthcheck", "`healthcheck` is called `ready` here: write " READY },
+	{ SERVICE "ready/test", "write " READY },
+	{ SERVICE "deploy", "write `replicas: 2`, " RESOURCES " or " PLACEMENT " in the service" },
+	{ SERVICE "scale", "`scale` is called `replicas` here" },
+	{ SERVICE "(cpus|cpu_.*|mem_.*|memory|resources/limits|resources/reservations)",
+	  "write " RESOURCES },
+	{ SERVICE "(pids_limit|ulimits)", "write `resources: {pids: 512, open_files: 4096}`" },
+	{ SERVICE "logging",
+	  "`ployzctl logs` shows the output; to limit it, write `resources: {log: 10M}`" },
+	{ SERVICE "(platform|placement/constraints)", "to choose machines, write " PLACEMENT },
+	{ SERVICE "ports/" NAME "/(target|published)", "write " PORTS " and " PUBLISH },
+	{ SERVICE "routes" ITEM "/(host|hosts|port|path)", "write " ROUTES },
+	{ SERVICE "network_mode", "remove it; namespace system may write `host_network: true`" },
+	{ SERVICE "pull_policy", "`pull_policy` is called `pull` here" },
+	{ SERVICE "stop_grace_period", "`stop_grace_period` is called `stop_grace` here" },
+	{ SERVICE "container_name", "remove it: other containers use the name of the service" },
+	{ SERVICE "working_dir",
+	  "set it in the image, or write `command: [/bin/sh, -c, \"cd /app && exec ./app\"]`" },
+	{ SERVICE "(dns|dns_.*|extra_hosts)",
+	  "remove it: containers use the resolver of their machine, see dnsd(8)" },
+	{ SERVICE "(tty|stdin_open|init|read_only|devices|security_opt|shm_size|pid|ipc|group_add)",
+	  "remove it: a manifest has no such setting" },
+	{ NULL, NULL },
+};
+
+/* Values that are missing or have another shape. */
+static const struct hint shapes[] = {
+	{ "namespace", "write `namespace: shop`" },
+	{ "services(/" NAME ")?", "write `services: {web: {image: app:1}}`" },
+	{ "volumes(/" NAME ")?", "write `volumes: {data: {}}`" },
+	{ "volumes/" NAME "/driver", "remove it to use the machine's default" },
+	{ SERVICE "image", "write `image: app:1`" },
+	{ SERVICE "env", "write " ENV },
+	{ SERVICE "files", "write " FILES },
+	{ SERVICE "ports",
+	  "write " PORTS "; to reach it from outside, add " ROUTES " or " PUBLISH },
+	{ SERVICE "ports/" NAME, "write " PORTS },
+	{ SERVICE "publish" ITEM "(/port)?", "write " PORTS " and " PUBLISH },
+	{ SERVICE "routes" ITEM "(/http(/port|/hosts)?)?", "write " PORTS " and " ROUTES },
+	{ SERVICE "routes" ITEM "/tcp(/port)?",
+	  "write `ports: {db: {port: 5432}}` and `routes: [{tcp: {port: db, listen: 5432}}]`" },
+	{ SERVICE "ready(/http(/port)?)?", "write " READY },
+	{ SERVICE "ready/tcp(/port)?", "write " PORTS " and `ready: {tcp: {port: http}}`" },
+	{ SERVICE "mounts" ITEM, "write " MOUNTS },
+	{ SERVICE "resources(/cpus)?", "write " RESOURCES },
+	{ SERVICE "placement(/labels)?", "write " PLACEMENT },
+	{ SERVICE "labels", "write `labels: {key: \"value\"}`" },
+	{ SERVICE "sysctls", "write `sysctls: {net.core.somaxconn: \"1024\"}`" },
+	{ SERVICE "depends_on", "write `depends_on: [db]`; a deploy waits until they are ready" },
+	{ SERVICE "pre_deploy", "write `pre_deploy: {command: [/bin/migrate]}`" },
+	{ NULL, NULL },
+};
+
+static bool matches(const char *pattern, const char *path)
+{
+	_cleanup_free_ char *whole = xasprintf("^(%s)$", pattern), *slashed = xstrdup(path);
+	regex_t regex;
+	bool found;
+
+	for (char *dot = slashed; (dot = strchr(dot, '.'));)
+		*dot = '/';
+	/* The patterns are constant and valid. */
+	if (regcomp(&regex, whole, REG_EXTENDED | REG_NOSUB) != 0)
+		mem_exhausted();
+	found = regexec(&regex, slashed, 0, NULL, 0) == 0;
+	regfree(&regex);
+	return found;
+}
+
+static char *hint_of(const struct hint *hints, const char *path)
+{
+	while (hints->path && !matches(hints->path, path))
+		hints++;
+	return xstrdup(hints->text);
+}
+
+static const json_t *value_at(const json_t *json, const char *path)
+{
+	while (json && *path) {
+		_cleanup_free_ char *key = NULL;
+		size_t index;
+
+		if (!document_step(json, &path, &key, &index))
+			return NULL;
+		json = key ? json_object_get(json, key) : json_array_get(json, index);
+	}
+	return json;
+}
+
+/* The value itself in the wanted shape, or NULL. */
+static json_t *reshaped(const json_t *value, const char *path)
+{
+	const char *text =
+		json_string_length(value) > COMMAND_MAX ? "..." : json_string_value(value);
+
+	if (json_is_boolean(value) && matches(SERVICE "(env|labels|sysctls)/.*", path))
+		return json_string(json_is_true(value) ? "true" : "false");
+	if (text && matches(SERVICE "(command|ready/exec|pre_deploy/command)", path))
+		return json_pack("[sss]", "/bin/sh", "-c", text);
+	/* A shell would not pass the command on to an entrypoint that is a single program. */
+	if (text && matches(SERVICE "entrypoint", path))
+		return strchr(text, ' ') ? json_pack("[sss]", "/bin/sh", "-c", text)
+					 : json_pack("[s]", text);
+	if (text && matches(SERVICE "(cap_.*|depends_on|placement/(machines|regions|zones))", path))
+		return json_pack("[s]", text);
+	return NULL;
+}
+
+static char *shape_hint(const json_t *root, const char *path)
+{
+	_cleanup_json_ json_t *value = reshaped(value_at(root, path), path);
+	_cleanup_free_ char *text = value ? json_text(value) : NULL;
+
+	return text ? xasprintf("write `%s`", text) : hint_of(shapes, path);
+}
+
+void manifest_hint(const json_t *root, struct failure *failure)
+{
+	if (!failure->path || failure->hint)
+		return;
+	if (!str_starts(failure->message, UNKNOWN_KEY)) {
+		failure->hint = shape_hint(root, failure->path);
+		return;
+	}
+	failure->hint = hint_of(keys, failure->path);
+	/* The key is not misspelt, so the nearest known one would mislead. */
+	if (failure->hint)
+		failure->message[strlen(UNKNOWN_KEY)] = '\0';
+}
