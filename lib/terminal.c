@@ -152,6 +152,9 @@ struct guard {
 	bool raw;
 	unsigned char rest[4];
 	size_t n_rest;
+	terminal_wrap_fn wrap;
+	size_t columns;	    /* for `wrap`; 0: lines are not broken */
+	struct strbuf line; /* beginning of a line that `wrap` has not got yet */
 };
 static struct guard guards[] = { { .fd = STDOUT_FILENO }, { .fd = STDERR_FILENO } };
 
@@ -177,6 +180,28 @@ static size_t incomplete(const unsigned char *s, size_t size)
 	return 0;
 }
 
+/* `full`: stdio writes because its buffer is full, so the rest of the last line follows. Otherwise
+ * a line without an end is a prompt. */
+static int write_wrapped(struct guard *guard, const char *text, bool full)
+{
+	_cleanup_(strbuf_clear) struct strbuf out = STRBUF_INIT;
+
+	while (text && *text) {
+		size_t length = strcspn(text, "\n");
+		bool ends = text[length] == '\n';
+
+		strbuf_add(&guard->line, text, length);
+		if (ends || !full) {
+			_cleanup_free_ char *line = strbuf_steal(&guard->line);
+			_cleanup_free_ char *lines = guard->wrap(line, guard->columns);
+
+			strbuf_printf(&out, "%s%s", lines, ends ? "\n" : "");
+		}
+		text += length + ends;
+	}
+	return fd_write(guard->fd, out.text, out.size);
+}
+
 /* For stdio: 0 is an error. */
 static ssize_t guard_write(void *cookie, const char *data, size_t size)
 {
@@ -193,7 +218,8 @@ static ssize_t guard_write(void *cookie, const char *data, size_t size)
 		in.size -= guard->n_rest;
 		memcpy(guard->rest, in.text + in.size, guard->n_rest);
 		convert(&out, (const unsigned char *)in.text, in.size, false);
-		r = fd_write(guard->fd, out.text, out.size);
+		r = guard->columns ? write_wrapped(guard, out.text, size >= BUFSIZ)
+				   : fd_write(guard->fd, out.text, out.size);
 	}
 	errno = -r;
 	return r < 0 ? 0 : (ssize_t)size;
@@ -217,6 +243,17 @@ void terminal_guard(void)
 {
 	stdout = guard_open(&guards[0], stdout);
 	stderr = guard_open(&guards[1], stderr);
+}
+
+void terminal_wrap(FILE *file, terminal_wrap_fn fn, size_t columns)
+{
+	struct guard *guard = guard_of(file);
+
+	if (!guard)
+		return;
+	fflush(file);
+	guard->wrap = fn;
+	guard->columns = columns;
 }
 
 int terminal_descriptor(const FILE *file)

@@ -19,6 +19,11 @@ void terminal_words(const struct map *words);
 /* Converts everything that is printed on stdout and stderr afterwards in the same way, except
  * that line ends stay. Called once, before there are threads. */
 void terminal_guard(void);
+/* Breaks a line, which has no line end, into lines of `columns`; owned by the caller. */
+typedef char *(*terminal_wrap_fn)(const char *line, size_t columns);
+/* Passes each further line of the guarded stdout or stderr through `fn`, except raw output.
+ * `columns` 0: lines stay as they are. */
+void terminal_wrap(FILE *file, terminal_wrap_fn fn, size_t columns);
 /* Prints text of one line, without and with the line's end: also line ends inside the arguments are
  * written out. */
 void terminal_print(FILE *to, const char *format, ...) _printf_(2, 3);

@@ -1,6 +1,10 @@
 /* Arguments: parses the verb, its options anywhere among its arguments, and the global options. */
 #include "ployzctl/ployzctl.h"
 
+static const struct short_option global_shorts[] = { { 'h', "help" },
+						     { 'o', "output" },
+						     { 0, NULL } };
+
 const struct verb *verb_find(const char *name)
 {
 	for (size_t i = 0; i < n_verbs; i++)
@@ -42,82 +46,217 @@ static const char *short_key(const struct short_option *shorts, char letter)
 	return NULL;
 }
 
-/* `-f` becomes `--file`; `-fX` becomes `--file=X`. NULL: no such letter. */
-static char *lengthen(const struct short_option *shorts, const struct config_row *rows,
-		      const char *word)
-{
-	const char *key = short_key(shorts, word[1]);
-	const struct config_row *row = key ? row_find(rows, key) : NULL;
+/* --- options */
 
-	if (!row || (row->type == CONFIG_BOOL && word[2]))
-		return NULL;
-	return word[2] ? xasprintf("--%s=%s", key, word + 2) : xasprintf("--%s", key);
+struct given {
+	const struct config_row *row;
+	const char *value; /* NULL: a flag, or the value is missing */
+	int words;	   /* of the command line: 1 or 2 */
+};
+
+static bool is_option(const char *word)
+{
+	return word[0] == '-' && word[1];
+}
+
+/* Reads `--file X`, `--file=X`, `-f X`, `-fX` or `-f=X`. False: argv[0] is no option of `rows`. */
+static bool option_read(const struct config_row *rows, const struct short_option *shorts, int argc,
+			char *const *argv, struct given *ret)
+{
+	const char *word = argv[0], *key, *value;
+	const struct config_row *row;
+
+	if (!is_option(word))
+		return false;
+	key = word[1] == '-' ? word + 2 : short_key(shorts, word[1]);
+	value = word[1] == '-' ? word + strcspn(word, "=") : word + 2;
+	row = key ? row_find(rows, key) : NULL;
+	if (!row || (row->type == CONFIG_BOOL && *value && *value != '='))
+		return false;
+	if (*value)
+		*ret = (struct given){ row, value + (*value == '='), 1 };
+	else if (row->type != CONFIG_BOOL && argc > 1)
+		*ret = (struct given){ row, argv[1], 2 };
+	else
+		*ret = (struct given){ row, NULL, 1 };
+	return true;
+}
+
+static char *option_text(const struct given *option)
+{
+	return option->value ? xasprintf("--%s=%s", option->row->key, option->value)
+			     : xasprintf("--%s", option->row->key);
+}
+
+void arguments_verb_first(int argc, char **argv)
+{
+	for (int i = 0, words = 0; i < argc && words < 2;) {
+		char *word = argv[i];
+		struct given option;
+
+		if (option_read(global_rows, global_shorts, argc - i, argv + i, &option)) {
+			i += option.words;
+			continue;
+		}
+		if (is_option(word))
+			return;
+		memmove(argv + words + 1, argv + words, (size_t)(i - words) * sizeof(*argv));
+		argv[words++] = word;
+		i++;
+	}
+}
+
+/* A flag may be repeated: nothing is lost. */
+int arguments_once(const struct config_row *rows, int argc, char **argv, struct failure *failure)
+{
+	_cleanup_(pairs_free) struct pairs seen = { NULL, 0 };
+	struct given option;
+
+	for (int i = 1; i < argc && option_read(rows, NULL, argc - i, argv + i, &option);
+	     i += option.words) {
+		const struct config_row *row = option.row;
+		const char *value = option.value ? option.value : "yes";
+		const char *first = pairs_get(&seen, row->key);
+
+		if (first && !(row->type == CONFIG_BOOL && streq(first, value)))
+			return failure_set(
+				failure, FAILURE_INVALID, "give it once",
+				"cannot use option --%s: it is given twice, as '%s' and '%s'",
+				row->key, first, value);
+		if (row->type != CONFIG_STRV)
+			pairs_add(&seen, row->key, value);
+	}
+	return 0;
+}
+
+static int unknown_option(const struct config_row *rows, const char *word, struct failure *failure)
+{
+	const struct config_row *const both[] = { rows, global_rows };
+	_cleanup_free_ char *name = xstrndup(word, strcspn(word, "=")), *hint = NULL;
+	_cleanup_(strv_freep) char **keys = NULL;
+	const char *nearest;
+
+	for (size_t i = 0; i < ARRAY_SIZE(both); i++)
+		for (const struct config_row *row = both[i]; row && row->key; row++)
+			strv_push(&keys, xstrdup(row->key));
+	nearest = str_nearest(name + strspn(name, "-"), (const char *const *)keys);
+	if (nearest)
+		hint = xasprintf("the nearest option is --%s", nearest);
+	return failure_set(failure, FAILURE_INVALID, hint, "cannot use option '%s': unknown option",
+			   name);
 }
 
 static int apply(const struct config_row *rows, void *config, char **options,
 		 struct failure *failure)
 {
-	int rest;
+	int count = (int)strv_count(options), rest;
+	int r = config_arguments(rows, config, count, options, &rest, failure);
 
-	return config_arguments(rows, config, (int)strv_count(options), options, &rest, failure);
+	return r < 0 ? r : arguments_once(rows, count, options, failure);
+}
+
+static int choose_output(struct global_options *global, struct failure *failure)
+{
+	if (streq(global->output, "json"))
+		global->json = true;
+	else if (global->output && !streq(global->output, "wide"))
+		return failure_set(failure, FAILURE_INVALID, "use `-o wide` or `-o json`",
+				   "cannot use output format '%s': it does not exist",
+				   global->output);
+	else if (global->output && global->json)
+		return failure_set(failure, FAILURE_INVALID, "give one of them",
+				   "cannot use output format 'wide': --json is given too");
+	return 0;
 }
 
 int arguments_parse(struct global_options *global, const struct config_row *rows,
 		    const struct short_option *shorts, void *config, int argc, char **argv,
 		    char ***ret_words, struct failure *failure)
 {
-	static const struct config_row none[] = { CONFIG_END };
 	_cleanup_(strv_freep) char **own = NULL, **common = NULL, **words = NULL;
-	bool plain = false;
-	int r;
+	int i = 1, r;
 
 	strv_push(&own, xstrdup(""));
 	strv_push(&common, xstrdup(""));
-	for (int i = 1; i < argc; i++) {
-		_cleanup_free_ char *option = NULL;
-		const struct config_row *row;
-		char ***to = &own;
+	while (i < argc && !streq(argv[i], "--")) {
+		struct given option = { .words = 1 };
 
-		if (plain || argv[i][0] != '-' || !argv[i][1]) {
+		if (option_read(rows, shorts, argc - i, argv + i, &option))
+			strv_push(&own, option_text(&option));
+		else if (option_read(global_rows, global_shorts, argc - i, argv + i, &option))
+			strv_push(&common, option_text(&option));
+		else if (is_option(argv[i]))
+			return unknown_option(rows, argv[i], failure);
+		else
 			strv_push(&words, xstrdup(argv[i]));
-			continue;
-		}
-		if (streq(argv[i], "--")) {
-			plain = true;
-			continue;
-		}
-		option = argv[i][1] == '-' ? xstrdup(argv[i]) : lengthen(shorts, rows, argv[i]);
-		if (!option)
-			return failure_set(failure, FAILURE_INVALID, NULL,
-					   "cannot use option '%s': unknown option", argv[i]);
-		row = row_find(rows, option + 2);
-		if (!row) {
-			row = row_find(global_rows, option + 2);
-			to = row ? &common : &own;
-		}
-		/* Unknown options are kept: config_arguments refuses them and names the nearest. */
-		strv_push(to, steal(option));
-		if (row && row->type != CONFIG_BOOL && !strchr(argv[i], '=') &&
-		    (argv[i][1] == '-' || !argv[i][2]) && i + 1 < argc)
-			strv_push(to, xstrdup(argv[++i]));
+		i += option.words;
 	}
-	r = apply(rows ? rows : none, config, own, failure);
+	while (++i < argc)
+		strv_push(&words, xstrdup(argv[i]));
+	r = rows ? apply(rows, config, own, failure) : 0;
 	if (r >= 0)
 		r = apply(global_rows, global, common, failure);
-	if (r < 0)
-		return r;
-	*ret_words = steal(words);
-	return 0;
+	if (r >= 0)
+		r = choose_output(global, failure);
+	if (r >= 0)
+		*ret_words = steal(words);
+	return r;
 }
 
-static void print_usage(const struct verb *verb, const struct config_row *rows, FILE *to)
+/* --- the words of a verb */
+
+static char *usage_hint(const struct verb *verb)
 {
-	fprintf(to, "Usage: ployzctl %s%s%s\n\n%s.\n", verb->name, *verb->arguments ? " " : "",
-		verb->arguments, verb->summary);
-	if (rows && rows->key) {
-		fputs("\n", to);
-		config_help(rows, to);
+	return xasprintf("write `ployzctl %s%s%s`", verb->name, *verb->arguments ? " " : "",
+			 verb->arguments);
+}
+
+static int refuse_missing(const struct verb *verb)
+{
+	_cleanup_free_ char *hint = usage_hint(verb);
+
+	return session_refuse(FAILURE_INVALID, hint, "cannot run `%s`: an argument is missing",
+			      verb->name);
+}
+
+/* `first`: the word follows the verb, so it may be a misspelt verb or a manifest without -f. It is
+ * the only one that the error repeats: a later one may be the value of a secret. */
+static int refuse_surplus(const struct verb *verb, const char *word, bool first)
+{
+	const struct verb *nearest = first ? verbs_nearest(verb->name, word) : NULL;
+	_cleanup_free_ char *hint = NULL;
+
+	if (first && !nearest && str_starts(verb->arguments, "-f FILE"))
+		hint = xasprintf("write `ployzctl %s -f %s`", verb->name, word);
+	else
+		hint = usage_hint(nearest ? nearest : verb);
+	if (!first)
+		return session_refuse(FAILURE_INVALID, hint, "cannot run `%s`: too many arguments",
+				      verb->name);
+	return session_refuse(FAILURE_INVALID, hint, "cannot run `%s`: unexpected argument '%s'",
+			      verb->name, word);
+}
+
+/* Acts on the global options; returns as arguments_take does. */
+static int take_global(const struct ployzctl *ctl, const struct verb *verb,
+		       const struct config_row *rows)
+{
+	const struct global_options *options = &ctl->options;
+
+	if (options->help) {
+		verbs_usage(verb, rows);
+		return -1;
 	}
+	fit_enable(!options->json && !options->output && !(verb->flags & VERB_LOG));
+	if (options->version) {
+		verbs_version(ctl);
+		return -1;
+	}
+	if (options->machine && verb->flags & VERB_LOCAL)
+		return session_refuse(FAILURE_INVALID, "omit --machine",
+				      "cannot run `%s` on machine %s: the verb acts on this host",
+				      verb->name, options->machine);
+	return options->machine ? machine_argument(options->machine) : 0;
 }
 
 int arguments_take(struct ployzctl *ctl, const char *name, const struct config_row *rows,
@@ -126,29 +265,39 @@ int arguments_take(struct ployzctl *ctl, const char *name, const struct config_r
 {
 	const struct verb *verb = verb_find(name);
 	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_free_ char *hint = xasprintf("run `ployzctl %s --help`", name);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	size_t n;
+	int r;
 
 	if (rows)
 		config_init(rows, config);
-	if (arguments_parse(&ctl->options, rows, shorts, config, argc, argv, &words, &failure) <
-	    0) {
+	r = arguments_parse(&ctl->options, rows, shorts, config, argc, argv, &words, &failure);
+	if (r < 0) {
 		if (!failure.hint)
-			failure.hint = steal(hint);
+			failure.hint = xasprintf("run `ployzctl %s --help`", name);
 		return session_report(&failure);
 	}
-	if (ctl->options.help) {
-		print_usage(verb, rows, stdout);
-		return -1;
-	}
-	n = strv_count(words);
-	if (n < min || n > max)
-		return session_refuse(FAILURE_INVALID, hint,
-				      "cannot run `%s`: %s (usage: ployzctl %s %s)", name,
-				      n < min ? "an argument is missing" : "too many arguments",
-				      name, verb->arguments);
+	r = take_global(ctl, verb, rows);
+	if (r)
+		return r;
+	if (strv_count(words) < min)
+		return refuse_missing(verb);
+	if (words && strv_count(words) > max)
+		return refuse_surplus(verb, words[max], max == 0);
 	*ret_words = steal(words);
+	return 0;
+}
+
+int assignment_arguments(char *const *words)
+{
+	for (; *words; words++) {
+		size_t length = strcspn(*words, "=");
+
+		for (char *const *later = words + 1; *later; later++)
+			if (strncmp(*words, *later, length + 1) == 0)
+				return session_refuse(FAILURE_INVALID, "give it once",
+						      "cannot set %.*s: it is given twice",
+						      (int)length, *words);
+	}
 	return 0;
 }
 

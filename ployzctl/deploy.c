@@ -20,24 +20,28 @@ static const struct short_option shorts[] = { { 'f', "file" }, { 'v', "verbose" 
 
 /* --- plan, confirm, submit, follow */
 
+/* Without the refusals: they are the reason of the error that follows. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	struct plan shown = *plan;
 
 	if (task->ctl->options.json)
 		return;
-	tree_plan(plan, task->source, &text);
+	shown.changes = plan->changes || plan->n_refusals;
+	shown.n_refusals = 0;
+	tree_plan(&shown, task->source, &text);
 	fputs(text.text, stderr);
 }
 
 static int refused(const struct deploy_task *task, const struct plan *plan)
 {
-	const struct plan_refusal *first = &plan->refusals[0];
+	_cleanup_(strv_freep) char **lines = tree_refusals(plan, task->source);
+	_cleanup_free_ char *reasons = strv_join(lines, "\n");
 	const char *verb = streq(task->verb, "rollback") ? "roll back" : task->verb;
 
-	return session_refuse(FAILURE_REFUSED, first->hint, "cannot %s namespace %s: %s%s%s", verb,
-			      plan->ns, first->path ? first->path : "", first->path ? ": " : "",
-			      first->message);
+	return session_refuse(FAILURE_REFUSED, NULL, "cannot %s namespace %s: %s", verb, plan->ns,
+			      reasons);
 }
 
 /* A plan that removes everything needs --yes or a confirmation at the terminal. */

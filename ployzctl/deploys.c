@@ -24,6 +24,7 @@ static void print_list(const struct records *records)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "MACHINE,WHY,WHO,REVISION,VERB";
 	for (size_t i = 0; i < records->count; i++) {
 		const struct deploy *record = records->items[i];
 		_cleanup_free_ char *age = age_of(record->at, time_now_usec());
@@ -93,10 +94,11 @@ static void print_phases(const struct deploy *record)
 {
 	for (size_t i = 0; i < record->n_phases; i++) {
 		const struct phase_change *change = &record->phases[i];
+		const char *note = outcome_detail(record, change->note);
 
 		terminal_line(stdout, "  %-16s %8.1f s  %s  %s", deploy_phase_names[change->phase],
 			      (double)change->elapsed_ms / 1000, change->at ? change->at : "-",
-			      change->note ? change->note : "");
+			      note ? note : "");
 	}
 }
 
@@ -104,10 +106,10 @@ static void print_rest(const struct deploy *record)
 {
 	for (size_t i = 0; i < record->n_left; i++) {
 		const struct left *left = &record->left[i];
+		const char *reason = outcome_detail(record, left->reason);
 
 		terminal_line(stdout, "left       %s on machine %s%s%s", left->instance,
-			      left->machine, left->reason ? ": " : "",
-			      left->reason ? left->reason : "");
+			      left->machine, reason ? ": " : "", reason ? reason : "");
 	}
 	for (char **route = record->unserved; route && *route; route++)
 		terminal_line(stdout, "unserved   %s", *route);

@@ -11,11 +11,16 @@ static const struct config_row dns_rows[] = {
 	{ "as", CONFIG_STRING, offsetof(struct dns_options, as), NULL, "NS",
 	  "query as a container of this namespace does", 0, 0 },
 	{ "type", CONFIG_STRING, offsetof(struct dns_options, type), "A", "TYPE",
-	  "A, AAAA, SRV or TXT", 0, 0 },
+	  "a record type, such as A, SRV or TXT", 0, 0 },
 	CONFIG_END,
 };
 
-static void print_answer(const struct resolved *resolved)
+struct query {
+	struct ployzctl *ctl;
+	struct resolve_request request;
+};
+
+static void print_answer(const struct resolve_request *request, const struct resolved *resolved)
 {
 	const char *why = resolved->why ? resolved->why : "";
 	_cleanup_free_ char *applied = watermark_text(&resolved->applied);
@@ -26,6 +31,9 @@ static void print_answer(const struct resolved *resolved)
 		terminal_line(stdout, "%s %" PRId64 " %s %s", record->name, record->ttl,
 			      record->type, record->data);
 	}
+	if (!resolved->n_records && streq(resolved->status, "NOERROR"))
+		terminal_line(stdout, "empty answer: %s exists, but has no %s records",
+			      request->name, request->type);
 	terminal_line(stdout, "%s%s%s (applied: %s)", resolved->status, *why ? ": " : "", why,
 		      applied);
 	if (resolved->stale_since)
@@ -37,7 +45,8 @@ static void print_answer(const struct resolved *resolved)
 
 static void on_resolved(const struct failure *failure, void *answer, void *userdata)
 {
-	struct ployzctl *ctl = userdata;
+	const struct query *query = userdata;
+	struct ployzctl *ctl = query->ctl;
 	const struct resolved *resolved = answer;
 
 	if (failure) {
@@ -47,28 +56,40 @@ static void on_resolved(const struct failure *failure, void *answer, void *userd
 	if (ctl->options.json)
 		session_json(&resolved_schema, resolved);
 	else
-		print_answer(resolved);
+		print_answer(&query->request, resolved);
 	session_end(ctl, streq(resolved->status, "NOERROR") || streq(resolved->status, "FORWARDED")
 				 ? EXIT_DONE
 				 : EXIT_NO);
+}
+
+static void ask(void *userdata)
+{
+	struct query *query = userdata;
+
+	bus_ask(query->ctl->bus, SUBJECT_DNSD_RESOLVE, query->ctl->machine, &query->request,
+		REQUEST_USEC, on_resolved, query, NULL);
 }
 
 int verb_dns_query(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct dns_options options;
-	struct resolve_request request = { 0 };
+	struct query query = { .ctl = ctl };
 	int code = arguments_take(ctl, "dns query", dns_rows, NULL, &options, argc, argv, 1, 1,
 				  &words);
 
+	if (!code && options.as)
+		code = namespace_argument(options.as);
 	if (!code)
 		code = session_open(ctl);
 	if (!code) {
-		request = (struct resolve_request){ .name = words[0],
-						    .type = options.type,
-						    .ns = options.as };
-		bus_ask(ctl->bus, SUBJECT_DNSD_RESOLVE, ctl->machine, &request, REQUEST_USEC,
-			on_resolved, ctl, NULL);
+		query.request = (struct resolve_request){ .name = words[0],
+							  .type = options.type,
+							  .ns = options.as };
+		if (options.as)
+			namespace_require(ctl, options.as, ask, &query);
+		else
+			ask(&query);
 		code = session_run(ctl);
 	}
 	config_clear(dns_rows, &options);

@@ -190,6 +190,14 @@ static void end(void *userdata)
 	session_end(userdata, EXIT_DONE);
 }
 
+static void end_unless_following(void *userdata)
+{
+	const struct events *events = userdata;
+
+	if (!events->options.follow)
+		end(events->ctl);
+}
+
 static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
 	struct source *source = userdata;
@@ -199,16 +207,15 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	for (size_t i = 0; i < ARRAY_SIZE(events->sources); i++)
 		if (!events->sources[i].live)
 			return;
-	if (!events->live)
-		show_held(events);
+	if (events->live)
+		return;
+	show_held(events);
 	events->live = true;
 	fflush(stdout);
-	if (events->options.follow)
-		return;
 	if (events->ns && !events->found)
-		namespace_require(events->ctl, events->ns, end, events->ctl);
+		namespace_require(events->ctl, events->ns, end_unless_following, events);
 	else
-		end(events->ctl);
+		end_unless_following(events);
 }
 
 static void on_restart(void *userdata)

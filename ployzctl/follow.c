@@ -42,6 +42,8 @@ static void finish(struct follow *f, int code)
 	if (f->ended)
 		return;
 	f->ended = true;
+	if (f->live)
+		live_end(f->live, NULL);
 	timer_disarm(f->quiet);
 	timer_disarm(f->tick);
 	f->fn(code, f->record, f->userdata);
@@ -63,6 +65,8 @@ static void finish_record(struct follow *f, const struct deploy *record)
 	keep_record(f, record);
 	if (json)
 		session_json(&deploy_schema, record);
+	if (f->live)
+		live_end(f->live, f->report && record->failure ? record->failure->message : NULL);
 	if (f->report)
 		code = outcome_report(json ? stderr : stdout, record, f->verbose);
 	finish(f, code);

@@ -27,6 +27,7 @@ static void print_leases(const struct lease_list *list)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "EPOCH,MACHINE,VERB,SINCE,DEPLOY";
 	for (size_t i = 0; i < list->n_leases; i++) {
 		const struct lease_view *view = &list->leases[i];
 		const struct lease *lease = &view->lease;
@@ -164,6 +165,8 @@ int verb_lease_show(struct ployzctl *ctl, int argc, char **argv)
 	int code = arguments_take(ctl, "lease show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
 
 	if (!code)
+		code = namespace_argument(words[0]);
+	if (!code)
 		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
@@ -250,6 +253,8 @@ int verb_lease_break(struct ployzctl *ctl, int argc, char **argv)
 	int code = arguments_take(ctl, "lease break", break_rows, NULL, &breaking.options, argc,
 				  argv, 1, 1, &words);
 
+	if (!code)
+		code = namespace_argument(words[0]);
 	if (!code) {
 		breaking.ns = words[0];
 		code = break_lease(&breaking);

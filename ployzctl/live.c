@@ -1,10 +1,8 @@
 /* Live: a deploy's progress, as a block that is redrawn on a terminal, otherwise as one line per
  * event. */
-#include <sys/ioctl.h>
-#include <unistd.h>
-
 #include "ployzctl/ployzctl.h"
 
+#define USUAL_COLUMNS 80
 #define BLOCK_MAX 24 /* lines: a usual terminal has no room for more */
 
 struct live_slot {
@@ -22,6 +20,7 @@ struct live {
 	bool plan; /* shows the plan when it comes */
 	struct live_slot *slots;
 	size_t n_slots;
+	struct pairs reasons; /* of failures, not printed yet: reason → the line that has it */
 	char *pull;	     /* the last line about images */
 	unsigned drawn;	     /* lines of the block on the terminal now */
 	uint64_t begun_usec; /* start of the deploy on our boot-time clock; 0: unknown */
@@ -35,6 +34,11 @@ struct live *live_new(FILE *to, bool animated, bool plan)
 	live->animated = animated;
 	live->plan = plan;
 	return live;
+}
+
+const char *live_state(const char *state)
+{
+	return streq(state, instance_state_names[INSTANCE_PULLING]) ? "creating" : state;
 }
 
 static char *pull_line(const struct progress *p)
@@ -61,7 +65,7 @@ char *live_line(const struct progress *p)
 		break;
 	case PROGRESS_SLOT:
 		line = xasprintf("%s/%lld %s on %s%s%s", p->service ? p->service : "?",
-				 (long long)p->slot, p->state ? p->state : "?",
+				 (long long)p->slot, p->state ? live_state(p->state) : "?",
 				 p->machine ? p->machine : "?", more ? ": " : "", more ? more : "");
 		break;
 	case PROGRESS_PULL:
@@ -84,15 +88,6 @@ char *live_line(const struct progress *p)
 
 /* --- the block */
 
-static unsigned terminal_columns(const struct live *live)
-{
-	struct winsize size;
-
-	return ioctl(terminal_descriptor(live->to), TIOCGWINSZ, &size) == 0 && size.ws_col > 20
-		       ? size.ws_col
-		       : 80;
-}
-
 static void erase(struct live *live)
 {
 	if (live->drawn)
@@ -100,22 +95,18 @@ static void erase(struct live *live)
 	live->drawn = 0;
 }
 
-/* Cut to the terminal's width: a wrapped line would count as two for the next erase. */
-static void draw_line(struct live *live, const char *text, unsigned columns)
+/* `text` is escaped already. It is cut: a wrapped line would count as two for the next erase. */
+static void draw_line(struct live *live, const char *text)
 {
-	size_t bytes = 0;
+	size_t columns = fit_terminal(terminal_descriptor(live->to));
+	size_t bytes = fit_prefix(text, (columns ? columns : USUAL_COLUMNS) - 1);
 
-	for (unsigned n = 0; text[bytes] && n < columns - 1; n++)
-		do
-			bytes++;
-		while (((unsigned char)text[bytes] & 0xc0) == 0x80);
-	fprintf(live->to, "%.*s\n", (int)bytes, text);
+	terminal_control(live->to, "%.*s\n", (int)bytes, text);
 	live->drawn++;
 }
 
 static void draw(struct live *live)
 {
-	unsigned columns = terminal_columns(live);
 	uint64_t now = boot_now_usec();
 
 	for (size_t i = 0; i < live->n_slots && live->drawn < BLOCK_MAX; i++) {
@@ -125,12 +116,12 @@ static void draw(struct live *live)
 			xasprintf("  %-20s %-10s %-12s %8s  %s", slot->name, slot->state,
 				  slot->machine, age, slot->message ? slot->message : "");
 
-		draw_line(live, line, columns);
+		draw_line(live, line);
 	}
 	if (live->pull && live->drawn < BLOCK_MAX) {
 		_cleanup_free_ char *line = xasprintf("  %s", live->pull);
 
-		draw_line(live, line, columns);
+		draw_line(live, line);
 	}
 	fflush(live->to);
 }
@@ -155,13 +146,14 @@ static void print_above(struct live *live, const char *line)
 
 void live_print(struct live *live, const char *format, ...)
 {
-	_cleanup_free_ char *text = NULL;
+	_cleanup_free_ char *text = NULL, *safe = NULL;
 	va_list args;
 
 	va_start(args, format);
 	text = xvasprintf(format, args);
 	va_end(args);
-	print_above(live, text);
+	safe = terminal_text(text);
+	print_above(live, safe);
 }
 
 /* --- events */
@@ -189,7 +181,7 @@ static struct live_slot *slot_of(struct live *live, const struct progress *p)
 static bool slot_changed(struct live *live, const struct progress *p)
 {
 	struct live_slot *slot = slot_of(live, p);
-	_cleanup_free_ char *state = terminal_text(p->state);
+	_cleanup_free_ char *state = terminal_text(live_state(p->state));
 
 	if (streq(slot->state, state))
 		return false;
@@ -229,7 +221,7 @@ static void show_plan(struct live *live, const struct plan *plan)
 	strbuf_clear(&text);
 }
 
-void live_progress(struct live *live, const struct progress *p)
+static void show(struct live *live, const struct progress *p)
 {
 	_cleanup_free_ char *line = live_line(p);
 
@@ -259,6 +251,37 @@ void live_progress(struct live *live, const struct progress *p)
 		   line);
 }
 
+/* --- the reason of a failure is printed once: by the outcome, or else just before it */
+
+static bool is_failure(const struct progress *p)
+{
+	return (p->kind == PROGRESS_SLOT || p->kind == PROGRESS_PULL) && streq(p->state, "failed");
+}
+
+void live_progress(struct live *live, const struct progress *p)
+{
+	struct progress shown = *p;
+
+	if (p->message && is_failure(p) && !pairs_get(&live->reasons, p->message)) {
+		_cleanup_free_ char *line = live_line(p);
+
+		pairs_add(&live->reasons, p->message, line);
+	}
+	/* An instance keeps its reason in its later states. */
+	if (p->kind != PROGRESS_LINE && pairs_get(&live->reasons, p->message))
+		shown.message = NULL;
+	show(live, &shown);
+}
+
+void live_end(struct live *live, const char *outcome)
+{
+	live->animated = false; /* the block stays as it is, above what follows */
+	for (size_t i = 0; i < live->reasons.count; i++)
+		if (!outcome || !strstr(outcome, live->reasons.items[i].key))
+			live_print(live, "           %s", live->reasons.items[i].value);
+	pairs_free(&live->reasons);
+}
+
 void live_free(struct live *live)
 {
 	if (!live)
@@ -271,6 +294,7 @@ void live_free(struct live *live)
 		free(live->slots[i].message);
 	}
 	free(live->slots);
+	pairs_free(&live->reasons);
 	free(live->pull);
 	free(live);
 }

@@ -69,6 +69,7 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "ID,SUBNET,AGE,LABELS,VERSION,ZONE";
 	names_show(false);
 	for (size_t i = 0; i < snapshot->n_members; i++) {
 		const struct member *member = snapshot->members[i];
@@ -173,10 +174,7 @@ static void on_inspected(const struct snapshot *snapshot, void *userdata)
 	_cleanup_free_ char *text = NULL;
 
 	if (!member) {
-		session_end(task->ctl,
-			    session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
-					   "cannot find machine %s: no machine has this name or id",
-					   task->machine));
+		session_end(task->ctl, machine_unknown(task->machine));
 		return;
 	}
 	facts = snapshot_machine_facts(snapshot, member->id);
@@ -220,6 +218,12 @@ int machine_argument(const char *word)
 		       ? 0
 		       : session_refuse(FAILURE_INVALID, "run `ployzctl machine ls`",
 					"cannot use machine '%s': not a valid name or id", word);
+}
+
+int machine_unknown(const char *machine)
+{
+	return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+			      "cannot find machine %s: no machine has this name or id", machine);
 }
 
 int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
@@ -317,6 +321,8 @@ int verb_machine_label(struct ployzctl *ctl, int argc, char **argv)
 		code = session_refuse(FAILURE_INVALID, "run `ployzctl machine label --help`",
 				      "cannot label machine %s: no label, region or zone is given",
 				      words[0]);
+	if (!code)
+		code = assignment_arguments(words + 1);
 	if (!code)
 		code = take_labels(words + 1, &request.labels);
 	if (!code) {
@@ -459,6 +465,19 @@ static void ask_state(void *userdata)
 		on_changed, task, NULL);
 }
 
+/* meshd gets --with only if the machine has a store. */
+static void check_successors(const struct snapshot *snapshot, void *userdata)
+{
+	struct machine_task *task = userdata;
+
+	for (char **machine = task->options.with; *machine; machine++)
+		if (!snapshot_member(snapshot, *machine)) {
+			session_end(task->ctl, machine_unknown(*machine));
+			return;
+		}
+	ask_state(task);
+}
+
 static int send_state(struct machine_task *task, int life_cycle)
 {
 	int code = machine_argument(task->machine);
@@ -468,7 +487,10 @@ static int send_state(struct machine_task *task, int life_cycle)
 	if (code)
 		return code;
 	task->life_cycle = life_cycle;
-	ask_state(task);
+	if (task->options.with)
+		snapshot_read(task->ctl, check_successors, task);
+	else
+		ask_state(task);
 	code = session_run(task->ctl);
 	quorum_task_clear(&task->quorum);
 	member_free(task->changed);

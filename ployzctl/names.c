@@ -103,22 +103,43 @@ static bool read_members(const struct ployzctl *ctl, const char *domain)
 	return reading.complete && reading.n_members > 0;
 }
 
-/* The local mirror answers also without the store, and is at most a moment behind it. */
-void names_read(struct ployzctl *ctl)
+/* Replaces the names by those of a domain; false: it cannot be read. */
+static bool read_names(const struct ployzctl *ctl, const char *domain)
 {
-	const char *asked = ctl->machine, *found;
-
-	if (!read_members(ctl, ctl->local) && !read_members(ctl, STORE_DOMAIN))
-		return;
+	map_clear(&reading.names, NULL);
+	if (!read_members(ctl, domain))
+		return false;
 	names_make(reading.members, reading.n_members, &reading.names);
-	if (map_get(&reading.names, asked))
-		return;
-	found = names_find(&reading.names, asked);
-	if (!found)
-		return;
-	if (streq(ctl->local, asked))
-		ctl->local = found;
-	ctl->machine = found;
+	return true;
+}
+
+/* The id of a machine that is given by id or name, or NULL. The context's own machine counts also
+ * without a member record: its daemons report that. */
+static const char *machine_id(const struct ployzctl *ctl, const char *machine)
+{
+	const char *named = names_find(&reading.names, machine);
+
+	for (size_t i = 0; i < reading.n_members; i++)
+		if (streq(reading.members[i]->id, machine))
+			return machine;
+	return !named && streq(machine, ctl->context.machine) ? machine : named;
+}
+
+/* The local mirror answers also without the store, but may lack a machine that has just joined. */
+bool names_read(struct ployzctl *ctl)
+{
+	bool known = read_names(ctl, ctl->local);
+	const char *id;
+
+	if (!known || !machine_id(ctl, ctl->machine))
+		known = read_names(ctl, STORE_DOMAIN) || known;
+	id = machine_id(ctl, ctl->machine);
+	if (!id)
+		return !known;
+	if (streq(ctl->local, ctl->machine))
+		ctl->local = id;
+	ctl->machine = id;
+	return true;
 }
 
 void names_learn(const char *id, const char *name)

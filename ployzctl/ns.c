@@ -114,6 +114,7 @@ int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	table_init(&view.table, heading);
+	view.table.optional = "WHY,WHO,SERVICES,AGE";
 	snapshot_read(ctl, on_list, &view);
 	code = session_run(ctl);
 	table_clear(&view.table);
@@ -130,6 +131,7 @@ static void show_slots(const struct snapshot *snapshot, const struct head *head,
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "INSTANCE,IMAGE,ADDRESS";
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct head_service *service = &head->services[i];
 		const struct service *spec =
@@ -142,7 +144,7 @@ static void show_slots(const struct snapshot *snapshot, const struct head *head,
 			_cleanup_free_ char *number = xasprintf("%lld", (long long)slot->slot);
 
 			table_row(&table, service->name, number, slot->machine,
-				  fact ? instance_state_names[fact->state] : "unknown",
+				  fact ? live_state(instance_state_names[fact->state]) : "unknown",
 				  fact && fact->address ? fact->address : slot->address,
 				  spec ? spec->image : service->digest, slot->instance);
 		}
@@ -312,6 +314,7 @@ static int history(struct ployzctl *ctl, const char *ns)
 	int code;
 
 	table_init(&view.table, heading);
+	view.table.optional = "SEQUENCE,FROM,SERVICES,SLOTS,DEPLOY,WHY,WHO";
 	follow = stream_follow_new(ctl->bus, &options, &ops, &view);
 	code = session_run(ctl);
 	table_clear(&view.table);

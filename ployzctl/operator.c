@@ -237,6 +237,7 @@ int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	table_init(&task.table, heading);
+	task.table.optional = "KEY,BY";
 	task.follow = stream_follow_new(ctl->bus, &options, &ops, &task);
 	code = session_run(ctl);
 	stream_follow_free(task.follow);

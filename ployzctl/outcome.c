@@ -30,6 +30,11 @@ enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t op
 
 /* --- the report */
 
+const char *outcome_detail(const struct deploy *record, const char *text)
+{
+	return record->failure && streq(text, record->failure->message) ? NULL : text;
+}
+
 static char *duration_of(const struct deploy *record)
 {
 	int64_t ms = record->n_phases ? record->phases[record->n_phases - 1].elapsed_ms : 0;
@@ -114,9 +119,10 @@ static int report_left(const struct deploy *record, int code)
 		return code;
 	for (size_t i = 0; i < record->n_left; i++) {
 		const struct left *left = &record->left[i];
+		const char *reason = outcome_detail(record, left->reason);
 
 		strbuf_printf(&text, "\n%s on machine %s%s%s", left->instance, left->machine,
-			      left->reason ? ": " : "", left->reason ? left->reason : "");
+			      reason ? ": " : "", reason ? reason : "");
 	}
 	session_refuse(FAILURE_CLEANUP_PENDING, hint,
 		       "%zu instance%s of namespace %s not removed%s", record->n_left,

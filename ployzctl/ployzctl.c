@@ -1,24 +1,14 @@
-/* Entry of ployzctl: global options, then the verb. */
+/* Entry of ployzctl: prepares the output and runs the verb. */
 #include "ployzctl/ployzctl.h"
 
 static int run(struct ployzctl *ctl, int argc, char **argv)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int rest;
-
 	terminal_guard();
+	fit_enable(true);
 	log_open("ployzctl");
 	log_set_level(LOG_WARNING);
 	config_init(global_rows, &ctl->options);
-	if (config_arguments(global_rows, &ctl->options, argc, argv, &rest, &failure) < 0)
-		return session_report(&failure);
-	if (ctl->options.version)
-		return verb_version(ctl, 1, argv);
-	if (rest >= argc) {
-		verbs_help(ctl->options.help ? stdout : stderr);
-		return ctl->options.help ? EXIT_DONE : EXIT_USAGE;
-	}
-	return verbs_run(ctl, argc - rest, argv + rest);
+	return verbs_run(ctl, argc - 1, argv + 1);
 }
 
 int main(int argc, char **argv)

@@ -21,7 +21,8 @@
 #define GATHER_USEC 500000ull		   /* every service answers $SRV.PING within this */
 
 struct global_options {
-	bool json;
+	bool json; /* also set by `--output json` */
+	char *output;
 	char *bus;
 	char *context;
 	char *dir;
@@ -62,6 +63,8 @@ enum verb_flag {
 	VERB_HIDDEN = 1 << 0, /* not in --help */
 	VERB_RAW = 1 << 1,    /* parses its own options */
 	VERB_WRITES = 1 << 2, /* through leased; refused at once during a migration of the store */
+	VERB_LOCAL = 1 << 3,  /* acts on this host: --machine is refused */
+	VERB_LOG = 1 << 4,    /* prints the lines of other programs, which are never broken */
 };
 struct verb {
 	const char *name; /* one word or two: `ns show` */
@@ -81,7 +84,12 @@ extern const struct config_row global_rows[];
 extern const struct verb verbs[];
 extern const size_t n_verbs;
 void verbs_help(FILE *to);
-/* Runs the verb that argv begins with; returns the exit code. */
+/* The help of one verb, whose own options are `rows` (may be NULL), on stdout. */
+void verbs_usage(const struct verb *verb, const struct config_row *rows);
+/* The verb of `family` whose second word is nearest to `word`, or NULL. */
+const struct verb *verbs_nearest(const char *family, const char *word);
+void verbs_version(const struct ployzctl *ctl);
+/* Runs a command line, given without the program's name; returns the exit code. */
 int verbs_run(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- arguments.c */
@@ -89,6 +97,11 @@ int verbs_run(struct ployzctl *ctl, int argc, char **argv);
 const struct verb *verb_find(const char *name);
 /* The verb that argv begins with (the longer name wins) and its number of words; NULL: none. */
 const struct verb *verb_match(int argc, char **argv, int *ret_used);
+/* Moves the words of the verb before the global options that precede or separate them. */
+void arguments_verb_first(int argc, char **argv);
+/* Refuses an option of `rows` that has one value and is given twice: 0, or a negative errno with
+ * `failure`. */
+int arguments_once(const struct config_row *rows, int argc, char **argv, struct failure *failure);
 /* Parses options anywhere among the words: the verb's own and the global ones. 0 with *ret_words
  * owned by the caller, or a negative errno with `failure`. */
 int arguments_parse(struct global_options *global, const struct config_row *rows,
@@ -99,6 +112,8 @@ int arguments_parse(struct global_options *global, const struct config_row *rows
 int arguments_take(struct ployzctl *ctl, const char *name, const struct config_row *rows,
 		   const struct short_option *shorts, void *config, int argc, char **argv,
 		   size_t min, size_t max, char ***ret_words);
+/* Refuses KEY=VALUE words that repeat a key: 0, or the exit code after the error was printed. */
+int assignment_arguments(char *const *words);
 /* A revision's number from a word: 0 with *ret, or the exit code after the error was printed. */
 int revision_argument(const char *word, int64_t *ret);
 /* Refuses what cannot be a namespace: 0, or the exit code after the error was printed. */
@@ -136,26 +151,48 @@ int session_run(struct ployzctl *ctl);
 void session_close(struct ployzctl *ctl);
 
 /* --- names.c */
-/* Reads the names of all machines. If ctl->machine is a name, it is replaced by the id. */
-void names_read(struct ployzctl *ctl);
+/* Reads the names of all machines. If ctl->machine is a name, it is replaced by the id. False: the
+ * cluster is known not to have the machine that --machine names. */
+bool names_read(struct ployzctl *ctl);
 /* Whether names are printed in the place of ids. */
 void names_show(bool show);
 /* Adds a copy of a name that names_read has not found. */
 void names_learn(const char *id, const char *name);
 void names_clear(void);
 
-/* --- table.c (pure but for table_print) */
+/* --- fit.c: all widths are columns of a terminal, all texts UTF-8 */
+size_t text_width(const char *text);
+/* Bytes of the longest beginning of `text` that fits. */
+size_t fit_prefix(const char *text, size_t columns);
+/* A copy that fits (`columns` > 0): an ellipsis replaces the middle. Owned by the caller. */
+char *fit_shorten(const char *text, size_t columns);
+/* The first words of *text that fit, at least one; *text moves behind them. Owned by the caller. */
+char *fit_take(const char **text, size_t columns);
+/* A line as several, broken between words; further ones are indented. Owned by the caller. */
+char *fit_wrap(const char *line, size_t columns);
+/* $COLUMNS, or the width of the terminal at `fd`; 0: there is neither. */
+size_t fit_terminal(int fd);
+/* The same, but 0 unless fitting is enabled. */
+size_t fit_columns(int fd);
+/* Whether tables and all lines of stdout and stderr are fitted from now on. */
+void fit_enable(bool enable);
+
+/* --- table.c (pure but for table_render and table_print) */
 struct table {
 	char **cells;
 	size_t n_cells, columns;
+	/* Headings of the columns that are omitted, in this order, until the table fits; separated
+	 * by commas, borrowed. NULL: none. */
+	const char *optional;
 };
-/* Characters of a UTF-8 text. */
-size_t text_width(const char *text);
 void table_init(struct table *table, const char *const *heading); /* NULL-terminated */
 /* As many `const char *` as there are columns; NULL or empty is shown as -. */
 void table_row(struct table *table, ...);
 bool table_is_empty(const struct table *table);
-char *table_render(const struct table *table); /* owned by the caller */
+/* The table in at most `width` columns of a terminal (0: any number); owned by the caller. */
+char *table_fit(const struct table *table, size_t width);
+/* The same for stdout. */
+char *table_render(const struct table *table);
 void table_print(const struct table *table);
 void table_clear(struct table *table);
 /* `3 min` since an RFC 3339 time; NULL when it is none. Owned by the caller. */
@@ -165,6 +202,8 @@ char *age_of(const char *since, uint64_t now_usec);
 /* Refusals begin with their position in `source` (may be NULL). */
 struct manifest_source;
 void tree_plan(const struct plan *plan, const struct manifest_source *source, struct strbuf *to);
+/* The refusals alone, in the order of their positions; owned by the caller. */
+char **tree_refusals(const struct plan *plan, const struct manifest_source *source);
 
 /* --- manifest-file.c */
 /* The text that a manifest was read from. */
@@ -200,11 +239,17 @@ char *live_line(const struct progress *progress);
 void live_tick(struct live *live);
 void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
 void live_progress(struct live *live, const struct progress *progress);
+/* Prints the reasons of failures that `outcome`, the message printed next or NULL, lacks. */
+void live_end(struct live *live, const char *outcome);
+/* An instance's state as it is shown. `pulling` is `creating`: its image was fetched before. */
+const char *live_state(const char *state);
 void live_free(struct live *live);
 
 /* --- outcome.c */
 /* Prints how a deploy ended, with its unserved routes and what it left; returns the exit code. */
 int outcome_report(FILE *to, const struct deploy *record, bool verbose);
+/* `text`, a note or a reason in the record; NULL if it only repeats the record's failure. */
+const char *outcome_detail(const struct deploy *record, const char *text);
 
 /* --- follow.c */
 struct follow_options {
@@ -289,6 +334,8 @@ int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char 
 /* --- machine.c */
 /* Refuses what cannot be a machine: 0, or the exit code after the error was printed. */
 int machine_argument(const char *word);
+/* Prints that the cluster has no such machine; returns the exit code. */
+int machine_unknown(const char *machine);
 
 /* --- ns.c */
 /* The failure of a namespace that has no entry in the log. */

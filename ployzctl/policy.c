@@ -107,8 +107,9 @@ char *policy_text(const struct policy *policy)
 
 /* --- the verb */
 
-static void show(const struct policy_task *task)
+static void show(void *userdata)
 {
+	const struct policy_task *task = userdata;
 	_cleanup_free_ char *text = NULL;
 
 	if (task->ctl->options.json) {
@@ -122,7 +123,7 @@ static void show(const struct policy_task *task)
 
 static void on_changed(const struct failure *failure, _unused_ void *answer, void *userdata)
 {
-	const struct policy_task *task = userdata;
+	struct policy_task *task = userdata;
 
 	if (failure)
 		session_fail(task->ctl, failure);
@@ -175,8 +176,10 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 	task->policy = policy;
 	if (task->changes)
 		change(task, entry ? entry->sequence : 0);
-	else
+	else if (entry)
 		show(task);
+	else
+		namespace_require(task->ctl, task->ns, show, task);
 }
 
 static int run(struct policy_task *task)
@@ -200,6 +203,8 @@ int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code)
 		code = namespace_argument(words[0]);
+	if (!code)
+		code = assignment_arguments(words + 1);
 	if (!code) {
 		task.ns = words[0];
 		task.changes = words[1] ? words + 1 : NULL;

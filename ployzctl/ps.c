@@ -143,6 +143,7 @@ static void print_table(const struct listing *listing)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "INSTANCE,IMAGE,ADDRESS,AGE";
 	for (size_t i = 0; i < listing->n_rows; i++) {
 		const struct instance *instance = listing->rows[i].instance;
 		_cleanup_free_ char *slot = instance->slot == INSTANCE_RUN_SLOT

@@ -82,6 +82,7 @@ char *quorum_machines_table(const struct quorum_plan *plan)
 	_cleanup_(table_clear) struct table table;
 
 	table_init(&table, heading);
+	table.optional = "NATS,FREE,ZONE,RTT";
 	for (size_t i = 0; i < plan->n_machines; i++) {
 		const struct probed_machine *view = &plan->machines[i];
 		const struct store_probe *probe = view->probe;
@@ -105,6 +106,7 @@ char *quorum_streams_table(const struct quorum_plan *plan)
 	_cleanup_(table_clear) struct table table;
 
 	table_init(&table, heading);
+	table.optional = "SEQUENCE,REPLICAS";
 	for (size_t i = 0; i < plan->n_streams; i++) {
 		const struct stream_view *view = &plan->streams[i];
 		_cleanup_free_ char *sequence = xasprintf("%lld", (long long)view->sequence);
@@ -240,6 +242,7 @@ char *recover_table(const struct quorum_plan *plan, uint64_t now_usec)
 	_cleanup_(table_clear) struct table table;
 
 	table_init(&table, heading);
+	table.optional = "GENERATION,SEQUENCE";
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		for (size_t k = 0; k < plan->n_machines; k++) {
 			const struct mirror_view *mirror =
@@ -287,6 +290,7 @@ char *upgrade_table(const struct quorum_plan *plan)
 	_cleanup_(table_clear) struct table table;
 
 	table_init(&table, heading);
+	table.optional = "NATS";
 	for (size_t i = 0; order[i]; i++) {
 		const struct probed_machine *view = order[i];
 		_cleanup_free_ char *note = upgrade_note(plan, view);

@@ -20,6 +20,7 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "BY,AGE";
 	for (size_t i = 0; i < snapshot->n_regions; i++) {
 		const struct region *region = snapshot->regions[i];
 		_cleanup_free_ char *machines =

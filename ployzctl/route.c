@@ -142,6 +142,7 @@ int verb_route_ls(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	table_init(&routes.table, heading);
+	routes.table.optional = "KIND,PORT,SERVERS";
 	snapshot_read(ctl, on_snapshot, &routes);
 	code = session_run(ctl);
 	bus_scatter_cancel(routes.scatter);

@@ -41,6 +41,7 @@ static void print_table(const struct rtt_task *task)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "ENDPOINT";
 	for (char **from = task->machines; from && *from; from++)
 		add_links(&table, task, *from);
 	table_print(&table);
@@ -91,10 +92,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	char *one[] = { member ? member->id : NULL, NULL };
 
 	if (task->machine && !member) {
-		session_end(task->ctl,
-			    session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
-					   "cannot find machine %s: no machine has this name or id",
-					   task->machine));
+		session_end(task->ctl, machine_unknown(task->machine));
 		return;
 	}
 	task->machines = snapshot_machines(snapshot);

@@ -178,6 +178,7 @@ static void print_subjects(void)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "NOTE,SENT BY,OWNER,KIND,ANSWER";
 	for (int i = 0; i < SUBJECT_COUNT; i++) {
 		const struct subject *subject = &subjects[i];
 

@@ -208,14 +208,14 @@ static void print_json(struct secret *secret)
 	session_json(&secret_schema, secret);
 }
 
-static void on_list(struct secret **secrets, size_t count, void *userdata)
+static void print_list(struct ployzctl *ctl, struct secret **secrets, size_t count)
 {
 	static const char *const heading[] = { "SECRET", "VERSION", "KEPT FROM", "MACHINES",
 					       "AGE",	 "BY",	    NULL };
-	struct ployzctl *ctl = userdata;
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "KEPT FROM,BY,MACHINES";
 	for (size_t i = 0; i < count; i++) {
 		if (!secrets[i]->n_versions) /* removed */
 			continue;
@@ -230,8 +230,30 @@ static void on_list(struct secret **secrets, size_t count, void *userdata)
 	session_end(ctl, EXIT_DONE);
 }
 
+struct listing {
+	struct ployzctl *ctl;
+	const char *ns; /* NULL: all */
+};
+
+static void on_none(void *userdata)
+{
+	print_list(userdata, NULL, 0);
+}
+
+/* A namespace may have secrets before its first deploy. */
+static void on_list(struct secret **secrets, size_t count, void *userdata)
+{
+	const struct listing *listing = userdata;
+
+	if (listing->ns && !count)
+		namespace_require(listing->ctl, listing->ns, on_none, listing->ctl);
+	else
+		print_list(listing->ctl, secrets, count);
+}
+
 int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv)
 {
+	struct listing listing = { .ctl = ctl };
 	_cleanup_(strv_freep) char **words = NULL;
 	int code = arguments_take(ctl, "secret ls", NULL, NULL, NULL, argc, argv, 0, 1, &words);
 
@@ -241,7 +263,8 @@ int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv)
 		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
-	secrets_read(ctl, words ? words[0] : NULL, NULL, on_list, ctl);
+	listing.ns = words ? words[0] : NULL;
+	secrets_read(ctl, listing.ns, NULL, on_list, &listing);
 	return session_run(ctl);
 }
 

@@ -8,7 +8,8 @@
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
-#define CONFIGURATION "/etc/ployz/ployz.conf"
+#define INSTALLED "/etc/ployz/"
+#define CONFIGURATION INSTALLED "ployz.conf"
 #define JOURNAL "journalctl -u ployz-"
 
 static const struct config_row context_rows[] = {
@@ -127,9 +128,27 @@ bool session_confirm(bool yes, const char *question, const char *what, int *ret_
 
 /* --- the context */
 
+static int read_settings(struct context *context, const char *file, struct failure *failure)
+{
+	int r = config_read(context_rows, context, file, true, failure);
+
+	if (r == -EACCES && str_starts(file, INSTALLED))
+		failure_set(failure, FAILURE_UNREACHABLE,
+			    "use sudo, or run `sudo adduser $USER ployz` and log in again",
+			    "cannot read %s: only root, or members of group ployz, may use this "
+			    "cluster",
+			    file);
+	else if (r == -EACCES)
+		failure_set(failure, FAILURE_UNREACHABLE, "use sudo",
+			    "cannot read %s: only root, or the owner of this file, may use this "
+			    "cluster",
+			    file);
+	return r;
+}
+
 static int read_context(struct ployzctl *ctl, char *file, struct failure *failure)
 {
-	int r = config_read(context_rows, &ctl->context, file, true, failure);
+	int r = read_settings(&ctl->context, file, failure);
 
 	if (r < 0) {
 		free(file);
@@ -197,7 +216,7 @@ static int find_context(struct ployzctl *ctl, struct failure *failure)
 	if (dir && *dir)
 		return dev_context(ctl, dir, failure);
 	/* The installed system's context names no bus: the daemons' configuration does. */
-	r = config_read(context_rows, &ctl->context, CONFIGURATION, true, failure);
+	r = read_settings(&ctl->context, CONFIGURATION, failure);
 	if (r < 0 && r != -ENOENT)
 		return r;
 	r = read_context(ctl, xstrdup(usual[0]), failure);
@@ -351,7 +370,8 @@ int session_open(struct ployzctl *ctl)
 	if (!ctl->machine)
 		return session_refuse(FAILURE_INVALID, "give --machine MACHINE",
 				      "cannot choose a machine: the context names none");
-	names_read(ctl);
+	if (!names_read(ctl) && !ctl->signalled)
+		return machine_unknown(ctl->machine);
 	names_show(true);
 	r = ctl->writes ? check_migration(ctl) : 0;
 	/* A signal has ended the loop meanwhile. */

@@ -13,6 +13,7 @@ static void print_members(const struct status *status)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "SUBNET,AGE,ZONE,REGION";
 	for (size_t i = 0; i < snapshot->n_members; i++) {
 		const struct member *member = snapshot->members[i];
 		const struct machine_facts *facts = snapshot_machine_facts(snapshot, member->id);
@@ -56,6 +57,7 @@ static void print_intent(const struct status *status)
 		      snapshot->mirror ? "this machine's local mirrors" : "the store");
 	print_members(status);
 	table_init(&table, heading);
+	table.optional = "WHO,AGE,REVISION";
 	for (size_t i = 0; i < snapshot->n_heads; i++)
 		add_namespace(status, snapshot->heads[i].head, &table);
 	if (!table_is_empty(&table))
@@ -140,6 +142,7 @@ static void print_deploys(const struct status *status)
 
 	puts("\nSTATUS (deploys as recorded by leased)");
 	table_init(&table, heading);
+	table.optional = "MACHINE,WHO,REVISION";
 	for (size_t i = 0; i < n; i++) {
 		const struct deploy *deploy = records->items[i];
 		_cleanup_free_ char *age = age_of(deploy->at, status->now_usec);
@@ -231,6 +234,7 @@ static void print_observation(const struct status *status)
 	terminal_line(stdout, "OBSERVATION (requested now through machine %s)",
 		      status->ctl->machine);
 	table_init(&table, heading);
+	table.optional = "AFTER,VERSION";
 	for (size_t i = 0; i < status->n_observed; i++) {
 		const struct observed *observed = &status->observed[i];
 		_cleanup_free_ char *text = observed_text(observed);

@@ -28,6 +28,7 @@ static void print_streams(const struct store_usage *usage)
 	struct table table;
 
 	table_init(&table, heading);
+	table.optional = "LAST-SEQUENCE,MESSAGES";
 	for (size_t i = 0; i < usage->n_streams; i++) {
 		const struct stream_usage *stream = &usage->streams[i];
 		_cleanup_free_ char *bytes = size_human(stream->bytes);

@@ -1,16 +1,15 @@
-/* Tables of text: each column is as wide as its widest cell. */
+/* Tables of text: each column is as wide as its widest cell, as far as the terminal permits. */
+#include <unistd.h>
+
 #include "ployzctl/ployzctl.h"
 
 #define GAP 2
+#define TEXT_MIN 22 /* optional columns are omitted before a sentence gets narrower than this */
 
-size_t text_width(const char *text)
-{
-	size_t width = 0;
-
-	for (; *text; text++)
-		width += ((unsigned char)*text & 0xc0) != 0x80;
-	return width;
-}
+struct column {
+	size_t width; /* 0: omitted */
+	size_t least; /* width at which no word is shortened */
+};
 
 void table_init(struct table *table, const char *const *heading)
 {
@@ -41,26 +40,105 @@ bool table_is_empty(const struct table *table)
 	return table->n_cells == table->columns;
 }
 
-char *table_render(const struct table *table)
+/* --- the widths of the columns */
+
+static void measure(struct column *column, const char *cell)
 {
-	_cleanup_free_ size_t *widths = xcalloc(table->columns + 1, sizeof(*widths));
+	column->width = MAX2(column->width, text_width(cell));
+	while (*cell) {
+		_cleanup_free_ char *line = fit_take(&cell, TEXT_MIN);
+
+		column->least = MAX2(column->least, text_width(line));
+	}
+}
+
+static size_t total(const struct column *columns, size_t count, bool least)
+{
+	size_t sum = 0;
+
+	for (size_t i = 0; i < count; i++)
+		if (columns[i].width)
+			sum += (sum ? GAP : 0) + (least ? columns[i].least : columns[i].width);
+	return sum;
+}
+
+static void omit(const struct table *table, struct column *columns, size_t width)
+{
+	_cleanup_(strv_freep) char **names =
+		strv_split(table->optional ? table->optional : "", ",");
+
+	for (char **name = names; name && *name && total(columns, table->columns, true) > width;
+	     name++)
+		for (size_t i = 0; i < table->columns; i++)
+			if (streq(table->cells[i], *name))
+				columns[i].width = 0;
+}
+
+/* Takes from the widest column until all fit. `shorten`: also if its words no longer fit. */
+static void narrow(struct column *columns, size_t count, size_t width, bool shorten)
+{
+	while (total(columns, count, false) > width) {
+		struct column *widest = NULL;
+
+		for (struct column *c = columns; c < columns + count; c++)
+			if (c->width > (shorten ? 1 : c->least) &&
+			    (!widest || c->width >= widest->width))
+				widest = c;
+		if (!widest)
+			return;
+		widest->width--;
+	}
+}
+
+/* --- the text */
+
+/* Adds one line of a row, and moves each of `rest` behind what it shows. Whether text is left. */
+static bool add_line(struct strbuf *text, const struct column *columns, size_t count,
+		     const char **rest)
+{
+	size_t blanks = 0;
+	bool more = false;
+
+	for (size_t i = 0; i < count; i++) {
+		_cleanup_free_ char *words = NULL, *shown = NULL;
+
+		if (!columns[i].width)
+			continue;
+		words = fit_take(&rest[i], columns[i].width);
+		shown = fit_shorten(words, columns[i].width);
+		if (*shown) {
+			strbuf_printf(text, "%*s%s", (int)blanks, "", shown);
+			blanks = 0;
+		}
+		blanks += columns[i].width - text_width(shown) + GAP;
+		more = more || *rest[i];
+	}
+	strbuf_puts(text, "\n");
+	return more;
+}
+
+char *table_fit(const struct table *table, size_t width)
+{
+	_cleanup_free_ struct column *columns = xcalloc(table->columns + 1, sizeof(*columns));
+	_cleanup_free_ const char **rest = xmemdup(table->cells, table->n_cells * sizeof(*rest));
 	struct strbuf text = STRBUF_INIT;
 
 	for (size_t i = 0; i < table->n_cells; i++)
-		widths[i % table->columns] =
-			MAX2(widths[i % table->columns], text_width(table->cells[i]));
-	for (size_t i = 0; i < table->n_cells; i++) {
-		size_t column = i % table->columns;
-
-		strbuf_puts(&text, table->cells[i]);
-		if (column + 1 < table->columns)
-			strbuf_printf(&text, "%*s",
-				      (int)(widths[column] - text_width(table->cells[i]) + GAP),
-				      "");
-		else
-			strbuf_puts(&text, "\n");
+		measure(&columns[i % table->columns], table->cells[i]);
+	if (width) {
+		omit(table, columns, width);
+		narrow(columns, table->columns, width, false);
+		narrow(columns, table->columns, width, true);
 	}
+	for (size_t i = 0; i < table->n_cells; i += table->columns)
+		while (add_line(&text, columns, table->columns, rest + i))
+			continue;
 	return strbuf_steal(&text);
+}
+
+char *table_render(const struct table *table)
+{
+	return table_fit(table, fit_columns(STDOUT_FILENO));
 }
 
 void table_print(const struct table *table)

@@ -102,25 +102,42 @@ static void totals(const struct plan *plan, struct strbuf *to)
 			      counts[SLOT_KEEP]);
 }
 
-static void refusal_line(const struct plan_refusal *refusal, const struct manifest_source *source,
-			 struct strbuf *to)
+static char *refusal_line(const struct plan_refusal *refusal, const struct manifest_source *source)
 {
+	struct strbuf text = STRBUF_INIT;
 	int line, column;
 
-	strbuf_puts(to, "  refused: ");
 	if (source && refusal->path) {
 		document_where(source->document, refusal->path, &line, &column);
-		strbuf_printf(to, "%s:%d:%d: ", source->name, line, column);
+		strbuf_printf(&text, "%s:%d:%d: ", source->name, line, column);
 	}
-	strbuf_printf(to, "%s%s%s%s%s\n", refusal->path ? refusal->path : "",
+	strbuf_printf(&text, "%s%s%s%s%s", refusal->path ? refusal->path : "",
 		      refusal->path ? ": " : "", refusal->message, refusal->hint ? "; " : "",
 		      refusal->hint ? refusal->hint : "");
+	return strbuf_steal(&text);
+}
+
+/* Lines begin with FILE:LINE:COLUMN, whose numbers strverscmp compares by value. */
+static int compare_positions(const void *a, const void *b)
+{
+	return strverscmp(*(char *const *)a, *(char *const *)b);
+}
+
+char **tree_refusals(const struct plan *plan, const struct manifest_source *source)
+{
+	char **lines = NULL;
+
+	for (size_t i = 0; i < plan->n_refusals; i++)
+		strv_push(&lines, refusal_line(&plan->refusals[i], source));
+	if (lines && source)
+		qsort(lines, plan->n_refusals, sizeof(*lines), compare_positions);
+	return lines;
 }
 
 void tree_plan(const struct plan *plan, const struct manifest_source *source, struct strbuf *to)
 {
 	struct strbuf text = STRBUF_INIT;
-	_cleanup_(strv_freep) char **lines = NULL;
+	_cleanup_(strv_freep) char **lines = NULL, **refusals = tree_refusals(plan, source);
 
 	if (plan->revision)
 		strbuf_printf(&text, "namespace %s, from revision %lld (sequence %lld)\n", plan->ns,
@@ -136,8 +153,8 @@ void tree_plan(const struct plan *plan, const struct manifest_source *source, st
 		strbuf_printf(&text, "  warning: %s\n", *warning);
 	for (char **machine = plan->unreachable; machine && *machine; machine++)
 		strbuf_printf(&text, "  warning: machine %s does not answer\n", *machine);
-	for (size_t i = 0; i < plan->n_refusals; i++)
-		refusal_line(&plan->refusals[i], source, &text);
+	for (char **refusal = refusals; refusal && *refusal; refusal++)
+		strbuf_printf(&text, "  refused: %s\n", *refusal);
 	lines = strv_split(text.text, "\n");
 	strbuf_clear(&text);
 	for (char **line = lines; line && *line; line++) {

@@ -6,6 +6,8 @@
 const struct config_row global_rows[] = {
 	{ "json", CONFIG_BOOL, offsetof(struct global_options, json), NULL, NULL,
 	  "print the wire objects, one per line", 0, 0 },
+	{ "output", CONFIG_STRING, offsetof(struct global_options, output), NULL, "wide|json",
+	  "(-o) wide: every column in full, also on a narrow terminal; json: as --json", 0, 0 },
 	{ "bus", CONFIG_STRING, offsetof(struct global_options, bus), NULL, "URL",
 	  "address of the bus", 0, 0 },
 	{ "context", CONFIG_STRING, offsetof(struct global_options, context), NULL, "NAME|FILE",
@@ -17,7 +19,7 @@ const struct config_row global_rows[] = {
 	{ "version", CONFIG_BOOL, offsetof(struct global_options, version), NULL, NULL,
 	  "print the version", 0, 0 },
 	{ "help", CONFIG_BOOL, offsetof(struct global_options, help), NULL, NULL,
-	  "print help; after a verb, that of the verb", 0, 0 },
+	  "print help (-h); after a verb, that of the verb", 0, 0 },
 	CONFIG_END,
 };
 
@@ -27,21 +29,22 @@ const struct verb verbs[] = {
 	{ "dev boot", "NAME DIR PROGRAM [ARGUMENT]...", "Run a program as a machine of a lab",
 	  verb_dev_boot, VERB_HIDDEN | VERB_RAW },
 	{ "dev cut", "MACHINE [MACHINE]", "Cut a machine's links, or the one between two",
-	  verb_dev_fault, 0 },
+	  verb_dev_fault, VERB_LOCAL },
 	{ "dev loss", "MACHINE [MACHINE] PERCENT", "Drop a percentage of packets", verb_dev_fault,
-	  0 },
-	{ "dev delay", "MACHINE [MACHINE] DURATION", "Delay packets on links", verb_dev_fault, 0 },
-	{ "dev pause", "MACHINE", "Freeze and disconnect a machine", verb_dev_fault, 0 },
-	{ "dev resume", "MACHINE", "Resume a paused machine", verb_dev_fault, 0 },
+	  VERB_LOCAL },
+	{ "dev delay", "MACHINE [MACHINE] DURATION", "Delay packets on links", verb_dev_fault,
+	  VERB_LOCAL },
+	{ "dev pause", "MACHINE", "Freeze and disconnect a machine", verb_dev_fault, VERB_LOCAL },
+	{ "dev resume", "MACHINE", "Resume a paused machine", verb_dev_fault, VERB_LOCAL },
 	{ "dev heal", "[MACHINE [MACHINE]]", "End cuts, losses, delays and pauses", verb_dev_fault,
-	  0 },
+	  VERB_LOCAL },
 	{ "dev kill", "MACHINE", "Simulate a power failure; start the machine if it is off",
-	  verb_dev_fault, 0 },
-	{ "dev start", "MACHINE", "Start a machine that is off", verb_dev_fault, 0 },
+	  verb_dev_fault, VERB_LOCAL },
+	{ "dev start", "MACHINE", "Start a machine that is off", verb_dev_fault, VERB_LOCAL },
 	{ "init", "NAME [--engine ENGINE] [--gateway ADDR] [OPTION]...",
-	  "Set up this machine as the first of a cluster", verb_init, 0 },
+	  "Set up this machine as the first of a cluster", verb_init, VERB_LOCAL },
 	{ "uninit", "[--keep-containers] [--keep-state] [--dry-run] [--yes]",
-	  "Remove the cluster from this machine", verb_uninit, 0 },
+	  "Remove the cluster from this machine", verb_uninit, VERB_LOCAL },
 	{ "plan", "-f FILE",
 	  "Show what a deploy would do, and why; ends with 1 if there are changes", verb_plan, 0 },
 	{ "deploy", "-f FILE [--yes] [--plan-seq N] [--why TEXT] [-v]",
@@ -66,7 +69,7 @@ const struct verb verbs[] = {
 	  verb_ns_rm, VERB_WRITES },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0 },
 	{ "logs", "[-f] [--since DURATION] [--tail N] [--raw] TARGET...",
-	  "Show the output of services: web, shop/web, or all of shop", verb_logs, 0 },
+	  "Show the output of services: web, shop/web, or all of shop", verb_logs, VERB_LOG },
 	{ "status", "", "Show intent, status and observation, and list every problem", verb_status,
 	  0 },
 	{ "route ls", "", "List what each gateway serves", verb_route_ls, 0 },
@@ -105,9 +108,9 @@ const struct verb verbs[] = {
 	  "Create a new store from the mirrors when the quorum is lost", verb_recover, 0 },
 	{ "backup", "FILE --to KEY", "Write the store to an encrypted file", verb_backup, 0 },
 	{ "backup key", "FILE", "Create a private key for backups, and print its public key",
-	  verb_backup_key, 0 },
+	  verb_backup_key, VERB_LOCAL },
 	{ "backup show", "FILE --key FILE", "Verify a backup, and show what it contains",
-	  verb_backup_show, 0 },
+	  verb_backup_show, VERB_LOCAL },
 	{ "restore", "FILE --key FILE [--yes]", "Create a new store from a backup", verb_restore,
 	  0 },
 	{ "upgrade plan", "", "Show the order in which machines can be upgraded", verb_upgrade_plan,
@@ -120,7 +123,7 @@ const struct verb verbs[] = {
 	{ "operator ls", "", "List operators and what they may do", verb_operator_ls, 0 },
 	{ "operator rm", "NAME", "Remove an operator", verb_operator_rm, 0 },
 	{ "join", "[--engine ENGINE] [--gateway ADDR] [OPTION]... TOKEN",
-	  "Make this machine a member of a cluster", verb_join, 0 },
+	  "Make this machine a member of a cluster", verb_join, VERB_LOCAL },
 	{ "machine ls", "[--all]", "List machines", verb_machine_ls, 0 },
 	{ "machine inspect", "MACHINE", "Show a machine: state, labels, size, instances",
 	  verb_machine_inspect, 0 },
@@ -145,9 +148,9 @@ const struct verb verbs[] = {
 	{ "region set", "NAME ROLE", "Set a region's role in placement", verb_region_set, 0 },
 	{ "region rm", "NAME", "Remove a region that has no machines", verb_region_rm, 0 },
 	{ "schema", "[NAME | --all]", "Show the subjects, or the fields of a wire object",
-	  verb_schema, VERB_HIDDEN },
-	{ "version", "", "Print the version", verb_version, 0 },
-	{ "help", "[VERB]", "Print this help, or that of a verb", verb_help, 0 },
+	  verb_schema, VERB_HIDDEN | VERB_LOCAL },
+	{ "version", "", "Print the version", verb_version, VERB_LOCAL },
+	{ "help", "[VERB]", "Print this help, or that of a verb", verb_help, VERB_LOCAL },
 };
 const size_t n_verbs = ARRAY_SIZE(verbs);
 
@@ -156,7 +159,7 @@ static void print_verb(const struct verb *verb, FILE *to)
 {
 	_cleanup_free_ char *left = xasprintf("%s %s", verb->name, verb->arguments);
 
-	if (strlen(left) > USAGE_COLUMN)
+	if (strlen(left) >= USAGE_COLUMN)
 		fprintf(to, "  %s\n  %-*s %s\n", left, USAGE_COLUMN, "", verb->summary);
 	else
 		fprintf(to, "  %-*s %s\n", USAGE_COLUMN, left, verb->summary);
@@ -178,18 +181,22 @@ void verbs_help(FILE *to)
 	fprintf(to, "\nMore: ployzctl(1), ployz-manifest(5)\n");
 }
 
+void verbs_version(const struct ployzctl *ctl)
+{
+	if (ctl->options.json)
+		session_json_value(json_pack("{s:s}", "version", PLOYZ_VERSION));
+	else
+		printf("ployzctl %s\n", PLOYZ_VERSION);
+}
+
 int verb_version(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	int r = arguments_take(ctl, "version", NULL, NULL, NULL, argc, argv, 0, 0, &words);
 
-	if (r)
-		return MAX2(r, 0);
-	if (ctl->options.json)
-		session_json_value(json_pack("{s:s}", "version", PLOYZ_VERSION));
-	else
-		printf("ployzctl %s\n", PLOYZ_VERSION);
-	return EXIT_DONE;
+	if (!r)
+		verbs_version(ctl);
+	return MAX2(r, 0);
 }
 
 static const char *nearest_verb(const char *word)
@@ -206,28 +213,54 @@ static bool is_of_family(const struct verb *verb, const char *family)
 {
 	size_t n = strlen(family);
 
-	return strncmp(verb->name, family, n) == 0 && verb->name[n] == ' ';
+	return !(verb->flags & VERB_HIDDEN) && strncmp(verb->name, family, n) == 0 &&
+	       verb->name[n] == ' ';
 }
 
-/* `ployzctl ns --help`; false: the family does not exist. */
-static bool family_help(const char *family)
+const struct verb *verbs_nearest(const char *family, const char *word)
+{
+	const char *seconds[ARRAY_SIZE(verbs) + 1] = { NULL }, *nearest;
+	size_t n = 0, skipped = strlen(family) + 1;
+
+	for (size_t i = 0; i < n_verbs; i++)
+		if (is_of_family(&verbs[i], family))
+			seconds[n++] = verbs[i].name + skipped;
+	nearest = str_nearest(word, seconds);
+	return nearest ? verb_find(nearest - skipped) : NULL;
+}
+
+/* Lists the verbs of a family after `before` and its usage; false: the family does not exist. */
+static bool family_help(const char *family, const char *before)
 {
 	bool found = false;
 
 	for (size_t i = 0; i < n_verbs; i++)
 		if (is_of_family(&verbs[i], family)) {
 			if (!found)
-				printf("Usage: ployzctl %s VERB [ARGUMENT]...\n\n", family);
+				printf("%s ployzctl %s VERB [ARGUMENT]...\n\n", before, family);
 			found = true;
 			print_verb(&verbs[i], stdout);
 		}
 	return found;
 }
 
+void verbs_usage(const struct verb *verb, const struct config_row *rows)
+{
+	printf("Usage: ployzctl %s%s%s\n\n%s.\n", verb->name, *verb->arguments ? " " : "",
+	       verb->arguments, verb->summary);
+	if (rows && rows->key) {
+		puts("");
+		config_help(rows, stdout);
+	}
+	family_help(verb->name, "\nOr:");
+	puts("\n`ployzctl --help` lists the options of all verbs, such as `-o wide|json`.");
+}
+
 static int unknown_verb(int argc, char **argv)
 {
-	_cleanup_free_ char *typed =
-		argc > 1 ? xasprintf("%s %s", argv[0], argv[1]) : xstrdup(argv[0]);
+	_cleanup_free_ char *typed = argc > 1 && argv[1][0] != '-'
+					     ? xasprintf("%s %s", argv[0], argv[1])
+					     : xstrdup(argv[0]);
 	_cleanup_(strbuf_clear) struct strbuf family = STRBUF_INIT;
 	const char *nearest = nearest_verb(typed);
 	_cleanup_free_ char *hint = NULL;
@@ -245,32 +278,61 @@ static int unknown_verb(int argc, char **argv)
 			      "cannot run '%s': not a verb", family.size ? typed : argv[0]);
 }
 
+/* A command line without a verb. */
+static int run_options(struct ployzctl *ctl, char *const *options)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **line = NULL, **words = NULL;
+
+	strv_push(&line, xstrdup("ployzctl"));
+	for (; *options; options++)
+		strv_push(&line, xstrdup(*options));
+	if (arguments_parse(&ctl->options, NULL, NULL, NULL, (int)strv_count(line), line, &words,
+			    &failure) < 0) {
+		if (!failure.hint)
+			failure.hint =
+				xstrdup("a verb's own options follow it, see `ployzctl help`");
+		return session_report(&failure);
+	}
+	if (ctl->options.version)
+		verbs_version(ctl);
+	else
+		verbs_help(ctl->options.help ? stdout : stderr);
+	return ctl->options.version || ctl->options.help ? EXIT_DONE : EXIT_USAGE;
+}
+
+/* `ns --help` or `ns help`. */
+static bool wants_family_help(char *const *line)
+{
+	if (strv_contains(line, "--help") || strv_contains(line, "-h"))
+		return line[1][0] == '-';
+	return streq(line[1], "help");
+}
+
 int verbs_run(struct ployzctl *ctl, int argc, char **argv)
 {
+	const struct verb *verb;
 	int used;
-	const struct verb *verb = verb_match(argc, argv, &used);
 
+	arguments_verb_first(argc, argv);
+	verb = verb_match(argc, argv, &used);
 	ctl->writes = verb && verb->flags & VERB_WRITES;
 	if (verb)
 		return verb->run(ctl, argc - used + 1, argv + used - 1);
-	if (argc == 2 && streq(argv[1], "--help") && family_help(argv[0]))
+	if (!argc || argv[0][0] == '-')
+		return run_options(ctl, argv);
+	if (wants_family_help(argv) && family_help(argv[0], "Usage:"))
 		return EXIT_DONE;
 	return unknown_verb(argc, argv);
 }
 
 int verb_help(struct ployzctl *ctl, int argc, char **argv)
 {
-	char *words[] = { NULL, NULL, (char *)"--help", NULL };
+	_cleanup_(strv_freep) char **words = NULL;
+	int r = arguments_take(ctl, "help", NULL, NULL, NULL, argc, argv, 0, 2, &words);
 
-	if (argc < 2 || argv[1][0] == '-') {
-		verbs_help(stdout);
-		return EXIT_DONE;
-	}
-	if (argc == 2) {
-		words[1] = argv[1];
-		return verbs_run(ctl, 2, words + 1);
-	}
-	words[0] = argv[1];
-	words[1] = argv[2];
-	return verbs_run(ctl, 3, words);
+	if (r)
+		return MAX2(r, 0);
+	strv_push(&words, xstrdup("--help"));
+	return verbs_run(ctl, (int)strv_count(words), words);
 }

@@ -245,6 +245,31 @@ static void test_live(void)
 	free(text);
 }
 
+static void test_reasons(void)
+{
+	static const char *const reasons[] = { "exit 3", "exit 3", "no memory", "no memory" };
+	_cleanup_free_ char *text = NULL;
+	size_t size;
+	FILE *to = open_memstream(&text, &size);
+	struct live *live = live_new(to, false, true);
+
+	for (size_t i = 0; i < ARRAY_SIZE(reasons); i++)
+		live_progress(live, &(struct progress){ .kind = PROGRESS_SLOT,
+							.service = (char *)"web",
+							.slot = (int64_t)i,
+							.state = (char *)"failed",
+							.machine = (char *)"m1",
+							.message = (char *)reasons[i] });
+	live_end(live, "cannot start service web: exit 3");
+	live_free(live);
+	fclose(to);
+	is(text,
+	   "           web/0 failed on m1\n           web/1 failed on m1\n"
+	   "           web/2 failed on m1\n           web/3 failed on m1\n"
+	   "           web/2 failed on m1: no memory\n",
+	   "a reason is printed once, and only if the outcome does not have it");
+}
+
 /* --- outcomes */
 
 #define SHOP "ployzctl: deploy d of namespace shop "
@@ -390,6 +415,7 @@ int main(void)
 	test_refusals();
 	test_progress();
 	test_live();
+	test_reasons();
 	test_outcomes();
 	test_done_lines();
 	return tap_done();

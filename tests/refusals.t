@@ -137,7 +137,7 @@ run ctl store accept
 exits 2 'accepting a store without a confirmation'
 run ctl store accept --yes
 isnt "$code" 0 'accepting a store that has lost nothing'
-run ctl --dir "$work/empty" ps
+run ployzctl --dir "$work/empty" ps
 exits 3 'a cluster that does not run'
 run ployzctl --bus nats://127.0.0.1:1 ps
 exits 3 'a bus that does not run'

@@ -130,9 +130,9 @@ static int request(const char *dir, const char *text)
 				      "--machines` runs there",
 				      dir);
 	if (size < 0)
-		return session_refuse(FAILURE_UNREACHABLE, NULL,
-				      "cannot reach the machines in %s: %s", dir,
-				      strerror((int)-size));
+		return session_refuse(
+			FAILURE_UNREACHABLE, size == -EACCES ? "run it as root" : NULL,
+			"cannot reach the machines in %s: %s", dir, strerror((int)-size));
 	if (!streq(answer, DONE))
 		return session_refuse(FAILURE_INVALID, NULL, "cannot run `dev %s`: %s", text,
 				      answer);

@@ -487,31 +487,40 @@ static int run(struct dev *dev, struct failure *failure)
 	return sd_event_loop(dev->loop);
 }
 
-int verb_dev(struct ployzctl *ctl, int argc, char **argv)
+static int parse_options(struct dev_config *config, int argc, char **argv, struct failure *failure)
+{
+	int rest, r;
+
+	config_init(rows, config);
+	r = config_arguments(rows, config, argc, argv, &rest, failure);
+	if (r < 0)
+		return r;
+	if (rest < argc && streq(argv[rest], "-h"))
+		config->help = true;
+	else if (rest < argc)
+		return failure_set(failure, FAILURE_INVALID, "run `ployzctl dev --help`",
+				   "cannot use argument '%s': dev has only options", argv[rest]);
+	/* A machine of a lab gets the lab's options, followed by those that override them. */
+	return config->inside ? 0 : arguments_once(rows, argc, argv, failure);
+}
+
+int verb_dev(_unused_ struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(dev_clear) struct dev dev = { .lock = -1, .begun_usec = boot_now_usec() };
 	struct failure failure = FAILURE_INIT;
-	int rest = 1, r;
+	int r = parse_options(&dev.config, argc, argv, &failure);
 
-	config_init(rows, &dev.config);
-	r = config_arguments(rows, &dev.config, argc, argv, &rest, &failure);
-	if (r >= 0 && rest < argc)
-		r = failure_set(&failure, FAILURE_INVALID, "run `ployzctl dev --help`",
-				"cannot use argument '%s': dev has only options", argv[rest]);
 	if (r < 0) {
 		refuse(&dev, &failure);
 		return EXIT_USAGE;
 	}
 	if (dev.config.help) {
-		printf("Usage: ployzctl dev [OPTION]...\n\nRun the whole cluster on this machine, "
-		       "in the foreground.\n\n");
-		config_help(rows, stdout);
-		printf("\nWith --machines, `ployzctl dev cut`, `loss`, `delay`, `pause`, `resume`, "
-		       "`heal`, `kill` and `start`\ninject faults into links and machines.\n");
+		verbs_usage(verb_find("dev"), rows);
 		return EXIT_DONE;
 	}
 	if (!dev.config.dir)
-		dev.config.dir = xstrdup(ctl->options.dir ? ctl->options.dir : getenv("PLOYZ_DIR"));
+		dev.config.dir = xstrdup(getenv("PLOYZ_DIR"));
+	fit_enable(false); /* the output is a log, and commands to be copied */
 	dev.colour = isatty(STDOUT_FILENO) && !getenv("NO_COLOR");
 	/* First: from here on a signal is an event of the loop, and everything is cleaned up. */
 	r = open_loop(&dev);

@@ -4,6 +4,7 @@
 BUILD=$(realpath -m "${BUILD:-build}")
 PATH=$BUILD/bin:$BUILD/tool:$PATH:/usr/sbin:/sbin
 export PATH BUILD LC_ALL=C
+unset COLUMNS # ployzctl would fit its output to it
 work=
 endings=
 told_words=

@@ -1,6 +1,6 @@
 /* terminal: runs a command as a shell does on a terminal of its own, and types ^C there.
  *
- *   terminal [-i REGEX]... [-t MILLISECONDS] COMMAND [ARGUMENT]...
+ *   terminal [-c COLUMNS] [-i REGEX]... [-t MILLISECONDS] COMMAND [ARGUMENT]...
  *
  * What is written there goes to stdout, and `terminal: typing ^C` when it does. As soon as it has
  * the first REGEX (extended), ^C is typed; then what comes after is held against the next one.
@@ -33,6 +33,7 @@ struct terminal {
 	int n_moments, next; /* `next`: the one that is waited for */
 	char seen[SEEN_MAX + 1];
 	size_t size;
+	unsigned short columns;
 	long after_ms; /* 0: no time was told */
 	bool escape;   /* inside a sequence that colours or erases: no text */
 };
@@ -150,7 +151,8 @@ static void alarm_in(long ms)
 
 static int run(struct terminal *terminal, char **argv)
 {
-	struct winsize size = { .ws_row = 40, .ws_col = 120 };
+	struct winsize size = { .ws_row = 40,
+				.ws_col = terminal->columns ? terminal->columns : 120 };
 	sigset_t set, before;
 	int status = 0, signals;
 	pid_t leader;
@@ -191,15 +193,18 @@ int main(int argc, char **argv)
 	static struct terminal terminal;
 	int option;
 
-	while ((option = getopt(argc, argv, "+i:t:")) != -1) {
+	while ((option = getopt(argc, argv, "+c:i:t:")) != -1) {
 		if (option == 't')
 			terminal.after_ms = atol(optarg);
+		else if (option == 'c')
+			terminal.columns = (unsigned short)atoi(optarg);
 		else if (option != 'i' || terminal.n_moments == REGEX_MAX ||
 			 regcomp(&terminal.moments[terminal.n_moments++], optarg, REG_EXTENDED))
 			return 2;
 	}
 	if (optind == argc) {
-		fputs("usage: terminal [-i REGEX]... [-t MILLISECONDS] COMMAND [ARGUMENT]...\n",
+		fputs("usage: terminal [-c COLUMNS] [-i REGEX]... [-t MILLISECONDS] COMMAND "
+		      "[ARGUMENT]...\n",
 		      stderr);
 		return 2;
 	}

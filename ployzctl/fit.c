@@ -1,0 +1,161 @@
+/* Fit: the width of the terminal, and text that is broken between words or shortened to fit it. */
+#include <locale.h>
+#include <sys/ioctl.h>
+#include <wchar.h>
+
+#include "ployzctl/ployzctl.h"
+
+#define COLUMNS_MIN 20 /* a narrower terminal is treated as this wide */
+#define INDENT 2       /* of the further lines of a broken line */
+#define TAB_WIDTH 8    /* the most that a tab can take */
+#define ELLIPSIS "\u2026"
+
+static bool enabled;
+
+/* --- widths */
+
+/* The output is UTF-8 whatever the user's locale is. Without that locale each character counts as
+ * one column. */
+static size_t character_width(const char *text, size_t size)
+{
+	static locale_t utf8;
+	locale_t before;
+	wchar_t code;
+	int width;
+
+	if (size == 1)
+		return *text == '\t' ? TAB_WIDTH : 1;
+	if (!utf8)
+		utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
+	before = uselocale(utf8);
+	width = mbtowc(&code, text, size) > 0 ? wcwidth(code) : 1;
+	uselocale(before);
+	return width < 0 ? 1 : (size_t)width;
+}
+
+static size_t character_size(const char *text)
+{
+	size_t size = 1;
+
+	while (((unsigned char)text[size] & 0xc0) == 0x80)
+		size++;
+	return size;
+}
+
+static size_t width_of(const char *text, size_t size)
+{
+	size_t width = 0;
+
+	for (const char *at = text; at < text + size; at += character_size(at))
+		width += character_width(at, character_size(at));
+	return width;
+}
+
+size_t text_width(const char *text)
+{
+	return width_of(text, strlen(text));
+}
+
+size_t fit_prefix(const char *text, size_t columns)
+{
+	size_t size = 0, width = 0;
+
+	for (; text[size]; size += character_size(text + size)) {
+		width += character_width(text + size, character_size(text + size));
+		if (width > columns)
+			break;
+	}
+	return size;
+}
+
+char *fit_shorten(const char *text, size_t columns)
+{
+	size_t width = text_width(text);
+	const char *tail;
+
+	if (width <= columns)
+		return xstrdup(text);
+	for (tail = text; width > (columns - 1) / 2; tail += character_size(tail))
+		width -= character_width(tail, character_size(tail));
+	return xasprintf("%.*s" ELLIPSIS "%s", (int)fit_prefix(text, columns / 2), text, tail);
+}
+
+/* --- lines */
+
+/* Bytes of the first word with the blanks before it. A `quoted command` that fits into `columns`
+ * counts as one word, so that it can be copied. */
+static size_t word_size(const char *text, size_t columns)
+{
+	const char *word = text + strspn(text, " ");
+	const char *end = *word == '`' ? strchr(word + 1, '`') : NULL;
+
+	if (end)
+		end += strcspn(end, " ");
+	if (!end || width_of(word, (size_t)(end - word)) > columns)
+		end = word + strcspn(word, " ");
+	return (size_t)(end - text);
+}
+
+char *fit_take(const char **text, size_t columns)
+{
+	const char *line = *text;
+	size_t most = fit_prefix(line, columns), size = word_size(line, columns);
+
+	while (line[size] && size + word_size(line + size, columns) <= most)
+		size += word_size(line + size, columns);
+	*text = line + size + strspn(line + size, " ");
+	return xstrndup(line, size);
+}
+
+/* The value of `label  value` continues below itself if that leaves it 2/5 of the width. */
+static size_t hanging_indent(const char *line, size_t columns)
+{
+	size_t leading = strspn(line, " "), indent = leading + INDENT;
+
+	for (const char *gap = line + leading; (gap = strstr(gap, "  "));) {
+		gap += strspn(gap, " ");
+		indent = width_of(line, (size_t)(gap - line));
+	}
+	return indent <= columns * 3 / 5 ? indent : 2 * INDENT;
+}
+
+char *fit_wrap(const char *line, size_t columns)
+{
+	size_t hanging = hanging_indent(line, columns);
+	_cleanup_free_ char *first = fit_take(&line, columns);
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_puts(&text, first);
+	while (*line) {
+		_cleanup_free_ char *part = fit_take(&line, columns - hanging);
+		size_t indent = hanging + text_width(part) <= columns ? hanging : INDENT;
+
+		strbuf_printf(&text, "\n%*s%s", (int)indent, "", part);
+	}
+	return strbuf_steal(&text);
+}
+
+/* --- the terminal */
+
+size_t fit_terminal(int fd)
+{
+	const char *wanted = getenv("COLUMNS");
+	struct winsize size;
+	int64_t columns;
+
+	if (!wanted || int_parse(wanted, 1, UINT16_MAX, &columns) < 0)
+		columns = ioctl(fd, TIOCGWINSZ, &size) == 0 ? size.ws_col : 0;
+	return columns ? (size_t)MAX2(columns, COLUMNS_MIN) : 0;
+}
+
+size_t fit_columns(int fd)
+{
+	return enabled ? fit_terminal(fd) : 0;
+}
+
+void fit_enable(bool enable)
+{
+	enabled = enable;
+	terminal_wrap(stdout, fit_wrap, fit_columns(terminal_descriptor(stdout)));
+	terminal_wrap(stderr, fit_wrap, fit_columns(terminal_descriptor(stderr)));
+}
