@@ -139,6 +139,7 @@ is "$(on m1 sh -c 'runuser -u alice -- find /etc/ployz/credentials/* -readable -
 on m1 journalctl --no-hostname --output=short-monotonic --unit='ployz*' >"${LAB_JOURNAL:-$work/journal}"
 is "$(on m1 journalctl --quiet --priority=warning --unit='ployz*')" '' 'the journal of all this has no warning'
 unlike "$(cat "${LAB_JOURNAL:-$work/journal}")" 'cannot |not required|\[ERR\]' 'and reports no failure at a lower priority'
+[ "$LAB_RELEASE" = 12 ] || unlike "$(cat "${LAB_JOURNAL:-$work/journal}")" '- JETSTREAM -' "nor nats-server's banner"
 unlike "$(on m1 journalctl --identifier=systemd)" 'timed out' 'the shutdown has waited for no timeout'
 
 # --- a stop, and killed processes
