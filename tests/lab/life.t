@@ -219,7 +219,7 @@ before=$(enabled_units)
 apt 'install with dependencies' install $LAB_DEB $(on m1 find /root/servers -name '*.deb')
 like "$out$err" 'disabled nats-server.service' 'it prints what it has disabled'
 is "$(enabled_units)" "$before" 'it enables no unit'
-is "$(on m1 pgrep --list-name 'haproxy|nats-server')" '' 'and leaves no server running'
+is "$(on m1 ps -C haproxy,nats-server -o comm=)" '' 'and leaves no server running'
 if [ -z "${LAB_SHORT-}" ]; then
 	set_up 'install after purge'
 	is "$(enabled_units | grep -vxF "$before")" ployz.target 'init enables only the target'
