@@ -98,6 +98,16 @@ static void poll_disk(struct watched_server *server)
 	report_disk(server);
 }
 
+/* A store that was removed from the quorum disables JetStream, as it does on a full disk. If it
+ * were restarted, 2.10 could count it as a member again. */
+static bool is_leaving(const struct watched_server *server)
+{
+	const struct meshd *meshd = server->meshd;
+	const struct seat *seat = quorum_seat(meshd->seating->note->current, meshd->machine);
+
+	return server == &meshd->servers[0] && seat && seat->leaving;
+}
+
 static void on_health(const struct failure *failure, _unused_ const char *name, const char *error,
 		      void *userdata)
 {
@@ -120,7 +130,7 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 		return;
 	}
 	poll_disk(server);
-	switch (server_decide(server, boot_now_usec())) {
+	switch (is_leaving(server) ? SERVER_LEAVE : server_decide(server, boot_now_usec())) {
 	case SERVER_LEAVE:
 		break;
 	case SERVER_RESTART:

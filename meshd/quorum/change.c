@@ -25,7 +25,7 @@ static const struct step *const restore[] = {
 static const struct step *const seats[] = {
 	&step_lease, &step_transition, &step_add, &step_join, &step_down, &step_remove,
 	&step_scale, &step_replicas,
-	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
+	&step_prune, &step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
 };
 static const struct step *const leaders[] = {
 	&step_lease, &step_down, &step_record, &step_release, NULL,

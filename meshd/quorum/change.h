@@ -21,6 +21,14 @@ struct step {
 	bool optional;	     /* its failure is logged, and the change continues */
 };
 
+enum prune_order {
+	PRUNE_UPDATE,	     /* an update resets each replica's members to the assigned ones */
+	PRUNE_ELECT_STREAMS, /* a new leader appends its members to the log, which a restart replays
+			      */
+	PRUNE_ELECT_META,    /* the same for the meta group */
+	PRUNE_DONE,
+};
+
 struct change_stream {
 	json_t *info;		    /* the last answer to STREAM.INFO, or NULL */
 	int64_t last;		    /* sequence that every new replica must have */
@@ -42,6 +50,7 @@ struct change {
 	struct bus *admin, *system; /* connections to this machine's store, during one step */
 	struct held_lease *lease;
 	struct lease_watch *leases; /* during one step */
+	enum prune_order pruning;   /* the next order of step_prune */
 	bool unsynced;	  /* the new servers are filled without syncs, and restarted */
 	bool needs_lease; /* its loss ends the change */
 	uint64_t paused;  /* boot time when the store was paused; 0: it was not */
@@ -98,6 +107,6 @@ extern const struct step step_uploads, step_amend;
 bool step_may_order(struct change *change);
 
 extern const struct step step_transition, step_add, step_join, step_down, step_lead, step_remove,
-	step_scale;
+	step_prune, step_scale;
 
 #endif

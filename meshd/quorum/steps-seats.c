@@ -190,14 +190,19 @@ const struct step step_lead = {
 
 /* --- members: nats-server gives the replicas of a removed server to one that has none */
 
+static void order_removal(struct change *change, const char *peer)
+{
+	batch_request(change->batch, step_system(change), SYSTEM_REMOVE, NULL,
+		      json_pack("{s:s}", "peer_id", peer));
+}
+
 static void ask_remove(struct change *change)
 {
 	const char *peer = replicas_unseated(change->meta, change->order->next);
 
 	ask_all(change);
 	if (step_may_order(change) && !order_step_down(change) && peer)
-		batch_request(change->batch, step_system(change), SYSTEM_REMOVE, NULL,
-			      json_pack("{s:s}", "peer_id", peer));
+		order_removal(change, peer);
 }
 
 static enum step_result judge_removed(struct change *change)
@@ -302,5 +307,70 @@ const struct step step_scale = {
 	.what = "set the number of replicas",
 	.ask = ask_scale,
 	.judge = judge_scaled,
+	.limit_usec = 2 * STEP_USEC,
+};
+
+/* --- Raft members. In nats-server 2.10, a new replica takes the members of its group from old
+ * entries of the log, and a leader does not save that it has removed one. A majority would then
+ * need servers that are gone. */
+
+static void order_pruning(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+	const char *peer = replicas_unseated(change->meta, next);
+
+	if (peer) {
+		log_notice("a removed store is a member again; removing it");
+		order_removal(change, peer);
+	} else if (change->pruning == PRUNE_UPDATE) {
+		for (size_t i = 0; i < STREAMS_COUNT; i++)
+			order_size(change, i, next->n_seats);
+	} else if (change->pruning == PRUNE_ELECT_STREAMS) {
+		for (size_t i = 0; i < STREAMS_COUNT; i++)
+			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
+				     (enum streams_id)i, NULL);
+	} else {
+		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
+	}
+}
+
+static void ask_prune(struct change *change)
+{
+	ask_all(change);
+	if (change->pruning != PRUNE_DONE && step_may_order(change))
+		order_pruning(change);
+}
+
+/* The readings in the same batch may fail, because the orders cause elections. */
+static bool orders_succeeded(const struct change *change)
+{
+	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++)
+		if (failure_is_set(&change->batch->items[i]->failure))
+			return false;
+	return has_orders(change);
+}
+
+static enum step_result judge_pruned(struct change *change)
+{
+	const struct quorum *next = change->order->next;
+
+	if (replicas_unseated(change->meta, next))
+		change->pruning = PRUNE_UPDATE;
+	else if (orders_succeeded(change))
+		change->pruning++;
+	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
+		return STEP_REPEAT;
+	if (replicas_unseated(change->meta, next))
+		return step_wait(change, "an old store is still a member");
+	if (change->pruning != PRUNE_DONE || has_orders(change))
+		return step_wait(change, "the stores have not saved their members yet");
+	return STEP_DONE;
+}
+
+const struct step step_prune = {
+	.name = "prune",
+	.what = "save the members of the quorum on every store",
+	.ask = ask_prune,
+	.judge = judge_pruned,
 	.limit_usec = 2 * STEP_USEC,
 };

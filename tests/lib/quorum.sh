@@ -146,6 +146,24 @@ agree() {
 	done
 }
 
+store_setting() { # store_setting MACHINE KEY
+	sed -n "s/^\t*$2: \"\(.*\)\"/\1/p" "$lab/$1/run/store/store.conf"
+}
+# The different lists of members in the Raft groups of the stores. No request shows those of a follower. nats-server saves
+# them in peers.idx: the size of the group, a count, and that many ids of 8 bytes.
+raft_members() {
+	for member in $agreed; do
+		find "$(store_setting "$member" store_dir)" -name peers.idx -exec perl -0777 -ne '
+			my ($size, @ids) = unpack "V V/(a8)", $_;
+			print join(" ", $size, scalar @ids, sort @ids), "\n"' {} +
+	done | sort -u
+}
+# A store that counts a former member needs more than a majority of the seats.
+count_only_seats() {
+	set -- "$(echo "$agreed" | wc -w)"
+	[ "$1" -eq 1 ] || [ "$(raft_members | cut -d ' ' -f 1,2)" = "$1 $1" ]
+}
+
 case_begin() {
 	said='' began=$(centiseconds)
 	: >"$work/mid.out"
@@ -161,6 +179,7 @@ case_end() {
 	last_revision=$((${revision:-0} + 1))
 	becomes_whole 60
 	within 20 agree || wrong 'the machines disagree about the seats'
+	within 10 count_only_seats || wrong "the Raft groups of $agreed have other members: $(raft_members)"
 	traffic_end 0
 	lost=$(($(counted reverted) - reverted_before))
 	[ -n "${2-}" ] || lost=$((lost + $(counted lost) - lost_before))

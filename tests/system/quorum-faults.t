@@ -11,7 +11,7 @@
 
 DEPLOY='lease head preview open list sweep plan lock claim prepare start manifest query commit confirm clean unlock release'
 JOIN='invited admitted'
-REMOVAL='lease transition add join step-down remove scale replicas decide spread attach record release'
+REMOVAL='lease transition add join step-down remove scale replicas prune decide spread attach record release'
 GROWTH='lease announce start idle inspect pause settle save switch join load scale replicas flush decide spread attach record release'
 SHRINKING='announce pause save switch load decide spread release'
 RECOVERY='announce save switch load flush decide spread attach record'
@@ -181,9 +181,6 @@ unassigned() {
 	rm "$holding"
 	wait "$hand" || wrong "the change ends with $?"
 	case_end "a stream lacks a replica at $1 of a replacement"
-}
-store_setting() { # store_setting MACHINE KEY
-	sed -n "s/^$2: \"\(.*\)\"/\1/p" "$lab/$1/run/store/store.conf"
 }
 loses_replica() {
 	inside "$first" bus "nats://$(store_setting "$first" listen)" \

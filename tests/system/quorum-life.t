@@ -90,7 +90,7 @@ minority() {
 
 away() {
 	quorum_lab 5 m4
-	eventually m4 quorum set 3 --with m2 --with m3
+	must m4 quorum set 3 --with m2 --with m3
 	case_begin
 	fault kill m5
 	fault kill m2
@@ -171,7 +171,7 @@ disks() {
 	disk=$lab/m2/state/store
 	mkdir -p "$disk"
 	inside m2 mount -t tmpfs -o size=2g tmpfs "$disk"
-	eventually m4 quorum set 3 --with m2 --with m3
+	must m4 quorum set 3 --with m2 --with m3
 	case_begin
 	inside m2 mount -o remount,size=16m "$disk"
 	inside m2 dd if=/dev/zero of="$disk/filler" bs=4k 2>/dev/null
@@ -209,9 +209,28 @@ large() {
 	case_end 'a large store is copied without syncs, and syncs afterwards'
 }
 
+# The leader of PLOYZ_INTENT stays while the other stores are replaced, and is lost afterwards. The stores that were
+# replaced must not count for the majority.
+replaced() {
+	quorum_lab 6 m6
+	must m6 quorum set 3 --with m2 --with m3
+	case_begin
+	victim=$(leader) new=m4
+	for old in $(seats | sed "s/$victim//"); do
+		eventually m6 quorum replace "$old" --with $new --force
+		new=m5
+	done
+	fault cut "$victim"
+	within 60 counts_beyond m6 $(($(counted acked m6) + 30)) || wrong 'the new stores take no entries'
+	manifest_next "$work/mid.yaml"
+	must m6 deploy -f "$work/mid.yaml"
+	fault heal
+	case_end 'two new stores are a majority without the third'
+}
+
 upgrade() {
 	quorum_lab 4 m4
-	eventually m4 quorum set 3 --with m2 --with m3
+	must m4 quorum set 3 --with m2 --with m3
 	must m4 upgrade plan
 	for upgraded in $(grep -o '^m[0-9]' "$work/must.out"); do
 		[ "$upgraded" = m4 ] || eventually m4 quorum step-down "$upgraded"
@@ -228,8 +247,8 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks large upgrade' ;;
-*) stories='down_and_up minority away mirrors disks large' ;;
+*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks large replaced upgrade' ;;
+*) stories='down_and_up minority away mirrors disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do
 	"$story"
