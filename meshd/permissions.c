@@ -14,6 +14,7 @@ struct user {
 	bool tracks;	     /* subscribes to progress */
 	bool manages;	     /* creates, updates and replaces the local mirrors */
 	bool health;	     /* requests the store's health */
+	bool browses;	     /* uses standard NATS clients */
 	bool observes;	     /* subscribes to the machines that this one can reach */
 };
 
@@ -48,8 +49,9 @@ static const struct user users[] = {
 	{ .name = "dnsd", .follows = "IF", .mirrors = "IF", .observes = true },
 	{ .name = "agentd", .follows = "IF", .mirrors = "IF", .reports = true, .health = true },
 	{ .name = USER_OPERATOR,
-	  .follows = "IFMXS",
+	  .follows = "IFMXSL",
 	  .mirrors = "IFM",
+	  .browses = true,
 	  .tracks = true,
 	  .observes = true },
 };
@@ -61,7 +63,18 @@ const char *const permission_users[] = { "meshd", "leased", "placerd",	   "route
  * stream. */
 static const char *const reading[] = { "STREAM.INFO.%s", "STREAM.MSG.GET.%s", NULL };
 static const char *const following[] = { "CONSUMER.CREATE.%s.>", "CONSUMER.DELETE.%s.*", NULL };
-static const char *const copying[] = { "CONSUMER.CREATE.%s", NULL };
+/* What standard clients ask besides. The lists do not show the consumers of daemons and mirrors,
+ * which are direct; their random names protect them from CONSUMER.DELETE. CONSUMER.MSG.NEXT is left
+ * out: the server would deliver to any reply subject, also to one that deletes a stream. */
+static const char *const browsing[] = { "INFO",
+					"STREAM.NAMES",
+					"STREAM.LIST",
+					"CONSUMER.NAMES.*",
+					"CONSUMER.LIST.*",
+					"CONSUMER.INFO.*.*",
+					NULL };
+/* A consumer whose name the server chooses. */
+static const char *const unnamed[] = { "CONSUMER.CREATE.%s", NULL };
 static const char *const managing[] = { "STREAM.INFO.%s",	 "STREAM.CREATE.%s",
 					"STREAM.UPDATE.%s",	 "STREAM.LEADER.STEPDOWN.%s",
 					"STREAM.PEER.REMOVE.%s", NULL };
@@ -108,8 +121,19 @@ static void add_following(char ***publish, const char *prefix, const char *strea
 	add(publish, xasprintf("$JS.FC.%s.>", stream));
 }
 
+static void add_browsing(char ***publish, const char *prefix, const char *streams)
+{
+	for (const char *const *verb = browsing; *verb; verb++)
+		add(publish, xasprintf("%s.%s", prefix, *verb));
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (has(streams, i))
+			add_api(publish, prefix, unnamed, streams_rows[i].name);
+}
+
 static void add_streams(char ***publish, const struct user *user)
 {
+	if (user->browses)
+		add_browsing(publish, "$JS." STORE_DOMAIN ".API", user->follows);
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		if (has(user->reads, i))
 			add_api(publish, "$JS." STORE_DOMAIN ".API", reading, streams_rows[i].name);
@@ -130,6 +154,8 @@ static void add_mirrors(char ***publish, const struct user *user, const char *ma
 	_cleanup_free_ char *own = xasprintf("$JS.%s.API", machine);
 	const char *const prefixes[] = { own, "$JS.API" };
 
+	for (size_t p = 0; user->browses && p < ARRAY_SIZE(prefixes); p++)
+		add_browsing(publish, prefixes[p], user->mirrors);
 	for (size_t p = 0; p < ARRAY_SIZE(prefixes); p++)
 		for (size_t i = 0; i < STREAMS_COUNT; i++) {
 			if (!streams_rows[i].mirrored)
@@ -270,7 +296,7 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	 * entries on the other. */
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (streams_rows[i].mirrored)
-			add_api(&ret->publish, "$JS." STORE_DOMAIN ".API", copying,
+			add_api(&ret->publish, "$JS." STORE_DOMAIN ".API", unnamed,
 				streams_rows[i].name);
 	add(&ret->subscribe, xstrdup("$JSC.R.>"));
 	add(&ret->subscribe, xstrdup("$JS.M.>"));

@@ -51,10 +51,10 @@ unrestricted() {
 	rm -rf "$work/open"
 }
 
-# What changes or shows streams. answered URL USER: each of these requests.
+# What changes streams. answered URL USER: each of these requests.
 managing='STREAM.DELETE.PLOYZ_INTENT STREAM.PURGE.PLOYZ_INTENT STREAM.MSG.DELETE.PLOYZ_INTENT STREAM.DELETE.KV_PLOYZ_LEASES
 	STREAM.PURGE.KV_PLOYZ_LEASES STREAM.DELETE.PLOYZ_MANIFESTS STREAM.PURGE.PLOYZ_FACTS STREAM.CREATE.OTHER
-	STREAM.RESTORE.PLOYZ_INTENT STREAM.NAMES STREAM.LIST CONSUMER.LIST.PLOYZ_INTENT'
+	STREAM.RESTORE.PLOYZ_INTENT'
 answered() {
 	for verb in $managing; do
 		bus "$1" "$2" request "\$JS.ployz.API.$verb" '' 1 || { echo "no answer to $verb"; return 1; }

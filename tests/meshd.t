@@ -243,7 +243,7 @@ may_only agentd "$(reads "$both" "$both")
 $(appends 'its instances')"
 may_only routed "$(reads "$both" "$both")"
 may_only dnsd "$(reads "$both" "$both")"
-may_only operator "$(reads "$mirrors PLOYZ_STATUS" "$three")
+may_only operator "$(reads "$all" "$three")
 yes ask ployz.v1.SELF.meshd.status"
 run bus "$url" request ployz.v1.x.y.z '{}'
 exits 1 'nobody without a name'

@@ -176,12 +176,12 @@ static const struct {
 	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "operator" },
 	[STREAMS_SECRETS] = { "leased", "meshd operator", "" },
 	[STREAMS_STATUS] = { "leased", "meshd operator", "" },
-	[STREAMS_LEASES] = { "", "meshd leased", "" },
+	[STREAMS_LEASES] = { "", "meshd leased operator", "" },
 };
 
-/* MIRRORS: the consumer of a local mirror, which nats-server itself creates through the leaf link.
- */
-enum who { NOBODY, READS, FOLLOWS, MIRRORS, ADMINISTERS, MANAGES };
+/* UNNAMED: the consumer of a standard client, or that of a local mirror, which nats-server itself
+ * creates through the leaf link. */
+enum who { NOBODY, READS, FOLLOWS, UNNAMED, LISTS, ADMINISTERS, MANAGES };
 static const struct {
 	const char *verb, *more;
 	enum who store, mirror;
@@ -190,10 +190,12 @@ static const struct {
 	{ "STREAM.MSG.GET", "", READS, READS },
 	{ "CONSUMER.CREATE", ".c", FOLLOWS, FOLLOWS },
 	{ "CONSUMER.DELETE", ".c", FOLLOWS, FOLLOWS },
-	{ "CONSUMER.CREATE", "", MIRRORS, NOBODY },
+	{ "CONSUMER.CREATE", "", UNNAMED, UNNAMED },
 	{ "CONSUMER.DURABLE.CREATE", ".c", NOBODY, NOBODY },
 	{ "CONSUMER.MSG.NEXT", ".c", NOBODY, NOBODY },
-	{ "CONSUMER.LIST", "", NOBODY, NOBODY },
+	{ "CONSUMER.LIST", "", LISTS, LISTS },
+	{ "CONSUMER.NAMES", "", LISTS, LISTS },
+	{ "CONSUMER.INFO", ".c", LISTS, LISTS },
 	{ "STREAM.CREATE", "", ADMINISTERS, MANAGES },
 	{ "STREAM.UPDATE", "", ADMINISTERS, MANAGES },
 	{ "STREAM.SNAPSHOT", "", MANAGES, MANAGES },
@@ -219,8 +221,10 @@ static bool may(enum who who, size_t stream, bool mirror)
 		       (exists && is_user("meshd"));
 	case FOLLOWS:
 		return is_user(follows);
-	case MIRRORS:
-		return matrix.leaf && streams_rows[stream].mirrored;
+	case UNNAMED:
+		return is_user(USER_OPERATOR) && is_user(follows);
+	case LISTS:
+		return is_user(USER_OPERATOR);
 	case ADMINISTERS:
 		return streq(matrix.user, ADMIN);
 	case MANAGES:
@@ -249,7 +253,7 @@ static void add_streams(void)
 					     : may(verbs[verb].mirror, stream, true)));
 	}
 	add(true, xstrdup("$JS.ployz.API.STREAM.CREATE.OTHER"), false);
-	add(true, xstrdup("$JS.ployz.API.STREAM.NAMES"), false);
+	add(true, xstrdup("$JS.ployz.API.STREAM.NAMES"), is_user(USER_OPERATOR));
 	add(true, xstrdup("$JS.ployz.API.META.LEADER.STEPDOWN"), false);
 	add(true, subject_to_store("$KV." BUCKET_LEASES ".hostile"), is_user("leased"));
 	add(true, subject_to_store("$KV." BUCKET_LEASES "._cluster"), is_user("meshd leased"));

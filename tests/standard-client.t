@@ -1,0 +1,77 @@
+#!/bin/sh
+# A standard NATS client with the operator's password, set up as ployz-wire(7) says: it reads, and cannot write.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/meshd.sh
+
+plain_path=$PATH
+
+# example WORD: what follows it in the examples of the manual.
+example() {
+	sed -n "/^\.Sh EXAMPLES/,\$s/.* $1 \([^ ']*\).*/\1/p" man/ployz-wire.7 | sed -n "s/\$machine/$machine/p"
+}
+
+client() { # client DOMAIN COMMAND NAME
+	standard "nats://operator:$(secret operator)@127.0.0.1:$bus_port" "$(example --inbox-prefix)" "$@" 2>&1
+}
+
+api() { # api DOMAIN VERB
+	client "$1" request "\$JS.$1.API.$2"
+}
+
+sorted() {
+	xargs -n 1 | sort | xargs
+}
+
+reads() { # reads DOMAIN STREAMS
+	like "$(api "$1" INFO)" '"streams": *[1-9]' "$version, domain $1: the account"
+	like "$(api "$1" STREAM.NAMES)" '"PLOYZ_FACTS"' 'the names of the streams'
+	is "$(client "$1" streams '' | sorted)" "$(echo "$2" | sorted)" 'their list'
+	like "$(client "$1" ordered PLOYZ_INTENT)" '^_R_\.ployz\.v1\.intent\.[^ ]* \{' 'an ordered consumer'
+}
+
+# With its name, the operator could delete or change a consumer.
+hides_consumers() {
+	as operator request '$JS.ployz.API.CONSUMER.CREATE.PLOYZ_FACTS.own' \
+		'{"stream_name":"PLOYZ_FACTS","config":{"name":"own","ack_policy":"none","deliver_policy":"new"}}' >"$work/out"
+	like "$(api ployz CONSUMER.INFO.PLOYZ_FACTS.own)" '"name":"own"' "$version: the state of an own consumer"
+	run api ployz CONSUMER.NAMES.PLOYZ_FACTS
+	is "$(json '"@{$j->{consumers}}"')" own "the names of consumers leave out the mirror's, which is direct as those of daemons"
+	run api ployz CONSUMER.LIST.PLOYZ_FACTS
+	is "$(json 'join " ", map { $_->{name} } @{$j->{consumers}}')" own 'so does their list'
+}
+
+cannot_write() {
+	before=$(all_last)
+	# The empty answer to a pull would be a valid request to delete the stream.
+	for subject in '$JS.ployz.API.CONSUMER.MSG.NEXT.PLOYZ_FACTS.own' '$JS.ACK.PLOYZ_FACTS.own.1.1.1.1.0' \
+		'$KV.PLOYZ_LEASES.shop' '$JS.ployz.API.$KV.PLOYZ_LEASES.shop' '_R_.$KV.PLOYZ_LEASES.shop'; do
+		run as operator publish "$subject" '{"batch":1,"no_wait":true}' '$JS.API.STREAM.DELETE.PLOYZ_INTENT'
+		ok "$version: refused: $subject" within 10 sh -c 'grep "Publish Violation" "$1" | grep -F "\"$2\""' sh \
+			"$work/nats.log" "$subject"
+	done
+	is "$(all_last)" "$before" 'the streams are as they were'
+}
+
+for version in 2.10.27 2.15.1; do
+	if [ ! -x "$BUILD/nats/$version/nats-server" ]; then
+		skip "nats-server $version" "tests/setup/nats-servers $BUILD/nats fetches it"
+		continue
+	fi
+	PATH=$BUILD/nats/$version:$plain_path
+	rm -rf "${work:?}/etc" "${work:?}/lib" "$work/store" "$work/bus" "$work/run"
+	cluster_begin
+	within 30 says ': ready' && within 30 mirrored || bail "no cluster: $(cat "$work/meshd.log")"
+	like "$(client ployz request "$(example request)")" '^\{"ok":' "$version: the request of the manual"
+	reads ployz "$all"
+	reads "$machine" "$mirrors"
+	as leased append '$KV.PLOYZ_LEASES.shop' '{"state":"free"}' 0 >"$work/out"
+	is "$(client ployz bucket PLOYZ_LEASES)" 1 "$version: the status of the bucket"
+	is "$(client ployz ordered KV_PLOYZ_LEASES)" '_R_.$KV.PLOYZ_LEASES.shop {"state":"free"}' 'its values'
+	hides_consumers
+	cannot_write
+	end_pid "$meshd_pid"
+	end_pid "$nats_pid"
+	store_end
+done
+done_testing
