@@ -220,10 +220,8 @@ nft delete table inet "$bridge"
 ok 'a table that somebody removes comes back' within 5 has_tables
 
 # Output.
-start "$work/lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.stream1 100 20
+start_listener "$work/lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.stream1 100 20
 listen_pid=$started
-within 5 test -e "$work/lines"
-sleep 0.3
 ask logs '{"stream":"stream1","namespace":"shop","follow":true}'
 like "$out" '"instances":1' 'its output is followed'
 curl -s --max-time 5 "http://$address:8080/said" >"$work/out"
@@ -235,9 +233,8 @@ end_pid "$listen_pid"
 ask start "$(order bad 0 '"command":["/bin/testsvc","--port","8080","--exit","7","--die-after","100"],"ready":{"exec":["/bin/false"]}')"
 ok 'one that exits has failed' within 10 fact_is "$ns.bad.0.$deploy" state failed
 like "$(fact_lines)" 'exit code 7 before it was ready' 'with its exit code as the reason'
-start "$work/entries" "$bus" "$bus_url" listen "_R_.$facts.$ns" 100 20
+start_listener "$work/entries" "$bus" "$bus_url" listen "_R_.$facts.$ns" 100 20
 entries_pid=$started
-within 5 test -e "$work/entries"
 ask start "$(order slow 0 '"command":["/bin/testsvc","--port","8080"],"ports":{"http":{"port":9}},"ready":{"tcp":{"port":"http"},"interval":"100ms","retries":3}')"
 ok 'one that never answers has failed' within 10 fact_is "$ns.slow.0.$deploy" state failed
 like "$(fact_lines)" 'not ready after 3 probes: port 9: Connection refused' 'with the probe that did as the reason'
@@ -350,8 +347,7 @@ ran() {
 	printf '%s' "$out" | grep -q "\"state\":\"$2\""
 }
 good=$(pre good '["/bin/sh","-c","echo migrating; cat /etc/version"]' 5s)
-start "$work/run.lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.d3 2 20
-sleep 0.3
+start_listener "$work/run.lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.d3 2 20
 ok 'a pre_deploy command runs' within 10 ran "$good" 'done'
 ok 'its output comes as progress' within 5 grep -q '"message":"migrating"' "$work/run.lines"
 ok 'one that fails' within 10 ran "$(pre poor '["/bin/sh","-c","echo no such table; exit 4"]' 5s)" failed
@@ -570,7 +566,8 @@ ask drain "$(ref "$id")"
 kill -9 "$store_pid"
 within 5 gone "$store_pid"
 ask remove "$(ref "$id")"
-sleep 2
+within 30 grep -q 'cannot append the facts' "$work/agentd.log"
+sleep 2 # two more attempts, which must not be logged
 store_start
 ok 'facts are written when the store is back' within 30 fact_is "$id" state gone
 is "$(grep -c 'cannot append the facts' "$work/agentd.log")" 1 'that it was away was logged once'

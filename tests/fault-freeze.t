@@ -11,6 +11,7 @@
 . "$(dirname "$0")/lib/leased.sh"
 
 STOPPED_S=45
+PATIENCE_S=30 # for an event; it only ends a test that has failed
 # `open commit close`: before that write. `opening committing closing renewal`: leased has sent the write, and it reaches
 # the store when the namespace has another holder.
 CASES='between open commit close opening committing closing renewal'
@@ -70,14 +71,14 @@ begin() {
 		esac
 		deploy "$1" "old-$1-$case" "$(image_of "$case")" "$1-$case" >"$work/out"
 	done
-	within 30 held "$1" renewal || bail 'the rollout is not held'
+	within $PATIENCE_S held "$1" renewal || bail 'the rollout is not held'
 	keep "$1" renewal
 	for case in $CASES; do
-		[ -z "$(step_of "$case")" ] || within 10 held "$1" "$case" || fail "$1: the rollout reaches $case"
-		[ -z "$(write_of "$case")" ] || within 15 said "$1" kept "$(subject "$(write_of "$case")" "$1-$case")" ||
+		[ -z "$(step_of "$case")" ] || within $PATIENCE_S held "$1" "$case" || fail "$1: the rollout reaches $case"
+		[ -z "$(write_of "$case")" ] || within $PATIENCE_S said "$1" kept "$(subject "$(write_of "$case")" "$1-$case")" ||
 			fail "$1: $case is on its way"
 	done
-	within 5 starting "$1" || fail "$1: candidates start"
+	within $PATIENCE_S starting "$1" || fail "$1: candidates start"
 }
 
 # The held rollouts continue when leased does. The one that only renews stays held.
@@ -88,7 +89,7 @@ release_failpoints() {
 # force MACHINE: while its leased is stopped, breaks its leases and executes other deploys on m2.
 force() {
 	deploy m2 "refused-$1" ok:2 "$1-between" >"$work/out"
-	ok "$1 is stopped: another machine is refused while it holds the lease" within 5 ended m2 "refused-$1" refused
+	ok "$1 is stopped: another machine is refused while it holds the lease" within $PATIENCE_S ended m2 "refused-$1" refused
 	for case in $CASES; do
 		ask m2 lease.break "{\"namespace\":\"$1-$case\",\"operator\":\"boss@desk\"}" >"$work/broken-$1-$case"
 	done
@@ -96,7 +97,7 @@ force() {
 		deploy m2 "new-$1-$case" ok:2 "$1-$case" >"$work/out"
 	done
 	for case in $CASES; do
-		within 20 ended m2 "new-$1-$case" 'done' || fail "$1, $case: the other deploy goes through" \
+		within $PATIENCE_S ended m2 "new-$1-$case" 'done' || fail "$1, $case: the other deploy goes through" \
 			"$(cat "$work/broken-$1-$case"; record m2 "new-$1-$case")"
 		head_of "$1-$case" >"$work/head-$1-$case"
 	done
@@ -132,7 +133,7 @@ reason_of() {
 # what_is_wrong MACHINE CASE: prints what differs from what is expected once leased has continued.
 what_is_wrong() {
 	ns=$1-$2
-	within 20 ended "$1" "old-$ns" failed || echo "it has not failed: $(record "$1" "old-$ns")"
+	within $PATIENCE_S ended "$1" "old-$ns" failed || echo "it has not failed: $(record "$1" "old-$ns")"
 	why "$1" "$2" | grep -Eq "^($(reason_of "$1" "$2"))" || echo "its reason is: $(why "$1" "$2")"
 	case $1:$2 in
 	m3:clos*)
@@ -154,14 +155,14 @@ what_is_wrong() {
 
 # continued MACHINE: each rollout has ended, and appended nothing.
 continued() {
-	ok "$1: four writes arrive late" within 5 grep -q '^went [1-9]' "$work/relay-$1.log"
+	ok "$1: four writes arrive late" grep -q '^went [1-9]' "$work/relay-$1.log"
 	for case in $CASES; do
 		is "$(what_is_wrong "$1" "$case")" '' "$1, $(words_of "$case"): it cannot continue, and reports why"
 		diag "$(why "$1" "$case")"
 	done
 	unlike "$("$bus" "$bus_url" request "ployz.v1.$1.agentd.list" '{}')" "\"deploy\":\"old-$1" "$1: no container of its deploys is left"
 	deploy "$1" "after-$1" ok:3 "$1-between" >"$work/out"
-	ok "$1: the next deploy goes through" within 10 ended "$1" "after-$1" 'done'
+	ok "$1: the next deploy goes through" within $PATIENCE_S ended "$1" "after-$1" 'done'
 }
 
 words_of() {
@@ -202,7 +203,6 @@ release_failpoints m3
 force m3
 # The kept writes reach the store first; leased reads their answers when it continues.
 tell m3 go
-within 5 grep -q '^went' "$work/relay-m3.log"
 entries "$HEAD.none" >"$work/out" # the answer follows those of the writes
 kill -CONT "$leased_m3"
 continued m3

@@ -201,8 +201,9 @@ cluster_run
 refuses_to_start 'the port of the gateway in use' "${mine#*:}"
 end_pid "$squatter"
 start "$work/squat.log" perl -MIO::Socket::INET -e '
-	my $s = IO::Socket::INET->new(LocalAddr => $ARGV[0], Proto => "udp") or die; sleep 60' "$resolver"
+	my $s = IO::Socket::INET->new(LocalAddr => $ARGV[0], Proto => "udp") or die; warn "bound\n"; sleep 60' "$resolver"
 squatter=$started
+within 30 grep -q bound "$work/squat.log"
 cluster_run
 refuses_to_start 'the port of the resolver in use' "${resolver#*:}"
 end_pid "$squatter"

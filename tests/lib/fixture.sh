@@ -140,6 +140,15 @@ start() {
 	signals_take
 }
 
+# start_listener LOG COMMAND…: start of a `bus … listen`; returns when the server has its subscription.
+start_listener() {
+	listener_log=$1
+	shift
+	rm -f "$work/listening"
+	start "$listener_log" env BUS_LISTENING="$work/listening" "$@"
+	within 30 test -e "$work/listening" || bail "no subscription: $(cat "$listener_log")"
+}
+
 # A port that nobody listens at, below those that connections take for themselves: where a server is gone for a
 # moment, none of its clients has its port when it comes back. A test gets each port once.
 free_port() {

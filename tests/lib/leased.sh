@@ -77,10 +77,20 @@ relay_start() {
 	within 5 grep -q ready "$work/relay-$1.log" || bail "no relay: $(cat "$work/relay-$1.log")"
 }
 
-tell() { # tell MACHINE WORDS…
-	tell_to=$work/tell-$1
+commands_done() { # commands_done MACHINE
+	grep -cx 'done' "$work/relay-$1.log"
+}
+
+did_more() { # did_more MACHINE COUNT
+	[ "$(commands_done "$1")" -gt "$2" ]
+}
+
+# tell MACHINE WORDS…: returns when the command is in effect.
+tell() {
+	tell_to=$1 tell_done=$(commands_done "$1")
 	shift
-	printf '%s\n' "$*" >"$tell_to"
+	printf '%s\n' "$*" >"$work/tell-$tell_to"
+	within 30 did_more "$tell_to" "$tell_done" || bail "the relay does not take: $*"
 }
 
 said() { # said MACHINE WHAT SUBJECT

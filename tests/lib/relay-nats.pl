@@ -9,7 +9,7 @@
 #   deaf PATTERN        what the server delivers is lost; PATTERN is held against its subject
 #   go                  those that were kept pass now, and no more are kept
 # Each that was lost or kept is said on standard output: `answer SUBJECT`, `request SUBJECT`, `kept SUBJECT`; then
-# `went N`.
+# `went N`. Each command is followed by `done` when it is in effect.
 use strict;
 use warnings;
 use IO::Select;
@@ -93,11 +93,13 @@ sub told {
 		push @deaf, qr/$1/s;
 	} elsif ($line eq 'go') {
 		@rules = grep { $_->{does} ne 'kept' } @rules;
+		pass_on(@$_) for @kept;
 		print 'went ', scalar @kept, "\n";
-		pass_on(@$_) for splice @kept;
+		@kept = ();
 	} else {
 		die "not understood: $line";
 	}
+	print "done\n";
 }
 
 print "ready\n";

@@ -18,7 +18,7 @@
  *   bus URL [USER:PASSWORD] mirrors DOMAIN
  *           creates or updates a machine's local mirrors
  *   bus URL [USER:PASSWORD] listen SUBJECT COUNT [SECONDS]
- *           prints `subject data`, one a line
+ *           prints `subject data`, one a line; makes the file $BUS_LISTENING when it has subscribed
  *   bus URL [USER:PASSWORD] answer SUBJECT FILE
  *           answers each request with the file as it is then; prints the requests; until it is
  *           ended
@@ -291,6 +291,7 @@ static void on_silence(void *userdata)
 
 static void verb_listen(struct tool *tool)
 {
+	const char *mark = getenv("BUS_LISTENING");
 	struct bus_subscription *subscription;
 	int r;
 
@@ -300,6 +301,10 @@ static void verb_listen(struct tool *tool)
 		return;
 	}
 	r = bus_subscribe(tool->bus, tool->argv[0], on_message, tool, &subscription);
+	if (r >= 0 && mark)
+		r = bus_flush(tool->bus, patience(tool, 2));
+	if (r >= 0 && mark)
+		r = file_write_atomic(mark, "", 0, 0600);
 	if (r < 0) {
 		fprintf(stderr, "bus: %s\n", strerror(-r));
 		end(tool, 1);
