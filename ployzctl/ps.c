@@ -69,16 +69,30 @@ static void each_slot(struct listing *listing, slot_fn fn)
 	}
 }
 
-/* A committed instance whose container was removed is in no list: its last fact shows its end. */
-static void add_gone(struct listing *listing, _unused_ const struct head *head,
-		     _unused_ const struct head_service *service, const struct slot *slot)
+/* A committed instance whose container was removed is in no list. Its last fact shows its end,
+ * until the next deploy of the namespace locks the machine. */
+static void add_gone(struct listing *listing, const struct head *head,
+		     const struct head_service *service, const struct slot *slot)
 {
 	const struct instance *fact =
 		snapshot_instance(listing->snapshot, slot->machine, slot->instance);
+	const struct member *member = snapshot_member(listing->snapshot, slot->machine);
+	bool removed = member && member->life_cycle == MACHINE_REMOVED;
+	bool ended = fact && (fact->state == INSTANCE_GONE || fact->state == INSTANCE_FAILED);
+	const struct instance gone = {
+		.id = slot->instance,
+		.ns = head->ns,
+		.service = service->name,
+		.slot = slot->slot,
+		.deploy = slot->deploy,
+		.state = INSTANCE_GONE,
+		.reason = (char *)(removed ? "its machine was removed"
+					   : "its container does not exist any more"),
+		.exit_code = -1,
+	};
 
-	if (fact && (fact->state == INSTANCE_GONE || fact->state == INSTANCE_FAILED) &&
-	    !find(listing, slot))
-		add(listing, slot->machine, fact);
+	if (!find(listing, slot))
+		add(listing, slot->machine, ended ? fact : &gone);
 }
 
 static void print_problem(struct listing *listing, const struct head *head,
@@ -87,8 +101,10 @@ static void print_problem(struct listing *listing, const struct head *head,
 	const struct instance *seen = find(listing, slot);
 	_cleanup_free_ char *problem = instance_problem(head, service, slot, seen);
 
-	if (seen && problem)
-		session_refuse(FAILURE_NOT_READY, NULL, "%s", problem);
+	if (!problem)
+		return;
+	session_refuse(FAILURE_NOT_READY, NULL, "%s", problem);
+	listing->code = EXIT_NO;
 }
 
 static int compare(const void *a, const void *b)
@@ -136,10 +152,19 @@ static char *state_text(const struct listing *listing, const struct instance *in
 	return xasprintf("%s%s", state, is_committed(listing, instance) ? "" : ", not committed");
 }
 
+/* Why it is not ready, without the details after a semicolon; otherwise why it was restarted. */
+static char *reason_text(const struct instance *instance)
+{
+	if (instance->reason)
+		return xstrndup(instance->reason, strcspn(instance->reason, ";"));
+	return instance->ended ? xasprintf("restarted after %s", instance->ended) : NULL;
+}
+
 static void print_table(const struct listing *listing)
 {
-	static const char *const heading[] = { "NAMESPACE", "SERVICE", "SLOT", "MACHINE",  "STATE",
-					       "ADDRESS",   "IMAGE",   "AGE",  "INSTANCE", NULL };
+	static const char *const heading[] = { "NAMESPACE", "SERVICE",	"SLOT",	   "MACHINE",
+					       "STATE",	    "RESTARTS", "ADDRESS", "IMAGE",
+					       "AGE",	    "INSTANCE", "REASON",  NULL };
 	struct table table;
 
 	table_init(&table, heading);
@@ -151,9 +176,12 @@ static void print_table(const struct listing *listing)
 						    : xasprintf("%lld", (long long)instance->slot);
 		_cleanup_free_ char *age = age_of(instance->since, time_now_usec());
 		_cleanup_free_ char *state = state_text(listing, instance);
+		_cleanup_free_ char *restarts = xasprintf("%lld", (long long)instance->restarts);
+		_cleanup_free_ char *reason = reason_text(instance);
 
 		table_row(&table, instance->ns, instance->service, slot, listing->rows[i].machine,
-			  state, instance->address, instance->image, age, instance->id);
+			  state, restarts, instance->address, instance->image, age, instance->id,
+			  reason);
 	}
 	table_print(&table);
 	table_clear(&table);

@@ -36,7 +36,7 @@ instance_of() {
 	ctl --json ps shop | sed -n "s/.*\"id\":\"\([^\"]*\)\".*\"slot\":$1[,}].*/\1/p"
 }
 state_is() {
-	ctl ps shop 2>/dev/null | grep -q " $1 .* $2\$"
+	ctl ps shop 2>/dev/null | grep -q " $1 .* $2 "
 }
 stopped=$(instance_of 0) removed=$(instance_of 1)
 engine_api POST "/containers/$stopped/stop?t=1" >"$work/out"

@@ -69,7 +69,8 @@ beside() {
 }
 sights() { # sights NAME: who looks, sees
 	run timeout 10 "$BUILD/bin/ployzctl" --dir "$cluster_dir" ps
-	exits 0 "$1: ps"
+	# An instance that misbehaves may be unready for a moment.
+	like "$code $(printf '%s' "$err" | grep -vc ' unready')" '^[01] 0$' "$1: ps"
 	like "$out" '^ *quiet ' 'shows the other one'
 	run timeout 10 "$BUILD/bin/ployzctl" --dir "$cluster_dir" status
 	ok 'status answers' test "$code" -le 1
