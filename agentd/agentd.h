@@ -79,6 +79,14 @@
 #define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
 #define REASON_LINES 5		       /* last lines of output that explain a failure */
 #define REASON_MAX 600
+/* Output that is kept of failed deploys. */
+#define KEPT_LINES 200 /* of a container */
+#define KEPT_LINE_BYTES 2048
+#define KEPT_PER_NAMESPACE 8 /* deploys */
+#define KEPT_PER_MACHINE 128
+#define KEPT_BYTES (64ull << 20)
+#define KEPT_READ_USEC (10 * 1000000ull) /* for the engine; leased waits 30 s for a removal */
+#define KEPT_SEND_USEC 10000ull		 /* between two containers, so that other work continues */
 
 struct agentd;
 
@@ -220,6 +228,7 @@ struct container_seen {
 	bool created;	      /* made and never started */
 	bool engine_restarts; /* the engine restarts it when it ends; only of an inspection */
 	bool restarting;      /* it has ended, and the engine is about to restart it */
+	bool oom;	      /* the kernel has killed in it for want of memory */
 	char *started_at;     /* as the engine writes it; NULL in a list */
 	char *address;	      /* on our network */
 	int64_t exit_code;    /* -1: none */
@@ -371,6 +380,7 @@ struct control {
 	bool ended;	      /* its process does not run, as the engine last reported */
 	bool start_wanted;    /* a start is due, and waits for something */
 	bool halt_wanted;     /* it has failed, and its process may still run */
+	bool keep_output;     /* its last lines are stored before it is removed */
 	bool record_wanted;   /* its creation waits until its name is recorded */
 	enum event verdict;   /* while its last output is fetched: the event that follows … */
 	char *verdict_reason; /* … and its reason */
@@ -624,6 +634,27 @@ void lines_feed(struct lines *lines, const char *data, size_t size);
 void lines_flush(struct lines *lines);
 void lines_clear(struct lines *lines);
 
+/* kept.c: the last output of containers that a failed deploy has removed */
+struct last_lines {
+	struct strbuf frames; /* in the engine's format, one for each line */
+	size_t count;
+};
+/* A line_fn whose userdata is a struct last_lines, which holds the last KEPT_LINES lines. */
+void last_lines_add(const char *stream, const char *line, size_t size, bool cut, void *userdata);
+/* The same for a whole answer of the engine. */
+void last_lines_feed(struct last_lines *last, const char *data, size_t size);
+/* Drops all but the last `count` lines. */
+void last_lines_limit(struct last_lines *last, size_t count);
+void last_lines_clear(struct last_lines *last);
+/* Stores the lines of an instance below the directory `state`, and removes the oldest deploys that
+ * exceed a limit. A failure is logged. */
+void kept_save(const char *state, const struct instance *of, const struct last_lines *last);
+/* Adds the stored lines of an instance to `last`. 0 or negative errno. */
+int kept_load(const char *state, const struct instance *of, struct last_lines *last);
+/* Calls `fn` for each instance of the deploy whose lines are stored. */
+void kept_each(const char *state, const char *ns, const char *deploy,
+	       void (*fn)(const char *service, int64_t slot, void *userdata), void *userdata);
+
 /* logs.c */
 struct logs;
 struct logs *logs_new(struct agentd *agentd);
@@ -740,6 +771,8 @@ struct run_output *run_output_new(struct agentd *agentd, const struct agent_run 
 void run_output_end(struct run_output *output);
 /* Its last line, or NULL; borrowed. */
 const char *run_output_last(const struct run_output *output);
+/* Its last lines; borrowed. */
+const struct last_lines *run_output_lines(const struct run_output *output);
 void run_output_free(struct run_output *output);
 
 /* adopt.c: compares the engine's containers with our facts */

@@ -442,7 +442,7 @@ static void logs(struct bus_call *call, void *object, void *userdata)
 	struct agentd *agentd = userdata;
 	struct agent_streaming answer;
 
-	if (!engine_there(call, agentd))
+	if (!request->deploy && !engine_there(call, agentd))
 		return;
 	answer.instances = logs_serve(agentd->logs, request);
 	if (answer.instances < 0)

@@ -59,6 +59,7 @@ static void read_state(const json_t *json, struct container_seen *seen)
 	seen->created = is_one_of(status, made);
 	seen->running = is_one_of(status, runs);
 	seen->restarting = streq(status, "restarting");
+	seen->oom = json_is_true(json_object_get(state, "OOMKilled"));
 	seen->started_at = xstrdup(text(state, "StartedAt"));
 	seen->exit_code = -1;
 	if (json_is_object(state) && !seen->running && !seen->created)

@@ -228,18 +228,22 @@ bool control_died(struct control *control, int64_t exit_code, const char *how)
 	struct instance *fact = control->fact;
 	bool again = states_restarts(policy, exit_code);
 	bool young = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
-	_cleanup_free_ char *reason = xasprintf(
-		"%s with exit code %lld%s",
-		control->oom ? "it exceeded its memory limit and ended" : how, (long long)exit_code,
-		young	? " before it was ready"
-		: again ? "; waiting for its restart"
-			: "");
+	_cleanup_free_ char *ended =
+		xasprintf("%s with exit code %lld",
+			  control->oom ? "it exceeded its memory limit (OOM) and ended" : how,
+			  (long long)exit_code);
+	_cleanup_free_ char *reason = xasprintf("%s%s", ended,
+						young	? " before it was ready"
+						: again ? "; waiting for its restart"
+							: "");
 
 	control->oom = false;
 	if (control->start_wanted ||
 	    states_move((enum instance_state)fact->state, EVENT_DIED).action == ACTION_NOP)
 		return true;
-	if (fact->exit_code != exit_code) {
+	if (fact->exit_code != exit_code || !streq(fact->ended, ended)) {
+		free(fact->ended);
+		fact->ended = steal(ended);
 		fact->exit_code = exit_code;
 		facts_touch(control->agentd->facts, fact);
 	}
@@ -346,6 +350,7 @@ static bool judge_ended(struct control *control, const struct container_seen *se
 	}
 	if (due && !seen->restarting)
 		return left_ended(control, seen->instance->exit_code);
+	control->oom |= seen->oom;
 	return control_died(control, seen->instance->exit_code, "its process ended");
 }
 
@@ -490,6 +495,10 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	/* An instance that is being removed is not resumed. */
 	if (event == EVENT_RESUME && control->want == WANT_REMOVE)
 		return true;
+	/* A deploy removes its own instances only when it has failed. */
+	if (event == EVENT_REMOVE &&
+	    (streq(subscriber, control->fact->deploy) || control->fact->state == INSTANCE_FAILED))
+		control->keep_output = true;
 	control->want = want_after(control->want, event);
 	if (control->want != WANT_RUN)
 		control->start_wanted = false;

@@ -11,6 +11,7 @@ struct log_stream {
 	char *key; /* in `streams` */
 	char *id;
 	char *ns, *service, *instance;
+	char *deploy; /* whose kept output it has; NULL: that of containers */
 	bool follow;
 	int64_t tail;
 	int64_t since_s; /* of the machine's clock, as the engine wants it; 0: from the beginning */
@@ -74,6 +75,7 @@ static void stream_free(void *p)
 	free(stream->ns);
 	free(stream->service);
 	free(stream->instance);
+	free(stream->deploy);
 	free(stream);
 }
 
@@ -207,35 +209,75 @@ static void read_output(struct log_tail *tail)
 	tail->stream->running++;
 }
 
-static bool shows(const struct log_stream *stream, const struct control *control)
+/* `fn` is called by the tail's timer. NULL: the stream does not show the instance, or has it. */
+static struct log_tail *add_tail(struct log_stream *stream, const char *instance,
+				 const char *service, int64_t slot, loop_fn fn)
 {
-	return control->container && streq(control->fact->ns, stream->ns) &&
-	       (!stream->service || streq(control->fact->service, stream->service)) &&
-	       (!stream->instance || streq(control->fact->id, stream->instance));
+	struct log_tail *tail;
+
+	if ((stream->service && !streq(service, stream->service)) ||
+	    (stream->instance && !streq(instance, stream->instance)) ||
+	    map_get(&stream->tails, instance))
+		return NULL;
+	tail = xcalloc(1, sizeof(*tail));
+	tail->stream = stream;
+	tail->instance = xstrdup(instance);
+	tail->service = xstrdup(service);
+	tail->slot = slot;
+	tail->lines = (struct lines){ .fn = on_line, .userdata = tail };
+	tail->resume = timer_new(stream->logs->agentd->daemon->loop, fn, tail);
+	map_put(&stream->tails, tail->instance, tail);
+	return tail;
 }
 
 /* Instances that were started meanwhile are shown from their beginning. */
 static void add_tails(struct log_stream *stream)
 {
-	struct agentd *agentd = stream->logs->agentd;
-
-	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+	for (struct map_item *i = NULL; (i = map_next(&stream->logs->agentd->controls, i));) {
 		const struct control *control = i->value;
+		const struct instance *fact = control->fact;
 		struct log_tail *tail;
 
-		if (!shows(stream, control) || map_get(&stream->tails, control->fact->id))
+		if (!control->container || !streq(fact->ns, stream->ns))
 			continue;
-		tail = xcalloc(1, sizeof(*tail));
-		tail->stream = stream;
-		tail->instance = xstrdup(control->fact->id);
-		tail->service = xstrdup(control->fact->service);
+		tail = add_tail(stream, fact->id, fact->service, fact->slot, on_resume);
+		if (!tail)
+			continue;
 		tail->container = xstrdup(control->container);
-		tail->slot = control->fact->slot;
-		tail->lines = (struct lines){ .fn = on_line, .userdata = tail };
-		tail->resume = timer_new(agentd->daemon->loop, on_resume, tail);
-		map_put(&stream->tails, tail->instance, tail);
 		read_output(tail);
 	}
+}
+
+static void send_kept(void *userdata)
+{
+	struct log_tail *tail = userdata;
+	struct log_stream *stream = tail->stream;
+	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
+	const struct instance of = {
+		.ns = stream->ns,
+		.deploy = stream->deploy,
+		.service = tail->service,
+		.slot = tail->slot,
+	};
+	int r = kept_load(stream->logs->agentd->config->daemon.state, &of, &last);
+
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot read the kept output of %s", tail->instance);
+	if (stream->tail >= 0)
+		last_lines_limit(&last, (size_t)stream->tail);
+	lines_feed(&tail->lines, last.frames.text, last.frames.size);
+	if (--stream->running == 0)
+		deferred_schedule(stream->finish);
+}
+
+static void add_kept(const char *service, int64_t slot, void *userdata)
+{
+	struct log_stream *stream = userdata;
+	_cleanup_free_ char *id = instance_id(stream->ns, service, slot, stream->deploy);
+	struct log_tail *tail = add_tail(stream, id, service, slot, send_kept);
+
+	if (tail)
+		timer_arm(tail->resume, stream->running++ * KEPT_SEND_USEC);
 }
 
 /* The engine has started some again: what they write from now on is shown too. */
@@ -264,7 +306,8 @@ static struct log_stream *stream_new(struct logs *logs, const char *key,
 	stream->ns = xstrdup(request->ns);
 	stream->service = xstrdup(request->service);
 	stream->instance = xstrdup(request->instance);
-	stream->follow = request->follow;
+	stream->deploy = xstrdup(request->deploy);
+	stream->follow = request->follow && !request->deploy;
 	stream->tail = request->tail;
 	if (request->since_ms >= 0)
 		stream->since_s = (int64_t)(time_now_usec() / 1000000) - request->since_ms / 1000;
@@ -300,7 +343,11 @@ int64_t logs_serve(struct logs *logs, const struct agent_logs *request)
 	else if (stream->follow)
 		follow_again(stream);
 	timer_arm(stream->term, LOGS_TERM_USEC);
-	add_tails(stream);
+	if (stream->deploy)
+		kept_each(logs->agentd->config->daemon.state, stream->ns, stream->deploy, add_kept,
+			  stream);
+	else
+		add_tails(stream);
 	if (!stream->follow && stream->running == 0)
 		deferred_schedule(stream->finish);
 	return (int64_t)stream->tails.count;

@@ -163,8 +163,11 @@ static void remove_container(const struct runs *runs, const char *name, const ch
 static void end(struct run *run, const char *state, int64_t exit_code, char *reason)
 {
 	struct agentd *agentd = run->runs->agentd;
+	struct instance *fact = fact_of(run->runs, run->name);
 
 	timer_disarm(run->limit);
+	if (fact && run->output && streq(state, "failed"))
+		kept_save(agentd->config->daemon.state, fact, run_output_lines(run->output));
 	run_output_free(steal(run->output));
 	run->state = state;
 	run->exit_code = exit_code;
@@ -174,7 +177,7 @@ static void end(struct run *run, const char *state, int64_t exit_code, char *rea
 	free(steal(run->address));
 	filter_touch(agentd->filter);
 	if (run->ended)
-		publish_end(agentd->facts, fact_of(run->runs, run->name));
+		publish_end(agentd->facts, fact);
 	if (run->container)
 		remove_container(run->runs, run->name, run->container);
 	else if (!run->unknown)

@@ -11,19 +11,31 @@ static void remove_run(struct rollout *r, const struct run *run)
 	removal_add(r->removal, c->slot->machine, instance, 0, 0);
 }
 
+/* By this list `ployzctl logs` finds the output that the machines keep. */
+static void note_aborted(struct rollout *r, const struct service *service)
+{
+	if (!strv_contains(r->record->aborted, service->name))
+		strv_push(&r->record->aborted, xstrdup(service->name));
+}
+
 enum phase_result phase_abort_start(struct rollout *r)
 {
 	r->removal = removal_new(r);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
-		if (c->started && c->action != SLOT_KEEP)
-			removal_add(r->removal, c->slot->machine, c->instance, 0, 0);
+		if (!c->started || c->action == SLOT_KEEP)
+			continue;
+		removal_add(r->removal, c->slot->machine, c->instance, 0, 0);
+		note_aborted(r, c->service);
 	}
 	/* A command without an answer may be running. */
-	for (size_t i = 0; i < r->n_runs; i++)
-		if (r->runs[i]->state == RUN_RUNNING)
-			remove_run(r, r->runs[i]);
+	for (size_t i = 0; i < r->n_runs; i++) {
+		if (r->runs[i]->state != RUN_RUNNING)
+			continue;
+		remove_run(r, r->runs[i]);
+		note_aborted(r, r->runs[i]->where->service);
+	}
 	return phase_abort_poll(r);
 }
 

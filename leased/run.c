@@ -80,11 +80,10 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	const char *service = run->where->service->name;
 
 	if (streq(ran->state, "failed"))
-		return rollout_failf(
-			r, FAILURE_FAILED,
-			"see the output of the command; correct it or the image, then deploy again",
-			"cannot deploy service %s: its pre_deploy command failed: %s", service,
-			ran->reason ? ran->reason : "no reason given");
+		return rollout_failf(r, FAILURE_FAILED,
+				     "correct the command or the image, then deploy again",
+				     "cannot deploy service %s: its pre_deploy command failed: %s",
+				     service, ran->reason ? ran->reason : "no reason given");
 	if (!streq(ran->state, "done"))
 		return PHASE_WAIT;
 	rollout_note(r, "pre_deploy of service %s has succeeded", service);

@@ -120,6 +120,8 @@ static void print_rest(const struct deploy *record)
 			      failure_code_names[record->failure->code], message ? message : "",
 			      hint ? "; " : "", hint ? hint : "");
 	}
+	if (record->aborted)
+		terminal_line(stdout, "output     ployzctl logs --deploy %s", record->deploy);
 	if (record->phase == DEPLOY_UNKNOWN)
 		terminal_line(stdout, "next       ployzctl deploy attach %s", record->deploy);
 	if (record->phase == DEPLOY_CLEANUP_PENDING)

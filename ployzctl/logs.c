@@ -16,6 +16,7 @@ struct logs_options {
 	uint64_t since;
 	int64_t tail;
 	bool raw;
+	char *deploy;
 };
 static const struct config_row logs_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct logs_options, follow), NULL, NULL,
@@ -26,6 +27,8 @@ static const struct config_row logs_rows[] = {
 	  "the last N lines of each instance; -1: all", -1, 1000000 },
 	{ "raw", CONFIG_BOOL, offsetof(struct logs_options, raw), NULL, NULL,
 	  "print the bytes as the instances wrote them, also on a terminal", 0, 0 },
+	{ "deploy", CONFIG_STRING, offsetof(struct logs_options, deploy), NULL, "ID",
+	  "the last lines of the containers that this failed deploy has removed", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "follow" }, { 0, NULL } };
@@ -46,7 +49,9 @@ struct source {
 /* One service (or namespace) that was asked for: a stream of its own. */
 struct output {
 	struct logs *logs;
-	struct target target;
+	struct target target; /* borrowed from logs->targets */
+	const char *deploy;   /* whose kept output it is; NULL: that of containers; borrowed */
+	int64_t instances;    /* that the machines have reported */
 	char *id;
 	struct source *sources;
 	size_t n_sources;
@@ -57,7 +62,10 @@ struct logs {
 	char **names; /* of the targets */
 	struct output *outputs;
 	size_t n_outputs;
+	struct targets known; /* services that have instances */
 	struct targets targets;
+	char **machines;
+	struct records_read *records;
 	struct timer *renew;
 	size_t width; /* of the widest name so far */
 	bool colours;
@@ -93,9 +101,12 @@ static void print_raw(const char *name, const struct progress *line)
 
 static void print_line(struct logs *logs, const struct progress *line)
 {
-	_cleanup_free_ char *name = xasprintf("%s%s%s/%" PRId64, logs->namespaces ? line->ns : "",
-					      logs->namespaces ? "/" : "",
-					      line->service ? line->service : "?", line->slot);
+	_cleanup_free_ char *slot = line->slot == INSTANCE_RUN_SLOT
+					    ? xstrdup("pre_deploy")
+					    : xasprintf("%" PRId64, line->slot);
+	_cleanup_free_ char *name =
+		xasprintf("%s%s%s/%s", logs->namespaces ? line->ns : "",
+			  logs->namespaces ? "/" : "", line->service ? line->service : "?", slot);
 	_cleanup_free_ char *padded = NULL, *before = NULL;
 
 	logs->width = MAX2(logs->width, strlen(name));
@@ -114,6 +125,13 @@ static void end_when_all_ended(struct logs *logs)
 		for (size_t j = 0; j < logs->outputs[i].n_sources; j++)
 			if (!logs->outputs[i].sources[j].ended)
 				return;
+	for (size_t i = 0; i < logs->n_outputs; i++)
+		if (logs->outputs[i].deploy && !logs->outputs[i].instances)
+			logs->code = session_refuse(
+				FAILURE_NOT_FOUND, NULL,
+				"cannot show the output of deploy %s: its containers wrote "
+				"nothing, or no machine has kept it",
+				logs->outputs[i].deploy);
 	session_end(logs->ctl, logs->code);
 }
 
@@ -160,7 +178,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	}
 }
 
-static void on_answered(const struct failure *failure, _unused_ void *answer, void *userdata)
+static void on_answered(const struct failure *failure, void *answer, void *userdata)
 {
 	struct source *source = userdata;
 	struct logs *logs = source->logs;
@@ -169,6 +187,7 @@ static void on_answered(const struct failure *failure, _unused_ void *answer, vo
 		if (source->failing)
 			terminal_line(stderr, "ployzctl: machine %s answers again",
 				      source->machine);
+		source->output->instances += ((const struct agent_streaming *)answer)->instances;
 		source->answered = true;
 		source->failing = false;
 		source->answered_usec = boot_now_usec();
@@ -192,6 +211,7 @@ static void request_lines(struct source *source)
 		.stream = output->id,
 		.ns = output->target.ns,
 		.service = output->target.service,
+		.deploy = (char *)output->deploy,
 		.follow = logs->options.follow,
 		.tail = logs->options.tail,
 		.since_ms = logs->options.since ? (int64_t)(logs->options.since / 1000) : -1,
@@ -251,26 +271,96 @@ static void gather_known(const struct snapshot *snapshot, struct targets *known)
 		}
 }
 
-static int choose(struct logs *logs, const struct snapshot *snapshot, struct failure *failure)
+/* Adds an output for each target that has none. `deploy` is borrowed. */
+static void add_outputs(struct logs *logs, const char *deploy)
+{
+	while (logs->n_outputs < logs->targets.count) {
+		const struct target *target = &logs->targets.items[logs->n_outputs];
+
+		logs->namespaces |= !streq(target->ns, logs->targets.items[0].ns);
+		*array_add(logs->outputs, logs->n_outputs) =
+			(struct output){ .logs = logs, .target = *target, .deploy = deploy };
+	}
+}
+
+static void gather_aborted(const struct deploy *record, struct targets *known)
+{
+	for (char **service = record->aborted; service && *service; service++)
+		targets_add(known, record->ns, *service);
+}
+
+/* The last deploy that has failed after it started the target, or NULL. */
+static const char *last_aborted(const struct records *records, const struct target *target)
+{
+	const char *deploy = NULL;
+
+	for (size_t i = 0; i < records->count; i++) {
+		const struct deploy *record = records->items[i];
+
+		if (record->aborted && streq(record->ns, target->ns) &&
+		    (!target->service || strv_contains(record->aborted, target->service)))
+			deploy = record->deploy;
+	}
+	return deploy;
+}
+
+static int choose_aborted(struct logs *logs, const struct records *records, const char *name,
+			  struct failure *failure)
 {
 	_cleanup_(targets_clear) struct targets known = { NULL, 0 };
+	const char *deploy;
+	int r;
+
+	/* None of these matches, but one may be the nearest. */
+	for (size_t i = 0; i < logs->known.count; i++)
+		targets_add(&known, logs->known.items[i].ns, logs->known.items[i].service);
+	for (size_t i = 0; i < records->count; i++)
+		gather_aborted(records->items[i], &known);
+	r = targets_find(&known, name, &logs->targets, failure);
+	if (r < 0 || logs->n_outputs == logs->targets.count)
+		return r;
+	deploy = last_aborted(records, &logs->targets.items[logs->n_outputs]);
+	terminal_line(stderr,
+		      "ployzctl: %s has no instances; showing the output of failed deploy %s", name,
+		      deploy);
+	add_outputs(logs, deploy);
+	return 0;
+}
+
+/* A name without instances is searched in `records`, which may be NULL. */
+static int choose(struct logs *logs, const struct records *records, struct failure *failure)
+{
 	int r = 0;
 
-	gather_known(snapshot, &known);
-	for (char **name = logs->names; name && *name && r >= 0; name++)
-		r = targets_find(&known, *name, &logs->targets, failure);
-	for (size_t i = 1; i < logs->targets.count; i++)
-		logs->namespaces |= !streq(logs->targets.items[i].ns, logs->targets.items[0].ns);
+	for (char **name = logs->names; name && *name && r >= 0; name++) {
+		r = targets_find(&logs->known, *name, &logs->targets, failure);
+		add_outputs(logs, logs->options.deploy);
+		if (r < 0 && failure->code == FAILURE_NOT_FOUND && records)
+			r = choose_aborted(logs, records, *name, failure);
+	}
 	return r;
 }
 
-static int open_output(struct logs *logs, struct output *output, const struct target *target,
-		       char *const *machines)
+static int choose_of_deploy(struct logs *logs, const struct records *records,
+			    struct failure *failure)
+{
+	if (!records->count)
+		return failure_set(failure, FAILURE_NOT_FOUND, "run `ployzctl deploy ls`",
+				   "cannot show the output of deploy %s: there is no record of it",
+				   logs->options.deploy);
+	if (logs->names) {
+		gather_aborted(records->items[0], &logs->known);
+		return choose(logs, NULL, failure);
+	}
+	targets_add(&logs->targets, records->items[0]->ns, NULL);
+	add_outputs(logs, logs->options.deploy);
+	return 0;
+}
+
+static int open_output(struct logs *logs, struct output *output, char *const *machines)
 {
 	_cleanup_free_ char *subject = NULL;
 
-	output->logs = logs;
-	output->target = *target; /* borrowed from logs->targets */
 	output->id = id_new();
 	output->n_sources = strv_count(machines);
 	output->sources = xcalloc(output->n_sources + 1, sizeof(*output->sources));
@@ -282,22 +372,14 @@ static int open_output(struct logs *logs, struct output *output, const struct ta
 	return bus_subscribe(logs->ctl->bus, subject, on_progress, output, NULL);
 }
 
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+static void open_outputs(struct logs *logs)
 {
-	struct logs *logs = userdata;
-	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (choose(logs, snapshot, &failure) < 0) {
-		session_fail(logs->ctl, &failure);
-		return;
-	}
-	logs->n_outputs = logs->targets.count;
-	logs->outputs = xcalloc(logs->n_outputs, sizeof(*logs->outputs));
 	for (size_t i = 0; i < logs->n_outputs; i++) {
 		struct output *output = &logs->outputs[i];
 
-		if (open_output(logs, output, &logs->targets.items[i], machines) < 0) {
+		if (open_output(logs, output, logs->machines) < 0) {
 			failure_set(&failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
 				    "cannot subscribe to output: the local bus is not connected");
 			session_fail(logs->ctl, &failure);
@@ -308,6 +390,45 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	}
 	timer_arm(logs->renew, RENEW_USEC);
 	end_when_all_ended(logs);
+}
+
+static void on_records(const struct failure *lost, const struct records *records, void *userdata)
+{
+	struct logs *logs = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r;
+
+	if (lost) {
+		session_fail(logs->ctl, lost);
+		return;
+	}
+	r = logs->options.deploy ? choose_of_deploy(logs, records, &failure)
+				 : choose(logs, records, &failure);
+	if (r < 0)
+		session_fail(logs->ctl, &failure);
+	else
+		open_outputs(logs);
+}
+
+/* The records are read only if they are needed: they have no local mirror. */
+static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+{
+	struct logs *logs = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	logs->machines = snapshot_machines(snapshot);
+	if (logs->options.deploy) {
+		logs->records =
+			records_read(logs->ctl, NULL, logs->options.deploy, on_records, logs);
+		return;
+	}
+	gather_known(snapshot, &logs->known);
+	if (choose(logs, NULL, &failure) >= 0)
+		open_outputs(logs);
+	else if (failure.code == FAILURE_NOT_FOUND)
+		logs->records = records_read(logs->ctl, NULL, NULL, on_records, logs);
+	else
+		session_fail(logs->ctl, &failure);
 }
 
 static void stop(const struct source *source)
@@ -371,15 +492,33 @@ static void logs_clear(struct logs *logs)
 	}
 	free(logs->outputs);
 	targets_clear(&logs->targets);
+	targets_clear(&logs->known);
+	strv_free(logs->machines);
+	records_read_free(logs->records);
+}
+
+/* 0, or the exit code after the reason was printed. */
+static int check_arguments(const struct logs_options *options, char *const *names)
+{
+	if (!options->deploy && !names)
+		return session_refuse(FAILURE_INVALID, "run `ployzctl logs --help`",
+				      "cannot run logs: it needs a TARGET or --deploy");
+	if (options->deploy && (options->follow || options->since))
+		return session_refuse(FAILURE_INVALID, "use --tail",
+				      "cannot use --follow or --since with --deploy: its output "
+				      "has ended and has no times");
+	return options->deploy ? deploy_argument(options->deploy) : 0;
 }
 
 int verb_logs(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct logs logs = { .ctl = ctl };
-	int code = arguments_take(ctl, "logs", logs_rows, shorts, &logs.options, argc, argv, 1,
+	int code = arguments_take(ctl, "logs", logs_rows, shorts, &logs.options, argc, argv, 0,
 				  SIZE_MAX, &words);
 
+	if (!code)
+		code = check_arguments(&logs.options, words);
 	if (!code) {
 		logs.names = words;
 		code = stream(&logs);

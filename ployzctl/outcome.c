@@ -74,6 +74,10 @@ static int report_failure(const struct deploy *record)
 		next = xasprintf("run `ployzctl deploy attach %s`", record->deploy);
 	else if (failure.code == FAILURE_CLEANUP_PENDING || record->phase == DEPLOY_CLEANUP_PENDING)
 		next = xasprintf("run `ployzctl deploy sweep %s`", record->ns);
+	else if (record->aborted)
+		next = xasprintf("%s%s`ployzctl logs --deploy %s` shows its output",
+				 failure.hint ? failure.hint : "", failure.hint ? "; " : "",
+				 record->deploy);
 	code = session_refuse(failure.code ? (enum failure_code)failure.code : FAILURE_FAILED,
 			      next ? next : failure.hint, "deploy %s of namespace %s %s: %s",
 			      record->deploy, record->ns, state,
