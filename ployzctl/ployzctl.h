@@ -453,6 +453,7 @@ char *upgrade_table(const struct quorum_plan *plan);
 /* --- the verbs, each in the file of its family */
 int verb_dev(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
+int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
 int verb_init(struct ployzctl *ctl, int argc, char **argv);
 int verb_uninit(struct ployzctl *ctl, int argc, char **argv);

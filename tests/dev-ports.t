@@ -1,5 +1,6 @@
 #!/bin/sh
 # Several `ployzctl dev` that start at once, before the servers of the first listen: none takes a port of another.
+# None takes a bridge, network or subnet either, and one that is refused leaves nothing.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -40,4 +41,35 @@ like "$err" "cannot listen on 127.0.0.1:$first_bus .*: in use by another" 'namin
 let_back store bus
 ok 'the first is ready' within 60 is_ready 1
 ok 'and the second' within 60 is_ready 2
+
+# refused CODE REGEX OPTION…: a dev in a new directory.
+refused() {
+	refused_code=$1 refused_text=$2
+	shift 2
+	run timeout 20 ployzctl dev --dir "$work/new/dev" --engine "$DOCKER_HOST" --bus-port 4000 "$@"
+	like "$code $err" "^$refused_code .*$refused_text" "refused: $*"
+	ok 'it leaves no directory' test ! -e "$work/new"
+}
+for subnet in 10.1.2.3/24 192.168.0.0/16 10.1.0.0/8 nonsense; do
+	refused 2 "--subnet '$subnet': it must be" --subnet "$subnet"
+done
+refused 2 'for several machines' --subnet 10.1.2.0/24 --machines 2
+for option in bridge network wireguard gateway-address forward; do
+	refused 2 "--$option 'a b': it must be" "--$option" 'a b'
+done
+refused 1 'not ADDRESS:PORT' --gateway-http nowhere
+refused 1 'bridge lo: it belongs to another program' --bridge lo
+
+takes_nothing() { # takes_nothing OWNER
+	refused 1 "bridge plt1: it belongs to $1" --bridge plt1
+	refused 1 "network plt1: it belongs to $1" --network plt1
+	refused 1 "subnet 10.101.1.0/24: it belongs to $1" --subnet 10.101.1.0/24
+}
+within 20 engine_api GET /networks/plt1
+network=$(engine_api GET /networks/plt1)
+takes_nothing 'another .ployzctl dev'
+kill -KILL "$(cat "$work/1/lock")"
+within 10 gone "$(cat "$work/1/lock")"
+takes_nothing 'another cluster'
+is "$(engine_api GET /networks/plt1)" "$network" 'the network of the first is as it was'
 done_testing

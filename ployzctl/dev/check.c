@@ -34,13 +34,16 @@ static char *absolute(const char *path)
 static int take_lock(struct dev *dev, struct failure *failure)
 {
 	_cleanup_free_ char *path = xasprintf("%s/lock", dev->dir), *holder = NULL;
+	bool absent = access(path, F_OK) < 0;
 
+	dev_previous_await(path);
 	dev->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (dev->lock < 0)
 		return failure_set(failure, FAILURE_FAILED,
 				   "give a directory of your own with --dir", "cannot open %s: %s",
 				   path, strerror(errno));
 	if (flock(dev->lock, LOCK_EX | LOCK_NB) < 0) {
+		strv_free(steal(dev->made)); /* the other one uses it */
 		file_read(path, 64, &holder, NULL);
 		return failure_set(
 			failure, FAILURE_FAILED, "stop it, or give another directory with --dir",
@@ -48,6 +51,8 @@ static int take_lock(struct dev *dev, struct failure *failure)
 			dev->dir, holder && *holder ? ", pid " : "",
 			(int)strcspn(holder ? holder : "", "\n"), holder ? holder : "");
 	}
+	if (absent)
+		strv_push(&dev->made, steal(path));
 	if (ftruncate(dev->lock, 0) == 0)
 		dprintf(dev->lock, "%d\n", (int)getpid());
 	return 0;
@@ -130,7 +135,7 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
 		_cleanup_free_ char *path = xasprintf("%s/%s", dev->dir, parts[i]);
 
-		r = directory_make(path, 0755);
+		r = dev_make_directory(dev, path);
 		if (r < 0)
 			return failure_set(failure, FAILURE_FAILED,
 					   "give a directory of your own with --dir",
@@ -139,6 +144,8 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 	r = take_lock(dev, failure);
 	if (r >= 0)
 		r = make_run(dev, failure);
+	if (r >= 0)
+		r = dev_previous_end(dev, failure);
 	return r < 0 ? r : make_secrets(dev, failure);
 }
 
@@ -222,17 +229,16 @@ static int try_bind(const char *address, int type)
 	return r;
 }
 
-/* Reserves a port that is free until its server listens on it, so that two `dev`s that start at
- * once do not choose the same one: each holds an abstract socket of this name, which ends with it
- * and is, like the port, one of the network namespace. False: another `dev` has it. */
-static bool reserve(struct dev *dev, const char *address, int type)
+/* Two `dev`s that start at once find the same port free. The first holds an abstract socket, which
+ * ends with it and is, like ports and links, one of the network namespace. */
+bool dev_reserve(struct dev *dev, const char *kind, const char *name)
 {
-	struct sockaddr_un name = { .sun_family = AF_UNIX };
+	_cleanup_free_ char *hash = hash_hex(name, strlen(name));
+	struct sockaddr_un at = { .sun_family = AF_UNIX };
 	int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
-	snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, "ployz-dev %s %s",
-		 type == SOCK_DGRAM ? "udp" : "tcp", address);
-	if (fd < 0 || bind(fd, (const struct sockaddr *)&name, sizeof(name)) < 0) {
+	snprintf(at.sun_path + 1, sizeof(at.sun_path) - 1, "ployz-dev %s %s", kind, hash);
+	if (fd < 0 || bind(fd, (const struct sockaddr *)&at, sizeof(at)) < 0) {
 		if (fd >= 0)
 			close(fd);
 		return false;
@@ -249,7 +255,7 @@ static int check_port(struct dev *dev, const char *address, int type, const char
 	_cleanup_free_ char *option_hint = xasprintf("give %s", option);
 	int r = try_bind(address, type);
 
-	if (r >= 0 && !reserve(dev, address, type))
+	if (r >= 0 && !dev_reserve(dev, type == SOCK_DGRAM ? "udp" : "tcp", address))
 		r = -EADDRINUSE;
 	if (r >= 0)
 		return 0;

@@ -200,11 +200,12 @@ static void add_engine_program(struct dev *dev)
 static void add_dockerd(struct dev *dev)
 {
 	_cleanup_free_ char *directory = xasprintf("%s/engine", dev->run);
+	_cleanup_free_ char *pid_file = xasprintf("%s/dockerd.pid", dev->run);
 	const struct supervise_child child = {
 		.name = "engine",
 		.argv = argv(xstrdup(dev->dockerd), xasprintf("--data-root=%s/engine", dev->dir),
 			     xasprintf("--exec-root=%s/engine", dev->run),
-			     xasprintf("--pidfile=%s/dockerd.pid", dev->run),
+			     xasprintf("--pidfile=%s", pid_file),
 			     xasprintf("--host=unix://%s", dev->engine), xstrdup("--bridge=none"),
 			     xstrdup("--iptables=false"), xstrdup("--ip6tables=false"),
 			     xstrdup("--ip-forward=false"), xstrdup("--ip-masq=false")),
@@ -215,6 +216,8 @@ static void add_dockerd(struct dev *dev)
 		.filter = filter_dockerd,
 	};
 
+	/* dockerd refuses to start if the id in this file is that of any process, even a zombie. */
+	unlink(pid_file);
 	directory_make(directory, 0700);
 	supervise_add(dev->supervise, &child);
 }

@@ -4,6 +4,7 @@
 #include <mntent.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "ployzctl/dev/dev.h"
@@ -92,6 +93,29 @@ static int remove_one(const char *path, _unused_ const struct stat *st, _unused_
 void dev_remove_tree(const char *path)
 {
 	nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+int dev_make_directory(struct dev *dev, const char *path)
+{
+	for (const char *end = path; *end;) {
+		_cleanup_free_ char *part = NULL;
+
+		end = strchrnul(end + 1, '/');
+		part = xstrndup(path, (size_t)(end - path));
+		if (mkdir(part, 0755) == 0)
+			strv_push(&dev->made, steal(part));
+		else if (errno != EEXIST)
+			return -errno;
+	}
+	return 0;
+}
+
+/* A directory in which another program has made a file stays. */
+void dev_cleanup_made(const struct dev *dev)
+{
+	for (size_t n = strv_count(dev->made); n > 0; n--)
+		if (remove(dev->made[n - 1]) < 0)
+			log_debug("cannot remove %s: %s", dev->made[n - 1], strerror(errno));
 }
 
 void dev_cleanup_run(const struct dev *dev)

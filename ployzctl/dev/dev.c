@@ -370,6 +370,8 @@ static int open_supervisor(struct dev *dev, struct failure *failure)
 
 static void start(struct dev *dev)
 {
+	/* From here on the logs explain a failure. */
+	strv_free(steal(dev->made));
 	timer_arm(dev->slow, DEV_SLOW_USEC);
 	supervise_start(dev->supervise);
 }
@@ -383,6 +385,9 @@ static void on_engine(struct dev *dev, const char *error)
 		return;
 	if (error)
 		r = dev_check_engine(dev, error, &failure);
+	read_machine(dev); /* a new directory has none */
+	if (r >= 0)
+		r = dev_check_network(dev, &failure);
 	if (r >= 0)
 		r = dev_configure(dev, &failure);
 	if (r >= 0)
@@ -432,10 +437,10 @@ static void dev_clear(struct dev *dev)
 	http_free(dev->http);
 	sd_event_unref(dev->loop);
 	/* The lock is released last: until then no other `dev` uses the directory. */
-	if (dev->lock >= 0) {
-		dev_cleanup_run(dev);
+	dev_cleanup_run(dev);
+	dev_cleanup_made(dev);
+	if (dev->lock >= 0)
 		close(dev->lock);
-	}
 	for (size_t i = 0; i < dev->n_ports; i++)
 		close(dev->ports[i]);
 	free(dev->ports);
@@ -451,6 +456,8 @@ static void dev_clear(struct dev *dev)
 	free(dev->engine_program);
 	strv_free(dev->options);
 	strv_free(dev->leftovers);
+	strv_free(dev->made);
+	json_decref(dev->networks);
 	free(dev->machine);
 }
 
@@ -521,6 +528,10 @@ int verb_dev(_unused_ struct ployzctl *ctl, int argc, char **argv)
 	if (!dev.config.dir)
 		dev.config.dir = xstrdup(getenv("PLOYZ_DIR"));
 	fit_enable(false); /* the output is a log, and commands to be copied */
+	if (dev_check_options(&dev.config, &failure) < 0) {
+		refuse(&dev, &failure);
+		return EXIT_USAGE;
+	}
 	dev.colour = isatty(STDOUT_FILENO) && !getenv("NO_COLOR");
 	/* First: from here on a signal is an event of the loop, and everything is cleaned up. */
 	r = open_loop(&dev);

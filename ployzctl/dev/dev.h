@@ -58,6 +58,7 @@ struct dev {
 	char *engine_program; /* that dev starts in the place of dockerd, or NULL */
 	char *nats_server, *haproxy, *dockerd;
 	char **leftovers; /* paths that an own engine makes elsewhere, absent before its start */
+	char **made;	  /* paths that this dev has made, parents first; a refusal removes them */
 	int lock;
 	int *ports; /* sockets that reserve them: see check.c */
 	size_t n_ports;
@@ -70,6 +71,7 @@ struct dev {
 	struct http *http;  /* to the engine */
 	unsigned http_left; /* requests whose answer is awaited */
 	void (*pinged)(struct dev *dev, const char *error);
+	json_t *networks; /* of an engine that ran before dev, or NULL */
 	void (*cleaned)(struct dev *dev);
 	unsigned removed, removed_before; /* containers; when they were last listed */
 	char *machine;			  /* id; known once it is prepared */
@@ -83,8 +85,30 @@ struct dev {
 int dev_check_dir(struct dev *dev, struct failure *failure);
 int dev_check_programs(struct dev *dev, struct failure *failure);
 int dev_check_ports(struct dev *dev, struct failure *failure);
+/* Reserves a name among the `dev`s of this network namespace, until this one ends. False: another
+ * has it. */
+bool dev_reserve(struct dev *dev, const char *kind, const char *name);
 /* After the engine did not answer: starts an own one when it may. `why` says what was tried. */
 int dev_check_engine(struct dev *dev, const char *why, struct failure *failure);
+
+/* --- options.c */
+
+/* Checks the values that only a daemon would refuse. 0, or negative errno with `failure`. */
+int dev_check_options(const struct dev_config *config, struct failure *failure);
+
+/* --- network.c */
+
+/* Whether bridge, network and subnet are free, or belong to this directory's machine. 0, or
+ * negative errno with `failure`. */
+int dev_check_network(struct dev *dev, struct failure *failure);
+
+/* --- previous.c: a `dev` that was killed in the same directory */
+
+/* Waits briefly for the end of the process that the lock file names. */
+void dev_previous_await(const char *lock);
+/* Waits for the end of its programs, and kills those that hang. 0, or negative errno with
+ * `failure`. */
+int dev_previous_end(const struct dev *dev, struct failure *failure);
 
 /* --- cleanup.c: files that do not outlive `dev` */
 
@@ -92,6 +116,10 @@ int dev_check_engine(struct dev *dev, const char *why, struct failure *failure);
 bool dev_has_cgroups(void);
 /* Remembers which of the paths that an own engine makes are absent. */
 void dev_cleanup_note(struct dev *dev);
+/* Makes a directory with its parents, and remembers which were absent. 0 or negative errno. */
+int dev_make_directory(struct dev *dev, const char *path);
+/* After a refusal: removes what `made` lists. */
+void dev_cleanup_made(const struct dev *dev);
 /* Removes a directory recursively, without crossing mount points. */
 void dev_remove_tree(const char *path);
 /* Removes sockets, pids, rendered configuration with its passwords, and what an own engine left.
@@ -126,7 +154,7 @@ char **dev_podman_command(const struct dev *dev);
 
 /* --- engine.c */
 
-/* Asks the engine for an answer; `fn` gets NULL or the error. */
+/* Asks the engine for its networks; `fn` gets NULL or the error. */
 void dev_engine_ping(struct dev *dev, void (*fn)(struct dev *dev, const char *error));
 /* Removes this machine's containers, then the network; then calls `fn`. After a start that failed
  * only the network, and only when no container is left of an earlier --keep. */

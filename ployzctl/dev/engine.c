@@ -1,5 +1,5 @@
-/* Requests of `ployzctl dev` to the container engine: a ping at the start, and the removal of its
- * containers at the end. */
+/* Requests of `ployzctl dev` to the container engine: its networks at the start, and the removal of
+ * its containers at the end. */
 #include "ployzctl/dev/dev.h"
 
 #define PING_USEC 5000000ull
@@ -26,6 +26,18 @@ static void request(struct dev *dev, const char *method, const char *path, uint6
 	http_start(dev->http, &options, NULL);
 }
 
+static void on_networks(const struct http_answer *answer, void *userdata)
+{
+	struct dev *dev = userdata;
+
+	if (answer->error) {
+		dev->pinged(dev, answer->text);
+		return;
+	}
+	dev->networks = json_loadb(answer->body, answer->size, 0, NULL);
+	dev->pinged(dev, json_is_array(dev->networks) ? NULL : "it does not list its networks");
+}
+
 static void on_ping(const struct http_answer *answer, void *userdata)
 {
 	struct dev *dev = userdata;
@@ -35,7 +47,10 @@ static void on_ping(const struct http_answer *answer, void *userdata)
 		error = xasprintf("%s", strerror(-answer->error));
 	else if (answer->status != 200)
 		error = xasprintf("it answered with status %d", answer->status);
-	dev->pinged(dev, error);
+	if (error)
+		dev->pinged(dev, error);
+	else
+		request(dev, "GET", "/networks", LIST_USEC, on_networks, dev);
 }
 
 void dev_engine_ping(struct dev *dev, void (*fn)(struct dev *dev, const char *error))

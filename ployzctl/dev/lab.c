@@ -119,7 +119,7 @@ static int add_machine(struct lab *lab, unsigned number, struct failure *failure
 	machine->state = LAB_OFF;
 	machine->group = -1;
 	machine->network = open("/dev/null", O_RDONLY | O_CLOEXEC);
-	r = machine->network < 0 ? -errno : directory_make(machine->dir, 0755);
+	r = machine->network < 0 ? -errno : dev_make_directory(lab->dev, machine->dir);
 	if (r >= 0 && number > 1)
 		r = make_fifo(machine);
 	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "cannot make %s: %s",
@@ -236,13 +236,29 @@ static void add_invite(struct lab *lab, const struct lab_machine *machine)
 	supervise_add(lab->dev->supervise, &child);
 }
 
+/* A machine that is ready reaches the store, but perhaps no other machine yet. */
+static void add_mesh(struct lab *lab)
+{
+	struct supervise_child child = { .name = "mesh", .ready = SUPERVISE_EXIT };
+
+	strv_push(&child.argv, programs_self());
+	push(&child.argv, "--dir", xstrdup(lab->machines[0].dir));
+	push(&child.argv, "dev", xstrdup("mesh"));
+	strv_push(&child.argv, xstrdup(dev_has_cluster(lab->machines[1].dir) ? "old" : "new"));
+	for (size_t i = 0; i < lab->n_machines; i++) {
+		child.after[i] = lab->machines[i].name;
+		strv_push(&child.argv, xstrdup(lab->machines[i].dir));
+	}
+	supervise_add(lab->dev->supervise, &child);
+}
+
 /* The machines join concurrently, so the store is migrated after the last join. */
 static void add_quorum(struct lab *lab)
 {
-	struct supervise_child child = { .name = "quorum", .ready = SUPERVISE_EXIT };
+	struct supervise_child child = { .name = "quorum",
+					 .ready = SUPERVISE_EXIT,
+					 .after = { "mesh" } };
 
-	for (size_t i = 0; i < lab->n_machines; i++)
-		child.after[i] = lab->machines[i].name;
 	strv_push(&child.argv, programs_self());
 	push(&child.argv, "--dir", xstrdup(lab->machines[0].dir));
 	push(&child.argv, "quorum", xstrdup("set"));
@@ -252,6 +268,8 @@ static void add_quorum(struct lab *lab)
 
 void lab_children(struct lab *lab)
 {
+	if (lab->n_machines > 1)
+		add_mesh(lab);
 	if (lab->n_machines >= 3 && !lab->dev->config.keep_store &&
 	    !dev_has_cluster(lab->machines[2].dir))
 		add_quorum(lab);

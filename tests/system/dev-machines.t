@@ -101,6 +101,8 @@ like "$err" 'no `ployzctl dev --machines` runs there; start one' 'the message ha
 lab_start
 within 60 says '^ready in' || bail "the machines are not ready: $(tail -n 30 "$work/lab.log")"
 diag "$(grep '^ready in' "$work/lab.log")"
+is "$(sed '/^ready in/q' "$work/lab.log" | grep -Eo '^m[1-3] +meshd +machine [a-z0-9]+ is reachable' | sort -u | wc -l)" 6 \
+	'before that line, each machine reaches both others'
 for machine in m1 m2 m3; do
 	ok "$machine answers on its own" within 60 ployzctl --dir "$lab/$machine" status
 	ok 'and to this machine' busybox ping -c 1 -W 2 "$(address "$machine")"

@@ -534,6 +534,15 @@ static void networks(struct connection *c, const struct request *request, const 
 	}
 }
 
+static void list_networks(struct connection *c)
+{
+	json_t *all = json_array();
+
+	for (struct map_item *i = NULL; (i = map_next(&c->engine->networks, i));)
+		json_array_append(all, i->value);
+	answer_json(c, 200, all);
+}
+
 static void image(struct connection *c, const char *name)
 {
 	_cleanup_free_ char *hash = hash_hex(name, strlen(name));
@@ -564,6 +573,8 @@ static void serve(struct connection *c, const struct request *request)
 		create(c, request);
 	else if (str_starts(path, "/containers/"))
 		containers(c, request, path + strlen("/containers/"));
+	else if (streq(path, "/networks"))
+		list_networks(c);
 	else if (str_starts(path, "/networks/"))
 		networks(c, request, path + strlen("/networks/"));
 	else if (str_starts(path, "/volumes/"))

@@ -1,0 +1,111 @@
+/* `ployzctl dev mesh`: waits until every machine of a lab reaches every other. Two machines learn
+ * of each other at different times, and WireGuard repeats a handshake only after 5 s. */
+#include "ployzctl/ployzctl.h"
+
+#define ROUND_USEC 200000ull /* the events about reachability stay on each machine's own bus */
+#define NEW_USEC (60 * 1000000ull)
+#define OLD_USEC (15 * 1000000ull)
+
+static int read_ids(char *const *directories, char ***ids, struct failure *failure)
+{
+	for (; *directories; directories++) {
+		_cleanup_free_ char *path = xasprintf("%s/etc/credentials/machine", *directories);
+		_cleanup_free_ char *text = NULL;
+		int r = file_read(path, 128, &text, NULL);
+
+		if (r < 0)
+			return failure_set(failure, FAILURE_FAILED, NULL, "cannot read %s: %s",
+					   path, strerror(-r));
+		strv_push(ids, xstrndup(text, strcspn(text, "\n")));
+	}
+	return 0;
+}
+
+struct mesh_wait {
+	struct ployzctl *ctl;
+	char **machines;	/* ids, of m1 first */
+	bool old;		/* the lab has run before: an operator may have removed machines */
+	uint64_t until_usec;	/* boot time */
+	struct failure missing; /* a link that does not work in this round */
+	struct timer *timer;
+};
+
+static bool reaches(const struct peer_list *list, const char *machine)
+{
+	for (size_t i = 0; i < list->n_peers; i++)
+		if (streq(list->peers[i].machine, machine))
+			return list->peers[i].reachable;
+	return false;
+}
+
+static void end_round(struct mesh_wait *wait)
+{
+	if (!failure_is_set(&wait->missing)) {
+		session_end(wait->ctl, EXIT_DONE);
+	} else if (boot_now_usec() < wait->until_usec) {
+		timer_arm(wait->timer, ROUND_USEC);
+	} else {
+		session_report(&wait->missing);
+		session_end(wait->ctl, wait->old ? EXIT_DONE : EXIT_UNREACHABLE);
+	}
+}
+
+static void on_peers(const char *machine, const struct failure *failure, void *answer,
+		     void *userdata)
+{
+	struct mesh_wait *wait = userdata;
+
+	if (!machine) {
+		end_round(wait);
+		return;
+	}
+	if (failure) {
+		failure_copy(&wait->missing, failure);
+		return;
+	}
+	for (char **other = wait->machines; *other; other++)
+		if (!streq(*other, machine) && !reaches(answer, *other))
+			failure_set(&wait->missing, FAILURE_UNREACHABLE,
+				    "run `ployzctl machine rtt`",
+				    "cannot reach machine %s from machine %s: it does not answer",
+				    *other, machine);
+}
+
+static void begin_round(void *userdata)
+{
+	static const struct peers_request all = { .machine = NULL };
+	struct mesh_wait *wait = userdata;
+
+	failure_clear(&wait->missing);
+	bus_scatter(wait->ctl->bus, SUBJECT_PEERS, wait->machines, &all, REQUEST_USEC, on_peers,
+		    wait, NULL);
+}
+
+static void wait_clear(struct mesh_wait *wait)
+{
+	timer_free(wait->timer);
+	failure_clear(&wait->missing);
+	strv_free(wait->machines);
+}
+
+int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(wait_clear) struct mesh_wait wait = { .ctl = ctl };
+	_cleanup_(strv_freep) char **words = NULL;
+	int code =
+		arguments_take(ctl, "dev mesh", NULL, NULL, NULL, argc, argv, 2, SIZE_MAX, &words);
+
+	if (!code)
+		code = session_open(ctl);
+	if (code)
+		return MAX2(code, 0);
+	if (read_ids(words + 1, &wait.machines, &wait.missing) < 0) {
+		session_report(&wait.missing);
+		return EXIT_NO;
+	}
+	wait.old = streq(words[0], "old");
+	wait.until_usec = boot_now_usec() + (wait.old ? OLD_USEC : NEW_USEC);
+	wait.timer = timer_new(ctl->loop, begin_round, &wait);
+	begin_round(&wait);
+	return session_run(ctl);
+}

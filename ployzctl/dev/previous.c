@@ -1,0 +1,97 @@
+/* Ends what a killed `ployzctl dev` has left in the same directory. The kernel has sent TERM to its
+ * programs, but they hold their ports and files until they have ended. */
+#include <dirent.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "ployzctl/dev/dev.h"
+
+#define KILLED_MS 1000	/* a killed process has closed its files within this time */
+#define ENDING_MS 20000 /* an engine first stops its containers */
+#define ENVIRONMENT_BYTES (4 << 20)
+
+/* 0: the file names no other process. */
+static pid_t read_pid(const char *path)
+{
+	_cleanup_free_ char *text = NULL;
+	int64_t pid;
+
+	if (file_read(path, 64, &text, NULL) < 0)
+		return 0;
+	text[strcspn(text, "\n")] = '\0';
+	return int_parse(text, 2, INT32_MAX, &pid) < 0 || pid == getpid() ? 0 : (pid_t)pid;
+}
+
+static bool ends_within(pid_t pid, int ms)
+{
+	struct pollfd process = { .fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN };
+	bool ended;
+
+	if (process.fd < 0)
+		return errno == ESRCH;
+	ended = poll(&process, 1, ms) > 0;
+	close(process.fd);
+	return ended;
+}
+
+void dev_previous_await(const char *lock)
+{
+	pid_t pid = read_pid(lock);
+
+	if (pid)
+		ends_within(pid, KILLED_MS);
+}
+
+/* An unrelated process may have the id by now. The programs of a `dev` have its socket in their
+ * environment. */
+static bool is_program(const struct dev *dev, pid_t pid)
+{
+	_cleanup_free_ char *path = xasprintf("/proc/%d/environ", (int)pid), *environment = NULL;
+	_cleanup_free_ char *mark = xasprintf("NOTIFY_SOCKET=%s/notify", dev->run);
+	size_t size = 0;
+
+	return file_read(path, ENVIRONMENT_BYTES, &environment, &size) == 0 &&
+	       memmem(environment, size, mark, strlen(mark) + 1);
+}
+
+static int end_program(const struct dev *dev, const char *name, pid_t pid, struct failure *failure)
+{
+	/* A process that exits loses its environment before its files. */
+	if (ends_within(pid, KILLED_MS) || !is_program(dev, pid))
+		return 0;
+	dev_print(dev, "waiting for the end of %s (pid %d), which a killed dev has left", name,
+		  (int)pid);
+	kill(pid, SIGCONT);
+	if (ends_within(pid, ENDING_MS))
+		return 0;
+	dev_print(dev, "%s does not end; killing it", name);
+	kill(-pid, SIGKILL);
+	if (ends_within(pid, ENDING_MS))
+		return 0;
+	return failure_set(failure, FAILURE_FAILED, "start dev again when it has ended",
+			   "cannot use directory %s: %s (pid %d) of a killed dev does not end",
+			   dev->dir, name, (int)pid);
+}
+
+int dev_previous_end(const struct dev *dev, struct failure *failure)
+{
+	DIR *directory = opendir(dev->run);
+	const struct dirent *entry;
+	int r = 0;
+
+	if (!directory)
+		return failure_set(failure, FAILURE_FAILED, NULL, "cannot read %s: %s", dev->run,
+				   strerror(errno));
+	while (r >= 0 && (entry = readdir(directory))) {
+		_cleanup_free_ char *path = xasprintf("%s/%s", dev->run, entry->d_name);
+		_cleanup_free_ char *name = xstrndup(entry->d_name, strcspn(entry->d_name, "."));
+		pid_t pid = streq(entry->d_name + strlen(name), ".pid") ? read_pid(path) : 0;
+
+		if (pid)
+			r = end_program(dev, name, pid, failure);
+	}
+	closedir(directory);
+	return r;
+}
