@@ -67,7 +67,15 @@ exits 2 'an unknown option'
 run ployzctl dev now
 exits 2 'an argument too many'
 
-# Killed programs are restarted.
+# Killed programs are restarted. The servers do not restore consumers, which could then deliver to any subject.
+consumer_files() {
+	find "$cluster_dir/state" -path '*/obs/*' -prune | wc -l
+}
+for domain in ployz "$(operator machine)"; do
+	as operator request "\$JS.$domain.API.CONSUMER.CREATE.PLOYZ_FACTS.c" \
+		'{"stream_name":"PLOYZ_FACTS","config":{"name":"c","ack_policy":"none","deliver_subject":"x"}}' >"$work/out"
+done
+is "$(consumer_files)" 2 'each server has a consumer on its disk'
 new_one() {
 	[ -n "$(pid_of "$1")" ] && [ "$(pid_of "$1")" != "$2" ]
 }
@@ -80,6 +88,7 @@ again() {
 	[ "$(grep -c ' ready again$' "$work/dev.log")" -ge 9 ]
 }
 ok 'all are ready again' within 30 again
+is "$(consumer_files)" 0 'without the consumers'
 ok 'and it is printed how they ended' said 'dnsd was killed by SIGKILL; starting it again$'
 
 # A second cluster at the same time.

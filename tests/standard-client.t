@@ -53,6 +53,19 @@ cannot_write() {
 	is "$(all_last)" "$before" 'the streams are as they were'
 }
 
+# The store is started as its unit does it. Without ExecStartPre=, the heartbeats of this consumer delete the stream.
+restart_store() {
+	run as operator request '$JS.ployz.API.CONSUMER.CREATE.PLOYZ_FACTS.late' '{"stream_name":"PLOYZ_FACTS","config":{"name":"late",
+		"ack_policy":"none","idle_heartbeat":100000000,"deliver_subject":"$JS.API.STREAM.DELETE.PLOYZ_INTENT"}}'
+	like "$out" '"name":"late"' "$version: a consumer that would deliver to a request of the server"
+	store_end
+	eval "$(sed -n "s,^ExecStartPre=-\(.*\)/var/lib/ployz,\1$work,p" meshd/ployz-store.service)"
+	store_start
+	within 30 linked
+	like "$(api ployz CONSUMER.INFO.PLOYZ_FACTS.late)" 'consumer not found' 'does not outlast a restart'
+	is "$(all_last)" "$before" 'the streams do'
+}
+
 for version in 2.10.27 2.15.1; do
 	if [ ! -x "$BUILD/nats/$version/nats-server" ]; then
 		skip "nats-server $version" "tests/setup/nats-servers $BUILD/nats fetches it"
@@ -70,6 +83,7 @@ for version in 2.10.27 2.15.1; do
 	is "$(client ployz ordered KV_PLOYZ_LEASES)" '_R_.$KV.PLOYZ_LEASES.shop {"state":"free"}' 'its values'
 	hides_consumers
 	cannot_write
+	restart_store
 	end_pid "$meshd_pid"
 	end_pid "$nats_pid"
 	store_end

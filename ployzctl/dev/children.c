@@ -173,6 +173,7 @@ static void add_server(struct dev *dev, const char *name, const char *file, int 
 		.environment = NATS_ENVIRONMENT,
 		.after = { after },
 		.file = xasprintf("%s/%s", dev->run, file),
+		.prepare = dev_remove_consumers,
 		.filter = filter_nats,
 	};
 

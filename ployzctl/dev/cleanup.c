@@ -1,5 +1,6 @@
 /* Removes what `ployzctl dev` must not leave behind: files that are valid only while it runs, and
  * what its own engine makes outside dev's directory. */
+#include <fnmatch.h>
 #include <ftw.h>
 #include <mntent.h>
 #include <stdio.h>
@@ -93,6 +94,21 @@ static int remove_one(const char *path, _unused_ const struct stat *st, _unused_
 void dev_remove_tree(const char *path)
 {
 	nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+static int remove_consumer(const char *path, const struct stat *st, int kind, struct FTW *where)
+{
+	if (fnmatch("*/jetstream/*/streams/*/obs/*", path, 0) != 0)
+		return 0;
+	return remove_one(path, st, kind, where);
+}
+
+void dev_remove_consumers(const char *server, void *userdata)
+{
+	const struct dev *dev = userdata;
+	_cleanup_free_ char *data = xasprintf("%s/state/%s", dev->dir, server);
+
+	nftw(data, remove_consumer, 16, FTW_DEPTH | FTW_PHYS);
 }
 
 int dev_make_directory(struct dev *dev, const char *path)

@@ -122,6 +122,8 @@ int dev_make_directory(struct dev *dev, const char *path);
 void dev_cleanup_made(const struct dev *dev);
 /* Removes a directory recursively, without crossing mount points. */
 void dev_remove_tree(const char *path);
+/* Before a start of the server `bus` or `store`: does what ExecStartPre= of its unit does. */
+void dev_remove_consumers(const char *server, void *userdata);
 /* Removes sockets, pids, rendered configuration with its passwords, and what an own engine left.
  * Called last, when nothing runs any more. */
 void dev_cleanup_run(const struct dev *dev);

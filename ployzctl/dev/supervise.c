@@ -282,6 +282,8 @@ static void start(struct child *child)
 	child->state = STARTING;
 	child->started_usec = boot_now_usec();
 	free(steal(child->status));
+	if (child->spec.prepare)
+		child->spec.prepare(child->spec.name, child->supervise->userdata);
 	r = spawn(child);
 	if (r < 0) {
 		own_line(child, "cannot start: %s", strerror(-r));

@@ -28,6 +28,8 @@ struct supervise_child {
 	/* FIFOs that are its stdin and stdout, which it gets when another process opens them too;
 	 * owned by the supervisor from then on, or NULL. */
 	char *input, *output;
+	/* Called before each start, with the userdata of the supervisor; or NULL. */
+	void (*prepare)(const char *name, void *userdata);
 	/* In the place of fork(), with `fork_data`; NULL: fork() itself. */
 	pid_t (*fork)(void *userdata);
 	void *fork_data;
