@@ -4,6 +4,7 @@
 #include <regex.h>
 
 #include "lib/document.h"
+#include "lib/map.h"
 #include "lib/str.h"
 
 #define UNKNOWN_KEY "unknown key"
@@ -108,20 +109,31 @@ static const struct hint shapes[] = {
 	{ NULL, NULL },
 };
 
+/* Each pattern is compiled once, and kept until the program ends. */
+static const regex_t *compiled(const char *pattern)
+{
+	static struct map patterns;
+	regex_t *regex = map_get(&patterns, pattern);
+	_cleanup_free_ char *whole = NULL;
+
+	if (regex)
+		return regex;
+	whole = xasprintf("^(%s)$", pattern);
+	regex = xmalloc(sizeof(*regex));
+	/* The patterns are constant and valid. */
+	if (regcomp(regex, whole, REG_EXTENDED | REG_NOSUB) != 0)
+		mem_exhausted();
+	map_put(&patterns, pattern, regex);
+	return regex;
+}
+
 static bool matches(const char *pattern, const char *path)
 {
-	_cleanup_free_ char *whole = xasprintf("^(%s)$", pattern), *slashed = xstrdup(path);
-	regex_t regex;
-	bool found;
+	_cleanup_free_ char *slashed = xstrdup(path);
 
 	for (char *dot = slashed; (dot = strchr(dot, '.'));)
 		*dot = '/';
-	/* The patterns are constant and valid. */
-	if (regcomp(&regex, whole, REG_EXTENDED | REG_NOSUB) != 0)
-		mem_exhausted();
-	found = regexec(&regex, slashed, 0, NULL, 0) == 0;
-	regfree(&regex);
-	return found;
+	return regexec(compiled(pattern), slashed, 0, NULL, 0) == 0;
 }
 
 static char *hint_of(const struct hint *hints, const char *path)
