@@ -152,6 +152,8 @@ lab_configure() (
 	sed 's/^/* /' etc/ssh/ssh_host_ed25519_key.pub >etc/ssh/ssh_known_hosts
 	# Podman's default limit needs a controller that the machine's control group may lack.
 	printf '[containers]\npids_limit = 0\n' >etc/containers/containers.conf
+	# The kernel is the host's.
+	ln -s /dev/null etc/systemd/system/systemd-modules-load.service
 	cp "$lab/ployz.deb" ".$LAB_DEB"
 )
 
