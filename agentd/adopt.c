@@ -2,8 +2,6 @@
  * and the engine's events. */
 #include "agentd/agentd.h"
 
-#include <signal.h>
-
 #define MACHINE_LABEL "ployz.machine"
 #define INSTANCE_LABEL "ployz.instance"
 #define RUN_LABEL "ployz.run"
@@ -183,19 +181,13 @@ static bool is_removal(const char *action)
 	return streq(action, "destroy") || streq(action, "remove");
 }
 
-/* Podman has no event for a lack of memory: only an inspection shows why a process was killed. */
-static bool may_hide_oom(const struct control *control, int64_t exit_code)
-{
-	return control->agentd->engine->podman && exit_code == 128 + SIGKILL;
-}
-
 static void on_end(struct control *control, const json_t *event, const char *code)
 {
 	int64_t exit_code = 0;
 
 	control->own_start = false; /* the next start is not by our request */
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !is_doubtful(control, event) &&
-	    !may_hide_oom(control, exit_code))
+	    !control_may_hide_oom(control, exit_code))
 		control_died(control, exit_code, "its process ended");
 	else
 		control_inspect(control);

@@ -414,6 +414,8 @@ void control_order(struct control *control, const struct agent_start *order);
 /* drain, stop, resume, remove. `subscriber` NULL: as before. */
 bool control_command(struct control *control, enum event event, int64_t grace_ms,
 		     const char *subscriber);
+/* Whether a lack of memory may have caused this end, although the engine has not reported one. */
+bool control_may_hide_oom(const struct control *control, int64_t exit_code);
 bool control_died(struct control *control, int64_t exit_code, const char *how);
 /* Continues with the request that waited for the last one's end. */
 void control_next(struct control *control);
@@ -641,14 +643,17 @@ struct last_lines {
 };
 /* A line_fn whose userdata is a struct last_lines, which holds the last KEPT_LINES lines. */
 void last_lines_add(const char *stream, const char *line, size_t size, bool cut, void *userdata);
-/* The same for a whole answer of the engine. */
-void last_lines_feed(struct last_lines *last, const char *data, size_t size);
 /* Drops all but the last `count` lines. */
 void last_lines_limit(struct last_lines *last, size_t count);
 void last_lines_clear(struct last_lines *last);
 /* Stores the lines of an instance below the directory `state`, and removes the oldest deploys that
  * exceed a limit. A failure is logged. */
 void kept_save(const char *state, const struct instance *of, const struct last_lines *last);
+/* Requests the last lines of a container, as engine_ask does. */
+void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *userdata,
+	      struct engine_request **ret);
+/* Stores the answer, as kept_save does. */
+void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer);
 /* Adds the stored lines of an instance to `last`. 0 or negative errno. */
 int kept_load(const char *state, const struct instance *of, struct last_lines *last);
 /* Calls `fn` for each instance of the deploy whose lines are stored. */
@@ -771,8 +776,6 @@ struct run_output *run_output_new(struct agentd *agentd, const struct agent_run 
 void run_output_end(struct run_output *output);
 /* Its last line, or NULL; borrowed. */
 const char *run_output_last(const struct run_output *output);
-/* Its last lines; borrowed. */
-const struct last_lines *run_output_lines(const struct run_output *output);
 void run_output_free(struct run_output *output);
 
 /* adopt.c: compares the engine's containers with our facts */

@@ -414,31 +414,17 @@ static void ask_delete(struct control *control)
 static void on_output_read(const struct engine_answer *answer, void *userdata)
 {
 	struct control *control = userdata;
-	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
 
 	control->request = NULL;
-	if (engine_ok(answer)) {
-		last_lines_feed(&last, answer->body, answer->size);
-		kept_save(control->agentd->config->daemon.state, control->fact, &last);
-	} else if (answer->status != 404) {
-		log_warning("cannot keep the output of %s: %s", control->fact->id, answer->message);
-	}
+	kept_take(control->agentd->config->daemon.state, control->fact, answer);
 	ask_delete(control);
-}
-
-static void ask_output(struct control *control, int lines, uint64_t timeout_usec, engine_fn fn)
-{
-	_cleanup_free_ char *path = xasprintf("/containers/%s/logs?stdout=1&stderr=1&tail=%d",
-					      control->container, lines);
-
-	engine_ask(control->agentd->engine, "GET", path, NULL, timeout_usec, fn, control,
-		   &control->request);
 }
 
 static void ask_remove(struct control *control)
 {
 	if (control->keep_output)
-		ask_output(control, KEPT_LINES, KEPT_READ_USEC, on_output_read);
+		kept_ask(control->agentd->engine, control->container, on_output_read, control,
+			 &control->request);
 	else
 		ask_delete(control);
 }
@@ -528,5 +514,9 @@ char *control_output(const struct engine_answer *answer)
 
 void control_last_output(struct control *control, engine_fn fn)
 {
-	ask_output(control, REASON_LINES, LAST_OUTPUT_USEC, fn);
+	_cleanup_free_ char *path = xasprintf("/containers/%s/logs?stdout=1&stderr=1&tail=%d",
+					      control->container, REASON_LINES);
+
+	engine_ask(control->agentd->engine, "GET", path, NULL, LAST_OUTPUT_USEC, fn, control,
+		   &control->request);
 }

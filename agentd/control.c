@@ -2,6 +2,8 @@
  * control-engine.c. */
 #include "agentd/agentd.h"
 
+#include <signal.h>
+
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
 static void on_restart(void *userdata);
@@ -221,6 +223,22 @@ static void arm_restart(struct control *control)
 	control->started_usec = 0;
 }
 
+/* Podman has no event for it, and Podman 4 does not always show it in an inspection. */
+bool control_may_hide_oom(const struct control *control, int64_t exit_code)
+{
+	return control->agentd->engine->podman && exit_code == 128 + SIGKILL && control->service &&
+	       control->service->resources.memory;
+}
+
+static const char *cause_of(const struct control *control, int64_t exit_code, const char *otherwise)
+{
+	if (control->oom)
+		return "it exceeded its memory limit (OOM) and ended";
+	if (control_may_hide_oom(control, exit_code))
+		return "it was killed, possibly at its memory limit (OOM), and ended";
+	return otherwise;
+}
+
 bool control_died(struct control *control, int64_t exit_code, const char *how)
 {
 	enum restart_policy policy =
@@ -228,10 +246,8 @@ bool control_died(struct control *control, int64_t exit_code, const char *how)
 	struct instance *fact = control->fact;
 	bool again = states_restarts(policy, exit_code);
 	bool young = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
-	_cleanup_free_ char *ended =
-		xasprintf("%s with exit code %lld",
-			  control->oom ? "it exceeded its memory limit (OOM) and ended" : how,
-			  (long long)exit_code);
+	_cleanup_free_ char *ended = xasprintf(
+		"%s with exit code %lld", cause_of(control, exit_code, how), (long long)exit_code);
 	_cleanup_free_ char *reason = xasprintf("%s%s", ended,
 						young	? " before it was ready"
 						: again ? "; waiting for its restart"

@@ -44,7 +44,7 @@ void last_lines_add(const char *stream, const char *line, size_t size, _unused_ 
 	last->count++;
 }
 
-void last_lines_feed(struct last_lines *last, const char *data, size_t size)
+static void last_lines_feed(struct last_lines *last, const char *data, size_t size)
 {
 	_cleanup_(lines_clear) struct lines lines = { .fn = last_lines_add, .userdata = last };
 
@@ -165,6 +165,27 @@ void kept_save(const char *state, const struct instance *of, const struct last_l
 	if (r < 0)
 		log_errno(LOG_WARNING, r, "cannot keep the output of %s in %s", of->id, path);
 	prune(state, of->ns, directory);
+}
+
+void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *userdata,
+	      struct engine_request **ret)
+{
+	_cleanup_free_ char *path =
+		xasprintf("/containers/%s/logs?stdout=1&stderr=1&tail=%d", container, KEPT_LINES);
+
+	engine_ask(engine, "GET", path, NULL, KEPT_READ_USEC, fn, userdata, ret);
+}
+
+void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer)
+{
+	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
+
+	if (engine_ok(answer)) {
+		last_lines_feed(&last, answer->body, answer->size);
+		kept_save(state, of, &last);
+	} else if (answer->status != 404 && answer->status != 409) { /* it is being removed */
+		log_warning("cannot keep the output of %s: %s", of->id, answer->message);
+	}
 }
 
 int kept_load(const char *state, const struct instance *of, struct last_lines *last)

@@ -7,6 +7,7 @@
 #define TURN_USEC 1000000ull
 #define TURN_BYTES (256 * 1024)
 #define TURN_LINES 500
+#define LAST_LINES 20 /* that are passed on in any case */
 
 struct run_output {
 	struct agentd *agentd;
@@ -15,7 +16,6 @@ struct run_output {
 	struct engine_request *request; /* NULL: it is complete */
 	struct lines lines;
 	char *last; /* line: often the reason of a failure */
-	struct last_lines kept;
 	uint64_t received;
 	uint64_t skip;	     /* bytes that were received before and are read again */
 	struct timer *limit; /* after the end of the command */
@@ -25,7 +25,6 @@ struct run_output {
 	size_t turn_bytes, turn_lines;
 	size_t left_out; /* lines of this turn that were not passed on */
 	bool throttled;	 /* the engine has waited */
-	bool tail;	 /* only the last lines are being read */
 	loop_fn complete;
 	void *userdata;
 };
@@ -62,7 +61,6 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 	_cleanup_free_ char *text = str_valid(line, size);
 	char *message = xasprintf("%s%s", text, cut ? " … (line cut)" : "");
 
-	last_lines_add(stream, line, size, cut, &output->kept);
 	free(output->last);
 	output->last = str_cut(message, REASON_MAX);
 	if (output->turn_lines < TURN_LINES) {
@@ -81,8 +79,7 @@ static enum http_flow on_output(_unused_ int status, const char *data, size_t si
 
 	if (boot_now_usec() - output->turn_since >= TURN_USEC)
 		begin_turn(output);
-	/* The last lines are few, and have to arrive before the limit. */
-	if (!output->tail && (output->turn_bytes >= TURN_BYTES || output->left_out)) {
+	if (output->turn_bytes >= TURN_BYTES || output->left_out) {
 		output->throttled = true;
 		timer_arm(output->turn, TURN_USEC);
 		return HTTP_PAUSE;
@@ -134,14 +131,12 @@ static void read_output(struct run_output *output, const char *more)
 /* The command has written faster than its output is passed on. */
 static void read_last_lines(struct run_output *output)
 {
-	_cleanup_free_ char *tail = xasprintf("&tail=%d", KEPT_LINES);
+	_cleanup_free_ char *tail = xasprintf("&tail=%d", LAST_LINES);
 
 	lines_clear(&output->lines);
-	last_lines_clear(&output->kept);
 	output->lines = (struct lines){ .fn = on_line, .userdata = output };
 	begin_turn(output);
 	pass_on(output, "stderr", xstrdup("… (output left out; its last lines follow)"));
-	output->tail = true;
 	read_output(output, tail);
 }
 
@@ -198,11 +193,6 @@ const char *run_output_last(const struct run_output *output)
 	return output ? output->last : NULL;
 }
 
-const struct last_lines *run_output_lines(const struct run_output *output)
-{
-	return &output->kept;
-}
-
 void run_output_free(struct run_output *output)
 {
 	if (!output)
@@ -211,7 +201,6 @@ void run_output_free(struct run_output *output)
 	timer_free(output->limit);
 	timer_free(output->turn);
 	lines_clear(&output->lines);
-	last_lines_clear(&output->kept);
 	free(output->container);
 	free(output->last);
 	free(output);

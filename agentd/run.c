@@ -132,7 +132,7 @@ static void record_end(const struct run *run)
 
 struct removal {
 	const struct runs *runs;
-	char *name;
+	char *name, *container;
 };
 
 static void on_removed(const struct engine_answer *answer, void *userdata)
@@ -146,28 +146,47 @@ static void on_removed(const struct engine_answer *answer, void *userdata)
 			    "deploy ends",
 			    removal->name, answer->message);
 	free(removal->name);
+	free(removal->container);
 	free(removal);
+}
+
+static void ask_delete(struct removal *removal)
+{
+	_cleanup_free_ char *path = xasprintf("/containers/%s?force=1&v=1", removal->container);
+
+	engine_ask(removal->runs->agentd->engine, "DELETE", path, NULL, ENGINE_USEC, on_removed,
+		   removal, NULL);
+}
+
+static void on_output_read(const struct engine_answer *answer, void *userdata)
+{
+	struct removal *removal = userdata;
+	const struct instance *fact = fact_of(removal->runs, removal->name);
+
+	if (fact)
+		kept_take(removal->runs->agentd->config->daemon.state, fact, answer);
+	ask_delete(removal);
 }
 
 static void remove_container(const struct runs *runs, const char *name, const char *container)
 {
-	_cleanup_free_ char *path = xasprintf("/containers/%s?force=1&v=1", container);
+	const struct run *run = map_get(&runs->map, name);
 	struct removal *removal = xcalloc(1, sizeof(*removal));
 
 	removal->runs = runs;
 	removal->name = xstrdup(name);
-	engine_ask(runs->agentd->engine, "DELETE", path, NULL, ENGINE_USEC, on_removed, removal,
-		   NULL);
+	removal->container = xstrdup(container);
+	if (run && run->started && streq(run->state, "failed"))
+		kept_ask(runs->agentd->engine, container, on_output_read, removal, NULL);
+	else
+		ask_delete(removal);
 }
 
 static void end(struct run *run, const char *state, int64_t exit_code, char *reason)
 {
 	struct agentd *agentd = run->runs->agentd;
-	struct instance *fact = fact_of(run->runs, run->name);
 
 	timer_disarm(run->limit);
-	if (fact && run->output && streq(state, "failed"))
-		kept_save(agentd->config->daemon.state, fact, run_output_lines(run->output));
 	run_output_free(steal(run->output));
 	run->state = state;
 	run->exit_code = exit_code;
@@ -177,7 +196,7 @@ static void end(struct run *run, const char *state, int64_t exit_code, char *rea
 	free(steal(run->address));
 	filter_touch(agentd->filter);
 	if (run->ended)
-		publish_end(agentd->facts, fact);
+		publish_end(agentd->facts, fact_of(run->runs, run->name));
 	if (run->container)
 		remove_container(run->runs, run->name, run->container);
 	else if (!run->unknown)

@@ -171,6 +171,7 @@ while read -r verb; do
 		backup) set -- "$work/other" --to "$key" ;;
 		restore) set -- "$work/backup" --key "$work/key" ;;
 		'secret set') set -- "$@" -f "$work/shop.yaml" ;;
+		logs) set -- shop ;;
 		'machine label') set -- "$@" a=b ;;
 		'operator add') set -- "$@" --cluster --file "$work/other" ;;
 		esac

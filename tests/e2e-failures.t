@@ -6,6 +6,7 @@
 . tests/lib/cluster.sh
 
 cluster_with_images
+within 30 ctl ps
 
 # deploy NAMESPACE SERVICE SCRIPT [KEYS]: its id in $id.
 deploy() {
@@ -71,7 +72,7 @@ pid_of_web() {
 }
 ok 'ps has RESTARTS and REASON' shows ' STATE +RESTARTS .* REASON$'
 kill -KILL "$(pid_of_web)"
-ok 'a restart is counted and explained' within 30 shows ' ready +1 .* restarted after its process ended with exit code 137$' ||
+ok 'a restart is counted and explained' within 30 shows ' ready +1 .* restarted after .* ended with exit code 137$' ||
 	diag "$(ctl ps 2>&1)"
 if engine_api GET /info | grep -q '"MemoryLimit":true'; then
 	: >"/proc/$(pid_of_web)/root/tmp/grow"
