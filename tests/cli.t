@@ -173,6 +173,7 @@ while read -r verb; do
 		'secret set') set -- "$@" -f "$work/shop.yaml" ;;
 		logs) set -- shop ;;
 		'machine label') set -- "$@" a=b ;;
+		logs) set -- shop ;;
 		'operator add') set -- "$@" --cluster --file "$work/other" ;;
 		esac
 		case $usage in
@@ -193,6 +194,7 @@ ns rm typo --yes
 ps typo
 logs typo
 logs shop/typo
+logs --deploy typo
 logs shop typo/web
 events typo
 events -f typo
@@ -274,7 +276,7 @@ is "$(COLUMNS=60 ployzctl events shop | xargs)" "$(ployzctl events shop | xargs)
 # --- a user without the permission
 
 cp "$BUILD/bin/ployzctl" /run/ployzctl
-nobody='setpriv --reuid 65534 --regid 65534 --clear-groups env ASAN_OPTIONS=detect_leaks=0'
+nobody='setpriv --reuid 65534 --regid 65534 --clear-groups env -u LSAN_OPTIONS -u UBSAN_OPTIONS ASAN_OPTIONS=detect_leaks=0'
 run $nobody /run/ployzctl ps
 exits 3 "another user's dev cluster"
 like "$err" 'only root, or the owner of this file, .*; use sudo' 'says who may use it'
