@@ -226,6 +226,7 @@ lab-deb:
 # The short form has a selection of the cases, on this machine's release.
 check-lab-short: export LAB_SHORT := yes
 check-lab check-lab-short: lab-deb
+	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
 	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); }
 	@BUILD=$(BUILD) tests/lab/run $(RELEASES)
 

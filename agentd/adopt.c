@@ -37,6 +37,7 @@ static void adopt(struct agentd *agentd, struct container_seen *seen)
 				    "its container still exists", NULL);
 	}
 	control_set_container(control, seen->id);
+	control->paused = seen->paused;
 	if (!control->service)
 		control->service = ordered_service(agentd, control->fact->id);
 	if (!control->service && seen->service)
@@ -185,6 +186,7 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 {
 	int64_t exit_code = 0;
 
+	control->paused = false;
 	control->own_start = false; /* the next start is not by our request */
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !is_doubtful(control, event) &&
 	    !control_may_hide_oom(control, exit_code))
@@ -218,6 +220,8 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 	log_debug("%s: the engine reports %s", id, action);
 	if (streq(action, "oom")) {
 		control->oom = true;
+	} else if (streq(action, "pause") || streq(action, "unpause")) {
+		control->paused = streq(action, "pause");
 	} else if (streq(action, "start")) {
 		if (control->own_start)
 			control->own_start = false;

@@ -89,6 +89,7 @@ static void on_changed(void *userdata)
 	}
 	abort_settle(agentd->aborts);
 	queries_poll(agentd->queries);
+	agentd_update_status(agentd);
 }
 
 static void on_recorded(int error, void *userdata)
@@ -207,6 +208,8 @@ void agentd_free(struct agentd *agentd)
 	facts_free(agentd->facts);
 	network_free(&agentd->network);
 	policies_clear(&agentd->policies);
+	bridge_watch_clear(&agentd->bridge_watch);
+	image_watch_clear(&agentd->image_watch);
 	engine_cancel(agentd->adopting);
 	engine_free(agentd->engine);
 	http_free(agentd->http);
@@ -261,21 +264,7 @@ void agentd_changed(struct agentd *agentd)
 
 void agentd_update_status(struct agentd *agentd)
 {
-	if (facts_refused(agentd->facts, NULL))
-		daemon_status(agentd->daemon, "starts no containers: %s",
-			      facts_refused(agentd->facts, NULL)->message);
-	else if (!agentd->engine->up)
-		daemon_status(agentd->daemon, "cannot reach the container engine: %s",
-			      agentd->engine->error ? agentd->engine->error : "not asked yet");
-	else if (!facts_loaded(agentd->facts))
-		daemon_status(agentd->daemon,
-			      "waiting for the store: reading this machine's facts");
-	else if (agentd->network.error)
-		daemon_status(agentd->daemon, "starts no containers: %s", agentd->network.error);
-	else if (filter_problem(agentd->filter))
-		daemon_status(agentd->daemon, "starts no containers: %s",
-			      filter_problem(agentd->filter));
-	else
+	if (agentd->engine->version)
 		daemon_status(agentd->daemon, "%zu instances on container engine %s",
 			      agentd->controls.count, agentd->engine->version);
 }

@@ -5,6 +5,7 @@
 
 #include <sys/queue.h>
 
+#include "lib/health.h"
 #include "lib/ployz.h"
 
 #define PODMAN_API "/v4.0.0"	      /* of its own paths, which begin with /libpod */
@@ -142,6 +143,7 @@ struct engine {
 	bool up;    /* it answered, and its events are followed */
 	bool tried; /* it answered or failed at least once */
 	bool podman;
+	bool unsupported; /* it refuses the version of the API */
 	char *version;
 	char *arch;
 	char *root;	 /* its data directory */
@@ -151,6 +153,8 @@ struct engine {
 	bool limits_memory, limits_pids; /* the kernel lets it */
 	struct engine_request *info;
 	struct engine_request *events;
+	struct http_request *ping;
+	unsigned silent_polls;	       /* since its last answer, while a ping waits */
 	size_t making;		       /* requests under way that make a container or a network */
 	struct engine_requests unsent; /* that could not be started: answered in the next turn */
 	struct deferred *answer_unsent;
@@ -180,6 +184,8 @@ void engine_lost(struct engine *engine, const char *why);
 /* The engine's message, whose ownership passes; that of a full disk gets the machine and the next
  * step. Owned by the caller. */
 char *engine_disk_message(const struct engine *engine, char *message);
+/* Sends a ping, or counts a poll in `silent_polls` if the last one has no answer yet. */
+void engine_ping(struct engine *engine);
 json_t *engine_status(const struct engine *engine);
 
 /* container.c (pure): the engine's description of a container for a service */
@@ -225,6 +231,7 @@ struct container_seen {
 	char *run;		   /* of a pre_deploy container: its instance id … */
 	struct instance *command;  /* … and the same as `instance` */
 	bool running;
+	bool paused;
 	bool created;	      /* made and never started */
 	bool engine_restarts; /* the engine restarts it when it ends; only of an inspection */
 	bool restarting;      /* it has ended, and the engine is about to restart it */
@@ -398,6 +405,7 @@ struct control {
 	uint64_t inspected;	       /* number of the last one that was answered */
 	bool own_start; /* by our request: its answer is inspected, its event adds nothing */
 	bool oom;	/* the kernel has killed in it for want of memory */
+	bool paused;	/* by another program */
 	struct prober *prober;
 	unsigned refusals;    /* in a row, of starts by the engine */
 	uint64_t start_after; /* boot-time clock: the next start is requested no earlier */
@@ -524,6 +532,8 @@ void facts_each(struct facts *facts, void (*fn)(struct instance *fact, void *use
  * published: another machine has this one's id, the store refuses facts, or the namespace's are too
  * many. Borrowed; NULL: there is no known reason. */
 const struct failure *facts_refused(const struct facts *facts, const char *ns);
+/* Adds the reasons why facts are not read or not published. */
+void facts_check(const struct facts *facts, struct problem_list *list);
 json_t *facts_status(const struct facts *facts);
 /* facts-judge.c (pure): classifies the entry with which an append of facts conflicted */
 enum facts_verdict {
@@ -537,6 +547,7 @@ enum facts_verdict facts_judge(const struct instances *entry, uint64_t sequence,
 
 #include "agentd/filter.h"
 #include "agentd/participant.h"
+#include "agentd/watch.h"
 
 /* images.c */
 struct images;
@@ -734,6 +745,8 @@ void network_free(struct network *network);
 void network_start(struct network *network);
 /* The engine is reachable: checks the network and creates it if necessary. */
 void network_ensure(struct network *network);
+/* Whether an inspection of the engine's network shows what network_ensure has found. */
+bool network_is_unchanged(const struct network *network, const json_t *seen);
 /* An address for a new container; owned by the caller. NULL: all are in use. */
 char *network_give_address(struct network *network);
 extern const char network_full[]; /* the reason then */
@@ -829,6 +842,8 @@ struct agentd {
 	struct exports *exports;
 	struct logs *logs;
 	struct runs *runs;
+	struct bridge_watch bridge_watch;
+	struct image_watch image_watch;
 	struct locks locks;
 	struct aborts *aborts;
 	struct map controls;	  /* instance id → struct control */

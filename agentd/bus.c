@@ -582,13 +582,6 @@ static json_t *status(void *userdata)
 
 	if (agentd->network.subnet)
 		json_object_set_new(network, "subnet", json_string(agentd->network.subnet));
-	if (agentd->network.error)
-		json_object_set_new(network, "error", json_utf8(agentd->network.error));
-	else if (failure_is_set(&agentd->network.difference)) {
-		json_object_set_new(network, "error",
-				    json_utf8(agentd->network.difference.message));
-		json_object_set_new(network, "hint", json_utf8(agentd->network.difference.hint));
-	}
 	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));)
 		json_object_set_new(locks, i->key, lock_status(i->value));
 	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I}", "engine",
@@ -611,6 +604,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_IMAGE_OFFER, on_image_offer },
 	};
 
+	agentd->daemon->health_ops = &agentd_health;
 	return daemon_serve(agentd->daemon, verbs, ARRAY_SIZE(verbs), status, agentd);
 }
 

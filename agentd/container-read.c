@@ -56,6 +56,7 @@ static void read_state(const json_t *json, struct container_seen *seen)
 	const char *status =
 		json_is_string(state) ? json_string_value(state) : text(state, "Status");
 
+	seen->paused = streq(status, "paused");
 	seen->created = is_one_of(status, made);
 	seen->running = is_one_of(status, runs);
 	seen->restarting = streq(status, "restarting");

@@ -45,6 +45,7 @@ void engine_free(struct engine *engine)
 		return;
 	engine_cancel(engine->info);
 	engine_cancel(engine->events);
+	http_cancelp(&engine->ping);
 	timer_free(engine->timer);
 	deferred_free(engine->answer_unsent);
 	strbuf_clear(&engine->line);
@@ -101,6 +102,8 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	void *data = request->userdata;
 
 	engine->making -= request->makes;
+	if (http->status)
+		engine->silent_polls = 0;
 	free(request);
 	/* The callback runs first, so that its owner keeps its state and continues when the engine
 	 * is reachable again. */
@@ -294,7 +297,6 @@ void engine_lost(struct engine *engine, const char *why)
 		"cannot reach the container engine at %s: %s; containers keep running, retrying "
 		"until it answers",
 		engine->socket, error);
-	agentd_update_status(engine->agentd);
 	commands_poll(engine->agentd->commands);
 }
 
@@ -411,6 +413,8 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 
 	engine->info = NULL;
 	version = json_string_value(json_object_get(answer->json, "Version"));
+	/* Docker answers 400 to a version of the API that it does not have. */
+	engine->unsupported = answer->status == 400;
 	if (!engine_ok(answer) || !version) {
 		engine_lost(engine, answer->message);
 		return;
@@ -430,13 +434,35 @@ static void ask_version(void *userdata)
 		   &engine->info);
 }
 
+static void on_ping(const struct http_answer *answer, void *userdata)
+{
+	struct engine *engine = userdata;
+
+	engine->ping = NULL;
+	engine->silent_polls = answer->status ? 0 : engine->silent_polls + 1;
+}
+
+/* Not by engine_ask: a late answer is only reported, and must not make a deploy fail. */
+void engine_ping(struct engine *engine)
+{
+	const struct http_options options = {
+		.socket = engine->socket,
+		.url = "http://engine" ENGINE_API "/_ping",
+		.timeout_usec = ENGINE_USEC,
+		.done = on_ping,
+		.userdata = engine,
+	};
+
+	if (engine->up &&
+	    (engine->ping || http_start(engine->agentd->http, &options, &engine->ping) < 0))
+		engine->silent_polls++;
+}
+
 json_t *engine_status(const struct engine *engine)
 {
 	json_t *status = json_pack("{s:b, s:s}", "reachable", engine->up, "socket", engine->socket);
 
 	if (engine->version)
 		json_object_set_new(status, "version", json_utf8(engine->version));
-	if (engine->error)
-		json_object_set_new(status, "error", json_utf8(engine->error));
 	return status;
 }

@@ -165,7 +165,6 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	facts->failing = false;
 	records_write_facts(facts->agentd->records);
 	adopt_begin(facts->agentd);
-	agentd_update_status(facts->agentd);
 }
 
 static void on_lost(const struct failure *why, void *userdata)
@@ -185,7 +184,6 @@ static void on_lost(const struct failure *why, void *userdata)
 	 * agentd. */
 	if (facts->agentd->config->temporary_filter)
 		filter_recall(facts->agentd->filter);
-	agentd_update_status(facts->agentd);
 }
 
 void facts_load(struct facts *facts)
@@ -389,7 +387,6 @@ static void forget_refusal(struct facts *facts)
 		((struct fact_list *)i->value)->failing = false;
 	facts->failing = false;
 	failure_clear(&facts->refused);
-	agentd_update_status(facts->agentd);
 }
 
 /* The list has nothing left to write; a refused write of another list may still be outstanding. */
@@ -441,7 +438,6 @@ static void failed(struct fact_list *list, const struct failure *failure)
 	facts->failing = true;
 	log_warning("cannot append the facts of namespace %s: %s; retrying every second", list->ns,
 		    failure->message);
-	agentd_update_status(facts->agentd);
 }
 
 /* Two machines that report as one: each answers the other's commands. Nothing is overwritten, and
@@ -459,7 +455,6 @@ static void cloned(struct fact_list *list, uint64_t sequence)
 		    STREAM_FACTS);
 	log_write(LOG_CRIT, NULL, "%s; %s; nothing is started", facts->cloned.message,
 		  facts->cloned.hint);
-	agentd_update_status(facts->agentd);
 }
 
 /* The last entry of the subject decides the outcome of a write and the sequence that the next one
@@ -544,7 +539,6 @@ static void on_waiting(const char *why, void *userdata)
 	if (!list->facts->failing) {
 		list->facts->failing = true;
 		log_warning("cannot append the facts of namespace %s: %s; retrying", list->ns, why);
-		agentd_update_status(list->facts->agentd);
 	}
 	failure_clear(&failure);
 }
@@ -638,6 +632,15 @@ void facts_generation(struct facts *facts, int64_t generation)
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));)
 		send_again(i->value);
 	deferred_schedule(facts->flush);
+}
+
+void facts_check(const struct facts *facts, struct problem_list *list)
+{
+	if (!facts->loaded)
+		problem_add(list, "this machine's facts are not read yet; waiting for the store");
+	problem_add_failure(list, facts_refused(facts, NULL));
+	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));)
+		problem_add_failure(list, facts_refused(facts, i->key));
 }
 
 json_t *facts_status(const struct facts *facts)

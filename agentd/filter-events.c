@@ -48,11 +48,15 @@ static bool is_forward(const struct nlmsghdr *header)
 	return streq(table, "filter") && forward_is_chain(chain);
 }
 
+_Static_assert((int)NFTA_RULE_TABLE == (int)NFTA_TABLE_NAME, "one attribute names the table");
+
+/* A table that has lost a rule counts as removed. */
 static int on_table(const struct nlmsghdr *header, void *userdata)
 {
 	struct filter_events *events = userdata;
 	const struct nfgenmsg *message = mnl_nlmsg_get_payload(header);
-	bool removed = header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_DELTABLE);
+	bool removed = header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_DELTABLE) ||
+		       header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_DELRULE);
 	unsigned family = message->nfgen_family == NFPROTO_BRIDGE ? 1 : 2;
 	const struct nlattr *attr;
 

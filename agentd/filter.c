@@ -74,7 +74,6 @@ static void set_error(struct filter *filter, char *error)
 	if (old && strcmp(old, error) == 0)
 		return;
 	log_error("cannot start containers: %s", error);
-	agentd_update_status(filter->agentd);
 }
 
 /* The tables are there (again). */
@@ -82,7 +81,6 @@ static void on_ready(void *userdata)
 {
 	struct filter *filter = userdata;
 
-	agentd_update_status(filter->agentd);
 	agentd_take_up(filter->agentd);
 }
 
@@ -489,6 +487,6 @@ json_t *filter_status(const struct filter *filter)
 {
 	if (!filter)
 		return json_pack("{s:s}", "isolation", FILTER_OFF);
-	return json_pack("{s:s, s:I, s:s*}", "isolation", filter->agentd->config->isolation,
-			 "refused", (json_int_t)filter->refused, "error", filter_problem(filter));
+	return json_pack("{s:s, s:I}", "isolation", filter->agentd->config->isolation, "refused",
+			 (json_int_t)filter->refused);
 }

@@ -55,7 +55,6 @@ static void set_error(struct network *network, char *why)
 	network->error = why;
 	if (news)
 		log_warning("cannot start containers: %s", network->error);
-	agentd_update_status(network->agentd);
 }
 
 static void is_ready(struct network *network)
@@ -67,7 +66,6 @@ static void is_ready(struct network *network)
 		log_info("containers' network %s: bridge %s, %s", network->agentd->config->network,
 			 network->agentd->config->bridge, network->subnet);
 	network->ready = true;
-	agentd_update_status(network->agentd);
 	agentd_take_up(network->agentd);
 }
 
@@ -217,7 +215,9 @@ static void replace(struct network *network, const json_t *seen)
 	_cleanup_free_ char *filters = xasprintf("{\"network\":[\"%s\"]}", name);
 	_cleanup_free_ char *escaped = http_escape(filters, NULL);
 	_cleanup_free_ char *path = xasprintf("/containers/json?all=1&filters=%s", escaped);
-	_cleanup_free_ char *hint = xasprintf("remove it (`docker network rm %s`)", name);
+	_cleanup_free_ char *hint =
+		xasprintf("remove it (`%s network rm %s`)",
+			  network->agentd->engine->podman ? "podman" : "docker", name);
 
 	if (!json_object_get(json_object_get(seen, "Labels"), NETWORK_LABEL)) {
 		keep(network, "another program has created it", hint);
@@ -249,6 +249,15 @@ static void on_seen(const struct engine_answer *answer, void *userdata)
 		replace(network, answer->json);
 	else if (engine_ok(answer))
 		is_ready(network);
+}
+
+bool network_is_unchanged(const struct network *network, const json_t *seen)
+{
+	const struct network_plan plan = plan_of(network);
+	_cleanup_free_ char *differs = NULL;
+	bool usable = network_compare(&plan, seen, &differs) != NETWORK_WRONG;
+
+	return usable == network->ready && streq(differs, network->differs);
 }
 
 void network_ensure(struct network *network)
@@ -341,7 +350,6 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	}
 	if (!network->subnet)
 		log_info("%s; waiting for the record", network->error);
-	agentd_update_status(network->agentd);
 }
 
 void network_start(struct network *network)

@@ -126,58 +126,6 @@ static void verb_resolve(struct bus_call *call, void *data, void *userdata)
 	resolved_free(resolved);
 }
 
-/* Ready instances on a machine. */
-static size_t ready_on(const struct zone *zone, const char *machine)
-{
-	size_t count = 0;
-
-	for (struct map_item *i = NULL; zone && (i = map_next(&zone->namespaces, i));) {
-		const struct zone_namespace *ns = i->value;
-
-		for (struct map_item *j = NULL; (j = map_next(&ns->services, j));) {
-			const struct zone_service *service = j->value;
-
-			for (size_t k = 0; k < service->n_slots; k++)
-				count += service->slots[k].ready &&
-					 streq(service->slots[k].machine, machine);
-		}
-	}
-	return count;
-}
-
-static void add_unreachable(const struct dnsd *dnsd, json_t *list)
-{
-	_cleanup_(strv_freep) char **machines =
-		observation_list(observer_observation(dnsd->observer), OBSERVED_UNREACHABLE);
-
-	for (char **machine = machines; machine && *machine; machine++) {
-		size_t count = ready_on(dnsd_zone(dnsd), *machine);
-
-		if (count)
-			json_array_append_new(
-				list, json_sprintf("cannot reach machine %s: answers leave out %zu "
-						   "ready instance%s there if others are available",
-						   *machine, count, count == 1 ? "" : "s"));
-	}
-}
-
-static json_t *errors(const struct dnsd *dnsd)
-{
-	const struct zone *zone = dnsd_zone(dnsd);
-	json_t *list = json_array();
-
-	add_unreachable(dnsd, list);
-
-	for (struct map_item *item = NULL; zone && (item = map_next(&zone->errors, item));) {
-		const struct zone_error *error = item->value;
-
-		json_array_append_new(list, json_pack("{s:s*, s:s*, s:o}", "namespace", error->ns,
-						      "machine", error->machine, "error",
-						      json_utf8(error->text)));
-	}
-	return list;
-}
-
 /* The projection's, with the watermark of what is served. */
 static json_t *log_status(const struct dnsd *dnsd)
 {
@@ -231,17 +179,17 @@ static json_t *status(void *userdata)
 	struct dnsd *dnsd = userdata;
 	const struct zone *zone = dnsd_zone(dnsd);
 
-	return json_pack("{s:o, s:s, s:o, s:I, s:o, s:o, s:o, s:o, s:s*, s:I, s:I, s:I, s:I, s:o}",
-			 "log", log_status(dnsd), "serving",
+	return json_pack("{s:o, s:s, s:o, s:I, s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:o}", "log",
+			 log_status(dnsd), "serving",
 			 dnsd->loaded ? "projection"
 			 : zone	      ? "stored view"
 				      : "nothing",
 			 "stored", codec_encode(&watermark_schema, &dnsd->stored), "namespaces",
-			 zone ? (json_int_t)zone->namespaces.count : 0, "errors", errors(dnsd),
-			 "listening", listen_status(dnsd), "upstreams", upstreams(dnsd->forward),
-			 "upstream_errors", upstream_errors(dnsd->forward), "bridge_error",
-			 dnsd->bridge_error, "connections", (json_int_t)dnsd->n_connections,
-			 "pending", (json_int_t)dnsd->forward->n_clients, "deferred",
+			 zone ? (json_int_t)zone->namespaces.count : 0, "listening",
+			 listen_status(dnsd), "upstreams", upstreams(dnsd->forward),
+			 "upstream_errors", upstream_errors(dnsd->forward), "connections",
+			 (json_int_t)dnsd->n_connections, "pending",
+			 (json_int_t)dnsd->forward->n_clients, "deferred",
 			 (json_int_t)dnsd->n_deferred, "confirmations",
 			 (json_int_t)dnsd->n_confirmations, "counts", counts_status(&dnsd->counts));
 }
@@ -347,6 +295,7 @@ int dnsd_serve(struct dnsd *dnsd)
 		{ SUBJECT_DNSD_RESOLVE, verb_resolve },
 	};
 
+	dnsd->daemon->health_ops = &dnsd_health;
 	return daemon_serve(dnsd->daemon, verbs, ARRAY_SIZE(verbs), status, dnsd);
 }
 

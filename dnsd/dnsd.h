@@ -13,6 +13,7 @@
 #undef _noreturn_
 #undef _unused_
 
+#include "lib/health.h"
 #include "lib/ployz.h"
 
 #include "lib/address.h"
@@ -670,6 +671,8 @@ void defer_free(struct dnsd *dnsd);
 /* The upstreams of the configuration, or of /etc/resolv.conf. 0 or a negative errno after logging
  * why. */
 int upstream_start(struct dnsd *dnsd);
+/* Probes the upstreams that are left out or asked last, each at most every PROBE_USEC. */
+void upstream_probe(struct dnsd *dnsd);
 /* Whether an answer is to be sent now; its size in *ret_size. Otherwise query_answered sends it.
  * `limit` is the largest that the client accepts. */
 bool upstream_query(struct dnsd *dnsd, const struct client *client, struct share *share,
@@ -717,6 +720,7 @@ void confirmation_free(struct dnsd *dnsd);
 int dnsd_serve(struct dnsd *dnsd);
 int dnsd_follow(struct dnsd *dnsd);
 void dnsd_unfollow(struct dnsd *dnsd);
+extern const struct health_ops dnsd_health; /* problems.c */
 /* STATUS= for the service manager. */
 void dnsd_report(struct dnsd *dnsd);
 /* CLOCK_REALTIME since when the served zone may be behind; 0: it is live. */

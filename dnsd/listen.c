@@ -129,6 +129,16 @@ static char *listen_error(const char *address, int error)
 	}
 }
 
+/* Containers ask port 53 of the bridge, whatever dns-listen has. */
+static char *bridge_error(const char *address, int error)
+{
+	if (error != -EADDRINUSE)
+		return listen_error(address, error);
+	return xasprintf("cannot listen on %s: another process uses this port; stop it, or make it "
+			 "listen on other addresses only (`ss -lntup sport = 53` names it)",
+			 address);
+}
+
 int listen_start(struct dnsd *dnsd)
 {
 	dnsd->n_inherited = sd_listen_fds(true);
@@ -200,7 +210,7 @@ void listen_bridge(struct dnsd *dnsd)
 		log_info("listening on %s", formatted);
 		return;
 	}
-	message = listen_error(formatted, r);
+	message = bridge_error(formatted, r);
 	if (!streq(message, dnsd->bridge_error))
 		log_error("%s; retrying every %llu s", message, BIND_RETRY_USEC / 1000000);
 	free(dnsd->bridge_error);

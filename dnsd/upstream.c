@@ -245,7 +245,7 @@ static void probe(struct dnsd *dnsd, size_t at)
 }
 
 /* Upstreams that are left out, or asked in another way, may have changed. */
-static void probe_others(struct dnsd *dnsd)
+void upstream_probe(struct dnsd *dnsd)
 {
 	for (size_t i = 0; i < dnsd->forward->n_upstreams; i++) {
 		const struct upstream *upstream = &dnsd->forward->upstreams[i];
@@ -343,7 +343,7 @@ static bool answer_now(struct dnsd *dnsd, const struct asker *asker, const char 
 		*ret_size = reply_write(query->refusal, asker, 0, out);
 		return true;
 	}
-	probe_others(dnsd);
+	upstream_probe(dnsd);
 	if (!forward_usable(dnsd->forward)) {
 		*ret_size = asker_refuse(asker, KNOT_RCODE_REFUSED, out);
 		return true;

@@ -5,6 +5,8 @@
  */
 #include "leased/leased.h"
 
+#include "lib/health.h"
+
 static int check_manifest(const struct deploy_request *request, struct failure *failure)
 {
 	if (!request->manifest || !name_valid(request->manifest->ns))
@@ -290,6 +292,15 @@ static json_t *status(void *userdata)
 			 projection_status(leased->projection));
 }
 
+static void check(struct problem_list *list, void *userdata)
+{
+	const struct leased *leased = userdata;
+
+	check_projection(list, leased->projection);
+}
+
+static const struct health_ops leased_health = { .check = check };
+
 int leased_serve(struct leased *leased)
 {
 	static const struct bus_endpoint verbs[] = {
@@ -301,5 +312,6 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_SECRET_RM, on_secret_rm },
 	};
 
+	leased->daemon->health_ops = &leased_health;
 	return daemon_serve(leased->daemon, verbs, ARRAY_SIZE(verbs), status, leased);
 }

@@ -55,6 +55,8 @@ struct bus {
 	struct __natsStatistics *statistics; /* buffer for the connection's counters */
 	struct bus_watcher *watchers;	     /* fn NULL: unused */
 	size_t n_watchers;
+	bus_status_fn problems; /* or NULL */
+	void *problems_userdata;
 	struct bus_service *services; /* of bus_serve */
 	bus_guard_fn guard;	      /* NULL: everybody may send requests to them */
 	void *guard_userdata;

@@ -314,6 +314,22 @@ static bool is_own_event(const struct bus_service *service, const char *word)
 	return false;
 }
 
+static json_t *status_of(const struct bus_service *service)
+{
+	const struct bus *bus = service->bus;
+	json_t *status = service->status ? service->status(service->userdata) : json_object();
+
+	if (bus->problems)
+		json_object_set_new(status, "problems", bus->problems(bus->problems_userdata));
+	return status;
+}
+
+void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata)
+{
+	bus->problems = fn;
+	bus->problems_userdata = userdata;
+}
+
 static void on_request(const struct bus_message *message, void *userdata)
 {
 	struct bus_service *service = userdata;
@@ -332,8 +348,7 @@ static void on_request(const struct bus_message *message, void *userdata)
 		return;
 	call = call_new(service, endpoint, message->reply);
 	if (streq(word, STATUS_VERB)) {
-		answer(call, "ok",
-		       service->status ? service->status(service->userdata) : json_object(), NULL);
+		answer(call, "ok", status_of(service), NULL);
 		return;
 	}
 	if (!endpoint) {

@@ -540,6 +540,12 @@ static int check_server(const struct bus_options *options, uint64_t connect_usec
 	int r;
 
 	r = bus_server_version(options->url, connect_usec, &version, ret_server);
+	if (r == -ETIMEDOUT || r == -EPROTO) {
+		free(hint);
+		hint = xasprintf("restart it (%s.service, or `ployzctl dev`), or stop the program "
+				 "that listens there instead",
+				 service_of(options));
+	}
 	if (r < 0) {
 		failure_set(failure, FAILURE_UNREACHABLE, hint,
 			    "cannot connect to the bus at %s: %s", options->url, strerror(-r));

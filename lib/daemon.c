@@ -10,6 +10,7 @@
 
 #include "lib/file.h"
 #include "lib/guard.h"
+#include "lib/health.h"
 #include "lib/log.h"
 #include "lib/str.h"
 #include "lib/terminal.h"
@@ -155,6 +156,7 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 		daemon_free(daemon);
 		return log_errno(LOG_ERR, r, "cannot create the event loop");
 	}
+	daemon->health = health_new(daemon, rows);
 	*ret = daemon;
 	return 1;
 }
@@ -195,6 +197,7 @@ static void try_connect(void *userdata)
 	struct failure failure = FAILURE_INIT;
 	int r = bus_open(c->daemon->loop, &c->options, &c->daemon->bus, &failure);
 
+	health_set_bus(c->daemon->health, r < 0 ? &failure : NULL);
 	/* A server that refuses is final; one that cannot be reached may be starting. */
 	if (r == 0 || r == -EPROTONOSUPPORT || r == -EACCES) {
 		if (r < 0)
@@ -212,12 +215,29 @@ static void try_connect(void *userdata)
 	failure_clear(&failure);
 }
 
+/* STATUS= comes first: a supervisor knows the problems when it learns of the readiness. */
+static void notify_ready(struct daemon *daemon)
+{
+	health_ready(daemon->health);
+	sd_notify(false, "READY=1");
+}
+
+static void on_bus_state(bool connected, void *userdata)
+{
+	static const struct failure lost = { .code = FAILURE_UNREACHABLE,
+					     .message = (char *)"the local bus is not connected",
+					     .hint = (char *)NEXT_RESTART("nats") };
+	struct daemon *daemon = userdata;
+
+	health_set_bus(daemon->health, connected ? NULL : &lost);
+}
+
 static int start_without_bus(struct daemon *daemon)
 {
 	int r = daemon->without_bus ? daemon->without_bus(daemon->without_bus_userdata) : 0;
 
 	if (r > 0)
-		sd_notify(false, "READY=1");
+		notify_ready(daemon);
 	return r;
 }
 
@@ -229,6 +249,7 @@ static int wait_for_bus(struct daemon *daemon, const struct bus_options *options
 
 	if (bus_open(daemon->loop, options, &daemon->bus, NULL) == 0)
 		return 0;
+	on_bus_state(false, daemon);
 	r = start_without_bus(daemon);
 	if (r < 0)
 		return r;
@@ -276,6 +297,7 @@ int daemon_open_bus(struct daemon *daemon)
 		options.user = credentials.user;
 		options.password = credentials.password ? credentials.password : "";
 	}
+	health_start(daemon->health);
 	r = wait_for_bus(daemon, &options);
 	if (r == -ECANCELED)
 		return 0;
@@ -304,11 +326,19 @@ int daemon_sign_in(const struct daemon *daemon, const char *user, const struct b
 	return bus_open(daemon->loop, &signed_in, ret, failure);
 }
 
+static json_t *report_problems(void *health)
+{
+	return health_report(health);
+}
+
 int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t count,
 		 bus_status_fn status, void *userdata)
 {
 	int r;
 
+	daemon->userdata = userdata;
+	bus_watch_state(daemon->bus, on_bus_state, daemon);
+	bus_report_problems(daemon->bus, report_problems, daemon->health);
 	if (daemon->signed_in)
 		daemon->guard = guard_new(daemon->bus, daemon->config->machine);
 	r = bus_serve(daemon->bus, daemon->name, daemon->config->machine, verbs, count, status,
@@ -325,7 +355,7 @@ int daemon_loop(struct daemon *daemon)
 	 * subscriptions. */
 	if (daemon->bus && bus_flush(daemon->bus, READY_USEC) < 0)
 		log_debug("the bus has not confirmed the subscriptions yet");
-	sd_notify(false, "READY=1");
+	notify_ready(daemon);
 	log_info("ready");
 	r = sd_event_loop(daemon->loop);
 	sd_notify(false, "STOPPING=1");
@@ -341,7 +371,7 @@ void daemon_status(struct daemon *daemon, const char *format, ...)
 	va_start(args, format);
 	text = xvasprintf(format, args);
 	va_end(args);
-	sd_notifyf(false, "STATUS=%s", text);
+	health_set_activity(daemon->health, text);
 	log_debug("%s: %s", daemon->name, text);
 }
 
@@ -351,6 +381,7 @@ void daemon_free(struct daemon *daemon)
 		return;
 	guard_free(daemon->guard);
 	bus_free(daemon->bus);
+	health_free(daemon->health);
 	sd_event_unref(daemon->loop);
 	if (daemon->lock >= 0)
 		close(daemon->lock);

@@ -63,6 +63,9 @@ struct daemon {
 	 * errno, after logging why, ends it. */
 	int (*without_bus)(void *userdata);
 	void *without_bus_userdata;
+	struct health *health;		     /* its problems */
+	const struct health_ops *health_ops; /* its own checks, or NULL; set with daemon_serve */
+	void *userdata;			     /* of daemon_serve */
 };
 
 /* Log, options, configuration file, then the loop with its signals. Returns 1 with *ret set to
@@ -83,7 +86,7 @@ int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t
 		 bus_status_fn status, void *userdata);
 /* READY=1, the loop until it ends, STOPPING=1. The loop's exit code. */
 int daemon_loop(struct daemon *daemon);
-/* STATUS= for the service manager: the daemon's current activity. */
+/* STATUS= for the service manager: the daemon's current activity. A problem takes precedence. */
 void daemon_status(struct daemon *daemon, const char *format, ...) _printf_(2, 3);
 /* True: malloc keeps the memory that is freed, for a series of operations that each need megabytes.
  * False, as at the start: it returns what is free to the kernel, now and later. */

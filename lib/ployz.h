@@ -36,6 +36,9 @@
  *   lease       leases: observed, held, broken
  *   projection  the last entry of every subject, kept fresh from the store
  *   observation the machines that this one cannot reach
+ *   problem     what is wrong now, since when, and the next step
+ *   check       problems of files, disks, limits, ports, projections and the clock
+ *   health      a daemon's list of problems; a part of daemon
  *   daemon      the beginning and end of every run() */
 #ifndef PLOYZ_PLOYZ_H
 #define PLOYZ_PLOYZ_H

@@ -59,20 +59,21 @@ static void report_failing(struct meshd *meshd, struct failing *failing, const c
 	unanswered = is_unreachable(failure) ? now - failing->since : UINT64_MAX;
 	if (unanswered >= (meshd->creating ? STORE_CREATE_USEC : STORE_UNREACHABLE_USEC))
 		meshd->settled = true;
-	if (failing->reported || unanswered < STORE_UNREACHABLE_USEC)
+	if (failure_is_set(&failing->reported) || unanswered < STORE_UNREACHABLE_USEC)
 		return;
-	failing->reported = true;
+	failure_set(&failing->reported, FAILURE_FAILED, failure->hint, "cannot %s: %s", what,
+		    failure->message);
 	log_warning("cannot %s: %s; retrying, running containers continue%s%s", what,
 		    failure->message, failure->hint ? "; " : "",
 		    failure->hint ? failure->hint : "");
-	daemon_status(meshd->daemon, "cannot %s: %s", what, failure->message);
 }
 
 static void recovered(struct failing *failing, const char *report)
 {
-	if (failing->reported)
+	if (failure_is_set(&failing->reported))
 		log_notice("%s", report);
-	*failing = (struct failing){ .since = 0 };
+	failure_clear(&failing->reported);
+	failing->since = 0;
 }
 
 void bootstrap_retry(struct meshd *meshd, const char *what, const struct failure *failure)
@@ -519,6 +520,8 @@ void bootstrap_start(struct meshd *meshd)
 
 void bootstrap_free(struct meshd *meshd)
 {
+	failure_clear(&meshd->unreachable.reported);
+	failure_clear(&meshd->failing.reported);
 	poll_cancel(meshd->polling);
 	operations_free(meshd->operations);
 	rebuild_free(meshd);

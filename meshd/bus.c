@@ -58,6 +58,7 @@ const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {
 static json_t *status(void *userdata)
 {
 	const struct meshd *meshd = userdata;
+	_cleanup_free_ char *now = time_format(time_now_usec());
 	json_t *json =
 		json_pack("{s:s, s:s, s:s, s:s}", "machine", meshd->machine, "name", meshd->name,
 			  "version", PLOYZ_VERSION, "bootstrap", bootstrap_step_text(meshd));
@@ -69,10 +70,7 @@ static json_t *status(void *userdata)
 
 		json_object_set_new(json, "subnet", json_string(subnet));
 	}
-	if (failure_is_set(&meshd->excluded)) {
-		json_object_set_new(json, "error", json_utf8(meshd->excluded.message));
-		json_object_set_new(json, "hint", json_utf8(meshd->excluded.hint));
-	}
+	json_object_set_new(json, "time", json_string(now));
 	json_object_set_new(json, "store", watch_status(meshd));
 	json_object_set_new(json, "quorum", seating_status(meshd->seating));
 	if (meshd->mesh)
@@ -84,6 +82,7 @@ int meshd_serve(struct meshd *meshd)
 {
 	int r = daemon_serve(meshd->daemon, verbs, ARRAY_SIZE(verbs), status, meshd);
 
+	meshd->daemon->health_ops = &meshd_health;
 	if (meshd->daemon->guard)
 		guard_set_local(meshd->daemon->guard, operators_local, meshd);
 	return r;

@@ -90,18 +90,6 @@ static void find_endpoints(struct mesh *mesh, const struct links *links)
 	timer_arm_within(mesh->reflexive_timer, MESH_REFLEXIVE_FIRST_USEC);
 }
 
-static void report_overlaps(struct mesh *mesh, const struct links *links)
-{
-	char *overlaps = mesh_overlaps(mesh->peers, links);
-
-	if (overlaps && !streq(overlaps, mesh->overlaps))
-		log_warning("cannot route to the containers of %s: this machine's own network has "
-			    "these addresses; change `subnet` on the other machine",
-			    overlaps);
-	free(mesh->overlaps);
-	mesh->overlaps = overlaps;
-}
-
 static void check(void *userdata)
 {
 	struct mesh *mesh = userdata;
@@ -114,7 +102,8 @@ static void check(void *userdata)
 
 		if (links.n_links) {
 			find_endpoints(mesh, &links);
-			report_overlaps(mesh, &links);
+			free(mesh->overlaps);
+			mesh->overlaps = mesh_overlaps(mesh->peers, &links);
 		}
 		if (r < 0 || !observe_device(mesh, &actual))
 			break;
@@ -466,9 +455,5 @@ json_t *mesh_status(const struct mesh *mesh)
 		reachable += ((const struct contact *)i->value)->reach.reachable;
 	json_object_set_new(json, "machines", json_integer((json_int_t)mesh->contacts.count));
 	json_object_set_new(json, "reachable", json_integer((json_int_t)reachable));
-	if (failure_is_set(&mesh->error)) {
-		json_object_set_new(json, "error", json_utf8(mesh->error.message));
-		json_object_set_new(json, "hint", json_utf8(mesh->error.hint));
-	}
 	return json;
 }

@@ -6,6 +6,7 @@
 
 #include <sys/queue.h>
 
+#include "lib/health.h"
 #include "lib/ployz.h"
 
 #include "lib/cas.h"
@@ -535,7 +536,7 @@ struct watched_server {
 /* Something that is retried. */
 struct failing {
 	uint64_t since; /* boot time of the first failure; 0: it does not fail */
-	bool reported;
+	struct failure reported; /* not set: it is not reported yet */
 };
 
 enum bootstrap_step {
@@ -625,6 +626,7 @@ struct meshd {
 
 	/* watch.c */
 	bool alarmed[STREAMS_COUNT];	  /* reported */
+	struct check_clock clock;
 	bool mirrors_unanswered;	  /* reported */
 	struct watched_server servers[2]; /* the store (all 0: it is elsewhere), the local bus */
 	uint64_t servers_polled;	  /* boot time of the last poll */
@@ -695,6 +697,10 @@ json_t *watch_status(const struct meshd *meshd);
 /* Sets `error` and `hint` of a status object, if the failure is set. */
 void watch_add_error(json_t *json, const struct failure *failure);
 
+/* --- problems.c */
+
+extern const struct health_ops meshd_health;
+
 /* servers.c: whether the two nats-servers can write, and what is done when they cannot: a file
  * <run>/restart/<nats or store> requests the server's restart of its supervisor. */
 #define SERVERS_RESTART "restart"
@@ -706,6 +712,8 @@ void servers_poll(struct meshd *meshd);
 /* Whether a server reports an error, or its disk is full. */
 bool servers_error(const struct meshd *meshd);
 json_t *servers_status(const struct meshd *meshd);
+/* Adds the problems of both servers and of their disks. */
+void servers_check(const struct meshd *meshd, struct problem_list *list);
 /* The decision alone (pure). */
 enum server_step {
 	SERVER_LEAVE,	/* healthy, or its disk is still full, or it was restarted just now */

@@ -201,25 +201,33 @@ void servers_free(struct meshd *meshd)
 	}
 }
 
+void servers_check(const struct meshd *meshd, struct problem_list *list)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(meshd->servers); i++) {
+		const struct watched_server *server = &meshd->servers[i];
+
+		if (!server->meshd)
+			continue;
+		check_disk(list, server->label, server->data);
+		if (server->error && !server->full)
+			problem_add(list, "%s reports an error: %s; " NEXT_LOG("%s"), server->label,
+				    server->error, server->name);
+	}
+}
+
 json_t *servers_status(const struct meshd *meshd)
 {
 	json_t *disks = json_array();
 
 	for (size_t i = 0; i < ARRAY_SIZE(meshd->servers); i++) {
 		const struct watched_server *server = &meshd->servers[i];
-		_cleanup_free_ char *room = size_human(server->room), *error = NULL;
 		json_t *disk;
 
 		if (!server->size)
 			continue;
-		if (server->full)
-			error = xasprintf("the disk of %s is full (%s: %s left)", server->label,
-					  server->data, room);
-		else if (server->error)
-			error = xasprintf("%s reports an error: %s", server->label, server->error);
-		disk = json_pack("{s:s, s:s, s:I, s:I, s:s*}", "server", server->label, "directory",
+		disk = json_pack("{s:s, s:s, s:I, s:I}", "server", server->label, "directory",
 				 server->data, "room", (json_int_t)server->room, "size",
-				 (json_int_t)server->size, "error", error);
+				 (json_int_t)server->size);
 		json_array_append_new(disks, disk);
 	}
 	return disks;

@@ -114,7 +114,8 @@ static void print_rest(const struct deploy *record)
 	for (char **route = record->unserved; route && *route; route++)
 		terminal_line(stdout, "unserved   %s", *route);
 	if (record->failure) {
-		const char *message = record->failure->message, *hint = record->failure->hint;
+		const char *message = record->failure->message;
+		_cleanup_free_ char *hint = session_next_step(record->failure->hint);
 
 		terminal_line(stdout, "failure    %s: %s%s%s",
 			      failure_code_names[record->failure->code], message ? message : "",

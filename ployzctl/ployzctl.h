@@ -129,9 +129,11 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 	_printf_(3, 4);
 /* session_report, then the loop ends with its exit code. */
 void session_fail(struct ployzctl *ctl, const struct failure *failure);
-/* `text`, with the name of a log file instead of a command that reads the journal, if the cluster
- * is that of `ployzctl dev`. Owned by the caller. */
-char *session_next_step(const struct context *context, const char *text);
+/* `text`, with files in `logs` instead of the journal, and without commands for units. `logs` is
+ * NULL unless the cluster is that of `ployzctl dev`. Owned by the caller. */
+char *next_step_rewrite(const char *logs, const char *text);
+/* The same for the context of the open session. */
+char *session_next_step(const char *text);
 void session_end(struct ployzctl *ctl, int exit_code);
 /* One wire object as a line of JSON on stdout; session_json_value takes the reference. */
 void session_json_value(json_t *json);
@@ -298,6 +300,8 @@ struct snapshot {
 typedef void (*snapshot_fn)(const struct snapshot *snapshot, void *userdata);
 /* `fn` once; a failure ends the session. The snapshot lives until the program ends. */
 void snapshot_read(struct ployzctl *ctl, snapshot_fn fn, void *userdata);
+/* The same; the local mirrors are read if the store does not answer within `usec`. */
+void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata);
 /* Borrowed look-ups; NULL: there is none. */
 const struct snapshot_head *snapshot_head(const struct snapshot *snapshot, const char *ns);
 const struct instance *snapshot_instance(const struct snapshot *snapshot, const char *machine,
@@ -473,6 +477,7 @@ int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv);
 int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_ps(struct ployzctl *ctl, int argc, char **argv);
 int verb_logs(struct ployzctl *ctl, int argc, char **argv);
+int verb_doctor(struct ployzctl *ctl, int argc, char **argv);
 int verb_status(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_show(struct ployzctl *ctl, int argc, char **argv);

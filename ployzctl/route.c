@@ -1,4 +1,5 @@
 /* `ployzctl route ls`: the routing table of every machine's gateway, as its proxy has it. */
+#include "lib/problem.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -62,8 +63,7 @@ static char *servers_text(const struct route_view *route)
 
 static void add_error(struct routes *routes, char *text)
 {
-	strv_push(&routes->errors, session_next_step(&routes->ctl->context, text));
-	free(text);
+	strv_push(&routes->errors, text);
 	routes->code = EXIT_NO;
 }
 
@@ -111,9 +111,10 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 				    "the store and serves the last known state",
 				    machine, list->stale_since));
 	if (list->proxy_error)
-		add_error(routes, xasprintf("cannot serve any route on machine %s: %s; see its "
-					    "log: journalctl -u ployz-gateway",
-					    machine, list->proxy_error));
+		add_error(routes,
+			  xasprintf("cannot serve any route on machine %s: %s; " NEXT_RESTART(
+					    "gateway"),
+				    machine, list->proxy_error));
 	if (routes->ctl->options.json)
 		print_list(machine, list);
 	for (size_t i = 0; i < list->n_routes; i++)

@@ -10,7 +10,6 @@
 
 #define INSTALLED "/etc/ployz/"
 #define CONFIGURATION INSTALLED "ployz.conf"
-#define JOURNAL "journalctl -u ployz-"
 
 static const struct config_row context_rows[] = {
 	{ "bus", CONFIG_STRING, offsetof(struct context, bus), NULL, NULL, NULL, 0, 0 },
@@ -28,13 +27,22 @@ static const struct config_row context_rows[] = {
 
 /* --- errors and output */
 
+/* `logs` of the open session's context; borrowed. */
+static const char *session_logs;
+
+char *session_next_step(const char *text)
+{
+	return next_step_rewrite(session_logs, text);
+}
+
 /* The hint follows the first line; further lines of a message are its details. */
 int session_report(const struct failure *failure)
 {
+	_cleanup_free_ char *message = session_next_step(failure->message);
+	_cleanup_free_ char *hint = session_next_step(failure->hint ? failure->hint : "");
 	_cleanup_(strv_freep) char **lines =
-		strv_split(failure->message ? failure->message : "no reason given", "\n");
-	const char *path = failure->path ? failure->path : "",
-		   *hint = failure->hint ? failure->hint : "";
+		strv_split(message ? message : "no reason given", "\n");
+	const char *path = failure->path ? failure->path : "";
 
 	for (char **line = lines; line && *line; line++)
 		if (line == lines)
@@ -56,25 +64,9 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 	return session_report(&failure);
 }
 
-char *session_next_step(const struct context *context, const char *text)
-{
-	const char *unit = text && context->logs ? strstr(text, JOURNAL) : NULL;
-	const char *name = unit ? unit + strlen(JOURNAL) : NULL;
-	size_t length = name ? strspn(name, "abcdefghijklmnopqrstuvwxyz") : 0;
-
-	if (!unit)
-		return text ? xstrdup(text) : NULL;
-	return xasprintf("%.*s%s/%.*s.log%s", (int)(unit - text), text, context->logs, (int)length,
-			 name, name + length);
-}
-
 void session_fail(struct ployzctl *ctl, const struct failure *failure)
 {
-	_cleanup_free_ char *hint = session_next_step(&ctl->context, failure->hint);
-	struct failure shown = *failure;
-
-	shown.hint = hint;
-	session_end(ctl, session_report(&shown));
+	session_end(ctl, session_report(failure));
 }
 
 void session_end(struct ployzctl *ctl, int exit_code)
@@ -348,6 +340,7 @@ int session_open(struct ployzctl *ctl)
 
 	if (r < 0)
 		return session_report(&failure);
+	session_logs = ctl->context.logs;
 	find_machine(ctl);
 	if (ctl->context.network && enter_network(ctl->context.network, &failure) < 0)
 		return session_report(&failure);
@@ -392,6 +385,7 @@ int session_run(struct ployzctl *ctl)
 
 void session_close(struct ployzctl *ctl)
 {
+	session_logs = NULL;
 	names_clear();
 	bus_free(ctl->bus);
 	sd_event_unref(ctl->loop);

@@ -195,13 +195,18 @@ static void on_info(const struct failure *failure, const json_t *info, _unused_ 
 	read_next(NULL);
 }
 
-void snapshot_read(struct ployzctl *ctl, snapshot_fn fn, void *userdata)
+void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata)
 {
 	reading.ctl = ctl;
 	reading.fn = fn;
 	reading.userdata = userdata;
 	reading.next = deferred_new(ctl->loop, read_next, NULL);
-	stream_info(ctl->bus, STORE_DOMAIN, STREAM_INTENT, REQUEST_USEC, on_info, NULL, NULL);
+	stream_info(ctl->bus, STORE_DOMAIN, STREAM_INTENT, usec, on_info, NULL, NULL);
+}
+
+void snapshot_read(struct ployzctl *ctl, snapshot_fn fn, void *userdata)
+{
+	snapshot_read_within(ctl, REQUEST_USEC, fn, userdata);
 }
 
 const struct snapshot_head *snapshot_head(const struct snapshot *snapshot, const char *ns)

@@ -3,146 +3,54 @@
 #include "ployzctl/pure.h"
 #include "ployzctl/status.h"
 
-static void add(char ***problems, const char *format, ...) _printf_(2, 3);
-static void add(char ***problems, const char *format, ...)
-{
-	va_list args;
-	char *text, *own;
-
-	va_start(args, format);
-	text = xvasprintf(format, args);
-	va_end(args);
-	/* A daemon's error may name this verb as the next step. */
-	own = strstr(text, "; `ployzctl status`");
-	if (own)
-		*own = '\0';
-	if (strv_contains(*problems, text))
-		free(text);
-	else
-		strv_push(problems, text);
-}
-
 /* --- the store */
 
-static void store_problems(const struct status *status, char ***problems)
+static void store_problems(const struct status *status, struct problem_list *problems)
 {
 	const struct snapshot *snapshot = status->snapshot;
 
 	if (snapshot->mirror)
-		add(problems,
-		    "store unreachable: the local mirrors of machine %s were read; see the log of "
-		    "the store on its machine: journalctl -u ployz-store",
-		    status->ctl->local);
+		problem_add(problems,
+			    "store unreachable: the local mirrors of machine %s were read; on the "
+			    "machine of the store, " NEXT_RESTART("store"),
+			    status->ctl->local);
 	for (char **error = snapshot->errors; error && *error; error++)
-		add(problems, "%s; its last good entry stays in effect", *error);
+		problem_add(problems, "%s; its last good entry stays in effect", *error);
 	if (status->records_error)
-		add(problems, "deploy records unreadable: %s", status->records_error);
+		problem_add(problems, "deploy records unreadable: %s; " NEXT_LOG("store"),
+			    status->records_error);
 	for (char **error = status->records ? status->records->errors : NULL; error && *error;
 	     error++)
-		add(problems, "%s", *error);
+		problem_add(problems, "%s", *error);
 	if (status->leases_error)
-		add(problems, "leases unreadable: %s", status->leases_error);
+		problem_add(problems, "leases unreadable: %s; " NEXT_LOG("leased"),
+			    status->leases_error);
 	if (status->usage_error)
-		add(problems, "usage of the store unreadable: %s", status->usage_error);
+		problem_add(problems, "usage of the store unreadable: %s; " NEXT_LOG("meshd"),
+			    status->usage_error);
 	for (size_t i = 0; status->usage && i < status->usage->n_streams; i++) {
 		const struct stream_usage *stream = &status->usage->streams[i];
 
 		if (stream->alarm)
-			add(problems,
-			    "stream %s nearly full: 80 %% of its limit or more is used; run "
-			    "`ployzctl store compact`",
-			    stream->stream);
+			problem_add(
+				problems,
+				"stream %s nearly full: 80 %% of its limit or more is used; run "
+				"`ployzctl store compact`",
+				stream->stream);
 	}
 }
 
 /* --- daemons */
 
-static char *error_text(const json_t *object)
+struct problem_list *status_reported(const struct observed *observed)
 {
-	const char *error = json_string_value(json_object_get(object, "error"));
-	const char *hint = json_string_value(json_object_get(object, "hint"));
+	void *list = NULL;
 
-	return xasprintf("%s%s%s", error, hint ? "; " : "", hint ? hint : "");
-}
-
-/* `namespace shop, machine m1: ERROR` of an object in a list, as JSON without `error`. */
-static char *item_text(const json_t *item)
-{
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
-	_cleanup_free_ char *error = NULL;
-	const char *key;
-	json_t *value;
-
-	if (json_is_string(item))
-		return xstrdup(json_string_value(item));
-	if (!json_string_length(json_object_get(item, "error")))
-		return json_text(item);
-	error = error_text(item);
-	json_object_foreach ((json_t *)item, key, value)
-		if (json_is_string(value) && !streq(key, "error") && !streq(key, "hint"))
-			strbuf_printf(&text, "%s%s %s", text.size ? ", " : "", key,
-				      json_string_value(value));
-	return xasprintf("%s%s%s", text.size ? text.text : "", text.size ? ": " : "", error);
-}
-
-/* In every daemon's status, `error` is a text (with its next step in `hint` beside it), `errors` a
- * list of texts or of objects; they exist only while something is wrong. */
-static void gather_errors(const json_t *json, char ***errors)
-{
-	const json_t *item;
-	const char *key;
-	json_t *value;
-	size_t i;
-
-	json_array_foreach (json, i, item)
-		gather_errors(item, errors);
-	json_object_foreach ((json_t *)json, key, value) {
-		if (streq(key, "error") && json_string_length(value))
-			strv_push(errors, error_text(json));
-		else if (streq(key, "errors") && json_is_array(value))
-			json_array_foreach (value, i, item)
-				strv_push(errors, item_text(item));
-		else
-			gather_errors(value, errors);
-	}
-}
-
-char **status_errors(const struct observed *observed)
-{
-	const json_t *engine = json_object_get(observed->answer, "engine");
-	const json_t *proxy = json_object_get(observed->answer, "haproxy");
-	char **errors = NULL;
-
-	gather_errors(observed->answer, &errors);
-	if (!errors && json_is_false(json_object_get(engine, "reachable")))
-		strv_push(&errors, xstrdup("the container engine does not answer"));
-	if (!errors && json_is_false(json_object_get(proxy, "answers")))
-		strv_push(&errors, xstrdup("HAProxy does not answer; run `ployzctl route ls`"));
-	return errors;
-}
-
-const char *status_stale(const struct observed *observed)
-{
-	const json_t *log = json_object_get(observed->answer, "log");
-
-	return json_string_value(json_object_get(log, "stale_since"));
-}
-
-/* A gateway reports the errors of its routes in its status too: they are listed once. */
-static bool is_route_error(const struct status *status, const char *machine, const char *text)
-{
-	for (size_t i = 0; i < status->n_routes; i++) {
-		const struct observed_routes *routes = &status->routes[i];
-
-		for (size_t j = 0; routes->list && j < routes->list->n_routes; j++) {
-			const struct route_view *route = &routes->list->routes[j];
-
-			if (streq(routes->machine, machine) && route->error &&
-			    strstr(text, route->key) && strstr(text, route->error))
-				return true;
-		}
-	}
-	return false;
+	if (!json_is_array(json_object_get(observed->answer, "problems")) ||
+	    codec_decode_new(&problem_list_schema, observed->answer, CODEC_LENIENT, &list, NULL) <
+		    0)
+		return NULL;
+	return list;
 }
 
 /* Whether --machine names a machine that the cluster does not have. */
@@ -169,19 +77,6 @@ static bool is_away(const struct status *status, const char *machine)
 		asked++;
 	}
 	return asked > 1;
-}
-
-/* Gateways and resolvers of the other machines report the same. */
-static bool is_about_away(const struct status *status, const char *error)
-{
-	static const char beginning[] = "cannot reach machine ";
-	_cleanup_free_ char *machine = NULL;
-
-	if (!str_starts(error, beginning))
-		return false;
-	error += strlen(beginning);
-	machine = xstrndup(error, strcspn(error, ":"));
-	return is_away(status, machine);
 }
 
 /* A number of machines in the status of a meshd: `machines` or `reachable`. 0 of other daemons. */
@@ -260,7 +155,8 @@ char *status_store_summary(const struct status *status)
 	return quorum_observed_summary(quorum, count, stores);
 }
 
-static void add_away(const struct status *status, const char *machine, char ***problems)
+static void add_away(const struct status *status, const char *machine,
+		     struct problem_list *problems)
 {
 	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
 	const struct snapshot *snapshot = status->snapshot;
@@ -268,77 +164,129 @@ static void add_away(const struct status *status, const char *machine, char ***p
 	bool seat = quorum_seat(quorum, machine);
 
 	if (self && self->life_cycle == MACHINE_REMOVED)
-		add(problems,
-		    "machine %s reaches no other machine: it was removed from the cluster; run "
-		    "the command on a member",
-		    status->ctl->local);
+		problem_add(
+			problems,
+			"machine %s reaches no other machine: it was removed from the cluster; run "
+			"the command on a member",
+			status->ctl->local);
 	else if (is_alone(status))
-		add(problems,
-		    "machine %s reaches no other machine: its links are cut, or it was removed "
-		    "from the cluster; run `ployzctl machine ls` on another machine, or "
-		    "`ployzctl recover` here if all others are lost",
-		    status->ctl->local);
+		problem_add(
+			problems,
+			"machine %s reaches no other machine: its links are cut, or it was removed "
+			"from the cluster; run `ployzctl machine ls` on another machine, or "
+			"`ployzctl recover` here if all others are lost",
+			status->ctl->local);
 	else if (seat && quorum->n_seats == 1)
-		add(problems,
-		    "machine %s does not answer: it has the store; start it again, or run "
-		    "`ployzctl recover` if it is lost",
-		    machine);
+		problem_add(problems,
+			    "machine %s does not answer: it has the store; start it again, or run "
+			    "`ployzctl recover` if it is lost",
+			    machine);
 	else if (seat && snapshot->mirror)
-		add(problems, "the store has no quorum; start the machines that `ployzctl quorum "
-			      "show` cannot reach, or run `ployzctl recover` if they are lost");
+		problem_add(problems,
+			    "the store has no quorum; start the machines that `ployzctl quorum "
+			    "show` cannot reach, or run `ployzctl recover` if they are lost");
 	else if (seat)
-		add(problems,
-		    "machine %s does not answer: it has one of the %zu stores; if it does not "
-		    "return, run `ployzctl machine rm --force %s`",
-		    machine, quorum->n_seats, machine);
+		problem_add(
+			problems,
+			"machine %s does not answer: it has one of the %zu stores; if it does not "
+			"return, run `ployzctl machine rm --force %s`",
+			machine, quorum->n_seats, machine);
 	else if (snapshot->mirror)
-		add(problems,
-		    "other machines cannot be asked without the store; `ployzctl machine rtt %s` "
-		    "shows which of them are reachable",
-		    status->ctl->local);
+		problem_add(problems,
+			    "other machines cannot be asked without the store; `ployzctl machine "
+			    "rtt %s` "
+			    "shows which of them are reachable",
+			    status->ctl->local);
 	else
-		add(problems,
-		    "machine %s does not answer: its instances get no requests; if it does not "
-		    "return, run `ployzctl machine rm --force %s`",
-		    machine, machine);
+		problem_add(
+			problems,
+			"machine %s does not answer: its instances get no requests; if it does not "
+			"return, run `ployzctl machine rm --force %s`",
+			machine, machine);
 }
 
-static void daemon_problems(const struct status *status, char ***problems)
+static void add_unanswered(const struct status *status, const struct observed *o,
+			   struct problem_list *problems)
 {
-	for (size_t i = 0; i < status->n_observed; i++) {
-		const struct observed *o = &status->observed[i];
-		const json_t *log = json_object_get(o->answer, "log");
-		const char *stale = status_stale(o);
-		const char *why = json_string_value(json_object_get(log, "stale_reason"));
-		_cleanup_(strv_freep) char **errors = status_errors(o);
-
-		if (!o->answer && is_mistaken(status, o->machine))
-			add(problems,
+	if (is_mistaken(status, o->machine))
+		problem_add(problems,
 			    "machine %s is not a member of the cluster; give --machine one of "
 			    "those listed above",
 			    o->machine);
-		else if (!o->answer && is_away(status, o->machine))
-			add_away(status, o->machine, problems);
-		else if (!o->answer)
-			add(problems,
-			    "%s of machine %s unreachable: %s; see its log: journalctl -u "
-			    "ployz-%s",
-			    o->daemon, o->machine, o->error, o->daemon);
-		if (stale)
-			add(problems, "%s of machine %s stale since %s%s%s", o->daemon, o->machine,
-			    stale, why ? ": " : "", why ? why : "");
-		for (char **error = errors; error && *error; error++)
-			if (!is_about_away(status, *error) &&
-			    (!streq(o->daemon, "routed") ||
-			     !is_route_error(status, o->machine, *error)))
-				add(problems, "%s of machine %s: %s", o->daemon, o->machine,
-				    *error);
+	else if (o->logged)
+		problem_add(problems, "%s of machine %s cannot start: %s; " NEXT_LOG("%s"),
+			    o->daemon, o->machine, o->logged, o->daemon);
+	else if (is_away(status, o->machine) && !streq(o->machine, status->ctl->local))
+		add_away(status, o->machine, problems);
+	else
+		problem_add(problems, "%s of machine %s unreachable: %s; " NEXT_RESTART("%s"),
+			    o->daemon, o->machine, o->error, o->daemon, o->daemon);
+}
+
+/* A daemon's next step may be this verb. */
+static void add_reported(const struct observed *o, const struct problem *problem,
+			 struct problem_list *problems)
+{
+	bool useful = problem->next && !str_starts(problem->next, "`ployzctl status`");
+	_cleanup_free_ char *log = xasprintf(NEXT_LOG("%s"), o->daemon);
+
+	problem_date(problem_add(problems, "%s of machine %s: %s; %s", o->daemon, o->machine,
+				 problem->what, useful ? problem->next : log),
+		     problem->since);
+}
+
+/* A machine that is away is listed once, not for each gateway and resolver. */
+static void reported_problems(const struct status *status, const struct observed *o,
+			      struct problem_list *problems)
+{
+	_cleanup_(problem_list_freep) struct problem_list *list = status_reported(o);
+
+	if (!list)
+		problem_add(problems,
+			    "%s of machine %s cannot report its problems: it is an older version; "
+			    "upgrade Ployz on that machine",
+			    o->daemon, o->machine);
+	for (size_t i = 0; list && i < list->n_problems; i++)
+		if (!list->problems[i].peer || !is_away(status, list->problems[i].peer))
+			add_reported(o, &list->problems[i], problems);
+}
+
+/* meshd has read its clock between the two readings of this program. */
+static void clock_problem(const struct status *status, const struct observed *o,
+			  struct problem_list *problems)
+{
+	const char *text = json_string_value(json_object_get(o->answer, "time"));
+	_cleanup_free_ char *difference = NULL;
+	int64_t ahead, behind;
+	uint64_t usec;
+
+	if (!text || time_parse(text, &usec) < 0)
+		return;
+	ahead = (int64_t)(usec - status->now_usec);
+	behind = (int64_t)(status->asked_usec - usec);
+	if (MAX2(ahead, behind) <= CHECK_CLOCK_USEC)
+		return;
+	difference = duration_human((uint64_t)MAX2(ahead, behind));
+	problem_add(problems, "the clock of machine %s is %s %s that of ployzctl; " NEXT_CLOCK,
+		    o->machine, difference, ahead > 0 ? "ahead of" : "behind");
+}
+
+static void daemon_problems(const struct status *status, struct problem_list *problems)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (o->answer)
+			reported_problems(status, o, problems);
+		else
+			add_unanswered(status, o, problems);
+		clock_problem(status, o, problems);
 	}
 }
 
 /* Requests pass through the store, so two machines answer also when the link between them is cut.
  * Machines that are away are listed already. */
-static void link_problems(const struct status *status, char ***problems)
+static void link_problems(const struct status *status, struct problem_list *problems)
 {
 	int64_t away = 0;
 
@@ -350,10 +298,11 @@ static void link_problems(const struct status *status, char ***problems)
 		int64_t all = mesh_count(o, "machines"), reachable = mesh_count(o, "reachable");
 
 		if (all > away && reachable < all - away)
-			add(problems,
-			    "machine %s reaches only %lld of %lld other machines; run `ployzctl "
-			    "machine rtt %s`",
-			    o->machine, (long long)reachable, (long long)all, o->machine);
+			problem_add(problems,
+				    "machine %s reaches only %lld of %lld other machines; run "
+				    "`ployzctl "
+				    "machine rtt %s`",
+				    o->machine, (long long)reachable, (long long)all, o->machine);
 	}
 }
 
@@ -399,23 +348,24 @@ char *instance_problem(const struct head *head, const struct head_service *servi
 
 static void slot_problem(const struct snapshot *snapshot, const struct head *head,
 			 const struct head_service *service, const struct slot *slot,
-			 char ***problems)
+			 struct problem_list *problems)
 {
 	const struct instance *fact = snapshot_instance(snapshot, slot->machine, slot->instance);
 	_cleanup_free_ char *problem = instance_problem(head, service, slot, fact);
 	const struct member *member = snapshot_member(snapshot, slot->machine);
 
 	if (member && member->life_cycle == MACHINE_REMOVED)
-		add(problems,
-		    "instance %s of %s/%s lost: machine %s was removed; run `ployzctl rollback %s "
-		    "--to %lld` to replace it",
-		    slot->instance, head->ns, service->name, slot->machine, head->ns,
-		    (long long)head->revision);
+		problem_add(problems,
+			    "instance %s of %s/%s lost: machine %s was removed; run `ployzctl "
+			    "rollback %s "
+			    "--to %lld` to replace it",
+			    slot->instance, head->ns, service->name, slot->machine, head->ns,
+			    (long long)head->revision);
 	else if (problem)
-		add(problems, "%s", problem);
+		problem_date(problem_add(problems, "%s", problem), fact ? fact->since : NULL);
 }
 
-static void instance_problems(const struct status *status, char ***problems)
+static void instance_problems(const struct status *status, struct problem_list *problems)
 {
 	const struct snapshot *snapshot = status->snapshot;
 
@@ -458,10 +408,11 @@ static bool knows_ready(const struct snapshot *snapshot, const struct head_servi
 	return false;
 }
 
-/* One route of a head on one gateway. A gateway that has not applied the head yet is not wrong. */
+/* One route of a head on one gateway. A gateway that has not applied the head yet is not wrong, and
+ * routed reports the error of a route itself. */
 static void route_problem(const struct status *status, const struct observed_routes *routes,
 			  const struct snapshot_head *at, const struct head_route *route,
-			  char ***problems)
+			  struct problem_list *problems)
 {
 	const struct head *head = at->head;
 	const struct route_view *view = view_of(routes->list, head->ns, route->key);
@@ -472,35 +423,25 @@ static void route_problem(const struct status *status, const struct observed_rou
 	if (!watermark_reached(&routes->list->applied, &wanted) || (view && view->error))
 		return;
 	if (!view)
-		add(problems,
-		    "route %s of namespace %s not served by the gateway of machine %s: "
-		    "it does not have the route",
-		    route->key, head->ns, routes->machine);
+		problem_add(problems,
+			    "route %s of namespace %s not served by the gateway of machine %s: "
+			    "it does not have the route; " NEXT_LOG("routed"),
+			    route->key, head->ns, routes->machine);
 	else if (!route_ready(view) &&
 		 knows_ready(status->snapshot, service, routes->list->applied.facts))
-		add(problems,
-		    "route %s of namespace %s not served by the gateway of machine %s: "
-		    "%s; run `ployzctl route ls`",
-		    route->key, head->ns, routes->machine, route_state(view));
+		problem_add(problems,
+			    "route %s of namespace %s not served by the gateway of machine %s: "
+			    "%s; run `ployzctl route ls`",
+			    route->key, head->ns, routes->machine, route_state(view));
 }
 
-static void route_problems(const struct status *status, char ***problems)
+static void route_problems(const struct status *status, struct problem_list *problems)
 {
 	const struct snapshot *snapshot = status->snapshot;
 
 	for (size_t i = 0; i < status->n_routes; i++) {
 		const struct observed_routes *routes = &status->routes[i];
 
-		for (size_t j = 0; routes->list && j < routes->list->n_routes; j++) {
-			const struct route_view *view = &routes->list->routes[j];
-
-			if (view->error)
-				add(problems,
-				    "route %s of %s/%s not served by the gateway of "
-				    "machine %s: %s",
-				    view->key, view->ns, view->service, routes->machine,
-				    view->error);
-		}
 		for (size_t j = 0; routes->list && j < snapshot->n_heads; j++) {
 			const struct snapshot_head *at = &snapshot->heads[j];
 
@@ -546,23 +487,25 @@ static const struct deploy *record_of(const struct status *status, const char *d
 
 /* An open deploy whose record was never written, or whose holder lost its lease and could not close
  * it. */
-static void open_problem(const struct status *status, const struct head *head, char ***problems)
+static void open_problem(const struct status *status, const struct head *head,
+			 struct problem_list *problems)
 {
 	const struct observed *leased = head->open ? leased_of(status, head->open->machine) : NULL;
 	const struct deploy *record = head->open ? record_of(status, head->open->deploy) : NULL;
 
 	if (record && record->failure && record->failure->code == FAILURE_LEASE_LOST)
-		add(problems,
-		    "deploy %s of namespace %s lost its lease and is still open in the log; run "
-		    "`ployzctl deploy sweep %s`",
-		    record->deploy, head->ns, head->ns);
+		problem_add(problems,
+			    "deploy %s of namespace %s lost its lease and is still open in the "
+			    "log; run "
+			    "`ployzctl deploy sweep %s`",
+			    record->deploy, head->ns, head->ns);
 	if (!head->open || !status->records || record ||
 	    (leased && (!leased->answer || rollout_listed(leased->answer, head->open->deploy))))
 		return;
-	add(problems,
-	    "deploy %s of namespace %s stopped: no leased executes it; run `ployzctl "
-	    "deploy sweep %s`",
-	    head->open->deploy, head->ns, head->ns);
+	problem_add(problems,
+		    "deploy %s of namespace %s stopped: no leased executes it; run `ployzctl "
+		    "deploy sweep %s`",
+		    head->open->deploy, head->ns, head->ns);
 }
 
 /* The gateways' present answers are newer than the record's list of routes. */
@@ -584,59 +527,60 @@ static bool gateways_serve(const struct status *status, const struct snapshot_he
 }
 
 static void deploy_problem(const struct status *status, const struct deploy *record,
-			   char ***problems)
+			   struct problem_list *problems)
 {
 	const struct snapshot_head *at = snapshot_head(status->snapshot, record->ns);
 	bool current = at && streq(at->head->deploy, record->deploy);
 
 	if (record->phase == DEPLOY_UNKNOWN)
-		add(problems,
-		    "deploy %s of namespace %s outcome unknown: the commit was not "
-		    "acknowledged; run `ployzctl deploy attach %s`",
-		    record->deploy, record->ns, record->deploy);
+		problem_add(problems,
+			    "deploy %s of namespace %s outcome unknown: the commit was not "
+			    "acknowledged; run `ployzctl deploy attach %s`",
+			    record->deploy, record->ns, record->deploy);
 	if (record_pending(status->records, record))
-		add(problems,
-		    "deploy %s of namespace %s clean-up pending: %zu instance%s left; run "
-		    "`ployzctl deploy sweep %s`",
-		    record->deploy, record->ns, record->n_left, record->n_left == 1 ? "" : "s",
-		    record->ns);
+		problem_add(problems,
+			    "deploy %s of namespace %s clean-up pending: %zu instance%s left; run "
+			    "`ployzctl deploy sweep %s`",
+			    record->deploy, record->ns, record->n_left,
+			    record->n_left == 1 ? "" : "s", record->ns);
 	else if (record->phase == DEPLOY_DONE && record->n_left && current)
-		add(problems,
-		    "deploy %s of namespace %s left %zu instance%s; run `ployzctl deploy "
-		    "sweep %s`",
-		    record->deploy, record->ns, record->n_left, record->n_left == 1 ? "" : "s",
-		    record->ns);
+		problem_add(problems,
+			    "deploy %s of namespace %s left %zu instance%s; run `ployzctl deploy "
+			    "sweep %s`",
+			    record->deploy, record->ns, record->n_left,
+			    record->n_left == 1 ? "" : "s", record->ns);
 	for (char **route = current && !gateways_serve(status, at) ? record->unserved : NULL;
 	     route && *route; route++)
-		add(problems,
-		    "deploy %s of namespace %s route not served: %s; run `ployzctl route "
-		    "ls`",
-		    record->deploy, record->ns, *route);
+		problem_add(problems,
+			    "deploy %s of namespace %s route not served: %s; run `ployzctl route "
+			    "ls`",
+			    record->deploy, record->ns, *route);
 	if (is_orphan(status, record))
-		add(problems,
-		    "deploy %s of namespace %s stopped in phase %s: no leased executes "
-		    "it; run `ployzctl deploy attach %s`",
-		    record->deploy, record->ns, deploy_phase_names[record->phase], record->deploy);
+		problem_add(problems,
+			    "deploy %s of namespace %s stopped in phase %s: no leased executes "
+			    "it; run `ployzctl deploy attach %s`",
+			    record->deploy, record->ns, deploy_phase_names[record->phase],
+			    record->deploy);
 }
 
-char **status_problems(const struct status *status)
+struct problem_list *status_problems(const struct status *status)
 {
-	char **problems = NULL;
+	struct problem_list *problems = codec_new(&problem_list_schema);
 
-	store_problems(status, &problems);
-	daemon_problems(status, &problems);
-	link_problems(status, &problems);
-	route_problems(status, &problems);
-	instance_problems(status, &problems);
+	problem_list_extend(problems, &status->local);
+	store_problems(status, problems);
+	daemon_problems(status, problems);
+	link_problems(status, problems);
+	route_problems(status, problems);
+	instance_problems(status, problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)
-		deploy_problem(status, status->records->items[i], &problems);
+		deploy_problem(status, status->records->items[i], problems);
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
-		open_problem(status, status->snapshot->heads[i].head, &problems);
-	for (char **problem = problems; problem && *problem; problem++) {
-		char *text = session_next_step(&status->ctl->context, *problem);
+		open_problem(status, status->snapshot->heads[i].head, problems);
+	for (size_t i = 0; i < problems->n_problems; i++) {
+		_cleanup_free_ char *next = problems->problems[i].next;
 
-		free(*problem);
-		*problem = text;
+		problems->problems[i].next = next_step_rewrite(status->ctl->context.logs, next);
 	}
 	return problems;
 }

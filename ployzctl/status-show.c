@@ -185,17 +185,14 @@ static char *applied_text(const json_t *log)
 static char *observed_text(const struct observed *observed)
 {
 	const json_t *log = json_object_get(observed->answer, "log");
-	_cleanup_(strv_freep) char **errors = status_errors(observed);
+	_cleanup_(problem_list_freep) struct problem_list *list = status_reported(observed);
 	_cleanup_free_ char *applied = applied_text(log);
-	const char *stale = status_stale(observed);
 
 	if (!observed->answer)
 		return xstrdup(observed->error);
-	if (errors)
-		return xstrdup(errors[0]);
-	if (stale)
-		return xasprintf("stale since %s%s%s", stale, applied ? ", applied " : "",
-				 applied ? applied : "");
+	if (list && list->n_problems)
+		return xasprintf("%zu problem%s", list->n_problems,
+				 list->n_problems == 1 ? "" : "s");
 	return applied ? xasprintf("applied %s", applied) : xstrdup("answers");
 }
 
@@ -248,17 +245,44 @@ static void print_observation(const struct status *status)
 	print_leases(status);
 }
 
-void status_print(const struct status *status, char *const *problems)
+void status_print(const struct status *status, const struct problem_list *problems)
 {
 	print_intent(status);
 	print_store(status);
 	print_deploys(status);
 	print_observation(status);
 	printf("\nPROBLEMS\n");
-	if (!problems)
+	if (!problems->n_problems)
 		puts("  none");
-	for (; problems && *problems; problems++)
-		terminal_line(stdout, "  %s", *problems);
+	for (size_t i = 0; i < problems->n_problems; i++) {
+		_cleanup_free_ char *text = problem_text(&problems->problems[i]);
+
+		terminal_line(stdout, "  %s", text);
+	}
+}
+
+static void print_problem(const struct problem *problem, uint64_t now_usec)
+{
+	_cleanup_free_ char *age = age_of(problem->since, now_usec);
+
+	terminal_line(stdout, "%s", problem->what);
+	if (age)
+		terminal_line(stdout, "  since  %s (%s)", problem->since, age);
+	if (problem->next)
+		terminal_line(stdout, "  next   %s", problem->next);
+}
+
+void status_print_problems(const struct status *status, const struct problem_list *problems)
+{
+	bool json = status->ctl->options.json;
+
+	if (!problems->n_problems && status->n_observed && !json)
+		terminal_line(stdout, "no problems: %zu daemons answer", status->n_observed);
+	for (size_t i = 0; i < problems->n_problems; i++)
+		if (json)
+			session_json(&problem_schema, &problems->problems[i]);
+		else
+			print_problem(&problems->problems[i], status->now_usec);
 }
 
 /* --- JSON */
@@ -316,15 +340,15 @@ static json_t *routes_json(const struct status *status)
 	return list;
 }
 
-void status_print_json(const struct status *status, char *const *problems)
+void status_print_json(const struct status *status, const struct problem_list *problems)
 {
 	json_t *deploys = json_array(), *list = json_array(), *json;
 
 	for (size_t i = 0; status->records && i < status->records->count; i++)
 		json_array_append_new(deploys,
 				      codec_encode(&deploy_schema, status->records->items[i]));
-	for (char *const *problem = problems; problem && *problem; problem++)
-		json_array_append_new(list, json_string(*problem));
+	for (size_t i = 0; i < problems->n_problems; i++)
+		json_array_append_new(list, codec_encode(&problem_schema, &problems->problems[i]));
 	json = json_pack("{s:o, s:o, s:o, s:o, s:o}", "problems", list, "intent",
 			 intent_json(status->snapshot), "deploys", deploys, "observation",
 			 observation_json(status), "routes", routes_json(status));

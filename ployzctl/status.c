@@ -1,20 +1,26 @@
-/* `ployzctl status`: gathers intent and facts from the log, status from the deploy records, and
- * observation from every daemon now; none is derived from another. */
+/* `ployzctl status` and `doctor`: gather intent and facts from the log, status from the deploy
+ * records, and observation from every daemon now; none is derived from another. */
 #include "ployzctl/status.h"
+
+/* `doctor` names a daemon or a store that hangs within 5 s. */
+#define DOCTOR_USEC 3500000ull
+#define DOCTOR_MIRROR_USEC 1000000ull /* without the store only local daemons answer */
 
 static const char *const daemons[] = { "meshd", "agentd", "placerd", "leased", "routed", "dnsd" };
 
 static void print(struct status *status)
 {
-	_cleanup_(strv_freep) char **problems = NULL;
+	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 
 	status->now_usec = time_now_usec();
 	problems = status_problems(status);
-	if (status->ctl->options.json)
+	if (status->doctor)
+		status_print_problems(status, problems);
+	else if (status->ctl->options.json)
 		status_print_json(status, problems);
 	else
 		status_print(status, problems);
-	session_end(status->ctl, problems ? EXIT_NO : EXIT_DONE);
+	session_end(status->ctl, problems->n_problems ? EXIT_NO : EXIT_DONE);
 }
 
 /* --- status: deploys, read after the daemons were asked: a deploy that its leased does not execute
@@ -31,9 +37,19 @@ static void on_records(const struct failure *failure, const struct records *reco
 	print(status);
 }
 
+/* Without the store, all other requests only repeat that it is missing. */
+static bool asks_only_daemons(const struct status *status)
+{
+	return status->doctor && status->snapshot->mirror;
+}
+
 static void done(struct status *status)
 {
-	if (--status->pending == 0)
+	if (--status->pending)
+		return;
+	if (asks_only_daemons(status))
+		print(status);
+	else
 		status->read = records_read(status->ctl, NULL, NULL, on_records, status);
 }
 
@@ -94,6 +110,8 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 		observed->error = xstrdup(error == -EHOSTUNREACH ? "does not run"
 					  : error == -ETIMEDOUT	 ? "does not answer"
 								 : strerror(-error));
+		if (error == -EHOSTUNREACH && streq(observed->machine, status->ctl->local))
+			observed->logged = status_last_error(status->ctl, observed->daemon);
 	} else {
 		json = json_bounded(reply->data, reply->size, JSON_ALLOW_NUL, NULL);
 		observed->answer = json_incref(json_object_get(json, "ok"));
@@ -114,7 +132,7 @@ static void request_daemons(struct status *status, const char *machine)
 		observed->daemon = xstrdup(daemons[i]);
 		*question = (struct question){ status, status->n_observed - 1 };
 		status->pending++;
-		bus_request(status->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_status,
+		bus_request(status->ctl->bus, subject, NULL, "{}", 2, status->wait_usec, on_status,
 			    question, NULL);
 	}
 }
@@ -163,15 +181,21 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		strv_push(&machines, xstrdup(ctl->machine));
 	status->snapshot = snapshot;
 	status->begun_usec = boot_now_usec();
+	status->asked_usec = time_now_usec();
+	if (asks_only_daemons(status))
+		status->wait_usec = DOCTOR_MIRROR_USEC;
 	for (char **machine = machines; machine && *machine; machine++)
 		request_daemons(status, *machine);
-	request_versions(status);
+	if (asks_only_daemons(status))
+		return;
+	if (!status->doctor)
+		request_versions(status);
 	status->pending += 3;
-	bus_ask(ctl->bus, SUBJECT_LEASE_LIST, ctl->machine, NULL, REQUEST_USEC, on_leases, status,
-		NULL);
-	bus_ask(ctl->bus, SUBJECT_STORE_USAGE, ctl->machine, NULL, REQUEST_USEC, on_usage, status,
-		NULL);
-	bus_scatter(ctl->bus, SUBJECT_ROUTED_ROUTES, machines, NULL, REQUEST_USEC, on_routes,
+	bus_ask(ctl->bus, SUBJECT_LEASE_LIST, ctl->machine, NULL, status->wait_usec, on_leases,
+		status, NULL);
+	bus_ask(ctl->bus, SUBJECT_STORE_USAGE, ctl->machine, NULL, status->wait_usec, on_usage,
+		status, NULL);
+	bus_scatter(ctl->bus, SUBJECT_ROUTED_ROUTES, machines, NULL, status->wait_usec, on_routes,
 		    status, &status->scatter);
 }
 
@@ -182,6 +206,7 @@ static void status_clear(struct status *status)
 		free(status->observed[i].daemon);
 		free(status->observed[i].version);
 		free(status->observed[i].error);
+		free(status->observed[i].logged);
 		json_decref(status->observed[i].answer);
 	}
 	free(status->observed);
@@ -190,6 +215,7 @@ static void status_clear(struct status *status)
 		route_list_free(status->routes[i].list);
 	}
 	free(status->routes);
+	problem_list_clear(&status->local);
 	free(status->records_error);
 	free(status->leases_error);
 	free(status->usage_error);
@@ -201,16 +227,47 @@ static void status_clear(struct status *status)
 	timer_free(status->gather);
 }
 
-int verb_status(struct ployzctl *ctl, int argc, char **argv)
+static void block_sigchld(void)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(status_clear) struct status status = { .ctl = ctl };
-	int code = arguments_take(ctl, "status", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	sigset_t set;
 
-	if (!code)
-		code = session_open(ctl);
+	sigemptyset(&set);
+	sigaddset(&set, SIGCHLD);
+	sigprocmask(SIG_BLOCK, &set, NULL);
+}
+
+static int gather(struct status *status, const char *verb, int argc, char **argv)
+{
+	struct ployzctl *ctl = status->ctl;
+	_cleanup_(strv_freep) char **words = NULL;
+	int code = arguments_take(ctl, verb, NULL, NULL, NULL, argc, argv, 0, 0, &words);
+
 	if (code)
 		return MAX2(code, 0);
-	snapshot_read(ctl, on_snapshot, &status);
+	/* The threads of the bus must not take the signal of the child of status_check_local. */
+	block_sigchld();
+	code = session_open(ctl);
+	status_check_local(ctl, &status->local);
+	if (code) {
+		status_print_problems(status, &status->local);
+		return code;
+	}
+	snapshot_read_within(ctl, status->wait_usec, on_snapshot, status);
 	return session_run(ctl);
+}
+
+int verb_status(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(status_clear) struct status status = { .ctl = ctl, .wait_usec = REQUEST_USEC };
+
+	return gather(&status, "status", argc, argv);
+}
+
+int verb_doctor(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(status_clear) struct status status = { .ctl = ctl,
+							 .doctor = true,
+							 .wait_usec = DOCTOR_USEC };
+
+	return gather(&status, "doctor", argc, argv);
 }

@@ -74,6 +74,7 @@ const struct verb verbs[] = {
 	  "Show the output of services: web, shop/web, or all of shop", verb_logs, VERB_LOG },
 	{ "status", "", "Show intent, status and observation, and list every problem", verb_status,
 	  0 },
+	{ "doctor", "", "List every problem with its beginning and the next step", verb_doctor, 0 },
 	{ "route ls", "", "List what each gateway serves", verb_route_ls, 0 },
 	{ "dns query", "NAME [--as NS] [--type TYPE]",
 	  "Show what the resolver would answer, and why", verb_dns_query, 0 },

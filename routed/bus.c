@@ -20,7 +20,6 @@ char *routed_route_error(const struct routed *routed, const struct table_route *
 char *routed_proxy_error(const struct routed *routed)
 {
 	uint64_t silent = boot_now_usec() - routed->answered_usec;
-	_cleanup_free_ char *since = NULL;
 
 	if (routed->proxy_error)
 		return xstrdup(routed->proxy_error);
@@ -28,8 +27,7 @@ char *routed_proxy_error(const struct routed *routed)
 		return xasprintf("HAProxy has not answered yet at %s", routed->socket);
 	if (silent < SILENT_USEC)
 		return NULL;
-	since = duration_human(silent);
-	return xasprintf("HAProxy has not answered at %s for %s", routed->socket, since);
+	return xasprintf("HAProxy does not answer at %s: %s", routed->socket, strerror(ETIMEDOUT));
 }
 
 const char *routed_error(const struct routed *routed)
@@ -145,56 +143,6 @@ static json_t *unserved_list(const struct routed *routed)
 	return list;
 }
 
-/* Counts the ready instances on a machine; an instance with several routes counts once. */
-static size_t left_out_on(const struct table *table, const char *machine)
-{
-	struct map instances = MAP_INIT;
-	size_t count;
-
-	for (size_t i = 0; i < table->n_backends; i++)
-		for (size_t j = 0; j < table->backends[i].n_servers; j++) {
-			const struct table_server *server = &table->backends[i].servers[j];
-
-			if (server_is_ready(server) && streq(server->machine, machine))
-				map_put(&instances, server->instance, (void *)server);
-		}
-	count = instances.count;
-	map_clear(&instances, NULL);
-	return count;
-}
-
-static json_t *unreachable_list(const struct routed *routed)
-{
-	_cleanup_(strv_freep) char **machines =
-		observation_list(observer_observation(routed->observer), OBSERVED_UNREACHABLE);
-	json_t *list = json_array();
-
-	for (char **machine = machines; machine && *machine; machine++) {
-		size_t count = left_out_on(routed->table, *machine);
-		_cleanup_free_ char *text =
-			xasprintf("cannot reach machine %s: %zu ready instance%s there get%s no "
-				  "requests until it answers",
-				  *machine, count, count == 1 ? "" : "s", count == 1 ? "s" : "");
-
-		if (count)
-			add_text(list, text);
-	}
-	return list;
-}
-
-/* Everything that prevents the gateway from serving the current view. */
-static json_t *error_list(const struct routed *routed, const json_t *held, const json_t *unserved)
-{
-	json_t *list = unreachable_list(routed);
-
-	add_text(list, routed->proxy_error);
-	add_text(list, routed->reload_error);
-	add_text(list, routed->files_error);
-	json_array_extend(list, (json_t *)held);
-	json_array_extend(list, (json_t *)unserved);
-	return list;
-}
-
 static json_t *proxy_status(const struct routed *routed)
 {
 	_cleanup_free_ char *error = routed_proxy_error(routed);
@@ -221,7 +169,6 @@ static json_t *status(void *userdata)
 			    codec_encode(&watermark_schema, &routed->applied.watermark));
 	json_object_set_new(json, "routes", json_integer((json_int_t)routed->table->n_routes));
 	json_object_set_new(json, "haproxy", proxy_status(routed));
-	json_object_set_new(json, "errors", error_list(routed, held, unserved));
 	json_object_set_new(json, "held", held);
 	json_object_set_new(json, "unserved", unserved);
 	return json;
@@ -235,5 +182,6 @@ static const struct bus_endpoint verbs[] = {
 
 int routed_serve(struct routed *routed)
 {
+	routed->daemon->health_ops = &routed_health;
 	return daemon_serve(routed->daemon, verbs, ARRAY_SIZE(verbs), status, routed);
 }

@@ -2,6 +2,7 @@
 #ifndef PLOYZ_ROUTED_H
 #define PLOYZ_ROUTED_H
 
+#include "lib/health.h"
 #include "lib/ployz.h"
 
 /* Interval between two polls of HAProxy for its connections and its process. */
@@ -454,6 +455,10 @@ char *routed_route_error(const struct routed *routed, const struct table_route *
 char *routed_proxy_error(const struct routed *routed);
 /* What prevents confirmations now, or NULL; borrowed. */
 const char *routed_error(const struct routed *routed);
+
+/* ---- problems.c ---- */
+
+extern const struct health_ops routed_health;
 
 /* ---- follow.c: the projection that feeds the table, and the observation ---- */
 

@@ -452,6 +452,12 @@ static void on_changed(int error, char *const *replies, void *userdata)
 		cycle(routed);
 }
 
+/* Each change postpones the poll: in a busy cluster HAProxy would count as silent. */
+static bool poll_is_overdue(const struct routed *routed)
+{
+	return boot_now_usec() - routed->answered_usec > POLL_USEC;
+}
+
 /* The table was replaced. Without a reading since the last commands nothing is known of their
  * effect: a difference could be missed. */
 static void change(struct routed *routed)
@@ -465,7 +471,8 @@ static void change(struct routed *routed)
 	if (routed->diff.commands && !routed->diff.reload)
 		/* In a session of its own: HAProxy needs milliseconds to report all that it has. */
 		send_diff(routed, on_changed);
-	else if (routed->diff.reload || routed->n_drained || routed->reload_error)
+	else if (routed->diff.reload || routed->n_drained || routed->reload_error ||
+		 poll_is_overdue(routed))
 		cycle(routed);
 	else
 		cycle_done(routed); /* no difference */

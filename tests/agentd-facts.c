@@ -127,8 +127,7 @@ static void cloned(void)
 	   "another machine with this id: its entry is not overwritten");
 	ok(strstr(log_lines, "another machine with this id") && strstr(log_lines, "another id"),
 	   "the log says so, and what to do");
-	ok(strstr(status_text, "another machine with this id"), "so does the status: %s",
-	   status_text);
+	ok(problem_is_found(&agentd_health, "another machine with this id"), "so does the status");
 	appends = store.appends;
 	engine_restart(WEB);
 	pass(10 * SECOND);

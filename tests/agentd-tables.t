@@ -119,6 +119,8 @@ ok 'and closes it' within 5 sh -c '! "$@"' sh nft get element inet "$bridge" to-
 
 nft flush ruleset
 ok 'tables that somebody removes come back' within 5 has_instances
+nft flush table inet "$bridge"
+ok 'and so do their rules' within 5 sh -c 'nft list table inet "$1" | grep -q "iifname"' sh "$bridge"
 kill -9 "$agentd_pid"
 within 5 gone "$agentd_pid"
 ok 'they stay when agentd dies' has_instances

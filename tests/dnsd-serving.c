@@ -331,6 +331,7 @@ static bool send_request(const char *verb, char **words, struct strbuf *said)
 	} else if (streq(verb, "status")) {
 		_cleanup_json_ json_t *json = status_fn(dnsd);
 
+		json_object_set_new(json, "problems", problems_found(&dnsd_health));
 		for (; *words; words++) {
 			char *text = json_dumps(json_object_get(json, *words),
 						JSON_ENCODE_ANY | JSON_COMPACT);
@@ -470,23 +471,23 @@ static const struct {
 	  SHOP "head shop 2 3; settle 1 3 1; ask " WEB "; settle 1 3 3; ask " WEB,
 	  LOADED "10.101.7.10; 10.101.7.11" },
 	{ "an entry that cannot be decoded leaves the one before",
-	  SHOP "bad intent.namespace.shop; settle 1 3 1; ask " WEB "; log; status errors",
+	  SHOP "bad intent.namespace.shop; settle 1 3 1; ask " WEB "; log; status problems",
 	  LOADED
 	  "10.101.7.10; cannot decode entry 4 on ployz.v1.intent.namespace.shop: not valid JSON at "
 	  "line 1, column 1: string or '}' expected near end of file; serving its last good entry; "
-	  "[{\"namespace\":\"shop\",\"error\":\"entry 4 on ployz.v1.intent.namespace.shop: not "
-	  "valid JSON at line 1, column 1: string or '}' expected near end of file\"}]" },
+	  "[\"cannot decode entry 4 on ployz.v1.intent.namespace.shop: not valid JSON at line 1, "
+	  "column 1: string or '}' expected near end of file; serving its last good entry\"]" },
 	{ "what is gone is gone", SHOP "gone intent.namespace.shop; settle 1 3 1; ask " WEB,
 	  LOADED "NXDOMAIN" },
 	{ "status",
-	  SHOP "ask " WEB "; ask " WEB "; tcp a.org; status log serving stored namespaces errors "
-	       "listening upstreams upstream_errors bridge_error connections pending deferred "
+	  SHOP "ask " WEB "; ask " WEB "; tcp a.org; status log serving stored namespaces problems "
+	       "listening upstreams upstream_errors connections pending deferred "
 	       "confirmations counts",
 	  LOADED "10.101.7.10; 10.101.7.10; nothing; "
 		 "{\"subjects\":7,\"applied\":{\"generation\":1,\"intent\":2,\"facts\":1}}; "
 		 "\"projection\"; {\"generation\":0,\"intent\":0,\"facts\":0}; 1; []; "
 		 "[\"127.0.0.1:5353\",\"10.101.7.1:53\"]; [\"192.0.2.1:53\",\"192.0.2.2:53\"]; {}; "
-		 "none; 1; 1; 0; 0; "
+		 "1; 1; 0; 0; "
 		 "{\"udp\":2,\"tcp\":1,\"answered\":2,\"forwarded\":1,\"cached\":0,\"joined\":0,"
 		 "\"failed\":0,\"dropped\":0,\"limited\":0}" },
 
@@ -499,6 +500,11 @@ static const struct {
 	  "{}; {\"192.0.2.1:53\":\"does not answer\",\"192.0.2.2:53\":\"does not answer\"}; "
 	  "{\"192.0.2.1:53\":\"sends queries back\",\"192.0.2.2:53\":\"does not answer\"}; "
 	  "[\"192.0.2.1:53\",\"192.0.2.2:53\"]" },
+
+	{ "upstreams that have never answered are no problem, unless one sends questions back",
+	  SHOP "wait 900; status problems; loops; status problems",
+	  LOADED "[]; [\"containers cannot resolve names outside ployz.internal: no upstream "
+		 "resolver answers; correct /etc/resolv.conf, or set `forward`\"]" },
 
 	/* confirmation */
 	{ "a view is stored before it is confirmed",
@@ -596,14 +602,15 @@ static const struct {
 	  LOADED
 	  "a 1/2/1; listening on 127.0.0.1:5353; listening on 10.101.7.1:53; 10.101.7.12; " },
 	{ "its machine does not answer, and there is no other one",
-	  SHOP "ask " WEB "; lose; ask " WEB "; resolve " WEB " A; status errors; facts shop "
-	       "10.101.7.12; settle 1 3 2; ask " WEB "; reach; status errors",
-	  LOADED
-	  "10.101.7.10; 10.101.7.10; " WEB " NOERROR [" WEB ". 1 A 10.101.7.10] (web in shop, "
-	  "revision 1: 1 of 1 instances are ready; this machine reaches none of their "
-	  "machines, so the answer has all of them) at 1/2/1; [\"cannot reach machine m1: "
-	  "answers leave out 1 ready instance there if others are available\"]; 10.101.7.12; "
-	  "[]" },
+	  SHOP "ask " WEB "; lose; ask " WEB "; resolve " WEB " A; status problems; facts shop "
+	       "10.101.7.12; settle 1 3 2; ask " WEB "; reach; status problems",
+	  LOADED "10.101.7.10; 10.101.7.10; " WEB " NOERROR [" WEB
+		 ". 1 A 10.101.7.10] (web in shop, "
+		 "revision 1: 1 of 1 instances are ready; this machine reaches none of their "
+		 "machines, so the answer has all of them) at 1/2/1; [\"cannot reach machine m1: "
+		 "answers leave out 1 ready instance there if others are available; run `ployzctl "
+		 "machine rtt m1`\"]; 10.101.7.12; "
+		 "[]" },
 	{ "without a stored view nothing is served", "wait 5000; log; bus; ask " WEB,
 	  "waits; SERVFAIL" },
 	{ "a damaged one is logged", "damage; restart; log; wait 2000; ask " WEB "; bus",
@@ -644,15 +651,17 @@ static const struct {
 	  LOADED "127.0.0.1:5353 10.101.7.1:53 before it exists; ++-; 10.101.8.1:53 before it "
 		 "exists; [\"127.0.0.1:5353\",\"10.101.8.1:53\"]; +-+" },
 	{ "it is tried again every 5 s",
-	  "refuse 10.101.7.1:53 98; member 7; settle 1 1 0; log; status bridge_error; wait 4999; "
+	  "refuse 10.101.7.1:53 98; member 7; settle 1 1 0; log; status problems; wait 4999; "
 	  "allow; refuse 10.101.7.1:53 99; wait 1; log; wait 5000; log; allow; wait 5000; log; "
-	  "status bridge_error; wait 5000; log; bound",
-	  "cannot listen on 10.101.7.1:53: another process uses this port; stop it, or set another "
-	  "address with dns-listen; retrying every 5 s; \"cannot listen on 10.101.7.1:53: another "
-	  "process uses this port; stop it, or set another address with dns-listen\"; cannot "
-	  "listen on 10.101.7.1:53: this machine has no such address; correct dns-listen; retrying "
-	  "every 5 s; ; listening on 10.101.7.1:53; none; ; 127.0.0.1:5353 10.101.7.1:53 before it "
-	  "exists" },
+	  "status problems; wait 5000; log; bound",
+	  "cannot listen on 10.101.7.1:53: another process uses this port; stop it, or make it "
+	  "listen on other addresses only (`ss -lntup sport = 53` names it); retrying every 5 s; "
+	  "[\"containers cannot resolve names: cannot listen on 10.101.7.1:53: another process "
+	  "uses this port; stop it, or make it listen on other addresses only (`ss -lntup sport = "
+	  "53` names it)\",\"view of the store stale: it is not loaded yet\"]; cannot listen on "
+	  "10.101.7.1:53: this machine has no such address; correct dns-listen; retrying every 5 "
+	  "s; ; listening on 10.101.7.1:53; [\"view of the store stale: it is not loaded yet\"]; ; "
+	  "127.0.0.1:5353 10.101.7.1:53 before it exists" },
 	{ "also when only TCP is refused",
 	  "refuse +10.101.7.1:53 13; member 7; settle 1 1 0; log; allow; wait 5000; log; "
 	  "status listening",

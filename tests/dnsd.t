@@ -262,7 +262,7 @@ intent namespace.blog '{"namespace":"blog","revision":"x"}' >/dev/null
 ok 'an entry that cannot be decoded is logged' within 5 grep -q \
 	'cannot decode entry 9 on ployz.v1.intent.namespace.blog: revision: .*; serving its last good entry' "$work/dnsd.log"
 is "$(status loop web.blog.ployz.internal A)" NOERROR 'its last good entry is served'
-like "$(request status '{}')" '"errors":\[\{"namespace":"blog"' 'status names it'
+like "$(request status '{}')" '"what":"cannot decode entry [0-9]+ on [a-z0-9.]*blog' 'status names it'
 like "$(applied blog 9 6)" '"held":"entry 9 on ployz.v1.intent.namespace.blog: revision' 'its namespace is held back'
 unlike "$(applied shop 9 6)" '"held"' 'no other namespace is'
 

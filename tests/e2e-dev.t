@@ -99,7 +99,7 @@ cluster_number=$((cluster_number == 219 ? 20 : cluster_number + 1))
 bridge=plt$cluster_number
 cluster_run --keep
 ok 'a second cluster' within 60 cluster_is_up
-ok 'is ready' said '^ready'
+ok 'is ready' within 30 said '^ready'
 ok 'its sockets are elsewhere' test -L "$cluster_dir/run"
 at_end "rm -rf '$(readlink "$cluster_dir/run")'"
 # shellcheck disable=SC2046 # a list of pids

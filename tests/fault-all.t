@@ -53,7 +53,7 @@ as_before() {
 dev_again() {
 	cluster_run
 	within 30 cluster_is_up
-	ok "$1: dev starts again" grep -q '^ready' "$work/dev.log"
+	ok "$1: dev starts again" within 30 grep -q '^ready' "$work/dev.log"
 }
 
 held() {

@@ -35,6 +35,11 @@ hour() {
 	faked date -u +%s
 }
 
+only_the_clock() {
+	ctl --json doctor >"$work/problems"
+	grep -q 'the clock has jumped' "$work/problems" && ! grep -v 'the clock' "$work/problems"
+}
+
 web() { # web NAME [ARGUMENT…]
 	web_name=$1
 	shift
@@ -106,12 +111,13 @@ for by in +3600 -3600; do
 	exits 0 'a deploy after that'
 	load_end
 	load_was_clean 'traffic went on'
-	ok 'all is as it should be' within 20 ctl status
+	ok 'the clock is the only problem' within 20 only_the_clock
 	[ "${FAULTS-}" = whole ] || break
 done
 ok 'all of it in less time than the clock was stepped by' test $(($(date -u +%s) - real)) -lt 600
 step +0
 deploy back
 exits 0 'the clock steps back again: a deploy'
+ok 'and no problem is left' within 20 ctl status
 unlike "$(cat "$work/dev.log")" 'was killed by SIGABRT|watchdog' 'nobody was ended for it'
 done_testing

@@ -128,7 +128,7 @@ ok "after $took ms" test "$took" -le "$REVOKED_MS"
 ok 'it reports that itself' within 15 two_says 'operator .* has removed machine web-02 from the cluster: stolen' ||
 	diag "$(tail -n 20 "$work/2/meshd.log")"
 status_two
-like "$(json '$j->{ok}{error}')" 'has removed machine web-02' 'also in its status'
+like "$(json 'join "\n", map $_->{what}, @{$j->{ok}{problems}}')" 'has removed machine web-02' 'also in its status'
 ok 'the first machine keeps its link' linked
 
 # --- It returns.

@@ -651,19 +651,23 @@ static void try_machines(void)
 
 static void test_next_steps(void)
 {
-	const struct context installed = { .logs = NULL }, dev = { .logs = (char *)"/x/log" };
 	static const struct {
 		const char *text, *expected;
 	} steps[] = {
 		{ "see its log: journalctl -u ployz-meshd", "see its log: /x/log/meshd.log" },
 		{ "journalctl -u ployz-store; then retry", "/x/log/store.log; then retry" },
+		{ "run `systemctl restart ployz-nats`, or see its log: journalctl -u ployz-nats",
+		  "see its log: /x/log/bus.log" },
+		{ "journalctl -u ployz-dnsd | journalctl -u ployz-gateway",
+		  "/x/log/dnsd.log | /x/log/gateway.log" },
+		{ "run `systemctl restart docker`", "run `systemctl restart docker`" },
 		{ "run `ployzctl ps`", "run `ployzctl ps`" },
 		{ NULL, NULL },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
-		_cleanup_free_ char *file = session_next_step(&dev, steps[i].text);
-		_cleanup_free_ char *journal = session_next_step(&installed, steps[i].text);
+		_cleanup_free_ char *file = next_step_rewrite("/x/log", steps[i].text);
+		_cleanup_free_ char *journal = next_step_rewrite(NULL, steps[i].text);
 
 		is(file, steps[i].expected, "the log of a program of ployzctl dev");
 		is(journal, steps[i].text, "and of an installed one");

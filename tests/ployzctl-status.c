@@ -125,15 +125,25 @@ static void daemon_silent(void)
 	observed[0].answer = NULL;
 	observed[0].error = (char *)"does not answer";
 }
+static void daemon_failing(void)
+{
+	daemon_silent();
+	observed[0].logged = (char *)"bad option";
+}
+static void slow_answer(void)
+{
+	status.asked_usec = 3600 * 1000000ull;
+	status.now_usec = 3660 * 1000000ull;
+}
 static void machine_away(void)
 {
 	daemon_silent();
 	json_decref(observed[1].answer);
 	observed[1].answer = NULL;
 	observed[0].machine = observed[1].machine = (char *)"m2";
-	observed[2].answer =
-		json_pack("{s:[s, s]}", "errors", "cannot reach machine m2: 1 ready instance there",
-			  "cannot reach machine m3: 1 ready instance there");
+	observed[2].answer = json_pack("{s:[{s:s, s:s}, {s:s, s:s, s:s}]}", "problems", "what",
+				       "cannot reach machine m2", "peer", "m2", "what",
+				       "cannot reach machine m3", "peer", "m3", "next", "wait");
 	status.n_observed = 3;
 }
 static void machine_alone(void)
@@ -146,7 +156,8 @@ static void store_away(void)
 	machine_alone();
 	observed[0].daemon = (char *)"meshd";
 	json_decref(observed[2].answer);
-	observed[2].answer = json_pack("{s:{s:i, s:i}}", "mesh", "machines", 2, "reachable", 1);
+	observed[2].answer = json_pack("{s:[], s:{s:i, s:i}}", "problems", "mesh", "machines", 2,
+				       "reachable", 1);
 }
 static void machine_removed(void)
 {
@@ -157,7 +168,7 @@ static void self_removed(void)
 	machine_away();
 	machine_removed();
 	snapshot.n_heads = 0;
-	json_object_clear(observed[2].answer);
+	json_array_clear(json_object_get(observed[2].answer, "problems"));
 }
 static void machine_mistaken(void)
 {
@@ -286,9 +297,13 @@ static void open_after_lost_lease(void)
 	deploys[1].failure = &lost;
 }
 
-#define IDLE "{\"rollouts\":[]}"
-#define BUSY "{\"rollouts\":[{\"deploy\":\"d2\"}]}"
-#define FINE "{\"log\":{\"applied\":{}}}"
+#define IDLE "{\"problems\":[],\"rollouts\":[]}"
+#define BUSY "{\"problems\":[],\"rollouts\":[{\"deploy\":\"d2\"}]}"
+#define FINE "{\"problems\":[],\"log\":{\"applied\":{}}}"
+#define CLOCK(time) "{\"problems\":[],\"time\":\"1970-01-01T" time ".000Z\"}"
+#define OLDER                                                                                     \
+	"routed of machine m1 cannot report its problems: it is an older version; upgrade Ployz " \
+	"on that machine"
 #define I1 "instance i1 of shop/web on machine m1 "
 #define LOGS "; run `ployzctl logs shop/web`"
 #define NOT_SERVED "not served by the gateway of machine m1: "
@@ -301,70 +316,63 @@ static const struct {
 } rows[] = {
 	{ "nothing", nothing, IDLE, FINE, "" },
 	{ "the store", mirror, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
-	  "on "
-	  "its machine: journalctl -u ployz-store" },
+	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
+	  "store, " NEXT_RESTART("store") },
 	{ "an entry", undecoded, IDLE, FINE,
 	  "cannot decode entry 4 on x; its last good entry stays in effect" },
-	{ "deploy records", no_records, IDLE, FINE, "deploy records unreadable: no answer" },
-	{ "leases", no_leases, IDLE, FINE, "leases unreadable: no answer" },
-	{ "usage", no_usage, IDLE, FINE, "usage of the store unreadable: no answer" },
+	{ "deploy records", no_records, IDLE, FINE,
+	  "deploy records unreadable: no answer; " NEXT_LOG("store") },
+	{ "leases", no_leases, IDLE, FINE, "leases unreadable: no answer; " NEXT_LOG("leased") },
+	{ "usage", no_usage, IDLE, FINE,
+	  "usage of the store unreadable: no answer; " NEXT_LOG("meshd") },
 	{ "a stream over 80 %", stream_full, IDLE, FINE,
 	  "stream PLOYZ_INTENT nearly full: 80 % of its limit or more is used; run `ployzctl store "
 	  "compact`" },
 	{ "a daemon that does not answer", daemon_silent, IDLE, FINE,
-	  "leased of machine m1 unreachable: does not answer; see its log: journalctl -u "
-	  "ployz-leased" },
+	  "leased of machine m1 unreachable: does not answer; " NEXT_RESTART("leased") },
 	{ "a machine none of whose daemons answers, listed once", machine_away, IDLE, FINE,
 	  "machine m2 does not answer: its instances get no requests; if it does not return, run "
-	  "`ployzctl machine rm --force m2` / dnsd of machine m1: cannot reach machine m3: 1 ready "
-	  "instance there" },
+	  "`ployzctl machine rm --force m2` / dnsd of machine m1: cannot reach machine m3; wait" },
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
-	  "on its machine: journalctl -u ployz-store / machine m1 reaches no other machine: its "
-	  "links are cut, or it was removed from the cluster; run `ployzctl machine ls` on another "
-	  "machine, or `ployzctl recover` here if all others are lost / dnsd of machine m1: cannot "
-	  "reach machine m3: 1 ready instance there" },
+	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
+	  "store, " NEXT_RESTART("store") " / machine m1 reaches no other machine: its "
+					  "links are cut, or it was removed from the cluster; run "
+					  "`ployzctl machine ls` on another "
+					  "machine, or `ployzctl recover` here if all others are "
+					  "lost / dnsd of machine m1: cannot "
+					  "reach machine m3; wait" },
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; see the log of the store "
-	  "on its machine: journalctl -u ployz-store / other machines cannot be asked without the "
-	  "store; `ployzctl machine rtt m1` shows which of them are reachable" },
+	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
+	  "store, " NEXT_RESTART(
+		  "store") " / other machines cannot be asked without the "
+			   "store; `ployzctl machine rtt m1` shows which of them are reachable" },
 	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
 	  "machine m1 reaches no other machine: it was removed from the cluster; run the command "
 	  "on a member" },
-	{ "a link that is cut", nothing, IDLE, "{\"mesh\":{\"machines\":2,\"reachable\":1}}",
+	{ "a link that is cut", nothing, IDLE,
+	  "{\"problems\":[],\"mesh\":{\"machines\":2,\"reachable\":1}}",
 	  "machine m1 reaches only 1 of 2 other machines; run `ployzctl machine rtt m1`" },
 	{ "an instance of a removed machine", machine_removed, IDLE, FINE,
 	  "instance i1 of shop/web lost: machine m1 was removed; run `ployzctl rollback shop --to "
 	  "3` to replace it" },
 	{ "a machine that the cluster does not have", machine_mistaken, IDLE, FINE,
 	  "machine m1 is not a member of the cluster; give --machine one of those listed above" },
-	{ "a stale projection", nothing, IDLE,
-	  "{\"log\":{\"stale_since\":\"yesterday\",\"stale_reason\":\"the store has lost "
-	  "entries\"}}",
-	  "routed of machine m1 stale since yesterday: the store has lost entries" },
+	{ "the problems of a daemon", nothing, IDLE,
+	  "{\"problems\":[{\"what\":\"one\",\"next\":\"do it\"},{\"what\":\"two\"}]}",
+	  "routed of machine m1: one; do it / routed of machine m1: two; " NEXT_LOG("routed") },
 	{ "a next step that is this verb", nothing, IDLE,
-	  "{\"log\":{\"stale_since\":\"yesterday\",\"stale_reason\":\"no answer; `ployzctl status` "
-	  "shows whether the store answers\"}}",
-	  "routed of machine m1 stale since yesterday: no answer" },
-	{ "an error in a daemon's status", nothing, IDLE,
-	  "{\"haproxy\":{\"answers\":false,\"error\":\"no socket\"}}",
-	  "routed of machine m1: no socket" },
-	{ "an outside program that does not answer", nothing, IDLE,
-	  "{\"haproxy\":{\"answers\":false}}",
-	  "routed of machine m1: HAProxy does not answer; run `ployzctl route ls`" },
-	{ "an engine that does not answer", nothing, "{\"engine\":{\"reachable\":false}}", FINE,
-	  "leased of machine m1: the container engine does not answer" },
-	{ "errors within lists", nothing, "{\"store\":{\"streams\":[{\"error\":\"lost\"},{}]}}",
-	  FINE, "leased of machine m1: lost" },
-	{ "an error with its next step", nothing, "{\"error\":\"lost\",\"hint\":\"accept it\"}",
-	  FINE, "leased of machine m1: lost; accept it" },
-	{ "a list of errors", nothing,
-	  "{\"errors\":[\"one\",{\"namespace\":\"shop\",\"machine\":\"m2\",\"error\":\"two\"},"
-	  "{\"why\":\"three\"}]}",
-	  FINE,
-	  "leased of machine m1: one / leased of machine m1: namespace shop, machine m2: two / "
-	  "leased of machine m1: {\"why\":\"three\"}" },
+	  "{\"problems\":[{\"what\":\"stale\",\"next\":\"`ployzctl status` shows more\"}]}",
+	  "routed of machine m1: stale; " NEXT_LOG("routed") },
+	{ "other keys are not problems", nothing, IDLE, "{\"problems\":[],\"error\":\"x\"}", "" },
+	{ "a daemon without a list", nothing, IDLE, "{}", OLDER },
+	{ "a list that cannot be decoded", nothing, IDLE, "{\"problems\":[1]}", OLDER },
+	{ "a daemon that cannot start", daemon_failing, IDLE, FINE,
+	  "leased of machine m1 cannot start: bad option; " NEXT_LOG("leased") },
+	{ "a clock within the time of the request", slow_answer, IDLE, CLOCK("01:01:30"), "" },
+	{ "a clock that is ahead", slow_answer, IDLE, CLOCK("01:11:00"),
+	  "the clock of machine m1 is 10 min ahead of that of ployzctl; " NEXT_CLOCK },
+	{ "a clock that is behind", slow_answer, IDLE, CLOCK("00:50:00"),
+	  "the clock of machine m1 is 10 min behind that of ployzctl; " NEXT_CLOCK },
 	{ "an instance that is not ready", instance_unready, IDLE, FINE,
 	  I1 "unready: probe failed" LOGS },
 	{ "an instance that has ended", instance_failed, IDLE, FINE,
@@ -374,11 +382,11 @@ static const struct {
 	{ "an instance without facts", instance_absent, IDLE, FINE, I1 "without facts" LOGS },
 	{ "facts of another machine", instance_elsewhere, IDLE, FINE, I1 "without facts" LOGS },
 	{ "a route with an error, listed once", route_error, IDLE,
-	  "{\"errors\":[\"a.test/ of shop/web: in use\",\"map file unreadable\"]}",
-	  "routed of machine m1: map file unreadable / route a.test/ of shop/web " NOT_SERVED
-	  "in use" },
+	  "{\"problems\":[{\"what\":\"a.test/ in use\",\"next\":\"free it\"}]}",
+	  "routed of machine m1: a.test/ in use; free it" },
 	{ "a route that the gateway lacks", route_missing, IDLE, FINE,
-	  "route a.test/ of namespace shop " NOT_SERVED "it does not have the route" },
+	  "route a.test/ of namespace shop " NOT_SERVED
+	  "it does not have the route; " NEXT_LOG("routed") },
 	{ "a route that the gateway has not read yet", route_missing_not_applied, IDLE, FINE, "" },
 	{ "a route without a ready server", route_down, IDLE, FINE,
 	  "route a.test/ of namespace shop " NOT_SERVED "no server; run `ployzctl route ls`" },
@@ -398,7 +406,7 @@ static const struct {
 	{ "instances that a finished deploy left", done_with_left, IDLE, FINE,
 	  "deploy d1 of namespace shop left 1 instance; run `ployzctl deploy sweep shop`" },
 	{ "an unserved route", unserved_now, IDLE, FINE,
-	  "route a.test/ of shop/web " NOT_SERVED "in use / deploy d1 of namespace shop route not "
+	  "deploy d1 of namespace shop route not "
 	  "served: a.test/: in use; run `ployzctl route ls`" },
 	{ "an unserved route, while a gateway does not answer", unserved_gateway_silent, IDLE, FINE,
 	  "deploy d1 of namespace shop route not served: a.test/: in use; run `ployzctl route "
@@ -460,14 +468,17 @@ int main(void)
 	test_summary("a", true, false, NULL, "run `ployzctl quorum set 3`");
 	test_summary("a", false, false, NULL, "a third machine removes this limit");
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_(strv_freep) char **problems = NULL;
+		_cleanup_(strv_freep) char **texts = NULL;
+		_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 		_cleanup_free_ char *joined = NULL;
 
 		service.n_slots = 1;
 		build(rows[i].leased, rows[i].routed);
 		rows[i].change();
 		problems = status_problems(&status);
-		joined = strv_join(problems, " / ");
+		for (size_t j = 0; j < problems->n_problems; j++)
+			strv_push(&texts, problem_text(&problems->problems[j]));
+		joined = strv_join(texts, " / ");
 		is(joined ? joined : "", rows[i].expected, rows[i].name);
 		json_decref(observed[0].answer);
 		json_decref(observed[1].answer);

@@ -394,7 +394,7 @@ routes ''
 answer meshd.store.usage "$usage"
 answer leased.lease.list '{"ok":{"leases":[]}}'
 for daemon in meshd agentd placerd leased routed dnsd; do
-	answer $daemon.status '{"ok":{"log":{"applied":{"generation":1,"intent":9,"facts":3}}}}'
+	answer $daemon.status '{"ok":{"problems":[],"log":{"applied":{"generation":1,"intent":9,"facts":3}}}}'
 done
 status_record shop ds2 done
 status_record wiki dw1 done
@@ -415,7 +415,6 @@ problem() {
 	like "$(printf '%s\n' "$out" | sed '1,/^PROBLEMS/d')" "$2" "$1: is listed"
 }
 routes ',"error":"port 80 is taken"'
-problem 'a route with an error' 'route shop\.test/ of shop/web not served by the gateway of machine box: port 80 is taken'
 run ctl route ls
 exits 1 'route ls, with a route that is not served'
 like "$out" '^shop\.test/ .* error ' 'has its state'
@@ -433,12 +432,20 @@ status_record shop ds2 done
 facts_of unready
 problem 'an instance that is not ready' 'instance shop.web.0.d2 of shop/web on machine box unready'
 facts_of ready
-answer meshd.status '{"ok":{"store":{"streams":[{"stream":"PLOYZ_INTENT","error":"the store has lost entries"}]}}}'
-problem 'a store that lost entries' 'meshd of machine box: the store has lost entries'
-answer meshd.status '{"ok":{}}'
-answer dnsd.status '{"ok":{"log":{"stale_since":"2026-01-01T00:00:00Z","stale_reason":"the store does not answer"}}}'
-problem 'a stale projection' 'dnsd of machine box stale since 2026-01-01T00:00:00Z: the store does not answer'
-answer dnsd.status '{"ok":{}}'
+reported='"since":"2026-01-01T00:00:00.000Z","what":"the store has lost entries","next":"accept it"'
+answer meshd.status "{\"ok\":{\"problems\":[{$reported}]}}"
+problem 'a problem of a daemon' 'meshd of machine box: the store has lost entries; accept it$'
+run ctl doctor
+exits 1 'doctor says no'
+is "$(printf '%s\n' "$out" | sed 's/ (.*)$//')" 'meshd of machine box: the store has lost entries
+  since  2026-01-01T00:00:00.000Z
+  next   accept it' 'and prints what, since when, and the next step'
+run ctl --json doctor
+like "$out" '^\{"since":"2026-01-01T00:00:00.000Z","what":"meshd of [^"]*lost entries","next":"accept it"\}$' 'in JSON too'
+answer meshd.status '{"ok":{"problems":[]}}'
+run ctl doctor
+exits 0 'doctor, when nothing is wrong'
+is "$out" 'no problems: 6 daemons answer' 'says so'
 append ployz.v1.intent.namespace.broken '{"revision":1}' >"$work/out"
 problem 'an entry that cannot be decoded' 'cannot decode entry [0-9]+ on ployz\.v1\.intent\.namespace\.broken'
 

@@ -333,6 +333,7 @@ static bool send_request(const char *verb, char **words, struct strbuf *said)
 	} else if (streq(verb, "status")) {
 		_cleanup_json_ json_t *json = status_fn(routed);
 
+		json_object_set_new(json, "problems", problems_found(&routed_health));
 		for (; *words; words++) {
 			char *text = json_dumps(json_object_get(json, *words),
 						JSON_ENCODE_ANY | JSON_COMPACT);
@@ -516,7 +517,7 @@ static const struct {
 	  SHOP_QUIET "settle; asked; activity; confirm a shop; status applied",
 	  "1 routes, as of intent 3, facts 3; a 1/3/3; "
 	  "{\"generation\":1,\"intent\":3,\"facts\":3}" },
-	{ "status", SHOP "status log applied routes haproxy errors held unserved",
+	{ "status", SHOP "status log applied routes haproxy problems held unserved",
 	  "{\"subjects\":7}; {\"generation\":1,\"intent\":3,\"facts\":3}; 1; "
 	  "{\"answers\":true,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":0}; []; "
 	  "[]; []" },
@@ -535,7 +536,7 @@ static const struct {
 	  "p1/shop1 state maint; " },
 	{ "an entry that cannot be decoded",
 	  SHOP_QUIET "bad intent.namespace.shop; settle; log; confirm a shop; confirm b blog; "
-		     "status errors held unserved",
+		     "status problems held unserved",
 	  "cannot decode entry 4 on ployz.v1.intent.namespace.shop: must be an object, not a list; "
 	  "serving its last good entry; a 1/3/3 held: entry 4 on ployz.v1.intent.namespace.shop: "
 	  "must be an object, not a list; b 1/4/4; [\"cannot decode entry 4 on "
@@ -548,12 +549,12 @@ static const struct {
 	  "subject; serving its last good entry; " },
 	{ "a route without a claim",
 	  "facts shop shop1=ready; head shop 1 h.test/; settle; asked; confirm a shop; confirm b "
-	  "blog; routes; status errors held unserved",
+	  "blog; routes; status problems held unserved",
 	  "a 1/2/2 without h.test/: no namespace has claimed h.test; deploy shop again; b 1/2/2; "
 	  "routes 1/2/2 [h.test/ http shop/web:http error: no namespace has claimed h.test; deploy "
-	  "shop again]; [\"h.test/ of shop/web is not served: no namespace has claimed h.test; "
-	  "deploy shop again\"]; []; [\"h.test/ of shop/web is not served: no namespace has "
-	  "claimed h.test; deploy shop again\"]" },
+	  "shop again]; [\"route h.test/ of shop/web not served by the gateway: no namespace has "
+	  "claimed h.test; deploy shop again\"]; []; [\"h.test/ of shop/web is not served: no "
+	  "namespace has claimed h.test; deploy shop again\"]" },
 	{ "a route that changes at once after the first view",
 	  SHOP_QUIET "claim shop h.test/api; head shop 2 h.test/ h.test/api; facts shop "
 		     "shop2=ready; settle; served h.test/; served h.test/api/; routes",
@@ -638,15 +639,14 @@ static const struct {
 
 	/* machines that are not reached */
 	{ "a machine that does not answer",
-	  SHOP_QUIET "wait 1000; lose; asked; routes; status errors; reach; asked; routes; status "
-		     "errors",
+	  SHOP_QUIET
+	  "wait 1000; lose; asked; routes; status problems; reach; asked; routes; status "
+	  "problems",
 	  "set server p1/shop1 state drain, set server p1/shop1 state maint; routes 1/3/3 [h.test/ "
-	  "http "
-	  "shop/web:http <shop1 of m1 at 10.1.0.1:80 unreachable 0>]; [\"cannot reach machine m1: "
-	  "1 "
-	  "ready instance there gets no requests until it answers\"]; set server p1/shop1 state "
-	  "ready; routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; "
-	  "[]" },
+	  "http shop/web:http <shop1 of m1 at 10.1.0.1:80 unreachable 0>]; [\"cannot reach machine "
+	  "m1: 1 ready instance there gets no requests until it answers; run `ployzctl machine rtt "
+	  "m1`\"]; set server p1/shop1 state ready; routes 1/3/3 [h.test/ http shop/web:http "
+	  "<shop1 of m1 at 10.1.0.1:80 ready 0>]; []" },
 	{ "which is in no file",
 	  SHOP_QUIET "lose; confirm a shop; start; servers; wait 1000; servers",
 	  "a 1/3/3; p1/shop1 ready; p1/shop1 drain" },
@@ -660,13 +660,14 @@ static const struct {
 
 	/* HAProxy */
 	{ "HAProxy does not answer",
-	  SHOP_QUIET "down; wait 1000; log; routes; status errors haproxy; confirm a shop; facts "
+	  SHOP_QUIET "down; wait 1000; log; routes; status problems haproxy; confirm a shop; facts "
 		     "shop shop1=unready; settle; confirm b shop; wait 1000; wait 1000; log; up; "
-		     "wait 1000; asked; log; confirm c shop; status errors haproxy",
+		     "wait 1000; asked; log; confirm c shop; status problems haproxy",
 	  "HAProxy does not answer at run/haproxy.sock: Connection refused; retrying every second; "
 	  "routes 1/3/3 HAProxy does not answer at run/haproxy.sock: Connection refused[h.test/ "
 	  "http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; [\"HAProxy does not answer at "
-	  "run/haproxy.sock: Connection refused\"]; "
+	  "run/haproxy.sock: Connection refused; run `systemctl restart ployz-gateway`, or see its "
+	  "log: journalctl -u ployz-gateway\"]; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":0}; a "
 	  "1/3/3; b NOT_READY: cannot confirm generation 1, intent 4, facts 4: HAProxy does not "
 	  "answer at run/haproxy.sock: Connection refused; `ployzctl status` shows the gateway; "
@@ -676,13 +677,17 @@ static const struct {
 	  "hang; restart; wait 1000; routes; status haproxy; go; routes",
 	  "routes 0/0/0 HAProxy has not answered yet at run/haproxy.sock; "
 	  "{\"answers\":false,\"reloads\":0}; routes 0/0/0 " },
+	{ "changes without a difference do not make HAProxy seem silent",
+	  SHOP_QUIET
+	  "wait 900; settle; wait 900; settle; wait 900; settle; wait 900; settle; status problems",
+	  "[]" },
 	{ "HAProxy hangs",
 	  SHOP_QUIET
 	  "hang; wait 1000; routes; wait 1999; routes; wait 1; routes; status haproxy; go; routes",
 	  "routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; routes "
 	  "1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; routes 1/3/3 "
-	  "HAProxy has not answered at run/haproxy.sock for 3.0 s[h.test/ http shop/web:http "
-	  "<shop1 of m1 at 10.1.0.1:80 ready 0>]; "
+	  "HAProxy does not answer at run/haproxy.sock: Connection timed out[h.test/ http "
+	  "shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":0}; "
 	  "routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]" },
 	{ "a new HAProxy has what was saved",
@@ -715,13 +720,14 @@ static const struct {
 	  "p1/shop1 ready, p2/a1 maint; HAProxy refuses 'add server p1/shop2 10.1.0.2:80 "
 	  "pool-purge-delay 5s pool-max-conn -1': not today; retrying every second" },
 	{ "an HAProxy of others",
-	  SHOP_QUIET
-	  "foreign; wait 1000; log; status haproxy errors; allow; wait 1000; log; status errors",
+	  SHOP_QUIET "foreign; wait 1000; log; status haproxy problems; allow; wait 1000; log; "
+		     "status problems",
 	  "the HAProxy at run/haproxy.sock does not run with routed's configuration; retrying "
 	  "every second; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":0}; "
-	  "[\"the HAProxy at run/haproxy.sock does not run with routed's configuration\"]; HAProxy "
-	  "answers again; []" },
+	  "[\"the HAProxy at run/haproxy.sock does not run with routed's configuration; run "
+	  "`systemctl restart ployz-gateway`, or see its log: journalctl -u ployz-gateway\"]; "
+	  "HAProxy answers again; []" },
 	{ "servers that are no longer needed",
 	  SHOP_QUIET "clients p1/shop1 1; wait 1000; head shop 2 h.test/; facts shop shop2=ready; "
 		     "settle; asked; wait 1000; asked; clients p1/shop1 0; wait 1000; asked; wait "
@@ -778,7 +784,8 @@ static const struct {
 	{ "the master does not answer",
 	  SHOP_QUIET
 	  "master 2; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; facts shop shop2=ready; "
-	  "settle; log; asked; confirm a shop; confirm b blog; routes; status errors; wait 29999; "
+	  "settle; log; asked; confirm a shop; confirm b blog; routes; status problems; wait "
+	  "29999; "
 	  "asked; log; master 0; wait 1; wait 1000; asked; log; confirm c shop",
 	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: its master does not answer "
 	  "at run/haproxy-master.sock (No such file or directory); start it with -W -S; retrying "
@@ -791,11 +798,11 @@ static const struct {
 	  "master does not answer at run/haproxy-master.sock (No such file or directory); start it "
 	  "with -W -S <shop2 of m1 at 10.1.0.2:80 ready 0>]; [\"cannot reload HAProxy: its master "
 	  "does not answer at run/haproxy-master.sock (No such file or directory); start it with "
-	  "-W -S\",\"tcp/5432 of shop/web is not served: HAProxy has no backend for it: cannot "
-	  "reload HAProxy: its master does not answer at run/haproxy-master.sock (No such file or "
-	  "directory); start it with -W -S\"]; set server p1/shop1 state maint, del server "
-	  "p1/shop1; ; reload; reloading HAProxy: port 5432 is new | HAProxy is reloaded: process "
-	  "2; c 1/6/6" },
+	  "-W -S; see its log: journalctl -u ployz-gateway\",\"route tcp/5432 of shop/web not "
+	  "served by the gateway: HAProxy has no backend for it: cannot reload HAProxy: its master "
+	  "does not answer at run/haproxy-master.sock (No such file or directory); see its log: "
+	  "journalctl -u ployz-gateway\"]; set server p1/shop1 state maint, del server p1/shop1; ; "
+	  "reload; reloading HAProxy: port 5432 is new | HAProxy is reloaded: process 2; c 1/6/6" },
 	{ "the master of HAProxy 2.6 ends the connection",
 	  SHOP_QUIET "reload waits; master 104; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; "
 		     "settle; log; replace; wait 20; log",
@@ -803,7 +810,7 @@ static const struct {
 	{ "the new configuration is refused",
 	  SHOP_QUIET "reload fails; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; "
 		     "log; confirm a shop; wait 30000; log; head shop 2 h.test/; settle; asked; "
-		     "log; confirm b shop; status errors",
+		     "log; confirm b shop; status problems",
 	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it refuses the new "
 	  "configuration: Success=0 it has an error; retrying in 30 s; a 1/5/5 without tcp/5432: "
 	  "HAProxy has no backend for it: cannot reload HAProxy: it refuses the new configuration: "
@@ -822,37 +829,41 @@ static const struct {
 	{ "a reload without a new process",
 	  SHOP_QUIET
 	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; log; wait "
-	  "14980; log; wait 20; log; confirm a shop; confirm b blog; status errors; reload works; "
-	  "wait 29999; asked; wait 1000; asked; log; status errors",
+	  "14980; log; wait 20; log; confirm a shop; confirm b blog; status problems; reload "
+	  "works; "
+	  "wait 29999; asked; wait 1000; asked; log; status problems",
 	  "reloading HAProxy: port 5432 is new; ; cannot reload HAProxy: it did not take the new "
 	  "configuration; its log has the reason; retrying in 30 s; a 1/5/5 without tcp/5432: "
 	  "HAProxy has no backend for it: cannot reload HAProxy: it did not take the new "
 	  "configuration; its log has the reason; b 1/5/5; [\"cannot reload HAProxy: it did not "
-	  "take the new configuration; its log has the reason\",\"tcp/5432 of shop/web is not "
-	  "served: HAProxy has no backend for it: cannot reload HAProxy: it did not take the new "
-	  "configuration; its log has the reason\"]; reload; reload; reloading HAProxy: port 5432 "
-	  "is new | HAProxy is reloaded: process 2; []" },
+	  "take the new configuration; its log has the reason; see its log: journalctl -u "
+	  "ployz-gateway\",\"route tcp/5432 of shop/web not served by the gateway: HAProxy has no "
+	  "backend for it: cannot reload HAProxy: it did not take the new configuration; see its "
+	  "log: journalctl -u ployz-gateway\"]; reload; reload; reloading HAProxy: port 5432 is "
+	  "new | HAProxy is reloaded: process 2; []" },
 	{ "the process that a reload replaces is stopping",
-	  SHOP_QUIET "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
-		     "stopping; wait 15000; log; status haproxy errors; confirm a shop; wait 1000",
+	  SHOP_QUIET
+	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
+	  "stopping; wait 15000; log; status haproxy problems; confirm a shop; wait 1000",
 	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it did not take the new "
 	  "configuration; its log has the reason; retrying in 30 s | cannot reload HAProxy: it did "
 	  "not take the new configuration; its log has the reason; retrying every second; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":15,\"reloads\":1}; "
 	  "[\"cannot reload HAProxy: it did not take the new configuration; its log has the "
-	  "reason\",\"cannot reload HAProxy: it did not take the new configuration; its log has "
-	  "the reason\"]; a 1/5/5 without tcp/5432: HAProxy has no backend for it: cannot reload "
-	  "HAProxy: it did not take the new configuration; its log has the reason" },
+	  "reason; run `systemctl restart ployz-gateway`, or see its log: journalctl -u "
+	  "ployz-gateway\"]; a 1/5/5 without tcp/5432: HAProxy has no backend for it: cannot "
+	  "reload HAProxy: it did not take the new configuration; its log has the reason" },
 	{ "HAProxy ends during a reload",
-	  SHOP_QUIET "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
-		     "down; wait 1000; log; wait 14000; log; status errors; start; up; wait 1000; "
-		     "log; confirm a shop; status errors",
+	  SHOP_QUIET
+	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
+	  "down; wait 1000; log; wait 14000; log; status problems; start; up; wait 1000; "
+	  "log; confirm a shop; status problems",
 	  "reloading HAProxy: port 5432 is new; cannot reload HAProxy: it did not take the new "
 	  "configuration; its log has the reason; retrying in 30 s | cannot reload HAProxy: it did "
 	  "not take the new configuration; its log has the reason; retrying every second; "
 	  "[\"cannot reload HAProxy: it did not take the new configuration; its log has the "
-	  "reason\",\"cannot reload HAProxy: it did not take the new configuration; its log has "
-	  "the reason\"]; new HAProxy 2.6.12, process 2 | HAProxy answers again; a 1/5/5; []" },
+	  "reason; run `systemctl restart ployz-gateway`, or see its log: journalctl -u "
+	  "ployz-gateway\"]; new HAProxy 2.6.12, process 2 | HAProxy answers again; a 1/5/5; []" },
 	{ "a change during a reload",
 	  SHOP_QUIET "reload waits; claim shop tcp/5432 x.test; head shop 1 h.test/ tcp/5432; "
 		     "settle; asked; head shop 1 h.test/ x.test/ tcp/5432; settle; asked; routes; "
@@ -876,7 +887,7 @@ static const struct {
 	{ "nothing is confirmed that is not saved",
 	  SHOP_QUIET
 	  "away state; facts shop shop1=unready; settle; asked; log; confirm a shop; wait 1000; "
-	  "log; status errors; back state; wait 1000; log; confirm b shop; file",
+	  "log; status problems; back state; wait 1000; log; confirm b shop; file",
 	  "set server p1/shop1 state drain; cannot write state/table.json: No such file or "
 	  "directory; an HAProxy that starts "
 	  "now has older routes, and nothing is confirmed; retrying every second; a NOT_READY: "
@@ -889,7 +900,7 @@ static const struct {
 	{ "a configuration that cannot be written",
 	  SHOP_QUIET
 	  "away run; claim shop x.test; head shop 1 h.test/ x.test/; settle; log; confirm a shop; "
-	  "wait 1000; back run; wait 1000; log; confirm b shop; status errors",
+	  "wait 1000; back run; wait 1000; log; confirm b shop; status problems",
 	  "cannot write run/haproxy-routes.map: No such file or directory; an HAProxy that starts "
 	  "now has older routes, and nothing is confirmed; retrying every second; a NOT_READY: "
 	  "cannot confirm generation 1, intent 5, facts 5: cannot write run/haproxy-routes.map: No "
@@ -1020,6 +1031,12 @@ int daemon_new(_unused_ const char *name, _unused_ const char *summary,
 		abort();
 	*ret = &process;
 	return new_result;
+}
+
+/* The listeners of the machine that runs the test do not count. */
+void check_port(_unused_ struct problem_list *list, _unused_ unsigned port,
+		_unused_ const char *user)
+{
 }
 
 int daemon_open_bus(_unused_ struct daemon *daemon)

@@ -229,7 +229,7 @@ mkdir "$state_dir/table.json"
 facts shop "$(fact_json shop.web.0.c shop ready 127.0.0.3)"
 like "$(applied shop)" "NOT_READY.*cannot write $state_dir/table.json: Is a directory" 'a view that cannot be saved is not confirmed'
 is "$(get shop.example /)" 127.0.0.3 'though HAProxy has it'
-like "$(status)" '"errors": *\["cannot write' 'status names the file'
+like "$(status)" '"what":"cannot write [^"]*(table.json|haproxy)' 'status names the file'
 rmdir "$state_dir/table.json"
 ok 'once it can be saved it is confirmed' within 5 is_applied shop
 like "$(cat "$state_dir/table.json")" "\"watermark\":$(wanted)" 'and the file has its watermark'

@@ -268,6 +268,8 @@ void seating_polled(struct seating *seating);
 /* Restarts this machine's store at the request of a seat, during a change. */
 void seating_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
 json_t *seating_status(const struct seating *seating);
+/* Adds the problem of the quorum, if it has one. */
+void seating_check(const struct seating *seating, struct problem_list *list);
 
 /* --- ports.c: only the store's user listens on its ports, or opens a route. */
 

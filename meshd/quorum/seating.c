@@ -467,6 +467,15 @@ static void find_problem(const struct seating *seating, struct failure *failure)
 	}
 }
 
+void seating_check(const struct seating *seating, struct problem_list *list)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (seating_require_writable(seating->meshd, &failure) >= 0)
+		find_problem(seating, &failure);
+	problem_add_failure(list, &failure);
+}
+
 json_t *seating_status(const struct seating *seating)
 {
 	_cleanup_(quorum_freep) struct quorum *current = note_share(seating->note->current, NULL);

@@ -86,8 +86,10 @@ static int name_colour(const char *name)
 	return colours[sum % ARRAY_SIZE(colours)];
 }
 
-static void show(const struct dev *dev, const char *name, const char *text)
+static void show(const struct dev *dev, const char *name, const char *line)
 {
+	_cleanup_free_ char *logs = xasprintf("%s%s/log", dev->dir, dev->lab ? "/m?" : "");
+	_cleanup_free_ char *text = next_step_rewrite(logs, line);
 	_cleanup_free_ char *padded = xasprintf("%-*s", NAME_WIDTH, name);
 
 	if (dev->colour)
@@ -116,16 +118,6 @@ static void on_line(const char *name, bool own, const char *text, void *userdata
 		dev_print(dev, "%s %s", name, text);
 	else
 		show(dev, name, text);
-}
-
-/* Reports readiness to the lab, which prints the summary for all machines. */
-static void report_ready(const struct dev *dev)
-{
-	_cleanup_free_ char *took = duration_human(boot_now_usec() - dev->begun_usec);
-
-	dev_print(dev, "ready in %s", took);
-	/* Sent on behalf of the machine's first process, which the lab supervises. */
-	sd_pid_notify(getppid(), 0, "READY=1");
 }
 
 static void show_ready(const struct dev *dev)
@@ -220,6 +212,58 @@ static int write_context(struct dev *dev)
 
 /* --- phases */
 
+/* The lab prints the summary for all machines. It supervises each machine's first process, on whose
+ * behalf the notification is sent. */
+static void notify_lab(const struct problem_list *problems)
+{
+	_cleanup_free_ char *status = problem_list_status(problems);
+
+	sd_pid_notifyf(getppid(), 0, "STATUS=%s\nREADY=1", status ? status : "running");
+}
+
+static void announce(struct dev *dev)
+{
+	_cleanup_free_ char *took = duration_human(boot_now_usec() - dev->begun_usec);
+
+	dev->announced = true;
+	timer_disarm(dev->slow);
+	if (dev->lab)
+		lab_show_ready(dev->lab);
+	else if (dev->config.inside)
+		dev_print(dev, "ready in %s", took);
+	else
+		show_ready(dev);
+	if (dev->config.demo && !dev->config.inside)
+		dev_demo(dev);
+}
+
+/* The cluster is ready when all programs run and no daemon has a problem. */
+static void on_status(void *userdata)
+{
+	struct dev *dev = userdata;
+	_cleanup_(problem_list_clear) struct problem_list problems = { 0 };
+
+	if (dev->phase != DEV_RUNNING)
+		return;
+	supervise_problems(dev->supervise, &problems);
+	if (dev->config.inside)
+		notify_lab(&problems);
+	if (!problems.n_problems && !dev->announced)
+		announce(dev);
+}
+
+static void show_problems(const struct dev *dev)
+{
+	_cleanup_(problem_list_clear) struct problem_list problems = { 0 };
+
+	supervise_problems(dev->supervise, &problems);
+	for (size_t i = 0; i < problems.n_problems; i++) {
+		_cleanup_free_ char *text = problem_text(&problems.problems[i]);
+
+		dev_print(dev, "running, but not ready: %s", text);
+	}
+}
+
 static void on_ready(void *userdata)
 {
 	struct dev *dev = userdata;
@@ -232,14 +276,9 @@ static void on_ready(void *userdata)
 		return;
 	}
 	dev->phase = DEV_RUNNING;
-	if (dev->lab)
-		lab_show_ready(dev->lab);
-	else if (dev->config.inside)
-		report_ready(dev);
-	else
-		show_ready(dev);
-	if (dev->config.demo && !dev->config.inside)
-		dev_demo(dev);
+	if (!dev->config.inside)
+		timer_arm(dev->slow, DEV_PROBLEMS_USEC);
+	on_status(dev);
 }
 
 static void on_failed(const char *text, void *userdata)
@@ -255,6 +294,10 @@ static void on_slow(void *userdata)
 	struct dev *dev = userdata;
 	_cleanup_free_ char *waiting = supervise_waiting(dev->supervise);
 
+	if (dev->phase == DEV_RUNNING) {
+		show_problems(dev);
+		return;
+	}
 	dev_print(dev, "still starting; waiting for %s", waiting);
 	timer_arm(dev->slow, DEV_SLOW_USEC);
 }
@@ -352,6 +395,7 @@ static void refuse(struct dev *dev, struct failure *failure)
 static const struct supervise_ops supervise_ops = {
 	.line = on_line,
 	.ready = on_ready,
+	.status = on_status,
 	.failed = on_failed,
 	.stopped = on_stopped,
 };

@@ -11,6 +11,7 @@
 #define DEV_DIR "/var/lib/ployz-dev" /* default directory for root */
 #define DEV_CLUSTER "dev"	     /* name of the cluster that it initialises */
 #define DEV_SLOW_USEC 5000000ull     /* after this a start reports what it waits for */
+#define DEV_PROBLEMS_USEC (3 * 1000000ull) /* the problems of a normal start end earlier */
 
 struct dev_config {
 	char *dir;
@@ -67,6 +68,7 @@ struct dev {
 	struct lab *lab;	      /* the machines; NULL: this machine alone */
 	char **options;		      /* as they were given, for the machines */
 	sd_event_source *requests[3]; /* servers.c */
+	bool announced;		      /* the line `ready` was printed */
 	struct timer *slow;
 	struct http *http;  /* to the engine */
 	unsigned http_left; /* requests whose answer is awaited */

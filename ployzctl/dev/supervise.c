@@ -560,6 +560,17 @@ char *supervise_waiting(const struct supervise *supervise)
 	return strbuf_steal(&text);
 }
 
+void supervise_problems(const struct supervise *supervise, struct problem_list *list)
+{
+	for (size_t i = 0; i < supervise->n_children; i++) {
+		const struct child *child = supervise->children[i];
+
+		if (child->status && str_starts(child->status, PROBLEM_STATUS))
+			problem_add(list, "%s: %s", child->spec.name,
+				    child->status + strlen(PROBLEM_STATUS));
+	}
+}
+
 /* --- notifications of the children */
 
 static void take_notification(struct child *child, const char *line)
@@ -567,6 +578,8 @@ static void take_notification(struct child *child, const char *line)
 	if (str_starts(line, "STATUS=")) {
 		free(child->status);
 		child->status = xstrdup(line + 7);
+		if (child->supervise->ops->status)
+			child->supervise->ops->status(child->supervise->userdata);
 	} else if (streq(line, "READY=1") && child->spec.ready == SUPERVISE_NOTIFY &&
 		   child->state == STARTING) {
 		become_ready(child);

@@ -4,6 +4,7 @@
 #define PLOYZ_SUPERVISE_H
 
 #include "lib/ployz.h"
+#include "lib/problem.h"
 
 enum supervise_ready {
 	SUPERVISE_EXIT,	  /* runs once; ready when it has ended with 0 */
@@ -42,6 +43,8 @@ struct supervise_ops {
 	void (*line)(const char *name, bool own, const char *text, void *userdata);
 	/* All are ready; called once. */
 	void (*ready)(void *userdata);
+	/* A child has sent STATUS=. May be NULL. */
+	void (*status)(void *userdata);
 	/* One cannot be started; called once, instead of `ready`. `text` is a whole message. */
 	void (*failed)(const char *text, void *userdata);
 	/* After supervise_stop: no child runs any more. */
@@ -72,6 +75,8 @@ void supervise_signal(const struct supervise *supervise, const char *name, int s
 /* Names of those that have been started and are not ready, with their STATUS=: `agentd (waiting for
  * …), dnsd`; if there are none, of those that will be started next. Owned by the caller. */
 char *supervise_waiting(const struct supervise *supervise);
+/* Adds the problems that children report in their STATUS=, each after the child's name. */
+void supervise_problems(const struct supervise *supervise, struct problem_list *list);
 
 /* How long after its `deaths`-th death in a row a child is started again: at once, 100 ms … 5 s.
  */

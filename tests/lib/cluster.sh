@@ -25,8 +25,9 @@ cluster_run() {
 	dev_pid=$started
 }
 
+# All programs run, also if a daemon has a problem.
 cluster_is_up() {
-	gone "$dev_pid" || grep -q '^ready' "$work/dev.log"
+	gone "$dev_pid" || grep -Eq '^ready|running, but not ready' "$work/dev.log"
 }
 
 # cluster_start [OPTIONS…]: up and ready, or the test ends with what dev said.
@@ -38,7 +39,7 @@ cluster_start() {
 cluster_up() {
 	cluster_run "$@"
 	within 60 cluster_is_up
-	if gone "$dev_pid" || ! grep -q '^ready' "$work/dev.log"; then
+	if gone "$dev_pid" || ! cluster_is_up; then
 		diag "$(tail -n 30 "$work/dev.log")"
 		bail 'ployzctl dev did not become ready'
 	fi

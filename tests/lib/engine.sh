@@ -248,7 +248,7 @@ subnet_number() {
 
 # engine_start_fake: an engine without containers (tests/tool/engine.c), for counts that a real one has no room for.
 engine_start_fake() {
-	start "$work/engine.log" engine "$work/engine.sock"
+	start "$work/engine.log" engine "$work/engine.sock" "$work/engine.json" "$PWD/tests/lib/engine-link"
 	engine_pid=$started
 	DOCKER_HOST=unix://$work/engine.sock
 	export DOCKER_HOST

@@ -4,7 +4,7 @@
 
 #include <stdarg.h>
 
-#include "lib/daemon.h"
+#include "lib/health.h"
 #include "lib/str.h"
 
 static const struct bus_endpoint *verbs;
@@ -31,4 +31,27 @@ void daemon_status(_unused_ struct daemon *daemon, const char *format, ...)
 	va_start(args, format);
 	status_text = xvasprintf(format, args);
 	va_end(args);
+}
+
+/* The problems that the daemon's own checks find, as an array of texts; an own reference. */
+static inline json_t *problems_found(const struct health_ops *ops)
+{
+	_cleanup_(problem_list_clear) struct problem_list list = { 0 };
+	json_t *texts = json_array();
+
+	ops->check(&list, served_userdata);
+	for (size_t i = 0; i < list.n_problems; i++) {
+		_cleanup_free_ char *text = problem_text(&list.problems[i]);
+
+		json_array_append_new(texts, json_string(text));
+	}
+	return texts;
+}
+
+static inline bool problem_is_found(const struct health_ops *ops, const char *part)
+{
+	_cleanup_json_ json_t *texts = problems_found(ops);
+	_cleanup_free_ char *all = json_text(texts);
+
+	return strstr(all, part);
 }

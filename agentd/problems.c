@@ -1,0 +1,96 @@
+/* Problems of agentd: the engine, the network, the packet filter, facts, containers and images. */
+#include "agentd/agentd.h"
+
+#include <unistd.h>
+
+/* An engine that has never answered is known only by its socket. */
+static const char *engine_units(const struct engine *engine)
+{
+	return engine->podman || strstr(engine->socket, "podman")
+		       ? "ployz-podman.socket ployz-podman"
+		       : "docker.socket docker";
+}
+
+/* NULL: it answers. Open connections outlast the socket's file and its permissions. */
+static const char *engine_error(const struct engine *engine)
+{
+	int error = access(engine->socket, W_OK) < 0 ? errno : 0;
+
+	if (error && (engine->up || error != ENOENT))
+		return strerror(error);
+	if (engine->up)
+		return NULL;
+	return engine->tried ? "it does not run, or does not answer" : "it has not answered yet";
+}
+
+static void check_engine(const struct engine *engine, struct problem_list *list)
+{
+	const char *error = engine_error(engine);
+
+	if (engine->unsupported)
+		problem_add(list,
+			    "version of the container engine at %s not supported: %s; install "
+			    "Docker 20.10 to 28, or Podman 4 or newer",
+			    engine->socket, engine->error);
+	else if (error)
+		problem_add(list,
+			    "cannot reach the container engine at %s: %s; run `systemctl restart "
+			    "%s`, or " NEXT_LOG("agentd"),
+			    engine->socket, error, engine_units(engine));
+	else if (engine->silent_polls >= WATCH_SILENT_POLLS)
+		problem_raise(
+			list,
+			"container engine at %s does not answer: it is stopped or overloaded; "
+			"run `systemctl restart %s`, or continue its process",
+			engine->socket, engine_units(engine));
+	if (engine->root)
+		check_disk(list, "the container engine", engine->root);
+}
+
+/* The network is checked only when the engine answers. */
+static void check_network(const struct agentd *agentd, struct problem_list *list)
+{
+	const struct network *network = &agentd->network;
+
+	if (!network->error)
+		problem_add_failure(list, &network->difference);
+	else if (agentd->engine->up)
+		problem_add(list, "cannot start containers: %s", network->error);
+	if (filter_problem(agentd->filter))
+		problem_add(list, "cannot start containers: %s", filter_problem(agentd->filter));
+	bridge_watch_check(agentd, list);
+}
+
+/* A service without a probe stays ready while its container is paused. */
+static void check_containers(const struct agentd *agentd, struct problem_list *list)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		const struct control *control = i->value;
+
+		if (control->paused)
+			problem_raise(list, "container %s paused; run `%s unpause %s`", i->key,
+				      agentd->engine->podman ? "podman" : "docker", i->key);
+	}
+}
+
+static void check(struct problem_list *list, void *userdata)
+{
+	const struct agentd *agentd = userdata;
+
+	check_engine(agentd->engine, list);
+	facts_check(agentd->facts, list);
+	check_network(agentd, list);
+	check_containers(agentd, list);
+	image_watch_check(agentd, list);
+}
+
+static void poll_all(void *userdata)
+{
+	struct agentd *agentd = userdata;
+
+	engine_ping(agentd->engine);
+	bridge_watch_poll(agentd);
+	image_watch_poll(agentd);
+}
+
+const struct health_ops agentd_health = { .check = check, .poll = poll_all };

@@ -1,0 +1,224 @@
+/* Bridge watch: finds what other programs have changed of the containers' network: the link, its
+ * address, forwarding, the engine's firewall rules, and the engine's network itself. */
+#include "agentd/agentd.h"
+
+#include <arpa/inet.h>
+#include <libmnl/libmnl.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <net/if.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+/* Chains of iptables in which an engine keeps rules as long as it has a bridge. An engine may be
+ * set to use another firewall, so only a chain that has had rules can lack them. */
+static const struct {
+	bool podman;
+	const char *table, *chain;
+} chains[] = {
+	{ false, "filter", "FORWARD" },
+	{ false, "nat", "PREROUTING" },
+	{ true, "nat", "POSTROUTING" },
+};
+
+static const char *repair_command(const struct agentd *agentd)
+{
+	return agentd->engine->podman ? "podman network reload --all" : "systemctl restart docker";
+}
+
+/* Podman has a bridge only while a container runs on it. */
+static bool is_expected(const struct agentd *agentd)
+{
+	if (!agentd->engine->up || !agentd->network.ready)
+		return false;
+	if (!agentd->engine->podman)
+		return true;
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		const struct control *control = i->value;
+		const struct instance *fact = control->fact;
+
+		if ((fact->state == INSTANCE_READY || fact->state == INSTANCE_UNREADY) &&
+		    control->want == WANT_RUN && !control->ended && fact->address &&
+		    address_is_on(agentd->network.address, fact->address))
+			return true;
+	}
+	return false;
+}
+
+/* --- the link */
+
+static bool has_address(int fd, struct ifreq *link, const char *address)
+{
+	struct sockaddr_in wanted = { .sin_family = AF_INET }, found;
+
+	/* Of several addresses, the kernel returns the one that the request has. */
+	inet_pton(AF_INET, address, &wanted.sin_addr);
+	memcpy(&link->ifr_addr, &wanted, sizeof(wanted));
+	if (ioctl(fd, SIOCGIFADDR, link) < 0)
+		return false;
+	memcpy(&found, &link->ifr_addr, sizeof(found));
+	return found.sin_addr.s_addr == wanted.sin_addr.s_addr;
+}
+
+static void check_link(const struct agentd *agentd, struct problem_list *list)
+{
+	const char *bridge = agentd->config->bridge, *address = agentd->network.address;
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	struct ifreq link = { 0 };
+
+	if (fd < 0)
+		return; /* check_descriptors reports the reason */
+	snprintf(link.ifr_name, sizeof(link.ifr_name), "%s", bridge);
+	if (ioctl(fd, SIOCGIFFLAGS, &link) < 0)
+		problem_raise(list, "bridge %s missing: containers have no network; run `%s`",
+			      bridge, repair_command(agentd));
+	else if (!(link.ifr_flags & IFF_UP))
+		problem_raise(list,
+			      "bridge %s down: containers have no network; run `ip link set %s up`",
+			      bridge, bridge);
+	else if (!has_address(fd, &link, address))
+		problem_raise(list,
+			      "bridge %s without its address: containers cannot be reached; run "
+			      "`ip address add %s/24 dev %s`",
+			      bridge, address, bridge);
+	close(fd);
+}
+
+/* --- forwarding */
+
+static bool forwarding_is_off(const char *link)
+{
+	_cleanup_free_ char *path = xasprintf("/proc/sys/net/ipv4/conf/%s/forwarding", link);
+	_cleanup_free_ char *value = NULL;
+
+	return file_read(path, 16, &value, NULL) == 0 && *value == '0';
+}
+
+/* An engine with firewall rules enables it for all links; agentd does for these two. */
+static void check_forwarding(const struct agentd *agentd, struct problem_list *list)
+{
+	const char *const links[] = { agentd->config->bridge, agentd_mesh(agentd->config) };
+
+	if (agentd->bridge_watch.chains && forwarding_is_off("all")) {
+		problem_raise(list, "IP forwarding off: containers cannot reach other networks; "
+				    "run `sysctl -w net.ipv4.ip_forward=1`");
+		return;
+	}
+	for (size_t i = 0; agentd->filter && i < ARRAY_SIZE(links); i++)
+		if (links[i] && forwarding_is_off(links[i]))
+			problem_raise(list,
+				      "IP forwarding off on %s: packets of containers are dropped; "
+				      "run `sysctl -w net.ipv4.conf.%s.forwarding=1`",
+				      links[i], links[i]);
+}
+
+/* --- the engine's firewall */
+
+static int on_rule(_unused_ const struct nlmsghdr *header, void *count)
+{
+	++*(int *)count;
+	return MNL_CB_OK;
+}
+
+/* 0 also if the chain does not exist; or a negative errno. libnftables would need megabytes. */
+static int count_rules(struct bridge_watch *watch, const char *table, const char *chain)
+{
+	_Alignas(struct nlmsghdr) char buffer[256] = { 0 };
+	struct nlmsghdr *header = mnl_nlmsg_put_header(buffer);
+	struct nfgenmsg *message = mnl_nlmsg_put_extra_header(header, sizeof(*message));
+	int r = watch->netfilter ? 0 : netlink_open(NETLINK_NETFILTER, 0, &watch->netfilter);
+	int count = 0;
+
+	header->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETRULE;
+	header->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
+	message->nfgen_family = NFPROTO_IPV4;
+	mnl_attr_put_strz(header, NFTA_RULE_TABLE, table);
+	mnl_attr_put_strz(header, NFTA_RULE_CHAIN, chain);
+	if (r >= 0)
+		r = netlink_ask(watch->netfilter, header, on_rule, &count);
+	return r < 0 ? r : count;
+}
+
+/* A chain that cannot be read is not judged: with `isolation = off` agentd may lack the right. */
+static void check_firewall(struct agentd *agentd, struct problem_list *list)
+{
+	struct bridge_watch *watch = &agentd->bridge_watch;
+
+	for (size_t i = 0; i < ARRAY_SIZE(chains); i++) {
+		int count;
+
+		if (chains[i].podman != agentd->engine->podman)
+			continue;
+		count = count_rules(watch, chains[i].table, chains[i].chain);
+		if (count > 0)
+			watch->chains |= 1u << i;
+		else if (count == 0 && watch->chains & 1u << i)
+			problem_raise(list,
+				      "firewall rules of the container engine flushed: published "
+				      "ports and connections to other networks may fail; run `%s`",
+				      repair_command(agentd));
+	}
+}
+
+/* --- the engine's network */
+
+static void on_inspected(const struct engine_answer *answer, void *userdata)
+{
+	struct agentd *agentd = userdata;
+
+	agentd->bridge_watch.inspection = NULL;
+	if (answer->status == 404 ||
+	    (engine_ok(answer) && !network_is_unchanged(&agentd->network, answer->json)))
+		network_ensure(&agentd->network);
+}
+
+/* A network cannot be removed or replaced while its bridge stays. */
+static void poll_network(struct agentd *agentd)
+{
+	struct bridge_watch *watch = &agentd->bridge_watch;
+	unsigned index = if_nametoindex(agentd->config->bridge);
+	bool doubtful = !index || agentd->network.error;
+	_cleanup_free_ char *path = NULL;
+
+	if (!agentd->engine->up || !agentd->network.subnet || watch->inspection)
+		return;
+	if (index == watch->index && (!doubtful || ++watch->polls < WATCH_NETWORK_POLLS))
+		return;
+	watch->index = index;
+	watch->polls = 0;
+	path = xasprintf("/networks/%s", agentd->config->network);
+	engine_ask(agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, agentd,
+		   &watch->inspection);
+}
+
+/* --- */
+
+void bridge_watch_poll(struct agentd *agentd)
+{
+	struct bridge_watch *watch = &agentd->bridge_watch;
+
+	poll_network(agentd);
+	problem_list_clear(&watch->found);
+	if (is_expected(agentd)) {
+		check_link(agentd, &watch->found);
+		check_firewall(agentd, &watch->found);
+		check_forwarding(agentd, &watch->found);
+	} else {
+		watch->chains = 0;
+	}
+	watch->faulty = watch->found.n_problems ? watch->faulty + 1 : 0;
+}
+
+void bridge_watch_check(const struct agentd *agentd, struct problem_list *list)
+{
+	if (agentd->bridge_watch.faulty >= WATCH_BRIDGE_POLLS)
+		problem_list_extend(list, &agentd->bridge_watch.found);
+}
+
+void bridge_watch_clear(struct bridge_watch *watch)
+{
+	engine_cancel(steal(watch->inspection));
+	netlink_close(steal(watch->netfilter));
+	problem_list_clear(&watch->found);
+}

@@ -1,0 +1,130 @@
+/* Image watch: finds images that were removed from the engine while an instance needs them. They
+ * are inspected once, and again after each event of the engine about any image. */
+#include "agentd/agentd.h"
+
+struct watched_image {
+	bool used;
+	bool known; /* inspected since the last event */
+	bool seen;  /* the engine has had this name: a rollback runs an image without one, too */
+	bool absent;
+	struct engine_request *request;
+};
+
+static void image_free(void *value)
+{
+	struct watched_image *image = value;
+
+	engine_cancel(image->request);
+	free(image);
+}
+
+static void doubt_all(struct image_watch *watch)
+{
+	for (struct map_item *i = NULL; (i = map_next(&watch->images, i));)
+		((struct watched_image *)i->value)->known = false;
+}
+
+static enum http_flow on_event(_unused_ int status, _unused_ const char *data, _unused_ size_t size,
+			       void *userdata)
+{
+	doubt_all(userdata);
+	return HTTP_GO_ON;
+}
+
+static void on_events_end(_unused_ const struct http_answer *answer, void *userdata)
+{
+	struct image_watch *watch = userdata;
+
+	watch->events = NULL;
+	doubt_all(watch);
+}
+
+static void follow_events(struct engine *engine, struct image_watch *watch)
+{
+	_cleanup_free_ char *filters = http_escape("{\"type\":[\"image\"]}", NULL);
+	_cleanup_free_ char *path = xasprintf("/events?filters=%s", filters);
+
+	engine_stream(engine, "GET", path, NULL, on_event, on_events_end, watch, &watch->events);
+}
+
+static void on_inspected(const struct engine_answer *answer, void *userdata)
+{
+	struct watched_image *image = userdata;
+
+	image->request = NULL;
+	if (!engine_ok(answer) && answer->status != 404) {
+		image->known = false;
+		return;
+	}
+	image->absent = answer->status == 404;
+	image->seen |= !image->absent;
+}
+
+static void inspect(struct engine *engine, const char *name, struct watched_image *image)
+{
+	_cleanup_free_ char *escaped = http_escape(name, "/:@");
+	_cleanup_free_ char *path = xasprintf("/images/%s/json", escaped);
+
+	image->known = true;
+	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_inspected, image, &image->request);
+}
+
+/* An instance that is gone with a reason was not removed by a deploy: its replacement needs the
+ * image. */
+static void mark_used(struct instance *fact, void *userdata)
+{
+	struct image_watch *watch = userdata;
+	struct watched_image *image;
+
+	if (!fact->image || fact->slot == INSTANCE_RUN_SLOT ||
+	    (fact->state == INSTANCE_GONE && !fact->reason))
+		return;
+	image = map_get(&watch->images, fact->image);
+	if (!image) {
+		image = xcalloc(1, sizeof(*image));
+		map_put(&watch->images, fact->image, image);
+	}
+	image->used = true;
+}
+
+void image_watch_poll(struct agentd *agentd)
+{
+	struct image_watch *watch = &agentd->image_watch;
+
+	if (!agentd->engine->up)
+		return;
+	facts_each(agentd->facts, mark_used, watch);
+	if (!watch->events && watch->images.count)
+		follow_events(agentd->engine, watch);
+	for (struct map_item *i = NULL; (i = map_next(&watch->images, i));) {
+		struct watched_image *image = i->value;
+
+		if (!image->used) {
+			image_free(map_remove(&watch->images, i->key));
+			continue;
+		}
+		image->used = false;
+		if (!image->known && !image->request)
+			inspect(agentd->engine, i->key, image);
+	}
+}
+
+void image_watch_check(const struct agentd *agentd, struct problem_list *list)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->image_watch.images, i));) {
+		const struct watched_image *image = i->value;
+
+		if (image->seen && image->absent)
+			problem_raise(list,
+				      "image %s gone from the container engine: the next deploy of "
+				      "its service needs it; pull or build it again, or run "
+				      "`ployzctl image push %s` on a machine that has it",
+				      i->key, i->key);
+	}
+}
+
+void image_watch_clear(struct image_watch *watch)
+{
+	engine_cancel(steal(watch->events));
+	map_clear(&watch->images, image_free);
+}

@@ -1,0 +1,94 @@
+/* Problems of dnsd: its listener on the bridge, the zone, other machines and the upstreams. */
+#include "dnsd/dnsd.h"
+
+/* Ready instances on a machine. */
+static size_t ready_on(const struct zone *zone, const char *machine)
+{
+	size_t count = 0;
+
+	for (struct map_item *i = NULL; zone && (i = map_next(&zone->namespaces, i));) {
+		const struct zone_namespace *ns = i->value;
+
+		for (struct map_item *j = NULL; (j = map_next(&ns->services, j));) {
+			const struct zone_service *service = j->value;
+
+			for (size_t k = 0; k < service->n_slots; k++)
+				count += service->slots[k].ready &&
+					 streq(service->slots[k].machine, machine);
+		}
+	}
+	return count;
+}
+
+static void check_machines(const struct dnsd *dnsd, struct problem_list *list)
+{
+	_cleanup_(strv_freep) char **machines =
+		observation_list(observer_observation(dnsd->observer), OBSERVED_UNREACHABLE);
+
+	for (char **machine = machines; machine && *machine; machine++) {
+		size_t count = ready_on(dnsd_zone(dnsd), *machine);
+		struct problem *problem;
+
+		if (!count)
+			continue;
+		problem = problem_add(
+			list,
+			"cannot reach machine %s: answers leave out %zu ready instance%s there if "
+			"others are available; run `ployzctl machine rtt %s`",
+			*machine, count, count == 1 ? "" : "s", dnsd->machine);
+		problem->peer = xstrdup(*machine);
+	}
+}
+
+static void check_zone(const struct zone *zone, struct problem_list *list)
+{
+	for (struct map_item *item = NULL; zone && (item = map_next(&zone->errors, item));) {
+		const struct zone_error *error = item->value;
+
+		problem_add(list, "cannot decode %s; serving its last good entry", error->text);
+	}
+}
+
+/* Upstreams that have never answered are normal on a machine without a way to other networks. */
+static bool upstreams_fail(const struct forward *forward)
+{
+	bool failed = false;
+
+	for (size_t i = 0; i < forward->n_upstreams; i++) {
+		const struct upstream *upstream = &forward->upstreams[i];
+
+		if (!upstream->loops && !upstream->silent)
+			return false;
+		failed |= upstream->loops || upstream->datagrams || upstream->stream;
+	}
+	return failed;
+}
+
+static void check(struct problem_list *list, void *userdata)
+{
+	const struct dnsd *dnsd = userdata;
+
+	if (dnsd->bridge_error)
+		problem_add(list, "containers cannot resolve names: %s", dnsd->bridge_error);
+	else if (dnsd->loaded && !dnsd->bridge)
+		problem_add(list, "containers cannot resolve names: this machine has no subnet; "
+				  "waiting for its member record");
+	if (upstreams_fail(dnsd->forward))
+		problem_raise(list,
+			      "containers cannot resolve names outside ployz.internal: no upstream "
+			      "resolver answers; correct /etc/resolv.conf, or set `forward`");
+	check_projection(list, dnsd->projection);
+	check_machines(dnsd, list);
+	check_zone(dnsd_zone(dnsd), list);
+}
+
+/* Without queries, nothing else finds out that an upstream answers again. */
+static void poll_upstreams(void *userdata)
+{
+	struct dnsd *dnsd = userdata;
+
+	if (upstreams_fail(dnsd->forward))
+		upstream_probe(dnsd);
+}
+
+const struct health_ops dnsd_health = { .check = check, .poll = poll_upstreams };

@@ -1,0 +1,248 @@
+/* Checks of files, disks, limits, ports, projections and the clock. */
+#include "lib/check.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <sys/inotify.h>
+#include <sys/resource.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "lib/bus-private.h"
+#include "lib/str.h"
+
+/* A disk is full, or nearly full, below the smaller one of a size and a share. */
+#define FULL_BYTES (4ull << 20)
+#define FULL_PERCENT 1
+#define LOW_BYTES (512ull << 20)
+#define LOW_PERCENT 5
+#define DESCRIPTORS_PERCENT 90
+#define JUMP_USEC (10 * 60 * 1000000ull)
+
+static char *user_name(uid_t uid)
+{
+	const struct passwd *user = getpwuid(uid);
+
+	return user ? xstrdup(user->pw_name) : xasprintf("%u", (unsigned)uid);
+}
+
+/* --- files */
+
+/* Reads the file by the same rows into scratch values: the daemon's own stay as they are. */
+static int parse_config(const struct config_row *rows, const char *path, struct failure *failure)
+{
+	_cleanup_free_ struct config_row *scratch = NULL;
+	_cleanup_free_ max_align_t *values = NULL;
+	size_t count = 0;
+	int r;
+
+	while (rows[count].key)
+		count++;
+	scratch = xmemdup(rows, (count + 1) * sizeof(*rows));
+	values = xcalloc(count + 1, sizeof(*values));
+	for (size_t i = 0; i < count; i++)
+		scratch[i].offset = i * sizeof(*values);
+	r = config_read(scratch, values, path, true, failure);
+	config_clear(scratch, values);
+	return r;
+}
+
+void check_config(struct problem_list *list, const struct config_row *rows, const char *path)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r = parse_config(rows, path, &failure);
+
+	if (r >= 0 || r == -ENOENT || r == -EMFILE || r == -ENFILE)
+		return;
+	if (r == -EACCES)
+		problem_raise(list, "cannot read %s: %s; run `chmod 644 %s`", path, strerror(-r),
+			      path);
+	else
+		problem_raise(list, "%s; correct that file, or the next start fails",
+			      failure.message);
+}
+
+static void add_inaccessible(struct problem_list *list, const char *verb, const char *path,
+			     int error)
+{
+	_cleanup_free_ char *user = user_name(geteuid());
+
+	if (error == EACCES)
+		problem_raise(list, "cannot %s %s: %s; run `chown %s %s && chmod u+rwX %s`", verb,
+			      path, strerror(error), user, path, path);
+	else
+		problem_raise(list, "cannot %s %s: %s; %s", verb, path, strerror(error),
+			      error == ENOENT ? "restore it, and restart the daemon"
+					      : "repair its file system, and mount it writable");
+}
+
+void check_directory(struct problem_list *list, const char *path)
+{
+	const struct dirent *entry;
+	DIR *directory;
+
+	if (access(path, R_OK | W_OK | X_OK) < 0) {
+		add_inaccessible(list, "write to", path, errno);
+		return;
+	}
+	directory = opendir(path);
+	if (!directory)
+		return; /* check_descriptors reports the reason */
+	while ((entry = readdir(directory))) {
+		_cleanup_free_ char *file = NULL;
+
+		if (entry->d_type != DT_REG)
+			continue;
+		file = xasprintf("%s/%s", path, entry->d_name);
+		if (access(file, R_OK) < 0 && errno != ENOENT)
+			add_inaccessible(list, "read", file, errno);
+	}
+	closedir(directory);
+}
+
+/* NULL: it has room. */
+static const char *disk_state(const struct statvfs *disk)
+{
+	uint64_t room = (uint64_t)disk->f_bavail * disk->f_frsize;
+	uint64_t percent = (uint64_t)disk->f_blocks * disk->f_frsize / 100;
+
+	if (room < MIN2(FULL_BYTES, FULL_PERCENT * percent))
+		return "is full";
+	if (disk->f_files && !disk->f_favail)
+		return "has no free inode";
+	return room < MIN2(LOW_BYTES, LOW_PERCENT * percent) ? "is nearly full" : NULL;
+}
+
+void check_disk(struct problem_list *list, const char *label, const char *path)
+{
+	struct statvfs disk;
+	const char *state = statvfs(path, &disk) == 0 ? disk_state(&disk) : NULL;
+
+	if (state)
+		problem_add(list, "the disk of %s %s (%s); free space on that disk", label, state,
+			    path);
+}
+
+/* --- limits */
+
+/* The kernel returns the lowest free descriptor: all below it are in use. */
+void check_descriptors(struct problem_list *list, const char *name)
+{
+	int fd = open("/", O_PATH | O_CLOEXEC), error = fd < 0 ? errno : 0;
+	struct rlimit limit = { .rlim_cur = RLIM_INFINITY };
+
+	if (fd >= 0)
+		close(fd);
+	getrlimit(RLIMIT_NOFILE, &limit);
+	if (error == ENFILE)
+		problem_raise(list, "the kernel's limit of open files is reached; raise "
+				    "fs.file-max with sysctl");
+	else if (error == EMFILE ||
+		 (fd >= 0 && (rlim_t)fd * 100 / DESCRIPTORS_PERCENT >= limit.rlim_cur))
+		problem_raise(list,
+			      "%s is at or near its limit of %llu open files; raise the limit "
+			      "(LimitNOFILE= of its unit), and restart it",
+			      name, (unsigned long long)limit.rlim_cur);
+}
+
+/* inotify_init1 returns EMFILE also when the process has no free descriptor. */
+static bool has_free_descriptor(void)
+{
+	int fd = open("/", O_PATH | O_CLOEXEC);
+
+	return fd >= 0 && close(fd) == 0;
+}
+
+static void add_inotify(struct problem_list *list, const char *limit)
+{
+	_cleanup_free_ char *user = user_name(geteuid());
+
+	problem_raise(list,
+		      "user %s has reached the limit of inotify %s; stop the program that uses "
+		      "them, or raise fs.inotify.max_user_%s with sysctl",
+		      user, limit, limit);
+}
+
+void check_inotify(struct problem_list *list, const char *path)
+{
+	int fd = inotify_init1(IN_CLOEXEC);
+
+	if (fd < 0) {
+		if (errno == EMFILE && has_free_descriptor())
+			add_inotify(list, "instances");
+		return;
+	}
+	if (path && inotify_add_watch(fd, path, IN_DELETE_SELF) < 0 && errno == ENOSPC)
+		add_inotify(list, "watches");
+	close(fd);
+}
+
+/* --- ports */
+
+static bool find_listener(const char *table, unsigned port, uid_t *ret_uid)
+{
+	_cleanup_free_ char *line = NULL;
+	FILE *file = fopen(table, "re");
+	size_t room = 0;
+	int r = 0;
+
+	if (!file)
+		return false;
+	while (r == 0 && getline(&line, &room, file) > 0)
+		r = bus_listener_parse(line, port, ret_uid);
+	fclose(file);
+	return r > 0;
+}
+
+void check_port(struct problem_list *list, unsigned port, const char *user)
+{
+	_cleanup_free_ char *owner = NULL;
+	uid_t uid;
+
+	if (!find_listener("/proc/self/net/tcp", port, &uid) &&
+	    !find_listener("/proc/self/net/tcp6", port, &uid))
+		return;
+	owner = user_name(uid);
+	if (uid != geteuid() && !streq(owner, user))
+		problem_raise(list,
+			      "a program of user %s listens on port %u, which %s needs; stop that "
+			      "program (`ss -ltnp sport = %u` names it)",
+			      owner, port, user, port);
+}
+
+/* --- projections and the clock */
+
+void check_projection(struct problem_list *list, const struct projection *projection)
+{
+	uint64_t since_usec = projection_stale_since(projection);
+	const char *reason = projection_stale_reason(projection);
+	_cleanup_free_ char *since = NULL;
+
+	if (!since_usec)
+		return;
+	since = time_format(since_usec);
+	problem_date(problem_add(list, "view of the store stale: %s",
+				 reason ? reason : "it is not loaded yet"),
+		     since);
+}
+
+void check_clock(struct problem_list *list, struct check_clock *clock, uint64_t real_usec,
+		 uint64_t boot_usec)
+{
+	int64_t offset = (int64_t)(real_usec - boot_usec), jump = offset - clock->offset_usec;
+	bool accepted = clock->jumped_usec && boot_usec - clock->jumped_usec >= JUMP_USEC;
+
+	if (!clock->offset_usec || llabs(jump) <= CHECK_CLOCK_USEC || accepted) {
+		*clock = (struct check_clock){ .offset_usec = offset };
+		return;
+	}
+	if (!clock->jumped_usec)
+		clock->jumped_usec = boot_usec;
+	problem_raise(list,
+		      "the clock has jumped %s by %lld s; " NEXT_CLOCK
+		      "; if it is right now, this report ends after 10 min",
+		      jump > 0 ? "forward" : "back", (llabs(jump) + 500000) / 1000000);
+}

@@ -1,0 +1,163 @@
+/* Health: runs a daemon's checks, and reports changes to the log and the service manager. */
+#include "lib/health.h"
+
+#include <systemd/sd-daemon.h>
+
+#include "lib/log.h"
+#include "lib/str.h"
+
+#define POLL_USEC 1000000ull
+#define START_USEC 50000ull /* between two checks of a daemon that has problems at its start */
+#define START_CHECKS 40
+#define FILES_POLLS 3 /* files are checked at every third poll, and for each request */
+
+struct health {
+	const struct daemon *daemon;
+	const struct config_row *rows;
+	struct problem_list list;
+	struct problem_list files; /* the part of `list` that needs system calls */
+	struct failure bus;
+	char *activity;
+	char *notified; /* STATUS= as it was sent */
+	struct timer *poll, *start;
+	unsigned polls, start_checks;
+};
+
+/* A notification that fails is sent again after the next check. */
+static void notify(struct health *health)
+{
+	_cleanup_free_ char *problems = problem_list_status(&health->list);
+	const char *status = problems ? problems : health->activity;
+
+	if (streq(status, health->notified) || sd_notifyf(false, "STATUS=%s", status) < 0)
+		return;
+	free(health->notified);
+	health->notified = xstrdup(status);
+}
+
+static void log_changes(const struct problem_list *before, const struct problem_list *now)
+{
+	for (size_t i = 0; i < before->n_problems; i++)
+		if (before->problems[i].log && !problem_find(now, before->problems[i].what))
+			log_notice("resolved: %s", before->problems[i].what);
+	for (size_t i = 0; i < now->n_problems; i++)
+		if (now->problems[i].log && !problem_find(before, now->problems[i].what))
+			log_warning("%s; %s", now->problems[i].what, now->problems[i].next);
+}
+
+static void check_files(struct health *health)
+{
+	const struct daemon *daemon = health->daemon;
+
+	problem_list_clear(&health->files);
+	check_descriptors(&health->files, daemon->name);
+	check_config(&health->files, health->rows, daemon->config->config);
+	check_directory(&health->files, daemon->config->state);
+	check_disk(&health->files, daemon->name, daemon->config->state);
+}
+
+/* Causes come before their effects. */
+static void check(struct health *health)
+{
+	const struct daemon *daemon = health->daemon;
+	struct problem_list list = { 0 };
+
+	problem_list_extend(&list, &health->files);
+	problem_add_failure(&list, &health->bus);
+	if (daemon->health_ops)
+		daemon->health_ops->check(&list, daemon->userdata);
+	for (size_t i = 0; i < list.n_problems; i++)
+		if (!list.problems[i].next)
+			list.problems[i].next = xasprintf(NEXT_LOG("%s"), daemon->name);
+	problem_list_date(&list, &health->list, time_now_usec());
+	log_changes(&health->list, &list);
+	problem_list_clear(&health->list);
+	health->list = list;
+	notify(health);
+}
+
+static void on_poll(void *userdata)
+{
+	struct health *health = userdata;
+	const struct health_ops *ops = health->daemon->health_ops;
+
+	if (ops && ops->poll)
+		ops->poll(health->daemon->userdata);
+	if (health->polls++ % FILES_POLLS == 0)
+		check_files(health);
+	check(health);
+	timer_arm(health->poll, POLL_USEC);
+}
+
+static void on_start(void *userdata)
+{
+	struct health *health = userdata;
+
+	check(health);
+	if (health->list.n_problems && health->start_checks++ < START_CHECKS)
+		timer_arm(health->start, START_USEC);
+}
+
+struct health *health_new(const struct daemon *daemon, const struct config_row *rows)
+{
+	struct health *health = xcalloc(1, sizeof(*health));
+
+	health->daemon = daemon;
+	health->rows = rows;
+	health->activity = xstrdup("starting");
+	health->poll = timer_new(daemon->loop, on_poll, health);
+	health->start = timer_new(daemon->loop, on_start, health);
+	return health;
+}
+
+void health_free(struct health *health)
+{
+	if (!health)
+		return;
+	timer_free(health->poll);
+	timer_free(health->start);
+	problem_list_clear(&health->list);
+	problem_list_clear(&health->files);
+	failure_clear(&health->bus);
+	free(health->activity);
+	free(health->notified);
+	free(health);
+}
+
+void health_start(struct health *health)
+{
+	timer_arm(health->poll, POLL_USEC);
+}
+
+void health_ready(struct health *health)
+{
+	health->start_checks = 0;
+	check_files(health);
+	on_start(health);
+}
+
+void health_set_bus(struct health *health, const struct failure *failure)
+{
+	failure_clear(&health->bus);
+	if (failure)
+		failure_copy(&health->bus, failure);
+}
+
+void health_set_activity(struct health *health, const char *activity)
+{
+	free(health->activity);
+	health->activity = xstrdup(activity);
+	notify(health);
+}
+
+json_t *health_report(struct health *health)
+{
+	json_t *list = json_array();
+
+	check_files(health);
+	check(health);
+	for (size_t i = 0; i < health->list.n_problems; i++)
+		json_array_append_new(list,
+				      codec_encode(&problem_schema, &health->list.problems[i]));
+	return list;
+}

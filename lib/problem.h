@@ -1,0 +1,53 @@
+/* Problems (pure): what is wrong now, since when, and the next step. */
+#ifndef PLOYZ_PROBLEM_H
+#define PLOYZ_PROBLEM_H
+
+#include "lib/codec.h"
+
+/* Next steps for a unit of Ployz, named without `ployz-`. ployzctl rewrites both for
+ * `ployzctl dev`, which has no units. */
+#define NEXT_LOG(unit) "see its log: journalctl -u ployz-" unit
+#define NEXT_RESTART(unit) "run `systemctl restart ployz-" unit "`, or " NEXT_LOG(unit)
+/* STATUS= of a daemon begins with this while the daemon has a problem. */
+#define PROBLEM_STATUS "problem: "
+
+struct problem {
+	char *since; /* RFC 3339; NULL: not known */
+	char *what;  /* identifies it from one check to the next: without figures that change */
+	char *next;  /* the next step, or NULL */
+	char *peer;  /* the other machine whose absence is the cause, or NULL */
+	char *route; /* key of the route that is not served, or NULL */
+	bool log;    /* its beginning and its end are to be logged; not on the wire */
+};
+
+struct problem_list {
+	struct problem *problems;
+	size_t n_problems;
+};
+DEFINE_MODEL(problem);
+DEFINE_MODEL(problem_list);
+
+/* Adds `WHAT; NEXT STEP`, unless the list has this WHAT. Returns the entry, which is valid until
+ * the next one is added. */
+struct problem *problem_add(struct problem_list *list, const char *format, ...) _printf_(2, 3);
+/* The same for a problem that no other code logs. */
+#define problem_raise(list, ...) ((void)(problem_add(list, __VA_ARGS__)->log = true))
+/* Adds nothing if `failure` is NULL or not set. */
+void problem_add_failure(struct problem_list *list, const struct failure *failure);
+/* Sets `since` (copied; may be NULL), unless the problem has one. */
+void problem_date(struct problem *problem, const char *since);
+/* Borrowed; NULL: the list does not have it. */
+struct problem *problem_find(const struct problem_list *list, const char *what);
+/* `WHAT; NEXT STEP`; owned by the caller. */
+char *problem_text(const struct problem *problem);
+
+/* Adds copies of the problems of `more`. */
+void problem_list_extend(struct problem_list *list, const struct problem_list *more);
+/* Dates the problems of `list`: as in `before`, or with `now_usec` (CLOCK_REALTIME) if new. */
+void problem_list_date(struct problem_list *list, const struct problem_list *before,
+		       uint64_t now_usec);
+/* One line for STATUS=, owned by the caller; NULL: the list is empty. */
+char *problem_list_status(const struct problem_list *list);
+void problem_list_clear(struct problem_list *list);
+
+#endif

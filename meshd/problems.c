@@ -1,0 +1,57 @@
+/* Problems of meshd: this machine's membership, the store, the mesh, and the machine itself. */
+#include "meshd/meshd.h"
+
+#include <net/if.h>
+
+static void check_store(const struct meshd *meshd, struct problem_list *list)
+{
+	if (meshd->step == BOOTSTRAP_WAIT)
+		problem_add(list, "this machine belongs to no cluster; run `ployzctl init NAME` or "
+				  "`ployzctl join TOKEN`");
+	problem_add_failure(list, &meshd->excluded);
+	problem_add_failure(list, &meshd->error);
+	problem_add_failure(list, &meshd->unreachable.reported);
+	problem_add_failure(list, &meshd->failing.reported);
+	seating_check(meshd->seating, list);
+}
+
+static bool device_is_missing(const struct mesh *mesh)
+{
+	return !if_nametoindex(mesh->device.name) && errno == ENODEV;
+}
+
+static void check_mesh(const struct mesh *mesh, struct problem_list *list)
+{
+	problem_add_failure(list, &mesh->error);
+	if (mesh->overlaps)
+		problem_raise(list,
+			      "cannot route to the containers of %s: this machine's own network "
+			      "has these addresses; change `subnet` on the other machine",
+			      mesh->overlaps);
+}
+
+static void check(struct problem_list *list, void *userdata)
+{
+	struct meshd *meshd = userdata;
+	/* The unit hides the directory above it. */
+	_cleanup_free_ char *run = xasprintf("%s/" SERVERS_RESTART, meshd->config->daemon.run);
+
+	servers_check(meshd, list);
+	check_disk(list, "the runtime files", run);
+	if (meshd->mesh)
+		check_mesh(meshd->mesh, list);
+	check_store(meshd, list);
+	check_inotify(list, NULL);
+	check_clock(list, &meshd->clock, time_now_usec(), boot_now_usec());
+}
+
+/* The regular check of the device is expensive with many peers, and therefore rare. */
+static void poll_device(void *userdata)
+{
+	struct meshd *meshd = userdata;
+
+	if (meshd->mesh && !failure_is_set(&meshd->mesh->error) && device_is_missing(meshd->mesh))
+		mesh_check_within(meshd->mesh, 0);
+}
+
+const struct health_ops meshd_health = { .check = check, .poll = poll_device };

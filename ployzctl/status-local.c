@@ -1,0 +1,114 @@
+/* Local problems: what the daemons of an installed system cannot report, because they cannot see
+ * it or do not run. Only the machine where ployzctl runs is checked. */
+#include <pwd.h>
+#include <sys/stat.h>
+#include <systemd/sd-journal.h>
+#include <unistd.h>
+
+#include "ployzctl/status.h"
+
+#define CREDENTIALS "/etc/ployz/credentials"
+#define RECENT_USEC (3 * 1000000ull) /* a daemon that fails is restarted every second */
+
+struct file_row {
+	const char *path;
+	const char *owner;  /* NULL: any */
+	unsigned required;  /* bits of the mode */
+	unsigned forbidden; /* the same */
+	bool optional;
+};
+static const struct file_row files[] = {
+	{ "/etc/ployz", "root", 0755, 0022, false },
+	{ "/etc/ployz/ployz.conf", "root", 0, 0002, true },
+	{ CREDENTIALS, "root", 0700, 0027, false },
+	{ CREDENTIALS "/machine", "root", 0400, 0022, false },
+	{ CREDENTIALS "/public-keys", "root", 0400, 0022, false },
+	{ CREDENTIALS "/wireguard.key", "root", 0400, 0077, false },
+	{ CREDENTIALS "/operator.conf", "root", 0400, 0027, false },
+	{ CREDENTIALS "/admin.conf", "root", 0400, 0077, false },
+	{ CREDENTIALS "/meshd.conf", "root", 0400, 0077, false },
+	{ CREDENTIALS "/agentd.conf", "root", 0400, 0077, false },
+	{ CREDENTIALS "/placerd.conf", "root", 0400, 0077, false },
+	{ CREDENTIALS "/leased.conf", "root", 0400, 0077, false },
+	{ CREDENTIALS "/routed.conf", "root", 0400, 0077, false },
+	{ CREDENTIALS "/dnsd.conf", "root", 0400, 0077, false },
+	{ "/run/ployz/nats.conf", "root", 0440, 0027, true },
+	{ "/var/lib/ployz/bus", "ployz-nats", 0700, 0027, true },
+	{ "/var/lib/ployz/store", "ployz-store", 0700, 0027, true },
+	{ "/var/lib/ployz/meshd", NULL, 0, 0007, true },
+	{ "/usr/sbin/haproxy", NULL, 0555, 0002, false },
+};
+
+static bool is_installed(const struct ployzctl *ctl)
+{
+	return streq(ctl->context_file, CREDENTIALS "/operator.conf") && !ctl->options.bus;
+}
+
+static void check_file(struct problem_list *list, const struct file_row *row)
+{
+	const struct passwd *owner = row->owner ? getpwnam(row->owner) : NULL;
+	unsigned mode, wanted;
+	struct stat file;
+
+	if (stat(row->path, &file) < 0) {
+		if (errno != EACCES && !(errno == ENOENT && row->optional))
+			problem_add(list, "cannot read %s: %s; restore it before the next start",
+				    row->path, strerror(errno));
+		return;
+	}
+	mode = file.st_mode & 0777;
+	wanted = (mode | row->required) & ~row->forbidden;
+	if (S_ISREG(file.st_mode) && !file.st_size && !row->optional)
+		problem_add(list, "%s empty; restore it before the next start", row->path);
+	if (owner && owner->pw_uid != file.st_uid)
+		problem_add(list, "%s not owned by user %s; run `chown %s %s`", row->path,
+			    row->owner, row->owner, row->path);
+	if (mode != wanted)
+		problem_add(list, "%s %s: its mode is %03o; run `chmod %03o %s`", row->path,
+			    mode & row->forbidden ? "open to other users" : "not accessible", mode,
+			    wanted, row->path);
+}
+
+void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (!is_installed(ctl))
+		return;
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		check_file(list, &files[i]);
+	if (bus_program_check("/usr/sbin/nats-server", &failure) < 0)
+		problem_add_failure(list, &failure);
+	/* The path units, which reload and restart the servers, count against root's limits. */
+	if (geteuid() == 0)
+		check_inotify(list, CREDENTIALS);
+}
+
+/* Moves to the last error that a process of this user has logged; false: there is no recent one. */
+static bool seek_error(sd_journal *journal, uid_t uid)
+{
+	_cleanup_free_ char *match = xasprintf("_UID=%u", (unsigned)uid);
+	uint64_t at_usec;
+
+	return sd_journal_add_match(journal, match, 0) >= 0 &&
+	       sd_journal_add_match(journal, "PRIORITY=3", 0) >= 0 &&
+	       sd_journal_seek_tail(journal) >= 0 && sd_journal_previous(journal) > 0 &&
+	       sd_journal_get_realtime_usec(journal, &at_usec) >= 0 &&
+	       time_now_usec() - at_usec < RECENT_USEC;
+}
+
+char *status_last_error(const struct ployzctl *ctl, const char *daemon)
+{
+	_cleanup_(sd_journal_closep) sd_journal *journal = NULL;
+	_cleanup_free_ char *name = xasprintf("ployz-%s", daemon);
+	const struct passwd *user = is_installed(ctl) ? getpwnam(name) : NULL;
+	const size_t skipped = strlen("MESSAGE=");
+	const void *field;
+	size_t size;
+
+	if (!user || sd_journal_open(&journal, SD_JOURNAL_LOCAL_ONLY) < 0 ||
+	    !seek_error(journal, user->pw_uid) ||
+	    sd_journal_get_data(journal, "MESSAGE", &field, &size) < 0)
+		return NULL;
+	return str_valid((const char *)field + skipped, size - skipped);
+}

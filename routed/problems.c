@@ -1,0 +1,99 @@
+/* Problems of routed: everything that prevents the gateway from serving the current view. */
+#include "routed/routed.h"
+
+/* Counts the ready instances on a machine; an instance with several routes counts once. */
+static size_t left_out_on(const struct table *table, const char *machine)
+{
+	struct map instances = MAP_INIT;
+	size_t count;
+
+	for (size_t i = 0; i < table->n_backends; i++)
+		for (size_t j = 0; j < table->backends[i].n_servers; j++) {
+			const struct table_server *server = &table->backends[i].servers[j];
+
+			if (server_is_ready(server) && streq(server->machine, machine))
+				map_put(&instances, server->instance, (void *)server);
+		}
+	count = instances.count;
+	map_clear(&instances, NULL);
+	return count;
+}
+
+static void check_machines(const struct routed *routed, struct problem_list *list)
+{
+	_cleanup_(strv_freep) char **machines =
+		observation_list(observer_observation(routed->observer), OBSERVED_UNREACHABLE);
+
+	for (char **machine = machines; machine && *machine; machine++) {
+		size_t count = left_out_on(routed->table, *machine);
+		struct problem *problem;
+
+		if (!count)
+			continue;
+		problem = problem_add(list,
+				      "cannot reach machine %s: %zu ready instance%s there get%s "
+				      "no requests until it answers; run `ployzctl machine rtt %s`",
+				      *machine, count, count == 1 ? "" : "s", count == 1 ? "s" : "",
+				      routed->config->daemon.machine);
+		problem->peer = xstrdup(*machine);
+	}
+}
+
+/* An HAProxy that cannot listen does not start. */
+static void check_proxy(const struct routed *routed, struct problem_list *list)
+{
+	_cleanup_free_ char *error = routed_proxy_error(routed);
+
+	for (size_t i = 0; error && i < routed->n_taken; i++)
+		check_port(list, (unsigned)routed->taken[i], "ployz-gateway");
+	if (error)
+		problem_add(list, "%s; " NEXT_RESTART("gateway"), error);
+	if (routed->reload_error)
+		problem_add(list, "%s; " NEXT_LOG("gateway"), routed->reload_error);
+	if (routed->files_error)
+		problem_add(list, "%s", routed->files_error);
+}
+
+static const char *route_next_step(const struct table_route *route)
+{
+	if (!route->error)
+		return NEXT_LOG("gateway");
+	return route->kind == KIND_TCP ? "free the port, or deploy the service with another one"
+				       : "correct the route or the grant, and deploy again";
+}
+
+static void check_route(const struct routed *routed, const struct table_route *route,
+			struct problem_list *list)
+{
+	_cleanup_free_ char *error = routed_route_error(routed, route);
+	struct problem *problem;
+
+	if (!error)
+		return;
+	problem = problem_add(list, "route %s of %s/%s not served by the gateway: %s", route->key,
+			      route->ns, route->service, error);
+	if (!problem->route)
+		problem->route = xstrdup(route->key);
+	/* Errors of claims may have their own next step. */
+	if (!problem->next || route->kind == KIND_TCP) {
+		free(problem->next);
+		problem->next = xstrdup(route_next_step(route));
+	}
+}
+
+static void check(struct problem_list *list, void *userdata)
+{
+	const struct routed *routed = userdata;
+	const struct table *table = routed->table;
+
+	check_proxy(routed, list);
+	check_projection(list, routed->projection);
+	check_machines(routed, list);
+	for (size_t i = 0; i < table->n_held; i++)
+		problem_add(list, "cannot decode %s; serving its last good entry",
+			    table->held[i].reason);
+	for (size_t i = 0; i < table->n_routes; i++)
+		check_route(routed, &table->routes[i], list);
+}
+
+const struct health_ops routed_health = { .check = check };
