@@ -122,7 +122,9 @@ is "$(pids $SERVERS; containers)" "$servers" 'upgrade: the servers and container
 
 # --- a reboot, and group ployz
 
+began=$(uptime_s)
 ok 'reboot' lab_reboot m1 || bail 'the machine does not boot'
+ok "reboot: it does not wait for systemd's timeout of 90 s" test $(($(uptime_s) - began)) -lt 90
 is_well reboot
 
 revise Welcome
@@ -136,11 +138,13 @@ is_well 'second deploy'
 is "$(on m1 sh -c 'runuser -u alice -- find /etc/ployz/credentials/* -readable -printf "%f " -writable -print')" \
 	'machine operator.conf ' 'a member can read no credentials of the daemons, and write none'
 
-on m1 journalctl --no-hostname --output=short-monotonic --unit='ployz*' >"${LAB_JOURNAL:-$work/journal}"
-is "$(on m1 journalctl --quiet --priority=warning --unit='ployz*')" '' 'the journal of all this has no warning'
-unlike "$(cat "${LAB_JOURNAL:-$work/journal}")" 'cannot |not required|\[ERR\]' 'and reports no failure at a lower priority'
-[ "$LAB_RELEASE" = 12 ] || unlike "$(cat "${LAB_JOURNAL:-$work/journal}")" '- JETSTREAM -' "nor nats-server's banner"
-unlike "$(on m1 journalctl --identifier=systemd)" 'timed out' 'the shutdown has waited for no timeout'
+journal=${LAB_JOURNAL:-$work/journal}
+on m1 journalctl --no-hostname --output=short-monotonic --unit='ployz*' >"$journal"
+is "$(grep -c 'ployz-store.* Version: ' "$journal")" 2 'the journal has both starts of the store'
+is "$(on m1 journalctl --quiet --priority=warning --unit='ployz*')" '' 'it has no warning'
+# nats-server cannot notify systemd, so the local bus may be ready before the store.
+is "$(grep -E 'cannot |not required|\[ERR\]' "$journal" | grep -v 'leafnode .*(attempt 1)')" '' 'no failure at a lower priority'
+[ "$LAB_RELEASE" = 12 ] || is "$(grep JETSTREAM "$journal")" '' 'and no banner'
 
 # --- a stop, and killed processes
 
