@@ -214,7 +214,7 @@ for_releases = set -e; export BUILD=$(BUILD); for release in $(RELEASES); do $(1
 
 deb:
 	@tests/setup/packages -l $(LOG) build system
-	@$(call for_releases,debian/build-package release $$release)
+	@$(call for_releases,debian/build-package release $$release; debian/build-package check $$release)
 
 # What a lab needs: the package from the objects that are already built, and the machines' tree.
 lab-deb:

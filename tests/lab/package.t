@@ -1,0 +1,15 @@
+#!/bin/sh
+# The package conforms to Debian's policy, and states its dependencies.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lab/lab.sh
+
+! reason=$(lab_obstacle) || skip_all "$reason"
+
+ok 'lintian has no error or warning' debian/build-package check "$LAB_RELEASE"
+depends=$(dpkg-deb --field "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb Depends)
+like "$depends" 'nats-server \(>= 2\.10\)' 'it depends on nats-server 2.10'
+like "$depends" 'haproxy' 'on HAProxy'
+like "$depends" 'docker\.io \| podman' 'on either engine'
+unlike "$depends" 'wireguard' 'and on no tool of WireGuard'
+done_testing
