@@ -42,7 +42,7 @@ ok 'a cloned machine id is reported' within 20 \
 	says "cannot write the records of machine $machine: another machine with the same id has written entry $out of its facts at yesterday; give the other"
 status
 like "$(json 'join "\n", map $_->{what}, @{$j->{ok}{problems}}')" 'another machine with the same id' 'in the status too'
-like "$(json '$j->{ok}{hint}')" 'id of its own' 'with the next step'
+like "$(json 'join "\n", map $_->{next}, @{$j->{ok}{problems}}')" 'id of its own' 'with the next step'
 written=$(all_last)
 meshd_restart --name cloned
 ok 'the next start finds it too' within 10 says 'another machine with the same id'
