@@ -267,7 +267,6 @@ static void add_join(struct dev *dev)
 {
 	struct supervise_child child = {
 		.name = "join",
-		.argv = daemon_argv(dev, "meshd"),
 		.ready = SUPERVISE_EXIT,
 		.after = { "wireguard" },
 		.filter = filter_join,
@@ -275,6 +274,7 @@ static void add_join(struct dev *dev)
 
 	if (!dev->config.join || dev_has_cluster(dev->dir))
 		return;
+	child.argv = daemon_argv(dev, "meshd");
 	strv_push(&child.argv, xstrdup("--join"));
 	child.input = xstrdup(dev->config.join);
 	supervise_add(dev->supervise, &child);
