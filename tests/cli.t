@@ -104,6 +104,7 @@ END
 # --- a cluster with long names and texts
 
 start "$work/engine.log" engine "$work/engine.sock" "$work/engine.json" "$PWD/tests/lib/engine-link"
+engine_pid=$started
 DOCKER_HOST=unix://$work/engine.sock
 within 10 engine_answers "$DOCKER_HOST" || bail 'no engine'
 cluster_start --name box
@@ -250,8 +251,8 @@ outline() {
 	tr -d '\r' | awk '/^[ A-Z-]*$/ {$1 = $1; print; next} {print $1}'
 }
 {
-	grep ' ls$' "$work/verbs"
-	printf '%s\n' ps status 'events shop' schema 'schema service' "ns show $long" 'ns history shop' 'ns policy shop' \
+	grep -E ' ls$|^(ps|status)$' "$work/verbs"
+	printf '%s\n' 'events shop' schema 'schema service' "ns show $long" 'ns history shop' 'ns policy shop' \
 		"deploy show $failed" 'lease show shop' 'store usage' 'quorum show' 'quorum plan 1' 'upgrade plan' \
 		'machine inspect box' 'machine rtt' "plan -f $work/crash.yaml" 'dns query web --as shop' \
 		"backup show $work/backup --key $work/key"
@@ -272,6 +273,20 @@ while read -r view; do
 done <"$work/views"
 like "$(COLUMNS=60 ployzctl ps shop)" '^shop +web +0 +box +ready' 'a narrow table keeps the names and the state'
 is "$(COLUMNS=60 ployzctl events shop | xargs)" "$(ployzctl events shop | xargs)" 'lines are broken between words only'
+
+has_problem() {
+	ployzctl doctor -o json | grep -q '^{.*engine'
+}
+kill -STOP "$engine_pid"
+ok 'a frozen engine is a problem' within 20 has_problem
+for view in status doctor; do
+	for columns in 60 80; do
+		run terminal -c $columns ployzctl $view
+		# The path of the engine's socket is one word, of any length.
+		is "$code$(grep -Ev "^ *[^ ]*${work}[^ ]*\$" "$work/run.out" | longer $columns)" 1 "$view with a problem fits $columns columns"
+	done
+done
+kill -CONT "$engine_pid"
 
 # --- a user without the permission
 
