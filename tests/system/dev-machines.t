@@ -279,7 +279,7 @@ second=$work/second
 while [ "$(network_of "$second")" = "$(network_of "$lab")" ]; do
 	second=${second}x
 done
-start "$work/second.log" ployzctl dev --machines 1 --dir "$second" --engine engine
+start "$work/second.log" ployzctl dev --machines 1 --dir "$second" --engine fake
 second_pid=$started
 ok 'a second lab beside it' within 60 grep -q '^ready in' "$work/second.log"
 end_pid "$lab_pid" 60

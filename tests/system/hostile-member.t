@@ -13,7 +13,7 @@ apart "$0"
 PATH=$BUILD/nats/2.15.1:$PATH
 
 lab=$work/lab
-start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine engine
+start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine fake
 within 120 grep -q '^ready in' "$work/lab.log" || bail "the machines are not ready: $(tail -n 30 "$work/lab.log")"
 
 for machine in m1 m2 m3; do
@@ -112,7 +112,7 @@ replaces the log by another one|\$JS.ployz.API.STREAM.RESTORE.PLOYZ_INTENT
 asks to delete the leases|\$JS.ployz.API.STREAM.DELETE.KV_PLOYZ_LEASES
 fills the store with a stream of its own|\$JS.ployz.API.STREAM.CREATE.OTHER
 deletes the local mirror of another machine|\$JS.$m3.API.STREAM.DELETE.PLOYZ_INTENT
-lists the consumers of other machines|\$JS.ployz.API.CONSUMER.LIST.PLOYZ_INTENT
+pulls from a consumer to any subject|\$JS.ployz.API.CONSUMER.MSG.NEXT.PLOYZ_INTENT.c
 commands the store's server|\$SYS.REQ.SERVER.PING
 says which machines another one reaches|ployz.v1.$m3.meshd.reach
 END
@@ -248,8 +248,6 @@ run ctl deploy -f "$work/shop.yaml"
 exits 0 "held: deploys, with 100,000 subscriptions of another machine (size of a subscription)"
 diag "$(cat "$work/subscriptions"), the store has $(on m1 awk '/VmRSS/ { print $2 }' "/proc/$(cat "$lab/m1/run/store.pid" 2>/dev/null)/status") kB"
 network1=$(ctl --json machine inspect m1 | sed -n 's/.*"subnet":"\([0-9.]*\)\.0\/24".*/\1/p')
-# This engine makes no bridge.
-on m1 ip route add local "$network1.0/24" dev lo
 answers() {
 	on m1 dig +short +tries=1 +time=2 "@$network1.1" web.shop.ployz.internal A | grep -q '^10\.'
 }

@@ -14,7 +14,7 @@ apart "$0"
 
 export PLOYZ_FAILPOINT="$work/hold"
 mkdir "$PLOYZ_FAILPOINT"
-lab_start 4 --engine engine
+lab_start 4 --engine fake
 
 net() { # net MACHINE COMMAND…: in its network
 	net_pid=$(boot_pid "$1")

@@ -10,7 +10,7 @@ command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
 apart "$0"
 
 lab=$work/lab
-start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine engine
+start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine fake
 says() {
 	grep -Eq -e "$1" "$work/lab.log"
 }
