@@ -97,7 +97,7 @@ static void take_up(struct control *control)
 	if (control->container || control->request || control->order || control->want != WANT_RUN)
 		control_take_up(control);
 	else
-		control_event(control, EVENT_LOST, "its container does not exist any more");
+		control_event(control, EVENT_LOST, REASON_MISSING);
 }
 
 /* Of instances that ended while agentd did not run. */
@@ -231,9 +231,7 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 		on_end(control, event, json_string_value(json_object_get(attributes, "exitCode")));
 	} else if (is_removal(action) && !control->request) {
 		control_event(control, control->want == WANT_REMOVE ? EVENT_REMOVED : EVENT_LOST,
-			      control->want == WANT_REMOVE
-				      ? NULL
-				      : "its container was removed from outside");
+			      control->want == WANT_REMOVE ? NULL : REASON_REMOVED);
 	} else if (is_removal(action) && control->want == WANT_RUN) {
 		control_inspect(control);
 	}

@@ -80,6 +80,8 @@
 #define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
 #define REASON_LINES 5		       /* last lines of output that explain a failure */
 #define REASON_MAX 600
+#define REASON_MISSING "its container does not exist any more"
+#define REASON_REMOVED "its container was removed from outside"
 /* Output that is kept of failed deploys. */
 #define KEPT_LINES 200 /* of a container */
 #define KEPT_LINE_BYTES 2048

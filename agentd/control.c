@@ -130,6 +130,14 @@ static bool act(struct control *control, enum action action)
 	return true;
 }
 
+/* A forced removal kills the process first, so the instance may have failed already. */
+static void add_loss(struct control *control, const char *reason)
+{
+	_cleanup_free_ char *both = xasprintf("%s: %s", reason, control->fact->reason);
+
+	facts_state(control->agentd->facts, control->fact, INSTANCE_FAILED, both, NULL);
+}
+
 bool control_event(struct control *control, enum event event, const char *reason)
 {
 	struct instance *fact = control->fact;
@@ -162,6 +170,8 @@ bool control_event(struct control *control, enum event event, const char *reason
 			secrets_close(agentd, fact->id);
 		}
 	}
+	if (event == EVENT_LOST && state == INSTANCE_FAILED && reason && fact->reason)
+		add_loss(control, reason);
 	return act(control, move.action);
 }
 
@@ -428,8 +438,7 @@ static void lost(struct control *control)
 	free(steal(control->container));
 	free(steal(control->fact->container));
 	records_remove(control->agentd->records, control->fact->id);
-	if (control_event(control, EVENT_LOST, "its container does not exist any more") &&
-	    control->order)
+	if (control_event(control, EVENT_LOST, REASON_MISSING) && control->order)
 		control_event(control, EVENT_ORDERED, NULL);
 }
 

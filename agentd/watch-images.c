@@ -69,15 +69,15 @@ static void inspect(struct engine *engine, const char *name, struct watched_imag
 	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_inspected, image, &image->request);
 }
 
-/* An instance that is gone with a reason was not removed by a deploy: its replacement needs the
- * image. */
+/* The replacement of a container that no deploy has removed needs its image too. */
 static void mark_used(struct instance *fact, void *userdata)
 {
 	struct image_watch *watch = userdata;
 	struct watched_image *image;
 
 	if (!fact->image || fact->slot == INSTANCE_RUN_SLOT ||
-	    (fact->state == INSTANCE_GONE && !fact->reason))
+	    (fact->state == INSTANCE_GONE && !streq(fact->reason, REASON_REMOVED) &&
+	     !streq(fact->reason, REASON_MISSING)))
 		return;
 	image = map_get(&watch->images, fact->image);
 	if (!image) {

@@ -33,8 +33,11 @@ deploy() {
 	ployzctl deploy -f /root/shop.yaml
 }
 
-# The state is on a disk that is small enough to be filled.
+# The state is on a disk that is small enough to be filled. Docker's unit permits only three starts a minute.
 set_up() {
+	mkdir -p /run/systemd/system/docker.service.d
+	printf '[Unit]\nStartLimitIntervalSec=0\n' >/run/systemd/system/docker.service.d/limit.conf
+	systemctl daemon-reload
 	mkdir -p /var/lib/ployz
 	mount -t tmpfs -o size=8G,nr_inodes=2000,mode=755 state /var/lib/ployz
 	ployzctl init faults

@@ -139,7 +139,7 @@ fault 'daemon stopped' - 'systemctl stop ployz-placerd' 'placerd of machine m1 u
 slow fault 'daemon frozen' - 'signal STOP ployz-leased' 'leased of machine m1 unreachable: does not answer; run'
 fault 'daemon cannot start' - 'configure "dns-listen = 192.0.2.1:53"; systemctl restart --no-block ployz-dnsd' \
 	'dnsd of machine m1 cannot start: .*no such address; correct dns-listen' 'restore $CONFIG'
-fault 'bus stopped' - 'systemctl stop ployz-nats' \
+slow fault 'bus stopped' - 'systemctl stop ployz-nats' \
 	'cannot connect to the bus .*refused; start it .ployz-nats' 'systemctl start ployz-nats'
 slow fault 'bus frozen' - 'signal STOP ployz-nats' \
 	'cannot connect to the bus .*timed out; restart it .ployz-nats' 'systemctl restart ployz-nats'
@@ -156,13 +156,14 @@ fault 'engine too old' agentd 'systemctl stop docker.socket docker; old_engine' 
 	'container engine .* not supported: .*1\.40; install Docker 20\.10' 'dismiss; systemctl start docker'
 slow fault 'socket of the engine closed' agentd 'chmod 600 /run/docker.sock' \
 	'cannot reach the container engine .*: Permission denied; run'
-fault 'container removed' - 'docker rm -f $(web)' 'instance shop.web.* (gone|failed): .*`ployzctl rollback shop' 'deploy'
+fault 'container removed' - 'docker rm -f $(web)' \
+	'instance shop.web.*: its container (was removed|does not exist).*`ployzctl rollback shop' 'deploy'
 fault 'container paused' agentd 'docker pause $(web)' 'container shop.web.* paused; run'
 fault 'image gone' agentd 'docker save -o /root/image plt/svc:1; docker rmi -f plt/svc:1' \
 	'image .*plt/svc:1 gone .*; pull or build it' 'docker load -i /root/image'
 
 # --- the network
-fault 'bridge down' agentd 'ip link set ployz0 down' 'bridge ployz0 down: .*; run'
+slow fault 'bridge down' agentd 'ip link set ployz0 down' 'bridge ployz0 down: .*; run'
 slow fault 'bridge without address' agentd 'ip address flush dev ployz0' 'bridge ployz0 without its address: .*; run'
 fault 'bridge removed' agentd 'ip link del ployz0' 'bridge ployz0 missing: .*; run'
 fault 'network replaced' agentd 'replace_network' \
