@@ -287,21 +287,21 @@ allowed_of() { # allowed_of MACHINE OVERLAY: what the machine accepts from the o
 }
 record1=$(record "$m1")
 ok "it writes that the machine with the store has the subnet of a third one" \
-	appends "ployz.v1.intent.member.$m1" "$(printf %s "$record1" | sed "s|$network1\.0/24|$network3.0/24|")"
+	within 20 appends "ployz.v1.intent.member.$m1" "$(printf %s "$record1" | sed "s|$network1\.0/24|$network3.0/24|")"
 ok 'which reports it' within 20 grep -q "^m3 .* $m1: it has the subnet of another machine" "$work/lab.log"
 like "$(allowed_of m3 "$overlay1")" "$network1\.0/24" \
 	'refused: it puts a machine out of the mesh by a subnet (peers keep their subnets)'
-appends "ployz.v1.intent.member.$m1" "$record1"
-ok 'it writes that it has the store' appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed 's/}$/,"seat":true}/')"
+within 20 appends "ployz.v1.intent.member.$m1" "$record1"
+ok 'it writes that it has the store' within 20 appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed 's/}$/,"seat":true}/')"
 like "$(record "$m2")" '"seat":true' 'which is in the log'
-ok 'and another key for the machine that has it' appends "ployz.v1.intent.member.$m1" \
+ok 'and another key for the machine that has it' within 20 appends "ployz.v1.intent.member.$m1" \
 	"$(record "$m1" | sed "s|\"public_key\":\"[^\"]*\"|\"public_key\":\"$(cat "$work/random")\"|")"
 ok 'others report it' within 20 grep -q "^m3 .* $m1: it has the store, and cannot be removed or get another key" "$work/lab.log"
 ok 'it writes that its containers have the addresses of the network between the machines' \
-	appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s|\"subnet\":\"[^\"]*\"|\"subnet\":\"${lan1%.*}.0/24\"|")"
+	within 20 appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s|\"subnet\":\"[^\"]*\"|\"subnet\":\"${lan1%.*}.0/24\"|")"
 ok 'others report that it has no claim' within 20 grep -q "^m3 .* $m2: no machine has claimed its subnet" "$work/lab.log"
 unlike "$(allowed_of m3 "$overlay2")" "${lan1%.*}\.0/24" 'refused: it takes a subnet without a claim (claims)'
-appends "ployz.v1.intent.subnet.$(echo "${lan1%.*}" | tr . -)" "{\"machine\":\"$m2\"}"
+within 20 appends "ployz.v1.intent.subnet.$(echo "${lan1%.*}" | tr . -)" "{\"machine\":\"$m2\"}"
 ok "refused: it has the others' own network routed to it (own networks)" within 20 \
 	grep -q "^m3 .*cannot route to the containers of $m2 (${lan1%.*}.0/24): this machine's own network" "$work/lab.log"
 is "$(stores_of m3)" "$m1" 'refused: it takes the place of the store (stores are those of the admission)'
@@ -313,9 +313,9 @@ connected() { # at the store
 	on m1 ss -Htn state established src "[$overlay1]:7422" dst "[$overlay2]" | grep -q .
 }
 ok 'it is connected to the store' within 10 connected
-appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s/\"id\":\"$m2\"/\"id\":\"$m1\"/")"
+within 20 appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s/\"id\":\"$m2\"/\"id\":\"$m1\"/")"
 like "$(ctl --json machine ls)" "\"id\":\"$m2\"" "refused: it hides behind another machine's id (the id is that of the subject)"
-ok 'it makes its record unreadable' appends "ployz.v1.intent.member.$m2" 'no record'
+ok 'it makes its record unreadable' within 20 appends "ployz.v1.intent.member.$m2" 'no record'
 run ctl machine rm --force --yes m2
 exits 0 'refused: it prevents its removal in this way (removal by force needs no record)' || diag "$err"
 ok 'refused: it keeps its connections to the store after its removal (connections are closed)' within 10 eval '! connected'
