@@ -166,6 +166,11 @@ is_well 'all killed'
 
 # --- power failures in a deploy
 
+# An engine that its socket starts is ready later than the units.
+has_adopted() {
+	on m1 journalctl --boot --unit=ployz-agentd.service | grep 'controlling [0-9]* instances'
+}
+
 # power_failure PHASE old|new: before this phase; that revision is served afterwards.
 power_failure() {
 	revise "Before-$1"
@@ -176,6 +181,7 @@ power_failure() {
 	[ "$2" = old ] || greeting=Before-$1
 	ok "power failure before $1: the $2 revision is served" within 90 serves || lab_explain m1
 	ok "power failure before $1: all units start" on m1 systemctl is-system-running --wait
+	ok "power failure before $1: agentd has the containers" within 60 has_adopted
 	ok "power failure before $1: the deploy is repeated" on m1 ployzctl deploy -f /srv/hello.yaml
 	greeting=Before-$1
 	is_well "power failure before $1"
