@@ -209,6 +209,8 @@ if is_long; then
 	interrupt INT "grep -q 'm2: install' '$work/interrupted'" machine add m2
 	exits 130 'machine add is interrupted during the installation'
 	unchanged m2
+	# The lab cannot reach a mirror.
+	on m2 sh -c 'rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*'
 	package needy 90 'sed -i "s/^Depends: /&no-such-package, /" DEBIAN/control'
 	run on m1 ployzctl machine add --package /root/needy.deb m2
 	exits 6 'machine add with a package that apt refuses'
@@ -292,7 +294,10 @@ if is_long; then
 	run on m1 ployzctl upgrade run --yes m1
 	exits 0 'upgrade run from the sources of apt'
 	is "$(versions)" '91 91 92' '  changes only the named machine'
-	unlike "$(on m1 sh -c 'readlink /proc/[0-9]*/exe')" 'nats-server.*deleted' '  and restarts servers whose program was replaced'
+	for server in nats store; do
+		is "$(on m1 readlink "/proc/$(on m1 pgrep --euid ployz-$server nats-server)/exe")" /usr/sbin/nats-server \
+			"  and restarts ployz-$server, whose program was replaced"
+	done
 fi
 
 # --- uninit
