@@ -7,6 +7,8 @@
 #include "lib/str.h"
 #include "lib/subjects.h"
 
+/* The ordered consumers of standard clients request this, and fail if the limit is lower. */
+#define MIRROR_INACTIVE_USEC (5ull * 60 * 1000000)
 #define DAY_USEC (24ull * 3600 * 1000000)
 
 const struct streams_row streams_rows[STREAMS_COUNT] = {
@@ -30,7 +32,7 @@ const struct streams_row streams_rows[STREAMS_COUNT] = {
 
 /* Settings that store and mirror have in common. Rollup headers are forbidden: permissions do not
  * cover headers, and `Nats-Rollup: all` on one subject would erase a whole stream. */
-static json_t *common(const struct streams_row *row)
+static json_t *common(const struct streams_row *row, uint64_t inactive_usec)
 {
 	json_t *config = json_pack("{s:s, s:s, s:s, s:b, s:b, s:b}", "name", row->name, "storage",
 				   "file", "retention", "limits", "deny_delete", 1, "deny_purge", 1,
@@ -38,7 +40,7 @@ static json_t *common(const struct streams_row *row)
 
 	json_object_set_new(
 		config, "consumer_limits",
-		json_pack("{s:I}", "inactive_threshold", (json_int_t)STREAMS_INACTIVE_USEC * 1000));
+		json_pack("{s:I}", "inactive_threshold", (json_int_t)inactive_usec * 1000));
 	if (row->per_subject)
 		json_object_set_new(config, "max_msgs_per_subject", json_integer(row->per_subject));
 	return config;
@@ -48,7 +50,7 @@ json_t *streams_config(enum streams_id id, int replicas, int64_t generation, con
 {
 	const struct streams_row *row = &streams_rows[id];
 	_cleanup_free_ char *subject = subject_to_store(row->subject);
-	json_t *config = common(row);
+	json_t *config = common(row, STREAMS_INACTIVE_USEC);
 
 	json_object_set_new(config, "subjects", json_pack("[s]", subject));
 	json_object_set_new(config, "max_bytes", json_integer((json_int_t)row->max_bytes));
@@ -81,7 +83,7 @@ void streams_mark(json_t *config, int64_t generation, const char *store)
 json_t *streams_mirror_config(enum streams_id id)
 {
 	const struct streams_row *row = &streams_rows[id];
-	json_t *config = common(row);
+	json_t *config = common(row, MIRROR_INACTIVE_USEC);
 
 	json_object_set_new(config, "num_replicas", json_integer(1));
 	json_object_set_new(config, "mirror",

@@ -321,6 +321,7 @@ static void act_good(struct meshd *meshd)
 		succeeded(meshd);
 		set_step(meshd, BOOTSTRAP_DONE);
 		records_check(meshd);
+		lease_copy_update(meshd);
 		if (!meshd->rebuilding)
 			compact_mirrors(meshd);
 		watch_on(meshd);
@@ -525,6 +526,7 @@ void bootstrap_free(struct meshd *meshd)
 	poll_cancel(meshd->polling);
 	operations_free(meshd->operations);
 	rebuild_free(meshd);
+	bus_request_cancelp(&meshd->lease_copy.request);
 	records_free(meshd);
 	servers_free(meshd);
 	timer_free(meshd->timer);

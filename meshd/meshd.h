@@ -118,6 +118,9 @@ void permissions_admin(bool closed, struct permissions *ret);
 #define SYSTEM_STEP_DOWN "$JS.API.META.LEADER.STEPDOWN"
 #define SYSTEM_REMOVE "$JS.API.SERVER.REMOVE"
 void permissions_system(struct permissions *ret);
+/* The user for standard NATS clients. It has the operator's password and an account of its own. */
+#define USER_READER "reader"
+void permissions_reader(struct permissions *ret);
 void permissions_clear(struct permissions *permissions);
 
 /* --- render.c: pure. The configurations of the two nats-servers. */
@@ -514,6 +517,16 @@ struct rebuilding;
 /* One at a time: meshd->rebuilding until it has ended; then the store is polled. */
 void rebuild_start(struct meshd *meshd, enum streams_id id);
 bool rebuild_is_of(const struct meshd *meshd, enum streams_id id);
+
+/* --- lease-copy.c */
+
+struct lease_copy {
+	struct bus_request *request; /* NULL: none */
+	bool failed;		     /* the last attempt failed, and that is logged */
+};
+
+/* Creates the copy if it is missing, or deletes an obsolete one. Needs meshd->marker. */
+void lease_copy_update(struct meshd *meshd);
 void rebuild_free(struct meshd *meshd);
 
 /* --- meshd.c and the acting files */
@@ -596,6 +609,7 @@ struct meshd {
 	uint64_t lowered_since;	    /* boot time since when a limit has been too low; 0: none */
 	bool started;		    /* the first complete bootstrap is done */
 
+	struct lease_copy lease_copy;
 	struct rebuilding *rebuilding;	    /* NULL: none */
 	bool bus_too_old; /* the local bus cannot read the snapshots of the store */
 	struct stall stalls[STREAMS_COUNT]; /* of the local mirrors */

@@ -50,7 +50,7 @@ static const struct user users[] = {
 	{ .name = "agentd", .follows = "IF", .mirrors = "IF", .reports = true, .health = true },
 	{ .name = USER_OPERATOR,
 	  .follows = "IFMXSL",
-	  .mirrors = "IFM",
+	  .mirrors = "IFML",
 	  .browses = true,
 	  .tracks = true,
 	  .observes = true },
@@ -158,7 +158,7 @@ static void add_mirrors(char ***publish, const struct user *user, const char *ma
 		add_browsing(publish, prefixes[p], user->mirrors);
 	for (size_t p = 0; p < ARRAY_SIZE(prefixes); p++)
 		for (size_t i = 0; i < STREAMS_COUNT; i++) {
-			if (!streams_rows[i].mirrored)
+			if (!streams_rows[i].mirrored && i != STREAMS_LEASES) /* lease-copy.c */
 				continue;
 			if (has(user->mirrors, i))
 				add_following(publish, prefixes[p], streams_rows[i].name);
@@ -300,6 +300,23 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 				streams_rows[i].name);
 	add(&ret->subscribe, xstrdup("$JSC.R.>"));
 	add(&ret->subscribe, xstrdup("$JS.M.>"));
+	add(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */
+}
+
+/* The local streams of an operator, also by pull consumers. */
+void permissions_reader(struct permissions *ret)
+{
+	static const char *const pulling[] = { "CONSUMER.MSG.NEXT.%s.*", NULL };
+	const char *streams = user_find(USER_OPERATOR)->mirrors;
+
+	*ret = (struct permissions){ NULL, NULL };
+	add(&ret->subscribe, xstrdup("_INBOX.>"));
+	add_browsing(&ret->publish, "$JS.API", streams);
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (has(streams, i)) {
+			add_following(&ret->publish, "$JS.API", streams_rows[i].name);
+			add_api(&ret->publish, "$JS.API", pulling, streams_rows[i].name);
+		}
 }
 
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret)

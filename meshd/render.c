@@ -1,6 +1,8 @@
 /* Render: the configurations of the two nats-servers. */
 #include "meshd/meshd.h"
 
+#define READER_INBOXES "\"_INBOX." USER_READER ".>\"" /* where its push consumers deliver */
+
 /* Strings in nats-server's configuration are quoted as in JSON. */
 static void quoted(struct strbuf *out, const char *text)
 {
@@ -155,6 +157,27 @@ char *render_remotes(const struct quorum *quorum)
 	return strbuf_steal(&out);
 }
 
+/* Ends the daemons' account and begins that of standard clients. The server answers a pull request
+ * on any reply subject, whatever the client may publish. In this account no subject writes. */
+static void readers(struct strbuf *out, const char *password)
+{
+	const struct sign_in who = { .name = USER_READER, .password = password };
+	_cleanup_(permissions_clear) struct permissions may;
+
+	permissions_reader(&may);
+	strbuf_puts(out, "\t\t]\n\t\texports: [\n"
+			 "\t\t\t{ service: \"$JS.API.>\", response_type: stream }\n"
+			 "\t\t\t{ service: \"$JS.FC.>\" }\n"
+			 "\t\t\t{ stream: " READER_INBOXES " }\n"
+			 "\t\t]\n\t}\n\tREADERS {\n\t\timports: [\n"
+			 "\t\t\t{ stream: { account: PLOYZ, subject: " READER_INBOXES " } }\n");
+	for (char **subject = may.publish; *subject; subject++)
+		strbuf_printf(out, "\t\t\t{ service: { account: PLOYZ, subject: \"%s\" } }\n",
+			      *subject);
+	strbuf_puts(out, "\t\t]\n\t\tusers: [\n");
+	user(out, &who, "STANDARD", &may);
+}
+
 char *render_bus(const struct render_bus *bus)
 {
 	struct strbuf out = STRBUF_INIT;
@@ -179,6 +202,9 @@ char *render_bus(const struct render_bus *bus)
 		permissions_local(who.name, bus->machine, &may);
 		user(&out, &who, NULL, &may);
 	}
+	for (size_t i = 0; i < bus->n_users; i++)
+		if (streq(bus->users[i].name, USER_OPERATOR))
+			readers(&out, bus->users[i].password);
 	accounts_end(&out);
 	return strbuf_steal(&out);
 }

@@ -216,7 +216,7 @@ endless() {
 		run as operator request "\$JS.$domain.API.CONSUMER.CREATE.PLOYZ_INTENT.endless" '{"stream_name":"PLOYZ_INTENT",
 			"config":{"name":"endless","durable_name":"endless","ack_policy":"explicit"}}'
 		refused 'operator: a consumer that stays without a subscriber' 'streams limit their consumers' \
-			expr "$out" : '.*"inactive_threshold":60000000000'
+			expr "$out" : ".*\"inactive_threshold\":$([ "$domain" = ployz ] && echo 60 || echo 300)000000000"
 	done
 }
 

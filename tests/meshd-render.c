@@ -522,7 +522,8 @@ static void test_nothing_changes(void)
 			_cleanup_free_ char *mirror =
 				xasprintf("$JS.maaa.API.%s%s", verbs[verb].verb, row->name);
 			bool on_store = verbs[verb].store;
-			bool on_mirror = verbs[verb].mirror && row->mirrored;
+			bool on_mirror = verbs[verb].mirror &&
+					 (row->mirrored || row == &streams_rows[STREAMS_LEASES]);
 
 			if (any_fits(may.publish, store) != (meshd && on_store) ||
 			    any_fits(leaf.publish, store) != on_store ||

@@ -30,6 +30,45 @@ reads() { # reads DOMAIN STREAMS
 	like "$(client "$1" ordered PLOYZ_INTENT)" '^_R_\.ployz\.v1\.intent\.[^ ]* \{' 'an ordered consumer'
 }
 
+reader() { # reader COMMAND NAME
+	standard "nats://reader:$(secret operator)@127.0.0.1:$bus_port" _INBOX.reader '' "$@" 2>&1
+}
+
+has_value() {
+	[ "$(reader lease shop)" = "$1" ]
+}
+
+reader_reads() {
+	is "$(reader streams '' | sorted)" "$(echo "$mirrors KV_PLOYZ_LEASES" | sorted)" "$version: the reader lists streams"
+	like "$(reader ordered PLOYZ_INTENT)" '^_R_\.ployz\.v1\.intent\.[^ ]* \{' 'has an ordered consumer'
+	like "$(reader pull PLOYZ_INTENT)" '^\{' 'has a pull consumer'
+	ok 'gets a value from the bucket' within 20 has_value '{"state":"free"}'
+	as leased append '$KV.PLOYZ_LEASES.shop' '{"state":"held"}' 1 >"$work/out"
+	ok 'and a later value' within 20 has_value '{"state":"held"}'
+	is "$(client "$machine" lease shop)" '{"state":"held"}' 'so does the operator'
+}
+
+created() {
+	for domain in ployz "$machine"; do
+		api "$domain" STREAM.INFO.PLOYZ_INTENT | grep -o '"created":"[^"]*"'
+	done
+}
+
+# The server answers a pull request without entries with an empty message, which is a valid request to delete a stream.
+reader_cannot_write() {
+	before=$(created)
+	set -- "nats://127.0.0.1:$bus_port" "reader:$(secret operator)"
+	run bus "$@" request '$JS.API.CONSUMER.CREATE.PLOYZ_MANIFESTS.empty' \
+		'{"stream_name":"PLOYZ_MANIFESTS","config":{"name":"empty","ack_policy":"none"}}'
+	like "$out" '"name":"empty"' "$version: the reader has a consumer without entries"
+	for reply in '$JS.API.STREAM.DELETE.PLOYZ_INTENT' '$JS.ployz.API.STREAM.DELETE.PLOYZ_INTENT' '$KV.PLOYZ_LEASES.shop'; do
+		ok "it pulls with the reply subject $reply" \
+			bus "$@" publish '$JS.API.CONSUMER.MSG.NEXT.PLOYZ_MANIFESTS.empty' '{"batch":1,"no_wait":true}' "$reply"
+	done
+	ok 'the bucket is unchanged' has_value '{"state":"held"}'
+	is "$(created)" "$before" 'so are the store and the mirror'
+}
+
 # With its name, the operator could delete or change a consumer.
 hides_consumers() {
 	as operator request '$JS.ployz.API.CONSUMER.CREATE.PLOYZ_FACTS.own' \
@@ -77,10 +116,13 @@ for version in 2.10.27 2.15.1; do
 	within 30 says ': ready' && within 30 mirrored || bail "no cluster: $(cat "$work/meshd.log")"
 	like "$(client ployz request "$(example request)")" '^\{"ok":' "$version: the request of the manual"
 	reads ployz "$all"
-	reads "$machine" "$mirrors"
+	ok "$version: the local copy of the bucket" within 20 client "$machine" bucket PLOYZ_LEASES
+	reads "$machine" "$mirrors KV_PLOYZ_LEASES"
 	as leased append '$KV.PLOYZ_LEASES.shop' '{"state":"free"}' 0 >"$work/out"
 	is "$(client ployz bucket PLOYZ_LEASES)" 1 "$version: the status of the bucket"
 	is "$(client ployz ordered KV_PLOYZ_LEASES)" '_R_.$KV.PLOYZ_LEASES.shop {"state":"free"}' 'its values'
+	reader_reads
+	reader_cannot_write
 	hides_consumers
 	cannot_write
 	restart_store

@@ -176,7 +176,7 @@ static const struct {
 	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "operator" },
 	[STREAMS_SECRETS] = { "leased", "meshd operator", "" },
 	[STREAMS_STATUS] = { "leased", "meshd operator", "" },
-	[STREAMS_LEASES] = { "", "meshd leased operator", "" },
+	[STREAMS_LEASES] = { "", "meshd leased operator", "operator" },
 };
 
 /* UNNAMED: the consumer of a standard client, or that of a local mirror, which nats-server itself
@@ -211,7 +211,7 @@ static const struct {
 static bool may(enum who who, size_t stream, bool mirror)
 {
 	const char *follows = mirror ? readers[stream].mirrors : readers[stream].follows;
-	bool exists = !mirror || streams_rows[stream].mirrored;
+	bool exists = !mirror || streams_rows[stream].mirrored || stream == STREAMS_LEASES;
 
 	switch (who) {
 	case NOBODY:

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #define WAIT_MS 5000
+#define ORDERED_INACTIVE_NS 300000000000ll /* as the ordered consumers of nats.js request it */
 
 static natsConnection *connection;
 static jsCtx *js;
@@ -74,14 +75,53 @@ static natsStatus bucket(const char *name)
 	return s;
 }
 
+/* Prints the first entry, which a pull consumer fetches. */
+static natsStatus pull(const char *stream)
+{
+	jsConsumerConfig config;
+	jsSubOptions options;
+	natsSubscription *subscription = NULL;
+	natsMsgList entries = { 0 };
+	natsStatus s;
+
+	jsConsumerConfig_Init(&config);
+	jsSubOptions_Init(&options);
+	options.Stream = stream;
+	options.Consumer = config.Name = "pull";
+	config.InactiveThreshold = ORDERED_INACTIVE_NS;
+	s = js_AddConsumer(NULL, js, stream, &config, NULL, NULL);
+	if (s == NATS_OK)
+		s = js_PullSubscribe(&subscription, js, NULL, config.Name, NULL, &options, NULL);
+	if (s == NATS_OK)
+		s = natsSubscription_Fetch(&entries, subscription, 1, WAIT_MS, NULL);
+	if (s == NATS_OK)
+		puts(natsMsg_GetData(entries.Msgs[0]));
+	natsMsgList_Destroy(&entries);
+	natsSubscription_Destroy(subscription);
+	return s;
+}
+
+static natsStatus lease(const char *key)
+{
+	kvStore *store = NULL;
+	kvEntry *entry = NULL;
+	natsStatus s = js_KeyValue(&store, js, "PLOYZ_LEASES");
+
+	if (s == NATS_OK)
+		s = kvStore_Get(&entry, store, key);
+	if (s == NATS_OK)
+		puts(kvEntry_ValueString(entry));
+	kvEntry_Destroy(entry);
+	kvStore_Destroy(store);
+	return s;
+}
+
 static const struct {
 	const char *name;
 	natsStatus (*fn)(const char *name);
 } commands[] = {
-	{ "request", request },
-	{ "streams", streams },
-	{ "ordered", ordered },
-	{ "bucket", bucket },
+	{ "request", request }, { "streams", streams }, { "ordered", ordered },
+	{ "bucket", bucket },	{ "pull", pull },	{ "lease", lease },
 };
 
 static natsStatus open_connection(const char *url, const char *inbox, const char *domain)
