@@ -167,6 +167,7 @@ static void test_epochs(void)
 }
 
 #define LIMITS "\"consumer_limits\":{\"inactive_threshold\":60000000000},"
+#define MIRROR_LIMITS "\"consumer_limits\":{\"inactive_threshold\":300000000000},"
 #define TAKES(subject) "\"subjects\":[\"_R_." subject "\"]}"
 
 static const struct {
@@ -181,7 +182,7 @@ static const struct {
 	  "\"metadata\":{\"ployz.generation\":\"7\",\"ployz.store\":\"s\"},\"name\":\"PLOYZ_"
 	  "INTENT\",\"num_replicas\":3,\"retention\":\"limits\",\"storage\":\"file\"," TAKES(
 		  "ployz.v1.intent.>"),
-	  "{\"allow_rollup_hdrs\":false," LIMITS
+	  "{\"allow_rollup_hdrs\":false," MIRROR_LIMITS
 	  "\"deny_delete\":true,\"deny_purge\":true,\"max_msgs_per_"
 	  "subject\":256,\"mirror\":{\"external\":{\"api\":\"$JS.ployz.API\",\"deliver\":\"\"},"
 	  "\"name\":\"PLOYZ_INTENT\"},\"name\":\"PLOYZ_INTENT\",\"num_replicas\":1,\"retention\":"
