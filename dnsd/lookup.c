@@ -273,6 +273,9 @@ size_t lookup_count(const struct lookup *lookup)
 
 static const char *state_name(const struct zone_slot *slot)
 {
+	/* The image is already present in this state; `ployzctl ps` uses the same word. */
+	if (slot->state == INSTANCE_PULLING)
+		return "creating";
 	return slot->state < 0 ? "no facts" : instance_state_names[slot->state];
 }
 

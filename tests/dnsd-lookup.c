@@ -400,14 +400,14 @@ static void test_reasons(void)
 	struct zone *zone = make_zone("rpx", "rs");
 
 	is_why(zone, false, "web",
-	       "web in shop, revision 7: 1 of 3 instances are ready; slot 1: pulling; "
+	       "web in shop, revision 7: 1 of 3 instances are ready; slot 1: creating; "
 	       "slot 2: no facts");
 	is_why(zone, true, "web",
 	       "web in shop, open deploy d2: 1 of 2 instances are ready; slot 1: starting");
 	is_why(zone, true, "0.web.ployz.internal",
 	       "slot 0 of web in shop: instance web-0-d2 on m1, ready");
 	is_why(zone, false, "_http._tcp.web.ployz.internal",
-	       "web in shop, revision 7: 1 of 3 instances are ready; slot 1: pulling; "
+	       "web in shop, revision 7: 1 of 3 instances are ready; slot 1: creating; "
 	       "slot 2: no facts");
 	is_why(zone, false, "7.web.ployz.internal", "web in shop has 3 slots, none with number 7");
 	is_why(zone, false, "_x._tcp.web.ployz.internal", "web in shop has no tcp port x");

@@ -176,6 +176,11 @@ static void machine_mistaken(void)
 	ctl.options.machine = M1;
 	snapshot.n_members = 0;
 }
+static void instance_creating(void)
+{
+	instance.state = INSTANCE_PULLING;
+}
+
 static void instance_unready(void)
 {
 	instance.state = INSTANCE_UNREADY;
@@ -373,6 +378,7 @@ static const struct {
 	  "the clock of machine m1 is 10 min ahead of that of ployzctl; " NEXT_CLOCK },
 	{ "a clock that is behind", slow_answer, IDLE, CLOCK("00:50:00"),
 	  "the clock of machine m1 is 10 min behind that of ployzctl; " NEXT_CLOCK },
+	{ "an instance that is being created", instance_creating, IDLE, FINE, I1 "creating" LOGS },
 	{ "an instance that is not ready", instance_unready, IDLE, FINE,
 	  I1 "unready: probe failed" LOGS },
 	{ "an instance that has ended", instance_failed, IDLE, FINE,
