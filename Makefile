@@ -223,7 +223,7 @@ lab-deb:
 	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { \
 		$(call for_releases,debian/build-package test $$release; tests/setup/tree machine $$release >/dev/null); }
 
-# The short form has a selection of the cases, on this machine's release.
+# The short form runs a selection of the cases, on this machine's release.
 check-lab-short: export LAB_SHORT := yes
 check-lab check-lab-short: lab-deb
 	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
@@ -272,7 +272,7 @@ check-machines:
 	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
 
 # The machines of `ployzctl dev --machines`: joins, and deploys during which one of them fails; the last line is the
-# count. The short form has a selection of the cases.
+# count. The short form runs a selection of the cases.
 MESH_TESTS := $(wildcard tests/system/mesh-*.t)
 check-mesh: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools

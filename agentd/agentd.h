@@ -82,7 +82,7 @@
 #define REASON_MAX 600
 #define REASON_MISSING "its container does not exist any more"
 #define REASON_REMOVED "its container was removed from outside"
-/* Output that is kept of failed deploys. */
+/* Output that is kept from failed deploys. */
 #define KEPT_LINES 200 /* of a container */
 #define KEPT_LINE_BYTES 2048
 #define KEPT_PER_NAMESPACE 8 /* deploys */
@@ -237,7 +237,7 @@ struct container_seen {
 	bool created;	      /* made and never started */
 	bool engine_restarts; /* the engine restarts it when it ends; only of an inspection */
 	bool restarting;      /* it has ended, and the engine is about to restart it */
-	bool oom;	      /* the kernel has killed in it for want of memory */
+	bool oom;	      /* the OOM killer has killed one of its processes */
 	char *started_at;     /* as the engine writes it; NULL in a list */
 	char *address;	      /* on our network */
 	int64_t exit_code;    /* -1: none */
@@ -406,7 +406,7 @@ struct control {
 	uint64_t inspections;	       /* begun */
 	uint64_t inspected;	       /* number of the last one that was answered */
 	bool own_start; /* by our request: its answer is inspected, its event adds nothing */
-	bool oom;	/* the kernel has killed in it for want of memory */
+	bool oom;	/* the OOM killer has killed one of its processes */
 	bool paused;	/* by another program */
 	struct prober *prober;
 	unsigned refusals;    /* in a row, of starts by the engine */

@@ -1,5 +1,5 @@
 /* Boot: starts the containers that the engine does not restart, after a reboot: those with secrets
- * in files, and all of Podman. Needs no bus. */
+ * in files, and all containers under Podman. Needs no bus. */
 #include "agentd/agentd.h"
 
 #define START_USEC (30 * 1000000ull)

@@ -410,7 +410,7 @@ static void ask_delete(struct control *control)
 		   &control->request);
 }
 
-/* The container is removed also if its output cannot be read. */
+/* The container is removed even if its output cannot be read. */
 static void on_output_read(const struct engine_answer *answer, void *userdata)
 {
 	struct control *control = userdata;

@@ -233,7 +233,7 @@ static void arm_restart(struct control *control)
 	control->started_usec = 0;
 }
 
-/* Podman has no event for it, and Podman 4 does not always show it in an inspection. */
+/* Podman has no OOM event, and Podman 4 does not always show an OOM kill in an inspection. */
 bool control_may_hide_oom(const struct control *control, int64_t exit_code)
 {
 	return control->agentd->engine->podman && exit_code == 128 + SIGKILL && control->service &&

@@ -413,7 +413,7 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 
 	engine->info = NULL;
 	version = json_string_value(json_object_get(answer->json, "Version"));
-	/* Docker answers 400 to a version of the API that it does not have. */
+	/* Docker answers 400 to an API version that it does not support. */
 	engine->unsupported = answer->status == 400;
 	if (!engine_ok(answer) || !version) {
 		engine_lost(engine, answer->message);
@@ -442,7 +442,7 @@ static void on_ping(const struct http_answer *answer, void *userdata)
 	engine->silent_polls = answer->status ? 0 : engine->silent_polls + 1;
 }
 
-/* Not by engine_ask: a late answer is only reported, and must not make a deploy fail. */
+/* This bypasses engine_ask: a late answer is only reported, and must not make a deploy fail. */
 void engine_ping(struct engine *engine)
 {
 	const struct http_options options = {

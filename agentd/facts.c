@@ -637,7 +637,8 @@ void facts_generation(struct facts *facts, int64_t generation)
 void facts_check(const struct facts *facts, struct problem_list *list)
 {
 	if (!facts->loaded)
-		problem_add(list, "this machine's facts are not read yet; waiting for the store");
+		problem_add(list,
+			    "this machine's facts have not been read yet; waiting for the store");
 	problem_add_failure(list, facts_refused(facts, NULL));
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));)
 		problem_add_failure(list, facts_refused(facts, i->key));

@@ -119,7 +119,7 @@ static int newest_first(const void *a, const void *b)
 	return (x->written_usec < y->written_usec) - (x->written_usec > y->written_usec);
 }
 
-/* The deploy in the directory `current` stays, whatever the clock has done. */
+/* The deploy in the directory `current` is never removed, even if the clock was set back. */
 static void prune(const char *state, const char *ns, const char *current)
 {
 	_cleanup_free_ char *root = xasprintf("%s/output", state);

@@ -11,7 +11,7 @@ struct log_stream {
 	char *key; /* in `streams` */
 	char *id;
 	char *ns, *service, *instance;
-	char *deploy; /* whose kept output it has; NULL: that of containers */
+	char *deploy; /* the failed deploy whose output is sent; NULL: existing containers */
 	bool follow;
 	int64_t tail;
 	int64_t since_s; /* of the machine's clock, as the engine wants it; 0: from the beginning */
@@ -209,7 +209,7 @@ static void read_output(struct log_tail *tail)
 	tail->stream->running++;
 }
 
-/* `fn` is called by the tail's timer. NULL: the stream does not show the instance, or has it. */
+/* `fn` is called by the tail's timer. NULL: the instance is filtered out or already added. */
 static struct log_tail *add_tail(struct log_stream *stream, const char *instance,
 				 const char *service, int64_t slot, loop_fn fn)
 {

@@ -20,7 +20,7 @@ static const char *engine_error(const struct engine *engine)
 		return strerror(error);
 	if (engine->up)
 		return NULL;
-	return engine->tried ? "it does not run, or does not answer" : "it has not answered yet";
+	return engine->tried ? "it is not running, or does not answer" : "it has not answered yet";
 }
 
 static void check_engine(const struct engine *engine, struct problem_list *list)

@@ -1,4 +1,4 @@
-/* Bridge watch: finds what other programs have changed of the containers' network: the link, its
+/* Bridge watch: finds what other programs have changed in the containers' network: the link, its
  * address, forwarding, the engine's firewall rules, and the engine's network itself. */
 #include "agentd/agentd.h"
 
@@ -11,8 +11,8 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-/* Chains of iptables in which an engine keeps rules as long as it has a bridge. An engine may be
- * set to use another firewall, so only a chain that has had rules can lack them. */
+/* Chains of iptables in which an engine keeps rules as long as it has a bridge. An engine may use
+ * another firewall, so an empty chain is reported only if it had rules earlier. */
 static const struct {
 	bool podman;
 	const char *table, *chain;
@@ -52,7 +52,7 @@ static bool has_address(int fd, struct ifreq *link, const char *address)
 {
 	struct sockaddr_in wanted = { .sin_family = AF_INET }, found;
 
-	/* Of several addresses, the kernel returns the one that the request has. */
+	/* Of several addresses, the kernel returns the one given in the request. */
 	inet_pton(AF_INET, address, &wanted.sin_addr);
 	memcpy(&link->ifr_addr, &wanted, sizeof(wanted));
 	if (ioctl(fd, SIOCGIFADDR, link) < 0)
@@ -140,7 +140,7 @@ static int count_rules(struct bridge_watch *watch, const char *table, const char
 	return r < 0 ? r : count;
 }
 
-/* A chain that cannot be read is not judged: with `isolation = off` agentd may lack the right. */
+/* An unreadable chain is skipped: with `isolation = off` agentd may lack the capability. */
 static void check_firewall(struct agentd *agentd, struct problem_list *list)
 {
 	struct bridge_watch *watch = &agentd->bridge_watch;
@@ -173,7 +173,7 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		network_ensure(&agentd->network);
 }
 
-/* A network cannot be removed or replaced while its bridge stays. */
+/* A network cannot be removed or replaced while its bridge exists. */
 static void poll_network(struct agentd *agentd)
 {
 	struct bridge_watch *watch = &agentd->bridge_watch;

@@ -4,10 +4,10 @@
 
 #include "lib/health.h"
 
-/* Times are counted in polls, one a second: while agentd itself does not run, none passes. */
-#define WATCH_SILENT_POLLS 2  /* without any answer of the engine; a ping takes milliseconds */
+/* Times are counted in polls, one per second, so time in which agentd is suspended is ignored. */
+#define WATCH_SILENT_POLLS 2  /* without an answer from the engine; a ping takes milliseconds */
 #define WATCH_BRIDGE_POLLS 2  /* the engine makes a bridge and its rules in several steps */
-#define WATCH_NETWORK_POLLS 3 /* between two inspections of a network that is in doubt */
+#define WATCH_NETWORK_POLLS 3 /* between two inspections of a network that may have changed */
 
 struct agentd;
 

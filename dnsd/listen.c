@@ -129,7 +129,7 @@ static char *listen_error(const char *address, int error)
 	}
 }
 
-/* Containers ask port 53 of the bridge, whatever dns-listen has. */
+/* Containers query port 53 of the bridge, regardless of dns-listen. */
 static char *bridge_error(const char *address, int error)
 {
 	if (error != -EADDRINUSE)

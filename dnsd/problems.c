@@ -49,7 +49,7 @@ static void check_zone(const struct zone *zone, struct problem_list *list)
 	}
 }
 
-/* Upstreams that have never answered are normal on a machine without a way to other networks. */
+/* Upstreams that have never answered are normal on a machine with no route to other networks. */
 static bool upstreams_fail(const struct forward *forward)
 {
 	bool failed = false;

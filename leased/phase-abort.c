@@ -11,7 +11,7 @@ static void remove_run(struct rollout *r, const struct run *run)
 	removal_add(r->removal, c->slot->machine, instance, 0, 0);
 }
 
-/* By this list `ployzctl logs` finds the output that the machines keep. */
+/* `ployzctl logs` uses this list to find the output that the machines keep. */
 static void note_aborted(struct rollout *r, const struct service *service)
 {
 	if (!strv_contains(r->record->aborted, service->name))

@@ -14,7 +14,7 @@
 #include "lib/bus-private.h"
 #include "lib/str.h"
 
-/* A disk is full, or nearly full, below the smaller one of a size and a share. */
+/* A disk is full, or nearly full, if its free space is below both the size and the percentage. */
 #define FULL_BYTES (4ull << 20)
 #define FULL_PERCENT 1
 #define LOW_BYTES (512ull << 20)
@@ -31,7 +31,7 @@ static char *user_name(uid_t uid)
 
 /* --- files */
 
-/* Reads the file by the same rows into scratch values: the daemon's own stay as they are. */
+/* Parses the file into scratch values, so the daemon's configuration is unchanged. */
 static int parse_config(const struct config_row *rows, const char *path, struct failure *failure)
 {
 	_cleanup_free_ struct config_row *scratch = NULL;
@@ -61,7 +61,7 @@ void check_config(struct problem_list *list, const struct config_row *rows, cons
 		problem_raise(list, "cannot read %s: %s; run `chmod 644 %s`", path, strerror(-r),
 			      path);
 	else
-		problem_raise(list, "%s; correct that file, or the next start fails",
+		problem_raise(list, "%s; correct that file, or the next start will fail",
 			      failure.message);
 }
 
@@ -148,7 +148,7 @@ void check_descriptors(struct problem_list *list, const char *name)
 			      name, (unsigned long long)limit.rlim_cur);
 }
 
-/* inotify_init1 returns EMFILE also when the process has no free descriptor. */
+/* inotify_init1 also returns EMFILE when the process has no free descriptor. */
 static bool has_free_descriptor(void)
 {
 	int fd = open("/", O_PATH | O_CLOEXEC);
@@ -243,6 +243,6 @@ void check_clock(struct problem_list *list, struct check_clock *clock, uint64_t 
 		clock->jumped_usec = boot_usec;
 	problem_raise(list,
 		      "the clock has jumped %s by %lld s; " NEXT_CLOCK
-		      "; if it is right now, this report ends after 10 min",
+		      "; if the new time is correct, this problem clears within 10 min",
 		      jump > 0 ? "forward" : "back", (llabs(jump) + 500000) / 1000000);
 }

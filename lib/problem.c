@@ -41,7 +41,7 @@ struct problem *problem_add(struct problem_list *list, const char *format, ...)
 	raw = xvasprintf(format, args);
 	va_end(args);
 	text = str_valid(raw, strlen(raw));
-	/* A line end would begin another variable of sd_notify(3). */
+	/* A newline would begin another variable of sd_notify(3). */
 	for (char *end = text; (end = strpbrk(end, "\r\n"));)
 		*end = ' ';
 	next = strstr(text, SEPARATOR);

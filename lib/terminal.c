@@ -154,7 +154,7 @@ struct guard {
 	size_t n_rest;
 	terminal_wrap_fn wrap;
 	size_t columns;	    /* for `wrap`; 0: lines are not broken */
-	struct strbuf line; /* beginning of a line that `wrap` has not got yet */
+	struct strbuf line; /* beginning of a line not yet passed to `wrap` */
 };
 static struct guard guards[] = { { .fd = STDOUT_FILENO }, { .fd = STDERR_FILENO } };
 
@@ -181,7 +181,7 @@ static size_t incomplete(const unsigned char *s, size_t size)
 }
 
 /* `full`: stdio writes because its buffer is full, so the rest of the last line follows. Otherwise
- * a line without an end is a prompt. */
+ * a line without a newline is a prompt. */
 static int write_wrapped(struct guard *guard, const char *text, bool full)
 {
 	_cleanup_(strbuf_clear) struct strbuf out = STRBUF_INIT;

@@ -151,7 +151,7 @@ static int run_userspace(const struct meshd_config *config)
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	signal(SIGPIPE, SIG_DFL);
-	/* Otherwise it prints on every Linux that the kernel has WireGuard. */
+	/* Suppresses wireguard-go's banner, which claims that the kernel supports WireGuard. */
 	setenv("WG_PROCESS_FOREGROUND", "1", 1);
 	execlp("wireguard-go", "wireguard-go", "-f", config->wireguard_device, (char *)NULL);
 	return log_errno(LOG_ERR, errno, "cannot run wireguard-go for %s; install it",

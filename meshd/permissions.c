@@ -63,9 +63,9 @@ const char *const permission_users[] = { "meshd", "leased", "placerd",	   "route
  * stream. */
 static const char *const reading[] = { "STREAM.INFO.%s", "STREAM.MSG.GET.%s", NULL };
 static const char *const following[] = { "CONSUMER.CREATE.%s.>", "CONSUMER.DELETE.%s.*", NULL };
-/* What standard clients ask besides. The lists do not show the consumers of daemons and mirrors,
+/* Other requests of standard clients. The lists do not show the consumers of daemons and mirrors,
  * which are direct; their random names protect them from CONSUMER.DELETE. CONSUMER.MSG.NEXT is left
- * out: the server would deliver to any reply subject, also to one that deletes a stream. */
+ * out: the server would deliver to any reply subject, including one that deletes a stream. */
 static const char *const browsing[] = { "INFO",
 					"STREAM.NAMES",
 					"STREAM.LIST",
@@ -303,7 +303,7 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	add(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */
 }
 
-/* The local streams of an operator, also by pull consumers. */
+/* The reader has access to the same local streams as an operator, and may use pull consumers. */
 void permissions_reader(struct permissions *ret)
 {
 	static const char *const pulling[] = { "CONSUMER.MSG.NEXT.%s.*", NULL };

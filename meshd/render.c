@@ -158,7 +158,7 @@ char *render_remotes(const struct quorum *quorum)
 }
 
 /* Ends the daemons' account and begins that of standard clients. The server answers a pull request
- * on any reply subject, whatever the client may publish. In this account no subject writes. */
+ * on any reply subject, regardless of permissions. No subject in this account changes a stream. */
 static void readers(struct strbuf *out, const char *password)
 {
 	const struct sign_in who = { .name = USER_READER, .password = password };

@@ -59,7 +59,7 @@ static bool is_option(const char *word)
 	return word[0] == '-' && word[1];
 }
 
-/* Reads `--file X`, `--file=X`, `-f X`, `-fX` or `-f=X`. False: argv[0] is no option of `rows`. */
+/* Reads `--file X`, `--file=X`, `-f X`, `-fX` or `-f=X`. False: argv[0] is not in `rows`. */
 static bool option_read(const struct config_row *rows, const struct short_option *shorts, int argc,
 			char *const *argv, struct given *ret)
 {
@@ -165,7 +165,7 @@ static int choose_output(struct global_options *global, struct failure *failure)
 				   global->output);
 	else if (global->output && global->json)
 		return failure_set(failure, FAILURE_INVALID, "give one of them",
-				   "cannot use output format 'wide': --json is given too");
+				   "cannot use output format 'wide': it conflicts with --json");
 	return 0;
 }
 

@@ -20,7 +20,7 @@ static const struct short_option shorts[] = { { 'f', "file" }, { 'v', "verbose" 
 
 /* --- plan, confirm, submit, follow */
 
-/* Without the refusals: they are the reason of the error that follows. */
+/* Without the refusals: they are the reason for the error that follows. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;

@@ -6,7 +6,7 @@
 #include "ployzctl/ployzctl.h"
 
 #define COLUMNS_MIN 20 /* a narrower terminal is treated as this wide */
-#define INDENT 2       /* of the further lines of a broken line */
+#define INDENT 2       /* of continuation lines */
 #define TAB_WIDTH 8    /* the most that a tab can take */
 #define ELLIPSIS "\u2026"
 

@@ -251,7 +251,7 @@ static void show(struct live *live, const struct progress *p)
 		   line);
 }
 
-/* --- the reason of a failure is printed once: by the outcome, or else just before it */
+/* --- the reason for a failure is printed once: by the outcome, or else just before it */
 
 static bool is_failure(const struct progress *p)
 {

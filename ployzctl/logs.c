@@ -50,7 +50,7 @@ struct source {
 struct output {
 	struct logs *logs;
 	struct target target; /* borrowed from logs->targets */
-	const char *deploy;   /* whose kept output it is; NULL: that of containers; borrowed */
+	const char *deploy;   /* the failed deploy, borrowed; NULL: existing containers */
 	int64_t instances;    /* that the machines have reported */
 	char *id;
 	struct source *sources;
@@ -327,7 +327,7 @@ static int choose_aborted(struct logs *logs, const struct records *records, cons
 	return 0;
 }
 
-/* A name without instances is searched in `records`, which may be NULL. */
+/* A name without instances is looked up in `records`, which may be NULL. */
 static int choose(struct logs *logs, const struct records *records, struct failure *failure)
 {
 	int r = 0;
@@ -506,7 +506,7 @@ static int check_arguments(const struct logs_options *options, char *const *name
 	if (options->deploy && (options->follow || options->since))
 		return session_refuse(FAILURE_INVALID, "use --tail",
 				      "cannot use --follow or --since with --deploy: its output "
-				      "has ended and has no times");
+				      "has ended and has no timestamps");
 	return options->deploy ? deploy_argument(options->deploy) : 0;
 }
 

@@ -113,7 +113,7 @@ static bool read_names(const struct ployzctl *ctl, const char *domain)
 	return true;
 }
 
-/* The id of a machine that is given by id or name, or NULL. The context's own machine counts also
+/* The id of a machine that is given by id or name, or NULL. The context's own machine counts even
  * without a member record: its daemons report that. */
 static const char *machine_id(const struct ployzctl *ctl, const char *machine)
 {
@@ -125,7 +125,7 @@ static const char *machine_id(const struct ployzctl *ctl, const char *machine)
 	return !named && streq(machine, ctl->context.machine) ? machine : named;
 }
 
-/* The local mirror answers also without the store, but may lack a machine that has just joined. */
+/* The local mirror answers even without the store, but may lack a machine that has just joined. */
 bool names_read(struct ployzctl *ctl)
 {
 	bool known = read_names(ctl, ctl->local);

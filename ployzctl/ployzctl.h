@@ -164,13 +164,13 @@ void names_clear(void);
 
 /* --- fit.c: all widths are columns of a terminal, all texts UTF-8 */
 size_t text_width(const char *text);
-/* Bytes of the longest beginning of `text` that fits. */
+/* Bytes of the longest prefix of `text` that fits. */
 size_t fit_prefix(const char *text, size_t columns);
 /* A copy that fits (`columns` > 0): an ellipsis replaces the middle. Owned by the caller. */
 char *fit_shorten(const char *text, size_t columns);
-/* The first words of *text that fit, at least one; *text moves behind them. Owned by the caller. */
+/* The first words of *text that fit, at least one; *text moves past them. Owned by the caller. */
 char *fit_take(const char **text, size_t columns);
-/* A line as several, broken between words; further ones are indented. Owned by the caller. */
+/* Wraps a line between words, and indents the continuation lines. Owned by the caller. */
 char *fit_wrap(const char *line, size_t columns);
 /* $COLUMNS, or the width of the terminal at `fd`; 0: there is neither. */
 size_t fit_terminal(int fd);
@@ -241,7 +241,7 @@ char *live_line(const struct progress *progress);
 void live_tick(struct live *live);
 void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
 void live_progress(struct live *live, const struct progress *progress);
-/* Prints the reasons of failures that `outcome`, the message printed next or NULL, lacks. */
+/* Prints the failure reasons that are not in `outcome`, the message printed next (may be NULL). */
 void live_end(struct live *live, const char *outcome);
 /* An instance's state as it is shown. `pulling` is `creating`: its image was fetched before. */
 const char *live_state(const char *state);

@@ -2,7 +2,7 @@
  * records, and observation from every daemon now; none is derived from another. */
 #include "ployzctl/status.h"
 
-/* `doctor` names a daemon or a store that hangs within 5 s. */
+/* `doctor` must report a hung daemon or store within 5 s. */
 #define DOCTOR_USEC 3500000ull
 #define DOCTOR_MIRROR_USEC 1000000ull /* without the store only local daemons answer */
 

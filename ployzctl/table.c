@@ -74,7 +74,7 @@ static void omit(const struct table *table, struct column *columns, size_t width
 				columns[i].width = 0;
 }
 
-/* Takes from the widest column until all fit. `shorten`: also if its words no longer fit. */
+/* Takes from the widest column until all fit. `shorten`: even if its words no longer fit. */
 static void narrow(struct column *columns, size_t count, size_t width, bool shorten)
 {
 	while (total(columns, count, false) > width) {
@@ -92,7 +92,7 @@ static void narrow(struct column *columns, size_t count, size_t width, bool shor
 
 /* --- the text */
 
-/* Adds one line of a row, and moves each of `rest` behind what it shows. Whether text is left. */
+/* Adds one line of a row, and advances each of `rest` past the text shown. True: text is left. */
 static bool add_line(struct strbuf *text, const struct column *columns, size_t count,
 		     const char **rest)
 {

@@ -7,7 +7,7 @@ const struct config_row global_rows[] = {
 	{ "json", CONFIG_BOOL, offsetof(struct global_options, json), NULL, NULL,
 	  "print the wire objects, one per line", 0, 0 },
 	{ "output", CONFIG_STRING, offsetof(struct global_options, output), NULL, "wide|json",
-	  "(-o) wide: every column in full, also on a narrow terminal; json: as --json", 0, 0 },
+	  "(-o) wide: every column in full, even on a narrow terminal; json: as --json", 0, 0 },
 	{ "bus", CONFIG_STRING, offsetof(struct global_options, bus), NULL, "URL",
 	  "address of the bus", 0, 0 },
 	{ "context", CONFIG_STRING, offsetof(struct global_options, context), NULL, "NAME|FILE",
@@ -74,7 +74,7 @@ const struct verb verbs[] = {
 	  "Show the output of services: web, shop/web, or all of shop", verb_logs, VERB_LOG },
 	{ "status", "", "Show intent, status and observation, and list every problem", verb_status,
 	  0 },
-	{ "doctor", "", "List every problem with its beginning and the next step", verb_doctor, 0 },
+	{ "doctor", "", "List every problem, when it began, and the next step", verb_doctor, 0 },
 	{ "route ls", "", "List what each gateway serves", verb_route_ls, 0 },
 	{ "dns query", "NAME [--as NS] [--type TYPE]",
 	  "Show what the resolver would answer, and why", verb_dns_query, 0 },
@@ -256,7 +256,7 @@ void verbs_usage(const struct verb *verb, const struct config_row *rows)
 		config_help(rows, stdout);
 	}
 	family_help(verb->name, "\nOr:");
-	puts("\n`ployzctl --help` lists the options of all verbs, such as `-o wide|json`.");
+	puts("\n`ployzctl --help` lists the global options, such as `-o wide|json`.");
 }
 
 static int unknown_verb(int argc, char **argv)

@@ -273,7 +273,7 @@ static void away(void)
 	is_state(WEB, "ready", "that changes no fact");
 	is_int((long long)count(log_lines, "cannot reach the container engine"), 1,
 	       "it is logged once");
-	ok(problem_is_found(&agentd_health, "does not run, or does not answer"),
+	ok(problem_is_found(&agentd_health, "is not running, or does not answer"),
 	   "and in the status");
 	ask_ref(SUBJECT_AGENT_REMOVE, &d1, WEB);
 	is_answer("ENGINE", "a command is refused");

@@ -1,4 +1,4 @@
-/* The limits of the output that agentd keeps of failed deploys. */
+/* The limits of the output that agentd keeps from failed deploys. */
 #include <ftw.h>
 #include <sys/time.h>
 

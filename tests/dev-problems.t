@@ -28,13 +28,13 @@ like "$(cat "$work/dev.log")" 'running, but not ready: dnsd: containers cannot r
 	'with port 53 taken, dev prints the problem'
 unlike "$(cat "$work/dev.log")" '^ready' 'and is not ready'
 since=$(since_of 'cannot resolve')
-like "$since" '"20.*Z"' 'doctor has its beginning'
+like "$since" '"20.*Z"' 'doctor shows when it began'
 
 kill -STOP "$engine_pid"
 ok 'a frozen engine is a problem' within 10 doctor_names 'container engine .* does not answer'
 unlike "$(cat "$work/run.out" "$work/dev.log")" 'systemctl|journalctl' 'no next step needs systemd'
 kill -CONT "$engine_pid"
-is "$(since_of 'cannot resolve')" "$since" 'the first problem has kept its beginning'
+is "$(since_of 'cannot resolve')" "$since" 'the first problem has kept its start time'
 
 end_pid "$stranger"
 ok 'when the port is free, dev is ready' within 15 grep '^ready in' "$work/dev.log"

@@ -23,8 +23,7 @@ struct step {
 
 enum prune_order {
 	PRUNE_UPDATE,	     /* an update resets each replica's members to the assigned ones */
-	PRUNE_ELECT_STREAMS, /* a new leader appends its members to the log, which a restart replays
-			      */
+	PRUNE_ELECT_STREAMS, /* a new leader logs its members; a restart replays the log */
 	PRUNE_ELECT_META,    /* the same for the meta group */
 	PRUNE_DONE,
 };

@@ -255,7 +255,7 @@ static json_t *next_config(const struct change *change, enum streams_id id)
 	json_object_set_new(config, "max_consumers", json_integer(-1));
 	if (json_integer_value(limit) > (json_int_t)streams_rows[id].max_bytes)
 		json_object_set(config, "max_bytes", limit);
-	/* The first replica becomes the leader, and step_restart spares this store. */
+	/* The first replica becomes the leader, and step_restart skips this store. */
 	if (change->unsynced)
 		json_object_set_new(config, "placement",
 				    json_pack("{s:[s]}", "tags", change->meshd->machine));

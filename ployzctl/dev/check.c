@@ -230,7 +230,7 @@ static int try_bind(const char *address, int type)
 }
 
 /* Two `dev`s that start at once find the same port free. The first holds an abstract socket, which
- * ends with it and is, like ports and links, one of the network namespace. */
+ * closes when it exits and, like ports and links, belongs to the network namespace. */
 bool dev_reserve(struct dev *dev, const char *kind, const char *name)
 {
 	_cleanup_free_ char *hash = hash_hex(name, strlen(name));

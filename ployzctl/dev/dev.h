@@ -11,7 +11,7 @@
 #define DEV_DIR "/var/lib/ployz-dev" /* default directory for root */
 #define DEV_CLUSTER "dev"	     /* name of the cluster that it initialises */
 #define DEV_SLOW_USEC 5000000ull     /* after this a start reports what it waits for */
-#define DEV_PROBLEMS_USEC (3 * 1000000ull) /* the problems of a normal start end earlier */
+#define DEV_PROBLEMS_USEC (3 * 1000000ull) /* normal start-up problems clear sooner */
 
 struct dev_config {
 	char *dir;

@@ -1,5 +1,4 @@
-/* Values of the options of `ployzctl dev` that are passed on to daemons, checked before the start.
- */
+/* Validates the options that `ployzctl dev` passes on to the daemons. */
 #include <ctype.h>
 #include <net/if.h>
 

@@ -61,7 +61,7 @@ static int end_program(const struct dev *dev, const char *name, pid_t pid, struc
 	/* A process that exits loses its environment before its files. */
 	if (ends_within(pid, KILLED_MS) || !is_program(dev, pid))
 		return 0;
-	dev_print(dev, "waiting for the end of %s (pid %d), which a killed dev has left", name,
+	dev_print(dev, "waiting for %s (pid %d) to exit: a killed dev left it running", name,
 		  (int)pid);
 	kill(pid, SIGCONT);
 	if (ends_within(pid, ENDING_MS))
@@ -70,8 +70,8 @@ static int end_program(const struct dev *dev, const char *name, pid_t pid, struc
 	kill(-pid, SIGKILL);
 	if (ends_within(pid, ENDING_MS))
 		return 0;
-	return failure_set(failure, FAILURE_FAILED, "start dev again when it has ended",
-			   "cannot use directory %s: %s (pid %d) of a killed dev does not end",
+	return failure_set(failure, FAILURE_FAILED, "start dev again when it has exited",
+			   "cannot use directory %s: %s (pid %d) of a killed dev is still running",
 			   dev->dir, name, (int)pid);
 }
 

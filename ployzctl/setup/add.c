@@ -35,10 +35,10 @@ static void check(struct remote *remote, struct host *host)
 		host->result = "already a member";
 	else
 		failure_set(&host->failure, FAILURE_CLEANUP_PENDING, "run `ployzctl doctor` there",
-			    "cannot add %s: it is admitted, but has not signed in", host->label);
+			    "cannot add %s: it was admitted, but has not signed in", host->label);
 }
 
-/* It precedes the installation, so a cluster that cannot admit a machine leaves it untouched. */
+/* Runs before the installation, so a machine that the cluster cannot admit is left untouched. */
 static void invite(struct remote *remote, struct host *host)
 {
 	const struct invite_request request = { .region = remote->options.region,

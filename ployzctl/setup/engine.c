@@ -4,7 +4,7 @@
 #define SCHEME "unix://"
 #define MACHINE_LABEL "ployz.machine"
 #define VERSION_USEC (20 * 1000000ull) /* the request may activate the engine */
-#define ANSWER_MAX_BYTES (16u << 20)   /* a list of some hundred containers */
+#define ANSWER_MAX_BYTES (16u << 20)   /* a list of several hundred containers */
 
 struct engine_reply {
 	bool ended;
@@ -27,7 +27,7 @@ static void on_answer(const struct http_answer *answer, void *userdata)
 	};
 }
 
-/* 304 and 404 are no failures: the object has stopped or is gone already. */
+/* 304 and 404 are not failures: the object is already stopped or gone. */
 static int ask(const struct setup *setup, const char *method, const char *path, uint64_t usec,
 	       struct engine_reply *reply, struct failure *failure)
 {
@@ -59,7 +59,7 @@ static int ask(const struct setup *setup, const char *method, const char *path, 
 			   message ? message : "no reason given");
 }
 
-/* Docker answers 400 to a version of the API that it does not have. */
+/* Docker answers 400 to an API version that it does not support. */
 int engine_check(const struct setup *setup, struct failure *failure)
 {
 	_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };

@@ -36,7 +36,7 @@ int host_check_destination(const char *text, struct failure *failure)
 		return 0;
 	return failure_set(failure, FAILURE_INVALID,
 			   "write USER@HOST, HOST or ssh://USER@HOST:PORT",
-			   "cannot connect to '%s': not a destination of ssh", text);
+			   "cannot connect to '%s': not an ssh destination", text);
 }
 
 void host_facts_read(struct host_facts *facts, const char *output)

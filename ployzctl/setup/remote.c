@@ -127,7 +127,7 @@ static void failure_of(const struct host *host, const struct process *process, s
 			    "cannot reach %s: ssh is not installed", host->label);
 	} else if (process->status == -ETIMEDOUT || process->status == SSH_FAILED) {
 		if (host->destination)
-			hint = xasprintf("check that `ssh %s true` works without a question",
+			hint = xasprintf("check that `ssh %s true` works without prompting",
 					 host->destination);
 		failure_set(ret, FAILURE_UNREACHABLE, hint, "cannot reach %s: %s", host->label,
 			    reason);

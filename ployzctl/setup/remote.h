@@ -81,7 +81,7 @@ int remote_archive(struct remote *remote, struct failure *failure);
 void remote_stage(struct host *host, const char *stage);
 /* Starts an action, after waiting until fewer than REMOTE_PARALLEL run. */
 void remote_start(struct remote *remote, struct host *host, const struct remote_action *action);
-/* Waits for all actions, also after a signal, and updates their hosts. */
+/* Waits for all actions, even after a signal, and updates their hosts. */
 void remote_wait(struct remote *remote);
 /* Fills the facts of every host; fails those where it cannot become root. */
 void remote_probe(struct remote *remote);

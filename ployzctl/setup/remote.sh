@@ -38,7 +38,7 @@ is_member() {
 
 # Rebuilds the installed package, without files that the configuration of dpkg excludes.
 repack() {
-	dpkg-query --listfiles ployz >"$work/files" 2>&1 || fail "this machine has not installed Ployz from a package"
+	dpkg-query --listfiles ployz >"$work/files" 2>&1 || fail "Ployz was not installed from a package on this machine"
 	mkdir -p "$work/root/DEBIAN"
 	grep ^/ "$work/files" | while read -r path; do
 		if [ -d "$path" ]; then
@@ -87,7 +87,7 @@ packages_except() {
 	dpkg-query --show --showformat '${db:Status-Status} ${binary:Package}\n' | grep -vE "^($1) " | cut -d ' ' -f 2 | sort
 }
 
-# Installs the archive and the named packages. Also after a failure, it prints the arguments of action_uninstall.
+# Installs the archive and the named packages. Prints the arguments for action_uninstall, even after a failure.
 action_install() {
 	tar -x --no-same-owner -C "$work/packages"
 	set -- install --no-remove "$work"/packages/*.deb "$@"

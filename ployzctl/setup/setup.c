@@ -1,4 +1,4 @@
-/* The course that init and join share: checks, plan, steps, and their undoing after a failure. */
+/* The sequence that init and join share: check, plan, execute, and undo after a failure. */
 #include "ployzctl/setup/setup.h"
 
 /* Continues after a failed step, so that as little as possible remains. */
@@ -36,10 +36,11 @@ static int execute(struct setup *setup, const struct steps *steps)
 		return 0;
 	if (!setup->admission)
 		return undo(setup, steps, begun, code);
-	return session_refuse(FAILURE_CLEANUP_PENDING,
-			      "run `systemctl enable --now " SETUP_TARGET
-			      "` within 10 minutes, then `ployzctl doctor`",
-			      "cannot complete the join: this machine is admitted, but not ready");
+	return session_refuse(
+		FAILURE_CLEANUP_PENDING,
+		"run `systemctl enable --now " SETUP_TARGET
+		"` within 10 minutes, then `ployzctl doctor`",
+		"cannot complete the join: this machine was admitted, but is not ready");
 }
 
 int setup_run(struct setup *setup)

@@ -45,7 +45,7 @@ struct setup_options {
 struct engine_kind {
 	const char *name, *program, *package, *url;
 	const char *unit;	  /* provides the socket */
-	const char *const *units; /* that its start activates, in the order of a stop */
+	const char *const *units; /* activated by starting it; in stop order */
 };
 
 /* The keys of the daemons' configuration that matter here. */
@@ -165,7 +165,7 @@ int engine_check(const struct setup *setup, struct failure *failure);
 int engine_remove_containers(const struct setup *setup, struct failure *failure);
 int engine_remove_network(const struct setup *setup, struct failure *failure);
 
-/* --- remove.c: failures as in engine.c; what does not exist is no error */
+/* --- remove.c: failures as in engine.c; a missing object is not an error */
 /* The nft commands that delete Ployz's part of a listed rule set; owned by the caller (pure). */
 char *rules_removal(const json_t *ruleset, const struct site_config *settings);
 int remove_rules(const struct site_config *settings, struct failure *failure);

@@ -99,7 +99,8 @@ static int start(struct setup *setup, const struct step *step, struct failure *f
 			 !setup->ctl->signalled && !setup->admission, failure);
 }
 
-/* A unit that is stopped during its start counts as failed. Only a pattern may match no unit. */
+/* A unit that is stopped while starting counts as failed. systemctl rejects the name of a unit that
+ * is not loaded, but accepts a pattern without matches. */
 static int stop_matching(struct setup *setup, const char *pattern, struct failure *failure)
 {
 	int r = systemctl(setup, ARGV("systemctl", "stop", pattern), false, failure);

@@ -33,7 +33,7 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 
-/* The holder unlinks the file at its end; a lock on an unlinked file excludes nobody. */
+/* The holder unlinks the file when it exits; a lock on an unlinked file excludes nobody. */
 static int take_lock(struct setup *setup, struct failure *failure)
 {
 	struct stat st;
@@ -52,7 +52,7 @@ static int take_lock(struct setup *setup, struct failure *failure)
 	}
 	close(fd);
 	return failure_set(failure, FAILURE_REFUSED, "wait until it has ended",
-			   "cannot change this machine: another init, join or uninit runs");
+			   "cannot change this machine: another init, join or uninit is running");
 }
 
 static int read_config(struct setup *setup, struct failure *failure)
@@ -152,7 +152,7 @@ int survey_take(struct setup *setup, struct failure *failure)
 	int r;
 
 	if (global->machine || global->context || global->dir || global->bus)
-		return failure_set(failure, FAILURE_INVALID, "run it on the machine that you mean",
+		return failure_set(failure, FAILURE_INVALID, "run it on the target machine",
 				   "cannot use --machine, --context, --dir or --bus: the command "
 				   "changes this machine");
 	r = system ? take_lock(setup, failure) : 0;

@@ -99,7 +99,7 @@ instead_of() {
 	systemctl start "$unit"
 }
 
-# As after a boot at which the other program was first.
+# Simulates a boot in which the other program started first.
 take_route_port() {
 	systemctl stop ployz-routed ployz-gateway.socket ployz-gateway ployz-gateway-prepare
 	stranger tcp 7000
@@ -157,7 +157,7 @@ configure() {
 
 # --- disks, limits and the clock
 
-# fill MIB: leaves so much free. The servers have seen a larger disk at their start, which they need.
+# fill MIB: leaves that much free. The servers need more free space to start, so they must be running already.
 fill() {
 	mount -o remount,size=256M /var/lib/ployz
 	fallocate -l $(($(df --output=avail -B1 /var/lib/ployz | tail -n 1) - $1 * 1048576)) $FILLING

@@ -2,7 +2,7 @@
 # Faults on the installed package: `ployzctl doctor` names each one within 5 s with its cure, `ployzctl status` and
 # `systemctl status` agree, and no problem is left after the cure. FAULTS_ONLY=REGEX selects rows by name.
 #
-# Two faults cannot be made with the real thing. The kernel has one wall clock, so meshd gets its own from libfaketime.
+# Two faults cannot be produced with the real components. The kernel has one wall clock, so meshd gets its own from libfaketime.
 # Debian has no Docker that is too old, so a server gives the answer of Docker 19.03 at the engine's socket.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -101,7 +101,7 @@ prepare() {
 	ok "$2: no problem at first" within 30 is_well || { diag "$(cat "$work/problems")"; finish; }
 }
 
-# Deploys with all processors busy. The journal has also those problems that no run of doctor has seen.
+# Deploys with all processors busy. The journal also has the problems that no run of doctor has seen.
 check_busy() {
 	start "$work/busy.log" there busy
 	: >"$work/false"

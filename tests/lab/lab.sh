@@ -207,7 +207,7 @@ lab_kill() {
 		[ ! -d "$1/$2" ] || find "$1/$2" -type d -delete' sh "$lab/$1/cgroups" "$(lab_cgroup "$1")"
 }
 
-# lab_reboot MACHINE: shuts it down in order, and boots it.
+# lab_reboot MACHINE: shuts it down cleanly, and boots it.
 lab_reboot() {
 	on "$1" systemctl --no-block --job-mode=replace-irreversibly start reboot.target
 	within 120 lab_is_off "$1" && lab_kill "$1" && lab_boot "$1" && echo reboot >>"$lab/events"

@@ -112,7 +112,7 @@ remember m1
 run on m1 setpriv --reuid nobody ployzctl init shop
 like "$err" 'only root' 'init refuses another user'
 run on m1 flock /run/ployz-setup.lock ployzctl init shop
-like "$err" 'another init, join or uninit runs' 'and a second command at the same time'
+like "$err" 'another init, join or uninit is running' 'and a second command at the same time'
 run on m1 ployzctl init shop --dry-run
 like "$out" '[0-9]\. start docker\.service' 'a dry run prints the plan'
 unchanged m1

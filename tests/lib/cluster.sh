@@ -25,7 +25,7 @@ cluster_run() {
 	dev_pid=$started
 }
 
-# All programs run, also if a daemon has a problem.
+# All programs run, even if a daemon has a problem.
 cluster_is_up() {
 	gone "$dev_pid" || grep -Eq '^ready|running, but not ready' "$work/dev.log"
 }
