@@ -11,15 +11,17 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-/* Chains of iptables in which an engine keeps rules as long as it has a bridge. An engine may use
- * another firewall, so an empty chain is reported only if it had rules earlier. */
-static const struct {
+/* Chains in which an engine keeps rules as long as it has a bridge. An engine may use another
+ * firewall, so an empty chain is reported only if it had rules earlier. */
+static const struct engine_chain {
 	bool podman;
-	const char *table, *chain;
+	uint8_t family;
+	const char *table, *name;
 } chains[] = {
-	{ false, "filter", "FORWARD" },
-	{ false, "nat", "PREROUTING" },
-	{ true, "nat", "POSTROUTING" },
+	{ false, NFPROTO_IPV4, "filter", "FORWARD" },
+	{ false, NFPROTO_IPV4, "nat", "PREROUTING" },
+	{ true, NFPROTO_IPV4, "nat", "POSTROUTING" },
+	{ true, NFPROTO_INET, "netavark", "POSTROUTING" },
 };
 
 static const char *repair_command(const struct agentd *agentd)
@@ -122,7 +124,7 @@ static int on_rule(_unused_ const struct nlmsghdr *header, void *count)
 }
 
 /* 0 also if the chain does not exist; or a negative errno. libnftables would need megabytes. */
-static int count_rules(struct bridge_watch *watch, const char *table, const char *chain)
+static int count_rules(struct bridge_watch *watch, const struct engine_chain *chain)
 {
 	_Alignas(struct nlmsghdr) char buffer[256] = { 0 };
 	struct nlmsghdr *header = mnl_nlmsg_put_header(buffer);
@@ -132,9 +134,9 @@ static int count_rules(struct bridge_watch *watch, const char *table, const char
 
 	header->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETRULE;
 	header->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-	message->nfgen_family = NFPROTO_IPV4;
-	mnl_attr_put_strz(header, NFTA_RULE_TABLE, table);
-	mnl_attr_put_strz(header, NFTA_RULE_CHAIN, chain);
+	message->nfgen_family = chain->family;
+	mnl_attr_put_strz(header, NFTA_RULE_TABLE, chain->table);
+	mnl_attr_put_strz(header, NFTA_RULE_CHAIN, chain->name);
 	if (r >= 0)
 		r = netlink_ask(watch->netfilter, header, on_rule, &count);
 	return r < 0 ? r : count;
@@ -150,7 +152,7 @@ static void check_firewall(struct agentd *agentd, struct problem_list *list)
 
 		if (chains[i].podman != agentd->engine->podman)
 			continue;
-		count = count_rules(watch, chains[i].table, chains[i].chain);
+		count = count_rules(watch, &chains[i]);
 		if (count > 0)
 			watch->chains |= 1u << i;
 		else if (count == 0 && watch->chains & 1u << i)
