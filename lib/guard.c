@@ -14,9 +14,9 @@
 /* For one answer of the store, and then of the local mirror; below ployzctl's patience. */
 #define RECORD_USEC 1000000ull
 #define OPERATOR_INBOX "_INBOX." USER_OPERATOR "."
-#define UNSIGNED_HINT                                                        \
-	"give a context with an operator's key (--context); `ployzctl init " \
-	"NAME` creates the first one"
+#define UNSIGNED_HINT                                                    \
+	"give a context with an operator's key (--context), or run the " \
+	"command on the machine where `ployzctl init` created the first one"
 /* Limits of the requests that are checked at the same time: their number, and the bytes of their
  * texts. The store may need seconds for the record of an operator. */
 #define CHECKS_MAX 1024

@@ -219,7 +219,8 @@ static int find_context(struct ployzctl *ctl, struct failure *failure)
 	if (ctl->options.bus)
 		return 0;
 	return failure_set(failure, FAILURE_UNREACHABLE,
-			   "start one with `ployzctl dev`, or name one with --context or --bus",
+			   "start one with `ployzctl init NAME` or `ployzctl dev`, or name one "
+			   "with --context or --bus",
 			   "cannot find a cluster: neither %s nor %s exists", usual[0], usual[1]);
 }
 

@@ -22,10 +22,10 @@ static void store_problems(const struct status *status, struct problem_list *pro
 	for (char **error = status->records ? status->records->errors : NULL; error && *error;
 	     error++)
 		problem_add(problems, "%s", *error);
-	if (status->leases_error)
+	if (status->leases_error && !status->lacks_key)
 		problem_add(problems, "leases unreadable: %s; " NEXT_LOG("leased"),
 			    status->leases_error);
-	if (status->usage_error)
+	if (status->usage_error && !status->lacks_key)
 		problem_add(problems, "usage of the store unreadable: %s; " NEXT_LOG("meshd"),
 			    status->usage_error);
 	for (size_t i = 0; status->usage && i < status->usage->n_streams; i++) {
@@ -173,8 +173,9 @@ static void add_away(const struct status *status, const char *machine,
 		problem_add(
 			problems,
 			"machine %s reaches no other machine: its links are cut, or it was removed "
-			"from the cluster; run `ployzctl machine ls` on another machine, or "
-			"`ployzctl recover` here if all others are lost",
+			"from the cluster; check that no firewall blocks WireGuard's UDP port, "
+			"then run `ployzctl machine ls` on another machine, or `ployzctl recover` "
+			"here if all others are lost",
 			status->ctl->local);
 	else if (seat && quorum->n_seats == 1)
 		problem_add(problems,
@@ -200,8 +201,9 @@ static void add_away(const struct status *status, const char *machine,
 	else
 		problem_add(
 			problems,
-			"machine %s does not answer: its instances get no requests; if it does not "
-			"return, run `ployzctl machine rm --force %s`",
+			"machine %s does not answer: its instances get no requests; run `ployzctl "
+			"doctor` there; if it does not return, run `ployzctl machine rm "
+			"--force %s`",
 			machine, machine);
 }
 

@@ -20,6 +20,9 @@ static void print(struct status *status)
 		status_print_json(status, problems);
 	else
 		status_print(status, problems);
+	if (status->lacks_key)
+		terminal_line(stderr, "not checked without an operator's key: leases, usage of the "
+				      "store, routing tables");
 	session_end(status->ctl, problems->n_problems ? EXIT_NO : EXIT_DONE);
 }
 
@@ -55,12 +58,20 @@ static void done(struct status *status)
 
 /* --- observation: leases, usage, daemons, routes */
 
+/* A machine that has joined has no operator's key at first, which is not a problem. */
+static void note_failure(struct status *status, const struct failure *failure, char **error)
+{
+	*error = xstrdup(failure->message);
+	if (failure->code == FAILURE_REFUSED && !status->ctl->context.signing_key)
+		status->lacks_key = true;
+}
+
 static void on_leases(const struct failure *failure, void *answer, void *userdata)
 {
 	struct status *status = userdata;
 
 	if (failure)
-		status->leases_error = xstrdup(failure->message);
+		note_failure(status, failure, &status->leases_error);
 	else
 		status->leases = codec_copy(&lease_list_schema, answer);
 	done(status);
@@ -71,7 +82,7 @@ static void on_usage(const struct failure *failure, void *answer, void *userdata
 	struct status *status = userdata;
 
 	if (failure)
-		status->usage_error = xstrdup(failure->message);
+		note_failure(status, failure, &status->usage_error);
 	else
 		status->usage = codec_copy(&store_usage_schema, answer);
 	done(status);

@@ -37,6 +37,7 @@ struct status {
 	char *leases_error;
 	struct store_usage *usage; /* NULL: */
 	char *usage_error;
+	bool lacks_key; /* leases, usage and routes are refused: the requests are not signed */
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;

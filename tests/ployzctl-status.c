@@ -336,13 +336,15 @@ static const struct {
 	{ "a daemon that does not answer", daemon_silent, IDLE, FINE,
 	  "leased of machine m1 unreachable: does not answer; " NEXT_RESTART("leased") },
 	{ "a machine none of whose daemons answers, listed once", machine_away, IDLE, FINE,
-	  "machine m2 does not answer: its instances get no requests; if it does not return, run "
+	  "machine m2 does not answer: its instances get no requests; run `ployzctl doctor` "
+	  "there; if it does not return, run "
 	  "`ployzctl machine rm --force m2` / dnsd of machine m1: cannot reach machine m3; wait" },
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
 	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
 	  "store, " NEXT_RESTART("store") " / machine m1 reaches no other machine: its "
-					  "links are cut, or it was removed from the cluster; run "
-					  "`ployzctl machine ls` on another "
+					  "links are cut, or it was removed from the cluster; "
+					  "check that no firewall blocks WireGuard's UDP port, "
+					  "then run `ployzctl machine ls` on another "
 					  "machine, or `ployzctl recover` here if all others are "
 					  "lost / dnsd of machine m1: cannot "
 					  "reach machine m3; wait" },
