@@ -97,9 +97,13 @@ int remove_link(const char *name, struct failure *failure)
 
 	if (r < 0 && r != -ENODEV)
 		return failure_set(failure, FAILURE_FAILED, NULL, "%s", strerror(-r));
-	r = remove_tree(socket, NULL, failure);
+	/* meshd's user can replace the socket by a symbolic link, which remove_tree would follow.
+	 */
+	if (unlink(socket) < 0 && errno != ENOENT)
+		return failure_set(failure, FAILURE_FAILED, NULL, "%s: %s", socket,
+				   strerror(errno));
 	rmdir(WIREGUARD_SOCKETS);
-	return r;
+	return 0;
 }
 
 /* --- files */

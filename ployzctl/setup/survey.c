@@ -71,10 +71,23 @@ static int read_config(struct setup *setup, struct failure *failure)
 	return config_read(rows, &survey->settings, path, true, failure);
 }
 
+/* meshd's user can replace its files by links or FIFOs. NULL: it is missing or damaged. */
+static json_t *read_state(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	json_t *json;
+
+	if (fd < 0)
+		return NULL;
+	json = json_loadfd(fd, 0, NULL);
+	close(fd);
+	return json;
+}
+
 /* A damaged file still proves a membership. */
 static char *read_cluster(const char *path)
 {
-	_cleanup_json_ json_t *json = json_load_file(path, 0, NULL);
+	_cleanup_json_ json_t *json = read_state(path);
 	const char *name = json_string_value(json_object_get(json, "cluster"));
 
 	return access(path, F_OK) == 0 ? xstrdup(name ? name : "(unknown)") : NULL;
@@ -82,7 +95,7 @@ static char *read_cluster(const char *path)
 
 static void read_membership(struct survey *survey)
 {
-	_cleanup_json_ json_t *peers = json_load_file(MESHD_STATE "/peers.json", 0, NULL);
+	_cleanup_json_ json_t *peers = read_state(MESHD_STATE "/peers.json");
 
 	survey->peers = json_array_size(json_object_get(peers, "peers"));
 	survey->cluster = read_cluster(MESHD_STATE "/store.json");
