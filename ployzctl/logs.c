@@ -125,7 +125,8 @@ static void end_when_all_ended(struct logs *logs)
 		for (size_t j = 0; j < logs->outputs[i].n_sources; j++)
 			if (!logs->outputs[i].sources[j].ended)
 				return;
-	for (size_t i = 0; i < logs->n_outputs; i++)
+	/* A machine that has refused or not answered may have the output. */
+	for (size_t i = 0; !logs->code && i < logs->n_outputs; i++)
 		if (logs->outputs[i].deploy && !logs->outputs[i].instances)
 			logs->code = session_refuse(
 				FAILURE_NOT_FOUND, NULL,

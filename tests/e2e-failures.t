@@ -42,6 +42,7 @@ ctl operator add eve --namespaces evil --file "$work/eve.conf" >"$work/out" 2>&1
 run ployzctl --context "$work/eve.conf" logs --deploy "$crashed"
 is "$code $out" '1 ' 'an operator of another namespace gets no line'
 like "$err" 'eve has no scope for namespace shop' 'and the reason'
+unlike "$err" 'wrote nothing' 'and no other'
 
 deploy shop web 'echo old; until [ -e /tmp/grow ]; do sleep 0.1; done; busybox rm /tmp/grow; exec busybox tail /dev/zero' \
 	'resources: {memory: 32M}'
