@@ -225,7 +225,8 @@ static void test_hosts(void)
 	for (const char *const *text = ARGV("a", "root@fd00::1", "ssh://u@a.test:2222"); *text;
 	     text++)
 		ok(host_check_destination(*text, NULL) == 0, "destination %s", *text);
-	for (const char *const *text = ARGV("", "u@", "@a", "-oX", "u@-a", "a b", "$(a)", "a;b");
+	for (const char *const *text =
+		     ARGV("", "u@", "@a", "-oX", "u@-a", "ssh://-a", "a b", "$(a)", "a;b");
 	     *text; text++)
 		ok(host_check_destination(*text, NULL) < 0, "no destination: '%s'", *text);
 }

@@ -28,7 +28,7 @@ static const struct config_row rows[] = {
 int host_check_destination(const char *text, struct failure *failure)
 {
 	const char *at = strrchr(text, '@'), *host = at ? at + 1 : text;
-	bool valid = *host && *host != '-' && *text != '-' && *text != '@';
+	bool valid = *host && *host != '-' && *text != '-' && *text != '@' && !strstr(text, "/-");
 
 	for (const char *c = text; *c; c++)
 		valid &= isalnum((unsigned char)*c) || strchr("@._-:/[]%", *c);

@@ -1,13 +1,14 @@
 /* Child processes whose input and output are files in memory, so no pipe can block. */
 #include "ployzctl/setup/process.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define OUTPUT_MAX_BYTES (256u << 20) /* an archive of packages */
+#define OUTPUT_MAX_BYTES (256u << 10) /* another machine may write without end */
 #define KILL_USEC (10 * 1000000ull)   /* between SIGTERM and SIGKILL */
 
 static void ignore_interrupt(_unused_ void *userdata)
@@ -58,11 +59,24 @@ bool process_confirm(bool yes, const char *what, int *ret_code)
 	return confirmed;
 }
 
+/* The file has the size of its limit; its offset is the end of the output. */
+static int read_written(int fd, char **ret_text, size_t *ret_size)
+{
+	off_t written = lseek(fd, 0, SEEK_CUR);
+
+	if (written < 0)
+		return -errno;
+	if (written > 0 && written == lseek(fd, 0, SEEK_END))
+		return -EFBIG;
+	if (ftruncate(fd, written) < 0 || lseek(fd, 0, SEEK_SET) < 0)
+		return -errno;
+	return fd_read(fd, (size_t)written, ret_text, ret_size);
+}
+
 static char *read_output(struct process *process, int fd, size_t *ret_size)
 {
 	char *text = NULL;
-	int r = lseek(fd, 0, SEEK_SET) < 0 ? -errno
-					   : fd_read(fd, OUTPUT_MAX_BYTES, &text, ret_size);
+	int r = read_written(fd, &text, ret_size);
 
 	if (r < 0 && process->status >= 0)
 		process->status = r;
@@ -73,6 +87,8 @@ static char *status_text(int status)
 {
 	if (status == -ETIMEDOUT)
 		return xstrdup("timed out");
+	if (status == -EFBIG)
+		return xstrdup("too much output");
 	return status < 0 ? xstrdup(strerror(-status)) : xasprintf("exit status %d", status);
 }
 
@@ -123,11 +139,15 @@ static void on_timeout(void *userdata)
 
 static int open_files(struct process *process, const struct process_options *options)
 {
+	off_t limit = (off_t)(options->output_max ? options->output_max : OUTPUT_MAX_BYTES);
 	int r;
 
 	for (size_t i = 0; i < ARRAY_SIZE(process->files); i++) {
-		process->files[i] = memfd_create("ployzctl", MFD_CLOEXEC);
+		process->files[i] = memfd_create("ployzctl", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 		if (process->files[i] < 0)
+			return -errno;
+		if (i != STDIN_FILENO && (ftruncate(process->files[i], limit) < 0 ||
+					  fcntl(process->files[i], F_ADD_SEALS, F_SEAL_GROW) < 0))
 			return -errno;
 	}
 	r = options->input ? fd_write(process->files[0], options->input, options->input_size) : 0;

@@ -11,6 +11,7 @@ struct process_options {
 	const char *const *argv; /* argv[0] is looked up in $PATH */
 	const char *input;	 /* standard input; NULL: empty */
 	size_t input_size;
+	size_t output_max; /* bytes of each output, beyond which its writes fail; 0: a default */
 	uint64_t timeout_usec;
 	bool prints_errors; /* it inherits standard error */
 	bool interruptible; /* process_run ends it after a signal */

@@ -4,6 +4,7 @@
 #include "ployzctl/backup.h"
 
 #define SSH_FAILED 255 /* exit status for ssh's own errors */
+#define ARCHIVE_MAX_BYTES (256u << 20)
 
 __asm__(".pushsection .rodata\n"
 	"remote_script: .incbin \"ployzctl/setup/remote.sh\"\n"
@@ -92,6 +93,7 @@ static struct process *start_script(const struct remote *remote, const char *des
 				     .argv = (const char *const *)argv,
 				     .input = input.text,
 				     .input_size = input.size,
+				     .output_max = destination ? 0 : ARCHIVE_MAX_BYTES,
 				     .timeout_usec = action->timeout_usec ? action->timeout_usec
 									  : REMOTE_WORK_USEC,
 			     });

@@ -168,7 +168,8 @@ static void add_if_selected(struct remote *remote, const struct probed_machine *
 			    char *const *words)
 {
 	_cleanup_free_ char *own = survey_machine();
-	const char *name = view->name ? view->name : view->machine;
+	/* Any member can write a name to the store, and ssh may pass it to a shell. */
+	const char *name = name_valid(view->name) ? view->name : view->machine;
 	const char *destination = streq(own, view->machine) ? NULL : name;
 
 	while (words && *words && named_machine(remote, *words) != view)

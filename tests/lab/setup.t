@@ -302,6 +302,44 @@ if is_long; then
 	done
 fi
 
+# --- hostile machines and daemons
+
+# with_ssh SCRIPT ARGUMENT…: as `run` for ployzctl on m1, with the script in place of ssh.
+with_ssh() {
+	run on m1 sh -ec 'mkdir -p /root/bin && printf "#!/bin/sh\n%s\n" "$1" >/root/bin/ssh && chmod +x /root/bin/ssh
+		shift && PATH=/root/bin:$PATH ployzctl "$@"' sh "$@"
+}
+
+# The client checks the name of the server's user.
+as_meshd() {
+	nsenter --target "$(lab_pid m1/init)" --net unshare --mount \
+		sh -c 'mount --bind "$0/etc/passwd" /etc/passwd && exec bus "$@"' "$(lab_root m1)" nats://127.0.0.1:422 \
+		"meshd:$(on m1 sed -n 's/^password = //p' /etc/ployz/credentials/meshd.conf)" "$@"
+}
+
+with_ssh 'dd if=/dev/zero bs=4k count=1k || touch /root/limited' machine add flood
+like "$err" 'flood: too much output' 'machine add rejects a machine that floods it'
+ok '  and does not store all of its output' on m1 test -e /root/limited
+
+id=$(on m2 cat /etc/ployz/credentials/machine)
+record=$(as_meshd last PLOYZ_INTENT "ployz.v1.intent.member.$id" | sed 's/"name":"m2"/"name":"$(forged)"/')
+as_meshd append "ployz.v1.intent.member.$id" "$record" any >"$work/out"
+ok 'a member forges a name' within 20 on m1 sh -c 'ployzctl --json quorum show | grep forged'
+with_ssh 'until [ "$1" = -- ]; do shift; done; echo "$2" >/root/destination; exit 255' upgrade run --yes "$id"
+is "$(on m1 cat /root/destination)" "$id" '  which upgrade run does not pass to ssh'
+
+on m3 sh -c 'mkdir -m 700 /srv/private && touch /srv/private/file && systemctl stop ployz-gateway.socket'
+on m3 systemd-run --quiet --unit=swap --service-type=exec --uid=ployz-routed --working-directory=/run/ployz/gateway perl -e '
+	while (1) { -S and symlink("/srv/private", "link") and rename("link", $_) for "haproxy.sock", "haproxy-relay.sock" }'
+ok "routed's user replaces new sockets by links" within 20 on m3 sh -c \
+	'systemctl restart ployz-gateway.socket; test -L /run/ployz/gateway/haproxy-relay.sock'
+on m3 systemctl stop swap
+is "$(on m3 stat -c %U:%G /srv/private)" root:root '  and does not get their target'
+# What meshd's user can leave for the uninit below.
+on m3 sh -ec 'systemctl stop ployz-meshd ployz-wireguard
+	mkdir -p /run/wireguard && ln -sf /srv/private /run/wireguard/ployz-mesh.sock
+	cd /var/lib/ployz/meshd && ln -s /srv/private link && rm peers.json && mkfifo peers.json' || bail 'cannot plant the links'
+
 # --- uninit
 
 run on m1 ployzctl uninit
@@ -321,7 +359,8 @@ on m1 systemctl stop docker.socket docker.service containerd.service
 unchanged m1
 run on m1 ployzctl uninit
 is "$code $out" '0 plan: nothing to change' 'a second uninit has nothing to do'
-ok 'uninit with Podman' on m3 ployzctl uninit --yes
+ok 'uninit with Podman' on m3 timeout -s KILL 120 ployzctl uninit --yes
+ok "  follows no link of a daemon's user" on m3 test -e /srv/private/file
 unlike "$(on m3 podman network ls)" ployz '  removes the network'
 if is_long; then
 	ok 'the machine can begin a new cluster' on m3 ployzctl init again --name first
