@@ -9,6 +9,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <net/if.h>
 #include <sys/ioctl.h>
+#include <systemd/sd-id128.h>
 #include <unistd.h>
 
 /* Chains in which an engine keeps rules as long as it has a bridge. An engine may use another
@@ -20,6 +21,7 @@ static const struct engine_chain {
 } chains[] = {
 	{ false, NFPROTO_IPV4, "filter", "FORWARD" },
 	{ false, NFPROTO_IPV4, "nat", "PREROUTING" },
+	{ false, NFPROTO_IPV4, "nat", "POSTROUTING" },
 	{ true, NFPROTO_IPV4, "nat", "POSTROUTING" },
 	{ true, NFPROTO_INET, "netavark", "POSTROUTING" },
 };
@@ -102,7 +104,7 @@ static void check_forwarding(const struct agentd *agentd, struct problem_list *l
 {
 	const char *const links[] = { agentd->config->bridge, agentd_mesh(agentd->config) };
 
-	if (agentd->bridge_watch.chains && forwarding_is_off("all")) {
+	if (agentd->bridge_watch.chains.names && forwarding_is_off("all")) {
 		problem_raise(list, "IP forwarding off: containers cannot reach other networks; "
 				    "run `sysctl -w net.ipv4.ip_forward=1`");
 		return;
@@ -142,25 +144,41 @@ static int count_rules(struct bridge_watch *watch, const struct engine_chain *ch
 	return r < 0 ? r : count;
 }
 
+/* Owned by the caller. It has the boot's id: after a reboot the engine may use another firewall. */
+static char *chain_name(size_t index)
+{
+	sd_id128_t boot;
+
+	if (sd_id128_get_boot(&boot) < 0)
+		boot = SD_ID128_NULL;
+	return xasprintf(SD_ID128_FORMAT_STR " %s %s", SD_ID128_FORMAT_VAL(boot),
+			 chains[index].table, chains[index].name);
+}
+
 /* An unreadable chain is skipped: with `isolation = off` agentd may lack the capability. */
 static void check_firewall(struct agentd *agentd, struct problem_list *list)
 {
 	struct bridge_watch *watch = &agentd->bridge_watch;
+	char **names = NULL;
 
+	seen_file_load(&watch->chains, agentd, "seen-chains");
 	for (size_t i = 0; i < ARRAY_SIZE(chains); i++) {
+		_cleanup_free_ char *name = chain_name(i);
+		bool seen = strv_contains(watch->chains.names, name);
 		int count;
 
 		if (chains[i].podman != agentd->engine->podman)
 			continue;
 		count = count_rules(watch, &chains[i]);
-		if (count > 0)
-			watch->chains |= 1u << i;
-		else if (count == 0 && watch->chains & 1u << i)
+		if (count > 0 || seen)
+			strv_push(&names, steal(name));
+		if (count == 0 && seen)
 			problem_raise(list,
 				      "firewall rules of the container engine flushed: published "
 				      "ports and connections to other networks may fail; run `%s`",
 				      repair_command(agentd));
 	}
+	seen_file_set(&watch->chains, names);
 }
 
 /* --- the engine's network */
@@ -199,15 +217,17 @@ static void poll_network(struct agentd *agentd)
 void bridge_watch_poll(struct agentd *agentd)
 {
 	struct bridge_watch *watch = &agentd->bridge_watch;
+	bool was_expected = watch->expected;
 
 	poll_network(agentd);
 	problem_list_clear(&watch->found);
-	if (is_expected(agentd)) {
+	watch->expected = is_expected(agentd);
+	if (watch->expected) {
 		check_link(agentd, &watch->found);
 		check_firewall(agentd, &watch->found);
 		check_forwarding(agentd, &watch->found);
-	} else {
-		watch->chains = 0;
+	} else if (was_expected) {
+		seen_file_set(&watch->chains, NULL);
 	}
 	watch->faulty = watch->found.n_problems ? watch->faulty + 1 : 0;
 }
@@ -221,6 +241,7 @@ void bridge_watch_check(const struct agentd *agentd, struct problem_list *list)
 void bridge_watch_clear(struct bridge_watch *watch)
 {
 	engine_cancel(steal(watch->inspection));
+	seen_file_clear(&watch->chains);
 	netlink_close(steal(watch->netfilter));
 	problem_list_clear(&watch->found);
 }

@@ -82,17 +82,29 @@ static void mark_used(struct instance *fact, void *userdata)
 	image = map_get(&watch->images, fact->image);
 	if (!image) {
 		image = xcalloc(1, sizeof(*image));
+		image->seen = strv_contains(watch->seen.names, fact->image);
 		map_put(&watch->images, fact->image, image);
 	}
 	image->used = true;
+}
+
+static void save_seen(struct image_watch *watch)
+{
+	char **names = NULL;
+
+	for (struct map_item *i = NULL; (i = map_next(&watch->images, i));)
+		if (((const struct watched_image *)i->value)->seen)
+			strv_push(&names, xstrdup(i->key));
+	seen_file_set(&watch->seen, names);
 }
 
 void image_watch_poll(struct agentd *agentd)
 {
 	struct image_watch *watch = &agentd->image_watch;
 
-	if (!agentd->engine->up)
+	if (!agentd->engine->up || !facts_loaded(agentd->facts))
 		return;
+	seen_file_load(&watch->seen, agentd, "seen-images");
 	facts_each(agentd->facts, mark_used, watch);
 	if (!watch->events && watch->images.count)
 		follow_events(agentd->engine, watch);
@@ -107,6 +119,7 @@ void image_watch_poll(struct agentd *agentd)
 		if (!image->known && !image->request)
 			inspect(agentd->engine, i->key, image);
 	}
+	save_seen(watch);
 }
 
 void image_watch_check(const struct agentd *agentd, struct problem_list *list)
@@ -126,5 +139,6 @@ void image_watch_check(const struct agentd *agentd, struct problem_list *list)
 void image_watch_clear(struct image_watch *watch)
 {
 	engine_cancel(steal(watch->events));
+	seen_file_clear(&watch->seen);
 	map_clear(&watch->images, image_free);
 }

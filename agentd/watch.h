@@ -11,11 +11,24 @@
 
 struct agentd;
 
+/* watch-seen.c: names of what the engine has had, in a file that outlasts a restart of agentd */
+
+struct seen_file {
+	char *path; /* NULL: not read yet */
+	char **names;
+};
+/* Reads the file `name` of the state directory, unless that was done. Errors are logged. */
+void seen_file_load(struct seen_file *file, const struct agentd *agentd, const char *name);
+/* Takes `names`, and writes them if they have changed. Errors are logged. */
+void seen_file_set(struct seen_file *file, char **names);
+void seen_file_clear(struct seen_file *file);
+
 /* watch-images.c: whether the engine still has the images of this machine's instances */
 
 struct image_watch {
 	struct map images; /* name → struct watched_image */
 	struct engine_request *events;
+	struct seen_file seen;
 };
 void image_watch_poll(struct agentd *agentd);
 void image_watch_check(const struct agentd *agentd, struct problem_list *list);
@@ -26,7 +39,8 @@ void image_watch_clear(struct image_watch *watch);
 struct bridge_watch {
 	struct problem_list found; /* by the last poll */
 	unsigned faulty;	   /* polls in a row that found something */
-	unsigned chains;	   /* bits: chains in which the engine has had rules */
+	struct seen_file chains;   /* in which the engine has had rules */
+	bool expected;		   /* the bridge had to exist at the last poll */
 	unsigned index;		   /* of the bridge at the last inspection of its network */
 	unsigned polls;		   /* since then */
 	struct engine_request *inspection;

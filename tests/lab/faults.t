@@ -161,6 +161,9 @@ fault 'container removed' - 'docker rm -f $(web)' \
 fault 'container paused' agentd 'docker pause $(web)' 'container shop.web.* paused; run'
 fault 'image gone' agentd 'docker save -o /root/image plt/svc:1; docker rmi -f plt/svc:1' \
 	'image .*plt/svc:1 gone .*; pull or build it' 'docker load -i /root/image'
+slow fault 'image gone while agentd is stopped' agentd \
+	'docker save -o /root/image plt/svc:1; instead_of agentd docker rmi -f plt/svc:1' \
+	'image .*plt/svc:1 gone .*; pull or build it' 'docker load -i /root/image'
 
 # --- the network
 slow fault 'bridge down' agentd 'ip link set ployz0 down' 'bridge ployz0 down: .*; run'
@@ -169,6 +172,9 @@ fault 'bridge removed' agentd 'ip link del ployz0' 'bridge ployz0 missing: .*; r
 fault 'network replaced' agentd 'replace_network' \
 	'network ployz, which has subnet 10.77.0.0/24 .*; remove it' 'remove_network'
 fault 'firewall flushed' agentd 'nft flush ruleset' 'firewall rules of the container engine flushed: .*; run'
+slow fault 'masquerading flushed while agentd is stopped' agentd \
+	'await grep POSTROUTING /var/lib/ployz/agentd/seen-chains; instead_of agentd iptables -t nat -F POSTROUTING' \
+	'firewall rules of the container engine flushed: .*; run'
 fault 'forwarding off' agentd 'sysctl -w net.ipv4.ip_forward=0' 'IP forwarding off: .*; run'
 slow fault 'forwarding off on the bridge' agentd 'sysctl -w net.ipv4.conf.ployz0.forwarding=0' \
 	'IP forwarding off on ployz0: .*; run'
