@@ -238,4 +238,14 @@ fi
 apt 'purge in one step' purge ployz
 is "$(runtime_state; stored_state)" "$clean_runtime
 $clean_stored" 'purge in one step: nothing is left'
+
+if [ -z "${LAB_SHORT-}" ]; then
+	apt 'second purge of the servers' purge haproxy nats-server
+	printf '[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n' \
+		>"$(lab_root m1)/etc/systemd/system/nats-server.service"
+	on m1 systemctl --quiet enable --now nats-server
+	# shellcheck disable=SC2046 # a list of files
+	apt 'install beside a server that has no package' install $LAB_DEB $(on m1 find /root/servers -name '*.deb')
+	ok 'it is still enabled, and runs' on m1 sh -c 'systemctl is-enabled nats-server && systemctl is-active nats-server'
+fi
 done_testing
