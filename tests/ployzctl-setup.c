@@ -171,6 +171,25 @@ static void test_uninit(void)
 	}
 }
 
+static void test_lost_state(void)
+{
+	const struct machine machine = { "docker", .active = "docker.service ployz.target" };
+	_cleanup_(setup_clear) struct setup setup =
+		setup_of(&machine, &(struct setup_options){ 0 });
+	_cleanup_(steps_clear) struct steps steps = { NULL, 0 }, undo = { NULL, 0 };
+
+	setup.survey.identity = setup.survey.bridge = true;
+	plan_setup(&setup, &steps);
+	plan_undo(&setup, steps.list, steps.count, &undo);
+	steps_are(&undo, "disable ployz.target|" UNITS RESTORE "start ployz.target|",
+		  "a failed init keeps the containers of a machine that has lost its state");
+	steps_clear(&steps);
+	plan_removal(&setup, &steps);
+	steps_are(&steps,
+		  "connect to the container engine at " ENGINE_DEFAULT "|" CONTAINERS UNITS FILES,
+		  "  and uninit removes them");
+}
+
 static void test_rules(void)
 {
 	const struct site_config settings = { .bridge = "br", .wireguard_device = "mesh" };
@@ -236,6 +255,7 @@ int main(void)
 	test_settings();
 	test_init();
 	test_uninit();
+	test_lost_state();
 	test_rules();
 	test_hosts();
 	return tap_done();

@@ -217,7 +217,8 @@ static bool has_step(const struct step *list, size_t count, enum step_kind kind,
 	return false;
 }
 
-/* A machine that was a member before keeps its containers and files. */
+/* A machine that was a member before keeps its containers and files. One that has lost its state
+ * keeps the containers on its bridge. */
 void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
 	       struct steps *steps)
 {
@@ -228,7 +229,7 @@ void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
 	if (has_step(done, begun, STEP_ENABLE, SETUP_TARGET))
 		add(steps, STEP_DISABLE, SETUP_TARGET);
 	if (started && !survey->cluster)
-		add_teardown(survey, true, steps);
+		add_teardown(survey, !survey->bridge, steps);
 	else if (started && !strv_contains(survey->active, SETUP_TARGET))
 		add(steps, STEP_STOP, SETUP_TARGET);
 	if (engine && has_step(done, begun, STEP_START, engine->unit))
@@ -244,7 +245,8 @@ void plan_removal(const struct setup *setup, struct steps *steps)
 {
 	const struct survey *survey = &setup->survey;
 	const struct engine_kind *kind = engine_kind_find(survey->settings.engine);
-	bool containers = !setup->options.keep_containers && survey->cluster &&
+	bool containers = !setup->options.keep_containers &&
+			  (survey->cluster || survey->identity) &&
 			  (!kind || strv_contains(survey->engines, kind->name));
 	const struct engine_kind *engine = containers ? plan_stopped_engine(survey) : NULL;
 	bool enabled = strv_contains(survey->enabled, SETUP_TARGET);

@@ -87,18 +87,24 @@ packages_except() {
 	dpkg-query --show --showformat '${db:Status-Status} ${binary:Package}\n' | grep -vE "^($1) " | cut -d ' ' -f 2 | sort
 }
 
+# Whether a purge of the package could delete files from before the installation. docker.io has /var/lib/docker.
+had_files() {
+	grep -qxF -e "$1" -e "${1%%[.:]*}" "$work/known"
+}
+
 # Installs the archive and the named packages. Prints the arguments for action_uninstall, even after a failure.
 action_install() {
 	tar -x --no-same-owner -C "$work/packages"
 	set -- install --no-remove "$work"/packages/*.deb "$@"
 	apt_get --download-only "$@" || { apt_get update && apt_get --download-only "$@"; } || apt_fail
 	packages_except not-installed >"$work/known"
+	find /etc/ /var/lib/ -mindepth 1 -maxdepth 1 -printf '%f\n' >>"$work/known"
 	packages_except 'not-installed|config-files' >"$work/installed"
 	installed=true
 	apt_get "$@" || installed=false
-	packages_except 'not-installed|config-files' | comm -23 - "$work/installed" >"$work/new"
-	comm -12 "$work/new" "$work/known" | sed 's/^/undo=remove:/'
-	comm -23 "$work/new" "$work/known" | sed 's/^/undo=purge:/'
+	packages_except 'not-installed|config-files' | comm -23 - "$work/installed" | while read -r name; do
+		if had_files "$name"; then echo "undo=remove:$name"; else echo "undo=purge:$name"; fi
+	done
 	$installed || apt_fail
 }
 

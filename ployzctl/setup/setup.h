@@ -60,6 +60,8 @@ struct site_config {
 struct survey {
 	bool system;			    /* the configuration is the one that the units read */
 	bool systemd;			    /* … and systemd runs */
+	bool identity;			    /* it has an id, which containers may carry */
+	bool bridge;			    /* the containers' bridge exists */
 	char *config_text;		    /* NULL: there is no such file */
 	struct site_config settings;	    /* from that file; plan_settings applies the options */
 	char *cluster;			    /* that it belongs to, or NULL */

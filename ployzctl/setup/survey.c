@@ -1,5 +1,6 @@
 /* Survey: reads the configuration, membership, engines, units and files of this machine. */
 #include <fcntl.h>
+#include <net/if.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <systemd/sd-daemon.h>
@@ -96,7 +97,10 @@ static char *read_cluster(const char *path)
 static void read_membership(struct survey *survey)
 {
 	_cleanup_json_ json_t *peers = read_state(MESHD_STATE "/peers.json");
+	_cleanup_free_ char *machine = survey_machine();
 
+	survey->identity = machine != NULL;
+	survey->bridge = if_nametoindex(survey->settings.bridge) != 0;
 	survey->peers = json_array_size(json_object_get(peers, "peers"));
 	survey->cluster = read_cluster(MESHD_STATE "/store.json");
 	if (!survey->cluster)

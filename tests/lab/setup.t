@@ -217,6 +217,11 @@ if is_long; then
 	like "$err" 'Depends: no-such-package' '  has the reason'
 	unchanged m2
 
+	on m2 sh -c 'mkdir /etc/ployz && echo "pool = many" >/etc/ployz/ployz.conf'
+	run on m1 ployzctl machine add m2
+	exits 6 'machine add with a configuration that the join refuses'
+	ok '  the file is still there' on m2 rm /etc/ployz/ployz.conf
+
 	lab_install m2
 	remember m2
 	token=$(on m1 ployzctl machine invite 2>/dev/null)
