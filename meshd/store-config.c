@@ -13,6 +13,13 @@ static char *path_of(const struct meshd_config *config)
 	return xasprintf("%s/store/store.conf", config->daemon.run);
 }
 
+/* systemd misses a change of the configuration while it executes the previous reload. It reloads
+ * again if this file exists afterwards. */
+static char *reload_request_path(const struct meshd_config *config)
+{
+	return xasprintf("%s/store/reload", config->daemon.run);
+}
+
 char *store_config_listen(const struct meshd_config *config, const char *overlay)
 {
 	return overlay ? xasprintf("[%s]:%d", overlay, STORE_PORT) : xstrdup(config->leaf_listen);
@@ -41,15 +48,23 @@ int store_config_directory(const struct meshd_config *config)
 }
 
 /* The mode of the directory decides who can read the file. */
-static int write_changed(const char *path, const char *text)
+static int write_file(const char *path, const char *text)
+{
+	int r = file_write_atomic(path, text, strlen(text), 0644);
+
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
+}
+
+/* `request` is created after an existing file was replaced; it may be NULL. */
+static int write_changed(const char *path, const char *text, const char *request)
 {
 	_cleanup_free_ char *last = NULL;
 	int r;
 
 	if (file_read(path, CONFIG_FILE_MAX, &last, NULL) == 0 && streq(last, text))
 		return 0;
-	r = file_write_atomic(path, text, strlen(text), 0644);
-	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
+	r = write_file(path, text);
+	return r == 0 && last && request ? write_file(request, "") : r;
 }
 
 int store_config_write(const struct meshd_config *config, const struct store_config *store)
@@ -67,8 +82,9 @@ int store_config_write(const struct meshd_config *config, const struct store_con
 		.leaves = store->leaves,
 	};
 	_cleanup_free_ char *path = path_of(config), *text = render_store(&render);
+	_cleanup_free_ char *request = reload_request_path(config);
 
-	return write_changed(path, text);
+	return write_changed(path, text, request);
 }
 
 int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum)
@@ -76,15 +92,21 @@ int store_config_remotes(const struct meshd_config *config, const struct quorum 
 	_cleanup_free_ char *path = xasprintf("%s/" REMOTES_FILE, config->daemon.run);
 	_cleanup_free_ char *text = render_remotes(quorum);
 
-	return write_changed(path, text);
+	return write_changed(path, text, NULL);
+}
+
+static void remove_file(const char *path)
+{
+	if (unlink(path) < 0 && errno != ENOENT)
+		log_errno(LOG_WARNING, errno, "cannot remove %s", path);
 }
 
 void store_config_remove(const struct meshd_config *config)
 {
-	_cleanup_free_ char *path = path_of(config);
+	_cleanup_free_ char *path = path_of(config), *request = reload_request_path(config);
 
-	if (unlink(path) < 0 && errno != ENOENT)
-		log_errno(LOG_WARNING, errno, "cannot remove %s", path);
+	remove_file(path);
+	remove_file(request);
 }
 
 /* --- while meshd runs */

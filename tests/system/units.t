@@ -170,11 +170,29 @@ member() { # member LIFE-CYCLE: the record of another machine
 	on m1 /usr/lib/ployz/test-bus nats://127.0.0.1:422 "meshd:$password" append ployz.v1.intent.member.mother \
 		"{\"id\":\"mother\",\"bus_key\":\"UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4\",\"life_cycle\":\"$1\"}" any
 }
+reloads() {
+	on m1 journalctl -u ployz-store | grep -c 'Reloaded server'
+}
+reloaded_since() {
+	[ "$(reloads)" -gt "$1" ]
+}
+reload_is_held() {
+	[ "$(on m1 systemctl show -P SubState ployz-reload@store.service)" = start-post ]
+}
+hold=/run/systemd/system/ployz-reload@store.service.d/hold.conf
+on m1 mkdir "${hold%/*}"
+printf '[Service]\nExecStartPost=+/bin/sh -c "while [ -e %s ]; do sleep 0.1; done"\n' "$hold" | on m1 tee "$hold" >/dev/null
+on m1 systemctl daemon-reload
 # The store was just restarted: its link to the local bus may not be there yet.
 ok 'another machine is admitted' within 30 member joining
 ok 'meshd writes its user into the configuration of the store' within 30 on m1 grep -q UDXU4 /run/ployz/store/store.conf
 ok 'which is reloaded' within 30 journal store 'Reloaded'
-ok 'and removed' within 30 member removed
+ok 'the unit of the reload has not ended' within 30 reload_is_held
+count=$(reloads)
+ok 'the machine is removed meanwhile' within 30 member removed
+ok 'meshd removes its user' within 30 on m1 sh -c '! grep -q UDXU4 /run/ployz/store/store.conf'
+on m1 rm -r "${hold%/*}"
+ok 'the store is reloaded again' within 30 reloaded_since "$count"
 
 # --- What each program may do, when it is somebody else's: its unit runs another program.
 
