@@ -8,6 +8,7 @@
 #include "ployzctl/status.h"
 
 #define CREDENTIALS "/etc/ployz/credentials"
+#define TARGET_LINK "/etc/systemd/system/multi-user.target.wants/ployz.target"
 #define RECENT_USEC (3 * 1000000ull) /* a daemon that fails is restarted every second */
 
 struct file_row {
@@ -79,6 +80,10 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 		check_file(list, &files[i]);
 	if (bus_program_check("/usr/sbin/nats-server", &failure) < 0)
 		problem_add_failure(list, &failure);
+	if (access(TARGET_LINK, F_OK) < 0 && errno == ENOENT)
+		problem_add(list,
+			    "ployz.target disabled: Ployz will not start at the next boot; run "
+			    "`systemctl enable ployz.target`");
 	/* The path units, which reload and restart the servers, count against root's limits. */
 	if (geteuid() == 0)
 		check_inotify(list, CREDENTIALS);

@@ -16,14 +16,14 @@ static void warn(const struct setup *setup)
 {
 	const struct survey *survey = &setup->survey;
 
-	if (!survey->cluster || setup->options.keep_state)
+	if (!survey->cluster)
 		return;
 	if (survey->peers)
 		terminal_line(stderr,
 			      "cluster %s has other machines, and may need this one's store and "
 			      "keys until `ployzctl machine rm` has removed it",
 			      survey->cluster);
-	else
+	else if (!setup->options.keep_state)
 		terminal_line(stderr, "the revisions, secrets and keys of cluster %s will be lost",
 			      survey->cluster);
 }

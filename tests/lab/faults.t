@@ -135,6 +135,7 @@ fault 'gateway stopped' routed 'systemctl stop ployz-gateway.socket ployz-gatewa
 	'HAProxy does not answer .*; run .systemctl restart ployz-gateway' 'no_route_is_served; systemctl restart ployz-gateway'
 fault 'HAProxy removed' - 'hide /usr/sbin/haproxy' \
 	'cannot read /usr/sbin/haproxy: No such file.*; restore it' 'restore /usr/sbin/haproxy'
+fault 'target disabled' - 'systemctl disable ployz.target' 'ployz.target disabled: .*; run'
 fault 'daemon stopped' - 'systemctl stop ployz-placerd' 'placerd of machine m1 unreachable: does not run; run'
 slow fault 'daemon frozen' - 'signal STOP ployz-leased' 'leased of machine m1 unreachable: does not answer; run'
 fault 'daemon cannot start' - 'configure "dns-listen = 192.0.2.1:53"; systemctl restart --no-block ployz-dnsd' \
