@@ -45,6 +45,7 @@ struct store_config {
 	const struct quorum *quorum;
 	bool closed, unsynced; /* as in struct render_store */
 	const struct leaves *leaves;
+	bool may_run; /* the server may have read the previous configuration */
 };
 /* host:port where the store on this machine accepts leaf links; owned by the caller. */
 char *store_config_listen(const struct meshd_config *config, const char *overlay);

@@ -82,7 +82,7 @@ int store_config_write(const struct meshd_config *config, const struct store_con
 		.leaves = store->leaves,
 	};
 	_cleanup_free_ char *path = path_of(config), *text = render_store(&render);
-	_cleanup_free_ char *request = reload_request_path(config);
+	_cleanup_free_ char *request = store->may_run ? reload_request_path(config) : NULL;
 
 	return write_changed(path, text, request);
 }
@@ -195,6 +195,7 @@ static int write_users(const struct store_users *users, bool judged)
 		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
 		.quorum = served,
 		.unsynced = meshd->seating->unsynced,
+		.may_run = true,
 		.closed = served == meshd->seating->note->next,
 		.leaves = &leaves,
 	};

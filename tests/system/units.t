@@ -179,9 +179,11 @@ reloaded_since() {
 reload_is_held() {
 	[ "$(on m1 systemctl show -P SubState ployz-reload@store.service)" = start-post ]
 }
-hold=/run/systemd/system/ployz-reload@store.service.d/hold.conf
-on m1 mkdir "${hold%/*}"
-printf '[Service]\nExecStartPost=+/bin/sh -c "while [ -e %s ]; do sleep 0.1; done"\n' "$hold" | on m1 tee "$hold" >/dev/null
+hold=/run/ployz/store/hold override=/run/systemd/system/ployz-reload@store.service.d
+on m1 sh -c "touch $hold; mkdir $override; cat >$override/hold.conf" <<END
+[Service]
+ExecStartPost=/bin/sh -c "while [ -e $hold ]; do sleep 0.1; done"
+END
 on m1 systemctl daemon-reload
 # The store was just restarted: its link to the local bus may not be there yet.
 ok 'another machine is admitted' within 30 member joining
@@ -191,7 +193,7 @@ ok 'the unit of the reload has not ended' within 30 reload_is_held
 count=$(reloads)
 ok 'the machine is removed meanwhile' within 30 member removed
 ok 'meshd removes its user' within 30 on m1 sh -c '! grep -q UDXU4 /run/ployz/store/store.conf'
-on m1 rm -r "${hold%/*}"
+on m1 rm -r $hold $override
 ok 'the store is reloaded again' within 30 reloaded_since "$count"
 
 # --- What each program may do, when it is somebody else's: its unit runs another program.
