@@ -69,7 +69,7 @@ store_disk() { # store_disk VERSION
 	ok 'status reports the disk' within 20 status_says "the disk of the store is full ($cluster_dir/state/store"
 	run ctl status
 	exits 1 'with exit code 1'
-	like "$(cat "$work/dev.log")" "meshd +error: the disk of the store is full" 'meshd logs it'
+	ok 'meshd logs it' within 20 grep -Eq 'meshd +error: the disk of the store is full' "$work/dev.log"
 	empty "$cluster_dir/state/store"
 	goes_on "room-$1"
 	load_end
