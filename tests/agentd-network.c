@@ -108,14 +108,19 @@ static void compared(void)
 	SUBNET ",'Options':{" GOOD ",'" NET "bridge.enable_ip_masquerade':'false'}"
 #define OURS ",'Labels':{'ployz.machine':'m1'}"
 
-static const char *reported(const char *key)
+/* The problem of the network, or "". The fake engine has no socket, which is a problem too. */
+static const char *reported(void)
 {
 	static char text[400];
-	_cleanup_json_ json_t *status = status_fn(agentd);
-	const char *value =
-		json_string_value(json_object_get(json_object_get(status, "network"), key));
+	_cleanup_json_ json_t *problems = problems_found(&agentd_health);
 
-	snprintf(text, sizeof(text), "%s", value ? value : "");
+	text[0] = '\0';
+	for (size_t i = 0; i < json_array_size(problems); i++) {
+		const char *problem = json_string_value(json_array_get(problems, i));
+
+		if (strstr(problem, "network"))
+			snprintf(text, sizeof(text), "%s", problem);
+	}
 	return text;
 }
 
@@ -130,7 +135,7 @@ static void unused(void)
 		is_asked("DELETE /networks/ployz", 1, "an unused network that differs is removed");
 		is_asked("POST /networks/create", 1, "  and created");
 		ok(agentd->network.ready, "  then containers can start");
-		is(reported("error"), "", "  and no problem is reported");
+		is(reported(), "", "  and no problem is reported");
 		world_end();
 	}
 }
@@ -145,18 +150,18 @@ static void used(void)
 	engine.network = network;
 	agentd_restart();
 	is_asked("DELETE /networks", 0, "a network that a container uses stays");
-	is(reported("error"),
-	   "cannot replace the engine's network ployz, which has enable_ip_masquerade false "
-	   "instead of true: containers use it",
+	ok(str_starts(reported(), "cannot replace the engine's network ployz, which has "
+				  "enable_ip_masquerade false "
+				  "instead of true: containers use it; "),
 	   "  the status has the difference");
-	ok(strstr(reported("hint"), "remove all containers"), "  and the next step");
+	ok(strstr(reported(), "remove all containers"), "  and the next step");
 	ok(agentd->network.ready, "  and containers can start");
 	pass(2 * NETWORK_RETRY_USEC);
 	is_int((long long)count(log_lines, "cannot replace"), 1, "  the log has it once");
 	engine_remove(WEB);
 	pass(2 * NETWORK_RETRY_USEC);
 	is_asked("DELETE /networks", 1, "  after the last container it is replaced");
-	is(reported("error"), "", "  which ends the problem");
+	is(reported(), "", "  which ends the problem");
 	world_end();
 }
 
@@ -165,16 +170,15 @@ static void strange(void)
 	engine.network = "{" WITHOUT_MASQUERADE "}";
 	world_with_deploy(&d1);
 	is_asked("DELETE /networks", 0, "a network of another program is never removed");
-	ok(strstr(reported("hint"), "docker network rm ployz"), "  the next step: %s",
-	   reported("hint"));
+	ok(strstr(reported(), "docker network rm ployz"), "  the next step: %s", reported());
 	ok(agentd->network.ready, "  containers can start on it");
 	world_end();
 	engine.network = "{'IPAM':{'Config':[{'Subnet':'10.9.0.0/16'}]}}";
 	world_with_deploy(&d1);
 	ok(!agentd->network.ready, "  unless its subnet is another one");
-	ok(strstr(reported("error"), "subnet 10.9.0.0/16 instead of 10.101.1.0/24") &&
-		   strstr(reported("error"), "docker network rm ployz"),
-	   "  the reason and the next step: %s", reported("error"));
+	ok(strstr(reported(), "subnet 10.9.0.0/16 instead of 10.101.1.0/24") &&
+		   strstr(reported(), "docker network rm ployz"),
+	   "  the reason and the next step: %s", reported());
 	engine.no_network = true;
 	pass(2 * NETWORK_RETRY_USEC);
 	ok(agentd->network.ready, "  once it is removed, agentd creates its own");
