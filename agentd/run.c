@@ -439,6 +439,8 @@ static void create(struct run *run)
 		end(run, "failed", -1, xstrdup(failure.message));
 		return;
 	}
+	/* Podman also waits this long in a forced removal. */
+	json_object_set_new(body, "StopTimeout", json_integer(RUN_GRACE_S));
 	timer_arm(run->limit, run->order->service->pre_deploy->timeout);
 	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, run, &run->request);
 }
