@@ -273,10 +273,7 @@ size_t lookup_count(const struct lookup *lookup)
 
 static const char *state_name(const struct zone_slot *slot)
 {
-	/* The image is already present in this state; `ployzctl ps` uses the same word. */
-	if (slot->state == INSTANCE_PULLING)
-		return "creating";
-	return slot->state < 0 ? "no facts" : instance_state_names[slot->state];
+	return slot->state < 0 ? "no facts" : instance_state_label(slot->state);
 }
 
 static void why_slot(const struct lookup *lookup, const struct zone_slot *slot, struct strbuf *text)

@@ -207,7 +207,7 @@ static void connection_changed(struct bus *bus, bool connected)
 }
 
 /* nats.c closes a connection when the server has refused its user twice. This process would not
- * receive anything again; after a restart it reads the credentials anew. */
+ * receive anything again; after a restart it reads the credentials again. */
 static void connection_closed(struct bus *bus)
 {
 	const char *text = NULL;

@@ -188,7 +188,7 @@ int bus_serve(struct bus *bus, const char *daemon, const char *machine,
 	      const struct bus_endpoint *endpoints, size_t count, bus_status_fn status,
 	      void *userdata);
 
-/* Adds the key `problems` to each answer to `status`, with what `fn` returns (an own reference). */
+/* Adds the key `problems` to each answer to `status`, with what `fn` returns (a new reference). */
 void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata);
 /* Publishes an event encoded with its subject's request schema. Errors as bus_publish. */
 int bus_event(struct bus *bus, enum subject_id subject, const char *a, const char *b,

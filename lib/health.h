@@ -1,4 +1,4 @@
-/* Health: a daemon's one list of problems. The list is made anew from the daemon's state every
+/* Health: a daemon's one list of problems. The list is rebuilt from the daemon's state every
  * second and for each request, so no code has to withdraw a problem. STATUS= follows from it. */
 #ifndef PLOYZ_HEALTH_H
 #define PLOYZ_HEALTH_H
@@ -8,13 +8,13 @@
 
 /* What a daemon adds to the checks that all have. Both get the userdata of daemon_serve. */
 struct health_ops {
-	/* Adds the problems that the daemon has now. One without a next step gets the log's. */
+	/* Adds the problems that the daemon has now. The default next step is to read its log. */
 	void (*check)(struct problem_list *list, void *userdata);
 	/* Called every second before `check`, for what no event reports. May be NULL. */
 	void (*poll)(void *userdata);
 };
 
-/* The functions below are those of lib/daemon.c. */
+/* Only lib/daemon.c calls the functions below. */
 
 /* `daemon` and the rows of its configuration are borrowed. */
 struct health *health_new(const struct daemon *daemon, const struct config_row *rows);
@@ -27,7 +27,7 @@ void health_ready(struct health *health);
 void health_set_bus(struct health *health, const struct failure *failure);
 /* STATUS= while there is no problem; copied. */
 void health_set_activity(struct health *health, const char *activity);
-/* Checks now. Returns the list as an array; an own reference. */
+/* Checks now. Returns the list as an array, owned by the caller. */
 json_t *health_report(struct health *health);
 
 #endif

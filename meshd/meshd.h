@@ -517,6 +517,7 @@ struct rebuilding;
 /* One at a time: meshd->rebuilding until it has ended; then the store is polled. */
 void rebuild_start(struct meshd *meshd, enum streams_id id);
 bool rebuild_is_of(const struct meshd *meshd, enum streams_id id);
+void rebuild_free(struct meshd *meshd);
 
 /* --- lease-copy.c */
 
@@ -527,7 +528,6 @@ struct lease_copy {
 
 /* Creates the copy if it is missing, or deletes an obsolete one. Needs meshd->marker. */
 void lease_copy_update(struct meshd *meshd);
-void rebuild_free(struct meshd *meshd);
 
 /* --- meshd.c and the acting files */
 

@@ -1,5 +1,4 @@
 /* Event lines (pure): the entries of the log as text: operator, verb, machine, and what changed. */
-#include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
 static void free_instances(void *instances)
@@ -73,8 +72,8 @@ static void instance_line(const char *machine, const struct instance *before,
 
 	strbuf_printf(&text, "%s/%lld ", now->service, (long long)now->slot);
 	if (before && before->state != now->state)
-		strbuf_printf(&text, "%s, then ", live_state(instance_state_names[before->state]));
-	strbuf_printf(&text, "%s on %s", live_state(instance_state_names[now->state]), machine);
+		strbuf_printf(&text, "%s, then ", instance_state_label(before->state));
+	strbuf_printf(&text, "%s on %s", instance_state_label(now->state), machine);
 	if (now->address && now->state != INSTANCE_GONE)
 		strbuf_printf(&text, " at %s", now->address);
 	if (now->restarts && (!before || before->restarts != now->restarts))

@@ -36,9 +36,12 @@ struct live *live_new(FILE *to, bool animated, bool plan)
 	return live;
 }
 
-const char *live_state(const char *state)
+/* A progress event has the name of a state, not its number. */
+static const char *live_state(const char *state)
 {
-	return streq(state, instance_state_names[INSTANCE_PULLING]) ? "creating" : state;
+	return streq(state, instance_state_names[INSTANCE_PULLING])
+		       ? instance_state_label(INSTANCE_PULLING)
+		       : state;
 }
 
 static char *pull_line(const struct progress *p)

@@ -144,7 +144,7 @@ static void show_slots(const struct snapshot *snapshot, const struct head *head,
 			_cleanup_free_ char *number = xasprintf("%lld", (long long)slot->slot);
 
 			table_row(&table, service->name, number, slot->machine,
-				  fact ? live_state(instance_state_names[fact->state]) : "unknown",
+				  fact ? instance_state_label(fact->state) : "unknown",
 				  fact && fact->address ? fact->address : slot->address,
 				  spec ? spec->image : service->digest, slot->instance);
 		}

@@ -20,6 +20,8 @@
 #define SESSION_BUS "nats://127.0.0.1:422" /* where no context names one */
 #define GATHER_USEC 500000ull		   /* every service answers $SRV.PING within this */
 
+#define DAEMON_NAMES "meshd", "agentd", "placerd", "leased", "routed", "dnsd"
+
 struct global_options {
 	bool json; /* also set by `--output json` */
 	char *output;
@@ -243,8 +245,6 @@ void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
 void live_progress(struct live *live, const struct progress *progress);
 /* Prints the failure reasons that are not in `outcome`, the message printed next (may be NULL). */
 void live_end(struct live *live, const char *outcome);
-/* An instance's state as it is shown. `pulling` is `creating`: its image was fetched before. */
-const char *live_state(const char *state);
 void live_free(struct live *live);
 
 /* --- outcome.c */

@@ -143,7 +143,7 @@ static void print_json(const struct listing *listing)
 
 static char *state_text(const struct listing *listing, const struct instance *instance)
 {
-	const char *state = live_state(instance_state_names[instance->state]);
+	const char *state = instance_state_label(instance->state);
 
 	if (instance->slot == INSTANCE_RUN_SLOT)
 		return xasprintf("%s for deploy %s",

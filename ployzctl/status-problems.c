@@ -343,7 +343,7 @@ char *instance_problem(const struct head *head, const struct head_service *servi
 				    gone ? "run " : ", then ", head->ns, (long long)head->revision);
 	return xasprintf("instance %s of %s/%s on machine %s %s%s%s; %s%s", slot->instance,
 			 head->ns, service->name, slot->machine,
-			 seen ? live_state(instance_state_names[seen->state]) : "without facts",
+			 seen ? instance_state_label(seen->state) : "without facts",
 			 seen && seen->reason ? ": " : "", seen && seen->reason ? seen->reason : "",
 			 logs ? logs : "", replace ? replace : "");
 }

@@ -6,7 +6,7 @@
 #define DOCTOR_USEC 3500000ull
 #define DOCTOR_MIRROR_USEC 1000000ull /* without the store only local daemons answer */
 
-static const char *const daemons[] = { "meshd", "agentd", "placerd", "leased", "routed", "dnsd" };
+static const char *const daemons[] = { DAEMON_NAMES };
 
 static void print(struct status *status)
 {

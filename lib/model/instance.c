@@ -15,6 +15,11 @@ const char *const instance_state_names[] = {
 	[INSTANCE_FAILED] = "failed",	  NULL,
 };
 
+const char *instance_state_label(int state)
+{
+	return state == INSTANCE_PULLING ? "creating" : instance_state_names[state];
+}
+
 static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, id, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the container's name"),

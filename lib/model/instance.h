@@ -17,6 +17,9 @@ enum instance_state {
 	INSTANCE_FAILED,
 };
 extern const char *const instance_state_names[];
+/* The word that operators see for a state. `pulling` is `creating`: the image is already present.
+ */
+const char *instance_state_label(int state);
 
 /* The slot of a pre_deploy container in the facts, by which the resolver finds the deploy of its
  * address. It is never committed and gets no traffic. */

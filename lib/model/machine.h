@@ -131,6 +131,8 @@ int subnet_parse(const char *text, struct subnet *ret);
 /* Whether a container of the machine can have this address (host order). It is not that of the
  * machine itself, which is the first one. */
 bool subnet_has_container(const struct subnet *subnet, uint32_t address);
+/* The same for what a machine reports about itself; `member` may be NULL. */
+bool member_has_container(const struct member *member, const char *address);
 
 /* Where the containers' /24 may come from: 10.<base>.<third>.0/24, third -1: any. */
 struct subnet_pool {
@@ -139,7 +141,5 @@ struct subnet_pool {
 };
 /* `10.101.0.0/16` or `10.101.7.0/24`. 0 or -EINVAL. */
 int subnet_pool_parse(const char *text, struct subnet_pool *ret);
-/* The same for what a machine reports about itself; `member` may be NULL. */
-bool member_has_container(const struct member *member, const char *address);
 
 #endif

@@ -152,20 +152,22 @@ static char *context_path(const struct dev *dev)
 }
 
 /* This machine's id, which meshd --prepare has written. 0 or negative errno. */
-static int read_machine(struct dev *dev)
+int dev_read_id(const char *dir, char **ret)
 {
-	_cleanup_free_ char *path = xasprintf("%s/etc/credentials/machine", dev->dir);
+	_cleanup_free_ char *path = xasprintf("%s/" DEV_ID_FILE, dir);
 	char *machine;
-	int r;
+	int r = file_read(path, 128, &machine, NULL);
 
-	if (dev->machine)
-		return 0;
-	r = file_read(path, 128, &machine, NULL);
 	if (r < 0)
 		return r;
 	machine[strcspn(machine, "\n")] = '\0';
-	dev->machine = machine;
+	*ret = machine;
 	return 0;
+}
+
+static int read_machine(struct dev *dev)
+{
+	return dev->machine ? 0 : dev_read_id(dev->dir, &dev->machine);
 }
 
 /* A machine that joined has no operator key, so the context uses the key of the first machine. */

@@ -13,6 +13,8 @@
 #define DEV_SLOW_USEC 5000000ull     /* after this a start reports what it waits for */
 #define DEV_PROBLEMS_USEC (3 * 1000000ull) /* normal start-up problems clear sooner */
 
+#define DEV_ID_FILE "etc/credentials/machine" /* in the directory of a machine */
+
 struct dev_config {
 	char *dir;
 	bool keep;
@@ -168,5 +170,7 @@ void dev_engine_clean(struct dev *dev, void (*fn)(struct dev *dev));
 
 /* Prints a line of dev's own. */
 void dev_print(const struct dev *dev, const char *format, ...) _printf_(2, 3);
+/* The id of the machine in `dir`, owned by the caller. 0 or negative errno. */
+int dev_read_id(const char *dir, char **ret);
 
 #endif

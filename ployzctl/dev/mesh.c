@@ -1,5 +1,6 @@
 /* `ployzctl dev mesh`: waits until every machine of a lab reaches every other. Two machines learn
  * of each other at different times, and WireGuard repeats a handshake only after 5 s. */
+#include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
 #define ROUND_USEC 200000ull /* the events about reachability stay on each machine's own bus */
@@ -9,14 +10,14 @@
 static int read_ids(char *const *directories, char ***ids, struct failure *failure)
 {
 	for (; *directories; directories++) {
-		_cleanup_free_ char *path = xasprintf("%s/etc/credentials/machine", *directories);
-		_cleanup_free_ char *text = NULL;
-		int r = file_read(path, 128, &text, NULL);
+		char *id;
+		int r = dev_read_id(*directories, &id);
 
 		if (r < 0)
-			return failure_set(failure, FAILURE_FAILED, NULL, "cannot read %s: %s",
-					   path, strerror(-r));
-		strv_push(ids, xstrndup(text, strcspn(text, "\n")));
+			return failure_set(failure, FAILURE_FAILED, NULL,
+					   "cannot read %s/" DEV_ID_FILE ": %s", *directories,
+					   strerror(-r));
+		strv_push(ids, id);
 	}
 	return 0;
 }

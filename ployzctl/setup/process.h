@@ -4,7 +4,6 @@
 
 #include "ployzctl/ployzctl.h"
 
-#define DAEMON_NAMES "meshd", "agentd", "placerd", "leased", "routed", "dnsd"
 #define ARGV(...) ((const char *const[]){ __VA_ARGS__, NULL })
 
 struct process_options {

@@ -164,10 +164,10 @@ static int check_words(const struct remote *remote, char *const *words, struct f
 	return 0;
 }
 
+/* `own`: the id of this machine, or NULL. */
 static void add_if_selected(struct remote *remote, const struct probed_machine *view,
-			    char *const *words)
+			    const char *own, char *const *words)
 {
-	_cleanup_free_ char *own = survey_machine();
 	/* Any member can write a name to the store, and ssh may pass it to a shell. */
 	const char *name = name_valid(view->name) ? view->name : view->machine;
 	const char *destination = streq(own, view->machine) ? NULL : name;
@@ -241,7 +241,7 @@ static int upgrade(struct remote *remote, char *const *words)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ const struct probed_machine **order = upgrade_order(remote->plan);
-	_cleanup_free_ char *problem = quorum_problem(remote->plan);
+	_cleanup_free_ char *problem = quorum_problem(remote->plan), *own = survey_machine();
 	int code;
 
 	if (check_words(remote, words, &failure) < 0)
@@ -250,7 +250,7 @@ static int upgrade(struct remote *remote, char *const *words)
 		return session_refuse(FAILURE_NO_QUORUM, "run `ployzctl quorum show`",
 				      "cannot begin the upgrade: %s", problem);
 	for (size_t i = 0; order[i]; i++)
-		add_if_selected(remote, order[i], words);
+		add_if_selected(remote, order[i], own, words);
 	if (!check_hosts(remote) || !print_plan(remote))
 		return remote_report(remote);
 	if (!process_confirm(remote->options.yes, "upgrade the machines", &code))
