@@ -715,11 +715,14 @@ void confirmation_add(struct dnsd *dnsd, struct bus_call *call);
 void confirmation_poll(struct dnsd *dnsd);
 void confirmation_free(struct dnsd *dnsd);
 
-/* bus.c: the endpoints, and the projection with the observation (each 0 or a negative errno after
- * logging why). */
-int dnsd_serve(struct dnsd *dnsd);
+/* --- follow.c: updates the zone from the store */
+/* Returns 0, or a negative errno after logging the reason. */
 int dnsd_follow(struct dnsd *dnsd);
 void dnsd_unfollow(struct dnsd *dnsd);
+
+/* --- bus.c: the endpoints */
+/* Returns 0, or a negative errno after logging the reason. */
+int dnsd_serve(struct dnsd *dnsd);
 extern const struct health_ops dnsd_health; /* problems.c */
 /* STATUS= for the service manager. */
 void dnsd_report(struct dnsd *dnsd);

@@ -308,7 +308,7 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_SWEEP, on_sweep },	       { SUBJECT_ATTACH, on_attach },
 		{ SUBJECT_CANCEL, on_cancel },	       { SUBJECT_LEASE_LIST, on_lease_list },
 		{ SUBJECT_LEASE_SHOW, on_lease_show }, { SUBJECT_LEASE_BREAK, on_lease_break },
-		{ SUBJECT_POLICY_SET, policy_set },    { SUBJECT_SECRET_SET, on_secret_set },
+		{ SUBJECT_POLICY_SET, policy_serve },  { SUBJECT_SECRET_SET, on_secret_set },
 		{ SUBJECT_SECRET_RM, on_secret_rm },
 	};
 

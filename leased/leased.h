@@ -51,6 +51,10 @@ struct leased *leased_new(struct daemon *daemon, const struct leased_config *con
 int leased_start(struct leased *leased);
 void leased_free(struct leased *leased);
 DEFINE_CLEANUP(struct leased, leased_free);
+
+/* --- follow.c: member records, leases and reachability */
+/* Returns 0, or a negative errno after logging the reason. */
+int leased_follow(struct leased *leased);
 /* The machines that take part, sorted, owned by the caller. False: the machine view is not live. */
 bool leased_members(const struct leased *leased, char ***ret);
 int64_t leased_generation(const struct leased *leased);
@@ -60,7 +64,7 @@ int leased_serve(struct leased *leased);
 void breakings_free(struct leased *leased);
 
 /* policy.c: what a namespace may use */
-void policy_set(struct bus_call *call, void *request, void *userdata);
+void policy_serve(struct bus_call *call, void *request, void *userdata);
 void policy_writes_free(struct leased *leased);
 /* quota.c: whether a namespace may store another entry of its secrets */
 struct quota;

@@ -49,7 +49,7 @@ static void on_written(enum cas_outcome outcome, uint64_t sequence, const struct
 	write_free(write);
 }
 
-void policy_set(struct bus_call *call, void *request, void *userdata)
+void policy_serve(struct bus_call *call, void *request, void *userdata)
 {
 	const struct policy_change *change = request;
 	struct policy *policy = change->policy;

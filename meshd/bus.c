@@ -4,7 +4,7 @@
  * and facts.<own id>. */
 #include "meshd/meshd.h"
 
-static void check_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+static void on_store_check(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	const struct meshd *meshd = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -20,7 +20,7 @@ static void check_serve(struct bus_call *call, _unused_ void *request, void *use
 }
 
 static const struct bus_endpoint verbs[] = {
-	{ SUBJECT_STORE_CHECK, check_serve },
+	{ SUBJECT_STORE_CHECK, on_store_check },
 	{ SUBJECT_STORE_USAGE, usage_serve },
 	{ SUBJECT_STORE_COMPACT, compact_serve },
 	{ SUBJECT_STORE_ACCEPT, accept_serve },

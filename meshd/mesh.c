@@ -121,80 +121,12 @@ void mesh_check_within(struct mesh *mesh, uint64_t usec)
 
 /* --- the log */
 
-static void *decode(const struct codec_schema *schema, const char *subject, const char *data,
-		    size_t size)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	void *object = NULL;
-
-	if (codec_parse(schema, data, size, CODEC_LENIENT, &object, &failure) < 0)
-		log_warning("cannot decode the last entry on %s: %s; keeping the one before",
-			    subject, failure.message);
-	return object;
-}
-
-/* The id is taken from the subject, and not from the entry. */
-static void take_member(struct mesh *mesh, const char *machine, struct member *member)
-{
-	free(member->id);
-	member->id = xstrdup(machine);
-	member_free(map_put(&mesh->members, machine, member));
-	revoked_learn(mesh->meshd->revoked, member);
-}
-
-static void on_entry(const char *subject, _unused_ uint64_t sequence, const char *data, size_t size,
-		     void *userdata)
-{
-	struct mesh *mesh = userdata;
-	_cleanup_free_ char *machine = NULL;
-	void *object;
-
-	if (subject_match(SUBJECT_MEMBER, subject, &machine, NULL)) {
-		object = data ? decode(&member_schema, subject, data, size) : NULL;
-		if (object)
-			take_member(mesh, machine, object);
-		else if (!data)
-			member_free(map_remove(&mesh->members, machine));
-	} else if (subject_match(SUBJECT_MACHINE_FACTS, subject, &machine, NULL)) {
-		object = data ? decode(&machine_facts_schema, subject, data, size) : NULL;
-		if (object)
-			machine_facts_free(map_put(&mesh->facts, machine, object));
-		else if (!data)
-			machine_facts_free(map_remove(&mesh->facts, machine));
-	} else if (subject_match(SUBJECT_SUBNET, subject, &machine, NULL)) {
-		object = data ? decode(&machine_claim_schema, subject, data, size) : NULL;
-		if (object)
-			free(map_put(&mesh->claims, machine,
-				     steal(((struct machine_claim *)object)->machine)));
-		machine_claim_free(object);
-	} else if (subject_match(SUBJECT_OPERATOR, subject, &machine, NULL)) {
-		object = data ? decode(&operator_record_schema, subject, data, size) : NULL;
-		operator_record_free(object ? map_put(&mesh->operators, machine, object)
-					    : map_remove(&mesh->operators, machine));
-	}
-}
-
 static void judge(void *userdata)
 {
 	struct mesh *mesh = userdata;
 
 	mesh->judge_after = boot_now_usec() + mesh->contacts.count * MESH_JUDGE_USEC;
 	bootstrap_poll_within(mesh->meshd, 0);
-}
-
-/* The store is judged first: if it has lost entries, the connections to the machines that still
- * have them must stay. */
-static void on_settled(_unused_ const struct watermark *applied, void *userdata)
-{
-	struct mesh *mesh = userdata;
-	const struct member *self = map_get(&mesh->members, mesh->meshd->machine);
-	uint64_t now = boot_now_usec();
-
-	/* The others cut a removed machine off: it may not be able to read its record later. */
-	if (self && self->life_cycle == MACHINE_REMOVED)
-		records_removed(mesh->meshd, self);
-	mesh->changed = true;
-	timer_arm_within(mesh->judge, MAX2(mesh->judge_after, now) - now);
 }
 
 static void report_refused(struct mesh *mesh, char **refused)
@@ -269,24 +201,6 @@ void mesh_seats(struct mesh *mesh, const struct quorum *quorum)
 	mesh->changed |= projection_is_live(mesh->projection);
 	observe_peers(mesh);
 	mesh_check_within(mesh, 0);
-}
-
-static void follow(struct mesh *mesh)
-{
-	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
-	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
-	_cleanup_free_ char *machines = subject_filter(SUBJECT_MACHINE_FACTS);
-	_cleanup_free_ char *subnets = subject_filter(SUBJECT_SUBNET);
-	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
-	const char *const intent[] = { members, subnets, operators, NULL };
-	const char *const facts[] = { machines, NULL };
-	const struct projection_options options = {
-		.machine = mesh->meshd->machine,
-		.intent = intent,
-		.facts = facts,
-	};
-
-	mesh->projection = projection_new(mesh->meshd->bus, &options, &ops, mesh);
 }
 
 /* --- changed addresses */
@@ -393,7 +307,7 @@ int mesh_new(struct meshd *meshd, struct mesh **ret)
 	}
 	/* This machine's endpoints are part of its first facts. */
 	check(mesh);
-	follow(mesh);
+	mesh_follow(mesh);
 	*ret = mesh;
 	return 0;
 }

@@ -402,6 +402,10 @@ void mesh_seats(struct mesh *mesh, const struct quorum *quorum);
 void mesh_check_within(struct mesh *mesh, uint64_t usec);
 json_t *mesh_status(const struct mesh *mesh);
 
+/* --- follow.c: reads the records that the mesh is built from. */
+
+void mesh_follow(struct mesh *mesh);
+
 /* --- observe.c: which machines answer, what that means for their endpoints, and who is notified.
  */
 
