@@ -24,7 +24,8 @@
 #                  gateway, peers, lan, reach, stream, failover, lease, quorum, fleet;
 #                  MACHINES=3 with deploy and switch: over three machines
 #   make          build into $(BUILD)
-#   make lint     clang-tidy, cppcheck, mandoc
+#   make lint     the static checks of tests/lint; CHECKS= and FILES= select some
+#   make format   rewrite the C sources, or FILES, with clang-format
 #   make deb      the packages for Debian, into $(BUILD)/deb/RELEASE; RELEASES="12 13"
 #   make install  DESTDIR= PREFIX=/usr
 #
@@ -76,7 +77,7 @@ JOBS = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
-	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files install setup setup-check setup-fuzz
+	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -328,7 +329,11 @@ lint:
 # $(CPPFLAGS) says -D…='"…"': it goes through the environment, where nothing takes its quotes away.
 lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) -std=gnu11
 lint-files:
-	@tests/lint
+	@tests/lint $(CHECKS) $(FILES)
+
+format:
+	@tests/setup/packages -l $(LOG) lint
+	@tests/lint reformat $(FILES)
 
 install: all
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
