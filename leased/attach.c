@@ -1,25 +1,27 @@
-/* Attach: reports a deploy's record, and resolves an outcome that was not recorded. The record of a
- * deploy that runs here or ended recently is in memory; any other is read from the status stream.
- * If that record has no end and no lease names the deploy, the log decides: the first entry after
- * the deploy's last opening one. If there is none, a sweep appends one, which fences a late commit.
- * The record may be older than the opening entry: then the log is searched for it. */
+/* Reports a deploy's record, and resolves an outcome that was not recorded.
+ *
+ * The record of a deploy that runs here or ended recently is in memory; other records are read from
+ * the status stream. If a record has no final phase and no lease names the deploy, the first log
+ * entry after the deploy's last opening entry determines the outcome. If there is no such entry, a
+ * sweep appends one, which fences a late commit. If the record is older than the opening entry, the
+ * log is searched for that entry. */
 #include "leased/leased.h"
 
 struct attaching {
 	LIST_ENTRY(attaching) entry;
 	struct leased *leased;
-	struct bus_call *call;		/* NULL: answered; the outcome is sent as progress */
+	struct bus_call *call; /* NULL once answered; the outcome is then sent as progress */
 	struct deploy_request *request; /* the deploy to execute; NULL: attach only */
 	char *deploy;
-	char *ns; /* that the request names; NULL: any */
+	char *ns; /* namespace named in the request; NULL: any */
 	struct deploy *record;
 	uint64_t recorded;   /* sequence of the record's entry */
 	uint64_t until_usec; /* deadline for reading the record */
-	uint64_t searched;   /* entries of the namespace up to here are not the deploy's */
-	bool found;	     /* its opening entry, so the next entry decides */
-	char *sweep;	     /* deploy id of the sweep that decides it; NULL: none was needed */
+	uint64_t searched;   /* the search for the opening entry has passed this sequence */
+	bool found;	     /* the opening entry was found; the next entry gives the outcome */
+	char *sweep;	     /* id of the sweep that settles the outcome; NULL: none needed */
 	bool fenced;	     /* that sweep had the lease, so no other holder executes the deploy */
-	struct bus_request *reading; /* or the write of its end */
+	struct bus_request *reading; /* pending read, or the write of the final record */
 	struct timer *again;
 };
 
@@ -38,7 +40,7 @@ static void attaching_free(struct attaching *a)
 	free(a);
 }
 
-/* Open calls are freed with the bus. */
+/* Unanswered calls are freed with the bus. */
 void attachings_free(struct leased *leased)
 {
 	while (!LIST_EMPTY(&leased->attachings))
@@ -83,7 +85,7 @@ static void fail(struct attaching *a, const struct failure *failure)
 }
 
 /* The record may have changed since it was read: the leased that executes the deploy writes its end
- * after it has released the lease. Then the new record decides. */
+ * after it has released the lease. In that case the record is read again. */
 static void on_concluded(enum stream_outcome outcome, _unused_ uint64_t sequence,
 			 const struct failure *failure, void *userdata)
 {
@@ -164,7 +166,7 @@ static void sweep(struct attaching *a)
 		.ns = a->record->ns,
 		.verb = (char *)"sweep",
 		.operator_ = a->record->operator_,
-		.why = (char *)"resolves an unknown outcome",
+		.why = (char *)"resolve an unknown outcome",
 		.plan_seq = -1,
 	};
 
@@ -177,8 +179,8 @@ static void sweep(struct attaching *a)
 	execution_new(a->leased, &request)->done = on_swept;
 }
 
-/* What one entry says. False: it is the deploy's opening entry or comes before it, so the next one
- * is read. */
+/* Returns false if the entry is the deploy's opening entry or precedes it; the caller then reads
+ * the next entry. */
 static bool take_entry(struct attaching *a, const struct head *head, uint64_t sequence)
 {
 	bool own = head && streq(head->writer, a->deploy);
@@ -195,14 +197,15 @@ static bool take_entry(struct attaching *a, const struct head *head, uint64_t se
 	return true;
 }
 
-/* The stream keeps a limited number of entries, and a store that was created again has others. */
+/* The stream keeps a limited number of entries, and a re-created store does not have the old
+ * ones. */
 static void entries_gone(struct attaching *a)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_UNKNOWN,
 		    "`ployzctl ns history` shows the revisions that are kept",
-		    "cannot tell whether deploy %s has committed: the store no longer has its "
+		    "cannot determine whether deploy %s has committed: the store no longer has its "
 		    "opening entry %lld of namespace %s",
 		    a->deploy, (long long)a->record->opened, a->record->ns);
 	log_warning("%s", failure.message);
@@ -236,7 +239,7 @@ static void on_next(const struct failure *failure, const struct stream_entry *en
 		conclude(a);
 	} else {
 		log_warning("cannot resolve the outcome of deploy %s: %s", a->deploy,
-			    a->fenced ? "its namespace has no entry after its opening one"
+			    a->fenced ? "the log has no entry after its opening entry"
 				      : "another deploy holds the lease of its namespace");
 		attaching_free(a);
 	}
@@ -252,7 +255,7 @@ static void read_next(struct attaching *a)
 		    CAS_STORE_USEC, on_next, a, &a->reading);
 }
 
-/* Whether another machine's leased executes it; the deploys of this one are in memory. */
+/* Whether leased on another machine is executing the deploy. Local deploys are found in memory. */
 static bool is_executed(const struct attaching *a)
 {
 	const struct lease_seen *seen = map_get(lease_watch_all(a->leased->watch), a->record->ns);
@@ -298,7 +301,7 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 		      void *userdata)
 {
 	struct attaching *a = userdata;
-	struct failure broken = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure broken = FAILURE_INIT;
 	void *record = NULL;
 
 	a->reading = NULL;
@@ -328,7 +331,6 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 		fail(a, &broken);
 	else
 		take_record(a);
-	failure_clear(&broken);
 }
 
 static void read_record(void *userdata)

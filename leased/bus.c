@@ -1,8 +1,9 @@
-/* Endpoints of leased: deploy, rollback, sweep, attach, cancel, lease.list, lease.show,
- * lease.break, policy.set, secret.set, secret.rm. Requests of leased: placerd.plan, the verbs of
- * agentd, routed.applied, routed.drained, dnsd.applied. It writes intent.namespace.*,
- * intent.route.*, intent.policy.*, manifest.*, secret.sealed.*.*, status.deploy.*.* and the leases.
- */
+/* The requests that leased serves.
+ *
+ * Endpoints: deploy, rollback, sweep, attach, cancel, lease.list, lease.show, lease.break,
+ * policy.set, secret.set, secret.rm. leased sends placerd.plan, the verbs of agentd,
+ * routed.applied, routed.drained and dnsd.applied. It writes intent.namespace.*, intent.route.*,
+ * intent.policy.*, manifest.*, secret.sealed.*.*, status.deploy.*.* and the leases. */
 #include "leased/leased.h"
 
 #include "lib/health.h"
@@ -24,7 +25,8 @@ static int check_namespace(const struct deploy_request *request, struct failure 
 		"cannot execute the request: it must name a namespace and have no manifest");
 }
 
-/* Answers with the record, or refuses if its deploy is not one of namespace `ns` (NULL: any). */
+/* Replies with the record, or with an error if `ns` is set and the deploy belongs to another
+ * namespace. */
 static void answer_record(struct bus_call *call, const struct deploy *record, const char *ns)
 {
 	const struct deploy_accepted accepted = { record->deploy, (struct deploy *)record };
@@ -36,17 +38,16 @@ static void answer_record(struct bus_call *call, const struct deploy *record, co
 		bus_call_ok(call, &accepted);
 }
 
-/* `verb`: the verb to record; NULL: the request's. */
+/* `verb` is the verb to record; NULL keeps the verb of the request. */
 static void execute(struct leased *leased, struct bus_call *call, struct deploy_request *request,
 		    const char *verb,
 		    int (*check)(const struct deploy_request *request, struct failure *failure))
 {
 	const struct deploy *record = execution_record(leased, request->deploy);
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (check(request, &failure) < 0) {
 		bus_call_fail(call, &failure);
-		failure_clear(&failure);
 		return;
 	}
 	if (record) {
@@ -65,7 +66,7 @@ static void on_deploy(struct bus_call *call, void *request, void *userdata)
 {
 	struct deploy_request *asked = request;
 
-	/* A request with a manifest is neither a rollback nor a sweep, whatever its verb says. */
+	/* A request with a manifest is neither a rollback nor a sweep, regardless of its verb. */
 	execute(userdata, call, asked,
 		streq(asked->verb, "rollback") || streq(asked->verb, "sweep") ? "deploy" : NULL,
 		check_manifest);
@@ -105,7 +106,7 @@ static void on_cancel(struct bus_call *call, void *request, void *userdata)
 	if (!execution) {
 		bus_call_failf(call, FAILURE_NOT_FOUND,
 			       "`ployzctl deploy show` names the machine that executes it",
-			       "cannot cancel deploy %s: machine %s does not execute it",
+			       "cannot cancel deploy %s: machine %s is not executing it",
 			       ref->deploy, leased->machine);
 		return;
 	}
@@ -115,8 +116,8 @@ static void on_cancel(struct bus_call *call, void *request, void *userdata)
 	}
 	if (rollout_cancel(execution->rollout, ref->operator_) < 0) {
 		bus_call_failf(call, FAILURE_INVALID,
-			       "`ployzctl deploy attach` shows how it ends; `ployzctl rollback` "
-			       "returns to the revision before",
+			       "`ployzctl deploy attach` shows the outcome; `ployzctl rollback` "
+			       "restores the previous revision",
 			       "cannot cancel deploy %s: it is already committing or cleaning up",
 			       ref->deploy);
 		return;
@@ -268,7 +269,7 @@ static void on_secret_rm(struct bus_call *call, _unused_ void *request, void *us
 	sealing_remove(userdata, call);
 }
 
-/* --- */
+/* --- status and endpoints */
 
 static json_t *status(void *userdata)
 {

@@ -1,9 +1,11 @@
-/* One candidate: drains and stops its predecessor (stop-first), starts it, waits until it is ready.
- * The request to its agentd is repeated at each report about it and once a second, which also
- * covers an agentd restart. */
+/* Starts one candidate and waits until it is ready.
+ *
+ * In a stop-first update the old instance is drained and stopped first. The request to agentd is
+ * repeated after each progress event about the instance and once a second, which also covers an
+ * agentd restart. */
 #include "leased/rollout.h"
 
-/* Added to the service's readiness limit: the engine creates and starts the container. */
+/* Time for the engine to create and start the container, added to the service's readiness limit. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
 
 void candidate_free(struct candidate *c)
@@ -81,7 +83,7 @@ static void ask_old(struct rollout *r, struct candidate *c, enum subject_id subj
 	rpc_ask(r, &c->rpc, subject, candidate_old_machine(c), &ref, AGENT_USEC);
 }
 
-/* PHASE_WAIT: until `limit_usec` after the first drain, or stop, was sent. */
+/* Returns PHASE_WAIT until `limit_usec` after the drain or stop was first requested, then fails. */
 static enum phase_result wait_for_old(struct rollout *r, const struct candidate *c,
 				      uint64_t limit_usec, const char *what)
 {
@@ -97,11 +99,11 @@ static enum phase_result wait_for_old(struct rollout *r, const struct candidate 
 static enum phase_result ended(struct rollout *r, const struct candidate *c,
 			       const struct instance *instance)
 {
-	const char *what = !instance				? "its container does not exist"
-			   : instance->reason			? instance->reason
-			   : instance->state == INSTANCE_FAILED ? "no reason given"
-								: "something outside this deploy "
-								  "stopped or removed it";
+	const char *what = !instance	      ? "its container does not exist"
+			   : instance->reason ? instance->reason
+			   : instance->state == INSTANCE_FAILED
+				   ? "no reason given"
+				   : "it was stopped or removed outside this deploy";
 
 	return rollout_failf(r, FAILURE_FAILED, "correct the service, then deploy again",
 			     "cannot start service %s, slot %lld on machine %s: %s",
@@ -164,7 +166,7 @@ static enum phase_result poll_start(struct rollout *r, struct candidate *c)
 	case VERDICT_PENDING:
 		break;
 	}
-	/* A ready candidate is polled again only after a report about it. */
+	/* A ready candidate is polled again only after a progress event about it. */
 	if (c->state == CANDIDATE_READY ? c->again && rpc_is_due(&c->rpc, r->now_usec, true)
 					: rpc_is_due(&c->rpc, r->now_usec, c->again))
 		ask_start(r, c);
@@ -214,8 +216,8 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 	return PHASE_WAIT;
 }
 
-/* Once the fact says `draining`, the gateways hold new requests; requests in progress end before
- * the instance is stopped. */
+/* Once the instance's fact is `draining`, the gateways hold new requests; requests in progress end
+ * before the instance is stopped. */
 static void begin_draining(struct rollout *r, struct candidate *c, int64_t facts)
 {
 	char *instances[] = { c->slot->old, NULL };

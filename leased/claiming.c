@@ -1,6 +1,8 @@
-/* Claiming routes: reads all claims and heads, writes the claims that are missing, each by
- * compare-and-set, and reads everything again. An answer is used only if it contains our own claims
- * at their sequences; of two conflicting new claims the lower sequence wins. */
+/* Claims the routes of a manifest.
+ *
+ * All claims and heads are read, the missing claims are written by compare-and-set, and everything
+ * is read again. The second read counts only if it contains the new claims at their sequences. Of
+ * two conflicting new claims, the one with the lower sequence wins. */
 #include "leased/rollout.h"
 
 #include "lib/streams.h"
@@ -21,14 +23,14 @@ struct claiming {
 	struct head **heads;
 	size_t n_heads;
 	char **unreadable;
-	char **needed; /* keys */
+	char **needed; /* keys that must be claimed */
 	size_t n_written;
 	struct claiming_written *written;
 	char *nonce;
 	int attempts;
 };
 
-#define ATTEMPTS_MAX 4 /* reads while other writers change claims */
+#define ATTEMPTS_MAX 4 /* limit on re-reads when other writers change claims */
 
 struct claiming *claiming_new(struct rollout *r)
 {
@@ -108,16 +110,14 @@ static struct route_owners *owners_of(struct claiming *claiming)
 
 static enum phase_result refuse(struct claiming *claiming, const struct route_owners *owners)
 {
-	struct route_conflict conflict = { NULL, NULL, NULL };
-	enum phase_result result = PHASE_DONE;
+	_cleanup_(route_conflict_clear) struct route_conflict conflict = { NULL, NULL, NULL };
 
 	if (route_conflict(owners, claiming->wanted, &conflict))
-		result = rollout_failf(claiming->rollout, FAILURE_REFUSED,
-				       "choose another host or path, or let its owner's manifest "
-				       "grant it (`grants`)",
-				       "cannot claim route %s: %s", conflict.key, conflict.reason);
-	route_conflict_clear(&conflict);
-	return result;
+		return rollout_failf(
+			claiming->rollout, FAILURE_REFUSED,
+			"choose another host or path, or have its owner list it under `grants`",
+			"cannot claim route %s: %s", conflict.key, conflict.reason);
+	return PHASE_DONE;
 }
 
 /* Sequence of the claim with this key; 0: none. */
@@ -133,7 +133,7 @@ static uint64_t claim_sequence(const struct claiming *claiming, const char *key,
 	return 0;
 }
 
-/* The number that the next claim on the key has. */
+/* Returns the write count for the next claim on the key. */
 static int64_t next_write(const struct claiming *claiming, const char *key)
 {
 	const struct route_claim *last = NULL;
@@ -142,7 +142,7 @@ static int64_t next_write(const struct claiming *claiming, const char *key)
 	return last ? MIN2(MAX2(last->writes, 1), EPOCH_MAX - 1) + 1 : 1;
 }
 
-/* Bytes of the log that a key takes after so many claims. */
+/* Returns the bytes that a key occupies in the log after `writes` claims. */
 static uint64_t log_bytes(const char *key, int64_t writes)
 {
 	_cleanup_free_ char *token = route_token(key);
@@ -151,8 +151,9 @@ static uint64_t log_bytes(const char *key, int64_t writes)
 	return (uint64_t)kept * (CLAIM_BYTES + 2 * strlen(token));
 }
 
-/* Claims stay in the log when their routes are gone. Without a limit, a namespace that changes its
- * routes with each deploy would fill it, with new keys or with many claims on the same ones. */
+/* Claims stay in the log after their routes are removed. Without a limit, a namespace that changes
+ * its routes with each deploy would fill the log, either with new keys or with many claims on the
+ * same keys. */
 static enum phase_result check_log(struct claiming *claiming)
 {
 	const struct rollout *r = claiming->rollout;
@@ -221,7 +222,7 @@ static void write_next(struct claiming *claiming)
 	r->ops->append(&r->write, &append);
 }
 
-/* Another writer was first: its claim may conflict, so everything is read again. */
+/* Another writer appended first and its claim may conflict, so all claims are read again. */
 static enum phase_result read_again(struct claiming *claiming)
 {
 	if (++claiming->attempts >= ATTEMPTS_MAX)
@@ -234,7 +235,7 @@ static enum phase_result read_again(struct claiming *claiming)
 	return PHASE_WAIT;
 }
 
-static bool own_claims_are_there(const struct claiming *claiming)
+static bool has_own_claims(const struct claiming *claiming)
 {
 	for (size_t i = 0; i < claiming->n_written; i++) {
 		const struct route_claim *claim = NULL;
@@ -270,7 +271,7 @@ static enum phase_result take_read(struct claiming *claiming)
 	if (result != PHASE_DONE)
 		return result;
 	if (claiming->state == CLAIMING_VERIFY)
-		return own_claims_are_there(claiming) ? PHASE_DONE : read_again(claiming);
+		return has_own_claims(claiming) ? PHASE_DONE : read_again(claiming);
 	forget_written(claiming);
 	strv_free(claiming->needed);
 	claiming->needed = route_claims_needed(owners, claiming->wanted);

@@ -1,5 +1,4 @@
-/* Cleaning (pure): lists the instances that the commit replaced and those that earlier deploys
- * left. */
+/* Lists the instances that the commit replaced or earlier deploys left behind (pure). */
 #include "leased/rollout.h"
 
 static bool is_target(const struct cleaning_target *targets, size_t n, const char *instance)
@@ -10,8 +9,8 @@ static bool is_target(const struct cleaning_target *targets, size_t n, const cha
 	return false;
 }
 
-/* The plan starts a slot elsewhere when its machine does not answer, and does not name its old
- * instance, which may still run there. */
+/* If a slot's machine does not answer, the plan starts the slot elsewhere and omits the old
+ * instance, which may still be running. */
 static void add_unanswered(const struct rollout *r, struct cleaning_target **targets, size_t *n)
 {
 	for (size_t i = 0; r->committed && r->base && i < r->base->n_services; i++) {
@@ -99,7 +98,7 @@ size_t cleaning_left_omitted(struct rollout *r, const char *reason)
 	for (size_t i = 0; i < n; i++)
 		if (strv_contains(r->omitted, targets[i].machine))
 			add_left(r, targets[i].machine, targets[i].instance, reason);
-	/* The plan has no replacement for what is on a machine that does not answer. */
+	/* The plan does not list instances on unreachable machines as replaced. */
 	for (size_t i = 0; r->omitted && r->committed && r->base && i < r->base->n_services; i++)
 		for (size_t j = 0; j < r->base->services[i].n_slots; j++) {
 			const struct slot *slot = &r->base->services[i].slots[j];

@@ -1,8 +1,10 @@
-/* Confirmation: every gateway and resolver that may send traffic has applied the store up to a
- * watermark. A daemon that is down may have a proxy that still sends traffic to an instance that
- * would be removed, so nothing is removed until every daemon has answered. The exception is a
- * machine that neither the holder nor the machines of these instances can reach: its daemons have
- * stopped using the instances, and compare their view with the store when it returns. */
+/* Waits until every gateway and resolver that may send traffic has applied the store up to a
+ * watermark.
+ *
+ * The proxy of a daemon that is down may still send traffic to a replaced instance, so nothing is
+ * removed until every daemon has answered. The exception is a machine that is unreachable from both
+ * the holder and the machines of the replaced instances: its daemons have stopped using those
+ * instances, and they check their view against the store when the machine returns. */
 #include "leased/rollout.h"
 
 struct confirming {
@@ -10,8 +12,8 @@ struct confirming {
 	char *machine;
 	struct rpc rpc;
 	bool done;
-	bool silent;	     /* there was no answer to the last request that has ended */
-	struct failure last; /* why the last answer does not confirm */
+	bool silent;	     /* the last completed request got no answer */
+	struct failure last; /* why the last answer was not a confirmation */
 };
 struct confirmation {
 	struct rollout *rollout;
@@ -97,8 +99,8 @@ static void take(struct confirmation *confirmation, struct confirming *item)
 	}
 }
 
-/* What a daemon last answered says more than that its next answer is late. */
-static bool is_silence_after_reason(const struct confirming *item)
+/* A timeout must not overwrite the more informative reason from the daemon's last answer. */
+static bool is_timeout_after_answer(const struct confirming *item)
 {
 	return item->rpc.failure.code == FAILURE_TIMEOUT && item->last.code == FAILURE_NOT_READY;
 }
@@ -116,8 +118,8 @@ static enum phase_result expired(struct confirmation *confirmation, const struct
 		item->last.message ? item->last.message : "it did not answer");
 }
 
-/* The machines of all daemons that have not confirmed, owned by the caller; NULL when one of them
- * may not be omitted. */
+/* Returns the machines whose daemons have not confirmed, or NULL if one of them must not be
+ * omitted. The caller frees the list. */
 static char **omitted(const struct confirmation *confirmation)
 {
 	_cleanup_(strv_freep) char **silent = NULL;
@@ -151,11 +153,10 @@ static bool may_omit(struct confirmation *confirmation)
 	reaching_poll(confirmation->reaching);
 	r->omitted = omitted(confirmation);
 	for (char **machine = r->omitted; machine && *machine; machine++)
-		rollout_note(
-			r,
-			"machine %s has not confirmed; it is omitted: neither this machine nor "
-			"those with replaced instances reach it",
-			*machine);
+		rollout_note(r,
+			     "continuing without confirmation from machine %s: it is unreachable "
+			     "from this machine and from the machines with replaced instances",
+			     *machine);
 	return r->omitted != NULL;
 }
 
@@ -172,7 +173,7 @@ enum phase_result confirmation_poll(struct confirmation *confirmation)
 			continue;
 		if (item->rpc.state == RPC_ANSWERED)
 			take(confirmation, item);
-		else if (item->rpc.state == RPC_FAILED && !is_silence_after_reason(item))
+		else if (item->rpc.state == RPC_FAILED && !is_timeout_after_answer(item))
 			failure_copy(&item->last, &item->rpc.failure);
 		if (item->rpc.state == RPC_ANSWERED || item->rpc.state == RPC_FAILED)
 			item->silent = item->rpc.state == RPC_FAILED &&
@@ -180,8 +181,8 @@ enum phase_result confirmation_poll(struct confirmation *confirmation)
 		if (item->done)
 			continue;
 		missing = item;
-		/* A daemon that answers but is behind is asked again at once, one that does not
-		 * answer with the next tick. */
+		/* A daemon that is running but behind is asked again at once; one that is down is
+		 * asked at the next tick. */
 		behind = item->rpc.state == RPC_FAILED && item->rpc.failure.code == FAILURE_TIMEOUT;
 		if (rpc_is_due(&item->rpc, r->now_usec, behind))
 			ask(confirmation, item);

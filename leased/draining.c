@@ -1,8 +1,8 @@
-/* Draining: polls every gateway for connections to instances that are stopped or removed, until
- * there are none or the grace period is over. */
+/* Polls every gateway for connections to the instances that are about to be stopped or removed,
+ * until there are none or the grace period is over. */
 #include "leased/rollout.h"
 
-/* One question: a gateway refuses to wait for hours, and one that is restarted forgets it. */
+/* Maximum wait per request: a gateway rejects very long waits, and a restart drops the request. */
 #define ASK_USEC (30 * 1000000ull)
 
 struct drained_gateway {
@@ -13,7 +13,8 @@ struct drained_gateway {
 struct draining {
 	struct rollout *rollout;
 	char **instances;
-	struct watermark wanted; /* a gateway that has applied it sends them no new connections */
+	/* Gateways at this watermark send the instances no new connections. */
+	struct watermark wanted;
 	uint64_t until_usec;
 	struct drained_gateway *gateways;
 	size_t n_gateways;
@@ -29,7 +30,8 @@ struct draining *draining_new(struct rollout *r, char *const *instances,
 	draining->instances = strv_copy(instances);
 	draining->wanted = *wanted;
 	draining->until_usec = r->now_usec + grace_usec;
-	/* A view that is not live has the last known machines; the grace period limits the wait. */
+	/* A view that is not live still lists the last known machines; the grace period limits the
+	 * wait. */
 	r->ops->members(r, &machines);
 	for (char **machine = machines; machine && *machine; machine++)
 		if (!strv_contains(r->omitted, *machine))
@@ -84,9 +86,9 @@ static bool is_unanswered(const struct rpc *rpc)
 	return rpc->state == RPC_FAILED && failure_is_no_answer(&rpc->failure);
 }
 
-/* Its machine answers neither echoes nor requests. With stop-first, the service would be down while
- * the rollout waits for it. */
-static bool is_away(struct rollout *r, const struct drained_gateway *gateway)
+/* Whether the gateway's machine answers neither echoes nor requests. In a stop-first update,
+ * waiting for it would prolong the service's outage. */
+static bool is_unreachable(struct rollout *r, const struct drained_gateway *gateway)
 {
 	const struct participant *p = rollout_participant(r, gateway->machine);
 
@@ -100,7 +102,7 @@ static bool poll_gateway(struct draining *draining, struct drained_gateway *gate
 
 	if (gateway->rpc.state == RPC_ANSWERED)
 		take(draining, gateway);
-	if (gateway->done || is_away(r, gateway))
+	if (gateway->done || is_unreachable(r, gateway))
 		return true;
 	if (r->now_usec >= draining->until_usec && gateway->rpc.state == RPC_FAILED) {
 		rollout_note(r, "cannot count the connections of the gateway on machine %s: %s",

@@ -1,4 +1,4 @@
-/* Reads from the store's leader and compare-and-set appends of a rollout. */
+/* Performs a rollout's reads from the store's leader and its compare-and-set appends. */
 #include "leased/leased.h"
 
 /* One pending read: a request, or a follower that ends once it is live. */
@@ -88,13 +88,12 @@ static void on_lost(const struct failure *why, void *userdata)
 
 static void on_deadline(void *userdata)
 {
-	struct failure late = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure late = FAILURE_INIT;
 
 	failure_set(&late, FAILURE_NO_QUORUM, "`ployzctl status` shows whether the store answers",
 		    "cannot read " STREAM_INTENT ": the store did not answer within %llu s",
 		    (unsigned long long)(STORE_READ_USEC / 1000000));
 	finish(userdata, &late);
-	failure_clear(&late);
 }
 
 static void follow(struct store_read *read, const char *const *filters, enum stream_from from)

@@ -1,5 +1,6 @@
-/* Execution: connects one rollout to the bus, the store, the lease and the machine view. Every
- * answer is written into the model, which is then polled once in the next iteration of the loop. */
+/* Connects one rollout to the bus, the store, the lease and the machine view.
+ *
+ * Every answer is written into the model, which is then polled once in the next loop iteration. */
 #include "leased/leased.h"
 
 static struct execution *of(const struct rollout *r)
@@ -96,9 +97,10 @@ static void lease_release(struct rollout *r)
 	held_lease_release(of(r)->lease);
 }
 
-/* --- the rest */
+/* --- other operations */
 
-/* A deploy is opened in the store's generation, which an operator may have raised just now. */
+/* A deploy must be opened in the store's current generation, which an operator may have just
+ * raised. */
 static int checking(struct rollout *r, uint64_t since_usec, struct failure *failure)
 {
 	struct projection *view = of(r)->leased->projection;
@@ -116,7 +118,7 @@ static int checking(struct rollout *r, uint64_t since_usec, struct failure *fail
 	return 1;
 }
 
-/* Only a refusal stops the deploy: it can run without meshd. */
+/* Only a refusal stops the deploy: a deploy can run without meshd. */
 static void on_store_check(const struct failure *failure, _unused_ void *answer, void *userdata)
 {
 	struct execution *execution = userdata;
@@ -254,7 +256,7 @@ void execution_ended(struct execution *execution)
 	deferred_schedule(execution->poll);
 }
 
-/* Progress of agents is not durable: it only makes the rollout repeat its request. */
+/* Progress events from agentd are not durable, so they only trigger a repeated request. */
 static void on_progress(const struct bus_message *message, void *userdata)
 {
 	struct execution *execution = userdata;

@@ -1,6 +1,7 @@
-/* Failpoints: while the directory PLOYZ_FAILPOINT has a file NAMESPACE.PHASE, a rollout of that
- * namespace waits before that phase and keeps its lease. A test can so stop a rollout at a phase
- * without depending on time. */
+/* Failpoints let a test stop a rollout at a given phase without depending on timing.
+ *
+ * While the directory PLOYZ_FAILPOINT contains a file NAMESPACE.PHASE, a rollout of that namespace
+ * waits before that phase and keeps its lease. */
 #include <stdlib.h>
 #include <sys/inotify.h>
 #include <unistd.h>

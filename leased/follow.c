@@ -1,7 +1,8 @@
-/* Follow: tracks the member records, the leases and the reachability of machines. */
+/* Tracks the member records, the leases and the reachability of machines. */
 #include "leased/leased.h"
 
-/* The machine view: machines whose gateways, resolvers and agents take part. */
+/* Maintains the machine view: the machines whose gateways, resolvers and agents take part in
+ * deploys. */
 static void on_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
 		     void *userdata)
 {
@@ -12,7 +13,7 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 	if (!subject_match(SUBJECT_MEMBER, subject, &id, NULL))
 		return;
 	if (data && codec_parse(&member_schema, data, size, CODEC_LENIENT, &decoded, NULL) < 0) {
-		/* Without its last state the machine would be left out of deploys. */
+		/* Keep the last good state; otherwise the machine would be left out of deploys. */
 		log_warning("cannot decode entry %llu on %s; using its last good entry",
 			    (unsigned long long)sequence, subject);
 		return;
@@ -31,7 +32,7 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	daemon_status(leased->daemon, "%zu machines take part in deploys", leased->members.count);
 }
 
-/* Executions that wait for the machine view, or for a machine, are polled. */
+/* Polls all executions, because they may be waiting for the machine view or for a machine. */
 static void on_checked(void *userdata)
 {
 	struct leased *leased = userdata;
@@ -70,7 +71,7 @@ int64_t leased_generation(const struct leased *leased)
 	return projection_applied(leased->projection)->generation;
 }
 
-/* A lease that was broken or taken over is lost at once, not at its deadline. */
+/* A holder learns at once that its lease was broken or taken over, not only at its deadline. */
 static void on_lease(const struct lease *lease, uint64_t revision, void *userdata)
 {
 	struct leased *leased = userdata;
@@ -98,6 +99,6 @@ int leased_follow(struct leased *leased)
 	r = observer_new(leased->daemon->bus, leased->machine, leased->projection, on_checked,
 			 leased, &leased->observer);
 	if (r < 0)
-		return log_errno(LOG_ERR, r, "cannot subscribe to the reachability of machines");
+		return log_errno(LOG_ERR, r, "cannot subscribe to machine reachability events");
 	return 0;
 }

@@ -1,4 +1,4 @@
-/* Heads (pure): makes the next entries of a namespace's log. */
+/* Builds the next entries of a namespace's log (pure). */
 #include "leased/rollout.h"
 
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"
@@ -21,7 +21,7 @@ static void stamp(struct head *head, const struct rollout *rollout, const char *
 	head->generation = rollout->generation;
 }
 
-/* The facts of another generation of the store may be gone: no reader can wait for them. */
+/* Facts from another store generation may no longer exist, so readers must not wait for them. */
 static int64_t facts_before(const struct rollout *rollout, const struct head *before)
 {
 	return before && before->generation == rollout->generation ? before->facts : 0;
@@ -124,7 +124,7 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 		struct head_volume *volume =
 			(struct head_volume *)head_volume(head, planned->name, planned->machine);
 
-		/* The mode may have changed; the data is where it was. */
+		/* The mode may have changed; the location has not. */
 		if (volume)
 			volume->mode = planned->mode;
 		if (volume || !planned->new_)

@@ -1,3 +1,4 @@
+/* Options, start-up and shutdown of leased. */
 #include "leased/leased.h"
 
 #include <stdlib.h>

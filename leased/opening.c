@@ -1,9 +1,10 @@
-/* Opening: the compare-and-set append that fences every earlier holder, under an epoch that is
- * higher than any that was seen. */
+/* Opens a deploy with a compare-and-set append that fences every earlier holder, using an epoch
+ * above all known epochs. */
 #include "leased/rollout.h"
 
-#define OPENINGS_MAX \
-	8 /* attempts: entries of earlier holders may arrive late, and epochs may rise */
+#define OPENINGS_MAX                                                                 \
+	8 /* attempts; earlier holders' entries may arrive late, and epochs may rise \
+	   */
 
 static enum phase_result check_plan(struct rollout *r, const struct head *head)
 {
@@ -23,14 +24,11 @@ static enum phase_result check_plan(struct rollout *r, const struct head *head)
 enum phase_result opening_take(struct rollout *r, const struct store_read *read)
 {
 	const struct store_entry *entry = read->n_entries ? &read->entries[0] : NULL;
-	struct failure broken = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure broken = FAILURE_INIT;
 	struct head *head = entry ? entry_head(entry, &broken) : NULL;
 
-	if (entry && !head) {
-		rollout_fail(r, &broken);
-		failure_clear(&broken);
-		return PHASE_FAILED;
-	}
+	if (entry && !head)
+		return rollout_fail(r, &broken);
 	head_free(r->head);
 	r->head = head;
 	r->sequence = entry ? entry->sequence : 0;
@@ -46,15 +44,12 @@ enum phase_result opening_take(struct rollout *r, const struct store_read *read)
 
 static enum phase_result fenced(struct rollout *r, const char *why)
 {
-	struct failure failure = FAILURE_INIT;
-	enum phase_result result;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_FENCED,
 		    "`ployzctl ns history` shows who wrote it; then deploy again",
 		    "cannot continue deploy %s: %s", r->request->deploy, why);
-	result = rollout_lose(r, &failure);
-	failure_clear(&failure);
-	return result;
+	return rollout_lose(r, &failure);
 }
 
 static void append(struct rollout *r)
@@ -103,8 +98,8 @@ static void take_late_commit(struct rollout *r)
 	r->previous = late;
 }
 
-/* An earlier holder's entry was first: the closing entry of an abort, or a late commit. This
- * rollout holds the lease, so it starts from that entry. */
+/* An earlier holder appended first, either the closing entry of an abort or a late commit. This
+ * rollout holds the lease, so it continues from that entry. */
 static enum phase_result read_again(struct rollout *r)
 {
 	_cleanup_free_ char *subject = NULL, *committed = NULL;

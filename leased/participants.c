@@ -1,4 +1,4 @@
-/* Participants' locks: taken in machine order, renewed with the lease. */
+/* Takes the participants' locks in machine order and renews them with the lease. */
 #include "leased/rollout.h"
 
 static void reserve_ports(const struct rollout *r, const struct service *service,

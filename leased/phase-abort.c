@@ -1,5 +1,5 @@
-/* Abort: ends the pre_deploy commands of a deploy that did not commit, removes its candidates and
- * resumes the instances that were stopped for them. */
+/* Phases abort and resume: end the pre_deploy commands of a deploy that did not commit, remove its
+ * candidates and resume the instances that were stopped for them. */
 #include "leased/rollout.h"
 
 static void remove_run(struct rollout *r, const struct run *run)
@@ -11,7 +11,7 @@ static void remove_run(struct rollout *r, const struct run *run)
 	removal_add(r->removal, c->slot->machine, instance, 0, 0);
 }
 
-/* `ployzctl logs` uses this list to find the output that the machines keep. */
+/* `ployzctl logs` uses this list to find the retained output of the removed instances. */
 static void note_aborted(struct rollout *r, const struct service *service)
 {
 	if (!strv_contains(r->record->aborted, service->name))
@@ -29,7 +29,7 @@ enum phase_result phase_abort_start(struct rollout *r)
 		removal_add(r->removal, c->slot->machine, c->instance, 0, 0);
 		note_aborted(r, c->service);
 	}
-	/* A command without an answer may be running. */
+	/* A command whose request was not answered may be running. */
 	for (size_t i = 0; i < r->n_runs; i++) {
 		if (r->runs[i]->state != RUN_RUNNING)
 			continue;
@@ -41,7 +41,7 @@ enum phase_result phase_abort_start(struct rollout *r)
 
 enum phase_result phase_abort_poll(struct rollout *r)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	enum phase_result result = removal_poll(r->removal, &failure);
 
 	if (result == PHASE_FAILED) {
@@ -50,11 +50,10 @@ enum phase_result phase_abort_poll(struct rollout *r)
 	} else if (result == PHASE_LOST) {
 		rollout_lose(r, &failure);
 	}
-	failure_clear(&failure);
 	return result;
 }
 
-/* --- resume: after the candidates are gone, because they may hold the same host port or volume */
+/* --- resume: runs after the abort, because a candidate may hold the same port or volume */
 
 static bool must_resume(const struct candidate *c)
 {

@@ -1,5 +1,5 @@
-/* Phases confirm and clean: waits until every gateway and resolver has applied the commit, then
- * drains and removes the instances that it replaced and those that earlier deploys left. */
+/* Phases confirm and clean: wait until every gateway and resolver has applied the commit, then
+ * drain and remove the instances that it replaced and those that earlier deploys left behind. */
 #include "leased/rollout.h"
 
 static bool has_targets(const struct rollout *r)
@@ -22,16 +22,13 @@ enum phase_result phase_confirm_start(struct rollout *r)
 enum phase_result phase_confirm_poll(struct rollout *r)
 {
 	const struct watermark wanted = rollout_watermark(r);
-	struct failure failure = FAILURE_INIT;
-	bool retry;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (r->confirmation)
 		return confirmation_poll(r->confirmation);
-	/* A machine may have joined since the plan, and its gateway may have the state before the
-	 * commit: the machine view must be as new as the commit. */
-	retry = r->ops->checking(r, r->phase_usec, &failure) > 0;
-	failure_clear(&failure);
-	if (retry)
+	/* A machine may have joined since the plan, and its gateway may still serve the previous
+	 * state, so the machine view must be at least as recent as the commit. */
+	if (r->ops->checking(r, r->phase_usec, &failure) > 0)
 		return PHASE_WAIT;
 	r->confirmation = confirmation_new(r, &wanted);
 	if (r->confirmation)
@@ -39,16 +36,14 @@ enum phase_result phase_confirm_poll(struct rollout *r)
 	failure_set(&failure, FAILURE_NO_QUORUM,
 		    "the next deploy or `ployzctl deploy sweep` of the namespace removes them",
 		    "cannot remove the replaced instances: the list of machines is not up to date");
-	retry = rollout_may_retry(r, &failure);
+	if (rollout_may_retry(r, &failure))
+		return PHASE_WAIT;
 	failure.code = FAILURE_CLEANUP_PENDING;
-	if (!retry)
-		rollout_fail(r, &failure);
-	failure_clear(&failure);
-	return retry ? PHASE_WAIT : PHASE_FAILED;
+	return rollout_fail(r, &failure);
 }
 
-/* An instance gets no new connections from here on; agentd is asked to remove it when those that it
- * has have ended. */
+/* From now on the instance gets no new connections; it is removed when its existing connections
+ * have ended. */
 static void report_draining(struct rollout *r, const struct cleaning_target *target)
 {
 	struct progress progress = {
@@ -95,9 +90,9 @@ static void close_previous(struct rollout *r)
 	deploy_free(steal(r->previous));
 }
 
-/* A holder that died after its commit has recorded nothing of what that replaced, at most what its
- * sweep could not remove: then only the answer of each machine tells. Returns one that did not
- * answer, or NULL. */
+/* A holder that crashed after its commit did not record the instances that it replaced, so they can
+ * only be found by asking every machine. In that case, returns a machine that did not answer;
+ * otherwise NULL. */
 static const char *unrecorded(const struct rollout *r)
 {
 	const struct deploy *previous = r->previous;
@@ -126,16 +121,16 @@ static enum phase_result cleaned(struct rollout *r, size_t n_omitted)
 	if (machine)
 		return rollout_failf(
 			r, FAILURE_CLEANUP_PENDING,
-			"the next deploy or `ployzctl deploy sweep` of the namespace removes it",
-			"cannot tell what deploy %s left on machine %s: it was not "
-			"recorded, and the machine does not answer",
+			"the next deploy or `ployzctl deploy sweep` of the namespace removes them",
+			"cannot determine which instances deploy %s left on machine %s: they were "
+			"not recorded, and the machine does not answer",
 			r->previous->deploy, machine);
 	close_previous(r);
 	return PHASE_DONE;
 }
 
-/* A machine that phase list left out may have returned since, or its engine may have started. The
- * sweep has not covered it. Nothing may be removed there without a confirmation. */
+/* A machine that PHASE_LIST missed may have become reachable since, or its engine may have started.
+ * The sweep did not cover it, and its instances may be removed only after a confirmation. */
 static void list_again(struct rollout *r)
 {
 	const struct agent_list list = { .command = { .ns = (char *)r->ns } };
@@ -194,13 +189,14 @@ static enum phase_result remove_all(struct rollout *r, struct failure *failure)
 
 enum phase_result phase_clean_poll(struct rollout *r)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	enum phase_result result = remove_all(r, &failure);
 	size_t n_omitted;
 
 	if (result == PHASE_WAIT)
 		return result;
-	/* Their own gateways have not confirmed and may still use them. */
+	/* The gateways of the omitted machines have not confirmed and may still use the instances
+	 * there. */
 	n_omitted = cleaning_left_omitted(r, "its machine does not answer");
 	if (result == PHASE_DONE) {
 		result = cleaned(r, n_omitted);
@@ -213,6 +209,5 @@ enum phase_result phase_clean_poll(struct rollout *r)
 		removal_left(r->removal, r->record);
 		rollout_lose(r, &failure);
 	}
-	failure_clear(&failure);
 	return result;
 }

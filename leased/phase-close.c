@@ -1,9 +1,9 @@
-/* Phases close and end: appends the entry that closes a deploy without a commit, and reports the
+/* Phases close and end: append the entry that closes a deploy without a commit, and report the
  * end. */
 #include "leased/rollout.h"
 
-/* While this rollout opened the namespace again, another holder may have opened it: the lease was
- * broken, and that is not known here yet. */
+/* Another holder may have opened the namespace while this rollout was reopening it, if the lease
+ * was broken and this rollout has not noticed yet. */
 static bool is_open(const struct rollout *r)
 {
 	return r->opened && !r->committed && r->head && r->head->open &&
@@ -23,7 +23,7 @@ enum phase_result phase_close_start(struct rollout *r)
 				: r->outcome		    ? r->outcome
 							    : "closed",
 				now, nonce);
-	/* A full disk is not waited for: the next opening entry closes the deploy. */
+	/* Do not wait if the disk is full: the next opening entry also closes the deploy. */
 	rollout_append_head(r, r->trying, true);
 	return PHASE_WAIT;
 }
@@ -52,13 +52,14 @@ enum phase_result phase_close_poll(struct rollout *r)
 	return PHASE_WAIT;
 }
 
-/* An instance that could not be removed leaves the clean-up pending, also of a failed deploy. */
+/* An instance that could not be removed leaves the clean-up pending, even if the deploy did not
+ * commit. */
 static void count_left(struct rollout *r)
 {
 	if (!r->record->n_left || failure_is_set(&r->failure))
 		return;
 	failure_set(&r->failure, FAILURE_CLEANUP_PENDING,
-		    "the next deploy or `ployzctl deploy sweep` of the namespace removes it",
+		    "the next deploy or `ployzctl deploy sweep` of the namespace removes them",
 		    "cannot remove %s on machine %s: %s", r->record->left[0].instance,
 		    r->record->left[0].machine,
 		    r->record->left[0].reason ? r->record->left[0].reason : "no answer");

@@ -1,4 +1,4 @@
-/* The commit: one compare-and-set append to the namespace's log. */
+/* Phase commit: appends the new head to the namespace's log by compare-and-set. */
 #include "leased/rollout.h"
 
 enum phase_result phase_commit_start(struct rollout *r)
@@ -19,15 +19,12 @@ enum phase_result phase_commit_start(struct rollout *r)
 
 static enum phase_result fenced(struct rollout *r, const char *what)
 {
-	struct failure failure = FAILURE_INIT;
-	enum phase_result result;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_FENCED,
 		    "`ployzctl ns history` shows who wrote it; then deploy again",
 		    "cannot continue deploy %s: %s", r->request->deploy, what);
-	result = rollout_lose(r, &failure);
-	failure_clear(&failure);
-	return result;
+	return rollout_lose(r, &failure);
 }
 
 enum phase_result phase_commit_poll(struct rollout *r)

@@ -1,4 +1,4 @@
-/* Phases head and load: reads the head and, for a rollback, the stored release that becomes the
+/* Phases head and load: read the head and, for a rollback, the stored release that becomes the
  * manifest. */
 #include "leased/rollout.h"
 

@@ -1,9 +1,9 @@
-/* Phase list: sends agentd.fence with the namespace's epoch to every machine, which fences each one
- * that answers and returns its instances. */
+/* Phase list: sends agentd.fence with the namespace's epoch to every machine; each machine that
+ * answers is fenced and returns its instances. */
 #include "leased/rollout.h"
 
-/* A machine that raises the epochs of everybody else by more than deploys do would soon leave no
- * higher epoch. */
+/* Largest plausible epoch increase. Without a limit, a faulty machine could exhaust the range of
+ * epochs. */
 #define EPOCH_LEAP_MAX (1ll << 32)
 
 static void ask(struct rollout *r, struct participant *p)
@@ -14,8 +14,7 @@ static void ask(struct rollout *r, struct participant *p)
 	rpc_ask(r, &p->list, SUBJECT_AGENT_FENCE, p->machine, &command, AGENT_USEC);
 }
 
-/* Machines may have joined since the preview. The machine view is loaded again after the store was
- * away. */
+/* Machines may have joined since the preview. The machine view is reloaded after a store outage. */
 static enum phase_result ask_all(struct rollout *r)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
@@ -52,9 +51,9 @@ static bool is_named(const struct rollout *r, const char *machine)
 
 static enum phase_result poll_one(struct rollout *r, struct participant *p)
 {
-	/* A machine with committed instances may only be restarting its agentd, and without its
-	 * answer they would be placed elsewhere: the request is repeated. Any other machine gets
-	 * one request, and so does one that this machine does not reach. */
+	/* The request is retried for a machine with committed instances: its agentd may just be
+	 * restarting, and without an answer the instances would be placed elsewhere. Other
+	 * machines, and unreachable ones, get a single request. */
 	uint64_t limit_usec =
 		is_named(r, p->machine) && r->ops->reaches(r, p->machine) ? RETRY_LIMIT_USEC : 0;
 	const struct agent_listed *listed;
@@ -80,8 +79,7 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 	listed = p->list.answer;
 	if (listed->epoch - r->lease.epoch > EPOCH_LEAP_MAX) {
 		rollout_note(r,
-			     "cannot fence machine %s: it reports epoch %lld, which no deploy can "
-			     "have reached",
+			     "cannot fence machine %s: it reports the implausibly high epoch %lld",
 			     p->machine, (long long)listed->epoch);
 		p->unreachable = true;
 		return PHASE_DONE;
@@ -92,7 +90,7 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 		r->reopening = true;
 		return PHASE_DONE;
 	}
-	/* It is fenced; an empty list does not mean that nothing is there. */
+	/* The machine is fenced, but without its engine the instance list is incomplete. */
 	if (!listed->engine && listed->engine_error) {
 		rollout_note(r, "cannot list the instances on machine %s: %s", p->machine,
 			     listed->engine_error);

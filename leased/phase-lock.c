@@ -1,4 +1,4 @@
-/* Phases lock and unlock: takes all the participants' locks in machine order, or none, and releases
+/* Phases lock and unlock: take the participants' locks in machine order (all or none), and release
  * them. */
 #include "leased/rollout.h"
 
@@ -50,7 +50,7 @@ static const char *missing(const struct rollout *r, const struct participant *p)
 	return NULL;
 }
 
-/* Only one that runs may be kept when its image turns out to be the wanted one. */
+/* An old instance whose image turns out to be unchanged is kept only if it is running. */
 static void note_running(struct rollout *r, const struct participant *p)
 {
 	for (size_t i = 0; i < r->n_candidates; i++) {
@@ -143,7 +143,7 @@ enum phase_result phase_unlock_start(struct rollout *r)
 		struct participant *p = r->participants[i];
 
 		rpc_clear(&p->renewal);
-		/* A lock whose answer was lost may be held all the same. */
+		/* The lock may be held even if the answer was lost. */
 		if (p->locked || p->lock_sent)
 			rpc_ask(r, &p->rpc, SUBJECT_AGENT_UNLOCK, p->machine, &unlock, AGENT_USEC);
 	}

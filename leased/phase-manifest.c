@@ -51,7 +51,7 @@ static void append(struct rollout *r, const struct release *release, uint64_t ex
 static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 {
 	_cleanup_free_ char *nonce = r->ops->nonce(r), *now = r->ops->now_text(r);
-	struct pairs digests = { NULL, 0 };
+	_cleanup_(pairs_free) struct pairs digests = { NULL, 0 };
 	_cleanup_free_ char *hash = NULL;
 	struct release release = {
 		.ns = (char *)r->ns,
@@ -68,23 +68,21 @@ static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 	release.hash = hash = release_hash(r->manifest, &digests);
 	append(r, &release, expected);
 	r->release_number = number;
-	pairs_free(&digests);
 }
 
 /* Whether the namespace's last release equals this one. */
 static bool is_same(const struct rollout *r, const struct release *last)
 {
-	struct pairs digests = { NULL, 0 };
+	_cleanup_(pairs_free) struct pairs digests = { NULL, 0 };
 	_cleanup_free_ char *hash = NULL;
 
 	digests_of(r, &digests);
 	hash = release_hash(r->manifest, &digests);
-	pairs_free(&digests);
 	return streq(hash, last->hash);
 }
 
-/* The stream would soon drop the committed release, because each failed deploy appends one too: it
- * is appended again, and the namespace's next entry refers to the new entry. */
+/* Failed deploys also append releases, so the stream may be about to drop the committed release. In
+ * that case it is appended again, and the namespace's next entry refers to the copy. */
 static bool copy_is_needed(const struct rollout *r, const struct release *last)
 {
 	return r->head && r->head->release &&
@@ -123,7 +121,7 @@ static enum phase_result take_copy(struct rollout *r)
 	const struct store_entry *entry = r->read.n_entries ? &r->read.entries[0] : NULL;
 	_cleanup_free_ char *nonce = r->ops->nonce(r);
 	void *decoded = NULL;
-	struct release *release;
+	_cleanup_(release_freep) struct release *release = NULL;
 
 	if (!entry || codec_parse(&release_schema, entry->text, entry->size, CODEC_LENIENT,
 				  &decoded, NULL) < 0) {
@@ -137,7 +135,6 @@ static enum phase_result take_copy(struct rollout *r)
 	free(release->nonce);
 	release->nonce = steal(nonce);
 	append(r, release, r->copy_after);
-	release_free(release);
 	read_clear(&r->read);
 	return PHASE_WAIT;
 }
@@ -157,7 +154,8 @@ static enum phase_result take_write(struct rollout *r)
 	return PHASE_DONE;
 }
 
-/* An earlier holder's release arrived late. The lease is ours, so ours follows it. */
+/* An earlier holder's release arrived late. This rollout holds the lease, so it appends its release
+ * after that one. */
 static enum phase_result read_again(struct rollout *r)
 {
 	if (++r->releases >= RELEASES_MAX)

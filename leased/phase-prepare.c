@@ -1,15 +1,16 @@
-/* Phase prepare: fetches the images on every machine that needs them. The name of an image is
- * resolved once: where the plan does not know the image, the first machine that needs it does it,
- * and the others then fetch the same one. */
+/* Phase prepare: fetches the images on every machine that needs them.
+ *
+ * Each image name is resolved once. If the plan does not identify the image, the first machine that
+ * needs it resolves the name, and the others fetch the same image. */
 #include "leased/rollout.h"
 
-/* Judged by the plan: a slot that this phase turns into a kept one still represents its image. */
+/* Uses the planned action: a slot that this phase decides to keep still represents its image. */
 static bool needs_image(const struct candidate *c)
 {
 	return c->service && c->slot->action != SLOT_KEEP;
 }
 
-/* A rollback may run different images of one name. */
+/* In a rollback, one image name may stand for different images in different services. */
 static const char *pin_of(const struct candidate *c)
 {
 	return pairs_get(&c->rollout->pinned, c->service->name);
@@ -38,7 +39,7 @@ static bool is_first_of_image(const struct rollout *r, size_t i)
 	return true;
 }
 
-/* Where an image is known to be. All NULL: its name is not resolved yet. */
+/* A known location of an image. All fields are NULL if its name is not resolved yet. */
 struct source {
 	const char *digest, *reference, *machine;
 };
@@ -51,7 +52,7 @@ static const struct plan_image *planned(const struct rollout *r, const char *ser
 	return NULL;
 }
 
-/* False: another machine is resolving the name. */
+/* Returns false while another machine is resolving the name. */
 static bool find_source(const struct rollout *r, const struct candidate *c, struct source *ret)
 {
 	const struct plan_image *image = planned(r, c->service->name);
@@ -79,8 +80,8 @@ static bool find_source(const struct rollout *r, const struct candidate *c, stru
 static void ask(struct rollout *r, struct candidate *c, const struct source *source)
 {
 	const char *pinned = pin_of(c);
-	/* A rollback runs the image that the revision ran, whatever its name means now. Where no
-	 * machine has it, its name is fetched, and take() compares the id. */
+	/* A rollback runs the revision's original image, even if the name now refers to another
+	 * one. If no machine has that image, it is pulled by name, and take() compares the id. */
 	bool by_id = pinned && source->digest;
 	struct agent_prepare prepare = {
 		.image = by_id ? (char *)pinned : c->service->image,
@@ -95,7 +96,7 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_PREPARE, c->slot->machine, &prepare, AGENT_USEC);
 }
 
-/* A slot is kept if the resolved digest is the image that runs; one whose instance has ended is
+/* Keeps the old instance if it is running and already uses the resolved image; otherwise it is
  * replaced. */
 static void settle(struct rollout *r, struct candidate *c, const struct agent_prepared *prepared)
 {

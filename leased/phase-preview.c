@@ -13,7 +13,7 @@ static void read_previous(struct rollout *r)
 	r->ops->read_last(&r->read, STREAM_STATUS, subject);
 }
 
-/* Requests without an epoch fence nothing. */
+/* These requests carry no epoch, so they do not fence the machines. */
 static enum phase_result ask_lists(struct rollout *r)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
@@ -64,7 +64,7 @@ static void take_previous(struct rollout *r)
 	read_clear(&r->read);
 }
 
-/* An instance of the namespace exists that its head does not name. */
+/* Whether the namespace has an instance that is not in its head. */
 static bool has_strays(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_participants; i++) {
@@ -106,7 +106,7 @@ static enum phase_result check_size(struct rollout *r)
 	if (size <= limit)
 		return PHASE_DONE;
 	return rollout_failf(r, FAILURE_REFUSED,
-			     "divide it into several namespaces, or shorten its routes",
+			     "split it into several namespaces, or shorten its routes",
 			     "cannot deploy namespace %s: its head would have %zu bytes, the limit "
 			     "is %zu",
 			     r->ns, size, limit);
@@ -117,7 +117,8 @@ static enum phase_result check_plan(struct rollout *r)
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
 	bool clean = is_clean(r), unconfirmed = r->plan->removes_all && !r->request->yes;
 
-	/* Instances that a dead deploy left may make the plan fail: then the sweep comes first. */
+	/* Instances left by a crashed deploy may cause the refusal, so the sweep runs before the
+	 * plan is rejected. */
 	if (r->plan->n_refusals ? clean : unconfirmed)
 		return planning_check(r);
 	if (r->plan->changes && !r->plan->n_refusals)

@@ -16,7 +16,7 @@ static char **instances_on(const struct rollout *r, const char *machine)
 	return instances;
 }
 
-/* All answers must be of one round: an earlier report may have changed. */
+/* All answers must come from the same round, because earlier answers may be out of date. */
 static void ask_all(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_candidates; i++)
@@ -81,7 +81,7 @@ static enum phase_result not_stored(struct rollout *r, const struct candidate *c
 			     c->service->name, (long long)c->slot->slot, c->slot->machine);
 }
 
-/* PHASE_WAIT: it may still become ready. */
+/* Returns PHASE_WAIT if the candidate may still become ready. */
 static enum phase_result judge(struct rollout *r, struct candidate *c,
 			       const struct agent_instance *answer)
 {
@@ -91,7 +91,7 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 		return not_ready(r, c, NULL);
 	switch ((enum instance_state)instance->state) {
 	case INSTANCE_READY:
-		/* What is never stored can never be routed. */
+		/* Gateways cannot route to an instance until its fact is stored. */
 		if (!answer->sequence)
 			return r->now_usec - r->phase_usec <= FACT_USEC ? PHASE_WAIT
 									: not_stored(r, c);
@@ -136,7 +136,7 @@ static enum phase_result take(struct rollout *r, const struct participant *p)
 	return all ? PHASE_DONE : PHASE_WAIT;
 }
 
-static bool something_happened(const struct rollout *r)
+static bool has_new_progress(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_candidates; i++)
 		if (r->candidates[i]->again)
@@ -167,9 +167,9 @@ enum phase_result phase_query_poll(struct rollout *r)
 			all = false;
 			break;
 		}
-		due &= rpc_is_due(&p->rpc, r->now_usec, something_happened(r));
+		due &= rpc_is_due(&p->rpc, r->now_usec, has_new_progress(r));
 	}
-	if (all && !something_happened(r))
+	if (all && !has_new_progress(r))
 		return check_locks(r);
 	if (due)
 		ask_all(r);

@@ -1,5 +1,5 @@
-/* Phase secrets: reads each secret that the manifest names, and chooses the versions of those that
- * are named without one. */
+/* Phase secrets: reads each secret that the manifest names, and selects a version where the
+ * manifest gives none. */
 #include "leased/rollout.h"
 
 /* The first secret that has not been read; NULL: there is none. */
@@ -38,7 +38,7 @@ static enum phase_result take(struct rollout *r)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *name = xstrdup(next_secret(r));
 	void *decoded = NULL;
-	struct secret *secret;
+	_cleanup_(secret_freep) struct secret *secret = NULL;
 
 	if (entry && codec_parse(&secret_schema, entry->text, entry->size, CODEC_LENIENT, &decoded,
 				 &failure) < 0)
@@ -47,11 +47,9 @@ static enum phase_result take(struct rollout *r)
 			"check that all programs of this cluster have the same version",
 			"cannot decode secret %s/%s: %s", r->ns, name, failure.message);
 	secret = decoded;
-	if (secret_choose(r->manifest, name, secret, &failure) < 0) {
-		secret_free(secret);
+	if (secret_choose(r->manifest, name, secret, &failure) < 0)
 		return rollout_fail(r, &failure);
-	}
-	*array_add(r->secrets, r->n_secrets) = secret;
+	*array_add(r->secrets, r->n_secrets) = steal(secret);
 	return phase_secrets_start(r);
 }
 

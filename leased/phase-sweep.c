@@ -1,7 +1,8 @@
-/* Phase sweep: removes instances that the namespace's head does not name. A candidate that was
- * never committed is removed now, before the plan: no gateway has ever sent traffic to it. An
- * instance that an earlier head may have named is removed after the commit, like those that the
- * commit replaces. */
+/* Phase sweep: removes instances that the namespace's head does not name.
+ *
+ * A candidate that was never committed is removed now, before the plan: no gateway has ever sent
+ * traffic to it. An instance that an earlier head may have named is removed after the commit, like
+ * those that the commit replaces. */
 #include "leased/rollout.h"
 
 static bool is_stray(const struct rollout *r, const struct instance *instance)
@@ -10,7 +11,8 @@ static bool is_stray(const struct rollout *r, const struct instance *instance)
 	       !(r->base && head_instance(r->base, instance->id, NULL));
 }
 
-/* A deploy whose record decides whether its instance was committed and is not read yet, or NULL. */
+/* Returns a deploy that left a stray instance and whose record has not been read yet, or NULL. The
+ * record shows whether the instance was ever committed. */
 static const char *unknown_deploy(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_participants; i++) {
@@ -61,8 +63,8 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 	left->slot = slot;
 }
 
-/* What an earlier clean-up left on a machine that was not listed now: only its record says so, and
- * that record is not done before the machine has answered. */
+/* Adds the instances that an earlier clean-up left on machines that did not answer the list
+ * request. Only the earlier record lists them, and it stays pending until those machines answer. */
 static void add_unlisted(struct rollout *r)
 {
 	for (size_t i = 0; r->previous && i < r->previous->n_left; i++) {
@@ -97,10 +99,12 @@ static void sort(struct rollout *r, const struct participant *p)
 
 enum phase_result phase_sweep_start(struct rollout *r)
 {
-	/* Our opening entry followed that deploy's opening entry, so that deploy did not commit. */
+	/* This rollout's opening entry directly followed the orphan's, so the orphan did not
+	 * commit. */
 	if (r->orphan) {
 		_cleanup_free_ char *note = xasprintf(
-			"leased on machine %s ended before the deploy did; deploy %s took over",
+			"leased on machine %s stopped before the deploy finished; deploy %s took "
+			"over",
 			r->orphan->machine ? r->orphan->machine : "(unknown)", r->request->deploy);
 
 		strv_push(&r->never, xstrdup(r->orphan->deploy));
@@ -135,7 +139,7 @@ static enum phase_result classify(struct rollout *r)
 
 enum phase_result phase_sweep_poll(struct rollout *r)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	enum phase_result result;
 
 	if (!r->removal) {
@@ -150,12 +154,12 @@ enum phase_result phase_sweep_poll(struct rollout *r)
 	result = removal_poll(r->removal, &failure);
 	if (result == PHASE_LOST)
 		result = rollout_lose(r, &failure);
-	/* The record lists it for the next holder; this deploy can still succeed. */
+	/* The record lists the remaining instances for the next holder; this deploy can still
+	 * succeed. */
 	if (result == PHASE_FAILED) {
 		rollout_note(r, "%s", failure.message);
 		removal_left(r->removal, r->record);
 		result = PHASE_DONE;
 	}
-	failure_clear(&failure);
 	return result;
 }

@@ -1,6 +1,7 @@
-/* Phases: the table of a rollout's phases, and the dispatcher, which alone makes transitions. The
- * dispatcher polls the current phase after every answer and every tick. A phase calls no other
- * phase: it returns a result, and its row names the successor. */
+/* The table of a rollout's phases, and the dispatcher that makes all transitions.
+ *
+ * The dispatcher polls the current phase after every answer and every tick. A phase never calls
+ * another phase: it returns a result, and its row names the successor. */
 #include "leased/rollout.h"
 
 #include <errno.h>
@@ -68,11 +69,10 @@ static void enter(struct rollout *r, enum phase phase)
 	r->entered = r->repeating = r->stopped = false;
 }
 
-/* Conditions that end any phase. */
+/* Checks the conditions that end any phase. */
 static enum phase_result check(struct rollout *r)
 {
-	struct failure failure = FAILURE_INIT;
-	enum phase_result result;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (r->phase == PHASE_LEASE || r->phase >= PHASE_RELEASE)
 		return PHASE_WAIT;
@@ -82,19 +82,17 @@ static enum phase_result check(struct rollout *r)
 		return PHASE_LOST;
 	if (r->lease.state == HELD_LOST)
 		return rollout_lose(r, &r->lease.failure);
-	/* A process that was stopped for long continues here: its deadline may have passed before
-	 * its timer reported that. */
+	/* After a long suspension of the process, the deadline may have passed before the lease's
+	 * timer has fired. */
 	if (r->now_usec >= r->lease.deadline_usec) {
 		failure_set(&failure, FAILURE_LEASE_LOST,
 			    "`ployzctl lease show` names its holder; then deploy again",
 			    "cannot continue deploy %s: the lease of namespace %s was not renewed "
 			    "in time",
 			    r->request->deploy, r->ns);
-		result = rollout_lose(r, &failure);
-		failure_clear(&failure);
-		return result;
+		return rollout_lose(r, &failure);
 	}
-	/* An opening entry that is on its way is waited for, so that it can be closed. */
+	/* Wait for a pending opening entry, so that the deploy can be closed afterwards. */
 	if (r->cancelled && !failure_is_set(&r->failure) &&
 	    !((r->phase == PHASE_OPEN || r->reopening) && r->write.state != WRITE_IDLE))
 		return rollout_failf(r, FAILURE_FAILED, NULL, "deploy %s was cancelled by %s",
@@ -130,7 +128,7 @@ static enum phase_result run(struct rollout *r)
 
 void rollout_poll(struct rollout *r, uint64_t now_usec)
 {
-	/* An answer that arrives while a phase runs is polled when that phase returns. */
+	/* An answer that arrives while a phase runs is handled when that phase returns. */
 	if (r->polling || r->ended)
 		return;
 	r->polling = true;
@@ -186,8 +184,8 @@ void rollout_lease(struct rollout *r, enum held_state state, int64_t epoch, uint
 	r->ops->schedule(r);
 }
 
-/* Intermediate states decide nothing, and a request delays an engine that starts containers: only
- * readiness and ends cause a request. */
+/* Only readiness and termination trigger a request. Intermediate states change nothing for the
+ * rollout, and extra requests slow down an engine that is starting containers. */
 static bool is_in_progress(const char *state)
 {
 	static const enum instance_state states[] = { INSTANCE_PULLING, INSTANCE_CREATED,

@@ -1,5 +1,5 @@
-/* Planning: requests plans from placerd and makes candidates, pre_deploy runs and participants of
- * one. */
+/* Requests plans from placerd and derives candidates, pre_deploy runs and participants from
+ * them. */
 #include "leased/rollout.h"
 
 void planning_ask(struct rollout *r, bool preview)
@@ -32,7 +32,7 @@ enum phase_result planning_poll(struct rollout *r)
 	if ((uint64_t)plan->head != r->sequence)
 		return rollout_failf(r, FAILURE_STALE, "deploy again",
 				     "cannot execute the plan: placerd made it from entry %lld of "
-				     "namespace %s, this deploy opened entry %llu",
+				     "namespace %s, but this deploy opened entry %llu",
 				     (long long)plan->head, r->ns, (unsigned long long)r->sequence);
 	plan_free(r->plan);
 	r->plan = codec_copy(&plan_schema, plan);

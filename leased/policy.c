@@ -1,8 +1,8 @@
-/* Policy: writes what a namespace may use, by compare-and-set on the entry that the operator saw.
- */
+/* Writes a namespace's policy by compare-and-set on the entry that the operator last read. */
 #include "leased/leased.h"
 
-/* The operator waits; a store that elects a leader needs up to 8 s. */
+/* Time limit for the write. The operator is waiting, but a leader election in the store takes up to
+ * 8 s. */
 #define POLICY_WRITE_USEC (20 * 1000000ull)
 
 struct policy_write {
@@ -36,7 +36,7 @@ static void on_written(enum cas_outcome outcome, uint64_t sequence, const struct
 
 	if (outcome == CAS_CONFLICT) {
 		bus_call_failf(write->call, FAILURE_STALE, "read it again, then repeat the change",
-			       "cannot set the policy of namespace %s: it has changed meanwhile",
+			       "cannot set the policy of namespace %s: another writer changed it",
 			       policy->ns);
 	} else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED) {
 		log_notice("policy of namespace %s set by %s%s%s", policy->ns,

@@ -1,20 +1,21 @@
-/* Quota: whether the secrets of a namespace may have another entry. The store keeps earlier entries
- * of each secret, also of removed ones: all are counted. They are read one by one, because a
- * consumer could deliver secrets to others, and only when the secrets of all namespaces together
- * have more than the quota. */
+/* Checks whether a new secret entry fits into its namespace's quota.
+ *
+ * The store keeps earlier entries of each secret, including removed secrets, and all of them count.
+ * They are read one by one, because a consumer could be used to deliver secrets to other clients.
+ * They are read only if the secrets of all namespaces together exceed the quota. */
 #include "leased/leased.h"
 
 #include "lib/streams.h"
 
 struct quota {
 	struct bus *bus;
-	char *ns, *subject; /* of the new entry */
+	char *ns, *subject; /* namespace and subject of the new entry */
 	char *filter;	    /* matches every secret of the namespace */
-	size_t size;	    /* of the new entry */
+	size_t size;	    /* namespace and subject of the new entry */
 	struct policy *policy;
-	uint64_t bytes;	  /* of the entries that were read */
-	int64_t replaced; /* how many of them are of `subject` … */
-	size_t oldest;	  /* … and the size of the first */
+	uint64_t bytes;	  /* total size of the entries read so far */
+	int64_t replaced; /* number of those entries on `subject` */
+	size_t oldest;	  /* size of the oldest entry on `subject` */
 	quota_fn fn;
 	void *userdata;
 	struct bus_request *reading;
@@ -37,10 +38,10 @@ static void decide(struct quota *quota)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	uint64_t bytes = quota->bytes + quota->size;
 
-	/* The store drops it for the new one. */
+	/* The store drops the oldest entry to make room for the new one. */
 	if (quota->replaced >= streams_rows[STREAMS_SECRETS].per_subject)
 		bytes -= quota->oldest;
-	/* What takes no more than before is stored, also where the quota was lowered. */
+	/* A change that does not increase the usage is accepted even if the quota was lowered. */
 	if (bytes > quota->bytes)
 		policy_fits_secrets(quota->policy, quota->ns, bytes, &failure);
 	quota->fn(failure_is_set(&failure) ? &failure : NULL, quota->userdata);

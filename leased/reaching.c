@@ -1,11 +1,11 @@
-/* Reaching: which gateways the holder and the machines of the replaced instances do not reach, as
- * their meshds report it. */
+/* Finds the gateways that are unreachable from the holder and from the machines of the replaced
+ * instances, according to meshd on those machines. */
 #include "leased/rollout.h"
 
 struct view {
 	char *machine;
 	struct rpc rpc;
-	char **unreached; /* machines that have been silent for OMIT_USEC, in the last answer */
+	char **unreached; /* machines unreachable for OMIT_USEC, according to the last answer */
 };
 struct reaching {
 	struct rollout *rollout;

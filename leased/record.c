@@ -1,17 +1,18 @@
-/* The status record of a deploy (durable) and its progress (not durable). */
+/* Writes the durable status record of a deploy and publishes its transient progress events. */
 #include "leased/leased.h"
 
 #define MESSAGE_PHASE "8f3f0a7f6a5d4f1e9d9a2f6b0f6e7c11"
 
-/* Only one write of the record is pending at a time; later changes are in the next one. */
+/* Only one write of the record is pending at a time; later changes are included in the next
+ * write. */
 struct record_writer {
 	struct execution *execution;
 	struct bus_request *request;
 	struct timer *again;
 	bool dirty;
 	bool final;	/* the end is reported once this record is stored */
-	bool repeating; /* it was logged that the record cannot be stored */
-	unsigned tries; /* of the final record, that failed */
+	bool repeating; /* a failure to store the record has been logged */
+	unsigned tries; /* failed attempts to write the final record */
 };
 
 static void send(void *userdata);
@@ -71,7 +72,7 @@ static void append(struct leased *leased, const struct deploy *record, uint64_t 
 	stream_append(leased->daemon->bus, &what, fn, userdata, ret);
 }
 
-/* The record that another holder has closed is the outcome: it knows what became of the deploy. */
+/* If another holder has closed the record, that outcome is authoritative and is not overwritten. */
 static void on_last(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct record_writer *writer = userdata;
@@ -277,7 +278,7 @@ static void on_closed(enum stream_outcome outcome, _unused_ uint64_t sequence,
 
 static void change(struct record_closing *closing, struct deploy *record)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct phase_change *change = array_add(record->phases, record->n_phases);
 
 	record->phase = (int)closing->phase;
@@ -287,7 +288,6 @@ static void change(struct record_closing *closing, struct deploy *record)
 	if (closing->phase == DEPLOY_FAILED) {
 		failure_set(&failure, FAILURE_LEASE_LOST, NULL, "%s", closing->note);
 		record->failure = error_from_failure(&failure);
-		failure_clear(&failure);
 	}
 	if (closing->phase == DEPLOY_DONE)
 		record->n_left = 0;
@@ -304,7 +304,7 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	struct left *left = NULL;
 	size_t n_left = 0;
 	void *decoded = NULL;
-	struct deploy *record;
+	_cleanup_(deploy_freep) struct deploy *record = NULL;
 
 	closing->request = NULL;
 	if (failure || !entry ||
@@ -325,7 +325,6 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	} else {
 		closing_done(closing);
 	}
-	deploy_free(record);
 }
 
 void record_close(struct execution *execution, const char *deploy, enum deploy_phase phase,

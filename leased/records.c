@@ -1,4 +1,4 @@
-/* Records (pure): interprets the status records of other deploys. */
+/* Interprets the status records of other deploys (pure). */
 #include "leased/rollout.h"
 
 int record_check_namespace(const struct deploy *record, const char *ns, struct failure *failure)
@@ -22,8 +22,8 @@ bool record_is_void(const struct deploy *record)
 	       (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED);
 }
 
-/* What a holder recorded before its commit does not include the instances that the commit replaced:
- * with a list that is empty, every machine is asked. */
+/* A list recorded before the commit lacks the instances that the commit replaced. Clearing it makes
+ * the next clean-up ask every machine. */
 static void forget_left(struct deploy *record)
 {
 	struct deploy *forgotten = codec_new(&deploy_schema);
@@ -36,7 +36,7 @@ static void forget_left(struct deploy *record)
 
 bool record_resolve(struct deploy *record, const struct head *next, uint64_t sequence)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (!next)
 		return false;
@@ -61,19 +61,17 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 			    next->writer ? next->writer : "unknown");
 	}
 	record->failure = error_from_failure(&failure);
-	failure_clear(&failure);
 	return true;
 }
 
 void record_unopened(struct deploy *record)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	record->phase = DEPLOY_FAILED;
 	failure_set(&failure, FAILURE_FAILED, "deploy again",
-		    "deploy %s did not commit: namespace %s has no entry of it", record->deploy,
-		    record->ns);
+		    "deploy %s did not commit: namespace %s has no log entry from it",
+		    record->deploy, record->ns);
 	error_free(record->failure);
 	record->failure = error_from_failure(&failure);
-	failure_clear(&failure);
 }

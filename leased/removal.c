@@ -1,4 +1,4 @@
-/* Removal: waits until an instance has no connections or its grace period is over, then repeats
+/* Waits until an instance has no connections or its grace period is over, then repeats
  * agentd.remove until the instance is gone. */
 #include "leased/rollout.h"
 
@@ -129,7 +129,7 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 
 /* Whether all remaining instances are on machines that already timed out in this deploy and did not
  * answer the removal either. */
-static bool is_vain(const struct removal *removal)
+static bool is_futile(const struct removal *removal)
 {
 	for (size_t i = 0; i < removal->n_items; i++) {
 		const struct removed *item = &removal->items[i];
@@ -185,7 +185,7 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret)
 	}
 	if (all)
 		return PHASE_DONE;
-	if (r->now_usec <= removal->until_usec && !is_vain(removal))
+	if (r->now_usec <= removal->until_usec && !is_futile(removal))
 		return PHASE_WAIT;
 	describe(removal, ret);
 	return PHASE_FAILED;

@@ -1,3 +1,4 @@
+/* The state of one rollout, and the operations on it that all phases share. */
 #include "leased/rollout.h"
 
 static struct deploy *record_new(const struct rollout *r)
@@ -172,15 +173,13 @@ enum phase_result rollout_fail(struct rollout *r, const struct failure *failure)
 enum phase_result rollout_failf(struct rollout *r, enum failure_code code, const char *hint,
 				const char *format, ...)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	va_list args;
 
 	va_start(args, format);
 	failure_vset(&failure, code, hint, format, args);
 	va_end(args);
-	rollout_fail(r, &failure);
-	failure_clear(&failure);
-	return PHASE_FAILED;
+	return rollout_fail(r, &failure);
 }
 
 void rollout_committed(struct rollout *r)
@@ -304,8 +303,8 @@ struct watermark rollout_watermark(const struct rollout *r)
 	return wanted;
 }
 
-/* The code that ployzctl exits with. Before the commit every failure but a refusal is one that
- * changed nothing; after the commit every failure leaves a pending clean-up. */
+/* Returns the failure code that determines ployzctl's exit status. Before the commit, a failure
+ * means that nothing changed; after the commit, it means that the clean-up is pending. */
 static enum failure_code end_code(const struct rollout *r)
 {
 	enum failure_code code = (enum failure_code)r->failure.code;
@@ -327,7 +326,8 @@ static enum deploy_phase end_phase(const struct rollout *r)
 		return DEPLOY_UNKNOWN;
 	if (r->committed)
 		return DEPLOY_CLEANUP_PENDING;
-	/* The clean-up is still that of the deploy that committed, whose record stays pending. */
+	/* The pending clean-up belongs to the earlier deploy that committed, whose record stays
+	 * pending. */
 	if (r->failure.code == FAILURE_CLEANUP_PENDING && r->manifest)
 		return DEPLOY_DONE;
 	if (r->failure.code == FAILURE_LEASE_HELD || r->failure.code == FAILURE_STALE ||
@@ -355,7 +355,7 @@ void rollout_conclude(struct rollout *r)
 
 	if (r->unknown) {
 		failure_set(&unknown, FAILURE_UNKNOWN, hint,
-			    "cannot tell whether the commit of deploy %s was stored: %s",
+			    "cannot determine whether the commit of deploy %s was stored: %s",
 			    r->request->deploy,
 			    r->failure.message ? r->failure.message : "the store did not answer");
 		failure_move(&r->failure, &unknown);
@@ -376,8 +376,8 @@ void rollout_conclude(struct rollout *r)
 	if (!r->cleaned && (r->record->phase == DEPLOY_CLEANUP_PENDING ||
 			    r->failure.code == FAILURE_CLEANUP_PENDING))
 		cleaning_left(r, r->failure.message);
-	/* Without a commit the clean-up stays with the deploy before. After one the names stay in
-	 * the record, because closing the records of these deploys may fail. */
+	/* Without a commit, the previous deploy remains responsible for the clean-up. After a
+	 * commit the superseded ids stay in the record, because closing their records may fail. */
 	if (!r->committed && !r->unknown)
 		strv_free(steal(r->record->supersedes));
 }

@@ -8,47 +8,59 @@
 
 /* --- limits; all in µs of the boot-time clock */
 
-#define REPEAT_USEC 1000000ull /* a request without a final answer is repeated after this */
-#define PLAN_USEC                                                                      \
-	(10 * 1000000ull) /* one plan: placerd reads the store and probes all machines \
-			   */
-#define AGENT_USEC \
-	(5 * 1000000ull) /* agentd answers at once; it accepts long work and reports it later */
-#define STORE_READ_USEC (5 * 1000000ull) /* one read of several entries from the leader */
-/* One answer of a machine that this one does not reach. It is asked nevertheless: requests pass
- * through the store, which may reach it. */
+#define REPEAT_USEC                                                                  \
+	1000000ull /* interval at which a request without a final answer is repeated \
+		    */
+/* Time limit for one plan: placerd reads the store and probes all machines. */
+#define PLAN_USEC (10 * 1000000ull)
+/* Time limit for a request to agentd, which replies at once and runs long operations in the
+ * background. */
+#define AGENT_USEC (5 * 1000000ull)
+/* Time limit for reading several entries from the leader. */
+#define STORE_READ_USEC (5 * 1000000ull)
+/* Time limit for a reply from a machine that is unreachable from this one. The request is still
+ * sent, because it is routed through the store, which may have a connection to that machine. */
 #define UNREACHED_USEC 1000000ull
-/* A request is repeated for this long before anything was started: the daemon may be restarting. */
+/* How long a request is retried before any instance has been started; the daemon may be
+ * restarting. */
 #define RETRY_LIMIT_USEC (10 * 1000000ull)
-/* A deploy that has not committed fails after this time without an answer of an agentd. It is
- * shorter than the term of agentd's lock, after which agentd begins its presumed abort. */
+/* An uncommitted deploy fails if an agentd does not answer for this long. The limit is shorter than
+ * the term of agentd's lock, after which agentd begins its presumed abort. */
 #define NO_ANSWER_USEC (25 * 1000000ull)
-#define APPLIED_USEC (2 * 1000000ull)	    /* one deferred answer of a gateway or resolver */
-#define CONFIRM_USEC (30 * 1000000ull)	    /* all confirmations; then the clean-up stays pending */
-#define REMOVE_EXTRA_USEC (30 * 1000000ull) /* time of the engine in addition to stop_grace */
-#define FACT_USEC (25 * 1000000ull)	    /* until a fact is stored that the rollout waits for */
-#define RESUME_USEC (20 * 1000000ull)	    /* resuming stopped instances */
-#define DEFAULT_GRACE_USEC (10 * 1000000ull) /* stop_grace of a service that the head lacks */
-/* A machine has to be silent for this long before its gateway is omitted: more than twice the time
- * after which gateways leave out the addresses of a machine that does not answer. After a shorter
- * absence they use them again at once (lib/observation.h). */
+/* Time limit for one deferred reply from a gateway or resolver. */
+#define APPLIED_USEC (2 * 1000000ull)
+/* Time limit for all confirmations; after it the clean-up stays pending. */
+#define CONFIRM_USEC (30 * 1000000ull)
+/* Time allowed for the container engine in addition to stop_grace. */
+#define REMOVE_EXTRA_USEC (30 * 1000000ull)
+/* Time limit for a fact that the rollout needs to be stored. */
+#define FACT_USEC (25 * 1000000ull)
+#define RESUME_USEC (20 * 1000000ull)	     /* time limit for resuming stopped instances */
+#define DEFAULT_GRACE_USEC (10 * 1000000ull) /* stop_grace of a service that is not in the head */
+/* A machine must be unreachable for this long before the confirmation of its gateway is skipped.
+ * This is more than twice the time after which gateways withdraw the addresses of an unreachable
+ * machine. After a shorter outage they restore the addresses at once (lib/observation.h). */
 #define OMIT_USEC (10 * 1000000ull)
-#define PLAN_ATTEMPTS                                                                       \
-	5 /* plans of one rollout: the preview, the plan, and three more if a lock's answer \
-	     contradicts it */
-/* Largest encoded head: what a manifest alone decides, and what each instance adds. The 256 entries
- * that the log keeps of a namespace fill an eighth of PLOYZ_INTENT, or three quarters with 2,000
- * instances. */
+/* Maximum number of plans per rollout: the preview, the plan, and three more if the reply to a lock
+ * request contradicts the plan. */
+#define PLAN_ATTEMPTS 5
+/* Size limit of an encoded head: a fixed part for the manifest plus an allowance per instance. The
+ * 256 entries that the log keeps per namespace fill an eighth of PLOYZ_INTENT, or three quarters
+ * with 2,000 instances. */
 #define HEAD_BYTES_MAX (128 * 1024)
 #define HEAD_BYTES_SLOT 320
-/* Keys that one namespace has claimed, also earlier: the log keeps the last claims on each. */
+/* Maximum number of route keys that one namespace may have claimed. Past claims count, because the
+ * log keeps the last claims on each key. */
 #define CLAIMS_MAX 2048
-/* What these claims may take of PLOYZ_INTENT, a quarter of it; and what one takes beside its key,
- * which is in the entry and in its subject. */
+/* Space that the claims of one namespace may use (a quarter of PLOYZ_INTENT), and the size of one
+ * claim without its key, which appears in both the entry and its subject. */
 #define CLAIMS_BYTES_MAX (64ull << 20)
 #define CLAIM_BYTES 400
-#define RELEASES_MAX 8		/* releases of earlier holders that arrive late */
-#define RELEASES_BEFORE_COPY 48 /* of the 64 that PLOYZ_MANIFESTS keeps per namespace */
+/* Attempts to append a release; releases of earlier holders may arrive late. */
+#define RELEASES_MAX 8
+/* The committed release is appended again after this many newer ones; PLOYZ_MANIFESTS keeps 64 per
+ * namespace. */
+#define RELEASES_BEFORE_COPY 48
 
 struct rollout;
 
@@ -61,11 +73,12 @@ struct rpc {
 	enum subject_id subject;
 	char *machine;
 	struct failure failure; /* set in RPC_FAILED */
-	void *answer;		/* set in RPC_ANSWERED, of the subject's reply schema */
-	uint64_t sent_usec;	/* boot-time clock, of the last request */
-	uint64_t answered_usec; /* boot-time clock, of the last answer; before that, of the first
-				   request */
-	void *handle;		/* of the ops that send the request */
+	void *answer;		/* set in RPC_ANSWERED; its type is the subject's reply schema */
+	uint64_t sent_usec;	/* when the last request was sent (boot-time clock) */
+	/* When the last answer arrived or, without one, the first request was sent (boot-time
+	 * clock). */
+	uint64_t answered_usec;
+	void *handle; /* private to the ops that send the request */
 };
 enum rpc_verdict { VERDICT_PENDING, VERDICT_ANSWER, VERDICT_ERROR };
 
@@ -81,7 +94,7 @@ struct store_read {
 	struct rollout *rollout;
 	enum rpc_state state;
 	struct failure failure;
-	struct store_entry *entries; /* empty: the subject has none */
+	struct store_entry *entries; /* empty if the subject has no entries */
 	size_t n_entries;
 	void *handle;
 };
@@ -90,9 +103,9 @@ enum write_state {
 	WRITE_WAITING,
 	WRITE_DONE,
 	WRITE_SUPERSEDED, /* stored; another writer has written since */
-	WRITE_CONFLICT,	  /* certainly not stored: another writer was first */
-	WRITE_REFUSED,	  /* certainly not stored */
-	WRITE_UNKNOWN,	  /* may be stored, now or later */
+	WRITE_CONFLICT,	  /* not stored: another writer appended first */
+	WRITE_REFUSED,	  /* not stored: the store refused it */
+	WRITE_UNKNOWN,	  /* may have been stored, or may be stored later */
 };
 struct store_write {
 	struct rollout *rollout;
@@ -107,39 +120,40 @@ struct store_append {
 	const char *text;
 	const char *nonce;
 	uint64_t expected;
-	bool eager; /* the writer can do without it: a full disk ends it at once */
+	bool eager; /* optional write: fails at once if the store's disk is full */
 };
 
 /* --- effects outside the model. Every member but `stopped` is required. */
 
 struct rollout_ops {
-	/* Sends the request; rpc_answer() is called after this has returned. */
+	/* Sends the request; rpc_answer() is called later, never from within this function. */
 	void (*ask)(struct rpc *rpc, const void *request, uint64_t timeout_usec);
 	void (*cancel_rpc)(struct rpc *rpc);
-	/* Each calls read_done() after it has returned. */
+	/* Each read calls read_done() later, never from within the function. */
 	void (*read_last)(struct store_read *read, const char *stream, const char *subject);
 	void (*read_at)(struct store_read *read, const char *stream, uint64_t sequence);
-	/* Every entry of the subject in PLOYZ_INTENT, oldest first. */
+	/* Reads every entry of the subject in PLOYZ_INTENT, oldest first. */
 	void (*read_history)(struct store_read *read, const char *subject);
-	/* The last entry of each namespace and of each route claim. */
+	/* Reads the last entry of each namespace and of each route claim. */
 	void (*read_claims)(struct store_read *read);
 	void (*cancel_read)(struct store_read *read);
-	/* Calls write_done() after it has returned. */
+	/* Calls write_done() later, never from within this function. */
 	void (*append)(struct store_write *write, const struct store_append *append);
 	void (*cancel_write)(struct store_write *write);
-	/* The lease; the answers are written into rollout->lease by rollout_lease(). */
+	/* Lease operations; rollout_lease() stores their results in rollout->lease. */
 	void (*lease_take)(struct rollout *rollout);
 	void (*lease_raise)(struct rollout *rollout, int64_t above);
 	void (*lease_release)(struct rollout *rollout);
-	/* 1: the machine view is being compared with the store's state at `since_usec` (boot-time
-	 * clock; 0: when the rollout began) or later, or meshd has not answered whether the store
-	 * has lost entries; the rollout is polled when that ends. 0: both are done, or cannot be.
-	 * -EPERM, with the failure: the store has lost entries, and no operator has accepted it. */
+	/* Checks that the machine view is at least as recent as `since_usec` (boot-time clock; 0
+	 * means the start of the rollout) and that the store has not lost entries. Returns 1 while
+	 * a check is pending; the rollout is polled when it completes. Returns 0 if both checks are
+	 * complete or cannot be made. Returns -EPERM and sets `failure` if the store has lost
+	 * entries and no operator has accepted the loss. */
 	int (*checking)(struct rollout *rollout, uint64_t since_usec, struct failure *failure);
-	/* Machines that take part, sorted, owned by the caller, as the machine view has them now.
-	 * False: the view is not loaded or not live. */
+	/* Returns the sorted ids of the machines that take part in deploys in *ret, which the
+	 * caller frees. The result is false if the machine view is not loaded or not live. */
 	bool (*members)(struct rollout *rollout, char ***ret);
-	/* False: this machine's meshd reports that the other one does not answer its echoes. */
+	/* False if the local meshd reports that `machine` does not answer echo requests. */
 	bool (*reaches)(struct rollout *rollout, const char *machine);
 	/* Whether a failpoint stops the rollout here; rollout_poll() is called when it may
 	 * continue. */
@@ -147,7 +161,7 @@ struct rollout_ops {
 	/* Publishes progress; writes the durable record. */
 	void (*progress)(struct rollout *rollout, struct progress *progress);
 	void (*record)(struct rollout *rollout, bool final);
-	/* Writes the end of another deploy's record, unless it has ended; best effort. */
+	/* Marks another deploy's record as ended, unless it has already ended; best effort. */
 	void (*close_record)(struct rollout *rollout, const char *deploy, enum deploy_phase phase,
 			     const char *note);
 	char *(*nonce)(struct rollout *rollout);    /* owned by the caller */
@@ -161,7 +175,7 @@ struct rollout_ops {
 enum phase_result {
 	PHASE_WAIT,   /* poll again after an answer or a tick */
 	PHASE_DONE,   /* go to the row's `next` */
-	PHASE_FAILED, /* rollout->failure says why; go to the row's `on_failure` */
+	PHASE_FAILED, /* rollout->failure has the reason; go to the row's `on_failure` */
 	PHASE_LOST,   /* the lease or the fence is lost: stop acting, go to the end */
 };
 enum phase {
@@ -169,22 +183,22 @@ enum phase {
 	PHASE_HEAD,	/* read the head; a changed plan is refused */
 	PHASE_LOAD,	/* rollback: the stored release becomes the manifest */
 	PHASE_SECRETS,	/* read the sealed secrets that the manifest names */
-	PHASE_PREVIEW,	/* a preliminary plan: end without an append if nothing changes */
-	PHASE_OPEN,	/* the opening entry: fences every earlier holder */
+	PHASE_PREVIEW,	/* preliminary plan; ends the rollout if nothing changes */
+	PHASE_OPEN,	/* append the opening entry, which fences earlier holders */
 	PHASE_LIST,	/* fence every reachable machine and list its instances */
 	PHASE_SWEEP,	/* remove candidates that were never committed */
 	PHASE_PLAN,	/* plan from the opened head */
-	PHASE_LOCK,	/* the participants' locks, all or none */
-	PHASE_CLAIM,	/* route claims */
-	PHASE_PREPARE,	/* images */
-	PHASE_START,	/* pre_deploy, candidates, in depends_on order */
-	PHASE_MANIFEST, /* the release that the commit refers to */
-	PHASE_QUERY,	/* the last query of every candidate */
+	PHASE_LOCK,	/* take the participants' locks, all or none */
+	PHASE_CLAIM,	/* claim the routes */
+	PHASE_PREPARE,	/* fetch the images */
+	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
+	PHASE_MANIFEST, /* store the release that the commit refers to */
+	PHASE_QUERY,	/* check every candidate once more */
 	PHASE_COMMIT,
-	PHASE_CONFIRM, /* every gateway and resolver has applied the commit */
+	PHASE_CONFIRM, /* wait until gateways and resolvers have applied the commit */
 	PHASE_CLEAN,   /* drain and remove what the commit replaced */
 	PHASE_ABORT,   /* without a commit: remove the candidates */
-	PHASE_RESUME,  /* resume the instances that were stopped for them */
+	PHASE_RESUME,  /* resume the instances that were stopped for the candidates */
 	PHASE_CLOSE,   /* append the entry that closes a deploy without a commit */
 	PHASE_UNLOCK,
 	PHASE_RELEASE,
@@ -201,7 +215,7 @@ struct phase_row {
 /* --- candidates */
 
 enum candidate_state {
-	CANDIDATE_WAITING,  /* for the services it depends on, or for pre_deploy */
+	CANDIDATE_WAITING,  /* waits for its dependencies or for pre_deploy */
 	CANDIDATE_DRAINING, /* stop-first: the old instance gets no new connections */
 	CANDIDATE_STOPPING, /* stop-first: the old instance stops */
 	CANDIDATE_STARTING,
@@ -209,8 +223,8 @@ enum candidate_state {
 };
 struct candidate {
 	struct rollout *rollout;
-	const struct plan_slot *slot;  /* of rollout->plan */
-	const struct service *service; /* of the manifest; NULL: the slot is removed */
+	const struct plan_slot *slot;  /* points into rollout->plan */
+	const struct service *service; /* points into the manifest; NULL if the slot is removed */
 	int action;	/* enum slot_action; a replacement with the same image becomes a keep */
 	char *instance; /* id of the new or of the kept instance */
 	char *digest, *hash, *address;
@@ -218,18 +232,18 @@ struct candidate {
 	enum candidate_state state;
 	struct rpc rpc;	     /* request about the candidate or its old instance */
 	bool again;	     /* progress arrived: repeat the request */
-	bool old_runs;	     /* the old instance ran when its machine was locked */
+	bool old_runs;	     /* the old instance was running when its machine was locked */
 	bool prepared;	     /* its image is on its machine */
 	bool started;	     /* a start was sent: the instance may exist */
 	bool queried;	     /* the last query reported it ready */
 	int64_t facts;	     /* sequence of the fact that reported it ready */
-	uint64_t start_usec; /* boot-time clock, when its start was sent */
-	uint64_t old_usec;   /* the same of the first drain or stop of the old instance */
+	uint64_t start_usec; /* when its start was requested (boot-time clock) */
+	uint64_t old_usec;   /* when the drain or stop of the old instance was first requested */
 	bool old_stopped;    /* a command to drain or stop the old instance may have been sent */
 	bool resumed;	     /* the old instance was resumed */
 	struct draining *draining;
 };
-/* A service's pre_deploy. */
+/* State of a service's pre_deploy command. */
 enum run_state { RUN_WAITING, RUN_RUNNING, RUN_DONE };
 struct run {
 	const struct candidate *where;
@@ -237,19 +251,19 @@ struct run {
 	struct rpc rpc;
 	bool again;
 };
-/* A machine that takes part: its list, its lock. */
+/* A machine that takes part in the rollout, with its instance list and its lock. */
 struct participant {
 	char *machine;
 	struct rpc list;    /* PHASE_LIST */
 	struct rpc rpc;	    /* lock, last query, unlock */
 	struct rpc renewal; /* renewal of the lock, with each renewal of the lease */
-	bool listed;	    /* it answered its last list, which fenced it */
-	bool unreachable;   /* it did not answer its list */
-	bool silent;	    /* its agentd has not answered for so long that the deploy failed */
+	bool listed;	    /* it answered the last list request and is fenced */
+	bool unreachable;   /* it did not answer the list request */
+	bool silent;	    /* the deploy failed because its agentd stopped answering */
 	bool needed;	    /* the plan names it */
 	bool locked;
-	bool lock_sent;	      /* a lock was sent: it may be held */
-	uint64_t locked_usec; /* when the last acknowledged lock was sent */
+	bool lock_sent;	      /* a lock request was sent, so the lock may be held */
+	uint64_t locked_usec; /* when the last acknowledged lock request was sent */
 };
 /* An instance that the sweep found and that a committed head may have named. */
 struct leftover {
@@ -268,31 +282,31 @@ struct rollout_lease {
 };
 
 struct rollout {
-	const struct phase_row *table; /* `phases`; tests set another one */
+	const struct phase_row *table; /* `phases`, unless a test replaces it */
 	const struct rollout_ops *ops;
 	void *userdata;	  /* argument of the ops */
 	const char *self; /* this machine's id; borrowed */
 	struct deploy_request *request;
 	const char *ns;		   /* borrowed from the request */
-	struct manifest *manifest; /* what is deployed; NULL: only a clean-up */
+	struct manifest *manifest; /* the manifest to deploy; NULL for a clean-up only */
 	struct pairs pinned;	   /* rollback: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
-	struct secret **secrets;   /* that the manifest names, sealed */
+	struct secret **secrets;   /* the sealed secrets that the manifest refers to */
 	size_t n_secrets;
-	struct deploy *record; /* the status record, as it is now */
+	struct deploy *record; /* the current status record */
 	uint64_t now_usec;     /* boot-time clock, at this poll */
 	uint64_t began_usec, phase_usec;
 
 	enum phase phase;
 	bool entered;	/* the phase's start function was called */
-	bool stopped;	/* before the phase, by a failpoint */
-	bool repeating; /* it was reported that the phase repeats its request */
+	bool stopped;	/* a failpoint holds the rollout before this phase */
+	bool repeating; /* a retry in this phase has been reported */
 	bool polling;
 	bool renewed;	 /* the lease was renewed: renew the locks */
 	char *cancelled; /* name of the operator who cancelled, or NULL */
 	struct rollout_lease lease;
 
-	int64_t generation; /* of the store */
+	int64_t generation; /* generation of the store */
 	struct store_read read;
 	struct store_write write;
 	struct head *head; /* as last read or written; NULL: none yet */
@@ -305,9 +319,9 @@ struct rollout {
 
 	struct rpc planning;
 	struct plan *plan;
-	int plans;     /* made so far */
+	int plans;     /* number of plans made so far */
 	int openings;  /* opening entries sent so far */
-	int64_t above; /* highest epoch that was seen; ours has to be higher */
+	int64_t above; /* highest epoch seen; the rollout's epoch must exceed it */
 	bool fencing;  /* phase list has sent its requests */
 	bool reopening;
 	bool nothing;			   /* nothing changes and nothing is left to clean */
@@ -320,55 +334,57 @@ struct rollout {
 	struct leftover *leftovers;
 	size_t n_leftovers;
 	struct claiming *claiming;
-	int releases;	     /* appends of a release that another writer preceded */
-	uint64_t copy_after; /* append the committed release again, after this sequence; 0: no */
+	int releases;	     /* appends of the release that lost to another writer */
+	uint64_t copy_after; /* if not 0, append the committed release again after this sequence */
 	char **never;	     /* deploys that certainly did not commit */
 	char **perhaps;	     /* deploys that may have committed */
 	int64_t release, release_number; /* values for the next head */
 
 	bool committing; /* the append of the commit was sent at least once */
 	bool committed;
-	bool relisting; /* the clean-up has asked the machines again that phase list left out */
-	bool cleaned;	/* the clean-up has ended: the record has what it could not remove */
+	bool relisting; /* the clean-up has queried the machines that PHASE_LIST missed */
+	bool cleaned;	/* the clean-up has ended; the record lists what was not removed */
 	bool unknown;	/* the commit's outcome is not known */
-	bool lost;	/* no more appends, no more commands */
-	struct failure failure; /* the outcome's failure: before the commit its reason, afterwards
-				   that of the pending clean-up */
-	char *outcome;		/* for the closing entry */
+	bool lost;	/* the lease or fence is lost: no further appends or commands */
+	/* Why the deploy failed or, after the commit, why its clean-up is pending. */
+	struct failure failure;
+	char *outcome; /* outcome text for the closing entry */
 	struct confirmation *confirmation;
-	char **omitted; /* machines whose gateways and resolvers have not confirmed: their instances
-			   stay */
+	/* Machines whose gateways and resolvers have not confirmed; their instances are not
+	 * removed. */
+	char **omitted;
 	struct removal *removal;
 	char **unserved; /* routes that a gateway cannot serve */
 	bool ended;
 };
 
-/* rollout.c: the model */
+/* --- rollout.c: the model */
 /* The namespace of a request; borrowed. */
 const char *request_namespace(const struct deploy_request *request);
 struct rollout *rollout_new(const struct rollout_ops *ops, void *userdata, const char *self,
 			    const struct deploy_request *request);
 void rollout_free(struct rollout *rollout);
 DEFINE_CLEANUP(struct rollout, rollout_free);
-/* Keeps the first failure; a later one becomes a progress note. Gives PHASE_FAILED. */
+/* Records the first failure; later ones become progress notes. Returns PHASE_FAILED. */
 enum phase_result rollout_fail(struct rollout *rollout, const struct failure *failure);
 enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code, const char *hint,
 				const char *format, ...) _printf_(4, 5);
-/* The same for a failure that ends the rollout at once. Gives PHASE_LOST. */
+/* Like rollout_fail(), for a failure that ends the rollout at once. Returns PHASE_LOST. */
 enum phase_result rollout_lose(struct rollout *rollout, const struct failure *failure);
-/* The pending clean-up of the previous deploy passes to this one with its commit: the record says
- * so before, because its holder may die after the commit. */
+/* Records that this deploy takes over the pending clean-up of the previous one. This is done before
+ * the commit, because the holder may crash right after it. */
 void rollout_supersede(struct rollout *rollout);
 /* Records that the commit was acknowledged. */
 void rollout_committed(struct rollout *rollout);
 /* The phase result of an rpc in VERDICT_ERROR: PHASE_LOST for FENCED, otherwise PHASE_FAILED. */
 enum phase_result rollout_rpc_error(struct rollout *rollout, const struct rpc *rpc);
-/* Whether the current phase may repeat its request after this failure; reports that once. */
+/* Whether the current phase may retry its request after this failure. The first retry is
+ * reported. */
 bool rollout_may_retry(struct rollout *rollout, const struct failure *failure);
-/* PHASE_WAIT when it may, otherwise PHASE_FAILED with this failure. */
+/* Returns PHASE_WAIT if the request may be retried, otherwise PHASE_FAILED with this failure. */
 enum phase_result rollout_retry(struct rollout *rollout, const struct failure *failure);
-/* The result of rollout->read, which was sent: PHASE_DONE with its answer. A read that failed and
- * may be repeated is idle again: the next poll sends it. */
+/* Polls the pending rollout->read and returns PHASE_DONE when it has an answer. After a transient
+ * failure the read becomes idle, and the next poll sends it again. */
 enum phase_result rollout_poll_read(struct rollout *rollout);
 void rollout_note(struct rollout *rollout, const char *format, ...) _printf_(2, 3);
 /* Sets and reports the record's phase. */
@@ -376,7 +392,7 @@ void rollout_phase(struct rollout *rollout, enum deploy_phase phase, const char 
 void rollout_slot(struct rollout *rollout, const struct candidate *candidate, const char *state,
 		  const char *message);
 void rollout_command(const struct rollout *rollout, struct agent_command *ret);
-/* Adds the machine if it is not there; keeps them sorted. */
+/* Adds the machine unless it is already a participant; the list stays sorted. */
 void rollout_add_participant(struct rollout *rollout, const char *machine);
 struct participant *rollout_participant(const struct rollout *rollout, const char *machine);
 /* How long connections to an instance of this service may continue, µs: the service's stop_grace in
@@ -389,41 +405,41 @@ void rollout_clear_candidates(struct rollout *rollout);
  * removed. */
 struct watermark rollout_watermark(const struct rollout *rollout);
 
-/* phases.c: the table and the dispatcher */
+/* --- phases.c: the table and the dispatcher */
 extern const struct phase_row phases[PHASE_COUNT];
-/* Polls the current phase, and goes through the transitions that follow. */
+/* Polls the current phase and performs the resulting transitions. */
 void rollout_poll(struct rollout *rollout, uint64_t now_usec);
-/* Whether a failpoint stops the rollout at this point; reports that once. */
+/* Whether a failpoint stops the rollout at this point; a stop is reported once. */
 bool rollout_is_stopped(struct rollout *rollout, const char *point);
-/* Makes the rollout fail with the next poll; -EALREADY from PHASE_COMMIT on. */
+/* Makes the rollout fail at the next poll. Returns -EALREADY once PHASE_COMMIT is reached. */
 int rollout_cancel(struct rollout *rollout, const char *operator_);
-/* Progress of an agent: requests about its instance are repeated. */
+/* Handles a progress event from agentd by repeating the requests about its instance. */
 void rollout_on_progress(struct rollout *rollout, const struct progress *progress);
-/* The lease changed; `epoch` and `deadline_usec` are valid while it is held. */
+/* Records a change of the lease; `epoch` and `deadline_usec` are valid while it is held. */
 void rollout_lease(struct rollout *rollout, enum held_state state, int64_t epoch,
 		   uint64_t deadline_usec, const struct failure *failure);
 
-/* rpc.c */
+/* --- rpc.c */
 void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, const char *machine,
 	     const void *request, uint64_t timeout_usec);
-/* `failure` is borrowed; `answer` is taken over. One of them is NULL. */
+/* `failure` is borrowed; ownership of `answer` passes to the rpc. One of them is NULL. */
 void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer);
 /* Cancels the request, frees its answer and makes it RPC_IDLE. */
 void rpc_clear(struct rpc *rpc);
-/* Whether to send the request now: it is idle, or its last answer was not final and is older than
- * REPEAT_USEC or `again` is set. */
+/* Whether the request should be sent now: it is idle, or it has completed and either `again` is set
+ * or REPEAT_USEC has passed since it was sent. */
 bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool again);
-/* For a request that the rollout can do without: whether its answer is still awaited. After
- * UNREACHED_USEC it fails if this machine does not reach the other one. */
+/* Whether the answer to an optional request is still awaited. The request fails after
+ * UNREACHED_USEC if its machine is unreachable from this one. */
 bool rpc_await(struct rpc *rpc);
-/* A missing answer is VERDICT_PENDING until there was none for `limit_usec`. */
+/* A request that gets no answer stays VERDICT_PENDING until `limit_usec` has passed without one. */
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec);
 bool failure_is_no_answer(const struct failure *failure);
-/* No answer, or one that the store could not be read for: it may be electing a leader, and nothing
- * was executed. */
+/* Whether the request was not answered, or failed because the store could not be read. The store
+ * may be electing a leader; nothing was executed. */
 bool failure_is_undecided(const struct failure *failure);
 
-/* store.c: reads and writes of the model */
+/* --- store.c: reads and writes of the model */
 void read_done(struct store_read *read, const struct failure *failure);
 struct store_entry *read_add(struct store_read *read, const char *subject, uint64_t sequence,
 			     const char *text, size_t size);
@@ -431,112 +447,114 @@ void read_clear(struct store_read *read);
 void write_done(struct store_write *write, enum write_state state, uint64_t sequence,
 		const struct failure *failure);
 void write_clear(struct store_write *write);
-/* Appends the head at the model's sequence. */
+/* Appends the head by compare-and-set on rollout->sequence. */
 void rollout_append_head(struct rollout *rollout, const struct head *head, bool eager);
-/* The head of an entry; NULL with `failure` when it cannot be decoded. */
+/* Decodes the head in an entry. Returns NULL and sets `failure` on error. */
 struct head *entry_head(const struct store_entry *entry, struct failure *failure);
 
-/* heads.c: the next entries of a namespace's log. All are new and owned by the caller. */
+/* --- heads.c: builds the next entries of a namespace's log */
+
+/* The caller owns the returned heads. */
 struct head *head_opened(const struct rollout *rollout, const struct head *before,
 			 uint64_t sequence, const char *now, const char *nonce);
 struct head *head_closed(const struct head *opened, const char *outcome, const char *now,
 			 const char *nonce);
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);
-/* The largest size that the encoded head_next can have once the candidates of the rollout's plan
- * are ready, and the size that it may have. */
+/* Returns the largest size that the encoded head_next() can reach once all candidates are ready,
+ * and the permitted size in *ret_limit. */
 size_t head_size(struct rollout *rollout, size_t *ret_limit);
 
-/* records.c: interprets the records of other deploys */
-/* An id belongs to one namespace: 0, or a negative errno with `failure` when the deploy is not one
- * of `ns` (NULL: any). */
+/* --- records.c: interprets the records of other deploys */
+/* Returns 0 if the deploy belongs to `ns` or `ns` is NULL; otherwise sets `failure` and returns a
+ * negative errno. */
 int record_check_namespace(const struct deploy *record, const char *ns, struct failure *failure);
-/* Resolves the outcome of the deploy that was opened at record->opened from the first entry of its
- * namespace after that (NULL: there is none) and sets the record's end. False: it is not decided.
- */
+/* Sets the record's outcome from `next`, the first entry of its namespace after record->opened.
+ * Returns false if `next` is NULL, because the outcome is then undecided. */
 bool record_resolve(struct deploy *record, const struct head *next, uint64_t sequence);
-/* Sets the record's end to failed: no entry of its namespace is the deploy's. */
+/* Marks the record as failed because the deploy wrote no entry to its namespace's log. */
 void record_unopened(struct deploy *record);
-/* Whether the deploy has committed by its record and its clean-up is not finished. */
+/* Whether the record shows that the deploy may have committed and has not finished its clean-up. */
 bool record_is_pending(const struct deploy *record);
 /* Whether the deploy certainly did not commit. */
 bool record_is_void(const struct deploy *record);
 
-/* planning.c: requests plans from placerd and makes candidates, runs and participants of one */
+/* --- planning.c: requests plans from placerd and derives the work from them */
 void planning_ask(struct rollout *rollout, bool preview);
 enum phase_result planning_poll(struct rollout *rollout);
 /* Discards the plan and requests another one, from the opened head. */
 void planning_again(struct rollout *rollout);
-/* Whether rollout->plan may be executed; then its candidates, runs and participants are made. */
+/* Checks whether rollout->plan may be executed and, if so, calls planning_take(). */
 enum phase_result planning_check(struct rollout *rollout);
-/* Makes candidates, runs and participants of rollout->plan. */
+/* Creates the candidates, runs and participants for rollout->plan. */
 void planning_take(struct rollout *rollout);
 
-/* opening.c: raises the epoch above all that were seen, then appends the opening entry */
+/* --- opening.c: raises the epoch above all known epochs, then appends the opening entry */
 enum phase_result opening_poll(struct rollout *rollout);
-/* Makes the last entry of the namespace the rollout's starting point. PHASE_DONE, or PHASE_FAILED:
- * it cannot be decoded, or the approved plan was made from another entry. */
+/* Makes the last entry of the namespace the rollout's starting point. Returns PHASE_FAILED if the
+ * entry cannot be decoded or the approved plan was made from another entry. */
 enum phase_result opening_take(struct rollout *rollout, const struct store_read *read);
 
-/* participants.c: locks */
+/* --- participants.c: locks */
 void participants_ask(struct rollout *rollout, struct participant *participant, struct rpc *rpc);
 /* The reservation that the candidates on a machine need; owned by the caller. */
 struct reservation *participants_reserve(const struct rollout *rollout, const char *machine);
 /* Called at each renewal of the lease; PHASE_LOST when a participant has fenced this rollout. */
 enum phase_result participants_renew(struct rollout *rollout);
-/* Whether every lock was acknowledged within its term; otherwise *ret_machine is a machine without
- * that. */
+/* Whether every needed lock was acknowledged within its term. If not, *ret_machine names a machine
+ * whose lock was not. */
 bool participants_are_locked(const struct rollout *rollout, const char **ret_machine);
 
-/* candidate.c */
+/* --- candidate.c */
 void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
-/* Whether the services that its service depends on are ready. */
+/* Whether all dependencies of the candidate's service are ready. */
 bool candidate_may_start(const struct rollout *rollout, const struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);
-/* Time limit from its start until it is ready, µs. */
+/* Time that the candidate has to become ready after its start, in µs. */
 uint64_t candidate_ready_usec(const struct candidate *candidate);
 
-/* run.c: pre_deploy */
+/* --- run.c: pre_deploy */
 void run_free(struct run *run);
 enum phase_result run_poll(struct rollout *rollout, struct run *run);
 struct run *run_of(const struct rollout *rollout, const char *service);
-/* The volumes that a service mounts, for agentd's requests: a list that the caller frees, its items
- * borrowed; *ret_new those that the plan creates on that machine, owned by the caller. */
+/* Returns the volumes that a service mounts, for a request to agentd. The caller frees the array;
+ * its items are borrowed. *ret_new receives the names of the volumes that the plan creates on
+ * `machine`; the caller frees it. */
 struct volume *volumes_of(const struct rollout *rollout, const struct service *service,
 			  const char *machine, size_t *ret_count, char ***ret_new);
 
-/* secrets.c: the secrets of the manifest, as the store has them */
+/* --- secrets.c: the sealed secrets that the manifest refers to */
 void secrets_clear(struct rollout *rollout);
-/* The secrets that a service names, for agentd's requests: a list that the caller frees, its items
- * borrowed. The value keys are those for this machine. */
+/* Returns the secrets that a service refers to, with the value keys for `machine`, for a request to
+ * agentd. The caller frees the array; its items are borrowed. */
 struct sealed *secrets_of(const struct rollout *rollout, const struct service *service,
 			  const char *machine, size_t *ret_count);
-/* Whether every machine on which the plan starts something can open its secrets: PHASE_DONE or
- * PHASE_FAILED. */
+/* Checks that every machine on which the plan starts an instance can decrypt that instance's
+ * secrets. Returns PHASE_DONE or PHASE_FAILED. */
 enum phase_result secrets_check(struct rollout *rollout);
 
-/* reaching.c: the machines that the holder and those of the cleaning targets do not reach */
+/* --- reaching.c: finds machines that are unreachable from the holder and the cleaning targets */
 struct reaching;
 struct reaching *reaching_new(struct rollout *rollout);
-/* Requests the peer list of each of these machines, every REPEAT_USEC. */
+/* Requests the peer lists of the holder and of the machines with cleaning targets, every
+ * REPEAT_USEC. */
 void reaching_poll(struct reaching *reaching);
-/* Whether neither the holder nor a machine with a cleaning target reaches this one, for OMIT_USEC.
- * The `silent` machines do not count: their instances stay. */
+/* Whether `machine` has been unreachable for OMIT_USEC from the holder and from every machine with
+ * a cleaning target. The `silent` machines are ignored, because their instances are not removed. */
 bool reaching_may_omit(const struct reaching *reaching, const char *machine, char *const *silent);
 void reaching_free(struct reaching *reaching);
 
-/* confirmation.c: waits until every gateway and resolver that may send traffic has applied a
- * watermark; rollout->omitted then has the machines of the others */
+/* --- confirmation.c: waits until gateways and resolvers have applied a watermark */
+
+/* Machines that cannot send traffic are skipped and listed in rollout->omitted. */
 struct confirmation;
-/* Covers the machines that take part now; NULL with the failure when the machine view is not live.
- */
+/* Starts a confirmation by all current machines. Returns NULL if the machine view is not live. */
 struct confirmation *confirmation_new(struct rollout *rollout, const struct watermark *wanted);
-/* PHASE_FAILED after CONFIRM_USEC, with the failure naming who has not confirmed. */
+/* Returns PHASE_FAILED after CONFIRM_USEC; the failure names a daemon that has not confirmed. */
 enum phase_result confirmation_poll(struct confirmation *confirmation);
 void confirmation_free(struct confirmation *confirmation);
 
-/* draining.c: waits until no gateway has a connection to an instance, or its grace period is over
- */
+/* --- draining.c: waits until an instance has no connections or its grace period is over */
 struct draining;
 struct draining *draining_new(struct rollout *rollout, char *const *instances,
 			      const struct watermark *wanted, uint64_t grace_usec);
@@ -544,7 +562,7 @@ struct draining *draining_new(struct rollout *rollout, char *const *instances,
 enum phase_result draining_poll(struct draining *draining);
 void draining_free(struct draining *draining);
 
-/* cleaning.c: lists the instances that the commit replaced and those that earlier deploys left */
+/* --- cleaning.c: lists the instances that the commit replaced or earlier deploys left behind */
 struct cleaning_target {
 	const char *machine, *instance;
 	const char *service; /* NULL: not known */
@@ -553,17 +571,17 @@ struct cleaning_target {
 };
 /* The caller frees the list; its items are borrowed. */
 struct cleaning_target *cleaning_targets(const struct rollout *rollout, size_t *ret_count);
-/* Appends all of them to the record's `left`. */
+/* Appends all cleaning targets to the record's `left`. */
 void cleaning_left(struct rollout *rollout, const char *reason);
-/* The same for those on the machines in rollout->omitted, and for what the head before the commit
- * had there; their number. */
+/* Like cleaning_left(), but only for the machines in rollout->omitted; also appends their instances
+ * that the commit dropped from the head. Returns the number appended. */
 size_t cleaning_left_omitted(struct rollout *rollout, const char *reason);
 
-/* removal.c: drains instances, then has agentd remove them */
+/* --- removal.c: drains instances, then has agentd remove them */
 struct removal;
 struct removal *removal_new(struct rollout *rollout);
-/* `drain_usec`: how long its connections may continue; 0: do not wait. `grace_usec` UINT64_MAX: the
- * service's own. */
+/* `drain_usec` is how long the instance's connections may continue; 0 skips the drain. A
+ * `grace_usec` of UINT64_MAX selects the service's stop_grace. */
 void removal_add(struct removal *removal, const char *machine, const char *instance,
 		 uint64_t grace_usec, uint64_t drain_usec);
 bool removal_is_empty(const struct removal *removal);
@@ -574,13 +592,13 @@ void removal_on_progress(struct removal *removal, const char *instance);
 void removal_left(const struct removal *removal, struct deploy *record);
 void removal_free(struct removal *removal);
 
-/* claiming.c: reads all claims, writes the missing ones, and reads all again */
+/* --- claiming.c: reads all claims, writes the missing ones, and verifies them */
 struct claiming;
 struct claiming *claiming_new(struct rollout *rollout);
 enum phase_result claiming_poll(struct claiming *claiming);
 void claiming_free(struct claiming *claiming);
 
-/* phase-*.c: start and poll of each row, named phase_<name>_start and _poll */
+/* --- phase-*.c: phase_NAME_start() and phase_NAME_poll() for each row of the table */
 #define PHASE(name)                                              \
 	enum phase_result name##_start(struct rollout *rollout); \
 	enum phase_result name##_poll(struct rollout *rollout)

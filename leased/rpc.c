@@ -1,5 +1,6 @@
-/* Rpc: the requests of a rollout to other daemons, as the model keeps them. A reply only changes
- * the model and schedules the dispatcher. */
+/* Tracks a rollout's requests to other daemons.
+ *
+ * A reply only changes the model and schedules the dispatcher. */
 #include "leased/rollout.h"
 
 bool failure_is_no_answer(const struct failure *failure)

@@ -1,11 +1,13 @@
-/* Sealing: writes secrets, which arrive sealed, to PLOYZ_SECRETS. Each change is made to the last
- * entry and appended by compare-and-set; after another writer's entry it is made again. */
+/* Writes secrets, which arrive sealed, to PLOYZ_SECRETS.
+ *
+ * Each change is applied to the last entry and appended by compare-and-set. After a conflict it is
+ * applied again to the new last entry. */
 #include "leased/leased.h"
 
 #define WRITE_USEC (10 * 1000000ull) /* the store may be electing a leader */
 #define ATTEMPTS_MAX 8
 
-/* The next entry, owned by the caller; NULL with `failure`. */
+/* Returns the next entry, owned by the caller, or NULL with `failure` set. */
 typedef struct secret *(*change_fn)(const struct secret *before, const void *request,
 				    const char *nonce, struct failure *failure);
 
@@ -16,9 +18,9 @@ struct sealing {
 	change_fn change;
 	char *ns, *subject;
 	bool begun;
-	struct secret *next; /* the entry that is being written … */
-	char *text;	     /* … as text … */
-	uint64_t expected;   /* … after this sequence */
+	struct secret *next; /* the entry that is being written */
+	char *text;	     /* `next`, encoded */
+	uint64_t expected;   /* expected last sequence of the subject */
 	uint64_t deadline_usec;
 	int attempts;
 	struct bus_request *read;
@@ -28,7 +30,8 @@ struct sealing {
 
 static void begin(struct sealing *sealing);
 
-/* One at a time in each namespace: none is counted without those before it. */
+/* Writes in one namespace run one at a time, so that each quota check includes the earlier
+ * writes. */
 static void begin_oldest(struct leased *leased, const char *ns)
 {
 	struct sealing *sealing, *oldest = NULL;
@@ -58,7 +61,7 @@ static void sealing_free(struct sealing *sealing)
 	begin_oldest(leased, ns);
 }
 
-/* The oldest ones last, so that none begins. */
+/* Frees the newest first, so that no queued write is started. */
 void sealings_free(struct leased *leased)
 {
 	while (!LIST_EMPTY(&leased->sealings))

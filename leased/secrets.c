@@ -1,5 +1,5 @@
-/* Secrets of a rollout: they pass from the store to the machines as they were sealed. leased has no
- * key that opens them. */
+/* Passes the sealed secrets of a rollout from the store to the machines; leased has no key to
+ * decrypt them. */
 #include "leased/rollout.h"
 
 void secrets_clear(struct rollout *r)
@@ -49,8 +49,8 @@ struct sealed *secrets_of(const struct rollout *r, const struct service *service
 }
 
 /* The first secret of the service that the machine cannot open. */
-static const struct setting *closed_to(const struct rollout *r, const struct service *service,
-				       const char *machine)
+static const struct setting *first_unreadable(const struct rollout *r,
+					      const struct service *service, const char *machine)
 {
 	size_t count;
 	_cleanup_free_ struct sealed *list = secrets_of(r, service, machine, &count);
@@ -70,7 +70,7 @@ enum phase_result secrets_check(struct rollout *r)
 
 		if (slot->action == SLOT_KEEP || slot->action == SLOT_REMOVE || !service)
 			continue;
-		closed = closed_to(r, service, slot->machine);
+		closed = first_unreadable(r, service, slot->machine);
 		if (closed)
 			return rollout_failf(r, FAILURE_REFUSED,
 					     "`ployzctl deploy` seals secrets to every machine; "

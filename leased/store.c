@@ -1,4 +1,4 @@
-/* Store: the reads and compare-and-set writes of a rollout, as its model keeps them. */
+/* Tracks a rollout's reads and compare-and-set writes. */
 #include "leased/rollout.h"
 
 void read_clear(struct store_read *read)
@@ -74,7 +74,7 @@ void rollout_append_head(struct rollout *rollout, const struct head *head, bool 
 
 struct head *entry_head(const struct store_entry *entry, struct failure *failure)
 {
-	struct failure broken = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure broken = FAILURE_INIT;
 	void *head = NULL;
 
 	if (codec_parse(&head_schema, entry->text, entry->size, CODEC_LENIENT, &head, &broken) < 0)
@@ -84,6 +84,5 @@ struct head *entry_head(const struct store_entry *entry, struct failure *failure
 			    (unsigned long long)entry->sequence, entry->subject,
 			    broken.path ? broken.path : "", broken.path ? ": " : "",
 			    broken.message);
-	failure_clear(&broken);
 	return head;
 }

@@ -118,7 +118,7 @@ DECIDED='FAILED: deploy [a-z0-9-]* did not commit: entry [0-9]* of namespace [a-
 FENCED='FENCED: (cannot continue deploy [a-z0-9-]*: another deploy opened the namespace before the commit|epoch 1 is over, 2 was seen)'
 CONFLICT='LEASE_LOST: lease of namespace [a-z0-9-]* lost: another process changed it'
 # Its record was closed meanwhile: that is the outcome.
-TAKEN_OVER='LEASE_LOST: leased on machine m[123] ended before the deploy did; deploy new-[a-z0-9-]* took over'
+TAKEN_OVER='LEASE_LOST: leased on machine m[123] stopped before the deploy finished; deploy new-[a-z0-9-]* took over'
 FAILED='FAILED: cannot start service web, slot [01] on machine m[123]: it exited with code 1' # before leased was stopped
 
 reason_of() {

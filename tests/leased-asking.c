@@ -28,7 +28,7 @@ static const struct {
 	  "cannot attach to deploy none: the store has no record of it" },
 	{ "cancel", "{'deploy':'A'}", "INVALID", "'A' is not a valid name" },
 	{ "cancel", "{'deploy':'none'}", "NOT_FOUND",
-	  "cannot cancel deploy none: machine m1 does not execute it" },
+	  "cannot cancel deploy none: machine m1 is not executing it" },
 	{ "lease.show", "{'namespace':'A'}", "INVALID", "'A' is not a valid name" },
 	{ "lease.show", "{'namespace':'shop'}", "NOT_FOUND",
 	  "lease of namespace shop: it has never had one" },
@@ -85,7 +85,7 @@ static void verbs(void)
 	ended("d3", "done", "a removal");
 	like(record("d3"), "\"verb\":\"remove\"", "keeps its verb");
 	ask("cancel", "{'deploy':'d3'}");
-	like(answer, "does not execute it", "a deploy that has ended cannot be cancelled");
+	like(answer, "is not executing it", "a deploy that has ended cannot be cancelled");
 }
 
 static void repeated(void)
@@ -322,7 +322,8 @@ static void attach_sweeps(void)
 	   "in the operator's name");
 	ok(ends_within(5, "d1"), "which fences the deploy");
 	is(phase_of("d1"), "failed", "so that it has failed");
-	like(record("d1"), "ended before the deploy did; deploy ", "because the sweep took over");
+	like(record("d1"), "stopped before the deploy finished; deploy ",
+	     "because the sweep took over");
 	ok(LIST_EMPTY(&leased->attachings), "the attach is over");
 }
 
@@ -332,7 +333,7 @@ static void attach_unopened(void)
 	put_record("d1", "planning", "");
 	ask("attach", "{'deploy':'d1'}");
 	ok(ends_within(5, "d1"), "a deploy without an entry in the log");
-	like(record("d1"), "did not commit: namespace shop has no entry of it", "has failed");
+	like(record("d1"), "did not commit: namespace shop has no log entry from it", "has failed");
 }
 
 /* The sweep cannot take the lease, so nothing is resolved. */

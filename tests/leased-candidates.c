@@ -68,7 +68,7 @@ static const struct script_row rows[] = {
 	  "enter start\n"
 	  "> m2 agentd.start\n"
 	  "< m2 start {\"instance\":" INSTANCE("shop.web.1.d2", "gone") "}\n"
-	  "fails FAILED stopped or removed it\n"
+	  "fails FAILED stopped or removed outside this deploy\n"
 	  "= abort\n"
 	  "> m2 agentd.remove" },
 	{ "progress of an agent makes the rollout repeat its request at once",
@@ -226,17 +226,17 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter start\n"
 	  "< m1 start " STATE("shop.web.0.d2", "gone") "\n"
-	  "fails FAILED something outside this deploy stopped or removed it" },
+	  "fails FAILED it was stopped or removed outside this deploy" },
 	{ "a candidate that is stopped fails the deploy",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter start\n"
 	  "< m1 start " STATE("shop.web.0.d2", "stopped") "\n"
-	  "fails FAILED something outside this deploy stopped or removed it" },
+	  "fails FAILED it was stopped or removed outside this deploy" },
 	{ "a candidate that is draining fails the deploy",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter start\n"
 	  "< m1 start " STATE("shop.web.0.d2", "draining") "\n"
-	  "fails FAILED something outside this deploy stopped or removed it" },
+	  "fails FAILED it was stopped or removed outside this deploy" },
 	{ "one that is pulling is waited for, and not for ever",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter start\n"

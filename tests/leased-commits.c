@@ -485,7 +485,7 @@ static const struct script_row rows[] = {
 	  "tick 1\n"
 	  "< m1 peers " PEERS(SILENT("m2", "10000000")) "\n"
 	  "= clean\n"
-	  "notes machine m2 has not confirmed; it is omitted\n"
+	  "notes continuing without confirmation from machine m2\n"
 	  "> m2 routed.applied\n"
 	  "> m2 dnsd.applied\n"
 	  "> m1 meshd.peers\n"

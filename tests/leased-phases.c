@@ -388,7 +388,7 @@ static const struct script_row rows[] = {
 	  "> m1 agentd.fence\n"
 	  "> m2 agentd.fence\n"
 	  "< m1 fence {\"epoch\":9223372036854775807}\n"
-	  "notes cannot fence machine m1: it reports epoch 9223372036854775807\n"
+	  "notes cannot fence machine m1: it reports the implausibly high epoch 9223372036854775807\n"
 	  "< m2 fence {\"epoch\":4294967299}\n"
 	  "= list\n"
 	  "> lease raise above 4294967299" },

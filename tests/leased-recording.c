@@ -174,7 +174,8 @@ static void orphan(void)
 	ended("d1", "done", "a deploy after one whose leased ended");
 	like(record("d0"), "\"phase\":\"failed\"", "closes its record");
 	like(record("d0"),
-	     "\"note\":\"leased on machine m2 ended before the deploy did; deploy d1 took over\"",
+	     "\"note\":\"leased on machine m2 stopped before the deploy finished; deploy d1 took "
+	     "over\"",
 	     "with the reason");
 	like(record("d0"), "\"phases\":[{\"phase\":\"failed\",\"at\":\"2025-11-24T16",
 	     "and the time");

@@ -234,6 +234,6 @@ record m2 early >"$work/out"
 ok 'also where its opening entry is the first one' within 15 ended m2 early cleanup_pending
 record m2 unheard >"$work/out"
 ok 'a deploy that the log does not name' within 20 ended m2 unheard failed
-like "$(record m2 unheard)" 'has no entry of it' 'has failed'
+like "$(record m2 unheard)" 'has no log entry from it' 'has failed'
 
 done_testing

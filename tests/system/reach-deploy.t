@@ -41,7 +41,7 @@ since=$(date +%s)
 ctl deploy -f "$work/shop.yaml"
 took=$(($(date +%s) - since))
 exits 7 'the next one is committed, and its clean-up is pending'
-like "$err$out" 'machine m3 has not confirmed; it is omitted' 'the dead machine is omitted'
+like "$err$out" 'continuing without confirmation from machine m3' 'the dead machine is omitted'
 ok "without waiting for the end of all confirmations ($took s)" test "$took" -lt 60
 like "$err$out" 'cannot remove 1 replaced instance: machine m3 does not answer' 'which is said'
 instances() { # instances MACHINE…
