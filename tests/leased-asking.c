@@ -315,7 +315,7 @@ static void attach_sweeps(void)
 	ask("attach", "{'deploy':'d1'}");
 	like(answer, "\"phase\":\"unknown\"", "an outcome that the log does not show yet");
 	is_int((long long)leased->executed, 1, "is resolved by a sweep");
-	ok(has(&events, "\"verb\":\"sweep\",\"operator\":\"alice\",\"why\":\"resolves an unknown "
+	ok(has(&events, "\"verb\":\"sweep\",\"operator\":\"alice\",\"why\":\"resolve an unknown "
 			"outcome\"") ||
 		   strstr(last(intent, HEAD), "sweep") ||
 		   strstr(statuses->entries[statuses->n_entries - 1].data, "resolves"),
