@@ -1,33 +1,32 @@
-# Ployz: one Makefile, no recursion. A program is its folder's *.c plus libployz.a; adding a file
-# needs no edit here.
+# Builds, tests and installs Ployz. A program consists of the *.c files of its directory and libployz.a, so a new file
+# needs no change here. HACKING.md describes the usual tasks.
 #
-#   make demo     install what is needed, build, and run three machines; one is then removed and one loses power
-#                 (KEEP=1 leaves it running, make demo-end ends it)
-#   make check    install what the tests need, build, run every test
-#                 (make check-quick: those without containers)
-#   make check-system  the installed system, in a machine with its own systemd
-#                 (make check-units: its units alone; make check-kernel: the mesh in a kernel with WireGuard;
-#                 make check-machines: several machines)
-#   make check-lab     the package on booted machines, from its installation to its purge; RELEASES="12 13"
-#   make check-hostile  what a program in a container, a stolen password, a stranger's manifest, an operator of one
-#                 namespace and a stolen machine try, and what refuses it
-#   make check-thread  what shares the bus with nats.c's threads, with ThreadSanitizer looking on
-#   make check-rollouts  random rollouts, RUNS=1000000 of them
-#   make check-mesh    many machines: joins, and every fault of a machine at every phase of a deploy
-#   make check-quorum  the store on several machines: faults at every step of each change; about 90 minutes
-#   make check-crash   every fault, at every phase of a deploy: about half an hour
-#   make check-model   the models of the deploy protocol, with all their bounds and mutations
-#   make check-mutants random mutants of FILES, and how many of them the quick tests notice
-#   make fuzz     throw hostile bytes at everything that strangers write: tests/fuzz/NAME.c
-#                 (make fuzz-corpus keeps the inputs that reached something new)
-#   make bench-NAME   measure tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                  gateway, peers, lan, reach, stream, failover, lease, quorum, fleet;
-#                  MACHINES=3 with deploy and switch: over three machines
-#   make          build into $(BUILD)
-#   make lint     the static checks of tests/lint; CHECKS= and FILES= select some
-#   make format   rewrite the C sources, or FILES, with clang-format
-#   make deb      the packages for Debian, into $(BUILD)/deb/RELEASE; RELEASES="12 13"
-#   make install  DESTDIR= PREFIX=/usr
+#   make                 build into $(BUILD)
+#   make install         install; DESTDIR= PREFIX=/usr
+#   make deb             build the Debian packages into $(BUILD)/deb/RELEASE; RELEASES="12 13"
+#   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
+#                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
+#   make lint            run the static checks of tests/lint; CHECKS= and FILES= select some
+#   make format          rewrite the C sources, or FILES, with clang-format
+#
+#   make check           install the dependencies of the tests, build, and run every test in tests/
+#   make check-quick     run the tests that need no containers
+#   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
+#                        (WireGuard in the kernel) and check-machines (several machines)
+#   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
+#   make check-hostile   run the attack tests, and print the protection that stops each attempt
+#   make check-thread    run the bus and the daemons under ThreadSanitizer
+#   make check-rollouts  run random rollouts; RUNS=1000000
+#   make check-mesh      test joins, and every fault of a machine in every phase of a deploy
+#   make check-quorum    inject faults into every step of each change of the quorum; about 90 minutes
+#   make check-crash     inject every fault into every phase of a deploy; about 30 minutes
+#   make check-model     verify the models of the deploy protocol, with all their bounds and mutations
+#   make check-mutants   count the random mutants of FILES that the quick tests detect
+#   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
+#                        that increase coverage
+#   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
+#                        gateway, peers, lan, reach, stream, failover, lease, quorum or fleet; MACHINES=3 runs deploy
+#                        and switch on three machines
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
@@ -41,10 +40,10 @@ PROGRAMS := $(DAEMONS) ployzctl
 PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables
 
 Q := $(if $(V),,@)
-# Where the build is not what was asked for (TERSE), a line a program is enough.
+# TERSE prints one line per program, for targets that build only as a preparation.
 say = $(if $(V),,@$(if $(and $(TERSE),$(filter CC CLANG,$(1))),,printf '  %-7s %s\n' $(1) $(2);))
 
-# pkg-config is asked once, when something is built; a bare machine can still `make demo`.
+# pkg-config runs once. Its errors are ignored, so that `make demo` works before the packages are installed.
 ifeq ($(origin PKG_CFLAGS),undefined)
 PKG_CFLAGS := $(shell pkg-config --cflags $(PACKAGES) 2>/dev/null)
 PKG_LIBS := $(shell pkg-config --libs $(PACKAGES) 2>/dev/null)
@@ -53,7 +52,8 @@ endif
 WARNINGS := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla -Wformat=2 -Wpointer-arith -Wundef -Werror
 HARDENING := $(if $(SAN),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong -fstack-clash-protection -fPIE
 CFLAGS ?= -O2 -g
-# gcc's two runtimes do not share a log: beside address, what is undefined is a trap, and address tells of it.
+# gcc's ASan and UBSan runtimes do not share a log file. When both are enabled, undefined behaviour traps and ASan
+# reports the trap.
 SANITIZE := $(if $(SAN),-fsanitize=$(SAN) $(if $(filter address,$(subst $(comma), ,$(SAN))),\
 	-fsanitize-undefined-trap-on-error,-fno-sanitize-recover=all) -fno-omit-frame-pointer)
 override CFLAGS += -std=gnu11 $(WARNINGS) $(HARDENING) $(SANITIZE)
@@ -72,7 +72,7 @@ TOOL_SCRIPTS := $(BUILD)/tool/engine-fake $(BUILD)/tool/engine-link
 UNITS := $(wildcard $(foreach kind,service socket path target,*/ployz*.$(kind)))
 MANUALS := $(wildcard man/*.[1-9])
 LOG := $(BUILD)/setup.log
-# As many jobs as there are processors, unless -j was said.
+# One job per processor, unless -j was given.
 JOBS = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
@@ -81,7 +81,7 @@ JOBS = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 .SECONDEXPANSION:
 .SECONDARY:
 
-# The empty recipe: that there was nothing to do is no news.
+# The empty recipes suppress make's "Nothing to be done" message.
 all: $(BINARIES)
 	@:
 tests: $(TESTS) tools
@@ -106,25 +106,25 @@ $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-# tests/routed-table.c needs routed's files; their main is program_main there.
-room = $(filter $(PROGRAMS),$(firstword $(subst -, ,$(1))))
-room_objects = $(if $(1),$(patsubst $(BUILD)/$(1)/$(1).o,$(BUILD)/$(1)/$(1).guest.o,$(call objects,$(1))))
+# A test such as tests/routed-table.c is linked with the objects of routed, whose main is renamed to program_main.
+program_of = $(filter $(PROGRAMS),$(firstword $(subst -, ,$(1))))
+program_objects = $(if $(1),$(patsubst $(BUILD)/$(1)/$(1).o,$(BUILD)/$(1)/$(1).guest.o,$(call objects,$(1))))
 
 $(BUILD)/%.guest.o: $(BUILD)/%.o
 	@objcopy --redefine-sym main=program_main $< $@
 
-# tests/rollouts/ is the world in which tests run leased's rollouts.
+# The tests of leased run rollouts in the simulated cluster of tests/rollouts/.
 ROLLOUT_TESTS := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/leased-*.c))
-$(ROLLOUT_TESTS): $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call room_objects,leased) $$(call objects,tests/rollouts) \
+$(ROLLOUT_TESTS): $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call program_objects,leased) $$(call objects,tests/rollouts) \
 		$(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call room_objects,$$(call room,$$*)) $(BUILD)/libployz.a
+$(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-# tests/lib/surroundings.h defines what stands around a daemon in the place of the library's.
+# These headers define fakes that replace functions of the library.
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/surroundings|fuzz/fake/loop)\.h" tests/*.c)): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the engines and the bus, and shortens the daemon's timers.
 $(BUILD)/tests/agentd-copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
@@ -140,17 +140,17 @@ $(BUILD)/tool/switch: $(addprefix $(BUILD)/,tests/tool/switch.o ployzctl/dev/lan
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-# Shakes hands for a WebSocket, as testsvc does.
+# Computes the WebSocket handshake with nettle, as testsvc does.
 $(BUILD)/tool/linger: LIBS += -lnettle
 
-# Runs inside an image that holds nothing else: no libraries, no loader.
+# Linked statically, because its image contains no libraries and no loader.
 $(BUILD)/tool/testsvc: tests/tool/testsvc.c tests/tool/wire.h
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) -I. -std=gnu11 -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $< -lresolv -lnettle
 
-# tests/fuzz/NAME.c is a libFuzzer target; tests/fuzz/DAEMON-NAME.c may use that daemon's files, in which main
-# has another name. clang builds them apart from the rest, with the sanitizers. What a target defines itself
-# (another side that answers whatever it likes) is linked in the place of ours.
+# tests/fuzz/NAME.c is a libFuzzer target; tests/fuzz/DAEMON-NAME.c may use that daemon's files, in which main is
+# renamed. clang builds them in a separate directory, with sanitizers. A function that a target defines, such as a fake
+# peer, replaces the product's function of the same name.
 FUZZ := $(BUILD)/fuzz
 FUZZERS := $(patsubst tests/fuzz/%.c,$(FUZZ)/%,$(wildcard tests/fuzz/*.c))
 FUZZ_SAN := address,undefined
@@ -175,13 +175,13 @@ fuzz_objects = $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
 $(patsubst %,$(FUZZ)/obj/%.a,$(PROGRAMS)): $(FUZZ)/obj/%.a: $$(call fuzz_objects,$$*)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
-# Memory that is gone ends a daemon by _exit(), which libFuzzer would not see.
-$(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(addsuffix .a,$$(call room,$$*))) \
+# mem_exhausted() is wrapped because it calls _exit(), which libFuzzer would not report.
+$(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(addsuffix .a,$$(call program_of,$$*))) \
 		$(FUZZ)/obj/fuzz.a $(FUZZ)/obj/libployz.a
 	$(call say,LD,$@)clang -fsanitize=fuzzer,$(FUZZ_SAN) -fprofile-instr-generate \
 		-Wl,--wrap=mem_exhausted,--allow-multiple-definition -o $@ $< -Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(LIBS)
 
-# What is installed here changes what pkg-config says above: the build is a make of its own.
+# Installing packages changes the output of pkg-config, so the targets below build in a separate make.
 setup:
 	@tests/setup/packages -l $(LOG) build run
 
@@ -200,12 +200,13 @@ check: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests fuzzers
 	@BUILD=$(BUILD) tests/run
 
-# Without containers: what takes seconds.
+# The tests that need no containers.
 check-quick: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests fuzzers
 	@BUILD=$(BUILD) tests/run quick
 
-# What is installed, started by systemd in a machine of namespaces, and what attackers cannot do there.
+# Tests the installed system under systemd in machines made of namespaces, and runs the short forms of the multi-machine
+# tests.
 check-system: check-lab-short check-units check-kernel check-machines check-mesh-short check-quorum-short
 
 # The releases of Debian that packages are built for and tested on.
@@ -217,7 +218,7 @@ deb:
 	@tests/setup/packages -l $(LOG) build system
 	@$(call for_releases,debian/build-package release $$release; debian/build-package check $$release)
 
-# What a lab needs: the package from the objects that are already built, and the machines' tree.
+# Prerequisites of a lab: the package, made from the existing objects, and the root file system of the machines.
 lab-deb:
 	@tests/setup/packages -l $(LOG) build system
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
@@ -234,37 +235,36 @@ check-lab check-lab-short: lab-deb
 check-units: lab-deb
 	@BUILD=$(BUILD) tests/run quick tests/system/units.t tests/system/mesh.t tests/system/installed.t
 
-# The device of the mesh, in a virtual machine whose kernel has WireGuard.
+# Tests the mesh device in a virtual machine whose kernel has WireGuard.
 check-kernel:
 	@tests/setup/packages -l $(LOG) build check kernel
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes $(BUILD)/tests/meshd-device
 	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
 
-# Four attackers, each attempt on a line; the last line is their count.
+# Runs the attack tests. Prints one line per attempt, then the totals.
 check-hostile: setup-check lab-deb
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/hostile
 
-# Where threads hand over: lib/bus, driven hard, and the daemons on top of it. A build of its own; each report is a
-# failed test.
+# Runs lib/bus under load, and the daemons, with ThreadSanitizer in a separate build. Each report fails a test.
 THREAD_TESTS := $(patsubst %,tests/%.t,handover bus leased placerd dnsd routed meshd meshd-store meshd-machine agentd)
 check-thread:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes SAN=thread BUILD=build-thread all tools
 	@BUILD=build-thread tests/run $(THREAD_TESTS)
 
-# Random rollouts in a simulated world: RUNS of them (100,000 are part of make check).
+# Runs RUNS random rollouts in a simulated cluster (make check runs 100,000).
 RUNS ?= 1000000
 check-rollouts: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes $(BUILD)/tests/leased-rollouts
 	@$(BUILD)/tests/leased-rollouts $(RUNS) $(SEED)
 
-# Every fault test with all its cases; the last line is their count.
+# Runs every case of every fault test, then prints the totals.
 check-crash: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/crash
 
-# Several machines: each daemon's part, and `ployzctl dev --machines`.
+# Tests each daemon on several machines, and `ployzctl dev --machines`.
 MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
 	dev-podman deploys-machines)
 check-machines:
@@ -272,8 +272,8 @@ check-machines:
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
 
-# The machines of `ployzctl dev --machines`: joins, and deploys during which one of them fails; the last line is the
-# count. The short form runs a selection of the cases.
+# Tests joins, and deploys during which a machine fails, in `ployzctl dev --machines`; then prints the totals. The short
+# form runs a selection of the cases.
 MESH_TESTS := $(wildcard tests/system/mesh-*.t)
 check-mesh: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
@@ -284,21 +284,21 @@ check-mesh-short:
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=mesh FAULTS= tests/crash $(MESH_TESTS)
 
-# The store on several machines, with both versions of nats-server; the last line is the count. The short form has a
-# selection of the cases.
+# Tests the replicated store with both versions of nats-server, then prints the totals. The short form runs a selection
+# of the cases.
 QUORUM_TESTS := $(wildcard tests/system/quorum-*.t)
 check-quorum-short: export FAULTS :=
 check-quorum check-quorum-short: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=quorum tests/crash $(QUORUM_TESTS)
 
-# The models of the deploy protocol in SPIN, each explored completely within its bounds; the last line is the count.
+# Explores each SPIN model of the deploy protocol completely within its bounds, then prints the totals.
 check-model:
 	@tests/setup/packages -l $(LOG) build check
 	@tests/model/run
 
-# N random mutants of FILES (leased and the shared parts of the protocol), chosen by SEED, and the quick tests; the last
-# line is their count.
+# Runs the quick tests against N random mutants of FILES, chosen by SEED, then prints the totals. tests/mutants has the
+# defaults.
 check-mutants: setup-check
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/mutants $(if $(N),-n $(N)) $(if $(SEED),-s $(SEED)) $(FILES)
@@ -314,7 +314,7 @@ fuzz-corpus: setup-fuzz
 	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes fuzzers
 	@BUILD=$(BUILD) tests/fuzz/run keep
 
-# Measurements: tests/bench/NAME says what and how; the last line is the figures.
+# The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
 bench-peers: $(BUILD)/tests/meshd-device
 bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-%: tests/bench/%
@@ -326,7 +326,7 @@ lint:
 	@tests/setup/packages -l $(LOG) build lint
 	@$(MAKE) --no-print-directory lint-files
 
-# $(CPPFLAGS) says -D…='"…"': it goes through the environment, where nothing takes its quotes away.
+# $(CPPFLAGS) contains nested quotes (-D…='"…"'), which are preserved only if it is passed in the environment.
 lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) -std=gnu11
 lint-files:
 	@tests/lint $(CHECKS) $(FILES)

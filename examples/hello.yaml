@@ -1,4 +1,4 @@
-# Two services: `web` behind the gateway, and `greeter`, to which web sends a request by name.
+# Two services: `web` behind the gateway, and `greeter`, which web calls by name.
 # examples/image builds the image on the machine.
 namespace: hello
 services:
