@@ -1,4 +1,4 @@
-/* TAP for C tests: rows of {input, expected}, one line each, a plan at the end. */
+/* TAP output for C tests: one line per check, and the plan at the end. */
 #ifndef PLOYZ_TESTS_TAP_H
 #define PLOYZ_TESTS_TAP_H
 
@@ -36,7 +36,7 @@ static inline void tap_show(const char *label, const char *text)
 	printf("%s\n", text ? "" : "(null)");
 }
 
-/* Equal strings; NULL equals only NULL. Shows both when they differ. */
+/* Checks that two strings are equal, and prints both if they differ. NULL equals only NULL. */
 static inline bool is(const char *got, const char *expected, const char *name)
 {
 	bool same = got == expected || (got && expected && strcmp(got, expected) == 0);

@@ -1,5 +1,5 @@
-/* What agentd reads of images: the engine's archives in pieces, configurations, and the requests of
- * other machines. The first byte chooses, and is the size of the pieces.
+/* Fuzzes agentd's image parsers: the engine's archives, image configurations, and the requests of
+ * other machines. The first byte selects the parser and the size of the pieces.
  *
  * covers: agentd/tar.c agentd/layers.c
  *

@@ -1,10 +1,10 @@
-/* The whole of agentd but its sockets and files, against an engine that answers whatever it likes:
- * lists, inspections, events, output, pulls, commands in containers; and a store that shows one
- * head or another. What agentd publishes and writes into the store has to be readable there, and
- * nothing may be left of it at its end.
+/* Fuzzes all of agentd except its sockets and files. The engine returns arbitrary lists,
+ * inspections, events, output, pulls and exec results, and the store returns varying heads.
+ * Everything that agentd publishes or stores must be decodable, and agentd must free everything at
+ * exit.
  *
- * Steps of one byte: an answer (good, good but for some bytes, or as it comes), a piece of a
- * stream, a command from the bus, an answer of the store, the end of a turn, a timer.
+ * Each step is selected by one byte: an answer (valid, corrupted or arbitrary), a piece of a
+ * stream, a command from the bus, an answer of the store, the end of an iteration, a timer.
  *
  * covers: agentd/engine.c agentd/adopt.c agentd/control.c agentd/control-engine.c
  * agentd/container.c agentd/container-read.c agentd/list.c agentd/images.c agentd/logs.c
@@ -87,7 +87,7 @@ void stream_append(_unused_ struct bus *bus, const struct stream_append *append,
 	struct failure failure = FAILURE_INIT;
 	void *facts = NULL;
 
-	/* What is in the store is read by every machine. */
+	/* Every machine reads the store, so each entry must be decodable. */
 	HOLDS(subject_match(SUBJECT_INSTANCES, append->subject, NULL, NULL));
 	if (codec_parse(&instances_schema, append->data, append->size, CODEC_LENIENT, &facts,
 			&failure) < 0)
@@ -121,7 +121,7 @@ void stream_health(_unused_ struct bus *bus, _unused_ const char *domain,
 	(*ret)->health = fn;
 }
 
-/* Heads of the namespace: as d1 opened it, as it committed, as it aborted, as d2 opened it. */
+/* Heads of the namespace: opened by d1, committed by d1, aborted by d1, and opened by d2. */
 #define HEAD(more) "{\"namespace\":\"shop\",\"generation\":1," more "}"
 #define SLOTS(id, deploy)                                                                         \
 	"\"services\":[{\"name\":\"web\",\"slots\":[{\"slot\":0,\"instance\":\"" id               \
@@ -154,7 +154,7 @@ static void tell_entry(const struct bus_request *request, const struct failure *
 		request->entry(NULL, *text ? &entry : NULL, request->userdata);
 }
 
-/* The store answers the newest request, one way or another. */
+/* The store answers the newest request with success or with an error. */
 static void store_answer(uint8_t how)
 {
 	struct failure failure = FAILURE_INIT;
@@ -213,7 +213,7 @@ void daemon_status(_unused_ struct daemon *daemon, const char *format, ...)
 	va_end(args);
 }
 
-/* Nothing is written, and no service is there to be connected to. */
+/* No file is written, and no service accepts connections. */
 int file_read(_unused_ const char *path, _unused_ size_t max, _unused_ char **ret_text,
 	      _unused_ size_t *ret_size)
 {
@@ -260,7 +260,7 @@ int socket(_unused_ int domain, _unused_ int type, _unused_ int protocol)
 	return -1;
 }
 
-/* The machine's links are none of the input. */
+/* The machine's links do not depend on the input. */
 int getifaddrs(struct ifaddrs **ret)
 {
 	*ret = NULL;
@@ -270,7 +270,7 @@ void freeifaddrs(_unused_ struct ifaddrs *all)
 {
 }
 
-/* ---- the engine ---- */
+/* --- the engine */
 
 #define SPEC(ready)                                                                       \
 	"{\\\"image\\\":\\\"x\\\",\\\"name\\\":\\\"web\\\",\\\"ports\\\":{\\\"http\\\":{" \
@@ -289,9 +289,9 @@ void freeifaddrs(_unused_ struct ifaddrs *all)
 								      ":" NETWORKS                 \
 								      ",\"State\":{" state "}}"
 
-/* What a good engine says to a path, by the byte: some say the one thing, some the other. */
+/* Valid engine responses for each path; an input byte selects among the variants. */
 static const struct good {
-	const char *method, *path; /* a part of it */
+	const char *method, *path; /* a substring of the path */
 	int status;
 	const char *body;
 } goods[] = {
@@ -366,7 +366,7 @@ static const struct good {
 	{ "", "", 500, "{\"message\":\"it has no idea\"}" },
 };
 
-/* Frames hold zero bytes. */
+/* Frames contain NUL bytes. */
 static size_t good_size(const struct good *good)
 {
 	return streq(good->path, "/logs") ? 23 : strlen(good->body);
@@ -381,11 +381,11 @@ static const struct good *good_answer(const struct http_request *request, uint8_
 		if (streq(goods[i].method, request->method) && strstr(request->url, goods[i].path))
 			found[n++] = &goods[i];
 	found[n++] = &goods[ARRAY_SIZE(goods) - 1];
-	/* The refusal is the rarest. */
+	/* A refusal is the least likely response. */
 	return found[n > 1 && which < 224 ? which % (n - 1) : n - 1];
 }
 
-/* The good answer with some of its bytes replaced by others. */
+/* The valid response with some bytes replaced. */
 static void splice(struct cursor *c, struct strbuf *body)
 {
 	size_t at = (size_t)cursor_byte(c) << 8, size, gone = cursor_byte(c) % 32;
@@ -402,7 +402,7 @@ static void splice(struct cursor *c, struct strbuf *body)
 	strbuf_clear(&tail);
 }
 
-/* A long text, so that what is cut somewhere is cut here: the last bytes of it are the input's. */
+/* A text long enough to reach every truncation limit; its last bytes come from the input. */
 static void stretch(struct cursor *c, struct strbuf *body)
 {
 	static const char letters[] = "gr\xc3\xbc\xc3\x9f\xe2\x82\xac\xf0\x9f\x98\x80 ";

@@ -1,4 +1,4 @@
-/* Headers of refused packets, as the kernel reports them: containers write them.
+/* Fuzzes the headers of refused packets, which the kernel reports and containers control.
  *
  * covers: agentd/filter-packet.c
  *

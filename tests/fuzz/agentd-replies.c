@@ -1,8 +1,7 @@
-/* Single replies of the engine, read by themselves: a container of a list or an inspection, lines
- * of a pull, output in frames, references of images, subnets; and what an earlier process saved of
- * its locks.
+/* Fuzzes the parsers of single engine replies (a container from a list or an inspection, pull
+ * progress, framed output, image references, subnets) and of the saved locks.
  *
- * The first byte chooses which.
+ * The first byte selects the parser.
  *
  * covers: agentd/container-read.c agentd/lines.c agentd/images.c agentd/locks.c
  *
@@ -10,7 +9,7 @@
 #include "agentd/agentd.h"
 #include "tests/fuzz/fuzz.h"
 
-/* What an instance's labels say goes into the log, and everybody reads it there. */
+/* An instance's labels are written to the log, so every machine must be able to decode them. */
 static void holds_readable(const struct codec_schema *schema, const void *object)
 {
 	_cleanup_json_ json_t *json = codec_encode(schema, object);
@@ -66,7 +65,7 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 	strbuf_add(all, "\n", 1);
 }
 
-/* What travels of a line. */
+/* The part of a line that is published. */
 static void text(const char *bytes, size_t size)
 {
 	_cleanup_free_ char *valid = str_valid(bytes, size), *cut = str_cut(valid, 50);
@@ -75,13 +74,13 @@ static void text(const char *bytes, size_t size)
 	HOLDS(json && of_cut && strlen(cut) <= 50);
 }
 
-/* However it is cut into pieces, the same lines come out. */
+/* The lines must not depend on how the input is split. */
 static void feed(const struct strbuf *bytes, size_t piece, struct strbuf *ret)
 {
 	struct lines lines = { .fn = on_line, .userdata = ret };
 
 	for (size_t at = 0; at < bytes->size; at += piece) {
-		/* In its own size: a byte that is read beyond it is found. */
+		/* Allocated in its exact size, so that a read beyond it is detected. */
 		size_t n = MIN2(piece, bytes->size - at);
 		_cleanup_free_ char *part = xmalloc(n);
 
@@ -119,7 +118,7 @@ static void reference(const char *name)
 	HOLDS(!address || strchr(name, '/'));
 }
 
-/* A fence that was read is written again, and holds. */
+/* A fence that was read must survive being written and read again. */
 static void locks(const char *bytes, size_t size)
 {
 	_cleanup_json_ json_t *json = json_loadb(bytes, size, 0, NULL);

@@ -1,8 +1,8 @@
-/* A daemon's endpoints and their clients: requests of every subject with any bytes, answers of any
- * daemon, the NATS Services protocol. Each side can decode what the other encodes.
+/* Fuzzes a daemon's endpoints and their clients with arbitrary requests on every subject, arbitrary
+ * answers, and the NATS Services protocol. Each side must be able to decode what the other encodes.
  *
- * Steps of one byte: a request (as text, or made of the bytes that follow), the answer of a call
- * that was kept, a request to another daemon or to several, its answer.
+ * Each step is selected by one byte: a request (as text, or made of the bytes that follow), the
+ * answer of a call that was kept, a request to another daemon or to several, its answer.
  *
  * covers: lib/bus-serve.c lib/bus-ask.c lib/subjects.c
  *
@@ -28,7 +28,7 @@ static const struct codec_schema *reply_schema; /* … and its schema */
 static size_t asked, told;
 static char *answer_text; /* the last one that was published */
 
-/* `schema` of the answer; NULL: it is not known any more. */
+/* `schema` is that of the answer, or NULL if it is no longer known. */
 static void give(struct bus_call *call, const struct codec_schema *schema, uint8_t how)
 {
 	struct failure failure = FAILURE_INIT;

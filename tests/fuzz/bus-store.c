@@ -1,7 +1,7 @@
-/* The store's side of the bus: answers and deliveries of JetStream with any content, to code that
- * appends, reads, follows a stream or keeps a projection of it.
+/* Fuzzes the code that appends to, reads, follows or projects a stream, with arbitrary JetStream
+ * answers and deliveries.
  *
- * Steps of one byte: a request, an answer (good, good but for some bytes, or any bytes), a
+ * Each step is selected by one byte: a request, an answer (valid, corrupted or arbitrary), a
  * delivery, a loss or return of the connection, a timer, the end of an iteration.
  *
  * covers: lib/stream.c lib/stream-follow.c lib/stream-seen.c lib/projection.c lib/bucket.c
@@ -122,12 +122,12 @@ static void ask(uint8_t which)
 	}
 }
 
-/* ---- readers ---- */
+/* --- readers */
 
 static void on_bucket_entry(const struct stream_entry *entry, _unused_ void *userdata)
 {
 	HOLDS(entry->subject && entry->data && entry->data[entry->size] == '\0');
-	/* In order, each once. */
+	/* Entries must arrive in order, and each only once. */
 	HOLDS(entry->sequence > last);
 	last = entry->sequence;
 	HOLDS(bucket_key(entry->subject));
@@ -164,10 +164,10 @@ static void on_settled(const struct watermark *applied, _unused_ void *userdata)
 	HOLDS(applied->intent >= 0 && applied->facts >= 0);
 }
 
-/* ---- the store ---- */
+/* --- the store */
 
 static const struct {
-	const char *subject; /* a part of it */
+	const char *subject; /* a substring of the subject */
 	const char *reply;
 } goods[] = {
 	{ "STREAM.INFO", "{\"created\":\"t1\",\"state\":{\"last_seq\":3}}" },

@@ -1,7 +1,7 @@
-/* Configuration files and command lines, and the small texts that stand in them: durations, sizes,
- * numbers, times, names.
+/* Fuzzes the parsers of configuration files and command lines, and of their values: durations,
+ * sizes, numbers, times, names.
  *
- * The first byte chooses; the rest is the text.
+ * The first byte selects the parser; the rest is the text.
  *
  * covers: lib/config.c lib/str.c
  *
@@ -78,7 +78,7 @@ static void read_arguments(struct cursor *c)
 		free(words[--count]);
 }
 
-/* What was read is written so that it is read back to the same. */
+/* Formatting and parsing a parsed value must give the same value. */
 static void read_units(const char *text)
 {
 	_cleanup_free_ char *back = NULL, *human = NULL;

@@ -1,6 +1,6 @@
-/* Addresses in text, and the contents of a resolv.conf.
+/* Fuzzes the parsers of addresses and of resolv.conf.
  *
- * The first byte chooses; the rest is the text.
+ * The first byte selects the parser; the rest is the text.
  *
  * covers: dnsd/address.c lib/address.c
  *

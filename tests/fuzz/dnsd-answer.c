@@ -1,7 +1,9 @@
-/* A client's packet, and the resolver's answer to it.
+/* Fuzzes the resolver with a client's packet, and checks the answer.
  *
- * The first two bytes are the client and the transport; the rest is the packet.
+ * The first two bytes select the client and the transport; the rest is the packet.
+ *
  * covers: dnsd/answer.c dnsd/message.c dnsd/name.c dnsd/lookup.c
+ *
  * options: -max_len=600 */
 #include "dnsd/dnsd.h"
 #include "tests/fuzz/fuzz.h"
@@ -55,7 +57,7 @@ static struct zone *make_zone(void)
 	return zone;
 }
 
-/* Other software parses it as well. */
+/* An independent parser must accept the answer too. */
 static void holds_packet(const uint8_t *wire, size_t size)
 {
 	_cleanup_free_ uint8_t *copy = xmemdup(wire, size);

@@ -1,8 +1,8 @@
-/* The resolver between clients and upstreams, over UDP and TCP, when neither side follows the
- * protocol: a client receives only answers to its own queries, of a size that it accepts.
+/* Fuzzes forwarding over UDP and TCP with clients and upstreams that violate the protocol. A client
+ * must receive only answers to its own queries, of a size that it accepts.
  *
- * Steps of one byte: a client's query, bytes of a TCP client, bytes or an answer of an upstream,
- * the end of a connection, a time-out.
+ * Each step is selected by one byte: a client's query, bytes of a TCP client, bytes or an answer of
+ * an upstream, the end of a connection, a time-out.
  *
  * covers: dnsd/forward.c dnsd/upstream.c dnsd/attempt.c dnsd/cache.c dnsd/tcp.c dnsd/query.c
  *
@@ -25,7 +25,7 @@ static struct address local;
 static bool edns_asked;
 static uint16_t next_id;
 
-/* ---- in place of the other files ---- */
+/* --- fakes of the other files */
 
 int listen_socket(_unused_ const struct dnsd *dnsd, _unused_ uint64_t id)
 {
@@ -37,7 +37,7 @@ bool listen_is_own(_unused_ const struct dnsd *dnsd, _unused_ const struct addre
 	return false;
 }
 
-/* Ids of queries follow each other, so that an answer may have the right one. */
+/* Query ids are sequential, so that the input can contain a matching answer. */
 void randombytes_buf(void *const buffer, const size_t size)
 {
 	memset(buffer, 0x5a, size);
@@ -74,7 +74,7 @@ ssize_t sendto(int fd, const void *data, size_t size, _unused_ int flags,
 	return (ssize_t)size;
 }
 
-/* ---- queries ---- */
+/* --- queries */
 
 static const struct {
 	const char *name;
@@ -136,9 +136,9 @@ static void ask_udp(struct dnsd *dnsd, struct cursor *c, uint8_t step)
 	}
 }
 
-/* ---- the sockets ---- */
+/* --- the sockets */
 
-/* A socket of the one or the other kind; FAKE_SOCKETS: there is none. */
+/* Picks a socket of the given kind; returns FAKE_SOCKETS if there is none. */
 static size_t pick(uint8_t which, bool client)
 {
 	size_t found[FAKE_SOCKETS], n = 0;
@@ -218,7 +218,7 @@ static void read_clients(void)
 				    ? fake_hear(i, received, sizeof(received))
 				    : 0;
 
-		/* Whole answers, one after the other. */
+		/* The stream must consist of complete answers. */
 		for (ssize_t at = 0; at < n; at += 2 + knot_wire_read_u16(received + at))
 			HOLDS(at + 2 + knot_wire_read_u16(received + at) <= n &&
 			      knot_wire_get_qr(received + at + 2));

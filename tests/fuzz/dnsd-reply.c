@@ -1,7 +1,8 @@
-/* An upstream's answer, and what a client gets of it: a whole packet within its limit, with its own
- * id and question. Its records are those of the upstream but for the time to live.
+/* Fuzzes the relaying of an upstream's answer. The client must get a complete packet within its
+ * size limit, with its own id and question, and with the upstream's records except for the TTL.
  *
- * The first byte is how the client asked, the second how old the reply is; the rest is the packet.
+ * The first byte selects the client's query, and the second the age of the reply; the rest is the
+ * packet.
  *
  * covers: dnsd/reply.c dnsd/message.c
  *
@@ -24,7 +25,7 @@ static void holds_packet(const uint8_t *wire, size_t size)
 	HOLDS(at == size);
 }
 
-/* Names may differ in case: those of the question are as the client has written them. */
+/* Names may differ in case, because the question keeps the client's spelling. */
 static void holds_record(const knot_rrset_t *a, const knot_rrset_t *b)
 {
 	HOLDS(a->type == b->type && a->rclass == b->rclass && a->rrs.size == b->rrs.size);
@@ -33,7 +34,7 @@ static void holds_record(const knot_rrset_t *a, const knot_rrset_t *b)
 		HOLDS(tolower(a->rrs.rdata->data[i]) == tolower(b->rrs.rdata->data[i]));
 }
 
-/* As a client reads them, if it can read the upstream's packet. */
+/* Compares the records as a client parses them, if the upstream's packet can be parsed. */
 static void holds_records(const uint8_t *upstream, size_t size, const uint8_t *client,
 			  size_t written)
 {

@@ -1,7 +1,8 @@
-/* The stored view, as a damaged disk or another program may have left it: what is read back is a
- * whole view, and writing it gives the same.
+/* Fuzzes the reader of the stored view. An accepted view must be complete, and must be unchanged
+ * when it is written and read again.
  *
  * covers: dnsd/view.c
+ *
  * options: -max_len=400 */
 #include "dnsd/dnsd.h"
 #include "tests/fuzz/fuzz.h"

@@ -1,9 +1,10 @@
-/* Entries of the store with any contents, and the resolver's answers afterwards.
+/* Fuzzes the zone with arbitrary store entries, and checks the resolver's answers.
  *
- * Steps of one byte: an entry (text, or made of the bytes that follow), a rebuild, or a query of
- * any caller.
+ * Each step is selected by one byte: an entry (text, or generated from the following bytes), a
+ * rebuild, or a query from any client.
  *
  * covers: dnsd/zone.c dnsd/lookup.c dnsd/answer.c dnsd/name.c
+ *
  * options: -max_len=2048 */
 #include "dnsd/dnsd.h"
 #include "tests/fuzz/generate.h"

@@ -1,5 +1,5 @@
-/* Common to all targets. A target's first comment names the files that it is meant for in a line of
- * its own, `covers: FILE …`: tests/fuzz/run reports their coverage. */
+/* Definitions shared by all fuzz targets. A line `covers: FILE …` in a target's first comment names
+ * the files whose coverage tests/fuzz/run reports. */
 #ifndef PLOYZ_TESTS_FUZZ_FUZZ_H
 #define PLOYZ_TESTS_FUZZ_FUZZ_H
 
@@ -10,7 +10,7 @@
 /* Called by libFuzzer with each input; returns 0. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Holds for every input; libFuzzer keeps an input for which it does not. */
+/* Asserts a condition for every input; libFuzzer saves an input that violates it. */
 #define HOLDS(condition)                                                                  \
 	do {                                                                              \
 		if (!(condition)) {                                                       \
@@ -20,7 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 		}                                                                         \
 	} while (0)
 
-/* An input that is read piece by piece: beyond its end it reads as zero. */
+/* An input that is consumed piece by piece. Reads beyond its end return zero. */
 struct cursor {
 	const uint8_t *at, *end;
 };
@@ -46,7 +46,7 @@ static inline const char *cursor_part(struct cursor *c, size_t *ret_size)
 	return (const char *)begin;
 }
 
-/* The same as a string of its own, allocated in its exact size. */
+/* The same as a new string, allocated in its exact size. */
 static inline char *cursor_string(struct cursor *c)
 {
 	size_t size;

@@ -1,5 +1,5 @@
-/* What routed-table.c and routed-haproxy.c check of a routing table: whatever the entries contain,
- * haproxy.cfg, its map and the commands get single words, and no more lines than they should. */
+/* Checks of a routing table that routed-table.c and routed-haproxy.c share: no store entry may
+ * inject words or lines into haproxy.cfg, its map or the runtime commands. */
 #ifndef PLOYZ_TESTS_FUZZ_GATEWAY_H
 #define PLOYZ_TESTS_FUZZ_GATEWAY_H
 
@@ -15,7 +15,7 @@ static inline size_t count_lines(const char *text)
 	return lines;
 }
 
-/* Those that a configuration names: the open ones, and those where requests are held. */
+/* The backends that a configuration names: the open ones, and those that hold requests. */
 static inline size_t servers_wanted(const struct table *table)
 {
 	size_t count = 0;
@@ -28,7 +28,7 @@ static inline size_t servers_wanted(const struct table *table)
 	return count;
 }
 
-/* As many lines as a table with these backends has, and one for each server. */
+/* Expects the fixed lines of a table with these backends, plus one line per server. */
 static inline size_t lines_wanted(const struct table *table, const struct render *render)
 {
 	static struct table_backend plain = { .owner = (char *)"o", .kind = KIND_TCP, .listen = 1 };
@@ -43,12 +43,13 @@ static inline size_t lines_wanted(const struct table *table, const struct render
 			tcp++;
 		else
 			highest = MAX2(highest, table->backends[i].slot);
-	/* Pools come whole. */
+	/* Pools are always complete. */
 	lines += (size_t)((highest + render->pool - 1) / render->pool - 1) * (size_t)render->pool;
 	return lines + tcp * of_tcp + servers_wanted(table);
 }
 
-/* An address and a port each, except for the socket of the process that a reload starts. */
+/* Each listener has an address and a port, except the socket of the process that a reload
+ * starts. */
 static inline void holds_servers(const char *config, const struct render *render)
 {
 	_cleanup_free_ char *relay = xasprintf("\tserver relay %s send-proxy-v2\n", render->relay);
@@ -85,7 +86,7 @@ static inline void holds_table(const struct table *table, const struct render *r
 		mapped += route->kind == KIND_HTTP && route->owner &&
 			  table_backend(table, route->owner)->slot;
 	}
-	/* And the comment. */
+	/* One more line for the comment. */
 	HOLDS(count_lines(map) == mapped + 1);
 	for (const char *line = strchr(map, '\n') + 1; *line; line = strchr(line, '\n') + 1) {
 		size_t key = strcspn(line, " "), value = strcspn(line + key + 1, "\n");
@@ -94,7 +95,7 @@ static inline void holds_table(const struct table *table, const struct render *r
 	}
 }
 
-/* A command is one line, and only one command. */
+/* A command must be a single line with a single command. */
 static inline void holds_command(const char *command)
 {
 	for (const char *p = command; *p; p++)

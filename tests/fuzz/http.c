@@ -1,8 +1,8 @@
-/* An HTTP client against servers that write any bytes in any pieces: each request ends once, within
- * its limits, and nothing is kept of it.
+/* Fuzzes the HTTP client with servers that write arbitrary bytes in arbitrary pieces. Each request
+ * must end once, stay within its limits and leak nothing.
  *
- * The first two bytes are what is asked; then come pieces of what the server writes, each ended by
- * a byte 0xff; 0xfe ends its connection.
+ * The first two bytes select the requests. The rest are pieces of the server's output, each ended
+ * by a byte 0xff; 0xfe ends its connection.
  *
  * covers: lib/http.c
  *
@@ -22,7 +22,7 @@ struct asked {
 	struct http *http;
 	unsigned times;
 	bool paused, over;
-	uint8_t how; /* its callbacks' manners */
+	uint8_t how; /* how its callbacks behave */
 };
 
 static void on_done(const struct http_answer *answer, void *userdata)
@@ -81,7 +81,7 @@ static void start(struct http *http, struct asked *asked, uint8_t what, uint8_t 
 	HOLDS(http_start(http, &options, &asked->request) == 0);
 }
 
-/* Until nothing is left to do at once. */
+/* Runs until no work is pending. */
 static void settle(sd_event *loop)
 {
 	for (int round = 0; round < ROUNDS_MAX; round++) {
@@ -131,7 +131,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			}
 		settle(loop);
 	}
-	/* Some are given up; the rest hears of the end of all connections, or of nothing more. */
+	/* Some requests are cancelled. For the others, all connections are closed or stay idle. */
 	for (size_t i = 0; i < n; i++)
 		if (!asked[i].over && (how >> i) & 4) {
 			asked[i].over = true;

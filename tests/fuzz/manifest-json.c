@@ -1,4 +1,4 @@
-/* A manifest in JSON: any text.
+/* Fuzzes the parser of JSON manifests.
  *
  * covers: lib/document.c lib/codec.c lib/codec-encode.c lib/model/manifest.c
  * lib/model/manifest-parse.c lib/model/manifest-check.c lib/model/route-path.c */

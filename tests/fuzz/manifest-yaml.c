@@ -1,4 +1,4 @@
-/* A manifest in YAML: any text, read through libyaml's events.
+/* Fuzzes the parser of YAML manifests, which uses libyaml's events.
  *
  * covers: lib/document.c lib/codec.c lib/codec-encode.c lib/model/manifest.c
  * lib/model/manifest-parse.c lib/model/manifest-check.c lib/model/route-path.c */

@@ -1,4 +1,5 @@
-/* Common to manifest-json.c and manifest-yaml.c: text in, a manifest or errors out. */
+/* Shared by manifest-json.c and manifest-yaml.c: parses a text, and checks the manifest or the
+ * errors. */
 #ifndef PLOYZ_TESTS_FUZZ_MANIFEST_H
 #define PLOYZ_TESTS_FUZZ_MANIFEST_H
 

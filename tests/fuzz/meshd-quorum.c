@@ -1,6 +1,6 @@
-/* What other machines send to meshd without the bus. Every request and answer is decoded or
- * refused. A quorum from a machine without a seat changes nothing; after one from a seat the note
- * can be read again, and is not older than before.
+/* Fuzzes the messages that other machines send to meshd outside the bus. Every request and answer
+ * is decoded or refused. A quorum from a machine without a seat changes nothing; after one from a
+ * seat the note can be read again, and is not older than before.
  *
  * The first byte chooses between JSON for every schema and changes to a valid exchange of notes.
  *

@@ -1,6 +1,6 @@
-/* The state of a WireGuard device, as the kernel or a userspace program reports it.
+/* Fuzzes the parsers of a WireGuard device's state, from the kernel and from a userspace program.
  *
- * The first byte chooses: a netlink message's attributes, or text.
+ * The first byte selects the format: a netlink message's attributes, or text.
  *
  * covers: meshd/wireguard-netlink.c meshd/wireguard-text.c meshd/wireguard.c
  *         meshd/wireguard-compare.c
@@ -46,7 +46,7 @@ static bool has_duplicates(const struct wireguard_device *device)
 	return false;
 }
 
-/* Whatever was read can be written again, in messages of any size. */
+/* Any state that was read must be writable again, in messages of any size. */
 static void holds_device(const struct wireguard_device *device)
 {
 	const struct wireguard_device none = { .port = 0 };

@@ -1,8 +1,8 @@
-/* Messages of the bus, by every schema that travels there: bytes are decoded into an object or
- * refused with a message, and a decoded object is the same after encoding and decoding.
+/* Fuzzes the decoder with every schema of the bus. Bytes are decoded into an object or refused with
+ * a message, and a decoded object is the same after encoding and decoding.
  *
- * The first byte chooses the schema. The second: the rest is JSON, or the input of a generator that
- * follows the schema's rows, so that every field of every schema is reached.
+ * The first byte chooses the schema. The second selects whether the rest is JSON or the input of a
+ * generator that follows the schema's rows, so that every field of every schema is reached.
  *
  * covers: lib/codec.c lib/codec-encode.c lib/str.c
  *
@@ -27,7 +27,7 @@ static void add_schema(const struct codec_schema *schema)
 			add_schema(field->schema);
 }
 
-/* Those of every subject, those of every bucket, and whatever they are made of. */
+/* Collects the schemas of every subject and bucket, and the schemas nested in them. */
 static void find_schemas(void)
 {
 	for (int i = 0; i < SUBJECT_COUNT; i++) {
@@ -78,7 +78,7 @@ static void take(const struct codec_schema *schema, const json_t *json, enum cod
 		HOLDS(is_zero(schema, object));
 	} else {
 		HOLDS(!failure_is_set(&failure));
-		/* Strictly, a name that has no row comes from the map that it is the key of. */
+		/* In strict mode, a name without a row is the key of the enclosing map. */
 		if (mode == CODEC_LENIENT)
 			holds_object(schema, object);
 	}

@@ -1,10 +1,10 @@
-/* A plan, made from arbitrary entries of the store and arbitrary probes of other machines: its
- * asker can decode it, it names members only, has each slot once, no more slots than replicas, an
- * exclusive volume only where it is recorded, and is the same when it is made again.
+/* Fuzzes the planner with arbitrary store entries and probes. A plan must be decodable and
+ * deterministic, name only members, have each slot once and no more slots than replicas, and use an
+ * exclusive volume only where it is recorded.
  *
- * Steps of one byte: a manifest, a head with its manifest, a committed manifest with slots on the
- * members, a machine with its probe, a region, a route claim, a pinned image; as text, or made of
- * the bytes that follow.
+ * Each step is selected by one byte: a manifest, a head with its manifest, a committed manifest
+ * with slots on the members, a machine with its probe, a region, a route claim, a pinned image; as
+ * text, or made of the bytes that follow.
  *
  * covers: placerd/plan.c placerd/host.c placerd/filter.c placerd/choose.c placerd/keep.c
  * placerd/slots.c placerd/volume.c placerd/routes.c placerd/address.c placerd/diff.c
@@ -22,7 +22,7 @@
 
 struct world {
 	struct manifest *manifest;
-	struct head *heads[1 + OTHERS_MAX]; /* the own one (or NULL), then others */
+	struct head *heads[1 + OTHERS_MAX]; /* the planned namespace (or NULL), then others */
 	struct manifest *manifests[1 + OTHERS_MAX];
 	size_t n_others;
 	struct member *members[MACHINES_MAX];
@@ -81,7 +81,7 @@ static struct manifest *take_manifest(struct cursor *c)
 }
 
 /* The store has one record of each machine; a probe that names another machine is refused by the
- * asker. */
+ * requester. */
 static void take_machine(struct world *world, struct cursor *c)
 {
 	struct member *member = take(c, &member_schema);
@@ -147,8 +147,8 @@ static void add_slot(struct world *world, struct cursor *c, struct head_service 
 				   .image = xstrdup(spec->image) };
 }
 
-/* What leased would have committed: a manifest's services with slots on the members, and volumes.
- */
+/* A head as leased would commit it: a manifest's services with slots on the members, and
+ * volumes. */
 static void commit(struct world *world, struct cursor *c)
 {
 	struct manifest *manifest = take_manifest(c);
@@ -257,8 +257,8 @@ static void holds_slots(const struct world *world, const struct plan *plan)
 	}
 }
 
-/* What a slot mounts is in the plan where the slot is; an exclusive volume that is recorded is not
- * created elsewhere. */
+/* Each volume that a slot mounts must be planned on the slot's machine, and a recorded exclusive
+ * volume must not be created elsewhere. */
 static void holds_volumes(const struct world *world, const struct plan *plan)
 {
 	for (size_t i = 0; i < plan->n_slots; i++) {
@@ -348,7 +348,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	for (int steps = 0; cursor_left(&c) && steps < STEPS_MAX; steps++)
 		step(&world, &c);
-	/* Whose head it is, is known by the subject. */
+	/* The subject determines the namespace of a head. */
 	if (world.manifest && world.heads[0]) {
 		free(world.heads[0]->ns);
 		world.heads[0]->ns = xstrdup(world.manifest->ns);

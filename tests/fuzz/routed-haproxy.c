@@ -1,9 +1,9 @@
-/* The whole of routed except its sockets and files, against an HAProxy (and its master) with
- * arbitrary answers. What routed sends are single commands, and the same rules hold for its
- * configuration; nothing is confirmed that HAProxy does not have or that is not saved.
+/* Fuzzes all of routed except its sockets and files, against an HAProxy (and its master) with
+ * arbitrary answers. routed must send only single commands, write a well-formed configuration, and
+ * confirm only a state that HAProxy has and that is saved.
  *
- * Steps of one byte: replies (good, good except for some bytes, or arbitrary), the end of a
- * session, an entry, a request, a machine that does not answer or answers again, a timer.
+ * Each step is selected by one byte: replies (valid, corrupted or arbitrary), the end of a session,
+ * an entry, a request, a machine that does not answer or answers again, a timer.
  *
  * covers: routed/sync.c routed/actual.c routed/diff.c routed/bus.c routed/waiters.c routed/follow.c
  *
@@ -29,7 +29,7 @@ static const struct routed_config config = {
 	.pool = 2,
 };
 
-/* ---- sessions and files ---- */
+/* --- sessions and files */
 
 void haproxy_session(_unused_ sd_event *loop, const char *socket, char *const *commands,
 		     session_fn fn, void *userdata, struct session **ret)
@@ -40,7 +40,7 @@ void haproxy_session(_unused_ sd_event *loop, const char *socket, char *const *c
 	session_new(strv_copy(commands), false, fn, userdata, ret);
 }
 
-/* Its end is reported before it is freed; another may have begun by then. */
+/* The end of a session is reported before it is freed; the callback may start another one. */
 static void session_end(int error, char *const *replies)
 {
 	_cleanup_(session_freep) struct session *session = session_open;
@@ -104,7 +104,7 @@ void prepare_check_listens(_unused_ struct routed *routed)
 {
 }
 
-/* ---- HAProxy ---- */
+/* --- HAProxy */
 
 #define SERVER(backend, name, address, admin, port)                                     \
 	"3 " backend " 1 " name " " address " 2 " admin " 1 1 10 6 3 7 6 0 0 0 - " port \
@@ -151,7 +151,7 @@ static char *good_reply(const char *command, uint8_t which)
 	return xstrdup(n ? found[which % n] : "");
 }
 
-/* Replies are text: where there is a zero byte, there is the end. */
+/* Replies are text, so a NUL byte ends them. */
 static char *splice(struct cursor *c, const char *good)
 {
 	size_t size = strlen(good), at = cursor_byte(c) % (size + 1), gone = cursor_byte(c) % 32;
@@ -181,7 +181,7 @@ static void reply(struct cursor *c, uint8_t step)
 	session_end(0, replies);
 }
 
-/* ---- entries and requests ---- */
+/* --- entries and requests */
 
 #define HEAD(ns, routes)                                                                          \
 	"{\"namespace\":\"" ns "\",\"revision\":1,\"services\":[{\"name\":\"web\",\"ports\":{"    \
@@ -268,7 +268,7 @@ static void question(uint8_t which)
 	fake_call(questions[which].subject, known[which]);
 }
 
-/* A table is only built of a complete view. */
+/* A table is built only from a complete view. */
 static void tick(struct routed *routed)
 {
 	uint64_t version = routed->version;
@@ -321,7 +321,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	for (uint64_t steps = 1; cursor_left(&c) && steps < STEPS_MAX; steps++)
 		step(routed, &c, steps);
 	json_decref(fake_status(fake_server));
-	/* Each step is the last one of another input. */
+	/* Checking only after the last step suffices, because every prefix of an input is also an
+	 * input. */
 	if (routed->loaded)
 		holds_table(routed->table, &(struct render){ .http = config.gateway_http,
 							     .address = "*",

@@ -1,5 +1,5 @@
-/* Paths of routes and addresses of balancers, as an operator writes them: what is accepted is one
- * word of HAProxy's configuration, and the path that is proposed in place of another is accepted.
+/* Fuzzes the checks of route paths and load balancer addresses. An accepted value must be a single
+ * word in HAProxy's configuration, and a suggested path must itself be accepted.
  *
  * covers: lib/model/route-path.c
  *

@@ -1,5 +1,5 @@
-/* A session with HAProxy over its socket: bytes in any pieces become as many replies as there were
- * commands, or an error.
+/* Fuzzes a session on HAProxy's socket. Any output, in any pieces, must give one reply per command
+ * or an error.
  *
  * The first bytes are the number of commands and the length of the pieces; then HAProxy's output, a
  * piece ended early by a byte 0xff; 0xfe ends the connection.

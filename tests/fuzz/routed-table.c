@@ -1,8 +1,8 @@
-/* Entries as the gateway takes them, whatever they contain: heads, claims, members and facts become
- * a routing table, HAProxy's configuration and the commands that lead there.
+/* Fuzzes the conversion of arbitrary heads, claims, members and facts into a routing table,
+ * HAProxy's configuration and its runtime commands.
  *
- * Steps of one byte: an entry (as text, or made of the bytes that follow), the claims of a head, or
- * a table.
+ * Each step is selected by one byte: an entry (as text, or made of the bytes that follow), the
+ * claims of a head, or a table.
  *
  * covers: routed/view.c routed/claims.c routed/build.c routed/table.c routed/render.c routed/diff.c
  *
@@ -33,7 +33,7 @@ static const struct {
 	{ "ployz.v1.intent.region.r1", &region_schema, { NULL } },
 };
 
-/* Mostly about what the subject names: anything else is refused at once. */
+/* Most entries match their subject, because all others are refused at once. */
 static void set_names(json_t *json, const char *const names[4])
 {
 	for (size_t i = 0; i < 4 && names[i]; i += 2)
@@ -45,7 +45,7 @@ static bool is_followed(const char *subject)
 	return !subject_match(SUBJECT_REGION, subject, NULL, NULL);
 }
 
-/* Routes whose keys are those of their hosts and paths: others are refused at once. */
+/* Generates route keys that match their hosts and paths, because others are refused at once. */
 static void set_keys(json_t *head)
 {
 	json_t *route;
@@ -63,8 +63,8 @@ static void set_keys(json_t *head)
 	}
 }
 
-/* A few hosts, a wildcard above them, a path and a port, of a service that exists: what claims and
- * servers decide. */
+/* A few hosts, a wildcard above them, a path and a port, all for an existing service, to exercise
+ * the logic of claims and servers. */
 static json_t *make_route(struct cursor *c)
 {
 	static const char *const routes[][2] = {
@@ -136,7 +136,7 @@ static void take_entry(struct view *view, struct cursor *c, uint8_t step, uint64
 	HOLDS((r == -EBADMSG) == (map_get(&view->errors, subject) != NULL));
 }
 
-/* What a namespace's deploy claims: what is not claimed yet, or everything. */
+/* Simulates the claims of a deploy: either the unclaimed routes or all of them. */
 static void claim(struct view *view, const char *ns, bool everything, uint64_t sequence)
 {
 	const struct watermark at = { 1, (int64_t)sequence, (int64_t)sequence };
@@ -160,7 +160,7 @@ static void claim(struct view *view, const char *ns, bool everything, uint64_t s
 	}
 }
 
-/* What a proxy has after it carried out every command. */
+/* The state of a proxy after it has executed every command. */
 static void apply(const struct table *table, struct actual *actual)
 {
 	actual_clear(actual);
@@ -202,7 +202,7 @@ static void apply(const struct table *table, struct actual *actual)
 	}
 }
 
-/* Heads that wait have needs, and are not saved. */
+/* Heads that wait for other entries are not saved. */
 static void drop_needs(void *p)
 {
 	struct table *table = p;
@@ -212,7 +212,7 @@ static void drop_needs(void *p)
 	table->n_needs = 0;
 }
 
-/* A view that is made of the saved entries of another gives the same table. */
+/* A view that is restored from saved entries must give the same table. */
 static void holds_saved(const struct view *view, const struct watermark *at, const char *table)
 {
 	_cleanup_json_ json_t *saved = view_encode(view);
@@ -271,7 +271,7 @@ static void build_table(struct view *view, struct table **table, struct actual *
 	for (size_t i = 0; i < (*table)->n_backends; i++)
 		HOLDS((*table)->backends[i].kind == KIND_TCP || (*table)->backends[i].slot > 0);
 	holds_table(*table, &render);
-	/* It is saved and read by the next start. */
+	/* Simulates saving the view and reading it at the next start. */
 	text = codec_print(&table_schema, *table);
 	HOLDS(codec_parse(&table_schema, text, strlen(text), CODEC_LENIENT, &same, NULL) == 0);
 	table_free(same);
@@ -279,7 +279,7 @@ static void build_table(struct view *view, struct table **table, struct actual *
 	for (char **command = diff.commands; command && *command; command++)
 		holds_command(*command);
 	diff_clear(&diff);
-	/* Then no command is left. */
+	/* After that, no further command may be needed. */
 	apply(*table, actual);
 	diff_make(*table, actual, ROUTES_MAP, &diff);
 	HOLDS(!diff.commands && !diff.reload);

@@ -1,6 +1,7 @@
-/* Tokens with which machines join.
+/* Fuzzes the parser of join tokens.
  *
- * The first byte chooses: the rest is the text, or the payload of one whose check value is right.
+ * The first byte selects whether the rest is the token's text or a payload, which then gets a valid
+ * checksum.
  *
  * covers: lib/token.c
  *

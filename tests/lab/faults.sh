@@ -1,11 +1,11 @@
-# The functions with which tests/lab/faults.t plants and cures faults. Sourced on the machine, with `set -e`.
+# The functions with which tests/lab/faults.t injects and repairs faults. Sourced on the machine, with `set -e`.
 
 CONFIG=/etc/ployz/ployz.conf
 KEYS=/etc/ployz/credentials
 FILLING=/var/lib/ployz/filling
 ENGINE=$(command -v docker || command -v podman)
 
-# await COMMAND…: until it succeeds, for about 30 s.
+# await COMMAND…: retries the command until it succeeds, for about 30 s.
 await() {
 	for _ in $(seq 300); do
 		! "$@" >/dev/null 2>&1 || return 0
@@ -124,7 +124,7 @@ signal() {
 	systemctl kill --signal "$@"
 }
 
-# agentd would create the missing network before the other one is there.
+# Otherwise agentd would recreate the missing network before the replacement exists.
 replace_network() {
 	"$ENGINE" rm -f "$(web)"
 	signal STOP ployz-agentd
@@ -149,7 +149,7 @@ restore() {
 	mv "$1.hidden" "$1"
 }
 
-# configure LINE: until `restore $CONFIG`.
+# configure LINE: adds a line to the configuration, until `restore $CONFIG`.
 configure() {
 	cp -p $CONFIG $CONFIG.hidden
 	echo "$1" >>$CONFIG
@@ -157,7 +157,8 @@ configure() {
 
 # --- disks, limits and the clock
 
-# fill MIB: leaves that much free. The servers need more free space to start, so they must be running already.
+# fill MIB: fills the disk until that much is free. The servers need more free space to start, so they must be running
+# already.
 fill() {
 	mount -o remount,size=256M /var/lib/ployz
 	fallocate -l $(($(df --output=avail -B1 /var/lib/ployz | tail -n 1) - $1 * 1048576)) $FILLING
@@ -179,7 +180,7 @@ use_inotify() {
 	occupy "$1" '1 while syscall($ARGV[0] eq "x86_64" ? 294 : 26, 0) >= 0; ready; sleep' "$(uname -m)"
 }
 
-# set_clock +SECONDS: of the daemons that have their own.
+# set_clock +SECONDS: shifts the clock of the daemons that run with libfaketime.
 set_clock() {
 	echo "$1" >/usr/local/lib/clock.new
 	mv /usr/local/lib/clock.new /usr/local/lib/clock

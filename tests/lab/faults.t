@@ -1,9 +1,10 @@
 #!/bin/sh
-# Faults on the installed package: `ployzctl doctor` names each one within 5 s with its cure, `ployzctl status` and
-# `systemctl status` agree, and no problem is left after the cure. FAULTS_ONLY=REGEX selects rows by name.
+# Injects faults into the installed package. `ployzctl doctor` reports each one within 5 s with its remedy, `ployzctl
+# status` and `systemctl status` agree, and no problem is left after the remedy. FAULTS_ONLY=REGEX selects rows by name.
 #
-# Two faults cannot be produced with the real components. The kernel has one wall clock, so meshd gets its own from libfaketime.
-# Debian has no Docker that is too old, so a server gives the answer of Docker 19.03 at the engine's socket.
+# Two faults cannot be produced with the real components. The kernel has one wall clock, so meshd gets its own from
+# libfaketime. Debian has no Docker that is too old, so a server gives the answer of Docker 19.03 at the engine's
+# socket.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
@@ -14,7 +15,7 @@ planted=0 named=0 cured=0
 now_ms() {
 	awk '{ printf "%.0f\n", $1 * 1000 }' /proc/uptime
 }
-# there COMMANDS: on the machine, with the functions of tests/lab/faults.sh.
+# there COMMANDS: runs the commands on the machine, with the functions of tests/lab/faults.sh.
 there() {
 	on "$machine" sh -ec ". /root/faults.sh; $1" </dev/null
 }
@@ -74,7 +75,7 @@ fault() {
 	fi
 }
 
-# A row that the short form leaves out.
+# A row that the short form omits.
 slow() {
 	[ -n "${LAB_SHORT-}" ] || "$@"
 }
@@ -86,7 +87,7 @@ finish() {
 	done_testing
 }
 
-# prepare MACHINE ENGINE: a cluster of this machine, with one service.
+# prepare MACHINE ENGINE: creates a one-machine cluster with one service.
 prepare() {
 	machine=$1
 	lab_machine "$1" "$2"

@@ -60,7 +60,7 @@ lab_open() {
 	lab_note switch $!
 }
 
-# Ends every machine and the switch, and removes $lab.
+# Stops every machine and the switch, and removes $lab.
 lab_close() {
 	for lab_disk in "$lab"/m[1-9]; do
 		[ ! -d "$lab_disk" ] || lab_remove "${lab_disk##*/}"
@@ -69,7 +69,7 @@ lab_close() {
 	rm -rf --one-file-system "$lab"
 }
 
-# Opens a lab that ends with the test, or skips the test.
+# Creates a lab that is removed when the test ends, or skips the test.
 lab_begin() {
 	! lab_reason=$(lab_obstacle) || skip_all "$lab_reason"
 	signals_hold
@@ -128,7 +128,7 @@ lab_root() {
 	echo "$lab/$1/root"
 }
 
-# on MACHINE COMMAND…: runs it there, as root.
+# on MACHINE COMMAND…: runs the command on the machine, as root.
 on() (
 	init=$(lab_pid "$1/init") || { echo "lab: cannot enter $1: it is off" >&2; exit 255; }
 	shift
@@ -136,7 +136,7 @@ on() (
 		env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C "$@"
 )
 
-# lab_offline MACHINE COMMAND…: runs it on the disk of a machine that is off.
+# lab_offline MACHINE COMMAND…: runs the command on the disk of a machine that is off.
 lab_offline() (
 	root=$(lab_root "$1")
 	shift
@@ -213,7 +213,7 @@ lab_reboot() {
 	within 120 lab_is_off "$1" && lab_kill "$1" && lab_boot "$1" && echo reboot >>"$lab/events"
 }
 
-# lab_remove MACHINE: with its disk.
+# lab_remove MACHINE: removes the machine and its disk.
 lab_remove() {
 	lab_kill "$1"
 	umount --lazy "$lab/$1/root"
@@ -222,7 +222,7 @@ lab_remove() {
 
 # --- Ployz on a machine
 
-# lab_apt MACHINE ARGUMENT…: apt-get without questions.
+# lab_apt MACHINE ARGUMENT…: runs apt-get non-interactively.
 lab_apt() (
 	machine=$1
 	shift
@@ -240,7 +240,7 @@ lab_image() {
 		bail "cannot import the image on $1: $(cat "$lab/$1/import.log")"
 }
 
-# lab_failed MACHINE: prints its failed units, or why it cannot.
+# lab_failed MACHINE: prints its failed units, or the error if they cannot be listed.
 lab_failed() {
 	on "$1" systemctl list-units --failed --plain --no-legend 2>&1
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The package on one machine, from its installation to its purge: it serves examples/hello.yaml through an upgrade, and
-# again after killed processes, a reboot and power failures. No unit has failed at any step.
+# Tests the package on one machine, from installation to purge. The machine serves examples/hello.yaml through an
+# upgrade, and again after killed processes, a reboot and power failures. No unit may fail at any step.
 #
 # LAB_JOURNAL names a file that gets the journal up to the first fault.
 . tests/lib/tap.sh
@@ -45,7 +45,7 @@ is_well() {
 	none_failed "$1"
 }
 
-# What the package or its programs could leave on the machine, apart from files.
+# Lists the traces, other than files, that the package or its programs could leave on the machine.
 runtime_state() {
 	containers --all
 	on m1 "$ENGINE" network ls --format '{{.Name}}'
@@ -90,7 +90,7 @@ on m1 useradd alice
 clean_runtime=$(runtime_state)
 clean_stored=$(stored_state)
 
-# --- the package of the commit before, and the upgrade
+# --- the package of the previous commit, and the upgrade
 
 set -- "$BUILD/deb/$LAB_RELEASE"/previous/ployz_*.deb
 if [ ! -e "$1" ]; then
@@ -167,12 +167,13 @@ is_well 'all killed'
 
 # --- power failures in a deploy
 
-# An engine that its socket starts is ready later than the units.
+# A socket-activated engine becomes ready later than the units.
 has_adopted() {
 	on m1 journalctl --boot --unit=ployz-agentd.service | grep 'controlling [0-9]* instances'
 }
 
-# power_failure PHASE old|new: before this phase; that revision is served afterwards.
+# power_failure PHASE old|new: cuts the power before this phase, and checks that the given revision is served
+# afterwards.
 power_failure() {
 	revise "Before-$1"
 	on m1 touch "$FAILPOINTS/hello.$1"
@@ -222,7 +223,7 @@ apt purge purge ployz
 is "$(stored_state)" "$clean_stored" 'purge: no user, group or file is left'
 is "$(on m1 systemctl is-enabled haproxy nats-server | xargs)" 'enabled enabled' "the administrator's servers are still enabled"
 
-# --- an installation that brings the servers with it
+# --- an installation that also installs the servers
 
 apt 'purge of the servers' purge haproxy nats-server
 before=$(enabled_units)

@@ -9,7 +9,7 @@ is_long() {
 	[ -z "${LAB_SHORT-}" ]
 }
 
-# state MACHINE: everything that a set-up can change.
+# state MACHINE: prints everything that a set-up can change.
 state() {
 	on "$1" sh -c '
 		find /etc/ployz* /var/lib/ployz* /run/ployz* /run/wireguard /tmp/tmp.* /etc/systemd/system | sort
@@ -27,7 +27,7 @@ unchanged() {
 	is "$(state "$1" | diff "$work/state.$1" -)" '' "  $1 is as it was"
 }
 
-# refused NAME CODE PATTERN ARGUMENT…: by a check of init on m1.
+# refused NAME CODE PATTERN ARGUMENT…: checks that a preflight check refuses init on m1.
 refused() {
 	refused_name=$1 refused_code=$2 refused_pattern=$3
 	shift 3
@@ -54,7 +54,7 @@ override() {
 		sh "/run/systemd/system/$2.service.d" "${3-}"
 }
 
-# interrupt SIGNAL CONDITION ARGUMENT…: as `run` for ployzctl on m1, which gets the signal once the condition holds.
+# interrupt SIGNAL CONDITION ARGUMENT…: runs ployzctl on m1 like `run`, and signals it once the condition holds.
 interrupt() {
 	interrupt_signal=$1 interrupt_condition=$2
 	shift 2
@@ -67,7 +67,7 @@ interrupt() {
 	code=$? out=$(cat "$work/interrupted") err='' ran="ployzctl $*"
 }
 
-# package NAME VERSION [COMMAND]: /root/NAME.deb on m1, of another version; the command changes its files.
+# package NAME VERSION [COMMAND]: builds /root/NAME.deb on m1 with another version; the command modifies its files.
 package() {
 	on m1 sh -ec 'dpkg-deb --raw-extract "$1" "/root/$2" && cd "/root/$2"
 		sed -i "s/^Version: .*/Version: $3/" DEBIAN/control
@@ -117,7 +117,7 @@ run on m1 ployzctl init shop --dry-run
 like "$out" '[0-9]\. start docker\.service' 'a dry run prints the plan'
 unchanged m1
 
-# --- an init that does not end
+# --- an init that does not finish
 
 # The target waits for this daemon, while the others create their links and rules.
 override m1 ployz-placerd 'ExecStartPre=/bin/sleep infinity'
@@ -309,7 +309,7 @@ fi
 
 # --- hostile machines and daemons
 
-# with_ssh SCRIPT ARGUMENT…: as `run` for ployzctl on m1, with the script in place of ssh.
+# with_ssh SCRIPT ARGUMENT…: runs ployzctl on m1 like `run`, with the script in place of ssh.
 with_ssh() {
 	run on m1 sh -ec 'mkdir -p /root/bin && printf "#!/bin/sh\n%s\n" "$1" >/root/bin/ssh && chmod +x /root/bin/ssh
 		shift && PATH=/root/bin:$PATH ployzctl "$@"' sh "$@"
@@ -340,7 +340,7 @@ ok "routed's user replaces new sockets by links" within 20 on m3 sh -c \
 	'systemctl restart ployz-gateway.socket; test -L /run/ployz/gateway/haproxy-relay.sock'
 on m3 systemctl stop swap
 is "$(on m3 stat -c %U:%G /srv/private)" root:root '  and does not get their target'
-# What meshd's user can leave for the uninit below.
+# Files that meshd's user could plant to attack the uninit below.
 on m3 sh -ec 'systemctl stop ployz-meshd ployz-wireguard
 	mkdir -p /run/wireguard && ln -sf /srv/private /run/wireguard/ployz-mesh.sock
 	cd /var/lib/ployz/meshd && ln -s /srv/private link && rm peers.json && mkfifo peers.json' || bail 'cannot plant the links'

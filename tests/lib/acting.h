@@ -1,6 +1,6 @@
-/* leased in the test's own process: its program runs from its start to its end, with the real
- * library, against a store, two machines and a clock that the test controls. Included once in a
- * test, which is linked with leased's files. */
+/* Runs leased from start to exit in the test's process, with the real library, a fake store, two
+ * fake machines and a clock that the test controls. Include it once in a test that is linked with
+ * leased's files. */
 #ifndef PLOYZ_TESTS_LIB_ACTING_H
 #define PLOYZ_TESTS_LIB_ACTING_H
 
@@ -23,7 +23,7 @@ static struct neighbours machines[MACHINES] = { { .machine = "m1" }, { .machine 
 static struct leased *leased;
 static struct store_stream *intent, *facts, *manifests, *statuses, *leases;
 
-/* --- what happened, as lines; text that a test looks for */
+/* --- the trace: one line per event, which tests search */
 
 static struct strbuf log_lines, requests, events; /* `SUBJECT DATA` */
 static char *status_text;
@@ -62,15 +62,15 @@ static void on_logged(int level, const char *line)
 	strbuf_printf(&log_lines, "%d %s\n", level, line);
 }
 
-/* --- faults: what happens to requests whose subject and data contain these words */
+/* --- faults, applied to requests whose subject and data contain given strings */
 
 struct fault {
-	const char *subject, *data; /* data NULL: any */
+	const char *subject, *data; /* NULL data matches any */
 	enum store_mode mode;
 	int times; /* negative: always */
 };
 static struct fault faults[8];
-static bool store_away; /* nothing is answered by the store */
+static bool store_away; /* the store answers nothing */
 
 static void fault(const char *subject, const char *data, enum store_mode mode, int times)
 {
@@ -153,7 +153,7 @@ static void on_published(const char *subject, const char *data, size_t size)
 	deferred_schedule(delivery);
 }
 
-/* A request to a daemon: its reply subject is kept where a write has its expected sequence. */
+/* For a request to a daemon, the field for a write's expected sequence holds the reply subject. */
 static void ask_daemon(struct bus_request *request, enum store_mode mode)
 {
 	static unsigned long long last;
@@ -273,7 +273,7 @@ static void on_plan(struct bus_call *call, void *data, _unused_ void *userdata)
 	head_free(head);
 }
 
-/* --- the surroundings of the program */
+/* --- the environment of the program */
 
 static struct daemon daemon_;
 static struct daemon_config *config_;
@@ -293,7 +293,7 @@ int daemon_new(const char *name, _unused_ const char *summary,
 	return 1;
 }
 
-static bool store_lost; /* meshd says that the store has lost entries */
+static bool store_lost; /* meshd reports that the store has lost entries */
 
 static void on_store_check(struct bus_call *call, _unused_ void *request, _unused_ void *userdata)
 {
@@ -350,7 +350,7 @@ void daemon_status(_unused_ struct daemon *daemon, const char *format, ...)
 
 /* --- clients */
 
-static char *answer; /* to the last request of the test; NULL: none yet */
+static char *answer; /* the answer to the test's last request; NULL: none yet */
 
 static void on_answered(int error, const struct bus_message *reply, _unused_ void *userdata)
 {
@@ -358,7 +358,8 @@ static void on_answered(int error, const struct bus_message *reply, _unused_ voi
 	answer = error ? xasprintf("error %d", error) : xstrdup(reply->data);
 }
 
-/* The connection is closed: what its endpoints and clients left ends with it. */
+/* Simulates closing the connection, which discards everything that its endpoints and clients left
+ * pending. */
 void daemon_free(struct daemon *daemon)
 {
 	leased = NULL;
@@ -379,7 +380,7 @@ void daemon_free(struct daemon *daemon)
 	HOLDS(!fake_subscriptions);
 }
 
-/* Sends a request to leased; ' stands for ". What is answered at once is in `answer`. */
+/* Sends a request to leased; ' stands for ". An immediate answer is stored in `answer`. */
 static void _printf_(2, 3) ask(const char *verb, const char *format, ...)
 {
 	_cleanup_free_ char *subject = xasprintf("ployz.v1.m1.leased.%s", verb), *text = NULL;
@@ -440,7 +441,7 @@ static void pass(double seconds)
 	store_pass(SECONDS(seconds));
 }
 
-/* The phase of the stored record, a word. */
+/* The name of the phase in the stored record. */
 static const char *phase_of(const char *id)
 {
 	static char phase[32];
@@ -453,7 +454,7 @@ static const char *phase_of(const char *id)
 	return phase;
 }
 
-/* Waits at most so many seconds for the end of a deploy. */
+/* Waits for the end of a deploy, for at most the given number of seconds. */
 static bool ends_within(double seconds, const char *id)
 {
 	_cleanup_free_ char *subject = xasprintf("ployz.v1.progress.m1.%s {\"kind\":\"end\"", id);
@@ -513,7 +514,7 @@ static void world_begin(void)
 	}
 }
 
-/* Runs leased from its start to its end; the exit code. */
+/* Runs leased from start to exit, and returns its exit code. */
 static int run_leased(void (*fn)(void))
 {
 	char *argv[] = { (char *)"leased", NULL };
@@ -537,7 +538,7 @@ static void world_end(const char *name)
 	is_int(blocks_live - blocks, 0, name);
 }
 
-/* One life of leased in a world of its own. */
+/* Runs one incarnation of leased in a fresh environment. */
 static void in_world(const char *name, void (*fn)(void))
 {
 	_cleanup_free_ char *end = xasprintf("%s: nothing is left behind", name);

@@ -1,4 +1,4 @@
-/* Loaded before libfaketime, for what that does wrong (0.9.10). */
+/* Works around defects of libfaketime 0.9.10; preloaded before that library. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <pthread.h>
@@ -12,20 +12,20 @@
 static int (*faked_gettime)(clockid_t clock, struct timespec *at);
 static int (*faked_cond_init)(pthread_cond_t *condition, const pthread_condattr_t *how);
 
-/* It moves every timer that is set to a moment by the faked hour, also those of the clocks that it
- * was told to leave alone. The kernel gets them as they are. */
+/* libfaketime shifts every absolute timer by the faked offset, even on clocks that it is configured
+ * not to fake. This passes timers to the kernel unchanged. */
 int timerfd_settime(int fd, int flags, const struct itimerspec *to, struct itimerspec *was)
 {
 	return (int)syscall(SYS_timerfd_settime, fd, flags, to, was);
 }
 
-/* Only the wall clock is faked. libfaketime reads its file for every clock, which takes a mutex and
- * memory: HAProxy's watchdog asks for a thread's processor time in a signal handler and would wait
- * for ever for what the interrupted code holds.
+/* Only the wall clock is faked. libfaketime reads its file for every clock, which locks a mutex and
+ * allocates memory. HAProxy's watchdog reads a thread's CPU time in a signal handler, and would
+ * deadlock with the interrupted code.
  *
- * When libfaketime begins it needs memory. jemalloc, which Debian 13's HAProxy is linked with,
- * needs the time and a condition when that begins, and each would wait for the other: until all
- * have begun, they are had without it. */
+ * libfaketime allocates memory during its initialisation. jemalloc, which Debian 13's HAProxy uses,
+ * needs the time and a condition variable during its own, so the two would deadlock. These calls
+ * therefore bypass libfaketime until all libraries are initialised. */
 int clock_gettime(clockid_t clock, struct timespec *at)
 {
 	bool wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
@@ -40,14 +40,14 @@ int pthread_cond_init(pthread_cond_t *condition, const pthread_condattr_t *how)
 
 	if (faked_cond_init)
 		return faked_cond_init(condition, how);
-	/* jemalloc's has no attributes. */
+	/* jemalloc creates its condition variable without attributes. */
 	if (how)
 		return ENOTSUP;
 	memcpy(condition, &plain, sizeof(plain));
 	return 0;
 }
 
-/* What was loaded first begins last. */
+/* The library that is loaded first is initialised last. */
 __attribute__((constructor)) static void begin(void)
 {
 	*(void **)&faked_gettime = dlsym(RTLD_NEXT, "clock_gettime");

@@ -1,5 +1,5 @@
-# A lab with fake engines for measurements of the store, and steady writers on its machines.
-# Sourced first; the measurement continues in namespaces of its own.
+# A lab with fake engines and steady writers, for benchmarks of the store. Sourced first; the benchmark continues in its
+# own namespaces.
 . tests/lib/bench.sh
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -32,14 +32,14 @@ must() { # must MACHINE VERB…
 credentials() { # credentials MACHINE USER
 	echo "$lab/$1/etc/credentials/$2.conf"
 }
-# shop_on MACHINE: the next manifest, in $work/shop.yaml.
+# shop_on MACHINE: writes the next manifest to $work/shop.yaml.
 shop_on() {
 	number=$((number + 1))
 	web_manifest shop 2 "w$number" >"$work/shop.yaml"
 	echo "    placement: {machines: [$1]}" >>"$work/shop.yaml"
 }
 
-# writers MACHINE…: each appends 20 times a second (tests/tool/writer.c).
+# writers MACHINE…: starts a writer on each machine that appends 20 times a second (tests/tool/writer.c).
 writers() {
 	writing=$* writer_runs=$((writer_runs + 1))
 	rm -f "$work"/writer-*
@@ -58,7 +58,8 @@ all_write() {
 		within 60 has_written "$writer" "$(boot_ms)" || bench_fail "$writer cannot write: $(tail -n 1 "$work/writer-$writer")"
 	done
 }
-# writers_end: adds to $acked and $lost. $gaps: each writer's longest time between two acknowledgements; $gap: their maximum.
+# writers_end: stops the writers and adds their counts to $acked and $lost. Sets $gaps to each writer's longest time
+# between two acknowledgements, and $gap to the maximum.
 writers_end() {
 	all_write
 	rm "$work/writing"

@@ -1,9 +1,9 @@
-# What a measurement stands on: a network namespace of its own, medians, the machine's name. Sourced before
-# tests/lib/fixture.sh: the whole program begins anew in its namespace.
+# Shared functions of the benchmarks: a private network namespace, statistics and a description of the machine. Sourced
+# before tests/lib/fixture.sh, because the script is executed again in the new namespace.
 
-# bench_apart PROGRAM [ARGUMENTS…]: begins again in an empty network namespace, which goes with the last
-# process in it. Nothing else of this machine's links, rules and ports is seen or touched, and an engine may
-# have the bridges it likes.
+# bench_apart PROGRAM [ARGUMENTS…]: executes the program again in an empty network namespace, which is destroyed when
+# its last process exits. The host's links, rules and ports are neither visible nor changed, and an engine may create
+# any bridge.
 bench_apart() {
 	[ -z "${BENCH_APART-}" ] || { ip link set lo up && return; }
 	if [ "$(id -u)" -ne 0 ]; then
@@ -13,12 +13,12 @@ bench_apart() {
 	BENCH_APART=yes exec unshare --net "$@"
 }
 
-# The middle one of the numbers on standard input, rounded; of an even count the lower of the two.
+# Prints the rounded median of the numbers on standard input; for an even count, the lower of the two middle values.
 median() {
 	sort -g | awk '{ n[NR] = $1 } END { if (NR) printf "%.0f\n", n[int((NR + 1) / 2)] }'
 }
 
-# field NAME: what follows the word NAME on a line of standard input.
+# field NAME: prints the value after the word NAME on a line of standard input.
 field() {
 	awk -v name="$1" '{ for (i = 1; i < NF; i++) if ($i == name) { print $(i + 1); exit } }'
 }
@@ -28,16 +28,18 @@ bench_machine() {
 		"$(uname -r)"
 }
 
-# bench_cluster: of $MACHINES machines, each with an engine of its own: $members (their names), $gateways and $sockets (of
-# their engines, joined by commas). $gateway and $DOCKER_HOST are the first one's, which has the image $image.
-# Sourced are tap.sh, fixture.sh, engine.sh and cluster.sh; of several machines the script has to be `apart`.
+# bench_cluster: starts $MACHINES machines, each with its own engine. Sets $members (their names), $gateways and
+# $sockets (the engines' sockets, joined by commas). $gateway and $DOCKER_HOST refer to the first machine, which has the
+# image $image. Requires tap.sh, fixture.sh, engine.sh and cluster.sh; with several machines the script must call
+# `apart`.
 bench_cluster() {
 	if [ "$MACHINES" -eq 1 ]; then
 		engine_start_own || bench_fail "$engine_reason"
 		cluster_start
 		members=m1 gateways=$gateway sockets=${DOCKER_HOST#unix://}
 	else
-		# An engine asks a registry for the image of each task of Swarm. Without a resolver that fails at once.
+		# The engine queries a registry for the image of each Swarm task. Without a resolver, that query fails
+		# at once.
 		echo 'nameserver 127.0.0.1' >"$work/resolv.conf"
 		[ ! -e /etc/resolv.conf ] || mount --bind "$work/resolv.conf" /etc/resolv.conf
 		. tests/lib/lab.sh
@@ -54,7 +56,7 @@ bench_cluster() {
 	engine_image "$image" || bench_fail 'the engine takes no image'
 }
 
-# at_each COMMAND…: once with the engine of each machine.
+# at_each COMMAND…: runs the command once for the engine of each machine.
 at_each() {
 	at_first=$DOCKER_HOST
 	for at_socket in $(echo "$sockets" | tr , ' '); do
@@ -64,8 +66,8 @@ at_each() {
 	DOCKER_HOST=$at_first
 }
 
-# twin_make MANIFEST NAMESPACE: deploys it, and leaves in $work/twin.json what its container was created with,
-# under labels of another name: the same container for whoever asks the engine straight.
+# twin_make MANIFEST NAMESPACE: deploys the manifest and writes the container's creation request to $work/twin.json,
+# with renamed labels. With that file, an identical container can be created directly through the engine.
 twin_make() {
 	ctl deploy -f "$1" >"$work/twin.log" 2>&1 || bench_fail "$(cat "$work/twin.log")"
 	engine_api GET "/containers/$(containers "$2" | head -n 1)/json" | perl -MJSON::PP -0777 -e '
@@ -75,7 +77,7 @@ twin_make() {
 		delete $body{Hostname};
 		$body{Labels}{s/^ployz/twin/r} = $labels->{$_} for keys %$labels;
 		$body{HostConfig} = $seen->{HostConfig};
-		# The file of the instance is removed with it.
+		# This file is deleted when the instance is removed.
 		$_->{Source} = $_->{Target} for grep { $_->{Target} eq "/etc/resolv.conf" } @{ $body{HostConfig}{Mounts} };
 		$body{NetworkingConfig}{EndpointsConfig}{$_} = {} for keys %{ $seen->{NetworkSettings}{Networks} };
 		print encode_json(\%body)' >"$work/twin.json" || bench_fail 'its container cannot be read'
@@ -86,7 +88,7 @@ no_containers() {
 	[ -z "$(engine_containers "$@")" ]
 }
 
-# Those of the engine at $DOCKER_HOST.
+# Removes the twin containers from the engine at $DOCKER_HOST.
 twins_rm() {
 	for twin in $(engine_containers twin.service=web); do
 		engine_api DELETE "/containers/$twin?force=1&v=1" >/dev/null &
@@ -94,13 +96,13 @@ twins_rm() {
 	within 60 no_containers twin.service=web || bench_fail 'the engine does not remove its containers'
 }
 
-# A measurement that could not be made is no figure.
+# A failed measurement ends the benchmark without a result.
 bench_fail() {
 	echo "$*" >&2
 	exit 1
 }
 
-# percentile P: of the numbers on standard input, by nearest rank.
+# percentile P: prints the percentile of the numbers on standard input, by nearest rank.
 percentile() {
 	sort -g | awk -v p="$1" '{ n[NR] = $1 } END { if (NR) print n[int((NR * p + 99) / 100)] }'
 }
@@ -110,7 +112,7 @@ boot_ms() {
 	echo "${up%.*}${up#*.}0"
 }
 
-# at_most WHAT VALUE LIMIT: a miss is reported, and fails the measurement at `bench_end FIGURES…`.
+# at_most WHAT VALUE LIMIT: reports a value above the limit, and makes `bench_end FIGURES…` fail.
 at_most() {
 	[ "$2" -le "$3" ] && return
 	echo "missed: $1 is $2, and $3 is allowed"

@@ -1,9 +1,10 @@
-# Several machines beside one store, each with its own local bus, engine, daemons and gateway, in the test's network
-# namespace: machine N is mN, listens on 127.0.0.N, has the overlay address fd99::N, which is one of this namespace, and the
-# containers of 10.101.N.0/24. Nobody signs in. Sourced after netns.sh, fixture.sh, bus.sh and engine.sh.
+# Several machines that share one store, each with its own local bus, engine, daemons and gateway, all in the test's
+# network namespace. Machine N is named mN, listens on 127.0.0.N, has the local overlay address fd99::N, and uses
+# 10.101.N.0/24 for containers. The servers require no authentication. Sourced after netns.sh, fixture.sh, bus.sh and
+# engine.sh.
 
-# machines_start N: the store, and N machines that are ready. $machine_engine: `fake`, or a function that is called with
-# each machine's name and sets DOCKER_HOST.
+# machines_start N: starts the store and N machines, and waits until they are ready. $machine_engine is `fake`, or a
+# function that is called with each machine's name and sets DOCKER_HOST.
 machines_start() {
 	machines=$(seq -f 'm%.0f' "$1")
 	ip link set lo up
@@ -47,7 +48,7 @@ machine_make() {
 	printf 'bus = %s\nmachine = %s\n' "$(url_of "$1")" "$1" >"$machine_dir/operator.conf"
 }
 
-# machine_start_one MACHINE NAME COMMAND…: its log is NAME.log in the machine's directory.
+# machine_start_one MACHINE NAME COMMAND…: starts a process that logs to NAME.log in the machine's directory.
 machine_start_one() {
 	one_dir=$work/$1 one_name=$2
 	shift 2
@@ -84,7 +85,7 @@ engine_of() {
 	within 10 engine_answers "$DOCKER_HOST"
 }
 
-# machine_run MACHINE: its engine, daemons and proxy, until all are ready.
+# machine_run MACHINE: starts its engine, daemons and proxy, and waits until all are ready.
 machine_run() {
 	address=127.0.0.${1#m}
 	gateway_options="--gateway-http $address:8080 --gateway-address $address --pool 16"
@@ -112,7 +113,7 @@ machine_ready() {
 	daemon_answers "$1" agentd | grep -q '"ready":true.*"adopted":true'
 }
 
-# machine_kill MACHINE: everything that runs on it, at once.
+# machine_kill MACHINE: kills all its processes at once.
 machine_kill() {
 	killed=
 	for pid_file in "$work/$1"/*.pid; do
@@ -132,19 +133,19 @@ machine_back() {
 	machine_run "$1"
 }
 
-# ctl_at MACHINE ARGUMENT…: ployzctl on that machine.
+# ctl_at MACHINE ARGUMENT…: runs ployzctl on that machine.
 ctl_at() {
 	at=$1
 	shift
 	ployzctl --context "$work/$at/operator.conf" "$@"
 }
 
-# get_at MACHINE HOST: through its gateway.
+# get_at MACHINE HOST: sends a request through the machine's gateway.
 get_at() {
 	curl -s -f --max-time 5 -H "Host: $2" "http://127.0.0.${1#m}:8080/"
 }
 
-# names_at MACHINE NAME: the addresses that its resolver answers, sorted.
+# names_at MACHINE NAME: prints the addresses that its resolver returns, sorted.
 names_at() {
 	dig +short +tries=1 +time=3 "@127.0.0.${1#m}" -p 5353 "$2" A | sort
 }

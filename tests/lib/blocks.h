@@ -1,6 +1,6 @@
-/* Counts the blocks of memory that are in use, so that a test notices what is left behind without a
- * sanitizer (which counts itself). A test that defines BLOCKS_GUARDED also notices what is written
- * behind a block. Included once in a test. */
+/* Counts the allocated blocks of memory, so that a test can detect leaks without a sanitizer (which
+ * has its own accounting). If BLOCKS_GUARDED is defined, it also detects writes past the end of a
+ * block. Include it once in a test. */
 #ifndef PLOYZ_TESTS_LIB_BLOCKS_H
 #define PLOYZ_TESTS_LIB_BLOCKS_H
 
@@ -20,7 +20,7 @@ extern void *__libc_realloc(void *p, size_t size);
 extern void __libc_free(void *p);
 
 #ifdef BLOCKS_GUARDED
-/* Behind what was asked for: bytes that nobody may change, then the size that was asked for. */
+/* The requested bytes are followed by guard bytes and then by the requested size. */
 #define BLOCKS_EXTRA 24
 #define BLOCKS_MAGIC 0x5ab10c5000000000ull
 #define BLOCKS_FILL 0x5a
@@ -37,8 +37,8 @@ static inline void *blocks_guard(char *p, size_t size)
 	return p;
 }
 
-/* Ends the test when something was written behind the block. Returns its size; 0: it is not one of
- * these (aligned memory of the C library). */
+/* Aborts the test if the guard bytes were overwritten. Returns the block's size, or 0 for a block
+ * without a guard (aligned memory from the C library). */
 static inline size_t blocks_check(const char *p)
 {
 	size_t whole = p ? malloc_usable_size((void *)p) : 0;
@@ -91,7 +91,7 @@ void *realloc(void *p, size_t size)
 	return blocks_guard(__libc_realloc(p, size + BLOCKS_EXTRA), size);
 }
 
-/* What is read afterwards is no pointer. */
+/* Poisons the block, so that a use after free reads no valid pointer. */
 void free(void *p)
 {
 	size_t size = blocks_check(p);
@@ -115,7 +115,7 @@ static inline int files_open(void)
 	return count;
 }
 
-/* What the C library allocates once and keeps. */
+/* Triggers the allocations that the C library makes once and never frees. */
 static inline void blocks_begin(void)
 {
 	tzset();

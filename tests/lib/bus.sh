@@ -1,10 +1,10 @@
-# The servers of one machine: a store (or three that are a cluster) and the local bus that is its leaf, as bus.md
-# has it, without users. Sourced after tests/lib/fixture.sh. bus_start sets $bus_url and $bus_machine, and the pids
-# $bus_pid and $store_pid (of three: $store_pid_1 to $store_pid_3).
+# Starts the nats-servers of one machine without authentication: a store (or a cluster of three) and the local bus,
+# which is its leaf. Sourced after tests/lib/fixture.sh. bus_start sets $bus_url, $bus_machine, and the pids $bus_pid
+# and $store_pid (with three stores, $store_pid_1 to $store_pid_3).
 
 bus_machine=m1
 
-# store_configure NUMBER NAME: the configuration of one store; with $routes it is part of a cluster.
+# store_configure NUMBER NAME: writes the configuration of one store; if $routes is set, the store is part of a cluster.
 store_configure() {
 	mkdir -p "$work/store$1"
 	cat >"$work/store$1.conf" <<-END
@@ -21,7 +21,7 @@ store_configure() {
 	END
 }
 
-# local_configure URLS: the local bus, a leaf of the stores at URLS.
+# local_configure URLS: configures the local bus as a leaf of the stores at URLS.
 local_configure() {
 	mkdir -p "$work/bus"
 	cat >"$work/bus.conf" <<-END
@@ -35,7 +35,8 @@ local_configure() {
 
 # store_start [NUMBER]
 store_start() {
-	# One thread: see restart_mute in meshd/quorum/seating.c; no meshd watches these servers.
+	# A single thread avoids the start-up race that restart_mute in meshd/quorum/seating.c handles; no meshd watches
+	# these servers.
 	start "$work/store${1-}.log" env ${1:+GOMAXPROCS=1} "${NATS_SERVER:-nats-server}" -c "$work/store${1-}.conf"
 	eval "store_pid${1:+_$1}=$started"
 	within 10 listens "127.0.0.1:$(eval "echo \$leaf_port${1-}")"
@@ -47,7 +48,7 @@ local_start() {
 	within 10 listens "127.0.0.1:$bus_port"
 }
 
-# Being linked, the bus learns only then who answers for the store.
+# The bus learns the store's subscriptions only after the link is up.
 store_linked() {
 	"$BUILD/tool/bus" "$bus_url" request '$JS.ployz.API.INFO' '' >"$work/out" 2>&1
 }
@@ -62,7 +63,7 @@ bus_start() {
 	store_start && local_start && within 10 store_linked
 }
 
-# bus_start_three: three stores that are a cluster; the local bus is a leaf of the first.
+# bus_start_three: starts a cluster of three stores; the local bus is a leaf of the first.
 bus_start_three() {
 	routes=
 	bus_port=$(free_port)
@@ -78,12 +79,12 @@ bus_start_three() {
 	store_start 1 && store_start 2 && store_start 3 && local_start && within 30 store_linked
 }
 
-# streams_make [REPLICAS [STORE-ID [GENERATION]]]: all streams and buckets of lib/streams.h, in the store.
+# streams_make [REPLICAS [STORE-ID [GENERATION]]]: creates all streams and buckets of lib/streams.h in the store.
 streams_make() {
 	"$BUILD/tool/bus" "$bus_url" streams "$@" >"$work/out" 2>&1
 }
 
-# The local mirrors of machine $bus_machine.
+# Creates the local mirrors of machine $bus_machine.
 mirrors_make() {
 	"$BUILD/tool/bus" "$bus_url" mirrors "$bus_machine" >"$work/out" 2>&1
 }

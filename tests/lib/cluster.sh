@@ -1,5 +1,5 @@
-# The whole cluster of one machine, as `ployzctl dev` starts it, under the test's own directory, ports and
-# subnet; and what a client sees of it. Sourced after fixture.sh and engine.sh.
+# Runs a one-machine cluster with `ployzctl dev`, using the test's own directory, ports and subnet, and provides client
+# functions for it. Sourced after fixture.sh and engine.sh.
 
 cluster_dir=$work/dev
 
@@ -9,28 +9,30 @@ cluster_choose() {
 	bus_port=$(free_port)
 	leaf_port=$(free_port)
 	store_port=$(free_port)
-	# Beside other clusters of this machine: a bridge and a /24 that nobody has.
+	# Chooses a bridge name and a /24 that no other cluster on this host uses.
 	cluster_number=$(subnet_number)
 	bridge=plt$cluster_number
 	at_end "ip link del $bridge 2>/dev/null"
 	engine_let "$bridge"
 }
 
-# cluster_run [OPTIONS…]: `ployzctl dev` in the background, its words in $work/dev.log, its pid in $dev_pid.
+# cluster_run [OPTIONS…]: starts `ployzctl dev` in the background, with its output in $work/dev.log and its pid in
+# $dev_pid.
 cluster_run() {
-	: >"$work/dev.log" # what an earlier one has said is not this one's
+	: >"$work/dev.log" # discards the output of an earlier run
 	start "$work/dev.log" ployzctl dev --dir "$cluster_dir" --engine "$DOCKER_HOST" --bridge "$bridge" \
 		--subnet "10.101.$cluster_number.0/24" --network "$bridge" --bus-port "$bus_port" --leaf-port "$leaf_port" \
 		--store-port "$store_port" --gateway-http "$gateway" --dns-listen "$resolver" "$@"
 	dev_pid=$started
 }
 
-# All programs run, even if a daemon has a problem.
+# Whether all programs run, even if a daemon has a problem.
 cluster_is_up() {
 	gone "$dev_pid" || grep -Eq '^ready|running, but not ready' "$work/dev.log"
 }
 
-# cluster_start [OPTIONS…]: up and ready, or the test ends with what dev said.
+# cluster_start [OPTIONS…]: starts the cluster and waits until it is ready. On failure, it ends the test and prints
+# dev's output.
 cluster_start() {
 	cluster_choose
 	cluster_up "$@"
@@ -49,12 +51,12 @@ ctl() {
 	ployzctl --dir "$cluster_dir" "$@"
 }
 
-# pid_of NAME: of a process that dev started: a daemon's name, bus, store or gateway.
+# pid_of NAME: prints the pid of a process that dev started. NAME is a daemon's name, bus, store or gateway.
 pid_of() {
 	cat "$cluster_dir/run/$1.pid" 2>/dev/null
 }
 
-# get HOST PATH: through the gateway; the body, and failure when the answer is no 2xx.
+# get HOST PATH: sends a request through the gateway and prints the body; fails unless the status is 2xx.
 get() {
 	curl -s -f --max-time 15 -H "Host: $1" "http://$gateway$2"
 }
@@ -68,7 +70,7 @@ get_status() {
 	curl -s -o /dev/null -w '%{http_code}' --max-time 15 -H "Host: $1" "http://$gateway$2"
 }
 
-# ask NAME TYPE [OPTIONS…]: what the resolver answers, short; ask_status: its status.
+# ask NAME TYPE [OPTIONS…]: prints the resolver's answer in short form; ask_status prints its response code.
 ask() {
 	dig +short +tries=1 +time=3 "@${resolver%:*}" -p "${resolver#*:}" "$@" | sort
 }
@@ -77,7 +79,7 @@ ask_status() {
 	dig +tries=1 +time=3 "@${resolver%:*}" -p "${resolver#*:}" "$@" | sed -n 's/.*status: \([A-Z]*\).*/\1/p'
 }
 
-# restarted NAME PID: another process than PID is in its place.
+# restarted NAME PID: whether a process other than PID now runs as NAME.
 restarted() {
 	new=$(pid_of "$1") && [ -n "$new" ] && [ "$new" != "$2" ] && alive "$new"
 }
@@ -86,24 +88,25 @@ candidates_start() {
 	ctl --json ps 2>/dev/null | grep -Eq '"state":"(created|starting)"'
 }
 
-# both_have_names NAMESPACE: the resolver answers for two replicas of its service web.
+# both_have_names NAMESPACE: whether the resolver returns two replicas of the service web.
 both_have_names() {
 	[ "$(lines "$(ask "web.$1.ployz.internal" A)")" -eq 2 ]
 }
 
-# The link between the two servers comes back by itself: a plan of $work/next.yaml can be made.
+# Whether the two servers have reconnected, so that a plan for $work/next.yaml can be made.
 store_answers() {
 	ctl plan -f "$work/next.yaml"
 	[ $? -le 1 ]
 }
 
-# containers NAMESPACE [SERVICE]: ids of this cluster's containers; the engine may have others.
+# containers NAMESPACE [SERVICE]: prints the ids of this cluster's containers; the engine may also run others.
 containers() {
 	engine_containers "ployz.machine=$(cat "$cluster_dir/etc/credentials/machine")" "ployz.namespace=$1" \
 		${2:+"ployz.service=$2"}
 }
 
-# life CONTAINER…: whether it runs, and since when: another line than before, and it was touched.
+# life CONTAINER…: prints the state and start time of each container. The line changes if the container is stopped or
+# restarted.
 life() {
 	for container; do
 		engine_api GET "/containers/$container/json" |
@@ -119,7 +122,7 @@ lines() {
 	printf '%s' "$1" | grep -c '' || true
 }
 
-# load_start HOST [PATH]: a steady load of the gateway, kept and new connections; load_end leaves its
+# load_start HOST [PATH]: sends a steady load to the gateway over persistent and new connections; load_end stores the
 # report in $loaded.
 load_start() {
 	load -k 3 -n 3 -r 40 -H "$1" "$gateway" "${2:-/}" >"$work/load.out" 2>"$work/load.err" &
@@ -133,7 +136,7 @@ load_end() {
 	loaded=$(cat "$work/load.out")
 }
 
-# load_was_clean NAME: every request got a 2xx, and there were some.
+# load_was_clean NAME: checks that requests were sent and that each got a 2xx response.
 load_was_clean() {
 	case $loaded in
 	'requests 0 '*) fail "$1" 'the load asked nothing' ;;
@@ -144,7 +147,7 @@ $(cat "$work/load.err")" ;;
 	diag "$loaded"
 }
 
-# What a test in sh of the whole cluster begins with: an engine, two images, a cluster.
+# Common set-up of the end-to-end shell tests: an engine, two images and a cluster.
 cluster_with_images() {
 	engine_start || bail "$engine_reason"
 	image=plt-$$
@@ -155,8 +158,9 @@ cluster_with_images() {
 	cluster_start "$@"
 }
 
-# web_manifest NAMESPACE REPLICAS NAME [ARGUMENT…]: a manifest whose service `web`, of the image $image:v1, answers NAME
-# for the host NAMESPACE.test; ARGUMENTs are of testsvc. Further lines of the service, or services, may follow it.
+# web_manifest NAMESPACE REPLICAS NAME [ARGUMENT…]: prints a manifest whose service `web` runs $image:v1 and responds
+# with NAME for the host NAMESPACE.test. The ARGUMENTs are passed to testsvc. The caller may append further lines of the
+# service, or further services.
 web_manifest() {
 	web_ns=$1 web_replicas=$2 web_name=$3
 	shift 3
@@ -174,9 +178,9 @@ web_manifest() {
 	END
 }
 
-# --- programs that a test keeps away: dev starts them through wrappers, which wait as long as the test wants
+# --- keeping programs down: dev starts them through wrappers, which wait until the test releases them
 
-# gates_make: before cluster_start.
+# gates_make: creates the wrappers; call it before cluster_start.
 gates_make() {
 	gates=$work/gates
 	mkdir -p "$gates" "$work/gated"
@@ -189,7 +193,7 @@ gates_make() {
 	PATH=$work/gated:$PATH
 }
 
-# gate_make PROGRAM NAME PATH: the wrapper of PROGRAM, which waits while $gates/NAME exists.
+# gate_make PROGRAM NAME PATH: writes a wrapper for PROGRAM that waits while $gates/NAME exists.
 gate_make() {
 	cat >"$work/gated/$1" <<-END
 	#!/bin/sh
@@ -210,7 +214,7 @@ gate_of() {
 	esac
 }
 
-# keep_away NAME…: kills programs that dev (or store_run) starts; none is there again before let_back NAME….
+# keep_away NAME…: kills programs that dev or store_run supervises, and prevents their restart until let_back NAME….
 keep_away() {
 	for away; do
 		: >"$gates/$(gate_of "$away")"
@@ -226,10 +230,11 @@ let_back() {
 	done
 }
 
-# --- a store of three replicas: dev's own nats-server is the first, store_run runs the others. meshd does not know of
-# them and cannot restart a mute one (meshd/quorum/seating.c, restart_mute); GOMAXPROCS=1 avoids that race.
+# --- a store with three replicas: dev's own nats-server is the first, and store_run runs the others. meshd does not
+# manage them and cannot restart an unresponsive one (restart_mute in meshd/quorum/seating.c); GOMAXPROCS=1 avoids that
+# race.
 
-# three_choose: after gates_make, and before cluster_run, which needs leaf_port=$leaf_port_1.
+# three_choose: call it after gates_make and before cluster_run, which needs leaf_port=$leaf_port_1.
 three_choose() {
 	for number in 1 2 3; do
 		eval "leaf_port_$number=$(free_port) route_port_$number=$(free_port)"
@@ -243,7 +248,7 @@ three_choose() {
 	store_run 3
 }
 
-# store_run NUMBER: runs this store and restarts it whenever it has ended; the pid of the loop in $store_run_NUMBER.
+# store_run NUMBER: runs this store and restarts it whenever it exits. Sets $store_run_NUMBER to the pid of the loop.
 store_run() {
 	start "$work/store$1.log" sh -c '
 		trap "kill -TERM \$server; wait; exit" TERM
@@ -260,7 +265,7 @@ store_run() {
 	eval "store_run_$1=$started"
 }
 
-# as USER COMMAND…: one request of tests/tool/bus as this user of the local bus; `admin` is one of the store.
+# as USER COMMAND…: sends one request with tests/tool/bus as this user of the local bus; `admin` signs in to the store.
 as() {
 	as_user=$1 as_port=$bus_port
 	shift
@@ -273,7 +278,7 @@ stream_info() { # stream_info STREAM
 	as meshd request "\$JS.ployz.API.STREAM.INFO.$1" ''
 }
 
-# leader_of STREAM: the name of the store that leads it, as pid_of knows it.
+# leader_of STREAM: prints the name of the stream's leader, in the form that pid_of accepts.
 leader_of() {
 	case $(stream_info "$1" | sed -n 's/.*"leader":"store-\([a-z0-9]*\)".*/\1/p') in
 	'') return 1 ;;
@@ -285,7 +290,7 @@ leader_of() {
 
 STREAMS='PLOYZ_INTENT PLOYZ_FACTS PLOYZ_MANIFESTS PLOYZ_SECRETS PLOYZ_STATUS KV_PLOYZ_LEASES'
 
-# Every stream has three replicas, and each is up to date.
+# Whether every stream has three current replicas.
 replicas_current() {
 	for stream in $STREAMS; do
 		[ "$(stream_info "$stream" | grep -o '"current":true' | wc -l)" -eq 2 ] || return 1

@@ -1,4 +1,4 @@
-/* Macros of jansson and of <sys/queue.h>: cppcheck reads no system headers. */
+/* Defines the macros of jansson and <sys/queue.h> for cppcheck, which reads no system headers. */
 #define json_array_foreach(a, i, v) \
 	for (i = 0; i < json_array_size(a) && (v = json_array_get(a, i)); i++)
 #define json_object_foreach(o, k, v) \

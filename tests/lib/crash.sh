@@ -1,12 +1,12 @@
-# What the fault tests of a whole cluster share: times in hundredths of a second, the problems of a case, and what the
-# log says about a namespace. Sourced after fixture.sh, engine.sh and cluster.sh.
+# Shared functions of the cluster's fault tests: timing in centiseconds, the problems of a case, and the state of a
+# namespace in the log. Sourced after fixture.sh, engine.sh and cluster.sh.
 
 centiseconds() {
 	read -r up _ </proc/uptime
 	echo "${up%.*}${up#*.}"
 }
 
-# soon CENTISECONDS COMMAND…: `within`, for what is measured.
+# soon CENTISECONDS COMMAND…: like `within`, with the finer resolution that measurements need.
 soon() {
 	soon_deadline=$(($(centiseconds) + $1))
 	shift
@@ -16,8 +16,8 @@ soon() {
 	done
 }
 
-# stretched CENTISECONDS: as long on this machine at this moment. What others compute here makes everything take longer:
-# as much as it does for a computation that takes 0.1 s of a processor.
+# stretched CENTISECONDS: scales a duration by the current load of the machine. The factor is the slowdown of a
+# computation that needs 0.1 s of CPU time.
 stretched() {
 	perl -MTime::HiRes=clock_gettime,CLOCK_MONOTONIC,CLOCK_PROCESS_CPUTIME_ID -e '
 		sub cpu { clock_gettime(CLOCK_PROCESS_CPUTIME_ID) }
@@ -36,7 +36,8 @@ seconds() {
 	printf '%d.%02d s' $(($1 / 100)) $(($1 % 100))
 }
 
-# wrong TEXT…: a problem of the current case; case_result NAME reports the case and its problems, with the files given.
+# wrong TEXT…: records a problem of the current case. case_result NAME reports the case with its problems and the given
+# files.
 problems=
 wrong() {
 	problems="$problems
@@ -55,8 +56,8 @@ $(for case_file; do printf -- '--- %s\n' "${case_file##*/}"; tail -n 40 "$case_f
 	problems=
 }
 
-# show_head NAMESPACE: its head, from the store, in $work/head-NAMESPACE. The store may be electing a leader; the local
-# mirrors, which ployzctl reads meanwhile, may be behind.
+# show_head NAMESPACE: reads the head from the store into $work/head-NAMESPACE. While the store elects a leader,
+# ployzctl reads the local mirrors, which may be behind.
 show_head() {
 	ctl --json ns show "$1" >"$work/head-$1" 2>&1 && ! grep -q 'local mirror' "$work/head-$1"
 }
@@ -74,30 +75,31 @@ deploy_id() {
 	sed -n 's/^deploy \([a-z0-9]*\)$/\1/p' "$1" | head -n 1
 }
 
-# held PHASE FILE: the rollout whose output is in FILE waits before that phase.
+# held PHASE FILE: whether the rollout whose output is in FILE is waiting before that phase.
 held() {
 	grep -q "waiting before phase $1\$" "$2"
 }
 
-# of_deploy NAMESPACE SERVICE DEPLOY: containers.
+# of_deploy NAMESPACE SERVICE DEPLOY: prints the containers that the deploy created.
 of_deploy() {
 	engine_containers "ployz.machine=$(cat "$cluster_dir/etc/credentials/machine")" "ployz.namespace=$1" \
 		"ployz.service=$2" "ployz.deploy=$3"
 }
 
-# all_run CONTAINER…: each runs.
+# all_run CONTAINER…: whether all these containers are running.
 all_run() {
 	[ $# -gt 0 ] && [ "$(life "$@" | grep -c ' true ')" -eq $# ]
 }
 
-# outcome_agrees DEPLOY COMMITTED: what attach reports about it is what the log holds; COMMITTED is yes or no.
+# outcome_agrees DEPLOY COMMITTED: checks that `deploy attach` reports the outcome that the log has; COMMITTED is yes or
+# no.
 outcome_agrees() {
 	[ -n "$1" ] || return 0
 	ctl deploy attach "$1" >"$work/attach.out" 2>&1
 	attached=$?
 	case $2:$attached in
 	yes:0 | yes:7 | no:4 | no:5 | no:6 | no:8) ;;
-	# It ended before it had a record.
+	# The deploy ended before its record was written.
 	no:1) grep -q 'NOT_FOUND\|cannot attach' "$work/attach.out" || wrong "attach: $(cat "$work/attach.out")" ;;
 	*) wrong "committed: $2, and attach ends with $attached:
 $(cat "$work/attach.out")" ;;
@@ -116,7 +118,8 @@ outcome_text() {
 	esac
 }
 
-# ctl_start FILE ARGUMENT…: ployzctl in the background; its output, and `exit CODE` at its end, in FILE; its pid in FILE.pid.
+# ctl_start FILE ARGUMENT…: starts ployzctl in the background. Its output and a final `exit CODE` are written to FILE,
+# and its pid to FILE.pid.
 ctl_start() {
 	ctl_file=$1
 	shift

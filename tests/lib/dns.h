@@ -1,11 +1,11 @@
-/* DNS packets as text, for tables of tests.
+/* Converts DNS packets from and to text, for table-driven tests.
  *
  * A query is `NAME TYPE` and any of: CLASS; `opcode=N`; `rcode=N`; the flags `rd cd ad z aa tc`;
  * `edns`, `edns=VERSION`, `size=N` (its UDP size), `do`, `option=N` (an empty one), `owned` (by a
  * name), `twice`; `id=N` (0x1234).
  *
- * A packet reads `RCODE FLAGS; ANSWER; AUTHORITY; ADDITIONAL; EDNS`, records as `NAME TTL TYPE
- * DATA` joined by commas; empty sections at the end are left out. */
+ * A packet is printed as `RCODE FLAGS; ANSWER; AUTHORITY; ADDITIONAL; EDNS`, records as `NAME TTL
+ * TYPE DATA` joined by commas; empty sections at the end are left out. */
 #ifndef PLOYZ_TESTS_LIB_DNS_H
 #define PLOYZ_TESTS_LIB_DNS_H
 
@@ -39,7 +39,7 @@ static inline size_t dns_put_opt(uint8_t *wire, size_t size, bool owned, long ve
 	return size + length;
 }
 
-/* Writes a query of at most 512 bytes; its size. */
+/* Writes a query of at most 512 bytes, and returns its size. */
 static inline size_t dns_query(const char *text, uint8_t *wire)
 {
 	static const struct {
@@ -118,7 +118,7 @@ static inline void dns_add_record(struct strbuf *text, const knot_rrset_t *rr)
 	free(owner);
 }
 
-/* The caller owns it. */
+/* The caller owns the result. */
 static inline char *dns_text(const uint8_t *wire, size_t size)
 {
 	static const char *const flags[] = { "qr", "aa", "tc", "rd", "ra", "z", "ad", "cd" };

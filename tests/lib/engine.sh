@@ -1,17 +1,16 @@
-# A container engine for tests and for the demo, and images for it that need no registry. Sourced after
-# tests/lib/fixture.sh.
+# A container engine for the tests and the demo, and images that need no registry. Sourced after tests/lib/fixture.sh.
 #
-# engine_start takes the one that answers at $DOCKER_HOST, or at /var/run/docker.sock, and starts a private
-# one where none does: it makes no bridge of its own, touches no firewall, and goes with the test.
+# engine_start uses the engine at $DOCKER_HOST or /var/run/docker.sock. If none answers, it starts a private engine,
+# which creates no default bridge, changes no firewall rules, and is stopped when the test ends.
 
-engine_reason='' # why there is none, in one sentence
+engine_reason='' # the reason why no engine is available
 engine_own=''    # directory of the private one
 
 engine_answers() {
 	[ -S "${1#unix://}" ] && curl -sf --max-time 5 --unix-socket "${1#unix://}" http://engine/_ping
 }
 
-# engine_api METHOD PATH [CURL ARGUMENTS…]: the answer on stdout; fails on an HTTP error.
+# engine_api METHOD PATH [CURL ARGUMENTS…]: prints the response; fails on an HTTP error.
 engine_api() {
 	api_method=$1 api_path=$2
 	shift 2
@@ -19,9 +18,9 @@ engine_api() {
 		"http://engine$api_path"
 }
 
-# In a bare tree no cgroups are mounted, and where the tree was entered by chroot, what is executed in a
-# container later would find itself outside of it, at the root of the mount namespace: dockerd gets a mount
-# namespace of its own that has cgroups, and the tree as its root.
+# Runs a command in a new mount namespace that has cgroups and this tree as its root. A bare tree has no cgroups
+# mounted, and in a chroot, a later exec in a container would start at the root of the mount namespace, outside the
+# container.
 engine_in_place() {
 	inside=$(stat -c %d:%i /)
 	outside=$(nsenter --mount=/proc/self/ns/mnt stat -c %d:%i / 2>/dev/null || echo "$inside")
@@ -38,9 +37,9 @@ engine_in_place() {
 			cd \"\$1\" && shift && exec \"\$@\"" sh "$@"' sh "$inside" "$outside" "$PWD" "$@"
 }
 
-# engine_let BRIDGE: the private engine writes no firewall rules. Where an earlier Docker (or its owner) left some
-# that look at bridges too, containers on one bridge could not reach each other: one rule, for the test's time.
-# Where nothing is refused none is made: with the first rule comes a table, which would stay.
+# engine_let BRIDGE: lets the containers of one bridge reach each other for the duration of the test. The private engine
+# writes no firewall rules, but existing rules may drop bridged traffic. The rule is added only in that case, because
+# the first rule creates a table that would remain.
 engine_let() {
 	[ -n "${ENGINE_PRIVATE-}" ] || return 0
 	[ "$(cat /proc/sys/net/bridge/bridge-nf-call-iptables 2>/dev/null)" = 1 ] || return 0
@@ -52,14 +51,14 @@ engine_let() {
 	signals_take
 }
 
-# What dockerd, containerd and umount make outside of their own directories, and leave there empty.
+# Directories that dockerd, containerd and umount create outside their own directories and leave empty.
 engine_litter() {
 	printf '%s\n' /run/mount /run/containerd/s /run/containerd /run/docker/plugins /run/docker
 	sed -n 's,^[^ ]* \([^ ]*\) cgroup2\{0\,1\} .*,\1/docker,p' /proc/mounts
 }
 
-# engine_end DIRECTORY PID: of the process that was started, while dockerd has not written its own down. A process
-# that has its id since is somebody else's.
+# engine_end DIRECTORY PID: stops a private engine. PID is used until dockerd has written its pid file. A pid that
+# another process has reused is not signalled.
 engine_end() {
 	[ -d "$1" ] || return 0
 	engine_left=$(cat "$1/pid" 2>/dev/null)
@@ -72,13 +71,13 @@ engine_end() {
 	engine_clear "$1"
 }
 
-# Where containerd's shims listen: one that was killed leaves its socket.
+# The sockets of containerd's shims; a killed shim leaves its socket behind.
 engine_sockets() {
 	find /run/containerd/s -type s 2>/dev/null
 }
 
-# What a private engine leaves. Of what is not its own only what is empty, or has nobody listening, goes, and was not
-# there before.
+# Removes the files of a private engine. Outside its own directory, it removes only empty directories and unused sockets
+# that did not exist before.
 engine_clear() {
 	for litter in $(engine_sockets | grep -vxFf "$1/sockets"); do
 		grep -q " $litter\$" /proc/net/unix || rm -f "$litter"
@@ -92,8 +91,8 @@ engine_clear() {
 	rm -rf "$1"
 }
 
-# engine_run_own ENDING COMMAND…: a private one; sets $engine_own and $engine_pid, with which ENDING is called at
-# the end. COMMAND takes dockerd's options.
+# engine_run_own ENDING COMMAND…: starts a private engine and sets $engine_own and $engine_pid. ENDING is called with
+# both when the test ends. COMMAND must accept dockerd's options.
 engine_run_own() {
 	if ! command -v dockerd >/dev/null; then
 		engine_reason='no container engine answers, and there is no dockerd to start'
@@ -106,14 +105,14 @@ engine_run_own() {
 	engine_ending=$1
 	shift
 	signals_hold
-	# On the disk: /tmp may be memory.
+	# Uses the disk, because /tmp may be a tmpfs.
 	engine_own=$(trap '' INT TERM HUP; mktemp -d "${ENGINE_TMPDIR:-/var/tmp}/plt-engine.XXXXXX") || return 1
 	for litter in $(engine_litter); do
 		[ -e "$litter" ] || echo "$litter"
 	done >"$engine_own/litter"
 	engine_sockets >"$engine_own/sockets"
 	[ "$1" = dockerd ] || set -- "$@" "$engine_own"
-	# A containerd that hangs is killed, after having dumped its stacks into $TMPDIR.
+	# A hung containerd is killed after it has dumped its stacks into $TMPDIR.
 	(export TMPDIR="$engine_own" && engine_in_place setsid "$@" --data-root "$engine_own/data" \
 		--exec-root "$engine_own/exec" --pidfile "$engine_own/pid" -H "unix://$engine_own/docker.sock" \
 		--bridge=none --iptables=${ENGINE_IPTABLES:-false} --ip6tables=false --ip-forward=false) \
@@ -122,7 +121,7 @@ engine_run_own() {
 	at_end "$engine_ending $engine_own $engine_pid"
 	signals_take
 	DOCKER_HOST=unix://$engine_own/docker.sock
-	ENGINE_PRIVATE=yes # also for the tests that a run starts
+	ENGINE_PRIVATE=yes # inherited by the tests that this script starts
 	export DOCKER_HOST ENGINE_PRIVATE
 	within 60 engine_up_or_dead || true
 	if ! engine_answers "$DOCKER_HOST" >/dev/null; then
@@ -135,7 +134,7 @@ engine_start_own() {
 	engine_run_own engine_end dockerd
 }
 
-# Containers outlive its dockerd: they go before it does.
+# Containers outlive this dockerd, so they are removed before it is stopped.
 engine_end_kept() {
 	within 30 engine_answers "$DOCKER_HOST"
 	engine_api GET '/containers/json?all=1' | tr '{' '\n' | sed -n 's/.*"Id":"\([0-9a-f]*\)".*/\1/p' |
@@ -148,17 +147,19 @@ engine_end_kept() {
 	engine_clear "$1"
 }
 
-# engine_shims DIR: `PID CONTAINER` of each container that runs below a private engine, whether it knows it or not.
+# engine_shims DIR: prints `PID CONTAINER` for each container that runs under a private engine, even if the engine has
+# lost track of it.
 engine_shims() {
 	for shim in /proc/[0-9]*; do
-		# A command line has no end of its own: sed would put the next one behind it.
+		# A cmdline file has no final newline, so sed would join it to the next one.
 		{ tr '\0' ' ' <"$shim/cmdline" && echo; } 2>/dev/null |
 			sed -n "s|.*containerd-shim.* -id \([0-9a-f]*\) .*-address $1/.*|${shim#/proc/} \1|p"
 	done 2>/dev/null
 }
 
-# engine_forgotten: those that it does not know to run. A dockerd 20.10 that dies while it starts a container leaves it
-# so, and no request to it or to containerd ends that one. engine_forget PID…: what runs below these, and they, end.
+# engine_forgotten: prints the running containers that the engine has lost track of. dockerd 20.10 leaves such a
+# container if it is killed while starting it, and neither dockerd nor containerd can stop it. engine_forget PID…: kills
+# these processes and their children.
 engine_forgotten() {
 	engine_api GET /containers/json | tr '{' '\n' | sed -n 's/.*"Id":"\([0-9a-f]*\)".*/\1/p' >"$work/engine-knows"
 	engine_shims "$engine_own" | grep -Fv -f "$work/engine-knows"
@@ -172,8 +173,8 @@ engine_forget() {
 	done
 }
 
-# engine_start_kept: a private one whose dockerd may be killed: it is started again at once, and containers go on.
-# dockerd's pid is in $engine_own/pid.
+# engine_start_kept: starts a private engine whose dockerd may be killed. dockerd is restarted at once, and containers
+# keep running. Its pid is in $engine_own/pid.
 engine_start_kept() {
 	engine_run_own engine_end_kept tests/lib/engine-kept
 }
@@ -193,7 +194,7 @@ engine_start() {
 	engine_start_own
 }
 
-# engine_image NAME:TAG [TEXT]: an image of busybox and testsvc; TEXT (or the tag) is its /etc/version.
+# engine_image NAME:TAG [TEXT]: builds an image with busybox and testsvc. Its /etc/version contains TEXT, or the tag.
 engine_image() {
 	image_root=$work/image
 	rm -rf "$image_root"
@@ -213,7 +214,7 @@ engine_image() {
 		-H 'Content-Type: application/x-tar' --data-binary "@$work/image.tar")
 	image_code=$?
 	rm -f "$work/image.tar"
-	# Podman takes the image and leaves it without a name.
+	# Podman imports the image without a name.
 	if [ "$image_code" -eq 0 ] && ! engine_api GET "/images/$1/json" >/dev/null 2>&1; then
 		image_id=$(printf '%s' "$image_said" | grep -o 'sha256:[0-9a-f]*' | head -n 1)
 		engine_api POST "/images/${image_id#sha256:}/tag?repo=${1%:*}&tag=${1##*:}" >/dev/null
@@ -222,7 +223,7 @@ engine_image() {
 	return $image_code
 }
 
-# Takes an image away again, when it is the test's own.
+# Removes an image that this test has built.
 engine_image_rm() {
 	engine_api DELETE "/images/$1?force=1" >/dev/null 2>&1
 }
@@ -237,7 +238,8 @@ engine_containers() {
 		--data-urlencode "filters={\"label\":[$labels]}" | tr '{' '\n' | sed -n 's/.*"Id":"\([0-9a-f]*\)".*/\1/p' | sort
 }
 
-# subnet_number: N of a 10.101.N.0/24 that no link of this machine has, beginning at this test's own process.
+# subnet_number: prints N for a 10.101.N.0/24 that no link of this machine uses. The search starts at a number derived
+# from the test's pid.
 subnet_number() {
 	number=$(($$ % 200 + 20))
 	while ip -4 addr | grep -q "inet 10\.101\.$number\."; do
@@ -246,7 +248,8 @@ subnet_number() {
 	echo "$number"
 }
 
-# engine_start_fake: an engine without containers (tests/tool/engine.c), for counts that a real one has no room for.
+# engine_start_fake: starts the fake engine (tests/tool/engine.c), for more containers than a real engine could run
+# here.
 engine_start_fake() {
 	start "$work/engine.log" engine "$work/engine.sock" "$work/engine.json" "$PWD/tests/lib/engine-link"
 	engine_pid=$started

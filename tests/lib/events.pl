@@ -1,4 +1,4 @@
-# Server-sent events: how late they arrive.
+# Measures the delay of server-sent events.
 #
 #   events.pl serve PORT                     an event every 40 ms to each client, in one chunk each
 #   events.pl follow ADDRESS:PORT HOST S     after S seconds the median and the 99th percentile of the delay, in ms

@@ -1,6 +1,6 @@
-/* Requests to a program that serves tests/lib/fake-daemon.h, and their answers as text, each behind
- * the name of its request. What has the name `crowd` is not among them. The test has bus_call_ok,
- * which knows the objects. */
+/* Sends requests to a program that uses tests/lib/fake-daemon.h, and records each answer as text
+ * after the name of its request. Requests named `crowd` are not recorded. The test defines
+ * bus_call_ok, which formats the answers. */
 #pragma once
 
 #include "tests/lib/fake-daemon.h"

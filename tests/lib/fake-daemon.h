@@ -1,5 +1,5 @@
-/* The daemon skeleton's part towards the bus, for tests without one: what the program serves and
- * its last status text are kept for the test. */
+/* Replaces the bus functions of the daemon skeleton, for tests without a bus. It records the
+ * program's endpoints and its last status text. */
 #pragma once
 
 #include <stdarg.h>
@@ -33,7 +33,7 @@ void daemon_status(_unused_ struct daemon *daemon, const char *format, ...)
 	va_end(args);
 }
 
-/* The problems that the daemon's own checks find, as an array of texts; an own reference. */
+/* The problems that the daemon's own checks find, as a new reference to an array of strings. */
 static inline json_t *problems_found(const struct health_ops *ops)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { 0 };

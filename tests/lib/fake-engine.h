@@ -1,5 +1,5 @@
-/* A container engine without containers, in the test's own process: it speaks the part of Docker's
- * API that agentd uses. Part of surroundings.h. */
+/* A fake container engine in the test's process, which implements the part of Docker's API that
+ * agentd uses. Part of surroundings.h. */
 #ifndef PLOYZ_TESTS_FAKE_ENGINE_H
 #define PLOYZ_TESTS_FAKE_ENGINE_H
 
@@ -18,14 +18,14 @@ struct container {
 static struct {
 	struct container *containers; /* in the order of creation */
 	char **volumes;
-	struct strbuf asked; /* every request but reads of lists, one a line */
+	struct strbuf asked; /* every request except listings, one per line */
 	const char *hold;    /* requests that contain this are not answered … */
 	const char *refuse;  /* … are refused with a reason … */
 	const char *refusal; /* … which is this one */
-	bool away;	     /* every request breaks off */
+	bool away;	     /* every request is aborted */
 	bool podman;
-	bool no_update;	     /* it has no such request */
-	bool endless_follow; /* output that is followed does not end */
+	bool no_update;	     /* this request is not implemented */
+	bool endless_follow; /* a followed log never ends */
 	bool quiet;	     /* no events */
 	bool sick;	     /* HTTP probes are answered with 503 */
 	int exec_code;	     /* of a command in a container */
@@ -99,7 +99,7 @@ static void container_end(struct container *c, int64_t code, const char *state)
 	engine_event(c, "die");
 }
 
-/* Its process ends by itself. */
+/* Simulates the exit of the container's process. */
 static void engine_die(const char *name, int64_t code)
 {
 	struct container *c = engine_find(name);
@@ -108,7 +108,7 @@ static void engine_die(const char *name, int64_t code)
 	container_end(c, code, again ? "restarting" : "exited");
 }
 
-/* The engine starts it again, as its restart policy says. */
+/* Simulates a restart by the engine's restart policy. */
 static void engine_restart(const char *name)
 {
 	struct container *c = engine_find(name);
@@ -146,7 +146,7 @@ static void engine_remove(const char *name)
 	}
 }
 
-/* A container that somebody else makes, by hand. Borrowed. */
+/* Adds a container that agentd did not create. The result is borrowed. */
 static struct container *engine_make(const char *name, const json_t *labels)
 {
 	struct container *c = xcalloc(1, sizeof(*c)), **at = &engine.containers;
@@ -195,7 +195,7 @@ static json_t *inspect(const struct container *c)
 			 "Config", "Labels", c->labels, "NetworkSettings", networks_of(c));
 }
 
-/* The ports that it publishes, as it was asked to. */
+/* The published ports, as given in the creation request. */
 static json_t *ports_of(const struct container *c)
 {
 	const json_t *bindings = json_object_get(json_object_get(c->body, "HostConfig"),
@@ -233,7 +233,7 @@ static json_t *list_containers(void)
 	return all;
 }
 
-/* Whether another container that runs has published one of its ports. */
+/* Whether another running container has published one of this container's ports. */
 static bool port_taken(const struct container *c)
 {
 	_cleanup_json_ json_t *ports = ports_of(c);
@@ -282,8 +282,8 @@ static void create(struct http_request *request, const char *query)
 		respond_message(request, 409, "the name is already in use");
 }
 
-/* A request to create a container that is held: `engine_late` carries it out although its
- * connection was closed meanwhile, as dockerd does. */
+/* A held request to create a container. `engine_late` executes it even if its connection has been
+ * closed, as dockerd does. */
 struct late {
 	char *url;
 	json_t *body;
@@ -351,7 +351,8 @@ static bool container_request(struct http_request *request, const char *rest)
 			return true;
 		}
 		if (!runs) {
-			c->restarts = 0; /* dockerd's count is of its own restarts since then */
+			/* dockerd counts only its own restarts since the last start. */
+			c->restarts = 0;
 			container_start(c);
 		}
 		fake_end(request, 0, runs ? 304 : 204);
@@ -362,7 +363,7 @@ static bool container_request(struct http_request *request, const char *rest)
 	} else if (streq(verb, "update")) {
 		update(request, c);
 	} else if (streq(verb, "wait") || (streq(verb, "logs") && request->on_body)) {
-		/* Both end with the process, in Podman not always. */
+		/* Both requests end when the process exits, but not always in Podman. */
 		if (streq(c->state, "running") ||
 		    (engine.endless_follow && strstr(request->url, "follow=1")))
 			return false;
@@ -429,7 +430,7 @@ static void network_request(struct http_request *request)
 		engine.no_network = true;
 }
 
-/* False: it is not answered now. */
+/* Returns false if the request is not answered now. */
 static bool engine_respond(struct http_request *request, const char *path)
 {
 	if (str_starts(path, "/events"))

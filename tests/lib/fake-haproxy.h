@@ -1,6 +1,6 @@
-/* An HAProxy with its master, in the test's own process: it starts from routed's files, carries out
- * the commands that routed sends and reports what it has. Takes the place of routed/haproxy.c.
- * Included once in a test, after tests/fuzz/fake/loop.h. */
+/* A fake HAProxy and its master in the test's process, which replace routed/haproxy.c. It loads
+ * routed's files, executes routed's commands and reports its state. Include it once in a test,
+ * after tests/fuzz/fake/loop.h. */
 #ifndef PLOYZ_TESTS_LIB_FAKE_HAPROXY_H
 #define PLOYZ_TESTS_LIB_FAKE_HAPROXY_H
 
@@ -24,22 +24,22 @@ struct fake_process {
 	char **backends;
 	struct fake_server *servers;
 	size_t n_servers;
-	char **routes; /* of its map, `KEY VALUE`: of several with one key the first counts */
+	char **routes; /* map entries, `KEY VALUE`; the first with a key applies */
 };
 
-/* What a reload does: the next process takes over at once or when the test says so, the master
- * refuses the configuration, or nothing comes of it. */
+/* The effect of a reload: the new process takes over at once or when the test requests it, the
+ * master rejects the configuration, or nothing happens. */
 enum fake_reload { RELOAD_WORKS, RELOAD_WAITS, RELOAD_REFUSED };
 
 static struct {
-	struct fake_process process, older; /* older: the one that a reload replaced */
+	struct fake_process process, older; /* older: the process that a reload replaced */
 	int64_t last_pid;
-	int error;	  /* of each session; 0: it answers */
-	int master_error; /* of each session with the master */
+	int error;	  /* error of each session; 0: none */
+	int master_error; /* error of each session with the master */
 	enum fake_reload reload;
 	bool held;	     /* sessions wait */
 	const char *refuse;  /* commands that contain this are refused; or NULL */
-	const char *foreign; /* a command that it answers like an HAProxy of others; or NULL */
+	const char *foreign; /* a command that gets the reply of a foreign HAProxy; or NULL */
 	struct strbuf asked; /* commands that change something */
 } haproxy;
 
@@ -70,7 +70,7 @@ static struct fake_server *fake_server_add(struct fake_process *process, const c
 	return server;
 }
 
-/* `BACKEND/NAME`; NULL: there is none. */
+/* Finds the server `BACKEND/NAME`; returns NULL if it does not exist. */
 static struct fake_server *fake_server_find(struct fake_process *process, const char *place)
 {
 	for (size_t i = 0; i < process->n_servers; i++) {
@@ -131,7 +131,7 @@ static void haproxy_replace(void)
 	haproxy_start();
 }
 
-/* ---- replies ---- */
+/* --- replies */
 
 static char *fake_stats(const struct fake_process *process)
 {
@@ -187,7 +187,7 @@ static char *fake_show(const struct fake_process *process, const char *what)
 	return out.text ? strbuf_steal(&out) : xstrdup("");
 }
 
-/* A server is added in maintenance and deleted only there. */
+/* A server is added in maintenance state, and can be deleted only in that state. */
 static char *fake_change_server(struct fake_process *process, char **words)
 {
 	bool shut = streq(words[0], "shutdown");
@@ -225,7 +225,7 @@ static char *fake_change_server(struct fake_process *process, char **words)
 	return xstrdup("\n");
 }
 
-/* `add` does not look for the key, the others change all that have it. */
+/* `add` does not check for an existing key; the other commands change every entry with the key. */
 static void fake_change_map(struct fake_process *process, const char *verb, const char *key,
 			    const char *value)
 {
@@ -283,7 +283,7 @@ static char *fake_master_reply(const char *text)
 	return xstrdup("Success=1\n");
 }
 
-/* ---- sessions ---- */
+/* --- sessions */
 
 void haproxy_session(_unused_ sd_event *loop, const char *socket, char *const *commands,
 		     session_fn fn, void *userdata, struct session **ret)
@@ -292,7 +292,7 @@ void haproxy_session(_unused_ sd_event *loop, const char *socket, char *const *c
 	session_new(strv_copy((char **)commands), false, fn, userdata, ret);
 }
 
-/* The open session ends. */
+/* Completes the open session. */
 static void session_answer(void)
 {
 	struct session *session = session_open;
@@ -307,7 +307,7 @@ static void session_answer(void)
 	session_free(session);
 }
 
-/* Until routed waits for time to pass. */
+/* Runs until routed is waiting only for a timer. */
 static void haproxy_answer(void)
 {
 	for (size_t n = 0; session_open && !haproxy.held; n++) {

@@ -1,4 +1,4 @@
-/* Replaces the observer of lib/observation.c: the test says which machines are reachable. */
+/* Replaces the observer of lib/observation.c: the test sets which machines are reachable. */
 #pragma once
 
 #include "lib/observation.h"
@@ -34,7 +34,7 @@ const struct observation *observer_observation(const struct observer *observer)
 	return observer ? &observer->observation : NULL;
 }
 
-/* Whether this machine answers. */
+/* Sets whether this machine is reachable. */
 static void observe(const char *id, bool reachable)
 {
 	struct reachable_machine machine = { .machine = (char *)id, .reachable = reachable };

@@ -1,5 +1,6 @@
-/* The sessions of routed/haproxy.c, for an HAProxy and its master that a test plays: routed has one
- * at a time. Define MASTER, the path of the master's socket, before. */
+/* Replaces the sessions of routed/haproxy.c, for a test that simulates HAProxy and its master.
+ * routed opens one session at a time. Define MASTER, the path of the master's socket, before
+ * including this file. */
 #pragma once
 
 #include "routed/routed.h"

@@ -1,6 +1,6 @@
-/* A store in the test's own process, in the place of lib/stream.c: entries by subject,
- * compare-and-set, readers. It answers at once, in order, unless the test says that it is away.
- * Part of surroundings.h. */
+/* A fake store in the test's process, which replaces lib/stream.c: entries by subject,
+ * compare-and-set, and readers. It answers at once and in order, unless the test makes it
+ * unavailable. Part of surroundings.h. */
 #ifndef PLOYZ_TESTS_FAKE_STORE_H
 #define PLOYZ_TESTS_FAKE_STORE_H
 
@@ -35,8 +35,8 @@ static struct {
 	bool away;		/* requests wait */
 	bool lost;		/* appends are stored, and their answers lost */
 	bool full;		/* appends are refused */
-	size_t largest;		/* bytes of an entry; 0: no limit */
-	size_t appends, reads;	/* that were answered */
+	size_t largest;		/* maximum bytes of an entry; 0: no limit */
+	size_t appends, reads;	/* number of answered requests */
 } store;
 
 static const struct entry *store_last(const char *stream, const char *subject)
@@ -61,7 +61,7 @@ static uint64_t store_put(const char *stream, const char *subject, const char *d
 	return entry->sequence;
 }
 
-/* An older copy of PLOYZ_FACTS, from before the first entry. */
+/* Simulates restoring a copy of PLOYZ_FACTS from before the first entry. */
 static void store_revert_facts(void)
 {
 	struct entry **link = &store.entries;
@@ -100,7 +100,7 @@ static struct bus_request *request_new(const char *stream, const char *subject, 
 	struct bus_request *request = xcalloc(1, sizeof(*request));
 	struct bus_request **at = &store.requests;
 
-	/* At the end: the oldest is answered first. */
+	/* Appends the request, because the oldest is answered first. */
 	while (*at)
 		at = &(*at)->next;
 	*request = (struct bus_request){ .link = at,
@@ -197,7 +197,7 @@ void stream_follow_free(struct stream_follow *follow)
 	free(follow);
 }
 
-/* Whether a filter that ends with `*`, or none, covers the subject. */
+/* Whether the filter, which may end with `*`, matches the subject. */
 static bool covers(const char *filter, const char *subject)
 {
 	size_t length = strlen(filter);
@@ -269,7 +269,7 @@ static void answer_read(const struct bus_request *request)
 	struct stream_entry entry;
 
 	store.reads++;
-	/* The first one from `sequence` on. */
+	/* The first entry at or after `sequence`. */
 	for (const struct entry *older = found; request->sequence && older; older = older->next)
 		if (streq(older->stream, request->stream) &&
 		    streq(older->subject, request->subject) && older->sequence >= request->sequence)
@@ -285,7 +285,7 @@ static void answer_read(const struct bus_request *request)
 	request->entry(NULL, &entry, request->userdata);
 }
 
-/* The oldest request is answered. */
+/* Answers the oldest request. */
 static bool store_answer(void)
 {
 	struct bus_request *request = store.requests, copy;
@@ -307,7 +307,7 @@ static bool store_answer(void)
 	return true;
 }
 
-/* Nobody answered in time. */
+/* Simulates a timeout. */
 static void store_time_out(void)
 {
 	struct failure failure = FAILURE_INIT;

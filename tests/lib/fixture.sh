@@ -1,15 +1,15 @@
-# Fixture: a directory of the test's own in $work, processes that end with the test, waiting with a
-# deadline. Sourced first by every test in sh, from the top of the tree.
+# The fixture of the shell tests: a private directory in $work, processes that are stopped when the test ends, and
+# waiting with a deadline. Every shell test sources it first, from the top of the tree.
 
 BUILD=$(realpath -m "${BUILD:-build}")
 PATH=$BUILD/bin:$BUILD/tool:$PATH:/usr/sbin:/sbin
 export PATH BUILD LC_ALL=C
-unset COLUMNS # ployzctl would fit its output to it
+unset COLUMNS # otherwise ployzctl would fit its output to this width
 work=
 endings=
 told_words=
 
-# at_end COMMAND: done when the test ends, however it ends; the last one first.
+# at_end COMMAND: registers a command that runs when the test ends for any reason. The commands run in reverse order.
 at_end() {
 	endings="$1
 $endings"
@@ -32,14 +32,15 @@ fixture_end() {
 	exit "$fixture_code"
 }
 
-# The first signal begins the end; none disturbs it. $told_words are said then, when there are any.
+# The first signal starts the clean-up, and later signals are ignored. $told_words is printed first, if it is set.
 fixture_told() {
 	trap '' INT TERM HUP
 	[ -z "$told_words" ] || printf '\n%s\n' "$told_words" >&2
 	exit 130
 }
 
-# Between these two a signal is only remembered: what is begun there, its end has to know.
+# Signals are deferred between signals_hold and signals_take, so that a resource can be created and its clean-up
+# registered without interruption.
 signals_hold() {
 	signalled=
 	trap 'signalled=yes' INT TERM HUP
@@ -52,24 +53,27 @@ signals_take() {
 
 trap fixture_end EXIT
 trap fixture_told INT TERM HUP
-# Short: Unix sockets end at 107 bytes. A ^C reaches the whole foreground: mktemp is not to make and die.
+# The path is short, because socket paths are limited to 107 bytes. mktemp ignores ^C, so that it cannot create the
+# directory and exit without printing its name.
 work=$(trap '' INT TERM HUP; mktemp -d "${TMPDIR:-/tmp}/plt.XXXXXX") || exit 1
 
-# Programs that are built with sanitizers write what they find there, each into a file of its own. A test fails for
-# it, whichever program it was: most are ended without anybody looking how.
+# Each program that is built with sanitizers writes its reports to its own file. Any report fails the test, because the
+# exit status of most programs is never checked.
 for sanitizer in ASAN LSAN UBSAN TSAN; do
 	eval "${sanitizer}_OPTIONS=\${${sanitizer}_OPTIONS:+\$${sanitizer}_OPTIONS:}log_path=$work/sanitizer"
 done
 ASAN_OPTIONS=$ASAN_OPTIONS:handle_sigill=1
 LSAN_OPTIONS=$LSAN_OPTIONS:suppressions=$PWD/tests/lib/libnats.lsan:print_suppressions=0
-# Each of the tools would stay a second longer than it has work, to see more: what is to be seen is in the daemons.
+# ThreadSanitizer sleeps for a second at exit to find more races. That only slows down the tools; the daemons are what
+# is tested.
 TSAN_OPTIONS=$TSAN_OPTIONS:atexit_sleep_ms=0
 export ASAN_OPTIONS LSAN_OPTIONS UBSAN_OPTIONS TSAN_OPTIONS
 
 sanitizers_said() {
 	sanitizer_said=1
 	for report in "$work"/sanitizer.*; do
-		# Of a thread that ended while leaks were looked for: it holds nothing any more.
+		# Ignores the message about a thread that exited during the leak check, because such a thread holds no
+		# memory.
 		grep -sqv 'Unable to get registers from thread' "$report" || continue
 		sanitizer_said=0
 		sed 's/^/# /' "$report"
@@ -82,7 +86,7 @@ uptime_s() {
 	echo "${up%.*}"
 }
 
-# within SECONDS COMMAND…: until the command succeeds; fails when it has not by then.
+# within SECONDS COMMAND…: retries the command until it succeeds, and fails at the deadline.
 within() {
 	deadline=$(($(uptime_s) + $1))
 	shift
@@ -92,7 +96,8 @@ within() {
 	done
 }
 
-# A process of which a thread is there that is no zombie: the first may be one while others still hold its files.
+# A process exists while any of its threads is not a zombie. The main thread may be a zombie while others still hold its
+# files.
 alive() {
 	grep -qsv ') [ZX] ' "/proc/$1/task/"*/stat
 }
@@ -101,7 +106,7 @@ gone() {
 	! alive "$1"
 }
 
-# end_pid PID [SECONDS]: TERM, and KILL when it is still there afterwards.
+# end_pid PID [SECONDS]: sends SIGTERM, and SIGKILL if the process still exists after that time.
 end_pid() {
 	kill -TERM "$1" 2>/dev/null || return 0
 	within "${2:-15}" gone "$1" || kill -KILL "$1" 2>/dev/null
@@ -109,7 +114,7 @@ end_pid() {
 	return 0
 }
 
-# born PID: when it began, in the kernel's own count. With that, a pid is nobody else's.
+# born PID: prints the start time of the process in clock ticks. The pid and this time identify a process uniquely.
 born() {
 	{ read -r line <"/proc/$1/stat"; } 2>/dev/null || return
 	# shellcheck disable=SC2086 # the words of the line
@@ -117,22 +122,22 @@ born() {
 	echo "${20}"
 }
 
-# end_born PID BORN [SECONDS]: end_pid, unless it has ended long ago and its pid is another's.
+# end_born PID BORN [SECONDS]: like end_pid, but does nothing if another process has reused the pid.
 end_born() {
 	[ -z "$2" ] || [ "$(born "$1")" != "$2" ] || end_pid "$1" ${3-}
 }
 
-# end_later PID: with the test.
+# end_later PID: stops the process when the test ends.
 end_later() {
 	at_end "end_born $1 '$(born "$1")' ${start_patience-}"
 }
 
-# start LOG COMMAND…: in the background, ended with the test; its pid in $started.
+# start LOG COMMAND…: starts a background process that is stopped when the test ends, and sets $started to its pid.
 start() {
 	start_log=$1
 	shift
 	signals_hold
-	# Here and now: who looks for a word in it must not find an earlier program's.
+	# Truncates the log before returning, so that the caller cannot match the output of an earlier program.
 	: >"$start_log"
 	"$@" >"$start_log" 2>&1 </dev/null &
 	started=$!
@@ -140,7 +145,7 @@ start() {
 	signals_take
 }
 
-# start_listener LOG COMMAND…: start of a `bus … listen`; returns when the server has its subscription.
+# start_listener LOG COMMAND…: starts a `bus … listen`, and returns when the server has its subscription.
 start_listener() {
 	listener_log=$1
 	shift
@@ -149,8 +154,8 @@ start_listener() {
 	within 30 test -e "$work/listening" || bail "no subscription: $(cat "$listener_log")"
 }
 
-# A port that nobody listens at, below those that connections take for themselves: where a server is gone for a
-# moment, none of its clients has its port when it comes back. A test gets each port once.
+# Prints an unused port below the ephemeral range, so that no client can take the port while its server restarts. A test
+# never gets the same port twice.
 free_port() {
 	perl -MIO::Socket::INET -e '
 		my %at = (LocalAddr => "127.0.0.1");
@@ -171,10 +176,10 @@ free_port() {
 		die "no free port\n"' "$work/ports"
 }
 
-# The processes that PID started, directly, by the name of their program: child_of PID NAME.
+# child_of PID NAME: prints the pids of the direct children of PID that run the program NAME.
 child_of() {
 	for stat in /proc/[0-9]*/stat; do
-		# It may be gone by now.
+		# The process may have exited in the meantime.
 		{ read -r line <"$stat"; } 2>/dev/null || continue
 		rest=${line##*) }
 		rest=${rest#* }

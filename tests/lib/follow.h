@@ -1,5 +1,5 @@
-/* One follower of PLOYZ_INTENT on the store of one process, and what it was told. Included once in
- * a test. */
+/* A follower of PLOYZ_INTENT on the in-process store, and a record of its callbacks. Include it
+ * once in a test. */
 #ifndef PLOYZ_TESTS_LIB_FOLLOW_H
 #define PLOYZ_TESTS_LIB_FOLLOW_H
 
@@ -79,7 +79,7 @@ static inline void follow_begin(void)
 	was_cut = false;
 }
 
-/* A consumer cannot be ended then. */
+/* A consumer cannot be deleted in this state. */
 static inline void cut(void)
 {
 	fake_connection(false);
@@ -109,7 +109,7 @@ static inline void start(enum stream_from from, const char *const *filters)
 	follow = stream_follow_new(&fake_bus, &options, &follow_ops, NULL);
 }
 
-/* What was heard since the last question. */
+/* Returns the callbacks that were recorded since the last call. */
 static inline bool has_heard(const char *expected)
 {
 	bool same = streq(heard.text ? heard.text : "", expected);

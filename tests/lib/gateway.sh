@@ -1,6 +1,7 @@
-# routed between real nats-servers and a real HAProxy, and entries for them. Sourced after tests/lib/fixture.sh and
-# tests/lib/bus.sh. The gateway is at $gateway; services listen on $app_port of addresses of this machine.
-# $pool: backends ahead. HAPROXY=PROGRAM takes another version; $PINNED: words before it.
+# Runs routed with real nats-servers and a real HAProxy, and writes store entries for it. Sourced after
+# tests/lib/fixture.sh and tests/lib/bus.sh. The gateway listens at $gateway; services listen on $app_port of local
+# addresses. $pool is the number of backends that are declared in advance. HAPROXY=PROGRAM selects another version, and
+# $PINNED is a command prefix for it.
 
 run_dir=$work/run
 state_dir=$work/state
@@ -13,7 +14,7 @@ generation=1
 intent=0
 seen=0
 
-# backend ADDRESS: an HTTP server there that answers with its address.
+# backend ADDRESS: starts an HTTP server that responds with its address.
 backend() {
 	mkdir -p "$work/www/$1/sub" "$work/www/$1/late"
 	echo "$1" >"$work/www/$1/index.html"
@@ -47,7 +48,7 @@ fact_json() {
 		"$1" "$2" "$3" "$4" "$app_port"
 }
 
-# facts NS FACT,FACT…: of machine m1, which is a member of each store.
+# facts NS FACT,FACT…: appends facts of machine m1, which is a member in every test store.
 facts() {
 	[ "${member_of-}" = "$generation" ] || member m1 active
 	member_of=$generation
@@ -74,12 +75,12 @@ member() {
 	intent=$(bus "$bus_url" append "ployz.v1.intent.member.$1" "{\"id\":\"$1\",\"life_cycle\":\"$2\"}" any)
 }
 
-# All that was written up to now.
+# The watermark of all entries written so far.
 wanted() {
 	printf '{"generation":%s,"intent":%s,"facts":%s}' "$generation" "$intent" "$seen"
 }
 
-# applied [NAMESPACE]: the answer to a request about everything that was written.
+# applied [NAMESPACE]: asks routed to confirm all entries written so far, and prints the answer.
 applied() {
 	bus "$bus_url" request ployz.v1.m1.routed.applied "{${1:+\"namespace\":\"$1\",}\"wanted\":$(wanted)}" 15
 }
@@ -120,23 +121,23 @@ status() {
 	bus "$bus_url" request ployz.v1.m1.routed.status '{}' 5
 }
 
-# haproxy_command COMMAND: on its runtime socket.
+# haproxy_command COMMAND: sends the command to HAProxy's runtime socket.
 haproxy_command() {
 	perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new($ARGV[0]) or die; print $s "$ARGV[1]\n"; print <$s>' \
 		"$run_dir/haproxy.sock" "$1"
 }
 
-# listens_as TEXT ADDRESS:PORT: what an HTTP server there answers with.
+# listens_as TEXT ADDRESS:PORT: starts an HTTP server that responds with TEXT.
 listens_as() {
 	[ "$(curl -s --max-time 2 "http://$2/")" = "$1" ]
 }
 
-# A request that is held is on its second try at least.
+# A held request has been retried at least once.
 waits_again() {
 	[ "$(haproxy_command 'show stat -1 4 -1' | awk -F, '$2 == "hold" { n += $16 } END { print n + 0 }')" -ge 2 ]
 }
 
-# number_of NAME TEXT: a number in the text's JSON.
+# number_of NAME TEXT: prints the numeric field NAME of a JSON text.
 number_of() {
 	printf '%s' "$2" | sed -n "s/.*\"$1\": *\([0-9]*\).*/\1/p"
 }

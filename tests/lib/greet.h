@@ -1,5 +1,5 @@
-/* A listener on the loopback interface that says a text to one client, as an old or broken
- * nats-server does. */
+/* A loopback listener that sends a given text to one client, to simulate an old or broken
+ * nats-server. */
 #ifndef PLOYZ_TESTS_LIB_GREET_H
 #define PLOYZ_TESTS_LIB_GREET_H
 
@@ -12,7 +12,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* A listener that says this to one client, in two pieces where there is a `|`; NULL: nothing. */
+/* Starts a listener that sends the text to one client, split in two at a `|`. NULL sends
+ * nothing. */
 static inline pid_t greet(int family, const char *greeting, char *port, size_t room)
 {
 	union {

@@ -1,7 +1,8 @@
-# What a test in sh needs to attack a real cluster. Sourced after tests/lib/cluster.sh. An attempt that fails is a result
-# `refused: WHAT (PROTECTION)`; where others notice nothing of it, `held: WHAT (PROTECTION)`. tests/hostile lists them.
+# Functions for shell tests that attack a real cluster. Sourced after tests/lib/cluster.sh. A blocked attempt is
+# reported as `refused: WHAT (PROTECTION)`, and one that does not affect other users as `held: WHAT (PROTECTION)`.
+# tests/hostile lists these results.
 
-# refused WHAT PROTECTION REGEX: the last `run` failed, and a line that it printed matches.
+# refused WHAT PROTECTION REGEX: checks that the last `run` failed and printed a matching line.
 refused() {
 	if [ "$code" -ne 0 ] && printf '%s\n%s\n' "$out" "$err" | grep -Eq -e "$3"; then
 		pass "refused: $1 ($2)"
@@ -13,8 +14,8 @@ $err"
 	fi
 }
 
-# refused_in_log WHAT PROTECTION REGEX: the last `run` failed, and since log_mark the log has this line, which names who and
-# what.
+# refused_in_log WHAT PROTECTION REGEX: checks that the last `run` failed, and that a matching line with the sender and
+# the request was logged after log_mark.
 refused_in_log() {
 	if [ "$code" -ne 0 ] && logged "$3"; then
 		pass "refused: $1 ($2)"
@@ -27,7 +28,8 @@ $(tail -c "+$((log_size + 1))" "$work/dev.log")"
 	fi
 }
 
-# log_mark: what the daemons log from now on is that of the next attempt. logged REGEX: a line of it, maybe soon.
+# log_mark: marks the start of the next attempt in the daemons' log. logged REGEX: waits for a matching line after the
+# mark.
 log_mark() {
 	log_size=$(wc -c <"$work/dev.log")
 }
@@ -38,19 +40,21 @@ log_has() {
 	tail -c "+$((log_size + 1))" "$work/dev.log" | grep -Eq -e "$1"
 }
 
-# operator_make NAME NAMESPACE: an operator of this namespace alone; the context is $work/NAME.conf.
+# operator_make NAME NAMESPACE: adds an operator who is limited to this namespace, with the context $work/NAME.conf.
 operator_make() {
 	run ctl operator add "$1" --namespaces "$2" --file "$work/$1.conf"
 	exits 0 "$1 is an operator of namespace $2"
 }
 
-# as_operator NAME DAEMON.VERB JSON: a request of this operator to this machine's daemon, which ployzctl has not checked.
+# as_operator NAME DAEMON.VERB JSON: sends a request as this operator to a local daemon, bypassing the checks of
+# ployzctl.
 as_operator() {
 	BUS_SIGN=$work/$1.conf bus "nats://127.0.0.1:$bus_port" "operator:$(sed -n 's/^password = //p' "$work/$1.conf")" \
 		request "ployz.v1.$(cat "$cluster_dir/etc/credentials/machine").$2" "$3"
 }
 
-# submit NAME FILE: leased gets this manifest of operator NAME as it is. The deploy is $submitted; `run` as of its end.
+# submit NAME FILE: sends the manifest to leased unchecked, as operator NAME. Sets $submitted to the deploy's id, and
+# the results of `run` to its outcome.
 submissions=0
 submit() {
 	submissions=$((submissions + 1))
@@ -66,7 +70,8 @@ submit() {
 	esac
 }
 
-# manifest NAMESPACE [FIELD…]: a service that runs until it is stopped; each FIELD is a line of it.
+# manifest NAMESPACE [FIELD…]: prints a manifest with a service that runs until it is stopped; each FIELD is an
+# additional line.
 manifest() {
 	cat <<-END
 	namespace: $1
@@ -82,8 +87,8 @@ manifest() {
 	done
 }
 
-output_of() { # output_of NAMESPACE: what its container has printed
-	# Each piece has a header of 8 bytes, which ends with its length.
+output_of() { # output_of NAMESPACE: prints the output of its container.
+	# Each frame has an 8-byte header that ends with the frame's length.
 	engine_api GET "/containers/$(containers "$1" | head -n 1)/logs?stdout=1&stderr=1" | perl -0777 -ne '
 		while (/\G[\0-\2]\0\0\0(.{4})/gcs) {
 			print substr $_, pos, unpack "N", $1;

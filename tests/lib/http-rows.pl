@@ -1,10 +1,10 @@
-# Requests for a gateway, each with the answer that an RFC prescribes. Every row is one test; its result is a line
+# Sends requests to a gateway, and checks each response against an RFC. Every row is one test; its result is a line
 # `pass NAME` or `fail NAME: WHY`.
 #
 #   http-rows.pl ADDRESS:PORT
 #
-# Hosts: one.test has one route, at /. two.test has / and, to be stripped, /api and /deep/er; limited.test only /public;
-# *.wild.test only /. Every service answers with its name and the request that it got.
+# Hosts: one.test has one route, at /. two.test has / and the stripped prefixes /api and /deep/er. limited.test has only
+# /public, and *.wild.test only /. Every service answers with its name and the request that it got.
 use strict;
 use warnings;
 use IO::Socket::INET;
@@ -14,13 +14,13 @@ my $target = shift or die "usage: http-rows.pl ADDRESS:PORT\n";
 my $PATIENCE_S = 20;
 my $LIMIT = 65536;    # of a request's head
 
-# HAProxy refuses what it cannot parse with a page of its own, which no configuration changes (2.6 and 3.0). Some of it
-# the parser of 3.0 refuses, and a rule for 2.6.
+# HAProxy rejects unparsable requests with a built-in page that cannot be configured (2.6 and 3.0). Some requests are
+# rejected by the parser in 3.0, and by one of our rules in 2.6.
 use constant PARSER => '400 by the parser';
 
-# A row: the RFC and its section, what is tested, the request, the status and what the answer has (a pattern) or, after a
-# `!`, must not have. A request is {method, host, path, headers}, which is sent by HTTP/1.1 and by HTTP/2, or the text of
-# an HTTP/1 request.
+# A row has the RFC and its section, a description, the request, the status, and a pattern that the response must match
+# (or, after `!`, must not match). A request is either {method, host, path, headers}, which is sent over HTTP/1.1 and
+# HTTP/2, or the text of an HTTP/1 request.
 my $long = 'x' x 1000;
 my @rows = (
 	# --- hosts
@@ -72,7 +72,7 @@ my @rows = (
 	['3986 5.2.4', 'a path that leads to another route', { host => 'two.test', path => '/api/../x' }, 200, qr{^two\nGET /x }m],
 	['3986 3.5', 'a fragment', "GET /x#y HTTP/1.1\r\nHost: one.test\r\n\r\n", PARSER],
 
-	# --- who asks, and for what
+	# --- client address and forwarding headers
 	['7239 5.2', 'the address of the client', { host => 'one.test' }, 200, qr/^x-forwarded-for: 127\.0\.0\.1$/m,
 		qr/^x-forwarded-proto: http$/m, qr/^x-forwarded-host: one\.test$/m, '!', qr/^x-forwarded-prefix/m],
 	(map { ['7239 8.1', "$_ of the client is dropped", { host => 'one.test', headers => ["$_: 6.6.6.6"] }, 200, qr/^one$/m, '!', qr/6\.6\.6\.6/] }
@@ -100,7 +100,7 @@ my @rows = (
 	['9112 3', 'no HTTP', "hello\r\n\r\n", PARSER],
 	['9112 2.2', 'an empty line before the request', "\r\nGET / HTTP/1.1\r\nHost: one.test\r\n\r\n", 200, qr/^one$/m],
 	['6585 5', 'a long head', { host => 'one.test', headers => [map { "X-$_: $long" } 1 .. 60] }, 200, qr/^x-60: x+$/m],
-	# curl sends no longer head than the limit by HTTP/2.
+	# Over HTTP/2, curl does not send headers that exceed the limit.
 	['6585 5', 'a head that is too long', "GET / HTTP/1.1\r\nHost: one.test\r\n" . join('', map { "X-$_: $long\r\n" } 1 .. 70) . "\r\n", 431,
 		qr/\b$LIMIT bytes/],
 	['6585 5', 'a head that is far too long', "GET / HTTP/1.1\r\nHost: one.test\r\n" . join('', map { "X-$_: $long\r\n" } 1 .. 200) . "\r\n", PARSER],
@@ -108,7 +108,7 @@ my @rows = (
 	['9110 5.4', 'three hundred headers', { host => 'one.test', headers => [map { "X-$_: y" } 1 .. 300] }, 200, qr/^x-300: y$/m],
 );
 
-# The answer to the text of an HTTP/1 request.
+# Sends the text of an HTTP/1 request, and returns the response.
 sub ask_1 {
 	my ($text) = @_;
 	my $socket = IO::Socket::INET->new(PeerAddr => $target, Timeout => $PATIENCE_S) or return "no connection: $!";
@@ -135,7 +135,7 @@ sub ask_2 {
 	local $/;
 	my $answer = scalar <$curl> // '';
 	close $curl;
-	# What is malformed ends its stream (RFC 9113 8.1.1).
+	# A malformed request resets its stream (RFC 9113 8.1.1).
 	return $? >> 8 == 92 ? 'HTTP/2 400 by the parser' : $answer;
 }
 
@@ -145,7 +145,7 @@ sub text_of {
 		@{ $request->{headers} // [] }, '', '';
 }
 
-# Why this is not the answer, or nothing.
+# Returns how the response differs from the expected one, or nothing.
 sub fault {
 	my ($answer, $status, @patterns) = @_;
 	my ($seen) = $answer =~ m{^HTTP/\S+ (\d+)};

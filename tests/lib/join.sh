@@ -1,14 +1,14 @@
-# Machines that join a cluster: each is a network namespace with its own /run; a bridge connects their cards. Sourced after
-# tests/lib/second.sh, by a test that is `apart`.
+# Machines that join a cluster. Each is a network namespace with its own /run, and a bridge connects their interfaces.
+# Sourced after tests/lib/second.sh by a test that calls `apart`.
 
 ip link add br0 type bridge
 ip link set br0 up
-# card N [PID]: the network card of machine N, in the namespace of PID.
+# card N [PID]: creates the network interface of machine N in the namespace of PID.
 card() {
 	ip link add "port$1" type veth peer name eth0 ${2:+netns "$2"}
 	ip link set "port$1" master br0 up
 }
-# machine_new N: a machine that has joined nothing yet.
+# machine_new N: creates a machine that is not a member of any cluster.
 machine_new() {
 	start "$work/$1.log" unshare --net --mount sh -c 'mount -t tmpfs tmpfs /run && echo ready && exec sleep 1000'
 	eval "pid_$1=$started"
@@ -28,7 +28,7 @@ machine_new() {
 	store-data = $work/$1/store
 	END
 }
-# at N COMMAND…: on machine N.
+# at N COMMAND…: runs the command on machine N.
 at() {
 	eval "at_pid=\$pid_$1"
 	shift
@@ -49,7 +49,7 @@ invite() {
 		cat "$work/invited"
 	rm -f "$work/invited"
 }
-# left N: what a join has left on machine N.
+# left N: lists the remains of a join on machine N.
 left() {
 	find "$work/$1" -mindepth 1 ! -name ployz.conf
 	at "$1" ip -o link show | grep -v ' \(lo\|eth0@[^ ]*\):'
@@ -57,7 +57,7 @@ left() {
 	pgrep -f "[n]ats-server -c $work/$1/run/join|[w]ireguard-go -f ployz-join"
 }
 
-# first_begin: the first machine, with a cluster and a mesh.
+# first_begin: starts the first machine, with a cluster and a mesh.
 first_begin() {
 	card 1
 	ip addr add 10.9.0.1/24 dev eth0
@@ -70,7 +70,7 @@ first_begin() {
 	cp "$credentials/operator.conf" "$work/operator.conf"
 	printf 'bus = %s\nmachine = %s\n' "$url" "$machine" >>"$work/operator.conf"
 }
-# machine_start N: as its units start it after the join.
+# machine_start N: starts the machine's programs, as its units would after the join.
 machine_start() {
 	eval "at_pid=\$pid_$1"
 	start "$work/$1/wireguard.log" nsenter -t "$at_pid" -n -m wireguard-go -f "$device"
@@ -85,7 +85,7 @@ machine_says() {
 id_of() {
 	cat "$work/$1/etc/credentials/machine"
 }
-# member N FIELD: of the record of machine N.
+# member N FIELD: prints a field of the member record of machine N.
 member() {
 	as operator last PLOYZ_INTENT "ployz.v1.intent.member.$(id_of "$1")" | sed -n "s/.*\"$2\":\"\([^\"]*\)\".*/\1/p"
 }

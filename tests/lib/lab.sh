@@ -1,15 +1,15 @@
-# The machines of one `ployzctl dev --machines`, and what holds in a cluster of them that is whole. Sourced after cluster.sh
-# and crash.sh, by a test that is `apart`.
+# Controls the machines of one `ployzctl dev --machines`, and checks the invariants of a healthy cluster. Sourced after
+# cluster.sh and crash.sh by a test that calls `apart`.
 
 lab=$work/lab
-store=m1 # the machine that has it
+store=m1 # the machine that runs the store
 cluster_dir=$lab/$store
 image=any
-who=/ # what an instance answers there tells it from others
+who=/ # the response at this path identifies the instance
 number=0 # of the last deploy
 
-# lab_start COUNT [OPTION…]: ready, or the test ends with what it said. $members: its machines.
-# The store stays on m1, unless $lab_store is empty.
+# lab_start COUNT [OPTION…]: starts the lab and sets $members to its machines. On failure, it ends the test and prints
+# the lab's output. The store stays on m1, unless $lab_store is empty.
 lab_start() {
 	members=$(seq -f m%g -s ' ' "$1")
 	start_patience=60 start "$work/lab.log" "${lab_program-ployzctl}" dev --machines "$@" ${lab_store---keep-store} --dir "$lab"
@@ -20,24 +20,24 @@ lab_start() {
 lab_is_up() {
 	gone "$lab_pid" || says '^ready in'
 }
-says() { # says REGEX: a line of the lab
+says() { # says REGEX: whether a line of the lab's output matches.
 	grep -Eq -e "$1" "$work/lab.log"
 }
 fault() {
 	ployzctl --dir "$lab" dev "$@"
 }
-on() { # on MACHINE VERB…: ployzctl of that machine
+on() { # on MACHINE VERB…: runs ployzctl against that machine.
 	on_machine=$1
 	shift
 	ployzctl --dir "$lab/$on_machine" "$@"
 }
-address() { # address MACHINE: in the network between the machines
+address() { # address MACHINE: prints its address on the network between the machines.
 	sed -n "s/^  $1  *\([0-9.]*\) .*/\1/p" "$work/lab.log"
 }
-boot_pid() { # boot_pid MACHINE: its first process
+boot_pid() { # boot_pid MACHINE: prints the pid of its init process.
 	pgrep -of "dev boot $1 $lab/"
 }
-inside() { # inside MACHINE COMMAND…: among its processes and mounts, in its network
+inside() { # inside MACHINE COMMAND…: runs the command in the machine's pid, mount and network namespaces.
 	inside_pid=$(boot_pid "$1") || return
 	shift
 	nsenter -t "$inside_pid" -n -m -p -i -u --wdns="$PWD" "$@"
@@ -50,11 +50,11 @@ undo() { # undo FAULT MACHINE
 	cut) fault heal "$2" ;;
 	esac
 }
-others() { # others MACHINE: the members but this one
+others() { # others MACHINE: prints all members except this one.
 	echo "$members" | tr ' ' '\n' | grep -vx "$1" | xargs
 }
 
-# --- an engine without containers, which keeps what it has when its machine is turned off
+# --- the fake engine, which keeps its state when its machine is turned off
 
 engine_kept() {
 	cat >"$work/engine" <<-END
@@ -64,9 +64,9 @@ engine_kept() {
 	chmod 755 "$work/engine"
 }
 
-# --- a cluster that is whole
+# --- invariants of a healthy cluster
 
-# engine_has MACHINE: `CONTAINER INSTANCE` of its containers, the first one as the container's host name has it.
+# engine_has MACHINE: prints `CONTAINER INSTANCE` for each container; CONTAINER is the container's host name.
 engine_has() {
 	curl -s --max-time 5 --unix-socket "$lab/$1/run/docker.sock" 'http://engine/containers/json?all=1' |
 		grep -o '"Id":"[0-9a-f]*"\|"ployz.instance":"[^"]*"' | cut -d '"' -f 4 | paste -d ' ' - - |
@@ -77,7 +77,7 @@ head_has() {
 	on "$store" --json ns show "$1" 2>&1 | grep -o '{"slot":[^}]*}' |
 		sed 's/.*"instance":"\([^"]*\)","machine":"\([^"]*\)","address":"\([^"]*\)".*/\1 \2 \3/'
 }
-# problems_of MACHINE: what `status` of this machine lists.
+# problems_of MACHINE: prints the problems that `status` lists on this machine.
 problems_of() {
 	on "$1" status 2>&1 | sed '1,/^PROBLEMS/d; s/^  //'
 }
@@ -85,19 +85,20 @@ id_of() {
 	cat "$lab/$1/etc/credentials/machine"
 }
 
-# answers_of MACHINE URL…: the instance behind each answer that it gets there; one curl for all.
+# answers_of MACHINE URL…: requests the URLs from the machine with one curl, and prints the instance that served each.
 answers_of() {
 	answers_at=$1
 	shift
 	inside "$answers_at" curl -s --max-time 5 -H 'Host: shop.test' "$@" </dev/null | sed -f "$work/names"
 }
-# gateway_has MACHINE: every instance that answers there in so many requests that each gets one, also beside `traffic`.
+# gateway_has MACHINE: prints the instances that answer through its gateway. It sends enough requests to reach every
+# instance, even while `traffic` runs.
 gateway_has() {
 	# shellcheck disable=SC2046 # a list of addresses
 	answers_of "$1" $(yes "http://$(address "$1")$who" | head -n 40) | sort -u
 }
 
-# whole: from every machine's view; why not, in $work/whole. The namespace is shop.
+# whole: whether namespace shop is healthy as seen from every machine. If not, the reason is in $work/whole.
 whole() {
 	{
 		head_has shop >"$work/slots"
@@ -126,11 +127,11 @@ whole() {
 	} >"$work/whole" 2>&1
 	[ -s "$work/whole" ] || return 0
 	cp "$work/whole" "$work/whole-before"
-	sleep 2 # it takes much of the processors that the cluster needs
+	sleep 2 # the check uses much of the CPU time that the cluster needs
 	return 1
 }
 
-# becomes_whole [SECONDS]: a problem of the case otherwise.
+# becomes_whole [SECONDS]: waits for a healthy cluster, and records a problem of the case on timeout.
 becomes_whole() {
 	whole_since=$(centiseconds)
 	: >"$work/whole-before"
@@ -141,19 +142,19 @@ becomes_whole() {
 
 # --- deploys
 
-# manifest_next FILE: of the next deploy, which has an instance on each member.
+# manifest_next FILE: writes the manifest of the next deploy, with an instance on each member.
 manifest_next() {
 	number=$((number + 1))
 	web_manifest shop "$(echo "$members" | wc -w)" "w$number" >"$1"
 }
-# next_deploy MACHINE: through that machine.
+# next_deploy MACHINE: runs the next deploy through that machine.
 next_deploy() {
 	within 30 all_answer || wrong "machines do not answer: $(cat "$work/answer")"
 	manifest_next "$work/next.yaml"
 	on "$1" deploy -f "$work/next.yaml" >"$work/next.out" 2>&1 </dev/null || wrong "the next deploy ended with $?:
 $(cat "$work/next.out")"
 }
-# all_answer: each member, to the machine with the store.
+# all_answer: whether the machine with the store reaches every member.
 all_answer() {
 	for member in $members; do
 		on "$store" --machine "$member" lease ls >"$work/answer" 2>&1 || return
@@ -162,7 +163,8 @@ all_answer() {
 
 # --- traffic
 
-# traffic MACHINE…: a steady load of their gateways. traffic_end LOST: at most so many requests for each of them were lost.
+# traffic MACHINE…: sends a steady load to their gateways. traffic_end LOST: checks that at most LOST requests failed at
+# each gateway.
 traffic() {
 	traffic_of=$*
 	traffic_pids=

@@ -1,18 +1,18 @@
-# Speaks the protocol of leaf links to the store, as somebody does who has a machine's key: no nats-server at this end
-# keeps to the permissions.
+# Connects to the store with the leaf node protocol, as an attacker with a machine's key would. There is no nats-server
+# at this end to enforce the permissions.
 #
 #   perl tests/lib/leaf.pl ADDRESS PORT SEED-FILE VERB [ARGUMENT…]
 #
-#   sign                       signs in once for each line of the input, which has JSON fields in the place of the key's, or
+#   sign                       signs in once for each line of the input, which has JSON fields that replace the key's, or
 #                              nothing; prints `accepted` or the server's error
-#   try [FIELDS]               the same for each line of the protocol; a payload follows it behind a tab
-#   listen SECONDS SUBJECT…    prints the subjects of what arrives
-#   overhear SECONDS SUBJECT…  the same after it has told the server that it may receive everything
-#   unsigned LINE              sends this line in the place of signing in
+#   try [FIELDS]               the same for each line of the protocol; a payload follows after a tab
+#   listen SECONDS SUBJECT…    prints the subjects of received messages
+#   overhear SECONDS SUBJECT…  the same after claiming permission to receive everything
+#   unsigned LINE              sends this line instead of signing in
 #   replay SUBJECT OTHER       sends the second message on SUBJECT once more, on OTHER: same headers, signature and reply;
 #                              the first one was signed without the receiver's challenge
 #   repeat SUBJECT TEXT        publishes the text every 2 ms, until the link ends
-#   subscribe COUNT PREFIX     so many subscriptions; prints `done` when the server has them, and keeps them
+#   subscribe COUNT PREFIX     makes COUNT subscriptions; prints `done` when the server has them, and keeps them
 use strict;
 use warnings;
 use IO::Select;
@@ -26,7 +26,7 @@ my $buffer = '';
 $| = 1;
 $SIG{PIPE} = 'IGNORE';
 
-# line SECONDS: the next one; undef: none in this time, or the connection has ended.
+# line SECONDS: returns the next line, or undef on timeout or end of connection.
 sub fill {
 	my ($until) = @_;
 	my $left = $until - clock_gettime(CLOCK_MONOTONIC);
@@ -48,7 +48,7 @@ sub send_all {
 	}
 }
 
-# The answer to a ping comes after every refusal.
+# The server answers a ping only after it has sent all earlier refusals.
 sub outcome {
 	send_all("PING\r\n");
 	while (defined(my $line = line(soon))) {
@@ -59,7 +59,7 @@ sub outcome {
 	return 'closed';
 }
 
-# The head and the payload of a message whose first line was read.
+# Reads the headers and the payload of a message whose first line has been read.
 sub message {
 	my ($line) = @_;
 	my ($size) = $line =~ /(\d+)$/;
@@ -77,7 +77,8 @@ sub next_message {
 	return;
 }
 
-# Fields: in the place of the key's; SIGNATURE is that of the key. On a busy machine the server may lose its patience.
+# The given fields replace those derived from the key; SIGNATURE stands for the key's signature. On a busy machine, the
+# server's sign-in timeout may expire.
 sub sign {
 	my ($fields) = @_;
 	my $answer = 'no connection';
@@ -129,7 +130,7 @@ if ($signed ne 'accepted') {
 	print "$signed\n";
 } elsif ($verb eq 'listen' || $verb eq 'overhear') {
 	my $until = soon(shift @words);
-	# The first of these lines only settles the compression.
+	# The first of these lines only negotiates compression.
 	send_all(qq(INFO {"import":{"allow":[">"]},"export":{"allow":[">"]}}\r\n) x 2) if $verb eq 'overhear';
 	send_all(join '', map { "LS+ $_\r\n" } @words);
 	print "ready\n" if outcome() eq 'accepted';

@@ -1,6 +1,6 @@
-# leased alone: against real nats-servers and a real placerd, the other daemons are tests/tool/neighbours.
-# Sourced after fixture.sh and bus.sh; leased_world starts the two servers with the streams, machine_start a machine
-# without its leased.
+# Runs leased with real nats-servers and a real placerd; tests/tool/neighbours simulates the other daemons. Sourced
+# after fixture.sh and bus.sh. leased_world starts the two servers and creates the streams; machine_start starts a
+# machine without its leased.
 
 bus=$BUILD/tool/bus
 
@@ -36,7 +36,7 @@ leased_start() { # leased_start MACHINE [BUS]: sets leased_MACHINE to its pid
 	within 10 grep -q 'leased: ready' "$work/leased-$1.log"
 }
 
-machine_start() { # the record, placerd and the neighbours of a machine
+machine_start() { # Writes the member record of a machine, and starts its placerd and its simulated daemons.
 	"$bus" "$bus_url" append "ployz.v1.intent.member.$1" \
 		"{\"id\":\"$1\",\"name\":\"$1\",\"region\":\"default\",\"zone\":\"$1\",\"life_cycle\":\"active\",\"subnet\":\"10.101.1.0/24\"}" any >"$work/out"
 	start "$work/placerd-$1.log" "$BUILD/bin/placerd" --config "$work/none.conf" --bus "$bus_url" --machine "$1" \
@@ -51,9 +51,9 @@ leased_world() {
 	streams_make
 }
 
-# --- what the log holds
+# --- the contents of the log
 
-# entries SUBJECT: how many.
+# entries SUBJECT: prints the number of entries.
 entries() {
 	"$bus" "$bus_url" request '$JS.ployz.API.STREAM.INFO.PLOYZ_INTENT' "{\"subjects_filter\":\"_R_.$1\"}" |
 		sed -n 's/.*"subjects":{"[^"]*":\([0-9]*\)}.*/\1/p'
@@ -71,7 +71,7 @@ relay_start() {
 	relay_port=$(free_port)
 	relay_url=nats://127.0.0.1:$relay_port
 	mkfifo "$work/tell-$1"
-	# Both ways: it neither waits for the other end nor sees the end of it.
+	# The FIFO is opened for reading and writing, so the open does not block and the reader never sees end of file.
 	start "$work/relay-$1.log" sh -c 'exec perl tests/lib/relay-nats.pl "$1" "$2" <>"$3"' sh "$relay_port" "$bus_port" \
 		"$work/tell-$1"
 	within 5 grep -q ready "$work/relay-$1.log" || bail "no relay: $(cat "$work/relay-$1.log")"
@@ -85,7 +85,7 @@ did_more() { # did_more MACHINE COUNT
 	[ "$(commands_done "$1")" -gt "$2" ]
 }
 
-# tell MACHINE WORDS…: returns when the command is in effect.
+# tell MACHINE WORDS…: sends a command to the relay, and returns when it is in effect.
 tell() {
 	tell_to=$1 tell_done=$(commands_done "$1")
 	shift
@@ -93,11 +93,11 @@ tell() {
 	within 30 did_more "$tell_to" "$tell_done" || bail "the relay does not take: $*"
 }
 
-said() { # said MACHINE WHAT SUBJECT
+said() { # MACHINE WHAT SUBJECT: whether the relay has reported this action for the subject.
 	grep -Fqx -e "$2 $3" "$work/relay-$1.log"
 }
 
-# The writes of a deploy: which request each is, as a pattern for the relay, and where it goes.
+# For each write of a deploy: the pattern by which the relay recognises it, and its subject.
 HEAD=ployz.v1.intent.namespace
 LEASE='$KV.PLOYZ_LEASES'
 
@@ -111,7 +111,7 @@ pattern() { # pattern WRITE NAMESPACE
 	esac
 }
 
-subject() { # subject WRITE NAMESPACE: where it is sent
+subject() { # subject WRITE NAMESPACE: prints the subject of that write.
 	case $1 in
 	lease | renewal | release) echo "_R_.$LEASE.$2" ;;
 	*) echo "_R_.$HEAD.$2" ;;

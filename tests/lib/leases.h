@@ -1,5 +1,5 @@
-/* A holder and a watch of the lease of namespace shop, on the store of one process. Included once
- * in a test. */
+/* A holder and a watch of the lease of namespace shop, on the in-process store. Include it once in
+ * a test. */
 #ifndef PLOYZ_TESTS_LIB_LEASES_H
 #define PLOYZ_TESTS_LIB_LEASES_H
 
@@ -18,7 +18,7 @@ static struct held_lease *held;
 static size_t changes, renewals, waits, seen_changes;
 static bool executes, free_in_changed;
 static char *told, *why;
-static struct lease *broken; /* what lease_break gave */
+static struct lease *broken; /* the result of lease_break */
 
 static inline void on_changed(_unused_ void *userdata)
 {
@@ -95,7 +95,7 @@ static inline void take(void)
 	held = held_lease_new(&fake_bus, watch, &holder, &ops, NULL);
 }
 
-/* A sweep of another machine has it. */
+/* Makes a sweep of another machine the holder. */
 static inline void put_sweep(void)
 {
 	store_put(leases, KEY,

@@ -1,13 +1,13 @@
-# Several machines of one cluster, each a network namespace with its own /run, a userspace WireGuard, a gateway, a resolver
-# and one instance of shop/web. Their network cards are ports of a switch, a namespace too, in which links can be cut.
-# Sourced after tests/lib/meshd.sh and tests/lib/second.sh, by a test that is `apart`, which is the first machine: it has
-# the store.
+# Several machines of one cluster, each a network namespace with its own /run, a userspace WireGuard, a gateway, a
+# resolver and one instance of shop/web. Their interfaces are connected to a switch in another namespace, where links
+# can be cut. Sourced after tests/lib/meshd.sh and tests/lib/second.sh by a test that calls `apart`. The test's own
+# namespace is the first machine, which runs the store.
 
 gateway=127.0.0.1:8080
 resolver=127.0.0.1:5353
 instance_port=8000
 
-# on NUMBER COMMAND…: on that machine.
+# on NUMBER COMMAND…: runs the command on that machine.
 on() {
 	on_number=$1
 	shift
@@ -17,7 +17,7 @@ on() {
 		nsenter -t "$(cat "$work/$on_number/pid")" -n -m "$@"
 	fi
 }
-# start_on NUMBER NAME COMMAND…: as `start`, with the log $work/NUMBER/NAME.log.
+# start_on NUMBER NAME COMMAND…: like `start`, with the log $work/NUMBER/NAME.log.
 start_on() {
 	start_number=$1 start_name=$2
 	shift 2
@@ -25,7 +25,7 @@ start_on() {
 	start "$work/$start_number/$start_name.log" "$@"
 }
 
-# machines_begin COUNT: the switch and the cards; machine N has 10.9.0.N.
+# machines_begin COUNT: creates the switch and the interfaces; machine N has the address 10.9.0.N.
 machines_begin() {
 	start "$work/switch.log" unshare --net sh -c 'echo ready && exec sleep 10000'
 	switch_pid=$started
@@ -47,14 +47,14 @@ machines_begin() {
 	done
 }
 
-# cut NUMBER, heal NUMBER: the link between this machine and the switch.
+# cut NUMBER, heal NUMBER: disconnects the machine from the switch, or reconnects it.
 cut() {
 	nsenter -t "$switch_pid" -n ip link set "port$1" down
 }
 heal() {
 	nsenter -t "$switch_pid" -n ip link set "port$1" up
 }
-# tell NUMBER SIGNAL: to every process of this machine at once, which is not the first one.
+# tell NUMBER SIGNAL: signals all processes of the machine at once. NUMBER must not be the first machine.
 tell() {
 	perl -e '
 		my ($of, $signal) = @ARGV;
@@ -63,7 +63,7 @@ tell() {
 			map { m{(\d+)$} } glob "/proc/[0-9]*"' "$(cat "$work/$1/pid")" "$2"
 }
 
-# credentials_of NUMBER, id_of NUMBER, subnet_of NUMBER (without its last number), instance_of NUMBER.
+# credentials_of NUMBER, id_of NUMBER, subnet_of NUMBER (without the last octet), instance_of NUMBER.
 credentials_of() {
 	[ "$1" = 1 ] && echo "$credentials" || echo "$work/$1/credentials"
 }
@@ -80,7 +80,7 @@ instance_of() {
 url_of() {
 	[ "$1" = 1 ] && echo "$url" || echo nats://127.0.0.1:10422
 }
-# as_on NUMBER USER COMMAND…: of tests/tool/bus, on that machine's local bus.
+# as_on NUMBER USER COMMAND…: runs tests/tool/bus on that machine's local bus.
 as_on() {
 	as_number=$1 as_user=$2
 	shift 2
@@ -97,7 +97,7 @@ first_begin() {
 	store_reloads
 }
 
-# machine_join NUMBER: what `ployzctl join` would leave, and the record.
+# machine_join NUMBER: writes the files that `ployzctl join` would create, and the member record.
 machine_join() {
 	mkdir -p "$work/$1/state"
 	cat >"$work/$1/ployz.conf" <<-END
@@ -124,7 +124,7 @@ machine_join() {
 	within 60 grep -Eq 'machine [a-z0-9]* \(web-0.\), subnet' "$work/$1/meshd.log"
 }
 
-# instance_start NUMBER: its container, which is an address of the bridge, and the fact about it.
+# instance_start NUMBER: simulates the machine's container with an address on the bridge, and appends its fact.
 instance_start() {
 	address=$(subnet_of "$1").10
 	echo "$address" >"$work/$1/instance"
@@ -141,7 +141,7 @@ instance_start() {
 		"$(id_of "$1")" "$1" "$1" "$address" "$instance_port" | tr -d '\n\t')" any >/dev/null
 }
 
-# shop_commit COUNT: its head, with one slot on each machine, and the route shop.test/.
+# shop_commit COUNT: commits a head for namespace shop, with one slot on each machine and the route shop.test/.
 shop_commit() {
 	slots=
 	for number in $(seq "$1"); do
@@ -154,7 +154,8 @@ shop_commit() {
 		"$instance_port" "$slots")" any >/dev/null
 }
 
-# services_start NUMBER: its gateway and resolver, and what both use, in $work/NUMBER/watch.log.
+# services_start NUMBER: starts the machine's gateway and resolver, and logs the addresses that they use to
+# $work/NUMBER/watch.log.
 services_start() {
 	mkdir -p "$work/$1/routed" "$work/$1/dnsd" "$work/$1/gateway"
 	gateway_options="--config /dev/null --bus $(url_of "$1") --machine $(id_of "$1") --credentials $(credentials_of "$1")
@@ -173,7 +174,8 @@ services_start() {
 uses() {
 	awk -v what="$2" '$2 == what { last = $3 } END { print last }' "$work/$1/watch.log"
 }
-# has NUMBER OTHER, lacks NUMBER OTHER: whether machine NUMBER uses the instance on OTHER, in both.
+# has NUMBER OTHER, lacks NUMBER OTHER: whether machine NUMBER uses the instance on OTHER in both its resolver and its
+# gateway.
 has() {
 	for what in dns gateway; do
 		case ",$(uses "$1" $what)," in *",$(instance_of "$2"),"*) ;; *) return 1 ;; esac
@@ -184,7 +186,8 @@ lacks() {
 		case ",$(uses "$1" $what)," in *",$(instance_of "$2"),"*) return 1 ;; esac
 	done
 }
-# changed_after NUMBER OTHER MS: how long after this time machine NUMBER has last changed its use of OTHER, in ms.
+# changed_after NUMBER OTHER MS: prints the milliseconds from the time MS until machine NUMBER last changed its use of
+# OTHER.
 changed_after() {
 	awk -v address="$(instance_of "$2")" -v since="$3" '
 		{

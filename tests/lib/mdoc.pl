@@ -1,6 +1,6 @@
 #!/usr/bin/perl
-# The items of a manual page's lists, as a reader sees them, one a line: section, subsection, the items it stands in,
-# its own heading, its text; with tabs between.
+# Prints the list items of a manual page as plain text, one per line. The tab-separated columns are section, subsection,
+# enclosing items, heading and text.
 #
 #   mdoc.pl PAGE
 use strict;
@@ -10,7 +10,7 @@ my ($section, $subsection) = ('', '');
 my @lists;    # of lists that are open: the item that each is at, an index of @items
 my @items;    # {where, path, heading, text}
 
-# A line of macros as text: -f, --yes, [--why TEXT], "shop", shop/web.
+# Converts a line of macros to text, such as -f, --yes, [--why TEXT], "shop" or shop/web.
 sub rendered {
 	my ($line) = @_;
 	my @words = $line =~ /"[^"]*"|\S+/g;
@@ -46,7 +46,7 @@ while (my $line = <$page>) {
 	elsif ($line =~ /^\.El/) { pop @lists }
 	elsif ($line =~ /^\.It ?(.*)/ && @lists) {
 		my ($heading, $rest) = split / Ta /, $1, 2; # a row of columns
-		$heading //= ''; # of a bullet
+		$heading //= ''; # a bullet has no heading
 		my @path = map { defined $_ ? $items[$_]{heading} : '' } @lists[0 .. $#lists - 1];
 		push @items, {where => "$section\t$subsection", path => join(' > ', @path), heading => rendered($heading),
 			text => defined $rest ? " $rest" : ''};

@@ -45,7 +45,8 @@ store_start() {
 store_end() {
 	end_pid "$store_pid"
 }
-# cluster_begin: both servers and meshd of a new cluster; its machine in $machine, its store in $request.
+# cluster_begin: starts both servers and meshd for a new cluster. Sets $machine to the machine id and $request to the
+# store id.
 cluster_begin() {
 	prepare --init production
 	machine=$(cat "$credentials/machine")
@@ -60,18 +61,18 @@ says() {
 secret() {
 	sed -n 's/^password = //p' "$credentials/$1.conf"
 }
-# as USER COMMAND…: of tests/tool/bus; `admin` signs in to the store, the others to the local bus.
+# as USER COMMAND…: runs tests/tool/bus; `admin` signs in to the store, and other users to the local bus.
 as() {
 	user=$1 at=$url
 	shift
 	[ "$user" != admin ] || at=nats://127.0.0.1:$store_port
 	BUS_SIGN=$credentials/$user.conf bus "$at" "$user:$(secret "$user")" "$@"
 }
-# of_domain DOMAIN: the user who changes its streams.
+# of_domain DOMAIN: prints the user that may change the streams of the domain.
 of_domain() {
 	[ "$1" = ployz ] && echo admin || echo meshd
 }
-# json EXPRESSION: of the last reply, $j.
+# json EXPRESSION: evaluates a Perl expression with the last reply in $j.
 json() {
 	printf '%s' "$out" | perl -MJSON::PP -e '$j = decode_json(join "", <STDIN>); print eval $ARGV[0] // ""' "$1"
 }
@@ -99,7 +100,7 @@ store_id_of() {
 	info "$@"
 	json '$j->{config}{metadata}{"ployz.store"}'
 }
-# edit STREAM DOMAIN STATEMENT: updates the stream to its configuration $c, changed.
+# edit STREAM DOMAIN STATEMENT: applies a Perl statement to the stream's configuration $c, and updates the stream.
 edit() {
 	info "$1" "$2"
 	as "$(of_domain "$2")" stream "$(printf '%s' "$out" | perl -MJSON::PP -e '
@@ -128,7 +129,7 @@ marker_names() { # marker_names STREAM SEQUENCE
 linked() {
 	as meshd request '$JS.ployz.API.STREAM.INFO.PLOYZ_INTENT' '' 1
 }
-# The mirrors have all that the store has, of the store $request.
+# Whether the mirrors belong to the store $request and have all its entries.
 mirrored() {
 	for stream in $mirrors; do
 		[ "$(last_of $stream)" = "$(last_of $stream "$machine")" ] || return 1

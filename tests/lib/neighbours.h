@@ -1,10 +1,10 @@
-/* The daemons of a machine that leased sends requests to, besides placerd, without an engine: an
- * agentd whose containers are a list, a routed and a dnsd that apply everything at once. Included
- * once in a program.
+/* Fakes of the daemons that leased sends requests to, except placerd: an agentd that keeps its
+ * containers in a list, and a routed and a dnsd that apply everything at once. Include it once in a
+ * program.
  *
- * The image decides how an instance behaves: ok:… is ready after 20 ms, slow:… never is, fail:…
- * fails, dies:… is ready and has ended at the last query, absent:… cannot be fetched; the
- * pre_deploy command of prefail:… fails. */
+ * The image name selects the behaviour of an instance: ok:… is ready after 20 ms, slow:… is never
+ * ready, fail:… fails, dies:… is ready but has exited by the last query, and absent:… cannot be
+ * fetched. With prefail:… the pre_deploy command fails. */
 #ifndef PLOYZ_TESTS_LIB_NEIGHBOURS_H
 #define PLOYZ_TESTS_LIB_NEIGHBOURS_H
 
@@ -115,7 +115,7 @@ static void on_lock(struct bus_call *call, void *request, void *userdata)
 	free(locked.instances);
 }
 
-/* The last query. What is made from dies:… has ended by then. */
+/* The last query before the commit. Instances of dies:… have exited by then. */
 static void on_probe(struct bus_call *call, void *request, void *userdata)
 {
 	const struct agent_probe *probe = request;
@@ -259,7 +259,8 @@ static void on_remove(struct bus_call *call, void *request, void *userdata)
 
 	if (fenced(n, call, ref->command.ns, ref->command.epoch))
 		return;
-	/* The record stays: a slow start may still point to it. Its state says that it is gone. */
+	/* The record is kept, because a slow start may still point to it. Its state marks it as
+	 * gone. */
 	if (find(n, ref->instance))
 		find(n, ref->instance)->state = INSTANCE_GONE;
 	answer_instance(call, NULL);

@@ -1,4 +1,5 @@
-# Runs the test in a network namespace of its own, so that containers' addresses exist without containers. Sourced first.
+# Runs the test in its own network namespace, so that it can add the addresses of containers without running any.
+# Sourced first.
 if [ -z "${NETNS-}" ]; then
 	if ! unshare --net true 2>/dev/null; then
 		echo '1..0 # SKIP cannot create a network namespace'

@@ -1,13 +1,13 @@
-# Packets of the tests of the packet filter, in the network namespace that it runs in.
+# Sends and receives packets for the tests of the packet filter, in the current network namespace.
 #
 #   serve LOG tcp|udp ADDRESS PORT …   accepts connections, answers datagrams, and writes each datagram's text to LOG
-#   connect tcp|udp ADDRESS PORT       open, refused (told so) or silent
-#   seen ADDRESS PORT                  the address that the server there has for this end of the connection
-#   ping ADDRESS BYTES                 answer, large or silent, for an IP packet of so many bytes that is not divided
+#   connect tcp|udp ADDRESS PORT       prints open, refused or silent
+#   seen ADDRESS PORT                  prints the client address that the server sees
+#   ping ADDRESS BYTES                 prints answer, large or silent for an unfragmented IP packet of that size
 #   sink ADDRESS PORT                  accepts one connection, and prints its megabits per second at the end
-#   pour ADDRESS PORT SECONDS          sends as much as it can
+#   pour ADDRESS PORT SECONDS          sends as fast as possible
 #   forge LINK FIELD=VALUE …           sends one Ethernet frame: a datagram, or an ARP reply with arp=1; LINK `-`: a
-#                                      datagram alone, where the kernel routes it
+#                                      plain datagram, routed by the kernel
 #                                      fields: to_mac from_mac from to port text arp
 use strict;
 use warnings;

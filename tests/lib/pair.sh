@@ -1,5 +1,5 @@
-# Two machines of a cluster, each with its own network, /run, bus, container engine and device of the mesh, joined by one
-# link (10.9.0.0/24). Sourced after engine.sh, bus.sh and apart.sh, in a test that is apart.
+# Two machines of a cluster, each with its own network, /run, bus, container engine and mesh device, joined by one link
+# (10.9.0.0/24). Sourced after engine.sh, bus.sh and apart.sh, by a test that calls `apart`.
 #
 #   PAIR_ENGINE   the engine of both: docker (default) or podman
 #   PAIR_TREE     root of a Debian tree whose engine is used instead of this system's
@@ -8,7 +8,7 @@ mesh=ployz-mesh
 pair_leaf=7422
 pair_bus=4222
 
-# on N COMMAND…: on machine N.
+# on N COMMAND…: runs the command on machine N.
 on() {
 	on_pid=$(cat "$work/$1/pid") || return
 	shift
@@ -31,7 +31,7 @@ link_up() {
 
 # --- engines
 
-# In the place of a tree's root, with this system's processes, devices and directories for the engine's data.
+# Runs the engine with a tree as its root, and with this system's processes, devices and data directories.
 tree_run() {
 	tree=$1
 	shift
@@ -45,7 +45,7 @@ tree_run() {
 		exec "$@"' sh "$tree" "$@"
 }
 
-# Docker with rules of its own, as it is after its installation.
+# Docker writes its own firewall rules, as in a default installation.
 docker_run() {
 	TMPDIR=$1 exec dockerd --data-root "$1/data" --exec-root "$1/exec" --pidfile "$1/pid" -H "unix://$1/engine.sock" \
 		--bridge=none --ip6tables=false
@@ -60,7 +60,7 @@ podman_run() {
 		system service --time=0 "unix://$1/engine.sock"
 }
 
-# engine_empty N: containers outlive Docker, and their cgroups outlive containers that nobody removes.
+# engine_empty N: removes the containers, because they outlive Docker and would leave their cgroups behind.
 engine_empty() {
 	engine_of "$1"
 	for left in $(engine_api GET '/containers/json?all=1' | grep -o '"Id":"[0-9a-f]*' | cut -d '"' -f 4); do
@@ -76,7 +76,7 @@ engine_of() {
 engine_begin() {
 	engine_command=". tests/lib/pair.sh; ${PAIR_ENGINE:-docker}_run $ENGINE_TMPDIR/$1"
 	if [ -n "${PAIR_TREE-}" ]; then
-		# The test's library, for its functions.
+		# Sources the test library for its functions.
 		cp tests/lib/pair.sh "$ENGINE_TMPDIR/pair.sh"
 		start "$work/$1/engine.log" on "$1" sh -c ". tests/lib/pair.sh; tree_run $PAIR_TREE sh -c \
 			'. $ENGINE_TMPDIR/pair.sh; ${PAIR_ENGINE:-docker}_run $ENGINE_TMPDIR/$1'"
@@ -113,7 +113,7 @@ mesh_configure() {
 	meshd_prepare "$1"
 }
 
-# mesh_peer N OTHER: the file that meshd writes from the member records.
+# mesh_peer N OTHER: writes the peers file that meshd would derive from the member records.
 mesh_peer() {
 	printf '{"subnet":"10.101.%d.0/24","peers":[{"machine":"m%d","name":"m%d","public_key":"%s",
 		"subnet":"10.101.%d.0/24","endpoint":"10.9.0.%d:51820"}]}\n' "$1" "$2" "$2" \
@@ -121,8 +121,8 @@ mesh_peer() {
 	meshd_prepare "$1"
 }
 
-# mesh_follow: meshd does the same when the machine has a new address, that of the bridge: Podman makes the bridge with
-# the first container.
+# mesh_follow: updates the mesh as meshd does when the machine gets the address of its bridge. Podman creates the bridge
+# only with the first container.
 mesh_follow() {
 	meshd_prepare 1
 	meshd_prepare 2
@@ -159,7 +159,7 @@ store_begin() {
 	start "$work/store.log" on 1 nats-server -c "$work/store.conf"
 }
 
-# bus N COMMAND…: of tests/tool/bus, on machine N.
+# bus N COMMAND…: runs tests/tool/bus on machine N.
 bus() {
 	bus_at=$1
 	shift
@@ -168,7 +168,7 @@ bus() {
 
 # --- agentd, and containers
 
-# agentd_begin N [OPTION…]: with the machine's member record.
+# agentd_begin N [OPTION…]: writes the machine's member record and starts agentd.
 agentd_begin() {
 	number=$1
 	shift
@@ -185,7 +185,7 @@ network_is_ready() {
 	bus "$1" request "ployz.v1.m$1.agentd.status" '{}' | grep -q '"ready":true'
 }
 
-# container N NAMESPACE SERVICE [REACHABLE_FROM]: a deploy of a service with one instance, on machine N.
+# container N NAMESPACE SERVICE [REACHABLE_FROM]: deploys a service with one instance on machine N.
 container() {
 	pair_deploys=$((${pair_deploys:-0} + 1))
 	deploy=d$pair_deploys
@@ -205,14 +205,14 @@ container() {
 	head_append "$2" '' >"$work/answer"
 }
 
-# head_append NAMESPACE OPEN: its entry with all services up to now; prints its sequence.
+# head_append NAMESPACE OPEN: appends a head with all services deployed so far, and prints its sequence.
 head_append() {
 	bus 1 append "ployz.v1.intent.namespace.$1" "{\"namespace\":\"$1\",\"writer\":\"$deploy\",
 		\"epoch\":$pair_deploys,\"generation\":1,\"deploy\":\"$deploy\",
 		\"services\":[$(paste -sd , "$work/$1.services" 2>/dev/null)]$2}" any
 }
 
-# address_of N NAMESPACE SERVICE: of its instance that is ready.
+# address_of N NAMESPACE SERVICE: prints the address of the service's ready instance.
 address_of() {
 	bus 1 last PLOYZ_FACTS "ployz.v1.facts.m$1.$2" | sed 's/{"id"/\n&/g' | grep -F "\"$(cat "$work/$1/$2.$3")\"" |
 		sed -n 's/.*"state":"ready".*"address":"\([0-9.]*\)".*/\1/p; s/.*"address":"\([0-9.]*\)".*"state":"ready".*/\1/p'
@@ -222,7 +222,7 @@ has_address() {
 	[ -n "$(address_of "$@")" ]
 }
 
-# in_container N NAMESPACE SERVICE COMMAND…: in its network, with this system's programs.
+# in_container N NAMESPACE SERVICE COMMAND…: runs a program of this system in the container's network namespace.
 in_container() {
 	engine_of "$1"
 	in_pid=$(engine_api GET "/containers/$(cat "$work/$1/$2.$3")/json" | grep -o '"Pid": *[0-9]*' | head -n 1 |
@@ -231,7 +231,7 @@ in_container() {
 	nsenter --net="/proc/$in_pid/ns/net" "$@"
 }
 
-# pair_begin: both machines with everything but agentd.
+# pair_begin: starts both machines, without agentd.
 pair_begin() {
 	image=plt-pair:one
 	for litter in $(engine_litter) /sys/fs/cgroup/libpod_parent /var/lib/cni; do

@@ -1,4 +1,5 @@
-/* Rows of the planner's tests: a world and a manifest give a plan, as text. */
+/* Rows of the planner's tests: each has a cluster state, a manifest and the expected plan as
+ * text. */
 #ifndef PLOYZ_TESTS_PLAN_ROWS_H
 #define PLOYZ_TESTS_PLAN_ROWS_H
 
@@ -47,7 +48,8 @@ static char *plan_text(const struct plan *plan)
 #define DATA ",'mounts':[{'volume':'data','target':'/data'}]}},'volumes':{'data':{}}}"
 #define OTHER(more) "{'namespace':'blog','services':{'blog':{'image':'b:1'" more "}}}"
 
-/* One plan: what there is, what was committed and how it runs, and what is wanted. */
+/* One test case: the cluster, the committed state with its running instances, and the new
+ * manifest. */
 struct row {
 	const char *name, *world, *before, *running, *manifest, *expected;
 	const char *other, *other_running; /* another namespace */

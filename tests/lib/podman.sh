@@ -1,20 +1,21 @@
-# Podman's socket as the engine of a test, in the test's own namespaces: what it leaves (processes that wait for minutes,
-# firewall rules, files under /run) goes with them. Sourced after engine.sh and apart.sh.
+# Runs Podman as the engine of a test, in the test's own namespaces, so that its lingering processes, firewall rules and
+# files under /run are destroyed with them. Sourced after engine.sh and apart.sh.
 
-# podman_start SCRIPT: the rest of this script happens with $DOCKER_HOST being Podman.
+# podman_start SCRIPT: runs the rest of the script with $DOCKER_HOST set to Podman's socket.
 podman_start() {
 	command -v podman >/dev/null || skip_all 'podman is not installed'
 	apart "$1"
-	# On the disk: /tmp may be memory. vfs: an overlay over what is one already is refused.
+	# Uses the disk, because /tmp may be a tmpfs, and the vfs driver, because an overlay cannot be mounted on
+	# another overlay.
 	podman_dir=$ENGINE_TMPDIR/podman
 	mkdir -p "$podman_dir/tmp"
 	DOCKER_HOST=unix://$podman_dir/podman.sock
-	# Its default limit on processes wants a controller that a bare tree's cgroups do not have.
+	# Podman's default process limit needs a cgroup controller that a bare tree does not have.
 	CONTAINERS_CONF=$podman_dir/containers.conf
 	printf '[containers]\npids_limit = 0\n' >"$CONTAINERS_CONF"
 	export DOCKER_HOST CONTAINERS_CONF
-	# Its networks are the machine's, and would outlive it, with their subnets taken: Podman keeps them in /etc, and
-	# the plugins of Podman 4 the addresses that they gave out in a directory that only a mount moves.
+	# Podman's networks are global and would outlive the test with their subnets. Podman stores them in /etc, and
+	# the plugins of Podman 4 store allocated addresses in a fixed directory, which only a mount can replace.
 	mkdir -p "$podman_dir/networks"
 	if [ -x /usr/lib/cni/host-local ]; then
 		signals_hold
@@ -28,7 +29,7 @@ podman_start() {
 	podman_pid=$started
 	within 30 podman_is_up
 	engine_answers "$DOCKER_HOST" >/dev/null || bail "podman's socket does not answer: $(tail -n 1 "$work/podman.log")"
-	# The one that it has of itself: another one's subnet would be in a test's way, once in 200 runs.
+	# Allows only Podman's default network, because the subnet of any other could collide with that of a test.
 	podman_networks=$(engine_api GET /networks | grep -o '"Name":' | wc -l)
 	[ "$podman_networks" -eq 1 ] || bail "podman has $((podman_networks - 1)) networks of somebody else"
 	podman_major=$(podman --version | sed 's/[^0-9]*\([0-9]*\).*/\1/')

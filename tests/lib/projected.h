@@ -1,5 +1,5 @@
-/* A projection on the store of one process and the machine's local mirrors, and what its reader was
- * told. Included once in a test. */
+/* A projection on the in-process store and the local mirrors, and a record of its callbacks.
+ * Include it once in a test. */
 #ifndef PLOYZ_TESTS_LIB_PROJECTED_H
 #define PLOYZ_TESTS_LIB_PROJECTED_H
 
@@ -17,7 +17,7 @@
 
 static struct store_stream *intent, *facts, *mirror, *mirrored_facts;
 static struct projection *projection;
-static struct strbuf seen; /* what the reader was told */
+static struct strbuf seen; /* the recorded callbacks */
 static size_t n_stale, n_checked;
 static long blocks;
 
@@ -100,7 +100,7 @@ static inline bool told(const char *expected)
 	return same;
 }
 
-/* The last thing that it was told, once; and forgets the rest. */
+/* Returns the last recorded callback and clears the record. */
 static inline bool told_settled(const char *expected)
 {
 	const char *text = seen.text ? seen.text : "", *found = strstr(text, expected);

@@ -1,6 +1,6 @@
-# A lab whose store moves between machines, and the invariants of every case. Each machine increments a counter all the
-# time (tests/tool/ledger.c). The instances run on the machine $host, whose gateway is under load during a case.
-# Sourced first; the test continues in namespaces of its own.
+# A lab whose store moves between machines, and the invariants of every case. Each machine increments a counter
+# continuously (tests/tool/ledger.c). The instances run on the machine $host, whose gateway is under load during a case.
+# Sourced first; the test continues in its own namespaces.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -63,7 +63,8 @@ manifest_next() {
 
 # --- commands
 
-# must MACHINE VERB…: it succeeds. eventually: it does so when it is repeated, as its messages advise.
+# must MACHINE VERB…: the command must succeed. eventually: the command must succeed when it is retried, as its error
+# messages advise.
 must() {
 	on "$@" >"$work/must.out" 2>&1 </dev/null || wrong "ployzctl on $* ends with $?: $(cat "$work/must.out")"
 }
@@ -82,7 +83,7 @@ refuses() {
 		wrong "ployzctl on $* is not refused with $refuses_code and $refuses_text: $(cat "$work/refused.out")"
 }
 
-# seats [MACHINE]: the machines with a store, as this one knows them; the first one coordinates changes.
+# seats [MACHINE]: prints the machines with a store, according to this machine. The first of them coordinates changes.
 seats() {
 	on "${1:-$host}" quorum show 2>/dev/null | sed -n 's/^the store runs on \([m0-9, ]*\).*/\1/p' | tr -d , | xargs
 }
@@ -122,7 +123,7 @@ rejoin() {
 
 # --- cases
 
-counted() { # counted WORD [MACHINE]: lines of the ledgers
+counted() { # counted WORD [MACHINE]: counts the ledger lines with this word.
 	cat "$work"/ledger-${2:-*} | grep -c "^$1 "
 }
 counts_beyond() {
@@ -134,7 +135,7 @@ all_write() {
 	done
 }
 
-# agree: all know the same seats, and exactly these run a store.
+# agree: whether all machines have the same list of seats, and exactly those machines run a store.
 agree() {
 	agreed=$(seats)
 	for member in $members; do
@@ -149,8 +150,8 @@ agree() {
 store_setting() { # store_setting MACHINE KEY
 	sed -n "s/^\t*$2: \"\(.*\)\"/\1/p" "$lab/$1/run/store/store.conf"
 }
-# The different lists of members in the Raft groups of the stores. No request shows those of a follower. nats-server saves
-# them in peers.idx: the size of the group, a count, and that many ids of 8 bytes.
+# Prints the distinct member lists of the stores' Raft groups. No API returns the list of a follower, so this reads
+# nats-server's peers.idx: the size of the group, a count, and that many ids of 8 bytes.
 raft_members() {
 	for member in $agreed; do
 		find "$(store_setting "$member" store_dir)" -name peers.idx -exec perl -0777 -ne '
@@ -169,7 +170,7 @@ case_begin() {
 	: >"$work/mid.out"
 	traffic "$host"
 }
-# case_end NAME [may-lose]: fails after a violation.
+# case_end NAME [may-lose]: checks the invariants, and fails if one was violated.
 case_end() {
 	all_write
 	eventually "$host" quorum show

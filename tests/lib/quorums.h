@@ -110,7 +110,7 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 		abort();
 }
 
-/* `conditions` reads "ab:down c:slow". */
+/* `conditions` has the form "ab:down c:slow". */
 static inline struct quorum_plan *plan_of(const char *machines, const char *seats,
 					  const char *conditions)
 {

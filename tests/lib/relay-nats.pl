@@ -1,15 +1,16 @@
 #!/usr/bin/perl
-# relay-nats LISTEN TARGET: passes connections of one port of loopback on to another, and loses what it is told to.
-# It speaks the client protocol of NATS: a message is lost whole, and the rest of the connection goes on.
+# relay-nats LISTEN TARGET: relays NATS client connections between two loopback ports, and drops or delays selected
+# messages. A message is always dropped whole, and the connection continues.
 #
-# Told on its standard input, one a line; PATTERN is held against `SUBJECT PAYLOAD` of what clients publish:
-#   answer N PATTERN    the next N such requests pass, their answers are lost
-#   request N PATTERN   the next N such requests are lost
-#   keep N PATTERN      the next N such requests are kept back; 0: all of them
-#   deaf PATTERN        what the server delivers is lost; PATTERN is held against its subject
-#   go                  those that were kept pass now, and no more are kept
-# Each that was lost or kept is said on standard output: `answer SUBJECT`, `request SUBJECT`, `kept SUBJECT`; then
-# `went N`. Each command is followed by `done` when it is in effect.
+# Commands are read from standard input, one per line. PATTERN is matched against `SUBJECT PAYLOAD` of published
+# messages.
+#   answer N PATTERN    forward the next N matching requests, and drop their answers
+#   request N PATTERN   drop the next N matching requests
+#   keep N PATTERN      hold back the next N matching requests; 0: all of them
+#   deaf PATTERN        drop messages from the server whose subject matches
+#   go                  forward the held requests, and stop holding requests back
+# The relay prints `answer SUBJECT`, `request SUBJECT` or `kept SUBJECT` for each affected message, `went N` after `go`,
+# and `done` when a command is in effect.
 use strict;
 use warnings;
 use IO::Select;
@@ -42,7 +43,7 @@ sub pass_on {
 	}
 }
 
-# The first whole message of a buffer: its verb, its words, and all of it; nothing when it is not whole yet.
+# Returns the verb, the fields and the full text of the first message in a buffer, or nothing if it is incomplete.
 sub message {
 	my ($buffer) = @_;
 	my $end = index $$buffer, "\r\n";
@@ -54,7 +55,7 @@ sub message {
 	return (uc($verb // ''), \@words, substr $$buffer, 0, $size, '');
 }
 
-# What becomes of a request: the rule that says so, or none.
+# Returns the rule that applies to a request, if there is one.
 sub rule_of {
 	my ($subject, $whole) = @_;
 	for my $rule (@rules) {

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
-# relay-udp LISTEN TARGET DELAY LOSS: passes datagrams on to ADDRESS:PORT and the answers back, each after DELAY ms; of
-# 100 datagrams LOSS are lost.
+# relay-udp LISTEN TARGET DELAY LOSS: relays datagrams to ADDRESS:PORT and back, delays each by DELAY ms, and drops LOSS
+# percent of them.
 use strict;
 use warnings;
 use IO::Select;
@@ -10,7 +10,7 @@ use Time::HiRes qw(clock_gettime CLOCK_MONOTONIC);
 my ($listen, $target, $delay, $loss) = @ARGV;
 my $server = IO::Socket::INET->new(LocalAddr => $listen, Proto => 'udp') or die "cannot listen on $listen: $!\n";
 my $select = IO::Select->new($server);
-my (%out, %client, @queue); # client → its socket to the target; socket → client; in the order of time
+my (%out, %client, @queue); # client → its socket to the target; socket → client; pending datagrams by due time
 
 srand 1;
 print "ready\n";

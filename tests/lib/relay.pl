@@ -1,6 +1,6 @@
 #!/usr/bin/perl
-# relay LISTEN TARGET: passes connections of one Unix socket on to another. An engine behind it goes away when
-# it is ended, while its containers live on.
+# relay LISTEN TARGET: relays connections from one Unix socket to another. Stopping the relay makes an engine
+# unreachable while its containers keep running.
 use strict;
 use warnings;
 use IO::Select;

@@ -1,16 +1,16 @@
 # A second machine of the mesh: a network namespace with its own /run, and a userspace WireGuard in each. Sourced after
-# tests/lib/meshd.sh, by a test that is `apart`.
+# tests/lib/meshd.sh, by a test that calls `apart`.
 
 device=ployz-mesh
 
-# The first machine is this namespace, the second one is `two`. Their devices have one name, and so have the sockets of
-# wireguard-go.
+# The first machine is this namespace, and the second is `two`. Both use the same names for the device and for the
+# socket of wireguard-go.
 two() {
 	nsenter -t "$two_pid" -n -m "$@"
 }
 
-# second_begin: the machines' cards are 10.9.0.1 and 10.9.0.2. Another address of the second one, where nobody reaches it,
-# comes first.
+# second_begin: gives the machines the addresses 10.9.0.1 and 10.9.0.2. The second machine also has an unreachable
+# address, which is listed first.
 second_begin() {
 	start "$work/two.log" unshare --net --mount sh -c 'mount -t tmpfs tmpfs /run && echo ready && exec sleep 1000'
 	two_pid=$started
@@ -38,7 +38,7 @@ second_begin() {
 	END
 }
 
-wireguard_start() { # wireguard_start LOG [COMMAND…]: before wireguard-go
+wireguard_start() { # wireguard_start LOG [COMMAND…]: starts wireguard-go, with COMMAND as a prefix.
 	wireguard_log=$1
 	shift
 	start "$wireguard_log" "$@" wireguard-go -f "$device"
@@ -46,13 +46,13 @@ wireguard_start() { # wireguard_start LOG [COMMAND…]: before wireguard-go
 	within 5 "$@" wg show "$device"
 }
 
-# What joining leaves on the second machine: the first one, which has the store.
+# Writes the peers file that a join would leave on the second machine. It lists the first machine, which runs the store.
 second_joined() {
 	printf '{"peers":[{"machine":"%s","name":"web-01","public_key":"%s","endpoint":"10.9.0.1:51820","seat":true}]}\n' \
 		"$machine" "$(wg pubkey <"$credentials/wireguard.key")" >"$work/2/state/peers.json"
 }
 
-# second_prepare: sets its $machine2, $key2 in the mesh and $bus_key2.
+# second_prepare: prepares the second machine, and sets $machine2, $key2 (its WireGuard key) and $bus_key2.
 second_prepare() {
 	run two meshd --config "$work/2/ployz.conf" --prepare
 	machine2=$(cat "$work/2/credentials/machine")
@@ -60,13 +60,13 @@ second_prepare() {
 	bus_key2=$(sed -n 's/^bus = //p' "$work/2/credentials/public-keys")
 }
 
-# second_admit: what the first machine writes for it.
+# second_admit: appends the records with which the first machine admits the second.
 second_admit() {
 	as meshd append "ployz.v1.intent.member.$machine2" "{\"id\":\"$machine2\",\"name\":\"web-02\",\"region\":\"default\",
 		\"public_key\":\"$key2\",\"bus_key\":\"$bus_key2\",\"life_cycle\":\"active\"}" 0
 }
 
-# Not `two`: the pid has to be that of the program.
+# `two` is not used here, because the pid must be that of the program itself.
 second_nats_start() {
 	start "$work/2/nats.log" nsenter -t "$two_pid" -n -m nats-server -c "$work/2/run/nats.conf"
 	nats2_pid=$started
@@ -79,7 +79,8 @@ second_start() {
 two_says() {
 	grep -Eq -e "$1" "$work/2/meshd.log"
 }
-# as_two USER COMMAND…: of tests/tool/bus, on the second machine's local bus. The operator is that of the first one.
+# as_two USER COMMAND…: runs tests/tool/bus on the second machine's local bus. Both machines use the operator of the
+# first.
 as_two() {
 	user=$1
 	shift

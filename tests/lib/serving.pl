@@ -1,8 +1,8 @@
-# serving.pl GATEWAY RESOLVER ZONE FILE: asks both, again and again; ends when everything was answered as committed
-# once, and prints when that was, in milliseconds of the clock of `date`.
+# serving.pl GATEWAY RESOLVER ZONE FILE: polls the gateway and the resolver until both have served the committed state
+# of every namespace once, and prints that time in milliseconds since the epoch.
 #
-# FILE has one line a namespace: NAMESPACE INSTANCES. The gateway answers for Host NAMESPACE.test with the
-# name of one of its instances; the resolver has as many addresses for web.NAMESPACE.ZONE.
+# FILE has one line per namespace: NAMESPACE INSTANCES. For Host NAMESPACE.test the gateway must return the name of one
+# of the instances; for web.NAMESPACE.ZONE the resolver must return one address per instance.
 use strict;
 use warnings;
 use IO::Socket::INET;
@@ -24,7 +24,7 @@ sub name_served {
 	my ($ns, $count) = @_;
 	my $socket = IO::Socket::INET->new(PeerAddr => $resolver, Proto => 'udp') or return 0;
 	my $name = join '', map { pack 'C/a', $_ } split /\./, "web.$ns.$zone";
-	# One A question, with room for a large answer (EDNS).
+	# Sends one A query, with EDNS to allow a large answer.
 	my $query = pack('n6', 7, 0x0100, 1, 0, 0, 1) . "$name\0" . pack('n2', 1, 1) . pack('CnnNn', 0, 41, 4096, 0, 0);
 	$socket->send($query) or return 0;
 	vec(my $ready = '', fileno $socket, 1) = 1;

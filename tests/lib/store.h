@@ -1,5 +1,5 @@
-/* A store of one process: it answers JetStream's API (the part that lib uses) on the fake bus, and
- * a test decides what it refuses, loses and delays. Included once in a test. */
+/* An in-process store that serves the part of JetStream's API that lib uses, on the fake bus. The
+ * test decides which requests it refuses, loses and delays. Include it once in a test. */
 #ifndef PLOYZ_TESTS_LIB_STORE_H
 #define PLOYZ_TESTS_LIB_STORE_H
 
@@ -22,7 +22,7 @@
 struct store_item {
 	char *subject, *data;
 	uint64_t sequence, time_usec;
-	bool gone; /* a limit dropped it */
+	bool gone; /* dropped by a limit */
 };
 
 struct store_stream {
@@ -34,7 +34,7 @@ struct store_stream {
 	struct store_item entries[STORE_ENTRIES];
 	size_t n_entries;
 	uint64_t last;
-	uint64_t visible; /* consumers are on a replica that has no more than this; 0: all */
+	uint64_t visible; /* last sequence on the consumers' replica; 0: it is current */
 };
 
 struct store_consumer {
@@ -43,16 +43,16 @@ struct store_consumer {
 	char *filters[8];
 	size_t n_filters;
 	bool last_per_subject;
-	uint64_t next;	   /* sequence that is looked at next */
-	uint64_t frontier; /* last_per_subject: the stream's last when it was created */
+	uint64_t next;	   /* next sequence to examine */
+	uint64_t frontier; /* last_per_subject: the stream's last sequence at creation */
 	uint64_t delivered;
 };
 
-/* What happens to appends and to reads. */
+/* The faults that are applied to appends and reads. */
 enum store_mode {
 	STORE_ANSWERS,
-	STORE_SILENT,	 /* nothing is done and nothing answered */
-	STORE_LOSES_ACK, /* done, and not answered */
+	STORE_SILENT,	 /* neither executed nor answered */
+	STORE_LOSES_ACK, /* executed, but not answered */
 	STORE_GONE,	 /* no responders */
 	STORE_REFUSES,	 /* answers `store_refusal` */
 };
@@ -62,13 +62,13 @@ static struct store_consumer store_consumers[STORE_CONSUMERS];
 static enum store_mode store_appends, store_reads, store_infos, store_creations, store_healths;
 static const char *store_refusal = "{\"error\":{\"code\":400,\"err_code\":10054,\"description\":"
 				   "\"message size exceeds maximum allowed\"}}";
-/* Called before each append is looked at; may be NULL. */
+/* Called before each append is processed; may be NULL. */
 static void (*store_interfere)(void);
-/* Deals with a request that is not for the store; may be NULL. */
+/* Handles a request that is not for the store; may be NULL. */
 static bool (*store_elsewhere)(struct bus_request *request);
 static const char *store_health; /* answer; NULL: no responders */
 static size_t store_n_appends, store_n_reads, store_n_infos, store_n_creations, store_n_healths;
-static bool store_mute;		  /* consumers deliver nothing, heartbeats neither */
+static bool store_mute;		  /* consumers deliver neither entries nor heartbeats */
 static char *store_last_creation; /* the request of the last consumer */
 
 static inline bool store_matches(const char *filter, const char *subject)
@@ -178,7 +178,7 @@ static inline void store_reply_error(struct bus_request *request, int code, int 
 					    "err_code", err_code, "description", description));
 }
 
-/* Nanoseconds, as the server has them. */
+/* In nanoseconds, like the timestamps of nats-server. */
 static inline char *store_time(uint64_t usec)
 {
 	_cleanup_free_ char *milliseconds = time_format(usec);
@@ -186,7 +186,7 @@ static inline char *store_time(uint64_t usec)
 	return xasprintf("%.*s.%06" PRIu64 "123Z", 19, milliseconds, usec % 1000000);
 }
 
-/* Whether the mode has dealt with the request. */
+/* Returns whether the fault mode has handled the request. */
 static inline bool store_deals(struct bus_request *request, enum store_mode mode)
 {
 	switch (mode) {
@@ -368,7 +368,8 @@ static inline bool store_wants(const struct store_consumer *c, const struct stor
 		wanted = wanted || store_matches(c->filters[i], entry->subject);
 	if (!wanted || entry->gone)
 		return false;
-	/* Of what was there when it was created, only the last of each subject. */
+	/* Of the entries that existed when the consumer was created, only the last of each subject
+	 * is delivered. */
 	for (size_t i = 0;
 	     c->last_per_subject && entry->sequence <= c->frontier && i < c->stream->n_entries; i++)
 		if (c->stream->entries[i].sequence > entry->sequence &&
@@ -404,7 +405,7 @@ static inline bool store_deliver_one(struct store_consumer *c)
 	return false;
 }
 
-/* A heartbeat to every follower. */
+/* Sends a heartbeat to every follower. */
 static inline void store_beat(void)
 {
 	for (size_t i = 0; i < STORE_CONSUMERS; i++) {
@@ -505,7 +506,7 @@ static inline void store_run(void)
 				more = true;
 		fake_turn();
 		more = more || store_oldest();
-		/* Timers that are due now. */
+		/* Fires the timers that are due. */
 		if (fake_earliest() && fake_earliest()->at <= fake_now) {
 			fake_tick();
 			more = true;
@@ -513,7 +514,7 @@ static inline void store_run(void)
 	}
 }
 
-/* Requests that were left without an answer are answered after all. */
+/* Answers the requests that were held back. */
 static inline void store_release(const char *prefix)
 {
 	for (struct bus_request *r = fake_requests; r; r = r->next)
@@ -521,7 +522,7 @@ static inline void store_release(const char *prefix)
 			r->held = false;
 }
 
-/* Time passes; heartbeats come every 5 s. */
+/* Advances the clock, with a heartbeat every 5 s. */
 static inline void store_pass(uint64_t usec)
 {
 	uint64_t until = fake_now + usec, beat = fake_now / SECONDS(5) * SECONDS(5) + SECONDS(5);
@@ -547,8 +548,8 @@ static inline void store_pass(uint64_t usec)
 	store_run();
 }
 
-/* What readers publish: the end of a consumer, answers to flow control. */
-static char *store_flow; /* subject of the last one */
+/* Messages that readers publish: deletions of consumers, and replies to flow control. */
+static char *store_flow; /* subject of the last message */
 static inline void store_published(const char *subject, _unused_ const char *data, size_t size)
 {
 	const char *name = strrchr(subject, '.');
@@ -573,7 +574,7 @@ static inline size_t store_n_consumers(void)
 	return n;
 }
 
-/* Forgets its consumers, as a server that was restarted. */
+/* Drops all consumers, like a restarted server. */
 static inline void store_forget_consumers(void)
 {
 	for (size_t i = 0; i < STORE_CONSUMERS; i++)
@@ -581,7 +582,7 @@ static inline void store_forget_consumers(void)
 			store_consumer_end(&store_consumers[i]);
 }
 
-/* A store without anything, for the next test. */
+/* Resets the store for the next test. */
 static inline void store_reset(void)
 {
 	store_forget_consumers();

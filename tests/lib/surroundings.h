@@ -1,7 +1,7 @@
-/* What agentd has around it, in the test's own process: a container engine without containers, a
- * store, callers, and a clock that only the test moves. Everything answers at once, in order,
- * unless the test holds it. Included once in a test, which is linked with agentd's files; what is
- * defined here takes the place of the library's. */
+/* The environment of agentd in the test's process: a fake engine, a fake store, callers, and a
+ * clock that only the test advances. Requests are answered at once and in order, unless the test
+ * holds them back. Include it once in a test that is linked with agentd's files; its definitions
+ * replace those of the library. */
 #ifndef PLOYZ_TESTS_SURROUNDINGS_H
 #define PLOYZ_TESTS_SURROUNDINGS_H
 
@@ -22,7 +22,7 @@
 #define SECOND 1000000ull
 #define MACHINE "m1"
 
-/* --- the log: the last lines, for what a test says about them */
+/* --- the most recent log lines, for assertions */
 
 static char *log_lines;
 
@@ -54,7 +54,7 @@ struct bus_call {
 struct reply {
 	bool given;
 	struct failure failure;
-	char *text; /* of the answer; NULL: a failure, or none */
+	char *text; /* the answer; NULL: a failure, or no answer */
 };
 static struct progress_line {
 	char *id, *text;
@@ -139,7 +139,7 @@ int bus_event(_unused_ struct bus *bus, enum subject_id subject, _unused_ const 
 	return 0;
 }
 
-/* --- the world */
+/* --- the environment */
 
 static struct daemon daemon_;
 static char state_directory[] = "/tmp/plt-agentd.XXXXXX";
@@ -161,14 +161,14 @@ void freeifaddrs(_unused_ struct ifaddrs *all)
 {
 }
 
-/* Probes by TCP reach nobody. */
+/* TCP probes always fail to connect. */
 int socket(_unused_ int domain, _unused_ int type, _unused_ int protocol)
 {
 	errno = EMFILE;
 	return -1;
 }
 
-/* The oldest request of the engine that is not held is answered. */
+/* Answers the oldest engine request that is not held back. */
 static bool engine_answer(void)
 {
 	struct http_request *found[256] = { NULL };
@@ -193,7 +193,7 @@ static bool engine_answer(void)
 			fake_end(request, 0, engine.sick ? 503 : 200);
 			return true;
 		}
-		/* Behind the version. */
+		/* Skips the API version in the path. */
 		path = strchr(path + 1, '/');
 		if (streq(path, "/libpod"))
 			path = strchr(path + 1, '/');
@@ -210,7 +210,7 @@ static bool engine_answer(void)
 	return false;
 }
 
-/* Until nothing happens any more without time passing. */
+/* Runs until only timers are pending. */
 static void settle(void)
 {
 	for (int rounds = 0; rounds < 100000; rounds++) {
@@ -262,7 +262,7 @@ static void agentd_begin(void)
 	pass(1000);
 }
 
-/* As after kill -9: what was on its way is lost with the process. */
+/* Simulates kill -9: pending requests are lost with the process. */
 static void agentd_kill(void)
 {
 	agentd_free(steal(agentd));
@@ -319,7 +319,7 @@ static void world_end(void)
 	fake_loop_end();
 }
 
-/* --- what the test asks and sees */
+/* --- requests and observations of the test */
 
 static void reply_clear(struct reply *reply)
 {
@@ -328,7 +328,7 @@ static void reply_clear(struct reply *reply)
 	*reply = (struct reply){ .given = false };
 }
 
-/* Rows are easier read with ' than with \". */
+/* Rows use ' instead of \" for readability. */
 static json_t *json_of(const char *text)
 {
 	_cleanup_free_ char *copy = xstrdup(text);
@@ -368,7 +368,7 @@ static void send_request(enum subject_id subject, const char *text, struct reply
 
 static struct reply answer;
 
-/* The same, and what comes of it at once is in `answer`. */
+/* The same, with an immediate answer stored in `answer`. */
 static void _printf_(2, 3) ask(enum subject_id subject, const char *format, ...)
 {
 	_cleanup_free_ char *text = NULL;
@@ -398,7 +398,7 @@ static bool is_answer(const char *code, const char *name)
 	return same;
 }
 
-/* The instance's state as it is published; NULL: it is not. */
+/* The published state of the instance, or NULL if none is published. */
 static const char *published(const char *ns, const char *id)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_INSTANCES, MACHINE, ns);
@@ -425,7 +425,7 @@ static bool is_state(const char *id, const char *state, const char *name)
 	return is(published("shop", id), state, name);
 }
 
-/* One field of it, as text; owned by the caller; NULL: absent. */
+/* One field of the published state, as text that the caller owns; NULL if absent. */
 static char *published_field(const char *ns, const char *id, const char *field)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_INSTANCES, MACHINE, ns);
@@ -476,7 +476,7 @@ static uint64_t write_head(const struct deploy_of *deploy, bool open, const char
 	return store_put(STREAM_INTENT, "ployz.v1.intent.namespace.shop", text);
 }
 
-/* The fields that every command begins with. Borrowed until the next but three calls. */
+/* The fields that every command begins with. The result is in one of four rotating buffers. */
 static const char *command(const struct deploy_of *deploy)
 {
 	static char texts[4][256];
@@ -489,7 +489,7 @@ static const char *command(const struct deploy_of *deploy)
 	return text;
 }
 
-/* Opens it, as the last entry of the head. */
+/* Opens the deploy by appending a head. */
 static void open_deploy(struct deploy_of *deploy, const char *committed, const char *slots)
 {
 	deploy->opened = write_head(deploy, true, committed, slots);

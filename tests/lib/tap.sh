@@ -1,5 +1,5 @@
-# TAP for tests in sh: what was expected stands beside what was seen, and the plan comes last.
-# Sourced; see tests/lib/fixture.sh for what a test runs on.
+# TAP output for shell tests. A failed check prints the expected and the actual value, and the plan comes last. Sourced
+# together with tests/lib/fixture.sh.
 
 tap_count=0
 tap_failed=0
@@ -20,7 +20,7 @@ tap_result() {
 	return "$1"
 }
 
-# ok NAME COMMAND…: the command succeeds. What it said is shown when it does not.
+# ok NAME COMMAND…: checks that the command succeeds, and prints its output if it fails.
 ok() {
 	tap_name=$1
 	shift
@@ -68,7 +68,7 @@ isnt() {
 	fi
 }
 
-# like TEXT REGEX NAME: an extended regular expression, one line of the text matches it.
+# like TEXT REGEX NAME: checks that a line of the text matches the extended regular expression.
 like() {
 	if printf '%s\n' "$1" | grep -Eq -e "$2"; then
 		tap_result 0 "$3"
@@ -90,7 +90,7 @@ unlike() {
 	tap_result 0 "$3"
 }
 
-# run COMMAND…: leaves its exit code in $code, its output in $out and $err.
+# run COMMAND…: stores the command's exit code in $code, and its output in $out and $err.
 run() {
 	"$@" >"$work/run.out" 2>"$work/run.err" </dev/null
 	code=$?
@@ -99,7 +99,7 @@ run() {
 	ran="$*"
 }
 
-# exits CODE NAME: how the last `run` ended. Shows all that it said when that is wrong.
+# exits CODE NAME: checks the exit code of the last `run`, and prints its output on a mismatch.
 exits() {
 	if [ "$code" -eq "$1" ]; then
 		tap_result 0 "$2"

@@ -1,4 +1,4 @@
-# A stored view of dnsd, which it serves without a bus and a store.
+# Generates a stored view that dnsd can serve without a bus or a store.
 
 # view_make NAMESPACES SERVICES REPLICAS: services s0, s1, … of namespaces n0, n1, …, all ready on machine m1, whose subnet
 # is 10.101.0.0/16.

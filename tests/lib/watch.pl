@@ -1,5 +1,6 @@
-# watch.pl RESOLVER:PORT NAME SOCKET: prints the addresses that a resolver answers for a name, and those that take requests
-# of an HAProxy, whenever they change: `MS dns ADDRESS,ADDRESS…`, `MS gateway …`, by the boot-time clock.
+# watch.pl RESOLVER:PORT NAME SOCKET: prints the addresses that a resolver returns for a name, and those to which an
+# HAProxy sends requests, whenever they change. The lines are `MS dns ADDRESS,ADDRESS…` and `MS gateway …`, where MS is
+# the boot-time clock.
 use strict;
 use warnings;
 use IO::Select;

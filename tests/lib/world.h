@@ -1,4 +1,5 @@
-/* Worlds for the planner's test: machines, regions and what is committed, written as text. */
+/* Builds cluster states for the planner's tests from text: machines, regions and committed
+ * namespaces. */
 #ifndef PLOYZ_TESTS_WORLD_H
 #define PLOYZ_TESTS_WORLD_H
 
@@ -7,9 +8,10 @@
 #define MEMBERS_MAX 256
 
 /* `m1 zone=a mem=4G …; m2 …; region eu=compute; claim 10 blog a.example; volume data=m2; pin
- * web=id-web:1; missing`. Every machine has every image (id `id-NAME`) unless it says otherwise. A
- * claim is that of the committed deploy unless it names another; `volume` is a record of the own
- * head; `missing`: the own committed manifest is not in the store any more. */
+ * web=id-web:1; missing`. Every machine has every image (id `id-NAME`) unless the text specifies
+ * otherwise. A claim is that of the committed deploy unless it names another; `volume` is a record
+ * in the head of the planned namespace; `missing` removes that namespace's committed manifest from
+ * the store. */
 struct world {
 	struct member *members[MEMBERS_MAX];
 	struct probe *probes[MEMBERS_MAX];
@@ -29,11 +31,11 @@ struct world {
 	const struct head *heads[5];
 	struct route_known routes;
 	struct pairs pins;
-	char **volumes; /* of the own head, from the world's text */
+	char **volumes; /* of the planned namespace's head, from the text */
 	bool missing;
 };
 
-/* Rows are easier read with ' than with \". */
+/* Rows use ' instead of \" for readability. */
 static void *from_text(const struct codec_schema *schema, const char *text)
 {
 	_cleanup_free_ char *json = xstrdup(text);
@@ -224,8 +226,8 @@ static void record_volume(struct head *head, const char *name, const char *machi
 	};
 }
 
-/* `web.0@m1=ready`: what the head names there, and how the machine's probe sees it (absent: not at
- * all). */
+/* `web.0@m1=ready`: a slot of the head, and the state that the machine's probe reports for it
+ * (absent: none). */
 static void run_slot(struct world *world, struct head *head, const struct manifest *manifest,
 		     const char *word)
 {
@@ -286,7 +288,7 @@ static struct head *make_head(struct world *world, const struct manifest *manife
 	return head;
 }
 
-/* What is committed of the own namespace, and of another one. */
+/* The committed state of the planned namespace, and of another one. */
 static void commit(struct world *world, const char *manifest, const char *running)
 {
 	struct manifest *before = from_text(&manifest_schema, manifest);

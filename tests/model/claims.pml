@@ -1,9 +1,9 @@
-/* Model of route claims: two namespaces whose deploys want routes that exclude each other.
+/* Model of route claims: two namespaces whose deploys request conflicting routes.
  *
  * Two keys stand for every pair of claims that conflict across namespaces: UPPER is a host (or a
  * wildcard), LOWER a path below that host (or a host below that wildcard). A namespace may hold one
  * or both of them; two namespaces may not hold the same one, nor one each. Every read and every
- * write is a step of its own, and each deploy may be paused, or end, at any step; a paused writer
+ * write is a separate step, and each deploy may be paused, or end, at any step; a paused writer
  * stands for an append that arrives late. A later deploy of the namespace may open meanwhile.
  *
  * Bounds (-D): DEPLOYS of the first namespace, OTHERS of the second. WILDCARD: UPPER is a wildcard,
@@ -13,13 +13,12 @@
  * WILDCARD: unless LOWER has the lower sequence); each route committed has this namespace's claim;
  * no claim is overwritten while its namespace's committed head has the route; no deadlock.
  *
- * Mutations: NO_CLAIM_READBACK (the claims are read before the write only), NO_CLAIM_CAS (a claim is
- * written unconditionally), NO_REWRITE (a claim of the own namespace is not written again by a deploy
- * whose opened head lacks the route), HEAD_FIRST (the claimant's head is read before the claim),
- * HIGHER_WINS (of two conflicting new claims the later one goes on), OPEN_IS_INVALID (an open deploy's
- * claim does not count), OWN_IS_FREE (a deploy overwrites the claim of a later one of its namespace),
- * NO_FENCE (the commit is unconditional).
- */
+ * Mutations: NO_CLAIM_READBACK (the claims are read before the write only), NO_CLAIM_CAS (a claim
+ * is written unconditionally), NO_REWRITE (a claim of the own namespace is not written again by a
+ * deploy whose opened head lacks the route), HEAD_FIRST (the claimant's head is read before the
+ * claim), HIGHER_WINS (of two conflicting new claims the later one proceeds), OPEN_IS_INVALID (an
+ * open deploy's claim does not count), OWN_IS_FREE (a deploy overwrites the claim of a later one of
+ * its namespace), NO_FENCE (the commit is unconditional). */
 #ifndef DEPLOYS
 #define DEPLOYS 2 /* of the first namespace */
 #endif
@@ -34,7 +33,7 @@
 typedef entry {
 	byte routes; /* bits: of the committed state */
 	byte open;   /* deploy; 0: none */
-	byte moved;  /* entries so far: what the commit compares */
+	byte moved;  /* entries so far; compared by the commit */
 };
 entry head[2];
 
@@ -74,10 +73,10 @@ inline check_commit()
 	k = 0
 }
 
-/* Deploy `d` of namespace `me`; each has a number of its own in its namespace. */
+/* Deploy `d` of namespace `me`; deploys are numbered within their namespace. */
 proctype rollout(byte me; byte d)
 {
-	byte opened;	/* what the commit compares */
+	byte opened;	/* the sequence that the commit expects */
 	byte had;	/* routes of the opened head */
 	byte wanted;
 	byte own[2];	/* sequences of its claims */

@@ -1,32 +1,31 @@
-/* Model of what stands between a commit and the removal of what it replaced: two gateways (or
+/* Model of the steps between a commit and the removal of the replaced instances: two gateways (or
  * resolvers) with their projections, one machine M that runs the instances, and the holders that
  * commit and remove.
  *
  * Instance n is the one that commit n names; instance 0 is committed at the beginning. A gateway's
  * link to the store and its link to M are cut and heal independently; the gateway's process or its
- * machine dies and comes back; the second gateway may join later. The holder reaches a gateway that is
- * up and linked to the store, and may give it up at any time. Time is modelled by its order alone: M
- * omits a gateway after that gateway has withdrawn M's addresses.
+ * machine dies and comes back; the second gateway may join later. The holder reaches a gateway that
+ * is up and linked to the store, and may give up on it at any time. Only the order of events is
+ * modelled: M omits a gateway after that gateway has withdrawn M's addresses.
  *
- * Assumed, beyond the letter of architecture.md (each is a mutation below): a gateway restores M's
- * addresses only after M counts it as reachable again (NO_HANDSHAKE), has then asked the leader how
- * far its projection has to be (RESTORE_BY_FLAG), holds no item back (RESTORE_HELD) and has stored its
- * view (RESTORE_UNSAVED); after its machine was down it begins with M's addresses withdrawn
- * (BOOT_SERVES); a gateway that joins serves nothing before its projection was live (JOIN_SERVES).
+ * Assumptions (each has a mutation): a gateway restores M's addresses only after M counts it as
+ * reachable again (NO_HANDSHAKE), has then asked the leader how far its projection has to be
+ * (RESTORE_BY_FLAG), holds no item back (RESTORE_HELD) and has stored its view (RESTORE_UNSAVED);
+ * after its machine was down it begins with M's addresses withdrawn (BOOT_SERVES); a gateway that
+ * joins serves nothing before its projection was live (JOIN_SERVES).
  *
- * Bounds (-D): COMMITS, each with a holder of its own that may be paused or die; SWEEPS, whose holders
- * commit nothing; EVENTS: cuts, deaths and joins together; HELD entries that a gateway cannot decode;
- * FIRST_FAULTY: the gateways before this one only lag (0: both fail).
+ * Bounds (-D): COMMITS, each with a holder of its own that may be paused or die; SWEEPS, whose
+ * holders commit nothing; EVENTS: cuts, deaths and joins together; HELD entries that a gateway
+ * cannot decode; FIRST_FAULTY: the gateways before this one only lag (0: both fail).
  *
  * Checked: no gateway that may send traffic to M serves an instance that was removed; the instance
  * that the head names is never removed; no deadlock.
  *
- * More mutations: FEWER_CONFIRMATIONS (one gateway is enough), AWAY_IS_ABSENT (a gateway that does not
- * answer is not waited for), EARLY_OMISSION (M omits a gateway before that has withdrawn its
- * addresses), CONFIRM_HELD (an item held back is confirmed), NO_SAVED_VIEW (a view is confirmed before
- * it is stored), OLD_MEMBERS (the set of machines is read before the commit), OLD_REACH (M was asked what
- * it reaches before the commit).
- */
+ * More mutations: FEWER_CONFIRMATIONS (one gateway is enough), AWAY_IS_ABSENT (a gateway that does
+ * not answer is not waited for), EARLY_OMISSION (M omits a gateway before that has withdrawn its
+ * addresses), CONFIRM_HELD (an item held back is confirmed), NO_SAVED_VIEW (a view is confirmed
+ * before it is stored), OLD_MEMBERS (the set of machines is read before the commit), OLD_REACH (M's
+ * reachability was queried before the commit). */
 #ifndef COMMITS
 #define COMMITS 2
 #endif
@@ -49,13 +48,13 @@
 typedef gateway {
 	bool member;
 	bool up;
-	bool fed;	/* its link to the store is there */
+	bool fed;	/* its link to the store is up */
 #ifdef RESTORE_BY_FLAG
-	bool live;	/* what it believes of its projection */
+	bool live;	/* it considers its projection live */
 #endif
 	byte applied;	/* commits that its projection has passed */
 	byte view;	/* the commit whose instance it serves: less than `applied` while an item is held back */
-	byte saved;	/* what it starts with after its death */
+	byte saved;	/* the view that it loads after a restart */
 	bool link;	/* to M */
 	bool withdrawn; /* it does not send to M */
 	bool omitted;	/* M reports it as unreachable */
@@ -222,7 +221,7 @@ end:
 #define STORED(g, v) (at[g].saved >= v)
 #endif
 
-/* Not reached by the holder, and M reports that it does not reach it either. */
+/* Neither the holder nor M reaches the gateway. */
 #ifdef OLD_REACH
 #define EXCUSED(g) (asked[g] && !(at[g].up && at[g].fed) && omitted[g])
 #else
@@ -280,7 +279,7 @@ proctype holder(byte me)
 		fi
 	:: atomic { g == GATEWAYS -> g = 0; break }
 	od;
-	/* Drain and remove all that earlier heads named. */
+	/* Drain and remove all instances that earlier heads named. */
 	do
 	:: atomic {
 		g < mine ->

@@ -2,7 +2,8 @@
  * whose answers get lost and to which appends arrive late.
  *
  * Clocks are not modelled: a held lease may be taken over at any moment, and its holder may be
- * paused at any moment without learning of it. What holds here holds whatever the clocks do.
+ * paused at any moment without learning of it. The properties therefore hold for any behaviour of
+ * the clocks.
  *
  * Bounds (-D): ROUNDS deploys and attaches that both leased begin together, DEATHS of a leased,
  * BREAKS of the lease, LATE appends under way at once (1 or 2), REOPEN times that a deploy opens
@@ -16,8 +17,7 @@
  * Mutations: NO_FENCE (a deploy appends no opening entry), NO_CAS (appends are unconditional),
  * UNKNOWN_IS_FAILED (a missing answer at the deadline counts as a failure), REFUSED_IS_FAILED (the
  * log is not read back after a refusal), NO_CLOSING (attach reports a failure without a closing
- * entry), NO_RAISE (the epoch is not raised above the head's; needs LEASES_LOST).
- */
+ * entry), NO_RAISE (the epoch is not raised above the head's; needs LEASES_LOST). */
 #ifndef ROUNDS
 #define ROUNDS 3
 #endif
@@ -41,12 +41,12 @@
 #define CLOSE 3
 #define TAKE 4
 
-/* What a writer knows of its append. */
+/* The outcome of an append, as its writer knows it. */
 #define DONE 1
 #define CONFLICT 2
 #define UNKNOWN 3
 
-/* What was reported of a deploy; or UNKNOWN. */
+/* The reported outcome of a deploy, or UNKNOWN. */
 #define SUCCEEDED 1
 #define FAILED 2
 
@@ -71,7 +71,7 @@ byte lease_epoch;
 byte lease_deploy; /* 0: free */
 
 typedef message {
-	byte kind; /* NONE: the place is free */
+	byte kind; /* NONE: the slot is free */
 	byte expected;
 	byte deploy;
 	byte epoch;
@@ -137,7 +137,7 @@ inline send_late(n, what, after, who, at)
 	late[n].epoch = at
 }
 
-/* What was under way arrives, or is lost. */
+/* A delayed write arrives or is lost. */
 inline arrive(n)
 {
 	what_ = late[n].kind;
@@ -152,7 +152,7 @@ inline arrive(n)
 	stored = false; what_ = NONE; after_ = 0; who_ = 0; at_ = 0
 }
 
-/* One attempt: answered, done without an answer, on its way for longer than the writer waits, or
+/* One attempt is answered, executed without an answer, delayed beyond the writer's timeout, or
  * lost. */
 inline attempt(what, after, who, at)
 {
@@ -241,7 +241,7 @@ idle:
 		stored = false;
 		answered = false
 	}
-	/* Whose it is decides, not the answer. */
+	/* The owner in the stored value determines the outcome, not the answer. */
 	atomic {
 		if
 		:: lease_deploy == deploy -> held = revision
@@ -309,7 +309,8 @@ read:	/* Read the head, raise the epoch above its epoch, open. */
 		fi;
 		goto release
 	}
-abort:	/* No commit was ever sent: the deploy has failed, whatever becomes of this entry. */
+/* No commit was ever sent, so the deploy has failed regardless of the outcome of this append. */
+abort:
 	append(CLOSE, expected, deploy, epoch, closed[deploy]);
 failed:
 	atomic {
@@ -334,7 +335,7 @@ attach:	/* The entry after the subject's opening one decides. If there is none, 
 			goto release
 		:: last_deploy == subject && last_kind == OPEN
 		:: !opened[subject] ->
-			/* Its opening entry may still be under way, a commit is not. */
+			/* Its opening entry may still be in flight, but no commit is. */
 			goto release
 		fi
 	}
@@ -354,7 +355,7 @@ release:
 	atomic {
 		if
 		:: revision == held && lease_deploy == deploy -> revision++; lease_deploy = 0
-		:: true /* unanswered, lost, or not its own any more */
+		:: true /* unanswered, lost, or held by another */
 		fi;
 		goto idle
 	}

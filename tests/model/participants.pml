@@ -4,32 +4,33 @@
  * Deploys are numbered in the order in which they open; the number is also the epoch and the name
  * of the instances that the deploy starts. Instance 0 is the one committed at the beginning. Each
  * deploy may end or be paused at any step, and does not learn that a later one has opened. Locks
- * may lapse at any moment; the log's leader answers every read (an agentd that gets no answer waits,
- * which is a pause). Commands get lost, arrive late, and their answers get lost.
+ * may lapse at any moment; the log's leader answers every read (an agentd that gets no answer
+ * waits, which is a pause). Commands get lost, arrive late, and their answers get lost.
  *
  * Assumed of agentd: its answer to `list` includes containers whose creation is under way, so that
- * creating one is a single step here. Beyond the letter of architecture.md (each is a mutation below):
- * it compares the epoch again when it acts, never makes an instance that it was told to remove, never
- * renews a lock that has lapsed, and grants a lock only when what it does by itself about an earlier
- * deploy is done.
+ * creating one is a single step here. Further assumptions (each has a mutation): it compares the
+ * epoch again when it acts, never creates an instance whose removal was requested, never renews a
+ * lock that has lapsed, and grants a lock only when its presumed abort of an earlier deploy is
+ * complete.
  *
- * Bounds (-D): MACHINES (1 or 2), DEPLOYS (2 or 3), DEATHS of instances by themselves, LATE (0 or 1)
- * commands under way on each machine that were given up. ONE_STEP: a command is accepted and carried
- * out in one step. RELOCK: a deploy whose lock has lapsed gets it again, as agentd does it: a presumed
- * abort goes on, and starts nothing of the deploy until this has stopped the instance again.
+ * Bounds (-D): MACHINES (1 or 2), DEPLOYS (2 or 3), DEATHS of instances that exit on their own,
+ * LATE (0 or 1) commands under way on each machine that were given up. ONE_STEP: a command is
+ * accepted and carried out in one step. RELOCK: a deploy whose lock has lapsed gets it again, as
+ * agentd does it: a presumed abort continues, and starts nothing of the deploy until this has
+ * stopped the instance again.
  *
  * Checked: a commit names only candidates that the last query reported ready, and none that was
  * removed; no instance is removed that the head names; never two instances of one slot run at once;
- * no candidate starts after a later deploy's list was answered; at the end the committed instance is
- * not stopped, and a deploy that finished its clean-up or its abort has left nothing; no deadlock.
+ * no candidate starts after a later deploy's list was answered; at the end the committed instance
+ * is not stopped, and a deploy that finished its clean-up or its abort has left nothing; no
+ * deadlock.
  *
- * Mutations: NO_FENCE (agentd accepts every command), NO_RECHECK (agentd compares the epoch only when
- * the command arrives, not when it acts), NO_PRESUMED_ABORT, NO_REVERSAL (a late commit does not
- * reverse a presumed abort), EARLY_REMOVAL (the presumed abort removes the candidate at once),
+ * Mutations: NO_FENCE (agentd accepts every command), NO_RECHECK (agentd compares the epoch only
+ * when the command arrives, not when it acts), NO_PRESUMED_ABORT, NO_REVERSAL (a late commit does
+ * not reverse a presumed abort), EARLY_REMOVAL (the presumed abort removes the candidate at once),
  * NO_LAST_QUERY, NO_TOMBSTONE (a start that arrives after the removal makes the instance again),
  * NO_LAPSE (a lock that has lapsed is renewed), EARLY_LOCK (a later deploy gets the lock before the
- * presumed abort of the earlier one is settled).
- */
+ * presumed abort of the earlier one is settled). */
 #ifndef MACHINES
 #define MACHINES 1
 #endif
@@ -69,14 +70,14 @@
 #define REMOVE 7
 #define UNLOCK 8
 
-/* A command's way. */
+/* The delivery states of a command. */
 #define IDLE 0
 #define SENT 1
 #define ACCEPTED 2
 #define ANSWERED 3
 #define REFUSED 4
 
-/* What agentd does about an instance that a deploy stopped, once the deploy's lock is gone. */
+/* agentd's action for an instance that a deploy stopped, after the deploy's lock has ended. */
 #define WATCHING 0
 #define ABORTING 1
 #define REVERSING 2
@@ -106,7 +107,7 @@ typedef participant {
 };
 participant on[MACHINES];
 byte begun, deaths;
-/* A commit that its holder has given up. */
+/* A commit that its holder has abandoned. */
 byte late_commit, late_commit_after;
 /* Whether the deploy finished all its steps: 1 committed and cleaned, 2 aborted and cleaned. */
 byte finished[DEPLOYS + 1];
@@ -147,7 +148,7 @@ inline append_entry(what, who, m)
 	m = 0
 }
 
-/* Compare-and-set: `stored` tells. */
+/* Compare-and-set; the result is in `stored`. */
 inline append(what, who, after, m)
 {
 	if
@@ -174,7 +175,8 @@ inline forget()
 	sent[me].deploy = 0; sent[me].opened = 0
 }
 
-/* Sends, and waits for the answer: `done` or not. A command that is given up may arrive later. */
+/* Sends a command and waits for the answer; the result is in `done`. An abandoned command may
+ * arrive later. */
 inline ask(what, where, which)
 {
 	atomic { send(what, where, which) }
@@ -219,8 +221,8 @@ proctype rollout(byte me)
 	byte found[MACHINES]; /* bit i: instance i is there */
 	bool done, stored;
 
-	/* Open: compare-and-set, read again after a refusal, so that it comes last in the end. What the
-	 * plan replaces is decided here. */
+	/* Open: compare-and-set, repeated after a refusal until it succeeds. This step also
+	 * determines which instances the plan replaces. */
 	atomic {
 		begun == me - 1 -> begun = me;
 		append_entry(OPEN, me, m);
@@ -334,8 +336,8 @@ proctype rollout(byte me)
 	:: atomic { m == MACHINES -> m = 0; break }
 	od;
 #endif
-	/* Commit: answered, refused, stored without an answer, or on its way for longer than the holder
-	 * may wait. */
+	/* Commit: answered, refused, stored without an answer, or delayed for longer than the
+	 * holder may wait. */
 	atomic {
 		if
 		:: true ->
@@ -355,7 +357,8 @@ proctype rollout(byte me)
 	:: last > opened && log[opened + 1].kind == COMMIT && log[opened + 1].deploy == me
 	:: goto over
 	fi;
-	/* Remove all that earlier heads named; unlock. That gateways confirm first is another model. */
+	/* Remove all instances that earlier heads named, and unlock. gateways.pml models the
+	 * confirmation that precedes this. */
 	do
 	:: m < MACHINES && replaces[me * MACHINES + m] ->
 		atomic {
@@ -388,8 +391,9 @@ proctype rollout(byte me)
 	:: atomic { m == MACHINES -> m = 0; finished[me] = 1; printf("reached: cleaned\n"); goto over }
 	od;
 
-abort:	/* The holder gives the deploy up, and no commit was sent: candidates are removed and what was stopped
-	 * is resumed, then the closing entry follows. */
+/* The holder abandons the deploy before sending a commit: it removes the candidates, resumes the
+ * stopped instances, and appends the closing entry. */
+abort:
 	atomic { m = 0; i = 0; done = false; FOR_MACHINES(i) { found[i] = 0 } i = 0 }
 	do
 	:: m < MACHINES && replaces[me * MACHINES + m] ->
@@ -431,8 +435,8 @@ over:	/* Ended, killed, or stopped because it lost its lease. */
 
 /* --- agentd */
 
-/* agentd reads the head from the leader unless what it has read is as new as the opening entry. That the
- * command is accepted and carried out are two steps. */
+/* agentd reads the head from the leader, unless its view already includes the opening entry.
+ * Accepting and executing a command are separate steps. */
 #define SHOWS(d) (log[view].deploy == d)
 
 inline accept(c)
@@ -469,7 +473,7 @@ inline accept(c)
 #else
 #define SETTLED(d) (stopped_by == 0 || stopped_by == (d))
 #endif
-/* A lock waits until what an earlier deploy has left is settled. */
+/* A lock is granted only after the leftovers of an earlier deploy are settled. */
 #define CAN_ACT(c) (c.verb != LOCK || SETTLED(c.deploy) || FENCED(c.deploy))
 
 #if defined(NO_LAPSE) || defined(RELOCK)
@@ -558,7 +562,7 @@ inline remove(which)
 #define CANDIDATE stopped_by
 /* Whether an entry has closed the deploy that stopped the instance. */
 #define CLOSED (log[last].kind != OPEN || log[last].deploy != stopped_by)
-/* Aborted, and only another entry can tell what is to be done. */
+/* Aborted; the next action depends on a later entry. */
 #define WAITS (NAMED(me) == stopped && aborted && !CLOSED)
 
 inline settle()
@@ -587,7 +591,7 @@ proctype agentd(byte me)
 	/* not durable: losing it is a lapse, or a pause */
 	byte lock; /* deploy; 0: none */
 	byte view; /* sequence up to which it has read the log */
-	/* what the properties refer to */
+	/* used only by the properties */
 	byte listed; /* the latest deploy whose list was answered */
 end:
 	do
@@ -613,7 +617,7 @@ end:
 	:: atomic { lock == 0 && lapsed != 0 && lapsed == epoch && SHOWS(epoch) -> lock = epoch }
 #endif
 #ifndef NO_PRESUMED_ABORT
-	/* Presumed abort: read the head, then act upon it, one step at a time. */
+	/* Presumed abort: read the head, then act on it, one step at a time. */
 	:: atomic {
 		UNLOCKED && recovery == WATCHING && !WAITS ->
 #ifdef RELOCK
@@ -666,7 +670,7 @@ end:
 		fi
 	   }
 #endif
-	/* The engine: instances become ready, or end by themselves. */
+	/* The engine: instances become ready or exit on their own. */
 	:: BECOMES_READY(1)
 	:: ENDS(1)
 	:: BECOMES_READY(2)

@@ -1,4 +1,4 @@
-/* Agents: simulates agentd as a participant of deploys, by the design's table of participants. */
+/* Simulates agentd as a participant of deploys. */
 #include "tests/rollouts/world.h"
 
 #include <stdio.h>
@@ -48,8 +48,8 @@ static struct sim_instance *candidate_of(struct sim_agent *a, const struct sim_i
 	return NULL;
 }
 
-/* The lock of the deploy that stopped an instance has lapsed or was superseded: the head decides.
- */
+/* Called when the lock of the deploy that stopped an instance has lapsed or was superseded. The
+ * head determines the action. */
 static void settle(struct world *w, struct sim_agent *a, const char *ns)
 {
 	const struct log_entry *entry = store_head(w, ns);
@@ -133,7 +133,7 @@ void agent_renew(struct world *w, struct sim_lock *lock)
 	world_at(w, LEASE_TERM_USEC, on_lapse, lock, NULL);
 }
 
-/* --- admission, by the head as read from the leader */
+/* --- admission, based on the head that is read from the leader */
 
 static bool fenced(struct failure *failure)
 {

@@ -1,4 +1,4 @@
-/* Checks: the invariants that no rollout may violate. */
+/* Checks the invariants that no rollout may violate. */
 #include "tests/rollouts/world.h"
 
 #include "lib/str.h"
@@ -11,8 +11,8 @@ static struct holder *holder_of_deploy(struct world *w, const char *deploy)
 	return NULL;
 }
 
-/* At a commit: no second commit of a revision, none of an older epoch, none with a candidate that
- * the last query did not report ready. */
+/* Checks a commit: the revision is committed only once, the epoch is not an older one, and the last
+ * query reported every candidate as ready. */
 static void check_commit(struct world *w, const struct log_entry *entry)
 {
 	const struct head *head = entry->head;
@@ -139,7 +139,7 @@ void check_committed(struct world *w, const struct head *head)
 		}
 }
 
-/* A clean-up is recorded as done only when nothing is left of it. */
+/* A clean-up may be recorded as done only when it is complete. */
 void check_closed(struct world *w, const char *ns, const char *deploy, enum deploy_phase phase)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_DEPLOY_STATUS, ns, deploy);
@@ -162,7 +162,7 @@ void check_closed(struct world *w, const char *ns, const char *deploy, enum depl
 	deploy_free(record);
 }
 
-/* After the last clean-up nothing runs that the head does not name. */
+/* After the last clean-up, only instances that the head names may run. */
 void check_leaks(struct world *w, const struct head *head)
 {
 	for (int i = 0; i < MACHINES; i++)
@@ -182,7 +182,7 @@ void check_end(struct world *w)
 	for (int i = 0; i < HOLDERS; i++)
 		if (w->holders[i].started)
 			check_outcome(w, &w->holders[i]);
-	/* Without a last holder that cleans up, the state that a dead one left is permitted. */
+	/* If no final holder cleans up, the leftovers of a crashed holder are permitted. */
 	if (shop && w->holders[0].started) {
 		check_committed(w, shop->head);
 		if (shop->head->open)

@@ -1,4 +1,4 @@
-/* Holders: simulates leased, each with one rollout, its lease and its pending requests. */
+/* Simulates instances of leased, each with one rollout, its lease and its pending requests. */
 #include "tests/rollouts/world.h"
 
 #include <stdio.h>

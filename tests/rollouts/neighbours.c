@@ -1,4 +1,4 @@
-/* Neighbours: simulates placerd and the gateways. */
+/* Simulates placerd and the gateways. */
 #include "tests/rollouts/world.h"
 
 #include "lib/str.h"
@@ -26,7 +26,8 @@ static const struct slot *slot_of(const struct head_service *service, int64_t nu
 	return NULL;
 }
 
-/* Where a slot goes: where it is or, if that machine does not answer, to the next one that does. */
+/* A slot stays on its machine or, if that machine does not answer, moves to the next one that
+ * does. */
 static const struct sim_agent *place(const struct world *w, int64_t slot, const struct slot *old)
 {
 	const struct sim_agent *a = old ? agent_of(w, old->machine) : &w->agents[slot % MACHINES];
@@ -36,7 +37,7 @@ static const struct sim_agent *place(const struct world *w, int64_t slot, const 
 	return a;
 }
 
-/* Slots that the manifest lacks. What is on a machine that does not answer is left there. */
+/* Removes the slots that the manifest lacks, except on machines that do not answer. */
 static void plan_removals(const struct world *w, struct plan *plan, const struct head *head,
 			  const struct manifest *manifest)
 {

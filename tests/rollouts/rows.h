@@ -60,7 +60,7 @@
 	"\"state\":\"ready\"}"
 #define PENDING_D0 \
 	"{\"deploy\":\"d0\",\"namespace\":\"shop\",\"phase\":\"cleanup_pending\",\"sequence\":3}"
-/* Nobody confirms, and the lease is renewed meanwhile. */
+/* No gateway confirms, and the lease is renewed meanwhile. */
 #define UNCONFIRMED    \
 	"lease held\n" \
 	"tick 20\n"    \

@@ -1,3 +1,4 @@
+/* Runs a rollout against a script of expected commands and injected events. */
 #include "tests/rollouts/script.h"
 
 #include <stdio.h>
@@ -20,7 +21,7 @@ struct script {
 	char *read_subject;
 	struct store_write *writing;
 	int nonces;
-	bool entered; /* a phase was entered: before, nothing is polled */
+	bool entered; /* a phase was entered; nothing is polled earlier */
 	char *wrong;
 };
 
@@ -554,7 +555,7 @@ static void run_line(struct script *s, char *line)
 		wrong(s, "unknown line: %s", kind);
 }
 
-/* Fills the model as it is before the phases after PHASE_PLAN. */
+/* Fills the model with the state that the phases after PHASE_PLAN expect. */
 static void prepare(struct script *s, const struct script_options *options)
 {
 	struct rollout *r = s->rollout;

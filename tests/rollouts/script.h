@@ -5,10 +5,10 @@
  *   > COMMAND              the next command sent is this one (a prefix of its line is enough)
  *   >                      no further command was sent
  *   < MACHINE VERB JSON    the request is answered; `! MACHINE VERB CODE` it fails with this code
- *   read JSON…             the read that is on its way gives this entry (`read` alone: none); the
+ *   read JSON…             the pending read returns this entry (`read` alone: none); the
  *                          subject is that of the read, the sequence comes first: `read 7 {…}`
  *   read! CODE             it fails
- *   write OUTCOME [N]      the append that is on its way: done, superseded, conflict, refused or
+ *   write OUTCOME [N]      ends the pending append: done, superseded, conflict, refused or
  *                          unknown, at sequence N
  *   lease STATE [EPOCH]    held, lost, refused, released; `renewed` moves its deadline
  *   members M…             the machine view from now on; `members -` is not live, `members ?` is being

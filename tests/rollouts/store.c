@@ -1,6 +1,5 @@
-/* Store: simulates one log with compare-and-set per subject. Reads are served by its leader. An
- * append may be late, lose its answer or be refused; one whose writer has ended may still be
- * stored. */
+/* Simulates one log with compare-and-set per subject. Reads are served by its leader. An append may
+ * be late, lose its answer or be refused; one whose writer has ended may still be stored. */
 #include "tests/rollouts/world.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* The clock, event queue and random numbers of the simulated cluster. */
 #include "tests/rollouts/world.h"
 
 #include <stdio.h>
@@ -6,8 +7,8 @@
 
 uint64_t world_random(struct world *w, uint64_t below)
 {
-	/* splitmix64 (public domain algorithm by Sebastiano Vigna): fast, and good enough to
-	 * choose. */
+	/* splitmix64 (public domain algorithm by Sebastiano Vigna): fast, and random enough for
+	 * simulation. */
 	uint64_t z = (w->seed += 0x9e3779b97f4a7c15ull);
 
 	z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9ull;

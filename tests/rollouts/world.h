@@ -1,6 +1,6 @@
-/* World: simulates store, lease, agents, gateways and planner with its own clock, so that a deploy
- * with lost answers, crashes and takeovers runs in a millisecond. It simulates the receivers of
- * leased's requests as the design describes them; the rollouts are leased's own code. */
+/* Simulates store, lease, agents, gateways and planner with its own clock, so that a deploy with
+ * lost answers, crashes and takeovers runs in a millisecond. It simulates the receivers of leased's
+ * requests as the design describes them; the rollouts are leased's own code. */
 #ifndef PLOYZ_TESTS_ROLLOUTS_WORLD_H
 #define PLOYZ_TESTS_ROLLOUTS_WORLD_H
 
@@ -13,7 +13,7 @@
 
 struct world;
 
-/* --- time: everything that happens later is an event */
+/* --- time: every future action is an event */
 typedef void (*event_fn)(struct world *world, void *userdata);
 struct event {
 	uint64_t at;
@@ -100,7 +100,7 @@ struct holder {
 	uint64_t ended_at;
 	struct deploy *record; /* its final record */
 	char **ready;	 /* instances that the last answer of each agentd.probe reported ready */
-	bool lost_watch; /* it does not see that its lease was broken */
+	bool lost_watch; /* it has not noticed that its lease was broken */
 	struct phase_row table[PHASE_COUNT];
 };
 
@@ -164,14 +164,14 @@ void sim_cancel_write(struct store_write *write);
 /* Appends a record, without compare-and-set. */
 void store_put(struct world *world, const char *stream, const char *subject, const char *text);
 
-/* agents.c: the present answer of an agent, or NULL with the failure */
+/* --- agents.c: returns the current answer of an agent, or NULL with the failure */
 void *agent_answer(struct world *world, struct sim_agent *agent, enum subject_id subject,
 		   const void *request, struct failure *failure);
 void agent_renew(struct world *world, struct sim_lock *lock);
 void agents_head_changed(struct world *world, const char *ns);
 void agent_free(struct sim_agent *agent);
 
-/* neighbours.c: placerd and the gateways */
+/* --- neighbours.c: placerd and the gateways */
 void *placer_answer(struct world *world, const struct plan_request *request);
 void *gateway_answer(struct world *world, int machine, enum subject_id subject, const void *request,
 		     struct failure *failure);

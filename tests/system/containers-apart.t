@@ -1,6 +1,6 @@
 #!/bin/sh
-# Containers of two machines, each with an engine that writes its own firewall rules: they reach each other through the
-# mesh with their own addresses, and only those that may.
+# Tests containers on two machines whose engines write their own firewall rules. They reach each other through the mesh
+# with their own addresses, and only where the isolation permits it.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -11,7 +11,7 @@ command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
 apart "$0"
 . tests/lib/pair.sh
 
-# An earlier agentd, without a mesh, has left a network whose packets are too large.
+# An earlier agentd without a mesh has left a network whose MTU is too large.
 earlier_network() {
 	engine_of 2
 	if [ "${PAIR_ENGINE-}" = podman ]; then
@@ -25,7 +25,7 @@ earlier_network() {
 		"Options":{"com.docker.network.bridge.name":"ployz0"}}' >"$work/answer"
 }
 pair_begin
-# As some distributions have it: strict filters of reverse paths, and a firewall that sees the bridge's packets.
+# Settings of some distributions: strict reverse path filtering, and a firewall that sees bridged packets.
 on 2 sysctl -qw net.ipv4.conf.all.rp_filter=1 net.ipv4.conf.default.rp_filter=1
 on 2 sysctl -qw net.bridge.bridge-nf-call-iptables=1 2>/dev/null
 earlier_network || bail "no network: $(cat "$work/answer")"
@@ -46,14 +46,14 @@ web=$(address_of 1 shop web) db=$(address_of 2 shop db) blog=$(address_of 2 blog
 packets() {
 	perl tests/lib/packets.pl "$@"
 }
-# listen NAME COMMAND…: servers there, which tell a client its address, and write what arrives to $work/NAME.
+# listen NAME COMMAND…: starts servers that return the client's address, and log what they receive to $work/NAME.
 listen() {
 	listen_log=$work/$1
 	shift
 	start "$work/listen.err" "$@" perl tests/lib/packets.pl serve "$listen_log" tcp 0.0.0.0 90 udp 0.0.0.0 91 tcp 0.0.0.0 53
 	within 10 grep -q ready "$listen_log" || bail "no server: $(cat "$work/listen.err")"
 }
-# try N NAMESPACE SERVICE ADDRESS PORT: out of this container.
+# try N NAMESPACE SERVICE ADDRESS PORT: connects from this container.
 try() {
 	in_container "$1" "$2" "$3" perl tests/lib/packets.pl connect tcp "$4" "$5"
 }
@@ -113,7 +113,7 @@ is "$(forged in_container 2 blog web perl tests/lib/packets.pl forge eth0 "from=
 	"from_mac=$(in_container 2 blog web ip -o link show dev eth0 | sed 's/.*ether \([^ ]*\).*/\1/')")" \
 	silent "refused: another container's address, on its own machine (source address)"
 
-# --- others change the firewall
+# --- other programs change the firewall
 
 ours() {
 	on 1 iptables -S | grep 'ployz: '

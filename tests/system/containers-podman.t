@@ -1,5 +1,5 @@
 #!/bin/sh
-# Containers of two machines on Podman: the test of them, with another engine and its firewall rules.
+# Runs the test of containers on two machines with Podman and its firewall rules.
 command -v podman >/dev/null || {
 	echo '1..0 # SKIP podman is not installed'
 	exit

@@ -1,8 +1,8 @@
 #!/bin/sh
-# A deploy over three machines, each with its own engine, bus, gateway and resolver beside one store; and a machine that
-# dies at a phase of a deploy: the one that executes it, or another.
+# Tests deploys on three machines that share one store, each with its own engine, bus, gateway and resolver. In each
+# case a machine is killed in one phase of a deploy: either the machine that executes the deploy, or another.
 #
-#   ONLY='MACHINE/PHASE …'   only these deaths
+#   ONLY='MACHINE/PHASE …'   only these cases
 #   FAULTS=whole             each machine at each phase; otherwise a selection
 . tests/lib/netns.sh
 . tests/lib/tap.sh
@@ -13,13 +13,13 @@
 . tests/lib/crash.sh
 
 PHASES='open list plan lock prepare start query commit confirm clean unlock'
-NO_ANSWER_S=25 # until a deploy that has not committed gives a machine up
+NO_ANSWER_S=25 # time after which an uncommitted deploy gives up on a machine
 LEASE_S=30     # until the lease of a dead holder is free
 
 export PLOYZ_FAILPOINT=$work/hold
 mkdir "$PLOYZ_FAILPOINT"
 
-# manifest VERSION: another one replaces all instances.
+# manifest VERSION: a different version replaces all instances.
 manifest() {
 	cat <<-END
 	namespace: wide
@@ -34,12 +34,12 @@ manifest() {
 	END
 }
 
-# containers_at MACHINE: the names of those that run there.
+# containers_at MACHINE: prints the names of its running containers.
 containers_at() {
 	DOCKER_HOST=unix://$work/$1/engine.sock engine_api GET /containers/json | grep -o '"Names":\["[^"]*"' | cut -d '"' -f 4 | sort
 }
 
-# serves_at MACHINE DEPLOY: its gateway's answers are of that deploy's instances alone.
+# serves_at MACHINE DEPLOY: whether its gateway uses only the instances of that deploy.
 serves_at() {
 	for _ in 1 2 3 4 5 6; do
 		get_at "$1" wide.test | grep -q "$2\$" || return
@@ -57,7 +57,7 @@ all_containers() {
 	done
 }
 
-# settled DEPLOY: the six instances are of that deploy, nothing else runs, and every gateway and resolver knows them.
+# settled DEPLOY: whether only the six instances of that deploy run, and every gateway and resolver has them.
 settled() {
 	serving=$1
 	[ "$(all_containers | grep -c "$1\$")" -eq 6 ] && [ "$(all_containers | wc -l)" -eq 6 ] ||
@@ -69,7 +69,7 @@ settled() {
 	done
 }
 
-# deploy_at MACHINE FILE: its output, and its id in $id.
+# deploy_at MACHINE FILE: deploys with the output in FILE, and sets $id.
 deploy_at() {
 	ctl_at "$1" deploy -f "$work/next.yaml" >"$2" 2>&1 </dev/null
 	deployed=$?
@@ -82,7 +82,7 @@ next_manifest() {
 	manifest "$number" >"$work/next.yaml"
 }
 
-# --- a machine dies
+# --- a machine is killed
 
 is_free() {
 	deploy_at "$1" "$work/next.out"
@@ -117,7 +117,7 @@ case_of() {
 	case_result "machine $1 dies at $2: $said" "$work/mid.out" "$work/next.out" "$work/after.out"
 }
 
-# Its lease is another machine's after the term, and no earlier.
+# Another machine can take the lease only after it has expired.
 holder_died() {
 	deploy_at m2 "$work/next.out"
 	[ $deployed -eq 4 ] || wrong "the lease of the dead holder does not count: $deployed"
@@ -130,7 +130,8 @@ holder_died() {
 	serves_at m2 "$id" || wrong "the gateway of m2 answers $(get_at m2 wide.test)"
 }
 
-# Before the plan it is left out; before the commit the deploy fails; after it the clean-up stays pending.
+# Before the plan, the machine is omitted. Before the commit, the deploy fails. After the commit, the clean-up stays
+# pending.
 other_died() {
 	case $2:$3 in
 	open:7 | list:7 | plan:7) said='the others take its instances' expected=$mid ;;

@@ -1,6 +1,6 @@
 #!/bin/sh
-# `ployzctl dev --machines 3`: three machines on this one, with an engine without containers. Their links are cut, lose and
-# delay packets; a machine is paused, turned off without warning, and started again. Nothing is left at the end.
+# Tests `ployzctl dev --machines 3` with the fake engine. Links are cut, lose packets and delay packets; a machine is
+# paused, loses power and is restarted. Nothing may be left at the end.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -14,33 +14,33 @@ lab_start() {
 	start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine fake
 	lab_pid=$started
 }
-says() { # says REGEX: a line of the lab
+says() { # says REGEX: whether a line of the lab's output matches.
 	grep -Eq -e "$1" "$work/lab.log"
 }
 fault() {
 	ployzctl --dir "$lab" dev "$@"
 }
-address() { # address MACHINE: in the network between the machines
+address() { # address MACHINE: prints its address on the network between the machines.
 	sed -n "s/^  $1  *\([0-9.]*\) .*/\1/p" "$work/lab.log"
 }
-overlay() { # overlay MACHINE: in the mesh; a machine that is off has one too
+overlay() { # overlay MACHINE: prints its mesh address, even if the machine is off.
 	[ -s "$work/overlay-$1" ] || inside "$1" ip -6 -o addr show dev ployz-mesh scope global |
 		sed 's|.* inet6 \([^/ ]*\).*|\1|' >"$work/overlay-$1"
 	cat "$work/overlay-$1"
 }
-inside() { # inside MACHINE COMMAND…: in its network
+inside() { # inside MACHINE COMMAND…: runs the command in its network namespace.
 	inside_network=$(sed -n 's/^network = //p' "$lab/$1/run/operator.conf")
 	shift
 	nsenter --net="$inside_network" "$@"
 }
-pings() { # pings FROM TO: one answer within a second, over the mesh
+pings() { # pings FROM TO: whether a ping over the mesh is answered within a second.
 	inside "$1" busybox ping -c 1 -W 1 "$(overlay "$2")"
 }
-lost() { # lost FROM TO: it is asked, and nothing comes
+lost() { # lost FROM TO: whether a ping is sent and not answered.
 	pings "$@" >"$work/ping"
 	grep -q '0 packets received' "$work/ping"
 }
-# rtt_ms FROM TO: the shortest of three
+# rtt_ms FROM TO: prints the shortest of three round trips.
 rtt_ms() {
 	inside "$1" busybox ping -c 3 -i 0.1 -W 2 "$(overlay "$2")" | sed -n 's|.*min/avg/max = \([0-9]*\)\..*|\1|p'
 }
@@ -70,7 +70,7 @@ nothing_left() {
 	[ -z "$(left)" ]
 }
 
-# Behind this machine is a network that knows no way to the machines. Its own resolver is on loopback, as systemd has it.
+# The network beyond this host has no route to the machines. The host's resolver is on loopback, like systemd-resolved.
 start "$work/beyond.log" unshare --net sleep 1000
 beyond=$started
 within 5 sh -c "! [ /proc/self/ns/net -ef /proc/$beyond/ns/net ]"
@@ -84,7 +84,7 @@ ln -s ../run/systemd/resolve/stub-resolv.conf "$work/etc/up/resolv.conf"
 mount -t overlay -o "lowerdir=/etc,upperdir=$work/etc/up,workdir=$work/etc/work" overlay /etc || bail 'no overlay on /etc'
 echo 'nameserver 127.0.0.53' >/run/systemd/resolve/stub-resolv.conf
 echo 'nameserver 10.77.0.2' >/run/systemd/resolve/resolv.conf
-# A new network namespace has the value of the machine's own.
+# A new network namespace inherits the host's value.
 echo 0 >/proc/sys/net/ipv4/ip_forward
 things | sort >"$work/before"
 run ployzctl dev --machines 3 --dir /run/lab
@@ -182,7 +182,8 @@ ok 'so it does when it is healed' within 5 pings m1 m2
 # --- A power cut
 
 id=$(cat "$lab/m2/etc/credentials/machine")
-# A connection to the gateway: a process that ends closes it, a machine that is turned off says nothing.
+# A connection to the gateway distinguishes the cases: a process that exits closes it, but a machine that loses power
+# sends nothing.
 start "$work/connection" inside m1 perl -MIO::Socket::INET -e '
 	$| = 1;
 	my $s = IO::Socket::INET->new("$ARGV[0]:80") or die "$!\n";
@@ -230,7 +231,7 @@ fault start m1
 within 60 says 'm1 ready again'
 within 60 ployzctl --dir "$lab" status
 
-# --- What is refused
+# --- Refused commands
 
 while read -r code text arguments; do
 	# shellcheck disable=SC2086 # words
@@ -252,7 +253,7 @@ like "$err" 'not a duration from 1m to 24h; write it as' 'refused: a lifetime th
 run ployzctl --dir "$lab" image push any:1 --to m1
 is "$out" 'machine m1: already has the image' 'an image is not pushed to its source'
 
-# --- The end
+# --- Shutdown
 
 fault pause m3
 end_pid "$lab_pid" 100
@@ -267,11 +268,11 @@ is "$(cat "$lab/m2/etc/credentials/machine")" "$id" 'with their identity'
 is "$(cat /proc/sys/net/ipv4/ip_forward)" 1 'which forwards packets for them'
 kill -KILL "$lab_pid"
 ok 'a lab that is killed takes its machines with it' within 10 off 'm[1-3]'
-echo 0 >/proc/sys/net/ipv4/ip_forward # this it leaves
+echo 0 >/proc/sys/net/ipv4/ip_forward # this is left behind
 
 lab_start
 ok 'and starts again' within 60 says '^ready in' || diag "$(tail -n 30 "$work/lab.log")"
-# The directory's name decides which network its machines get.
+# The directory's name determines the network of its machines.
 network_of() {
 	printf '%s' "$1" | sha256sum | cut -c 63-64
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# `ployzctl dev --machines 2 --engine podman`: the example runs over two machines, each with a Podman of its own.
+# Tests `ployzctl dev --machines 2 --engine podman`: the example runs on two machines, each with its own Podman.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -10,7 +10,7 @@ command -v podman >/dev/null || skip_all 'podman is not installed'
 apart "$0"
 . tests/lib/lab.sh
 
-lab=$ENGINE_TMPDIR/lab # on the disk: /tmp may be memory
+lab=$ENGINE_TMPDIR/lab # on a disk, because /tmp may be a tmpfs
 greets() {             # greets MACHINE
 	curl -s --max-time 10 -H 'Host: hello.localhost' "http://$(address "$1")/cgi-bin/index.cgi" | grep '^Greetings'
 }

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Somebody has one of three machines: root there, its keys and passwords. What is tried against the others, and what refuses
-# it. What such a machine can do is in ployz(8), under Trust between machines; the end of this test shows that it is so.
+# An attacker controls one of three machines, with its keys and passwords. This tests the attacks on the other machines
+# and the protections that refuse them. The last section confirms the abilities that ployz(8) lists under Trust between
+# machines.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -19,7 +20,7 @@ within 120 grep -q '^ready in' "$work/lab.log" || bail "the machines are not rea
 for machine in m1 m2 m3; do
 	eval "pid_$machine=$(pgrep -of "dev boot $machine $lab/")"
 done
-on() { # on MACHINE COMMAND…: as root there
+on() { # on MACHINE COMMAND…: runs the command as root on that machine.
 	eval "on_pid=\$pid_$1"
 	shift
 	nsenter -t "$on_pid" -n -m --wd="$PWD" "$@"
@@ -34,7 +35,7 @@ overlay_of() {
 overlay1=$(overlay_of m1) overlay2=$(overlay_of m2) overlay3=$(overlay_of m3)
 lan1=$(sed -n 's/^  m1  *\([0-9.]*\) .*/\1/p' "$work/lab.log")
 root_key=$lab/m1/etc/credentials/operator.conf
-# bus MACHINE USER COMMAND…: of tests/tool/bus, with a password of this machine.
+# bus MACHINE USER COMMAND…: runs tests/tool/bus with a password of this machine.
 bus_of() {
 	bus_machine=$1 bus_user=$2
 	shift 2
@@ -45,20 +46,20 @@ ctl() {
 	ployzctl --dir "$lab/m1" "$@"
 }
 
-# refused WHAT PROTECTION REGEX: the last `run` has printed this, and not that it succeeded.
+# refused WHAT PROTECTION REGEX: checks that the last `run` printed a match and did not report success.
 refused() {
 	like "$out$err" "$3" "refused: $1 ($2)"
 }
 
-# --- the store, with the protocol of leaf links itself
+# --- the store, attacked with the raw leaf protocol
 
-# leaf MACHINE VERB…: with the key of this machine.
+# leaf MACHINE VERB…: runs tests/lib/leaf.pl with the key of this machine.
 leaf() {
 	leaf_machine=$1
 	shift
 	on "$leaf_machine" perl tests/lib/leaf.pl "$overlay1" 7422 "$lab/$leaf_machine/etc/credentials/bus.seed" "$@"
 }
-# each PROTECTION REGEX: of $work/attempts, `WHAT|…`, and its outcomes in $work/outcomes.
+# each PROTECTION REGEX: checks each `WHAT|…` line of $work/attempts against its outcome in $work/outcomes.
 each() {
 	cut -d '|' -f 1 "$work/attempts" | paste -d '|' - "$work/outcomes" >"$work/tried"
 	while IFS='|' read -r what outcome; do
@@ -85,7 +86,7 @@ END
 cut -d '|' -f 2 "$work/attempts" | leaf m2 sign >"$work/outcomes"
 each "the machines' keys" 'Authorization Violation'
 
-# What another machine may subscribe to.
+# The subjects that another machine may subscribe to.
 cat >"$work/attempts" <<END
 answers in the place of another machine's agentd|LS+ ployz.v1.$m3.agentd.list
 answers in the place of another machine's gateway|LS+ ployz.v1.$m3.routed.applied
@@ -122,7 +123,7 @@ echo 'sends a message of 100 MB' >"$work/attempts"
 echo "LMSG ployz.v1.$m3.agentd.list 99999999" | leaf m2 try >"$work/outcomes"
 each 'largest message' 'Maximum Payload'
 
-# A wildcard is permitted, and gets what the permissions let through.
+# A wildcard subscription is accepted, but receives only the permitted subjects.
 for machine in m1 m2; do
 	start "$work/everything.$machine" leaf "$machine" listen 600 '>' 'ployz.v1.progress.*' 'ployz.v1.progress.*.*' '_INBOX.*.*.*.*'
 	eval "everything_$machine=$started"
@@ -147,7 +148,7 @@ unlike "$(grep -v "^_INBOX\.[a-z]*\.$m2\." "$work/everything.m2")" '^_INBOX' \
 
 # --- requests of operators
 
-# A key that no operator has: it may name itself as it likes.
+# A key that belongs to no operator, used with any name.
 head -c 32 /dev/urandom | base64 >"$work/random"
 printf 'operator = root\nsigning-key = %s\n' "$(cat "$work/random")" >"$work/forged.conf"
 while IFS='|' read -r what subject request; do
@@ -190,7 +191,7 @@ packets() { # packets MACHINE ARGUMENT…
 opens() {
 	[ "$(packets "$@")" = open ]
 }
-# An address of the first machine on which nobody answers questions yet.
+# An address of the first machine on which no resolver listens yet.
 free1=${lan1%.*}.77
 on m1 ip addr add "$free1/24" dev eth0
 start "$work/serve.err" packets m1 serve "$work/serve" tcp :: 8022 udp "$free1" 53 udp 127.0.0.1 8025
@@ -274,15 +275,15 @@ like "$(bus_of m2 leased request "ployz.v1.$m1.agentd.list" '{}')" '"ok"' \
 	'as ployz(8) says: it can command the agentd of another machine'
 
 
-# Records of its own making, which others do not follow.
+# Forged records, which the other machines ignore.
 record() {
 	bus_of m1 operator last PLOYZ_INTENT "ployz.v1.intent.member.$1"
 }
-stores_of() { # the machines on which this one looks for the store when it starts
+stores_of() { # the machines on which this one expects the store when it starts
 	perl -MJSON::PP -e 'local $/; print join " ", map { $_->{machine} } grep { $_->{seat} } @{decode_json(<STDIN>)->{peers}}' \
 		<"$lab/$1/state/meshd/peers.json"
 }
-allowed_of() { # allowed_of MACHINE OVERLAY: what the machine accepts from the one with this address
+allowed_of() { # allowed_of MACHINE OVERLAY: prints the allowed IPs of the peer with this address.
 	on "$1" wg show ployz-mesh allowed-ips | grep -F "$2/128"
 }
 record1=$(record "$m1")
@@ -307,7 +308,7 @@ ok "refused: it has the others' own network routed to it (own networks)" within 
 is "$(stores_of m3)" "$m1" 'refused: it takes the place of the store (stores are those of the admission)'
 is "$(from m3 "$overlay3")" open "refused: it cuts the others off from the store (keys are those of the admission)"
 
-# --- it is removed
+# --- the compromised machine is removed
 
 connected() { # at the store
 	on m1 ss -Htn state established src "[$overlay1]:7422" dst "[$overlay2]" | grep -q .

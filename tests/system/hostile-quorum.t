@@ -16,7 +16,7 @@ export PLOYZ_FAILPOINT="$work/hold"
 mkdir "$PLOYZ_FAILPOINT"
 lab_start 4 --engine fake
 
-net() { # net MACHINE COMMAND…: in its network
+net() { # net MACHINE COMMAND…: runs the command in its network namespace.
 	net_pid=$(boot_pid "$1")
 	shift
 	nsenter -t "$net_pid" -n "$@"
@@ -35,7 +35,7 @@ bus_of() { # bus_of MACHINE COMMAND…: as an operator
 	shift
 	net "$bus_machine" bus nats://127.0.0.1:4222 "operator:$(credential "$bus_machine" operator.conf | sed -n 's/^password = //p')" "$@"
 }
-# edit CODE: the JSON of the input as $j; prints the result of the code.
+# edit CODE: evaluates Perl code with the JSON of the input in $j, and prints the result.
 edit() {
 	perl -MJSON::PP -e 'local $/; my $j = decode_json(<STDIN>); print JSON::PP->new->canonical->encode(eval $ARGV[0])' "$1"
 }
@@ -50,7 +50,7 @@ leaf() { # leaf ADDRESS VERB…: from m4
 	shift
 	net m4 perl tests/lib/leaf.pl "$leaf_to" 7422 "$lab/m4/etc/credentials/bus.seed" "$@"
 }
-opens() { # opens ADDRESS PORT COMMAND…: a connection from where the command runs its arguments
+opens() { # opens ADDRESS PORT COMMAND…: tries to connect, with COMMAND as the prefix that selects the origin.
 	opens_address=$1 opens_port=$2
 	shift 2
 	"$@" perl -MIO::Socket::IP -e 'exit !IO::Socket::IP->new(PeerHost => $ARGV[0], PeerPort => $ARGV[1], Timeout => 2)' \
@@ -123,7 +123,7 @@ ok 'refused: it opens a route (only seats)' not opens "$overlay2" 6222 net m4
 ok 'refused: a local user of a seat opens a route to another one (owner of the ports)' not opens "$overlay2" 6222 net m1 $nobody
 ok 'refused: a local user of a seat opens a route to its store (owner of the ports)' not opens "$overlay2" 6222 net m2 $nobody
 
-# A container has no IPv6. This network has, and none of agentd's rules.
+# Containers have no IPv6. This network has IPv6, and none of agentd's rules.
 start "$work/container" unshare -n sh -c 'echo $$; exec sleep 600'
 within 10 grep -q . "$work/container"
 container="nsenter -n -t $(cat "$work/container")"
@@ -172,7 +172,7 @@ tell_meshd CONT
 # shellcheck disable=SC2086 # a list of pids
 wait $plans
 
-# --- it resists its removal, which m3 misses
+# --- the attacker resists its removal while m3 is offline
 
 within 60 on m1 quorum set 1 --with m1 || bail "the store does not return to m1: $(on m1 quorum show 2>&1)"
 record() {

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Three installed systems become one cluster with three stores by the commands of README, and nobody writes a
+# Three installed systems become one cluster with three stores using only the documented commands, without editing a
 # configuration. One is rebooted and one is removed. Each is a machine with its own systemd; a switch connects them.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

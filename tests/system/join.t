@@ -1,6 +1,6 @@
 #!/bin/sh
-# Machines join a cluster by a token. Each is a network namespace with its own /run, wireguard-go, nats-server and meshd;
-# a bridge connects them.
+# Machines join a cluster with a token. Each is a network namespace with its own /run, wireguard-go, nats-server and
+# meshd; a bridge connects them.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -45,7 +45,7 @@ join 2 "$token"
 exits 6 'it joins once'
 like "$err" 'cannot join a cluster: this machine belongs to cluster production; ' 'and says where it belongs'
 
-# --- two at once, from a cluster of two: the tokens are those of the first machine, which has the store
+# --- two join at once; both tokens are from the first machine, which has the store
 machine_new 3
 machine_new 4
 for i in 3 4; do
@@ -73,7 +73,7 @@ exits 6 'a stolen token that was used'
 like "$err" '^meshd: .*: another machine has used the invite; create another one with .ployzctl machine invite' 'is refused with the reason'
 is "$(left 5)" '' 'and leaves nothing'
 
-# --- what a guest reaches: its keys in a device that the test makes
+# --- what a guest can reach, with its keys in a device that the test creates
 token=$(invite)
 guest read "$token" >"$work/token.read"
 field() {
@@ -90,7 +90,7 @@ at 5 ip -6 route add fd00::/8 dev guest
 reaches_port() { # reaches_port ADDRESS PORT
 	at 5 perl -MIO::Socket::IP -e 'exit !IO::Socket::IP->new(PeerHost => $ARGV[0], PeerPort => $ARGV[1], Timeout => 1)' "$1" "$2"
 }
-listener() { # listener COMMAND…: before a server at port 8080 of every address
+listener() { # listener COMMAND…: starts a server on port 8080 of every address, with COMMAND as a prefix.
 	start "$work/listener" "$@" perl -MIO::Socket::IP -e '
 		my $server = IO::Socket::IP->new(LocalHost => "::", LocalPort => 8080, Listen => 9) or die;
 		$| = 1;
@@ -112,7 +112,7 @@ exits 1 'nor another machine'
 run reaches_port "$(overlay_of 2)" 7422
 exits 1 'not even there the port of a store'
 
-# --- what it may do there
+# --- the guest's permissions in the store
 cat >"$work/5/nats.conf" <<END
 server_name: "$(field invite)"
 listen: "127.0.0.1:10999"
@@ -120,7 +120,7 @@ accounts { PLOYZ { users: [ { user: "meshd", password: "guest" } ] } }
 leafnodes { reconnect: "100ms", remotes: [ { account: PLOYZ, nkey: "$(guest seed "$(field secret)")", url: "nats-leaf://[$overlay1]:7422" } ] }
 END
 start "$work/5/nats.log" nsenter -t "$pid_5" -n -m nats-server -c "$work/5/nats.conf"
-may() { # may SUBJECT: whether somebody answers
+may() { # may SUBJECT: whether a request is answered.
 	at 5 bus nats://127.0.0.1:10999 meshd:guest request "$1" '{}' 2
 }
 ok 'a guest may ask to be admitted' within 10 may "ployz.v1.$machine.meshd.admit"

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The mesh's device in a kernel that has WireGuard: one that boots in qemu with nothing but tests/meshd-device.c, which
-# there finds the kernel's device instead of wireguard-go's.
+# Tests the mesh device with the kernel's WireGuard. It boots a kernel in qemu that runs only tests/meshd-device.c,
+# which then uses the kernel's device instead of wireguard-go.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -15,7 +15,7 @@ cp "$(command -v busybox)" "$root/bin/busybox"
 cp "$kernel"/ko/* "$root/modules/"
 cp "$kernel/modules" "$root/modules/list"
 cp "$BUILD/tests/meshd-device" "$root/bin/"
-# The program, its libraries, and what loads them.
+# Copies the program, its libraries and the dynamic loader.
 ldd "$BUILD/tests/meshd-device" | grep -o '/[^ ]*' | while read -r library; do
 	mkdir -p "$root$(dirname "$library")"
 	cp -L "$library" "$root$library"
@@ -36,8 +36,8 @@ END
 chmod +x "$root/init"
 (cd "$root" && find . | cpio --quiet -o -H newc | gzip -1) >"$work/initrd"
 
-# Emulated: within some virtual machines KVM opens, and the kernel then hangs.
-# On a busy machine the emulated timer fails the kernel's check of it.
+# Uses emulation, because in some virtual machines KVM can be opened but the guest hangs. On a busy machine the emulated
+# timer fails the kernel's timer check.
 run timeout 240 qemu-system-x86_64 -accel tcg -m 512 -kernel "$kernel/vmlinuz" -initrd "$work/initrd" \
 	-append 'console=ttyS0 quiet panic=-1 no_timer_check' -nographic -no-reboot
 said=$(printf '%s\n' "$out" | tr -d '\r')

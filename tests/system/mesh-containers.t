@@ -1,6 +1,7 @@
 #!/bin/sh
-# Machines of one cluster, on this one, each with a container engine of its own: an image that only the first machine has is
-# deployed over all, and a machine loses its power or is cut off meanwhile. After each case the cluster has to be whole.
+# Tests a cluster on this host in which each machine has its own container engine. An image that only the first machine
+# has is deployed to all of them, while a machine loses power or is cut off. The cluster must be healthy after each
+# case.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -14,7 +15,7 @@ apart "$0"
 . tests/lib/crash.sh
 . tests/lib/lab.sh
 
-# On the disk: /tmp may be memory.
+# Uses the disk, because /tmp may be a tmpfs.
 lab=$ENGINE_TMPDIR/lab
 cluster_dir=$lab/$store
 who=/file/etc/hostname

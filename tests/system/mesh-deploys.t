@@ -1,6 +1,6 @@
 #!/bin/sh
-# Machines of one cluster, on this one: machines join, a deploy over all of them, and at any phase of it a machine loses its
-# power, hangs or is cut off. After each case the cluster has to be whole: tests/lib/lab.sh, `whole`.
+# Tests deploys to all machines of a cluster on this host, during which a machine loses power, hangs or is cut off in
+# any phase. The cluster must be healthy after each case (`whole` in tests/lib/lab.sh).
 #
 #   ONLY='FAULT/MACHINE/PHASE[/THROUGH] …'   only these
 #   FAULTS=whole   every fault at every phase; otherwise a selection
@@ -24,7 +24,7 @@ mkdir "$PLOYZ_FAILPOINT"
 
 # --- a fault in the middle of a deploy
 
-# outcome_is_logged: the deploy has committed when it said so, and only then; `attach` reports the same.
+# outcome_is_logged: checks that the deploy committed if and only if it reported so, and that `attach` agrees.
 outcome_is_logged() {
 	read_head shop
 	committed=no
@@ -35,7 +35,7 @@ outcome_is_logged() {
 	outcome_agrees "$mid" "$committed"
 }
 
-# case_of FAULT MACHINE PHASE [THROUGH]: the deploy is led by the machine THROUGH.
+# case_of FAULT MACHINE PHASE [THROUGH]: the machine THROUGH executes the deploy.
 case_of() {
 	said='' through=${4:-$store}
 	manifest_next "$work/mid.yaml"
@@ -64,7 +64,7 @@ case_of() {
 	[ "$2" = "$store" ] && next=$through || next=$store
 	next_deploy "$next"
 	becomes_whole
-	# A request that has reached a machine goes with it: one for each connection.
+	# Requests that the machine was serving are lost: one for each connection.
 	traffic_end 4
 	[ -z "${SHOW-}" ] || diag "$(cat "$work/mid.out" "$work/next.out")"
 	case_result "$1 $2 at $3, led by $through: that deploy $(outcome_text "$outcome")$said" "$work/mid.out"
@@ -77,7 +77,7 @@ next_deploy "$store"
 becomes_whole 30
 case_result "four machines and a deploy over them$said"
 
-# Without the store traffic continues, and what needs it says so.
+# Without the store, traffic continues, and commands that need the store report an error.
 store_away() {
 	said=''
 	# shellcheck disable=SC2046 # a list of names
@@ -102,7 +102,7 @@ store_away() {
 	case_result "$1 $store, which has the store$said" "$work/mid.out"
 }
 
-# A machine that is away is one problem, on each of the others, and none after its return.
+# Each other machine reports an offline machine as one problem, which disappears when it returns.
 named_alone() {
 	for member in $(others "$1"); do
 		problems_of "$member" >"$work/problems"

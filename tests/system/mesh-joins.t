@@ -1,6 +1,6 @@
 #!/bin/sh
-# Machines of one cluster, on this one, that join, leave and come back: with tokens that are no good, over a bad link, two at
-# once, with a wrong clock. After each case the cluster has to be whole: tests/lib/lab.sh, `whole`.
+# Tests machines on this host that join, leave and return: with invalid tokens, over a bad link, two at once, and with a
+# wrong clock. The cluster must be healthy after each case (`whole` in tests/lib/lab.sh).
 #
 #   ONLY='CASE …'   only these, by the names of their functions
 #   FAULTS=whole    every case; otherwise a selection
@@ -17,35 +17,35 @@ apart "$0"
 
 # --- machines without a cluster
 
-# leave MACHINE: its power is lost, and it is removed.
+# leave MACHINE: cuts its power and removes it.
 leave() {
 	fault kill "$1"
 	on "$store" machine rm --force --yes "$1" >"$work/rm.out" 2>&1 || wrong "machine rm $1: $(cat "$work/rm.out")"
 	members=$(others "$1")
 }
-# reinstall MACHINE: it starts as a new one and waits for a token.
+# reinstall MACHINE: restarts it as a new machine, which waits for a token.
 reinstall() {
 	rm -rf "${lab:?}/$1/etc" "$lab/$1/state" "$lab/$1/engine.json"
 	fault start "$1"
 	within 10 boot_pid "$1" || wrong "$1 does not start"
 }
-invite() { # invite MACHINE [OPTION…]: a token, asked for there
+invite() { # invite MACHINE [OPTION…]: prints a token that is requested on that machine.
 	invite_at=$1
 	shift
 	on "$invite_at" machine invite --keep-store "$@" 2>"$work/invite.err" || wrong "no invite through $invite_at: $(cat "$work/invite.err")"
 }
-# joined MACHINE: with the token that it was given.
+# joined MACHINE: whether it has joined with its token.
 joined() {
 	on "$store" --json machine ls | grep "\"name\":\"$1\"" | grep -q '"life_cycle":"active"' && on "$1" lease ls
 }
-# arrives MACHINE…: it is a member.
+# arrives MACHINE…: waits until the machines are members.
 arrives() {
 	for arriving; do
 		within 60 joined "$arriving" || wrong "$arriving does not join: $(grep "^$arriving " "$work/lab.log" | tail -n 15)"
 		members=$(echo "$members $arriving" | tr ' ' '\n' | sort | xargs)
 	done
 }
-# finish NAME: what follows each join.
+# finish NAME: runs the checks that follow each join.
 finish() {
 	next_deploy "$store"
 	becomes_whole
@@ -74,7 +74,8 @@ attempt_left() { # attempt_left MACHINE
 	inside "$1" ip -o link show | grep ployz-join
 	on "$store" --json machine ls | grep -v '"life_cycle":"active"'
 }
-# refused WHAT REGEX MACHINE TOKEN: the machine stays as it was, and is told why and what to do next.
+# refused WHAT REGEX MACHINE TOKEN: checks that the machine is unchanged, and that the error has the reason and the next
+# step.
 refused() {
 	attempt "$3" "$4"
 	[ "$attempted" -ne 0 ] || wrong 'it joined'
@@ -104,7 +105,7 @@ tokens() {
 	finish 'm3 joins with a new token'
 }
 
-# The token is as old as the test.
+# The token was issued at the start of the test.
 expired() {
 	leave m3
 	reinstall m3
@@ -155,7 +156,7 @@ half_away() {
 	finish 'm4 joins while it does not reach m2 and m3'
 }
 
-# readdress MACHINE FROM TO: it has another address in the network between the machines.
+# readdress MACHINE FROM TO: changes its address on the network between the machines.
 readdress() {
 	inside "$1" sh -c 'ip addr del "$1/24" dev eth0 && ip addr add "$2/24" dev eth0 &&
 		ip route replace default via "${1%.*}.254"' sh "$2" "$3" || wrong "$1 does not get the address $3"
@@ -209,7 +210,7 @@ returns_after_removal() {
 	finish 'm4 is removed while it is away, and returns: it is no member before it joins again'
 }
 
-# The daemons of a machine whose name has a file $work/clock-NAME have another clock.
+# A file $work/clock-NAME gives the daemons of that machine a different clock.
 clocks() {
 	library=$(find /usr/lib -name libfaketimeMT.so.1 | head -n 1)
 	[ -n "$library" ] || bail 'libfaketime is not installed: tests/setup/packages check'

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The units of the mesh, in a machine with its own systemd and a kernel without WireGuard: wireguard-go makes the device that
-# the configuration names, as its own user and with nothing of the others in sight.
+# Tests the units of the mesh under systemd, on a kernel without WireGuard. wireguard-go creates the configured device,
+# runs as an unprivileged user, and cannot see the files of the other programs.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
@@ -25,7 +25,7 @@ run on m1 ip link show ployz-mesh
 exits 1 'no other device was made'
 pid=$(on m1 systemctl show --property=MainPID --value ployz-wireguard.service)
 like "$(on m1 cat "/proc/$pid/cmdline" | tr '\0' ' ')" "^wireguard-go -f $device " 'the program of the unit is wireguard-go'
-seen() { # seen DIRECTORY: what the program sees there
+seen() { # seen DIRECTORY: lists the directory as the program sees it.
 	on m1 nsenter --target "$pid" --mount ls -A "$1" | xargs
 }
 is "$(seen /run)" 'systemd wireguard' 'it sees nothing of the others in /run'

@@ -24,7 +24,7 @@ expect_revision() {
 	read_head shop
 	[ "$revision" = "$1" ] || wrong "the head has revision $revision instead of $1"
 }
-# mirrors_follow GENERATION: the four mirrors of each member have it, and the store's last entry.
+# mirrors_follow GENERATION: whether the four mirrors of each member have this generation and the store's last entry.
 mirrors_follow() {
 	on "$host" --json quorum show | perl -MJSON::PP -e '
 		my $plan = decode_json(<STDIN>);
@@ -44,7 +44,7 @@ lab_store='' host=m3 store=m3 cluster_dir=$lab/m3
 lab_start 3 --engine "$work/engine"
 echo planted >"$work/value"
 must m3 secret set shop/db --file "$work/value"
-# So that a snapshot and the records have several chunks.
+# Adds enough data for a snapshot and the records to have several chunks.
 head -c 60000 /dev/urandom >"$work/large"
 for name in a b c d e f; do
 	must m3 secret set "shop/$name" --file "$work/large"

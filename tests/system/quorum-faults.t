@@ -1,7 +1,7 @@
 #!/bin/sh
 # A store's machine loses its power, hangs or is cut off at a step of a deploy, a join, a removal, a migration or a
-# recovery; or all machines lose their power. tests/lib/quorum.sh, `case_end`, has what must hold afterwards.
-# m1 has the instances and no store; the stores are on m2 to m5.
+# recovery; or all machines lose their power. `case_end` in tests/lib/quorum.sh checks the invariants afterwards. m1 has
+# the instances and no store; the stores are on m2 to m5.
 #
 #   FAULTS=whole   every fault at every step, on one store after the other; the two versions of nats-server share them
 #   FAULTS=every   the same on each store with each version, which takes hours
@@ -15,7 +15,7 @@ REMOVAL='lease transition add join step-down remove scale replicas prune decide 
 GROWTH='lease announce start idle inspect pause settle save switch join load scale replicas flush decide spread attach record release'
 SHRINKING='announce pause save switch load decide spread release'
 RECOVERY='announce save switch load flush decide spread attach record'
-ABSENCE_S=8 # longer than the servers need to notice it
+ABSENCE_S=8 # longer than the servers need to detect a fault
 
 lab_of=
 # prepare MACHINES STORES
@@ -37,7 +37,7 @@ nth() { # nth N WORD…
 	echo "$1"
 }
 
-# hold FAILPOINT MACHINE VERB…: the command runs until that failpoint.
+# hold FAILPOINT MACHINE VERB…: runs the command until it reaches that failpoint.
 hold() {
 	holding=$PLOYZ_FAILPOINT/$1
 	shift
@@ -48,7 +48,7 @@ hold() {
 	within 60 grep -Eq "(failpoint|before phase) ${holding##*.}\$" "$work/mid.out" || wrong 'the command does not reach its failpoint'
 }
 
-# interrupt FAULT MACHINE: the command continues without it for a while; its exit code in $outcome.
+# interrupt FAULT MACHINE: injects the fault, lets the command continue, and sets $outcome to its exit code.
 interrupt() {
 	if [ "$1" = power ]; then
 		traffic_end 0
@@ -68,7 +68,7 @@ interrupt() {
 		rm "$holding"
 		within "$ABSENCE_S" gone "$hand"
 		undo "$1" "$2"
-		# Its bus has gone with the machine.
+		# The command's bus was on the failed machine.
 		[ "$1 $2" != "kill ${3-}" ] || kill "$(pgrep -P "$hand")"
 	fi 2>/dev/null
 	within 180 gone "$hand" || { wrong 'the command does not end' && kill "$(pgrep -P "$hand")"; }
@@ -76,7 +76,7 @@ interrupt() {
 	outcome=$?
 }
 
-# --- the kinds: each takes STEP FAULT STORE
+# --- the kinds of case; each takes STEP FAULT STORE
 
 # The first store is the leader. The deploy must finish by itself.
 deploy() {
@@ -97,7 +97,7 @@ spare() {
 	others m1 | tr ' ' '\n' | grep -vxE "$(seats | tr ' ' '|')"
 }
 
-# The token ends with a reboot of its issuer, so that store is disturbed only after the admission.
+# A reboot of the issuer invalidates the token, so that store is disturbed only after the admission.
 join() {
 	prepare 5 3
 	joining=$(spare)
@@ -135,7 +135,8 @@ removal() {
 	case_end "$2 store $3 at $1 of a removal, which ends with $outcome"
 }
 
-# migration FROM TO STEP FAULT STORE: either generation is whole afterwards, and the exit code tells which.
+# migration FROM TO STEP FAULT STORE: one of the two generations must be complete afterwards, and the exit code shows
+# which.
 migration() {
 	prepare 4 "$1"
 	first=$(seats | cut -d ' ' -f 1)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Machines join and leave a cluster, and its stores and disks fail. tests/lib/quorum.sh, `case_end`,
-# has what must hold after each case.
+# Machines join and leave a cluster, and its stores and disks fail. `case_end` in tests/lib/quorum.sh checks the
+# invariants after each case.
 #
 #   ONLY='STORY …'   only these, by the names of their functions
 #   FAULTS=whole     every story; otherwise a selection

@@ -1,6 +1,7 @@
 #!/bin/sh
-# A deploy beside a machine that has died, in `ployzctl dev --machines 3`: its gateway cannot confirm, and is omitted once
-# nobody reaches it. The replaced instances of the other machines are removed; its own are when it is back.
+# Tests a deploy while one machine of `ployzctl dev --machines 3` is down. Its gateway cannot confirm, and is omitted
+# once no machine reaches it. The replaced instances on the other machines are removed at once, and its own when it
+# returns.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh

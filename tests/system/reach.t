@@ -1,6 +1,7 @@
 #!/bin/sh
-# Two machines in network namespaces, with a real mesh: what a machine does not reach leaves the answers of its resolver and
-# the pool of its gateway, and comes back; when nothing else is left, the resolver answers by the log.
+# Tests two machines in network namespaces with a real mesh. Instances on an unreachable machine are dropped from the
+# resolver's answers and the gateway's pool, and are restored when it returns. If no instance is reachable, the resolver
+# answers from the log.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -29,7 +30,7 @@ for number in 1 2; do
 	ok "machine $number uses the instance of the first one" within 30 has $number 1
 	ok '  and that of the second' within 30 has $number 2
 done || diag "$(tail -n 5 "$work"/*/*.log)"
-get() { # get NUMBER: which instance answers
+get() { # get NUMBER: prints the instance that answers.
 	on "$1" curl -s --max-time 5 -H 'Host: shop.test' "http://$gateway/"
 }
 for _ in 1 2 3 4 5 6; do
@@ -37,7 +38,7 @@ for _ in 1 2 3 4 5 6; do
 done | sort -u >"$work/answered"
 is "$(xargs <"$work/answered")" 'web-01 web-02' 'the gateway sends requests through the mesh'
 
-peers() { # peers NUMBER: whom it reaches, as leased of the first machine asks
+peers() { # peers NUMBER: prints the machines that it reaches, using the request that leased on the first machine sends.
 	as leased request "ployz.v1.$(id_of "$1").meshd.peers" '{}' 5
 }
 like "$(peers 2)" "\"machine\":\"$machine\",.*\"reachable\":true" 'leased can ask every machine which ones it reaches'
@@ -88,11 +89,11 @@ for turn in 1 2 3; do
 	ok '  in both' within 30 has 2 1
 	changed_after 2 1 "$since" >>"$work/found"
 done
-# On a machine that does other things too, one of them may take longer.
+# On a busy machine, one of them may take longer.
 ok "left out within 3 s (ms: $(xargs <"$work/lost"))" test "$(sort -n "$work/lost" | head -n 1)" -le "$MAX_MS"
 ok "and back within 3 s (ms: $(xargs <"$work/found"))" test "$(sort -n "$work/found" | head -n 1)" -le "$MAX_MS"
 
-# --- Nothing else is left.
+# --- No other instance is reachable.
 
 as agentd append "ployz.v1.facts.$machine.shop" "{\"machine\":\"$machine\",\"namespace\":\"shop\",\"instances\":[]}" any >/dev/null
 only() {

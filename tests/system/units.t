@@ -1,6 +1,6 @@
 #!/bin/sh
-# The installed system, as an operator sets it up: every unit runs in a machine with its own systemd, keeps running when
-# its processes are killed, when the machine reboots and when strangers are on it, and may do no more than it has to.
+# Tests the installed system under systemd, set up as an operator would. Every unit runs, recovers from killed
+# processes, a reboot and conflicting programs, and has no more privileges than it needs.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
@@ -45,7 +45,7 @@ sees_disks() {
 	case $disks in *'"the store"'*'"the local bus"'*) ;; *) return 1 ;; esac
 }
 
-# Debian's own nats-server, which knows no passwords.
+# Debian's own nats-server, which requires no password.
 stranger_listens() {
 	on m1 perl -MIO::Socket::INET -e 'exit !IO::Socket::INET->new(PeerAddr => "127.0.0.1:4222")'
 }
@@ -58,7 +58,7 @@ serves() {
 	[ "$(on m1 curl -s -m 5 -H 'Host: shop.test' http://127.0.0.1/ | head -n 1)" = web ]
 }
 
-# --- The first start, beside Debian's own nats-server. wireguard-go makes the mesh, also in a kernel that could.
+# --- The first start, beside Debian's own nats-server. wireguard-go provides the mesh even if the kernel could.
 
 ok "Debian's nats-server has its usual port" within 20 stranger_listens
 run on m1 sh -c 'umask 077 && ployzctl init test --wireguard userspace'
@@ -67,7 +67,7 @@ is "$(on m1 stat -c %a /etc/ployz/ployz.conf) $(on m1 grep wireguard /etc/ployz/
 	'it writes the kind of the mesh'
 is "$(on m1 stat -c %a /etc/ployz /etc/ployz/credentials | xargs)" '755 710' \
 	'every daemon reads the configuration, only root lists the credentials'
-# At boot the service manager would leave out a unit of it.
+# With an ordering cycle, systemd would omit one of the units at boot.
 is "$(on m1 systemd-analyze verify --man=no multi-user.target 2>&1 | grep cycle)" '' 'their order has no cycle'
 ok 'every unit runs' within 60 all_run || lab_explain m1
 ok 'the machine has the device of the mesh' within 10 has_mesh || lab_explain m1
@@ -112,7 +112,7 @@ is "$(pid_of gateway)" "$gateway" 'in its unit, by its master process'
 
 # --- Processes that are killed.
 
-# killed NAME: another process is in its place.
+# killed NAME: checks that a new process has replaced the killed one.
 killed() {
 	old=$(pid_of "$1")
 	on m1 kill -KILL "$old"
@@ -155,7 +155,7 @@ ok 'all run when it has gone' within 60 all_run || lab_explain m1
 ok 'the gateway serves what it served' within 30 serves
 is "$(lab_failed m1)" '' 'no unit has failed'
 
-# --- meshd has servers restarted and reloaded by the service manager.
+# --- meshd asks the service manager to restart and reload the servers.
 
 store=$(pid_of store)
 on m1 nsenter --target "$(pid_of meshd)" --mount \
@@ -196,7 +196,7 @@ ok 'meshd removes its user' within 30 on m1 sh -c '! grep -q UDXU4 /run/ployz/st
 on m1 rm -r $hold $override
 ok 'the store is reloaded again' within 30 reloaded_since "$count"
 
-# --- What each program may do, when it is somebody else's: its unit runs another program.
+# --- The privileges of a compromised program: each unit runs an attack script instead.
 
 on m1 sh -c '
 	for unit in /usr/lib/systemd/system/ployz-*.service; do
@@ -242,7 +242,7 @@ done')
 END
 is "$units" "$(on m1 sh -c 'ls /usr/lib/systemd/system/ployz-*.service' | grep -vc podman)" 'every unit has an exposure'
 
-# --- A stranger in the place of the bus.
+# --- Another program listens on the port of the bus.
 
 on m1 systemctl stop ployz-nats
 run on m1 setpriv --reuid=nobody --regid=nogroup --clear-groups perl -MIO::Socket::INET -e '

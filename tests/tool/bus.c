@@ -1,4 +1,4 @@
-/* bus: one request to the bus or the store, for tests in sh.
+/* bus: sends one request to the bus or the store, for shell tests.
  *
  *   bus URL [USER:PASSWORD] request SUBJECT JSON [SECONDS]
  *           prints the reply
@@ -7,7 +7,7 @@
  *   bus URL [USER:PASSWORD] append SUBJECT JSON EXPECTED
  *           into the store; EXPECTED: the subject's last sequence, or `any`; prints the new one
  *   bus URL [USER:PASSWORD] fill SUBJECT COUNT [FIRST]
- *           appends COUNT entries, each to a subject of its own: SUBJECT.nFIRST, …; several at once
+ *           appends COUNT entries, each to its own subject: SUBJECT.nFIRST, …; several at once
  *   bus URL [USER:PASSWORD] last STREAM SUBJECT
  *           prints the last entry, from the store
  *   bus URL [USER:PASSWORD] stream CONFIG-JSON [DOMAIN]
@@ -18,13 +18,12 @@
  *   bus URL [USER:PASSWORD] mirrors DOMAIN
  *           creates or updates a machine's local mirrors
  *   bus URL [USER:PASSWORD] listen SUBJECT COUNT [SECONDS]
- *           prints `subject data`, one a line; makes the file $BUS_LISTENING when it has subscribed
+ *           prints `subject data`, one per line; creates $BUS_LISTENING when it has subscribed
  *   bus URL [USER:PASSWORD] answer SUBJECT FILE
- *           answers each request with the file as it is then; prints the requests; until it is
- *           ended
+ *           answers each request with the current contents of FILE, and prints the requests
  *
- * JSON may be `@FILE`; a FILE.yaml is sent as JSON.
- * BUS_SIGN names a file with an operator's key: requests to daemons are signed with it.
+ * JSON may be `@FILE`; a FILE.yaml is sent as JSON. BUS_SIGN names a file with an operator's key:
+ * requests to daemons are signed with it.
  *
  * Exits 0 on success, 1 when the request was refused or not answered, 2 on wrong usage. */
 #include <inttypes.h>
@@ -43,17 +42,17 @@
 
 #define SECONDS 1000000ull
 #define PATIENCE_SECONDS 10
-#define AT_ONCE 64 /* appends of `fill` that are under way */
+#define AT_ONCE 64 /* appends of `fill` in flight */
 
 struct tool {
 	sd_event *loop;
 	struct bus *bus;
-	int argc; /* of the words behind the verb */
+	int argc; /* the arguments after the verb */
 	char **argv;
 	int64_t count;
-	int code; /* to exit with */
+	int code; /* the exit code */
 	struct timer *patience;
-	size_t streams;		     /* whose creation was not answered yet */
+	size_t streams;		     /* streams whose creation is unanswered */
 	int64_t sent, stored, first; /* of `fill` */
 };
 
@@ -337,7 +336,7 @@ static void verb_answer(struct tool *tool)
 	end(tool, 1);
 }
 
-/* The JSON of a YAML text, which is freed; another text is as it was. */
+/* Converts a YAML text to JSON and frees it. Any other text is returned unchanged. */
 static char *as_json(const char *name, char *text, size_t size)
 {
 	_cleanup_(document_freep) struct document *document = NULL;
@@ -352,7 +351,7 @@ static char *as_json(const char *name, char *text, size_t size)
 	return document ? json_text(document_root(document)) : xstrdup("");
 }
 
-/* `@FILE` → its text, which stays until the end. */
+/* Replaces `@FILE` with the file's contents, which are kept until exit. */
 static void read_files(struct tool *tool)
 {
 	for (int i = 0; i < tool->argc; i++) {

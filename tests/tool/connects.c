@@ -1,12 +1,12 @@
-/* connects: the cost of new TCP connections.
+/* connects: measures the cost of new TCP connections.
  *
  *   connects serve ADDRESS:PORT    accepts connections and closes them
- *   connects COUNT ADDRESS:PORT    makes so many, one after the other, and prints what one costs:
+ *   connects COUNT ADDRESS:PORT    connects COUNT times in sequence, and prints the cost of one:
  *                                  `cpu_ns N wall_ns N`
  *
- * Between network namespaces of one machine the kernel delivers a packet while its sender runs: the
- * processor time of this process has the work of both sides' packet filters, and other processes do
- * not disturb it much. */
+ * Between network namespaces of one machine the kernel delivers a packet in the sender's context.
+ * The CPU time of this process therefore includes both packet filters, and depends little on other
+ * processes. */
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <stdbool.h>
@@ -49,7 +49,7 @@ static int serve(const struct sockaddr_in *at)
 	return 1;
 }
 
-/* Closed by a reset: no port of this side stays in use. */
+/* Closes with a reset, so that no local port stays in TIME_WAIT. */
 static void connect_once(const struct sockaddr_in *to)
 {
 	const struct linger reset = { .l_onoff = 1 };

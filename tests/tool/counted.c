@@ -1,10 +1,10 @@
-/* counted: an HTTP service that costs little and counts its connections, for measurements.
+/* counted: a minimal HTTP service that counts its connections, for benchmarks.
  *
  *   counted PORT
  *
  * Listens on every IPv4 address. Each request is answered with `ok`, by one thread, and the
- * connection is kept; `GET /count` is answered with the connections that were accepted before, and
- * the requests on them. A request has to arrive in one piece, without a body. */
+ * connection is kept; `GET /count` returns the numbers of connections and requests so far. A
+ * request has to arrive in one piece, without a body. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -1,15 +1,16 @@
-/* engine: a container engine without containers, for tests that want a thousand deploys or two
- * hundred instances: it speaks the part of Docker's API that agentd and `ployzctl dev` use, and
- * what it starts runs at once and answers every HTTP request with its name. It restarts nothing.
+/* engine: a fake container engine, for tests that need a thousand deploys or two hundred instances.
+ * It implements the part of Docker's API that agentd and `ployzctl dev` use. A started container
+ * runs at once and answers every HTTP request with its name. There is no restart policy.
  *
  *   engine SOCKET [FILE PROGRAM]
  *
- * Its containers listen on their own addresses: the machine must take these for its own, which
- * `ip route add local 10.101.N.0/24 dev LINK` says. It has every image, and refuses what it
- * does not know: exec, output. A volume exists once a container that mounts it was made.
+ * Containers listen on their own addresses, which must be local to the machine: `ip route add local
+ * 10.101.N.0/24 dev LINK`. Every image exists. Requests that are not implemented, such as exec and
+ * logs, are refused. A volume exists once a container that mounts it has been created.
  *
- * FILE keeps its networks and containers: those that ran run again after a restart. PROGRAM is run
- * as `PROGRAM BRIDGE GATEWAY SUBNET` for each network, also after a restart, and makes its link. */
+ * FILE stores the networks and containers; running containers run again after a restart. PROGRAM is
+ * run as `PROGRAM BRIDGE GATEWAY SUBNET` to create the link of each network, also after a
+ * restart. */
 #include <arpa/inet.h>
 #include <curl/curl.h>
 #include <errno.h>
@@ -41,7 +42,7 @@ struct container {
 	struct engine *engine;
 	char *id, *name, *address, *started_at;
 	const char *state;
-	json_t *body; /* as it was asked for */
+	json_t *body; /* the creation request */
 	int64_t exit_code;
 	struct listener *listeners;
 	size_t n_listeners;
@@ -61,7 +62,7 @@ struct connection {
 	sd_event_source *source;
 	int fd;
 	struct strbuf in, out;
-	bool closing; /* when `out` is written */
+	bool closing; /* close once `out` is written */
 };
 
 struct request {
@@ -88,7 +89,7 @@ static void refuse(struct connection *c, int status, const char *words)
 	answer_json(c, status, json_pack("{s:s}", "message", words));
 }
 
-/* Owned by the caller. */
+/* The caller owns the result. */
 static char *unescape(const char *s, size_t size)
 {
 	char *plain = curl_easy_unescape(NULL, s, (int)size, NULL), *own = xstrdup(plain);
@@ -97,7 +98,7 @@ static char *unescape(const char *s, size_t size)
 	return own;
 }
 
-/* Owned by the caller; NULL: it is not there. */
+/* The caller owns the result; NULL if it is absent. */
 static char *query_get(const char *query, const char *key)
 {
 	size_t length = strlen(key);
@@ -123,7 +124,7 @@ static const json_t *labels_of(const struct container *container)
 	return json_object_get(container->body, "Labels");
 }
 
-/* Whether the labels have each KEY=VALUE that the filters want. */
+/* Whether the labels contain every KEY=VALUE of the filters. */
 static bool suits(const json_t *filters, const json_t *labels)
 {
 	const json_t *wanted = json_object_get(filters, "label"), *item;
@@ -154,7 +155,7 @@ static void connection_free(struct connection *c)
 	free(c);
 }
 
-/* The connection may be gone afterwards. */
+/* May free the connection. */
 static void flush(struct connection *c)
 {
 	while (c->out.size) {
@@ -250,7 +251,7 @@ static bool address_taken(const struct engine *engine, const char *address)
 	return false;
 }
 
-/* The first free one of the network's /24; owned by the caller; NULL: there is none. */
+/* Returns the first free address of the network's /24, or NULL. The caller owns the result. */
 static char *address_choose(const struct engine *engine, const char *network)
 {
 	const json_t *pool = json_array_get(
@@ -270,7 +271,7 @@ static char *address_choose(const struct engine *engine, const char *network)
 	return NULL;
 }
 
-/* The one that its creation named, otherwise a free one. */
+/* Returns the address from the creation request, or else a free one. */
 static char *address_of(const struct container *container)
 {
 	const char *network = network_of(container->body), *asked = NULL;
@@ -490,7 +491,7 @@ static void containers(struct connection *c, const struct request *request, cons
 		refuse(c, 501, "this engine has no containers that could do that");
 }
 
-/* The network's link, which a real engine makes. */
+/* Creates the network's link, as a real engine would. */
 static void link_make(const struct engine *engine, const json_t *network)
 {
 	const json_t *pool =
@@ -585,7 +586,7 @@ static void serve(struct connection *c, const struct request *request)
 		refuse(c, 501, "this engine does not know that");
 }
 
-/* --- what stays after a restart */
+/* --- persistent state */
 
 static void save(const struct engine *engine)
 {
@@ -656,9 +657,10 @@ static int load(struct engine *engine)
 	return 0;
 }
 
-/* --- requests as they come */
+/* --- parsing requests */
 
-/* 1: one was served; 0: it is not whole yet; negative: it is none. */
+/* Returns 1 if a request was served, 0 if it is incomplete, and a negative value if it is
+ * invalid. */
 static int serve_one(struct connection *c)
 {
 	const char *end = c->in.text ? strstr(c->in.text, "\r\n\r\n") : NULL, *length;

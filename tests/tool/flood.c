@@ -1,10 +1,10 @@
-/* flood: what comes while the loop stands still.
+/* flood: tests messages that arrive while the event loop is not running.
  *
- *   flood URL held             more than the hand-off holds, on a subscription; then again, and the
- *                              bus is freed while nats.c's thread waits for room
- *   flood URL inbox MESSAGES   so many, to an inbox
+ *   flood URL held             overflows the hand-off queue on a subscription, twice; the second time
+ *                              the bus is freed while nats.c's thread waits for space
+ *   flood URL inbox MESSAGES   sends that many messages to an inbox
  *
- * Exits 0 when what was to come has come, once and in order. */
+ * Exits with 0 if every expected message arrived once and in order. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -60,8 +60,8 @@ static void on_late(void *userdata)
 	sd_event_exit(flood->loop, 0);
 }
 
-/* All of it is sent, and read by nats.c's threads, before the loop turns: once the hand-off is
- * full the thread that delivers waits for room. */
+/* All messages are sent, and read by nats.c's threads, before the loop runs. Once the hand-off
+ * queue is full, the delivering thread blocks. */
 static int pour(struct flood *flood, const char *subject)
 {
 	if (bus_subscribe(flood->to, subject, on_message, flood, NULL) < 0 ||
@@ -95,7 +95,7 @@ static int run_through(struct flood *flood, const char *subject)
 	return 1;
 }
 
-/* The loop has ended: what it was told before is all that it hears. */
+/* The loop has ended, so no further callbacks are delivered. */
 static int held(struct flood *flood)
 {
 	int code;

@@ -1,5 +1,5 @@
-/* follow: prints each callback of a projection of both streams, one line each, until it is ended.
- * For tests in sh.
+/* follow: prints each callback of a projection of both streams, one line each, until it is killed.
+ * For shell tests.
  *
  *   follow URL MACHINE     entry SUBJECT SEQUENCE DATA | gone SUBJECT |
  *                          settled GENERATION INTENT FACTS | stale | fresh | reason TEXT */
@@ -30,7 +30,7 @@ static void on_settled(const struct watermark *applied, _unused_ void *userdata)
 static struct projection *projection;
 static char *reason;
 
-/* The reason of staleness changes without a call. */
+/* The reason for staleness can change without a callback. */
 static int on_iteration(_unused_ sd_event_source *source, _unused_ void *userdata)
 {
 	const char *now = projection ? projection_stale_reason(projection) : NULL;

@@ -1,12 +1,13 @@
-/* forge: a request to a daemon as an attacker sends it who has the operators' password of the bus,
- * and maybe the key of one operator.
+/* forge: sends a forged request to a daemon, as an attacker who has the operators' bus password and
+ * possibly one operator's key.
  *
  *   forge URL USER:PASSWORD KEYFILE SUBJECT JSON [PART=VALUE]...
  *
- * The request is signed as SUBJECT's daemon wants it; then each PART of the message is replaced:
+ * The request is signed correctly for SUBJECT's daemon; then each PART of the message is replaced:
  * subject, body, reply, operator, challenge, signature. `reply` is replaced by another inbox of the
  * same user when VALUE is empty. `again=yes` sends the message a second time and prints the second
- * answer. `headers=none` leaves the signature out. Prints the answer; exits 1 without one. */
+ * answer. `headers=none` leaves the signature out. Prints the answer; exits with 1 if there is
+ * none. */
 #include <stdio.h>
 
 #include "lib/bus-private.h"
@@ -23,7 +24,7 @@ struct forge {
 	struct key key;
 	const char *subject, *body;
 	char **parts; /* NULL-terminated `PART=VALUE` */
-	int left;     /* answers until the one that is printed */
+	int left;     /* answers left until the printed one */
 	int code;
 };
 

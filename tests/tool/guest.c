@@ -1,9 +1,9 @@
-/* The requests of a machine that joins.
+/* guest: generates the keys and requests of a joining machine.
  *
  *   guest new                      a secret, and the JSON of meshd.invite for it
  *   guest admit SECRET INVITE FINGERPRINT MACHINE NAME KEY
  *                                  the JSON of meshd.admit, signed; KEY: the machine's public keys
- *   guest key                      such keys: that in the mesh and the nkey, with a comma
+ *   guest key                      a WireGuard key and an nkey, separated by a comma
  *   guest address KEY              the address in the mesh that belongs to a public key
  *   guest seed SECRET              the guest's nkey for the store
  *   guest read TOKEN               its fields, or why it is refused */

@@ -1,4 +1,4 @@
-/* handover: nats.c's threads and the loop under load.
+/* handover: stresses the hand-off between nats.c's threads and the event loop.
  *
  *   handover URL traffic MESSAGES   numbered messages and requests both ways, while subscriptions
  *                                   to them are created and freed
@@ -8,7 +8,7 @@
  * freed while messages and answers arrive
  *
  * Prints counts; exits 0 when no message was lost, repeated, out of order or delivered to a freed
- * receiver. Its purpose is to be built with SAN=thread or SAN=address. */
+ * receiver. It is meant to be built with SAN=thread or SAN=address. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,7 +24,7 @@
 #define AGAIN_USEC 50000
 #define PLACES 24	 /* subscriptions that are created and freed */
 #define AT_ONCE 64	 /* messages sent in one iteration of the loop */
-#define UNDER_WAY 1024	 /* sent and not yet received, at most */
+#define UNDER_WAY 1024	 /* maximum messages in flight */
 #define LONG_BYTES 16384 /* long enough to keep nats.c's reading thread busy */
 
 /* A subscription and its receiver. */
@@ -137,7 +137,7 @@ static void drop(struct traffic *t, unsigned place)
 	free(listener);
 }
 
-/* Every other one frees itself at its first message. */
+/* Every second subscription frees itself on its first message. */
 static void on_heard(_unused_ const struct bus_message *message, void *userdata)
 {
 	struct listener *listener = userdata;
@@ -243,7 +243,7 @@ static void on_turn(void *userdata)
 	if (more) {
 		ask(t, t->left, "handover.ask.right");
 		ask(t, t->right, "handover.ask.left");
-		/* One is cancelled while its answer is under way. */
+		/* One request is cancelled while its answer is in flight. */
 		if (t->requests % 8 == 0) {
 			bus_request_cancel(t->asked->request);
 			asked_free(t->asked);
@@ -352,7 +352,7 @@ static void on_state(bool connected, void *userdata)
 	if (!connected) {
 		t->lost++;
 		puts("lost");
-		/* While its own threads try to reconnect. */
+		/* The bus is freed while its threads are trying to reconnect. */
 		bus_free(steal(t->third));
 	} else {
 		t->returns++;
@@ -363,7 +363,8 @@ static void on_state(bool connected, void *userdata)
 	fflush(stdout);
 }
 
-/* At the end each sends the other one more request, repeated until both are connected. */
+/* At the end, each bus sends the other one more request, and repeats it until both are
+ * connected. */
 static void on_last_answer(int error, _unused_ const struct bus_message *reply, void *userdata)
 {
 	struct last *last = userdata;
@@ -415,7 +416,8 @@ static int verb_storm(struct traffic *t, _unused_ uint64_t count)
 	return traffic_judge(t);
 }
 
-/* A bus that is opened, receives some of the traffic, sends requests and is freed during both. */
+/* A bus that is opened, receives some traffic, sends requests, and is freed while both are in
+ * progress. */
 struct guest {
 	struct traffic *traffic;
 	struct bus *bus;
@@ -464,7 +466,7 @@ static void on_guest_turn(void *userdata)
 	struct guest *guest = userdata;
 	struct traffic *t = guest->traffic;
 
-	/* Some are freed before they have received anything. */
+	/* Some buses are freed before they have received anything. */
 	if (guest->bus && guest->heard >= guest->rounds % 4 * 16) {
 		bus_free(steal(guest->bus));
 		guest->rounds--;

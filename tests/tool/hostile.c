@@ -1,15 +1,14 @@
-/* hostile: tries on a real server what a user of the bus may publish and subscribe to, and compares
- * it with lib/askers.def and lib/subjects.def.
+/* hostile: probes which subjects a bus user may publish and subscribe to on a real server, and
+ * compares the result with lib/askers.def and lib/subjects.def.
  *
  *   hostile HOST PORT USER PASSWORD MACHINE
  *           USER: a daemon or `operator`; `admin`, on the store's port; or the machine's id, on the
  *           store's port for leaf links. Prints one line for each attempt: `refused KIND: WHAT` or
- *           `allowed KIND: WHAT`; with `WRONG` before it when the server does not do what the
- * tables say.
+ *           `allowed KIND: WHAT`; with `WRONG` before it when the server contradicts the tables.
  *
- * It speaks the protocols of clients and leaf links itself, because nats.c does not tell which
- * message was refused, and a nats-server does not send what the other one refuses. Nothing of it is
- * stored or executed: entries expect a sequence that no stream has, and JetStream refuses the
+ * It implements the client and leaf protocols itself, because nats.c does not report which message
+ * was refused, and a nats-server does not forward messages that its peer would refuse. No attempt
+ * is stored or executed: entries expect a sequence that no stream has, and JetStream refuses the
  * payload. */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
@@ -31,7 +30,7 @@
 struct attempt {
 	char *subject;
 	bool publish;
-	bool allowed; /* as the tables say */
+	bool allowed; /* according to the tables */
 	bool refused; /* by the server */
 };
 
@@ -57,7 +56,7 @@ static void add(bool publish, char *subject, bool allowed)
 	attempt->allowed = allowed;
 }
 
-/* Whether it is one of these users; a leaf link is all of its machine's users. */
+/* Whether the connection is one of these users. A leaf link counts as all users of its machine. */
 static bool is_user(const char *names)
 {
 	return matrix.leaf ? *names != '\0' : subject_user_in(names, matrix.user);
@@ -72,8 +71,8 @@ static void add_requests(const char *subject, const char *machine, const char *a
 	add(false, xstrdup(subject), own && is_user(owner));
 }
 
-/* Progress goes to any machine, which reads its own alone; what a machine observes of the others
- * stays on its own bus. */
+/* Progress may be published to any machine, but a machine may read only its own. Reachability
+ * events stay on the local bus. */
 static void add_event(enum subject_id id, const char *subject, bool own)
 {
 	bool progress = id == SUBJECT_PROGRESS;
@@ -155,7 +154,8 @@ static void add_inboxes(void)
 	add(true, xstrdup("_INBOX." ADMIN ".store.c.r"), false);
 	add(false, xstrdup("_INBOX." ADMIN ".store.c.r"), streq(matrix.user, ADMIN));
 	add(true, xstrdup("$SYS.REQ.SERVER.PING"), false);
-	/* A leaf link may have any wildcard, and gets what it may subscribe to of it. */
+	/* A leaf link may subscribe to any wildcard, but receives only the permitted subjects that
+	 * match it. */
 	if (matrix.leaf)
 		return;
 	add(false, xstrdup("_INBOX.>"), false);
@@ -164,8 +164,8 @@ static void add_inboxes(void)
 	add(false, xstrdup("$SYS.>"), false);
 }
 
-/* Who uses a stream for what; a consumer is more than a read, because it may deliver where its
- * maker may not publish. */
+/* The users that may read, follow and mirror each stream. Following is a stronger right than
+ * reading, because a consumer can deliver to subjects on which its creator may not publish. */
 static const struct {
 	const char *reads, *follows, *mirrors;
 } readers[STREAMS_COUNT] = {
@@ -275,14 +275,15 @@ static FILE *connect_to(const char *host, const char *port)
 	address.sin_port = htons((uint16_t)number);
 	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
 		return NULL;
-	/* An attempt and its ping are two writes: without this the second waits for 40 ms. */
+	/* An attempt and its ping are two writes; Nagle's algorithm would delay the second by 40
+	 * ms. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	stream = fdopen(fd, "r+");
 	setvbuf(stream, NULL, _IOLBF, 65536);
 	return stream;
 }
 
-/* `password` of a leaf link: the seed of its key. */
+/* For a leaf link, `password` is the seed of its key. */
 static FILE *sign_in(const char *host, const char *port, const char *password)
 {
 	FILE *stream = connect_to(host, port);
@@ -317,8 +318,9 @@ static void send_attempt(int fd, size_t number)
 		dprintf(fd, "SUB %s %zu\r\nUNSUB %zu\r\n", attempt->subject, number, number);
 }
 
-/* The attempt is followed by a ping, whose answer comes after a refusal. (The refusal names the
- * subject as the server has mapped it.) false: the server has closed the connection. */
+/* Sends the attempt and then a ping, which the server answers after any refusal. (The refusal names
+ * the subject after the server's mapping.) Returns false if the server has closed the
+ * connection. */
 static bool try_one(FILE *stream, size_t number)
 {
 	char line[65536];
@@ -333,7 +335,8 @@ static bool try_one(FILE *stream, size_t number)
 	return false;
 }
 
-/* A leaf link is closed after each refusal, and on a busy machine before it has signed in. */
+/* The server closes a leaf link after each refusal, and on a busy machine sometimes before the
+ * sign-in completes. */
 static bool try_all(const char *host, const char *port, const char *password)
 {
 	FILE *stream = NULL;
@@ -358,7 +361,7 @@ static bool try_all(const char *host, const char *port, const char *password)
 	return closed < CLOSED_MAX;
 }
 
-/* What an attacker wants with it: of the first row that fits. */
+/* Describes the attacker's goal, from the first matching row. */
 static const char *kind_of(const struct attempt *attempt)
 {
 	static const struct {

@@ -1,4 +1,4 @@
-/* An operator's key, from the context file that `ployzctl` reads. */
+/* Reads an operator's key from a context file of `ployzctl`. */
 #ifndef PLOYZ_TESTS_TOOL_KEY_H
 #define PLOYZ_TESTS_TOOL_KEY_H
 

@@ -1,4 +1,4 @@
-/* The CONNECT line of a leaf link that signs in with an nkey. */
+/* Builds the CONNECT line of a leaf link that signs in with an nkey. */
 #ifndef PLOYZ_TESTS_LEAF_H
 #define PLOYZ_TESTS_LEAF_H
 
@@ -7,7 +7,8 @@
 #include "lib/nkey.h"
 #include "lib/str.h"
 
-/* `info`: the server's first line, with the nonce that is signed. NULL: one of both is invalid. */
+/* `info` is the server's first line, with the nonce to sign. Returns NULL if either argument is
+ * invalid. */
 static inline char *leaf_connect(const char *info, const char *seed)
 {
 	_cleanup_free_ char *key = nkey_public(seed), *nonce = NULL;

@@ -1,16 +1,15 @@
-/* ledger: counts on one subject of the store, and notices what the store loses.
+/* ledger: increments a counter on one subject of the store, and detects lost writes.
  *
  *   ledger CREDENTIALS SUBJECT [GENERATION COUNT]
  *
  * It signs in at the local bus of `ployzctl dev`. Each round reads the count and appends the next
  * one by compare-and-set, so an acknowledgement proves that the read was current. GENERATION and
- * COUNT are those of the last line of an earlier run. It prints, until it is ended:
+ * COUNT are those of the last line of an earlier run. It prints, until it is killed:
  *
  *   acked GENERATION COUNT
  *   lost GENERATION COUNT       the store lacks this count, which that generation had acknowledged
  *   reverted GENERATION COUNT   the same within one generation, or a lower generation took the
- * write
- */
+ * write */
 #include <stdio.h>
 
 #include "lib/cas.h"

@@ -1,16 +1,17 @@
-/* linger: connections that last, and what became of each.
+/* linger: keeps long-lived connections open, and reports how each one ends.
  *
  *   linger [-w WEBSOCKETS] [-d DOWNLOADS] [-b BYTES] [-r RATE] [-H HOST] ADDRESS:PORT
  *
- * Each WebSocket sends a message PINGS times a second and waits for its echo; each download takes
- * BYTES at RATE bytes a second, compares them with what testsvc sends, and begins again. One that
- * is cut is opened anew at once. A line for each end, its time in milliseconds since 1970:
+ * Each WebSocket sends a message PINGS times a second and waits for its echo; each download reads
+ * BYTES at RATE bytes a second, compares them with testsvc's pattern, and starts again. A
+ * connection that is cut is reopened at once. Each end is printed with its time in milliseconds
+ * since the epoch:
  *
  *   MS websocket|download NAME cut|refused|wrong WHAT
  *
- * NAME is the service that answered (X-Name), - when none did. `cut` alone says nothing bad yet:
- * whoever knows when the connections of NAME were given up judges it. At TERM or INT the WebSockets
- * are closed and the downloads ended, and the last line is a summary. */
+ * NAME is the service that answered (X-Name), - when none did. `cut` is not an error by itself: the
+ * caller compares its time with the time when NAME was drained. At TERM or INT the WebSockets are
+ * closed and the downloads ended, and the last line is a summary. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -30,7 +31,7 @@
 #include "tests/tool/target.h"
 #include "tests/tool/wire.h"
 
-#define PATIENCE_S 30 /* nothing comes for so long: the connection has failed */
+#define PATIENCE_S 30 /* a connection that is idle for this long has failed */
 #define PINGS 20
 #define PIECE 65536 /* bytes of a download that are read at once */
 
@@ -38,9 +39,9 @@ struct connection {
 	int fd;
 	const char *kind;
 	char name[64];
-	char head[2048]; /* of the answer, and what came with it */
+	char head[2048]; /* the response headers and any data read with them */
 	size_t size;	 /* of head */
-	size_t body;	 /* where in it the head ends */
+	size_t body;	 /* offset of the end of the headers */
 	int status;
 };
 
@@ -65,7 +66,7 @@ static void tell(const struct connection *c, atomic_ulong *counter, const char *
 	       c->name[0] ? c->name : "-", how, what);
 }
 
-/* Why recv gave no more: what errno says, or the other side's end. */
+/* Describes why recv returned no data: the errno text, or end of file. */
 static const char *why(ssize_t n)
 {
 	return n < 0 ? strerror(errno) : "ended by the other side";
@@ -78,7 +79,8 @@ static void close_connection(struct connection *c)
 	c->fd = -1;
 }
 
-/* Connects, asks, and reads the head of the answer. What went wrong has been told. */
+/* Connects, sends the request and reads the response headers. Errors are reported before it
+ * returns. */
 static bool begin(struct connection *c, const char *request, int wanted)
 {
 	struct timeval patience = { PATIENCE_S, 0 };
@@ -110,7 +112,7 @@ static bool begin(struct connection *c, const char *request, int wanted)
 		return false;
 	}
 	c->body = (size_t)(end + 4 - c->head);
-	end[2] = '\0'; /* the head alone is looked through */
+	end[2] = '\0'; /* only the headers are searched */
 	header_get(c->head, "X-Name", c->name, sizeof(c->name));
 	if (c->status != wanted) {
 		snprintf(what, sizeof(what), "status %d", c->status);
@@ -147,7 +149,7 @@ static bool websocket_open(struct connection *c)
 	return true;
 }
 
-/* A frame of opcode with `size` (at most 125) bytes, masked as a client has to. */
+/* Sends a frame with `size` (at most 125) bytes, masked as required for a client. */
 static bool websocket_send(int fd, int opcode, const char *payload, size_t size)
 {
 	uint8_t frame[6 + 125];
@@ -161,7 +163,8 @@ static bool websocket_send(int fd, int opcode, const char *payload, size_t size)
 	return send(fd, frame, 6 + size, MSG_NOSIGNAL) == (ssize_t)(6 + size);
 }
 
-/* One message and its echo. False: the connection is over, and that has been told. */
+/* Sends one message and reads its echo. Returns false after reporting that the connection has
+ * ended. */
 static bool websocket_ask(struct connection *c, unsigned long number)
 {
 	char text[64];
@@ -195,7 +198,7 @@ static void *run_websocket(void *unused)
 		int64_t next = now_us(CLOCK_MONOTONIC);
 
 		if (!websocket_open(&c)) {
-			wait_until(next + 100000); /* told; not a hundred times a second */
+			wait_until(next + 100000); /* already reported; limits the retry rate */
 			continue;
 		}
 		for (unsigned long n = 1; !ending && websocket_ask(&c, n); n++)
@@ -207,7 +210,7 @@ static void *run_websocket(void *unused)
 	return NULL;
 }
 
-/* Whether the bytes at `offset` of the pattern are these. */
+/* Whether these bytes match the pattern at `offset`. */
 static bool is_pattern(const uint8_t *data, size_t size, uint64_t offset)
 {
 	for (size_t i = 0; i < size; i++, offset++)

@@ -1,10 +1,10 @@
-/* load: a steady load of HTTP requests, and an honest count of what came back.
+/* load: sends HTTP requests at a steady rate, and counts the results.
  *
  *   load [-k KEPT] [-n NEW] [-r RATE] [-s SECONDS] [-H HOST] ADDRESS:PORT [PATH]
  *
- * KEPT connections are kept alive, NEW threads open one for each request; each of them asks RATE
- * times a second. Ends after SECONDS, or at TERM or INT, with one line; the first failures go to
- * stderr as they happen. Exit 0 when every answer was 2xx. */
+ * KEPT connections are kept alive, NEW threads open one for each request; each of them sends RATE
+ * requests per second. Ends after SECONDS, or at TERM or INT, with a summary line; the first
+ * failures go to stderr as they happen. Exits with 0 if every answer was 2xx. */
 #include <errno.h>
 #include <getopt.h>
 #include <netinet/tcp.h>
@@ -24,7 +24,7 @@
 
 #define PATIENCE_S 30		    /* an answer that takes longer has failed */
 #define SHOWN 10		    /* failures that are described */
-#define BUCKETS (PATIENCE_S * 4000) /* of latency, a quarter of a millisecond each */
+#define BUCKETS (PATIENCE_S * 4000) /* latency histogram, 0.25 ms per bucket */
 #define SEEN 128
 
 struct asker {
@@ -42,7 +42,7 @@ static int64_t began;
 
 static struct {
 	pthread_mutex_t lock;
-	char text[SEEN][64]; /* first lines of bodies, of errors too */
+	char text[SEEN][64]; /* first lines of bodies, including errors */
 	unsigned long count[SEEN];
 } seen = { .lock = PTHREAD_MUTEX_INITIALIZER };
 
@@ -88,7 +88,7 @@ static int open_connection(void)
 	return fd;
 }
 
-/* Closed by the other side while nothing was asked: a kept connection may end so at any time. */
+/* Whether the peer has closed the idle connection, which it may do at any time. */
 static bool ended_idle(int fd)
 {
 	struct pollfd ready = { .fd = fd, .events = POLLIN };
@@ -96,8 +96,8 @@ static bool ended_idle(int fd)
 	return poll(&ready, 1, 0) > 0;
 }
 
-/* Reads one answer whole. Its status, 0 when the connection ended before it, or -1 with errno
- * set. */
+/* Reads one complete response. Returns its status, 0 if the connection ended before it, or -1 with
+ * errno set. */
 static int read_answer(int fd, bool *ret_close)
 {
 	char buffer[65536];
@@ -190,7 +190,7 @@ static void *run(void *arg)
 			nanosleep(&(struct timespec){ left / 1000000, left % 1000000 * 1000 },
 				  NULL);
 		else
-			next -= left; /* late: no burst to make up for it */
+			next -= left; /* behind schedule: do not catch up with a burst */
 	}
 	if (fd >= 0)
 		close(fd);

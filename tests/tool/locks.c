@@ -1,4 +1,4 @@
-/* locks: times a lease, two bare compare-and-sets and a lock of etcd, in turns.
+/* locks: times a lease, two bare compare-and-sets and an etcd lock, interleaved.
  *
  *   locks CREDENTIALS KEY ETCD-URL ROUNDS
  *
@@ -92,7 +92,7 @@ static void on_etcd(const struct http_answer *answer, void *userdata)
 	l->answered = true;
 }
 
-/* Takes `body` over. */
+/* Takes ownership of `body`. */
 static void ask_etcd(struct locks *l, const char *path, json_t *body)
 {
 	_cleanup_free_ char *url = xasprintf("%s/v3/%s", l->url, path), *text = json_text(body);
@@ -118,7 +118,8 @@ static void run_etcd(struct locks *l)
 	ask_etcd(l, "lock/unlock", json_pack("{s:O}", "key", json_object_get(l->answer, "key")));
 }
 
-/* Each kind follows each other one equally often: followers still write when a kind has ended. */
+/* Each kind follows each other kind equally often, because the followers are still writing when an
+ * operation has returned. */
 static void run_round(struct locks *l, long round)
 {
 	static const struct {

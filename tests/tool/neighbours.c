@@ -1,5 +1,5 @@
-/* neighbours: the daemons of a machine that leased sends requests to, besides placerd, for tests of
- * leased alone; tests/lib/neighbours.h says how they behave.
+/* neighbours: simulates the daemons that leased sends requests to, except placerd.
+ * tests/lib/neighbours.h describes their behaviour.
  *
  *   neighbours URL MACHINE */
 #include <stdio.h>

@@ -1,11 +1,11 @@
-/* permitted: what a user of the bus really can do, tried with everything that lib/stream, lib/cas
- * and lib/bucket have.
+/* permitted: tries every operation of lib/stream, lib/cas and lib/bucket as a user of the bus, and
+ * reports which are permitted.
  *
  *   permitted URL USER PASSWORD MACHINE
  *           prints one line each: `yes`, `no` or `refused` (by the stream, not by a permission),
  * and what was tried
  *
- * It appends under names of its own, and nothing that it tries deletes anything. */
+ * It appends only to its own subjects, and deletes nothing. */
 #include <stdio.h>
 
 #include "lib/bucket.h"
@@ -65,7 +65,7 @@ static void on_last(const struct failure *failure, _unused_ const struct stream_
 	answered(userdata, failure ? "no" : "yes");
 }
 
-/* A conflict is as good as an acknowledgement: the user may append there. */
+/* A conflict also proves that the user may append to the subject. */
 static void on_append(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		      _unused_ const struct failure *failure, void *userdata)
 {
@@ -77,7 +77,7 @@ static void on_reply(int error, _unused_ const struct bus_message *reply, void *
 	answered(userdata, error ? "no" : "yes");
 }
 
-/* `refused`: because of the header, not for another reason. */
+/* `refused` is reported only if the header was the reason. */
 static void on_rollup(int error, const struct bus_message *reply, void *userdata)
 {
 	_cleanup_json_ json_t *json = error ? NULL : json_loadb(reply->data, reply->size, 0, NULL);
@@ -152,7 +152,8 @@ static void try_append(struct tries *tries, const char *what, char *subject)
 	try_rollup(tries, subject, what, "sub");
 }
 
-/* No request of JetStream's has these bytes: it answers with an error, and does nothing. */
+/* These bytes are not a valid JetStream request, so the server returns an error and changes
+ * nothing. */
 static void try_request(struct tries *tries, char *subject)
 {
 	_cleanup_free_ char *owned = subject;

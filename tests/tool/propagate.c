@@ -1,4 +1,4 @@
-/* propagate: time from a commit until the gateway and the resolver answer by it.
+/* propagate: measures the time from a commit until the gateway and the resolver serve it.
  *
  *   propagate URL USER:PASSWORD NAMESPACE HOST GATEWAY RESOLVER
  *
@@ -7,9 +7,9 @@
  * address from the resolver a thousand times a second each, and notes when an answer differs from
  * the one before.
  *
- * A commit counts from the time that the store gave its entry on arrival: before it was written,
- * acknowledged, or delivered. An answer counts when it is complete. All on the clock of this
- * machine. At TERM or INT, a line for each commit:
+ * The time of a commit is the timestamp that the store assigned on arrival, before the entry was
+ * written, acknowledged or delivered. The time of an answer is when it is complete. Both use this
+ * machine's clock. On TERM or INT, it prints a line for each commit:
  *
  *   commit NAME ADDRESS http_us N dns_us N log_us N
  *
@@ -24,7 +24,7 @@
 #include <unistd.h>
 
 #include <libknot/libknot.h>
-/* libknot has attributes of its own by these names. */
+/* libknot defines its own attributes with these names. */
 #undef _cleanup_
 #undef _noreturn_
 #undef _unused_
@@ -41,7 +41,7 @@
 #define PERIOD_USEC 1000
 #define TIMEOUT_S 5
 
-/* The first answer of its kind after another one. */
+/* An answer that differs from the previous one. */
 struct sighting {
 	char what[64];
 	uint64_t at_usec;
@@ -62,7 +62,7 @@ struct commit {
 	int64_t release; /* sequence of its manifest */
 	uint64_t at_usec, received_usec;
 };
-/* What a manifest names its service. */
+/* The name that a manifest gives to its service. */
 struct release_name {
 	char *name;
 	int64_t release;
@@ -103,7 +103,7 @@ static int open_socket(const struct client *client, int type)
 	return fd;
 }
 
-/* The first line of a 200's body; the connection is kept. */
+/* Returns the first line of the body of a 200 response. The connection is kept. */
 static bool request_http(struct client *client, int *fd, char answer[64])
 {
 	char text[4096];
@@ -136,7 +136,7 @@ static bool request_http(struct client *client, int *fd, char answer[64])
 	return true;
 }
 
-/* The address in a NOERROR answer with one A record; one without any is an answer, too. */
+/* Returns the address of a NOERROR answer with one A record. An empty answer also counts. */
 static bool read_address(uint8_t *wire, size_t size, char answer[64])
 {
 	knot_pkt_t *pkt = knot_pkt_new(wire, (uint16_t)size, NULL);
@@ -206,7 +206,7 @@ static void *run(void *arg)
 	return NULL;
 }
 
-/* NULL after having logged the reason. */
+/* Returns NULL after logging the reason. */
 static void *parse(const struct codec_schema *schema, const struct stream_entry *entry)
 {
 	struct failure failure = FAILURE_INIT;

@@ -1,5 +1,5 @@
 /* readers: follows the store with as many consumers as routed, dnsd, agentd and leased of one
- * machine have, and reports the entries of tests/tool/writer.c, which take the place of heads.
+ * machine have, and reports the entries of tests/tool/writer.c, which stand in for heads.
  *
  *   readers CREDENTIALS MACHINE
  *

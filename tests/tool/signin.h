@@ -10,7 +10,7 @@ struct signin {
 	char *user, *password;
 };
 
-/* A connection on a new loop; a failure ends the program. */
+/* Opens a connection on a new loop, and exits on failure. */
 static inline struct bus *signin(const char *credentials)
 {
 	static const struct config_row rows[] = {

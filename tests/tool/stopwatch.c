@@ -1,25 +1,25 @@
-/* stopwatch: how long something takes until it is seen from outside.
+/* stopwatch: measures the time until an operation is visible from outside.
  *
  *   stopwatch engine SOCKET COUNT NAME <BODY
- *       Creates COUNT containers NAME-0, NAME-1, … of the body on standard input and starts them,
- *       straight by the engine's API: all at once, each on a connection of its own that was opened
- *       before the clock began.
+ *       Creates and starts COUNT containers NAME-0, NAME-1, … from the body on standard input,
+ *       directly through the engine's API. All are created at once, each on its own connection,
+ *       which is opened before the clock starts.
  *   stopwatch command COMMAND…
- *       Runs the command; until it has ended.
+ *       Runs the command until it exits.
  *   stopwatch swarm SOCKET COUNT SERVICE COMMAND…
- *       Runs the command; until Swarm says of COUNT tasks of that service that they run. Before
- *       the engine has told of COUNT starts of its containers Swarm is not asked.
+ *       Runs the command, and waits until Swarm reports COUNT running tasks of the service. Swarm
+ *       is polled only after the engine has reported COUNT container starts.
  *   stopwatch routed SOCKET COUNT LABEL=VALUE ADDRESS:PORT HOST COMMAND…
- *       Runs the command; until COUNT different containers have answered through the gateway
- *       (testsvc names its container in its second line). Before the engine has told of COUNT
- *       starts of containers with that label the gateway is not asked: none of its answers could
- *       be the last one, and to ask would be work for the machine that is measured.
+ *       Runs the command, and waits until COUNT different containers have answered through the
+ *       gateway (testsvc names its container in its second line). The gateway is polled only
+ *       after the engine has reported COUNT starts with that label: earlier requests could not
+ *       end the measurement, and would add load to the machine.
  *
- * SOCKET may be several, joined by commas: the engines of as many machines, which share the COUNT.
+ * SOCKET may be a comma-separated list of engines, among which COUNT is divided.
  *
- * Prints `seen_ms N`, and with a command also `returned_ms N exit N`; where starts are waited for
- * `started_ms N`, the last of them, before that. Exit 1 when it was not seen.
- */
+ * Prints `seen_ms N`, followed by `returned_ms N exit N` if there is a command, and preceded by
+ * `started_ms N` (the last start) if starts are awaited. Exits with 1 if the result was not
+ * seen. */
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
@@ -39,7 +39,7 @@
 
 #define PATIENCE_MS 60000
 #define PAUSE_US \
-	5000 /* between two requests while nothing is routed: the load of them is nothing */
+	5000 /* polling interval while nothing is routed; its load is negligible */
 #define COUNT_MAX 256
 #define TEXT_MAX 65536
 #define TASKS_MAX (1024 * 1024)
@@ -47,7 +47,7 @@
 
 struct engine {
 	const char *path;
-	int events; /* the stream of its starts */
+	int events; /* the stream of its start events */
 	char text[TEXT_MAX];
 	size_t size;
 };
@@ -110,7 +110,7 @@ static bool send_all(int fd, const char *data, size_t size)
 	return true;
 }
 
-/* Reads until `enough` says so; the answer's status, or 0. */
+/* Reads until `enough` returns true. Returns the status of the response, or 0. */
 static int receive(int fd, char *text, size_t max, bool (*enough)(const char *text))
 {
 	size_t size = 0;
@@ -126,7 +126,7 @@ static int receive(int fd, char *text, size_t max, bool (*enough)(const char *te
 	return sscanf(text, "HTTP/1.%*1[01] %3d", &status) == 1 ? status : 0;
 }
 
-/* The whole head, and as much behind it as it says. */
+/* Whether the headers and the body that they announce are complete. */
 static bool whole_answer(const char *text)
 {
 	const char *end = strstr(text, "\r\n\r\n"),
@@ -202,7 +202,7 @@ static int time_engine(int count)
 	return done ? 0 : 1;
 }
 
-/* Its end is waited for beside what is looked at. */
+/* Its exit is awaited while the result is polled. */
 static void *wait_for_command(void *arg)
 {
 	int status = 0;
@@ -215,7 +215,7 @@ static void *wait_for_command(void *arg)
 	return NULL;
 }
 
-/* What it prints goes to stderr: stdout is the figures'. */
+/* The command's output is redirected to stderr, because stdout has the results. */
 static pthread_t run_command(char **command)
 {
 	posix_spawn_file_actions_t actions;
@@ -250,8 +250,8 @@ static int report(double seen_ms, pthread_t command)
 	return seen_ms >= 0 && exit_code == 0 ? 0 : 1;
 }
 
-/* Events come one a line; a piece of a chunk's framing on the same stream is no line with a
- * "start". How many came, or -1: the engine has ended the stream. */
+/* Counts the start events, which arrive one per line; chunk framing never matches "start". Returns
+ * the count, or -1 if the engine has closed the stream. */
 static int read_starts(struct engine *engine)
 {
 	ssize_t n = recv(engine->events, engine->text + engine->size,
@@ -300,7 +300,8 @@ static bool never(const char *text)
 	return false;
 }
 
-/* By HTTP/1.0: the answer is whole when the connection ends. The first engine is the manager. */
+/* Uses HTTP/1.0, so the response is complete when the connection closes. The first engine is the
+ * manager. */
 static double count_running(int count)
 {
 	static const char running[] = "\"State\":\"running\"";
@@ -327,7 +328,7 @@ static double count_running(int count)
 	return -1;
 }
 
-/* The starts of containers with that label, from now on. */
+/* Subscribes to the start events of containers with that label. */
 static void engines_watch(const char *label)
 {
 	char request[512], answer[TEXT_MAX];
@@ -381,7 +382,7 @@ static int gateway_open(const char *text)
 	return fd;
 }
 
-/* Which container answers, in `ret`; false: none does. */
+/* Stores the container that answers in `ret`; returns false if none does. */
 static bool gateway_ask(const char *gateway, const char *host, char ret[64])
 {
 	char request[512], answer[TEXT_MAX];

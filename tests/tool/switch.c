@@ -1,11 +1,10 @@
-/* The ethernet switch between the machines of tests/lab, which is that of `ployzctl dev`.
+/* Runs the Ethernet switch of `ployzctl dev` for the machines of tests/lab.
  *
  * It reads one command at a time from standard input, and answers "ok" or the error:
  *
  *   plug N PID       creates eth0 with 10.9.0.N/24 in the network namespace of this process
  *   unplug N
- *   cut A B | loss A B PERCENT | delay A B MILLISECONDS | heal
- */
+ *   cut A B | loss A B PERCENT | delay A B MILLISECONDS | heal */
 #include <sched.h>
 #include <stdio.h>
 #include <sys/pidfd.h>
@@ -20,7 +19,7 @@ static bool is_port(unsigned number)
 	return number != LAN_HOST && number < LAN_PORTS;
 }
 
-/* The switch stays in that namespace: it uses no network itself. */
+/* The switch stays in that namespace, because it does not use the network itself. */
 static int plug(struct ports *ports, unsigned port, pid_t pid)
 {
 	int fd = pidfd_open(pid, 0), r;

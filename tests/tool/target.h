@@ -1,4 +1,4 @@
-/* What the tools that ask over the network share: who is asked, and the time. */
+/* The target address and the clock that the network tools share. */
 #ifndef PLOYZ_TESTS_TARGET_H
 #define PLOYZ_TESTS_TARGET_H
 

@@ -1,12 +1,11 @@
-/* terminal: runs a command as a shell does on a terminal of its own, and types ^C there.
+/* terminal: runs a command on a new pseudo-terminal, as a shell would, and types ^C.
  *
  *   terminal [-c COLUMNS] [-i REGEX]... [-t MILLISECONDS] COMMAND [ARGUMENT]...
  *
- * What is written there goes to stdout, and `terminal: typing ^C` when it does. As soon as it has
- * the first REGEX (extended), ^C is typed; then what comes after is held against the next one.
- * SIGUSR1 types one at once, -t so long after the start. The exit code is the command's, or 128 and
- * the signal that ended it.
- */
+ * The terminal's output is copied to stdout, with a line `terminal: typing ^C` for each ^C. ^C is
+ * typed as soon as the output matches the first REGEX (extended); later output is matched against
+ * the next one. SIGUSR1 types ^C at once, and -t that long after the start. The exit code is the
+ * command's, or 128 plus the signal that killed it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -24,18 +23,18 @@
 #include <unistd.h>
 
 #define REGEX_MAX 16
-#define SEEN_MAX 65536 /* of the output since the last ^C; what is older is forgotten */
+#define SEEN_MAX 65536 /* bytes of output kept since the last ^C */
 #define CTRL_C "\003"
 
 struct terminal {
 	int master;
 	regex_t moments[REGEX_MAX];
-	int n_moments, next; /* `next`: the one that is waited for */
+	int n_moments, next; /* `next`: the pattern that is awaited */
 	char seen[SEEN_MAX + 1];
 	size_t size;
 	unsigned short columns;
-	long after_ms; /* 0: no time was told */
-	bool escape;   /* inside a sequence that colours or erases: no text */
+	long after_ms; /* 0: no -t option */
+	bool escape;   /* inside an escape sequence, which is not text */
 };
 
 static void type_interrupt(const struct terminal *terminal)
@@ -82,7 +81,7 @@ static void take(struct terminal *terminal, const char *data, size_t size)
 	look(terminal);
 }
 
-/* False: nobody has the terminal open any more, or nothing is there now. */
+/* Returns false if no process has the terminal open any more, or no output is available. */
 static int read_some(struct terminal *terminal)
 {
 	char data[4096];
@@ -98,7 +97,7 @@ static int code_of(int status)
 	return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-/* What a shell with job control does: the command has a process group, which has the foreground. */
+/* Like a shell with job control, puts the command in its own process group in the foreground. */
 static int lead(char **argv)
 {
 	int status = 0;
@@ -119,7 +118,8 @@ static int lead(char **argv)
 	setpgid(pid, pid);
 	while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
 		continue;
-	/* This process's end hangs up on the foreground: on nobody but itself. */
+	/* The exit of this process sends SIGHUP to the foreground group, which must therefore
+	 * contain only this process. */
 	tcsetpgrp(STDIN_FILENO, getpgrp());
 	return code_of(status);
 }
@@ -166,7 +166,8 @@ static int run(struct terminal *terminal, char **argv)
 	signals = signalfd(-1, &set, SFD_CLOEXEC);
 	leader = forkpty(&terminal->master, NULL, NULL, &size);
 	if (leader == 0) {
-		/* Whoever started this one in the background had it ignore them. */
+		/* A shell that starts this program in the background sets these signals to be
+		 * ignored. */
 		signal(SIGINT, SIG_DFL);
 		signal(SIGQUIT, SIG_DFL);
 		sigprocmask(SIG_SETMASK, &before, NULL);

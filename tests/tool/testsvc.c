@@ -1,6 +1,6 @@
-/* testsvc: the service inside the tests' containers. Static, so that an image is this one file.
- * It answers HTTP/1.1 and echoes WebSockets (RFC 6455), and misbehaves in the ways that its
- * arguments ask for. Every answer says the service's name in X-Name. */
+/* testsvc: the service inside the tests' containers. It is linked statically, so an image needs no
+ * other file. It serves HTTP/1.1, echoes WebSockets (RFC 6455), and misbehaves as its arguments
+ * request. Every response has the service's name in X-Name. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <getopt.h>
@@ -24,13 +24,13 @@
 
 #define REQUEST_MAX 8192
 #define BODY_MAX 65536
-#define FRAME_MAX 65535 /* of a WebSocket: one that is longer ends the connection */
+#define FRAME_MAX 65535 /* a longer WebSocket frame closes the connection */
 
 struct answer {
 	int status;
 	size_t size;
 	char body[BODY_MAX];
-	uint64_t words; /* of the pattern, behind the body */
+	uint64_t words; /* bytes of the pattern after the body */
 };
 
 /* A path that begins with `prefix`; `rest` is what follows it. */
@@ -120,7 +120,7 @@ static void give_well(const char *rest, struct answer *answer)
 	say(answer, 200, "ready from now on\n");
 }
 
-/* The addresses of a name, as the container's own resolver tells them: one a line. */
+/* Responds with the addresses that the container's resolver returns for a name, one per line. */
 static size_t resolve(const char *name, struct in_addr *ret, size_t max)
 {
 	unsigned char reply[4096];
@@ -150,7 +150,7 @@ static void give_resolve(const char *rest, struct answer *answer)
 						 inet_ntoa(addresses[i]));
 }
 
-/* fetch/NAME:PORT/PATH: what another service answers, found by its name. */
+/* fetch/NAME:PORT/PATH: resolves another service by name, and returns its response. */
 static void give_fetch(const char *rest, struct answer *answer)
 {
 	struct sockaddr_in to = { .sin_family = AF_INET };
@@ -262,7 +262,8 @@ static bool shake_hands(int fd, const char *request)
 	return send_all(fd, head, strlen(head));
 }
 
-/* One frame comes, and goes back as the other side has to send it: not masked. False: the end. */
+/* Reads one frame and echoes it unmasked, as required for a server. Returns false at the end of the
+ * connection. */
 static bool echo_frame(int fd, uint8_t *payload)
 {
 	uint8_t head[2], longer[8], mask[4], back[4];
@@ -394,8 +395,8 @@ static void *die_later(void *arg)
 	_exit(3);
 }
 
-/* Bytes of every value, as fast as somebody takes them: with line breaks among them, and zeros, and
- * what is no UTF-8. */
+/* Writes bytes of every value as fast as they are read, including newlines, NULs and invalid
+ * UTF-8. */
 static void *print_garbage(void *arg)
 {
 	char bytes[4096];
@@ -413,7 +414,7 @@ static void *print_garbage(void *arg)
 	}
 }
 
-/* So many MB without one line break. */
+/* Writes that many MB without a newline. */
 static void *print_flood(void *arg)
 {
 	static char piece[1 << 16];
@@ -425,7 +426,7 @@ static void *print_flood(void *arg)
 	return NULL;
 }
 
-/* Takes the connection, and then says nothing, for ever; or an answer of one byte a second. */
+/* Accepts the connection and then sends nothing, or sends a response at one byte per second. */
 static void *hold(void *arg)
 {
 	char byte;
@@ -464,13 +465,13 @@ static void start_thread(void *(*function)(void *), intptr_t arg)
 	pthread_attr_destroy(&attr);
 }
 
-/* What the command line says. */
+/* The command-line options. */
 static long port = 8080, start_after, die_after, flood_mb;
 static int exit_with = -1;
 static bool ignore_term, garbage;
 static void *(*answering)(void *) = serve;
 
-/* 0, or 2 for a word that is none. */
+/* Returns 0, or 2 for an unknown argument. */
 static int take_options(int argc, char **argv)
 {
 	static const struct option options[] = {
@@ -532,7 +533,7 @@ int main(int argc, char **argv)
 
 	if (r)
 		return r;
-	/* The first process of a container ignores what it has no handler for. */
+	/* The init process of a container ignores signals for which it has no handler. */
 	signal(SIGTERM, ignore_term ? SIG_IGN : end);
 	signal(SIGINT, end);
 	setvbuf(stdout, NULL, _IOLBF, 0);

@@ -1,4 +1,4 @@
-/* What testsvc and who talks to it have to agree on. */
+/* Protocol details that testsvc and its clients share. */
 #ifndef PLOYZ_TESTS_WIRE_H
 #define PLOYZ_TESTS_WIRE_H
 
@@ -9,7 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* Word K of /bytes/N is K × PATTERN, little-endian: a byte that is missing shows. */
+/* Word K of /bytes/N is K × PATTERN, little-endian, so that a missing byte is detected. */
 #define PATTERN 0x9E3779B97F4A7C15u
 
 #define OPCODE_TEXT 0x1
@@ -33,7 +33,7 @@ static inline void header_get(const char *head, const char *name, char *ret, siz
 		}
 }
 
-/* Sec-WebSocket-Accept to a Sec-WebSocket-Key (RFC 6455, 4.2.2). */
+/* Computes Sec-WebSocket-Accept from Sec-WebSocket-Key (RFC 6455, 4.2.2). */
 #define ACCEPT_SIZE BASE64_ENCODE_RAW_LENGTH(SHA1_DIGEST_SIZE)
 static inline void websocket_accept(const char *key, char ret[ACCEPT_SIZE + 1])
 {

@@ -1,4 +1,5 @@
-/* writer: appends to the store steadily, as the daemons do, and reads everything back at its end.
+/* writer: appends to the store steadily, as the daemons do, and reads everything back before it
+ * exits.
  *
  *   writer CREDENTIALS PREFIX PAUSE-MS FILE
  *

@@ -1,6 +1,6 @@
 /* Replaces lib/bus.c: requests and subscriptions wait here until the target or test answers,
- * delivers, lets a request time out or cuts the connection. By the same rules (lib/bus.h). Included
- * once in a target or test, after fake/loop.h. */
+ * delivers, lets a request time out or cuts the connection. It follows the contract of lib/bus.h.
+ * Include it once in a target or test, after fake/loop.h. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_BUS_H
 #define PLOYZ_TESTS_FUZZ_FAKE_BUS_H
 
@@ -43,7 +43,7 @@ static void (*fake_published)(const char *subject, const char *data, size_t size
 static struct {
 	char *subject, *data, *keys[4], *values[4];
 } fake_last;
-/* Subscribing is refused. */
+/* Makes subscriptions fail. */
 static bool fake_deaf;
 
 #define FAKE_LINK(first, item)                              \
@@ -226,7 +226,7 @@ int bus_status(const struct bus_message *message)
 	return headers && headers->status ? atoi(headers->status) : 0;
 }
 
-/* The bytes end with a zero byte, as in lib/bus.h, and nothing follows it. */
+/* The data ends with a NUL byte, as in lib/bus.h, which is the last byte of the allocation. */
 static inline void fake_deliver(struct bus_subscription *sub, const char *subject,
 				const char *reply, const struct fake_headers *headers,
 				const void *data, size_t size)

@@ -1,6 +1,6 @@
 /* Replaces lib/bus-serve.c and daemon_serve: requests reach a daemon's endpoints, and each answer
- * can be decoded with its schema. A call that is never answered is a failure. Included once in a
- * target. */
+ * must be decodable with its schema. A call that is never answered is a failure. Include it once in
+ * a target. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_CALLS_H
 #define PLOYZ_TESTS_FUZZ_FAKE_CALLS_H
 
@@ -30,7 +30,7 @@ int daemon_serve(_unused_ struct daemon *daemon, const struct bus_endpoint *verb
 	return 0;
 }
 
-/* The object can be encoded and decoded again. */
+/* The object must survive encoding and decoding. */
 static inline void holds_readable(const struct codec_schema *schema, const void *object)
 {
 	_cleanup_json_ json_t *json = codec_encode(schema, object);

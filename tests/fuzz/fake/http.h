@@ -1,5 +1,5 @@
-/* Replaces lib/http.c: the target gives the answers, by the same rules (lib/http.h). Included once
- * in a target. */
+/* Replaces lib/http.c: the target supplies the responses, following the contract of lib/http.h.
+ * Include it once in a target. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_HTTP_H
 #define PLOYZ_TESTS_FUZZ_FAKE_HTTP_H
 
@@ -23,12 +23,12 @@ struct http_request {
 	void *userdata;
 	int status; /* 0: nothing was received yet */
 	struct strbuf gathered;
-	struct strbuf piece; /* that was not taken */
+	struct strbuf piece; /* data that the receiver has not accepted */
 	bool paused, inside, ending, cancelled;
-	bool over; /* it ended itself while it was resumed: `done` follows in the next iteration */
+	bool over; /* it ended during a resume; `done` is called in the next iteration */
 };
 
-/* A longer address is refused; 0: none is. */
+/* Longer addresses are refused; 0: no limit. */
 static size_t fake_url_max;
 
 int http_new(_unused_ sd_event *loop, struct http **ret)
@@ -130,7 +130,7 @@ static inline void fake_end(struct http_request *request, int error, int status)
 	request_free(request);
 }
 
-/* False: the request was freed. */
+/* Returns false if the request was freed. */
 static inline bool hand_over(struct http_request *request, const char *data, size_t size)
 {
 	enum http_flow flow;
@@ -162,7 +162,8 @@ void http_resume(struct http_request *request)
 	strbuf_clear(&piece);
 }
 
-/* Passes a piece of its answer; false: the request was freed. A paused one gets nothing. */
+/* Delivers a piece of the response, unless the request is paused. Returns false if the request was
+ * freed. */
 static inline bool fake_piece(struct http_request *request, int status, const char *data,
 			      size_t size)
 {
@@ -176,7 +177,7 @@ static inline bool fake_piece(struct http_request *request, int status, const ch
 	return true;
 }
 
-/* Ends those that ended themselves. */
+/* Completes the requests that ended during a resume. */
 static inline void fake_http_turn(struct http *http)
 {
 	struct http_request *request = http->requests;

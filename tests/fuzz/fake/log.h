@@ -1,4 +1,4 @@
-/* Replaces lib/log.c: lines are formatted with all that they name; the last one is kept. */
+/* Replaces lib/log.c: formats each line with all its arguments, and keeps the last one. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_LOG_H
 #define PLOYZ_TESTS_FUZZ_FAKE_LOG_H
 

@@ -1,6 +1,6 @@
-/* Replaces lib/loop.c and lib/clock.c: timers expire when the target or test says so, the earliest
- * first, and both clocks show that time. Nothing waits; a timer that is left behind is a failure.
- * Included once in a target or test. */
+/* Replaces lib/loop.c and lib/clock.c: timers expire when the target or test advances the time, the
+ * earliest first, and both clocks show that time. Nothing waits; a timer that is left behind is a
+ * failure. Include it once in a target or test. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_LOOP_H
 #define PLOYZ_TESTS_FUZZ_FAKE_LOOP_H
 
@@ -22,7 +22,7 @@ struct deferred {
 	bool scheduled;
 };
 
-/* What the clocks show when `fake_now` is 0. */
+/* The value of the clocks when `fake_now` is 0. */
 #define FAKE_BOOT_USEC 100000000000ull
 #define FAKE_REAL_USEC 1764000000000000ull
 
@@ -113,7 +113,7 @@ void deferred_free(struct deferred *deferred)
 	free(deferred);
 }
 
-/* Runs what is deferred, as the end of an iteration does. */
+/* Runs the deferred work, as the end of a loop iteration does. */
 static inline void fake_turn(void)
 {
 	struct deferred *deferred = fake_deferred;
@@ -125,7 +125,7 @@ static inline void fake_turn(void)
 		}
 		deferred->scheduled = false;
 		deferred->fn(deferred->userdata);
-		/* Any of them may have been freed. */
+		/* A callback may have freed any of the items. */
 		deferred = fake_deferred;
 	}
 }
@@ -141,7 +141,7 @@ static inline struct timer *fake_earliest(void)
 	return earliest;
 }
 
-/* The earliest timer expires; false: none is armed. */
+/* Fires the earliest timer; returns false if none is armed. */
 static inline bool fake_tick(void)
 {
 	struct timer *earliest = fake_earliest();

@@ -1,4 +1,4 @@
-/* Replaces lib/projection.c: the target itself hands entries over. */
+/* Replaces lib/projection.c: the target delivers the entries itself. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_PROJECTION_H
 #define PLOYZ_TESTS_FUZZ_FAKE_PROJECTION_H
 

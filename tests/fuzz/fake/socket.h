@@ -1,5 +1,5 @@
 /* Replaces the kernel's sockets: each connected or accepted socket is one end of a pair, and the
- * target has the other. Nothing leaves the process. Included once in a target. */
+ * target has the other. Nothing leaves the process. Include it once in a target. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_SOCKET_H
 #define PLOYZ_TESTS_FUZZ_FAKE_SOCKET_H
 
@@ -18,7 +18,7 @@ struct fake_socket {
 static struct fake_socket fake_sockets[FAKE_SOCKETS];
 static size_t fake_n_sockets;
 
-/* A new pair; returns the end of the code under test. */
+/* Creates a pair, and returns the end for the code under test. */
 static inline int fake_pair(int type)
 {
 	int fds[2];
@@ -43,7 +43,8 @@ int connect(_unused_ int fd, _unused_ const struct sockaddr *address, _unused_ s
 	return 0;
 }
 
-/* The target sends this; what does not fit at once, or has no receiver, is lost. */
+/* Sends from the target's end. Data that does not fit in the buffer, or has no receiver, is
+ * lost. */
 static inline void fake_say(size_t n, const void *data, size_t size)
 {
 	ssize_t said = n < fake_n_sockets && size ? send(fake_sockets[n].theirs, data, size,
@@ -53,13 +54,13 @@ static inline void fake_say(size_t n, const void *data, size_t size)
 	(void)said;
 }
 
-/* What the target has received; -1: nothing. */
+/* Reads from the target's end; returns -1 if there is no data. */
 static inline ssize_t fake_hear(size_t n, void *data, size_t room)
 {
 	return n < fake_n_sockets ? recv(fake_sockets[n].theirs, data, room, MSG_DONTWAIT) : -1;
 }
 
-/* The target closes it. */
+/* Closes the target's end. */
 static inline void fake_hang_up(size_t n)
 {
 	if (n < fake_n_sockets && fake_sockets[n].theirs >= 0) {
@@ -68,10 +69,10 @@ static inline void fake_hang_up(size_t n)
 	}
 }
 
-/* All sockets have been closed. */
+/* Checks that all sockets have been closed. */
 static inline void fake_sockets_end(void)
 {
-	/* File descriptors are reused: first all of the target's. */
+	/* File descriptors are reused, so the target's ends are closed first. */
 	for (size_t i = 0; i < fake_n_sockets; i++)
 		fake_hang_up(i);
 	for (size_t i = 0; i < fake_n_sockets; i++)

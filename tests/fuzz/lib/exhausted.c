@@ -1,5 +1,5 @@
-/* Linked in the place of mem_exhausted: what seems to be the end of memory is a fault like others.
- */
+/* Replaces mem_exhausted, so that libFuzzer reports an apparent out-of-memory condition as a
+ * crash. */
 #include "tests/fuzz/fuzz.h"
 
 _noreturn_ void __wrap_mem_exhausted(void);

@@ -1,3 +1,4 @@
+/* Generates objects of a schema from the bytes of a fuzz input. */
 #include "tests/fuzz/generate.h"
 
 #include "lib/codec-private.h"
@@ -35,7 +36,7 @@ static json_t *make_number(struct cursor *c, const struct codec_field *field)
 	}
 }
 
-/* Anything, whatever the field is. */
+/* A value of any type, regardless of the field. */
 static json_t *make_any(struct cursor *c)
 {
 	switch (cursor_byte(c) % 8) {
@@ -66,7 +67,7 @@ static json_t *make_name(struct cursor *c)
 	return kind < 200 ? json_string(names[kind % ARRAY_SIZE(names)]) : make_text(c);
 }
 
-/* Words that mean something somewhere. */
+/* Strings that have a special meaning in some field. */
 static json_t *make_string(struct cursor *c)
 {
 	static const char *const words[] = {
@@ -164,8 +165,8 @@ static json_t *make_field(struct cursor *c, const struct codec_field *field, int
 	return make_any(c);
 }
 
-/* Fields beyond the end of the input are there where they are needed, so that a short input is a
- * whole object. */
+/* Required fields are generated even after the end of the input, so that a short input gives a
+ * complete object. */
 static json_t *make_object(struct cursor *c, const struct codec_schema *schema, int depth)
 {
 	json_t *object = json_object();
