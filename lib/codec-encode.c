@@ -1,4 +1,4 @@
-/* Encoding: structs to JSON, to text and to copies. */
+/* Encodes structs as JSON values and as JSON text. */
 #include "lib/codec.h"
 
 #include "lib/codec-private.h"
@@ -18,7 +18,7 @@ json_t *json_utf8(const char *s)
 	return json_string(valid);
 }
 
-/* Takes the value's reference; without a key it is left out. */
+/* Takes ownership of `value`, and discards it if `key` is NULL. */
 static void set(json_t *object, const char *key, json_t *value)
 {
 	_cleanup_json_ json_t *valid = key ? json_utf8(key) : NULL;
@@ -70,7 +70,7 @@ static json_t *unless_default(const struct codec_field *field, bool is_default, 
 	return NULL;
 }
 
-/* NULL: the key is left out. */
+/* Returns NULL if the field is omitted. */
 static json_t *field_encode(const struct codec_field *field, const void *object)
 {
 	const void *at = codec_member(field, object);
@@ -143,7 +143,7 @@ json_t *codec_encode(const struct codec_schema *schema, const void *object)
 	json_t *json = encode_fields(schema, object);
 
 	if (schema->keyed && *(char *const *)object)
-		json_object_set_new_nocheck(json, KEY_OF_ITS_OWN,
+		json_object_set_new_nocheck(json, CODEC_NAME_KEY,
 					    json_utf8(*(char *const *)object));
 	return json;
 }
@@ -153,29 +153,6 @@ char *codec_print(const struct codec_schema *schema, const void *object)
 	_cleanup_json_ json_t *json = codec_encode(schema, object);
 
 	return json_text(json);
-}
-
-void *codec_copy(const struct codec_schema *schema, const void *object)
-{
-	void *copy;
-
-	if (!object)
-		return NULL;
-	copy = xmalloc(schema->size);
-	codec_copy_into(schema, copy, object);
-	return copy;
-}
-
-void codec_copy_into(const struct codec_schema *schema, void *to, const void *from)
-{
-	_cleanup_json_ json_t *json = codec_encode(schema, from);
-	struct failure failure = FAILURE_INIT;
-
-	/* What a schema has encoded it can decode; if its object was incomplete, the copy is empty.
-	 */
-	if (codec_decode(schema, json, CODEC_COPY, to, &failure) < 0)
-		codec_init(schema, to);
-	failure_clear(&failure);
 }
 
 static char *dump(const json_t *json, size_t flags)

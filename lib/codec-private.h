@@ -1,18 +1,22 @@
-/* Internals that codec.c and codec-encode.c share. */
+/* Internals shared by the source files of the codec. */
 #ifndef PLOYZ_CODEC_PRIVATE_H
 #define PLOYZ_CODEC_PRIVATE_H
 
 #include "lib/codec.h"
 
-/* The key of a keyed struct's name where the struct is not in a map. */
-#define KEY_OF_ITS_OWN "name"
+/* The JSON key for the name of a keyed struct that is not an item of a map. */
+#define CODEC_NAME_KEY "name"
 
-/* Address of a field in an object, and of its count. */
+/* Sets a zeroed field of `object` to its default. */
+void codec_field_init(const struct codec_field *field, void *object);
+
+/* Returns the address of the field in `object`. */
 static inline void *codec_member(const struct codec_field *field, const void *object)
 {
 	return (char *)object + field->offset;
 }
 
+/* Returns the address of the item count of a list or map field. */
 static inline size_t *codec_count(const struct codec_field *field, const void *object)
 {
 	return (size_t *)((char *)object + field->count_offset);

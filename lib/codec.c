@@ -1,36 +1,83 @@
-/* Decoding: JSON to structs, checked against the rows of their schemas. */
+/* Decodes JSON into structs and validates it against the rows of their schemas. */
 #include "lib/codec.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <math.h>
 
 #include "lib/codec-private.h"
 #include "lib/str.h"
 
-const char *pairs_get(const struct pairs *pairs, const char *key)
+struct codec_decoder {
+	enum codec_mode mode;
+	codec_error_fn on_error;
+	void *userdata;
+	size_t n_errors, errors_max;
+};
+
+static int decode_object(const struct codec_schema *schema, const struct codec_value *value,
+			 void *object);
+
+static struct codec_value child_of(const struct codec_value *parent, const char *key, size_t index)
 {
-	for (size_t i = 0; i < pairs->count; i++)
-		if (streq(pairs->items[i].key, key))
-			return pairs->items[i].value;
-	return NULL;
+	return (struct codec_value){
+		.json = key ? json_object_get(parent->json, key)
+			    : json_array_get(parent->json, index),
+		.parent = parent,
+		.key = key,
+		.index = index,
+		.decoder = parent->decoder,
+	};
 }
 
-void pairs_add(struct pairs *pairs, const char *key, const char *value)
+/* Loops end at the error limit, so that a hostile document costs little time. */
+static bool may_continue(const struct codec_value *value)
 {
-	struct pair *pair = array_add(pairs->items, pairs->count);
-
-	pair->key = xstrdup(key);
-	pair->value = xstrdup(value);
+	return value->decoder->n_errors < value->decoder->errors_max;
 }
 
-void pairs_free(struct pairs *pairs)
+/* Completes the path of `failure` and passes it to the callback. */
+static int report(const struct codec_value *value, struct failure *failure)
 {
-	for (size_t i = 0; i < pairs->count; i++) {
-		free(pairs->items[i].key);
-		free(pairs->items[i].value);
+	struct codec_decoder *decoder = value->decoder;
+
+	if (!may_continue(value))
+		return -EINVAL;
+	for (const struct codec_value *v = value; v->parent; v = v->parent) {
+		_cleanup_free_ char *index = v->key ? NULL : xasprintf("[%zu]", v->index);
+
+		failure_prefix(failure, v->key ? v->key : index);
 	}
-	free(pairs->items);
-	*pairs = (struct pairs){ NULL, 0 };
+	decoder->n_errors++;
+	decoder->on_error(value, failure, decoder->userdata);
+	return -EINVAL;
+}
+
+int codec_refuse(const struct codec_value *value, const char *hint, const char *format, ...)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	va_list args;
+
+	va_start(args, format);
+	failure_vset(&failure, FAILURE_INVALID, hint, format, args);
+	va_end(args);
+	return report(value, &failure);
+}
+
+int codec_each(const struct codec_value *value, codec_decode_fn decode, void *at)
+{
+	void *member = json_object_iter((json_t *)value->json);
+	int r = 0;
+
+	for (size_t i = 0; (member || i < json_array_size(value->json)) && may_continue(value);
+	     i++) {
+		const struct codec_value child = child_of(value, json_object_iter_key(member), i);
+
+		if (decode(&child, at) < 0)
+			r = -EINVAL;
+		member = json_object_iter_next((json_t *)value->json, member);
+	}
+	return r;
 }
 
 static const char *json_kind(const json_t *json)
@@ -56,10 +103,9 @@ static const char *json_kind(const json_t *json)
 	return "something else";
 }
 
-static int wrong_type(const char *wanted, const json_t *json, struct failure *failure)
+static int wrong_type(const struct codec_value *value, const char *wanted)
 {
-	return failure_set(failure, FAILURE_INVALID, NULL, "must be %s, not %s", wanted,
-			   json_kind(json));
+	return codec_refuse(value, NULL, "must be %s, not %s", wanted, json_kind(value->json));
 }
 
 static bool in_range(const struct codec_field *field, double value)
@@ -69,158 +115,74 @@ static bool in_range(const struct codec_field *field, double value)
 	return value >= (double)field->min && value <= (double)field->max;
 }
 
-static int out_of_range(const struct codec_field *field, struct failure *failure)
-{
-	if (field->min == 0 && field->max == 0)
-		return failure_set(failure, FAILURE_INVALID, NULL, "must not be negative");
-	return failure_set(failure, FAILURE_INVALID, NULL, "must be between %lld and %lld",
-			   (long long)field->min, (long long)field->max);
-}
-
-static void field_clear(const struct codec_field *field, void *object)
-{
-	void *at = codec_member(field, object);
-
-	switch (field->type) {
-	case CODEC_STRING:
-	case CODEC_NAME:
-		free(steal(*(char **)at));
-		break;
-	case CODEC_STRV:
-		strv_free(steal(*(char ***)at));
-		break;
-	case CODEC_PAIRS:
-		pairs_free(at);
-		break;
-	case CODEC_STRUCT:
-		codec_clear(field->schema, at);
-		break;
-	case CODEC_POINTER:
-		codec_destroy(field->schema, steal(*(void **)at));
-		break;
-	case CODEC_LIST:
-	case CODEC_MAP: {
-		size_t *count = codec_count(field, object);
-		char *items = steal(*(char **)at);
-
-		for (size_t i = 0; i < *count; i++)
-			codec_clear(field->schema, items + i * field->schema->size);
-		free(items);
-		*count = 0;
-		break;
-	}
-	case CODEC_JSON:
-		json_decref(steal(*(json_t **)at));
-		break;
-	case CODEC_CUSTOM:
-		if (field->custom->free)
-			field->custom->free(at);
-		break;
-	case CODEC_BOOL:
-	case CODEC_INT:
-	case CODEC_REAL:
-	case CODEC_ENUM:
-	case CODEC_DURATION:
-	case CODEC_SIZE:
-		break;
-	}
-}
-
-static void field_default(const struct codec_field *field, void *object)
-{
-	void *at = codec_member(field, object);
-
-	switch (field->type) {
-	case CODEC_STRING:
-	case CODEC_NAME:
-		*(char **)at = xstrdup(field->text);
-		break;
-	case CODEC_BOOL:
-		*(bool *)at = field->initial != 0;
-		break;
-	case CODEC_INT:
-		*(int64_t *)at = field->initial;
-		break;
-	case CODEC_REAL:
-		*(double *)at = (double)field->initial;
-		break;
-	case CODEC_ENUM:
-		*(int *)at = (int)field->initial;
-		break;
-	case CODEC_DURATION:
-	case CODEC_SIZE:
-		*(uint64_t *)at = (uint64_t)field->initial;
-		break;
-	case CODEC_STRUCT:
-		codec_init(field->schema, at);
-		break;
-	case CODEC_CUSTOM:
-		if (field->custom->set_default)
-			field->custom->set_default(at);
-		break;
-	case CODEC_STRV:
-	case CODEC_PAIRS:
-	case CODEC_POINTER:
-	case CODEC_LIST:
-	case CODEC_MAP:
-	case CODEC_JSON:
-		break; /* zero is empty */
-	}
-}
-
-/* A name that is too long is not repeated in the message: it may be almost as long as the
- * request. */
-static int invalid_name(const char *name, struct failure *failure)
+/* The message omits a name that is too long, because it may be nearly as long as the request. */
+static int invalid_name(const struct codec_value *value, const char *name)
 {
 	static const char hint[] = "a name has 1 to 63 characters of a-z, 0-9 and -, begins with a "
 				   "letter and does not end with -";
 
 	if (strlen(name) > NAME_LENGTH_MAX)
-		return failure_set(failure, FAILURE_INVALID, hint,
-				   "has %zu bytes, the limit of a name is %d", strlen(name),
-				   NAME_LENGTH_MAX);
-	return failure_set(failure, FAILURE_INVALID, hint, "'%s' is not a valid name", name);
+		return codec_refuse(value, hint, "has %zu bytes, the limit of a name is %d",
+				    strlen(name), NAME_LENGTH_MAX);
+	return codec_refuse(value, hint, "'%s' is not a valid name", name);
 }
 
-static int decode_string(const struct codec_field *field, const json_t *json, char **at,
-			 struct failure *failure)
+static int decode_string(const struct codec_field *field, const struct codec_value *value,
+			 char **at)
 {
-	const char *s = json_string_value(json);
+	const char *s = json_string_value(value->json);
+	size_t length = json_string_length(value->json);
 
+	if (json_is_number(value->json))
+		return codec_refuse(value, NULL,
+				    "must be a string, not a number (put it in quotes)");
 	if (!s)
-		return wrong_type(json_is_number(json) ? "a string: put it in quotes" : "a string",
-				  json, failure);
-	/* A zero byte would end the text early for later readers. */
-	if (strlen(s) != json_string_length(json))
-		return failure_set(failure, FAILURE_INVALID, NULL, "contains a zero byte");
+		return wrong_type(value, "a string");
+	if (field->type == CODEC_STRING && field->max && length > (size_t)field->max)
+		return codec_refuse(value, "shorten it", "has %zu bytes, the limit is %lld", length,
+				    (long long)field->max);
+	/* A zero byte would truncate the C string. */
+	if (strlen(s) != length)
+		return codec_refuse(value, NULL, "contains a zero byte");
 	if (field->type == CODEC_NAME && !name_valid(s))
-		return invalid_name(s, failure);
+		return invalid_name(value, s);
 	if ((field->flags & CODEC_REQUIRED) && !*s)
-		return failure_set(failure, FAILURE_INVALID, NULL, "must not be empty");
+		return codec_refuse(value, NULL, "must not be empty");
 	*at = xstrdup(s);
 	return 0;
 }
 
-static int decode_number(const struct codec_field *field, const json_t *json, void *at,
-			 struct failure *failure)
+int codec_string(const struct codec_value *value, char **ret)
 {
-	if (field->type == CODEC_REAL ? !json_is_number(json) : !json_is_integer(json))
-		return wrong_type(field->type == CODEC_REAL ? "a number" : "a whole number", json,
-				  failure);
-	if (!isfinite(json_number_value(json)) || !in_range(field, json_number_value(json)))
-		return out_of_range(field, failure);
+	static const struct codec_field any = { .type = CODEC_STRING };
+
+	return decode_string(&any, value, ret);
+}
+
+static int decode_number(const struct codec_field *field, const struct codec_value *value, void *at)
+{
+	double number = json_number_value(value->json);
+
+	if (!json_is_number(value->json))
+		return wrong_type(value, field->type == CODEC_REAL ? "a number" : "a whole number");
+	if (field->type == CODEC_INT && !json_is_integer(value->json))
+		return codec_refuse(value, NULL, "must be a whole number without a decimal point");
+	if (!isfinite(number) || !in_range(field, number))
+		return field->min == 0 && field->max == 0
+			       ? codec_refuse(value, NULL, "must not be negative")
+			       : codec_refuse(value, NULL, "must be between %lld and %lld",
+					      (long long)field->min, (long long)field->max);
 	if (field->type == CODEC_REAL)
-		*(double *)at = json_number_value(json);
+		*(double *)at = number;
 	else
-		*(int64_t *)at = json_integer_value(json);
+		*(int64_t *)at = json_integer_value(value->json);
 	return 0;
 }
 
-static int decode_enum(const struct codec_field *field, const json_t *json, int *at,
-		       struct failure *failure)
+static int decode_enum(const struct codec_field *field, const struct codec_value *value, int *at)
 {
 	_cleanup_free_ char *all = NULL;
-	const char *s = json_string_value(json);
+	const char *s = json_string_value(value->json);
 
 	for (int i = 0; s && field->names[i]; i++)
 		if (streq(s, field->names[i])) {
@@ -229,299 +191,241 @@ static int decode_enum(const struct codec_field *field, const json_t *json, int 
 		}
 	all = strv_join((char *const *)field->names, ", ");
 	if (!s)
-		return failure_set(failure, FAILURE_INVALID, NULL, "must be one of %s, not %s", all,
-				   json_kind(json));
-	return failure_set(failure, FAILURE_INVALID, NULL, "must be one of %s, not '%.64s'", all,
-			   s);
+		return codec_refuse(value, NULL, "must be one of %s, not %s", all,
+				    json_kind(value->json));
+	return codec_refuse(value, NULL, "must be one of %s, not '%.64s'", all, s);
 }
 
-static int decode_unit(const struct codec_field *field, const json_t *json, uint64_t *at,
-		       struct failure *failure)
+static int decode_unit(const struct codec_field *field, const struct codec_value *value,
+		       uint64_t *at)
 {
-	const char *s = json_string_value(json);
-	uint64_t value;
+	const char *s = json_string_value(value->json);
+	bool size = field->type == CODEC_SIZE;
+	uint64_t number;
 
-	if (field->type == CODEC_SIZE && json_is_integer(json) && json_integer_value(json) >= 0)
-		value = (uint64_t)json_integer_value(json);
+	if (size && json_is_integer(value->json) && json_integer_value(value->json) >= 0)
+		number = (uint64_t)json_integer_value(value->json);
 	else if (!s)
-		return wrong_type(field->type == CODEC_SIZE ? "a size such as 64M"
-							    : "a duration such as 10s",
-				  json, failure);
-	else if ((field->type == CODEC_SIZE ? size_parse(s, &value) : duration_parse(s, &value)) <
-		 0)
-		return failure_set(failure, FAILURE_INVALID, NULL, "must be %s, not '%.64s'",
-				   field->type == CODEC_SIZE
-					   ? "a size such as 64M or 2G"
-					   : "a duration such as 500ms, 10s, 5m or 1h",
-				   s);
-	if (!in_range(field, (double)value)) {
-		_cleanup_free_ char *min = field->type == CODEC_SIZE
-						   ? size_format((uint64_t)field->min)
-						   : duration_format((uint64_t)field->min);
-		_cleanup_free_ char *max = field->type == CODEC_SIZE
-						   ? size_format((uint64_t)field->max)
-						   : duration_format((uint64_t)field->max);
+		return wrong_type(value, size ? "a size such as 64M" : "a duration such as 10s");
+	else if ((size ? size_parse : duration_parse)(s, &number) < 0)
+		return codec_refuse(value, NULL, "must be %s, not '%.64s'",
+				    size ? "a size such as 64M or 2G"
+					 : "a duration such as 500ms, 10s, 5m or 1h",
+				    s);
+	if (!in_range(field, (double)number)) {
+		_cleanup_free_ char *min =
+			(size ? size_format : duration_format)((uint64_t)field->min);
+		_cleanup_free_ char *max =
+			(size ? size_format : duration_format)((uint64_t)field->max);
 
-		return failure_set(failure, FAILURE_INVALID, NULL, "must be between %s and %s", min,
-				   max);
+		return codec_refuse(value, NULL, "must be between %s and %s", min, max);
 	}
-	*at = value;
+	*at = number;
 	return 0;
 }
 
-static void index_prefix(struct failure *failure, size_t i)
+/* `at` points to the next free element of the vector. */
+static int add_string(const struct codec_value *value, void *at)
 {
-	_cleanup_free_ char *index = xasprintf("[%zu]", i);
+	char ***next = at;
+	int r = codec_string(value, *next);
 
-	failure_prefix(failure, index);
+	*next += r == 0;
+	return r;
 }
 
-static int decode_strv(const json_t *json, char ***at, struct failure *failure)
+static int decode_strv(const struct codec_field *field, const struct codec_value *value, char ***at)
 {
-	static const struct codec_field item = { .type = CODEC_STRING };
-	_cleanup_(strv_freep) char **v = NULL;
-	size_t i;
-	json_t *value;
+	size_t count = json_array_size(value->json);
+	char **next;
 
-	if (!json_is_array(json))
-		return wrong_type("a list of strings", json, failure);
-	if (json_array_size(json) == 0)
-		return 0;
-	v = xcalloc(json_array_size(json) + 1, sizeof(char *));
-	json_array_foreach (json, i, value) {
-		int r = decode_string(&item, value, &v[i], failure);
+	if (!json_is_array(value->json))
+		return wrong_type(value, "a list of strings");
+	if (count == 0)
+		return field->flags & CODEC_REQUIRED
+			       ? codec_refuse(value, NULL, "must not be empty")
+			       : 0;
+	*at = next = xcalloc(count + 1, sizeof(char *));
+	return codec_each(value, add_string, &next);
+}
 
-		if (r < 0) {
-			index_prefix(failure, i);
-			return r;
-		}
+static int add_pair(const struct codec_value *value, void *pairs)
+{
+	_cleanup_free_ char *text = NULL;
+	int r = codec_string(value, &text);
+
+	if (r == 0)
+		pairs_add(pairs, value->key, text);
+	return r;
+}
+
+/* The list or map that add_item() appends to. */
+struct items {
+	const struct codec_schema *schema;
+	char *array;
+	size_t *count;
+};
+
+static int add_item(const struct codec_value *value, void *at)
+{
+	const struct items *items = at;
+	void *item = items->array + (*items->count)++ * items->schema->size;
+	int r = value->key && !name_valid(value->key) ? invalid_name(value, value->key)
+						      : decode_object(items->schema, value, item);
+
+	if (r < 0) {
+		codec_clear(items->schema, item);
+		codec_init(items->schema, item);
 	}
-	*at = steal(v);
-	return 0;
-}
-
-int codec_string(const json_t *json, char **ret, struct failure *failure)
-{
-	static const struct codec_field item = { .type = CODEC_STRING };
-
-	return decode_string(&item, json, ret, failure);
-}
-
-static int decode_pairs(const json_t *json, struct pairs *at, struct failure *failure)
-{
-	const char *key;
-	json_t *value;
-
-	if (!json_is_object(json))
-		return wrong_type("a map of strings", json, failure);
-	json_object_foreach ((json_t *)json, key, value) {
-		_cleanup_free_ char *text = NULL;
-		int r = codec_string(value, &text, failure);
-
-		if (r < 0) {
-			failure_prefix(failure, key);
-			pairs_free(at);
-			return r;
-		}
-		pairs_add(at, key, text);
-	}
-	return 0;
-}
-
-/* `object` owns what was decoded so far; clearing it frees that on failure. */
-static int decode_list(const struct codec_field *field, const json_t *json, enum codec_mode mode,
-		       void *object, struct failure *failure)
-{
-	size_t *count = codec_count(field, object);
-	char *items;
-	json_t *value;
-	size_t i;
-
-	if (!json_is_array(json))
-		return wrong_type("a list", json, failure);
-	if ((field->flags & CODEC_REQUIRED) && json_array_size(json) == 0)
-		return failure_set(failure, FAILURE_INVALID, NULL, "must not be empty");
-	if (json_array_size(json) == 0)
-		return 0;
-	items = array_new(json_array_size(json), field->schema->size);
-	*(void **)codec_member(field, object) = items;
-	json_array_foreach (json, i, value) {
-		int r = codec_decode(field->schema, value, mode, items + i * field->schema->size,
-				     failure);
-
-		if (r < 0) {
-			index_prefix(failure, i);
-			return r;
-		}
-		*count = i + 1;
-	}
-	return 0;
-}
-
-static int decode_map(const struct codec_field *field, const json_t *json, enum codec_mode mode,
-		      void *object, struct failure *failure)
-{
-	size_t *count = codec_count(field, object);
-	const char *key;
-	json_t *value;
-	char *items;
-
-	if (!json_is_object(json))
-		return wrong_type("a map", json, failure);
-	if (json_object_size(json) == 0)
-		return 0;
-	items = array_new(json_object_size(json), field->schema->size);
-	*(void **)codec_member(field, object) = items;
-	json_object_foreach ((json_t *)json, key, value) {
-		char *item = items + *count * field->schema->size;
-		int r = 0;
-
-		if (!(field->flags & CODEC_ANY_KEY) && !name_valid(key))
-			r = invalid_name(key, failure);
-		else
-			r = codec_decode(field->schema, value, mode, item, failure);
-		if (r < 0) {
-			failure_prefix(failure, key);
-			return r;
-		}
+	if (value->key) {
+		assert(items->schema->keyed);
 		free(*(char **)item);
-		*(char **)item = xstrdup(key);
-		(*count)++;
+		*(char **)item = xstrdup(value->key);
 	}
-	return 0;
+	return r;
 }
 
-static int field_decode(const struct codec_field *field, const json_t *json, enum codec_mode mode,
-			void *object, struct failure *failure)
+static int decode_items(const struct codec_field *field, const struct codec_value *value,
+			void *object)
+{
+	struct items items = { .schema = field->schema, .count = codec_count(field, object) };
+	bool list = field->type == CODEC_LIST;
+	size_t count = list ? json_array_size(value->json) : json_object_size(value->json);
+
+	if (list ? !json_is_array(value->json) : !json_is_object(value->json))
+		return wrong_type(value, list ? "a list" : "a map");
+	if (count == 0)
+		return list && (field->flags & CODEC_REQUIRED)
+			       ? codec_refuse(value, NULL, "must not be empty")
+			       : 0;
+	items.array = array_new(count, field->schema->size);
+	*(void **)codec_member(field, object) = items.array;
+	return codec_each(value, add_item, &items);
+}
+
+static int decode_field(const struct codec_field *field, const struct codec_value *value,
+			void *object)
 {
 	void *at = codec_member(field, object);
-	int r;
 
 	switch (field->type) {
 	case CODEC_STRING:
-		if (mode != CODEC_COPY && field->max &&
-		    json_string_length(json) > (size_t)field->max)
-			return failure_set(failure, FAILURE_INVALID, "shorten it",
-					   "has %zu bytes, the limit is %lld",
-					   json_string_length(json), (long long)field->max);
-		return decode_string(field, json, at, failure);
 	case CODEC_NAME:
-		return decode_string(field, json, at, failure);
+		return decode_string(field, value, at);
 	case CODEC_BOOL:
-		if (!json_is_boolean(json))
-			return wrong_type("true or false", json, failure);
-		*(bool *)at = json_is_true(json);
-		return 0;
+		*(bool *)at = json_is_true(value->json);
+		return json_is_boolean(value->json) ? 0 : wrong_type(value, "true or false");
 	case CODEC_INT:
 	case CODEC_REAL:
-		return decode_number(field, json, at, failure);
+		return decode_number(field, value, at);
 	case CODEC_ENUM:
-		return decode_enum(field, json, at, failure);
+		return decode_enum(field, value, at);
 	case CODEC_DURATION:
 	case CODEC_SIZE:
-		return decode_unit(field, json, at, failure);
+		return decode_unit(field, value, at);
 	case CODEC_STRV:
-		r = decode_strv(json, at, failure);
-		if (r == 0 && (field->flags & CODEC_REQUIRED) && !*(char ***)at)
-			return failure_set(failure, FAILURE_INVALID, NULL, "must not be empty");
-		return r;
+		return decode_strv(field, value, at);
 	case CODEC_PAIRS:
-		return decode_pairs(json, at, failure);
+		return json_is_object(value->json) ? codec_each(value, add_pair, at)
+						   : wrong_type(value, "a map of strings");
 	case CODEC_STRUCT:
-		return codec_decode(field->schema, json, mode, at, failure);
+		return decode_object(field->schema, value, at);
 	case CODEC_POINTER:
-		return codec_decode_new(field->schema, json, mode, at, failure);
+		*(void **)at = xcalloc(1, field->schema->size);
+		return decode_object(field->schema, value, *(void **)at);
 	case CODEC_LIST:
-		return decode_list(field, json, mode, object, failure);
 	case CODEC_MAP:
-		return decode_map(field, json, mode, object, failure);
+		return decode_items(field, value, object);
 	case CODEC_JSON:
-		*(json_t **)at = json_incref((json_t *)json);
+		*(json_t **)at = json_incref((json_t *)value->json);
 		return 0;
 	case CODEC_CUSTOM:
-		return field->custom->decode(json, at, failure);
+		return field->custom->decode(value, at);
 	}
 	return -EINVAL;
 }
 
-static const struct codec_field *field_find(const struct codec_schema *schema, const char *key)
+static int check_key(const struct codec_value *value, void *fields)
 {
-	for (const struct codec_field *field = schema->fields; field->key; field++)
-		if (streq(field->key, key))
-			return field;
-	return NULL;
-}
+	const char *names[64] = { NULL }, *nearest;
+	size_t n = 0;
 
-static int refuse_unknown(const struct codec_schema *schema, const json_t *json,
-			  struct failure *failure)
-{
-	const char *key;
-	json_t *value;
-
-	json_object_foreach ((json_t *)json, key, value) {
-		const char *names[64], *nearest;
-		size_t n = 0;
-
-		if (field_find(schema, key))
-			continue;
-		for (const struct codec_field *field = schema->fields;
-		     field->key && n < ARRAY_SIZE(names) - 1; field++)
-			names[n++] = field->key;
-		names[n] = NULL;
-		nearest = str_nearest(key, names);
-		failure_set(failure, FAILURE_INVALID, NULL,
-			    nearest ? "unknown key (did you mean '%s'?)" : "unknown key", nearest);
-		failure_prefix(failure, key);
-		return -EINVAL;
+	for (const struct codec_field *field = fields; field->key; field++) {
+		if (streq(field->key, value->key))
+			return 0;
+		assert(n < ARRAY_SIZE(names) - 1);
+		names[n++] = field->key;
 	}
-	return 0;
+	nearest = str_nearest(value->key, names);
+	return codec_refuse(value, NULL,
+			    nearest ? "unknown key (did you mean '%s'?)" : "unknown key", nearest);
 }
 
-static int decode_fields(const struct codec_schema *schema, const json_t *json,
-			 enum codec_mode mode, void *object, struct failure *failure)
+static int decode_members(const struct codec_schema *schema, const struct codec_value *value,
+			  bool strict, void *object)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r;
 
-	if (!json_is_object(json))
-		return wrong_type("an object", json, failure);
-	if (mode == CODEC_STRICT) {
-		r = refuse_unknown(schema, json, failure);
-		if (r < 0)
-			return r;
-	}
-	for (const struct codec_field *field = schema->fields; field->key; field++) {
-		json_t *value = json_object_get(json, field->key);
+	if (!json_is_object(value->json))
+		return wrong_type(value, "an object");
+	r = strict ? codec_each(value, check_key, (void *)schema->fields) : 0;
+	for (const struct codec_field *field = schema->fields; field->key && may_continue(value);
+	     field++) {
+		const struct codec_value member = child_of(value, field->key, 0);
 
-		if (!value || json_is_null(value)) {
-			if (field->flags & CODEC_REQUIRED) {
-				failure_set(failure, FAILURE_INVALID, NULL, "is missing");
-				failure_prefix(failure, field->key);
-				return -EINVAL;
-			}
-			field_default(field, object);
-			continue;
-		}
-		r = field_decode(field, value, mode, object, failure);
-		if (r < 0) {
-			failure_prefix(failure, field->key);
-			return r;
-		}
+		if (member.json && !json_is_null(member.json))
+			r = decode_field(field, &member, object) < 0 ? -EINVAL : r;
+		else if (field->flags & CODEC_REQUIRED)
+			r = codec_refuse(&member, NULL, "is missing");
+		else
+			codec_field_init(field, object);
 	}
-	if (schema->keyed && mode != CODEC_STRICT)
+	if (r < 0)
+		return r;
+	if (schema->keyed && !strict)
 		*(char **)object =
-			xstrdup(json_string_value(json_object_get(json, KEY_OF_ITS_OWN)));
-	return schema->check ? schema->check(object, failure) : 0;
+			xstrdup(json_string_value(json_object_get(value->json, CODEC_NAME_KEY)));
+	return schema->check && schema->check(object, &failure) < 0 ? report(value, &failure) : 0;
+}
+
+/* `object` is zeroed. It owns everything that was decoded, even after an error. */
+static int decode_object(const struct codec_schema *schema, const struct codec_value *value,
+			 void *object)
+{
+	return decode_members(schema, value, value->decoder->mode == CODEC_STRICT, object);
+}
+
+int codec_struct(const struct codec_value *value, const struct codec_schema *schema, void *object)
+{
+	return decode_members(schema, value, true, object);
+}
+
+size_t codec_decode_all(const struct codec_schema *schema, const json_t *json, size_t errors_max,
+			codec_error_fn on_error, void *userdata, void *object)
+{
+	struct codec_decoder decoder = { CODEC_STRICT, on_error, userdata, 0, errors_max };
+
+	memset(object, 0, schema->size);
+	decode_object(schema, &(struct codec_value){ .json = json, .decoder = &decoder }, object);
+	return decoder.n_errors;
+}
+
+static void keep_error(_unused_ const struct codec_value *value, struct failure *error,
+		       void *failure)
+{
+	failure_move(failure, error);
 }
 
 int codec_decode(const struct codec_schema *schema, const json_t *json, enum codec_mode mode,
 		 void *object, struct failure *failure)
 {
-	struct failure scratch = FAILURE_INIT;
+	struct codec_decoder decoder = { mode, keep_error, failure, 0, 1 };
 	int r;
 
 	memset(object, 0, schema->size);
-	r = decode_fields(schema, json, mode, object, failure ? failure : &scratch);
-	failure_clear(&scratch);
+	r = decode_object(schema, &(struct codec_value){ .json = json, .decoder = &decoder },
+			  object);
 	if (r < 0)
 		codec_clear(schema, object);
 	return r;
@@ -530,15 +434,12 @@ int codec_decode(const struct codec_schema *schema, const json_t *json, enum cod
 int codec_decode_new(const struct codec_schema *schema, const json_t *json, enum codec_mode mode,
 		     void **ret, struct failure *failure)
 {
-	void *object = xmalloc(schema->size);
+	_cleanup_free_ void *object = xmalloc(schema->size);
 	int r = codec_decode(schema, json, mode, object, failure);
 
-	if (r < 0) {
-		free(object);
-		return r;
-	}
-	*ret = object;
-	return 0;
+	if (r == 0)
+		*ret = steal(object);
+	return r;
 }
 
 int codec_parse(const struct codec_schema *schema, const void *data, size_t size,
@@ -555,36 +456,4 @@ int codec_parse(const struct codec_schema *schema, const void *data, size_t size
 				   "not valid JSON at line %d, column %d: %s", error.line,
 				   error.column, error.text);
 	return codec_decode_new(schema, json, mode, ret, failure);
-}
-
-void codec_init(const struct codec_schema *schema, void *object)
-{
-	memset(object, 0, schema->size);
-	for (const struct codec_field *field = schema->fields; field->key; field++)
-		field_default(field, object);
-}
-
-void *codec_new(const struct codec_schema *schema)
-{
-	void *object = xmalloc(schema->size);
-
-	codec_init(schema, object);
-	return object;
-}
-
-void codec_clear(const struct codec_schema *schema, void *object)
-{
-	for (const struct codec_field *field = schema->fields; field->key; field++)
-		field_clear(field, object);
-	if (schema->keyed)
-		free(*(char **)object);
-	memset(object, 0, schema->size);
-}
-
-void codec_destroy(const struct codec_schema *schema, void *object)
-{
-	if (!object)
-		return;
-	codec_clear(schema, object);
-	free(object);
 }

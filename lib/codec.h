@@ -1,5 +1,5 @@
-/* Codec: a schema is a struct and one row per field; decoding, encoding, freeing and the man page's
- * table are generic over the rows. */
+/* The codec decodes, encodes, copies and frees structs that a schema describes with one row per
+ * field. */
 #ifndef PLOYZ_CODEC_H
 #define PLOYZ_CODEC_H
 
@@ -7,32 +7,32 @@
 
 #include "lib/failure.h"
 
+/* The type of a field, with the C type of its member. */
 enum codec_type {
-	CODEC_STRING,	/* char *, of at most `max` bytes; `max` 0: any length */
+	CODEC_STRING,	/* char *, at most `max` bytes long unless `max` is 0 */
 	CODEC_NAME,	/* char *, checked by name_valid() */
 	CODEC_BOOL,	/* bool */
 	CODEC_INT,	/* int64_t within [min, max] */
 	CODEC_REAL,	/* double within [min, max] */
 	CODEC_ENUM,	/* int: index into `names` */
-	CODEC_DURATION, /* uint64_t microseconds; `10s` on the wire; within [min, max] */
-	CODEC_SIZE,	/* uint64_t bytes; `64M` or a number on the wire; within [min, max] */
-	CODEC_STRV,	/* char **: NULL-terminated */
-	CODEC_PAIRS,	/* struct pairs: an object of strings, in the order of the document */
-	CODEC_STRUCT,  /* an embedded struct of `schema`; an absent one gets its fields' defaults */
-	CODEC_POINTER, /* a struct of `schema` of its own, NULL when absent or null */
-	CODEC_LIST,    /* struct of `schema` * and, at count_offset, size_t: an array of objects */
-	CODEC_MAP, /* the same from an object: the first member of each struct is `char *` and holds
-		      the key, checked by name_valid() unless CODEC_ANY_KEY */
-	CODEC_JSON,   /* json_t *, an own reference, any value */
-	CODEC_CUSTOM, /* decoded and encoded by `custom` */
+	CODEC_DURATION, /* uint64_t microseconds within [min, max]; `10s` in JSON */
+	CODEC_SIZE,	/* uint64_t bytes within [min, max]; `64M` or a number in JSON */
+	CODEC_STRV,	/* char **, NULL-terminated */
+	CODEC_PAIRS,	/* struct pairs: an object of strings, in document order */
+	CODEC_STRUCT,	/* an embedded struct of `schema`; if absent, its fields get defaults */
+	CODEC_POINTER,	/* a pointer to a struct of `schema`; NULL if absent or null */
+	CODEC_LIST,	/* an array of structs of `schema`, with a size_t at `count_offset` */
+	CODEC_MAP,	/* like CODEC_LIST, but a JSON object whose keys name the keyed structs */
+	CODEC_JSON,	/* json_t *, an owned reference to an uninterpreted value */
+	CODEC_CUSTOM,	/* handled by the functions in `custom` */
 };
 
 enum codec_flag {
-	CODEC_REQUIRED = 1 << 0, /* absent, null, or empty (a string, a list) is refused */
-	CODEC_OMIT = 1 << 1, /* not encoded when it has its default (numbers and booleans; strings,
-				lists and pointers are always left out when NULL or empty) */
-	CODEC_SECRET = 1 << 2,	/* never printed: the man page marks it and dumps omit it */
-	CODEC_ANY_KEY = 1 << 3, /* keys of a CODEC_MAP are free text */
+	/* The decoder refuses an absent or null value, an empty string and an empty list. */
+	CODEC_REQUIRED = 1 << 0,
+	/* The encoder omits the field if it has its default. NULL pointers, and empty lists and
+	   maps that are not required, are omitted even without this flag. */
+	CODEC_OMIT = 1 << 1,
 };
 
 struct pair {
@@ -43,18 +43,31 @@ struct pairs {
 	struct pair *items;
 	size_t count;
 };
-/* The value of a key, or NULL; borrowed. */
+/* Returns the borrowed value of `key`, or NULL. */
 const char *pairs_get(const struct pairs *pairs, const char *key);
 void pairs_add(struct pairs *pairs, const char *key, const char *value);
 void pairs_free(struct pairs *pairs);
 
-/* A value that has more than one form on the wire. `at` is the field's address. */
+/* A JSON value that is being decoded, and its location in the document. */
+struct codec_value {
+	const json_t *json;		  /* NULL if the member is absent */
+	const struct codec_value *parent; /* NULL at the root */
+	const char *key;		  /* in the parent object; NULL for an item of a list */
+	size_t index;			  /* in the parent list */
+	struct codec_decoder *decoder;
+};
+/* Decodes `value` into `at`. Returns 0, or the result of codec_refuse(). */
+typedef int (*codec_decode_fn)(const struct codec_value *value, void *at);
+
+/* A field type that has several JSON forms. `at` is the address of the member. */
 struct codec_custom {
 	const char *type; /* for the man page: `int or "global"` */
-	int (*decode)(const json_t *json, void *at, struct failure *failure);
-	json_t *(*encode)(const void *at); /* NULL: leave the key out */
-	void (*free)(void *at);		   /* may be NULL */
-	void (*set_default)(void *at);	   /* may be NULL: zero */
+	size_t size; /* of a member that owns no memory and therefore needs no `copy` or `free` */
+	codec_decode_fn decode;			  /* `free` is called after an error */
+	json_t *(*encode)(const void *at);	  /* returns NULL to omit the field */
+	void (*copy)(void *to, const void *from); /* `to` is zeroed */
+	void (*free)(void *at);
+	void (*set_default)(void *at); /* NULL if the default is zero */
 };
 
 struct codec_schema;
@@ -66,111 +79,128 @@ struct codec_field {
 	size_t count_offset; /* CODEC_LIST, CODEC_MAP */
 	const struct codec_schema *schema;
 	const struct codec_custom *custom;
-	const char *const *names; /* CODEC_ENUM: NULL-terminated; NULL-less holes are not allowed */
-	int64_t min, max;	  /* both 0: any value that the type holds, none negative */
-	int64_t initial;	  /* value when absent */
-	const char *text;	  /* CODEC_STRING, CODEC_NAME: value when absent */
+	const char *const *names; /* CODEC_ENUM: NULL-terminated, without gaps */
+	int64_t min, max;	  /* if both are 0, any non-negative value is allowed */
+	int64_t initial;	  /* default of a number, boolean or enum */
+	const char *text;	  /* default of a string or name */
 	const char *note;	  /* for the man page */
 };
 struct codec_schema {
 	const char *name;
 	size_t size;
 	const struct codec_field *fields; /* ends with an all-zero row */
-	/* The first member is `char *` and holds a name that has no row: the key in a CODEC_MAP,
-	 * the key `name` where the struct stands alone on the bus. Needed for every schema of a
-	 * CODEC_MAP. */
+	/* The first member is a `char *` name without a row. It is encoded as the key in a
+	 * CODEC_MAP, which requires a keyed schema, and as the field `name` elsewhere. */
 	bool keyed;
-	/* checks what rows cannot express, after all fields are decoded; may be NULL */
+	/* Optional check of further constraints, called if all fields are valid. */
 	int (*check)(const void *object, struct failure *failure);
 };
 
-/* Limits of the free text in requests, which the store keeps. */
+/* Length limits, in bytes, for the free text of requests that is saved in the store. */
 #define TEXT_MAX_OPERATOR 255
 #define TEXT_MAX_WHY 1024
 
-/* Highest epoch of a namespace and highest generation of the store. Deploys and operators raise
- * them by one, and a holder by 2^32 at most, so only a made-up number is beyond; it would leave no
- * higher one. */
+/* Upper limit for the epoch of a namespace and the generation of the store. Deploys and operators
+ * increment them by one, and a lease holder by at most 2^32, so only a forged value exceeds the
+ * limit. Such a value could leave no room for further increments. */
 #define EPOCH_MAX (1ll << 56)
 
-/* Rows are written with these: FIELD(struct port, port, CODEC_INT, .min = 1, .max = 65535). The key
- * is the member's name unless `.key` follows. */
-#define FIELD(type_, member, codec, ...)                                                      \
-	{                                                                                     \
-		.key = #member, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ \
-	}
-#define FIELD_KEY(type_, member, key_, codec, ...)                                         \
-	{                                                                                  \
-		.key = key_, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ \
-	}
-#define FIELD_LIST(type_, member, count_, codec, schema_, ...)                          \
-	{                                                                               \
-		.key = #member, .type = codec, .offset = offsetof(type_, member),       \
-		.count_offset = offsetof(type_, count_), .schema = schema_, __VA_ARGS__ \
-	}
-#define FIELD_END           \
-	{                   \
-		.key = NULL \
-	}
+/* Macros that define rows, such as FIELD(struct port, port, CODEC_INT, .min = 1, .max = 65535). The
+ * JSON key is the name of the member, except with FIELD_KEY. */
+#define FIELD(type_, member, codec, ...) \
+	{ .key = #member, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
+#define FIELD_KEY(type_, member, key_, codec, ...) \
+	{ .key = key_, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
+#define FIELD_LIST(type_, member, count_, codec, schema_, ...) \
+	{ .key = #member,                                      \
+	  .type = codec,                                       \
+	  .offset = offsetof(type_, member),                   \
+	  .count_offset = offsetof(type_, count_),             \
+	  .schema = schema_,                                   \
+	  __VA_ARGS__ }
+#define FIELD_END { .key = NULL }
 
-/* The schema of struct NAME with the rows NAME_fields; further members may follow. */
-#define SCHEMA(name_, ...)                                                              \
-	{                                                                               \
-		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, \
-		__VA_ARGS__                                                             \
-	}
+/* Defines the schema of struct NAME from the rows NAME_fields and any further initialisers. */
+#define SCHEMA(name_, ...) \
+	{ .name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, __VA_ARGS__ }
 
 enum codec_mode {
-	CODEC_LENIENT, /* unknown keys are ignored: on the bus */
-	CODEC_COPY,    /* the same for objects that this program has encoded: strings may have any
-			  length */
-	CODEC_STRICT,  /* unknown keys are refused, naming the nearest known one: in a manifest */
+	CODEC_LENIENT, /* ignores unknown keys; used on the bus */
+	CODEC_STRICT,  /* refuses unknown keys and suggests a similar key; used for manifests */
 };
 
-/* Decodes into `object` (schema->size bytes, uninitialised); `json` may be NULL, which is refused.
- * 0; otherwise a negative errno with `failure` set, its path naming the field, and `object` all
- * zero. */
+/* --- codec.c */
+
+/* Decodes `json` into the uninitialised `object`, stopping at the first error. A NULL `json` is an
+ * error. Returns 0, or -EINVAL with `object` zeroed and the path of the invalid field in `failure`.
+ */
 int codec_decode(const struct codec_schema *schema, const json_t *json, enum codec_mode mode,
 		 void *object, struct failure *failure);
-/* The same into memory of its own: free with codec_destroy. */
+/* Like codec_decode(), but allocates the object. The caller frees it with codec_destroy(). */
 int codec_decode_new(const struct codec_schema *schema, const json_t *json, enum codec_mode mode,
 		     void **ret, struct failure *failure);
-/* The same from bytes, within the limits of json_bounded. */
+/* Like codec_decode_new(), but parses JSON text first, within the limits of json_bounded(). */
 int codec_parse(const struct codec_schema *schema, const void *data, size_t size,
 		enum codec_mode mode, void **ret, struct failure *failure);
-/* One string, checked as CODEC_STRING: for the decoders of custom fields. The caller owns it. */
-int codec_string(const json_t *json, char **ret, struct failure *failure);
-/* A new reference; never NULL. */
-json_t *codec_encode(const struct codec_schema *schema, const void *object);
-/* Compact text, keys in the order of the rows; owned by the caller. */
-char *codec_print(const struct codec_schema *schema, const void *object);
-/* Sets every field to its default: what decoding `{}` would give, required fields NULL or 0. */
+
+/* Receives an error and the value that caused it. The callback may modify `failure`. */
+typedef void (*codec_error_fn)(const struct codec_value *value, struct failure *failure,
+			       void *userdata);
+/* Decodes strictly, reports up to `errors_max` errors and returns their number. The caller clears
+ * `object` in any case. After errors, `object` has all valid fields; an invalid item of a list or
+ * map has only its key and defaults. */
+size_t codec_decode_all(const struct codec_schema *schema, const json_t *json, size_t errors_max,
+			codec_error_fn on_error, void *userdata, void *object);
+
+/* Reports an error in `value` and returns -EINVAL. This function and the next three are for the
+ * decoders of custom fields. */
+int codec_refuse(const struct codec_value *value, const char *hint, const char *format, ...)
+	_printf_(3, 4);
+/* Calls `decode` for each member of an object or item of a list. Fails if any call fails. */
+int codec_each(const struct codec_value *value, codec_decode_fn decode, void *at);
+/* Decodes a string, which the caller owns. */
+int codec_string(const struct codec_value *value, char **ret);
+/* Decodes strictly into the zeroed `object`, which the caller clears even after an error. */
+int codec_struct(const struct codec_value *value, const struct codec_schema *schema, void *object);
+
+/* --- codec-object.c */
+
+/* Sets every field to its default. Required fields become NULL or 0. */
 void codec_init(const struct codec_schema *schema, void *object);
 void *codec_new(const struct codec_schema *schema);
-/* Frees what the fields own and zeroes the object. */
+/* Frees the memory that the fields own and zeroes the object. */
 void codec_clear(const struct codec_schema *schema, void *object);
-/* codec_clear and free(); takes NULL. */
+/* Clears and frees the object. Accepts NULL. */
 void codec_destroy(const struct codec_schema *schema, void *object);
-/* A deep copy, made by encoding and decoding; owned by the caller. */
+/* Returns a deep copy that the caller owns, or NULL for NULL. Members without a row are zero. */
 void *codec_copy(const struct codec_schema *schema, const void *object);
-/* `codec_copy` into an embedded struct. */
+/* Like codec_copy(), but writes to the uninitialised struct `to`. */
 void codec_copy_into(const struct codec_schema *schema, void *to, const void *from);
 
-/* What one message or entry may contain. An empty object takes 3 bytes of text and about 200 of
- * memory, so the size of a text does not bound what its parser allocates. */
+/* --- json-bounds.c */
+
+/* Limits for one message or entry. An empty object takes 3 bytes as text but about 200 bytes once
+ * parsed, so a limit on the text size alone does not bound memory use well enough. */
 #define JSON_DEPTH_MAX 32
 #define JSON_VALUES_MAX 262144
-/* json_loadb for text that others wrote: NULL, and the reason in `error` (may be NULL), also when
- * it has more than that. */
+/* json_loadb() for untrusted text. Returns NULL if the text is invalid or exceeds the limits above,
+ * with the reason in the optional `error`. */
 json_t *json_bounded(const void *data, size_t size, size_t flags, json_error_t *error);
-/* The limit that a text exceeds, as static text, or NULL. Allocates nothing. */
+/* Returns a static description of the limit that the text exceeds, or NULL. Does not allocate. */
 const char *json_excess(const void *data, size_t size);
 
-/* JSON text, compact; owned by the caller. `json_sorted` sorts keys: equal values, equal text. */
+/* --- codec-encode.c */
+
+/* Returns a new reference, never NULL. */
+json_t *codec_encode(const struct codec_schema *schema, const void *object);
+/* Returns compact JSON text with the keys in row order. The caller frees it. */
+char *codec_print(const struct codec_schema *schema, const void *object);
+/* Both return compact JSON text that the caller frees. json_sorted() sorts the keys, so that equal
+ * values produce equal text. */
 char *json_text(const json_t *json);
 char *json_sorted(const json_t *json);
-/* Any bytes as a JSON string: invalid UTF-8 becomes U+FFFD; NULL becomes null. A new reference,
- * never NULL. */
+/* Converts `s` to a JSON string, replacing invalid UTF-8 with U+FFFD; NULL becomes JSON null.
+ * Returns a new reference, never NULL. */
 json_t *json_utf8(const char *s);
 
 #define _cleanup_json_ _cleanup_(json_decrefp)

@@ -9,22 +9,22 @@
 
 /* A tree parallel to the value's: paths as text would need memory that grows with the square of the
  * input. */
-struct place {
+struct position {
 	int line, column;
-	struct place *children; /* in the order of the value's members or items */
+	struct position *children; /* in the order of the value's members or items */
 	size_t n_children;
 };
 
 struct document {
 	json_t *root;
-	struct place place;
+	struct position position;
 };
 
-static void place_clear(struct place *place)
+static void position_clear(struct position *position)
 {
-	for (size_t i = 0; i < place->n_children; i++)
-		place_clear(&place->children[i]);
-	free(place->children);
+	for (size_t i = 0; i < position->n_children; i++)
+		position_clear(&position->children[i]);
+	free(position->children);
 }
 
 void document_free(struct document *document)
@@ -32,7 +32,7 @@ void document_free(struct document *document)
 	if (!document)
 		return;
 	json_decref(document->root);
-	place_clear(&document->place);
+	position_clear(&document->position);
 	free(document);
 }
 
@@ -51,7 +51,10 @@ static size_t part_length(const char *path, const char *key)
 	return path[n] == '\0' || path[n] == '.' || path[n] == '[' ? n : 0;
 }
 
-bool document_step(const json_t *json, const char **path, char **ret_key, size_t *ret_index)
+/* Consumes the first component of *path. For an object, *ret_key is set to a key that may not
+ * exist; the caller frees it. For a list, *ret_index is set. Returns false if *path is malformed.
+ */
+static bool path_step(const json_t *json, const char **path, char **ret_key, size_t *ret_index)
 {
 	const char *p = *path, *key, *found = NULL;
 	size_t longest = 0, index = 0;
@@ -100,32 +103,61 @@ static size_t member_index(const json_t *object, const char *wanted)
 	return SIZE_MAX;
 }
 
+/* Returns the position of a member or item of `json`, or NULL if there is none. */
+static const struct position *position_child(const struct position *position, const json_t *json,
+					     const char *key, size_t index)
+{
+	if (key)
+		index = member_index(json, key);
+	return index < position->n_children ? &position->children[index] : NULL;
+}
+
 void document_where(const struct document *document, const char *path, int *ret_line,
 		    int *ret_column)
 {
-	const struct place *place = &document->place;
+	const struct position *position = &document->position, *child;
 	const json_t *json = document->root;
 
 	while (path && *path) {
 		_cleanup_free_ char *key = NULL;
 		size_t index;
 
-		if (!document_step(json, &path, &key, &index))
+		if (!path_step(json, &path, &key, &index))
 			break;
-		if (key)
-			index = member_index(json, key);
-		if (index >= place->n_children)
+		child = position_child(position, json, key, index);
+		if (!child)
 			break;
 		json = key ? json_object_get(json, key) : json_array_get(json, index);
-		place = &place->children[index];
+		position = child;
 	}
-	*ret_line = place->line;
-	*ret_column = place->column;
+	*ret_line = position->line;
+	*ret_column = position->column;
 }
 
-static struct place *place_add(struct place *parent, int line, int column)
+static const struct position *position_of(const struct document *document,
+					  const struct codec_value *value)
 {
-	struct place *child = array_add(parent->children, parent->n_children);
+	const struct position *parent, *child;
+
+	if (!value->parent)
+		return &document->position;
+	parent = position_of(document, value->parent);
+	child = position_child(parent, value->parent->json, value->key, value->index);
+	return child ? child : parent;
+}
+
+void document_locate(const struct document *document, const struct codec_value *value,
+		     int *ret_line, int *ret_column)
+{
+	const struct position *position = position_of(document, value);
+
+	*ret_line = position->line;
+	*ret_column = position->column;
+}
+
+static struct position *position_add(struct position *parent, int line, int column)
+{
+	struct position *child = array_add(parent->children, parent->n_children);
 
 	child->line = line;
 	child->column = column;
@@ -174,7 +206,7 @@ static void scan_scalar(struct scan *s)
 }
 
 /* False: nested too deep. */
-static bool scan_value(struct scan *s, const json_t *json, struct place *place, int depth)
+static bool scan_value(struct scan *s, const json_t *json, struct position *position, int depth)
 {
 	size_t n = json_is_object(json) ? json_object_size(json) : json_array_size(json);
 	void *iter = json_object_iter((json_t *)json);
@@ -188,10 +220,10 @@ static bool scan_value(struct scan *s, const json_t *json, struct place *place, 
 		return false;
 	scan_byte(s);
 	for (size_t i = 0; i < n; i++) {
-		struct place *child;
+		struct position *child;
 
 		scan_to_token(s);
-		child = place_add(place, s->line, s->column);
+		child = position_add(position, s->line, s->column);
 		if (iter)
 			scan_scalar(s);
 		if (!scan_value(s, iter ? json_object_iter_value(iter) : json_array_get(json, i),
@@ -216,8 +248,8 @@ static int json_read(const char *name, const char *text, size_t size, struct doc
 		return failure_set(failure, FAILURE_INVALID, NULL, "%s:%d:%d: not valid JSON: %s",
 				   name, MAX2(error.line, 1), MAX2(error.column, 1), error.text);
 	scan_to_token(&scan);
-	document->place = (struct place){ .line = scan.line, .column = scan.column };
-	if (!scan_value(&scan, document->root, &document->place, 0))
+	document->position = (struct position){ .line = scan.line, .column = scan.column };
+	if (!scan_value(&scan, document->root, &document->position, 0))
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "%s:%d:%d: nested deeper than %d levels", name, scan.line,
 				   scan.column, DOCUMENT_MAX_DEPTH);
@@ -379,23 +411,23 @@ static int refuse_extras(struct reader *r, const yaml_event_t *event)
 	return 0;
 }
 
-static int read_value(struct reader *r, const yaml_event_t *event, struct place *place, int depth,
-		      json_t **ret);
+static int read_value(struct reader *r, const yaml_event_t *event, struct position *position,
+		      int depth, json_t **ret);
 
-static int read_list(struct reader *r, struct place *place, int depth, json_t *list)
+static int read_list(struct reader *r, struct position *position, int depth, json_t *list)
 {
 	for (;;) {
 		_cleanup_(yaml_event_delete) yaml_event_t event;
 		json_t *item = NULL;
-		struct place *child;
+		struct position *child;
 		int e = next_event(r, &event);
 
 		if (e < 0)
 			return e;
 		if (event.type == YAML_SEQUENCE_END_EVENT)
 			return 0;
-		child = place_add(place, (int)event.start_mark.line + 1,
-				  (int)event.start_mark.column + 1);
+		child = position_add(position, (int)event.start_mark.line + 1,
+				     (int)event.start_mark.column + 1);
 		e = read_value(r, &event, child, depth, &item);
 		if (e < 0)
 			return e;
@@ -425,12 +457,12 @@ static int check_key(struct reader *r, const yaml_event_t *event, json_t *object
 	return refuse(r, event->start_mark, what);
 }
 
-static int read_map(struct reader *r, struct place *place, int depth, json_t *object)
+static int read_map(struct reader *r, struct position *position, int depth, json_t *object)
 {
 	for (;;) {
 		_cleanup_(yaml_event_delete) yaml_event_t key = { .type = YAML_NO_EVENT };
 		_cleanup_(yaml_event_delete) yaml_event_t event = { .type = YAML_NO_EVENT };
-		struct place *child;
+		struct position *child;
 		json_t *value = NULL;
 		int e = next_event(r, &key);
 
@@ -441,8 +473,8 @@ static int read_map(struct reader *r, struct place *place, int depth, json_t *ob
 		e = check_key(r, &key, object);
 		if (e < 0)
 			return e;
-		child = place_add(place, (int)key.start_mark.line + 1,
-				  (int)key.start_mark.column + 1);
+		child = position_add(position, (int)key.start_mark.line + 1,
+				     (int)key.start_mark.column + 1);
 		e = next_event(r, &event);
 		if (e == 0)
 			e = read_value(r, &event, child, depth, &value);
@@ -452,8 +484,8 @@ static int read_map(struct reader *r, struct place *place, int depth, json_t *ob
 	}
 }
 
-static int read_value(struct reader *r, const yaml_event_t *event, struct place *place, int depth,
-		      json_t **ret)
+static int read_value(struct reader *r, const yaml_event_t *event, struct position *position,
+		      int depth, json_t **ret)
 {
 	_cleanup_json_ json_t *value = NULL;
 	int e = refuse_extras(r, event);
@@ -465,8 +497,8 @@ static int read_value(struct reader *r, const yaml_event_t *event, struct place 
 	if (depth >= DOCUMENT_MAX_DEPTH)
 		return refuse(r, event->start_mark, "nested too deeply");
 	value = event->type == YAML_MAPPING_START_EVENT ? json_object() : json_array();
-	e = event->type == YAML_MAPPING_START_EVENT ? read_map(r, place, depth + 1, value)
-						    : read_list(r, place, depth + 1, value);
+	e = event->type == YAML_MAPPING_START_EVENT ? read_map(r, position, depth + 1, value)
+						    : read_list(r, position, depth + 1, value);
 	if (e == 0)
 		*ret = steal(value);
 	return e;
@@ -492,9 +524,9 @@ static int yaml_events(struct reader *r, struct document *document)
 		    event.type == YAML_DOCUMENT_START_EVENT ||
 		    event.type == YAML_DOCUMENT_END_EVENT)
 			continue;
-		document->place.line = (int)event.start_mark.line + 1;
-		document->place.column = (int)event.start_mark.column + 1;
-		e = read_value(r, &event, &document->place, 0, &document->root);
+		document->position.line = (int)event.start_mark.line + 1;
+		document->position.column = (int)event.start_mark.column + 1;
+		e = read_value(r, &event, &document->position, 0, &document->root);
 		if (e < 0)
 			return e;
 	}

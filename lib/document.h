@@ -17,16 +17,15 @@ int document_parse(const char *name, const char *text, size_t size, struct docum
 void document_free(struct document *document);
 DEFINE_CLEANUP(struct document, document_free);
 
-/* The value; borrowed, not to be changed. */
+/* Returns the borrowed root value, which must not be modified. */
 const json_t *document_root(const struct document *document);
-/* Position, from 1, of the value at `path` (`services.web.command[1]`): of its key, or of the value
- * itself in a list and at the root (NULL). If the path does not exist, that of its last part that
- * does. */
+/* Gets the line and column, counted from 1, of a value that the codec is decoding from the root. A
+ * member is located at its key, and an absent member at its parent. */
+void document_locate(const struct document *document, const struct codec_value *value,
+		     int *ret_line, int *ret_column);
+/* Like document_locate(), for a path such as `services.web.command[1]`; NULL is the root. If the
+ * path does not exist, its longest existing prefix is used. */
 void document_where(const struct document *document, const char *path, int *ret_line,
 		    int *ret_column);
-/* Takes the first part of *path as seen from `json`: *ret_key is a member's name (owned by the
- * caller; it need not exist), or stays NULL and *ret_index is an index of a list. *path moves
- * behind it. False: the path has no such part. */
-bool document_step(const json_t *json, const char **path, char **ret_key, size_t *ret_index);
 
 #endif

@@ -80,12 +80,13 @@ static const struct {
 	{ "{\"id\":\"" LONG "\"}", "id", "has 64 bytes, the limit of a name is 63" },
 	{ "{\"id\":\"a\",\"short\":\"1234\"}", NULL, NULL },
 	{ "{\"id\":\"a\",\"short\":\"12345\"}", "short", "has 5 bytes, the limit is 4" },
-	{ "{\"id\":7}", "id", "must be a string: put it in quotes, not a number" },
+	{ "{\"id\":7}", "id", "must be a string, not a number (put it in quotes)" },
 	{ "{\"id\":\"a\",\"idd\":1}", "idd", "unknown key (did you mean 'id'?)" },
 	{ "{\"id\":\"a\",\"xyzzyx\":1}", "xyzzyx", "unknown key" },
 	{ "{\"id\":\"a\",\"flag\":\"yes\"}", "flag", "must be true or false, not a string" },
 	{ "{\"id\":\"a\",\"number\":6}", "number", "must be between -5 and 5" },
-	{ "{\"id\":\"a\",\"number\":1.5}", "number", "must be a whole number, not a number" },
+	{ "{\"id\":\"a\",\"number\":1.5}", "number",
+	  "must be a whole number without a decimal point" },
 	{ "{\"id\":\"a\",\"real\":-1}", "real", "must not be negative" },
 	{ "{\"id\":\"a\",\"colour\":\"blue\"}", "colour", "must be one of red, green, not 'blue'" },
 	{ "{\"id\":\"a\",\"wait\":\"soon\"}", "wait",
@@ -95,9 +96,9 @@ static const struct {
 	  "must be a size such as 64M or 2G, not '64MB'" },
 	{ "{\"id\":\"a\",\"words\":\"w\"}", "words", "must be a list of strings, not a string" },
 	{ "{\"id\":\"a\",\"words\":[\"w\",3]}", "words[1]",
-	  "must be a string: put it in quotes, not a number" },
+	  "must be a string, not a number (put it in quotes)" },
 	{ "{\"id\":\"a\",\"env\":{\"A\":1}}", "env.A",
-	  "must be a string: put it in quotes, not a number" },
+	  "must be a string, not a number (put it in quotes)" },
 	{ "{\"id\":\"a\",\"text\":\"a\\u0000b\"}", "text", "contains a zero byte" },
 	{ "{\"id\":\"a\",\"parts\":{\"X\":{}}}", "parts.X", "'X' is not a valid name" },
 	{ "{\"id\":\"a\",\"parts\":{\"x\":{\"size\":0}}}", "parts.x.size",
@@ -239,6 +240,55 @@ static void test_excess(void)
 	}
 }
 
+/* A copy does not depend on whether the object would pass the decoder. */
+static void test_copy_incomplete(void)
+{
+	struct part part = { .name = (char *)"p", .size = 99 };
+	struct thing thing = { .text = (char *)"t", .short_ = (char *)"too long", .one = &part };
+	struct thing *copy = codec_copy(&thing_schema, &thing);
+
+	ok(!copy->id && streq(copy->text, "t") && streq(copy->short_, "too long") &&
+		   copy->one != &part && copy->one->size == 99 && streq(copy->one->name, "p"),
+	   "an incomplete object is copied as it is");
+	codec_destroy(&thing_schema, copy);
+}
+
+static void add_path(_unused_ const struct codec_value *value, struct failure *failure, void *paths)
+{
+	strbuf_printf(paths, "%s ", failure->path);
+}
+
+static void test_all_errors(void)
+{
+	static const struct {
+		size_t limit, count;
+		const char *paths;
+	} limits[] = {
+		{ 3, 3, "x y id " },
+		{ 100, 8, "x y id words[0] words[2] parts.a.size list[0] list[1].size " },
+	};
+	_cleanup_json_ json_t *json = json_loads(
+		"{\"x\":1,\"y\":1,\"words\":[1,\"w\",2],\"number\":4,"
+		"\"parts\":{\"a\":{\"size\":0},\"b\":{\"size\":7}},\"list\":[5,{\"size\":0}]}",
+		0, NULL);
+
+	for (size_t i = 0; i < ARRAY_SIZE(limits); i++) {
+		_cleanup_(strbuf_clear) struct strbuf paths = STRBUF_INIT;
+		struct thing thing;
+		size_t count = codec_decode_all(&thing_schema, json, limits[i].limit, add_path,
+						&paths, &thing);
+
+		is(paths.text, limits[i].paths, "every error is reported, up to the limit");
+		is_int((long long)count, (long long)limits[i].count, "  and counted");
+		if (count < limits[i].limit)
+			ok(thing.number == 4 && thing.n_parts == 2 &&
+				   streq(thing.parts[0].name, "a") && thing.parts[0].size == 3 &&
+				   thing.parts[1].size == 7,
+			   "  valid fields remain, and an invalid item has its key and defaults");
+		codec_clear(&thing_schema, &thing);
+	}
+}
+
 int main(void)
 {
 	test_excess();
@@ -250,6 +300,8 @@ int main(void)
 	test_round_trip();
 	test_bytes();
 	test_grown();
+	test_copy_incomplete();
+	test_all_errors();
 	ok(codec_parse(&thing_schema, "{\"id\":\"a\",\"zzz\":1}", 18, CODEC_LENIENT, &object,
 		       NULL) == 0,
 	   "unknown keys pass on the bus");

@@ -1,4 +1,5 @@
 #include "lib/ployz.h"
+#include "tests/lib/manifest-decode.h"
 #include "tests/tap.h"
 
 /* Every row is what stands in service `web` (which has an image and the ports http and dns), or a
@@ -20,7 +21,7 @@ static const struct row rows[] = {
 	{ "namespace: A\nservices: {}", "namespace: 'A' is not a valid name" },
 	{ "namespace: 1a\nservices: {}", "not a valid name" },
 	{ "namespace: a-\nservices: {}", "not a valid name" },
-	{ "namespace: 5\nservices: {}", "must be a string: put it in quotes" },
+	{ "namespace: 5\nservices: {}", "must be a string, not a number (put it in quotes)" },
 	{ "namespace: a\nservices: []", "services: must be a map" },
 	{ "namespace: a\nservices: {}\nvolume: {}",
 	  "3:1: volume: unknown key (did you mean 'volumes'?)" },
@@ -63,7 +64,7 @@ static const struct row rows[] = {
 	{ "entrypoint: [x]", NULL },
 	{ "entrypoint: x", "must be a list of strings" },
 	{ "env: {A: '1', B: ''}", NULL },
-	{ "env: {A: 1}", "env.A: must be a string: put it in quotes" },
+	{ "env: {A: 1}", "env.A: must be a string, not a number (put it in quotes)" },
 	{ "env: {A: true}", "env.A: must be a string" },
 	{ "env: {'A=B': x}", "contain =" },
 	{ "env: [A]", "env: must be a map" },

@@ -484,6 +484,9 @@ void manifest_check(const struct manifest *manifest, manifest_report *report, vo
 	for (size_t i = 0; i < manifest->n_services; i++)
 		map_put(&c.services, manifest->services[i].name, (void *)&manifest->services[i]);
 	for (size_t i = 0; i < manifest->n_services; i++) {
+		/* A service that could not be decoded has only its name. */
+		if (!manifest->services[i].image)
+			continue;
 		check_service(&c, &manifest->services[i]);
 		check_depends(&c, &manifest->services[i]);
 	}

@@ -3,7 +3,6 @@
 
 #include <regex.h>
 
-#include "lib/document.h"
 #include "lib/map.h"
 #include "lib/str.h"
 
@@ -143,19 +142,6 @@ static char *hint_of(const struct hint *hints, const char *path)
 	return xstrdup(hints->text);
 }
 
-static const json_t *value_at(const json_t *json, const char *path)
-{
-	while (json && *path) {
-		_cleanup_free_ char *key = NULL;
-		size_t index;
-
-		if (!document_step(json, &path, &key, &index))
-			return NULL;
-		json = key ? json_object_get(json, key) : json_array_get(json, index);
-	}
-	return json;
-}
-
 /* The value itself in the wanted shape, or NULL. */
 static json_t *reshaped(const json_t *value, const char *path)
 {
@@ -175,20 +161,20 @@ static json_t *reshaped(const json_t *value, const char *path)
 	return NULL;
 }
 
-static char *shape_hint(const json_t *root, const char *path)
+static char *shape_hint(const json_t *given, const char *path)
 {
-	_cleanup_json_ json_t *value = reshaped(value_at(root, path), path);
+	_cleanup_json_ json_t *value = reshaped(given, path);
 	_cleanup_free_ char *text = value ? json_text(value) : NULL;
 
 	return text ? xasprintf("write `%s`", text) : hint_of(shapes, path);
 }
 
-void manifest_hint(const json_t *root, struct failure *failure)
+void manifest_hint(const json_t *value, struct failure *failure)
 {
 	if (!failure->path || failure->hint)
 		return;
 	if (!str_starts(failure->message, UNKNOWN_KEY)) {
-		failure->hint = shape_hint(root, failure->path);
+		failure->hint = shape_hint(value, failure->path);
 		return;
 	}
 	failure->hint = hint_of(keys, failure->path);

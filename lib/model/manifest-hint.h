@@ -4,7 +4,7 @@
 
 #include "lib/codec.h"
 
-/* Adds a hint to a failure of decoding the manifest `root`, if its path has one. */
-void manifest_hint(const json_t *root, struct failure *failure);
+/* Adds the hint for its path, if any, to a decoding error. `value` is NULL if it is absent. */
+void manifest_hint(const json_t *value, struct failure *failure);
 
 #endif

@@ -19,8 +19,9 @@ const char *const spread_names[] = { "zone", "machine", NULL };
 const char *const volume_mode_names[] = { "exclusive", "shared", NULL };
 const char *const volume_driver_names[] = { "auto", "btrfs", "zfs", "dir", NULL };
 
-static int replicas_decode(const json_t *json, void *at, struct failure *failure)
+static int replicas_decode(const struct codec_value *value, void *at)
 {
+	const json_t *json = value->json;
 	json_int_t n = json_integer_value(json);
 
 	if (streq(json_string_value(json), "global")) {
@@ -28,8 +29,8 @@ static int replicas_decode(const json_t *json, void *at, struct failure *failure
 		return 0;
 	}
 	if (!json_is_integer(json) || n < 0 || n > REPLICAS_MAX)
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "must be a whole number from 0 to %d, or global", REPLICAS_MAX);
+		return codec_refuse(value, NULL, "must be a whole number from 0 to %d, or global",
+				    REPLICAS_MAX);
 	*(int64_t *)at = n;
 	return 0;
 }
@@ -48,14 +49,16 @@ static void replicas_default(void *at)
 
 static const struct codec_custom replicas_custom = {
 	.type = "int or \"global\"",
+	.size = sizeof(int64_t),
 	.decode = replicas_decode,
 	.encode = replicas_encode,
 	.set_default = replicas_default,
 };
 
 /* `200` is one status, `200-399` a range. */
-static int status_decode(const json_t *json, void *at, struct failure *failure)
+static int status_decode(const struct codec_value *value, void *at)
 {
+	const json_t *json = value->json;
 	struct status_range *range = at, got = { 0, 0 };
 	const char *text = json_string_value(json), *dash = text ? strchr(text, '-') : NULL;
 	_cleanup_free_ char *first =
@@ -67,8 +70,8 @@ static int status_decode(const json_t *json, void *at, struct failure *failure)
 		 int_parse(dash ? dash + 1 : first, 100, 599, &got.last) < 0)
 		got.first = 0;
 	if (got.first < 100 || got.last > 599 || got.first > got.last)
-		return failure_set(
-			failure, FAILURE_INVALID, NULL,
+		return codec_refuse(
+			value, NULL,
 			"must be an HTTP status such as 200, or a range such as 200-399");
 	*range = got;
 	return 0;
@@ -92,45 +95,45 @@ static void status_default(void *at)
 
 static const struct codec_custom status_custom = {
 	.type = "int or \"first-last\"",
+	.size = sizeof(struct status_range),
 	.decode = status_decode,
 	.encode = status_encode,
 	.set_default = status_default,
 };
 
-/* Every daemon decodes them, also from requests whose sender is not checked yet: a later list would
- * be compared with itself, or with every container. */
-static int check_namespaces(const json_t *list, struct failure *failure)
+static int add_namespace(const struct codec_value *value, void *at)
 {
-	if (json_array_size(list) <= MANIFEST_MAX_LIST)
-		return 0;
-	return failure_set(failure, FAILURE_INVALID, NULL, "has %zu namespaces, the limit is %d",
-			   json_array_size(list), MANIFEST_MAX_LIST);
+	const char *ns = json_string_value(value->json);
+	char ***namespaces = at;
+
+	if (!ns || !name_valid(ns))
+		return codec_refuse(value, NULL, "'%s' is not the name of a namespace",
+				    ns ? ns : "");
+	if (!strv_contains(*namespaces, ns))
+		strv_push(namespaces, xstrdup(ns));
+	return 0;
+}
+
+/* The length is checked first because decoding takes quadratic time, and because daemons decode a
+ * request before they authenticate its sender. */
+static int namespaces_decode(const struct codec_value *value, char ***namespaces)
+{
+	if (json_array_size(value->json) > MANIFEST_MAX_LIST)
+		return codec_refuse(value, NULL, "has %zu namespaces, the limit is %d",
+				    json_array_size(value->json), MANIFEST_MAX_LIST);
+	return codec_each(value, add_namespace, namespaces);
 }
 
 /* Wire form: a list of namespaces, or `all`. */
-static int reach_decode(const json_t *json, void *at, struct failure *failure)
+static int reach_decode(const struct codec_value *value, void *at)
 {
 	struct reach *reach = at;
-	const json_t *item;
-	size_t i;
 
 	reach->set = true;
-	reach->all = streq(json_string_value(json), "all");
-	if (!json_is_array(json) && !reach->all)
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "must be a list of namespaces, or all");
-	if (check_namespaces(json, failure) < 0)
-		return -EINVAL;
-	json_array_foreach (json, i, item) {
-		const char *ns = json_string_value(item);
-
-		if (!ns || !name_valid(ns))
-			return failure_set(failure, FAILURE_INVALID, NULL,
-					   "'%s' is not the name of a namespace", ns ? ns : "");
-		if (!strv_contains(reach->namespaces, ns))
-			strv_push(&reach->namespaces, xstrdup(ns));
-	}
-	return 0;
+	reach->all = streq(json_string_value(value->json), "all");
+	if (!json_is_array(value->json) && !reach->all)
+		return codec_refuse(value, NULL, "must be a list of namespaces, or all");
+	return namespaces_decode(value, &reach->namespaces);
 }
 
 static json_t *reach_encode(const void *at)
@@ -160,14 +163,16 @@ const struct codec_custom reach_custom = {
 	.type = "list of namespaces or \"all\"",
 	.decode = reach_decode,
 	.encode = reach_encode,
+	.copy = reach_copy,
 	.free = reach_free,
 };
 
-void reach_copy(struct reach *to, const struct reach *from)
+void reach_copy(void *to, const void *from)
 {
-	*to = (struct reach){ .set = from->set, .all = from->all };
-	for (char **ns = from->namespaces; ns && *ns; ns++)
-		strv_push(&to->namespaces, xstrdup(*ns));
+	const struct reach *reach = from;
+
+	*(struct reach *)to =
+		(struct reach){ reach->set, reach->all, strv_copy(reach->namespaces) };
 }
 
 #define PORT_NUMBER .flags = CODEC_REQUIRED, .min = 1, .max = 65535
@@ -341,44 +346,24 @@ static const struct codec_field volume_fields[] = {
 };
 const struct codec_schema volume_schema = SCHEMA(volume, .keyed = true);
 
-/* Wire form: an object from host to list of namespaces. */
-static int grants_decode(const json_t *json, void *at, struct failure *failure)
+static int add_grant(const struct codec_value *value, void *at)
 {
 	struct grants *grants = at;
-	const char *host;
-	json_t *list, *item;
-	size_t i;
+	struct grant *grant;
 
-	if (!json_is_object(json))
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "must be an object: host to list of namespaces");
-	json_object_foreach ((json_t *)json, host, list) {
-		struct grant *grant;
+	if (!json_array_size(value->json))
+		return codec_refuse(value, NULL, "must be a list of namespaces");
+	grant = array_add(grants->items, grants->count);
+	grant->host = xstrdup(value->key);
+	return namespaces_decode(value, &grant->namespaces);
+}
 
-		if (!json_is_array(list) || !json_array_size(list)) {
-			failure_set(failure, FAILURE_INVALID, NULL, "must be a list of namespaces");
-			failure_prefix(failure, host);
-			return -EINVAL;
-		}
-		if (check_namespaces(list, failure) < 0) {
-			failure_prefix(failure, host);
-			return -EINVAL;
-		}
-		grant = array_add(grants->items, grants->count);
-		grant->host = xstrdup(host);
-		json_array_foreach (list, i, item) {
-			const char *ns = json_string_value(item);
-
-			if (!ns || !name_valid(ns)) {
-				failure_set(failure, FAILURE_INVALID, NULL,
-					    "'%s' is not the name of a namespace", ns ? ns : "");
-				failure_prefix(failure, host);
-				return -EINVAL;
-			}
-			strv_push(&grant->namespaces, xstrdup(ns));
-		}
-	}
-	return 0;
+/* Wire form: an object from host to list of namespaces. */
+static int grants_decode(const struct codec_value *value, void *at)
+{
+	if (!json_is_object(value->json))
+		return codec_refuse(value, NULL, "must be an object: host to list of namespaces");
+	return codec_each(value, add_grant, at);
 }
 
 static json_t *grants_encode(const void *at)
@@ -399,6 +384,16 @@ static json_t *grants_encode(const void *at)
 	return object;
 }
 
+static void grants_copy(void *to, const void *from)
+{
+	const struct grants *grants = from;
+	struct grants *copy = to;
+
+	for (size_t i = 0; i < grants->count; i++)
+		codec_copy_into(&grant_schema, array_add(copy->items, copy->count),
+				&grants->items[i]);
+}
+
 static void grants_free(void *at)
 {
 	struct grants *grants = at;
@@ -413,6 +408,7 @@ static const struct codec_custom grants_custom = {
 	.type = "map of host to list of namespaces",
 	.decode = grants_decode,
 	.encode = grants_encode,
+	.copy = grants_copy,
 	.free = grants_free,
 };
 

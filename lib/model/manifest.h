@@ -185,9 +185,6 @@ DEFINE_MODEL(service);
 DEFINE_MODEL(volume);
 DEFINE_MODEL(manifest);
 
-/* Decodes a manifest from JSON and checks it strictly, including the references between its parts.
- * As codec_decode. */
-int manifest_decode(const json_t *json, struct manifest **ret, struct failure *failure);
 /* Whether a manifest of this namespace could have this service with these volumes: 0, or -EINVAL
  * with the first broken rule. References to other services are not checked. */
 int manifest_permits(const char *ns, const struct service *service, const struct volume *volumes,
@@ -208,7 +205,7 @@ const struct port *service_port(const struct service *service, const char *name)
 /* Who may connect to the service: its own `reachable_from`, or the manifest's. Borrowed. */
 const struct reach *manifest_reach(const struct manifest *manifest, const struct service *service);
 extern const struct codec_custom reach_custom;
-void reach_copy(struct reach *to, const struct reach *from);
+void reach_copy(void *to, const void *from);
 /* The next value of `env`, then of `files`, that is a secret; NULL begins and ends. Borrowed. */
 struct setting *service_secret(const struct service *service, const struct setting *last);
 /* Fills `ret` with the service's readiness probe, defaults applied; its pointers are borrowed. */

@@ -63,39 +63,49 @@ static void settings_free(void *at)
 	*settings = (struct settings){ NULL, 0 };
 }
 
-static int decode(const json_t *json, const struct codec_schema *schema, struct settings *settings,
-		  struct failure *failure)
+static void settings_copy(void *to, const void *from)
 {
-	const char *key;
-	json_t *value;
+	const struct settings *settings = from;
+	struct settings *copies = to;
 
-	if (!json_is_object(json))
-		return failure_set(failure, FAILURE_INVALID, NULL, "must be a map");
-	json_object_foreach ((json_t *)json, key, value) {
-		struct setting setting = { 0 };
-		int r = json_is_object(value)
-				? codec_decode(schema, value, CODEC_STRICT, &setting, failure)
-				: codec_string(value, &setting.text, failure);
+	for (size_t i = 0; i < settings->count; i++) {
+		struct setting *copy = array_add(copies->items, copies->count);
 
-		if (r < 0) {
-			failure_prefix(failure, key);
-			settings_free(settings);
-			return r;
-		}
-		setting.key = xstrdup(key);
-		*array_add(settings->items, settings->count) = setting;
+		codec_copy_into(&file_value_schema, copy, &settings->items[i]);
+		copy->key = xstrdup(settings->items[i].key);
 	}
-	return 0;
 }
 
-static int env_decode(const json_t *json, void *at, struct failure *failure)
+static int add_setting(const struct codec_value *value, const struct codec_schema *schema,
+		       struct settings *settings)
 {
-	return decode(json, &env_value_schema, at, failure);
+	struct setting *setting = array_add(settings->items, settings->count);
+
+	setting->key = xstrdup(value->key);
+	return json_is_object(value->json) ? codec_struct(value, schema, setting)
+					   : codec_string(value, &setting->text);
 }
 
-static int files_decode(const json_t *json, void *at, struct failure *failure)
+static int add_variable(const struct codec_value *value, void *at)
 {
-	return decode(json, &file_value_schema, at, failure);
+	return add_setting(value, &env_value_schema, at);
+}
+
+static int add_file(const struct codec_value *value, void *at)
+{
+	return add_setting(value, &file_value_schema, at);
+}
+
+static int env_decode(const struct codec_value *value, void *at)
+{
+	return json_is_object(value->json) ? codec_each(value, add_variable, at)
+					   : codec_refuse(value, NULL, "must be a map");
+}
+
+static int files_decode(const struct codec_value *value, void *at)
+{
+	return json_is_object(value->json) ? codec_each(value, add_file, at)
+					   : codec_refuse(value, NULL, "must be a map");
 }
 
 static json_t *settings_encode(const void *at)
@@ -121,12 +131,14 @@ const struct codec_custom env_custom = {
 	.type = "map of string or env_value",
 	.decode = env_decode,
 	.encode = settings_encode,
+	.copy = settings_copy,
 	.free = settings_free,
 };
 const struct codec_custom files_custom = {
 	.type = "map of string or file_value",
 	.decode = files_decode,
 	.encode = settings_encode,
+	.copy = settings_copy,
 	.free = settings_free,
 };
 

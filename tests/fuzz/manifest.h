@@ -7,6 +7,7 @@
 #include "lib/model/manifest.h"
 #include "lib/str.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/lib/manifest-decode.h"
 
 #define ERRORS_MAX 100
 

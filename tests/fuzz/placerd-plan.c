@@ -13,6 +13,7 @@
  * options: -max_len=1600 */
 #include "placerd/placerd.h"
 #include "tests/fuzz/generate.h"
+#include "tests/lib/manifest-decode.h"
 
 #define STEPS_MAX 10
 #define MACHINES_MAX 4
