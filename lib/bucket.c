@@ -1,4 +1,4 @@
-/* Buckets: where a bucket's keys are kept (ADR-8). */
+/* Maps a bucket and its keys to a stream and its subjects (NATS ADR-8). */
 #include "lib/bucket.h"
 
 #include "lib/str.h"

@@ -1,4 +1,5 @@
-/* Buckets: key-value on a stream (ADR-8), compare-and-set on revisions only. In the store. */
+/* Key-value buckets in the store, built on streams (NATS ADR-8); writes use compare-and-set on
+ * revisions. */
 #ifndef PLOYZ_BUCKET_H
 #define PLOYZ_BUCKET_H
 
@@ -7,12 +8,12 @@
 /* The stream of a bucket, and the subject of a key in it; owned by the caller. */
 char *bucket_stream(const char *bucket);
 char *bucket_subject(const char *bucket, const char *key);
-/* Reads a key from the leader, as stream_last; its revision is the entry's sequence. */
+/* Reads a key from the leader, like stream_last(); the key's revision is the entry's sequence. */
 void bucket_get(struct bus *bus, const char *bucket, const char *key, uint64_t timeout_usec,
 		stream_entry_fn fn, void *userdata, struct bus_request **ret);
 /* The key of an entry's subject; borrowed from it. */
 const char *bucket_key(const char *subject);
-/* A follower of all keys, last values first. */
+/* Follows all keys of a bucket, starting with their current values. */
 struct stream_follow *bucket_watch(struct bus *bus, const char *bucket,
 				   const struct stream_follow_ops *ops, void *userdata);
 

@@ -6,8 +6,8 @@
 #include "lib/str.h"
 #include "lib/streams.h"
 
-/* nats-server elects a leader 4 to 9 s after it has lost one, and drops the reads until then. In
- * that time a read is repeated sooner. */
+/* nats-server elects a new leader 4 to 9 s after losing one, and drops reads until then. During
+ * that window reads use a shorter timeout. */
 #define ELECTION_MIN_USEC 4000000ull
 #define ELECTION_MAX_USEC 9000000ull
 #define ELECTION_READ_USEC 250000ull
@@ -20,10 +20,10 @@ struct cas {
 	uint64_t began_usec, deadline_usec;
 	bool keeps_one; /* the stream keeps only the last entry of a subject */
 	bool eager;
-	bool doubtful;	/* the outcome of an attempt is unknown: the log decides */
+	bool doubtful;	/* an attempt had an unknown outcome, so the log must be read back */
 	bool paused;	/* there was a pause since the last attempt to append */
-	bool named;	/* the store has named a reason, which `waiting` got */
-	uint64_t found; /* our own entry in the log; 0: not found */
+	bool named;	/* the store reported a reason, which was passed to `waiting` */
+	uint64_t found; /* sequence of this writer's entry in the log; 0: not found */
 	loop_fn next;	/* after the pause: append or read back */
 	struct timer *pause;
 	struct bus_request *request; /* an append or a read; never both */
@@ -56,11 +56,12 @@ static void finish(struct cas *cas, enum cas_outcome outcome, uint64_t sequence,
 	cas->fn(outcome, sequence, failure ? &kept : NULL, cas->userdata);
 }
 
-/* The deadline has passed. Without any attempt, nothing can be stored. */
+/* Ends the writer at its deadline. If no attempt was made, the entry is known not to be stored. */
 static void finish_unknown(struct cas *cas)
 {
 	if (!cas->doubtful)
-		failure_set(&cas->last, FAILURE_NO_QUORUM, "`ployzctl status` shows the store",
+		failure_set(&cas->last, FAILURE_NO_QUORUM,
+			    "`ployzctl status` shows the state of the store",
 			    "cannot append to %s: the deadline passed before the first attempt",
 			    cas->subject);
 	finish(cas, cas->doubtful ? CAS_UNKNOWN : CAS_REFUSED, 0, &cas->last);
@@ -98,8 +99,8 @@ static void pause_then(struct cas *cas, loop_fn next)
 	timer_arm(cas->pause, MIN2(CAS_REPEAT_USEC, time_left(cas)));
 }
 
-/* Handles a reason that the store reported. True: the writer has ended, because a full disk stays
- * full until an operator frees space. */
+/* Handles an error reported by the store. Returns true if the writer has ended, because a full disk
+ * stays full until an operator frees space. */
 static bool named(struct cas *cas, const struct failure *why)
 {
 	failure_copy(&cas->last, why);
@@ -112,8 +113,8 @@ static bool named(struct cas *cas, const struct failure *why)
 	return true;
 }
 
-/* nats-server 2.14 or newer answers no append after a failed write; its health response has the
- * reason. */
+/* After a failed write, nats-server 2.14 and later no longer answers appends; its health response
+ * gives the reason. */
 static void on_health(_unused_ const struct failure *failure, const char *server, const char *error,
 		      void *userdata)
 {
@@ -213,7 +214,7 @@ static void read_next(struct cas *cas, uint64_t sequence, stream_entry_fn fn)
 		    cas, &cas->request);
 }
 
-/* Our entry is stored at `found`; this is the next one of the subject. */
+/* This writer's entry is stored at `found`; `entry` is the subject's next entry, if any. */
 static void on_successor(_unused_ const struct failure *failure, const struct stream_entry *entry,
 			 void *userdata)
 {
@@ -225,8 +226,8 @@ static void on_successor(_unused_ const struct failure *failure, const struct st
 
 static void not_in_log(struct cas *cas)
 {
-	/* An earlier attempt may still arrive; then this one conflicts and the log is read again.
-	 */
+	/* An earlier attempt may still arrive; in that case this attempt conflicts and the log is
+	 * read again. */
 	if (cas->paused)
 		append(cas);
 	else
@@ -242,7 +243,7 @@ static void conflict(struct cas *cas)
 	finish(cas, CAS_CONFLICT, 0, &failure);
 }
 
-/* The first entry after `expected`: no other entry can be ours. */
+/* Handles the first entry after `expected`, the only one that can be this writer's. */
 static void on_first(const struct failure *failure, const struct stream_entry *entry,
 		     void *userdata)
 {
@@ -261,8 +262,8 @@ static void on_first(const struct failure *failure, const struct stream_entry *e
 	}
 }
 
-/* The first entry at `expected` or later. Where `expected` itself is gone, entries after it may be
- * gone too, ours among them. */
+/* Handles the first entry at or after `expected`. If the entry at `expected` was dropped, later
+ * entries may have been dropped too, including this writer's. */
 static void on_expected(const struct failure *failure, const struct stream_entry *entry,
 			void *userdata)
 {
@@ -273,8 +274,8 @@ static void on_expected(const struct failure *failure, const struct stream_entry
 		read_next(cas, cas->expected + 1, on_first);
 	} else if (!failure && entry && !cas->keeps_one && !is_ours(cas, entry)) {
 		failure_set(&cas->last, FAILURE_UNKNOWN, "read it again and retry",
-			    "cannot find the outcome of an append to %s: the store no longer has "
-			    "the entries after %llu",
+			    "cannot determine the outcome of an append to %s: the store no longer "
+			    "has the entries after %llu",
 			    cas->subject, (unsigned long long)cas->expected);
 		finish_unknown(cas);
 	} else {

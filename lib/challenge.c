@@ -1,3 +1,4 @@
+/* Issues and rotates challenges, and detects replayed requests (pure). */
 #include "lib/challenge.h"
 
 #include "lib/str.h"
@@ -60,7 +61,8 @@ bool challenge_accept(struct challenges *challenges, const char *text, const cha
 {
 	struct challenge *challenge = find(challenges, text, now_usec);
 
-	/* A full previous challenge is not replaced, and refuses requests. */
+	/* The previous challenge is not renewed when it is full, so further requests with it are
+	 * refused. */
 	if (!challenge || challenge->served.count >= 2 * CHALLENGE_REQUESTS_MAX)
 		return false;
 	return !map_put(&challenge->served, reply, challenge);

@@ -90,7 +90,7 @@ void check_directory(struct problem_list *list, const char *path)
 	}
 	directory = opendir(path);
 	if (!directory)
-		return; /* check_descriptors reports the reason */
+		return; /* check_descriptors() reports the reason */
 	while ((entry = readdir(directory))) {
 		_cleanup_free_ char *file = NULL;
 
@@ -103,7 +103,7 @@ void check_directory(struct problem_list *list, const char *path)
 	closedir(directory);
 }
 
-/* NULL: it has room. */
+/* Describes the disk's problem, or returns NULL if it has enough free space. */
 static const char *disk_state(const struct statvfs *disk)
 {
 	uint64_t room = (uint64_t)disk->f_bavail * disk->f_frsize;
@@ -112,7 +112,7 @@ static const char *disk_state(const struct statvfs *disk)
 	if (room < MIN2(FULL_BYTES, FULL_PERCENT * percent))
 		return "is full";
 	if (disk->f_files && !disk->f_favail)
-		return "has no free inode";
+		return "has no free inodes";
 	return room < MIN2(LOW_BYTES, LOW_PERCENT * percent) ? "is nearly full" : NULL;
 }
 
@@ -128,7 +128,7 @@ void check_disk(struct problem_list *list, const char *label, const char *path)
 
 /* --- limits */
 
-/* The kernel returns the lowest free descriptor: all below it are in use. */
+/* The kernel returns the lowest free descriptor, so its number shows how many are in use. */
 void check_descriptors(struct problem_list *list, const char *name)
 {
 	int fd = open("/", O_PATH | O_CLOEXEC), error = fd < 0 ? errno : 0;

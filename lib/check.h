@@ -1,4 +1,4 @@
-/* Checks that several programs share: each adds the problems that it finds now. */
+/* Health checks shared by several programs; each adds the problems that it finds to a list. */
 #ifndef PLOYZ_CHECK_H
 #define PLOYZ_CHECK_H
 
@@ -10,22 +10,23 @@
 #define CHECK_CLOCK_USEC (30 * 1000000ll)
 #define NEXT_CLOCK "set the clock (`timedatectl set-ntp true`)"
 
-/* The next start can read the configuration file. A missing file is valid. */
+/* Checks that the configuration file can be read and parsed at the next start. A missing file is
+ * valid. */
 void check_config(struct problem_list *list, const struct config_row *rows, const char *path);
-/* This process can write to the directory, and can read the files in it. */
+/* Checks that this process can write to the directory and read the files in it. */
 void check_directory(struct problem_list *list, const char *path);
-/* The file system of `path` has free blocks and inodes. `label` names its user: `the store`. A path
- * that cannot be reached is left to other checks. */
+/* Checks that the file system of `path` has free blocks and inodes. `label` names the component
+ * that uses it, such as `the store`. An inaccessible path is left to other checks. */
 void check_disk(struct problem_list *list, const char *label, const char *path);
-/* This process, the daemon `name`, can open more files. */
+/* Checks that this process, the daemon `name`, can open more files. */
 void check_descriptors(struct problem_list *list, const char *name);
-/* This user can create an inotify instance and, unless `path` is NULL, a watch of it. Closing an
- * instance with a watch blocks for milliseconds. */
+/* Checks that this user can create an inotify instance and, unless `path` is NULL, a watch on
+ * `path`. Closing an instance with a watch blocks for milliseconds. */
 void check_inotify(struct problem_list *list, const char *path);
-/* No user other than `user` and that of this process listens on this TCP port of loopback or of
- * all addresses. */
+/* Checks that only `user` or this process's user listens on this TCP port, on the loopback or the
+ * wildcard address. */
 void check_port(struct problem_list *list, unsigned port, const char *user);
-/* The projection is live. */
+/* Checks that the projection is live. */
 void check_projection(struct problem_list *list, const struct projection *projection);
 
 /* All zero before the first check. */
@@ -33,8 +34,8 @@ struct check_clock {
 	int64_t offset_usec;  /* CLOCK_REALTIME minus CLOCK_BOOTTIME before a jump */
 	uint64_t jumped_usec; /* CLOCK_BOOTTIME of the jump; 0: there is none */
 };
-/* The wall clock has not jumped (pure). A jump may be a correction, so it is reported until the
- * clock returns, and for 10 minutes at most. */
+/* Checks that the wall clock has not jumped (pure). A jump may be a correction, so it is reported
+ * only until the clock jumps back or 10 minutes have passed. */
 void check_clock(struct problem_list *list, struct check_clock *clock, uint64_t real_usec,
 		 uint64_t boot_usec);
 

@@ -1,4 +1,4 @@
-/* Clock: CLOCK_REALTIME and CLOCK_BOOTTIME. */
+/* Reads CLOCK_REALTIME and CLOCK_BOOTTIME. */
 #include "lib/clock.h"
 
 #include <time.h>

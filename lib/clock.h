@@ -1,5 +1,6 @@
-/* Clock: the two clocks of the project, in microseconds. A file of its own, so that a test links a
- * clock that it can move. */
+/* The wall clock and the boot-time clock, in microseconds.
+ *
+ * They are in a separate file so that tests can link a fake clock. */
 #ifndef PLOYZ_CLOCK_H
 #define PLOYZ_CLOCK_H
 

@@ -1,4 +1,5 @@
-/* Configuration: defaults, file and command line into a struct, by its rows. */
+/* Fills a configuration struct from defaults, a file and the command line, as described by a table
+ * of rows. */
 #include "lib/config.h"
 
 #include <ctype.h>
@@ -28,7 +29,7 @@ static int unknown(const struct config_row *rows, const char *dashes, const char
 		names[n++] = rows->key;
 	names[n] = NULL;
 	nearest = str_nearest(key, names);
-	return failure_set(failure, FAILURE_INVALID, "--help lists them",
+	return failure_set(failure, FAILURE_INVALID, "`--help` lists the options",
 			   "%s%s is not a known option%s%s%s%s", dashes, key,
 			   nearest ? " (did you mean " : "", nearest ? dashes : "",
 			   nearest ? nearest : "", nearest ? "?)" : "");
@@ -120,8 +121,8 @@ void config_clear(const struct config_row *rows, void *config)
 	}
 }
 
-/* A list's first value from a new source replaces the values of an earlier one: of the default or
- * of the file. */
+/* The first value of a list option from a new source replaces the values from earlier sources (the
+ * default or the file). */
 static void list_begin(const struct config_row *row, void *config, uint64_t *begun,
 		       const struct config_row *rows)
 {
@@ -283,7 +284,8 @@ int config_arguments(const struct config_row *rows, void *config, int argc, char
 void config_help(const struct config_row *rows, FILE *to)
 {
 	for (; rows->key; rows++) {
-		/* A negative default stands for a missing option; the note says what that means. */
+		/* A negative default means that the option is not set; the note describes the
+		 * resulting behaviour. */
 		const char *initial = rows->initial && *rows->initial != '-' ? rows->initial : NULL;
 		_cleanup_free_ char *left = NULL;
 

@@ -8,7 +8,7 @@
 
 struct curl curl;
 
-/* Both have the same interface; distributions have one or the other. */
+/* Both builds of libcurl have the same interface; distributions ship one or the other. */
 static void *open_library(void)
 {
 	void *library = dlopen("libcurl-gnutls.so.4", RTLD_NOW);

@@ -1,5 +1,6 @@
-/* libcurl's functions, loaded when they are first needed: with the libraries that it needs itself,
- * libcurl takes longer to load than most verbs of ployzctl run. */
+/* libcurl's functions, loaded when they are first needed.
+ *
+ * Loading libcurl and its dependencies takes longer than most ployzctl commands take to run. */
 #ifndef PLOYZ_CURL_H
 #define PLOYZ_CURL_H
 
@@ -32,7 +33,7 @@ struct curl {
 };
 extern struct curl curl;
 
-/* 0, also when it is loaded already, or -ELIBACC after logging why not. */
+/* Loads libcurl unless it is already loaded. Returns 0, or -ELIBACC after logging the reason. */
 int curl_load(void);
 
 #endif

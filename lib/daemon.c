@@ -1,4 +1,4 @@
-/* Daemon: options, log, loop, lock, bus and readiness, in this order. */
+/* Starts a daemon: options, log, loop, lock, bus and readiness, in this order. */
 #include "lib/daemon.h"
 
 #include <errno.h>
@@ -15,10 +15,11 @@
 #include "lib/str.h"
 #include "lib/terminal.h"
 
-#define CONNECT_EVERY_USEC 100000ull   /* while there is no bus yet */
-#define CONNECT_SERVING_USEC 100000ull /* for one attempt of a daemon that serves meanwhile */
+#define CONNECT_EVERY_USEC 100000ull /* interval between attempts to connect to the bus */
+/* Time limit for one connection attempt while the daemon serves without a bus. */
+#define CONNECT_SERVING_USEC 100000ull
 #define READY_USEC 1000000ull
-#define HEAP_PIECE_BYTES (128 * 1024) /* larger blocks are mapped one by one */
+#define HEAP_PIECE_BYTES (128 * 1024) /* larger blocks get their own memory mapping */
 #define KEPT_BYTES (8 * 1024 * 1024)
 
 struct credentials {
@@ -29,7 +30,7 @@ static const struct config_row credentials_rows[] = {
 	{ "user", CONFIG_STRING, offsetof(struct credentials, user), NULL, "NAME",
 	  "user of the bus", 0, 0 },
 	{ "password", CONFIG_STRING, offsetof(struct credentials, password), NULL, "TEXT",
-	  "its secret", 0, 0 },
+	  "password of that user", 0, 0 },
 	CONFIG_END,
 };
 
@@ -59,8 +60,8 @@ static int configure(const struct config_row *rows, void *config, int argc, char
 	return config_arguments(rows, config, argc, argv, &rest, failure);
 }
 
-/* This machine's id: of --machine or the configuration file, or the one that meshd wrote beside the
- * credentials. */
+/* Determines this machine's id from --machine, the configuration file, or the file that meshd wrote
+ * in the credentials directory. */
 static int find_machine(struct daemon_config *config)
 {
 	_cleanup_free_ char *path = xasprintf("%s/machine", config->credentials);
@@ -86,8 +87,8 @@ static void print_help(const char *name, const char *summary, const struct confi
 	printf("\nMore: man %s\n", name);
 }
 
-/* One heap instead of one per thread of nats.c. malloc keeps no more free memory than at its start:
- * by default it keeps twice the largest block that it ever freed. */
+/* Uses one heap instead of one per nats.c thread, and fixes malloc's thresholds: by default malloc
+ * retains free memory up to twice the size of the largest block ever freed. */
 static void heap_set_up(void)
 {
 	mallopt(M_ARENA_MAX, 1);
@@ -161,7 +162,7 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 	return 1;
 }
 
-/* One process of each daemon per machine: two would answer each request twice. */
+/* Allows only one process of each daemon per machine; two would both answer every request. */
 static int take_lock(struct daemon *daemon)
 {
 	_cleanup_free_ char *path = xasprintf("%s/lock", daemon->config->state);
@@ -186,7 +187,7 @@ struct connecting {
 	struct daemon *daemon;
 	struct bus_options options;
 	struct timer *timer;
-	char *logged; /* the last reason */
+	char *logged; /* the last reason that was logged */
 	bool done;
 	int result;
 };
@@ -198,7 +199,7 @@ static void try_connect(void *userdata)
 	int r = bus_open(c->daemon->loop, &c->options, &c->daemon->bus, &failure);
 
 	health_set_bus(c->daemon->health, r < 0 ? &failure : NULL);
-	/* A server that refuses is final; one that cannot be reached may be starting. */
+	/* A rejection by the server is final; an unreachable server may still be starting. */
 	if (r == 0 || r == -EPROTONOSUPPORT || r == -EACCES) {
 		if (r < 0)
 			log_failure(&failure);
@@ -215,7 +216,7 @@ static void try_connect(void *userdata)
 	failure_clear(&failure);
 }
 
-/* STATUS= comes first: a supervisor knows the problems when it learns of the readiness. */
+/* STATUS= is sent first, so that the supervisor already has the problems when it sees READY=1. */
 static void notify_ready(struct daemon *daemon)
 {
 	health_ready(daemon->health);
@@ -241,7 +242,7 @@ static int start_without_bus(struct daemon *daemon)
 	return r;
 }
 
-/* The loop runs meanwhile, so that signals end the daemon and nothing sleeps. */
+/* The loop runs during the wait, so that a signal can still end the daemon. */
 static int wait_for_bus(struct daemon *daemon, const struct bus_options *options)
 {
 	struct connecting c = { .daemon = daemon, .options = *options };
@@ -253,7 +254,7 @@ static int wait_for_bus(struct daemon *daemon, const struct bus_options *options
 	r = start_without_bus(daemon);
 	if (r < 0)
 		return r;
-	/* An attempt blocks the loop. */
+	/* A connection attempt blocks the loop, so keep it short. */
 	if (daemon->without_bus)
 		c.options.connect_usec = CONNECT_SERVING_USEC;
 	c.timer = timer_new(daemon->loop, try_connect, &c);
@@ -277,7 +278,7 @@ int daemon_open_bus(struct daemon *daemon)
 	int r;
 
 	if (!daemon->config->machine) {
-		log_error("cannot start %s: this machine has no id; run `meshd --prepare`, or give "
+		log_error("cannot start %s: this machine has no id; run `meshd --prepare`, or pass "
 			  "--machine ID",
 			  daemon->name);
 		return -ENXIO;
@@ -285,7 +286,7 @@ int daemon_open_bus(struct daemon *daemon)
 	r = take_lock(daemon);
 	if (r < 0)
 		return r;
-	/* agentd's has a key besides, which agentd reads itself. */
+	/* Unknown keys are ignored: agentd's file also contains a key that agentd reads itself. */
 	r = config_read(credentials_rows, &credentials, path, true, &failure);
 	if (r < 0 && r != -ENOENT) {
 		log_error("%s", failure.message);
@@ -351,8 +352,8 @@ int daemon_loop(struct daemon *daemon)
 {
 	int r;
 
-	/* A client may send a request as soon as this daemon is ready: the server must know its
-	 * subscriptions. */
+	/* A client may send a request as soon as this daemon is ready, so the server must have its
+	 * subscriptions by then. */
 	if (daemon->bus && bus_flush(daemon->bus, READY_USEC) < 0)
 		log_debug("the bus has not confirmed the subscriptions yet");
 	notify_ready(daemon);

@@ -1,4 +1,4 @@
-/* Daemon: the beginning and the end of every run(). */
+/* Start-up and shutdown steps shared by the run() function of every daemon. */
 #ifndef PLOYZ_DAEMON_H
 #define PLOYZ_DAEMON_H
 
@@ -6,9 +6,9 @@
 #include "lib/config.h"
 #include "lib/loop.h"
 
-/* The configuration that every daemon has; its struct begins with this member. */
+/* Options common to all daemons; this is the first member of each daemon's configuration struct. */
 struct daemon_config {
-	char *config;	   /* --config: the file all of them share */
+	char *config;	   /* --config: the file that all daemons share */
 	char *bus;	   /* --bus: URL of the local bus */
 	char *credentials; /* --credentials: directory of <daemon>.conf with user and password */
 	char *machine;	   /* --machine: this machine's id */
@@ -20,7 +20,7 @@ struct daemon_config {
 	bool help;
 };
 /* Put first in a daemon's rows: DAEMON_ROWS(struct routed_config, daemon, "routed"), … */
-/* One row a line: */
+/* Keep one row per line. */
 /* clang-format off */
 #define DAEMON_ROWS(type, member, name) \
 	{ "config", CONFIG_STRING, offsetof(type, member.config), "/etc/ployz/ployz.conf", "FILE", \
@@ -29,17 +29,17 @@ struct daemon_config {
 	  "the local bus", 0, 0 }, \
 	{ "credentials", CONFIG_STRING, offsetof(type, member.credentials), \
 	  "/etc/ployz/credentials", "DIR", \
-	  "holds " name ".conf: user and password for the bus", 0, 0 }, \
+	  "directory with " name ".conf, the user and password for the bus", 0, 0 }, \
 	{ "machine", CONFIG_STRING, offsetof(type, member.machine), NULL, "ID", \
 	  "this machine's id", 0, 0 }, \
 	{ "state", CONFIG_STRING, offsetof(type, member.state), "/var/lib/ployz/" name, "DIR", \
-	  "what has to outlive a restart", 0, 0 }, \
+	  "directory for state that persists across restarts", 0, 0 }, \
 	{ "run", CONFIG_STRING, offsetof(type, member.run), "/run/ployz", "DIR", \
-	  "sockets and rendered configuration", 0, 0 }, \
+	  "directory for sockets and rendered configuration", 0, 0 }, \
 	{ "log-level", CONFIG_INT, offsetof(type, member.log_level), "6", "N", \
 	  "0 (emergencies) to 7 (debug)", 0, 7 }, \
 	{ "check", CONFIG_BOOL, offsetof(type, member.check), NULL, NULL, \
-	  "test the configuration and leave", 0, 0 }, \
+	  "test the configuration and exit", 0, 0 }, \
 	{ "version", CONFIG_BOOL, offsetof(type, member.version), NULL, NULL, \
 	  "print the version", 0, 0 }, \
 	{ "help", CONFIG_BOOL, offsetof(type, member.help), NULL, NULL, "print this help", 0, 0 }
@@ -50,27 +50,30 @@ struct daemon {
 	const struct daemon_config *config;
 	sd_event *loop;
 	struct bus *bus;     /* after daemon_open_bus */
-	bool signed_in;	     /* the bus has users */
-	struct guard *guard; /* after daemon_serve: who may send requests; NULL: everybody */
-	int lock;	     /* of <state>/lock: one process of each daemon per machine */
-	/* Called when a signal ends the daemon; NULL: it ends. False: it ends its loop by itself
-	 * soon; a second signal ends it at once. */
+	bool signed_in;	     /* the bus requires authentication */
+	struct guard *guard; /* authorises requests after daemon_serve(); NULL: all are allowed */
+	int lock;	     /* descriptor of <state>/lock */
+	/* Called on the first termination signal; may be NULL. If it returns false, the daemon
+	 * keeps running and must end its loop itself soon. A second signal ends the daemon at
+	 * once. */
 	bool (*may_end)(void *userdata);
 	void *may_end_userdata;
-	bool stopping; /* a signal was received: nothing new is begun */
-	/* Called before daemon_open_bus waits for a bus, on the loop that runs meanwhile; NULL: the
-	 * daemon does nothing without one. 1: it serves without a bus and is ready; 0; a negative
-	 * errno, after logging why, ends it. */
+	bool stopping; /* a signal was received; no new work is started */
+	/* Called before daemon_open_bus() starts to wait for the bus; NULL if the daemon does
+	 * nothing without a bus. Returns 1 if the daemon serves without a bus and is ready, 0 if
+	 * not, or a negative errno (after logging the reason) to end the daemon. */
 	int (*without_bus)(void *userdata);
 	void *without_bus_userdata;
-	struct health *health;		     /* its problems */
-	const struct health_ops *health_ops; /* its own checks, or NULL; set with daemon_serve */
-	void *userdata;			     /* of daemon_serve */
+	struct health *health; /* the daemon's current problems */
+	/* Daemon-specific checks, or NULL; set before daemon_serve(). */
+	const struct health_ops *health_ops;
+	void *userdata; /* the userdata passed to daemon_serve() */
 };
 
-/* Log, options, configuration file, then the loop with its signals. Returns 1 with *ret set to
- * continue; 0 when --help, --version or --check was the whole task; a negative errno after logging
- * why. `config` is the daemon's struct (its daemon_config first) and must outlive the daemon. */
+/* Opens the log, reads the options and the configuration file, and creates the loop. Returns 1 with
+ * *ret set to continue; 0 when --help, --version or --check has been handled; a negative errno
+ * after logging why. `config` is the daemon's struct (its daemon_config first) and must outlive the
+ * daemon. */
 int daemon_new(const char *name, const char *summary, const struct config_row *rows, void *config,
 	       int argc, char **argv, struct daemon **ret);
 /* Takes the state directory's lock (a second process of the daemon is refused), connects to the bus
@@ -84,12 +87,13 @@ int daemon_sign_in(const struct daemon *daemon, const char *user, const struct b
 /* Serves its endpoints on the bus (see bus_serve). 0, or a negative errno after logging why. */
 int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t count,
 		 bus_status_fn status, void *userdata);
-/* READY=1, the loop until it ends, STOPPING=1. The loop's exit code. */
+/* Sends READY=1, runs the loop until it ends, and sends STOPPING=1. Returns the loop's exit
+ * code. */
 int daemon_loop(struct daemon *daemon);
 /* STATUS= for the service manager: the daemon's current activity. A problem takes precedence. */
 void daemon_status(struct daemon *daemon, const char *format, ...) _printf_(2, 3);
-/* True: malloc keeps the memory that is freed, for a series of operations that each need megabytes.
- * False, as at the start: it returns what is free to the kernel, now and later. */
+/* If `keep` is true, malloc retains freed memory, which suits a series of operations that each need
+ * megabytes. If it is false (the default), free memory is returned to the kernel. */
 void daemon_keep_memory(bool keep);
 void daemon_free(struct daemon *daemon);
 DEFINE_CLEANUP(struct daemon, daemon_free);

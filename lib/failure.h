@@ -62,27 +62,25 @@ struct failure {
 	char *path; /* the field of the document that is at fault (`services.web.image`), or NULL */
 };
 
-#define FAILURE_INIT                           \
-	{                                      \
-		FAILURE_NONE, NULL, NULL, NULL \
-	}
+#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL }
 
-/* Texts on the wire, indexed by enum failure_code, NULL-terminated; [0] is "NONE". */
+/* Wire names of the codes, indexed by enum failure_code, NULL-terminated; [0] is "NONE". */
 extern const char *const failure_code_names[];
 
-/* Fills `f` (freeing what it held) and returns -1 × an errno that suits the code, for `return
- * failure_set(…)`. `hint` may be NULL. `f` may be NULL: only the errno. */
+/* Sets `f`, freeing its previous contents, and returns a negative errno that matches the code, for
+ * use in `return failure_set(…)`. Both `f` and `hint` may be NULL. */
 int failure_set(struct failure *f, enum failure_code code, const char *hint, const char *format,
 		...) _printf_(4, 5);
-/* The same with the arguments as a list, for functions that take a format themselves. */
+/* Like failure_set(), with a va_list. */
 int failure_vset(struct failure *f, enum failure_code code, const char *hint, const char *format,
 		 va_list args) _printf_(4, 0);
 /* Moves `from` into `to` (which may be NULL) and leaves `from` empty. */
 void failure_move(struct failure *to, struct failure *from);
 void failure_copy(struct failure *to, const struct failure *from);
-/* Puts `prefix` before the path: fields are named from the inside out. `prefix` may be NULL. */
+/* Prepends `prefix` to the path, which is built from the innermost field outwards. `prefix` may be
+ * NULL. */
 void failure_prefix(struct failure *f, const char *prefix);
-/* Frees what it holds and makes it empty again; takes NULL. */
+/* Frees the contents and resets the failure. Accepts NULL. */
 void failure_clear(struct failure *f);
 /* The exit code of ployzctl that this failure leads to. */
 int failure_exit(enum failure_code code);

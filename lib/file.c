@@ -1,4 +1,4 @@
-/* Files: read and written whole. */
+/* Reads and writes whole files, and creates and removes directories. */
 #include "lib/file.h"
 
 #include <dirent.h>
@@ -69,7 +69,7 @@ int file_read(const char *path, size_t max, char **ret_text, size_t *ret_size)
 	return fd < 0 ? -errno : fd_read(fd, max, ret_text, ret_size);
 }
 
-/* The rename itself is durable only when the directory is. */
+/* A rename is durable only after its directory has been synced. */
 static int directory_sync(const char *path)
 {
 	const char *slash = strrchr(path, '/');
@@ -83,7 +83,7 @@ static int directory_sync(const char *path)
 	return 0;
 }
 
-/* `owner` NULL: this process. */
+/* If `owner` is NULL, the file belongs to the user of this process. */
 static int write_atomic(const char *path, const void *data, size_t size, unsigned mode,
 			const struct stat *owner)
 {

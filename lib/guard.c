@@ -1,3 +1,4 @@
+/* Checks the signature and the scope of each operator's request before it is served. */
 #include "lib/guard.h"
 
 #include <errno.h>
@@ -11,14 +12,15 @@
 #include "lib/str.h"
 #include "lib/stream.h"
 
-/* For one answer of the store, and then of the local mirror; below ployzctl's patience. */
+/* Time limit for one answer from the store, and again from the local mirror; both fit within
+ * ployzctl's timeout. */
 #define RECORD_USEC 1000000ull
 #define OPERATOR_INBOX "_INBOX." USER_OPERATOR "."
-#define UNSIGNED_HINT                                                    \
-	"give a context with an operator's key (--context), or run the " \
-	"command on the machine where `ployzctl init` created the first one"
-/* Limits of the requests that are checked at the same time: their number, and the bytes of their
- * texts. The store may need seconds for the record of an operator. */
+#define UNSIGNED_HINT                                                   \
+	"use a context with an operator's key (--context), or run the " \
+	"command on the machine where `ployzctl init` created the first operator"
+/* Limits on the number and total size of the requests that are being checked. Reading an operator's
+ * record from the store may take seconds. */
 #define CHECKS_MAX 1024
 #define CHECKS_MAX_BYTES (4 * 1024 * 1024)
 
@@ -29,9 +31,9 @@ struct checking {
 	struct bus_call *call;
 	struct bus_request *request;
 	char *operator_, *challenge, *reply, *text, *signature;
-	size_t size; /* of the request */
+	size_t size; /* size of the request */
 	bool absent; /* the store has no such record */
-	bool mirror; /* the local mirror is asked */
+	bool mirror; /* the record is being read from the local mirror */
 };
 struct guard {
 	struct bus *bus;
@@ -63,8 +65,8 @@ static const char *verb_of(const struct bus_call *call)
 	return subject_verb(bus_call_subject(call));
 }
 
-/* Refused with the current challenge. It is a client's first request, or one of a client that has
- * been quiet, and is signed again; or it is an old one that somebody has recorded. */
+/* Refuses the request and sends the current challenge. A legitimate client (on its first request,
+ * or after being idle) signs the request again; a replayed request cannot be re-signed. */
 static void refuse_outdated(struct guard *guard, struct bus_call *call, const char *operator_,
 			    const char *challenge)
 {
@@ -74,7 +76,7 @@ static void refuse_outdated(struct guard *guard, struct bus_call *call, const ch
 		    "cannot request %s: its signature has expired, or the daemon was restarted",
 		    verb_of(call));
 	log_write(streq(challenge, CHALLENGE_NONE) ? LOG_DEBUG : LOG_INFO, NULL,
-		  "refused %s of operator %s until it is signed again", verb_of(call), operator_);
+		  "refused %s from operator %s until it is signed again", verb_of(call), operator_);
 	bus_call_challenge(call, challenge_current(&guard->challenges, boot_now_usec()), &failure);
 }
 
@@ -84,11 +86,11 @@ static void refuse_unsigned(struct guard *guard, struct bus_call *call)
 
 	failure_set(&failure, FAILURE_REFUSED, UNSIGNED_HINT,
 		    "cannot request %s: it is not signed by an operator", verb_of(call));
-	log_warning("refused %s of an unknown operator: it is not signed", verb_of(call));
+	log_warning("refused %s from an unknown operator: it is not signed", verb_of(call));
 	bus_call_challenge(call, challenge_current(&guard->challenges, boot_now_usec()), &failure);
 }
 
-/* --- with the operator's record */
+/* --- checking a request against the operator's record */
 
 static int check(struct checking *c, const struct operator_record *record, struct failure *failure)
 {
@@ -124,7 +126,7 @@ static void decide(struct checking *c, const struct operator_record *record)
 	bus_call_serve(call);
 }
 
-/* --- the operator's record */
+/* --- reading the operator's record */
 
 static void read_record(struct checking *c);
 
@@ -141,8 +143,8 @@ static void not_read(struct checking *c, const struct failure *why)
 	checking_free(c);
 }
 
-/* A store that has lost entries lacks operators whom the local mirror still knows: they have to
- * decide about it. */
+/* Falls back to the local mirror: a store that has lost entries may lack the very operators who
+ * must decide whether to accept it. */
 static void on_record(const struct failure *failure, const struct stream_entry *entry,
 		      void *userdata)
 {
@@ -181,7 +183,7 @@ static void read_record(struct checking *c)
 		    subject, RECORD_USEC, on_record, c, &c->request);
 }
 
-/* --- a request arrives */
+/* --- incoming requests */
 
 static void check_signed(struct guard *guard, struct bus_call *call,
 			 const struct bus_message *message)

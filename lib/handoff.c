@@ -16,8 +16,8 @@ struct handoff {
 	struct incoming *first, **last;
 	size_t count, bytes;
 	bool closed;
-	int event;		 /* eventfd: the loop is woken */
-	struct handoff *retired; /* the one retired before it */
+	int event;		 /* eventfd that wakes the loop */
+	struct handoff *retired; /* next in the list of retired hand-offs */
 };
 
 static struct handoff *retired;

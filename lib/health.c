@@ -7,7 +7,7 @@
 #include "lib/str.h"
 
 #define POLL_USEC 1000000ull
-#define START_USEC 50000ull /* between two checks of a daemon that has problems at its start */
+#define START_USEC 50000ull /* interval between checks while a starting daemon has problems */
 #define START_CHECKS 40
 #define FILES_POLLS 3 /* files are checked at every third poll, and for each request */
 
@@ -18,7 +18,7 @@ struct health {
 	struct problem_list files; /* the part of `list` that needs system calls */
 	struct failure bus;
 	char *activity;
-	char *notified; /* STATUS= as it was sent */
+	char *notified; /* the last STATUS= that was sent */
 	struct timer *poll, *start;
 	unsigned polls, start_checks;
 };
@@ -56,7 +56,7 @@ static void check_files(struct health *health)
 	check_disk(&health->files, daemon->name, daemon->config->state);
 }
 
-/* Causes come before their effects. */
+/* Causes are listed before their effects. */
 static void check(struct health *health)
 {
 	const struct daemon *daemon = health->daemon;

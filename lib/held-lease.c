@@ -1,6 +1,5 @@
-/* Held lease: taken, renewed every LEASE_RENEW_USEC and released, each by a compare-and-set on the
- * revision last read. Callbacks of writes only record the result; `advance` chooses the next step.
- */
+/* Takes a lease, renews it every LEASE_RENEW_USEC and releases it, each by compare-and-set on the
+ * revision last read. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
 #include "lib/loop.h"
@@ -17,24 +16,24 @@ struct held_lease {
 	struct failure failure;
 	struct lease *lease;	/* the value that this process writes; epoch and nonce change */
 	struct lease *previous; /* the value that was taken over, or NULL */
-	uint64_t revision;	/* of the last acknowledged write */
+	uint64_t revision;	/* revision of the last acknowledged write */
 	uint64_t sent_usec;	/* boot-time clock: when that write was first sent */
-	uint64_t sending_usec;	/* the same of the pending write */
-	uint64_t give_up_usec;	/* deadline for taking */
-	uint64_t sweep_usec;	/* deadline of a sweep that holds it; 0: none was seen */
-	int64_t raise_above;	/* 0: no higher epoch is wanted; epochs begin with 1 */
-	bool releasing;		/* release when the pending write has ended */
+	uint64_t sending_usec;	/* when the pending write was first sent */
+	uint64_t give_up_usec;	/* deadline for taking the lease */
+	uint64_t sweep_usec; /* how long to wait for a sweep that holds the lease; 0: none seen */
+	int64_t raise_above; /* 0: no higher epoch is wanted; epochs begin with 1 */
+	bool releasing;	     /* release when the pending write has ended */
 	enum write writing;
 	struct cas *write;
 	struct bus_request *reading;
-	struct timer *next;	/* the next step: read, renew */
-	struct timer *deadline; /* the holder stops acting */
+	struct timer *next;	/* triggers the next read or renewal */
+	struct timer *deadline; /* expires when the holder must stop acting */
 };
 
 static void on_written(enum cas_outcome outcome, uint64_t revision, const struct failure *failure,
 		       void *userdata);
 
-/* The callback may free the lease: callers return after this. */
+/* The callback may free the lease, so callers must return right after this call. */
 static void enter(struct held_lease *held, enum held_state state)
 {
 	held->state = state;
@@ -126,7 +125,7 @@ static void write_release(struct held_lease *held)
 	write_lease(held, WRITE_RELEASE, boot_now_usec() + LEASE_TAKE_USEC);
 }
 
-/* A repeated write has the epoch that was chosen first. */
+/* A retry keeps the epoch that the first attempt chose. */
 static void write_raise(struct held_lease *held)
 {
 	held->lease->epoch = MAX2(held->lease->epoch, held->raise_above + 1);
@@ -144,19 +143,19 @@ static void on_taken(struct held_lease *held, enum cas_outcome outcome, uint64_t
 		else
 			enter(held, HELD_HELD);
 	} else if (held->releasing) {
-		/* The write may be stored later; it is not renewed and lapses. */
+		/* The write may still be stored; the lease is then not renewed and expires. */
 		if (failure)
 			failure_copy(&held->failure, failure);
 		enter(held, HELD_RELEASED);
 	} else if (outcome == CAS_CONFLICT || outcome == CAS_SUPERSEDED) {
-		/* Another writer was first: read the new value. */
+		/* Another writer appended first: read the new value. */
 		timer_arm(held->next, CAS_REPEAT_USEC);
 	} else {
 		refuse(held, failure);
 	}
 }
 
-/* A renewal, or one that raises the epoch. */
+/* Handles the result of a renewal or of a write that raises the epoch. */
 static void on_renewed(struct held_lease *held, enum cas_outcome outcome, uint64_t revision,
 		       const struct failure *failure)
 {
@@ -409,7 +408,7 @@ void held_lease_release(struct held_lease *held)
 	if (held->writing == WRITE_NONE && held->state != HELD_TAKING) {
 		write_release(held);
 	} else if (held->writing == WRITE_NONE) {
-		/* Nothing was written: this process does not hold it. */
+		/* Nothing was written, so this process does not hold the lease. */
 		bus_request_cancel(steal(held->reading));
 		timer_arm(held->next, 0);
 	}

@@ -1,4 +1,4 @@
-/* HTTP: libcurl's multi interface on the loop. */
+/* Runs libcurl's multi interface on the event loop. */
 #include "lib/http.h"
 
 #include <errno.h>
@@ -15,9 +15,9 @@
 struct http {
 	sd_event *loop;
 	CURLM *multi;
-	struct timer *timer;	/* curl's own */
-	struct deferred *later; /* work that curl's callbacks may not do */
-	unsigned inside;	/* depth of running curl callbacks, in which curl refuses calls */
+	struct timer *timer;	/* the timeout that curl requests */
+	struct deferred *later; /* runs work that is not allowed inside curl's callbacks */
+	unsigned inside; /* nesting depth of curl callbacks, during which curl rejects calls */
 	struct http_request *requests;
 };
 
@@ -29,16 +29,16 @@ struct http_request {
 	struct timer *idle;
 	uint64_t idle_usec;
 	size_t max;
-	int file; /* that is sent */
+	int file; /* descriptor of the file to upload */
 	uint64_t file_size, file_sent;
 	struct strbuf answer;
 	http_body_fn on_body;
 	http_done_fn done;
 	void *userdata;
-	int error;	/* of this file, where curl only reports an aborted transfer */
+	int error;	/* the cause when this code aborts a transfer, which curl does not keep */
 	bool added;	/* added to curl */
 	bool ending;	/* inside `done` */
-	bool ended;	/* by this file, inside a callback of curl */
+	bool ended;	/* ended from inside a curl callback; `done` is called later */
 	bool cancelled; /* freed as soon as curl is not inside a callback */
 	char text[CURL_ERROR_SIZE];
 };
@@ -75,7 +75,7 @@ static int error_of(const struct http_request *request, CURLcode code)
 		return number > 0 ? -(int)number : -ECONNREFUSED;
 	case CURLE_URL_MALFORMAT:
 		return -EINVAL;
-	case CURLE_UNSUPPORTED_PROTOCOL: /* of the answer: the URL's scheme was checked */
+	case CURLE_UNSUPPORTED_PROTOCOL: /* refers to the response; the URL's scheme was checked */
 	case CURLE_WEIRD_SERVER_REPLY:
 		return -EPROTO;
 	default:
@@ -90,7 +90,7 @@ static void request_end(struct http_request *request, CURLcode code)
 
 	curl.easy_getinfo(request->easy, CURLINFO_RESPONSE_CODE, &status);
 	answer.error = error_of(request, code);
-	/* curl accepts others. */
+	/* curl also accepts status codes outside this range. */
 	if (status >= 100 && status <= 999) {
 		answer.status = (int)status;
 	} else if (!answer.error) {
@@ -103,7 +103,7 @@ static void request_end(struct http_request *request, CURLcode code)
 	}
 	if (answer.error < 0)
 		answer.text = request->text[0] ? request->text : strerror(-answer.error);
-	/* Removed from curl first: the callback may begin requests and free any. */
+	/* Remove the handle from curl first, because the callback may start or free requests. */
 	curl.multi_remove_handle(request->http->multi, request->easy);
 	request->added = false;
 	request->ending = true;
@@ -111,7 +111,8 @@ static void request_end(struct http_request *request, CURLcode code)
 	request_free(request);
 }
 
-/* One at a time: a callback may cancel any other request, also a completed one. */
+/* Completes one request at a time, because a callback may cancel any other request, even a finished
+ * one. */
 static void harvest(struct http *http)
 {
 	CURLMsg *message;
@@ -153,8 +154,8 @@ static void on_timer(void *userdata)
 	harvest(http);
 }
 
-/* curl names the events that it waits for on a socket; the event source is the socket's own
- * pointer. */
+/* Called by curl with the events to wait for on a socket. The event source is stored as the
+ * socket's user pointer. */
 static int watch_socket(_unused_ CURL *easy, curl_socket_t fd, int what, void *userdata,
 			void *socketp)
 {
@@ -198,7 +199,8 @@ static void do_later(void *userdata)
 		if (request->cancelled) {
 			request_free(request);
 		} else if (request->ended) {
-			/* The callback may free others: the list is scanned from its beginning. */
+			/* The callback may free other requests, so the scan restarts from the
+			 * beginning. */
 			request_end(request, CURLE_WRITE_ERROR);
 			next = http->requests;
 		} else if (!request->added) {
@@ -389,9 +391,9 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 	curl.easy_setopt(request->easy, CURLOPT_PRIVATE, request);
 	curl.easy_setopt(request->easy, CURLOPT_URL, options->url);
 	curl.easy_setopt(request->easy, CURLOPT_PROTOCOLS_STR, "http");
-	/* Without it the name of an image with /../ in it would become another request. */
+	/* Otherwise an image name that contains /../ would turn this into a different request. */
 	curl.easy_setopt(request->easy, CURLOPT_PATH_AS_IS, 1l);
-	/* Proxies of the environment are not for local services. */
+	/* Proxies from the environment must not be used for local services. */
 	curl.easy_setopt(request->easy, CURLOPT_PROXY, "");
 	curl.easy_setopt(request->easy, CURLOPT_NOSIGNAL, 1l);
 	curl.easy_setopt(request->easy, CURLOPT_ERRORBUFFER, request->text);
@@ -428,7 +430,7 @@ void http_resume(struct http_request *request)
 
 	if (request->idle)
 		timer_arm(request->idle, request->idle_usec);
-	/* curl passes the held piece to on_body inside this call. */
+	/* curl passes the paused chunk to on_body inside this call. */
 	code = curl.easy_pause(request->easy, CURLPAUSE_CONT);
 	if (code != CURLE_OK && !request->cancelled) {
 		request->ended = true;

@@ -7,11 +7,11 @@
 
 #include "lib/mem.h"
 
-/* Largest gathered answer by default. */
+/* Default size limit of a buffered response. */
 #define HTTP_ANSWER_MAX (1024 * 1024)
 
 struct http;
-/* A client on the loop. 0 or negative errno. */
+/* Creates a client on the loop. Returns 0 or a negative errno. */
 int http_new(sd_event *loop, struct http **ret);
 /* Ends every request without calling its callbacks. */
 void http_free(struct http *http);
@@ -24,9 +24,9 @@ struct http_answer {
 	int error;  /* 0, or negative errno: -ETIMEDOUT, -ECONNREFUSED, -ENOENT (no such socket),
 		       -EFBIG (the answer is over the limit), -EPROTO (it has no status),
 		       -ECONNRESET, -EHOSTUNREACH … */
-	int status; /* the HTTP status as soon as it came, even where `error` is set; else 0 */
-	const char *
-		body; /* zero-terminated beyond `size`; never NULL; empty where `on_body` took it */
+	int status; /* the HTTP status if one was received, even on error; otherwise 0 */
+	/* Zero-terminated and never NULL; empty if the body was passed to `on_body`. */
+	const char *body;
 	size_t size;
 	const char *text; /* curl's error text; "" without error */
 };
@@ -34,11 +34,10 @@ typedef void (*http_done_fn)(const struct http_answer *answer, void *userdata);
 
 enum http_flow {
 	HTTP_GO_ON,
-	HTTP_PAUSE, /* this piece was not taken: it is passed again after http_resume */
+	HTTP_PAUSE, /* the chunk was not consumed; it is passed again after http_resume() */
 	HTTP_END,   /* ends the request with -ECANCELED */
 };
-/* A piece of a streaming answer, at most 16 KiB; nothing is gathered beyond it. `status` is
- * known. */
+/* Receives one chunk of a streamed response, at most 16 KiB; no more than that is buffered. */
 typedef enum http_flow (*http_body_fn)(int status, const char *data, size_t size, void *userdata);
 
 struct http_options {
@@ -49,27 +48,27 @@ struct http_options {
 	const void *body;	    /* copied */
 	size_t size;
 	const char *type; /* Content-Type of the body; NULL: application/json */
-	bool upload;	  /* the body is the first `file_size` bytes of `file` instead … */
-	int file;	  /* … which stays the caller's, and open until the end */
+	bool upload;	  /* send the first `file_size` bytes of `file` as the body */
+	int file;	  /* owned by the caller; must stay open until the request ends */
 	uint64_t file_size;
-	uint64_t timeout_usec; /* for the whole request; 0: none */
-	uint64_t idle_usec;    /* without receiving a byte of the answer; 0: none */
-	size_t max;	       /* of a gathered answer; 0: HTTP_ANSWER_MAX */
-	bool fresh;	       /* a connection of its own, closed afterwards */
-	http_body_fn on_body;  /* streams the answer of a successful status; others are gathered */
+	uint64_t timeout_usec; /* time limit for the whole request; 0: none */
+	uint64_t idle_usec;    /* time limit without receiving data; 0: none */
+	size_t max;	       /* size limit of a buffered response; 0: HTTP_ANSWER_MAX */
+	bool fresh;	       /* use a new connection and close it afterwards */
+	http_body_fn on_body;  /* streams 2xx responses; other responses are buffered */
 	http_done_fn done;     /* called once unless cancelled, never before http_start returned */
 	void *userdata;
 };
-/* Begins a request. *ret (may be NULL) is valid until `done` is called. 0, or -EINVAL for an
- * address that is none. */
+/* Starts a request. *ret (may be NULL) is valid until `done` is called. Returns 0, or -EINVAL for
+ * an invalid URL. */
 int http_start(struct http *http, const struct http_options *options, struct http_request **ret);
-/* Cancels it: its callbacks are not called any more (may be called inside `on_body`). */
+/* Cancels the request; its callbacks are not called again. May be called inside `on_body`. */
 void http_cancel(struct http_request *request);
 DEFINE_CLEANUP(struct http_request, http_cancel);
 void http_resume(struct http_request *request);
 
-/* `s` for use in a URL: everything but letters, digits, `-._~` and the bytes of `keep` is escaped.
- * The caller owns it. */
+/* Percent-encodes every byte of `s` except letters, digits, `-._~` and the bytes in `keep`. The
+ * caller owns the result. */
 char *http_escape(const char *s, const char *keep);
 
 #endif

@@ -1,5 +1,5 @@
-/* Reading JSON that others wrote: depth and number of values are counted in the text before a
- * parser allocates anything for them. */
+/* Limits the depth and the number of values of untrusted JSON before the parser allocates memory
+ * for it. */
 #include "lib/codec.h"
 
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #define TEXT(number) TEXT_(number)
 #define TEXT_(number) #number
 
-/* The place behind the string that begins at `at`, or `end`. */
+/* Returns the position after the string that begins at `at`, or `end`. */
 static const char *string_end(const char *at, const char *end)
 {
 	for (at++; at < end && *at != '"'; at++)

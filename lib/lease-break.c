@@ -1,5 +1,7 @@
-/* Lease break: frees a held lease for an operator. It keeps the epoch, so that the next holder has
- * a higher one and its opening entry fences the former holder. */
+/* Breaks a held lease on an operator's request.
+ *
+ * The epoch is preserved, so the next holder gets a higher one and its opening entry fences the
+ * former holder. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
 #include "lib/loop.h"
@@ -10,7 +12,7 @@ struct lease_breaking {
 	struct bus *bus;
 	char *key, *operator_;
 	struct lease *lease; /* the value to write */
-	uint64_t revision;   /* of the value that is replaced */
+	uint64_t revision;   /* revision of the value that is replaced */
 	uint64_t give_up_usec;
 	struct bus_request *reading;
 	struct cas *write;
@@ -76,8 +78,8 @@ static void write_free(struct lease_breaking *breaking)
 	breaking->write = cas_append(breaking->bus, &options, on_written, NULL, breaking);
 }
 
-/* A value that cannot be decoded has no epoch to keep. The head has the last epoch that is known to
- * be used. */
+/* A value that cannot be decoded has no epoch to preserve, so the epoch is derived from the
+ * namespace's head. */
 static void on_head(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct lease_breaking *breaking = userdata;
@@ -88,7 +90,7 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		repeat(breaking, failure);
 		return;
 	}
-	/* A head that cannot be decoded stops the next deploy, whatever epoch the lease has. */
+	/* A head that cannot be decoded stops the next deploy, regardless of the lease's epoch. */
 	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &decoded,
 				 NULL) == 0) {
 		const struct head *head = decoded;

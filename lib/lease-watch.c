@@ -1,6 +1,7 @@
-/* Lease watch: expiry without synchronised clocks. Each watcher measures on its own boot-time clock
- * how long a lease's revision has not changed, and only while it is known to receive every entry.
- */
+/* Watches the leases to detect expiry without synchronised clocks.
+ *
+ * Each watcher measures on its own boot-time clock how long a lease's revision has been unchanged,
+ * counting only the time in which it is known to receive every entry. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
 #include "lib/log.h"
@@ -9,7 +10,7 @@
 struct lease_watch {
 	struct stream_follow *follow;
 	struct map leases;	/* key → struct lease_seen */
-	struct map undecodable; /* the same */
+	struct map undecodable; /* key → struct lease_seen, for values that cannot be decoded */
 	bool live;
 	uint64_t live_since; /* boot-time clock */
 	lease_changed_fn changed;
@@ -81,7 +82,7 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	watch->live_since = boot_now_usec();
 }
 
-/* The bucket was created again: its revisions may repeat those of the old one with other values. */
+/* The bucket was re-created, so old revision numbers may now refer to different values. */
 static void on_restart(void *userdata)
 {
 	struct lease_watch *watch = userdata;

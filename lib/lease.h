@@ -9,22 +9,26 @@
 
 /* A holder stops acting this long before others may take over. */
 #define LEASE_MARGIN_USEC (3 * 1000000ull)
-/* Time limit for taking and for releasing: a store elects a leader in 4–8 s. */
+/* Time limit for taking or releasing a lease; a leader election in the store takes 4–8 s. */
 #define LEASE_TAKE_USEC (15 * 1000000ull)
-/* A sweep is waited for so long: `deploy attach` begins one that no operator has asked for. */
+/* How long to wait for a sweep that holds the lease; `deploy attach` can start a sweep without the
+ * operator asking for one. */
 #define LEASE_SWEEP_USEC (10 * 1000000ull)
 
-/* --- lease-watch.c: expiry without synchronised clocks. Times are of this process's boot-time
- * clock and count only while the watch receives every entry. */
+/* --- lease-watch.c: expiry without synchronised clocks */
+
+/* Times use this process's boot-time clock and count only while the watch receives every entry. */
 
 struct lease_watch;
 struct lease_seen {
 	struct lease *lease;
 	uint64_t revision;
 	uint64_t moved_usec; /* boot-time clock, when the revision was seen to change */
-	char *error; /* why the value cannot be decoded: `lease` has only the namespace; or NULL */
+	/* If set, the reason why the value cannot be decoded; `lease` then has only the
+	 * namespace. */
+	char *error;
 };
-/* `changed` (may be NULL) is called with each value; borrowed. */
+/* `changed` (may be NULL) is called with each new value, which is borrowed. */
 typedef void (*lease_changed_fn)(const struct lease *lease, uint64_t revision, void *userdata);
 struct lease_watch *lease_watch_new(struct bus *bus, lease_changed_fn changed, void *userdata);
 void lease_watch_free(struct lease_watch *watch);
@@ -34,10 +38,10 @@ bool lease_watch_is_live(const struct lease_watch *watch);
 uint64_t lease_watch_quiet(const struct lease_watch *watch, const char *key, uint64_t revision);
 /* key → struct lease_seen; borrowed. */
 const struct map *lease_watch_all(const struct lease_watch *watch);
-/* The same for the values that cannot be decoded, which are not in lease_watch_all. */
+/* Like lease_watch_all(), for the values that cannot be decoded. */
 const struct map *lease_watch_undecodable(const struct lease_watch *watch);
 
-/* --- held-lease.c: taking, renewing every LEASE_RENEW_USEC, raising the epoch, releasing. */
+/* --- held-lease.c: takes, renews and releases a lease, and raises its epoch */
 
 enum held_state {
 	HELD_TAKING,
@@ -54,10 +58,10 @@ struct held_lease_ops {
 	void (*changed)(void *userdata);
 	/* A renewal was acknowledged: held_lease_deadline has changed. May be NULL. */
 	void (*renewed)(void *userdata);
-	/* An answer is missing. May be NULL. */
+	/* The store has not answered yet. May be NULL. */
 	void (*waiting)(const char *why, void *userdata);
-	/* Whether this process still executes this deploy: a lease that names this incarnation but
-	 * a deploy that has ended here is taken over at once. NULL: never. */
+	/* Whether this process is still executing the deploy. A lease of this incarnation whose
+	 * deploy has ended is taken over at once. If NULL, such a lease is never taken over. */
 	bool (*executes)(const char *deploy, void *userdata);
 };
 struct held_lease;
@@ -70,8 +74,8 @@ enum held_state held_lease_state(const struct held_lease *held);
 const struct failure *held_lease_failure(const struct held_lease *held);
 /* The value of the held lease; borrowed. */
 const struct lease *held_lease_get(const struct held_lease *held);
-/* The value that was taken over, of an earlier incarnation, an ended deploy or a holder that did
- * not renew it; NULL: the lease was free. Borrowed. */
+/* Returns the value that was taken over (borrowed), or NULL if the lease was free. It belonged to
+ * an earlier incarnation, an ended deploy or a holder that stopped renewing it. */
 const struct lease *held_lease_previous(const struct held_lease *held);
 /* The time (boot-time clock) until which the holder may act, counted from the first attempt of its
  * last acknowledged write; 0 unless it is held. */
@@ -81,19 +85,21 @@ uint64_t held_lease_deadline(const struct held_lease *held);
 void held_lease_raise(struct held_lease *held, int64_t above);
 /* Called by the watch: the lease is lost if the value is another holder's. */
 void held_lease_observe(struct held_lease *held, const struct lease *lease, uint64_t revision);
-/* Frees it: HELD_RELEASING, then HELD_RELEASED. A write under way is waited for. Does nothing when
- * it was refused or lost. */
+/* Releases the lease after any pending write; the state becomes HELD_RELEASING, then HELD_RELEASED.
+ * Does nothing if the lease was refused or lost. */
 void held_lease_release(struct held_lease *held);
 /* Frees the object without a write; a held lease lapses. */
 void held_lease_free(struct held_lease *held);
 DEFINE_CLEANUP(struct held_lease, held_lease_free);
 
-/* --- lease-break.c: frees a held lease for an operator; the epoch stays. A value that cannot be
- * decoded is replaced by one with an epoch above that of the namespace's head. */
+/* --- lease-break.c: frees a held lease on an operator's request */
+
+/* The epoch is preserved. A value that cannot be decoded is replaced by one with an epoch above
+ * that of the namespace's head. */
 struct lease_breaking;
-/* `lease` and `revision` are those after the write; NULL with `failure`. Borrowed. Called once
- * unless the breaker is freed, after lease_break has returned; may free it. A free lease stays as
- * it is; a value that cannot be decoded is replaced. */
+/* Called once, after lease_break() has returned, unless the operation is freed first; the callback
+ * may free it. `lease` (borrowed) and `revision` describe the result; on failure `lease` is NULL. A
+ * lease that is already free is left unchanged. */
 typedef void (*lease_broken_fn)(const struct failure *failure, const struct lease *lease,
 				uint64_t revision, void *userdata);
 struct lease_breaking *lease_break(struct bus *bus, const char *key, const char *operator_,

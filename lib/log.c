@@ -1,4 +1,4 @@
-/* Log: the journal's native protocol, or stderr. */
+/* Writes log messages to the journal's native socket or to stderr. */
 #include "lib/log.h"
 
 #include <stdio.h>
@@ -13,14 +13,14 @@
 #include "lib/terminal.h"
 
 #define JOURNAL_SOCKET "/run/systemd/journal/socket"
-#define NEXT_STEP "; " /* before the next step of a message */
+#define NEXT_STEP "; " /* separates a message from its next step */
 
 static struct {
 	const char *ident;
 	char *machine;
 	int level;
 	bool journal; /* stderr is the journal's own stream */
-	bool fields;  /* its socket takes them; some units do not see it */
+	bool fields;  /* the journal socket is accessible; some units hide it */
 } settings = { .ident = "ployz", .level = LOG_INFO };
 
 /* systemd names the journal's stream by device and inode in $JOURNAL_STREAM; a redirected stderr no
@@ -91,7 +91,8 @@ static void to_journal(int level, const struct log_about *about, const char *tex
 		free(iov[--count].iov_base);
 }
 
-/* The next step of a line, from its semicolon on; its end if `format` has none. */
+/* Returns the semicolon that begins the next step in `line`, or the end of the line if `format` has
+ * no next step. */
 static const char *next_step(const char *format, const char *line)
 {
 	const char *last = line + strlen(line), *found = line;
@@ -103,8 +104,8 @@ static const char *next_step(const char *format, const char *line)
 	return last;
 }
 
-/* Texts of strangers are in the lines: none of them ends a line or controls a terminal. The text of
- * an error stands before the next step. */
+/* Builds the log line. It may contain untrusted text, so newlines and terminal control characters
+ * are replaced. The errno text is inserted before the next step. */
 static char *line_of(const char *format, const char *text, int error)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(text, "\n");

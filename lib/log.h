@@ -18,15 +18,16 @@ struct log_about {
 	int error;		/* ERRNO=: positive or negative errno; the line has its text */
 };
 
-/* `ident` names the program and is borrowed for good. Where stderr is the journal's stream the
- * lines go to the journal with their fields; anywhere else to stderr. */
+/* Opens the log. `ident` names the program and must stay valid until it exits. If stderr is
+ * connected to the journal, messages go to the journal with their fields; otherwise they go to
+ * stderr. */
 void log_open(const char *ident);
-/* PLOYZ_MACHINE= of every later line; copied. */
+/* Sets PLOYZ_MACHINE= for all later messages; the string is copied. */
 void log_set_machine(const char *machine);
 /* Lines with a level above this one (LOG_INFO at first) are not written. */
 void log_set_level(int level);
-/* One line: line ends in the text become `; `, and control characters are written out. Never fails,
- * never changes errno. */
+/* Logs one line; newlines become `; ` and control characters are escaped. Never fails and preserves
+ * errno. */
 void log_write(int level, const struct log_about *about, const char *format, ...) _printf_(3, 4);
 
 #define log_debug(...) log_write(LOG_DEBUG, NULL, __VA_ARGS__)
@@ -34,10 +35,10 @@ void log_write(int level, const struct log_about *about, const char *format, ...
 #define log_notice(...) log_write(LOG_NOTICE, NULL, __VA_ARGS__)
 #define log_warning(...) log_write(LOG_WARNING, NULL, __VA_ARGS__)
 #define log_error(...) log_write(LOG_ERR, NULL, __VA_ARGS__)
-/* A failure and its hint, on one line. */
+/* Logs a failure and its hint on one line. */
 void log_failure(const struct failure *failure);
-/* A line with the text of an errno, which stands before the next step (`; …`) of the format. Gives
- * the negative errno back. */
+/* Logs a message with the errno text inserted before the format's next step (`; …`). Evaluates to
+ * the negative errno. */
 #define log_errno(level, errnum, ...)                                                      \
 	({                                                                                 \
 		int log_errnum = (errnum);                                                 \

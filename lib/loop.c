@@ -76,8 +76,8 @@ struct timer *timer_new(sd_event *loop, loop_fn fn, void *userdata)
 	return timer;
 }
 
-/* Counted from the clock, not from sd_event_now: that is the start of the turn of the loop, which
- * may be long ago. */
+/* Uses the current time, not sd_event_now(), which returns the start of the loop iteration and may
+ * be well in the past. */
 void timer_arm(struct timer *timer, uint64_t usec)
 {
 	if (!timer->source)

@@ -10,7 +10,7 @@
  * watchdog where that is configured. Blocks these signals: call it before anything starts threads.
  * 0 or negative errno; free with sd_event_unref. */
 int loop_new(sd_event **ret);
-/* The same, but `fn` handles the signals with `userdata`; NULL: they end the loop. */
+/* Like loop_new(), but `fn` handles the signals; if it is NULL, they end the loop. */
 int loop_new_signals(sd_event **ret, sd_event_signal_handler_t fn, void *userdata);
 
 typedef void (*loop_fn)(void *userdata);
@@ -20,7 +20,7 @@ typedef void (*loop_fn)(void *userdata);
 struct timer;
 struct timer *timer_new(sd_event *loop, loop_fn fn, void *userdata);
 void timer_arm(struct timer *timer, uint64_t usec);
-/* The same, unless it expires sooner already. */
+/* Like timer_arm(), unless the timer is already due sooner. */
 void timer_arm_within(struct timer *timer, uint64_t usec);
 void timer_disarm(struct timer *timer);
 bool timer_is_armed(const struct timer *timer);

@@ -10,8 +10,8 @@ static void __attribute__((constructor)) set_up(void)
 	randombytes_buf(secret, sizeof(secret));
 }
 
-/* With a secret: manifests choose keys, such as hosts, and could choose them so that they all want
- * the same slot. */
+/* Uses a keyed hash: manifests supply keys such as host names, and could otherwise force
+ * collisions. */
 static size_t hash(const char *key)
 {
 	unsigned char out[crypto_shorthash_BYTES];

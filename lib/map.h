@@ -1,4 +1,4 @@
-/* Map: strings to pointers. Iteration is in the order of insertion. */
+/* A hash map from strings to pointers that iterates in insertion order. */
 #ifndef PLOYZ_MAP_H
 #define PLOYZ_MAP_H
 
@@ -10,27 +10,24 @@ struct map_item {
 };
 struct map {
 	struct map_item *items;
-	size_t n_items; /* removed ones included */
-	size_t count;	/* without removed ones */
-	size_t *slots;	/* 1 + index into items, 0 empty; a power of two */
+	size_t n_items; /* number of items, including removed ones */
+	size_t count;	/* number of items, excluding removed ones */
+	size_t *slots;	/* 1 + index into `items`, 0 if empty; n_slots is a power of two */
 	size_t n_slots;
 };
-#define MAP_INIT                    \
-	{                           \
-		NULL, 0, 0, NULL, 0 \
-	}
+#define MAP_INIT { NULL, 0, 0, NULL, 0 }
 
 /* The value, or NULL. */
 void *map_get(const struct map *map, const char *key);
-/* Sets it and gives the value that was there before, or NULL. `value` must not be NULL. */
+/* Sets the key and returns its previous value, or NULL. `value` must not be NULL. */
 void *map_put(struct map *map, const char *key, void *value);
-/* Removes it and gives the value that was there, or NULL. */
+/* Removes the key and returns its value, or NULL. */
 void *map_remove(struct map *map, const char *key);
-/* Frees the map and its keys; values are `destroy`ed when that is given. */
+/* Frees the map and its keys, and calls `destroy` on each value unless it is NULL. */
 void map_clear(struct map *map, void (*destroy)(void *value));
 
-/* for (struct map_item *i = NULL; (i = map_next(map, i));) — removing `i` meanwhile is allowed,
- * adding is not. */
+/* Iterates: for (struct map_item *i = NULL; (i = map_next(map, i));). The loop may remove `i` but
+ * must not add items. */
 struct map_item *map_next(const struct map *map, const struct map_item *after);
 
 #endif

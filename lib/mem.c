@@ -8,7 +8,7 @@
 void mem_exhausted(void)
 {
 	static const char text[] =
-		"out of memory, ending; the supervisor starts this program again\n";
+		"out of memory; exiting so that the supervisor restarts this program\n";
 	ssize_t written = write(STDERR_FILENO, text, sizeof(text) - 1);
 
 	(void)written;
@@ -102,7 +102,7 @@ void *array_grow(void *array, size_t count, size_t element_size)
 {
 	size_t capacity;
 
-	/* Full exactly when empty or a power of two. */
+	/* The array is full exactly when its count is zero or a power of two. */
 	if (count & (count - 1))
 		return array;
 	capacity = count ? count * 2 : 1;

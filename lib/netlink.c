@@ -1,9 +1,10 @@
+/* Sends netlink requests and reads their answers with libmnl. */
 #include "lib/netlink.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>
 
-#define DATAGRAM_BYTES 32768 /* the kernel's largest */
+#define DATAGRAM_BYTES 32768 /* the largest datagram that the kernel sends */
 
 static void wipe(void **p)
 {
@@ -32,8 +33,8 @@ void netlink_close(struct mnl_socket *socket)
 		mnl_socket_close(socket);
 }
 
-/* libmnl ends at a message that is marked as interrupted; the rest of the list would stay in the
- * socket, in front of the next answer. */
+/* Clears NLM_F_DUMP_INTR and returns whether it was set. libmnl stops at such a message, which
+ * would leave the rest of the dump in the socket, ahead of the next answer. */
 static bool clear_interrupted(void *datagram, size_t size)
 {
 	struct nlmsghdr *header = datagram;
@@ -47,7 +48,7 @@ static bool clear_interrupted(void *datagram, size_t size)
 	return interrupted;
 }
 
-/* Both end an answer with 0 or a negative errno. */
+/* Handles NLMSG_ERROR and NLMSG_DONE; both end an answer with 0 or a negative errno. */
 static int on_end(const struct nlmsghdr *header, _unused_ void *userdata)
 {
 	int error = 0;

@@ -1,3 +1,4 @@
+/* Generates, encodes and decodes NATS user nkeys (pure). */
 #include "lib/nkey.h"
 
 #include <errno.h>
@@ -6,7 +7,7 @@
 #include "lib/str.h"
 
 _Static_assert(NKEY_BYTES == crypto_sign_SEEDBYTES && NKEY_BYTES == crypto_sign_PUBLICKEYBYTES,
-	       "seeds and public keys have one length");
+	       "seeds and public keys must have the same length");
 
 /* The first five bits of a type are its letter in base32. */
 #define TYPE_USER (20 << 3) /* U */
@@ -19,7 +20,7 @@ _Static_assert(NKEY_BYTES == crypto_sign_SEEDBYTES && NKEY_BYTES == crypto_sign_
 static const unsigned char key_type[] = { TYPE_USER };
 static const unsigned char seed_type[] = { TYPE_SEED | TYPE_USER >> 5, (TYPE_USER << 3) & 0xff };
 
-/* CRC-16/XMODEM: polynomial 0x1021, from 0. */
+/* CRC-16/XMODEM: polynomial 0x1021, initial value 0. */
 static uint16_t checksum(const unsigned char *bytes, size_t size)
 {
 	uint16_t crc = 0;
@@ -55,7 +56,7 @@ static int base32_digit(char c)
 	return c >= '2' && c <= '7' ? c - '2' + 26 : -1;
 }
 
-/* False: the text is not exactly `size` bytes in base32. */
+/* Returns false if the text is not exactly `size` bytes in base32. */
 static bool base32_decode(const char *text, unsigned char *bytes, size_t size)
 {
 	size_t length = (size * 8 + 4) / 5, written = 0;

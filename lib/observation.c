@@ -1,4 +1,4 @@
-/* Observation: a machine is left out from the first report that it does not answer. */
+/* Tracks which machines are unreachable, based on meshd's reports. */
 #include "lib/observation.h"
 
 #include "lib/clock.h"
@@ -6,17 +6,17 @@
 #include "lib/loop.h"
 #include "lib/str.h"
 
-/* While a machine is in OBSERVED_RETURNED, the store is asked this often: the link to it may have
- * been cut too, and the projection waits longer after each attempt. */
+/* Interval between checks against the store while a machine is in OBSERVED_RETURNED. The link to
+ * the store may have been down too, and the projection's own retries back off. */
 #define CHECK_USEC 250000ull
-#define CHECKS_MAX 40 /* afterwards the projection's own attempts are enough */
+#define CHECKS_MAX 40 /* after this many checks, the projection's own retries suffice */
 
 struct observed_machine {
 	uint64_t reported; /* boot time of the last report */
-	bool reachable;	   /* in that report */
+	bool reachable;	   /* according to the last report */
 	enum observed_state state;
 	uint64_t lost;	   /* boot time at which it became unreachable */
-	bool long_lost;	   /* for OBSERVATION_LOST_USEC */
+	bool long_lost;	   /* unreachable for at least OBSERVATION_LOST_USEC */
 	uint64_t returned; /* boot time at which it became reachable again */
 };
 
@@ -133,9 +133,9 @@ struct observer {
 	observer_fn fn;
 	void *userdata;
 	struct bus_subscription *subscription;
-	struct timer *timer; /* the end of a report, or the next check */
-	int checks;	     /* since a machine has returned */
-	uint64_t check_due;  /* boot time before which no other check begins */
+	struct timer *timer; /* fires when a report expires or the next check is due */
+	int checks;	     /* number of checks since a machine returned */
+	uint64_t check_due;  /* earliest boot time of the next check */
 };
 
 static void on_timer(void *userdata)

@@ -1,5 +1,6 @@
-/* Observation: the machines that this one cannot reach, as its meshd reports them on its bus. It is
- * kept in memory only. A machine without a report counts as reachable. */
+/* Tracks which machines are unreachable from this one, as reported by the local meshd.
+ *
+ * The state is kept in memory only. A machine without a report counts as reachable. */
 #ifndef PLOYZ_OBSERVATION_H
 #define PLOYZ_OBSERVATION_H
 
@@ -7,7 +8,7 @@
 #include "lib/model/mesh.h"
 #include "lib/projection.h"
 
-/* A report counts for this long: meshd repeats it every 5 s. */
+/* A report is valid for this long; meshd repeats it every 5 s. */
 #define OBSERVATION_USEC (12 * 1000000ull)
 
 /* After an outage shorter than this, the view needs no check against the store: leased removes
@@ -18,30 +19,31 @@
 /* Connections to a machine that has been unreachable for this long are considered dead. */
 #define OBSERVATION_LOST_USEC (10 * 1000000ull)
 
-/* --- the decisions (pure); times are of the boot-time clock */
+/* --- decisions (pure); all times use the boot-time clock */
 
 /* In order of preference. */
 enum observed_state {
 	OBSERVED_REACHABLE,
-	/* Reachable again, but the reader's view of the log may be older: instances that it names
-	 * there may have been removed since. */
+	/* Reachable again, but the reader's view of the log may be out of date: instances that it
+	 * lists on that machine may have been removed since. */
 	OBSERVED_RETURNED,
 	OBSERVED_UNREACHABLE,
 };
 struct observation {
 	struct map machines; /* id → struct observed_machine */
 };
-/* Takes a report of the machine `self`, which always reaches itself. */
+/* Records a report made by machine `self`; its entry for itself is ignored. */
 void observation_take(struct observation *observation, const char *self,
 		      const struct reachability *report, uint64_t now);
-/* Updates the state of every machine; `checked` is projection_checked. Whether a state has changed,
- * or a machine is lost now. */
+/* Updates the state of every machine; `checked` is projection_checked. Returns true if a state
+ * changed or a machine has just become lost. */
 bool observation_judge(struct observation *observation, uint64_t checked, uint64_t now);
-/* `observation` NULL: there is none. */
+/* `observation` may be NULL; every machine then counts as reachable. */
 enum observed_state observation_of(const struct observation *observation, const char *machine);
-/* Whether it had been unreachable for OBSERVATION_LOST_USEC when it was judged last. */
+/* Whether the machine had been unreachable for OBSERVATION_LOST_USEC at the last
+ * observation_judge(). */
 bool observation_is_lost(const struct observation *observation, const char *machine);
-/* When the next report expires that a state depends on; 0: there is none. */
+/* Returns when the next report of an unreachable machine expires, or 0 if there is none. */
 uint64_t observation_expires(const struct observation *observation, uint64_t now);
 /* The machines in this state, in the order of their first reports; owned by the caller. */
 char **observation_list(const struct observation *observation, enum observed_state state);
@@ -55,11 +57,11 @@ typedef void (*observer_fn)(void *userdata);
  * reader's view are borrowed. 0 or a negative errno. */
 int observer_new(struct bus *bus, const char *machine, struct projection *projection,
 		 observer_fn fn, void *userdata, struct observer **ret);
-/* Takes NULL. */
+/* Accepts NULL. */
 void observer_free(struct observer *observer);
-/* The projection was checked. Takes NULL. */
+/* Call this after each check of the projection. Accepts NULL. */
 void observer_poll(struct observer *observer);
-/* Borrowed; NULL for NULL. */
+/* Returns the observation (borrowed), or NULL if `observer` is NULL. */
 const struct observation *observer_observation(const struct observer *observer);
 
 #endif

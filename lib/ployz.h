@@ -11,11 +11,11 @@
  *   netlink     requests to the kernel
  *   terminal    output without characters that control a terminal
  *   log         journal fields, or a line on stderr
- *   secret      values that only chosen keys open
+ *   secret      values encrypted for chosen recipients
  *   signature   requests signed with an operator's key
- *   nkey        keys with which machines sign in at a nats-server
+ *   nkey        keys with which machines authenticate to a nats-server
  *   token       the text with which a new machine joins
- *   challenge   against requests that are sent again
+ *   challenge   protection against replayed requests
  *   config      one row per option: command line, file, defaults, --help
  *   codec       one row per field: JSON to struct and back
  *   document    JSON and YAML text with the line and column of each value
@@ -36,10 +36,10 @@
  *   lease       leases: observed, held, broken
  *   projection  the last entry of every subject, kept fresh from the store
  *   observation the machines that this one cannot reach
- *   problem     what is wrong now, since when, and the next step
+ *   problem     a current problem, its start time and the next step
  *   check       problems of files, disks, limits, ports, projections and the clock
  *   health      a daemon's list of problems; a part of daemon
- *   daemon      the beginning and end of every run() */
+ *   daemon      start-up and shutdown of every daemon */
 #ifndef PLOYZ_PLOYZ_H
 #define PLOYZ_PLOYZ_H
 

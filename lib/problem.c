@@ -1,4 +1,4 @@
-/* Problems (pure): the list, and its forms on the wire and in STATUS=. */
+/* Maintains a list of problems and formats it for the wire and for STATUS= (pure). */
 #include "lib/problem.h"
 
 #include "lib/str.h"

@@ -1,4 +1,4 @@
-/* Problems (pure): what is wrong now, since when, and the next step. */
+/* Current problems of a daemon, each with its start time and the next step (pure). */
 #ifndef PLOYZ_PROBLEM_H
 #define PLOYZ_PROBLEM_H
 
@@ -13,11 +13,11 @@
 
 struct problem {
 	char *since; /* RFC 3339; NULL: not known */
-	char *what;  /* identifies it from one check to the next: without figures that change */
+	char *what;  /* identifies the problem across checks, so it has no changing numbers */
 	char *next;  /* the next step, or NULL */
-	char *peer;  /* the other machine whose absence is the cause, or NULL */
+	char *peer;  /* the other machine whose outage is the cause, or NULL */
 	char *route; /* key of the route that is not served, or NULL */
-	bool log;    /* its beginning and its end are to be logged; not on the wire */
+	bool log;    /* log when it appears and when it clears; not on the wire */
 };
 
 struct problem_list {
@@ -30,20 +30,21 @@ DEFINE_MODEL(problem_list);
 /* Adds `WHAT; NEXT STEP`, unless the list has this WHAT. Returns the entry, which is valid until
  * the next one is added. */
 struct problem *problem_add(struct problem_list *list, const char *format, ...) _printf_(2, 3);
-/* The same for a problem that no other code logs. */
+/* Like problem_add(), and also logs the problem; use it when no other code does. */
 #define problem_raise(list, ...) ((void)(problem_add(list, __VA_ARGS__)->log = true))
 /* Adds nothing if `failure` is NULL or not set. */
 void problem_add_failure(struct problem_list *list, const struct failure *failure);
 /* Sets `since` (copied; may be NULL), unless the problem has one. */
 void problem_date(struct problem *problem, const char *since);
-/* Borrowed; NULL: the list does not have it. */
+/* Returns the problem (borrowed), or NULL if it is not in the list. */
 struct problem *problem_find(const struct problem_list *list, const char *what);
 /* `WHAT; NEXT STEP`; owned by the caller. */
 char *problem_text(const struct problem *problem);
 
 /* Adds copies of the problems of `more`. */
 void problem_list_extend(struct problem_list *list, const struct problem_list *more);
-/* Dates the problems of `list`: as in `before`, or with `now_usec` (CLOCK_REALTIME) if new. */
+/* Sets the start time of each problem in `list` from `before`, or to `now_usec` (CLOCK_REALTIME) if
+ * the problem is new. */
 void problem_list_date(struct problem_list *list, const struct problem_list *before,
 		       uint64_t now_usec);
 /* One line for STATUS=, owned by the caller; NULL: the list is empty. */

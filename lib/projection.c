@@ -12,7 +12,7 @@
 /* Time for the store to answer before the local mirror is used. */
 #define MIRROR_AFTER_USEC 1000000ull
 #define MIRROR_RETRY_USEC 5000000ull
-#define PROBE_USEC 1000000ull /* one answer of the local bus */
+#define PROBE_USEC 1000000ull /* time limit for one answer from the local bus */
 #define EXPECT_USEC 250000ull /* time for an acknowledged entry to arrive */
 
 /* The entry of a subject that the reader has. */
@@ -32,7 +32,7 @@ struct part {
 	struct projection *projection;
 	const char *stream;
 	char **filters;		   /* NULL: not followed */
-	struct bus_request *probe; /* whether the local bus answers, before the store is followed */
+	struct bus_request *probe; /* reads the local mirror's state before the store is followed */
 	struct stream_follow *store;
 	struct stream_follow *mirror; /* read once while the store does not answer */
 	struct map items;	      /* subject → struct item */
@@ -43,8 +43,8 @@ struct part {
 	uint64_t ready;	    /* every entry up to this sequence is in `items` or in `arrived` */
 	int64_t generation; /* generation of the reader's view */
 	int64_t served;	    /* sequence of this stream in options.served */
-	struct stream_seen known;    /* what the saved view knew of the stream */
-	char *why;		     /* reason of the last loss, or NULL */
+	struct stream_seen known;    /* the stream's state as recorded with the saved view */
+	char *why;		     /* why the follower was last disconnected, or NULL */
 	int64_t *applied, *expected; /* this stream's sequences in the projection's watermarks */
 };
 
@@ -162,7 +162,8 @@ static void hand_over(struct part *part, const char *subject, const struct pendi
 	struct projection *p = part->projection;
 	struct item *item = map_get(&part->items, subject);
 
-	/* Equal sequences of different stores are different entries. */
+	/* The same sequence in a different store is a different entry, so the time is compared
+	 * too. */
 	if (item && item->sequence == entry->sequence && item->time_usec &&
 	    item->time_usec == entry->time_usec)
 		return;
@@ -207,8 +208,8 @@ static void take_over(struct part *part, struct map *map, bool whole, uint64_t s
 	applied_up_to(part, sequence);
 }
 
-/* A view replaces another one only when every stream of the store can be followed: a store that
- * lacks entries of one stream may lack facts too, which cannot be detected. */
+/* A view is replaced only when every stream of the store can be followed: a store that has lost
+ * entries of one stream may also have lost facts, which cannot be detected. */
 static void take_arrived(struct projection *p)
 {
 	bool whole = stores_are_live(p);
@@ -225,7 +226,7 @@ static void take_arrived(struct projection *p)
 	}
 }
 
-/* --- the store --- */
+/* --- the store */
 
 static void on_store_entry(const struct stream_entry *e, void *userdata)
 {
@@ -242,7 +243,7 @@ static void on_store_entry(const struct stream_entry *e, void *userdata)
 	applied_up_to(part, e->sequence);
 }
 
-/* `store accept` raises the generation of one stream after the other. */
+/* `store accept` raises the generation of the streams one at a time. */
 static void check_generations(struct projection *p, int64_t generation)
 {
 	for (struct part *part = NULL; (part = next_part(p, part));)
@@ -292,7 +293,8 @@ static void on_store_restart(void *userdata)
 	part->ready = 0;
 }
 
-/* Of two lost streams the first one is the reason, so that it does not change with each attempt. */
+/* If both streams are lost, the first one supplies the reason, so that the reason does not
+ * alternate between attempts. */
 static bool is_named_before(const struct part *part)
 {
 	const struct projection *p = part->projection;
@@ -308,7 +310,8 @@ static void on_store_lost(const struct failure *why, void *userdata)
 	struct part *part = userdata;
 	struct projection *p = part->projection;
 
-	/* When a machine boots, the store starts beside this daemon: that is no failure. */
+	/* At boot the store starts at the same time as this daemon, which is not worth a
+	 * warning. */
 	if (part->loaded && (!p->stale_reported || !streq(part->why, why->message)))
 		log_warning("cannot follow %s: %s; serving the last known state%s%s", part->stream,
 			    why->message, why->code == FAILURE_REFUSED ? ": " : "",
@@ -327,7 +330,7 @@ static const struct stream_follow_ops store_ops = {
 	.lost = on_store_lost,
 };
 
-/* --- the local mirror --- */
+/* --- the local mirror */
 
 /* Whether the mirror is at least as new as the view that is served. */
 static bool mirror_suits(const struct part *part, const struct stream_seen *mirror)
@@ -336,8 +339,8 @@ static bool mirror_suits(const struct part *part, const struct stream_seen *mirr
 
 	if (mirror->generation && served && mirror->generation != served)
 		return mirror->generation > served;
-	/* A mirror that was behind when the store was reverted has later entries of the reverted
-	 * store. */
+	/* A mirror that was behind when the store was reverted may since have received entries from
+	 * the reverted store. */
 	if (mirror->store && part->known.store && !streq(mirror->store, part->known.store))
 		return false;
 	if (mirror->sequence == part->known.sequence && part->known.time_usec &&
@@ -367,8 +370,7 @@ static void on_mirror_live(uint64_t sequence, void *userdata)
 	const struct stream_seen *seen = stream_follow_seen(part->mirror);
 
 	if (!part->loaded && mirror_suits(part, seen)) {
-		log_notice("store unreachable: serving %s from the local mirror, as of "
-			   "%llu",
+		log_notice("store unreachable: serving %s from the local mirror, as of entry %llu",
 			   part->stream, (unsigned long long)sequence);
 		part->generation =
 			seen->generation ? seen->generation : part->projection->served_generation;
@@ -410,7 +412,7 @@ static void start_mirrors(void *userdata)
 	}
 }
 
-/* --- starting and ending --- */
+/* --- start and shutdown */
 
 static void on_expect(void *userdata)
 {
@@ -458,7 +460,7 @@ static void on_probe(const struct failure *failure, const json_t *info, void *us
 	stream_seen_clear(&seen);
 }
 
-/* `seen` is the result of projection_seen, maybe of an earlier process or version. */
+/* `seen` is the result of projection_seen, possibly from an earlier process or version. */
 static void part_know(struct part *part, const json_t *seen)
 {
 	const json_t *row = json_object_get(seen, part->stream);

@@ -9,8 +9,8 @@
 
 struct projection;
 struct projection_ops {
-	/* The subject's last entry is now this one, zero-terminated beyond `size`, borrowed; `data`
-	 * NULL: the subject has no entry any more. */
+	/* Reports the subject's new last entry. `data` is borrowed and zero-terminated; it is NULL
+	 * if the subject no longer has an entry. */
 	void (*entry)(const char *subject, uint64_t sequence, const char *data, size_t size,
 		      void *userdata);
 	/* Everything up to `applied` has been handed over; called when a load is complete and then
@@ -20,16 +20,17 @@ struct projection_ops {
 	/* The view has become stale (it stays the last known good one), or is live again. May be
 	 * NULL. */
 	void (*stale)(bool stale, void *userdata);
-	/* projection_checked has risen. May be NULL. */
+	/* projection_checked() has increased. May be NULL. */
 	void (*checked)(void *userdata);
 };
 struct projection_options {
 	const char *machine;	   /* domain of the local mirrors */
 	const char *const *intent; /* NULL-terminated filters of PLOYZ_INTENT; NULL: not followed */
-	const char *const *facts;  /* the same of PLOYZ_FACTS */
-	struct watermark served; /* of a saved view that is served already: a mirror that is behind
-				    it is not used; all 0: none */
-	const char *seen;	 /* projection_seen when that view was saved, or NULL */
+	const char *const *facts;  /* filters of PLOYZ_FACTS, in the same form */
+	/* Watermark of a saved view that is already being served, or all 0. A mirror that is behind
+	 * it is not used. */
+	struct watermark served;
+	const char *seen; /* projection_seen when that view was saved, or NULL */
 };
 struct projection *projection_new(struct bus *bus, const struct projection_options *options,
 				  const struct projection_ops *ops, void *userdata);
@@ -40,26 +41,24 @@ DEFINE_CLEANUP(struct projection, projection_free);
 void projection_expect(struct projection *projection, const struct watermark *wanted);
 /* The watermark of what was handed over; all 0 before the first load. Borrowed. */
 const struct watermark *projection_applied(const struct projection *projection);
-/* What is known of the store besides the watermark, to be saved with a view: with it a restarted
- * reader detects a store that was reverted or created again even if its sequences fit. Owned by the
- * caller. */
+/* Returns the identity of the store, to be saved with a view. It lets a restarted reader detect a
+ * reverted or re-created store even if the sequences match. The caller owns the result. */
 char *projection_seen(const struct projection *projection);
-/* Asks the store's leaders for their state now, unless that is under way. */
+/* Asks the store's leaders for their state now, unless such a request is pending. */
 void projection_check(struct projection *projection);
-/* Replaces its consumers now, because their server may have gone. */
+/* Replaces the consumers now, because their server may be down. */
 void projection_reattach(struct projection *projection);
-/* The view has everything that the leaders had at this time (boot_now_usec), and their generation;
- * 0: it is not live. */
+/* Returns the time (boot_now_usec()) up to which the view is known to match the leaders, including
+ * their generation; 0 if the view is not live. */
 uint64_t projection_checked(const struct projection *projection);
-/* Whether the last delivered entries have reached the leader's last ones for the filters, and none
- * was missed since. */
+/* Whether the projection has caught up with the leaders and has missed no entry since. */
 bool projection_is_live(const struct projection *projection);
-/* CLOCK_REALTIME since when the view may be stale; 0: it is live. */
+/* Returns the time (CLOCK_REALTIME) since which the view may be stale, or 0 if it is live. */
 uint64_t projection_stale_since(const struct projection *projection);
 /* Why it is stale, or NULL; borrowed. */
 const char *projection_stale_reason(const struct projection *projection);
-/* {"subjects":N,"applied":{…},"stale_since":"…"|absent,"stale_reason":"…"|absent}: for status. An
- * own reference. */
+/* Returns a new reference to {"subjects":N,"applied":{…}}, for the daemon's status. A stale view
+ * also has "stale_since" and "stale_reason". */
 json_t *projection_status(const struct projection *projection);
 
 #endif

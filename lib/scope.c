@@ -1,23 +1,24 @@
+/* Defines the scope that each request needs, and checks operators against it (pure). */
 #include "lib/scope.h"
 
 #include <errno.h>
 
 #include "lib/str.h"
 
-/* A request without a row is not for operators. */
+/* Operators may not send a request that has no row. */
 static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_DEPLOY] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_ROLLBACK] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SWEEP] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_CANCEL] = { SCOPE_NAMESPACE, false },
-	/* It may sweep the namespace, to resolve an unknown outcome. */
+	/* An attach may sweep the namespace to resolve an unknown outcome. */
 	[SUBJECT_ATTACH] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_LEASE_LIST] = { SCOPE_ANY, true },
 	[SUBJECT_LEASE_SHOW] = { SCOPE_ANY, true },
 	[SUBJECT_LEASE_BREAK] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SECRET_SET] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SECRET_RM] = { SCOPE_NAMESPACE, false },
-	/* Nobody raises the limits of the own namespace alone. */
+	/* The operator of a namespace must not be able to raise its limits. */
 	[SUBJECT_POLICY_SET] = { SCOPE_CLUSTER, false },
 	[SUBJECT_PLAN] = { SCOPE_NAMESPACE, true },
 	[SUBJECT_AGENT_LIST] = { SCOPE_ANY, true },
@@ -74,7 +75,7 @@ static const struct codec_field *field_find(const struct codec_schema *schema, c
 	return NULL;
 }
 
-/* The string of a request's field; NULL: it has none. */
+/* Returns the address of a request's string field, or NULL if it has no such field. */
 static char **string_of(const struct codec_schema *schema, void *object, const char *key)
 {
 	const struct codec_field *field = field_find(schema, key);
@@ -106,7 +107,8 @@ static size_t namespaces_of(enum subject_id subject, void *request, const char *
 static int refuse(const struct operator_record *record, enum subject_id subject,
 		  const char *missing, struct failure *failure)
 {
-	return failure_set(failure, FAILURE_REFUSED, "`ployzctl operator ls` shows who has it",
+	return failure_set(failure, FAILURE_REFUSED,
+			   "`ployzctl operator ls` shows the scopes of each operator",
 			   "cannot request %s: operator %s has no scope for %s",
 			   subject_verb(subject), record->name, missing);
 }
@@ -146,7 +148,8 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 	case SCOPE_NOBODY:
 		break;
 	}
-	return failure_set(failure, FAILURE_REFUSED, "`ployzctl help` lists what operators do",
+	return failure_set(failure, FAILURE_REFUSED,
+			   "`ployzctl help` lists the commands for operators",
 			   "cannot request %s.%s: only daemons send it", subjects[subject].owner,
 			   subject_verb(subject));
 }
@@ -172,14 +175,15 @@ int scope_check_change(const struct operator_record *by, const struct operator_r
 				   "`ployzctl operator ls` lists the operators",
 				   "cannot remove operator %s: it does not exist", wanted->name);
 	if (!removal && !wanted->key)
-		return failure_set(failure, FAILURE_INVALID, "give its public key",
+		return failure_set(failure, FAILURE_INVALID, "specify its public key",
 				   "cannot add operator %s: the request has no key", wanted->name);
 	if (!scope_covers(by, wanted) || (old && old->key && !scope_covers(by, old)))
 		return failure_set(
-			failure, FAILURE_REFUSED, "`ployzctl operator ls` shows who has it",
+			failure, FAILURE_REFUSED,
+			"`ployzctl operator ls` shows the scopes of each operator",
 			"cannot %s operator %s: it has a scope that operator %s does not have",
 			verb, wanted->name, by->name);
-	/* So that there is always one who can add others. */
+	/* This ensures that at least one operator can still add others. */
 	if (streq(by->name, wanted->name) && !wanted->cluster)
 		return failure_set(failure, FAILURE_REFUSED, "another operator can do it",
 				   "cannot %s operator %s: operators cannot remove their own scope "

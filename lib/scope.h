@@ -1,4 +1,4 @@
-/* Scope (pure): what an operator may request. */
+/* Decides which requests an operator may send (pure). */
 #ifndef PLOYZ_SCOPE_H
 #define PLOYZ_SCOPE_H
 
@@ -16,8 +16,8 @@ enum scope {
 };
 struct scope_row {
 	enum scope scope;
-	/* It changes nothing, and only its reply subject gets the answer: not signed where that is
-	 * a daemon's inbox, which operators cannot read. */
+	/* The request is read-only and only its reply subject receives the answer. It needs no
+	 * signature if that subject is a daemon's inbox, which operators cannot read. */
 	bool reads;
 };
 /* The row of a request. */
@@ -25,20 +25,22 @@ const struct scope_row *scope_of(enum subject_id subject);
 
 /* Whether the operator may use the namespace; NULL: all of them. */
 bool scope_has_namespace(const struct operator_record *record, const char *ns);
-/* Whether the operator may send this request (decoded with the subject's schema). 0, or -EREMOTEIO
- * with `failure`. */
+/* Whether the operator may send this request (decoded with the subject's schema). Returns 0, or a
+ * negative errno with `failure` set. */
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
 		struct failure *failure);
-/* Whether `by` has every scope of `record`: nobody can give away more than that. */
+/* Whether `by` has every scope of `record`; operators can grant only the scopes that they have. */
 bool scope_covers(const struct operator_record *by, const struct operator_record *record);
 /* Whether `by`, who may change operators, may turn the record `old` (NULL: there is none) into
- * `wanted`. 0, or -EREMOTEIO with `failure`. */
+ * `wanted`. Returns 0, or a negative errno with `failure` set. */
 int scope_check_change(const struct operator_record *by, const struct operator_record *old,
 		       const struct operator_record *wanted, bool removal, struct failure *failure);
-/* `every namespace, system, cluster`; owned by the caller. */
+/* Lists the record's scopes, such as `every namespace, system, cluster`. The caller owns the
+ * result. */
 char *scope_text(const struct operator_record *record);
 
-/* The field `operator` of a request says who sent it: the credential does, not the client. */
+/* Sets the request's `operator` field to the authenticated operator, replacing the client's
+ * value. */
 void scope_sign_request(enum subject_id subject, void *request, const char *operator_);
 
 #endif

@@ -1,3 +1,4 @@
+/* Encrypts and decrypts secret values and their keys with libsodium (pure). */
 #include "lib/secret.h"
 
 #include <errno.h>
@@ -13,7 +14,7 @@
 _Static_assert(SECRET_KEY_BYTES == crypto_box_SECRETKEYBYTES &&
 		       SECRET_KEY_BYTES == crypto_box_PUBLICKEYBYTES &&
 		       SECRET_KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES,
-	       "all keys have one length");
+	       "all keys must have the same length");
 
 static char *encode(const unsigned char *bytes, size_t size)
 {
@@ -23,7 +24,7 @@ static char *encode(const unsigned char *bytes, size_t size)
 	return sodium_bin2base64(text, length, bytes, size, sodium_base64_VARIANT_ORIGINAL);
 }
 
-/* False: the text is not base64 of at most `max` bytes. */
+/* Returns false if the text is not base64 of at most `max` bytes. */
 static bool decode(const char *text, unsigned char *bytes, size_t max, size_t *ret_size)
 {
 	const char *end = NULL;
@@ -66,7 +67,7 @@ char *secret_public_key(const char *private_key)
 	return text;
 }
 
-/* Names have no slash: no two of these are equal. */
+/* Names cannot contain a slash, so the result is unambiguous. */
 static char *associated_data(const struct secret_about *about)
 {
 	return xasprintf("%s/%s/%lld", about->ns, about->name, (long long)about->version);
@@ -120,7 +121,7 @@ char *secret_wrap(const struct secret_value_key *key, const char *public_key)
 	unsigned char public[SECRET_KEY_BYTES], wrapped[WRAPPED_BYTES];
 
 	crypto_prepare();
-	/* It refuses public keys that would make the shared secret known to everybody. */
+	/* crypto_box_seal() rejects public keys that would make the shared secret predictable. */
 	if (!decode_exactly(public_key, public, sizeof(public)) ||
 	    crypto_box_seal(wrapped, key->bytes, sizeof(key->bytes), public) < 0)
 		return NULL;

@@ -1,7 +1,8 @@
-/* Secret (pure): values that only chosen machines and operators can open. Each version of a secret
- * has a random value key; the value is encrypted with it, and the value key is sealed to the public
- * key of each recipient. A sealed value opens only under the namespace, name and version that it
- * was sealed for. Keys and sealed data are base64 text. */
+/* Encrypts values so that only chosen machines and operators can decrypt them (pure).
+ *
+ * Each version of a secret has a random value key; the value is encrypted with it, and the value
+ * key is sealed to the public key of each recipient. A sealed value can be decrypted only under the
+ * namespace, name and version that it was sealed for. Keys and sealed data are base64 text. */
 #ifndef PLOYZ_SECRET_H
 #define PLOYZ_SECRET_H
 
@@ -10,7 +11,7 @@
 #define SECRET_VALUE_MAX (64 * 1024) /* bytes of a value */
 #define SECRET_KEY_BYTES 32
 
-/* What a value is bound to. */
+/* The identity to which a sealed value is bound. */
 struct secret_about {
 	const char *ns, *name;
 	int64_t version;
@@ -30,15 +31,16 @@ char *secret_seal(const struct secret_about *about, const void *value, size_t si
 		  struct secret_value_key *ret_key);
 /* The value key sealed to a recipient; owned by the caller. NULL: `public_key` is not a key. */
 char *secret_wrap(const struct secret_value_key *key, const char *public_key);
-/* 0; -EINVAL: the text is not a sealed key; -EACCES: it is not sealed to this private key. */
+/* Decrypts a value key. Returns 0, -EINVAL if the text is not a sealed key, or -EACCES if it was
+ * not sealed to this private key. */
 int secret_unwrap(const char *wrapped, const char *private_key, struct secret_value_key *ret);
 /* Decrypts a value; *ret_value is zero-terminated beyond *ret_size, owned by the caller, freed with
- * secret_value_free. 0; -EINVAL: the text is not a sealed value; -EBADMSG: it was changed, or it is
- * that of another key, namespace, name or version. */
+ * secret_value_free. 0; -EINVAL: the text is not a sealed value; -EBADMSG: it was modified or
+ * belongs to another key, namespace, name or version. */
 int secret_open(const struct secret_about *about, const char *sealed,
 		const struct secret_value_key *key, char **ret_value, size_t *ret_size);
 
-/* Overwrites and frees; both take NULL. */
+/* Both functions wipe and free their argument, and accept NULL. */
 void secret_text_free(char *text);
 void secret_value_free(char *value, size_t size);
 /* Overwrites a value key. */

@@ -1,3 +1,4 @@
+/* Creates operators' ed25519 keys, and signs and verifies requests (pure). */
 #include "lib/signature.h"
 
 #include <sodium.h>
@@ -6,14 +7,14 @@
 
 _Static_assert(SIGNATURE_KEY_LENGTH == 2 * crypto_sign_SEEDBYTES &&
 		       SIGNATURE_KEY_LENGTH == 2 * crypto_sign_PUBLICKEYBYTES,
-	       "public and private keys have one length");
+	       "public and private keys must have the same length");
 
 struct key_pair {
 	unsigned char public[crypto_sign_PUBLICKEYBYTES];
 	unsigned char secret[crypto_sign_SECRETKEYBYTES];
 };
 
-/* False: the text is not exactly `size` bytes in hex. */
+/* Returns false if the text is not exactly `size` bytes in hex. */
 static bool decode(const char *text, unsigned char *bytes, size_t size)
 {
 	size_t got = 0;

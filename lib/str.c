@@ -66,7 +66,8 @@ static const struct {
 	{ "ms", 1000 },
 };
 
-/* Decimal digits at *p, advanced past them. 0, -EINVAL when there are none, -ERANGE. */
+/* Parses the decimal digits at *p and advances *p past them. Returns 0, -EINVAL if there are none,
+ * or -ERANGE. */
 static int digits(const char **p, uint64_t *ret)
 {
 	uint64_t value = 0;
@@ -89,7 +90,7 @@ int duration_parse(const char *s, uint64_t *ret_usec)
 		return -EINVAL;
 	for (size_t i = 0; i < ARRAY_SIZE(duration_units); i++)
 		if (streq(s, duration_units[i].suffix)) {
-			/* Sums with it must not overflow either. */
+			/* The limit of INT64_MAX leaves room for additions. */
 			if (__builtin_mul_overflow(value, duration_units[i].usec, &value) ||
 			    value > INT64_MAX)
 				return -EINVAL;
@@ -177,7 +178,7 @@ int int_parse(const char *s, int64_t min, int64_t max, int64_t *ret)
 	char *end;
 	long long value;
 
-	/* HAProxy and others refuse `-0`. */
+	/* `-0` is rejected because HAProxy and other programs reject it. */
 	if (!s || (!isdigit((unsigned char)*s) && (*s != '-' || s[1] < '1' || s[1] > '9')))
 		return -EINVAL;
 	errno = 0;
@@ -190,7 +191,8 @@ int int_parse(const char *s, int64_t min, int64_t max, int64_t *ret)
 	return 0;
 }
 
-/* Levenshtein's distance; names are short, so one row on the stack of at most 64 is enough. */
+/* Computes the Levenshtein distance. Names are short, so a single row for 64 characters on the
+ * stack is enough. */
 static size_t distance(const char *a, const char *b)
 {
 	size_t row[65], n = strlen(b);
@@ -215,7 +217,7 @@ static size_t distance(const char *a, const char *b)
 
 const char *str_nearest(const char *s, const char *const *names)
 {
-	/* At least one character must agree. */
+	/* At least one character must match. */
 	size_t best = MIN2(MAX2(strlen(s) / 3, (size_t)2) + 1, strlen(s));
 	const char *nearest = NULL;
 
@@ -269,7 +271,7 @@ char *str_cut(const char *s, size_t most)
 
 	if (size <= most)
 		return xstrdup(s);
-	/* A character's further bytes begin with 10. */
+	/* UTF-8 continuation bytes begin with the bits 10. */
 	for (size = most; size && ((unsigned char)s[size] & 0xc0) == 0x80; size--)
 		;
 	return xstrndup(s, size);
@@ -395,7 +397,7 @@ void strv_push(char ***v, char *s)
 
 void strv_add(char ***v, size_t *count, char *s)
 {
-	/* One element more than strings: the end of the list, which array_grow zeroes. */
+	/* The array has one extra element for the terminating NULL; array_grow() zeroes it. */
 	if (!*v)
 		*v = array_grow(NULL, 0, sizeof(char *));
 	*v = array_grow(*v, *count + 1, sizeof(char *));

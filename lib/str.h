@@ -22,34 +22,38 @@ bool name_valid(const char *s);
  * `*` stands for one label. */
 bool hostname_valid(const char *s);
 
-/* `500ms 10s 5m 1h` to microseconds. 0, or -EINVAL. */
+/* Parses a duration such as `500ms`, `10s`, `5m` or `1h` into microseconds. Returns 0 or
+ * -EINVAL. */
 int duration_parse(const char *s, uint64_t *ret_usec);
-/* The shortest text that duration_parse reads back to the same value; for people: `duration_human`
- * rounds (`1.2 s`, `3 min`). The caller owns it. */
+/* duration_format() returns the shortest text that duration_parse() reads back to the same value;
+ * duration_human() rounds for display (`1.2 s`, `3 min`). The caller owns the result. */
 char *duration_format(uint64_t usec);
 char *duration_human(uint64_t usec);
-/* `64M 2G 512` (base 2; K M G T) to bytes. 0, or -EINVAL (also when it does not fit). */
+/* Parses a size such as `512`, `64M` or `2G` (binary units K, M, G, T) into bytes. Returns 0, or
+ * -EINVAL if it is invalid or too large. */
 int size_parse(const char *s, uint64_t *ret_bytes);
 /* The shortest text that size_parse reads back to the same value; the human form rounds. */
 char *size_format(uint64_t bytes);
 char *size_human(uint64_t bytes);
-/* A decimal number with nothing before or behind it, within [min, max]. 0, -EINVAL or -ERANGE. */
+/* Parses a decimal number within [min, max], without surrounding characters. Returns 0, -EINVAL or
+ * -ERANGE. */
 int int_parse(const char *s, int64_t min, int64_t max, int64_t *ret);
 
 /* The nearest of the NULL-terminated `names` to `s` by edit distance, or NULL when none is near
  * enough to be suggested. Borrowed from `names`. */
 const char *str_nearest(const char *s, const char *const *names);
 
-/* Bytes of the UTF-8 character that begins here; 0: invalid (overlong, a surrogate, beyond
- * U+10FFFF, incomplete). `left` is at least 1. */
+/* Returns the length of the UTF-8 character at `s`, or 0 if it is invalid (overlong, a surrogate,
+ * beyond U+10FFFF or incomplete). `left` must be at least 1. */
 size_t str_character(const unsigned char *s, size_t left);
 /* The bytes as valid UTF-8: invalid bytes and zero bytes become U+FFFD. The caller owns it. */
 char *str_valid(const void *bytes, size_t size);
-/* At most the first `most` bytes of valid text, without a partial character. The caller owns it. */
+/* Returns at most the first `most` bytes of valid UTF-8, without splitting a character. The caller
+ * owns the result. */
 char *str_cut(const char *s, size_t most);
 
-/* Wall-clock time as RFC 3339 in UTC with milliseconds, for people; the caller owns it.
- * `time_parse` reads it back. 0 or -EINVAL. */
+/* time_format() returns wall-clock time as RFC 3339 in UTC with milliseconds, owned by the caller.
+ * time_parse() reads it back and returns 0 or -EINVAL. */
 char *time_format(uint64_t realtime_usec);
 int time_parse(const char *s, uint64_t *ret_usec);
 
@@ -59,10 +63,10 @@ char *id_new(void);
 char *hash_hex(const void *data, size_t size);
 /* The bytes as 2 * `size` hex digits; the caller owns it. */
 char *hex_text(const void *bytes, size_t size);
-/* The same of `size` random bytes: a new key or password. */
+/* Returns `size` random bytes as hex digits, for a new key or password. */
 char *hex_random(size_t size);
-/* Before any other use of libsodium. Ends the program where there is no source of random numbers:
- * no key may be made then. */
+/* Call this before any other use of libsodium. It aborts if there is no source of random numbers,
+ * because keys would be predictable. */
 void crypto_prepare(void);
 
 /* NULL-terminated lists of owned strings; NULL is the empty list. */
@@ -76,10 +80,11 @@ bool strv_contains(char *const *v, const char *s);
 char **strv_copy(char *const *v);
 /* Takes ownership of `s`. */
 void strv_push(char ***v, char *s);
-/* The same in constant time, for a list that only this extends; *count is its length. */
+/* Like strv_push(), in amortised constant time. The list must have been built only with this
+ * function; *count is its length. */
 void strv_add(char ***v, size_t *count, char *s);
 char *strv_join(char *const *v, const char *separator);
-/* `s` cut at each of the one-byte `separators`; empty parts are dropped. */
+/* Splits `s` at each byte in `separators`; empty parts are dropped. */
 char **strv_split(const char *s, const char *separators);
 
 /* A growing buffer; `text` is always zero-terminated once something was added, NULL before. */
@@ -87,12 +92,9 @@ struct strbuf {
 	char *text;
 	size_t size; /* bytes, without the final zero */
 	size_t room;
-	bool secret; /* wiped when it is cleared, or moved to grow */
+	bool secret; /* wipe the memory when it is freed or reallocated */
 };
-#define STRBUF_INIT               \
-	{                         \
-		NULL, 0, 0, false \
-	}
+#define STRBUF_INIT { NULL, 0, 0, false }
 void strbuf_add(struct strbuf *b, const void *data, size_t size);
 void strbuf_puts(struct strbuf *b, const char *s);
 void strbuf_printf(struct strbuf *b, const char *format, ...) _printf_(2, 3);
@@ -101,6 +103,6 @@ void strbuf_consume(struct strbuf *b, size_t size);
 /* The text (an empty string if nothing was added), owned by the caller; the buffer is empty
  * again. */
 char *strbuf_steal(struct strbuf *b);
-void strbuf_clear(struct strbuf *b); /* _cleanup_(strbuf_clear) fits a struct strbuf */
+void strbuf_clear(struct strbuf *b); /* usable with _cleanup_() */
 
 #endif

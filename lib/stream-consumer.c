@@ -1,5 +1,5 @@
-/* Consumer: the configuration of a follower's consumer, and the place that a delivery names (pure).
- */
+/* Builds the configuration of a follower's consumer and parses the sequences of a delivery
+ * (pure). */
 #include <errno.h>
 
 #include "lib/str.h"
@@ -24,8 +24,8 @@ json_t *stream_consumer_config(const struct stream_consumer *c)
 	const char *policy = "all";
 	json_t *filters;
 
-	/* The stream's leader alone creates a direct consumer. Otherwise the servers would
-	 * vote on each consumer, and keep placing some on a failed server for minutes. */
+	/* A direct consumer is created by the stream's leader alone. For other consumers the
+	 * servers need a vote, and they keep placing some on a failed server for minutes. */
 	json_object_set_new(config, "direct", json_true());
 	if (c->start) {
 		policy = "by_start_sequence";

@@ -1,7 +1,9 @@
-/* Following a stream: an ephemeral push consumer of JetStream (nats-server 2.10:
- * $JS.API.CONSUMER.CREATE; the reply subject of a delivery has its sequences, ADR-15) that is
- * replaced by one from the last sequence on whenever something is missing: a heartbeat, a delivery,
- * the connection, or an entry that the leader has. */
+/* Follows a stream with an ephemeral JetStream push consumer.
+ *
+ * The consumer is replaced by one that resumes after the last sequence whenever a heartbeat, a
+ * delivery or one of the leader's entries is missing, or the connection was lost. It is created
+ * with $JS.API.CONSUMER.CREATE (nats-server 2.10); the reply subject of each delivery carries its
+ * sequences (NATS ADR-15). */
 #include <errno.h>
 #include <stdio.h>
 
@@ -11,15 +13,16 @@
 #include "lib/stream-private.h"
 
 #define HEARTBEAT_USEC 5000000ull
-#define ATTACH_USEC 5000000ull	   /* time limit of each request of an attachment */
+#define ATTACH_USEC 5000000ull	   /* time limit for each request while attaching */
 #define RETRY_FIRST_USEC 100000ull /* doubled after each attempt */
 #define RETRY_MAX_USEC 5000000ull
-#define LAG_USEC 1000000ull	/* without a delivery: the consumer's replica is behind */
-#define LAG_ONCE_MAX 5		/* consumers that a follower with `once` replaces for that */
-#define VERIFY_USEC 30000000ull /* between two requests to the leader while live */
+/* Time without a delivery after which the replica counts as lagging. */
+#define LAG_USEC 1000000ull
+#define LAG_ONCE_MAX 5		/* how often a follower with `once` replaces a lagging consumer */
+#define VERIFY_USEC 30000000ull /* interval between checks against the leader while live */
 
-/* Flow control needs a subscription that the store announces to every machine. A consumer does
- * without it if the stream has at most this size, or if it lacks at most this many entries. */
+/* Flow control needs a subscription that the store propagates to every machine. It is disabled if
+ * the stream is at most this large, or if the consumer is at most this many entries behind. */
 #define BURST_BYTES (4 << 20)
 #define BURST_ENTRIES 32
 
@@ -42,7 +45,7 @@ struct stream_follow {
 	void *userdata;
 
 	bool dead;		 /* freed while one of its callbacks runs: destroyed afterwards */
-	int busy;		 /* number of callbacks that run now */
+	int busy;		 /* number of callbacks that are running */
 	struct stream_seen seen; /* the stream as known from earlier attachments */
 	struct stream_seen now;	 /* the stream as the leader last described it */
 	uint64_t last;		 /* last stream sequence that was handed over */
@@ -53,18 +56,19 @@ struct stream_follow {
 	bool live;
 	bool checking;		/* a request to the leader is pending while live */
 	uint64_t asked_usec;	/* when the leader was last asked for its state */
-	uint64_t checked_usec;	/* `asked_usec` of the last answer that was reached */
+	uint64_t checked_usec;	/* `asked_usec` of the last check that completed */
 	uint64_t head;		/* the stream's last sequence when the leader answered */
 	uint64_t target;	/* the leader's last sequence for the filters */
 	size_t targets_pending; /* filters whose last entry is not known yet */
 	struct target *targets;
 	uint64_t lag_last; /* `last` when the lag timer was armed */
-	int lags;	   /* consumers on replicas that were behind, with `once` */
-	char *consumer;	   /* its name on the server */
+	int lags;	   /* number of lagging consumers replaced so far, with `once` */
+	char *consumer;	   /* the consumer's name on the server */
 	char *inbox;
 	struct bus_subscription *subscription;
-	struct bus_request *request;  /* the stream's description, or an entry of it */
-	struct bus_request *creation; /* of the consumer */
+	/* Pending request for the stream's info or one of its entries. */
+	struct bus_request *request;
+	struct bus_request *creation; /* pending request that creates the consumer */
 	struct timer *silence, *retry, *lag, *verify;
 	uint64_t retry_usec;
 };
@@ -166,13 +170,13 @@ static void on_silence(void *userdata)
 
 	failure_set(&why, FAILURE_NO_QUORUM,
 		    "`ployzctl status` shows whether the store is reachable",
-		    "no heartbeat of %s for %llu s", f->stream,
+		    "no heartbeat from %s for %llu s", f->stream,
 		    (unsigned long long)(f->heartbeat_usec * 5 / 2 / 1000000));
 	f->retry_usec = 0;
 	lost(f, &why);
 }
 
-/* --- comparing deliveries with the leader's entries --- */
+/* --- comparing deliveries with the leader's entries */
 
 static bool is_complete(const struct stream_follow *f)
 {
@@ -187,7 +191,7 @@ static void lag_arm(struct stream_follow *f)
 	timer_arm(f->lag, LAG_USEC);
 }
 
-/* Ends an attachment or a request to the leader if everything was delivered. */
+/* Completes the attachment or the check if all entries have been delivered. */
 static void check_complete(struct stream_follow *f)
 {
 	uint64_t reached = MAX2(f->last, f->head);
@@ -212,7 +216,7 @@ static void check_complete(struct stream_follow *f)
 		f->ops->live(reached, f->userdata);
 	else if (was_live && f->ops->reached)
 		f->ops->reached(reached, f->userdata);
-	/* The reader has what it wanted: it is not told what becomes of the store afterwards. */
+	/* A one-shot reader is done and gets no further notifications. */
 	if (leave(f) && f->once) {
 		detach(f);
 		bus_unwatch_state(f->bus, f);
@@ -297,10 +301,11 @@ static void on_verify(void *userdata)
 	stream_info(f->bus, f->domain, f->stream, ATTACH_USEC, on_check_info, f, &f->request);
 }
 
-/* --- deliveries --- */
+/* --- deliveries */
 
-/* A control message: a flow control message must be answered on its reply subject; a heartbeat has
- * the number of deliveries and, if the consumer has stalled, the subject to answer on. */
+/* Handles a control message. A flow control request must be answered on its reply subject. A
+ * heartbeat carries the number of deliveries and, if the consumer has stalled, a subject to answer
+ * on. */
 static void on_control(struct stream_follow *f, const struct bus_message *message)
 {
 	const char *stalled = bus_header(message, "Nats-Consumer-Stalled");
@@ -364,7 +369,7 @@ static void on_delivery(const struct bus_message *message, void *userdata)
 		check_complete(f);
 }
 
-/* --- attaching --- */
+/* --- attaching */
 
 static void on_created(int error, const struct bus_message *reply, void *userdata)
 {
@@ -432,7 +437,7 @@ static void begin(struct stream_follow *f)
 	create(f);
 }
 
-static void begin_anew(struct stream_follow *f)
+static void begin_again(struct stream_follow *f)
 {
 	f->last = f->reached = 0;
 	if (f->from == STREAM_FROM_NEW)
@@ -444,8 +449,8 @@ static void begin_anew(struct stream_follow *f)
 		begin(f);
 }
 
-/* The last known entry: if it is unchanged, the entries after it continue those that were handed
- * over. */
+/* Verifies the last known entry. If it is unchanged, the later entries continue the history that
+ * was already delivered. */
 static void on_evidence(const struct failure *failure, const struct stream_entry *entry,
 			void *userdata)
 {
@@ -462,7 +467,7 @@ static void on_evidence(const struct failure *failure, const struct stream_entry
 		log_debug("%s has dropped the last entry that was read; reading it from the "
 			  "beginning",
 			  f->stream);
-		begin_anew(f);
+		begin_again(f);
 	} else {
 		begin(f);
 	}
@@ -489,9 +494,9 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 		lost(f, &foreign);
 		return;
 	case STREAM_NEWER:
-		log_notice("%s is of store generation %lld now; reading it from the beginning",
+		log_notice("%s now has store generation %lld; reading it from the beginning",
 			   f->stream, (long long)f->now.generation);
-		begin_anew(f);
+		begin_again(f);
 		return;
 	case STREAM_SAME:
 		if (f->seen.time_usec && f->now.sequence > f->seen.sequence) {

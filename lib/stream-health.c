@@ -1,4 +1,4 @@
-/* Health of the servers that keep the streams, and the meaning of their error texts. */
+/* Queries the health of the servers that hold the streams, and interprets their errors. */
 #include <errno.h>
 
 #include "lib/str.h"
@@ -28,16 +28,15 @@ bool stream_disk_full(const char *message, const char *server, struct failure *f
 		where = xasprintf(" on machine %.*s",
 				  (int)strcspn(server + strlen(STORE_NAME), "_"),
 				  server + strlen(STORE_NAME));
-	failure_set(
-		failure, FAILURE_REFUSED,
-		"free space on that disk; writing then continues by itself, and running instances "
-		"are not affected (`ployzctl status` shows the disks)",
-		"the store's disk%s is full: %s", where ? where : "", message);
+	failure_set(failure, FAILURE_REFUSED,
+		    "free space on that disk; writes then resume automatically, and running "
+		    "instances are not affected (`ployzctl status` shows the disks)",
+		    "the store's disk%s is full: %s", where ? where : "", message);
 	return true;
 }
 
-/* NULL: it is healthy. A busy server may report that it did not accept a connection within 1 ms;
- * but it has answered. */
+/* Returns the server's error, or NULL if it is healthy. A busy server may report that it did not
+ * accept a connection within 1 ms; that is ignored, because it did answer. */
 static const char *health_error(const json_t *data)
 {
 	const char *message = json_string_value(json_object_get(data, "error"));
@@ -45,7 +44,7 @@ static const char *health_error(const json_t *data)
 	if (streq(json_string_value(json_object_get(data, "status")), "ok") ||
 	    (message && strstr(message, "failed to be ready for connections")))
 		return NULL;
-	return message ? message : "it gives no reason";
+	return message ? message : "no reason given";
 }
 
 static void on_health(int error, const struct bus_message *reply, void *userdata)

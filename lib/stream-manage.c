@@ -1,4 +1,4 @@
-/* Creating, updating and deleting streams, and counting the entries of their subjects. */
+/* Creates, updates and deletes streams. */
 #include "lib/str.h"
 #include "lib/stream-private.h"
 

@@ -8,8 +8,8 @@
 /* `$JS.<domain>.API.<what>[.<stream>[.<more>]]`; owned by the caller. */
 char *stream_api(const char *domain, const char *what, const char *stream, const char *more);
 /* Decodes the answer of JetStream's API to a request about `what`: `error` and `reply` are those of
- * bus_reply_fn. Returns the err_code of a refusal, otherwise 0. Without an answer, with a refusal
- * and with an answer that cannot be decoded, `failure` is set. *ret is a new reference, or NULL. */
+ * bus_reply_fn. Returns the err_code of a refusal, otherwise 0. `failure` is set if the answer is
+ * missing, is a refusal or cannot be decoded. *ret is a new reference, or NULL. */
 int stream_answer(int error, const struct bus_message *reply, const char *what, json_t **ret,
 		  struct failure *failure);
 
@@ -26,9 +26,9 @@ struct stream_consumer {
 	bool headers_only;
 	bool no_flow_control;
 };
-/* JetStream's ConsumerConfig; an own reference. */
+/* Returns a new reference to JetStream's ConsumerConfig. */
 json_t *stream_consumer_config(const struct stream_consumer *consumer);
-/* Sequences and time from a delivery's reply subject. 0 or -EBADMSG. */
+/* Extracts the sequences and the time from a delivery's reply subject. Returns 0 or -EBADMSG. */
 int stream_delivery_parse(const char *reply, uint64_t *sequence, uint64_t *consumer_sequence,
 			  uint64_t *time_nsec);
 

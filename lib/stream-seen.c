@@ -1,4 +1,4 @@
-/* Stream seen (pure): whether a stream of the store is the one that a reader knows. */
+/* Determines whether a stream in the store is still the one that a reader has seen (pure). */
 #include "lib/stream-seen.h"
 
 #include "lib/str.h"

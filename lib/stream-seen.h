@@ -1,5 +1,5 @@
-/* Stream seen (pure): what a reader knows of a stream, and whether the store's stream is still the
- * same. */
+/* Records what a reader has seen of a stream, to detect a stream that was replaced or reverted
+ * (pure). */
 #ifndef PLOYZ_STREAM_SEEN_H
 #define PLOYZ_STREAM_SEEN_H
 
@@ -10,19 +10,19 @@
 struct stream_seen {
 	char *created;	    /* creation time as the server formats it, or NULL; owned */
 	char *store;	    /* id of the store's creation (lib/streams.h), or NULL; owned */
-	int64_t generation; /* of the store; 0: unknown */
+	int64_t generation; /* generation of the store; 0: unknown */
 	uint64_t sequence;  /* highest known sequence; 0: none */
 	uint64_t time_usec; /* when the store stored that entry, CLOCK_REALTIME; 0: unknown */
 };
 
 enum stream_verdict {
 	STREAM_FIRST,	/* nothing was known */
-	STREAM_SAME,	/* no value differs; only comparing a known entry proves it */
+	STREAM_SAME,	/* no visible change; comparing a known entry is the only proof */
 	STREAM_NEWER,	/* of a higher generation: read it from the beginning */
-	STREAM_FOREIGN, /* created again, of a lower generation, or entries are missing */
+	STREAM_FOREIGN, /* re-created, lower generation, or entries are missing */
 };
 
-/* Fills it from a STREAM.INFO answer. */
+/* Fills *ret from a STREAM.INFO answer. */
 void stream_seen_parse(const json_t *info, struct stream_seen *ret);
 /* `failure` is set for STREAM_FOREIGN; its hint names `ployzctl store accept`. */
 enum stream_verdict stream_seen_compare(const struct stream_seen *seen,

@@ -1,4 +1,4 @@
-/* Streams: appending to, reading from and describing them, through JetStream's wire API. */
+/* Appends to streams, reads from them and queries their state through JetStream's wire API. */
 #include "lib/stream.h"
 
 #include <errno.h>
@@ -62,7 +62,8 @@ static void transport_failure(int error, const char *what, struct failure *failu
 			    "cannot use %s: the store did not answer in time", what);
 		return;
 	case -EMSGSIZE:
-		failure_set(failure, FAILURE_TOO_LARGE, "shorten it: files and env count",
+		failure_set(failure, FAILURE_TOO_LARGE,
+			    "reduce its size; files and environment variables count towards it",
 			    "cannot append to %s: the entry is larger than the bus limit of %u MiB",
 			    what, BUS_PAYLOAD_MAX >> 20);
 		return;
@@ -114,7 +115,8 @@ static int api_error(const json_t *json, const char *what, struct failure *failu
 			      "`ployzctl store "
 			      "compact` drops old entries"
 		    : code == JS_ERR_ENTRY_TOO_LARGE
-			    ? "shorten it: instances, ports, files and env count"
+			    ? "reduce its size; instances, ports, files and environment variables "
+			      "count towards it"
 			    : "`ployzctl status` shows the store's free space; read its log",
 		    "cannot use %s: the store refuses it: %s (JetStream error %d)", what,
 		    text ? text : "no reason given", code);
@@ -136,9 +138,9 @@ int stream_answer(int error, const struct bus_message *reply, const char *what, 
 	return 0;
 }
 
-/* Code 503: the store cannot do it now. One replica that could not write to its disk answers this
- * although the others may have stored the entry. Only a limit of the stream itself (`maximum bytes
- * exceeded`), which carries the same code, is the same on each replica. */
+/* Whether the error is a temporary 503. A replica that cannot write to its disk returns it even
+ * though the others may have stored the entry. The stream's own limit (`maximum bytes exceeded`)
+ * has the same code but is final, because it is the same on every replica. */
 static bool is_temporary(const json_t *json)
 {
 	const json_t *error = json_object_get(json, "error");
@@ -206,7 +208,7 @@ void stream_append(struct bus *bus, const struct stream_append *append, stream_a
 		*ret = handle;
 }
 
-/* STREAM.MSG.GET's message, its data from base64. */
+/* Decodes the message in a STREAM.MSG.GET answer, including its base64 data. */
 static int entry_decode(const json_t *message, struct stream_entry *entry, char **ret_data)
 {
 	const char *subject = json_string_value(json_object_get(message, "subject"));
@@ -349,7 +351,8 @@ void stream_info_subjects(struct bus *bus, const char *domain, const char *strea
 		 ret);
 }
 
-/* stream_ensure: create; where the name is in use with another configuration, update. */
+/* State of stream_ensure(), which creates the stream or, if it exists with another configuration,
+ * updates it. */
 struct ensure {
 	struct bus *bus;
 	char *domain;

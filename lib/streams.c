@@ -1,3 +1,4 @@
+/* Defines the limits of each stream and builds its JetStream configuration (pure). */
 #include "lib/streams.h"
 
 #include <stdlib.h>
@@ -7,7 +8,8 @@
 #include "lib/str.h"
 #include "lib/subjects.h"
 
-/* The ordered consumers of standard clients request this, and fail if the limit is lower. */
+/* The ordered consumers of standard NATS clients request this inactivity threshold, and fail if the
+ * limit is lower. */
 #define MIRROR_INACTIVE_USEC (5ull * 60 * 1000000)
 #define DAY_USEC (24ull * 3600 * 1000000)
 
@@ -21,7 +23,8 @@ const struct streams_row streams_rows[STREAMS_COUNT] = {
 			    .max_entry = 2ull << 20 },
 	[STREAMS_MANIFESTS] = { STREAM_MANIFESTS, MANIFESTS_ALL, 64, 256ull << 20, 0, false, true,
 				.max_entry = 1ull << 20 },
-	/* An entry has every kept version; the earlier entries are for the mirrors, too. */
+	/* Each entry contains all retained versions; earlier entries are kept only so that mirrors
+	 * can catch up. */
 	[STREAMS_SECRETS] = { STREAM_SECRETS, SECRETS_ALL, 16, 256ull << 20, 0, false, true,
 			      .max_entry = SECRET_ENTRY_MAX },
 	[STREAMS_STATUS] = { STREAM_STATUS, STATUS_ALL, 1, 128ull << 20, 90 * DAY_USEC, true, false,

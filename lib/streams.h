@@ -25,8 +25,8 @@ struct streams_row {
 	uint64_t max_age_usec; /* 0: none */
 	bool discard_old;      /* when full: drop the oldest; otherwise refuse the newest */
 	bool mirrored;	       /* every machine has a local mirror */
-	/* Largest entry, with its headers: every reader of the stream holds it in memory. 0: that
-	 * of the bus. */
+	/* Size limit of an entry including its headers, since every reader holds it in memory. 0:
+	 * the limit of the bus. */
 	uint64_t max_entry;
 };
 extern const struct streams_row streams_rows[STREAMS_COUNT];
@@ -37,22 +37,22 @@ const struct streams_row *streams_find(const char *name);
 #define STREAMS_GENERATION "ployz.generation" /* a decimal number */
 #define STREAMS_STORE "ployz.store"	      /* random id of this creation of the store */
 
-/* The server deletes a consumer that has had no subscriber for this long, whoever made it: any
- * reader of a stream can make consumers, and each takes memory of the server. */
+/* The server deletes any consumer that has had no subscriber for this long. Every reader of a
+ * stream can create consumers, and each one uses server memory. */
 #define STREAMS_INACTIVE_USEC 60000000ull
 
 /* JetStream's StreamConfig; a new reference. */
 json_t *streams_config(enum streams_id id, int replicas, int64_t generation, const char *store);
-/* The StreamConfig of a machine's local mirror of it. */
+/* Returns the StreamConfig for a machine's local mirror of the stream. */
 json_t *streams_mirror_config(enum streams_id id);
-/* Sets the metadata of a StreamConfig, as streams_config does; a local mirror has those of the
- * store that it was created from. Other keys of the metadata stay. */
+/* Sets the metadata of a StreamConfig, as streams_config does; a local mirror carries the metadata
+ * of the store that it was created from. Other metadata keys are preserved. */
 void streams_mark(json_t *config, int64_t generation, const char *store);
-/* Changes a StreamConfig so that the stream takes no entries, or takes them again. A paused stream
- * has one subject, which no writer uses: appends find no responder and are repeated. */
+/* Pauses or resumes a stream by changing its StreamConfig. A paused stream listens only on a
+ * subject that no writer uses, so appends get no responder and are retried. */
 void streams_pause(json_t *config, enum streams_id id, bool paused);
 bool streams_is_paused(const json_t *config);
-/* That subject; owned by the caller. */
+/* Returns the subject of a paused stream; the caller owns it. */
 char *streams_paused_subject(enum streams_id id);
 /* Reads the metadata from a STREAM.INFO answer: the generation (0: none) and the store's id (NULL:
  * none; borrowed from `info`). */

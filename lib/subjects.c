@@ -1,4 +1,4 @@
-/* Subjects: made from and matched against the patterns of subjects.def. */
+/* Builds and matches subjects using the patterns in subjects.def. */
 #include "lib/subjects.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
-/* Subjects: subjects.def defines every subject, askers.def who may send the requests; this file
- * names the streams. */
+/* Declares the subjects in subjects.def, the names of the streams, and the functions that build and
+ * match subjects. */
 #ifndef PLOYZ_SUBJECTS_H
 #define PLOYZ_SUBJECTS_H
 
@@ -28,13 +28,13 @@ struct subject {
 	const struct codec_schema *request; /* requests: the request; others: the entry or event */
 	const struct codec_schema *reply;   /* requests only */
 	const char *owner;		    /* the daemon that answers, or the only writer */
-	const char *askers; /* requests: users that may send them, separated by blanks */
+	const char *askers; /* for requests: the users that may send them, separated by spaces */
 	const char *note;
 };
 extern const struct subject subjects[SUBJECT_COUNT];
 
-/* The user of an operator's programs; the other users have the names of their daemons. Operators
- * alone ask daemons for their status and use the NATS Services protocol. */
+/* The bus user of operators' programs; all other users are named after their daemons. Only
+ * operators request the status of daemons and use the NATS Services protocol. */
 #define USER_OPERATOR "operator"
 
 #define STREAM_INTENT "PLOYZ_INTENT"
@@ -50,61 +50,62 @@ extern const struct subject subjects[SUBJECT_COUNT];
 #define INTENT_NAMESPACES "ployz.v1.intent.namespace.*"
 #define FACTS_ALL "ployz.v1.facts.>"
 #define MANIFESTS_ALL "ployz.v1.manifest.*"
-/* `sealed` keeps these subjects apart from requests: a namespace may have the name of a daemon.
- * With
- * `>` at the end, nats-server 2.10.27 gives a leaf with these permissions no way to the stream. */
+/* The `sealed` token distinguishes these subjects from requests, since a namespace may have the
+ * name of a daemon. The filter must not end in `>`: nats-server 2.10.27 would not route from a leaf
+ * node with these permissions to the stream. */
 #define SECRETS_ALL "ployz.v1.secret.sealed.*.*"
 #define STATUS_ALL "ployz.v1.status.>"
 #define PAUSED_PREFIX "ployz.paused." /* see streams_pause */
 
-/* A stream takes and stores an entry on the entry's subject behind this prefix, which nats-server
- * reserves: it refuses a client's message whose reply subject begins so. JetStream answers on any
- * other reply subject, whatever its requester may publish, and a stream that took entries there
- * would store the answer as an entry. Only lib/stream*.c, the streams' configuration and the
- * permissions have the stored subjects; all others use the subjects without the prefix. */
+/* Streams listen on and store each entry under its subject with this prefix. nats-server reserves
+ * the prefix and rejects client messages whose reply subject begins with it. Without it, a client
+ * could name a stream's subject as its reply subject, and JetStream's answer would be stored as an
+ * entry regardless of the client's permissions. Only lib/stream*.c, the streams' configuration and
+ * the permissions use the prefixed subjects. */
 #define SUBJECT_STORED "_R_."
-/* The stored subject or filter of a subject or filter; the caller owns it. */
+/* Adds SUBJECT_STORED to a subject or filter; the caller owns the result. */
 char *subject_to_store(const char *subject);
-/* The reverse; borrowed from `stored`. */
+/* Removes SUBJECT_STORED; the result is borrowed from `stored`. */
 const char *subject_from_store(const char *stored);
 
-/* The reply subjects that nats-server gives to requests from another account, those of guests.
- * Every stored subject has more words. */
+/* Matches the reply subjects that nats-server assigns to requests from another account (guests).
+ * Stored subjects always have more tokens. */
 #define SUBJECT_GUEST_REPLIES "_R_.*.*"
 bool subject_is_guest_reply(const char *reply);
 
 /* Longest subject that is sent. nats-server closes a connection whose control line, which holds the
  * subject, the reply subject and the sizes, has more than 4096 bytes. */
 #define SUBJECT_MAX 2000
-/* Whether a subject may be sent: 0; -ENAMETOOLONG: it has more than SUBJECT_MAX bytes; -EINVAL: it
- * is empty or has a blank or a control character, which would end it on the wire. */
+/* Checks whether a subject can be sent. Returns 0, -ENAMETOOLONG if it exceeds SUBJECT_MAX bytes,
+ * or -EINVAL if it is empty or contains a space or control character, which would terminate it on
+ * the wire. */
 int subject_check(const char *subject);
 
-/* The subject with its <placeholders> filled in order by `a` and `b` (NULL where there are fewer; a
- * machine NULL becomes "all"). The caller owns it. */
+/* Returns the subject with its <placeholders> replaced by `a` and `b`, in order. A NULL value
+ * becomes "all"; unused arguments are ignored. The caller owns the result. */
 char *subject_make(enum subject_id id, const char *a, const char *b);
-/* Whether `subject` is one of `id`; fills the placeholders' values (owned by the caller) in order
- * when so. `ret_a` and `ret_b` may be NULL. */
+/* Whether `subject` matches the pattern of `id`. On a match, the placeholders' values are returned
+ * in order; the caller owns them. `ret_a` and `ret_b` may be NULL. */
 bool subject_match(enum subject_id id, const char *subject, char **ret_a, char **ret_b);
-/* The same with `*` for every placeholder: for filters and permissions. The caller owns it. */
+/* Returns the pattern with `*` for every placeholder, for filters and permissions. The caller owns
+ * it. */
 char *subject_filter(enum subject_id id);
 /* The stream that keeps this kind, or NULL. */
 const char *subject_stream(enum subject_kind kind);
 /* The verb of a request: `start`, `lease.show`. Borrowed from the table. */
 const char *subject_verb(enum subject_id id);
-/* The same of a subject: what follows `ployz.v1.<machine>.<daemon>.`; NULL: it is shorter. */
+/* Returns the part of a subject after `ployz.v1.<machine>.<daemon>.`, or NULL if there is none. */
 const char *subject_verb_in(const char *subject);
-/* Whether `user` is one of `users`, which are separated by blanks; NULL: there are none. */
+/* Whether `user` is in the space-separated list `users`, which may be NULL. */
 bool subject_user_in(const char *users, const char *user);
-/* Whether `reply` is an inbox of one of `users`:
- * `_INBOX.<user>.<machine>.<connection>.<random bits>`. `users` NULL: an inbox of anybody, as on a
- * bus without sign-in. A reply subject NULL is not an inbox. */
+/* Whether `reply` is an inbox of one of `users`: `_INBOX.<user>.<machine>.<connection>.<random
+ * bits>`. If `users` is NULL, any inbox matches, as on a bus without authentication. A NULL `reply`
+ * never matches. */
 bool subject_is_inbox_of(const char *reply, const char *users);
-/* The machine in such an inbox; owned by the caller. NULL: it has none, as on a bus without
- * sign-in. */
+/* Returns the machine named in an inbox, owned by the caller, or NULL if there is none, as on a bus
+ * without authentication. */
 char *subject_inbox_machine(const char *reply);
-/* The subject of a daemon's status, which every daemon answers with an object of its own. The
- * caller owns it. */
+/* Returns the subject on which a daemon serves its status object. The caller owns it. */
 char *subject_status(const char *machine, const char *daemon);
 /* Matches all requests to a daemon of a machine (NULL: of all). The caller owns it. */
 char *subject_endpoints(const char *machine, const char *daemon);

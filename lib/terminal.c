@@ -1,3 +1,4 @@
+/* Escapes control characters in text and in everything written to stdout and stderr. */
 #include "lib/terminal.h"
 
 #include <errno.h>
@@ -7,8 +8,8 @@
 #include "lib/file.h"
 #include "lib/str.h"
 
-/* Characters beyond ASCII that are not shown as themselves: C1 controls, and format characters that
- * reorder text, end a line or have no width. The joiners U+200C and U+200D stay: scripts and emoji
+/* Non-ASCII characters that are escaped: C1 controls, and format characters that reorder text, end
+ * a line or have no width. The joiners U+200C and U+200D are kept, because some scripts and emoji
  * need them. */
 static const struct {
 	uint32_t first, last;
@@ -38,7 +39,7 @@ static bool is_hidden(uint32_t code, bool line)
 	return false;
 }
 
-/* As JSON writes it, so that a JSON text stays valid. */
+/* Uses JSON's escape syntax, so that JSON output stays valid. */
 static void write_out(struct strbuf *out, uint32_t code)
 {
 	if (code < 0x10000)
@@ -53,7 +54,7 @@ static bool is_plain(unsigned char c)
 	return (c >= 0x20 && c < 0x7f) || c == '\t';
 }
 
-/* `line`: also line ends are written out. */
+/* If `line` is set, newlines are escaped too. */
 static void convert(struct strbuf *out, const unsigned char *s, size_t size, bool line)
 {
 	while (size) {
@@ -144,8 +145,7 @@ char *terminal_text(const char *text)
 
 /* --- stdout and stderr */
 
-/* What is behind a stream: its descriptor, and the beginning of a character whose end was not
- * written yet. */
+/* State of a guarded stream: its descriptor, and the first bytes of an incomplete character. */
 struct guard {
 	FILE *file;
 	int fd;
@@ -166,7 +166,7 @@ static struct guard *guard_of(const FILE *file)
 	return NULL;
 }
 
-/* Bytes at the end that may be the beginning of a character. */
+/* Returns the number of trailing bytes that may start an incomplete character. */
 static size_t incomplete(const unsigned char *s, size_t size)
 {
 	for (size_t n = 1; n <= 3 && n <= size; n++) {
@@ -180,8 +180,8 @@ static size_t incomplete(const unsigned char *s, size_t size)
 	return 0;
 }
 
-/* `full`: stdio writes because its buffer is full, so the rest of the last line follows. Otherwise
- * a line without a newline is a prompt. */
+/* `full` means that stdio is flushing a full buffer, so the rest of the last line is still to come.
+ * Otherwise a line without a newline is a prompt. */
 static int write_wrapped(struct guard *guard, const char *text, bool full)
 {
 	_cleanup_(strbuf_clear) struct strbuf out = STRBUF_INIT;
@@ -202,7 +202,7 @@ static int write_wrapped(struct guard *guard, const char *text, bool full)
 	return fd_write(guard->fd, out.text, out.size);
 }
 
-/* For stdio: 0 is an error. */
+/* The write function for fopencookie(); returns 0 on error. */
 static ssize_t guard_write(void *cookie, const char *data, size_t size)
 {
 	struct guard *guard = cookie;
@@ -227,7 +227,7 @@ static ssize_t guard_write(void *cookie, const char *data, size_t size)
 
 static FILE *guard_open(struct guard *guard, FILE *before)
 {
-	/* stdio calls it with `guard`. */
+	/* stdio passes `guard` as the cookie. */
 	const cookie_io_functions_t functions = { .write = guard_write };
 	bool lines = guard->fd == STDERR_FILENO || isatty(guard->fd);
 

@@ -1,5 +1,7 @@
-/* Terminal: output without the characters that control a terminal. Text from containers, the engine
- * and the bus may contain them: they move the cursor, hide lines, or make the terminal type. */
+/* Escapes terminal control characters in output.
+ *
+ * Text from containers, the engine and the bus may contain characters that move the cursor, hide
+ * lines or inject input. */
 #ifndef PLOYZ_TERMINAL_H
 #define PLOYZ_TERMINAL_H
 
@@ -7,35 +9,35 @@
 
 #include "lib/map.h"
 
-/* A copy for one line: each control character but the tab, each character that reorders or hides
- * others, and each invalid byte is written out (`\u001b`, `\u202e`, `\xff`). A JSON text stays the
- * same value. NULL gives "". The caller owns it. */
+/* Returns a single-line copy in which control characters other than tab, characters that reorder or
+ * hide text, and invalid bytes are escaped (`\u001b`, `\u202e`, `\xff`). JSON text keeps its value.
+ * NULL yields "". The caller owns the result. */
 char *terminal_text(const char *text);
-/* Words that terminal_text, terminal_print and terminal_line replace: machine ids by
- * names. A word is not replaced as a part of a path or a subject. Borrowed; the values are strings;
- * NULL: none. */
+/* Sets the words that terminal_text(), terminal_print() and terminal_line() replace, which turns
+ * machine ids into names. Words inside a path or subject are not replaced. The map is borrowed and
+ * its values are strings; NULL disables the replacement. */
 void terminal_words(const struct map *words);
 
-/* Converts everything that is printed on stdout and stderr afterwards in the same way, except
- * that line ends stay. Called once, before there are threads. */
+/* Escapes all further output on stdout and stderr like terminal_text(), except for newlines. Call
+ * it once, before starting threads. */
 void terminal_guard(void);
-/* Breaks a line, which has no line end, into lines of `columns`; owned by the caller. */
+/* Wraps one line (without its newline) to `columns`; the caller owns the result. */
 typedef char *(*terminal_wrap_fn)(const char *line, size_t columns);
 /* Passes each further line of the guarded stdout or stderr through `fn`, except raw output.
  * `columns` 0: lines stay as they are. */
 void terminal_wrap(FILE *file, terminal_wrap_fn fn, size_t columns);
-/* Prints text of one line, without and with the line's end: also line ends inside the arguments are
- * written out. */
+/* Print one line of text, without and with a final newline. Newlines inside the arguments are
+ * escaped. */
 void terminal_print(FILE *to, const char *format, ...) _printf_(2, 3);
 void terminal_line(FILE *to, const char *format, ...) _printf_(2, 3);
-/* One line of another program's output, in which no word is replaced, after a name, which may be
- * padded. `colour` of the name is an SGR number; 0: none. */
+/* Prints a name (which may be padded) followed by one line of another program's output, without
+ * replacing words. `colour` is the SGR code for the name, or 0 for none. */
 void terminal_coloured(FILE *to, int colour, const char *name, const char *text);
-/* Writes a control sequence of the program's own. */
+/* Writes a control sequence unescaped; the arguments must be trusted. */
 void terminal_control(FILE *to, const char *format, ...) _printf_(2, 3);
 /* Writes bytes as they are. */
 void terminal_raw(FILE *to, const void *data, size_t size);
-/* The number of the descriptor behind stdout or stderr: fileno() fails after terminal_guard(). */
+/* Returns the descriptor of stdout or stderr; fileno() fails after terminal_guard(). */
 int terminal_descriptor(const FILE *file);
 
 #endif

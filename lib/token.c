@@ -1,3 +1,4 @@
+/* Encodes and decodes join tokens, and derives the guest's keys from them (pure). */
 #include "lib/token.h"
 
 #include <errno.h>
@@ -11,11 +12,11 @@
 /* The first character after it is the version. */
 #define PREFIX "ployz-"
 #define VERSION '1'
-#define ID_LENGTH 12 /* of id_new */
+#define ID_LENGTH 12 /* length of an id from id_new() */
 #define CHECK_BYTES 8
-#define TEXT_MAX 64 /* bytes: an IPv6 address in brackets with a port; the id of a machine */
+#define TEXT_MAX 64 /* longest text field: an IPv6 address with port, or a machine id */
 #define BYTES_MAX 1024
-#define HINT "copy all of it, or create another one with `ployzctl machine invite`"
+#define HINT "copy the whole token, or create another one with `ployzctl machine invite`"
 
 /* The payload, in this order: id, public key, fingerprint, secret, machine, number of endpoints,
  * each endpoint; then a truncated SHA-256 of these. Machine and endpoints have a length prefix. */
@@ -35,7 +36,7 @@ static void put(struct bytes *to, const void *data, size_t size)
 	to->size += size;
 }
 
-/* The next bytes, or NULL; once it has failed, every further read fails. */
+/* Returns the next `size` bytes, or NULL. After one failure, all further reads fail. */
 static const unsigned char *take(struct bytes *from, size_t size)
 {
 	const unsigned char *at = from->data + from->at;
@@ -243,7 +244,7 @@ static bool take_token(struct bytes *from, struct token *token)
 	return take_endpoints(from, &token->endpoints) && from->at == from->size;
 }
 
-/* The payload of a text, without its check value. */
+/* Decodes the payload, and verifies and strips its checksum. */
 static bool decode(const char *text, struct bytes *ret)
 {
 	unsigned char check[CHECK_BYTES];
@@ -277,7 +278,7 @@ int token_parse(const char *text, struct token **ret, struct failure *failure)
 	sodium_memzero(&payload, sizeof(payload));
 	if (!valid)
 		return failure_set(failure, FAILURE_INVALID, HINT,
-				   "cannot use the token: a part of it is missing or was changed");
+				   "cannot use the token: it is incomplete or was modified");
 	*ret = steal(token);
 	return 0;
 }

@@ -12,9 +12,9 @@
 struct token {
 	char *invite;	   /* id of the invite's record */
 	char *machine;	   /* id of the inviting machine */
-	char *public_key;  /* of the inviting machine in the mesh, base64 */
-	char **endpoints;  /* address:port where WireGuard reaches it */
-	char *fingerprint; /* of the cluster, hex */
+	char *public_key;  /* WireGuard key of the inviting machine, base64 */
+	char **endpoints;  /* WireGuard endpoints (address:port) of the inviting machine */
+	char *fingerprint; /* fingerprint of the cluster, hex */
 	char *secret;	   /* 32 random bytes, base64 */
 };
 void token_free(struct token *token);
@@ -28,13 +28,13 @@ char *token_secret(void);
  * invalid. */
 char *token_signing_key(const char *secret);
 char *token_bus_seed(const char *secret);
-/* From the random id of a cluster's store; owned by the caller. */
+/* Derives the fingerprint from the random id of a cluster's store; the caller owns it. */
 char *token_fingerprint(const char *store);
 
 /* The token as one word; owned by the caller, freed with secret_text_free. NULL: a field is not
  * valid. */
 char *token_print(const struct token *token);
-/* Refuses a truncated or altered token. 0, or -EINVAL with `failure`. */
+/* Parses a token. Returns 0, or -EINVAL with `failure` set if it is truncated or modified. */
 int token_parse(const char *text, struct token **ret, struct failure *failure);
 
 #endif

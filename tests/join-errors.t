@@ -37,8 +37,8 @@ case $token in
 *AAA) changed=${token%???}BBB ;;
 *) changed=${token%???}AAA ;;
 esac
-refused 'a token that is cut off' 2 "$short" 'cannot use the token: a part of it is missing or was changed' 'copy all of it'
-refused 'a changed one' 2 "$changed" 'a part of it is missing or was changed' 'copy all of it'
+refused 'a token that is cut off' 2 "$short" 'cannot use the token: it is incomplete or was modified' 'copy the whole token'
+refused 'a changed one' 2 "$changed" 'it is incomplete or was modified' 'copy the whole token'
 refused 'another text' 2 'hello' 'it does not begin with ployz-' 'ployzctl machine invite'
 refused 'none' 2 '' 'it does not begin with ployz-' 'ployzctl machine invite'
 refused 'one of another version' 2 "ployz-2${token#ployz-1}" 'it is from a different version' 'install the version'

@@ -66,7 +66,7 @@ forge "$work/none" leased.lease.list '{}' headers=none
 refused 'reading the leases unsigned' signature 'REFUSED.*not signed'
 forge "$work/none" leased.deploy "$(deploy d1 shop)" headers=none reply=_INBOX.leased.x
 ok 'refused: an unsigned deploy with the reply subject of a daemon (signature)' \
-	within 5 logged 'refused deploy of an unknown operator: ' leased
+	within 5 logged 'refused deploy from an unknown operator: ' leased
 sed 's/^signing-key = .*/signing-key = 9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60/' "$ada" >"$work/forged.conf"
 forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)"
 refused 'a deploy signed with another key' signature 'the signature is not that of operator ada-lovelace'

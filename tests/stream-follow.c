@@ -356,7 +356,7 @@ static void test_silence(void)
 	store_pass(S(12.5) - 1);
 	ok(losses == 0, "without its consumer");
 	store_pass(1);
-	ok(losses == 1 && strstr(why, "no heartbeat of PLOYZ_INTENT for 12 s"),
+	ok(losses == 1 && strstr(why, "no heartbeat from PLOYZ_INTENT for 12 s"),
 	   "it is lost after two and a half heartbeats");
 	store_infos = STORE_ANSWERS;
 	store_pass(S(0.1));

@@ -295,7 +295,7 @@ static void test_identity(void)
 	ok(!stream_follow_is_live(follow), "it is not live");
 	intent->generation = 2;
 	store_pass(S(6));
-	ok(has_heard("restart 2 6 L6 ") && strstr(fake_log_notice, "store generation 2 now"),
+	ok(has_heard("restart 2 6 L6 ") && strstr(fake_log_notice, "now has store generation 2"),
 	   "until its generation is higher");
 	follow_end();
 
