@@ -27,7 +27,7 @@ void abort_free(struct aborts *aborts)
 	free(aborts);
 }
 
-static bool is_out(const struct control *control)
+static bool is_out_of_service(const struct control *control)
 {
 	return control && control->want != WANT_REMOVE &&
 	       (control->fact->state == INSTANCE_STOPPED ||
@@ -36,7 +36,7 @@ static bool is_out(const struct control *control)
 
 static void resume(struct control *control)
 {
-	if (is_out(control))
+	if (is_out_of_service(control))
 		control_command(control, EVENT_RESUME, -1, NULL);
 }
 
@@ -58,8 +58,8 @@ static void stop(struct control *control)
 
 /* The candidates of its deploy that conflict with the instance: the one of its slot, and those that
  * hold its host port or volume. */
-static bool is_in_the_way(const struct stopped *stopped, const struct control *instance,
-			  const struct control *other)
+static bool is_conflicting(const struct stopped *stopped, const struct control *instance,
+			   const struct control *other)
 {
 	const struct instance *fact = other->fact;
 
@@ -72,16 +72,16 @@ static bool is_in_the_way(const struct stopped *stopped, const struct control *i
 }
 
 /* Calls `fn` for each of these candidates; it may free the control. */
-static void each_in_the_way(const struct agentd *agentd, const struct lock *lock,
-			    const struct stopped *stopped,
-			    void (*fn)(struct control *control, const struct stopped *stopped))
+static void each_conflicting(const struct agentd *agentd, const struct lock *lock,
+			     const struct stopped *stopped,
+			     void (*fn)(struct control *control, const struct stopped *stopped))
 {
-	const struct control *instance = agentd_control(agentd, stopped->instance);
+	const struct control *instance = control_get(agentd, stopped->instance);
 
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
 		struct control *other = i->value;
 
-		if (streq(other->fact->ns, lock->ns) && is_in_the_way(stopped, instance, other))
+		if (streq(other->fact->ns, lock->ns) && is_conflicting(stopped, instance, other))
 			fn(other, stopped);
 	}
 }
@@ -94,14 +94,14 @@ static void stop_candidate(struct control *control, _unused_ const struct stoppe
 /* The candidate that presumed abort has stopped; the next holder's sweep removes the others. */
 static void remove_candidate(struct control *control, _unused_ const struct stopped *stopped)
 {
-	if (is_out(control))
+	if (is_out_of_service(control))
 		control_command(control, EVENT_REMOVE, -1, NULL);
 }
 
 static void reverse(struct agentd *agentd, const struct lock *lock, const struct stopped *stopped)
 {
 	const struct head_seen *seen = heads_get(agentd->heads, lock->ns);
-	struct control *instance = agentd_control(agentd, stopped->instance);
+	struct control *instance = control_get(agentd, stopped->instance);
 
 	if (!seen || !seen->head)
 		return;
@@ -117,8 +117,8 @@ static void reverse(struct agentd *agentd, const struct lock *lock, const struct
 	}
 }
 
-static void carry_out(struct agentd *agentd, const struct lock *lock, const struct stopped *stopped,
-		      enum aborting_action action)
+static void execute(struct agentd *agentd, const struct lock *lock, const struct stopped *stopped,
+		    enum aborting_action action)
 {
 	switch (action) {
 	case ABORTING_NOP:
@@ -127,19 +127,19 @@ static void carry_out(struct agentd *agentd, const struct lock *lock, const stru
 		heads_read(agentd->heads, lock->ns);
 		break;
 	case ABORTING_RESTORE:
-		each_in_the_way(agentd, lock, stopped, stop_candidate);
-		resume(agentd_control(agentd, stopped->instance));
+		each_conflicting(agentd, lock, stopped, stop_candidate);
+		resume(control_get(agentd, stopped->instance));
 		break;
 	case ABORTING_RESTORE_ONLY:
-		resume(agentd_control(agentd, stopped->instance));
+		resume(control_get(agentd, stopped->instance));
 		break;
 	case ABORTING_RESTORE_AND_REMOVE:
-		each_in_the_way(agentd, lock, stopped, stop_candidate);
-		each_in_the_way(agentd, lock, stopped, remove_candidate);
-		resume(agentd_control(agentd, stopped->instance));
+		each_conflicting(agentd, lock, stopped, stop_candidate);
+		each_conflicting(agentd, lock, stopped, remove_candidate);
+		resume(control_get(agentd, stopped->instance));
 		break;
 	case ABORTING_REMOVE:
-		each_in_the_way(agentd, lock, stopped, remove_candidate);
+		each_conflicting(agentd, lock, stopped, remove_candidate);
 		break;
 	case ABORTING_REVERSE:
 		reverse(agentd, lock, stopped);
@@ -211,7 +211,7 @@ static int commit(struct aborts *aborts)
 			lock->stopped[j].pending = ABORTING_NOP;
 			/* Before the containers are known, abort_begin does this. */
 			if (agentd->adopted || action == ABORTING_READ)
-				carry_out(agentd, lock, &lock->stopped[j], action);
+				execute(agentd, lock, &lock->stopped[j], action);
 		}
 		drop_done(lock);
 		if (lock->n_stopped)
@@ -234,7 +234,7 @@ static struct stopped *record_add(struct agentd *agentd, const struct agent_comm
 				  const char *instance)
 {
 	const struct head_seen *seen = heads_get(agentd->heads, command->ns);
-	const struct control *control = agentd_control(agentd, instance);
+	const struct control *control = control_get(agentd, instance);
 	struct lock *lock = locks_add(&agentd->locks, command->ns);
 	struct stopped *stopped = record_of(lock, instance, command->deploy);
 
@@ -337,9 +337,10 @@ static bool is_stored(const struct control *control)
 	return facts_sequence(control->agentd->facts, control->fact) > 0;
 }
 
-static bool is_back(const struct control *control)
+static bool is_restored(const struct control *control)
 {
-	return !control || (!is_out(control) && !control->start_wanted && is_stored(control));
+	return !control ||
+	       (!is_out_of_service(control) && !control->start_wanted && is_stored(control));
 }
 
 static bool candidates_gone(const struct agentd *agentd, const struct lock *lock,
@@ -350,7 +351,7 @@ static bool candidates_gone(const struct agentd *agentd, const struct lock *lock
 
 		if (streq(other->fact->ns, lock->ns) &&
 		    aborting_is_candidate(stopped, other->fact) &&
-		    (is_out(other) || other->want == WANT_REMOVE))
+		    (is_out_of_service(other) || other->want == WANT_REMOVE))
 			return false;
 	}
 	return true;
@@ -360,7 +361,7 @@ static bool is_reversed(const struct agentd *agentd, const struct lock *lock,
 			const struct stopped *stopped)
 {
 	const struct head_seen *seen = heads_get(agentd->heads, lock->ns);
-	const struct control *instance = agentd_control(agentd, stopped->instance);
+	const struct control *instance = control_get(agentd, stopped->instance);
 
 	if (!seen || !seen->head ||
 	    (instance && ((instance->fact->state != INSTANCE_STOPPED &&
@@ -372,7 +373,7 @@ static bool is_reversed(const struct agentd *agentd, const struct lock *lock,
 
 		if (streq(other->fact->ns, lock->ns) &&
 		    aborting_is_candidate(stopped, other->fact) &&
-		    head_instance(seen->head, other->fact->id, NULL) && !is_back(other))
+		    head_instance(seen->head, other->fact->id, NULL) && !is_restored(other))
 			return false;
 	}
 	return true;
@@ -381,13 +382,13 @@ static bool is_reversed(const struct agentd *agentd, const struct lock *lock,
 static bool is_settled(const struct agentd *agentd, const struct lock *lock,
 		       const struct stopped *stopped)
 {
-	const struct control *instance = agentd_control(agentd, stopped->instance);
+	const struct control *instance = control_get(agentd, stopped->instance);
 
 	switch ((enum aborting_state)stopped->state) {
 	case ABORTING_RESUMED:
-		return is_back(instance);
+		return is_restored(instance);
 	case ABORTING_CLOSED:
-		return is_back(instance) && candidates_gone(agentd, lock, stopped);
+		return is_restored(instance) && candidates_gone(agentd, lock, stopped);
 	case ABORTING_SWEPT:
 		return candidates_gone(agentd, lock, stopped);
 	case ABORTING_REVERSED:
@@ -440,7 +441,7 @@ static void on_tick(void *userdata)
 			if (aborting_reads(state))
 				heads_read(agentd->heads, lock->ns);
 			if (agentd->adopted)
-				carry_out(agentd, lock, &lock->stopped[j], aborting_repeat(state));
+				execute(agentd, lock, &lock->stopped[j], aborting_repeat(state));
 		}
 	}
 }
@@ -453,7 +454,7 @@ static void start_candidates(const struct agentd *agentd, const struct lock *loc
 		struct control *other = i->value;
 
 		if (streq(other->fact->ns, lock->ns) &&
-		    aborting_is_candidate(stopped, other->fact) && !is_out(other))
+		    aborting_is_candidate(stopped, other->fact) && !is_out_of_service(other))
 			start_again(other);
 	}
 }
@@ -462,7 +463,7 @@ static void start_candidates(const struct agentd *agentd, const struct lock *loc
 static void begin(const struct agentd *agentd, const struct lock *lock,
 		  const struct stopped *stopped)
 {
-	struct control *control = agentd_control(agentd, stopped->instance);
+	struct control *control = control_get(agentd, stopped->instance);
 
 	switch ((enum aborting_state)stopped->state) {
 	case ABORTING_HELD:

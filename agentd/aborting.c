@@ -142,6 +142,7 @@ static const struct aborting_move moves[][ABORTING_EVENT_COUNT] = {
 
 struct aborting_move aborting_move(enum aborting_state state, enum aborting_event event)
 {
+	assert(state < ARRAY_SIZE(moves) && event < ABORTING_EVENT_COUNT);
 	return moves[state][event];
 }
 

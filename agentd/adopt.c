@@ -18,7 +18,7 @@ static struct service *ordered_service(const struct agentd *agentd, const char *
  * ended. */
 static void adopt(struct agentd *agentd, struct container_seen *seen)
 {
-	struct control *control = agentd_control(agentd, seen->instance->id);
+	struct control *control = control_get(agentd, seen->instance->id);
 	struct instance *fact;
 
 	if (!control) {
@@ -56,7 +56,7 @@ static void read_containers(struct agentd *agentd, const json_t *list, struct ma
 	size_t i;
 
 	json_array_foreach (list, i, item) {
-		struct container_seen seen;
+		_cleanup_(container_clear) struct container_seen seen = { 0 };
 
 		container_read(item, agentd->config->network, &seen);
 		if (!records_owner(agentd->records, &seen, agentd->config->daemon.machine))
@@ -66,7 +66,6 @@ static void read_containers(struct agentd *agentd, const json_t *list, struct ma
 			adopt(agentd, &seen);
 		else if (seen.run)
 			found_command(agentd, &seen, commands);
-		container_clear(&seen);
 	}
 }
 
@@ -77,7 +76,7 @@ static void record_fact(struct instance *fact, void *userdata)
 
 	if (fact->container && *fact->container && fact->state != INSTANCE_GONE &&
 	    !records_id(agentd->records, fact->id))
-		records_made(agentd->records, fact->id, fact->container);
+		records_created(agentd->records, fact->id, fact->container);
 }
 
 /* A fact without a container: an instance that was never created can be started again. */
@@ -86,16 +85,16 @@ static void adopt_fact(struct instance *fact, void *userdata)
 	struct agentd *agentd = userdata;
 
 	if (fact->slot != INSTANCE_RUN_SLOT && !states_is_end((enum instance_state)fact->state) &&
-	    !agentd_control(agentd, fact->id))
+	    !control_get(agentd, fact->id))
 		control_new(agentd, fact);
 }
 
 /* What the list does not show may have been made after it: only an inspection proves that a
  * container is lost. */
-static void take_up(struct control *control)
+static void reconcile(struct control *control)
 {
 	if (control->container || control->request || control->order || control->want != WANT_RUN)
-		control_take_up(control);
+		control_continue(control);
 	else
 		control_event(control, EVENT_LOST, REASON_MISSING);
 }
@@ -106,7 +105,7 @@ static void forget_orders(const struct agentd *agentd)
 	_cleanup_(strv_freep) char **instances = orders_list(agentd);
 
 	for (char **instance = instances; instance && *instance; instance++)
-		if (!agentd_control(agentd, *instance)) {
+		if (!control_get(agentd, *instance)) {
 			order_remove(agentd, *instance);
 			files_remove(agentd, *instance);
 		}
@@ -115,7 +114,7 @@ static void forget_orders(const struct agentd *agentd)
 static void on_listed(const struct engine_answer *answer, void *userdata)
 {
 	struct agentd *agentd = userdata;
-	struct map commands = MAP_INIT;
+	_cleanup_(map_clear_keys) struct map commands = MAP_INIT;
 	bool first = !agentd->adopted;
 
 	agentd->adopting = NULL;
@@ -128,7 +127,6 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 	read_containers(agentd, answer->json, &commands);
 	facts_each(agentd->facts, adopt_fact, agentd);
 	runs_adopt(agentd->runs, &commands);
-	map_clear(&commands, NULL);
 	if (first)
 		forget_orders(agentd);
 	agentd->adopted = true;
@@ -137,10 +135,10 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 	abort_begin(agentd->aborts);
 	runs_unlocked(agentd->runs);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
-		take_up(i->value);
+		reconcile(i->value);
 	if (first)
 		log_info("controlling %zu instances of this machine", agentd->controls.count);
-	agentd_update_status(agentd);
+	deferred_schedule(agentd->changed);
 	commands_poll(agentd->commands);
 }
 
@@ -162,7 +160,7 @@ void adopt_begin(struct agentd *agentd)
 /* Whether an end that an event reports may be that before the last start: events and answers do not
  * come in one order (seen with Podman 5.4: a stop's after the start that followed it). An
  * inspection shows the present state. */
-static bool is_doubtful(const struct control *control, const json_t *event)
+static bool may_be_stale(const struct control *control, const json_t *event)
 {
 	json_int_t nanoseconds = json_integer_value(json_object_get(event, "timeNano"));
 	uint64_t started;
@@ -188,7 +186,7 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 
 	control->paused = false;
 	control->own_start = false; /* the next start is not by our request */
-	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !is_doubtful(control, event) &&
+	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !may_be_stale(control, event) &&
 	    !control_may_hide_oom(control, exit_code))
 		control_died(control, exit_code, "its process ended");
 	else
@@ -204,7 +202,7 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 	const char *run = json_string_value(json_object_get(attributes, RUN_LABEL));
 	const char *container = json_string_value(json_object_get(actor, "ID"));
 	const char *name = run && *run ? run : id;
-	struct control *control = id && agentd->adopted ? agentd_control(agentd, id) : NULL;
+	struct control *control = id && agentd->adopted ? control_get(agentd, id) : NULL;
 
 	/* A request without an answer, which may be an earlier process's, was carried out. */
 	if (action && name && streq(action, "create") && !control &&

@@ -37,26 +37,81 @@ static void config_freep(struct agentd_config *config)
 	config_clear(rows, config);
 }
 
-static void on_lapse(void *userdata)
+/* --- reactions to events of the lower layers */
+
+static void update_status(struct agentd *agentd)
 {
-	struct agentd *agentd = userdata;
-	uint64_t next = 0, now = boot_now_usec();
-
-	if (locks_lapse(&agentd->locks, now)) {
-		log_notice("a lock has lapsed: no message from its holder for %llu s",
-			   LOCK_TERM_USEC / 1000000);
-		agentd->locks.unsaved = true;
-		agentd_unlocked(agentd);
-	}
-	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));) {
-		const struct lock *lock = i->value;
-
-		if (lock->held && (!next || lock->until < next))
-			next = lock->until;
-	}
-	if (next)
-		timer_arm(agentd->lapse, next - now);
+	if (agentd->engine->version)
+		daemon_status(agentd->daemon, "%zu instances on container engine %s",
+			      agentd->controls.count, agentd->engine->version);
 }
+
+/* The network or the packet filter, which instances may be waiting for, is ready. */
+static void on_resource_ready(struct agentd *agentd)
+{
+	if (!agentd->adopted)
+		return;
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
+		control_continue(i->value);
+}
+
+static void on_engine_up(struct agentd *agentd)
+{
+	filter_check_engine(agentd->filter);
+	network_ensure(&agentd->network);
+	adopt_begin(agentd);
+	boot_begin(agentd);
+	update_status(agentd);
+}
+
+static void on_engine_down(struct agentd *agentd)
+{
+	commands_poll(agentd->commands);
+}
+
+static void on_engine_idle(struct agentd *agentd)
+{
+	if (agentd->daemon->stopping)
+		sd_event_exit(agentd->daemon->loop, 0);
+}
+
+/* A temporary filter was removed when the previous process exited, and the engine may have started
+ * containers since. */
+static void on_facts_error(struct agentd *agentd)
+{
+	if (agentd->config->temporary_filter)
+		filter_load_saved(agentd->filter);
+}
+
+static void on_facts_changed(struct agentd *agentd)
+{
+	filter_touch(agentd->filter);
+}
+
+static void on_facts_stored(struct agentd *agentd)
+{
+	deferred_schedule(agentd->changed);
+}
+
+static void on_mesh_mtu(struct agentd *agentd, int mtu)
+{
+	agentd->network.mtu = mtu;
+	network_ensure(&agentd->network);
+}
+
+static const struct engine_ops engine_ops = {
+	.up = on_engine_up,
+	.down = on_engine_down,
+	.event = adopt_engine_event,
+	.idle = on_engine_idle,
+};
+static const struct facts_ops facts_ops = {
+	.loaded = adopt_begin,
+	.error = on_facts_error,
+	.changed = on_facts_changed,
+	.stored = on_facts_stored,
+};
+static const struct filter_ops filter_ops = { .ready = on_resource_ready, .mtu = on_mesh_mtu };
 
 /* A higher epoch ends an earlier holder's lock; the same entry decides about the instances that
  * this holder has stopped. The epoch is stored before any command is executed. */
@@ -64,14 +119,14 @@ static void on_head(const struct head_seen *seen, const struct failure *failure,
 		    struct agentd *agentd)
 {
 	if (failure) {
-		commands_unread(agentd->commands, seen, failure);
+		commands_head_failed(agentd->commands, seen, failure);
 		return;
 	}
-	if (locks_shown(&agentd->locks, seen->ns, admission_epoch(seen->head),
-			seen->head && seen->head->open ? seen->head->open->deploy : NULL))
+	if (locks_raise_epoch(&agentd->locks, seen->ns, admission_epoch(seen->head),
+			      seen->head && seen->head->open ? seen->head->open->deploy : NULL))
 		agentd->locks.unsaved = true;
 	facts_generation(agentd->facts, admission_generation(seen->head));
-	agentd_unlocked(agentd);
+	locks_ended(agentd);
 	abort_head(agentd->aborts, seen);
 	commands_poll(agentd->commands);
 }
@@ -89,7 +144,7 @@ static void on_changed(void *userdata)
 	}
 	abort_settle(agentd->aborts);
 	queries_poll(agentd->queries);
-	agentd_update_status(agentd);
+	update_status(agentd);
 }
 
 static void on_recorded(int error, void *userdata)
@@ -117,18 +172,12 @@ static bool may_end(void *userdata)
 {
 	struct agentd *agentd = userdata;
 
-	if (!agentd->engine->making)
+	if (!agentd->engine->creating)
 		return true;
 	log_info("stopping once the container engine has answered all requests to create "
 		 "containers");
-	timer_arm(agentd->end, ENGINE_MAKING_USEC);
+	timer_arm(agentd->end, ENGINE_CREATING_USEC);
 	return false;
-}
-
-void agentd_made(struct agentd *agentd)
-{
-	if (agentd->daemon->stopping && !agentd->engine->making)
-		sd_event_exit(agentd->daemon->loop, 0);
 }
 
 static void on_end(void *userdata)
@@ -140,26 +189,27 @@ static void on_end(void *userdata)
 	sd_event_exit(agentd->daemon->loop, 0);
 }
 
+/* --- start and exit */
+
 int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct agentd **ret)
 {
 	_cleanup_(agentd_freep) struct agentd *agentd = xcalloc(1, sizeof(*agentd));
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r;
 
 	agentd->daemon = daemon;
 	agentd->config = config;
 	agentd->key = secrets_key(config);
-	network_new(agentd);
+	network_new(agentd, on_resource_ready);
 	r = http_new(daemon->loop, &agentd->http);
 	if (r < 0)
 		return log_errno(LOG_ERR, r, "cannot create an HTTP client");
-	r = engine_new(agentd, config->engine, &agentd->engine, &failure);
+	r = engine_new(agentd, config->engine, &engine_ops, &agentd->engine, &failure);
 	if (r < 0) {
-		log_error("%s (%s)", failure.message, failure.hint);
-		failure_clear(&failure);
+		log_error("%s; %s", failure.message, failure.hint);
 		return r;
 	}
-	agentd->lapse = timer_new(daemon->loop, on_lapse, agentd);
+	agentd->lapse = timer_new(daemon->loop, locks_expire, agentd);
 	agentd->end = timer_new(daemon->loop, on_end, agentd);
 	agentd->changed = deferred_new(daemon->loop, on_changed, agentd);
 	daemon->may_end = may_end;
@@ -173,12 +223,12 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->commands = commands_new(agentd);
 	agentd->queries = queries_new(agentd);
 	agentd->aborts = abort_new(agentd);
-	agentd->facts = facts_new(agentd);
+	agentd->facts = facts_new(agentd, &facts_ops);
 	agentd->images = images_new(agentd);
 	agentd->exports = exports_new(agentd);
 	agentd->logs = logs_new(agentd);
-	agentd->runs = runs_new(agentd);
-	r = filter_new(agentd, &agentd->filter);
+	agentd->runs = runs_new(agentd, adopt_begin);
+	r = filter_new(agentd, &filter_ops, &agentd->filter);
 	if (r < 0)
 		return r;
 	*ret = steal(agentd);
@@ -194,6 +244,7 @@ void agentd_free(struct agentd *agentd)
 {
 	if (!agentd)
 		return;
+	follow_stop(agentd);
 	filter_free(steal(agentd->filter));
 	commands_free(agentd->commands);
 	queries_free(agentd->queries);
@@ -226,47 +277,9 @@ int agentd_start(struct agentd *agentd)
 {
 	timer_arm(agentd->lapse, 0);
 	facts_load(agentd->facts);
-	network_start(&agentd->network);
-	filter_start(agentd->filter);
-	agentd_update_status(agentd);
+	follow_start(agentd);
+	update_status(agentd);
 	return agentd_serve(agentd);
-}
-
-struct control *agentd_control(const struct agentd *agentd, const char *instance)
-{
-	return map_get(&agentd->controls, instance);
-}
-
-void agentd_take_up(struct agentd *agentd)
-{
-	if (!agentd->adopted)
-		return;
-	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
-		control_take_up(i->value);
-}
-
-void agentd_unlocked(struct agentd *agentd)
-{
-	abort_unlocked(agentd->aborts);
-	runs_unlocked(agentd->runs);
-	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
-		struct control *control = i->value;
-
-		if (control->fact->state == INSTANCE_READY)
-			control_allow_restarts(control);
-	}
-}
-
-void agentd_changed(struct agentd *agentd)
-{
-	deferred_schedule(agentd->changed);
-}
-
-void agentd_update_status(struct agentd *agentd)
-{
-	if (agentd->engine->version)
-		daemon_status(agentd->daemon, "%zu instances on container engine %s",
-			      agentd->controls.count, agentd->engine->version);
 }
 
 struct start {

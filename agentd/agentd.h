@@ -3,6 +3,8 @@
 #ifndef PLOYZ_AGENTD_H
 #define PLOYZ_AGENTD_H
 
+#include <assert.h>
+#include <dirent.h>
 #include <sys/queue.h>
 
 #include "lib/health.h"
@@ -15,7 +17,7 @@
 			  */
 /* When agentd is stopped, it waits this long for containers that the engine is creating: no other
  * process knows of them. */
-#define ENGINE_MAKING_USEC (15 * 1000000ull)
+#define ENGINE_CREATING_USEC (15 * 1000000ull)
 #define ENGINE_RETRY_USEC 250000ull	     /* until the next attempt after it went away */
 #define ENGINE_ANSWER_MAX (16 * 1024 * 1024) /* a list of some hundred containers */
 #define FACTS_GATHER_USEC \
@@ -27,7 +29,7 @@
 	(10 * 1000000ull) /* for one append; then the facts of that time are sent */
 #define FACTS_READ_USEC (2 * 1000000ull)
 #define HEAD_READ_USEC (2 * 1000000ull)	   /* for one answer; a healthy store needs milliseconds */
-#define HEAD_AGAIN_USEC 250000ull	   /* until a leader that is behind gets another request */
+#define HEAD_RETRY_USEC 250000ull	   /* until a leader that is behind gets another request */
 #define COMMAND_WAIT_USEC (4 * 1000000ull) /* leased waits 5 s for an answer */
 #define COMMANDS_WAITING_MAX 256
 #define QUERY_USEC (3 * 1000000ull) /* for the answer to agentd.probe */
@@ -38,13 +40,13 @@
 			 */
 #define NETWORK_RETRY_USEC \
 	(30 * 1000000ull) /* until a network that cannot be replaced is checked again */
-#define FILTER_UPDATE_SHARE                                                    \
+#define FILTER_TIME_DIVISOR                                                    \
 	20 /* an update takes at most one part in so many of agentd's time … \
 	    */
 #define FILTER_UPDATE_USEC                                                         \
 	1000000ull /* … but waits no longer than this: until then connections of \
 		      new containers are refused */
-#define FILTER_REST_USEC 2000000ull /* without a change: memory for changes is returned */
+#define FILTER_IDLE_USEC 2000000ull /* without a change: memory for changes is returned */
 #define FILTER_SAVE_USEC 1000000ull /* changes within it share a write of its file */
 #define FILTER_RETRY_USEC                                                       \
 	1000000ull /* until refused changes of the packet filter are sent again \
@@ -59,18 +61,18 @@
 #define LIST_IMAGES_MAX 2000		 /* names and ids of the images of one manifest */
 #define LOGS_TERM_USEC (30 * 1000000ull) /* a stream that nobody renews ends */
 #define LINE_MAX_BYTES (16 * 1024)	 /* a longer line is cut, and marked so */
-#define LOGS_PARTS 5		  /* output takes at most one part in so many of agentd's time */
+#define LOGS_TIME_DIVISOR 5	  /* output takes at most one part in so many of agentd's time */
 #define PULL_EVENT_USEC 200000ull /* progress of a pull: five times a second at most */
 /* Images that are copied between machines. */
 #define COPY_USEC (60 * 60 * 1000000ull)      /* one image */
 #define COPY_IDLE_USEC (20 * 1000000ull)      /* without a byte: the connection is broken */
-#define COPY_PATIENCE_USEC (60 * 1000000ull)  /* the copy fails after this long without data */
-#define COPY_LIES_MAX 5			      /* contents that differ from their digest */
-#define COPY_AGAIN_USEC 200000ull	      /* until an export is asked for again … */
+#define COPY_STALL_USEC (60 * 1000000ull)     /* the copy fails after this long without data */
+#define COPY_MISMATCHES_MAX 5		      /* contents that differ from their digest */
+#define COPY_POLL_USEC 200000ull	      /* until an export is asked for again … */
 #define COPY_RETRY_USEC 1000000ull	      /* … and after a broken connection */
 #define COPY_OFFER_USEC (5 * 1000000ull)      /* for one answer */
 #define COPY_TOKEN_USEC (30 * 1000000ull)     /* from the offer to the connection */
-#define COPY_GREET_USEC (5 * 1000000ull)      /* from the connection to its token */
+#define COPY_HANDSHAKE_USEC (5 * 1000000ull)  /* from the connection to its token */
 #define COPY_KEEP_USEC (60 * 1000000ull)      /* an export without requests is removed */
 #define COPY_LOAD_USEC (30 * 60 * 1000000ull) /* the engine unpacks the layers */
 #define COPY_CONNECTIONS_MAX 256
@@ -90,6 +92,13 @@
 #define KEPT_BYTES (64ull << 20)
 #define KEPT_READ_USEC (10 * 1000000ull) /* for the engine; leased waits 30 s for a removal */
 #define KEPT_SEND_USEC 10000ull		 /* between two containers, so that other work continues */
+
+DEFINE_CLEANUP(DIR, closedir);
+/* Cleanup function for a map that does not own its values. */
+static inline void map_clear_keys(struct map *map)
+{
+	map_clear(map, NULL);
+}
 
 struct agentd;
 
@@ -139,8 +148,19 @@ static inline bool engine_name_taken(const struct engine_answer *answer)
 typedef void (*engine_fn)(const struct engine_answer *answer, void *userdata);
 struct engine_request;
 TAILQ_HEAD(engine_requests, engine_request);
+struct engine_ops {
+	/* The engine has answered, for the first time or again; its events are followed. */
+	void (*up)(struct agentd *agentd);
+	/* The engine has become unreachable. */
+	void (*down)(struct agentd *agentd);
+	/* An event about one of this machine's containers; `event` is borrowed. */
+	void (*event)(struct agentd *agentd, const json_t *event);
+	/* A request has ended, and no container or network is being created. */
+	void (*idle)(struct agentd *agentd);
+};
 struct engine {
 	struct agentd *agentd;
+	const struct engine_ops *ops;
 	char *socket;
 	bool up;    /* it answered, and its events are followed */
 	bool tried; /* it answered or failed at least once */
@@ -156,15 +176,15 @@ struct engine {
 	struct engine_request *info;
 	struct engine_request *events;
 	struct http_request *ping;
-	unsigned silent_polls;	       /* since its last answer, while a ping waits */
-	size_t making;		       /* requests under way that make a container or a network */
+	unsigned unanswered_polls;     /* since its last answer, while a ping waits */
+	size_t creating;	       /* requests under way that make a container or a network */
 	struct engine_requests unsent; /* that could not be started: answered in the next turn */
 	struct deferred *answer_unsent;
 	struct strbuf line; /* of the events, not whole yet */
 	struct timer *timer;
 };
-int engine_new(struct agentd *agentd, const char *address, struct engine **ret,
-	       struct failure *failure);
+int engine_new(struct agentd *agentd, const char *address, const struct engine_ops *ops,
+	       struct engine **ret, struct failure *failure);
 void engine_free(struct engine *engine);
 /* Sends a request; `path` without the version. `fn` is called once unless it is cancelled, never
  * before this has returned. `body` is borrowed. */
@@ -172,7 +192,8 @@ void engine_ask(struct engine *engine, const char *method, const char *path, con
 		uint64_t usec, engine_fn fn, void *userdata, struct engine_request **ret);
 void engine_cancel(struct engine_request *request);
 /* Sends a request whose refusal is only logged. */
-void engine_ask_aside(struct engine *engine, const char *method, const char *path, uint64_t usec);
+void engine_ask_detached(struct engine *engine, const char *method, const char *path,
+			 uint64_t usec);
 /* A request whose answer streams, by the rules of lib/http.h; `done` is called as `fn` above. */
 void engine_stream(struct engine *engine, const char *method, const char *path, const json_t *body,
 		   http_body_fn on_body, http_done_fn done, void *userdata,
@@ -186,7 +207,7 @@ void engine_lost(struct engine *engine, const char *why);
 /* The engine's message, whose ownership passes; that of a full disk gets the machine and the next
  * step. Owned by the caller. */
 char *engine_disk_message(const struct engine *engine, char *message);
-/* Sends a ping, or counts a poll in `silent_polls` if the last one has no answer yet. */
+/* Sends a ping, or counts a poll in `unanswered_polls` if the last one has no answer yet. */
 void engine_ping(struct engine *engine);
 json_t *engine_status(const struct engine *engine);
 
@@ -253,12 +274,13 @@ struct records;
 int records_new(sd_event *loop, const char *directory, void (*saved)(int error, void *userdata),
 		void *userdata, struct records **ret);
 void records_free(struct records *records);
+DEFINE_CLEANUP(struct records, records_free);
 /* Records that a container of this name is about to be created. True: the record is on the disk;
  * false: it is written with the others of this turn, then `saved` is called. */
 bool records_expect(struct records *records, const char *name);
 /* The answer is missing: the container may have been created. */
-void records_doubt(struct records *records, const char *name);
-void records_made(struct records *records, const char *name, const char *id);
+void records_set_uncertain(struct records *records, const char *name);
+void records_created(struct records *records, const char *name, const char *id);
 /* Its container does not exist. If the engine may still make it, the record stays until
  * records_forget. */
 void records_remove(struct records *records, const char *name);
@@ -288,7 +310,7 @@ enum event {
 	EVENT_STARTED,	 /* its container runs for the first time, or again by our request */
 	EVENT_PASSED,	 /* a probe was answered, or it has run for long enough */
 	EVENT_MISSED,	 /* probes are not answered any more */
-	EVENT_SPENT,	 /* not ready after `retries` failed probes */
+	EVENT_EXHAUSTED, /* not ready after `retries` failed probes */
 	EVENT_DIED,	 /* its process ended and is restarted */
 	EVENT_ENDED,	 /* its process ended for good */
 	EVENT_RESTARTED, /* it was restarted, not by our request */
@@ -334,7 +356,7 @@ struct schedule {
 void schedule_begin(struct schedule *schedule, uint64_t now, bool ready);
 /* After an answered probe: until the next one. */
 uint64_t schedule_passed(struct schedule *schedule, const struct ready *ready);
-enum schedule_verdict { SCHEDULE_WAIT, SCHEDULE_MISSED, SCHEDULE_SPENT };
+enum schedule_verdict { SCHEDULE_WAIT, SCHEDULE_MISSED, SCHEDULE_EXHAUSTED };
 /* After a failed one. *ret_usec: until the next one. */
 enum schedule_verdict schedule_missed(struct schedule *schedule, const struct ready *ready,
 				      uint64_t now, uint64_t *ret_usec);
@@ -414,6 +436,8 @@ struct control {
 };
 struct control *control_new(struct agentd *agentd, struct instance *fact);
 void control_free(struct control *control);
+/* The control of an instance, borrowed; NULL: there is none. */
+struct control *control_get(const struct agentd *agentd, const char *instance);
 /* False: the control was freed; the same for the other functions that return bool. */
 bool control_event(struct control *control, enum event event, const char *reason);
 /* The process ended by itself: the event follows with its last output in the reason. */
@@ -430,7 +454,7 @@ bool control_died(struct control *control, int64_t exit_code, const char *how);
 /* Continues with the request that waited for the last one's end. */
 void control_next(struct control *control);
 /* Continues after the engine, the network or agentd was unavailable. */
-void control_take_up(struct control *control);
+void control_continue(struct control *control);
 void control_set_service(struct control *control, const struct service *service);
 void control_set_container(struct control *control, const char *id);
 
@@ -503,11 +527,28 @@ struct creation {
 json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure);
 
+/* progress.c */
+/* Remembers the machine that sent `call` as the recipient of the progress of `id`. */
+void progress_set_reader(struct agentd *agentd, const char *id, const struct bus_call *call);
+/* Sends progress of a deploy or an output stream to the machine that requested it. After a restart
+ * of agentd, progress is published locally until the request is repeated. */
+void progress_send(struct agentd *agentd, const char *id, struct progress *progress);
+
 /* facts.c: the states of this machine's instances, and their writes to the store */
 struct facts;
-struct facts *facts_new(struct agentd *agentd);
+struct facts_ops {
+	/* The facts of the previous process have been read. */
+	void (*loaded)(struct agentd *agentd);
+	/* They cannot be read yet; facts.c retries. */
+	void (*error)(struct agentd *agentd);
+	/* An instance was added, changed or removed; the change is not stored yet. */
+	void (*changed)(struct agentd *agentd);
+	/* The store has acknowledged the facts of a namespace. */
+	void (*stored)(struct agentd *agentd);
+};
+struct facts *facts_new(struct agentd *agentd, const struct facts_ops *ops);
 void facts_free(struct facts *facts);
-/* Reads what an earlier process wrote; adopt_begin follows. */
+/* Starts to read the facts that the previous process wrote. */
 void facts_load(struct facts *facts);
 bool facts_loaded(const struct facts *facts);
 struct instance *facts_get(struct facts *facts, const char *id);
@@ -521,7 +562,7 @@ void facts_touch(struct facts *facts, const struct instance *instance);
 void facts_state(struct facts *facts, struct instance *instance, enum instance_state state,
 		 const char *reason, const char *subscriber);
 /* Removes the ended instances of a namespace that have no container from the facts. */
-void facts_forget(struct facts *facts, const char *ns);
+void facts_forget(struct facts *facts, const char *ns, const struct map *controls);
 /* A head has this generation of the store. After an operator has accepted a store, its entries may
  * be older than this machine's last ones. */
 void facts_generation(struct facts *facts, int64_t generation);
@@ -729,35 +770,49 @@ enum network_verdict network_compare(const struct network_plan *plan, const json
 struct network {
 	struct agentd *agentd;
 	bool ready;
-	char *subnet;		      /* from the member record; NULL: none yet */
-	char *address;		      /* of the bridge */
-	char *overlay;		      /* this machine's overlay address, or NULL */
-	unsigned last;		      /* byte of the container's address that was given last */
-	char *error;		      /* why it is not ready */
-	struct stream_follow *follow; /* of the member record and all policies */
-	bool known;		      /* both were read once */
+	char *subnet;	     /* from the member record; NULL: none yet */
+	char *address;	     /* of the bridge */
+	char *overlay;	     /* this machine's overlay address, or NULL */
+	unsigned last;	     /* byte of the container's address that was given last */
+	char *error;	     /* why it is not ready */
+	bool started;	     /* network_start was called */
+	int mtu;	     /* of the mesh device, bytes */
+	struct map commands; /* address → struct agent_run of the pre_deploy command that has it;
+				borrowed */
+	void (*on_ready)(struct agentd *agentd);
 	struct engine_request *request;
 	enum network_verdict verdict; /* about the engine's network … */
 	char *differs;		      /* … and its reason */
 	struct failure difference;    /* it differs, but containers can start */
 	struct timer *retry;	      /* while it differs */
 };
-void network_new(struct agentd *agentd);
+/* `on_ready` is called after each check that finds the network usable. */
+void network_new(struct agentd *agentd, void (*on_ready)(struct agentd *agentd));
 void network_free(struct network *network);
+/* Takes the subnet and the overlay address from this machine's member record. */
+void network_set_member(struct network *network, const struct member *member);
+/* Allows network_ensure to create the network. No container starts before this call. */
 void network_start(struct network *network);
+typedef void (*network_address_fn)(const char *ns, const char *service, const char *address,
+				   void *userdata);
+/* Calls `fn` for each instance and pre_deploy command whose container may exist; `address` may be
+ * NULL. */
+void network_each_address(const struct network *network, network_address_fn fn, void *userdata);
 /* The engine is reachable: checks the network and creates it if necessary. */
 void network_ensure(struct network *network);
 /* Whether an inspection of the engine's network shows what network_ensure has found. */
 bool network_is_unchanged(const struct network *network, const json_t *seen);
 /* An address for a new container; owned by the caller. NULL: all are in use. */
-char *network_give_address(struct network *network);
+char *network_assign_address(struct network *network);
 extern const char network_full[]; /* the reason then */
 /* `.1` of a /24 (pure); owned by the caller; NULL: it is none. */
 char *network_bridge_address(const char *subnet);
 
 /* run.c: pre_deploy commands */
 struct runs;
-struct runs *runs_new(struct agentd *agentd);
+/* `relist` is called when only a new list of the engine's containers can show whether one exists.
+ */
+struct runs *runs_new(struct agentd *agentd, void (*relist)(struct agentd *agentd));
 void runs_free(struct runs *runs);
 void runs_order(struct runs *runs, const struct agent_run *order, struct agent_ran *ret);
 /* Ends a pre_deploy command, also one that an earlier agentd process has started, and removes its
@@ -767,10 +822,6 @@ void runs_remove(struct runs *runs, const char *name);
 void runs_unlocked(struct runs *runs);
 /* Removes what earlier deploys' commands left of a namespace. */
 void runs_sweep(struct runs *runs, const char *ns, const char *deploy);
-/* Calls `fn` for the address of each command whose container may exist. */
-void runs_each(const struct runs *runs,
-	       void (*fn)(const char *ns, const char *service, const char *address, void *userdata),
-	       void *userdata);
 /* The engine lists the container of a pre_deploy command; `seen->command` may be taken. */
 void runs_found(struct runs *runs, struct container_seen *seen);
 /* The containers are known: `containers` has the names of all pre_deploy commands among them. */
@@ -819,11 +870,19 @@ void queries_serve(struct queries *queries, struct bus_call *call,
 /* An instance or its fact has changed. */
 void queries_poll(struct queries *queries);
 
+/* lock-end.c */
+/* A lock may have ended: presumed abort, pre_deploy commands and restart policies react. */
+void locks_ended(struct agentd *agentd);
+/* The callback of the timer `lapse`: releases expired locks. `userdata` is the struct agentd. */
+void locks_expire(void *userdata);
+
+/* follow.c */
+/* Starts to follow the member record, the policies and the entries that the packet filter needs. */
+void follow_start(struct agentd *agentd);
+void follow_stop(struct agentd *agentd);
+
 /* bus.c: the endpoints. 0 or negative errno after the reason was logged. */
 int agentd_serve(struct agentd *agentd);
-#define READERS_MAX 1024 /* deploys and streams whose readers are known */
-/* Sends progress of a deploy, or of a stream of output, to the machine that has asked for it. */
-void bus_progress(struct agentd *agentd, const char *id, struct progress *progress);
 
 struct agentd {
 	struct daemon *daemon;
@@ -832,7 +891,9 @@ struct agentd {
 	struct http *http;
 	struct engine *engine;
 	struct network network;
-	struct map policies;   /* of policies.c */
+	struct stream_follow *follow;  /* of the member record and all policies */
+	struct projection *projection; /* of the entries that the packet filter needs */
+	struct map policies;	       /* of policies.c */
 	struct map readers;    /* ids of deploys and streams → machine that gets their progress */
 	struct filter *filter; /* NULL: it is off */
 	struct records *records;
@@ -860,16 +921,5 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 void agentd_free(struct agentd *agentd);
 DEFINE_CLEANUP(struct agentd, agentd_free);
 int agentd_start(struct agentd *agentd);
-/* The engine has answered: when agentd is being stopped and nothing is being made, it ends. */
-void agentd_made(struct agentd *agentd);
-struct control *agentd_control(const struct agentd *agentd, const char *instance);
-/* A resource that instances wait for is available. */
-void agentd_take_up(struct agentd *agentd);
-/* A lock may have ended. */
-void agentd_unlocked(struct agentd *agentd);
-/* An instance, or the engine's work on it, has changed. */
-void agentd_changed(struct agentd *agentd);
-/* STATUS= for the service manager. */
-void agentd_update_status(struct agentd *agentd);
 
 #endif

@@ -19,7 +19,7 @@ static void start(const struct boot *boot, const struct container_seen *seen)
 	if (!order ||
 	    !states_restarts((enum restart_policy)order->service->restart, seen->exit_code))
 		return;
-	if (!filter_recall(agentd->filter)) {
+	if (!filter_load_saved(agentd->filter)) {
 		log_warning("cannot start %s: the packet filter's tables do not exist; starting it "
 			    "when the store answers",
 			    boot->instance);
@@ -30,19 +30,18 @@ static void start(const struct boot *boot, const struct container_seen *seen)
 		return;
 	}
 	log_notice("starting %s, which ran before the machine or the engine ended", boot->instance);
-	engine_ask_aside(agentd->engine, "POST", path, START_USEC);
+	engine_ask_detached(agentd->engine, "POST", path, START_USEC);
 }
 
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct boot *boot = userdata;
-	struct container_seen seen;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
 
 	container_read(answer->json, "", &seen);
 	if (engine_ok(answer) && !boot->agentd->adopted && !seen.running && !seen.created &&
 	    records_owner(boot->agentd->records, &seen, boot->agentd->config->daemon.machine))
 		start(boot, &seen);
-	container_clear(&seen);
 	free(boot->instance);
 	free(boot);
 }

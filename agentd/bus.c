@@ -1,4 +1,4 @@
-/* Bus: the endpoints of agentd, and the progress that it publishes. */
+/* Bus: the requests that agentd serves. */
 #include "agentd/agentd.h"
 
 static void answer_instance(struct bus_call *call, const struct agentd *agentd, const char *id)
@@ -22,7 +22,7 @@ static bool id_valid(struct bus_call *call, const char *what, const char *id)
 	return false;
 }
 
-static bool engine_there(struct bus_call *call, const struct agentd *agentd)
+static bool engine_available(struct bus_call *call, const struct agentd *agentd)
 {
 	const char *machine = agentd->config->daemon.machine;
 
@@ -144,7 +144,7 @@ static void answer_locked(struct bus_call *call, const struct agentd *agentd, co
 	codec_clear(&agent_locked_schema, &answer);
 }
 
-static void lock(struct bus_call *call, void *object, void *userdata)
+static void execute_lock(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
 	const struct agent_lock *order = object;
@@ -164,13 +164,13 @@ static void lock(struct bus_call *call, void *object, void *userdata)
 	/* A renewal changes nothing that outlives a restart. */
 	if ((!json_equal(before, after) || agentd->locks.unsaved) && locks_save(agentd) < 0) {
 		locks_release(&agentd->locks, ns, order->command.deploy);
-		agentd_unlocked(agentd);
+		locks_ended(agentd);
 		fail_unsaved(call, agentd);
 		return;
 	}
 	timer_arm_within(agentd->lapse, LOCK_TERM_USEC);
 	if (other) {
-		facts_forget(agentd->facts, ns);
+		facts_forget(agentd->facts, ns, &agentd->controls);
 		images_forget(agentd->images, ns);
 		records_forget(agentd->records, ns);
 		runs_sweep(agentd->runs, ns, order->command.deploy);
@@ -178,7 +178,7 @@ static void lock(struct bus_call *call, void *object, void *userdata)
 	answer_locked(call, agentd, ns);
 }
 
-static void unlock(struct bus_call *call, void *object, void *userdata)
+static void execute_unlock(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
 	const struct agent_command *command = &((const struct agent_unlock *)object)->command;
@@ -187,19 +187,19 @@ static void unlock(struct bus_call *call, void *object, void *userdata)
 		/* A command that arrives late is compared with the head of that time. */
 		heads_forget(agentd->heads, command->ns);
 		agentd->locks.unsaved = true;
-		agentd_unlocked(agentd);
+		locks_ended(agentd);
 	}
 	bus_call_ok(call, NULL);
 }
 
 /* --- instances */
 
-static void prepare(struct bus_call *call, void *object, void *userdata)
+static void execute_prepare(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
 	struct agent_prepared answer;
 
-	if (!engine_there(call, agentd))
+	if (!engine_available(call, agentd))
 		return;
 	images_prepare(agentd->images, object, &answer);
 	bus_call_ok(call, &answer);
@@ -275,12 +275,12 @@ static bool is_own_id(struct bus_call *call, const struct agent_start *order)
 	return false;
 }
 
-static void start(struct bus_call *call, void *object, void *userdata)
+static void execute_start(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
 	const struct agent_start *order = object;
 	const struct instance *fact = facts_get(agentd->facts, order->instance);
-	struct control *control = agentd_control(agentd, order->instance);
+	struct control *control = control_get(agentd, order->instance);
 	const struct failure *refused;
 
 	if (!id_valid(call, "instance", order->instance) ||
@@ -293,7 +293,7 @@ static void start(struct bus_call *call, void *object, void *userdata)
 		return;
 	}
 	if (!control && !fact) {
-		if (!engine_there(call, agentd) ||
+		if (!engine_available(call, agentd) ||
 		    !may_start(call, agentd, order->command.ns, order->service) ||
 		    !is_own_id(call, order) ||
 		    !is_permitted(call, &order->command, order->service, order->volumes,
@@ -313,14 +313,14 @@ static void start(struct bus_call *call, void *object, void *userdata)
 		answer_instance(call, agentd, order->instance);
 }
 
-static void run(struct bus_call *call, void *object, void *userdata)
+static void execute_run(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
 	const struct agent_run *order = object;
 	_cleanup_free_ char *name = NULL;
 	struct agent_ran answer;
 
-	if (!engine_there(call, agentd) ||
+	if (!engine_available(call, agentd) ||
 	    !may_start(call, agentd, order->command.ns, order->service) ||
 	    !is_permitted(call, &order->command, order->service, order->volumes,
 			  order->n_volumes) ||
@@ -340,11 +340,11 @@ static void run(struct bus_call *call, void *object, void *userdata)
 	codec_clear(&agent_ran_schema, &answer);
 }
 
-static void probe(struct bus_call *call, void *object, void *userdata)
+static void execute_probe(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
 
-	if (engine_there(call, agentd))
+	if (engine_available(call, agentd))
 		queries_serve(agentd->queries, call, object);
 }
 
@@ -368,9 +368,9 @@ static void command(struct bus_call *call, struct agentd *agentd, const struct a
 	const struct instance *fact;
 	struct control *control;
 
-	if (!id_valid(call, "instance", ref->instance) || !engine_there(call, agentd))
+	if (!id_valid(call, "instance", ref->instance) || !engine_available(call, agentd))
 		return;
-	control = agentd_control(agentd, ref->instance);
+	control = control_get(agentd, ref->instance);
 	fact = facts_get(agentd->facts, ref->instance);
 	if (fact && !streq(fact->ns, ref->command.ns)) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
@@ -396,27 +396,27 @@ static void command(struct bus_call *call, struct agentd *agentd, const struct a
 	answer_instance(call, agentd, ref->instance);
 }
 
-static void drain(struct bus_call *call, void *object, void *userdata)
+static void execute_drain(struct bus_call *call, void *object, void *userdata)
 {
 	command(call, userdata, object, EVENT_DRAIN);
 }
 
-static void stop(struct bus_call *call, void *object, void *userdata)
+static void execute_stop(struct bus_call *call, void *object, void *userdata)
 {
 	command(call, userdata, object, EVENT_STOP);
 }
 
-static void resume(struct bus_call *call, void *object, void *userdata)
+static void execute_resume(struct bus_call *call, void *object, void *userdata)
 {
 	command(call, userdata, object, EVENT_RESUME);
 }
 
-static void remove_instance(struct bus_call *call, void *object, void *userdata)
+static void execute_remove(struct bus_call *call, void *object, void *userdata)
 {
 	command(call, userdata, object, EVENT_REMOVE);
 }
 
-static void list(struct bus_call *call, void *object, void *userdata)
+static void execute_list(struct bus_call *call, void *object, void *userdata)
 {
 	const struct agent_list *request = object;
 
@@ -429,20 +429,20 @@ static void list(struct bus_call *call, void *object, void *userdata)
 		list_answer(userdata, call, request);
 }
 
-static void fence(struct bus_call *call, void *object, void *userdata)
+static void execute_fence(struct bus_call *call, void *object, void *userdata)
 {
 	const struct agent_command *command = object;
 
 	list_fenced(userdata, call, command->ns);
 }
 
-static void logs(struct bus_call *call, void *object, void *userdata)
+static void execute_logs(struct bus_call *call, void *object, void *userdata)
 {
 	const struct agent_logs *request = object;
 	struct agentd *agentd = userdata;
 	struct agent_streaming answer;
 
-	if (!request->deploy && !engine_there(call, agentd))
+	if (!request->deploy && !engine_available(call, agentd))
 		return;
 	answer.instances = logs_serve(agentd->logs, request);
 	if (answer.instances < 0)
@@ -454,13 +454,13 @@ static void logs(struct bus_call *call, void *object, void *userdata)
 		bus_call_ok(call, &answer);
 }
 
-static void image_copy(struct bus_call *call, void *object, void *userdata)
+static void execute_image_copy(struct bus_call *call, void *object, void *userdata)
 {
 	const struct image_copy *order = object;
 	struct agentd *agentd = userdata;
 	struct agent_prepared answer;
 
-	if (!engine_there(call, agentd))
+	if (!engine_available(call, agentd))
 		return;
 	if (!layers_digest_valid(order->digest)) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
@@ -473,13 +473,13 @@ static void image_copy(struct bus_call *call, void *object, void *userdata)
 	codec_clear(&agent_prepared_schema, &answer);
 }
 
-static void image_offer(struct bus_call *call, void *object, void *userdata)
+static void execute_image_offer(struct bus_call *call, void *object, void *userdata)
 {
 	const struct image_offer *request = object;
 	struct agentd *agentd = userdata;
 	struct image_offered answer;
 
-	if (!engine_there(call, agentd))
+	if (!engine_available(call, agentd))
 		return;
 	if (!layers_digest_valid(request->digest)) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
@@ -501,35 +501,22 @@ static const char *instance_of_ref(const void *request)
 
 /* The admission of each command. Removal needs no lock, because the sweep precedes the locks. */
 static const struct command_rule rules[SUBJECT_COUNT] = {
-	[SUBJECT_AGENT_LOCK] = { lock, 0, NULL },
-	[SUBJECT_AGENT_UNLOCK] = { unlock, 0, NULL },
-	[SUBJECT_AGENT_PREPARE] = { prepare, 0, NULL },
-	[SUBJECT_AGENT_RUN] = { run, NEEDS_LOCK | NEEDS_OPEN, NULL },
-	[SUBJECT_AGENT_START] = { start, NEEDS_LOCK | NEEDS_OPEN, NULL },
-	[SUBJECT_AGENT_PROBE] = { probe, 0, NULL },
-	[SUBJECT_AGENT_DRAIN] = { drain, NEEDS_LOCK, instance_of_ref },
-	[SUBJECT_AGENT_STOP] = { stop, NEEDS_LOCK, instance_of_ref },
-	[SUBJECT_AGENT_RESUME] = { resume, NEEDS_LOCK | NEEDS_TURN, NULL },
-	[SUBJECT_AGENT_REMOVE] = { remove_instance, 0, instance_of_ref },
-	[SUBJECT_AGENT_FENCE] = { fence, NEEDS_NO_EPOCH, NULL },
-	[SUBJECT_AGENT_LIST] = { list, NEEDS_NOTHING, NULL },
-	[SUBJECT_AGENT_LOGS] = { logs, NEEDS_NOTHING, NULL },
-	[SUBJECT_IMAGE_COPY] = { image_copy, NEEDS_NOTHING, NULL },
-	[SUBJECT_IMAGE_OFFER] = { image_offer, NEEDS_NOTHING, NULL },
+	[SUBJECT_AGENT_LOCK] = { execute_lock, 0, NULL },
+	[SUBJECT_AGENT_UNLOCK] = { execute_unlock, 0, NULL },
+	[SUBJECT_AGENT_PREPARE] = { execute_prepare, 0, NULL },
+	[SUBJECT_AGENT_RUN] = { execute_run, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_AGENT_START] = { execute_start, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_AGENT_PROBE] = { execute_probe, 0, NULL },
+	[SUBJECT_AGENT_DRAIN] = { execute_drain, NEEDS_LOCK, instance_of_ref },
+	[SUBJECT_AGENT_STOP] = { execute_stop, NEEDS_LOCK, instance_of_ref },
+	[SUBJECT_AGENT_RESUME] = { execute_resume, NEEDS_LOCK | NEEDS_ORDER, NULL },
+	[SUBJECT_AGENT_REMOVE] = { execute_remove, 0, instance_of_ref },
+	[SUBJECT_AGENT_FENCE] = { execute_fence, NEEDS_NO_EPOCH, NULL },
+	[SUBJECT_AGENT_LIST] = { execute_list, NEEDS_NOTHING, NULL },
+	[SUBJECT_AGENT_LOGS] = { execute_logs, NEEDS_NOTHING, NULL },
+	[SUBJECT_IMAGE_COPY] = { execute_image_copy, NEEDS_NOTHING, NULL },
+	[SUBJECT_IMAGE_OFFER] = { execute_image_offer, NEEDS_NOTHING, NULL },
 };
-
-/* Progress is sent to the requesting machine. After an agentd restart it is published locally until
- * the request is repeated. */
-static void note_reader(struct agentd *agentd, const char *id, const struct bus_call *call)
-{
-	_cleanup_free_ char *machine = id ? bus_call_machine(call) : NULL;
-
-	if (!machine)
-		return;
-	if (agentd->readers.count >= READERS_MAX && !map_get(&agentd->readers, id))
-		map_clear(&agentd->readers, free);
-	free(map_put(&agentd->readers, id, steal(machine)));
-}
 
 static void take(struct bus_call *call, struct agentd *agentd, enum subject_id subject)
 {
@@ -539,9 +526,9 @@ static void take(struct bus_call *call, struct agentd *agentd, enum subject_id s
 	if (!(rules[subject].needs & NEEDS_NOTHING)) {
 		if (!id_valid(call, "deploy", command->deploy))
 			return;
-		note_reader(agentd, command->deploy, call);
+		progress_set_reader(agentd, command->deploy, call);
 	} else if (subject == SUBJECT_AGENT_LOGS) {
-		note_reader(agentd, output->stream, call);
+		progress_set_reader(agentd, output->stream, call);
 	}
 	commands_take(agentd->commands, call, &rules[subject]);
 }
@@ -551,21 +538,21 @@ static void take(struct bus_call *call, struct agentd *agentd, enum subject_id s
 	{                                                                              \
 		take(call, userdata, subject);                                         \
 	}
-ENDPOINT(on_lock, SUBJECT_AGENT_LOCK)
-ENDPOINT(on_unlock, SUBJECT_AGENT_UNLOCK)
-ENDPOINT(on_prepare, SUBJECT_AGENT_PREPARE)
-ENDPOINT(on_run, SUBJECT_AGENT_RUN)
-ENDPOINT(on_start, SUBJECT_AGENT_START)
-ENDPOINT(on_probe, SUBJECT_AGENT_PROBE)
-ENDPOINT(on_drain, SUBJECT_AGENT_DRAIN)
-ENDPOINT(on_stop, SUBJECT_AGENT_STOP)
-ENDPOINT(on_resume, SUBJECT_AGENT_RESUME)
-ENDPOINT(on_remove, SUBJECT_AGENT_REMOVE)
-ENDPOINT(on_fence, SUBJECT_AGENT_FENCE)
-ENDPOINT(on_list, SUBJECT_AGENT_LIST)
-ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
-ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
-ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
+ENDPOINT(serve_lock, SUBJECT_AGENT_LOCK)
+ENDPOINT(serve_unlock, SUBJECT_AGENT_UNLOCK)
+ENDPOINT(serve_prepare, SUBJECT_AGENT_PREPARE)
+ENDPOINT(serve_run, SUBJECT_AGENT_RUN)
+ENDPOINT(serve_start, SUBJECT_AGENT_START)
+ENDPOINT(serve_probe, SUBJECT_AGENT_PROBE)
+ENDPOINT(serve_drain, SUBJECT_AGENT_DRAIN)
+ENDPOINT(serve_stop, SUBJECT_AGENT_STOP)
+ENDPOINT(serve_resume, SUBJECT_AGENT_RESUME)
+ENDPOINT(serve_remove, SUBJECT_AGENT_REMOVE)
+ENDPOINT(serve_fence, SUBJECT_AGENT_FENCE)
+ENDPOINT(serve_list, SUBJECT_AGENT_LIST)
+ENDPOINT(serve_logs, SUBJECT_AGENT_LOGS)
+ENDPOINT(serve_image_copy, SUBJECT_IMAGE_COPY)
+ENDPOINT(serve_image_offer, SUBJECT_IMAGE_OFFER)
 
 static json_t *lock_status(const struct lock *lock)
 {
@@ -594,29 +581,23 @@ static json_t *status(void *userdata)
 int agentd_serve(struct agentd *agentd)
 {
 	static const struct bus_endpoint verbs[] = {
-		{ SUBJECT_AGENT_LOCK, on_lock },	 { SUBJECT_AGENT_UNLOCK, on_unlock },
-		{ SUBJECT_AGENT_PREPARE, on_prepare },	 { SUBJECT_AGENT_START, on_start },
-		{ SUBJECT_AGENT_RUN, on_run },		 { SUBJECT_AGENT_PROBE, on_probe },
-		{ SUBJECT_AGENT_DRAIN, on_drain },	 { SUBJECT_AGENT_STOP, on_stop },
-		{ SUBJECT_AGENT_RESUME, on_resume },	 { SUBJECT_AGENT_REMOVE, on_remove },
-		{ SUBJECT_AGENT_FENCE, on_fence },	 { SUBJECT_AGENT_LIST, on_list },
-		{ SUBJECT_AGENT_LOGS, on_logs },	 { SUBJECT_IMAGE_COPY, on_image_copy },
-		{ SUBJECT_IMAGE_OFFER, on_image_offer },
+		{ SUBJECT_AGENT_LOCK, serve_lock },
+		{ SUBJECT_AGENT_UNLOCK, serve_unlock },
+		{ SUBJECT_AGENT_PREPARE, serve_prepare },
+		{ SUBJECT_AGENT_START, serve_start },
+		{ SUBJECT_AGENT_RUN, serve_run },
+		{ SUBJECT_AGENT_PROBE, serve_probe },
+		{ SUBJECT_AGENT_DRAIN, serve_drain },
+		{ SUBJECT_AGENT_STOP, serve_stop },
+		{ SUBJECT_AGENT_RESUME, serve_resume },
+		{ SUBJECT_AGENT_REMOVE, serve_remove },
+		{ SUBJECT_AGENT_FENCE, serve_fence },
+		{ SUBJECT_AGENT_LIST, serve_list },
+		{ SUBJECT_AGENT_LOGS, serve_logs },
+		{ SUBJECT_IMAGE_COPY, serve_image_copy },
+		{ SUBJECT_IMAGE_OFFER, serve_image_offer },
 	};
 
 	agentd->daemon->health_ops = &agentd_health;
 	return daemon_serve(agentd->daemon, verbs, ARRAY_SIZE(verbs), status, agentd);
-}
-
-void bus_progress(struct agentd *agentd, const char *id, struct progress *progress)
-{
-	const char *reader = map_get(&agentd->readers, id);
-
-	free(progress->machine);
-	progress->machine = xstrdup(agentd->config->daemon.machine);
-	free(progress->at);
-	progress->at = time_format(time_now_usec());
-	/* Progress is not durable: a subscriber that missed it polls. */
-	bus_event(agentd->daemon->bus, SUBJECT_PROGRESS,
-		  reader ? reader : agentd->config->daemon.machine, id, progress);
 }

@@ -2,15 +2,13 @@
  * enough; then it is admitted or refused (admission.c) and executed, in the order of arrival. */
 #include "agentd/agentd.h"
 
-#include <sys/queue.h>
-
 struct waiting {
 	TAILQ_ENTRY(waiting) link;
 	struct bus_call *call;
 	const struct command_rule *rule;
 	uint64_t since; /* boot-time clock */
 	uint64_t read;	/* number of the read that decides; 0: none was requested */
-	bool again;	/* that read was behind the opening entry: the timer requests another */
+	bool retry;	/* that read was behind the opening entry: the timer requests another */
 };
 TAILQ_HEAD(waiting_list, waiting);
 
@@ -18,10 +16,10 @@ struct commands {
 	struct agentd *agentd;
 	struct waiting_list list;
 	size_t count;
-	struct timer *again;
+	struct timer *retry;
 };
 
-static void on_again(void *userdata);
+static void on_retry(void *userdata);
 
 struct commands *commands_new(struct agentd *agentd)
 {
@@ -29,12 +27,13 @@ struct commands *commands_new(struct agentd *agentd)
 
 	commands->agentd = agentd;
 	TAILQ_INIT(&commands->list);
-	commands->again = timer_new(agentd->daemon->loop, on_again, commands);
+	commands->retry = timer_new(agentd->daemon->loop, on_retry, commands);
 	return commands;
 }
 
 static void waiting_free(struct commands *commands, struct waiting *waiting)
 {
+	assert(commands->count > 0);
 	TAILQ_REMOVE(&commands->list, waiting, link);
 	commands->count--;
 	free(waiting);
@@ -50,7 +49,7 @@ void commands_free(struct commands *commands)
 		bus_call_drop(waiting->call);
 		waiting_free(commands, waiting);
 	}
-	timer_free(commands->again);
+	timer_free(commands->retry);
 	free(commands);
 }
 
@@ -122,7 +121,7 @@ static void execute(struct commands *commands, struct waiting *waiting)
 
 	waiting_free(commands, waiting);
 	if (!(rule->needs & NEEDS_NOTHING))
-		locks_message(&agentd->locks, command->ns, command->deploy, boot_now_usec());
+		locks_renew(&agentd->locks, command->ns, command->deploy, boot_now_usec());
 	rule->fn(call, bus_call_request(call), agentd);
 }
 
@@ -148,13 +147,13 @@ static bool stored(struct commands *commands, struct waiting *waiting)
 
 /* A command that takes its instance out of service has arrived before and waits for the head: the
  * resume that overtakes it would be undone by it. */
-static bool has_turn(const struct waiting *waiting)
+static bool is_next_in_order(const struct waiting *waiting)
 {
 	const struct agent_ref *ref = bus_call_request(waiting->call);
 	const struct waiting *before = waiting;
 	const char *instance;
 
-	if (!(waiting->rule->needs & NEEDS_TURN))
+	if (!(waiting->rule->needs & NEEDS_ORDER))
 		return true;
 	while ((before = TAILQ_PREV(before, waiting_list, link))) {
 		instance = taken_out(before);
@@ -170,7 +169,7 @@ static void poll(struct commands *commands, struct waiting *waiting)
 	bool late = boot_now_usec() - waiting->since > COMMAND_WAIT_USEC;
 
 	if (!containers_known(commands->agentd)) {
-		timer_arm_within(commands->again, HEAD_AGAIN_USEC);
+		timer_arm_within(commands->retry, HEAD_RETRY_USEC);
 		if (!late)
 			return;
 		/* The answer is not needed any more. */
@@ -182,7 +181,7 @@ static void poll(struct commands *commands, struct waiting *waiting)
 		execute(commands, waiting);
 		return;
 	}
-	if (!has_turn(waiting))
+	if (!is_next_in_order(waiting))
 		return;
 	switch (decide(commands, waiting, &failure)) {
 	case ADMISSION_READ:
@@ -193,8 +192,8 @@ static void poll(struct commands *commands, struct waiting *waiting)
 			refuse(commands, waiting, &failure);
 			return;
 		}
-		waiting->again = true;
-		timer_arm_within(commands->again, HEAD_AGAIN_USEC);
+		waiting->retry = true;
+		timer_arm_within(commands->retry, HEAD_RETRY_USEC);
 		return;
 	case ADMISSION_ADMITTED:
 		if (stored(commands, waiting))
@@ -218,21 +217,21 @@ void commands_poll(struct commands *commands)
 	}
 }
 
-static void on_again(void *userdata)
+static void on_retry(void *userdata)
 {
 	struct commands *commands = userdata;
 	struct waiting *waiting;
 
 	TAILQ_FOREACH (waiting, &commands->list, link)
-		if (waiting->again) {
-			waiting->again = false;
+		if (waiting->retry) {
+			waiting->retry = false;
 			waiting->read = 0;
 		}
 	commands_poll(commands);
 }
 
-void commands_unread(struct commands *commands, const struct head_seen *seen,
-		     const struct failure *failure)
+void commands_head_failed(struct commands *commands, const struct head_seen *seen,
+			  const struct failure *failure)
 {
 	struct waiting *waiting = TAILQ_FIRST(&commands->list), *next;
 

@@ -1,5 +1,5 @@
 /* Control engine: the requests of instance control to the engine, one at a time, each answer an
- * event. A missing answer is no event: control_take_up continues when the engine is reachable
+ * event. A missing answer is no event: control_continue continues when the engine is reachable
  * again. */
 #include "agentd/agentd.h"
 
@@ -22,7 +22,7 @@ static void refuse(struct control *control, const char *what, const char *why)
 		control_next(control);
 }
 
-static bool away(const struct engine_answer *answer)
+static bool is_unanswered(const struct engine_answer *answer)
 {
 	return answer->error < 0;
 }
@@ -65,7 +65,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 	/* 304: it runs already. */
 	if (!engine_ok(answer) || answer->status == 304)
 		control->own_start = false;
-	if (away(answer))
+	if (is_unanswered(answer))
 		return;
 	control->start_wanted = false;
 	if (!engine_ok(answer)) {
@@ -107,12 +107,12 @@ static bool may_run(const struct control *control)
 static bool is_blocked(const struct control *control)
 {
 	const struct map *all = &control->agentd->controls;
-	bool again = control->fact->state == INSTANCE_UNREADY;
+	bool was_ready = control->fact->state == INSTANCE_UNREADY;
 
 	for (struct map_item *i = NULL; (i = map_next(all, i));) {
 		const struct control *other = i->value;
 
-		if (other != control && (is_holding(other) || (again && may_run(other))) &&
+		if (other != control && (is_holding(other) || (was_ready && may_run(other))) &&
 		    services_conflict(control->fact->ns, control->service, other->fact->ns,
 				      other->service))
 			return true;
@@ -151,7 +151,7 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
 
 	control->policy = NULL;
 	control->engine_restarts = engine_ok(answer);
-	if (away(answer))
+	if (is_unanswered(answer))
 		return;
 	records_set_restart(control->agentd->records, control->fact->id,
 			    !engine_ok(answer) && control->fact->state == INSTANCE_READY);
@@ -199,11 +199,11 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 {
 	struct control *control = userdata;
 	struct agentd *agentd = control->agentd;
-	struct container_seen seen;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
 	bool ours;
 
 	control->request = NULL;
-	if (away(answer))
+	if (is_unanswered(answer))
 		return;
 	if (!engine_ok(answer)) {
 		refuse(control, name_taken, answer->message);
@@ -215,7 +215,6 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 		control_set_container(control, seen.id);
 	else
 		records_remove(agentd->records, control->fact->id);
-	container_clear(&seen);
 	if (!ours)
 		refuse(control, name_taken,
 		       "a container that agentd did not make has this name; remove or rename it, "
@@ -240,9 +239,9 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	const char *id = json_string_value(json_object_get(answer->json, "Id"));
 
 	control->request = NULL;
-	if (away(answer)) {
+	if (is_unanswered(answer)) {
 		/* The engine may have created it. */
-		records_doubt(control->agentd->records, control->fact->id);
+		records_set_uncertain(control->agentd->records, control->fact->id);
 		return;
 	}
 	if (engine_name_taken(answer)) {
@@ -265,7 +264,7 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 }
 
 /* The address that the instance had before its container was lost is kept. False: none is free. */
-static bool give_address(struct control *control)
+static bool assign_address(struct control *control)
 {
 	struct network *network = &control->agentd->network;
 	struct instance *fact = control->fact;
@@ -273,7 +272,7 @@ static bool give_address(struct control *control)
 	if (control->order->service->host_network || address_is_on(network->address, fact->address))
 		return true;
 	free(fact->address);
-	fact->address = network_give_address(network);
+	fact->address = network_assign_address(network);
 	facts_touch(control->agentd->facts, fact);
 	return fact->address != NULL;
 }
@@ -286,7 +285,7 @@ static void ask_create(struct control *control)
 	_cleanup_free_ char *path = xasprintf("/containers/create?name=%s", control->fact->id);
 	_cleanup_json_ json_t *body = NULL;
 
-	if (!give_address(control)) {
+	if (!assign_address(control)) {
 		control_event(control, EVENT_REFUSED, network_full);
 		return;
 	}
@@ -319,7 +318,7 @@ void control_create(struct control *control)
 {
 	struct agentd *agentd = control->agentd;
 
-	/* The instance waits for each of these; control_take_up or control_create continues it. */
+	/* The instance waits for each of these; control_continue or control_create continues it. */
 	if (control->request || control->volumes || !control->order || !agentd->engine->up ||
 	    !agentd->network.ready || !filter_ready(agentd->filter) || agentd->daemon->stopping)
 		return;
@@ -363,8 +362,8 @@ static void on_halted(const struct engine_answer *answer, void *userdata)
 	struct control *control = userdata;
 
 	control->request = NULL;
-	agentd_changed(control->agentd);
-	if (away(answer)) {
+	deferred_schedule(control->agentd->changed);
+	if (is_unanswered(answer)) {
 		control->halt_wanted = true;
 		return;
 	}
@@ -390,8 +389,8 @@ static void on_removed(const struct engine_answer *answer, void *userdata)
 
 	control->request = NULL;
 	control->ending = false;
-	agentd_changed(control->agentd);
-	if (away(answer))
+	deferred_schedule(control->agentd->changed);
+	if (is_unanswered(answer))
 		return;
 	/* 409: another removal of it is under way; its end comes as an event. */
 	if (engine_ok(answer) || answer->status == 404)
@@ -435,8 +434,8 @@ static void on_stopped(const struct engine_answer *answer, void *userdata)
 
 	control->request = NULL;
 	control->ending = false;
-	agentd_changed(control->agentd);
-	if (away(answer))
+	deferred_schedule(control->agentd->changed);
+	if (is_unanswered(answer))
 		return;
 	if (!engine_ok(answer) && answer->status != 404) {
 		log_warning("cannot stop %s: %s", control->fact->id, answer->message);
@@ -498,14 +497,13 @@ static void add_line(_unused_ const char *stream, const char *line, size_t size,
 char *control_output(const struct engine_answer *answer)
 {
 	_cleanup_(strbuf_clear) struct strbuf all = STRBUF_INIT;
-	struct lines lines = { .fn = add_line, .userdata = &all };
+	_cleanup_(lines_clear) struct lines lines = { .fn = add_line, .userdata = &all };
 	_cleanup_free_ char *valid = NULL;
 
 	if (!engine_ok(answer))
 		return NULL;
 	lines_feed(&lines, answer->body, answer->size);
 	lines_flush(&lines);
-	lines_clear(&lines);
 	if (!all.size)
 		return NULL;
 	valid = str_valid(all.text, all.size);

@@ -19,8 +19,14 @@ struct control *control_new(struct agentd *agentd, struct instance *fact)
 	control->verdict = EVENT_COUNT;
 	control->restart = timer_new(agentd->daemon->loop, on_restart, control);
 	control->container = fact->container && *fact->container ? xstrdup(fact->container) : NULL;
+	assert(!control_get(agentd, fact->id));
 	map_put(&agentd->controls, fact->id, control);
 	return control;
+}
+
+struct control *control_get(const struct agentd *agentd, const char *instance)
+{
+	return map_get(&agentd->controls, instance);
 }
 
 void control_free(struct control *control)
@@ -55,7 +61,7 @@ void control_set_container(struct control *control, const char *id)
 		free(control->container);
 		control->container = xstrdup(id);
 	}
-	records_made(control->agentd->records, fact->id, id);
+	records_created(control->agentd->records, fact->id, id);
 	if (streq(fact->container, id))
 		return;
 	free(fact->container);
@@ -67,9 +73,9 @@ static void on_probe(enum event event, const char *reason, void *userdata)
 {
 	struct control *control = userdata;
 
-	if (event == EVENT_SPENT && control->fact->state == INSTANCE_STARTING) {
+	if (event == EVENT_EXHAUSTED && control->fact->state == INSTANCE_STARTING) {
 		prober_free(steal(control->prober));
-		control_verdict(control, EVENT_SPENT, reason);
+		control_verdict(control, EVENT_EXHAUSTED, reason);
 		return;
 	}
 	control_event(control, event, reason);
@@ -87,7 +93,7 @@ static void begin_probe(struct control *control)
 }
 
 /* The instance has neither a container nor any state here. */
-static void leave(struct control *control)
+static void destroy(struct control *control)
 {
 	struct agentd *agentd = control->agentd;
 
@@ -124,7 +130,7 @@ static bool act(struct control *control, enum action action)
 		prober_free(steal(control->prober));
 		return control_end(control);
 	case ACTION_FREE:
-		leave(control);
+		destroy(control);
 		return false;
 	}
 	return true;
@@ -150,7 +156,7 @@ bool control_event(struct control *control, enum event event, const char *reason
 					 .message_id = MESSAGE_TRANSITION,
 					 .epoch = (uint64_t)fact->epoch };
 
-	agentd_changed(agentd);
+	deferred_schedule(agentd->changed);
 	/* A start that a deploy requests is no restart. */
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
 		free(steal(fact->started));
@@ -255,13 +261,13 @@ bool control_died(struct control *control, int64_t exit_code, const char *how)
 		control->service ? (enum restart_policy)control->service->restart : RESTART_NO;
 	struct instance *fact = control->fact;
 	bool again = states_restarts(policy, exit_code);
-	bool young = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
+	bool never_ready = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
 	_cleanup_free_ char *ended = xasprintf(
 		"%s with exit code %lld", cause_of(control, exit_code, how), (long long)exit_code);
 	_cleanup_free_ char *reason = xasprintf("%s%s", ended,
-						young	? " before it was ready"
-						: again ? "; waiting for its restart"
-							: "");
+						never_ready ? " before it was ready"
+						: again	    ? "; waiting for its restart"
+							    : "");
 
 	control->oom = false;
 	if (control->start_wanted ||
@@ -273,7 +279,7 @@ bool control_died(struct control *control, int64_t exit_code, const char *how)
 		fact->exit_code = exit_code;
 		facts_touch(control->agentd->facts, fact);
 	}
-	if (young || !again)
+	if (never_ready || !again)
 		return control_verdict(control, again ? EVENT_DIED : EVENT_ENDED, reason);
 	arm_restart(control);
 	return control_event(control, EVENT_DIED, reason);
@@ -331,7 +337,7 @@ static bool take_seen(struct control *control, struct container_seen *seen)
 	return count_restarts(control, seen);
 }
 
-static bool judge_running(struct control *control, const struct container_seen *seen,
+static bool apply_running(struct control *control, const struct container_seen *seen,
 			  bool restarted)
 {
 	bool again =
@@ -365,7 +371,7 @@ static bool left_ended(struct control *control, int64_t exit_code)
 	return control_event(control, EVENT_ENDED, reason);
 }
 
-static bool judge_ended(struct control *control, const struct container_seen *seen)
+static bool apply_ended(struct control *control, const struct container_seen *seen)
 {
 	bool due = control->restart_due && control->fact->state == INSTANCE_UNREADY;
 
@@ -389,7 +395,7 @@ static bool was_ready(const struct control *control, const struct container_seen
 }
 
 /* A failed instance runs again: an operator or a restarted dockerd has started it. */
-static void revive(struct control *control, const struct container_seen *seen)
+static void mark_restarted(struct control *control, const struct container_seen *seen)
 {
 	if (control->fact->state != INSTANCE_FAILED || !seen->running ||
 	    !was_ready(control, seen) || control->want != WANT_RUN || control->halt_wanted)
@@ -399,12 +405,12 @@ static void revive(struct control *control, const struct container_seen *seen)
 }
 
 /* False: the control was freed. */
-static bool judge(struct control *control, struct container_seen *seen)
+static bool apply_inspection(struct control *control, struct container_seen *seen)
 {
 	bool restarted;
 
 	control->ended = !seen->running && !seen->restarting;
-	revive(control, seen);
+	mark_restarted(control, seen);
 	restarted = take_seen(control, seen);
 	/* An earlier process of agentd could not store that it was ready. The instance does not
 	 * fail for being slow or restarted now. */
@@ -421,10 +427,10 @@ static bool judge(struct control *control, struct container_seen *seen)
 		return true;
 	if (seen->running) {
 		control->restart_due = false;
-		return judge_running(control, seen, restarted);
+		return apply_running(control, seen, restarted);
 	}
 	if (!seen->created)
-		return judge_ended(control, seen);
+		return apply_ended(control, seen);
 	if (!control->order)
 		return true;
 	return control_event(
@@ -445,8 +451,8 @@ static void lost(struct control *control)
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct control *control = userdata;
-	struct container_seen seen;
-	bool there = true;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
+	bool alive = true;
 
 	control->request = NULL;
 	if (answer->status == 404) {
@@ -459,12 +465,11 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		return;
 	}
 	control->inspected = control->inspections;
-	agentd_changed(control->agentd);
+	deferred_schedule(control->agentd->changed);
 	container_read(answer->json, control->agentd->config->network, &seen);
 	if (seen.id && seen.instance && streq(seen.instance->id, control->fact->id))
-		there = judge(control, &seen);
-	container_clear(&seen);
-	if (there)
+		alive = apply_inspection(control, &seen);
+	if (alive)
 		control_next(control);
 }
 
@@ -549,7 +554,7 @@ void control_next(struct control *control)
 		control_inspect(control);
 }
 
-void control_take_up(struct control *control)
+void control_continue(struct control *control)
 {
 	/* The engine's events may have been missed. */
 	control->own_start = false;

@@ -13,7 +13,7 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      : (struct sealed_list){ run->command.ns, run->secrets, run->n_secrets };
 	_cleanup_free_ char *files = files_directory(agentd, what->name);
 	_cleanup_free_ char *secrets = secrets_directory(agentd, what->name), *resolver = NULL;
-	struct pairs opened = { NULL, 0 };
+	_cleanup_(secrets_forget) struct pairs opened = { NULL, 0 };
 	struct container_context context;
 	json_t *body = NULL;
 	int r;
@@ -33,6 +33,5 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		container_config(start, &context, &body, failure);
 	else if (r >= 0)
 		container_run_config(run, &context, &body, failure);
-	secrets_forget(&opened);
 	return body;
 }

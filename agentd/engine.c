@@ -13,23 +13,25 @@ struct engine_request {
 	http_body_fn on_body;	   /* of a streamed one … */
 	http_done_fn done;	   /* … and its end */
 	void *userdata;
-	bool makes; /* counted as making */
+	bool creates; /* counted as making */
 };
 
 static void ask_version(void *userdata);
 static void on_unsent(void *userdata);
 
-int engine_new(struct agentd *agentd, const char *address, struct engine **ret,
-	       struct failure *failure)
+int engine_new(struct agentd *agentd, const char *address, const struct engine_ops *ops,
+	       struct engine **ret, struct failure *failure)
 {
 	struct engine *engine;
 
 	if (!str_starts(address, UNIX_SCHEME "/"))
 		return failure_set(
-			failure, FAILURE_INVALID, "engine = unix:///var/run/docker.sock",
+			failure, FAILURE_INVALID,
+			"set, for example, `engine = unix:///var/run/docker.sock`",
 			"cannot use container engine %s: its address is not unix:///PATH", address);
 	engine = xcalloc(1, sizeof(*engine));
 	engine->agentd = agentd;
+	engine->ops = ops;
 	engine->socket = xstrdup(address + strlen(UNIX_SCHEME));
 	engine->timer = timer_new(agentd->daemon->loop, ask_version, engine);
 	timer_arm(engine->timer, 0);
@@ -59,28 +61,28 @@ void engine_free(struct engine *engine)
 
 char *engine_disk_message(const struct engine *engine, char *message)
 {
-	_cleanup_free_ char *said = message;
+	_cleanup_free_ char *text = message;
 
-	if (!strstr(said, "no space left on device"))
-		return steal(said);
+	if (!strstr(text, "no space left on device"))
+		return steal(text);
 	return xasprintf(
 		"the container engine's disk on machine %s is full (%s): free space there, "
 		"then deploy again; the engine reports: %s",
 		engine->agentd->config->daemon.machine,
-		engine->root ? engine->root : engine->socket, said);
+		engine->root ? engine->root : engine->socket, text);
 }
 
 /* The engine's `message`, else the status. Bounded, one line. */
 static char *message_of(const struct engine *engine, const struct http_answer *answer,
 			const json_t *json)
 {
-	const char *said = json_string_value(json_object_get(json, "message"));
+	const char *text = json_string_value(json_object_get(json, "message"));
 	char *message;
 
 	if (answer->error < 0)
 		message = xstrdup(answer->text);
-	else if (said && *said)
-		message = str_cut(said, MESSAGE_MAX);
+	else if (text && *text)
+		message = str_cut(text, MESSAGE_MAX);
 	else
 		message = xasprintf("HTTP status %d", answer->status);
 	for (char *p = message; *p; p++)
@@ -101,16 +103,18 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	engine_fn fn = request->fn;
 	void *data = request->userdata;
 
-	engine->making -= request->makes;
+	assert(engine->creating >= request->creates);
+	engine->creating -= request->creates;
 	if (http->status)
-		engine->silent_polls = 0;
+		engine->unanswered_polls = 0;
 	free(request);
 	/* The callback runs first, so that its owner keeps its state and continues when the engine
 	 * is reachable again. */
 	fn(&answer, data);
 	if (answer.error < 0 && answer.error != -EFBIG && engine->up)
 		engine_lost(engine, message);
-	agentd_made(engine->agentd);
+	if (!engine->creating)
+		engine->ops->idle(engine->agentd);
 }
 
 static enum http_flow on_stream_body(int status, const char *data, size_t size, void *userdata)
@@ -155,15 +159,15 @@ static void on_unsent(void *userdata)
 	}
 }
 
-static bool makes(const char *path)
+static bool creates(const char *path)
 {
 	return str_starts(path, "/containers/create") || str_starts(path, "/networks/create") ||
 	       str_starts(path, "/libpod/networks/create");
 }
 
 /* `options` has the time-out and the callbacks; method, path and body are filled in here. */
-static void send_off(struct engine_request *request, const char *method, const char *path,
-		     const json_t *body, struct http_options *options)
+static void start_request(struct engine_request *request, const char *method, const char *path,
+			  const json_t *body, struct http_options *options)
 {
 	struct engine *engine = request->engine;
 	const char *api = str_starts(path, "/libpod/") ? PODMAN_API : ENGINE_API;
@@ -198,9 +202,9 @@ void engine_ask(struct engine *engine, const char *method, const char *path, con
 	request->engine = engine;
 	request->fn = fn;
 	request->userdata = userdata;
-	request->makes = makes(path);
-	engine->making += request->makes;
-	send_off(request, method, path, body, &options);
+	request->creates = creates(path);
+	engine->creating += request->creates;
+	start_request(request, method, path, body, &options);
 	if (ret)
 		*ret = request;
 }
@@ -220,7 +224,7 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 	request->on_body = on_body;
 	request->done = done;
 	request->userdata = userdata;
-	send_off(request, method, path, body, &options);
+	start_request(request, method, path, body, &options);
 	*ret = request;
 }
 
@@ -242,7 +246,7 @@ void engine_upload(struct engine *engine, const char *path, int file, uint64_t s
 	request->engine = engine;
 	request->fn = fn;
 	request->userdata = userdata;
-	send_off(request, "POST", path, NULL, &options);
+	start_request(request, "POST", path, NULL, &options);
 	*ret = request;
 }
 
@@ -260,11 +264,11 @@ void engine_cancel(struct engine_request *request)
 		http_cancel(request->http);
 	else
 		TAILQ_REMOVE(&request->engine->unsent, request, link);
-	request->engine->making -= request->makes;
+	request->engine->creating -= request->creates;
 	free(request);
 }
 
-static void on_aside(const struct engine_answer *answer, void *userdata)
+static void on_detached(const struct engine_answer *answer, void *userdata)
 {
 	_cleanup_free_ char *what = userdata;
 
@@ -272,15 +276,15 @@ static void on_aside(const struct engine_answer *answer, void *userdata)
 		log_warning("the container engine refuses %s: %s", what, answer->message);
 }
 
-void engine_ask_aside(struct engine *engine, const char *method, const char *path, uint64_t usec)
+void engine_ask_detached(struct engine *engine, const char *method, const char *path, uint64_t usec)
 {
-	engine_ask(engine, method, path, NULL, usec, on_aside, xasprintf("%s %s", method, path),
+	engine_ask(engine, method, path, NULL, usec, on_detached, xasprintf("%s %s", method, path),
 		   NULL);
 }
 
 void engine_lost(struct engine *engine, const char *why)
 {
-	bool news = engine->up || !engine->tried;
+	bool changed = engine->up || !engine->tried;
 	char *error = xstrdup(why);
 
 	engine->up = false;
@@ -291,13 +295,13 @@ void engine_lost(struct engine *engine, const char *why)
 	engine_cancel(steal(engine->events));
 	strbuf_clear(&engine->line);
 	timer_arm(engine->timer, ENGINE_RETRY_USEC);
-	if (!news)
+	if (!changed)
 		return;
 	log_warning(
 		"cannot reach the container engine at %s: %s; containers keep running, retrying "
 		"until it answers",
 		engine->socket, error);
-	commands_poll(engine->agentd->commands);
+	engine->ops->down(engine->agentd);
 }
 
 static enum http_flow on_events(_unused_ int status, const char *data, size_t size, void *userdata)
@@ -314,7 +318,7 @@ static enum http_flow on_events(_unused_ int status, const char *data, size_t si
 		event = json_loadb(engine->line.text + begin, i - begin, 0, NULL);
 		begin = i + 1;
 		if (event)
-			adopt_engine_event(engine->agentd, event);
+			engine->ops->event(engine->agentd, event);
 	}
 	strbuf_consume(&engine->line, begin);
 	return engine->line.size > EVENT_MAX_BYTES ? HTTP_END : HTTP_GO_ON;
@@ -353,11 +357,7 @@ static void set_up(struct engine *engine)
 	engine->tried = true;
 	free(steal(engine->error));
 	follow_events(engine);
-	filter_check_engine(engine->agentd->filter);
-	network_ensure(&engine->agentd->network);
-	adopt_begin(engine->agentd);
-	boot_begin(engine->agentd);
-	agentd_update_status(engine->agentd);
+	engine->ops->up(engine->agentd);
 }
 
 static void on_controllers(const struct engine_answer *answer, void *userdata)
@@ -439,7 +439,7 @@ static void on_ping(const struct http_answer *answer, void *userdata)
 	struct engine *engine = userdata;
 
 	engine->ping = NULL;
-	engine->silent_polls = answer->status ? 0 : engine->silent_polls + 1;
+	engine->unanswered_polls = answer->status ? 0 : engine->unanswered_polls + 1;
 }
 
 /* This bypasses engine_ask: a late answer is only reported, and must not make a deploy fail. */
@@ -455,7 +455,7 @@ void engine_ping(struct engine *engine)
 
 	if (engine->up &&
 	    (engine->ping || http_start(engine->agentd->http, &options, &engine->ping) < 0))
-		engine->silent_polls++;
+		engine->unanswered_polls++;
 }
 
 json_t *engine_status(const struct engine *engine)

@@ -35,6 +35,7 @@ struct fact_list {
 
 struct facts {
 	struct agentd *agentd;
+	const struct facts_ops *ops;
 	struct map lists; /* ns → struct fact_list */
 	struct deferred *flush;
 	struct timer *gather; /* until what can wait is sent */
@@ -49,11 +50,12 @@ struct facts {
 
 static void flush(void *userdata);
 
-struct facts *facts_new(struct agentd *agentd)
+struct facts *facts_new(struct agentd *agentd, const struct facts_ops *ops)
 {
 	struct facts *facts = xcalloc(1, sizeof(*facts));
 
 	facts->agentd = agentd;
+	facts->ops = ops;
 	facts->flush = deferred_new(agentd->daemon->loop, flush, facts);
 	facts->gather = timer_new(agentd->daemon->loop, flush, facts);
 	facts->retry = timer_new(agentd->daemon->loop, flush, facts);
@@ -133,8 +135,8 @@ static void take_entry(struct fact_list *list, const struct instances *instances
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct facts *facts = userdata;
-	struct failure failure = FAILURE_INIT;
-	struct instances *instances = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(instances_freep) struct instances *instances = NULL;
 	_cleanup_free_ char *ns = NULL;
 	struct fact_list *list;
 
@@ -149,11 +151,9 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 			    (unsigned long long)entry->sequence, entry->subject,
 			    failure.path ? failure.path : "", failure.path ? ": " : "",
 			    failure.message);
-		failure_clear(&failure);
 		return;
 	}
 	take_entry(list, instances);
-	instances_free(instances);
 }
 
 static void on_live(_unused_ uint64_t sequence, void *userdata)
@@ -164,7 +164,7 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	facts->loaded = true;
 	facts->failing = false;
 	records_write_facts(facts->agentd->records);
-	adopt_begin(facts->agentd);
+	facts->ops->loaded(facts->agentd);
 }
 
 static void on_lost(const struct failure *why, void *userdata)
@@ -180,10 +180,7 @@ static void on_lost(const struct failure *why, void *userdata)
 		log_warning(
 			"cannot read this machine's facts from %s: %s; retrying until it answers",
 			STREAM_FACTS, why->message);
-	/* The engine may have started containers, and a temporary filter ended with the last
-	 * agentd. */
-	if (facts->agentd->config->temporary_filter)
-		filter_recall(facts->agentd->filter);
+	facts->ops->error(facts->agentd);
 }
 
 void facts_load(struct facts *facts)
@@ -219,9 +216,9 @@ struct instance *facts_get(struct facts *facts, const char *id)
 struct instance *facts_add(struct facts *facts, struct instance *instance)
 {
 	struct fact_list *list = list_of(facts, instance->ns);
-	struct instance **place = array_add(list->instances, list->n_instances);
+	struct instance **added = array_add(list->instances, list->n_instances);
 
-	*place = instance;
+	*added = instance;
 	facts_touch(facts, instance);
 	return instance;
 }
@@ -230,7 +227,7 @@ void facts_touch(struct facts *facts, const struct instance *instance)
 {
 	struct fact_list *list = list_of(facts, instance->ns);
 
-	filter_touch(facts->agentd->filter);
+	facts->ops->changed(facts->agentd);
 	list->version++;
 	map_put(&list->touched, instance->id, (void *)(uintptr_t)list->version);
 	/* An instance that is not ready gets no traffic, so its fact can wait: while it is created
@@ -286,7 +283,7 @@ static void keep(struct fact_list *list, size_t kept)
 	list->version++;
 	/* What is left may be small enough. */
 	failure_clear(&list->refused);
-	filter_touch(list->facts->agentd->filter);
+	list->facts->ops->changed(list->facts->agentd);
 	deferred_schedule(list->facts->flush);
 }
 
@@ -298,12 +295,13 @@ void facts_drop(struct facts *facts, struct instance *instance)
 	for (size_t i = 0; i < list->n_instances; i++)
 		if (list->instances[i] != instance)
 			list->instances[kept++] = list->instances[i];
+	assert(kept + 1 == list->n_instances);
 	keep(list, kept);
 	map_remove(&list->touched, instance->id);
 	instance_free(instance);
 }
 
-void facts_forget(struct facts *facts, const char *ns)
+void facts_forget(struct facts *facts, const char *ns, const struct map *controls)
 {
 	struct fact_list *list = map_get(&facts->lists, ns);
 	size_t kept = 0;
@@ -314,7 +312,7 @@ void facts_forget(struct facts *facts, const char *ns)
 		struct instance *instance = list->instances[i];
 
 		if (states_is_end((enum instance_state)instance->state) &&
-		    !agentd_control(facts->agentd, instance->id)) {
+		    !map_get(controls, instance->id)) {
 			map_remove(&list->touched, instance->id);
 			instance_free(instance);
 		} else {
@@ -353,7 +351,7 @@ static void send_reports(struct fact_list *list)
 		struct report *report = &list->reports[i];
 
 		if (report->version <= list->acked) {
-			bus_progress(list->facts->agentd, report->subscriber, &report->progress);
+			progress_send(list->facts->agentd, report->subscriber, &report->progress);
 			report_clear(report);
 		} else {
 			list->reports[kept++] = *report;
@@ -413,7 +411,7 @@ static void acknowledged(struct fact_list *list, uint64_t sequence)
 	free(list->stored);
 	list->stored = steal(list->sending);
 	send_reports(list);
-	agentd_changed(facts->agentd);
+	facts->ops->stored(facts->agentd);
 	if (list->acked != list->version)
 		deferred_schedule(facts->flush);
 }
@@ -463,7 +461,8 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 {
 	struct fact_list *list = userdata;
 	const struct records *records = list->facts->agentd->records;
-	struct instances unknown = { 0 }, *instances = NULL;
+	_cleanup_(instances_freep) struct instances *instances = NULL;
+	const struct instances unknown = { 0 };
 	uint64_t sequence = entry ? entry->sequence : 0;
 
 	list->read = NULL;
@@ -492,7 +491,6 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 		cloned(list, sequence);
 		break;
 	}
-	instances_free(instances);
 }
 
 static void read_back(struct fact_list *list)
@@ -531,7 +529,7 @@ static void on_appended(enum cas_outcome outcome, uint64_t sequence, const struc
 static void on_waiting(const char *why, void *userdata)
 {
 	struct fact_list *list = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	list->failing = true;
 	if (stream_disk_full(why, NULL, &failure))
@@ -540,7 +538,6 @@ static void on_waiting(const char *why, void *userdata)
 		list->facts->failing = true;
 		log_warning("cannot append the facts of namespace %s: %s; retrying", list->ns, why);
 	}
-	failure_clear(&failure);
 }
 
 static json_t *encode(const struct fact_list *list)
@@ -577,7 +574,7 @@ static void send_list(struct fact_list *list)
 		list->acked = list->sent;
 		withdraw(list);
 		send_reports(list);
-		agentd_changed(agentd);
+		list->facts->ops->stored(agentd);
 		return;
 	}
 	free(list->nonce);
@@ -586,6 +583,7 @@ static void send_list(struct fact_list *list)
 	text = json_text(json);
 	options.text = text;
 	options.nonce = list->nonce;
+	assert(!list->cas);
 	list->cas = cas_append(agentd->daemon->bus, &options, on_appended, on_waiting, list);
 }
 

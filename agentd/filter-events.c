@@ -181,7 +181,7 @@ int filter_events_new(sd_event *loop, const char *table, unsigned *group,
 		      const struct filter_events_ops *ops, void *userdata,
 		      struct filter_events **ret)
 {
-	struct filter_events *events = xcalloc(1, sizeof(*events));
+	_cleanup_(filter_events_freep) struct filter_events *events = xcalloc(1, sizeof(*events));
 	int r;
 
 	events->table = xstrdup(table);
@@ -197,10 +197,8 @@ int filter_events_new(sd_event *loop, const char *table, unsigned *group,
 			      &events->packets_source);
 	if (r >= 0 && bind_group(events->packets, *group) < 0)
 		*group = 0;
-	if (r < 0)
-		filter_events_free(events);
-	else
-		*ret = events;
+	if (r >= 0)
+		*ret = steal(events);
 	return r;
 }
 

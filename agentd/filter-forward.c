@@ -11,6 +11,8 @@
 
 #define TABLE "ip filter"
 
+DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
+
 static const char *const chains[] = { "DOCKER-USER", "FORWARD" };
 
 bool forward_is_chain(const char *name)
@@ -108,7 +110,7 @@ static int change(struct nft_ctx *nft, const char *chain, const json_t *list, co
 
 int forward_set(const char *bridge, const char *mesh, bool permit)
 {
-	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	int r = 0;
 
 	if (!nft)
@@ -126,6 +128,5 @@ int forward_set(const char *bridge, const char *mesh, bool permit)
 		if (permit)
 			break;
 	}
-	nft_ctx_free(nft);
 	return r;
 }

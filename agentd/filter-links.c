@@ -244,7 +244,7 @@ static int on_events(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 int filter_links_new(sd_event *loop, const char *bridge, const char *mesh,
 		     void (*changed)(void *userdata), void *userdata, struct filter_links **ret)
 {
-	struct filter_links *links = xcalloc(1, sizeof(*links));
+	_cleanup_(filter_links_freep) struct filter_links *links = xcalloc(1, sizeof(*links));
 	int r;
 
 	links->name = xstrdup(bridge);
@@ -259,10 +259,8 @@ int filter_links_new(sd_event *loop, const char *bridge, const char *mesh,
 				    on_events, links);
 	if (r >= 0)
 		r = dump(links);
-	if (r < 0)
-		filter_links_free(links);
-	else
-		*ret = links;
+	if (r >= 0)
+		*ret = steal(links);
 	return r;
 }
 

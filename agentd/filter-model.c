@@ -21,6 +21,17 @@ struct gathered {
 	const struct filter_view *view;
 };
 
+static void gathered_clear(struct gathered *all)
+{
+	map_clear(&all->addresses, NULL);
+	map_clear(&all->macs, NULL);
+	free(all->containers);
+	free(all->services);
+	free(all->publishes);
+	free(all->ports);
+	free(all->links);
+}
+
 /* --- containers */
 
 static void add_container(struct gathered *all, struct filter_container container)
@@ -39,12 +50,6 @@ static void add_local(const char *ns, const char *service, const char *address, 
 	mac = address_mac(address);
 	map_put(&all->macs, mac, (void *)(uintptr_t)address);
 	add_container(all, (struct filter_container){ ns, service, address, true });
-}
-
-static void add_fact(struct instance *fact, void *userdata)
-{
-	if (fact->state != INSTANCE_GONE)
-		add_local(fact->ns, fact->service, fact->address, userdata);
 }
 
 /* This machine's own containers are known sooner than they are stored. Another machine cannot claim
@@ -168,7 +173,7 @@ static void add_pool(struct map *pools, const char *subnet)
 
 static char *pools_of(const char *subnet, const struct filter_view *view)
 {
-	struct map pools = MAP_INIT;
+	_cleanup_(map_clear_keys) struct map pools = MAP_INIT;
 	struct strbuf text = STRBUF_INIT;
 
 	add_pool(&pools, subnet);
@@ -177,7 +182,6 @@ static char *pools_of(const char *subnet, const struct filter_view *view)
 	for (struct map_item *i = NULL; (i = map_next(&pools, i));)
 		strbuf_printf(&text, "%s%s", text.size ? ", " : "{ ", i->key);
 	strbuf_puts(&text, " }");
-	map_clear(&pools, NULL);
 	return strbuf_steal(&text);
 }
 
@@ -185,7 +189,8 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 		     const struct filter_links *links, unsigned group)
 {
 	const struct agentd_config *config = agentd->config;
-	struct gathered all = { .bridge = agentd->network.address, .view = view };
+	_cleanup_(gathered_clear) struct gathered all = { .bridge = agentd->network.address,
+							  .view = view };
 	_cleanup_free_ char *pool = pools_of(agentd->network.subnet, view);
 	struct filter_model model = {
 		.bridge = config->bridge,
@@ -198,12 +203,10 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 		.open = streq(config->isolation, FILTER_OPEN),
 		.temporary = config->temporary_filter,
 	};
-	char *rules;
 
-	facts_each(agentd->facts, add_fact, &all);
-	runs_each(agentd->runs, add_local, &all);
+	network_each_address(&agentd->network, add_local, &all);
 	for (struct map_item *i = NULL; (i = map_next(&view->entries, i));)
-		if (filter_view_counts(view, i->value))
+		if (filter_view_is_current(view, i->value))
 			add_entry(i->value, config->daemon.machine, &all);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		add_published(agentd, i->value, &all);
@@ -220,15 +223,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 	model.n_ports = all.n_ports;
 	model.links = all.links;
 	model.n_links = all.n_links;
-	rules = filter_rules(&model);
-	map_clear(&all.addresses, NULL);
-	map_clear(&all.macs, NULL);
-	free(all.containers);
-	free(all.services);
-	free(all.publishes);
-	free(all.ports);
-	free(all.links);
-	return rules;
+	return filter_rules(&model);
 }
 
 /* --- the owner of an address */
@@ -246,18 +241,11 @@ static void find_owner(const char *ns, const char *service, const char *address,
 		wanted->owner = xasprintf("%s/%s", ns, service);
 }
 
-static void find_fact(struct instance *fact, void *userdata)
-{
-	if (fact->state != INSTANCE_GONE)
-		find_owner(fact->ns, fact->service, fact->address, userdata);
-}
-
 char *filter_owner(const struct agentd *agentd, const struct filter_view *view, const char *address)
 {
 	struct wanted wanted = { .address = address };
 
-	facts_each(agentd->facts, find_fact, &wanted);
-	runs_each(agentd->runs, find_owner, &wanted);
+	network_each_address(&agentd->network, find_owner, &wanted);
 	for (struct map_item *i = NULL; (i = map_next(&view->entries, i));) {
 		const struct filter_entry *entry = i->value;
 

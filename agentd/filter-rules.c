@@ -16,7 +16,7 @@
 
 /* The store's routes, which meshd restricts further; meshd itself; the store's leaf links. */
 #define MESH_PORTS "6222, 7421, 7422"
-#define NETWORK_BYTES 3	       /* of an address on the bridge that all of this machine's have */
+#define NETWORK_BYTES 3 /* of an address on the bridge that all of this machine's have */
 
 bool filter_name_valid(const char *bridge)
 {
@@ -87,6 +87,11 @@ struct targets {
 	size_t n_items;
 };
 
+static void targets_clear(struct targets *targets)
+{
+	free(targets->items);
+}
+
 static struct targets local_targets(const struct filter_model *model)
 {
 	struct targets targets = { 0 };
@@ -134,8 +139,9 @@ static bool put_namespace(const struct filter_model *model, const struct targets
 static void put_namespaces(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements sources = { 0 };
-	struct targets targets = local_targets(model);
-	struct map seen = MAP_INIT, chains = MAP_INIT; /* names of namespaces */
+	_cleanup_(targets_clear) struct targets targets = local_targets(model);
+	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
+	_cleanup_(map_clear_keys) struct map chains = MAP_INIT; /* names of namespaces */
 
 	for (size_t i = 0; i < model->n_containers; i++) {
 		const struct filter_container *from = &model->containers[i];
@@ -147,9 +153,6 @@ static void put_namespaces(const struct filter_model *model, struct strbuf *rule
 			element(&sources, "%s : goto from-%s", from->address, from->ns);
 	}
 	put_set(rules, "map", "sources", "ipv4_addr : verdict", &sources);
-	map_clear(&seen, NULL);
-	map_clear(&chains, NULL);
-	free(targets.items);
 }
 
 /* --- ports of the machine */
@@ -201,7 +204,7 @@ static void put_published(const struct filter_model *model, struct strbuf *rules
 static void put_open_ports(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements elements = { 0 };
-	struct map seen = MAP_INIT;
+	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
 
 	for (size_t i = 0; i < model->n_publishes; i++) {
 		const struct filter_publish *publish = &model->publishes[i];
@@ -212,7 +215,6 @@ static void put_open_ports(const struct filter_model *model, struct strbuf *rule
 			element(&elements, "%s", port);
 	}
 	put_set(rules, "set", "open-ports", "inet_proto . inet_service", &elements);
-	map_clear(&seen, NULL);
 }
 
 /* --- refusals */
@@ -239,7 +241,7 @@ static void put_refusal(const struct filter_model *model, struct strbuf *rules, 
 static void put_neighbours(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements elements = { 0 };
-	struct map seen = MAP_INIT;
+	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
 
 	for (size_t i = 0; i < model->n_containers; i++) {
 		const struct filter_container *from = &model->containers[i];
@@ -256,7 +258,6 @@ static void put_neighbours(const struct filter_model *model, struct strbuf *rule
 			      "\tchain from-%s {\n\t\tip daddr @%s accept\n\t\tgoto other\n\t}\n",
 			      from->ns, set);
 	}
-	map_clear(&seen, NULL);
 }
 
 static const struct filter_container *container_at(const struct filter_model *model,

@@ -107,9 +107,10 @@ int filter_view_take(struct filter_view *view, const char *subject, const char *
 	return 0;
 }
 
-bool filter_view_counts(const struct filter_view *view, const struct filter_entry *entry)
+bool filter_view_is_current(const struct filter_view *view, const struct filter_entry *entry)
 {
-	const struct member *member = entry->machine ? map_get(&view->members, entry->machine) : NULL;
+	const struct member *member =
+		entry->machine ? map_get(&view->members, entry->machine) : NULL;
 
 	return !member || member->life_cycle != MACHINE_REMOVED;
 }

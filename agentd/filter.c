@@ -9,21 +9,23 @@
 #define GROUP_BASE 0x5000u /* of netlink; the number of the machine's /24 is added */
 #define NEEDS "agentd needs CAP_NET_ADMIN, or `isolation = off`"
 
+DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
+
 struct filter {
 	struct agentd *agentd;
 	struct nft_ctx *nft;
-	struct projection *projection;
+	const struct filter_ops *ops;
 	struct filter_view view;
 	struct filter_links *links;
 	struct filter_events *events; /* NULL: the network is not known yet */
 	struct deferred *ready;
-	struct timer *update, *retry, *save, *rest;
+	struct timer *update, *retry, *save, *idle;
 	struct timer *forward; /* NULL: there is no mesh */
 	int mesh_mtu;	       /* 0: its device does not exist yet */
 	unsigned group;
-	uint64_t refused; /* packets that were reported */
-	bool loaded;	  /* the heads and the other machines' containers are known */
-	bool recalled;	  /* the tables are there as they were last: this process needs no bus */
+	uint64_t refused;  /* packets that were reported */
+	bool loaded;	   /* the heads and the other machines' containers are known */
+	bool saved_loaded; /* the tables are there as they were last: this process needs no bus */
 	bool touched;
 	uint64_t next_usec; /* boot-time clock: the next update begins no earlier */
 	char *rules;	    /* in the kernel; NULL: not known */
@@ -37,13 +39,13 @@ struct filter {
 static bool run(struct filter *filter, const char *commands)
 {
 	daemon_keep_memory(true);
-	timer_arm(filter->rest, FILTER_REST_USEC);
+	timer_arm(filter->idle, FILTER_IDLE_USEC);
 	return nft_run_cmd_from_buffer(filter->nft, commands) == 0;
 }
 
 /* The context stays, because the kernel removes temporary tables with its socket. libnftables frees
  * what it remembers of the tables after a dry run. */
-static void on_rest(void *userdata)
+static void on_idle(void *userdata)
 {
 	struct filter *filter = userdata;
 
@@ -81,11 +83,12 @@ static void on_ready(void *userdata)
 {
 	struct filter *filter = userdata;
 
-	agentd_take_up(filter->agentd);
+	filter->ops->ready(filter->agentd);
 }
 
-static void install(struct filter *filter, char *rules)
+static void install(struct filter *filter, const char *rules)
 {
+	_cleanup_free_ char *reason = NULL;
 	const char *bridge = filter->agentd->config->bridge;
 
 	if (run(filter, rules)) {
@@ -94,21 +97,16 @@ static void install(struct filter *filter, char *rules)
 			deferred_schedule(filter->ready);
 		}
 		free(filter->rules);
-		filter->rules = rules;
+		filter->rules = xstrdup(rules);
 		free(steal(filter->error));
 		timer_arm_within(filter->save, FILTER_SAVE_USEC);
 		return;
 	}
-	free(rules);
 	free(steal(filter->rules));
 	filter->touched = true;
-	{
-		_cleanup_free_ char *reason = nft_reason(filter->nft);
-
-		set_error(filter,
-			  xasprintf("cannot change the packet filter's tables %s: %s; " NEEDS,
+	reason = nft_reason(filter->nft);
+	set_error(filter, xasprintf("cannot change the packet filter's tables %s: %s; " NEEDS,
 				    bridge, reason));
-	}
 }
 
 /* --- the file: after a boot the engine starts containers before agentd runs */
@@ -161,11 +159,9 @@ static int load(struct nft_ctx *nft, const struct agentd_config *config)
 
 int filter_restore(const struct agentd_config *config)
 {
-	struct nft_ctx *nft = nft_new();
-	int r = load(nft, config);
+	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nft_new();
 
-	nft_ctx_free(nft);
-	return r;
+	return load(nft, config);
 }
 
 /* --- events */
@@ -215,11 +211,6 @@ static void on_forward(void *userdata)
 	filter_check_engine(userdata);
 }
 
-int filter_mesh_mtu(const struct filter *filter)
-{
-	return filter && filter->mesh_mtu ? filter->mesh_mtu : MESH_MTU_DEFAULT;
-}
-
 /* --- */
 
 /* A table that an earlier process has left cannot be taken over by one that ends with agentd. */
@@ -247,19 +238,19 @@ static bool has_tables(struct filter *filter)
 	return has_table(filter, "inet") && has_table(filter, "bridge");
 }
 
-bool filter_recall(struct filter *filter)
+bool filter_load_saved(struct filter *filter)
 {
 	const struct agentd_config *config;
 
-	if (filter_ready(filter) || filter->recalled)
+	if (filter_ready(filter) || filter->saved_loaded)
 		return true;
 	config = filter->agentd->config;
 	if (config->temporary_filter)
 		remove_left(filter);
 	if (!has_tables(filter))
 		load(filter->nft, config);
-	filter->recalled = has_tables(filter);
-	return filter->recalled;
+	filter->saved_loaded = has_tables(filter);
+	return filter->saved_loaded;
 }
 
 /* The network is known: each machine has a group of its own for reports, also where several share a
@@ -285,7 +276,7 @@ static void follow_events(struct filter *filter)
 	if (!filter->group)
 		log_notice("cannot log refused packets: the kernel does not report them; load the "
 			   "module nfnetlink_log");
-	if (agentd->config->temporary_filter && !filter->recalled)
+	if (agentd->config->temporary_filter && !filter->saved_loaded)
 		remove_left(filter);
 }
 
@@ -295,7 +286,7 @@ static void pause_after(struct filter *filter, uint64_t began_usec)
 	uint64_t now = boot_now_usec();
 
 	filter->next_usec =
-		now + MIN2(FILTER_UPDATE_SHARE * (now - began_usec), FILTER_UPDATE_USEC);
+		now + MIN2(FILTER_TIME_DIVISOR * (now - began_usec), FILTER_UPDATE_USEC);
 }
 
 static void update(void *userdata)
@@ -303,7 +294,7 @@ static void update(void *userdata)
 	struct filter *filter = userdata;
 	const struct agentd *agentd = filter->agentd;
 	uint64_t began_usec = boot_now_usec();
-	char *rules;
+	_cleanup_free_ char *rules = NULL;
 
 	follow_events(filter);
 	/* Containers may run that are not known yet: until then the tables stay as they were. */
@@ -311,27 +302,21 @@ static void update(void *userdata)
 		return;
 	filter->touched = false;
 	rules = filter_collect(agentd, &filter->view, filter->links, filter->group);
-	if (streq(rules, filter->rules))
-		free(rules);
-	else
+	if (!streq(rules, filter->rules))
 		install(filter, rules);
 	pause_after(filter, began_usec);
 }
 
-static void on_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
-		     void *userdata)
+void filter_take(struct filter *filter, const char *subject, uint64_t sequence, const char *data,
+		 size_t size)
 {
-	struct filter *filter = userdata;
-
 	if (filter_view_take(&filter->view, subject, data, size) < 0)
 		log_warning("cannot decode entry %llu on %s; the packet filter keeps the last one",
 			    (unsigned long long)sequence, subject);
 }
 
-static void on_settled(_unused_ const struct watermark *applied, void *userdata)
+void filter_settled(struct filter *filter)
 {
-	struct filter *filter = userdata;
-
 	filter->loaded = true;
 	filter_touch(filter);
 }
@@ -345,7 +330,7 @@ static void on_links(void *userdata)
 	if (mtu == filter->mesh_mtu)
 		return;
 	filter->mesh_mtu = mtu;
-	network_ensure(&filter->agentd->network);
+	filter->ops->mtu(filter->agentd, mtu);
 }
 
 /* --- */
@@ -381,10 +366,10 @@ static int check(const struct agentd_config *config)
 	return 0;
 }
 
-int filter_new(struct agentd *agentd, struct filter **ret)
+int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filter **ret)
 {
 	const struct agentd_config *config = agentd->config;
-	struct filter *filter;
+	_cleanup_(filter_freep) struct filter *filter = NULL;
 	int r;
 
 	if (is_off(config))
@@ -396,12 +381,13 @@ int filter_new(struct agentd *agentd, struct filter **ret)
 		return r;
 	filter = xcalloc(1, sizeof(*filter));
 	filter->agentd = agentd;
+	filter->ops = ops;
 	filter->touched = true;
 	filter->update = timer_new(agentd->daemon->loop, update, filter);
 	filter->ready = deferred_new(agentd->daemon->loop, on_ready, filter);
 	filter->save = timer_new(agentd->daemon->loop, save, filter);
 	filter->retry = timer_new(agentd->daemon->loop, update, filter);
-	filter->rest = timer_new(agentd->daemon->loop, on_rest, filter);
+	filter->idle = timer_new(agentd->daemon->loop, on_idle, filter);
 	filter->nft = nft_new();
 	if (agentd_mesh(config)) {
 		filter->forward = timer_new(agentd->daemon->loop, permit_forward, filter);
@@ -409,12 +395,10 @@ int filter_new(struct agentd *agentd, struct filter **ret)
 	}
 	r = filter_links_new(agentd->daemon->loop, config->bridge, agentd_mesh(config), on_links,
 			     filter, &filter->links);
-	if (r < 0) {
-		filter_free(filter);
+	if (r < 0)
 		return log_errno(LOG_ERR, r, "cannot follow the ports of bridge %s",
 				 config->bridge);
-	}
-	*ret = filter;
+	*ret = steal(filter);
 	return 0;
 }
 
@@ -425,7 +409,6 @@ void filter_free(struct filter *filter)
 	if (filter->forward && filter->agentd->config->temporary_filter)
 		forward_set(filter->agentd->config->bridge, agentd_mesh(filter->agentd->config),
 			    false);
-	projection_free(filter->projection);
 	filter_view_clear(&filter->view);
 	filter_links_free(filter->links);
 	filter_events_free(filter->events);
@@ -433,27 +416,12 @@ void filter_free(struct filter *filter)
 	deferred_free(filter->ready);
 	timer_free(filter->retry);
 	timer_free(filter->save);
-	timer_free(filter->rest);
+	timer_free(filter->idle);
 	timer_free(filter->forward);
 	nft_ctx_free(filter->nft);
 	free(filter->rules);
 	free(filter->error);
 	free(filter);
-}
-
-void filter_start(struct filter *filter)
-{
-	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
-	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
-	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
-	_cleanup_free_ char *instances = subject_filter(SUBJECT_INSTANCES);
-	const char *const intent[] = { heads, members, NULL }, *const facts[] = { instances, NULL };
-	struct projection_options options = { .intent = intent, .facts = facts };
-
-	if (!filter)
-		return;
-	options.machine = filter->agentd->config->daemon.machine;
-	filter->projection = projection_new(filter->agentd->daemon->bus, &options, &ops, filter);
 }
 
 void filter_touch(struct filter *filter)

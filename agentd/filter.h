@@ -81,7 +81,7 @@ struct filter_view {
  * be decoded, and the last one stays. */
 int filter_view_take(struct filter_view *view, const char *subject, const char *data, size_t size);
 /* False: it is of a machine that was removed from the cluster. */
-bool filter_view_counts(const struct filter_view *view, const struct filter_entry *entry);
+bool filter_view_is_current(const struct filter_view *view, const struct filter_entry *entry);
 /* Whether a container of the machine can have this address. */
 bool filter_view_has(const struct filter_view *view, const char *machine, const char *address);
 void filter_view_clear(struct filter_view *view);
@@ -107,6 +107,7 @@ struct filter_links;
 int filter_links_new(sd_event *loop, const char *bridge, const char *mesh,
 		     void (*changed)(void *userdata), void *userdata, struct filter_links **ret);
 void filter_links_free(struct filter_links *links);
+DEFINE_CLEANUP(struct filter_links, filter_links_free);
 /* Index and MAC address of each port whose container is known; borrowed. */
 void filter_links_each(const struct filter_links *links,
 		       void (*fn)(int index, const char *mac, void *userdata), void *userdata);
@@ -141,33 +142,43 @@ int filter_events_new(sd_event *loop, const char *table, unsigned *group,
 		      const struct filter_events_ops *ops, void *userdata,
 		      struct filter_events **ret);
 void filter_events_free(struct filter_events *events);
+DEFINE_CLEANUP(struct filter_events, filter_events_free);
 
 /* filter.c: keeps the tables in the kernel up to date */
 struct filter;
+struct filter_ops {
+	/* The tables exist, for the first time or again: containers may start. */
+	void (*ready)(struct agentd *agentd);
+	/* The MTU of the mesh device has changed; `mtu` is in bytes. */
+	void (*mtu)(struct agentd *agentd, int mtu);
+};
 /* NULL: the configuration turns it off, and there is no mesh. 0, or a negative errno after logging
  * why. */
-int filter_new(struct agentd *agentd, struct filter **ret);
+int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filter **ret);
 void filter_free(struct filter *filter);
-void filter_start(struct filter *filter);
+DEFINE_CLEANUP(struct filter, filter_free);
+/* Applies the last entry of a subject, as filter_view_take does, and logs a decoding error. */
+void filter_take(struct filter *filter, const char *subject, uint64_t sequence, const char *data,
+		 size_t size);
+/* All entries so far have been applied: schedules an update of the tables. */
+void filter_settled(struct filter *filter);
 /* A container, its address or the network has changed. `filter` may be NULL, also below. */
 void filter_touch(struct filter *filter);
 /* Schedules a check of the forwarding rules, for example after the engine has started. */
 void filter_check_engine(struct filter *filter);
-/* Brings the tables up to date. False: no container may start yet; agentd_take_up is called when it
+/* Brings the tables up to date. False: no container may start yet; `ready` is called when it
  * may. */
 bool filter_ensure(struct filter *filter);
 /* The same as it was last known. */
 bool filter_ready(const struct filter *filter);
 /* The same at a boot, without the bus: tables as they were last are enough. */
-bool filter_recall(struct filter *filter);
+bool filter_load_saved(struct filter *filter);
 /* Why the tables cannot be made, borrowed; NULL: they are there, or will be soon. */
 const char *filter_problem(const struct filter *filter);
 /* Loads the tables as they were last. 0, also when there are none yet, or a negative errno after
  * logging why. */
 int filter_restore(const struct agentd_config *config);
 json_t *filter_status(const struct filter *filter);
-/* The MTU of the mesh's device, bytes. */
-int filter_mesh_mtu(const struct filter *filter);
 
 /* Values of the option `isolation`. */
 #define FILTER_CLOSED "closed"

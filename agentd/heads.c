@@ -52,7 +52,7 @@ static void begin(struct head_seen *seen);
 
 static int take(struct head_seen *seen, const struct stream_entry *entry, struct failure *failure)
 {
-	struct failure why = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	struct head *head = NULL;
 
 	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
@@ -61,7 +61,6 @@ static int take(struct head_seen *seen, const struct stream_entry *entry, struct
 			    "cannot decode entry %llu on %s: %s%s%s",
 			    (unsigned long long)entry->sequence, entry->subject,
 			    why.path ? why.path : "", why.path ? ": " : "", why.message);
-		failure_clear(&why);
 		return -EBADMSG;
 	}
 	head_free(seen->head);
@@ -95,6 +94,7 @@ static void begin(struct head_seen *seen)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, seen->ns, NULL);
 
+	assert(!seen->request);
 	seen->again = false;
 	seen->begun++;
 	stream_last(seen->heads->agentd->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,

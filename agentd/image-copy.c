@@ -36,11 +36,11 @@ struct copy {
 	char ***local; /* their layers */
 	size_t n_local;
 
-	struct bus_request *asking;
+	struct bus_request *offer_request;
 	struct image_offered *offer; /* the last one */
-	struct timer *again, *idle, *patience, *limit;
-	int lies;    /* contents that differed from their digest */
-	char *error; /* of the last connection or request */
+	struct timer *retry, *idle, *stall, *limit;
+	int mismatches; /* contents that differed from their digest */
+	char *error;	/* of the last connection or request */
 
 	int fd; /* the connection, or -1 */
 	sd_event_source *source;
@@ -48,8 +48,8 @@ struct copy {
 
 	struct strbuf config;
 	char **layers;
-	size_t have; /* lowest layers that the engine has */
-	bool whole;  /* a partial load failed: copy all layers */
+	size_t have;	 /* lowest layers that the engine has */
+	bool all_layers; /* a partial load failed: copy all layers */
 	struct content *contents;
 	size_t n_contents, at;
 	int archive; /* -1: none yet */
@@ -81,10 +81,10 @@ static void clear_contents(struct copy *copy)
 static void release(struct copy *copy)
 {
 	disconnect(copy);
-	bus_request_cancel(steal(copy->asking));
+	bus_request_cancel(steal(copy->offer_request));
 	engine_cancel(steal(copy->request));
-	timer_disarm(copy->again);
-	timer_disarm(copy->patience);
+	timer_disarm(copy->retry);
+	timer_disarm(copy->stall);
 	timer_disarm(copy->limit);
 	if (copy->archive >= 0)
 		close(copy->archive);
@@ -114,10 +114,10 @@ static void broken(struct copy *copy, const char *why)
 	disconnect(copy);
 	free(copy->error);
 	copy->error = xstrdup(why);
-	if (copy->lies >= COPY_LIES_MAX)
+	if (copy->mismatches >= COPY_MISMATCHES_MAX)
 		finish(copy, copy->error);
 	else
-		timer_arm(copy->again, COPY_RETRY_USEC);
+		timer_arm(copy->retry, COPY_RETRY_USEC);
 }
 
 static void connect_to(struct copy *copy);
@@ -127,14 +127,14 @@ static void on_offer(const struct failure *failure, void *answer, void *userdata
 	const struct image_offered *offered = answer;
 	struct copy *copy = userdata;
 
-	copy->asking = NULL;
+	copy->offer_request = NULL;
 	if (failure) {
 		broken(copy, failure->message);
 	} else if (streq(offered->state, "failed")) {
 		finish(copy, offered->reason ? offered->reason : "it cannot be exported");
 	} else if (!streq(offered->state, "ready") || !offered->address || !offered->token) {
-		timer_arm(copy->patience, COPY_PATIENCE_USEC);
-		timer_arm(copy->again, COPY_AGAIN_USEC);
+		timer_arm(copy->stall, COPY_STALL_USEC);
+		timer_arm(copy->retry, COPY_POLL_USEC);
 	} else {
 		image_offered_free(copy->offer);
 		copy->offer = codec_copy(&image_offered_schema, offered);
@@ -148,7 +148,7 @@ static void ask_offer(void *userdata)
 	const struct image_offer request = { .digest = copy->id };
 
 	bus_ask(copy->agentd->daemon->bus, SUBJECT_IMAGE_OFFER, copy->from, &request,
-		COPY_OFFER_USEC, on_offer, copy, &copy->asking);
+		COPY_OFFER_USEC, on_offer, copy, &copy->offer_request);
 }
 
 /* --- the engine gets the archive */
@@ -181,11 +181,11 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 	copy->request = NULL;
 	if (!error) {
 		finish(copy, NULL);
-	} else if (copy->have && !copy->whole) {
+	} else if (copy->have && !copy->all_layers) {
 		/* The local image with the shared layers may have been removed in the meantime. */
 		log_info("cannot load image %s: %s; copying all of its layers", copy->id, error);
-		copy->whole = true;
-		timer_arm(copy->patience, COPY_PATIENCE_USEC);
+		copy->all_layers = true;
+		timer_arm(copy->stall, COPY_STALL_USEC);
 		if (plan_layers(copy) == 0)
 			ask_offer(copy);
 	} else {
@@ -198,7 +198,7 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 static void load(struct copy *copy)
 {
 	disconnect(copy);
-	timer_disarm(copy->patience);
+	timer_disarm(copy->stall);
 	engine_upload(copy->agentd->engine, "/images/load?quiet=1", copy->archive,
 		      (uint64_t)copy->archive_size, COPY_LOAD_USEC, on_loaded, copy,
 		      &copy->request);
@@ -288,7 +288,7 @@ static int open_archive(struct copy *copy)
 	return copy->archive < 0 ? -errno : 0;
 }
 
-static bool has_room(const struct copy *copy)
+static bool has_space(const struct copy *copy)
 {
 	struct statvfs fs;
 
@@ -304,12 +304,12 @@ static int plan_layers(struct copy *copy)
 
 	clear_contents(copy);
 	copy->have = 0;
-	for (size_t i = 0; i < copy->n_local && !copy->whole; i++)
+	for (size_t i = 0; i < copy->n_local && !copy->all_layers; i++)
 		copy->have = MAX2(copy->have, layers_common(copy->layers, copy->local[i]));
 	r = open_archive(copy);
 	if (r == 0)
 		r = write_archive(copy);
-	if (r == 0 && !has_room(copy))
+	if (r == 0 && !has_space(copy))
 		r = -ENOSPC;
 	if (r == -EFBIG)
 		finish(copy, "one of its layers is missing there, or larger than 8 GiB");
@@ -339,7 +339,7 @@ static int take_config(struct copy *copy)
 }
 
 /* Verifies the received content against its digest. After a mismatch it is fetched again. */
-static bool is_genuine(struct copy *copy, struct content *content)
+static bool matches_digest(struct copy *copy, struct content *content)
 {
 	unsigned char hash[crypto_hash_sha256_BYTES];
 	_cleanup_free_ char *hex = NULL;
@@ -348,7 +348,7 @@ static bool is_genuine(struct copy *copy, struct content *content)
 	hex = hex_text(hash, sizeof(hash));
 	if (streq(hex, strchr(content->digest, ':') + 1))
 		return true;
-	copy->lies++;
+	copy->mismatches++;
 	content->got = 0;
 	crypto_hash_sha256_init(&content->hash);
 	if (!copy->layers)
@@ -359,7 +359,7 @@ static bool is_genuine(struct copy *copy, struct content *content)
 /* False: the copy has ended, or the connection is broken. */
 static bool end_content(struct copy *copy)
 {
-	if (!is_genuine(copy, &copy->contents[copy->at])) {
+	if (!matches_digest(copy, &copy->contents[copy->at])) {
 		broken(copy, "the received data does not match its digest");
 		return false;
 	}
@@ -414,7 +414,7 @@ static bool receive(struct copy *copy)
 	}
 	if (n > 0) {
 		timer_arm(copy->idle, COPY_IDLE_USEC);
-		timer_arm(copy->patience, COPY_PATIENCE_USEC);
+		timer_arm(copy->stall, COPY_STALL_USEC);
 	}
 	copy->progress(copy->userdata);
 	return content->got < content->size || end_content(copy);
@@ -563,7 +563,7 @@ static void on_images(const struct engine_answer *answer, void *userdata)
 
 /* --- begin and end */
 
-static void on_patience(void *userdata)
+static void on_stall(void *userdata)
 {
 	struct copy *copy = userdata;
 
@@ -588,11 +588,11 @@ struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, l
 	copy->done = done;
 	copy->userdata = userdata;
 	copy->fd = copy->archive = -1;
-	copy->again = timer_new(loop, ask_offer, copy);
+	copy->retry = timer_new(loop, ask_offer, copy);
 	copy->idle = timer_new(loop, on_idle, copy);
-	copy->patience = timer_new(loop, on_patience, copy);
+	copy->stall = timer_new(loop, on_stall, copy);
 	copy->limit = timer_new(loop, on_limit, copy);
-	timer_arm(copy->patience, COPY_PATIENCE_USEC);
+	timer_arm(copy->stall, COPY_STALL_USEC);
 	timer_arm(copy->limit, COPY_USEC);
 	/* Podman 4 loads an archive only if it has every layer. */
 	if (agentd->engine->podman)
@@ -616,9 +616,9 @@ void copy_free(struct copy *copy)
 	strv_free(copy->layers);
 	strbuf_clear(&copy->config);
 	image_offered_free(copy->offer);
-	timer_free(copy->again);
+	timer_free(copy->retry);
 	timer_free(copy->idle);
-	timer_free(copy->patience);
+	timer_free(copy->stall);
 	timer_free(copy->limit);
 	free(copy->error);
 	free(copy->id);

@@ -6,7 +6,6 @@
  *   a digest, blank, an offset \n      → the rest of that content
  *
  * A client that breaks these rules, or sends nothing, is disconnected. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -378,7 +377,7 @@ static int on_accept(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	c->file = -1;
 	c->in.secret = true;
 	c->idle = timer_new(exports->agentd->daemon->loop, on_idle, c);
-	timer_arm(c->idle, COPY_GREET_USEC);
+	timer_arm(c->idle, COPY_HANDSHAKE_USEC);
 	LIST_INSERT_HEAD(&exports->connections, c, entry);
 	exports->n_connections++;
 	if (sd_event_add_io(exports->agentd->daemon->loop, &c->source, taken, EPOLLIN, on_io, c) <
@@ -480,36 +479,17 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 
 /* --- all */
 
-static char *outdated_export(const struct exports *exports, uint64_t now)
-{
-	for (struct map_item *i = NULL; (i = map_next(&exports->all, i));)
-		if (now - ((struct export *)i->value)->used > COPY_KEEP_USEC)
-			return xstrdup(i->key);
-	return NULL;
-}
-
-static char *outdated_token(const struct exports *exports, uint64_t now)
-{
-	for (struct map_item *i = NULL; (i = map_next(&exports->tokens, i));)
-		if (((struct permit *)i->value)->until <= now)
-			return xstrdup(i->key);
-	return NULL;
-}
-
 static void on_tidy(void *userdata)
 {
 	struct exports *exports = userdata;
 	uint64_t now = boot_now_usec();
-	char *key;
 
-	while ((key = outdated_export(exports, now))) {
-		export_free(map_remove(&exports->all, key));
-		free(key);
-	}
-	while ((key = outdated_token(exports, now))) {
-		permit_free(map_remove(&exports->tokens, key));
-		free(key);
-	}
+	for (struct map_item *i = NULL; (i = map_next(&exports->all, i));)
+		if (now - ((struct export *)i->value)->used > COPY_KEEP_USEC)
+			export_free(map_remove(&exports->all, i->key));
+	for (struct map_item *i = NULL; (i = map_next(&exports->tokens, i));)
+		if (((struct permit *)i->value)->until <= now)
+			permit_free(map_remove(&exports->tokens, i->key));
 	if (exports->all.count || exports->tokens.count)
 		timer_arm(exports->tidy, TIDY_USEC);
 	else if (!exports->n_connections)
@@ -519,7 +499,7 @@ static void on_tidy(void *userdata)
 /* Removes exports left by an earlier process. */
 static void remove_old(const char *directory)
 {
-	DIR *entries = opendir(directory);
+	_cleanup_(closedirp) DIR *entries = opendir(directory);
 	const struct dirent *entry;
 
 	while (entries && (entry = readdir(entries))) {
@@ -528,8 +508,6 @@ static void remove_old(const char *directory)
 		if (entry->d_name[0] != '.')
 			directory_remove(path);
 	}
-	if (entries)
-		closedir(entries);
 }
 
 struct exports *exports_new(struct agentd *agentd)

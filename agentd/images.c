@@ -172,7 +172,7 @@ static void report(struct image_job *job, const char *message)
 	progress.state = xstrdup(job->state);
 	progress.message = xstrdup(message);
 	sum(job, &progress.done_bytes, &progress.total_bytes);
-	bus_progress(job->images->agentd, job->deploy, &progress);
+	progress_send(job->images->agentd, job->deploy, &progress);
 	codec_clear(&progress_schema, &progress);
 }
 

@@ -3,7 +3,6 @@
  * read: agentd.logs serves it, and that request needs the scope of the namespace. */
 #include "agentd/agentd.h"
 
-#include <dirent.h>
 #include <endian.h>
 #include <sys/stat.h>
 
@@ -75,7 +74,7 @@ static char *instance_path(const char *state, const struct instance *of)
 /* The paths of the directory's entries; owned by the caller. */
 static char **paths_in(const char *directory)
 {
-	DIR *stream = opendir(directory);
+	_cleanup_(closedirp) DIR *stream = opendir(directory);
 	const struct dirent *entry;
 	char **paths = NULL;
 
@@ -87,7 +86,6 @@ static char **paths_in(const char *directory)
 	while ((entry = readdir(stream)))
 		if (entry->d_name[0] != '.')
 			strv_push(&paths, xasprintf("%s/%s", directory, entry->d_name));
-	closedir(stream);
 	return paths;
 }
 

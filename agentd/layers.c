@@ -38,13 +38,10 @@ static const char *read_into(const char *id, const char *config, size_t size, ch
 
 char **layers_read(const char *id, const char *config, size_t size, const char **ret_why)
 {
-	char **layers = NULL;
+	_cleanup_(strv_freep) char **layers = NULL;
 
 	*ret_why = read_into(id, config, size, &layers);
-	if (!*ret_why)
-		return layers;
-	strv_free(layers);
-	return NULL;
+	return *ret_why ? NULL : steal(layers);
 }
 
 size_t layers_common(char *const *a, char *const *b)

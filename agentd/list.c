@@ -31,22 +31,23 @@ static void add_reservations(const struct agentd *agentd, struct agent_listed *l
 {
 	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));) {
 		const struct lock *lock = i->value;
-		struct reservation *place;
+		struct reservation *reservation;
 
 		if (!lock->held || lock->until <= boot_now_usec())
 			continue;
-		place = array_add(listed->reservations, listed->n_reservations);
-		codec_copy_into(&reservation_schema, place, &lock->reserve);
-		free(place->ns);
-		place->ns = xstrdup(lock->ns);
-		free(place->deploy);
-		place->deploy = xstrdup(lock->deploy);
-		place->epoch = lock->epoch;
+		reservation = array_add(listed->reservations, listed->n_reservations);
+		codec_copy_into(&reservation_schema, reservation, &lock->reserve);
+		free(reservation->ns);
+		reservation->ns = xstrdup(lock->ns);
+		free(reservation->deploy);
+		reservation->deploy = xstrdup(lock->deploy);
+		reservation->epoch = lock->epoch;
 	}
 }
 
 static void finish(struct listing *listing)
 {
+	assert(listing->pending > 0);
 	if (--listing->pending > 0)
 		return;
 	bus_call_ok(listing->call, &listing->listed);
@@ -157,11 +158,10 @@ static void on_containers(const struct engine_answer *answer, void *userdata)
 		return;
 	}
 	json_array_foreach (answer->json, i, item) {
-		struct container_seen seen;
+		_cleanup_(container_clear) struct container_seen seen = { 0 };
 
 		container_read(item, listing->agentd->config->network, &seen);
 		add_host_ports(listing, &seen);
-		container_clear(&seen);
 	}
 	/* Read now: it includes containers that were being created when the engine was asked. */
 	list_instances(listing->agentd, listing->ns, &listed->instances, &listed->n_instances);

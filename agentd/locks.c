@@ -91,7 +91,7 @@ static void forget_deploy(struct lock *lock)
 	pairs_free(&lock->ran);
 }
 
-bool locks_shown(struct locks *locks, const char *ns, int64_t epoch, const char *open)
+bool locks_raise_epoch(struct locks *locks, const char *ns, int64_t epoch, const char *open)
 {
 	struct lock *lock;
 
@@ -127,7 +127,7 @@ bool locks_take(struct locks *locks, const struct agent_lock *want, uint64_t now
 	return other;
 }
 
-void locks_message(struct locks *locks, const char *ns, const char *deploy, uint64_t now)
+void locks_renew(struct locks *locks, const char *ns, const char *deploy, uint64_t now)
 {
 	struct lock *lock = locks_get(locks, ns);
 

@@ -29,8 +29,8 @@ struct log_tail {
 	struct engine_request *request;
 	struct lines lines;
 	struct timer *resume;
-	uint64_t rest_until; /* boot-time clock: its next output is not read before */
-	bool paused;	     /* the engine waits until then */
+	uint64_t pause_until; /* boot-time clock: its next output is not read before */
+	bool paused;	      /* the engine waits until then */
 };
 
 struct logs {
@@ -98,7 +98,7 @@ static void finish(void *userdata)
 		progress.kind = PROGRESS_END;
 		progress.ns = xstrdup(stream->ns);
 		progress.slot = -1;
-		bus_progress(stream->logs->agentd, stream->id, &progress);
+		progress_send(stream->logs->agentd, stream->id, &progress);
 		codec_clear(&progress_schema, &progress);
 	}
 	map_remove(&stream->logs->streams, stream->key);
@@ -116,9 +116,9 @@ static void on_term(void *userdata)
 
 static char *base64(const char *data, size_t size)
 {
-	size_t room = sodium_base64_ENCODED_LEN(size, sodium_base64_VARIANT_ORIGINAL);
+	size_t capacity = sodium_base64_ENCODED_LEN(size, sodium_base64_VARIANT_ORIGINAL);
 
-	return sodium_bin2base64(xmalloc(room), room, (const unsigned char *)data, size,
+	return sodium_bin2base64(xmalloc(capacity), capacity, (const unsigned char *)data, size,
 				 sodium_base64_VARIANT_ORIGINAL);
 }
 
@@ -144,7 +144,7 @@ static void on_line(const char *name, const char *line, size_t size, bool cut, v
 		free(progress.message);
 		progress.message = more;
 	}
-	bus_progress(tail->stream->logs->agentd, tail->stream->id, &progress);
+	progress_send(tail->stream->logs->agentd, tail->stream->id, &progress);
 	codec_clear(&progress_schema, &progress);
 }
 
@@ -167,15 +167,15 @@ static enum http_flow on_output(_unused_ int status, const char *data, size_t si
 	struct logs *logs = tail->stream->logs;
 	uint64_t now = boot_now_usec(), took;
 
-	if (now < tail->rest_until) {
+	if (now < tail->pause_until) {
 		logs->paused += !tail->paused;
 		tail->paused = true;
-		timer_arm(tail->resume, tail->rest_until - now);
+		timer_arm(tail->resume, tail->pause_until - now);
 		return HTTP_PAUSE;
 	}
 	lines_feed(&tail->lines, data, size);
 	took = boot_now_usec() - now;
-	tail->rest_until = now + took * LOGS_PARTS * (logs->paused + 1);
+	tail->pause_until = now + took * LOGS_TIME_DIVISOR * (logs->paused + 1);
 	return HTTP_GO_ON;
 }
 
@@ -285,8 +285,7 @@ static void follow_again(struct log_stream *stream)
 {
 	for (struct map_item *i = NULL; (i = map_next(&stream->tails, i));) {
 		struct log_tail *tail = i->value;
-		const struct control *control =
-			agentd_control(stream->logs->agentd, tail->instance);
+		const struct control *control = control_get(stream->logs->agentd, tail->instance);
 
 		if (tail->request || !control || !control->container)
 			continue;

@@ -1,5 +1,5 @@
-/* Network: the containers' bridge, made from the subnet of this machine's member record. The
- * follower of that record reads the policies too: each follower costs the store work. */
+/* Network: creates the containers' bridge with the subnet in this machine's member record, and
+ * assigns its addresses. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>
@@ -26,8 +26,10 @@ static void on_retry(void *userdata)
 	network_ensure(userdata);
 }
 
-void network_new(struct agentd *agentd)
+void network_new(struct agentd *agentd, void (*on_ready)(struct agentd *agentd))
 {
+	agentd->network.on_ready = on_ready;
+	agentd->network.mtu = MESH_MTU_DEFAULT;
 	agentd->network.agentd = agentd;
 	agentd->network.error = xstrdup("the store has no member record of this machine yet");
 	agentd->network.retry = timer_new(agentd->daemon->loop, on_retry, &agentd->network);
@@ -35,7 +37,7 @@ void network_new(struct agentd *agentd)
 
 void network_free(struct network *network)
 {
-	stream_follow_free(network->follow);
+	map_clear(&network->commands, NULL);
 	engine_cancel(network->request);
 	timer_free(network->retry);
 	failure_clear(&network->difference);
@@ -48,12 +50,12 @@ void network_free(struct network *network)
 
 static void set_error(struct network *network, char *why)
 {
-	bool news = !streq(network->error, why);
+	bool changed = !streq(network->error, why);
 
 	network->ready = false;
 	free(network->error);
 	network->error = why;
-	if (news)
+	if (changed)
 		log_warning("cannot start containers: %s", network->error);
 }
 
@@ -66,7 +68,7 @@ static void is_ready(struct network *network)
 		log_info("containers' network %s: bridge %s, %s", network->agentd->config->network,
 			 network->agentd->config->bridge, network->subnet);
 	network->ready = true;
-	agentd_take_up(network->agentd);
+	network->on_ready(network->agentd);
 }
 
 static void on_created(const struct engine_answer *answer, void *userdata)
@@ -123,7 +125,7 @@ static struct network_plan plan_of(const struct network *network)
 		.address = network->address,
 		.machine = config->daemon.machine,
 		.mesh = agentd_mesh(config),
-		.mtu = filter_mesh_mtu(agentd->filter),
+		.mtu = network->mtu,
 		.engine = agentd->engine->version,
 		.podman = agentd->engine->podman,
 	};
@@ -199,7 +201,7 @@ static void on_users(const struct engine_answer *answer, void *userdata)
 		return;
 	if (!engine_ok(answer))
 		keep(network, answer->message, "retrying in 30 s");
-	else if (json_array_size(answer->json) || engine->making)
+	else if (json_array_size(answer->json) || engine->creating)
 		keep(network, "containers use it",
 		     "remove all containers from this machine: agentd then replaces it");
 	else
@@ -264,7 +266,8 @@ void network_ensure(struct network *network)
 {
 	_cleanup_free_ char *path = NULL;
 
-	if (!network->known || !network->subnet || !network->agentd->engine->up || network->request)
+	if (!network->started || !network->subnet || !network->agentd->engine->up ||
+	    network->request)
 		return;
 	path = xasprintf("/networks/%s", network->agentd->config->network);
 	engine_ask(network->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_seen, network,
@@ -273,57 +276,57 @@ void network_ensure(struct network *network)
 
 const char network_full[] = "all 253 addresses of this machine's network are in use";
 
+struct visit {
+	network_address_fn fn;
+	void *userdata;
+};
+
+static void visit_fact(struct instance *fact, void *userdata)
+{
+	const struct visit *visit = userdata;
+
+	if (fact->state != INSTANCE_GONE)
+		visit->fn(fact->ns, fact->service, fact->address, visit->userdata);
+}
+
+void network_each_address(const struct network *network, network_address_fn fn, void *userdata)
+{
+	facts_each(network->agentd->facts, visit_fact, &(struct visit){ fn, userdata });
+	for (struct map_item *i = NULL; (i = map_next(&network->commands, i));) {
+		const struct agent_run *order = i->value;
+
+		fn(order->command.ns, order->service->name, i->key, userdata);
+	}
+}
+
 struct taken {
 	struct address_use use;
 	const char *bridge;
 };
 
-static void take_fact(struct instance *fact, void *userdata)
-{
-	struct taken *taken = userdata;
-
-	if (fact->state != INSTANCE_GONE)
-		address_take(&taken->use, taken->bridge, fact->address);
-}
-
-static void take_run(_unused_ const char *ns, _unused_ const char *service, const char *address,
-		     void *userdata)
+static void take(_unused_ const char *ns, _unused_ const char *service, const char *address,
+		 void *userdata)
 {
 	struct taken *taken = userdata;
 
 	address_take(&taken->use, taken->bridge, address);
 }
 
-char *network_give_address(struct network *network)
+char *network_assign_address(struct network *network)
 {
 	struct taken taken = { .bridge = network->address };
 
-	facts_each(network->agentd->facts, take_fact, &taken);
-	runs_each(network->agentd->runs, take_run, &taken);
+	network_each_address(network, take, &taken);
 	return address_choose(&taken.use, network->address, &network->last);
 }
 
-static void on_entry(const struct stream_entry *entry, void *userdata)
+void network_set_member(struct network *network, const struct member *member)
 {
-	struct network *network = userdata;
-	struct failure failure = FAILURE_INIT;
-	struct member *member = NULL;
-	_cleanup_free_ char *address = NULL;
+	_cleanup_free_ char *address =
+		member->subnet ? network_bridge_address(member->subnet) : NULL;
 
-	if (policies_take(&network->agentd->policies, entry))
-		return;
-	if (codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&member,
-			&failure) < 0) {
-		log_warning("cannot decode entry %llu on %s: %s%s%s; the subnet stays as it was",
-			    (unsigned long long)entry->sequence, entry->subject,
-			    failure.path ? failure.path : "", failure.path ? ": " : "",
-			    failure.message);
-		failure_clear(&failure);
-		return;
-	}
 	free(network->overlay);
-	network->overlay = steal(member->overlay);
-	address = member->subnet ? network_bridge_address(member->subnet) : NULL;
+	network->overlay = xstrdup(member->overlay);
 	if (!address) {
 		set_error(network,
 			  xasprintf("this machine's member record has no subnet a.b.c.0/24 (%s)",
@@ -336,35 +339,14 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		network->address = steal(address);
 		network_ensure(network);
 	}
-	member_free(member);
-}
-
-static void on_live(_unused_ uint64_t sequence, void *userdata)
-{
-	struct network *network = userdata;
-
-	/* No container is started before the policies are known. */
-	if (!network->known) {
-		network->known = true;
-		network_ensure(network);
-	}
-	if (!network->subnet)
-		log_info("%s; waiting for the record", network->error);
 }
 
 void network_start(struct network *network)
 {
-	static const struct stream_follow_ops ops = { .entry = on_entry, .live = on_live };
-	_cleanup_free_ char *filter =
-		subject_make(SUBJECT_MEMBER, network->agentd->config->daemon.machine, NULL);
-	_cleanup_free_ char *policies = subject_filter(SUBJECT_POLICY);
-	const char *const filters[] = { filter, policies, NULL };
-	const struct stream_follow_options options = {
-		.domain = STORE_DOMAIN,
-		.stream = STREAM_INTENT,
-		.filters = filters,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-	};
-
-	network->follow = stream_follow_new(network->agentd->daemon->bus, &options, &ops, network);
+	if (!network->started) {
+		network->started = true;
+		network_ensure(network);
+	}
+	if (!network->subnet)
+		log_info("%s; waiting for the record", network->error);
 }

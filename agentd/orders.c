@@ -2,7 +2,6 @@
  * instance is started again from it, without the bus. Its secrets are sealed. */
 #include "agentd/agentd.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <unistd.h>
 
@@ -52,7 +51,7 @@ void order_remove(const struct agentd *agentd, const char *instance)
 char **orders_list(const struct agentd *agentd)
 {
 	_cleanup_free_ char *directory = xasprintf("%s/orders", agentd->config->daemon.state);
-	DIR *stream = opendir(directory);
+	_cleanup_(closedirp) DIR *stream = opendir(directory);
 	const struct dirent *entry;
 	char **instances = NULL;
 
@@ -62,7 +61,5 @@ char **orders_list(const struct agentd *agentd)
 		if (length > suffix && streq(entry->d_name + length - suffix, SUFFIX))
 			strv_push(&instances, xstrndup(entry->d_name, length - suffix));
 	}
-	if (stream)
-		closedir(stream);
 	return instances;
 }

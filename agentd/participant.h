@@ -9,7 +9,7 @@ enum command_needs {
 	NEEDS_OPEN = 1 << 1,	 /* the deploy must not be closed yet */
 	NEEDS_NO_EPOCH = 1 << 2, /* fence: a lower epoch than the stored one is answered, too */
 	NEEDS_NOTHING = 1 << 3,	 /* not a command: it only waits until the containers are known */
-	NEEDS_TURN = 1 << 4, /* its instance's stop or drain that has arrived before has ended */
+	NEEDS_ORDER = 1 << 4, /* its instance's stop or drain that has arrived before has ended */
 };
 struct admission_input {
 	const struct agent_command *command;
@@ -75,8 +75,8 @@ void commands_take(struct commands *commands, struct bus_call *call,
 /* A condition that commands wait for is met. */
 void commands_poll(struct commands *commands);
 /* The head that they wait for could not be read. */
-void commands_unread(struct commands *commands, const struct head_seen *seen,
-		     const struct failure *failure);
+void commands_head_failed(struct commands *commands, const struct head_seen *seen,
+			  const struct failure *failure);
 
 /* aborting.c (pure): presumed abort of one instance that a deploy has taken out of service */
 enum aborting_state {
@@ -166,11 +166,11 @@ int64_t locks_epoch(const struct locks *locks, const char *ns);
 bool locks_held(const struct lock *lock, const char *deploy, uint64_t now);
 /* A head shows this epoch, and this open deploy (NULL: none). True: it is higher than the stored
  * one; the lock of another deploy has ended. */
-bool locks_shown(struct locks *locks, const char *ns, int64_t epoch, const char *open);
+bool locks_raise_epoch(struct locks *locks, const char *ns, int64_t epoch, const char *open);
 /* True: another deploy than the namespace's last one. */
 bool locks_take(struct locks *locks, const struct agent_lock *want, uint64_t now);
 /* A message of the holder renews its lock. */
-void locks_message(struct locks *locks, const char *ns, const char *deploy, uint64_t now);
+void locks_renew(struct locks *locks, const char *ns, const char *deploy, uint64_t now);
 bool locks_release(struct locks *locks, const char *ns, const char *deploy);
 /* True: some have lapsed. */
 bool locks_lapse(struct locks *locks, uint64_t now);

@@ -25,12 +25,12 @@ struct prober {
 	struct engine_request *exec;
 	struct engine_request *output;
 	char *exec_id;
-	struct strbuf said; /* first output of an exec */
+	struct strbuf exec_output; /* first output of an exec */
 	prober_fn fn;
 	void *userdata;
 };
 
-static void stop_trying(struct prober *prober)
+static void cancel_probe(struct prober *prober)
 {
 	timer_disarm(prober->timeout);
 	prober->connecting = sd_event_source_disable_unref(prober->connecting);
@@ -45,12 +45,12 @@ static void stop_trying(struct prober *prober)
 
 static void passed(struct prober *prober)
 {
-	bool news = !prober->schedule.ready || prober->schedule.failures > 0;
+	bool changed = !prober->schedule.ready || prober->schedule.failures > 0;
 
-	stop_trying(prober);
+	cancel_probe(prober);
 	timer_arm(prober->due, schedule_passed(&prober->schedule, &prober->ready));
 	/* The last thing: it may free the probe. */
-	if (news)
+	if (changed)
 		prober->fn(EVENT_PASSED, NULL, prober->userdata);
 }
 
@@ -59,16 +59,16 @@ static void missed(struct prober *prober, const char *why)
 	enum schedule_verdict verdict;
 	uint64_t usec;
 
-	stop_trying(prober);
+	cancel_probe(prober);
 	verdict = schedule_missed(&prober->schedule, &prober->ready, boot_now_usec(), &usec);
 	timer_arm(prober->due, usec);
 	if (verdict == SCHEDULE_MISSED) {
 		prober->fn(EVENT_MISSED, why, prober->userdata);
-	} else if (verdict == SCHEDULE_SPENT) {
+	} else if (verdict == SCHEDULE_EXHAUSTED) {
 		_cleanup_free_ char *reason = xasprintf("not ready after %lld probes: %s",
 							(long long)prober->schedule.failures, why);
 
-		prober->fn(EVENT_SPENT, reason, prober->userdata);
+		prober->fn(EVENT_EXHAUSTED, reason, prober->userdata);
 	}
 }
 
@@ -193,32 +193,32 @@ static void on_exec_result(const struct engine_answer *answer, void *userdata)
 		return;
 	}
 	why = xasprintf("%s: exit code %lld%s%s", prober->ready.exec[0],
-			(long long)json_integer_value(code), prober->said.size ? ": " : "",
-			prober->said.size ? prober->said.text : "");
+			(long long)json_integer_value(code), prober->exec_output.size ? ": " : "",
+			prober->exec_output.size ? prober->exec_output.text : "");
 	missed(prober, why);
 }
 
-static void add_said(_unused_ const char *stream, const char *line, size_t size, _unused_ bool cut,
-		     void *userdata)
+static void add_output(_unused_ const char *stream, const char *line, size_t size,
+		       _unused_ bool cut, void *userdata)
 {
-	struct strbuf *said = userdata;
+	struct strbuf *exec_output = userdata;
 
-	for (size_t i = 0; i < size && said->size < EXEC_OUTPUT_MAX; i++)
+	for (size_t i = 0; i < size && exec_output->size < EXEC_OUTPUT_MAX; i++)
 		if (line[i] >= ' ' && line[i] < 127)
-			strbuf_add(said, &line[i], 1);
+			strbuf_add(exec_output, &line[i], 1);
 }
 
 static enum http_flow on_exec_output(_unused_ int status, const char *data, size_t size,
 				     void *userdata)
 {
 	struct prober *prober = userdata;
-	struct lines lines = { .fn = add_said, .userdata = &prober->said };
+	_cleanup_(lines_clear) struct lines lines = { .fn = add_output,
+						      .userdata = &prober->exec_output };
 
 	/* The first piece is enough for a reason; the rest only has to flow. */
-	if (prober->said.size == 0) {
+	if (prober->exec_output.size == 0) {
 		lines_feed(&lines, data, size);
 		lines_flush(&lines);
-		lines_clear(&lines);
 	}
 	return HTTP_GO_ON;
 }
@@ -266,7 +266,7 @@ static void try_exec(struct prober *prober)
 	for (char **word = prober->ready.exec; *word; word++)
 		json_array_append_new(command, json_string(*word));
 	json_object_set_new(body, "Cmd", command);
-	strbuf_clear(&prober->said);
+	strbuf_clear(&prober->exec_output);
 	engine_ask(prober->agentd->engine, "POST", path, body, prober->ready.timeout,
 		   on_exec_created, prober, &prober->exec);
 }
@@ -289,7 +289,7 @@ static void on_due(void *userdata)
 		try_tcp(prober);
 	else {
 		/* It has run for its time without ending. */
-		stop_trying(prober);
+		cancel_probe(prober);
 		prober->schedule.ready = true;
 		prober->fn(EVENT_PASSED, NULL, prober->userdata);
 	}
@@ -331,10 +331,10 @@ void prober_free(struct prober *prober)
 {
 	if (!prober)
 		return;
-	stop_trying(prober);
+	cancel_probe(prober);
 	timer_free(prober->due);
 	timer_free(prober->timeout);
-	strbuf_clear(&prober->said);
+	strbuf_clear(&prober->exec_output);
 	service_free(prober->service);
 	free(prober->container);
 	free(prober->address);

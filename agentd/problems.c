@@ -37,7 +37,7 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 			    "cannot reach the container engine at %s: %s; run `systemctl restart "
 			    "%s`, or " NEXT_LOG("agentd"),
 			    engine->socket, error, engine_units(engine));
-	else if (engine->silent_polls >= WATCH_SILENT_POLLS)
+	else if (engine->unanswered_polls >= WATCH_UNANSWERED_POLLS)
 		problem_raise(
 			list,
 			"container engine at %s does not answer: it is stopped or overloaded; "

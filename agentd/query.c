@@ -68,7 +68,7 @@ static struct instance *fact_of(const struct query *query, const struct query_it
  * fetched, its state has not changed yet. */
 static bool is_inspected(const struct query *query, const struct query_item *item)
 {
-	const struct control *control = agentd_control(query->queries->agentd, item->id);
+	const struct control *control = control_get(query->queries->agentd, item->id);
 
 	if (!control || !control->container)
 		return true;
@@ -156,7 +156,7 @@ void queries_serve(struct queries *queries, struct bus_call *call,
 	timer_arm(query->limit, QUERY_USEC);
 	for (char **id = request->instances; id && *id; id++) {
 		struct query_item *item = array_add(query->items, query->n_items);
-		struct control *control = agentd_control(queries->agentd, *id);
+		struct control *control = control_get(queries->agentd, *id);
 
 		item->id = xstrdup(*id);
 		item->inspection = control ? control_inspect(control) : 0;

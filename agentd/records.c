@@ -8,11 +8,11 @@
 #define RECORDS_GATHER_USEC 100000ull
 
 struct record {
-	char *id;      /* the engine's; NULL: not known */
-	bool restart;  /* agentd starts it after a reboot, as the engine does with others */
-	bool saved;    /* the name is in the file */
-	bool doubtful; /* an earlier request may have made it, or may still do so */
-	bool used;     /* this process has asked for it, and has not removed it */
+	char *id;	/* the engine's; NULL: not known */
+	bool restart;	/* agentd starts it after a reboot, as the engine does with others */
+	bool saved;	/* the name is in the file */
+	bool uncertain; /* an earlier request may have made it, or may still do so */
+	bool used;	/* this process has asked for it, and has not removed it */
 };
 
 struct records {
@@ -113,7 +113,7 @@ static int load(struct records *records)
 
 		record->id = value && *value ? xstrdup(value) : NULL;
 		record->saved = true;
-		record->doubtful = true;
+		record->uncertain = true;
 		map_put(&records->map, name, record);
 	}
 	json_array_foreach (json_object_get(json, "restart"), i, restart) {
@@ -128,7 +128,7 @@ static int load(struct records *records)
 int records_new(sd_event *loop, const char *directory, void (*saved)(int error, void *userdata),
 		void *userdata, struct records **ret)
 {
-	struct records *records = xcalloc(1, sizeof(*records));
+	_cleanup_(records_freep) struct records *records = xcalloc(1, sizeof(*records));
 	int r;
 
 	records->path = xasprintf("%s/containers.json", directory);
@@ -138,11 +138,9 @@ int records_new(sd_event *loop, const char *directory, void (*saved)(int error, 
 	records->gather = timer_new(loop, on_save, records);
 	records->incarnation = id_new();
 	r = load(records);
-	if (r < 0) {
-		records_free(records);
+	if (r < 0)
 		return r;
-	}
-	*ret = records;
+	*ret = steal(records);
 	return 0;
 }
 
@@ -185,15 +183,15 @@ bool records_expect(struct records *records, const char *name)
 	return record->saved;
 }
 
-void records_doubt(struct records *records, const char *name)
+void records_set_uncertain(struct records *records, const char *name)
 {
 	struct record *record = map_get(&records->map, name);
 
 	if (record)
-		record->doubtful = true;
+		record->uncertain = true;
 }
 
-void records_made(struct records *records, const char *name, const char *id)
+void records_created(struct records *records, const char *name, const char *id)
 {
 	struct record *record = record_add(records, name);
 
@@ -212,7 +210,7 @@ void records_remove(struct records *records, const char *name)
 
 	if (!record)
 		return;
-	if (record->doubtful && !record->id) {
+	if (record->uncertain && !record->id) {
 		record->used = false;
 		return;
 	}
@@ -224,7 +222,7 @@ bool records_awaits(const struct records *records, const char *name)
 {
 	const struct record *record = map_get(&records->map, name);
 
-	return record && record->doubtful && !record->id;
+	return record && record->uncertain && !record->id;
 }
 
 void records_forget(struct records *records, const char *ns)
@@ -276,5 +274,5 @@ bool records_owner(const struct records *records, const struct container_seen *s
 		return false;
 	if (record->id)
 		return streq(record->id, seen->id);
-	return record->doubtful && streq(seen->name, name);
+	return record->uncertain && streq(seen->name, name);
 }

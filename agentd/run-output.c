@@ -4,9 +4,9 @@
 #include "agentd/agentd.h"
 
 #define OUTPUT_USEC (2 * 1000000ull) /* that it may take after the end of the command */
-#define TURN_USEC 1000000ull
-#define TURN_BYTES (256 * 1024)
-#define TURN_LINES 500
+#define WINDOW_USEC 1000000ull
+#define WINDOW_BYTES (256 * 1024)
+#define WINDOW_LINES 500
 #define LAST_LINES 20 /* that are passed on in any case */
 
 struct run_output {
@@ -20,9 +20,9 @@ struct run_output {
 	uint64_t skip;	     /* bytes that were received before and are read again */
 	struct timer *limit; /* after the end of the command */
 	bool ended, reread;
-	struct timer *turn;  /* until the engine continues */
-	uint64_t turn_since; /* boot-time clock */
-	size_t turn_bytes, turn_lines;
+	struct timer *window;  /* until the engine continues */
+	uint64_t window_since; /* boot-time clock */
+	size_t window_bytes, window_lines;
 	size_t left_out; /* lines of this turn that were not passed on */
 	bool throttled;	 /* the engine has waited */
 	loop_fn complete;
@@ -30,7 +30,7 @@ struct run_output {
 };
 
 /* Takes ownership of `message`. */
-static void pass_on(struct run_output *output, const char *stream, char *message)
+static void forward(struct run_output *output, const char *stream, char *message)
 {
 	struct progress progress;
 
@@ -41,18 +41,18 @@ static void pass_on(struct run_output *output, const char *stream, char *message
 	progress.slot = INSTANCE_RUN_SLOT;
 	progress.stream = xstrdup(stream);
 	progress.message = message;
-	bus_progress(output->agentd, output->order->command.deploy, &progress);
+	progress_send(output->agentd, output->order->command.deploy, &progress);
 	codec_clear(&progress_schema, &progress);
 }
 
-static void begin_turn(struct run_output *output)
+static void begin_window(struct run_output *output)
 {
 	if (output->left_out)
-		pass_on(output, "stderr",
+		forward(output, "stderr",
 			xasprintf("… (%zu lines left out: more than %d per second)",
-				  output->left_out, TURN_LINES));
-	output->left_out = output->turn_lines = output->turn_bytes = 0;
-	output->turn_since = boot_now_usec();
+				  output->left_out, WINDOW_LINES));
+	output->left_out = output->window_lines = output->window_bytes = 0;
+	output->window_since = boot_now_usec();
 }
 
 static void on_line(const char *stream, const char *line, size_t size, bool cut, void *userdata)
@@ -63,9 +63,9 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 
 	free(output->last);
 	output->last = str_cut(message, REASON_MAX);
-	if (output->turn_lines < TURN_LINES) {
-		output->turn_lines++;
-		pass_on(output, stream, message);
+	if (output->window_lines < WINDOW_LINES) {
+		output->window_lines++;
+		forward(output, stream, message);
 	} else {
 		output->left_out++;
 		free(message);
@@ -77,25 +77,25 @@ static enum http_flow on_output(_unused_ int status, const char *data, size_t si
 	struct run_output *output = userdata;
 	size_t skipped = (size_t)MIN2(output->skip, (uint64_t)size);
 
-	if (boot_now_usec() - output->turn_since >= TURN_USEC)
-		begin_turn(output);
-	if (output->turn_bytes >= TURN_BYTES || output->left_out) {
+	if (boot_now_usec() - output->window_since >= WINDOW_USEC)
+		begin_window(output);
+	if (output->window_bytes >= WINDOW_BYTES || output->left_out) {
 		output->throttled = true;
-		timer_arm(output->turn, TURN_USEC);
+		timer_arm(output->window, WINDOW_USEC);
 		return HTTP_PAUSE;
 	}
-	output->turn_bytes += size;
+	output->window_bytes += size;
 	output->skip -= skipped;
 	output->received += size - skipped;
 	lines_feed(&output->lines, data + skipped, size - skipped);
 	return HTTP_GO_ON;
 }
 
-static void on_turn(void *userdata)
+static void on_window(void *userdata)
 {
 	struct run_output *output = userdata;
 
-	begin_turn(output);
+	begin_window(output);
 	if (output->request)
 		engine_resume(output->request);
 }
@@ -103,9 +103,9 @@ static void on_turn(void *userdata)
 static void is_complete(struct run_output *output)
 {
 	timer_disarm(output->limit);
-	timer_disarm(output->turn);
+	timer_disarm(output->window);
 	lines_flush(&output->lines);
-	begin_turn(output);
+	begin_window(output);
 	if (output->ended)
 		output->complete(output->userdata);
 }
@@ -135,8 +135,8 @@ static void read_last_lines(struct run_output *output)
 
 	lines_clear(&output->lines);
 	output->lines = (struct lines){ .fn = on_line, .userdata = output };
-	begin_turn(output);
-	pass_on(output, "stderr", xstrdup("… (output left out; its last lines follow)"));
+	begin_window(output);
+	forward(output, "stderr", xstrdup("… (output left out; its last lines follow)"));
 	read_output(output, tail);
 }
 
@@ -146,7 +146,7 @@ static void on_limit(void *userdata)
 {
 	struct run_output *output = userdata;
 
-	timer_disarm(output->turn);
+	timer_disarm(output->window);
 	engine_cancel(steal(output->request));
 	if (output->reread) {
 		is_complete(output);
@@ -174,7 +174,7 @@ struct run_output *run_output_new(struct agentd *agentd, const struct agent_run 
 	output->userdata = userdata;
 	output->lines = (struct lines){ .fn = on_line, .userdata = output };
 	output->limit = timer_new(agentd->daemon->loop, on_limit, output);
-	output->turn = timer_new(agentd->daemon->loop, on_turn, output);
+	output->window = timer_new(agentd->daemon->loop, on_window, output);
 	read_output(output, "&follow=1");
 	return output;
 }
@@ -199,7 +199,7 @@ void run_output_free(struct run_output *output)
 		return;
 	engine_cancel(output->request);
 	timer_free(output->limit);
-	timer_free(output->turn);
+	timer_free(output->window);
 	lines_clear(&output->lines);
 	free(output->container);
 	free(output->last);

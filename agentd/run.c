@@ -5,7 +5,7 @@
 #include "agentd/agentd.h"
 
 #define RUN_GRACE_S 2
-#define ASIDE_USEC (10 * 1000000ull)
+#define STOP_USEC (10 * 1000000ull)
 #define CANCELLED "its deploy has ended"
 
 struct run {
@@ -30,15 +30,24 @@ struct run {
 
 struct runs {
 	struct agentd *agentd;
+	void (*relist)(struct agentd *agentd);
 	struct map map; /* container name → struct run */
 };
 
-struct runs *runs_new(struct agentd *agentd)
+struct runs *runs_new(struct agentd *agentd, void (*relist)(struct agentd *agentd))
 {
 	struct runs *runs = xcalloc(1, sizeof(*runs));
 
 	runs->agentd = agentd;
+	runs->relist = relist;
 	return runs;
+}
+
+static void release_address(struct run *run)
+{
+	if (run->address)
+		map_remove(&run->runs->agentd->network.commands, run->address);
+	free(steal(run->address));
 }
 
 static void run_free(void *p)
@@ -52,7 +61,7 @@ static void run_free(void *p)
 	agent_run_free(run->order);
 	free(run->name);
 	free(run->container);
-	free(run->address);
+	release_address(run);
 	free(run->reason);
 	free(run);
 }
@@ -193,7 +202,7 @@ static void end(struct run *run, const char *state, int64_t exit_code, char *rea
 	run->reason = reason;
 	if (run->started)
 		record_end(run);
-	free(steal(run->address));
+	release_address(run);
 	filter_touch(agentd->filter);
 	if (run->ended)
 		publish_end(agentd->facts, fact_of(run->runs, run->name));
@@ -229,7 +238,7 @@ static void end_with(struct run *run, int64_t code)
 static void on_exit_code(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;
-	struct container_seen seen;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
 
 	run->request = NULL;
 	if (!engine_ok(answer)) {
@@ -241,7 +250,6 @@ static void on_exit_code(const struct engine_answer *answer, void *userdata)
 		end(run, "failed", -1, xstrdup("the engine reports that it has not ended"));
 	else
 		end_with(run, seen.exit_code);
-	container_clear(&seen);
 }
 
 static void inspect(struct run *run, const char *container, engine_fn fn)
@@ -288,7 +296,7 @@ static void stop(struct run *run)
 	_cleanup_free_ char *path =
 		xasprintf("/containers/%s/stop?t=%d", run->container, RUN_GRACE_S);
 
-	engine_ask_aside(run->runs->agentd->engine, "POST", path, ASIDE_USEC);
+	engine_ask_detached(run->runs->agentd->engine, "POST", path, STOP_USEC);
 }
 
 static void on_limit(void *userdata)
@@ -306,14 +314,13 @@ static void on_limit(void *userdata)
 static void on_address(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;
-	struct container_seen seen;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
 
 	run->request = NULL;
 	if (engine_ok(answer)) {
 		container_read(answer->json, run->runs->agentd->config->network, &seen);
 		if (seen.running && seen.address)
 			publish(run, seen.address);
-		container_clear(&seen);
 	}
 	wait_for_end(run);
 }
@@ -365,7 +372,7 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;
 	struct agentd *agentd = run->runs->agentd;
-	struct container_seen seen;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
 
 	run->request = NULL;
 	if (!engine_ok(answer)) {
@@ -381,13 +388,12 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 			      run->name));
 	} else {
 		run->container = xstrdup(seen.id);
-		records_made(agentd->records, run->name, seen.id);
+		records_created(agentd->records, run->name, seen.id);
 		if (seen.created)
 			start(run);
 		else
 			follow(run);
 	}
-	container_clear(&seen);
 }
 
 static void on_created(const struct engine_answer *answer, void *userdata)
@@ -399,7 +405,7 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	run->request = NULL;
 	if (answer->error < 0) {
 		run->unknown = true;
-		records_doubt(records, run->name);
+		records_set_uncertain(records, run->name);
 	}
 	if (engine_name_taken(answer)) {
 		inspect(run, run->name, on_found);
@@ -408,7 +414,7 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 		    xasprintf("the engine cannot create it: %s", answer->message));
 	} else {
 		run->container = xstrdup(id);
-		records_made(records, run->name, id);
+		records_created(records, run->name, id);
 		start(run);
 	}
 }
@@ -426,11 +432,12 @@ static void create(struct run *run)
 		return;
 	}
 	if (!run->address && !run->order->service->host_network) {
-		run->address = network_give_address(&agentd->network);
+		run->address = network_assign_address(&agentd->network);
 		if (!run->address) {
 			end(run, "failed", -1, xstrdup(network_full));
 			return;
 		}
+		map_put(&agentd->network.commands, run->address, run->order);
 		filter_touch(agentd->filter);
 	}
 	creation.address = run->address;
@@ -515,19 +522,6 @@ void runs_order(struct runs *runs, const struct agent_run *order, struct agent_r
 	ret->reason = xstrdup(run->reason);
 }
 
-void runs_each(const struct runs *runs,
-	       void (*fn)(const char *ns, const char *service, const char *address, void *userdata),
-	       void *userdata)
-{
-	for (struct map_item *i = NULL; (i = map_next(&runs->map, i));) {
-		const struct run *run = i->value;
-
-		if (run->address)
-			fn(run->order->command.ns, run->order->service->name, run->address,
-			   userdata);
-	}
-}
-
 /* --- the end of its deploy */
 
 /* Its container is removed when the process has ended, or when the engine has made it. */
@@ -550,7 +544,7 @@ void runs_remove(struct runs *runs, const char *name)
 	else if (fact && fact->container)
 		remove_container(runs, name, fact->container);
 	else if (fact)
-		adopt_begin(runs->agentd); /* only a list shows whether the engine has made it */
+		runs->relist(runs->agentd); /* only a list shows whether the engine has made it */
 }
 
 static bool is_locked(const struct runs *runs, const char *ns, const char *deploy)
@@ -625,7 +619,7 @@ void runs_found(struct runs *runs, struct container_seen *seen)
 	struct facts *facts = runs->agentd->facts;
 	struct instance *fact = fact_of(runs, seen->run);
 
-	records_made(runs->agentd->records, seen->run, seen->id);
+	records_created(runs->agentd->records, seen->run, seen->id);
 	/* agentd ended before it was stored. */
 	if (!fact) {
 		fact = facts_add(facts, steal(seen->command));
@@ -643,7 +637,7 @@ void runs_found(struct runs *runs, struct container_seen *seen)
 struct lost {
 	const struct runs *runs;
 	const struct map *containers;
-	char **names;
+	char ***names;
 };
 
 static void find_lost(struct instance *fact, void *userdata)
@@ -653,17 +647,17 @@ static void find_lost(struct instance *fact, void *userdata)
 
 	if (fact->slot == INSTANCE_RUN_SLOT && !(run && streq(run->state, "running")) &&
 	    !map_get(lost->containers, fact->id))
-		strv_push(&lost->names, xstrdup(fact->id));
+		strv_push(lost->names, xstrdup(fact->id));
 }
 
 void runs_adopt(struct runs *runs, const struct map *containers)
 {
-	struct lost lost = { runs, containers, NULL };
+	_cleanup_(strv_freep) char **names = NULL;
+	struct lost lost = { runs, containers, &names };
 
 	facts_each(runs->agentd->facts, find_lost, &lost);
-	for (char **name = lost.names; name && *name; name++)
+	for (char **name = names; name && *name; name++)
 		forget(runs, *name);
-	strv_free(lost.names);
 }
 
 void runs_died(struct runs *runs, const char *name, const char *container)

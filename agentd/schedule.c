@@ -8,8 +8,8 @@ static const uint64_t early_usec[] = { 5000,  10000,  20000,  30000,  50000,
 				       50000, 100000, 100000, 200000, 400000 };
 /* Delay of the next probe after a missed one of a ready instance, so that one lost packet does not
  * count. */
-#define DOUBT_USEC 1000000ull
-#define DOUBTS 2
+#define RECHECK_USEC 1000000ull
+#define UNREADY_FAILURES 2
 /* As Docker does: the delay doubles, and is reset by a process that ran for long. */
 #define RESTART_FIRST_USEC 100000ull
 #define RESTART_LAST_USEC (60 * 1000000ull)
@@ -31,8 +31,8 @@ enum schedule_verdict schedule_missed(struct schedule *schedule, const struct re
 				      uint64_t now, uint64_t *ret_usec)
 {
 	if (schedule->ready) {
-		*ret_usec = MIN2(DOUBT_USEC, ready->interval);
-		if (++schedule->failures < DOUBTS)
+		*ret_usec = MIN2(RECHECK_USEC, ready->interval);
+		if (++schedule->failures < UNREADY_FAILURES)
 			return SCHEDULE_WAIT;
 		*ret_usec = ready->interval;
 		return SCHEDULE_MISSED;
@@ -47,7 +47,7 @@ enum schedule_verdict schedule_missed(struct schedule *schedule, const struct re
 	    now < schedule->counted + ready->interval)
 		return SCHEDULE_WAIT;
 	schedule->counted = now;
-	return ++schedule->failures >= ready->retries ? SCHEDULE_SPENT : SCHEDULE_WAIT;
+	return ++schedule->failures >= ready->retries ? SCHEDULE_EXHAUSTED : SCHEDULE_WAIT;
 }
 
 uint64_t schedule_restart(unsigned *restarts, uint64_t ran_usec)

@@ -2,12 +2,15 @@
 #include "agentd/agentd.h"
 
 const char *const event_names[] = {
-	[EVENT_ORDERED] = "ordered", [EVENT_CREATED] = "created", [EVENT_STARTED] = "started",
-	[EVENT_PASSED] = "passed",   [EVENT_MISSED] = "missed",	  [EVENT_SPENT] = "spent",
-	[EVENT_DIED] = "died",	     [EVENT_ENDED] = "ended",	  [EVENT_RESTARTED] = "restarted",
-	[EVENT_REFUSED] = "refused", [EVENT_DRAIN] = "drain",	  [EVENT_STOP] = "stop",
-	[EVENT_STOPPED] = "stopped", [EVENT_RESUME] = "resume",	  [EVENT_REMOVE] = "remove",
-	[EVENT_REMOVED] = "removed", [EVENT_LOST] = "lost",	  NULL,
+	[EVENT_ORDERED] = "ordered",	 [EVENT_CREATED] = "created",
+	[EVENT_STARTED] = "started",	 [EVENT_PASSED] = "passed",
+	[EVENT_MISSED] = "missed",	 [EVENT_EXHAUSTED] = "retries exhausted",
+	[EVENT_DIED] = "died",		 [EVENT_ENDED] = "ended",
+	[EVENT_RESTARTED] = "restarted", [EVENT_REFUSED] = "refused",
+	[EVENT_DRAIN] = "drain",	 [EVENT_STOP] = "stop",
+	[EVENT_STOPPED] = "stopped",	 [EVENT_RESUME] = "resume",
+	[EVENT_REMOVE] = "remove",	 [EVENT_REMOVED] = "removed",
+	[EVENT_LOST] = "lost",		 NULL,
 };
 
 #define PULLING INSTANCE_PULLING
@@ -31,7 +34,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { STARTING, ACTION_PROBE },
 		[EVENT_PASSED] = { PULLING, nop },
 		[EVENT_MISSED] = { PULLING, nop },
-		[EVENT_SPENT] = { FAILED, ACTION_HALT },
+		[EVENT_EXHAUSTED] = { FAILED, ACTION_HALT },
 		[EVENT_DIED] = { FAILED, ACTION_HALT },
 		[EVENT_ENDED] = { FAILED, ACTION_HALT },
 		[EVENT_RESTARTED] = { PULLING, nop },
@@ -50,7 +53,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { STARTING, ACTION_PROBE },
 		[EVENT_PASSED] = { CREATED, nop },
 		[EVENT_MISSED] = { CREATED, nop },
-		[EVENT_SPENT] = { FAILED, ACTION_HALT },
+		[EVENT_EXHAUSTED] = { FAILED, ACTION_HALT },
 		[EVENT_DIED] = { FAILED, ACTION_HALT },
 		[EVENT_ENDED] = { FAILED, ACTION_HALT },
 		[EVENT_RESTARTED] = { CREATED, nop },
@@ -69,7 +72,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { STARTING, ACTION_PROBE },
 		[EVENT_PASSED] = { READY, nop },
 		[EVENT_MISSED] = { STARTING, nop },
-		[EVENT_SPENT] = { FAILED, ACTION_HALT },
+		[EVENT_EXHAUSTED] = { FAILED, ACTION_HALT },
 		[EVENT_DIED] = { FAILED, ACTION_HALT },
 		[EVENT_ENDED] = { FAILED, ACTION_HALT },
 		[EVENT_RESTARTED] = { FAILED, ACTION_HALT },
@@ -88,7 +91,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { READY, nop },
 		[EVENT_PASSED] = { READY, nop },
 		[EVENT_MISSED] = { UNREADY, nop },
-		[EVENT_SPENT] = { UNREADY, nop },
+		[EVENT_EXHAUSTED] = { UNREADY, nop },
 		[EVENT_DIED] = { UNREADY, ACTION_UNPROBE },
 		[EVENT_ENDED] = { FAILED, ACTION_UNPROBE },
 		[EVENT_RESTARTED] = { UNREADY, ACTION_PROBE },
@@ -107,7 +110,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { UNREADY, ACTION_PROBE },
 		[EVENT_PASSED] = { READY, nop },
 		[EVENT_MISSED] = { UNREADY, nop },
-		[EVENT_SPENT] = { UNREADY, nop },
+		[EVENT_EXHAUSTED] = { UNREADY, nop },
 		[EVENT_DIED] = { UNREADY, ACTION_UNPROBE },
 		[EVENT_ENDED] = { FAILED, ACTION_UNPROBE },
 		[EVENT_RESTARTED] = { UNREADY, ACTION_PROBE },
@@ -126,7 +129,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { DRAINING, nop },
 		[EVENT_PASSED] = { DRAINING, nop },
 		[EVENT_MISSED] = { DRAINING, nop },
-		[EVENT_SPENT] = { DRAINING, nop },
+		[EVENT_EXHAUSTED] = { DRAINING, nop },
 		[EVENT_DIED] = { DRAINING, nop },
 		[EVENT_ENDED] = { DRAINING, nop },
 		[EVENT_RESTARTED] = { DRAINING, nop },
@@ -145,7 +148,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { UNREADY, ACTION_PROBE },
 		[EVENT_PASSED] = { STOPPED, nop },
 		[EVENT_MISSED] = { STOPPED, nop },
-		[EVENT_SPENT] = { STOPPED, nop },
+		[EVENT_EXHAUSTED] = { STOPPED, nop },
 		[EVENT_DIED] = { STOPPED, nop },
 		[EVENT_ENDED] = { STOPPED, nop },
 		[EVENT_RESTARTED] = { DRAINING, ACTION_END },
@@ -164,7 +167,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { GONE, nop },
 		[EVENT_PASSED] = { GONE, nop },
 		[EVENT_MISSED] = { GONE, nop },
-		[EVENT_SPENT] = { GONE, nop },
+		[EVENT_EXHAUSTED] = { GONE, nop },
 		[EVENT_DIED] = { GONE, nop },
 		[EVENT_ENDED] = { GONE, nop },
 		[EVENT_RESTARTED] = { GONE, nop },
@@ -183,7 +186,7 @@ static const struct move moves[][EVENT_COUNT] = {
 		[EVENT_STARTED] = { FAILED, nop },
 		[EVENT_PASSED] = { FAILED, nop },
 		[EVENT_MISSED] = { FAILED, nop },
-		[EVENT_SPENT] = { FAILED, nop },
+		[EVENT_EXHAUSTED] = { FAILED, nop },
 		[EVENT_DIED] = { FAILED, nop },
 		[EVENT_ENDED] = { FAILED, nop },
 		[EVENT_RESTARTED] = { FAILED, nop },
@@ -200,6 +203,7 @@ static const struct move moves[][EVENT_COUNT] = {
 
 struct move states_move(enum instance_state state, enum event event)
 {
+	assert(state < ARRAY_SIZE(moves) && event < EVENT_COUNT);
 	return moves[state][event];
 }
 

@@ -44,6 +44,7 @@ void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK])
 {
 	char text[TAR_BLOCK + 1] = { 0 };
 
+	assert(size < TAR_SIZE_MAX && strlen(name) < MODE - NAME);
 	snprintf(text + NAME, MODE - NAME, "%s", name);
 	snprintf(text + MODE, 8, "%07o", 0644u);
 	snprintf(text + MODE + 8, 8, "%07o", 0u);

@@ -198,12 +198,12 @@ static void poll_network(struct agentd *agentd)
 {
 	struct bridge_watch *watch = &agentd->bridge_watch;
 	unsigned index = if_nametoindex(agentd->config->bridge);
-	bool doubtful = !index || agentd->network.error;
+	bool uncertain = !index || agentd->network.error;
 	_cleanup_free_ char *path = NULL;
 
 	if (!agentd->engine->up || !agentd->network.subnet || watch->inspection)
 		return;
-	if (index == watch->index && (!doubtful || ++watch->polls < WATCH_NETWORK_POLLS))
+	if (index == watch->index && (!uncertain || ++watch->polls < WATCH_NETWORK_POLLS))
 		return;
 	watch->index = index;
 	watch->polls = 0;

@@ -18,7 +18,7 @@ static void image_free(void *value)
 	free(image);
 }
 
-static void doubt_all(struct image_watch *watch)
+static void invalidate_all(struct image_watch *watch)
 {
 	for (struct map_item *i = NULL; (i = map_next(&watch->images, i));)
 		((struct watched_image *)i->value)->known = false;
@@ -27,7 +27,7 @@ static void doubt_all(struct image_watch *watch)
 static enum http_flow on_event(_unused_ int status, _unused_ const char *data, _unused_ size_t size,
 			       void *userdata)
 {
-	doubt_all(userdata);
+	invalidate_all(userdata);
 	return HTTP_GO_ON;
 }
 
@@ -36,7 +36,7 @@ static void on_events_end(_unused_ const struct http_answer *answer, void *userd
 	struct image_watch *watch = userdata;
 
 	watch->events = NULL;
-	doubt_all(watch);
+	invalidate_all(watch);
 }
 
 static void follow_events(struct engine *engine, struct image_watch *watch)

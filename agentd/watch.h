@@ -5,9 +5,10 @@
 #include "lib/health.h"
 
 /* Times are counted in polls, one per second, so time in which agentd is suspended is ignored. */
-#define WATCH_SILENT_POLLS 2  /* without an answer from the engine; a ping takes milliseconds */
-#define WATCH_BRIDGE_POLLS 2  /* the engine makes a bridge and its rules in several steps */
-#define WATCH_NETWORK_POLLS 3 /* between two inspections of a network that may have changed */
+#define WATCH_UNANSWERED_POLLS 2 /* without an answer from the engine; a ping takes milliseconds \
+				  */
+#define WATCH_BRIDGE_POLLS 2	 /* the engine makes a bridge and its rules in several steps */
+#define WATCH_NETWORK_POLLS 3	 /* between two inspections of a network that may have changed */
 
 struct agentd;
 

@@ -423,9 +423,9 @@ static void owners(void)
 	}
 	path = xasprintf("%s/containers.json", directory);
 	records_expect(records, "i-made");
-	records_made(records, "i-made", "c-made");
+	records_created(records, "i-made", "c-made");
 	records_expect(records, "i-doubt");
-	records_doubt(records, "i-doubt");
+	records_set_uncertain(records, "i-doubt");
 	ok(!records_expect(records, "i-new"), "what is about to be made is recorded first");
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *name = xasprintf("/%s", rows[i].container);
@@ -446,7 +446,7 @@ static void owners(void)
 	ok(records_awaits(records, "i-doubt") && !records_awaits(records, "i-new"),
 	   "one that the engine may still make stays recorded");
 	records_expect(records, "shop.web.0.d1");
-	records_doubt(records, "shop.web.0.d1");
+	records_set_uncertain(records, "shop.web.0.d1");
 	records_forget(records, "shop");
 	ok(records_awaits(records, "shop.web.0.d1"), "also for another deploy while it is used");
 	records_remove(records, "shop.web.0.d1");

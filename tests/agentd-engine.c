@@ -504,8 +504,8 @@ static void halt_after_loss(void)
 	is_state("shop.next.0.d1", "failed", "a candidate is never ready");
 	engine.away = true;
 	pass(SECOND);
-	control_command(agentd_control(agentd, "shop.next.0.d1"), EVENT_STOP, -1, NULL);
-	control_command(agentd_control(agentd, WEB), EVENT_RESUME, -1, NULL);
+	control_command(control_get(agentd, "shop.next.0.d1"), EVENT_STOP, -1, NULL);
+	control_command(control_get(agentd, WEB), EVENT_RESUME, -1, NULL);
 	engine.away = false;
 	engine.hold = NULL;
 	pass(5 * SECOND);
@@ -691,7 +691,7 @@ static void its_end(void)
 	pass(SECOND);
 	daemon_.may_end(daemon_.may_end_userdata);
 	daemon_.stopping = true;
-	pass(ENGINE_MAKING_USEC - SECOND);
+	pass(ENGINE_CREATING_USEC - SECOND);
 	ok(!loop_ended, "it waits for a time");
 	pass(2 * SECOND);
 	ok(loop_ended, "not for ever");
@@ -759,7 +759,7 @@ static void removed_run(void)
 	static const char *const held[] = {
 		"/containers/create", "/start", "/stop", "/wait", "/json", "DELETE"
 	};
-	static const char *const run =
+	static const char run[] =
 		"{%s,'service':{'name':'web','image':'x','pre_deploy':{'command':['x']}}}";
 
 	for (size_t i = 0; i < ARRAY_SIZE(held); i++) {

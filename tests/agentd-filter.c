@@ -382,11 +382,11 @@ static void test_view(void)
 		   (entry = map_get(&view.entries, facts)) && entry->n_items == 1 &&
 		   streq(entry->items[0].address, "10.101.2.2"),
 	   "facts say where containers of other machines are; one that is gone has no address");
-	ok(filter_view_counts(&view, entry), "they count");
+	ok(filter_view_is_current(&view, entry), "they count");
 	take(&view, member, "{\"id\":\"m2\",\"life_cycle\":\"removed\"}");
-	ok(!filter_view_counts(&view, entry), "those of a removed machine do not");
+	ok(!filter_view_is_current(&view, entry), "those of a removed machine do not");
 	take(&view, member, "{\"id\":\"m2\",\"life_cycle\":\"active\"}");
-	ok(filter_view_counts(&view, entry), "until it is back");
+	ok(filter_view_is_current(&view, entry), "until it is back");
 	take(&view, member,
 	     "{\"id\":\"m2\",\"life_cycle\":\"active\",\"subnet\":\"10.101.2.0/24\"}");
 	ok(filter_view_has(&view, "m2", "10.101.2.2"), "its subnet has its containers");

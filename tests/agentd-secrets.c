@@ -254,12 +254,17 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	sd_event_exit(userdata, 0);
 }
 
+static void on_idle(_unused_ struct agentd *idle)
+{
+}
+
 static void test_forgotten(void)
 {
+	static const struct engine_ops ops = { .idle = on_idle };
 	_cleanup_free_ char *socket = xasprintf("%s/engine", config.daemon.state);
 	pid_t pid = echo_engine(socket);
 	struct daemon daemon = { 0 };
-	struct engine engine = { .agentd = &agentd, .socket = socket };
+	struct engine engine = { .agentd = &agentd, .ops = &ops, .socket = socket };
 	struct agent_start *order = order_of("\"env\":{\"P\":{\"secret\":\"db\",\"version\":2}}");
 	const struct creation creation = { INSTANCE, "10.101.1.2", order, NULL };
 	struct failure failure = FAILURE_INIT;

@@ -34,7 +34,7 @@ static const struct {
 	  INSTANCE_FAILED,
 	  ACTION_NOP },
 	{ "it never answers",
-	  { EVENT_CREATED, EVENT_STARTED, EVENT_SPENT },
+	  { EVENT_CREATED, EVENT_STARTED, EVENT_EXHAUSTED },
 	  3,
 	  INSTANCE_FAILED,
 	  ACTION_HALT },
@@ -60,7 +60,7 @@ static const struct {
 	  INSTANCE_FAILED,
 	  ACTION_UNPROBE },
 	{ "a ready one that never answers again is unready, not failed",
-	  { EVENT_CREATED, EVENT_STARTED, EVENT_PASSED, EVENT_MISSED, EVENT_SPENT },
+	  { EVENT_CREATED, EVENT_STARTED, EVENT_PASSED, EVENT_MISSED, EVENT_EXHAUSTED },
 	  5,
 	  INSTANCE_UNREADY,
 	  ACTION_NOP },
@@ -71,7 +71,7 @@ static const struct {
 	  ACTION_START },
 	{ "and does not fail for being slow",
 	  { EVENT_CREATED, EVENT_STARTED, EVENT_PASSED, EVENT_STOP, EVENT_STOPPED, EVENT_RESUME,
-	    EVENT_SPENT },
+	    EVENT_EXHAUSTED },
 	  7,
 	  INSTANCE_UNREADY,
 	  ACTION_NOP },
@@ -226,14 +226,14 @@ static void probes(void)
 	}
 	ok(early > 0 && early < 200 * MS, "six probes in the first 200 ms (%llu us)",
 	   (unsigned long long)early);
-	ok(verdict == SCHEDULE_SPENT && now - 100 * S >= 3 * S && now - 100 * S < 6 * S,
+	ok(verdict == SCHEDULE_EXHAUSTED && now - 100 * S >= 3 * S && now - 100 * S < 6 * S,
 	   "three failures an interval apart and it is over (%llu us)",
 	   (unsigned long long)(now - 100 * S));
 	is_int((long long)next, (long long)S, "by then it is probed every interval");
 	schedule_begin(&p, now = 0, false);
 	for (verdict = SCHEDULE_WAIT; verdict == SCHEDULE_WAIT && now < 100 * S; now += next)
 		verdict = schedule_missed(&p, &late, now, &next);
-	ok(verdict == SCHEDULE_SPENT && now > 11 * S && now < 15 * S,
+	ok(verdict == SCHEDULE_EXHAUSTED && now > 11 * S && now < 15 * S,
 	   "failures before start_period do not count");
 	schedule_begin(&p, 0, false);
 	schedule_missed(&p, &often, 0, &next);
@@ -396,9 +396,9 @@ static void locks(void)
 	a.reserve.n_host_ports = 1;
 	is_int(locks_epoch(&locks, "a"), 0, "no epoch is stored");
 	ok(!locks_held(locks_get(&locks, "a"), "d1", 0), "and nothing is held");
-	ok(locks_shown(&locks, "a", 5, NULL) && locks_epoch(&locks, "a") == 5,
+	ok(locks_raise_epoch(&locks, "a", 5, NULL) && locks_epoch(&locks, "a") == 5,
 	   "a head shows an epoch");
-	ok(!locks_shown(&locks, "a", 5, NULL) && !locks_shown(&locks, "a", 4, NULL) &&
+	ok(!locks_raise_epoch(&locks, "a", 5, NULL) && !locks_raise_epoch(&locks, "a", 4, NULL) &&
 		   locks_epoch(&locks, "a") == 5,
 	   "the same or a lower one is nothing new");
 	ok(locks_take(&locks, &a, 0), "a first lock is of a new deploy");
@@ -407,11 +407,11 @@ static void locks(void)
 	ok(locks_held(lock, "d1", LOCK_TERM_USEC - 1) && !locks_held(lock, "d1", LOCK_TERM_USEC),
 	   "it holds for one term");
 	ok(!locks_held(lock, "d2", 0), "for its deploy");
-	locks_message(&locks, "a", "d2", 10 * S);
+	locks_renew(&locks, "a", "d2", 10 * S);
 	ok(!locks_held(lock, "d1", LOCK_TERM_USEC), "another's message does not renew it");
-	locks_message(&locks, "a", "d1", LOCK_TERM_USEC);
+	locks_renew(&locks, "a", "d1", LOCK_TERM_USEC);
 	ok(!locks_held(lock, "d1", LOCK_TERM_USEC), "nor one that comes too late");
-	locks_message(&locks, "a", "d1", 10 * S);
+	locks_renew(&locks, "a", "d1", 10 * S);
 	ok(locks_held(lock, "d1", LOCK_TERM_USEC), "the holder's does");
 	ok(!locks_release(&locks, "a", "d7") && locks_held(lock, "d1", 0),
 	   "another deploy cannot give it back");
@@ -432,11 +432,12 @@ static void locks(void)
 	ok(locks_release(&locks, "a", "d1") && !lock->held, "its deploy gives it back");
 	ok(locks_take(&locks, &b, 0) && !locks_refuses(&locks, "a", "i1"),
 	   "another deploy begins anew");
-	ok(locks_shown(&locks, "a", 6, "d2") && lock->held,
+	ok(locks_raise_epoch(&locks, "a", 6, "d2") && lock->held,
 	   "a holder that raises its epoch keeps its lock");
-	ok(locks_shown(&locks, "a", 7, "d3") && !lock->held, "another's higher epoch ends it");
+	ok(locks_raise_epoch(&locks, "a", 7, "d3") && !lock->held,
+	   "another's higher epoch ends it");
 	locks_refuse(&locks, "a", "i3");
-	ok(locks_shown(&locks, "a", 8, NULL) && !locks_refuses(&locks, "a", "i3"),
+	ok(locks_raise_epoch(&locks, "a", 8, NULL) && !locks_refuses(&locks, "a", "i3"),
 	   "and what it refused");
 	locks_clear(&locks);
 	locks_clear(&again);
@@ -456,7 +457,7 @@ static void saved(void)
 	a.reserve.host_ports = &port;
 	a.reserve.n_host_ports = 1;
 	a.holder = (char *)"m7";
-	locks_shown(&locks, "a", 5, NULL);
+	locks_raise_epoch(&locks, "a", 5, NULL);
 	locks_take(&locks, &a, 0);
 	locks_refuse(&locks, "a", "i1");
 	lock = locks_get(&locks, "a");

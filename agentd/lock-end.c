@@ -1,0 +1,35 @@
+/* Lock end: releases expired locks, and triggers the work that waits for the end of a lock. */
+#include "agentd/agentd.h"
+
+void locks_ended(struct agentd *agentd)
+{
+	abort_unlocked(agentd->aborts);
+	runs_unlocked(agentd->runs);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		struct control *control = i->value;
+
+		if (control->fact->state == INSTANCE_READY)
+			control_allow_restarts(control);
+	}
+}
+
+void locks_expire(void *userdata)
+{
+	struct agentd *agentd = userdata;
+	uint64_t next = 0, now = boot_now_usec();
+
+	if (locks_lapse(&agentd->locks, now)) {
+		log_notice("a lock has lapsed: no message from its holder for %llu s",
+			   LOCK_TERM_USEC / 1000000);
+		agentd->locks.unsaved = true;
+		locks_ended(agentd);
+	}
+	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));) {
+		const struct lock *lock = i->value;
+
+		if (lock->held && (!next || lock->until < next))
+			next = lock->until;
+	}
+	if (next)
+		timer_arm(agentd->lapse, next - now);
+}
