@@ -188,7 +188,7 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 	control->own_start = false; /* the next start is not by our request */
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !may_be_stale(control, event) &&
 	    !control_may_hide_oom(control, exit_code))
-		control_died(control, exit_code, "its process ended");
+		control_died(control, exit_code);
 	else
 		control_inspect(control);
 }
@@ -217,10 +217,11 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 		return;
 	log_debug("%s: the engine reports %s", id, action);
 	if (streq(action, "oom")) {
-		control->oom = true;
+		control_oom(control);
 	} else if (streq(action, "pause") || streq(action, "unpause")) {
 		control->paused = streq(action, "pause");
 	} else if (streq(action, "start")) {
+		control->oom = control->killed = false;
 		if (control->own_start)
 			control->own_start = false;
 		else

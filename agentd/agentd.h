@@ -63,6 +63,15 @@
 #define LINE_MAX_BYTES (16 * 1024)	 /* a longer line is cut, and marked so */
 #define LOGS_TIME_DIVISOR 5	  /* output takes at most one part in so many of agentd's time */
 #define PULL_EVENT_USEC 200000ull /* progress of a pull: five times a second at most */
+/* A pull without output is reported at this interval, and fails after PULL_STALL_USEC. Podman
+ * prints nothing while it unpacks a layer, which can take minutes. */
+#define PULL_IDLE_USEC (30 * 1000000ull)
+#define PULL_STALL_USEC (5 * 60 * 1000000ull)
+/* An export fails after this long without data. Docker writes the whole archive to its disk before
+ * it sends the first byte. */
+#define EXPORT_STALL_USEC (15 * 60 * 1000000ull)
+/* A followed line without a newline is sent after this delay. */
+#define LINE_HOLD_USEC 500000ull
 /* Images that are copied between machines. */
 #define COPY_USEC (60 * 60 * 1000000ull)      /* one image */
 #define COPY_IDLE_USEC (20 * 1000000ull)      /* without a byte: the connection is broken */
@@ -267,6 +276,11 @@ struct container_seen {
 };
 void container_read(const json_t *json, const char *network, struct container_seen *ret);
 void container_clear(struct container_seen *seen);
+#define EXIT_KILLED 137 /* 128 + SIGKILL, the signal that the OOM killer sends */
+/* Describes an exit as "`subject` ended with exit code N", and names a lack of memory if it is the
+ * known (`oom`) or a possible cause. `service` may be NULL. Owned by the caller. */
+char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool podman,
+			  const struct service *service);
 
 /* records.c: the containers that agentd has made */
 struct records;
@@ -429,6 +443,7 @@ struct control {
 	uint64_t inspected;	       /* number of the last one that was answered */
 	bool own_start; /* by our request: its answer is inspected, its event adds nothing */
 	bool oom;	/* the OOM killer has killed one of its processes */
+	bool killed;	/* its process has exited by SIGKILL and has not been started again */
 	bool paused;	/* by another program */
 	struct prober *prober;
 	unsigned refusals;    /* in a row, of starts by the engine */
@@ -448,9 +463,12 @@ void control_order(struct control *control, const struct agent_start *order);
 /* drain, stop, resume, remove. `subscriber` NULL: as before. */
 bool control_command(struct control *control, enum event event, int64_t grace_ms,
 		     const char *subscriber);
-/* Whether a lack of memory may have caused this end, although the engine has not reported one. */
+/* Whether only an inspection can show if the OOM killer caused this exit. */
 bool control_may_hide_oom(const struct control *control, int64_t exit_code);
-bool control_died(struct control *control, int64_t exit_code, const char *how);
+/* Handles the engine's OOM event, which may arrive before or after the event of the exit. */
+void control_oom(struct control *control);
+/* Handles the exit of the container's process. */
+bool control_died(struct control *control, int64_t exit_code);
 /* Continues with the request that waited for the last one's end. */
 void control_next(struct control *control);
 /* Continues after the engine, the network or agentd was unavailable. */
@@ -679,14 +697,16 @@ struct lines {
 	struct {
 		char *text;
 		size_t size;
-		bool cut; /* the rest of this line is dropped */
+		bool cut;     /* the rest of this line is dropped */
+		bool flushed; /* the start of this line was already passed to `fn` */
 	} streams[2];
 	bool broken; /* no frame: it is passed on as plain text */
 	line_fn fn;
 	void *userdata;
 };
 void lines_feed(struct lines *lines, const char *data, size_t size);
-/* What was not ended by a newline. */
+/* Passes incomplete lines to `fn`. If such a line continues later, the rest is a line of its own.
+ */
 void lines_flush(struct lines *lines);
 void lines_clear(struct lines *lines);
 

@@ -197,6 +197,20 @@ void container_read(const json_t *json, const char *network, struct container_se
 	ret->command->slot = INSTANCE_RUN_SLOT;
 }
 
+char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool podman,
+			  const struct service *service)
+{
+	const char *cause = "";
+
+	/* Podman has no OOM event, and Podman 4 does not always show an OOM kill in an inspection.
+	 */
+	if (oom)
+		cause = " exceeded its memory limit (OOM) and";
+	else if (podman && exit_code == EXIT_KILLED && service && service->resources.memory)
+		cause = " was killed, possibly at its memory limit (OOM), and";
+	return xasprintf("%s%s ended with exit code %lld", subject, cause, (long long)exit_code);
+}
+
 void container_clear(struct container_seen *seen)
 {
 	free(seen->id);

@@ -138,7 +138,7 @@ void control_start(struct control *control)
 	}
 	/* This start is by our request, whatever the state was before. */
 	free(steal(control->started_at));
-	control->ending = control->ended = false;
+	control->ending = control->ended = control->oom = control->killed = false;
 	control->own_start = true;
 	path = xasprintf("/containers/%s/start", control->container);
 	engine_ask(control->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_started, control,

@@ -2,8 +2,6 @@
  * control-engine.c. */
 #include "agentd/agentd.h"
 
-#include <signal.h>
-
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
 static void on_restart(void *userdata);
@@ -239,40 +237,61 @@ static void arm_restart(struct control *control)
 	control->started_usec = 0;
 }
 
-/* Podman has no OOM event, and Podman 4 does not always show an OOM kill in an inspection. */
+/* An engine that restarts the container resets OOMKilled too soon for an inspection. */
 bool control_may_hide_oom(const struct control *control, int64_t exit_code)
 {
-	return control->agentd->engine->podman && exit_code == 128 + SIGKILL && control->service &&
-	       control->service->resources.memory;
+	return exit_code == EXIT_KILLED && !control->oom && !control->engine_restarts &&
+	       control->service && control->service->resources.memory;
 }
 
-static const char *cause_of(const struct control *control, int64_t exit_code, const char *otherwise)
+static char *exit_text(const struct control *control, int64_t exit_code)
 {
-	if (control->oom)
-		return "it exceeded its memory limit (OOM) and ended";
-	if (control_may_hide_oom(control, exit_code))
-		return "it was killed, possibly at its memory limit (OOM), and ended";
-	return otherwise;
+	return container_exit_text("its process", exit_code, control->oom,
+				   control->agentd->engine->podman, control->service);
 }
 
-bool control_died(struct control *control, int64_t exit_code, const char *how)
+static void replace_prefix(char **text, const char *old, const char *new)
+{
+	_cleanup_free_ char *before = NULL;
+
+	if (!*text || !str_starts(*text, old))
+		return;
+	before = *text;
+	*text = xasprintf("%s%s", new, before + strlen(old));
+}
+
+void control_oom(struct control *control)
+{
+	struct instance *fact = control->fact;
+	_cleanup_free_ char *old = NULL;
+
+	control->oom = true;
+	if (!control->killed)
+		return;
+	old = fact->ended;
+	fact->ended = exit_text(control, fact->exit_code);
+	replace_prefix(&fact->reason, old, fact->ended);
+	replace_prefix(&control->verdict_reason, old, fact->ended);
+	facts_touch(control->agentd->facts, fact);
+}
+
+bool control_died(struct control *control, int64_t exit_code)
 {
 	enum restart_policy policy =
 		control->service ? (enum restart_policy)control->service->restart : RESTART_NO;
 	struct instance *fact = control->fact;
 	bool again = states_restarts(policy, exit_code);
 	bool never_ready = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
-	_cleanup_free_ char *ended = xasprintf(
-		"%s with exit code %lld", cause_of(control, exit_code, how), (long long)exit_code);
+	_cleanup_free_ char *ended = exit_text(control, exit_code);
 	_cleanup_free_ char *reason = xasprintf("%s%s", ended,
 						never_ready ? " before it was ready"
 						: again	    ? "; waiting for its restart"
 							    : "");
 
-	control->oom = false;
 	if (control->start_wanted ||
 	    states_move((enum instance_state)fact->state, EVENT_DIED).action == ACTION_NOP)
 		return true;
+	control->killed = exit_code == EXIT_KILLED;
 	if (fact->exit_code != exit_code || !streq(fact->ended, ended)) {
 		free(fact->ended);
 		fact->ended = steal(ended);
@@ -344,6 +363,8 @@ static bool apply_running(struct control *control, const struct container_seen *
 		control->started_at ? !streq(control->started_at, seen->started_at) : restarted;
 	enum instance_state state = (enum instance_state)control->fact->state;
 
+	if (again)
+		control->oom = control->killed = false;
 	free(control->started_at);
 	control->started_at = xstrdup(seen->started_at);
 	if (!control->started_usec || again)
@@ -364,9 +385,9 @@ static bool apply_running(struct control *control, const struct container_seen *
  * is. */
 static bool left_ended(struct control *control, int64_t exit_code)
 {
-	_cleanup_free_ char *reason = xasprintf(
-		"its process ended with exit code %lld, and the engine does not start it again",
-		(long long)exit_code);
+	_cleanup_free_ char *ended = exit_text(control, exit_code);
+	_cleanup_free_ char *reason =
+		xasprintf("%s, and the engine does not start it again", ended);
 
 	return control_event(control, EVENT_ENDED, reason);
 }
@@ -376,14 +397,14 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 	bool due = control->restart_due && control->fact->state == INSTANCE_UNREADY;
 
 	control->restart_due = false;
+	control->oom |= seen->oom;
 	if (due && !seen->engine_restarts) {
 		control_start(control);
 		return true;
 	}
 	if (due && !seen->restarting)
 		return left_ended(control, seen->instance->exit_code);
-	control->oom |= seen->oom;
-	return control_died(control, seen->instance->exit_code, "its process ended");
+	return control_died(control, seen->instance->exit_code);
 }
 
 /* Only an instance that was ready once is restarted: by the engine, or by agentd where the engine

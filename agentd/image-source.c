@@ -32,6 +32,7 @@ struct export
 	char *id, *directory;
 	struct image_offered offered; /* without address and token */
 	uint64_t used;		      /* boot-time clock: the last request for it */
+	uint64_t received; /* boot-time clock: the start of the export, or its last data */
 	struct engine_request *request;
 	struct tar_reader reader;
 	char *error; /* of the export, until the request has ended */
@@ -144,6 +145,7 @@ static enum http_flow on_archive(_unused_ int status, const char *data, size_t s
 {
 	struct export *e = userdata;
 
+	e->received = boot_now_usec();
 	if (tar_feed(&e->reader, data, size) == 0)
 		return HTTP_GO_ON;
 	set_error(e, xstrdup("the engine's archive of it is damaged"));
@@ -207,6 +209,18 @@ static void on_exported(const struct http_answer *answer, void *userdata)
 		log_warning("cannot export image %s: %s", e->id, e->error);
 }
 
+static void end_if_stalled(struct export *e)
+{
+	static const struct http_answer stalled = {
+		.error = -ETIMEDOUT, .text = "the engine has sent no data for 15 minutes"
+	};
+
+	if (!e->request || boot_now_usec() - e->received < EXPORT_STALL_USEC)
+		return;
+	engine_cancel(e->request);
+	on_exported(&stalled, e);
+}
+
 static struct export *export_new(struct exports *exports, const char *id)
 {
 	_cleanup_free_ char *path = xasprintf("/images/%s/get", id);
@@ -217,6 +231,7 @@ static struct export *export_new(struct exports *exports, const char *id)
 	e->id = xstrdup(id);
 	e->directory = xasprintf("%s/%s", exports->directory, strchr(id, ':') + 1);
 	e->file = -1;
+	e->received = boot_now_usec();
 	e->reader.ops = &ops;
 	e->reader.userdata = e;
 	codec_init(&image_offered_schema, &e->offered);
@@ -457,6 +472,7 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 		e = export_new(exports, id);
 		map_put(&exports->all, id, e);
 	}
+	end_if_stalled(e);
 	e->used = boot_now_usec();
 	timer_arm_within(exports->tidy, TIDY_USEC);
 	codec_copy_into(&image_offered_schema, ret, &e->offered);

@@ -19,6 +19,8 @@ struct image_job {
 	const char *fetched; /* what is pulled: the name, or the reference */
 	struct engine_request *request;
 	struct engine_request *pulling;
+	struct timer *idle; /* expires while the pull has no output */
+	uint64_t idle_usec; /* time without output */
 	struct copy *copy;
 	struct pull_layers layers;
 	struct strbuf line;
@@ -112,6 +114,7 @@ static void job_free(void *p)
 
 	engine_cancel(job->request);
 	engine_cancel(job->pulling);
+	timer_free(job->idle);
 	copy_free(job->copy);
 	pull_clear(&job->layers);
 	strbuf_clear(&job->line);
@@ -347,6 +350,8 @@ static enum http_flow on_pull(_unused_ int status, const char *data, size_t size
 	_cleanup_free_ char *message = NULL;
 	size_t begin = 0;
 
+	job->idle_usec = 0;
+	timer_arm(job->idle, PULL_IDLE_USEC);
 	strbuf_add(&job->line, data, size);
 	for (size_t i = 0; i < job->line.size; i++) {
 		if (job->line.text[i] != '\n')
@@ -371,6 +376,7 @@ static void on_pulled(const struct http_answer *answer, void *userdata)
 	const char *message = json_string_value(json_object_get(json, "message"));
 
 	job->pulling = NULL;
+	timer_disarm(job->idle);
 	if (job->line.size)
 		pull_line(&job->layers, job->line.text, job->line.size);
 	strbuf_clear(&job->line);
@@ -384,6 +390,24 @@ static void on_pulled(const struct http_answer *answer, void *userdata)
 		inspect(job, job->fetched, on_inspected_after);
 }
 
+static void on_pull_idle(void *userdata)
+{
+	struct image_job *job = userdata;
+	_cleanup_free_ char *why = NULL, *message = NULL;
+
+	job->idle_usec += PULL_IDLE_USEC;
+	why = xasprintf("no progress for %llu s", (unsigned long long)job->idle_usec / 1000000);
+	if (job->idle_usec < PULL_STALL_USEC) {
+		message = xasprintf("fetching %s: %s", job->image, why);
+		report(job, message);
+		timer_arm(job->idle, PULL_IDLE_USEC);
+		return;
+	}
+	engine_cancel(steal(job->pulling));
+	message = xasprintf("%s; check this machine's connection to the registry", why);
+	not_pulled(job, message);
+}
+
 /* `what` is the job's image or its reference. */
 static void pull(struct image_job *job, const char *what)
 {
@@ -391,6 +415,9 @@ static void pull(struct image_job *job, const char *what)
 			    *path = NULL;
 	_cleanup_free_ char *message = xasprintf("fetching %s", job->image);
 
+	assert(!job->idle);
+	job->idle = timer_new(job->images->agentd->daemon->loop, on_pull_idle, job);
+	timer_arm(job->idle, PULL_IDLE_USEC);
 	job->fetched = what;
 	images_split(what, &repository, &tag);
 	from = http_escape(repository, NULL);

@@ -14,10 +14,14 @@ static void emit(struct lines *lines, size_t index)
 	/* A line of a terminal ends with both. */
 	if (size && lines->streams[index].text[size - 1] == '\r')
 		size--;
-	lines->fn(names[index], lines->streams[index].text ? lines->streams[index].text : "", size,
-		  lines->streams[index].cut, lines->userdata);
+	/* The newline that ends a flushed line is not an empty line. */
+	if (size || !lines->streams[index].flushed)
+		lines->fn(names[index],
+			  lines->streams[index].text ? lines->streams[index].text : "", size,
+			  lines->streams[index].cut, lines->userdata);
 	lines->streams[index].size = 0;
 	lines->streams[index].cut = false;
+	lines->streams[index].flushed = false;
 }
 
 static void add(struct lines *lines, size_t index, const char *data, size_t size)
@@ -90,8 +94,10 @@ void lines_feed(struct lines *lines, const char *data, size_t size)
 void lines_flush(struct lines *lines)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(lines->streams); i++)
-		if (lines->streams[i].size)
+		if (lines->streams[i].size) {
 			emit(lines, i);
+			lines->streams[i].flushed = true;
+		}
 }
 
 void lines_clear(struct lines *lines)

@@ -29,6 +29,7 @@ struct log_tail {
 	struct engine_request *request;
 	struct lines lines;
 	struct timer *resume;
+	struct timer *hold;   /* until an incomplete line is sent */
 	uint64_t pause_until; /* boot-time clock: its next output is not read before */
 	bool paused;	      /* the engine waits until then */
 };
@@ -56,6 +57,7 @@ static void tail_free(void *p)
 	tail->stream->logs->paused -= tail->paused;
 	engine_cancel(tail->request);
 	timer_free(tail->resume);
+	timer_free(tail->hold);
 	lines_clear(&tail->lines);
 	free(tail->instance);
 	free(tail->service);
@@ -127,6 +129,7 @@ static void on_line(const char *name, const char *line, size_t size, bool cut, v
 	struct log_tail *tail = userdata;
 	struct progress progress;
 
+	timer_disarm(tail->hold);
 	codec_init(&progress_schema, &progress);
 	progress.kind = PROGRESS_LINE;
 	progress.ns = xstrdup(tail->stream->ns);
@@ -146,6 +149,13 @@ static void on_line(const char *name, const char *line, size_t size, bool cut, v
 	}
 	progress_send(tail->stream->logs->agentd, tail->stream->id, &progress);
 	codec_clear(&progress_schema, &progress);
+}
+
+static void on_hold(void *userdata)
+{
+	struct log_tail *tail = userdata;
+
+	lines_flush(&tail->lines);
 }
 
 static void on_resume(void *userdata)
@@ -170,10 +180,12 @@ static enum http_flow on_output(_unused_ int status, const char *data, size_t si
 	if (now < tail->pause_until) {
 		logs->paused += !tail->paused;
 		tail->paused = true;
+		timer_disarm(tail->hold);
 		timer_arm(tail->resume, tail->pause_until - now);
 		return HTTP_PAUSE;
 	}
 	lines_feed(&tail->lines, data, size);
+	timer_arm_within(tail->hold, LINE_HOLD_USEC);
 	took = boot_now_usec() - now;
 	tail->pause_until = now + took * LOGS_TIME_DIVISOR * (logs->paused + 1);
 	return HTTP_GO_ON;
@@ -226,6 +238,7 @@ static struct log_tail *add_tail(struct log_stream *stream, const char *instance
 	tail->slot = slot;
 	tail->lines = (struct lines){ .fn = on_line, .userdata = tail };
 	tail->resume = timer_new(stream->logs->agentd->daemon->loop, fn, tail);
+	tail->hold = timer_new(stream->logs->agentd->daemon->loop, on_hold, tail);
 	map_put(&stream->tails, tail->instance, tail);
 	return tail;
 }

@@ -24,7 +24,7 @@ struct prober {
 	struct http_request *http;
 	struct engine_request *exec;
 	struct engine_request *output;
-	char *exec_id;
+	char *exec_id; /* of the last command, until the engine reports that it has ended */
 	struct strbuf exec_output; /* first output of an exec */
 	prober_fn fn;
 	void *userdata;
@@ -40,7 +40,6 @@ static void cancel_probe(struct prober *prober)
 	http_cancel(steal(prober->http));
 	engine_cancel(steal(prober->output));
 	engine_cancel(steal(prober->exec));
-	free(steal(prober->exec_id));
 }
 
 static void passed(struct prober *prober)
@@ -177,6 +176,19 @@ static void try_http(struct prober *prober)
 		missed(prober, "it has no address");
 }
 
+static void inspect_exec(struct prober *prober, engine_fn fn)
+{
+	_cleanup_free_ char *path = xasprintf("/exec/%s/json", prober->exec_id);
+
+	engine_ask(prober->agentd->engine, "GET", path, NULL, prober->ready.timeout, fn, prober,
+		   &prober->exec);
+}
+
+static bool is_running(const struct engine_answer *answer)
+{
+	return json_is_true(json_object_get(answer->json, "Running"));
+}
+
 static void on_exec_result(const struct engine_answer *answer, void *userdata)
 {
 	struct prober *prober = userdata;
@@ -188,6 +200,8 @@ static void on_exec_result(const struct engine_answer *answer, void *userdata)
 		missed(prober, answer->message);
 		return;
 	}
+	if (!is_running(answer))
+		free(steal(prober->exec_id));
 	if (json_is_integer(code) && json_integer_value(code) == 0) {
 		passed(prober);
 		return;
@@ -226,7 +240,6 @@ static enum http_flow on_exec_output(_unused_ int status, const char *data, size
 static void on_exec_end(const struct http_answer *answer, void *userdata)
 {
 	struct prober *prober = userdata;
-	_cleanup_free_ char *path = NULL;
 
 	prober->output = NULL;
 	if (answer->error < 0 || answer->status >= 300) {
@@ -234,9 +247,7 @@ static void on_exec_end(const struct http_answer *answer, void *userdata)
 		       answer->error < 0 ? answer->text : "the engine could not run the command");
 		return;
 	}
-	path = xasprintf("/exec/%s/json", prober->exec_id);
-	engine_ask(prober->agentd->engine, "GET", path, NULL, prober->ready.timeout, on_exec_result,
-		   prober, &prober->exec);
+	inspect_exec(prober, on_exec_result);
 }
 
 static void on_exec_created(const struct engine_answer *answer, void *userdata)
@@ -257,7 +268,7 @@ static void on_exec_created(const struct engine_answer *answer, void *userdata)
 		      prober, &prober->output);
 }
 
-static void try_exec(struct prober *prober)
+static void create_exec(struct prober *prober)
 {
 	_cleanup_json_ json_t *body = json_pack("{s:b, s:b}", "AttachStdout", 1, "AttachStderr", 1);
 	_cleanup_free_ char *path = xasprintf("/containers/%s/exec", prober->container);
@@ -269,6 +280,33 @@ static void try_exec(struct prober *prober)
 	strbuf_clear(&prober->exec_output);
 	engine_ask(prober->agentd->engine, "POST", path, body, prober->ready.timeout,
 		   on_exec_created, prober, &prober->exec);
+}
+
+static void on_previous_exec(const struct engine_answer *answer, void *userdata)
+{
+	struct prober *prober = userdata;
+	_cleanup_free_ char *why = NULL;
+
+	prober->exec = NULL;
+	if (is_running(answer)) {
+		why = xasprintf("%s: the command of an earlier probe is still running",
+				prober->ready.exec[0]);
+		missed(prober, why);
+	} else if (engine_ok(answer) || answer->status == 404) {
+		free(steal(prober->exec_id));
+		create_exec(prober);
+	} else {
+		missed(prober, answer->message);
+	}
+}
+
+/* The engine cannot kill a command that has timed out, so no new one starts until it has ended. */
+static void try_exec(struct prober *prober)
+{
+	if (prober->exec_id)
+		inspect_exec(prober, on_previous_exec);
+	else
+		create_exec(prober);
 }
 
 static void on_due(void *userdata)
@@ -336,6 +374,7 @@ void prober_free(struct prober *prober)
 	timer_free(prober->timeout);
 	strbuf_clear(&prober->exec_output);
 	service_free(prober->service);
+	free(prober->exec_id);
 	free(prober->container);
 	free(prober->address);
 	free(prober);

@@ -19,6 +19,7 @@ struct run_output {
 	uint64_t received;
 	uint64_t skip;	     /* bytes that were received before and are read again */
 	struct timer *limit; /* after the end of the command */
+	struct timer *hold;  /* until an incomplete line is sent */
 	bool ended, reread;
 	struct timer *window;  /* until the engine continues */
 	uint64_t window_since; /* boot-time clock */
@@ -61,6 +62,7 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 	_cleanup_free_ char *text = str_valid(line, size);
 	char *message = xasprintf("%s%s", text, cut ? " … (line cut)" : "");
 
+	timer_disarm(output->hold);
 	free(output->last);
 	output->last = str_cut(message, REASON_MAX);
 	if (output->window_lines < WINDOW_LINES) {
@@ -81,6 +83,7 @@ static enum http_flow on_output(_unused_ int status, const char *data, size_t si
 		begin_window(output);
 	if (output->window_bytes >= WINDOW_BYTES || output->left_out) {
 		output->throttled = true;
+		timer_disarm(output->hold);
 		timer_arm(output->window, WINDOW_USEC);
 		return HTTP_PAUSE;
 	}
@@ -88,7 +91,15 @@ static enum http_flow on_output(_unused_ int status, const char *data, size_t si
 	output->skip -= skipped;
 	output->received += size - skipped;
 	lines_feed(&output->lines, data + skipped, size - skipped);
+	timer_arm_within(output->hold, LINE_HOLD_USEC);
 	return HTTP_GO_ON;
+}
+
+static void on_hold(void *userdata)
+{
+	struct run_output *output = userdata;
+
+	lines_flush(&output->lines);
 }
 
 static void on_window(void *userdata)
@@ -175,6 +186,7 @@ struct run_output *run_output_new(struct agentd *agentd, const struct agent_run 
 	output->lines = (struct lines){ .fn = on_line, .userdata = output };
 	output->limit = timer_new(agentd->daemon->loop, on_limit, output);
 	output->window = timer_new(agentd->daemon->loop, on_window, output);
+	output->hold = timer_new(agentd->daemon->loop, on_hold, output);
 	read_output(output, "&follow=1");
 	return output;
 }
@@ -198,6 +210,7 @@ void run_output_free(struct run_output *output)
 	if (!output)
 		return;
 	engine_cancel(output->request);
+	timer_free(output->hold);
 	timer_free(output->limit);
 	timer_free(output->window);
 	lines_clear(&output->lines);

@@ -215,7 +215,7 @@ static void end(struct run *run, const char *state, int64_t exit_code, char *rea
 		 state, reason ? ": " : "", reason ? reason : "");
 }
 
-static void end_with(struct run *run, int64_t code)
+static void end_with(struct run *run, int64_t code, bool oom)
 {
 	const struct pre_deploy *pre_deploy = run->order->service->pre_deploy;
 	const char *last = run_output_last(run->output);
@@ -229,9 +229,12 @@ static void end_with(struct run *run, int64_t code)
 	} else if (code == 0) {
 		end(run, "done", 0, NULL);
 	} else {
+		_cleanup_free_ char *ended =
+			container_exit_text(pre_deploy->command[0], code, oom,
+					    run->runs->agentd->engine->podman, run->order->service);
+
 		end(run, "failed", code,
-		    xasprintf("%s ended with exit code %lld%s%s", pre_deploy->command[0],
-			      (long long)code, last ? "; its last line: " : "", last ? last : ""));
+		    xasprintf("%s%s%s", ended, last ? "; its last line: " : "", last ? last : ""));
 	}
 }
 
@@ -249,7 +252,7 @@ static void on_exit_code(const struct engine_answer *answer, void *userdata)
 	if (seen.exit_code < 0)
 		end(run, "failed", -1, xstrdup("the engine reports that it has not ended"));
 	else
-		end_with(run, seen.exit_code);
+		end_with(run, seen.exit_code, seen.oom);
 }
 
 static void inspect(struct run *run, const char *container, engine_fn fn)

@@ -13,6 +13,7 @@ struct container {
 	const char *state;
 	json_t *labels, *body;
 	int64_t exit_code, restarts;
+	bool oom; /* OOMKilled of its inspection */
 	struct container *next;
 };
 static struct {
@@ -29,6 +30,7 @@ static struct {
 	bool quiet;	     /* no events */
 	bool sick;	     /* HTTP probes are answered with 503 */
 	int exec_code;	     /* of a command in a container */
+	bool exec_hangs;     /* commands in containers keep running */
 	bool no_image;	     /* until it is pulled … */
 	const char *pull;    /* … with this output */
 	const char *network; /* its inspection, with ' for "; NULL: as agentd wants it */
@@ -86,6 +88,7 @@ static void container_start(struct container *c)
 	c->started_at =
 		xasprintf("2026-01-01T00:00:%02u.%06uZ", engine.number / 60 % 60, engine.number);
 	c->state = "running";
+	c->oom = false;
 	engine_event(c, "start");
 }
 
@@ -187,9 +190,9 @@ static json_t *inspect(const struct container *c)
 {
 	_cleanup_free_ char *name = xasprintf("/%s", c->name);
 
-	return json_pack("{s:s, s:s, s:s, s:{s:s, s:I, s:s}, s:I, s:{s:{s:s}}, s:{s:O}, s:o}", "Id",
-			 c->id, "Name", name, "Image", c->image, "State", "Status", c->state,
-			 "ExitCode", (json_int_t)c->exit_code, "StartedAt",
+	return json_pack("{s:s, s:s, s:s, s:{s:s, s:b, s:I, s:s}, s:I, s:{s:{s:s}}, s:{s:O}, s:o}",
+			 "Id", c->id, "Name", name, "Image", c->image, "State", "Status", c->state,
+			 "OOMKilled", c->oom, "ExitCode", (json_int_t)c->exit_code, "StartedAt",
 			 c->started_at ? c->started_at : "0001-01-01T00:00:00Z", "RestartCount",
 			 (json_int_t)c->restarts, "HostConfig", "RestartPolicy", "Name", c->policy,
 			 "Config", "Labels", c->labels, "NetworkSettings", networks_of(c));
@@ -380,14 +383,21 @@ static bool container_request(struct http_request *request, const char *rest)
 	return true;
 }
 
-static void exec_request(struct http_request *request, const char *rest)
+/* False: it is not answered now. */
+static bool exec_request(struct http_request *request, const char *rest)
 {
 	if (strstr(rest, "/start")) {
+		if (engine.exec_hangs)
+			return false;
 		fake_piece(request, 200, "it says why", strlen("it says why"));
 		fake_end(request, 0, 200);
+	} else if (engine.exec_hangs) {
+		respond(request, 200, json_pack("{s:b, s:n}", "Running", 1, "ExitCode"));
 	} else {
-		respond(request, 200, json_pack("{s:i}", "ExitCode", engine.exec_code));
+		respond(request, 200,
+			json_pack("{s:b, s:i}", "Running", 0, "ExitCode", engine.exec_code));
 	}
+	return true;
 }
 
 static void image_request(struct http_request *request, const char *rest)
@@ -458,7 +468,7 @@ static bool engine_respond(struct http_request *request, const char *path)
 	else if (str_starts(path, "/volumes/"))
 		volume_request(request, path + strlen("/volumes/"));
 	else if (str_starts(path, "/exec/"))
-		exec_request(request, path + strlen("/exec/"));
+		return exec_request(request, path + strlen("/exec/"));
 	else if (str_starts(path, "/images/"))
 		image_request(request, path + strlen("/images/"));
 	else

@@ -541,6 +541,39 @@ static size_t count(const char *text, const char *part)
 	return n;
 }
 
+static bool has_part(const char *text, const char *part, const char *name)
+{
+	bool found = text && strstr(text, part);
+
+	if (!ok(found, "%s", name)) {
+		tap_show("got", text);
+		tap_show("expected part", part);
+	}
+	return found;
+}
+
+/* The newest open request whose URL contains `part`; NULL: there is none. */
+static struct http_request *pending(const char *part)
+{
+	struct http_request *request = agentd->http->requests;
+
+	while (request && !strstr(request->url, part))
+		request = request->next;
+	return request;
+}
+
+/* The text of all progress since the last call; borrowed until the next call. */
+static const char *progress_take(void)
+{
+	static struct strbuf all;
+
+	strbuf_clear(&all);
+	for (size_t i = 0; i < n_progress; i++)
+		strbuf_printf(&all, "%s %s\n", progress[i].id, progress[i].text);
+	progress_clear();
+	return all.text ? all.text : "";
+}
+
 static void is_asked(const char *what, size_t times, const char *name)
 {
 	size_t n = count(engine.asked.text, what);
