@@ -349,11 +349,13 @@ static size_t client_limit(const knot_pkt_t *query, bool tcp)
 
 static enum answer_verdict answer_parsed(struct answer *a, uint8_t *out, size_t *ret_size)
 {
+	_cleanup_(knot_pkt_freep) knot_pkt_t *pkt =
+		knot_pkt_new(out, (uint16_t)client_limit(a->query, a->caller->tcp), NULL);
 	bool edns = knot_pkt_has_edns(a->query);
 	int rcode;
 
 	a->type = knot_pkt_qtype(a->query);
-	a->pkt = knot_pkt_new(out, (uint16_t)client_limit(a->query, a->caller->tcp), NULL);
+	a->pkt = pkt;
 	if (!a->pkt)
 		mem_exhausted();
 	knot_pkt_init_response(a->pkt, a->query);
@@ -373,7 +375,6 @@ static enum answer_verdict answer_parsed(struct answer *a, uint8_t *out, size_t 
 	} else {
 		*ret_size = client_limit(a->query, a->caller->tcp);
 	}
-	knot_pkt_free(a->pkt);
 	return rcode < 0 ? ANSWER_FORWARD : ANSWER_SEND;
 }
 
@@ -381,8 +382,7 @@ enum answer_verdict answer_make(const struct zone *zone, const struct answer_cal
 				const uint8_t *query, size_t size, uint8_t *out, size_t *ret_size)
 {
 	struct answer a = { .zone = zone, .caller = caller };
-	enum answer_verdict verdict = ANSWER_SEND;
-	knot_pkt_t *parsed;
+	_cleanup_(knot_pkt_freep) knot_pkt_t *parsed = NULL;
 
 	if (size < KNOT_WIRE_HEADER_SIZE || knot_wire_get_qr(query))
 		return ANSWER_DROP;
@@ -397,12 +397,10 @@ enum answer_verdict answer_make(const struct zone *zone, const struct answer_cal
 	if (knot_pkt_parse(parsed, KNOT_PF_KEEPWIRE) != KNOT_EOK ||
 	    knot_wire_get_qdcount(query) != 1) {
 		*ret_size = answer_refuse(query, size, KNOT_RCODE_FORMERR, false, out);
-	} else {
-		a.query = parsed;
-		verdict = answer_parsed(&a, out, ret_size);
+		return ANSWER_SEND;
 	}
-	knot_pkt_free(parsed);
-	return verdict;
+	a.query = parsed;
+	return answer_parsed(&a, out, ret_size);
 }
 
 size_t answer_refuse(const uint8_t *query, size_t size, uint8_t rcode, bool truncated, uint8_t *out)

@@ -204,7 +204,7 @@ static void port_failed(struct udp_port *port)
 		if (query->ports[port->upstream] != port)
 			continue;
 		leave_port(query, port->upstream);
-		upstream_lost(port->dnsd, query, port->upstream, false);
+		port->dnsd->attempt_ops->failed(port->dnsd, query, port->upstream, false);
 	}
 }
 
@@ -239,8 +239,8 @@ static int on_udp(sd_event_source *source _unused_, int fd, uint32_t events _unu
 		if (messages[i].msg_hdr.msg_flags & MSG_TRUNC)
 			knot_wire_set_tc(wires[i]);
 		if (query && query->ports[port->upstream] == port)
-			upstream_take(dnsd, query, port->upstream, false, wires[i],
-				      messages[i].msg_len);
+			dnsd->attempt_ops->received(dnsd, query, port->upstream, false, wires[i],
+						    messages[i].msg_len);
 	}
 	if (--port->users == 0)
 		port_close(port);
@@ -250,7 +250,7 @@ static int on_udp(sd_event_source *source _unused_, int fd, uint32_t events _unu
 static void stream_failed(struct dnsd *dnsd, struct forward_query *query, size_t upstream)
 {
 	stream_free(steal(query->stream));
-	upstream_lost(dnsd, query, upstream, true);
+	dnsd->attempt_ops->failed(dnsd, query, upstream, true);
 }
 
 static int on_stream(sd_event_source *source, int fd _unused_, uint32_t events _unused_,
@@ -273,7 +273,7 @@ static int on_stream(sd_event_source *source, int fd _unused_, uint32_t events _
 		/* The stream ends with the query, or before it is asked again. */
 		_cleanup_free_ uint8_t *wire = steal(stream->io);
 
-		if (!upstream_take(dnsd, query, upstream, true, wire + 2, size - 2))
+		if (!dnsd->attempt_ops->received(dnsd, query, upstream, true, wire + 2, size - 2))
 			stream_failed(dnsd, query, upstream);
 	}
 	return 0;

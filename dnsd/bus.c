@@ -1,28 +1,11 @@
 /* Bus: the endpoints applied, resolve and status. */
 #include "dnsd/dnsd.h"
 
-uint64_t dnsd_stale_since(const struct dnsd *dnsd)
-{
-	return dnsd->projection ? projection_stale_since(dnsd->projection) : dnsd->started;
-}
-
 static char *stale_since(const struct dnsd *dnsd)
 {
-	uint64_t since = dnsd_stale_since(dnsd);
+	uint64_t since = served_stale_since(dnsd);
 
 	return since ? time_format(since) : NULL;
-}
-
-void dnsd_report(struct dnsd *dnsd)
-{
-	const struct zone *zone = dnsd_zone(dnsd);
-	_cleanup_free_ char *applied = watermark_text(dnsd_applied(dnsd));
-
-	if (!zone)
-		daemon_status(dnsd->daemon, "waiting for the store");
-	else
-		daemon_status(dnsd->daemon, "%zu namespaces, %s%s", zone->namespaces.count, applied,
-			      dnsd_stale_since(dnsd) ? ", stale" : "");
 }
 
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)
@@ -66,11 +49,13 @@ static void resolve(struct dnsd *dnsd, const struct zone *zone, const uint8_t *n
 	struct answer_caller caller = { .caller = *from,
 					.allowed = true,
 					.tcp = true,
-					.loaded = dnsd_zone(dnsd) != NULL,
+					.loaded = served_zone(dnsd) != NULL,
 					.rotation = (uint32_t)nrand48(dnsd->random),
 					.self = dnsd->bridge };
 	_cleanup_free_ uint8_t *wire = xmalloc(UINT16_MAX);
-	knot_pkt_t *query = knot_pkt_new(NULL, KNOT_WIRE_MIN_PKTSIZE, NULL), *answer;
+	_cleanup_(knot_pkt_freep) knot_pkt_t *query =
+		knot_pkt_new(NULL, KNOT_WIRE_MIN_PKTSIZE, NULL);
+	_cleanup_(knot_pkt_freep) knot_pkt_t *answer = NULL;
 	size_t size = 0;
 
 	knot_pkt_put_question(query, name, KNOT_CLASS_IN, type);
@@ -81,9 +66,7 @@ static void resolve(struct dnsd *dnsd, const struct zone *zone, const uint8_t *n
 		if (knot_pkt_parse(answer, KNOT_PF_NOCANON) == KNOT_EOK)
 			add_records(answer, resolved);
 		resolved->status = xstrdup(rcode_name(knot_wire_get_rcode(wire)));
-		knot_pkt_free(answer);
 	}
-	knot_pkt_free(query);
 }
 
 static void on_resolve(struct bus_call *call, void *data, void *userdata)
@@ -92,8 +75,8 @@ static void on_resolve(struct bus_call *call, void *data, void *userdata)
 	/* Only a candidate's own address identifies it. */
 	const struct caller caller = { .ns = request->ns, .candidate = false };
 	struct dnsd *dnsd = userdata;
-	const struct zone *zone = dnsd_zone(dnsd);
-	struct resolved *resolved;
+	const struct zone *zone = served_zone(dnsd);
+	_cleanup_(resolved_freep) struct resolved *resolved = NULL;
 	knot_dname_storage_t wire = { 0 };
 	struct name name;
 	struct lookup found;
@@ -120,10 +103,9 @@ static void on_resolve(struct bus_call *call, void *data, void *userdata)
 	resolved->why = zone || found.verdict == LOOKUP_FORWARD
 				? lookup_why(&found, &name, &caller, type)
 				: xstrdup("the zone is not loaded yet");
-	resolved->applied = *dnsd_applied(dnsd);
+	resolved->applied = *served_watermark(dnsd);
 	resolved->stale_since = stale_since(dnsd);
 	bus_call_ok(call, resolved);
-	resolved_free(resolved);
 }
 
 /* The projection's, with the watermark of what is served. */
@@ -131,7 +113,8 @@ static json_t *log_status(const struct dnsd *dnsd)
 {
 	json_t *log = projection_status(dnsd->projection);
 
-	json_object_set_new(log, "applied", codec_encode(&watermark_schema, dnsd_applied(dnsd)));
+	json_object_set_new(log, "applied",
+			    codec_encode(&watermark_schema, served_watermark(dnsd)));
 	return log;
 }
 
@@ -177,21 +160,21 @@ static json_t *upstream_errors(const struct forward *forward)
 static json_t *status(void *userdata)
 {
 	struct dnsd *dnsd = userdata;
-	const struct zone *zone = dnsd_zone(dnsd);
+	const struct zone *zone = served_zone(dnsd);
 
-	return json_pack("{s:o, s:s, s:o, s:I, s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:o}", "log",
-			 log_status(dnsd), "serving",
-			 dnsd->loaded ? "projection"
-			 : zone	      ? "stored view"
-				      : "nothing",
-			 "stored", codec_encode(&watermark_schema, &dnsd->stored), "namespaces",
-			 zone ? (json_int_t)zone->namespaces.count : 0, "listening",
-			 listen_status(dnsd), "upstreams", upstreams(dnsd->forward),
-			 "upstream_errors", upstream_errors(dnsd->forward), "connections",
-			 (json_int_t)dnsd->n_connections, "pending",
-			 (json_int_t)dnsd->forward->n_clients, "deferred",
-			 (json_int_t)dnsd->n_deferred, "confirmations",
-			 (json_int_t)dnsd->n_confirmations, "counts", counts_status(&dnsd->counts));
+	return json_pack(
+		"{s:o, s:s, s:o, s:I, s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:o}", "log",
+		log_status(dnsd), "serving",
+		dnsd->loaded ? "projection"
+		: zone	     ? "stored view"
+			     : "nothing",
+		"stored", codec_encode(&watermark_schema, &dnsd->stored), "namespaces",
+		zone ? (json_int_t)zone->namespaces.count : 0, "listening", listen_status(dnsd),
+		"upstreams", upstreams(dnsd->forward), "upstream_errors",
+		upstream_errors(dnsd->forward), "connections", (json_int_t)dnsd->n_connections,
+		"pending", (json_int_t)dnsd->forward->n_clients, "deferred",
+		(json_int_t)dnsd->n_deferred, "confirmations",
+		(json_int_t)dnsd->confirmations.count, "counts", counts_status(&dnsd->counts));
 }
 
 int dnsd_serve(struct dnsd *dnsd)

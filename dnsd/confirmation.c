@@ -5,12 +5,6 @@
  * the stored view itself. The view is written only when a request needs it, one write at a time. */
 #include "dnsd/dnsd.h"
 
-static void remove_at(struct dnsd *dnsd, size_t at)
-{
-	memmove(&dnsd->confirmations[at], &dnsd->confirmations[at + 1],
-		(--dnsd->n_confirmations - at) * sizeof(*dnsd->confirmations));
-}
-
 bool confirmation_serve_stored(struct dnsd *dnsd, const char *why)
 {
 	_cleanup_free_ char *as_of = watermark_text(&dnsd->stored);
@@ -20,7 +14,7 @@ bool confirmation_serve_stored(struct dnsd *dnsd, const char *why)
 	dnsd->saved_zone = zone_new();
 	zone_observe(dnsd->saved_zone, observer_observation(dnsd->observer));
 	for (struct map_item *item = NULL; (item = map_next(&dnsd->saved->entries, item));) {
-		const struct view_entry *entry = item->value;
+		const struct stored_entry *entry = item->value;
 
 		if (zone_entry(dnsd->saved_zone, item->key, 0, entry->data, entry->size) < 0)
 			log_error("cannot decode %s in %s", zone_error(dnsd->saved_zone, item->key),
@@ -32,7 +26,7 @@ bool confirmation_serve_stored(struct dnsd *dnsd, const char *why)
 	log_notice("cannot load the zone: %s; serving the stored view as of %s", why, as_of);
 	listen_bridge(dnsd);
 	confirmation_poll(dnsd);
-	dnsd_report(dnsd);
+	served_report(dnsd);
 	return true;
 }
 
@@ -41,35 +35,38 @@ static void on_saved_timer(void *userdata)
 	confirmation_serve_stored(userdata, "neither the store nor the local mirror answers");
 }
 
-/* Refuses the requests that the view would have confirmed. */
-static void refuse_unstored(struct dnsd *dnsd, int error)
-{
-	log_errno(LOG_ERR, error, "cannot store the view in %s", save_path(dnsd->save));
-	dnsd->changed = true;
-	for (size_t i = 0; i < dnsd->n_confirmations;) {
-		struct confirmation *waiting = &dnsd->confirmations[i];
+struct failed_save {
+	const struct dnsd *dnsd;
+	int error;
+};
 
-		if (!watermark_reached(&dnsd->saving, &waiting->request->wanted)) {
-			i++;
-			continue;
-		}
-		bus_call_failf(
-			waiting->call, FAILURE_FAILED,
-			"make its directory writable, with free space, and repeat the command",
-			"cannot store the view in %s: %s", save_path(dnsd->save), strerror(-error));
-		remove_at(dnsd, i);
-	}
+/* Refuses a request that the view would have confirmed if it had been stored. */
+static bool refuse_unstored(struct waiter *waiter, void *userdata)
+{
+	const struct failed_save *failed = userdata;
+
+	if (!watermark_reached(&failed->dnsd->saving, waiter->wanted))
+		return false;
+	bus_call_failf(waiter->call, FAILURE_FAILED,
+		       "make its directory writable, with free space, and repeat the command",
+		       "cannot store the view in %s: %s", save_path(failed->dnsd->save),
+		       strerror(-failed->error));
+	return true;
 }
 
 static void on_saved(int error, void *userdata)
 {
 	struct dnsd *dnsd = userdata;
 
-	if (error < 0)
-		refuse_unstored(dnsd, error);
-	else
+	if (error < 0) {
+		log_errno(LOG_ERR, error, "cannot store the view in %s", save_path(dnsd->save));
+		dnsd->changed = true;
+		waiters_answer(&dnsd->confirmations, refuse_unstored,
+			       &(struct failed_save){ dnsd, error });
+	} else {
 		dnsd->stored = dnsd->saving;
-	/* Others may need what has arrived since. */
+	}
+	/* Other requests may need entries that arrived during the write. */
 	confirmation_poll(dnsd);
 }
 
@@ -80,7 +77,7 @@ static int read_stored(struct dnsd *dnsd, const char *path)
 	int r = file_read(path, SAVED_VIEW_MAX_BYTES, &text, &size);
 
 	if (r == 0)
-		r = view_decode(text, size, &dnsd->saved);
+		r = stored_view_decode(text, size, &dnsd->saved);
 	if (r == 0)
 		dnsd->stored = dnsd->saved->applied;
 	return r;
@@ -117,102 +114,82 @@ static const struct watermark *durable(const struct dnsd *dnsd)
 	return same ? &dnsd->applied : &dnsd->stored;
 }
 
-static void answer(struct dnsd *dnsd, const struct confirmation *waiting)
+static bool try_answer(struct waiter *waiter, void *userdata)
 {
-	const char *held = zone_held(dnsd_zone(dnsd), waiting->request->ns);
-	uint64_t since = dnsd_stale_since(dnsd);
-	_cleanup_free_ char *stale = since ? time_format(since) : NULL;
-	struct applied applied = { .applied = *durable(dnsd),
-				   .stale_since = stale,
-				   .held = (char *)held };
+	const struct dnsd *dnsd = userdata;
+	const struct applied_request *request = bus_call_request(waiter->call);
+	const struct zone *zone = served_zone(dnsd);
+	int64_t generation = served_watermark(dnsd)->generation;
+	uint64_t since = served_stale_since(dnsd);
+	_cleanup_free_ char *text = NULL;
 
-	bus_call_ok(waiting->call, &applied);
-}
-
-/* Whether the request was answered. */
-static bool try_answer(struct dnsd *dnsd, const struct confirmation *waiting)
-{
-	const struct watermark *applied = dnsd_applied(dnsd), *wanted = &waiting->request->wanted;
-
-	if (wanted->generation < applied->generation) {
-		_cleanup_free_ char *text = watermark_text(wanted);
-
-		bus_call_failf(waiting->call, FAILURE_NOT_READY, "repeat the command",
+	if (waiter->wanted->generation < generation) {
+		text = watermark_text(waiter->wanted);
+		bus_call_failf(waiter->call, FAILURE_NOT_READY, "repeat the command",
 			       "cannot confirm %s: the store's generation is %lld", text,
-			       (long long)applied->generation);
+			       (long long)generation);
 		return true;
 	}
-	if (!dnsd_zone(dnsd) || !watermark_reached(durable(dnsd), wanted) ||
-	    zone_waits(dnsd_zone(dnsd), waiting->request->ns))
+	if (!zone || !watermark_reached(durable(dnsd), waiter->wanted) ||
+	    zone_waits(zone, request->ns))
 		return false;
-	answer(dnsd, waiting);
+	text = since ? time_format(since) : NULL;
+	bus_call_ok(waiter->call,
+		    &(struct applied){ .applied = *durable(dnsd),
+				       .stale_since = text,
+				       .held = (char *)zone_held(zone, request->ns) });
 	return true;
 }
 
 static void store(struct dnsd *dnsd)
 {
+	struct stored_view *view = dnsd->zone->texts;
 	size_t size;
 	char *text;
 
-	dnsd->view->applied = dnsd->applied;
-	free(dnsd->view->seen);
-	dnsd->view->seen = projection_seen(dnsd->projection);
-	text = view_encode(dnsd->view, &size);
+	view->applied = dnsd->applied;
+	free(view->seen);
+	view->seen = projection_seen(dnsd->projection);
+	text = stored_view_encode(view, &size);
 	dnsd->saving = dnsd->applied;
 	dnsd->changed = false;
 	save_start(dnsd->save, text, size);
 }
 
-void confirmation_poll(struct dnsd *dnsd)
+/* Whether a request waits for entries that are applied but not stored. */
+static bool store_is_needed(const struct dnsd *dnsd)
 {
-	bool wanted = false;
+	for (size_t i = 0; i < dnsd->confirmations.count; i++) {
+		const struct watermark *wanted = dnsd->confirmations.items[i].wanted;
 
-	for (size_t i = 0; i < dnsd->n_confirmations;) {
-		struct confirmation *waiting = &dnsd->confirmations[i];
-
-		if (try_answer(dnsd, waiting)) {
-			remove_at(dnsd, i);
-			continue;
-		}
-		wanted = wanted || (watermark_reached(&dnsd->applied, &waiting->request->wanted) &&
-				    !watermark_reached(durable(dnsd), &waiting->request->wanted));
-		i++;
+		if (watermark_reached(&dnsd->applied, wanted) &&
+		    !watermark_reached(durable(dnsd), wanted))
+			return true;
 	}
-	/* Between two calls of `settled` the view is newer than its watermark. */
-	if (wanted && dnsd->settled && !save_is_running(dnsd->save))
-		store(dnsd);
+	return false;
 }
 
-static void refuse_oldest(struct dnsd *dnsd)
+void confirmation_poll(struct dnsd *dnsd)
 {
-	_cleanup_free_ char *applied = watermark_text(dnsd_applied(dnsd));
-
-	bus_call_failf(dnsd->confirmations[0].call, FAILURE_NOT_READY, "repeat the command",
-		       "cannot confirm: applied up to %s, and %d other requests wait", applied,
-		       CONFIRMATION_MAX);
-	remove_at(dnsd, 0);
+	waiters_answer(&dnsd->confirmations, try_answer, dnsd);
+	/* Between two calls of `settled` the view is newer than its watermark. */
+	if (dnsd->settled && !save_is_running(dnsd->save) && store_is_needed(dnsd))
+		store(dnsd);
 }
 
 void confirmation_add(struct dnsd *dnsd, struct bus_call *call)
 {
-	struct confirmation *waiting;
+	const struct applied_request *request = bus_call_request(call);
 
-	if (dnsd->n_confirmations >= CONFIRMATION_MAX)
-		refuse_oldest(dnsd);
-	waiting = array_add(dnsd->confirmations, dnsd->n_confirmations);
-	waiting->call = call;
-	waiting->request = bus_call_request(call);
-	projection_expect(dnsd->projection, &waiting->request->wanted);
+	waiters_add(&dnsd->confirmations, call, &request->wanted, dnsd->projection);
 	confirmation_poll(dnsd);
 }
 
 void confirmation_free(struct dnsd *dnsd)
 {
-	while (dnsd->n_confirmations)
-		bus_call_drop(dnsd->confirmations[--dnsd->n_confirmations].call);
-	free(steal(dnsd->confirmations));
+	waiters_clear(&dnsd->confirmations);
 	timer_free(steal(dnsd->saved_timer));
 	save_free(steal(dnsd->save));
-	view_free(steal(dnsd->saved));
+	stored_view_free(steal(dnsd->saved));
 	zone_free(steal(dnsd->saved_zone));
 }

@@ -9,6 +9,7 @@ struct deferred_query {
 	uint64_t deadline; /* boot time, µs */
 	uint8_t *wire;
 	size_t size;
+	client_fn resume;
 	TAILQ_ENTRY(deferred_query) by_age;
 };
 
@@ -74,7 +75,7 @@ static void remove_query(struct dnsd *dnsd, struct deferred_query *query)
 /* Answers those that need not wait any longer. */
 static void answer_due(struct dnsd *dnsd)
 {
-	const struct zone *zone = dnsd_zone(dnsd);
+	const struct zone *zone = served_zone(dnsd);
 	struct deferred_query *query = TAILQ_FIRST(&dnsd->deferred), *next;
 	uint64_t now = boot_now_usec();
 
@@ -82,7 +83,7 @@ static void answer_due(struct dnsd *dnsd)
 		next = TAILQ_NEXT(query, by_age);
 		if (query->deadline > now && zone && !zone_host(zone, query->address))
 			continue;
-		query_answer_later(dnsd, &query->client, query->wire, query->size);
+		query->resume(dnsd, &query->client, query->wire, query->size);
 		remove_query(dnsd, query);
 	}
 	arm(dnsd);
@@ -94,7 +95,7 @@ static void on_timer(void *userdata)
 }
 
 bool defer_query(struct dnsd *dnsd, const struct client *client, uint32_t address,
-		 const uint8_t *wire, size_t size)
+		 const uint8_t *wire, size_t size, client_fn resume)
 {
 	uint64_t now = boot_now_usec(), deadline = wait_until(dnsd, address, now);
 	struct deferred_query *query;
@@ -108,6 +109,7 @@ bool defer_query(struct dnsd *dnsd, const struct client *client, uint32_t addres
 	query->deadline = deadline;
 	query->wire = xmemdup(wire, size);
 	query->size = size;
+	query->resume = resume;
 	TAILQ_INSERT_TAIL(&dnsd->deferred, query, by_age);
 	dnsd->n_deferred++;
 	if (!dnsd->defer_timer)

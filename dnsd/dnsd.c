@@ -29,8 +29,6 @@ struct dnsd *dnsd_new(struct daemon *daemon, const struct dnsd_config *config)
 	dnsd->machine = config->daemon.machine;
 	dnsd->started = time_now_usec();
 	dnsd->zone = zone_new();
-	dnsd->view = view_new();
-	dnsd->waiting = view_new();
 	TAILQ_INIT(&dnsd->connections);
 	TAILQ_INIT(&dnsd->deferred);
 	dnsd->batch = udp_batch_new();
@@ -52,29 +50,17 @@ void dnsd_free(struct dnsd *dnsd)
 	listen_free(dnsd);
 	map_clear(&dnsd->shares, free);
 	zone_free(dnsd->zone);
-	view_free(dnsd->view);
-	view_free(dnsd->waiting);
 	free(dnsd->batch);
 	memo_free(dnsd->memo);
 	free(dnsd);
 }
 
-const struct zone *dnsd_zone(const struct dnsd *dnsd)
-{
-	return dnsd->loaded ? dnsd->zone : dnsd->saved_zone;
-}
-
-const struct watermark *dnsd_applied(const struct dnsd *dnsd)
-{
-	return dnsd->saved_zone ? &dnsd->stored : &dnsd->applied;
-}
-
 int dnsd_start(struct dnsd *dnsd)
 {
-	int r = listen_start(dnsd);
+	int r = listen_start(dnsd, &query_listen_ops);
 
 	if (r >= 0)
-		r = upstream_start(dnsd);
+		r = upstream_start(dnsd, query_answered);
 	if (r >= 0)
 		r = confirmation_start(dnsd);
 	return r;

@@ -17,6 +17,10 @@
 #include "lib/ployz.h"
 
 #include "lib/address.h"
+#include "lib/view.h"
+#include "lib/waiters.h"
+
+DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 
 #define DNSD_PORT 53
 #define DNSD_TTL 1	  /* seconds: bounds how long an answer outlives a commit */
@@ -29,7 +33,6 @@
 #define DNSD_GATHER_MIN 4
 #define DNSD_GATHER_NSEC 100000	     /* 0.1 ms */
 #define DNSD_SOCKET_BUFFER (4 << 20) /* bytes: holds a burst while the zone is rebuilt */
-#define CONFIRMATION_MAX 256	     /* `applied` requests that wait; the oldest is refused */
 /* The store has 1 s and then the local mirror has this long before the saved view is served. */
 #define SAVED_VIEW_AFTER_USEC (2 * 1000000ull)
 #define SAVED_VIEW_MAX_BYTES (256u << 20)
@@ -94,11 +97,26 @@ struct newcomer {
 	uint64_t first, last; /* query, boot time, µs */
 };
 
-/* An `applied` request that is not answered yet. */
-struct confirmation {
-	struct bus_call *call;
-	const struct applied_request *request; /* borrowed from the call */
+struct dnsd;
+/* How the listeners hand queries to the layer above them. */
+struct listen_ops {
+	/* Returns true if the answer in `out`, of *ret_size bytes, must be sent now. */
+	bool (*query)(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
+		      size_t size, uint8_t *out, size_t *ret_size);
+	/* Returns the share that a TCP connection counts against; borrowed, see share_get. */
+	struct share *(*share)(struct dnsd *dnsd, const struct address *from);
 };
+/* How attempts report to the layer above them. Both functions may free the query. */
+struct attempt_ops {
+	/* An upstream has sent a packet. Returns false if it does not answer the query. */
+	bool (*received)(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp,
+			 const uint8_t *wire, size_t size);
+	/* The upstream has refused or closed the connection, or its network is unreachable. */
+	void (*failed)(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp);
+};
+/* Receives a packet that belongs to a client, after the client's query has had to wait. */
+typedef void (*client_fn)(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
+			  size_t size);
 
 struct dnsd_counts {
 	uint64_t udp, tcp;  /* packets received */
@@ -121,20 +139,18 @@ struct dnsd {
 	struct observer *observer;     /* unreachable machines; NULL before dnsd_connect */
 	uint64_t started;	       /* CLOCK_REALTIME */
 	struct zone *zone;	       /* what the projection delivered */
-	struct view *view;	       /* the entries in effect, which `zone` was built from */
-	struct view *waiting;	       /* heads that have not taken effect */
 	bool loaded;		       /* the projection has settled once: `zone` is served */
 	bool settled;		       /* no entry was delivered since the projection settled */
 	struct watermark applied;      /* of `zone`; all 0 before `loaded` */
-	struct view *saved;	   /* stored by an earlier process, until `loaded`; NULL: none */
-	struct zone *saved_zone;   /* built from it, served until `loaded`; NULL: not served */
-	struct timer *saved_timer; /* when it is served, unless `loaded` */
-	struct watermark stored;   /* of the view in the state directory; all 0: none */
-	bool changed;		   /* `view` has entries that are in no file */
-	struct save *save;	   /* stores `view` */
-	struct watermark saving;   /* of the view that is being stored */
-	struct confirmation *confirmations;
-	size_t n_confirmations;
+	struct stored_view *saved;    /* stored by an earlier process, until `loaded`; NULL: none */
+	struct zone *saved_zone;      /* built from it, served until `loaded`; NULL: not served */
+	struct timer *saved_timer;    /* when it is served, unless `loaded` */
+	struct watermark stored;      /* of the view in the state directory; all 0: none */
+	bool changed;		      /* `view` has entries that are in no file */
+	struct save *save;	      /* stores `view` */
+	struct watermark saving;      /* of the view that is being stored */
+	struct waiters confirmations; /* `applied` requests */
+	const struct listen_ops *listen_ops;
 	struct listener **listeners;
 	size_t n_listeners;
 	int n_inherited;	  /* sockets from the service manager, until the bridge is bound */
@@ -152,6 +168,8 @@ struct dnsd {
 	struct timer *defer_timer; /* earliest deadline of a deferred query */
 	struct map shares;	   /* client → struct share */
 	struct forward *forward;
+	client_fn forward_done; /* receives the answer to a forwarded query */
+	const struct attempt_ops *attempt_ops;
 	struct udp_port *ports[FORWARD_UPSTREAMS]; /* that new queries to each upstream use */
 	struct timer *forward_timer;		   /* next step of a pending query */
 	struct cache *cache;
@@ -159,27 +177,28 @@ struct dnsd {
 	struct dnsd_counts counts;
 };
 
-/* view.c, pure: the last decodable entry of each subject, as text, and the file that holds them. */
-struct view {
-	struct map entries;	  /* subject → struct view_entry */
+/* stored-view.c, pure: the last decodable entry of each subject, as text, and the file that holds
+ * them. */
+struct stored_view {
+	struct map entries;	  /* subject → struct stored_entry */
 	struct watermark applied; /* of a view that is stored */
 	char *seen;		  /* the same: projection_seen, or NULL */
 };
-struct view_entry {
+struct stored_entry {
 	size_t size;
 	char data[]; /* zero-terminated beyond `size` */
 };
-struct view *view_new(void);
-void view_free(struct view *view);
-DEFINE_CLEANUP(struct view, view_free);
+struct stored_view *stored_view_new(void);
+void stored_view_free(struct stored_view *view);
+DEFINE_CLEANUP(struct stored_view, stored_view_free);
 /* `data` NULL: the entry is gone. */
-void view_put(struct view *view, const char *subject, const char *data, size_t size);
+void stored_view_put(struct stored_view *view, const char *subject, const char *data, size_t size);
 /* Borrowed; NULL: there is none. */
-const struct view_entry *view_get(const struct view *view, const char *subject);
+const struct stored_entry *stored_view_get(const struct stored_view *view, const char *subject);
 /* The file's contents, owned by the caller. */
-char *view_encode(const struct view *view, size_t *ret_size);
+char *stored_view_encode(const struct stored_view *view, size_t *ret_size);
 /* Reads them back; 0, or -EBADMSG when they are incomplete. */
-int view_decode(const char *text, size_t size, struct view **ret);
+int stored_view_decode(const char *text, size_t size, struct stored_view **ret);
 
 /* zone.c, pure: the zone built from heads, members and facts. */
 struct zone_slot {
@@ -215,9 +234,8 @@ struct zone_service {
 LIST_HEAD(zone_hosts, zone_host);
 struct zone_namespace {
 	char *ns;
-	struct head *head;    /* last good entry that has taken effect, or NULL */
-	struct head *waiting; /* a later one, which has not, or NULL */
-	struct map facts;     /* machine → struct instances */
+	const struct head *head; /* the head in effect, borrowed from the view; or NULL */
+	struct map facts;	 /* machine → struct instances, borrowed from the view */
 	bool dirty;
 	/* Built from these by zone_settle: */
 	bool unknown; /* the head exists, and none has been decoded and taken effect */
@@ -248,16 +266,10 @@ struct zone_machine {
 	char *id;
 	struct subnet subnet;
 };
-/* An entry that could not be decoded: its last good state is kept. */
-struct zone_error {
-	char *ns;      /* of the item; NULL: a member */
-	char *machine; /* of facts and members; NULL: a head */
-	char *text;    /* `entry 12 on ployz.v1.…: REASON` */
-};
 struct zone {
-	struct map namespaces; /* ns → struct zone_namespace */
-	struct map errors;     /* subject → struct zone_error */
-	struct map members;    /* ids of members; facts of other machines count as absent */
+	struct view view;		       /* the decoded entries */
+	struct stored_view *texts;	       /* the text of each entry in effect */
+	struct map namespaces;		       /* ns → struct zone_namespace */
 	const struct observation *observation; /* see zone_observe */
 	struct zone_machine *machines;
 	size_t n_machines;
@@ -273,7 +285,7 @@ int zone_entry(struct zone *zone, const char *subject, uint64_t sequence, const 
 	       size_t size);
 /* Everything up to `applied` was taken: heads whose facts are among it take effect (NULL: all). The
  * streams of heads and facts have no common order. */
-void zone_apply(struct zone *zone, const struct watermark *applied);
+bool zone_apply(struct zone *zone, const struct watermark *applied);
 /* Whether a head of a namespace (NULL: of any) has not taken effect. */
 bool zone_waits(const struct zone *zone, const char *ns);
 /* Rebuilds what changed since; the number of namespaces rebuilt. */
@@ -613,9 +625,18 @@ enum share_verdict share_take(struct share *share, uint64_t now);
  * words that are none in *ret_others. */
 size_t addresses_of_resolv_conf(const char *text, struct address **ret, char ***ret_others);
 
+/* served.c: which zone is served, and how current it is. */
+/* The zone of the projection; until that is loaded, the zone of the stored view, or NULL. */
+const struct zone *served_zone(const struct dnsd *dnsd);
+const struct watermark *served_watermark(const struct dnsd *dnsd);
+/* CLOCK_REALTIME since when the zone may be out of date; 0 if it is current. */
+uint64_t served_stale_since(const struct dnsd *dnsd);
+/* Sets STATUS= for the service manager. */
+void served_report(struct dnsd *dnsd);
+
 /* listen.c: sockets on the wanted addresses. */
 /* Those of the configuration; a negative errno after logging which one and why. */
-int listen_start(struct dnsd *dnsd);
+int listen_start(struct dnsd *dnsd, const struct listen_ops *ops);
 /* The bridge's, once this machine's subnet is known. */
 void listen_bridge(struct dnsd *dnsd);
 void listen_free(struct dnsd *dnsd);
@@ -646,23 +667,18 @@ void tcp_free(struct dnsd *dnsd);
  * loopback and addresses of members' subnets are allowed. */
 void query_identify(const struct zone *zone, const struct client *client,
 		    struct answer_caller *ret);
-/* The share of a client that was identified as `caller`. Borrowed, see share_get. */
-struct share *query_share(struct dnsd *dnsd, const struct client *client,
-			  const struct answer_caller *caller);
 /* Whether an answer is to be sent now; its size in *ret_size. */
 bool query_answer(struct dnsd *dnsd, const struct client *client, const uint8_t *wire, size_t size,
 		  uint8_t *out, size_t *ret_size);
-/* Answers a deferred query. */
-void query_answer_later(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
-			size_t size);
-/* Sends a forwarded query's answer. */
+extern const struct listen_ops query_listen_ops;
+/* Sends the answer to a query that was forwarded or deferred. */
 void query_answered(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
 		    size_t size);
 
 /* defer.c: queries of containers that no fact names yet. */
 /* Whether the query waits; it is answered by query_answer_later. */
 bool defer_query(struct dnsd *dnsd, const struct client *client, uint32_t address,
-		 const uint8_t *wire, size_t size);
+		 const uint8_t *wire, size_t size, client_fn resume);
 /* The zone has changed. */
 void defer_settled(struct dnsd *dnsd);
 void defer_free(struct dnsd *dnsd);
@@ -670,18 +686,13 @@ void defer_free(struct dnsd *dnsd);
 /* upstream.c: queries to other resolvers. */
 /* The upstreams of the configuration, or of /etc/resolv.conf. 0 or a negative errno after logging
  * why. */
-int upstream_start(struct dnsd *dnsd);
+int upstream_start(struct dnsd *dnsd, client_fn done);
 /* Probes the upstreams that are left out or asked last, each at most every PROBE_USEC. */
 void upstream_probe(struct dnsd *dnsd);
 /* Whether an answer is to be sent now; its size in *ret_size. Otherwise query_answered sends it.
  * `limit` is the largest that the client accepts. */
 bool upstream_query(struct dnsd *dnsd, const struct client *client, struct share *share,
 		    const uint8_t *wire, size_t size, size_t limit, uint8_t *out, size_t *ret_size);
-/* What an upstream sent. The query may be gone afterwards. False: it is not the answer. */
-bool upstream_take(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp,
-		   const uint8_t *wire, size_t size);
-/* An attempt has failed: nobody listens there, or the network is gone. As upstream_take. */
-void upstream_lost(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp);
 void upstream_free(struct dnsd *dnsd);
 
 /* attempt.c: one question to one upstream. What comes back goes to upstream_take. */
@@ -724,10 +735,6 @@ void dnsd_unfollow(struct dnsd *dnsd);
 /* Returns 0, or a negative errno after logging the reason. */
 int dnsd_serve(struct dnsd *dnsd);
 extern const struct health_ops dnsd_health; /* problems.c */
-/* STATUS= for the service manager. */
-void dnsd_report(struct dnsd *dnsd);
-/* CLOCK_REALTIME since when the served zone may be behind; 0: it is live. */
-uint64_t dnsd_stale_since(const struct dnsd *dnsd);
 
 struct dnsd *dnsd_new(struct daemon *daemon, const struct dnsd_config *config);
 void dnsd_free(struct dnsd *dnsd);
@@ -736,9 +743,5 @@ DEFINE_CLEANUP(struct dnsd, dnsd_free);
 int dnsd_start(struct dnsd *dnsd);
 /* Once there is a bus: follows the store and opens the endpoints. As dnsd_start. */
 int dnsd_connect(struct dnsd *dnsd);
-/* The zone that is served: the projection's, before it has settled the saved one, or NULL. */
-const struct zone *dnsd_zone(const struct dnsd *dnsd);
-/* The watermark of that zone. */
-const struct watermark *dnsd_applied(const struct dnsd *dnsd);
 
 #endif

@@ -1,53 +1,29 @@
 /* Follow: updates the zone from the store and from the reachability reports of meshd. */
 #include "dnsd/dnsd.h"
 
-/* The last entry of a subject cannot be decoded, or waits: an earlier one may be in the stored view
- * only. */
-static void restore(struct dnsd *dnsd, const char *subject)
-{
-	const struct view_entry *entry = dnsd->saved ? view_get(dnsd->saved, subject) : NULL;
-
-	if (entry && !view_get(dnsd->view, subject) &&
-	    zone_restore(dnsd->zone, subject, entry->data, entry->size) > 0)
-		view_put(dnsd->view, subject, entry->data, entry->size);
-}
-
 static void on_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
 		     void *userdata)
 {
 	struct dnsd *dnsd = userdata;
 	int r = zone_entry(dnsd->zone, subject, sequence, data, size);
-	bool waits = data && subject_match(SUBJECT_NAMESPACE, subject, NULL, NULL);
 
 	dnsd->settled = false;
-	if (r > 0) {
-		view_put(dnsd->waiting, subject, waits ? data : NULL, size);
-		if (!waits)
-			view_put(dnsd->view, subject, data, size);
-		dnsd->changed = true;
-	} else if (r < 0) {
+	dnsd->changed |= r > 0;
+	if (r < 0)
 		log_error("cannot decode %s; serving its last good entry",
 			  zone_error(dnsd->zone, subject));
-		restore(dnsd, subject);
-	}
 }
 
-/* Heads whose facts are applied take effect; for a head that waits, the one before it stays. */
-static void apply_heads(struct dnsd *dnsd, const struct watermark *applied)
+/* After a restart, only the stored view has the predecessor of an undecodable or waiting entry. */
+static void restore_entries(struct dnsd *dnsd)
 {
-	zone_apply(dnsd->zone, applied);
-	for (struct map_item *item = NULL; (item = map_next(&dnsd->waiting->entries, item));) {
-		_cleanup_free_ char *subject = xstrdup(item->key), *ns = NULL;
-		const struct view_entry *entry = item->value;
+	_cleanup_(strv_freep) char **pending = view_pending(&dnsd->zone->view);
 
-		subject_match(SUBJECT_NAMESPACE, subject, &ns, NULL);
-		if (zone_waits(dnsd->zone, ns)) {
-			restore(dnsd, subject);
-			continue;
-		}
-		view_put(dnsd->view, subject, entry->data, entry->size);
-		view_put(dnsd->waiting, subject, NULL, 0);
-		dnsd->changed = true;
+	for (char **subject = pending; subject && *subject; subject++) {
+		const struct stored_entry *entry = stored_view_get(dnsd->saved, *subject);
+
+		if (entry)
+			zone_restore(dnsd->zone, *subject, entry->data, entry->size);
 	}
 }
 
@@ -55,7 +31,9 @@ static void on_settled(const struct watermark *applied, void *userdata)
 {
 	struct dnsd *dnsd = userdata;
 
-	apply_heads(dnsd, applied);
+	dnsd->changed |= zone_apply(dnsd->zone, applied);
+	if (dnsd->saved)
+		restore_entries(dnsd);
 	zone_settle(dnsd->zone);
 	memo_clear(dnsd->memo);
 	if (!dnsd->loaded && dnsd->saved_zone)
@@ -64,17 +42,17 @@ static void on_settled(const struct watermark *applied, void *userdata)
 	dnsd->applied = *applied;
 	dnsd->changed = dnsd->changed || applied->generation != dnsd->stored.generation;
 	zone_free(steal(dnsd->saved_zone));
-	view_free(steal(dnsd->saved));
+	stored_view_free(steal(dnsd->saved));
 	listen_bridge(dnsd);
 	defer_settled(dnsd);
 	confirmation_poll(dnsd);
-	dnsd_report(dnsd);
+	served_report(dnsd);
 }
 
 /* The projection has logged it. */
 static void on_stale(bool stale _unused_, void *userdata)
 {
-	dnsd_report(userdata);
+	served_report(userdata);
 }
 
 static void on_checked(void *userdata)

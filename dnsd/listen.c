@@ -139,8 +139,9 @@ static char *bridge_error(const char *address, int error)
 			 address);
 }
 
-int listen_start(struct dnsd *dnsd)
+int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
 {
+	dnsd->listen_ops = ops;
 	dnsd->n_inherited = sd_listen_fds(true);
 	if (dnsd->n_inherited < 0)
 		return log_errno(LOG_ERR, dnsd->n_inherited,
@@ -189,7 +190,7 @@ static void close_bridge(struct dnsd *dnsd)
 
 void listen_bridge(struct dnsd *dnsd)
 {
-	const struct zone *zone = dnsd_zone(dnsd);
+	const struct zone *zone = served_zone(dnsd);
 	struct address address = { .length = sizeof(struct sockaddr_in) };
 	struct sockaddr_in *v4 = (struct sockaddr_in *)&address.socket;
 	_cleanup_free_ char *formatted = NULL, *message = NULL;

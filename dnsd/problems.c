@@ -26,7 +26,7 @@ static void check_machines(const struct dnsd *dnsd, struct problem_list *list)
 		observation_list(observer_observation(dnsd->observer), OBSERVED_UNREACHABLE);
 
 	for (char **machine = machines; machine && *machine; machine++) {
-		size_t count = ready_on(dnsd_zone(dnsd), *machine);
+		size_t count = ready_on(served_zone(dnsd), *machine);
 		struct problem *problem;
 
 		if (!count)
@@ -42,11 +42,9 @@ static void check_machines(const struct dnsd *dnsd, struct problem_list *list)
 
 static void check_zone(const struct zone *zone, struct problem_list *list)
 {
-	for (struct map_item *item = NULL; zone && (item = map_next(&zone->errors, item));) {
-		const struct zone_error *error = item->value;
-
-		problem_add(list, "cannot decode %s; serving its last good entry", error->text);
-	}
+	for (struct map_item *item = NULL; zone && (item = map_next(&zone->view.errors, item));)
+		problem_add(list, "cannot decode %s; serving its last good entry",
+			    (const char *)item->value);
 }
 
 /* Upstreams that have never answered are normal on a machine with no route to other networks. */
@@ -79,7 +77,7 @@ static void check(struct problem_list *list, void *userdata)
 			      "resolver answers; correct /etc/resolv.conf, or set `forward`");
 	check_projection(list, dnsd->projection);
 	check_machines(dnsd, list);
-	check_zone(dnsd_zone(dnsd), list);
+	check_zone(served_zone(dnsd), list);
 }
 
 /* Without queries, nothing else finds out that an upstream answers again. */

@@ -18,8 +18,8 @@ void query_identify(const struct zone *zone, const struct client *client, struct
 	ret->caller.candidate = host->role == ZONE_CANDIDATE;
 }
 
-struct share *query_share(struct dnsd *dnsd, const struct client *client,
-			  const struct answer_caller *caller)
+static struct share *share_of(struct dnsd *dnsd, const struct client *client,
+			      const struct answer_caller *caller)
 {
 	_cleanup_free_ char *address = NULL;
 	const char *name = caller->caller.ns;
@@ -33,6 +33,16 @@ struct share *query_share(struct dnsd *dnsd, const struct client *client,
 	else if (!name)
 		name = "::1";
 	return share_get(&dnsd->shares, name, boot_now_usec());
+}
+
+static struct share *share_of_address(struct dnsd *dnsd, const struct address *from)
+{
+	const struct client client = { .from = *from };
+	const struct zone *zone = served_zone(dnsd);
+	struct answer_caller caller = { .tcp = true };
+
+	query_identify(zone ? zone : dnsd->zone, &client, &caller);
+	return share_of(dnsd, &client, &caller);
 }
 
 static void log_limited(struct share *share, const struct client *client,
@@ -63,7 +73,7 @@ static bool within_rate(struct dnsd *dnsd, const struct client *client,
 
 	if (client->connection || address_is_loopback(&client->from))
 		return true;
-	share = query_share(dnsd, client, caller);
+	share = share_of(dnsd, client, caller);
 	now = boot_now_usec();
 	verdict = share_take(share, now);
 	if (verdict == SHARE_ANSWER)
@@ -104,11 +114,14 @@ static enum answer_verdict answer_zone(struct dnsd *dnsd, const struct zone *zon
 	return verdict;
 }
 
+static void answer_deferred(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
+			    size_t size);
+
 /* Whether an answer is to be sent now. */
 static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defer,
 		   const uint8_t *wire, size_t size, uint8_t *out, size_t *ret_size)
 {
-	const struct zone *zone = dnsd_zone(dnsd);
+	const struct zone *zone = served_zone(dnsd);
 	struct answer_caller caller = {
 		.tcp = client->connection != 0,
 		.loaded = zone != NULL,
@@ -128,13 +141,13 @@ static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defe
 		/* Only an answer of the zone is authoritative. */
 		if (may_defer && knot_wire_get_aa(out) &&
 		    is_newcomer(dnsd, zone, client, &caller, &address) &&
-		    defer_query(dnsd, client, address, wire, size))
+		    defer_query(dnsd, client, address, wire, size, answer_deferred))
 			return false;
 		dnsd->counts.answered++;
 		return true;
 	case ANSWER_FORWARD:
 		dnsd->counts.forwarded++;
-		return upstream_query(dnsd, client, query_share(dnsd, client, &caller), wire, size,
+		return upstream_query(dnsd, client, share_of(dnsd, client, &caller), wire, size,
 				      *ret_size, out, ret_size);
 	case ANSWER_DROP:
 		break;
@@ -149,8 +162,8 @@ bool query_answer(struct dnsd *dnsd, const struct client *client, const uint8_t 
 	return answer(dnsd, client, true, wire, size, out, ret_size);
 }
 
-void query_answer_later(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
-			size_t size)
+static void answer_deferred(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
+			    size_t size)
 {
 	uint8_t out[UINT16_MAX];
 	size_t answered;
@@ -172,3 +185,5 @@ void query_answered(struct dnsd *dnsd, const struct client *client, const uint8_
 	if (fd >= 0)
 		udp_send(fd, &client->from, wire, size);
 }
+
+const struct listen_ops query_listen_ops = { .query = query_answer, .share = share_of_address };

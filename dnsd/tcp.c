@@ -107,7 +107,7 @@ static void take_queries(struct connection *c)
 		at += 2 + length;
 		c->dnsd->counts.tcp++;
 		c->pending++;
-		if (query_answer(c->dnsd, &client, here + 2, length, answer, &size)) {
+		if (c->dnsd->listen_ops->query(c->dnsd, &client, here + 2, length, answer, &size)) {
 			c->pending--;
 			put(c, answer, size);
 		} else if (length < KNOT_WIRE_HEADER_SIZE || knot_wire_get_qr(here + 2)) {
@@ -168,19 +168,11 @@ static struct connection *surplus(const struct dnsd *dnsd)
 	struct connection *c, *found = NULL;
 
 	TAILQ_FOREACH_REVERSE(c, &dnsd->connections, connection_list, by_use)
-	if (!found || c->share->connections > found->share->connections)
-		found = c;
+	{
+		if (!found || c->share->connections > found->share->connections)
+			found = c;
+	}
 	return found;
-}
-
-static struct share *share_of(struct dnsd *dnsd, const struct address *from)
-{
-	const struct client client = { .from = *from };
-	const struct zone *zone = dnsd_zone(dnsd);
-	struct answer_caller caller = { .tcp = true };
-
-	query_identify(zone ? zone : dnsd->zone, &client, &caller);
-	return query_share(dnsd, &client, &caller);
 }
 
 void tcp_accept(struct dnsd *dnsd, int fd)
@@ -199,7 +191,7 @@ void tcp_accept(struct dnsd *dnsd, int fd)
 	c->id = dnsd->next_id++;
 	c->fd = client;
 	c->from = from;
-	c->share = share_of(dnsd, &from);
+	c->share = dnsd->listen_ops->share(dnsd, &from);
 	c->share->connections++;
 	c->idle = timer_new(dnsd->loop, on_idle, c);
 	dnsd->n_connections++;

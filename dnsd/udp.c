@@ -92,8 +92,8 @@ static int read_batch(struct dnsd *dnsd, uint64_t listener, int fd)
 		client->from.length = in->msg_namelen;
 		in->msg_namelen = sizeof(struct sockaddr_storage);
 		dnsd->counts.udp++;
-		if (!query_answer(dnsd, client, batch->queries[i], batch->in[i].msg_len,
-				  batch->answers[replies], &size))
+		if (!dnsd->listen_ops->query(dnsd, client, batch->queries[i], batch->in[i].msg_len,
+					     batch->answers[replies], &size))
 			continue;
 		batch->out_data[replies].iov_len = size;
 		out->msg_name = &client->from.socket;

@@ -26,7 +26,7 @@ static void answer_client(struct dnsd *dnsd, struct forward_client *client,
 
 	if (!reply)
 		dnsd->counts.failed++;
-	query_answered(dnsd, &client->client, out, size);
+	dnsd->forward_done(dnsd, &client->client, out, size);
 	forward_leave(dnsd->forward, client);
 }
 
@@ -100,8 +100,8 @@ static void ask_plain(struct dnsd *dnsd, struct forward_query *query, size_t ups
 		refuse(dnsd, query, upstream, NULL);
 }
 
-bool upstream_take(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp,
-		   const uint8_t *wire, size_t size)
+static bool on_received(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp,
+			const uint8_t *wire, size_t size)
 {
 	enum forward_verdict verdict =
 		forward_judge(dnsd->forward, query, upstream, tcp, wire, size);
@@ -127,7 +127,7 @@ bool upstream_take(struct dnsd *dnsd, struct forward_query *query, size_t upstre
 	return true;
 }
 
-void upstream_lost(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp)
+static void on_failed(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp)
 {
 	if (query->probe != PROBE_NONE)
 		return;
@@ -436,8 +436,9 @@ static int add_configured(struct dnsd *dnsd, const char *text, struct address **
 	return 0;
 }
 
-int upstream_start(struct dnsd *dnsd)
+int upstream_start(struct dnsd *dnsd, client_fn done)
 {
+	static const struct attempt_ops ops = { .received = on_received, .failed = on_failed };
 	_cleanup_free_ struct address *addresses = NULL;
 	size_t count = 0;
 	int r;
@@ -451,6 +452,8 @@ int upstream_start(struct dnsd *dnsd)
 		if (r < 0)
 			return r;
 	}
+	dnsd->forward_done = done;
+	dnsd->attempt_ops = &ops;
 	dnsd->cache = cache_new();
 	dnsd->forward = forward_new(addresses, count);
 	dnsd->forward_timer = timer_new(dnsd->loop, on_timer, dnsd);

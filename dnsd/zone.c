@@ -28,11 +28,6 @@ static void drop_service(void *value)
 	free(service);
 }
 
-static void drop_facts(void *value)
-{
-	instances_free(value);
-}
-
 static void drop_hosts(struct zone_namespace *ns)
 {
 	while (!LIST_EMPTY(&ns->hosts)) {
@@ -50,27 +45,13 @@ static void drop_namespace(void *value)
 	struct zone_namespace *ns = value;
 
 	drop_hosts(ns);
-	map_clear(&ns->facts, drop_facts);
+	map_clear(&ns->facts, NULL);
 	map_clear(&ns->services, drop_service);
 	map_clear(&ns->candidates, drop_service);
-	head_free(ns->head);
-	head_free(ns->waiting);
 	free(ns->deploy);
 	free(ns->open);
 	free(ns->ns);
 	free(ns);
-}
-
-static void drop_error(void *value)
-{
-	struct zone_error *error = value;
-
-	if (!error)
-		return;
-	free(error->ns);
-	free(error->machine);
-	free(error->text);
-	free(error);
 }
 
 /* The caller is about to change it. */
@@ -87,18 +68,13 @@ static struct zone_namespace *namespace_get(struct zone *zone, const char *name)
 	return ns;
 }
 
-struct zone *zone_new(void)
-{
-	return xcalloc(1, sizeof(struct zone));
-}
-
 void zone_free(struct zone *zone)
 {
 	if (!zone)
 		return;
 	map_clear(&zone->namespaces, drop_namespace);
-	map_clear(&zone->errors, drop_error);
-	map_clear(&zone->members, NULL);
+	view_clear(&zone->view);
+	stored_view_free(zone->texts);
 	for (size_t i = 0; i < zone->n_machines; i++)
 		free(zone->machines[i].id);
 	free(zone->machines);
@@ -122,18 +98,6 @@ static void touch_facts(struct zone *zone, const char *machine)
 	}
 }
 
-/* Facts of a machine that is not a member count as absent. */
-static void set_member(struct zone *zone, const char *machine, bool member)
-{
-	if (member == (map_get(&zone->members, machine) != NULL))
-		return;
-	if (member)
-		map_put(&zone->members, machine, zone);
-	else
-		map_remove(&zone->members, machine);
-	touch_facts(zone, machine);
-}
-
 static struct zone_machine *find_machine(const struct zone *zone, const char *id)
 {
 	for (size_t i = 0; i < zone->n_machines; i++)
@@ -142,25 +106,19 @@ static struct zone_machine *find_machine(const struct zone *zone, const char *id
 	return NULL;
 }
 
-static int take_member(struct zone *zone, const char *id, const char *data, size_t size,
+static int take_member(struct zone *zone, const char *id, const struct member *member,
 		       struct failure *failure)
 {
-	_cleanup_(member_freep) struct member *member = NULL;
+	bool is_member = member && member->life_cycle != MACHINE_REMOVED;
 	struct zone_machine *machine = find_machine(zone, id);
 	struct subnet subnet = { 0, 0 };
-	void *parsed = NULL;
 
-	if (data && codec_parse(&member_schema, data, size, CODEC_LENIENT, &parsed, failure) < 0)
-		return -EBADMSG;
-	member = parsed;
-	if (member && member->subnet && member->life_cycle != MACHINE_REMOVED &&
-	    subnet_parse(member->subnet, &subnet) < 0) {
-		failure_set(failure, FAILURE_INVALID, NULL, "'%s' is not an IPv4 network",
-			    member->subnet);
-		failure_prefix(failure, "subnet");
-		return -EBADMSG;
-	}
-	set_member(zone, id, member && member->life_cycle != MACHINE_REMOVED);
+	if (is_member && member->subnet && subnet_parse(member->subnet, &subnet) < 0)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "subnet: '%s' is not an IPv4 network", member->subnet);
+	/* Facts of a machine that is not a member count as absent. */
+	if (is_member != view_machine_is_member(&zone->view, id))
+		touch_facts(zone, id);
 	if (!subnet.mask) {
 		if (machine) {
 			free(machine->id);
@@ -178,129 +136,76 @@ static int take_member(struct zone *zone, const char *id, const char *data, size
 	return 0;
 }
 
-static int take_head(struct zone *zone, const char *name, const char *data, size_t size,
-		     bool effective, struct failure *failure)
+static int on_change(const struct view_change *change, struct failure *failure, void *userdata)
 {
-	struct zone_namespace *ns = namespace_get(zone, name);
-	struct head **to = effective || !data ? &ns->head : &ns->waiting;
-	void *head = NULL;
+	struct zone *zone = userdata;
 
-	if (data && codec_parse(&head_schema, data, size, CODEC_LENIENT, &head, failure) < 0)
+	if (change->kind == SUBJECT_NAMESPACE) {
+		namespace_get(zone, change->a)->head = change->object;
+	} else if (change->kind == SUBJECT_INSTANCES && change->object) {
+		map_put(&namespace_get(zone, change->b)->facts, change->a, (void *)change->object);
+	} else if (change->kind == SUBJECT_INSTANCES) {
+		map_remove(&namespace_get(zone, change->b)->facts, change->a);
+	} else if (change->kind == SUBJECT_MEMBER &&
+		   take_member(zone, change->a, change->object, failure) < 0) {
 		return -EBADMSG;
-	if (!data)
-		head_free(steal(ns->waiting));
-	head_free(*to);
-	*to = head;
+	}
+	stored_view_put(zone->texts, change->subject, change->data, change->size);
 	return 0;
 }
 
-void zone_apply(struct zone *zone, const struct watermark *applied)
+struct zone *zone_new(void)
 {
-	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));) {
-		struct zone_namespace *ns = item->value;
+	struct zone *zone = xcalloc(1, sizeof(*zone));
 
-		if (!ns->waiting || (applied && !head_may_serve(ns->waiting, applied)))
-			continue;
-		head_free(ns->head);
-		ns->head = steal(ns->waiting);
-		ns->dirty = true;
-	}
-}
-
-bool zone_waits(const struct zone *zone, const char *name)
-{
-	const struct zone_namespace *ns = name ? zone_find(zone, name) : NULL;
-
-	if (name)
-		return ns && ns->waiting;
-	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));) {
-		ns = item->value;
-		if (ns->waiting)
-			return true;
-	}
-	return false;
-}
-
-static int take_facts(struct zone *zone, const char *machine, const char *name, const char *data,
-		      size_t size, struct failure *failure)
-{
-	struct zone_namespace *ns = namespace_get(zone, name);
-	void *facts = NULL;
-
-	if (data && codec_parse(&instances_schema, data, size, CODEC_LENIENT, &facts, failure) < 0)
-		return -EBADMSG;
-	instances_free(facts ? map_put(&ns->facts, machine, facts)
-			     : map_remove(&ns->facts, machine));
-	return 0;
-}
-
-/* `effective`: a head takes effect at once. */
-static int take(struct zone *zone, const char *subject, const char *data, size_t size,
-		bool effective, char **ret_ns, char **ret_machine, struct failure *failure)
-{
-	int r = 0;
-
-	if (subject_match(SUBJECT_NAMESPACE, subject, ret_ns, NULL))
-		r = take_head(zone, *ret_ns, data, size, effective, failure);
-	else if (subject_match(SUBJECT_INSTANCES, subject, ret_machine, ret_ns))
-		r = take_facts(zone, *ret_machine, *ret_ns, data, size, failure);
-	else if (subject_match(SUBJECT_MEMBER, subject, ret_machine, NULL))
-		r = take_member(zone, *ret_machine, data, size, failure);
-	else
-		return 0;
-	return r < 0 ? r : 1;
-}
-
-static void set_error(struct zone *zone, const char *subject, uint64_t sequence, char *ns,
-		      char *machine, const struct failure *failure)
-{
-	struct zone_error *error = xcalloc(1, sizeof(*error));
-
-	error->ns = xstrdup(ns);
-	error->machine = xstrdup(machine);
-	error->text = xasprintf("entry %llu on %s: %s%s%s", (unsigned long long)sequence, subject,
-				failure->path ? failure->path : "", failure->path ? ": " : "",
-				failure->message);
-	drop_error(map_put(&zone->errors, subject, error));
+	zone->view.on_change = on_change;
+	zone->view.userdata = zone;
+	zone->texts = stored_view_new();
+	return zone;
 }
 
 int zone_entry(struct zone *zone, const char *subject, uint64_t sequence, const char *data,
 	       size_t size)
 {
-	_cleanup_free_ char *ns = NULL, *machine = NULL;
-	struct failure failure = FAILURE_INIT;
-	int r = take(zone, subject, data, size, false, &ns, &machine, &failure);
+	_cleanup_free_ char *ns = NULL;
 
-	if (r < 0)
-		set_error(zone, subject, sequence, ns, machine, &failure);
-	else if (r > 0)
-		drop_error(map_remove(&zone->errors, subject));
-	failure_clear(&failure);
-	return r;
+	/* A namespace exists even if its only head is waiting or undecodable. */
+	if (subject_match(SUBJECT_NAMESPACE, subject, &ns, NULL))
+		namespace_get(zone, ns);
+	return view_take(&zone->view, subject, sequence, data, size);
+}
+
+bool zone_apply(struct zone *zone, const struct watermark *applied)
+{
+	return view_apply(&zone->view, applied);
 }
 
 int zone_restore(struct zone *zone, const char *subject, const char *data, size_t size)
 {
-	_cleanup_free_ char *ns = NULL, *machine = NULL;
+	return view_restore(&zone->view, subject, 0, data, size);
+}
 
-	return take(zone, subject, data, size, true, &ns, &machine, NULL);
+bool zone_waits(const struct zone *zone, const char *ns)
+{
+	return ns ? map_get(&zone->view.waiting, ns) != NULL : zone->view.waiting.count > 0;
 }
 
 const char *zone_error(const struct zone *zone, const char *subject)
 {
-	const struct zone_error *error = map_get(&zone->errors, subject);
-
-	return error ? error->text : NULL;
+	return map_get(&zone->view.errors, subject);
 }
 
 const char *zone_held(const struct zone *zone, const char *ns)
 {
-	for (struct map_item *item = NULL; (item = map_next(&zone->errors, item));) {
-		const struct zone_error *error = item->value;
+	for (struct map_item *item = NULL; (item = map_next(&zone->view.errors, item));) {
+		_cleanup_free_ char *machine = NULL, *owner = NULL;
 
-		if ((!ns || streq(error->ns, ns)) &&
-		    !(error->ns && error->machine && !map_get(&zone->members, error->machine)))
-			return error->text;
+		if (!subject_match(SUBJECT_INSTANCES, item->key, &machine, &owner))
+			subject_match(SUBJECT_NAMESPACE, item->key, &owner, NULL);
+		else if (!view_machine_is_member(&zone->view, machine))
+			continue;
+		if (!ns || streq(owner, ns))
+			return item->value;
 	}
 	return NULL;
 }
@@ -401,7 +306,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 		const struct instances *facts = item->value;
 		const struct zone_machine *machine = find_machine(zone, item->key);
 
-		if (!map_get(&zone->members, item->key))
+		if (!view_machine_is_member(&zone->view, item->key))
 			continue;
 		for (size_t i = 0; i < facts->n_instances; i++) {
 			const struct instance *fact = &facts->instances[i];
@@ -505,14 +410,14 @@ static void name_slots(const struct map *services, struct map *named)
 static void build(struct zone *zone, struct zone_namespace *ns)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns->ns, NULL);
-	struct map named = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map named = MAP_INIT;
 
 	drop_hosts(ns);
 	map_clear(&ns->services, drop_service);
 	map_clear(&ns->candidates, drop_service);
 	free(steal(ns->deploy));
 	free(steal(ns->open));
-	ns->unknown = !ns->head && (ns->waiting || zone_error(zone, subject));
+	ns->unknown = !ns->head && (zone_waits(zone, ns->ns) || zone_error(zone, subject));
 	if (ns->head && ns->head->revision > 0) {
 		ns->deploy = xstrdup(ns->head->deploy);
 		ns->revision = ns->head->revision;
@@ -523,7 +428,6 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 		ns->open = xstrdup(ns->head->open->deploy);
 	name_slots(&ns->services, &named);
 	build_facts(zone, ns, &named);
-	map_clear(&named, NULL);
 	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));)
 		candidate_finish(item->value);
 	namespace_observe(ns, zone->observation);
@@ -541,7 +445,7 @@ size_t zone_settle(struct zone *zone)
 			continue;
 		build(zone, ns);
 		changed++;
-		if (!ns->head && !ns->waiting && !ns->facts.count && !ns->unknown) {
+		if (!ns->head && !ns->facts.count && !ns->unknown) {
 			map_remove(&zone->namespaces, ns->ns);
 			drop_namespace(ns);
 		}

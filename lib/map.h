@@ -25,6 +25,11 @@ void *map_put(struct map *map, const char *key, void *value);
 void *map_remove(struct map *map, const char *key);
 /* Frees the map and its keys, and calls `destroy` on each value unless it is NULL. */
 void map_clear(struct map *map, void (*destroy)(void *value));
+/* For _cleanup_() of a map that does not own its values. */
+static inline void map_clear_borrowed(struct map *map)
+{
+	map_clear(map, NULL);
+}
 
 /* Iterates: for (struct map_item *i = NULL; (i = map_next(map, i));). The loop may remove `i` but
  * must not add items. */

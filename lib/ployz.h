@@ -35,6 +35,8 @@
  *   cas         an append that is repeated until its outcome is known
  *   lease       leases: observed, held, broken
  *   projection  the last entry of every subject, kept fresh from the store
+ *   view        the last decodable entry of every subject, decoded
+ *   waiters     requests that wait for a watermark
  *   observation the machines that this one cannot reach
  *   problem     a current problem, its start time and the next step
  *   check       problems of files, disks, limits, ports, projections and the clock

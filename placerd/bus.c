@@ -17,12 +17,11 @@ static void on_probe(struct bus_call *call, void *request, void *userdata)
 static void on_plan(struct bus_call *call, void *request, void *userdata)
 {
 	const struct plan_request *asked = request;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (manifest_recheck(asked->manifest, &failure) < 0) {
 		failure_prefix(&failure, "manifest");
 		bus_call_fail(call, &failure);
-		failure_clear(&failure);
 		return;
 	}
 	gather_start(userdata, call, asked);

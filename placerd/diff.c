@@ -42,7 +42,7 @@ static void image_changes(struct strbuf *text, const struct service *before,
 static void pair_changes(struct strbuf *text, const char *what, const struct pairs *before,
 			 const struct pairs *after)
 {
-	struct strbuf names = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
 	_cleanup_free_ char *change = NULL;
 
 	for (size_t i = 0; i < after->count; i++) {
@@ -59,7 +59,6 @@ static void pair_changes(struct strbuf *text, const char *what, const struct pai
 		change = xasprintf("%s (%s)", what, names.text);
 		add(text, change);
 	}
-	strbuf_clear(&names);
 }
 
 static void add_name(struct strbuf *names, const char *sign, const char *name)
@@ -70,7 +69,7 @@ static void add_name(struct strbuf *names, const char *sign, const char *name)
 static void setting_changes(struct strbuf *text, const char *what, const struct settings *before,
 			    const struct settings *after)
 {
-	struct strbuf names = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
 	_cleanup_free_ char *change = NULL;
 
 	for (size_t i = 0; i < after->count; i++) {
@@ -90,7 +89,6 @@ static void setting_changes(struct strbuf *text, const char *what, const struct 
 		change = xasprintf("%s (%s)", what, names.text);
 		add(text, change);
 	}
-	strbuf_clear(&names);
 }
 
 static bool is_pairs(const char *key)

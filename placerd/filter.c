@@ -250,14 +250,13 @@ enum filter filter_host(const struct placing *placing, const struct host *host, 
 			char **ret_why)
 {
 	for (size_t i = 0; i < FILTER_COUNT; i++) {
-		char *why = fresh || filters[i].lasting ? filters[i].fn(placing, host) : NULL;
+		_cleanup_free_ char *why =
+			fresh || filters[i].lasting ? filters[i].fn(placing, host) : NULL;
 
 		if (!why)
 			continue;
 		if (ret_why)
-			*ret_why = why;
-		else
-			free(why);
+			*ret_why = steal(why);
 		return (enum filter)i;
 	}
 	return FILTER_COUNT;
@@ -271,7 +270,7 @@ struct group {
 };
 #define GROUP_NAMES 3
 
-static void group_add(struct group **groups, size_t *n_groups, const char *machine, char *why)
+static void group_add(struct group **groups, size_t *n_groups, const char *machine, const char *why)
 {
 	struct group *group = NULL;
 	char *longer;
@@ -289,19 +288,18 @@ static void group_add(struct group **groups, size_t *n_groups, const char *machi
 		free(group->machines);
 		group->machines = longer;
 	}
-	free(why);
 }
 
 void filter_refuse(const struct placing *placing, int64_t slot)
 {
 	struct planning *planning = placing->planning;
-	struct strbuf text = STRBUF_INIT;
-	struct group *groups = NULL;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	_cleanup_free_ struct group *groups = NULL;
 	size_t n_groups = 0;
 	enum filter furthest = FILTER_LIFE_CYCLE;
 
 	for (size_t i = 0; i < planning->n_hosts; i++) {
-		char *why = NULL;
+		_cleanup_free_ char *why = NULL;
 		enum filter filter = filter_host(placing, &planning->hosts[i], true, &why);
 
 		if (filter == FILTER_COUNT)
@@ -317,7 +315,6 @@ void filter_refuse(const struct placing *placing, int64_t slot)
 		free(groups[i].why);
 		free(groups[i].machines);
 	}
-	free(groups);
 	if (slot < 0)
 		plan_refuse(
 			planning,
@@ -332,5 +329,4 @@ void filter_refuse(const struct placing *placing, int64_t slot)
 			filters[furthest].hint, "no machine can take slot %lld of service %s: %s",
 			(long long)slot, placing->service->name,
 			text.text ? text.text : "the cluster has no machine");
-	strbuf_clear(&text);
 }

@@ -3,7 +3,7 @@
 #include "placerd/placerd.h"
 
 struct gathering {
-	struct gathering *next;
+	LIST_ENTRY(gathering) entry;
 	struct placerd *placerd;
 	struct bus_call *call;
 	const struct plan_request *request; /* the call's */
@@ -15,18 +15,9 @@ struct gathering {
 	char **images;	     /* whose ids the probes should tell */
 };
 
-static void forget(struct gathering *g)
-{
-	struct gathering **link = &g->placerd->gatherings;
-
-	while (*link != g)
-		link = &(*link)->next;
-	*link = g->next;
-}
-
 void gather_drop(struct gathering *g)
 {
-	forget(g);
+	LIST_REMOVE(g, entry);
 	manifests_free(g->manifests);
 	snapshot_free(g->snapshot);
 	if (g->scatter)
@@ -48,9 +39,7 @@ struct views {
 	struct machine_view *machines;
 	struct namespace_view *others;
 	size_t n_others;
-	struct route_claimed *claims;
 	const struct head **heads;
-	char **unreadable;
 	struct route_known routes;
 };
 
@@ -58,9 +47,7 @@ static void views_clear(struct views *views)
 {
 	free(views->machines);
 	free(views->others);
-	free(views->claims);
 	free(views->heads);
-	strv_free(views->unreadable);
 }
 
 static void view_namespaces(struct views *views, const struct snapshot *s, const char *own)
@@ -70,12 +57,8 @@ static void view_namespaces(struct views *views, const struct snapshot *s, const
 	for (size_t i = 0; i < s->n_namespaces; i++) {
 		const struct namespace_entry *entry = &s->namespaces[i];
 
-		if (!entry->head) {
-			strv_push(&views->unreadable, xstrdup(entry->ns));
-			continue;
-		}
 		views->heads[views->routes.n_heads++] = entry->head;
-		if (!streq(entry->ns, own))
+		if (!streq(entry->head->ns, own))
 			views->others[views->n_others++] =
 				(struct namespace_view){ entry->head, entry->manifest };
 	}
@@ -89,14 +72,10 @@ static void view_snapshot(struct views *views, const struct snapshot *s, const c
 			(struct machine_view){ s->members[i].member, s->members[i].error,
 					       s->members[i].probe, s->members[i].probe_error };
 	view_namespaces(views, s, own);
-	views->claims = xcalloc(s->n_claims + 1, sizeof(*views->claims));
-	for (size_t i = 0; i < s->n_claims; i++)
-		views->claims[i] =
-			(struct route_claimed){ s->claims[i].claim, s->claims[i].sequence };
-	views->routes.claims = views->claims;
+	views->routes.claims = s->claims;
 	views->routes.n_claims = s->n_claims;
 	views->routes.heads = views->heads;
-	views->routes.unreadable = views->unreadable;
+	views->routes.unreadable = s->unreadable;
 }
 
 static void answer(struct gathering *g)
@@ -121,7 +100,7 @@ static void answer(struct gathering *g)
 		.n_others = views.n_others,
 		.machines = views.machines,
 		.n_machines = s->n_members,
-		.regions = (const struct region *const *)s->regions,
+		.regions = s->regions,
 		.n_regions = s->n_regions,
 		.routes = &views.routes,
 		.deploy = g->request->deploy,
@@ -239,9 +218,10 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 
 size_t gather_count(const struct placerd *placerd)
 {
+	const struct gathering *g;
 	size_t count = 0;
 
-	for (const struct gathering *g = placerd->gatherings; g; g = g->next)
+	LIST_FOREACH (g, &placerd->gatherings, entry)
 		count++;
 	return count;
 }
@@ -254,8 +234,7 @@ void gather_start(struct placerd *placerd, struct bus_call *call,
 	g->placerd = placerd;
 	g->call = call;
 	g->request = request;
-	g->next = placerd->gatherings;
-	placerd->gatherings = g;
+	LIST_INSERT_HEAD(&placerd->gatherings, g, entry);
 	g->snapshot = snapshot_read(placerd, request->manifest->ns, (uint64_t)request->head,
 				    on_snapshot, g);
 }

@@ -131,7 +131,7 @@ static void drop_rank(struct placing *placing, const struct rank *rank, bool oth
 static void keep_best(struct placing *placing)
 {
 	size_t replicas = (size_t)placing->service->replicas, n = placing->n_kept;
-	struct rank *ranks = xcalloc(n, sizeof(*ranks));
+	_cleanup_free_ struct rank *ranks = xcalloc(n, sizeof(*ranks));
 
 	for (size_t i = 0; i < n; i++)
 		rank_slot(placing, placing->kept[i], &ranks[i]);
@@ -144,7 +144,6 @@ static void keep_best(struct placing *placing)
 	if (replicas && ranks[0].state)
 		plan_warn(placing->planning, "service %s: none of its instances is ready",
 			  placing->service->name);
-	free(ranks);
 }
 
 void slots_select(struct placing *placing)

@@ -35,7 +35,7 @@ static struct manifest *take(struct snapshot *s, const struct namespace_entry *o
 			     const struct stream_entry *entry)
 {
 	_cleanup_(release_freep) struct release *release = NULL;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	void *object = NULL;
 
 	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, &object,
@@ -45,9 +45,8 @@ static struct manifest *take(struct snapshot *s, const struct namespace_entry *o
 				    (unsigned long long)entry->sequence,
 				    failure.path ? failure.path : "", failure.path ? ": " : "",
 				    failure.message));
-	failure_clear(&failure);
 	release = object;
-	return release && streq(release->ns, of->ns) ? steal(release->manifest) : NULL;
+	return release && streq(release->ns, of->head->ns) ? steal(release->manifest) : NULL;
 }
 
 static void fetch_more(struct manifests *m);
@@ -71,7 +70,7 @@ static void on_manifest(const struct failure *failure, const struct stream_entry
 
 static bool wanted(const struct namespace_entry *entry)
 {
-	return entry->head && entry->head->revision && entry->head->release;
+	return entry->head->revision && entry->head->release;
 }
 
 static void fetch_more(struct manifests *m)

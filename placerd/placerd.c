@@ -38,10 +38,10 @@ void placerd_free(struct placerd *placerd)
 {
 	if (!placerd)
 		return;
-	while (placerd->gatherings)
-		gather_drop(placerd->gatherings);
-	while (placerd->probings)
-		probe_drop(placerd->probings);
+	while (!LIST_EMPTY(&placerd->gatherings))
+		gather_drop(LIST_FIRST(&placerd->gatherings));
+	while (!LIST_EMPTY(&placerd->probings))
+		probe_drop(LIST_FIRST(&placerd->probings));
 	free(placerd);
 }
 

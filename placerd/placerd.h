@@ -3,7 +3,10 @@
 #ifndef PLOYZ_PLACERD_H
 #define PLOYZ_PLACERD_H
 
+#include <sys/queue.h>
+
 #include "lib/ployz.h"
+#include "lib/view.h"
 
 #define AGENT_USEC (2 * 1000000ull) /* agentd lists containers in tens of milliseconds */
 /* Another machine's probe: its agentd's time and the way there. */
@@ -26,9 +29,9 @@ struct placerd_config {
 struct placerd {
 	const struct placerd_config *config;
 	struct daemon *daemon;
-	struct gathering *gatherings; /* plans being made, any number at once */
-	struct probing *probings;     /* probes of this machine being made */
-	uint64_t plans;		      /* made since the start */
+	LIST_HEAD(, gathering) gatherings; /* plans being made, any number at once */
+	LIST_HEAD(, probing) probings;	   /* probes of this machine being made */
+	uint64_t plans;			   /* made since the start */
 	uint64_t probes;
 };
 
@@ -61,34 +64,32 @@ void probe_drop(struct probing *probing);
 
 /* snapshot.c: PLOYZ_INTENT as the store's leader has it */
 struct namespace_entry {
-	char *ns;
-	struct head *head; /* NULL: it cannot be decoded */
+	const struct head *head; /* borrowed from the view */
 	uint64_t sequence;
-	struct manifest *manifest; /* committed; read by manifests.c; NULL: none, or not kept */
+	struct manifest *manifest; /* committed manifest; NULL: none, or no longer in the store */
 };
 struct member_entry {
-	struct member *member; /* of one that cannot be decoded: the id alone */
-	char *error;	       /* why it cannot be decoded, or NULL */
-	struct probe *probe;   /* taken by gather.c; NULL: none */
-	char *probe_error;     /* why there is none */
+	struct member *placeholder;  /* stands in for an undecodable record, or NULL */
+	const struct member *member; /* the placeholder, or borrowed from the view */
+	const char *error;	     /* why the record cannot be decoded, or NULL */
+	struct probe *probe;	     /* set by gather.c; NULL: the machine did not answer */
+	char *probe_error;	     /* why `probe` is NULL */
 };
-struct claim_entry {
-	struct route_claim *claim;
-	uint64_t sequence;
-};
+/* The fields after `view` are filled when the snapshot is complete. */
 struct snapshot {
-	struct namespace_entry *namespaces;
+	struct snapshot_reading *reading; /* NULL once the snapshot is complete or has failed */
+	struct view view;
+	struct namespace_entry *namespaces; /* those whose last entry can be decoded */
 	size_t n_namespaces;
-	struct member_entry *members; /* when it is complete: those that take part */
+	char **unreadable;	      /* names of the other namespaces */
+	struct member_entry *members; /* machines that take part in deploys */
 	size_t n_members;
-	struct region **regions;
+	const struct region **regions;
 	size_t n_regions;
-	struct claim_entry *claims;
+	struct route_claimed *claims;
 	size_t n_claims;
-	struct policy *policy; /* of the planned namespace; NULL: it has none */
-	char *policy_error;    /* why it cannot be decoded, or NULL */
-	char **warnings;       /* entries that cannot be decoded */
-	struct snapshot_reading *reading;
+	const struct policy *policy; /* of the planned namespace, or NULL */
+	char **warnings;	     /* one for each entry that cannot be decoded */
 };
 /* Called once: with a failure, or (NULL) when the snapshot is complete: it holds everything that
  * the leader has, and the namespace's last entry is at `head` or later. */
@@ -204,6 +205,8 @@ struct placing {
 /* plan.c (pure) */
 /* The same input gives the same plan. Owned by the caller; never NULL. */
 struct plan *plan_make(const struct plan_input *input);
+
+/* planning.c (pure): adds rows to the plan */
 struct plan_slot *plan_add(struct planning *planning, const char *service, int64_t slot,
 			   enum slot_action action, const char *machine);
 void plan_warn(struct planning *planning, const char *format, ...) _printf_(2, 3);

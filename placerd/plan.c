@@ -2,40 +2,6 @@
  * present machines, without bus, clock or randomness. */
 #include "placerd/placerd.h"
 
-struct plan_slot *plan_add(struct planning *planning, const char *service, int64_t slot,
-			   enum slot_action action, const char *machine)
-{
-	struct plan_slot *row = array_add(planning->plan->slots, planning->plan->n_slots);
-
-	row->service = xstrdup(service);
-	row->slot = slot;
-	row->action = (int)action;
-	row->machine = xstrdup(machine);
-	return row;
-}
-
-void plan_warn(struct planning *planning, const char *format, ...)
-{
-	va_list args;
-
-	va_start(args, format);
-	strv_push(&planning->plan->warnings, xvasprintf(format, args));
-	va_end(args);
-}
-
-void plan_refuse(struct planning *planning, char *path, const char *hint, const char *format, ...)
-{
-	struct plan_refusal *refusal =
-		array_add(planning->plan->refusals, planning->plan->n_refusals);
-	va_list args;
-
-	refusal->path = path;
-	refusal->hint = xstrdup(hint);
-	va_start(args, format);
-	refusal->message = xvasprintf(format, args);
-	va_end(args);
-}
-
 static struct placing placing_of(struct planning *planning, const struct service *service)
 {
 	const struct plan_input *input = planning->input;
@@ -172,7 +138,8 @@ static void find_changes(struct planning *planning)
 static void plan_slots(struct planning *planning)
 {
 	const struct manifest *manifest = planning->input->manifest;
-	struct placing *placings = xcalloc(manifest->n_services + 1, sizeof(*placings));
+	_cleanup_free_ struct placing *placings =
+		xcalloc(manifest->n_services + 1, sizeof(*placings));
 	struct plan *plan = planning->plan;
 
 	for (size_t i = 0; i < manifest->n_services; i++) {
@@ -188,16 +155,23 @@ static void plan_slots(struct planning *planning)
 		free(placings[i].kept);
 		free(placings[i].lost);
 	}
-	free(placings);
 	slots_remove_services(planning);
 	if (plan->n_slots)
 		qsort_r(plan->slots, plan->n_slots, sizeof(*plan->slots), compare_rows,
 			(void *)manifest);
 }
 
+/* Frees everything except the plan. */
+static void planning_clear(struct planning *planning)
+{
+	hosts_free(planning);
+	head_free(planning->wanted);
+	free(planning->listens);
+}
+
 struct plan *plan_make(const struct plan_input *input)
 {
-	struct planning planning = {
+	_cleanup_(planning_clear) struct planning planning = {
 		.input = input,
 		.wanted = codec_new(&head_schema),
 		.plan = codec_new(&plan_schema),
@@ -224,8 +198,5 @@ struct plan *plan_make(const struct plan_input *input)
 	volumes_plan(&planning);
 	routes_plan(&planning);
 	find_changes(&planning);
-	hosts_free(&planning);
-	head_free(planning.wanted);
-	free(planning.listens);
 	return plan;
 }

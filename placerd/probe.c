@@ -9,7 +9,7 @@
 #define PROC_FILE_MAX (16u * 1024 * 1024)
 
 struct probing {
-	struct probing *next;
+	LIST_ENTRY(probing) entry;
 	struct placerd *placerd;
 	struct bus_request *request;
 	struct probe *probe;
@@ -19,11 +19,7 @@ struct probing {
 
 void probe_drop(struct probing *probing)
 {
-	struct probing **link = &probing->placerd->probings;
-
-	while (*link != probing)
-		link = &(*link)->next;
-	*link = probing->next;
+	LIST_REMOVE(probing, entry);
 	if (probing->request)
 		bus_request_cancel(probing->request);
 	probe_free(probing->probe);
@@ -106,7 +102,7 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 	struct probing *probing = userdata;
 	struct probe *probe = probing->probe;
 	probe_fn fn = probing->fn;
-	void *fns = probing->userdata;
+	void *fn_userdata = probing->userdata;
 
 	probing->request = NULL;
 	if (failure)
@@ -118,7 +114,7 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 	probing->placerd->probes++;
 	probing->probe = NULL;
 	probe_drop(probing);
-	fn(probe, fns);
+	fn(probe, fn_userdata);
 }
 
 struct probing *probe_make(struct placerd *placerd, char *const *images, probe_fn fn,
@@ -132,8 +128,7 @@ struct probing *probe_make(struct placerd *placerd, char *const *images, probe_f
 	probing->userdata = userdata;
 	probing->probe = codec_new(&probe_schema);
 	probing->probe->machine = xstrdup(placerd->config->daemon.machine);
-	probing->next = placerd->probings;
-	placerd->probings = probing;
+	LIST_INSERT_HEAD(&placerd->probings, probing, entry);
 	bus_ask(placerd->daemon->bus, SUBJECT_AGENT_LIST, placerd->config->daemon.machine, &list,
 		AGENT_USEC, on_listed, probing, &probing->request);
 	return probing;

@@ -41,7 +41,7 @@ static char *route_path(const struct manifest *manifest, const struct head_route
 static void check_owner(struct planning *planning, const struct route_owners *owners,
 			const struct head_route *route)
 {
-	struct route_conflict conflict;
+	_cleanup_(route_conflict_clear) struct route_conflict conflict = { 0 };
 	_cleanup_free_ char *hint = NULL;
 
 	if (!route_conflict_of(owners, planning->wanted, route, &conflict))
@@ -52,7 +52,6 @@ static void check_owner(struct planning *planning, const struct route_owners *ow
 			 route->host ? planning->wanted->ns : "");
 	plan_refuse(planning, route_path(planning->input->manifest, route), hint,
 		    "cannot claim route %s: %s", route->key, conflict.reason);
-	route_conflict_clear(&conflict);
 }
 
 /* Once a gateway has served the port, a listening socket without an owner may be the gateway's. */
@@ -96,7 +95,8 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 	for (size_t i = 0; i < planning->n_hosts; i++) {
 		const struct machine_view *view = planning->hosts[i].view;
 		bool this_known;
-		char *who = view->probe ? listener(view->probe, route->listen, &this_known) : NULL;
+		_cleanup_free_ char *who =
+			view->probe ? listener(view->probe, route->listen, &this_known) : NULL;
 
 		if (!who)
 			continue;
@@ -105,11 +105,8 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 				  "route %s: on machine %s %s listens on that port; unless it is "
 				  "the gateway, the route cannot be served there",
 				  route->key, view->member->id, who);
-			free(who);
-		} else if (count++) {
-			free(who);
-		} else {
-			first = who;
+		} else if (count++ == 0) {
+			first = steal(who);
 			machine = view->member->id;
 			known = this_known;
 		}
@@ -139,7 +136,7 @@ static void name_ungranted(struct planning *planning, const struct head *other,
 {
 	for (size_t i = 0; i < other->n_routes; i++) {
 		const struct head_route *route = &other->routes[i];
-		struct route_conflict conflict;
+		_cleanup_(route_conflict_clear) struct route_conflict conflict = { 0 };
 
 		if (route_conflict_of(before, other, route, NULL) ||
 		    !route_conflict_of(after, other, route, &conflict))
@@ -147,7 +144,6 @@ static void name_ungranted(struct planning *planning, const struct head *other,
 		plan_warn(planning,
 			  "route %s of namespace %s loses its grant and is no longer served: %s",
 			  conflict.key, other->ns, conflict.reason);
-		route_conflict_clear(&conflict);
 	}
 }
 

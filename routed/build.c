@@ -14,6 +14,12 @@ struct build {
 	size_t n_taken;
 };
 
+static void build_clear(struct build *build)
+{
+	map_clear(&build->keys, free);
+	map_clear(&build->backends, NULL);
+}
+
 /* ---- servers ---- */
 
 static int64_t port_of(const struct instance *fact, const struct port *wanted)
@@ -56,7 +62,7 @@ static void add_servers(struct build *build, const struct head *head,
 			const struct head_service *service, const struct port *port,
 			struct table_backend *backend)
 {
-	struct map names = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map names = MAP_INIT;
 
 	for (size_t i = 0; i < service->n_slots; i++) {
 		const struct slot *slot = &service->slots[i];
@@ -81,7 +87,6 @@ static void add_servers(struct build *build, const struct head *head,
 		server->state = fact ? (int)state_of(fact->state) : SERVER_DOWN;
 		server->awaited = fact && is_awaited(head, fact->state);
 	}
-	map_clear(&names, NULL);
 	hold(backend);
 }
 
@@ -223,7 +228,7 @@ static void add_route(struct build *build, const struct head *head, const struct
  * have routes of their own. */
 static void find_alone(struct table *table)
 {
-	struct map hosts = MAP_INIT; /* host → its first route */
+	_cleanup_(map_clear_borrowed) struct map hosts = MAP_INIT; /* host → its first route */
 
 	for (size_t i = 0; i < table->n_routes; i++) {
 		struct table_route *route = &table->routes[i], *other;
@@ -237,7 +242,6 @@ static void find_alone(struct table *table)
 			map_put(&hosts, route->host, route);
 		route->alone = !other && route->host[0] != '*' && streq(route->path, "/");
 	}
-	map_clear(&hosts, NULL);
 }
 
 /* ---- held items, needed facts, ended instances ---- */
@@ -309,7 +313,9 @@ static void add_ended(struct build *build, const struct instances *facts)
 struct table *table_build(const struct view *view, const struct watermark *watermark,
 			  const int64_t *taken, size_t n_taken)
 {
-	struct build build = { .view = view, .taken = taken, .n_taken = n_taken };
+	_cleanup_(build_clear) struct build build = { .view = view,
+						      .taken = taken,
+						      .n_taken = n_taken };
 
 	build.table = codec_new(&table_schema);
 	build.table->watermark = *watermark;
@@ -326,8 +332,6 @@ struct table *table_build(const struct view *view, const struct watermark *water
 		add_held(&build, i->key, i->value);
 	add_needs(&build, &view->heads);
 	add_needs(&build, &view->waiting);
-	map_clear(&build.keys, free);
-	map_clear(&build.backends, NULL);
 	table_sort(build.table);
 	return build.table;
 }

@@ -2,53 +2,16 @@
  * requests of its own. */
 #include "routed/routed.h"
 
-char *routed_route_error(const struct routed *routed, const struct table_route *route)
-{
-	const struct table_backend *backend = table_backend(routed->table, route->owner);
-	_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
-
-	if (route->error)
-		return xstrdup(route->error);
-	/* Without a reload HAProxy has neither more backends nor other ports. */
-	if (routed->known && routed->reload_error && name &&
-	    !actual_has_backend(&routed->actual, name))
-		return xasprintf("HAProxy has no backend for it: %s", routed->reload_error);
-	return NULL;
-}
-
-/* A process that hangs stops answering before its session fails. */
-char *routed_proxy_error(const struct routed *routed)
-{
-	uint64_t silent = boot_now_usec() - routed->answered_usec;
-
-	if (routed->proxy_error)
-		return xstrdup(routed->proxy_error);
-	if (!routed->answered_usec)
-		return xasprintf("HAProxy has not answered yet at %s", routed->socket);
-	if (silent < SILENT_USEC)
-		return NULL;
-	return xasprintf("HAProxy does not answer at %s: %s", routed->socket, strerror(ETIMEDOUT));
-}
-
-const char *routed_error(const struct routed *routed)
-{
-	if (routed->proxy_error)
-		return routed->proxy_error;
-	if (routed->files_error)
-		return routed->files_error;
-	return projection_stale_since(routed->projection)
-		       ? projection_stale_reason(routed->projection)
-		       : NULL;
-}
-
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)
 {
-	waiters_add_applied(userdata, call);
+	if (confirmation_add_applied(userdata, call))
+		sync_confirm(userdata);
 }
 
 static void on_drained(struct bus_call *call, _unused_ void *request, void *userdata)
 {
-	waiters_add_drained(userdata, call);
+	if (confirmation_add_drained(userdata, call))
+		sync_poll(userdata);
 }
 
 static const char *state_name(const struct table_server *server)
@@ -93,7 +56,7 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 static void on_routes(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	struct routed *routed = userdata;
-	struct route_list *list = codec_new(&route_list_schema);
+	_cleanup_(route_list_freep) struct route_list *list = codec_new(&route_list_schema);
 	uint64_t stale = projection_stale_since(routed->projection);
 
 	list->applied = routed->applied.watermark;
@@ -103,7 +66,6 @@ static void on_routes(struct bus_call *call, _unused_ void *request, void *userd
 		view_route(routed, &routed->table->routes[i],
 			   array_add(list->routes, list->n_routes));
 	bus_call_ok(call, list);
-	route_list_free(list);
 }
 
 static void add_text(json_t *list, const char *text)

@@ -14,7 +14,7 @@ static int64_t slot_number(const char *backend)
 {
 	int64_t slot;
 
-	return backend[0] == 'p' && int_parse(backend + 1, 1, 100000, &slot) == 0 ? slot : 0;
+	return backend[0] == 'p' && int_parse(backend + 1, 1, SLOT_MAX, &slot) == 0 ? slot : 0;
 }
 
 static bool is_hold(const struct actual_server *server)
@@ -270,7 +270,7 @@ static bool is_of_namespace(const char *value, const char *owner)
 static void change_map(const struct table *table, const struct actual *actual, const char *map,
 		       struct diff *diff)
 {
-	struct map wanted = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map wanted = MAP_INIT;
 
 	for (size_t i = 0; i < table->n_routes; i++) {
 		const struct table_route *route = &table->routes[i];
@@ -300,7 +300,6 @@ static void change_map(const struct table *table, const struct actual *actual, c
 	for (struct map_item *i = NULL; (i = map_next(&actual->map, i));)
 		if (!map_get(&wanted, i->key))
 			command(diff, xasprintf("del map %s %s", map, i->key));
-	map_clear(&wanted, NULL);
 }
 
 static bool is_wanted(const struct table_backend *backend, const struct actual_server *server)
@@ -380,7 +379,7 @@ static void close_listens(const struct map *names, const struct actual *actual, 
 void diff_make(const struct table *table, const struct actual *actual, const char *map,
 	       struct diff *ret)
 {
-	struct map names = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map names = MAP_INIT;
 
 	name_backends(table, &names);
 	open_servers(table, actual, ret);
@@ -388,5 +387,4 @@ void diff_make(const struct table *table, const struct actual *actual, const cha
 	change_map(table, actual, map, ret);
 	close_servers(table, &names, actual, ret);
 	close_listens(&names, actual, ret);
-	map_clear(&names, NULL);
 }

@@ -289,9 +289,9 @@ static int check_binds(const struct routed_config *config)
 	return 0;
 }
 
-int routed_prepare(const struct routed_config *config)
+int prepare_files(struct routed *routed)
 {
-	_cleanup_(routed_freep) struct routed *routed = routed_new(NULL, config);
+	const struct routed_config *config = routed->config;
 	int r;
 
 	routed->table = prepare_saved(config, NULL);

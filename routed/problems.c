@@ -1,11 +1,49 @@
 /* Problems of routed: everything that prevents the gateway from serving the current view. */
 #include "routed/routed.h"
 
+char *routed_route_error(const struct routed *routed, const struct table_route *route)
+{
+	const struct table_backend *backend = table_backend(routed->table, route->owner);
+	_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
+
+	if (route->error)
+		return xstrdup(route->error);
+	/* Without a reload HAProxy has neither more backends nor other ports. */
+	if (routed->known && routed->reload_error && name &&
+	    !actual_has_backend(&routed->actual, name))
+		return xasprintf("HAProxy has no backend for it: %s", routed->reload_error);
+	return NULL;
+}
+
+/* A process that hangs stops answering before its session fails. */
+char *routed_proxy_error(const struct routed *routed)
+{
+	uint64_t silent = boot_now_usec() - routed->answered_usec;
+
+	if (routed->proxy_error)
+		return xstrdup(routed->proxy_error);
+	if (!routed->answered_usec)
+		return xasprintf("HAProxy has not answered yet at %s", routed->socket);
+	if (silent < SILENT_USEC)
+		return NULL;
+	return xasprintf("HAProxy does not answer at %s: %s", routed->socket, strerror(ETIMEDOUT));
+}
+
+const char *routed_error(const struct routed *routed)
+{
+	if (routed->proxy_error)
+		return routed->proxy_error;
+	if (routed->files_error)
+		return routed->files_error;
+	return projection_stale_since(routed->projection)
+		       ? projection_stale_reason(routed->projection)
+		       : NULL;
+}
+
 /* Counts the ready instances on a machine; an instance with several routes counts once. */
 static size_t left_out_on(const struct table *table, const char *machine)
 {
-	struct map instances = MAP_INIT;
-	size_t count;
+	_cleanup_(map_clear_borrowed) struct map instances = MAP_INIT;
 
 	for (size_t i = 0; i < table->n_backends; i++)
 		for (size_t j = 0; j < table->backends[i].n_servers; j++) {
@@ -14,9 +52,7 @@ static size_t left_out_on(const struct table *table, const char *machine)
 			if (server_is_ready(server) && streq(server->machine, machine))
 				map_put(&instances, server->instance, (void *)server);
 		}
-	count = instances.count;
-	map_clear(&instances, NULL);
-	return count;
+	return instances.count;
 }
 
 static void check_machines(const struct routed *routed, struct problem_list *list)

@@ -83,7 +83,8 @@ void routed_free(struct routed *routed)
 {
 	if (!routed)
 		return;
-	waiters_free(routed);
+	waiters_clear(&routed->applied_waiters);
+	waiters_clear(&routed->drained_waiters);
 	observer_free(routed->observer);
 	projection_free(routed->projection);
 	sync_free(routed);
@@ -99,6 +100,13 @@ void routed_free(struct routed *routed)
 	free(routed->rendered_map);
 	free(routed->files_error);
 	free(routed);
+}
+
+int routed_prepare(const struct routed_config *config)
+{
+	_cleanup_(routed_freep) struct routed *routed = routed_new(NULL, config);
+
+	return prepare_files(routed);
 }
 
 static int run(int argc, char **argv)

@@ -4,6 +4,8 @@
 
 #include "lib/health.h"
 #include "lib/ployz.h"
+#include "lib/view.h"
+#include "lib/waiters.h"
 
 /* Interval between two polls of HAProxy for its connections and its process. */
 #define POLL_USEC 1000000ull
@@ -57,52 +59,21 @@ struct routed_config {
 	int64_t pool;	       /* --pool: HTTP backends that are declared ahead */
 };
 
-/* ---- view.c: the last entry of each subject, decoded (pure) ---- */
+/* ---- view.c: saves, restores and queries the gateway's view (pure) ---- */
 
-/* The last good entry of a subject. */
-struct view_item {
-	char *subject;
-	const struct codec_schema *schema;
-	void *object;
-	uint64_t sequence;
-};
-struct view {
-	struct map heads;   /* namespace → struct view_item of struct head */
-	struct map claims;  /* route key → struct view_item of struct route_claim */
-	struct map members; /* machine → struct view_item of struct member */
-	struct map facts;   /* <machine>.<ns> → struct view_item of struct instances */
-	struct map errors;  /* subject → `entry N on SUBJECT: why it cannot be decoded` */
-	struct map waiting; /* namespace → the head that waits for its facts: struct view_item */
-};
-/* Everything up to `applied` was taken: heads whose facts are among it take effect. A subject whose
- * newest entry cannot be decoded, or whose head waits, and that has nothing in effect gets its last
- * good entry from `saved` (NULL: nothing), which view_encode made, maybe in an earlier process. */
+/* Calls view_apply. A subject that then has only an undecodable or waiting entry gets its last good
+ * entry from `saved`, which is the result of view_encode, possibly in an earlier process, or NULL.
+ */
 void view_settle(struct view *view, const struct watermark *applied, const json_t *saved);
-/* Takes one entry; `data` NULL: the subject is gone. Other subjects are ignored. 1: it was a
- * routing event or a member record; 0: it was not; -EBADMSG: it was and cannot be decoded; the last
- * good entry stays and `errors` has the reason. */
-int view_take(struct view *view, const char *subject, uint64_t sequence, const char *data,
-	      size_t size);
-/* The entries in effect as a JSON object {subject: {"sequence", "entry"}}; an own reference. */
+/* The entries in effect as a JSON object {subject: {"sequence", "entry"}}; a new reference. */
 json_t *view_encode(const struct view *view);
-void view_clear(struct view *view);
-/* NULL: there is none. Borrowed. */
-const struct head *view_head(const struct view *view, const char *ns);
-const struct view_item *view_claim(const struct view *view, const char *key);
-/* The key that a claim's token encodes, or NULL: a token that is not the canonical encoding is
- * refused. Owned by the caller. */
-char *view_claim_key(const char *token);
-/* An instance as its machine reports it. NULL also when the machine is not a member: its facts
- * count as absent. Borrowed. */
+/* An instance as its machine reports it; borrowed. NULL if it is not reported, or if the machine is
+ * not a member. */
 const struct instance *view_instance(const struct view *view, const char *machine, const char *ns,
 				     const char *instance);
-/* What is wrong with the facts of this subject: an instance with an address that its machine's
- * containers cannot have. Owned by the caller; NULL: nothing. */
+/* Describes an instance in this subject's facts whose address is outside its machine's container
+ * range. Owned by the caller; NULL if there is no such instance. */
 char *view_foreign(const struct view *view, const char *subject);
-/* NULL: no such record. */
-const struct member *view_member(const struct view *view, const char *machine);
-/* Whether there is a record of it, and it is not removed. */
-bool view_machine_is_member(const struct view *view, const char *machine);
 
 /* ---- claims.c: which namespace has a route (pure) ---- */
 
@@ -325,25 +296,23 @@ DEFINE_CLEANUP(struct session, session_free);
 
 /* ---- sync.c: applies the table to the proxy ---- */
 
-enum sync_step {
-	SYNC_IDLE,
-	SYNC_READING,	/* what HAProxy has */
-	SYNC_WRITING,	/* the difference */
-	SYNC_RELOADING, /* requested from the master; waiting for another process */
+enum sync_state {
+	SYNC_IDLE,	       /* waiting for the next poll */
+	SYNC_BACKOFF,	       /* waiting to retry after an error */
+	SYNC_PUSHING,	       /* sending a change without reading HAProxy's state first */
+	SYNC_READING,	       /* reading HAProxy's state */
+	SYNC_WRITING,	       /* sending the difference between that state and the table */
+	SYNC_LISTING,	       /* asking the master for the processes that reloads replaced */
+	SYNC_COUNTING,	       /* reading the connections of those processes */
+	SYNC_RELOAD_REQUESTED, /* waiting for the master's reply to `reload` */
+	SYNC_RELOAD_WAITING,   /* waiting for the next check for the new process */
+	SYNC_RELOAD_READING,   /* checking whether the new process answers */
+	SYNC_STATES,
 };
 /* One table: tables are numbered, because a watermark does not change with a listen error. */
 struct mark {
 	uint64_t version;
 	struct watermark watermark;
-};
-struct waiter_applied {
-	struct bus_call *call;
-	uint64_t since_usec; /* CLOCK_BOOTTIME */
-};
-struct waiter_drained {
-	struct bus_call *call;
-	uint64_t until_usec; /* CLOCK_BOOTTIME */
-	int quiet;	     /* consecutive polls that found no connection */
 };
 
 struct routed {
@@ -372,27 +341,26 @@ struct routed {
 	uint64_t saved_usec;	 /* CLOCK_BOOTTIME when it was saved */
 	bool rewritten;		 /* haproxy.cfg or its map changed since then */
 	struct session *session; /* one at a time */
-	enum sync_step step;
-	bool changed;		  /* the table changed during a session */
-	bool known;		  /* `actual` is what HAProxy has */
-	bool sent;		  /* commands were sent since `actual` was read */
-	uint64_t answered_usec;	  /* CLOCK_BOOTTIME of its last answer; 0: none yet */
-	struct mark syncing;	  /* table that is being applied */
-	struct mark reached;	  /* table that HAProxy has */
-	struct mark applied;	  /* the same, and it is saved */
-	int64_t reload_pid;	  /* process that a reload replaces */
-	uint64_t reload_until;	  /* CLOCK_BOOTTIME */
-	int64_t reloads;	  /* requested by this process */
-	char *reload_error;	  /* why the last one failed, or NULL */
-	char *proxy_error;	  /* why there is no session with HAProxy, or NULL */
-	char *files_error;	  /* which file cannot be written, and why, or NULL */
-	struct map listen_errors; /* tcp port → why it cannot be listened on */
-	struct timer *poll;	  /* connections, and whether it is still the same process */
-	struct timer *retry;
-	struct waiter_applied *applied_waiters;
-	size_t n_applied;
-	struct waiter_drained *drained_waiters;
-	size_t n_drained;
+	int session_error;	 /* result of the session that has just ended */
+	char *const *replies;	 /* its replies; valid only while its end is handled */
+	enum sync_state state;
+	bool changed;			/* the table changed during a session */
+	bool known;			/* `actual` is what HAProxy has */
+	bool sent;			/* commands were sent since `actual` was read */
+	uint64_t answered_usec;		/* CLOCK_BOOTTIME of its last answer; 0: none yet */
+	struct mark syncing;		/* table that is being applied */
+	struct mark reached;		/* table that HAProxy has */
+	struct mark applied;		/* the same, and it is saved */
+	int64_t reload_pid;		/* process that a reload replaces */
+	uint64_t reload_until;		/* CLOCK_BOOTTIME */
+	int64_t reloads;		/* requested by this process */
+	char *reload_error;		/* why the last one failed, or NULL */
+	char *proxy_error;		/* why there is no session with HAProxy, or NULL */
+	char *files_error;		/* which file cannot be written, and why, or NULL */
+	struct map listen_errors;	/* tcp port → why it cannot be listened on */
+	struct timer *timer;		/* ends the states that have no session */
+	struct waiters applied_waiters; /* `applied` requests */
+	struct waiters drained_waiters; /* `drained` requests */
 };
 void sync_start(struct routed *routed);
 void sync_free(struct routed *routed);
@@ -422,43 +390,40 @@ void prepare_paths(struct routed *routed);
 void prepare_check_listens(struct routed *routed);
 /* Whether a port in `listen_errors` can be listened on now. */
 bool prepare_listen_is_free(const struct routed *routed);
-/* routed --prepare. 0 or a negative errno after having logged the reason. */
-int routed_prepare(const struct routed_config *config);
+/* Writes HAProxy's files from the saved table. Returns 0, or a negative errno after logging the
+ * reason. */
+int prepare_files(struct routed *routed);
 
-/* ---- waiters.c: requests that wait for the proxy ---- */
+/* ---- problems.c: why routes are not served or not confirmed ---- */
 
-/* The answer of an `applied` request at this moment (pure). */
-enum waiter_answer { WAITER_WAIT, WAITER_APPLIED, WAITER_HELD };
-/* `table` is of the newest complete view (NULL: there is none), `applied` NULL: nothing is
- * applied. */
-enum waiter_answer waiter_decide(const struct table *table, const struct watermark *applied,
-				 const struct applied_request *request);
-/* Whether everything in `wanted` is applied; an empty `wanted` requires any applied table (pure).
- */
-bool waiter_reached(const struct watermark *applied, const struct watermark *wanted);
-/* Both take ownership of the call. */
-void waiters_add_applied(struct routed *routed, struct bus_call *call);
-void waiters_add_drained(struct routed *routed, struct bus_call *call);
-/* Answers the requests that can be answered: the table is another one, HAProxy has it, or time
- * passed. */
-void waiters_applied(struct routed *routed);
-/* The same after connections were counted. */
-void waiters_drained(struct routed *routed);
-void waiters_free(struct routed *routed);
-
-/* ---- bus.c: endpoints ---- */
-
-int routed_serve(struct routed *routed);
 /* Why this gateway does not serve a route of its table, or NULL; owned by the caller. */
 char *routed_route_error(const struct routed *routed, const struct table_route *route);
 /* Why HAProxy serves no route, or NULL if no reason is known; owned by the caller. */
 char *routed_proxy_error(const struct routed *routed);
-/* What prevents confirmations now, or NULL; borrowed. */
+/* The error that currently prevents confirmations, or NULL; borrowed. */
 const char *routed_error(const struct routed *routed);
-
-/* ---- problems.c ---- */
-
 extern const struct health_ops routed_health;
+
+/* ---- confirmation.c: requests that wait for HAProxy ---- */
+
+enum confirmation_answer { CONFIRMATION_WAIT, CONFIRMATION_APPLIED, CONFIRMATION_HELD };
+/* Decides how to answer an `applied` request now (pure). `table` is built from the newest complete
+ * view; `table` and `applied` are NULL if they do not exist yet. */
+enum confirmation_answer confirmation_decide(const struct table *table,
+					     const struct watermark *applied,
+					     const struct applied_request *request);
+/* Takes ownership of the call. Returns true if the request waits only for the table to be saved. */
+bool confirmation_add_applied(struct routed *routed, struct bus_call *call);
+/* Takes ownership of the call. Returns true if the request waits for a count of connections. */
+bool confirmation_add_drained(struct routed *routed, struct bus_call *call);
+/* Answers the `applied` requests that are satisfied or have timed out. */
+void confirmation_answer_applied(struct routed *routed);
+/* Answers the `drained` requests that are satisfied or have timed out; call it once per poll. */
+void confirmation_answer_drained(struct routed *routed);
+
+/* ---- bus.c: endpoints ---- */
+
+int routed_serve(struct routed *routed);
 
 /* ---- follow.c: the projection that feeds the table, and the observation ---- */
 
@@ -469,6 +434,8 @@ int routed_follow(struct routed *routed);
 
 struct routed *routed_new(struct daemon *daemon, const struct routed_config *config);
 int routed_start(struct routed *routed);
+/* Implements --prepare; returns as prepare_files does. */
+int routed_prepare(const struct routed_config *config);
 void routed_free(struct routed *routed);
 DEFINE_CLEANUP(struct routed, routed_free);
 

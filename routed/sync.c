@@ -1,24 +1,46 @@
-/* Sync: one cycle reads what HAProxy has, sends the difference and, where that needs a reload,
- * requests one from its master; then it reads again until there is no difference. Every cycle
- * begins with what HAProxy reports, so a restarted routed, a restarted HAProxy and a change of the
- * table are one case. A change is urgent: the difference from what HAProxy had last is sent before
- * the reading, and the cycle corrects it.
+/* Sync: a state machine that keeps HAProxy equal to the table. A cycle reads HAProxy's state, sends
+ * the difference and, if necessary, requests a reload from the master and starts over. Because
+ * every cycle begins by reading, a restart of routed, a restart of HAProxy and a changed table need
+ * no separate handling. To apply a change quickly, the difference from HAProxy's last known state
+ * is pushed first; the cycle that follows corrects any error in it.
  *
  * Until the projection has loaded, HAProxy is only read: it may be newer than the saved table. */
 #include "routed/routed.h"
 
+#include <assert.h>
+
 #define RELOAD_POLL_USEC 20000ull
-#define RELOAD_RETRY_USEC 30000000ull /* after one that failed */
+#define RELOAD_RETRY_USEC 30000000ull /* delay after a failed reload */
 
 enum read_command { READ_INFO, READ_BACKENDS, READ_SERVERS, READ_CONNECTIONS, READ_MAP };
+enum sync_event {
+	EVENT_CHANGED, /* the table has changed */
+	EVENT_DRAIN,   /* a `drained` request needs a count of connections */
+	EVENT_TIMER,
+	EVENT_SESSION, /* the session has ended: see `session_error` and `replies` */
+	EVENTS,
+};
 
-static void cycle(struct routed *routed);
-static void change(struct routed *routed);
+/* Every function that returns a state has started the session or the timer that ends that state. */
+static enum sync_state push_change(struct routed *routed);
+static void on_session(int error, char *const *replies, void *userdata);
 
-static void arm_poll(struct routed *routed)
+static enum sync_state wait_in(struct routed *routed, enum sync_state state, uint64_t usec)
 {
-	if (!routed->session && !timer_is_armed(routed->retry))
-		timer_arm(routed->poll, routed->n_drained ? DRAIN_USEC : POLL_USEC);
+	timer_arm(routed->timer, usec);
+	return state;
+}
+
+static enum sync_state ask_master(struct routed *routed, enum sync_state state, const char *command)
+{
+	haproxy_master(routed->loop, routed->master, command, on_session, routed, &routed->session);
+	return state;
+}
+
+static bool is_reloading(const struct routed *routed)
+{
+	return routed->state == SYNC_RELOAD_REQUESTED || routed->state == SYNC_RELOAD_WAITING ||
+	       routed->state == SYNC_RELOAD_READING;
 }
 
 /* ---- confirmation ---- */
@@ -30,8 +52,9 @@ static bool is_saved(const struct routed *routed)
 
 static bool save_is_due(const struct routed *routed)
 {
-	return !is_saved(routed) && (routed->rewritten || routed->n_applied || routed->n_drained ||
-				     boot_now_usec() >= routed->saved_usec + SAVE_USEC);
+	return !is_saved(routed) &&
+	       (routed->rewritten || routed->applied_waiters.count ||
+		routed->drained_waiters.count || boot_now_usec() >= routed->saved_usec + SAVE_USEC);
 }
 
 /* haproxy.cfg is written before table.json, so that the saved watermark never exceeds what the
@@ -50,28 +73,33 @@ void sync_confirm(struct routed *routed)
 		if (routed->saved >= routed->reached.version)
 			routed->applied = routed->reached;
 	}
-	waiters_applied(routed);
+	confirmation_answer_applied(routed);
 }
 
 /* ---- errors ---- */
 
-/* There is no session with HAProxy, or it refuses a command: logged once. */
-static void proxy_failed(struct routed *routed, char *why)
+/* HAProxy does not answer or has refused a command. Takes ownership of `why`. */
+static enum sync_state proxy_failed(struct routed *routed, char *why)
 {
 	if (!streq(routed->proxy_error, why))
 		log_warning("%s; retrying every second", why);
 	free(routed->proxy_error);
 	routed->proxy_error = why;
 	routed->known = false;
-	routed->step = SYNC_IDLE;
-	/* An HAProxy that starts meanwhile begins with the current table. */
+	/* Write the files, so that a restarted HAProxy begins with the current table. */
 	if (routed->loaded) {
 		diff_assign(routed->table, &routed->actual, routed->table);
 		store_view(routed);
 	}
-	waiters_applied(routed);
-	waiters_drained(routed);
-	timer_arm(routed->retry, RETRY_USEC);
+	confirmation_answer_applied(routed);
+	confirmation_answer_drained(routed);
+	return wait_in(routed, SYNC_BACKOFF, RETRY_USEC);
+}
+
+static enum sync_state session_failed(struct routed *routed, int error)
+{
+	return proxy_failed(routed, xasprintf("HAProxy does not answer at %s: %s", routed->socket,
+					      strerror(-error)));
 }
 
 /* HAProxy has answered, and has refused nothing. */
@@ -84,47 +112,38 @@ static void proxy_answered(struct routed *routed)
 
 /* ---- the end of a cycle ---- */
 
-/* `changed` requests the next one. */
-static void cycle_end(struct routed *routed)
+static enum sync_state end_cycle(struct routed *routed)
 {
 	if (routed->changed)
-		change(routed);
-	else
-		arm_poll(routed);
+		return push_change(routed);
+	return wait_in(routed, SYNC_IDLE, routed->drained_waiters.count ? DRAIN_USEC : POLL_USEC);
 }
 
-static void on_older(int error, char *const *replies, void *userdata)
+static enum sync_state after_count(struct routed *routed)
 {
-	struct routed *routed = userdata;
-
-	routed->session = NULL;
 	actual_clear(&routed->older);
-	if (!error && actual_read_older(&routed->older, replies[0]) < 0)
+	if (!routed->session_error && actual_read_older(&routed->older, routed->replies[0]) < 0)
 		log_debug("cannot read the connections of a process that a reload replaced");
-	waiters_drained(routed);
-	cycle_end(routed);
+	confirmation_answer_drained(routed);
+	return end_cycle(routed);
 }
 
-static void on_processes(int error, char *const *replies, void *userdata)
+static enum sync_state after_list(struct routed *routed)
 {
-	struct routed *routed = userdata;
-	_cleanup_free_ char *command = error ? NULL : actual_older_command(replies[0]);
+	_cleanup_free_ char *command =
+		routed->session_error ? NULL : actual_older_command(routed->replies[0]);
 
-	routed->session = NULL;
-	if (command) {
-		haproxy_master(routed->loop, routed->master, command, on_older, routed,
-			       &routed->session);
-		return;
-	}
+	if (command)
+		return ask_master(routed, SYNC_COUNTING, command);
 	actual_clear(&routed->older);
-	waiters_drained(routed);
-	cycle_end(routed);
+	confirmation_answer_drained(routed);
+	return end_cycle(routed);
 }
 
-/* HAProxy has the table, except what a failed reload leaves out (see routed_route_error). While a
- * `drained` request waits, connections of processes that a reload replaced count too: these serve
- * them to their end. */
-static void cycle_done(struct routed *routed)
+/* HAProxy now has the table, except for routes that need a failed reload (see routed_route_error).
+ * Processes that a reload replaced keep their connections, so a `drained` request must count those
+ * too. */
+static enum sync_state table_reached(struct routed *routed)
 {
 	const struct watermark *watermark = &routed->syncing.watermark;
 
@@ -132,14 +151,10 @@ static void cycle_done(struct routed *routed)
 		daemon_status(routed->daemon, "%zu routes, as of intent %lld, facts %lld",
 			      routed->table->n_routes, (long long)watermark->intent,
 			      (long long)watermark->facts);
-	routed->step = SYNC_IDLE;
 	routed->reached = routed->syncing;
 	sync_confirm(routed);
-	if (routed->n_drained)
-		haproxy_master(routed->loop, routed->master, "show proc", on_processes, routed,
-			       &routed->session);
-	else
-		cycle_end(routed);
+	return routed->drained_waiters.count ? ask_master(routed, SYNC_LISTING, "show proc")
+					     : end_cycle(routed);
 }
 
 /* ---- reload ---- */
@@ -152,63 +167,51 @@ static char *one_line(const char *reply)
 	return strv_join(words, " ");
 }
 
-/* Changes that need no reload are applied meanwhile. */
-static void reload_failed(struct routed *routed, char *why)
+/* Takes ownership of `why`. Until the retry, changes that need no reload are still applied. */
+static enum sync_state reload_failed(struct routed *routed, char *why)
 {
 	log_error("%s; retrying in 30 s", why);
 	free(routed->reload_error);
 	routed->reload_error = why;
 	routed->reload_until = boot_now_usec() + RELOAD_RETRY_USEC;
-	if (routed->known)
-		cycle_done(routed);
-	else
-		proxy_failed(routed, xstrdup(why));
+	return routed->known ? table_reached(routed) : proxy_failed(routed, xstrdup(why));
 }
 
-/* HAProxy 2.6 ends the connection at once; 2.7 and later answer when the reload is done, with
+/* HAProxy 2.6 closes the connection at once; 2.7 and later answer when the reload is done, with
  * `Success=0` and the reason if it failed. */
-static void on_reload_reply(int error, char *const *replies, void *userdata)
+static enum sync_state after_reload_request(struct routed *routed)
 {
-	struct routed *routed = userdata;
+	int error = routed->session_error;
+	_cleanup_free_ char *why = NULL;
 
-	routed->session = NULL;
-	if (error && error != -ECONNRESET) {
-		reload_failed(routed, xasprintf("cannot reload HAProxy: its master does not answer "
-						"at %s (%s); start it with -W -S",
-						routed->master, strerror(-error)));
-		return;
-	}
-	if (!error && strstr(replies[0], "Success=0")) {
-		_cleanup_free_ char *why = one_line(replies[0]);
-
-		reload_failed(routed, xasprintf("cannot reload HAProxy: it refuses the new "
-						"configuration: %.600s",
-						why));
-		return;
-	}
-	timer_arm(routed->retry, RELOAD_POLL_USEC);
+	if (error && error != -ECONNRESET)
+		return reload_failed(routed,
+				     xasprintf("cannot reload HAProxy: its master does not answer "
+					       "at %s (%s); start it with -W -S",
+					       routed->master, strerror(-error)));
+	if (error || !strstr(routed->replies[0], "Success=0"))
+		return wait_in(routed, SYNC_RELOAD_WAITING, RELOAD_POLL_USEC);
+	why = one_line(routed->replies[0]);
+	return reload_failed(
+		routed,
+		xasprintf("cannot reload HAProxy: it refuses the new configuration: %.600s", why));
 }
 
-static void request_reload(struct routed *routed)
+static enum sync_state request_reload(struct routed *routed)
 {
-	if (routed->reload_error && boot_now_usec() < routed->reload_until) {
-		cycle_done(routed);
-		return;
-	}
+	if (routed->reload_error && boot_now_usec() < routed->reload_until)
+		return table_reached(routed);
 	log_notice("reloading HAProxy: %s", routed->diff.reload);
-	/* Always written: --prepare may have written it since. */
+	/* Force both files to be written: --prepare may have overwritten them. */
 	free(steal(routed->rendered));
 	free(steal(routed->rendered_map));
-	if (prepare_write(routed) < 0) {
-		reload_failed(routed, xasprintf("cannot reload HAProxy: %s", routed->files_error));
-		return;
-	}
-	routed->step = SYNC_RELOADING;
+	if (prepare_write(routed) < 0)
+		return reload_failed(routed,
+				     xasprintf("cannot reload HAProxy: %s", routed->files_error));
 	routed->reloads++;
 	routed->reload_pid = routed->actual.pid;
 	routed->reload_until = boot_now_usec() + RELOAD_USEC;
-	haproxy_master(routed->loop, routed->master, "reload", on_reload_reply, routed,
-		       &routed->session);
+	return ask_master(routed, SYNC_RELOAD_REQUESTED, "reload");
 }
 
 /* ---- writing ---- */
@@ -227,7 +230,7 @@ static bool succeeded(const char *command, const char *reply)
 }
 
 /* Sends the next commands: first those that open servers, then the others. */
-static void send_diff(struct routed *routed, session_fn fn)
+static enum sync_state send_diff(struct routed *routed, enum sync_state state)
 {
 	struct diff *diff = &routed->diff;
 	_cleanup_(strv_freep) char **commands = NULL;
@@ -237,7 +240,9 @@ static void send_diff(struct routed *routed, session_fn fn)
 	for (size_t i = diff->first; i < diff->end; i++)
 		strv_push(&commands, xstrdup(diff->commands[i]));
 	routed->sent = true;
-	haproxy_session(routed->loop, routed->socket, commands, fn, routed, &routed->session);
+	haproxy_session(routed->loop, routed->socket, commands, on_session, routed,
+			&routed->session);
+	return state;
 }
 
 /* The servers of a backend stay open when HAProxy refuses a new one there: nothing else may be
@@ -276,30 +281,17 @@ static void take_refusals(struct diff *diff, char *const *replies)
 	}
 }
 
-static void on_written(int error, char *const *replies, void *userdata)
+static enum sync_state after_write(struct routed *routed)
 {
-	struct routed *routed = userdata;
-
-	routed->session = NULL;
-	if (error) {
-		proxy_failed(routed, xasprintf("HAProxy does not answer at %s: %s", routed->socket,
-					       strerror(-error)));
-		return;
-	}
-	take_refusals(&routed->diff, replies);
-	if (routed->diff.end < routed->diff.n_commands) {
-		send_diff(routed, on_written);
-		return;
-	}
-	if (routed->diff.refused) {
-		proxy_failed(routed, steal(routed->diff.refused));
-		return;
-	}
+	if (routed->session_error)
+		return session_failed(routed, routed->session_error);
+	take_refusals(&routed->diff, routed->replies);
+	if (routed->diff.end < routed->diff.n_commands)
+		return send_diff(routed, SYNC_WRITING);
+	if (routed->diff.refused)
+		return proxy_failed(routed, steal(routed->diff.refused));
 	proxy_answered(routed);
-	if (routed->diff.reload)
-		request_reload(routed);
-	else
-		cycle_done(routed);
+	return routed->diff.reload ? request_reload(routed) : table_reached(routed);
 }
 
 static void make_diff(struct routed *routed)
@@ -312,208 +304,221 @@ static void make_diff(struct routed *routed)
 	diff_make(routed->table, &routed->actual, routed->map_path, &routed->diff);
 }
 
-static void write_diff(struct routed *routed)
+static enum sync_state write_diff(struct routed *routed)
 {
 	make_diff(routed);
-	if (routed->diff.commands) {
-		routed->step = SYNC_WRITING;
-		send_diff(routed, on_written);
-		return;
-	}
+	if (routed->diff.commands)
+		return send_diff(routed, SYNC_WRITING);
 	proxy_answered(routed);
-	if (routed->diff.reload) {
-		request_reload(routed);
-	} else {
-		free(steal(routed->reload_error));
-		cycle_done(routed);
-	}
+	if (routed->diff.reload)
+		return request_reload(routed);
+	free(steal(routed->reload_error));
+	return table_reached(routed);
 }
 
 /* ---- reading ---- */
 
-static int take_replies(struct routed *routed, char *const *replies)
+static enum sync_state read_proxy(struct routed *routed)
 {
-	struct actual actual = { 0 };
-	int r = actual_read_info(&actual, replies[READ_INFO]);
+	_cleanup_free_ char *show_map = xasprintf("show map %s", routed->map_path);
+	const char *const commands[] = {
+		[READ_INFO] = "show info",
+		[READ_BACKENDS] = "show backend",
+		[READ_SERVERS] = "show servers state",
+		[READ_CONNECTIONS] = "show stat -1 4 -1",
+		[READ_MAP] = show_map,
+		NULL,
+	};
 
-	if (r >= 0)
-		r = actual_read_backends(&actual, replies[READ_BACKENDS]);
-	if (r >= 0)
-		r = actual_read_servers(&actual, replies[READ_SERVERS]);
-	if (r >= 0)
-		r = actual_read_connections(&actual, replies[READ_CONNECTIONS]);
-	if (r >= 0)
-		r = actual_read_map(&actual, replies[READ_MAP]);
-	if (r < 0) {
-		actual_clear(&actual);
-		return r;
-	}
-	if (routed->actual.pid != actual.pid && routed->step != SYNC_RELOADING)
+	diff_clear(&routed->diff);
+	timer_disarm(routed->timer);
+	haproxy_session(routed->loop, routed->socket, (char *const *)commands, on_session, routed,
+			&routed->session);
+	return SYNC_READING;
+}
+
+static enum sync_state check_reload(struct routed *routed)
+{
+	read_proxy(routed);
+	return SYNC_RELOAD_READING;
+}
+
+/* Parses the replies to read_proxy into `actual`. Returns 0 or a negative errno. */
+static int take_replies(struct routed *routed)
+{
+	_cleanup_(actual_clear) struct actual actual = { 0 };
+	char *const *replies = routed->replies;
+
+	if (routed->session_error)
+		return routed->session_error;
+	routed->answered_usec = boot_now_usec();
+	if (actual_read_info(&actual, replies[READ_INFO]) < 0 ||
+	    actual_read_backends(&actual, replies[READ_BACKENDS]) < 0 ||
+	    actual_read_servers(&actual, replies[READ_SERVERS]) < 0 ||
+	    actual_read_connections(&actual, replies[READ_CONNECTIONS]) < 0 ||
+	    actual_read_map(&actual, replies[READ_MAP]) < 0)
+		return -EBADMSG;
+	if (routed->actual.pid != actual.pid && !is_reloading(routed))
 		log_info("%s HAProxy %s, process %lld", routed->actual.pid ? "new" : "found",
 			 actual.version ? actual.version : "", (long long)actual.pid);
 	actual_clear(&routed->actual);
 	routed->actual = actual;
+	actual = (struct actual){ 0 };
 	routed->known = true;
 	routed->sent = false;
 	return 0;
 }
 
-/* The process that answers is not yet the one that the reload starts. */
-static void reload_pending(struct routed *routed, int error)
+static enum sync_state after_read(struct routed *routed)
 {
-	if (boot_now_usec() < routed->reload_until) {
-		timer_arm(routed->retry, RELOAD_POLL_USEC);
-		return;
-	}
-	routed->known = error == 0 && !routed->actual.stopping;
-	reload_failed(routed, xstrdup("cannot reload HAProxy: it did not take the new "
-				      "configuration; its log has the reason"));
+	int r = take_replies(routed);
+
+	if (r == -EBADMSG)
+		return proxy_failed(routed, xasprintf("the HAProxy at %s does not run with "
+						      "routed's configuration",
+						      routed->socket));
+	if (r < 0)
+		return session_failed(routed, r);
+	if (routed->loaded)
+		return write_diff(routed);
+	proxy_answered(routed);
+	routed->changed = false;
+	confirmation_answer_applied(routed);
+	confirmation_answer_drained(routed);
+	return end_cycle(routed);
 }
 
-static void on_read(int error, char *const *replies, void *userdata)
+static enum sync_state after_reload_check(struct routed *routed)
 {
-	struct routed *routed = userdata;
-	bool reloading = routed->step == SYNC_RELOADING;
-	int r = error;
+	bool running = take_replies(routed) == 0 && !routed->actual.stopping;
 
-	routed->session = NULL;
-	if (!error)
-		routed->answered_usec = boot_now_usec();
-	if (!error)
-		r = take_replies(routed, replies);
-	if (reloading &&
-	    (r < 0 || routed->actual.stopping || routed->actual.pid == routed->reload_pid)) {
-		reload_pending(routed, r);
-		return;
-	}
-	if (r < 0) {
-		proxy_failed(routed,
-			     r == -EBADMSG
-				     ? xasprintf("the HAProxy at %s does not run with routed's "
-						 "configuration",
-						 routed->socket)
-				     : xasprintf("HAProxy does not answer at %s: %s",
-						 routed->socket, strerror(-r)));
-		return;
-	}
-	if (reloading) {
+	if (running && routed->actual.pid != routed->reload_pid) {
 		free(steal(routed->reload_error));
 		log_info("HAProxy is reloaded: process %lld", (long long)routed->actual.pid);
+		return write_diff(routed);
 	}
-	if (routed->loaded) {
-		write_diff(routed);
-		return;
-	}
-	proxy_answered(routed);
-	routed->step = SYNC_IDLE;
-	routed->changed = false;
-	waiters_applied(routed);
-	waiters_drained(routed);
-	cycle_end(routed);
+	if (boot_now_usec() < routed->reload_until)
+		return wait_in(routed, SYNC_RELOAD_WAITING, RELOAD_POLL_USEC);
+	routed->known = running;
+	return reload_failed(routed, xstrdup("cannot reload HAProxy: it did not take the new "
+					     "configuration; its log has the reason"));
 }
 
-static void cycle(struct routed *routed)
+/* ---- changes ---- */
+
+/* Errors are not reported here: the cycle that follows sends the failed commands again. */
+static enum sync_state after_push(struct routed *routed)
 {
-	static const char *const reading[] = {
-		[READ_INFO] = "show info",
-		[READ_BACKENDS] = "show backend",
-		[READ_SERVERS] = "show servers state",
-		[READ_CONNECTIONS] = "show stat -1 4 -1",
-	};
-	_cleanup_(strv_freep) char **commands = NULL;
-	size_t count = 0;
-
-	if (routed->session) {
-		routed->changed = true;
-		return;
-	}
-	diff_clear(&routed->diff);
-	for (size_t i = 0; i < ARRAY_SIZE(reading); i++)
-		strv_add(&commands, &count, xstrdup(reading[i]));
-	strv_add(&commands, &count, xasprintf("show map %s", routed->map_path));
-	timer_disarm(routed->poll);
-	timer_disarm(routed->retry);
-	if (routed->step != SYNC_RELOADING)
-		routed->step = SYNC_READING;
-	haproxy_session(routed->loop, routed->socket, commands, on_read, routed, &routed->session);
+	if (routed->session_error)
+		return read_proxy(routed);
+	take_refusals(&routed->diff, routed->replies);
+	return routed->diff.end < routed->diff.n_commands ? send_diff(routed, SYNC_PUSHING)
+							  : read_proxy(routed);
 }
 
-/* What HAProxy has refused, or not answered, the cycle finds. */
-static void on_changed(int error, char *const *replies, void *userdata)
-{
-	struct routed *routed = userdata;
-
-	routed->session = NULL;
-	if (!error)
-		take_refusals(&routed->diff, replies);
-	if (!error && routed->diff.end < routed->diff.n_commands)
-		send_diff(routed, on_changed);
-	else
-		cycle(routed);
-}
-
-/* Each change postpones the poll: in a busy cluster HAProxy would count as silent. */
+/* Each change postpones the poll, so without this check HAProxy would count as unresponsive in a
+ * busy cluster. */
 static bool poll_is_overdue(const struct routed *routed)
 {
 	return boot_now_usec() - routed->answered_usec > POLL_USEC;
 }
 
-/* The table was replaced. Without a reading since the last commands nothing is known of their
- * effect: a difference could be missed. */
-static void change(struct routed *routed)
+/* Sends the difference without reading first, which would take HAProxy milliseconds. This is
+ * possible only if no command was sent since the last read. */
+static enum sync_state push_change(struct routed *routed)
 {
-	if (routed->session || !routed->known || !routed->loaded || routed->sent) {
-		cycle(routed);
-		return;
-	}
-	timer_disarm(routed->poll);
+	if (!routed->known || !routed->loaded || routed->sent)
+		return read_proxy(routed);
+	timer_disarm(routed->timer);
 	make_diff(routed);
 	if (routed->diff.commands && !routed->diff.reload)
-		/* In a session of its own: HAProxy needs milliseconds to report all that it has. */
-		send_diff(routed, on_changed);
-	else if (routed->diff.reload || routed->n_drained || routed->reload_error ||
-		 poll_is_overdue(routed))
-		cycle(routed);
-	else
-		cycle_done(routed); /* no difference */
+		return send_diff(routed, SYNC_PUSHING);
+	if (routed->diff.reload || routed->drained_waiters.count || routed->reload_error ||
+	    poll_is_overdue(routed))
+		return read_proxy(routed);
+	return table_reached(routed);
 }
 
-static void on_retry(void *userdata)
+static void rebuild_table(struct routed *routed, const struct watermark *watermark)
 {
-	cycle(userdata);
+	_cleanup_(table_freep) struct table *before = routed->table;
+	/* Slots must not change while `actual` may be outdated, or while a slot awaits a reload. */
+	bool keep_slots = !routed->known || routed->sent || is_reloading(routed);
+
+	routed->table = table_build(&routed->view, watermark, routed->taken, routed->n_taken);
+	routed->version++;
+	routed->loaded = routed->changed = true;
+	table_observe(routed->table, observer_observation(routed->observer));
+	diff_assign(routed->table, &routed->actual, keep_slots ? before : NULL);
+	confirmation_answer_applied(routed);
 }
 
-/* HAProxy has no event for a connection that ended, nor for its own restart: it is polled. */
-static void on_poll(void *userdata)
+/* HAProxy is polled because it reports neither closed connections nor its own restart. */
+static enum sync_state poll_proxy(struct routed *routed)
+{
+	/* A partial view is inconsistent, so no table is built from it. */
+	if (!routed->loaded || routed->partial || !prepare_listen_is_free(routed))
+		return read_proxy(routed);
+	rebuild_table(routed, &routed->table->watermark);
+	return push_change(routed);
+}
+
+/* ---- the state machine ---- */
+
+/* The event is not lost: end_cycle checks `changed` and the `drained` requests. */
+static enum sync_state nop(struct routed *routed)
+{
+	return routed->state;
+}
+
+/* NULL: the event cannot occur, because a state has either a session or an armed timer. */
+static const struct {
+	const char *name;
+	enum sync_state (*actions[EVENTS])(struct routed *routed);
+} states[SYNC_STATES] = {
+	/* Columns: EVENT_CHANGED, EVENT_DRAIN, EVENT_TIMER, EVENT_SESSION. */
+	[SYNC_IDLE] = { "idle", { push_change, read_proxy, poll_proxy, NULL } },
+	[SYNC_BACKOFF] = { "backoff", { read_proxy, nop, read_proxy, NULL } },
+	[SYNC_PUSHING] = { "pushing", { nop, nop, NULL, after_push } },
+	[SYNC_READING] = { "reading", { nop, nop, NULL, after_read } },
+	[SYNC_WRITING] = { "writing", { nop, nop, NULL, after_write } },
+	[SYNC_LISTING] = { "listing", { nop, nop, NULL, after_list } },
+	[SYNC_COUNTING] = { "counting", { nop, nop, NULL, after_count } },
+	[SYNC_RELOAD_REQUESTED] = { "reload requested", { nop, nop, NULL, after_reload_request } },
+	[SYNC_RELOAD_WAITING] = { "reload waiting", { nop, nop, check_reload, NULL } },
+	[SYNC_RELOAD_READING] = { "reload reading", { nop, nop, NULL, after_reload_check } },
+};
+
+static void dispatch(struct routed *routed, enum sync_event event)
+{
+	enum sync_state from = routed->state;
+
+	assert(states[from].actions[event]);
+	routed->state = states[from].actions[event](routed);
+	if (routed->state != from)
+		log_debug("sync: %s → %s", states[from].name, states[routed->state].name);
+}
+
+static void on_session(int error, char *const *replies, void *userdata)
 {
 	struct routed *routed = userdata;
 
-	/* While entries are missing the view is not a view of any moment: no table is built. */
-	if (routed->loaded && !routed->partial && prepare_listen_is_free(routed))
-		sync_table(routed, &routed->table->watermark);
-	else
-		cycle(routed);
+	routed->session = NULL;
+	routed->session_error = error;
+	routed->replies = replies;
+	dispatch(routed, EVENT_SESSION);
+	routed->replies = NULL;
+}
+
+static void on_timer(void *userdata)
+{
+	dispatch(userdata, EVENT_TIMER);
 }
 
 void sync_table(struct routed *routed, const struct watermark *watermark)
 {
-	struct table *before = routed->table;
-
-	routed->table = table_build(&routed->view, watermark, routed->taken, routed->n_taken);
-	routed->version++;
-	routed->loaded = true;
-	table_observe(routed->table, observer_observation(routed->observer));
-	/* Slots do not change while HAProxy may have more than `actual`, or a chosen slot waits for
-	 * its reload. */
-	diff_assign(routed->table, &routed->actual,
-		    !routed->known || routed->sent || routed->step == SYNC_RELOADING ? before
-										     : NULL);
-	table_free(before);
-	routed->changed = true;
-	waiters_applied(routed);
-	/* The end of a session or of a reload in progress begins the next cycle. */
-	if (!routed->session && routed->step != SYNC_RELOADING)
-		change(routed);
+	rebuild_table(routed, watermark);
+	dispatch(routed, EVENT_CHANGED);
 }
 
 void sync_observed(struct routed *routed)
@@ -521,29 +526,25 @@ void sync_observed(struct routed *routed)
 	if (!table_observe(routed->table, observer_observation(routed->observer)))
 		return;
 	routed->changed = true;
-	if (!routed->session && routed->step != SYNC_RELOADING)
-		change(routed);
+	dispatch(routed, EVENT_CHANGED);
 }
 
 void sync_poll(struct routed *routed)
 {
-	if (!routed->session && routed->step != SYNC_RELOADING && !timer_is_armed(routed->retry))
-		cycle(routed);
+	dispatch(routed, EVENT_DRAIN);
 }
 
 void sync_start(struct routed *routed)
 {
 	routed->table = prepare_saved(routed->config, &routed->last_good);
-	routed->poll = timer_new(routed->loop, on_poll, routed);
-	routed->retry = timer_new(routed->loop, on_retry, routed);
-	timer_arm(routed->poll, POLL_USEC);
+	routed->timer = timer_new(routed->loop, on_timer, routed);
+	routed->state = wait_in(routed, SYNC_IDLE, POLL_USEC);
 }
 
 void sync_free(struct routed *routed)
 {
 	session_free(steal(routed->session));
-	timer_free(routed->poll);
-	timer_free(routed->retry);
+	timer_free(routed->timer);
 	diff_clear(&routed->diff);
 	actual_clear(&routed->actual);
 	actual_clear(&routed->older);

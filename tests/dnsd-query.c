@@ -309,7 +309,7 @@ int main(void)
 				      .bridge = 0x0a650701,
 				      .memo = memo_new() };
 		TAILQ_INIT(&dnsd.deferred);
-		if (upstream_start(&dnsd) < 0)
+		if (upstream_start(&dnsd, query_answered) < 0)
 			abort();
 		take_facts(false);
 		for (char **text = commands; text && *text; text++) {

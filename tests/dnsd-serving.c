@@ -192,7 +192,7 @@ static void answer_last(void)
 	memcpy(wire, query->wire, query->size);
 	knot_wire_set_qr(wire);
 	knot_wire_set_rcode(wire, KNOT_RCODE_NXDOMAIN);
-	upstream_take(dnsd, query, 0, false, wire, query->size);
+	dnsd->attempt_ops->received(dnsd, query, 0, false, wire, query->size);
 }
 
 /* Runs the loop until the query has arrived and was handled. */
@@ -565,8 +565,8 @@ static const struct {
 	{ "256 requests wait; one more replaces the oldest",
 	  SHOP "confirm a shop 1 9 9; crowd 255; status confirmations; confirm b shop 1 9 9; "
 	       "status confirmations",
-	  LOADED "256; a NOT_READY: cannot confirm: applied up to generation 1, intent 2, facts 1, "
-		 "and 256 other requests wait; repeat the command; 256" },
+	  LOADED "256; a NOT_READY: cannot wait for generation 1, intent 9, facts 9: 256 newer "
+		 "requests are waiting; repeat the command; 256" },
 
 	/* the stored view */
 	{ "after a restart the stored view is served when nothing else has come for 2 s",

@@ -319,7 +319,11 @@ static void test_turn(void)
 
 static void begin(struct zone *zone)
 {
-	dnsd = (struct dnsd){ .zone = zone, .loaded = true, .next_id = 1, .memo = memo_new() };
+	dnsd = (struct dnsd){ .zone = zone,
+			      .loaded = true,
+			      .next_id = 1,
+			      .memo = memo_new(),
+			      .listen_ops = &query_listen_ops };
 	TAILQ_INIT(&dnsd.connections);
 	TAILQ_INIT(&dnsd.deferred);
 	if (sd_event_new(&dnsd.loop) < 0)

@@ -170,9 +170,11 @@ static void test_options(const char *address, bool ipv6)
 
 static void test_family(const char *address, const char *other)
 {
-	struct dnsd dnsd = {
-		.zone = zone_new(), .loaded = true, .memo = memo_new(), .batch = udp_batch_new()
-	};
+	struct dnsd dnsd = { .zone = zone_new(),
+			     .loaded = true,
+			     .memo = memo_new(),
+			     .batch = udp_batch_new(),
+			     .listen_ops = &query_listen_ops };
 	struct address any_port;
 	int fd;
 

@@ -763,7 +763,7 @@ static void test_start(void)
 		resolv_conf = starts[i].resolv_conf;
 		if (sd_event_new(&dnsd.loop) < 0)
 			abort();
-		r = upstream_start(&dnsd);
+		r = upstream_start(&dnsd, query_answered);
 		if (r < 0)
 			strbuf_printf(&said, "%d", r);
 		for (size_t n = 0; r >= 0 && n < dnsd.forward->n_upstreams; n++) {
@@ -797,7 +797,7 @@ int main(void)
 		memset(configured, 0, sizeof(configured));
 		memcpy(configured, upstreams, sizeof(*upstreams) * (size_t)rows[i].upstreams);
 		dnsd = (struct dnsd){ .config = &config };
-		if (sd_event_new(&dnsd.loop) < 0 || upstream_start(&dnsd) < 0)
+		if (sd_event_new(&dnsd.loop) < 0 || upstream_start(&dnsd, query_answered) < 0)
 			abort();
 		for (char **text = commands; text && *text; text++)
 			command(*text + strspn(*text, " "), &said);

@@ -6,25 +6,25 @@
 
 #include "tests/tap.h"
 
-static struct view *make_view(void)
+static struct stored_view *make_view(void)
 {
-	struct view *view = view_new();
+	struct stored_view *view = stored_view_new();
 
-	view_put(view, "a.b", "{\"x\":1}", 7);
-	view_put(view, "a.c", "line\nend\n", 9);
-	view_put(view, "a.d", "", 0);
-	view_put(view, "a.e", "gone", 4);
-	view_put(view, "a.b", "{\"x\":2}", 7);
-	view_put(view, "a.e", NULL, 0);
-	view_put(view, "a.f", NULL, 0);
+	stored_view_put(view, "a.b", "{\"x\":1}", 7);
+	stored_view_put(view, "a.c", "line\nend\n", 9);
+	stored_view_put(view, "a.d", "", 0);
+	stored_view_put(view, "a.e", "gone", 4);
+	stored_view_put(view, "a.b", "{\"x\":2}", 7);
+	stored_view_put(view, "a.e", NULL, 0);
+	stored_view_put(view, "a.f", NULL, 0);
 	view->applied = (struct watermark){ .generation = 2, .intent = 4711, .facts = 12 };
 	view->seen = xstrdup("{\"PLOYZ_INTENT\":{}}");
 	return view;
 }
 
-static bool is_entry(const struct view *view, const char *subject, const char *expected)
+static bool is_entry(const struct stored_view *view, const char *subject, const char *expected)
 {
-	const struct view_entry *entry = view_get(view, subject);
+	const struct stored_entry *entry = stored_view_get(view, subject);
 
 	if (!expected)
 		return !entry;
@@ -33,9 +33,9 @@ static bool is_entry(const struct view *view, const char *subject, const char *e
 
 static void test_round(const char *text, size_t size)
 {
-	struct view *view = NULL;
+	struct stored_view *view = NULL;
 
-	is_int(view_decode(text, size, &view), 0, "a file is read back");
+	is_int(stored_view_decode(text, size, &view), 0, "a file is read back");
 	if (!view)
 		return;
 	ok(view->applied.generation == 2 && view->applied.intent == 4711 &&
@@ -46,7 +46,7 @@ static void test_round(const char *text, size_t size)
 	ok(is_entry(view, "a.b", "{\"x\":2}") && is_entry(view, "a.c", "line\nend\n") &&
 		   is_entry(view, "a.d", "") && is_entry(view, "a.e", NULL),
 	   "the last one of each subject");
-	view_free(view);
+	stored_view_free(view);
 }
 
 /* Each length that is not the whole one, and each byte changed: refused, or another whole view. */
@@ -57,20 +57,20 @@ static void test_damage(const char *text, size_t size)
 
 	for (size_t length = 0; length < size; length++) {
 		_cleanup_free_ char *cut = xmemdup(text, length);
-		struct view *view = NULL;
+		struct stored_view *view = NULL;
 
-		wrong += view_decode(cut, length, &view) != -EBADMSG;
-		view_free(view);
+		wrong += stored_view_decode(cut, length, &view) != -EBADMSG;
+		stored_view_free(view);
 	}
 	is_int(wrong, 0, "a file that was cut is refused");
 	for (size_t at = 0; at < size; at++) {
 		for (int value = 0; value < 256; value++) {
-			struct view *view = NULL;
+			struct stored_view *view = NULL;
 
 			copy[at] = (char)value;
-			if (view_decode(copy, size, &view) == 0 && !view)
+			if (stored_view_decode(copy, size, &view) == 0 && !view)
 				wrong++;
-			view_free(view);
+			stored_view_free(view);
 		}
 		copy[at] = text[at];
 	}
@@ -81,11 +81,11 @@ static void test_damage(const char *text, size_t size)
 static void test_zero(void)
 {
 	static const char text[] = "ployz-dnsd-view 1 1 2 3 0\n\0\nend\n";
-	struct view *view = NULL;
+	struct stored_view *view = NULL;
 
-	is_int(view_decode(text, sizeof(text) - 1, &view), -EBADMSG,
+	is_int(stored_view_decode(text, sizeof(text) - 1, &view), -EBADMSG,
 	       "a zero byte in what was seen is refused");
-	view_free(view);
+	stored_view_free(view);
 }
 
 int main(void)
@@ -113,7 +113,7 @@ int main(void)
 		{ "a huge count",
 		  "ployz-dnsd-view 1 1 1 1 9223372036854775807\n{}\na 1\nx\nend\n" },
 	};
-	struct view *view;
+	struct stored_view *view;
 	size_t size;
 	long blocks;
 	char *text;
@@ -121,22 +121,22 @@ int main(void)
 	blocks_begin();
 	blocks = blocks_live;
 	view = make_view();
-	text = view_encode(view, &size);
+	text = stored_view_encode(view, &size);
 	test_round(text, size);
 	test_damage(text, size);
 	test_zero();
 	free(text);
-	view_free(view);
+	stored_view_free(view);
 	for (size_t i = 0; i < ARRAY_SIZE(refused); i++) {
 		view = NULL;
-		is_int(view_decode(refused[i].text, strlen(refused[i].text), &view), -EBADMSG,
-		       refused[i].what);
-		view_free(view);
+		is_int(stored_view_decode(refused[i].text, strlen(refused[i].text), &view),
+		       -EBADMSG, refused[i].what);
+		stored_view_free(view);
 	}
 	view = NULL;
-	is_int(view_decode("ployz-dnsd-view 1 1 0 0 0\n\nend\n", 31, &view), 0,
+	is_int(stored_view_decode("ployz-dnsd-view 1 1 0 0 0\n\nend\n", 31, &view), 0,
 	       "a view without entries");
-	view_free(view);
+	stored_view_free(view);
 	is_int(blocks_live - blocks, 0, "no memory is left behind");
 	return tap_done();
 }

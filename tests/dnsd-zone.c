@@ -11,7 +11,9 @@
 #define FACT(n, id, state, address)                                                  \
 	"{\"id\":\"" id "\",\"namespace\":\"shop\",\"service\":\"web\",\"slot\":" #n \
 	",\"state\":\"" state "\",\"address\":\"" address "\"}"
-#define FACTS(list) "{\"machine\":\"m1\",\"namespace\":\"shop\",\"instances\":[" list "]}"
+#define FACTS_OF(machine, list) \
+	"{\"machine\":\"" machine "\",\"namespace\":\"shop\",\"instances\":[" list "]}"
+#define FACTS(list) FACTS_OF("m1", list)
 
 #define HEAD(services) \
 	"{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d3\",\"services\":[" services "]}"
@@ -167,11 +169,11 @@ static void test_facts(struct zone *zone)
 	ok(zone_slot(web(zone), 0)->ready && !zone_slot(web(zone), 1)->ready, "slot by slot");
 	ok(zone_host(zone, 0x0a650109) && zone_host(zone, 0x0a650109)->role == ZONE_OTHER,
 	   "an instance that the head does not name has its address");
-	take(zone, FACTS_M2, FACTS(FACT(7, "old", "unready", "10.101.1.2")));
+	take(zone, FACTS_M2, FACTS_OF("m2", FACT(7, "old", "unready", "10.101.1.2")));
 	is_int(zone_host(zone, 0x0a650102)->slot, 0, "of two with one address, the ready one");
-	take(zone, FACTS_M2, FACTS(FACT(7, "old", "ready", "10.101.1.2")));
+	take(zone, FACTS_M2, FACTS_OF("m2", FACT(7, "old", "ready", "10.101.1.2")));
 	is_int(zone_host(zone, 0x0a650102)->slot, 0, "of two ready ones, the committed one");
-	take(zone, FACTS_M2, FACTS(FACT(0, "a", "ready", "10.101.1.66")));
+	take(zone, FACTS_M2, FACTS_OF("m2", FACT(0, "a", "ready", "10.101.1.66")));
 	is_int(zone_slot(web(zone), 0)->address, 0x0a650102,
 	       "another machine's fact about an instance does not count");
 	take(zone, FACTS_M2, NULL);
@@ -202,10 +204,10 @@ static void test_foreign(struct zone *zone)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_free_ char *facts =
-			xasprintf(FACTS("{\"id\":\"a\",\"namespace\":\"shop\",\"service\":\"web\","
-					"\"slot\":0,\"state\":\"ready\",\"address\":\"%s\"}"),
-				  rows[i].address);
+		_cleanup_free_ char *facts = xasprintf(
+			FACTS_OF("m2", "{\"id\":\"a\",\"namespace\":\"shop\",\"service\":\"web\","
+				       "\"slot\":0,\"state\":\"ready\",\"address\":\"%s\"}"),
+			rows[i].address);
 
 		take(zone, MEMBER_M2, NULL);
 		take(zone, FACTS_M2, facts);
@@ -279,13 +281,18 @@ static void test_errors(struct zone *zone)
 /* A head that was never decoded: nothing can be denied. */
 static void test_unknown(struct zone *zone)
 {
+	static const char news[] =
+		"{\"namespace\":\"news\",\"revision\":1,\"services\":[{\"name\":\"web\"}]}";
+
 	take(zone, "ployz.v1.intent.namespace.news", "{\"namespace\":7}");
 	is_int(verdict(zone, NULL, "web.news.ployz.internal"), LOOKUP_UNKNOWN,
 	       "a namespace whose only head cannot be decoded");
 	is_int(verdict(zone, "news", "web"), LOOKUP_UNKNOWN, "the same from inside");
 	is_int(zone_restore(zone, "ployz.v1.intent.namespace.news", "{", 1), -EBADMSG,
 	       "a stored entry that cannot be decoded either");
-	zone_restore(zone, "ployz.v1.intent.namespace.news", head, strlen(head));
+	is_int(zone_restore(zone, "ployz.v1.intent.namespace.news", head, strlen(head)), -EBADMSG,
+	       "nor is the head of another namespace restored");
+	zone_restore(zone, "ployz.v1.intent.namespace.news", news, strlen(news));
 	zone_settle(zone);
 	is_int(verdict(zone, NULL, "web.news.ployz.internal"), LOOKUP_SERVICE,
 	       "a stored entry is its last good one");

@@ -118,7 +118,7 @@ has 'cannot claim route shop.example/: it belongs to namespace blog' 'a route of
 has '"path":"services.web.routes[0].http.hosts[0]"' 'by its path'
 intent namespace.blog '{"namespace":"blog","revision":"one"}'
 plan "$manifest"
-like "$out" 'warnings.*cannot decode entry [0-9]* of ployz.v1.intent.namespace.blog' 'an entry that cannot be decoded is named'
+like "$out" 'warnings.*cannot decode entry [0-9]* on ployz.v1.intent.namespace.blog' 'an entry that cannot be decoded is named'
 has '"action":"start"' 'and blocks nobody else'
 hasnt '"refusals"' 'as long as it has no claim'
 intent route.shop%2Eexample '{"key":"shop.example","namespace":"blog","deploy":"b1","epoch":1}'
@@ -225,7 +225,7 @@ intent member.m5 '{"id":"m5","life_cycle":"unheard-of"}'
 two='"manifest":{"namespace":"two","services":{"web":{"image":"web:1","replicas":2}}}'
 plan "$two"
 has '"unreachable":["m2","m5"]' 'machines that do not answer are named, removed and joining ones are not asked'
-like "$out" 'cannot decode entry [0-9]* of ployz.v1.intent.member.m5' 'so is a member record that cannot be decoded'
+like "$out" 'cannot decode entry [0-9]* on ployz.v1.intent.member.m5' 'so is a member record that cannot be decoded'
 has '"machine":"m1"' 'the others take what there is'
 intent member.m5 '{"id":"m5","life_cycle":"removed"}'
 sed 's/sha256:one/sha256:two/g; s/"host_ports":\[[^]]*\],//; s/"instances":\[[^]]*\],//' "$work/m1.json" >"$work/m2.json"

@@ -597,12 +597,11 @@ static const struct {
 	{ "a confirmation of a view that is stale", SHOP "stale; confirm a shop; routes",
 	  "a 1/3/3 stale; routes 1/3/3 stale [h.test/ http shop/web:http <shop1 of m1 at "
 	  "10.1.0.1:80 ready 0>]" },
-	{ "256 wait",
+	{ "256 wait; one more replaces the oldest",
 	  SHOP
 	  "confirm a shop 1 9 9; crowd confirm 255; confirm b shop 1 99 99; confirm c shop 1 3 3",
-	  "b NOT_READY: cannot confirm generation 1, intent 99, facts 99: the gateway has applied "
-	  "generation 1, intent 3, facts 3; `ployzctl status` shows the gateway; then retry; c "
-	  "1/3/3" },
+	  "a NOT_READY: cannot wait for generation 1, intent 9, facts 9: 256 newer requests are "
+	  "waiting; repeat the command; c 1/3/3" },
 	{ "connections are counted when the view is applied",
 	  SHOP "clients p1/shop1 3; drain a 500 shop1; poll; wait 449; poll; wait 51; wait 500",
 	  "50 ms; 1 ms; a 3 left" },
@@ -627,9 +626,11 @@ static const struct {
 	{ "the longest wait", SHOP "drain a 3600000 shop1; drain b 3600001 shop1",
 	  "b INVALID: cannot wait for connections: wait_ms is at most 3600000" },
 	{ "256 wait for connections",
-	  SHOP "clients p1/shop1 1; crowd drain 256; drain b 9000 shop1; clients p1/shop1 0; wait "
+	  SHOP "clients p1/shop1 1; drain a 9000 shop1; crowd drain 255; drain b 9000 shop1; "
+	       "clients p1/shop1 0; wait "
 	       "100; drain c 9000 shop1; wait 100",
-	  "b NOT_READY: cannot wait for connections: 256 requests wait already; retry; c 0 left" },
+	  "a NOT_READY: cannot wait for generation 1, intent 3, facts 3: 256 newer requests are "
+	  "waiting; repeat the command; b 0 left; c 0 left" },
 	{ "while the master does not answer its process alone is counted",
 	  SHOP "claim shop tcp/5432; clients p1/shop1 2; head shop 1 h.test/ tcp/5432; settle; "
 	       "wait 20; master 111; drain a 9000 shop1; wait 100",

@@ -112,7 +112,7 @@ static void test_held_and_mended(void)
 	struct view view = { 0 };
 	struct table *table;
 
-	is_int(view_take(&view, "ployz.v1.intent.region.r1", 1, "{}", 2), 0,
+	is_int(view_take(&view, "ployz.v1.intent.operator.o1", 1, "{}", 2), 0,
 	       "other subjects are not followed");
 	is_int(view_take(&view, "ployz.v1.facts.m1", 1, "{}", 2), 0, "nor are machine facts");
 	is_int(view_take(&view, SHOP_HEAD, 1, "{", 1), -EBADMSG, "a first entry that is bad");
@@ -231,29 +231,31 @@ static void test_waiters(void)
 		const char *name, *ns;
 		bool table, held;
 		const struct watermark *applied, *wanted;
-		enum waiter_answer expected;
+		enum confirmation_answer expected;
 	} rows[] = {
-		{ "nothing is loaded", "shop", false, false, NULL, &none, WAITER_WAIT },
-		{ "nothing is applied", "shop", true, false, NULL, &none, WAITER_WAIT },
-		{ "anything is applied", "shop", true, false, &exact, &none, WAITER_APPLIED },
-		{ "exactly this", "shop", true, false, &exact, &exact, WAITER_APPLIED },
-		{ "an earlier one", "shop", true, false, &exact, &early, WAITER_APPLIED },
-		{ "a later intent", "shop", true, false, &exact, &later, WAITER_WAIT },
-		{ "later facts", "shop", true, false, &exact, &facts, WAITER_WAIT },
+		{ "nothing is loaded", "shop", false, false, NULL, &none, CONFIRMATION_WAIT },
+		{ "nothing is applied", "shop", true, false, NULL, &none, CONFIRMATION_WAIT },
+		{ "anything is applied", "shop", true, false, &exact, &none, CONFIRMATION_APPLIED },
+		{ "exactly this", "shop", true, false, &exact, &exact, CONFIRMATION_APPLIED },
+		{ "an earlier one", "shop", true, false, &exact, &early, CONFIRMATION_APPLIED },
+		{ "a later intent", "shop", true, false, &exact, &later, CONFIRMATION_WAIT },
+		{ "later facts", "shop", true, false, &exact, &facts, CONFIRMATION_WAIT },
 		{ "known, but HAProxy is behind", "shop", true, false, &early, &exact,
-		  WAITER_WAIT },
-		{ "an older generation", "shop", true, false, &exact, &older, WAITER_WAIT },
-		{ "a newer generation", "shop", true, false, &exact, &newer, WAITER_WAIT },
-		{ "an item is held back", "shop", true, true, &exact, &exact, WAITER_HELD },
+		  CONFIRMATION_WAIT },
+		{ "an older generation", "shop", true, false, &exact, &older, CONFIRMATION_WAIT },
+		{ "a newer generation", "shop", true, false, &exact, &newer, CONFIRMATION_WAIT },
+		{ "an item is held back", "shop", true, true, &exact, &exact, CONFIRMATION_HELD },
 		{ "also before HAProxy has the rest", "shop", true, true, &early, &exact,
-		  WAITER_HELD },
-		{ "also before it has anything", "shop", true, true, NULL, &exact, WAITER_HELD },
+		  CONFIRMATION_HELD },
+		{ "also before it has anything", "shop", true, true, NULL, &exact,
+		  CONFIRMATION_HELD },
 		{ "an item may be replaced by an entry that is wanted", "shop", true, true, &exact,
-		  &later, WAITER_WAIT },
+		  &later, CONFIRMATION_WAIT },
 		{ "other namespaces are not held back", "other", true, true, &exact, &exact,
-		  WAITER_APPLIED },
-		{ "nor confirmed for it", "other", true, true, &early, &exact, WAITER_WAIT },
-		{ "a request about all of them is", NULL, true, true, &exact, &exact, WAITER_HELD },
+		  CONFIRMATION_APPLIED },
+		{ "nor confirmed for it", "other", true, true, &early, &exact, CONFIRMATION_WAIT },
+		{ "a request about all of them is", NULL, true, true, &exact, &exact,
+		  CONFIRMATION_HELD },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -263,9 +265,9 @@ static void test_waiters(void)
 		if (rows[i].held)
 			view_take(&view, SHOP_HEAD, 9, "{", 1);
 		table = build(&view);
-		is_int(waiter_decide(rows[i].table ? table : NULL, rows[i].applied,
-				     &(struct applied_request){ .ns = (char *)rows[i].ns,
-								.wanted = *rows[i].wanted }),
+		is_int(confirmation_decide(rows[i].table ? table : NULL, rows[i].applied,
+					   &(struct applied_request){ .ns = (char *)rows[i].ns,
+								      .wanted = *rows[i].wanted }),
 		       rows[i].expected, rows[i].name);
 		view_clear(&view);
 	}
@@ -344,16 +346,16 @@ static void test_waiting_unconfirmed(void)
 	view_settle(&view, &early, saved);
 	is(deploy_of(&view), "d1", "the head that was in effect serves after a restart");
 	before = table_build(&view, &early, NULL, 0);
-	is_int(waiter_decide(before, &early, &request), WAITER_WAIT,
+	is_int(confirmation_decide(before, &early, &request), CONFIRMATION_WAIT,
 	       "a head that waits is not confirmed");
-	is_int(waiter_decide(before, &early, &all), WAITER_WAIT, "nor with all others");
-	is_int(waiter_decide(before, &early, &other), WAITER_APPLIED, "others are");
+	is_int(confirmation_decide(before, &early, &all), CONFIRMATION_WAIT, "nor with all others");
+	is_int(confirmation_decide(before, &early, &other), CONFIRMATION_APPLIED, "others are");
 	view_settle(&view, &late, NULL);
 	after = table_build(&view, &late, NULL, 0);
 	is(deploy_of(&view), "d2", "with its facts it takes effect");
-	is_int(waiter_decide(after, &early, &request), WAITER_WAIT,
+	is_int(confirmation_decide(after, &early, &request), CONFIRMATION_WAIT,
 	       "and is not confirmed before HAProxy has them");
-	is_int(waiter_decide(after, &late, &request), WAITER_APPLIED, "and then is");
+	is_int(confirmation_decide(after, &late, &request), CONFIRMATION_APPLIED, "and then is");
 	view_clear(&old);
 	view_clear(&view);
 }

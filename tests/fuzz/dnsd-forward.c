@@ -266,9 +266,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	dnsd.loop = loop;
 	dnsd.memo = memo;
 	dnsd.zone = zone;
+	dnsd.listen_ops = &query_listen_ops;
 	TAILQ_INIT(&dnsd.connections);
 	TAILQ_INIT(&dnsd.deferred);
-	HOLDS(upstream_start(&dnsd) == 0);
+	HOLDS(upstream_start(&dnsd, query_answered) == 0);
 	for (int steps = 0; cursor_left(&c) && steps < STEPS_MAX; steps++)
 		step(&dnsd, &c);
 	upstream_free(&dnsd);

@@ -3,7 +3,7 @@
  * Each step is selected by one byte: an entry (text, or generated from the following bytes), a
  * rebuild, or a query from any client.
  *
- * covers: dnsd/zone.c dnsd/lookup.c dnsd/answer.c dnsd/name.c
+ * covers: lib/view.c dnsd/zone.c dnsd/lookup.c dnsd/answer.c dnsd/name.c
  *
  * options: -max_len=2048 */
 #include "dnsd/dnsd.h"
@@ -41,6 +41,21 @@ static const struct {
 	{ "3.1.101.10.in-addr.arpa", KNOT_RRTYPE_PTR },
 };
 
+/* The zone refuses an entry whose names differ from its subject. */
+static void match_subject(json_t *json, const char *subject)
+{
+	_cleanup_free_ char *machine = NULL, *ns = NULL;
+
+	if (subject_match(SUBJECT_MEMBER, subject, &machine, NULL))
+		json_object_set_new(json, "id", json_string(machine));
+	else if (subject_match(SUBJECT_INSTANCES, subject, &machine, &ns))
+		json_object_set_new(json, "machine", json_string(machine));
+	else
+		subject_match(SUBJECT_NAMESPACE, subject, &ns, NULL);
+	if (ns)
+		json_object_set_new(json, "namespace", json_string(ns));
+}
+
 static void take_entry(struct zone *zone, struct cursor *c, uint8_t kind)
 {
 	uint8_t way = cursor_byte(c) % 8;
@@ -51,6 +66,8 @@ static void take_entry(struct zone *zone, struct cursor *c, uint8_t kind)
 		text = cursor_string(c);
 	else if (way > 1)
 		json = generate(c, kinds[kind].schema);
+	if (json && way > 2)
+		match_subject(json, kinds[kind].subject);
 	if (json)
 		text = json_text(json);
 	if (way == 7)

@@ -8,7 +8,7 @@
  *
  * covers: placerd/plan.c placerd/host.c placerd/filter.c placerd/choose.c placerd/keep.c
  * placerd/slots.c placerd/volume.c placerd/routes.c placerd/address.c placerd/diff.c
- * lib/model/route-owner.c
+ * placerd/planning.c lib/model/route-owner.c
  *
  * options: -max_len=1600 */
 #include "placerd/placerd.h"

@@ -5,7 +5,8 @@
  * Each step is selected by one byte: replies (valid, corrupted or arbitrary), the end of a session,
  * an entry, a request, a machine that does not answer or answers again, a timer.
  *
- * covers: routed/sync.c routed/actual.c routed/diff.c routed/bus.c routed/waiters.c routed/follow.c
+ * covers: routed/sync.c routed/actual.c routed/diff.c routed/bus.c routed/confirmation.c
+ * routed/follow.c
  *
  * options: -max_len=300 -len_control=0 */
 #include "tests/fuzz/fake/calls.h"

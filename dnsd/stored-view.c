@@ -14,12 +14,12 @@
 #define END "end\n"
 #define LINE_MAX_BYTES 1024 /* longer than every subject that dnsd follows, and than SEEN */
 
-struct view *view_new(void)
+struct stored_view *stored_view_new(void)
 {
-	return xcalloc(1, sizeof(struct view));
+	return xcalloc(1, sizeof(struct stored_view));
 }
 
-void view_free(struct view *view)
+void stored_view_free(struct stored_view *view)
 {
 	if (!view)
 		return;
@@ -28,9 +28,9 @@ void view_free(struct view *view)
 	free(view);
 }
 
-void view_put(struct view *view, const char *subject, const char *data, size_t size)
+void stored_view_put(struct stored_view *view, const char *subject, const char *data, size_t size)
 {
-	struct view_entry *entry;
+	struct stored_entry *entry;
 
 	if (!data) {
 		free(map_remove(&view->entries, subject));
@@ -43,12 +43,12 @@ void view_put(struct view *view, const char *subject, const char *data, size_t s
 	free(map_put(&view->entries, subject, entry));
 }
 
-const struct view_entry *view_get(const struct view *view, const char *subject)
+const struct stored_entry *stored_view_get(const struct stored_view *view, const char *subject)
 {
 	return map_get(&view->entries, subject);
 }
 
-char *view_encode(const struct view *view, size_t *ret_size)
+char *stored_view_encode(const struct stored_view *view, size_t *ret_size)
 {
 	const struct watermark *applied = &view->applied;
 	struct strbuf text = STRBUF_INIT;
@@ -57,7 +57,7 @@ char *view_encode(const struct view *view, size_t *ret_size)
 		      (long long)applied->intent, (long long)applied->facts, view->entries.count,
 		      view->seen ? view->seen : "");
 	for (struct map_item *item = NULL; (item = map_next(&view->entries, item));) {
-		const struct view_entry *entry = item->value;
+		const struct stored_entry *entry = item->value;
 
 		strbuf_printf(&text, "%s %zu\n", item->key, entry->size);
 		strbuf_add(&text, entry->data, entry->size);
@@ -86,7 +86,7 @@ static bool read_line(struct reader *reader, size_t max, const char **ret, size_
 	return true;
 }
 
-static bool read_header(struct reader *reader, struct view *view, int64_t *ret_count)
+static bool read_header(struct reader *reader, struct stored_view *view, int64_t *ret_count)
 {
 	struct watermark *applied = &view->applied;
 	int64_t *const numbers[] = { &applied->generation, &applied->intent, &applied->facts,
@@ -116,7 +116,7 @@ static bool read_header(struct reader *reader, struct view *view, int64_t *ret_c
 	return true;
 }
 
-static bool read_entry(struct reader *reader, struct view *view)
+static bool read_entry(struct reader *reader, struct stored_view *view)
 {
 	_cleanup_free_ char *text = NULL;
 	const char *line;
@@ -134,14 +134,14 @@ static bool read_entry(struct reader *reader, struct view *view)
 	/* A newline follows the data. */
 	if (length == reader->end - reader->at || reader->at[length] != '\n')
 		return false;
-	view_put(view, text, reader->at, (size_t)length);
+	stored_view_put(view, text, reader->at, (size_t)length);
 	reader->at += length + 1;
 	return true;
 }
 
-int view_decode(const char *text, size_t size, struct view **ret)
+int stored_view_decode(const char *text, size_t size, struct stored_view **ret)
 {
-	_cleanup_(view_freep) struct view *view = view_new();
+	_cleanup_(stored_view_freep) struct stored_view *view = stored_view_new();
 	struct reader reader = { text, text + size };
 	int64_t count;
 

@@ -1,14 +1,12 @@
-/* Waiters: `applied` and `drained` requests, answered once the proxy has reached what they wait
- * for. */
+/* Confirmation: answers `applied` and `drained` requests once HAProxy has the wanted state. */
 #include "routed/routed.h"
 
-/* Requests are repeated by their senders: no more than these are kept. */
-#define WAITERS_MAX 256
 /* HAProxy does not count a connection yet that was assigned its server a moment ago: two polls have
  * to agree. */
 #define QUIET_POLLS 2
 
-bool waiter_reached(const struct watermark *applied, const struct watermark *wanted)
+/* Whether `applied` covers `wanted`; any applied table covers an empty `wanted`. */
+static bool reached(const struct watermark *applied, const struct watermark *wanted)
 {
 	if (!wanted->generation && !wanted->intent && !wanted->facts)
 		return true;
@@ -17,17 +15,17 @@ bool waiter_reached(const struct watermark *applied, const struct watermark *wan
 
 /* An item is reported as held back only once the view covers the wanted entries: one of them may be
  * what replaces the bad entry. A head that waits for its facts is not applied before them. */
-enum waiter_answer waiter_decide(const struct table *table, const struct watermark *applied,
-				 const struct applied_request *request)
+enum confirmation_answer confirmation_decide(const struct table *table,
+					     const struct watermark *applied,
+					     const struct applied_request *request)
 {
 	struct watermark wanted = request->wanted;
 
 	if (table && wanted.generation == table->watermark.generation)
 		wanted.facts = MAX2(wanted.facts, table_needs(table, request->ns));
-	if (table && waiter_reached(&table->watermark, &wanted) &&
-	    table_held_of(table, request->ns))
-		return WAITER_HELD;
-	return applied && waiter_reached(applied, &wanted) ? WAITER_APPLIED : WAITER_WAIT;
+	if (table && reached(&table->watermark, &wanted) && table_held_of(table, request->ns))
+		return CONFIRMATION_HELD;
+	return applied && reached(applied, &wanted) ? CONFIRMATION_APPLIED : CONFIRMATION_WAIT;
 }
 
 /* ---- applied ---- */
@@ -61,18 +59,19 @@ static bool answer_applied(struct routed *routed, struct bus_call *call)
 {
 	const struct applied_request *request = bus_call_request(call);
 	const struct table *table = routed->loaded ? routed->table : NULL;
-	enum waiter_answer answer = waiter_decide(table, applied_watermark(routed), request);
+	enum confirmation_answer answer =
+		confirmation_decide(table, applied_watermark(routed), request);
 	uint64_t stale = projection_stale_since(routed->projection);
 	_cleanup_free_ char *since = stale ? time_format(stale) : NULL;
 	_cleanup_(strv_freep) char **list = NULL;
 
-	if (answer == WAITER_WAIT)
+	if (answer == CONFIRMATION_WAIT)
 		return false;
 	list = unserved(routed, request->ns);
 	bus_call_ok(call, &(struct applied){
 				  .applied = routed->applied.watermark,
 				  .stale_since = since,
-				  .held = answer == WAITER_HELD
+				  .held = answer == CONFIRMATION_HELD
 						  ? (char *)table_held_of(table, request->ns)
 						  : NULL,
 				  .unserved = list,
@@ -94,44 +93,36 @@ static void refuse(struct routed *routed, struct bus_call *call, const struct wa
 		       "cannot confirm %s: %s", text, error ? error : so_far);
 }
 
-void waiters_add_applied(struct routed *routed, struct bus_call *call)
+bool confirmation_add_applied(struct routed *routed, struct bus_call *call)
 {
 	const struct applied_request *request = bus_call_request(call);
 
 	if (answer_applied(routed, call))
-		return;
-	if (routed->n_applied == WAITERS_MAX) {
-		refuse(routed, call, &request->wanted);
-		return;
-	}
-	*array_add(routed->applied_waiters, routed->n_applied) =
-		(struct waiter_applied){ .call = call, .since_usec = boot_now_usec() };
-	projection_expect(routed->projection, &request->wanted);
-	/* HAProxy may have the wanted entries already; then only the save is missing. Until then
-	 * the save, which waits for the disk, would only delay the change of HAProxy. */
-	if (routed->reached.version != routed->applied.version &&
-	    waiter_decide(routed->table, &routed->reached.watermark, request) == WAITER_APPLIED)
-		sync_confirm(routed);
+		return false;
+	waiters_add(&routed->applied_waiters, call, &request->wanted, routed->projection);
+	/* Save at once only if HAProxy already has the wanted entries. An earlier save would block
+	 * on the disk and delay the update of HAProxy. */
+	return routed->reached.version != routed->applied.version &&
+	       confirmation_decide(routed->table, &routed->reached.watermark, request) ==
+		       CONFIRMATION_APPLIED;
 }
 
-void waiters_applied(struct routed *routed)
+static bool answer_or_expire(struct waiter *waiter, void *userdata)
 {
+	struct routed *routed = userdata;
 	uint64_t limit = routed_error(routed) ? APPLIED_ERROR_USEC : APPLIED_WAIT_USEC;
-	uint64_t now = boot_now_usec();
-	size_t left = 0;
 
-	for (size_t i = 0; i < routed->n_applied; i++) {
-		struct waiter_applied waiter = routed->applied_waiters[i];
-		const struct applied_request *request = bus_call_request(waiter.call);
+	if (answer_applied(routed, waiter->call))
+		return true;
+	if (boot_now_usec() < waiter->since_usec + limit)
+		return false;
+	refuse(routed, waiter->call, waiter->wanted);
+	return true;
+}
 
-		if (answer_applied(routed, waiter.call))
-			continue;
-		if (now >= waiter.since_usec + limit)
-			refuse(routed, waiter.call, &request->wanted);
-		else
-			routed->applied_waiters[left++] = waiter;
-	}
-	routed->n_applied = left;
+void confirmation_answer_applied(struct routed *routed)
+{
+	waiters_answer(&routed->applied_waiters, answer_or_expire, routed);
 }
 
 /* ---- drained ---- */
@@ -151,7 +142,7 @@ static bool is_countable(const struct routed *routed, const struct drained_reque
 {
 	const struct watermark *applied = applied_watermark(routed);
 
-	return routed->known && applied && waiter_reached(applied, &request->wanted);
+	return routed->known && applied && reached(applied, &request->wanted);
 }
 
 /* Whether the connections may have been counted before HAProxy got the command to drain. */
@@ -164,68 +155,42 @@ static bool may_be_older(const struct routed *routed, char *const *instances)
 	return false;
 }
 
-/* Answers the call if it can be answered now. */
-static bool answer_drained(struct routed *routed, struct waiter_drained *waiter)
+/* The waiter's `polls` counts the consecutive polls that found no connection. */
+static bool answer_drained(struct waiter *waiter, void *userdata)
 {
+	struct routed *routed = userdata;
 	const struct drained_request *request = bus_call_request(waiter->call);
-	bool late = boot_now_usec() >= waiter->until_usec;
+	bool late = boot_now_usec() >= waiter->since_usec + (uint64_t)request->wait_ms * 1000;
 	int64_t count = connections_in(&routed->actual, request->instances) +
 			connections_in(&routed->older, request->instances);
 
 	if (!is_countable(routed, request)) {
-		waiter->quiet = 0;
+		waiter->polls = 0;
 		if (late)
 			refuse(routed, waiter->call, &request->wanted);
 		return late;
 	}
-	waiter->quiet = count || may_be_older(routed, request->instances) ? 0 : waiter->quiet + 1;
-	if (!late && waiter->quiet < QUIET_POLLS)
+	waiter->polls = count || may_be_older(routed, request->instances) ? 0 : waiter->polls + 1;
+	if (!late && waiter->polls < QUIET_POLLS)
 		return false;
 	bus_call_ok(waiter->call, &(struct drained){ .connections = count });
 	return true;
 }
 
-void waiters_add_drained(struct routed *routed, struct bus_call *call)
+bool confirmation_add_drained(struct routed *routed, struct bus_call *call)
 {
 	const struct drained_request *request = bus_call_request(call);
 
 	if (request->wait_ms > DRAIN_MAX_MS) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
 			       "cannot wait for connections: wait_ms is at most %d", DRAIN_MAX_MS);
-		return;
+		return false;
 	}
-	if (routed->n_drained == WAITERS_MAX) {
-		bus_call_failf(call, FAILURE_NOT_READY, "retry",
-			       "cannot wait for connections: %d requests wait already",
-			       WAITERS_MAX);
-		return;
-	}
-	*array_add(routed->drained_waiters, routed->n_drained) = (struct waiter_drained){
-		.call = call, .until_usec = boot_now_usec() + (uint64_t)request->wait_ms * 1000
-	};
-	projection_expect(routed->projection, &request->wanted);
-	sync_poll(routed);
+	waiters_add(&routed->drained_waiters, call, &request->wanted, routed->projection);
+	return true;
 }
 
-void waiters_drained(struct routed *routed)
+void confirmation_answer_drained(struct routed *routed)
 {
-	size_t left = 0;
-
-	for (size_t i = 0; i < routed->n_drained; i++) {
-		struct waiter_drained waiter = routed->drained_waiters[i];
-
-		if (!answer_drained(routed, &waiter))
-			routed->drained_waiters[left++] = waiter;
-	}
-	routed->n_drained = left;
-}
-
-void waiters_free(struct routed *routed)
-{
-	for (size_t i = 0; i < routed->n_applied; i++)
-		bus_call_drop(routed->applied_waiters[i].call);
-	for (size_t i = 0; i < routed->n_drained; i++)
-		bus_call_drop(routed->drained_waiters[i].call);
-	free(routed->applied_waiters);
-	free(routed->drained_waiters);
+	waiters_answer(&routed->drained_waiters, answer_drained, routed);
 }

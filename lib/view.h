@@ -1,0 +1,76 @@
+/* View (pure): the last decodable entry of each subject that a daemon follows. An entry that cannot
+ * be decoded leaves the previous entry in effect, and a head waits for the facts that it needs. */
+#ifndef PLOYZ_VIEW_H
+#define PLOYZ_VIEW_H
+
+#include "lib/map.h"
+#include "lib/model/machine.h"
+#include "lib/model/namespace.h"
+#include "lib/model/watermark.h"
+#include "lib/subjects.h"
+
+/* One decoded entry. */
+struct view_item {
+	char *subject;
+	const struct codec_schema *schema;
+	void *object;
+	uint64_t sequence;
+	char *data; /* text of a waiting head, if the view has an `on_change`; otherwise NULL */
+	size_t size;
+};
+
+/* An entry that is about to take effect, or a subject that is about to be removed. */
+struct view_change {
+	enum subject_id kind;
+	const char *subject;
+	const char *a, *b;  /* the subject's placeholders */
+	const void *object; /* valid until the subject's next change; NULL: removed */
+	const char *data;   /* the entry's text; NULL: removed */
+	size_t size;
+};
+/* Returns 0, or a negative errno with `failure` set to treat the entry as undecodable. It must not
+ * refuse a head or a removal. */
+typedef int (*view_change_fn)(const struct view_change *change, struct failure *failure,
+			      void *userdata);
+
+/* Zero-initialised before use. The values of all maps except `errors` are struct view_item. */
+struct view {
+	struct map heads;    /* by namespace: struct head */
+	struct map waiting;  /* by namespace: a newer head whose facts have not arrived */
+	struct map claims;   /* by route key: struct route_claim */
+	struct map members;  /* by machine: struct member */
+	struct map regions;  /* by name: struct region */
+	struct map policies; /* by namespace: struct policy */
+	struct map facts;    /* by `MACHINE.NAMESPACE`: struct instances */
+	struct map errors;   /* by subject: `entry N on SUBJECT: REASON` if its last entry is bad */
+	view_change_fn on_change; /* may be NULL */
+	void *userdata;
+};
+void view_clear(struct view *view);
+
+/* Records the last entry of a subject; `data` NULL removes the subject. A head takes effect only in
+ * view_apply. Returns 1, 0 for a subject that views do not store, or -EBADMSG if the entry cannot
+ * be decoded or does not match its subject; `errors` then has the reason. */
+int view_take(struct view *view, const char *subject, uint64_t sequence, const char *data,
+	      size_t size);
+/* Puts the waiting heads into effect whose facts are covered by `applied` (NULL: all heads).
+ * Returns whether any head took effect. */
+bool view_apply(struct view *view, const struct watermark *applied);
+/* The subjects whose last entry is undecodable or waiting, or NULL; owned by the caller. */
+char **view_pending(const struct view *view);
+/* Puts an older, saved entry into effect if its subject has no entry in effect; `errors` and
+ * `waiting` do not change. Returns 1, 0 if the entry is not needed, or -EBADMSG. */
+int view_restore(struct view *view, const char *subject, uint64_t sequence, const char *data,
+		 size_t size);
+
+/* These return a borrowed object, or NULL if no such entry is in effect. */
+const struct head *view_head(const struct view *view, const char *ns);
+const struct member *view_member(const struct view *view, const char *machine);
+const struct view_item *view_claim(const struct view *view, const char *key);
+/* Whether the machine has a member record and has not been removed. */
+bool view_machine_is_member(const struct view *view, const char *machine);
+/* The route key in a claim's subject token, owned by the caller; NULL if the token is not the
+ * canonical encoding of a key. */
+char *view_claim_key(const char *token);
+
+#endif

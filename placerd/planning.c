@@ -1,0 +1,36 @@
+/* Planning (pure): adds slots, warnings and refusals to the plan that is being made. */
+#include "placerd/placerd.h"
+
+struct plan_slot *plan_add(struct planning *planning, const char *service, int64_t slot,
+			   enum slot_action action, const char *machine)
+{
+	struct plan_slot *row = array_add(planning->plan->slots, planning->plan->n_slots);
+
+	row->service = xstrdup(service);
+	row->slot = slot;
+	row->action = (int)action;
+	row->machine = xstrdup(machine);
+	return row;
+}
+
+void plan_warn(struct planning *planning, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	strv_push(&planning->plan->warnings, xvasprintf(format, args));
+	va_end(args);
+}
+
+void plan_refuse(struct planning *planning, char *path, const char *hint, const char *format, ...)
+{
+	struct plan_refusal *refusal =
+		array_add(planning->plan->refusals, planning->plan->n_refusals);
+	va_list args;
+
+	refusal->path = path;
+	refusal->hint = xstrdup(hint);
+	va_start(args, format);
+	refusal->message = xvasprintf(format, args);
+	va_end(args);
+}
