@@ -1,4 +1,4 @@
-/* The addresses in a resolv.conf (pure). */
+/* Address (pure): reads the name servers from a resolv.conf. */
 #include "dnsd/dnsd.h"
 
 size_t addresses_of_resolv_conf(const char *text, struct address **ret, char ***ret_others)

@@ -1,10 +1,10 @@
-/* Answer (pure): a query's bytes in, the answer's bytes out. */
+/* Answer (pure): builds the response packet for a query packet. */
 #include "dnsd/dnsd.h"
 
 #include <stdio.h>
 
-#define DATA_MAX 1024 /* bytes of a record's data: more than three strings and any name */
-#define TEXT_MAX 256  /* with the zero byte: more than any name of the zone */
+#define DATA_MAX 1024 /* bytes of record data; enough for three strings or any name */
+#define TEXT_MAX 256  /* bytes, with the terminator; enough for any name in the zone */
 
 /* \5ployz\10internal */
 static const uint8_t apex[] = "\005ployz\010internal";
@@ -22,8 +22,8 @@ struct answer {
 	size_t first; /* index of the slot that the answer begins with */
 };
 
-/* Appends a record whose data is on the stack: libknot copies it. A record that does not fit sets
- * TC; an `extra` one is left out instead. */
+/* Appends a record; libknot copies the data. If the record does not fit, TC is set, unless it is an
+ * `extra` record, which is just omitted. */
 static int put(struct answer *a, const uint8_t *owner, uint16_t hint, uint16_t type,
 	       const uint8_t *data, uint16_t size, bool extra)
 {
@@ -55,7 +55,8 @@ static int put_address(struct answer *a, const uint8_t *owner, uint16_t hint, ui
 	return put(a, owner, hint, KNOT_RRTYPE_A, data, sizeof(data), extra);
 }
 
-/* The zone that the name belongs to: a negative answer names an ancestor (RFC 2308, 3). */
+/* Returns the zone that contains the name, for the SOA record of a negative answer (RFC 2308,
+ * 3). */
 static const uint8_t *zone_of(const struct answer *a, uint8_t buffer[KNOT_DNAME_MAXLEN])
 {
 	uint32_t address = a->name.address;
@@ -86,8 +87,8 @@ static void put_soa(struct answer *a)
 	at += sizeof(apex);
 	memcpy(at, hostmaster, sizeof(hostmaster));
 	at += sizeof(hostmaster);
-	/* The zone has no transfers, so the serial is constant. A negative answer is valid for the
-	 * last of these numbers: a name may exist a second later. */
+	/* The serial is constant because the zone is never transferred. The last number is the TTL
+	 * of negative answers; it is short because the name may be created at any time. */
 	static const uint32_t numbers[] = { 1, 3600, 600, 86400, DNSD_TTL };
 	for (size_t i = 0; i < ARRAY_SIZE(numbers); i++, at += 4)
 		knot_wire_write_u32(at, numbers[i]);
@@ -95,7 +96,7 @@ static void put_soa(struct answer *a)
 	    (uint16_t)(at - data), false);
 }
 
-/* One string of a TXT record: its length and the text, truncated to 255 bytes. */
+/* Appends `key=value` as one length-prefixed string of a TXT record, truncated to 255 bytes. */
 static void text_add(uint8_t *data, uint16_t *size, const char *key, const char *value)
 {
 	char text[TEXT_MAX];
@@ -137,8 +138,8 @@ static void put_text(struct answer *a)
 	put_here(a, KNOT_RRTYPE_TXT, data, size);
 }
 
-/* Chooses the slot that the answer begins with: a random one of the answer's own, so that slots
- * left out do not send their share to a neighbour. */
+/* Chooses the first slot at random from the slots in the answer. Choosing from all slots would
+ * favor those that follow an omitted slot. */
 static void rotate(struct answer *a)
 {
 	const struct zone_service *service = a->lookup.service;
@@ -234,7 +235,7 @@ static void put_apex(struct answer *a)
 			    false);
 }
 
-/* RFC 6761, 6.3: loopback, for every name below `localhost` as well. */
+/* RFC 6761, 6.3: `localhost` and all names below it resolve to the loopback address. */
 static void put_localhost(struct answer *a)
 {
 	static const uint8_t loopback[16] = { [15] = 1 };
@@ -249,7 +250,8 @@ static void put_localhost(struct answer *a)
 /* Fills the answer section; it stays empty where the name has no records of this type. */
 static void fill(struct answer *a)
 {
-	static const uint8_t hinfo[] = "\007RFC8482"; /* and an empty string: its zero byte */
+	static const uint8_t hinfo[] =
+		"\007RFC8482"; /* the terminator encodes the empty second string */
 
 	if (a->type == KNOT_RRTYPE_ANY) {
 		put_here(a, KNOT_RRTYPE_HINFO, hinfo, sizeof(hinfo));
@@ -310,12 +312,12 @@ static void write_zone(struct answer *a)
 	}
 }
 
-/* Returns the extended rcode; -1: forward. */
+/* Returns the extended rcode, or -1 if the query must be forwarded. */
 static int respond(struct answer *a)
 {
 	const knot_rrset_t *edns = a->query->opt_rr;
 
-	/* RFC 6891, 6.1.2 and 6.1.3; the version counts before the class. */
+	/* RFC 6891, 6.1.2 and 6.1.3: the EDNS version is checked before the class. */
 	if (edns && edns->owner[0])
 		return KNOT_RCODE_FORMERR;
 	if (edns && knot_edns_get_version(edns) != KNOT_EDNS_VERSION)
@@ -328,7 +330,7 @@ static int respond(struct answer *a)
 	lookup(a->zone, &a->caller->caller, &a->name, a->type, &a->lookup);
 	if (a->lookup.verdict == LOOKUP_FORWARD)
 		return -1;
-	/* A name whose head cannot be decoded must not be denied. */
+	/* Without the zone or the namespace's head, NXDOMAIN could be wrong. */
 	if ((!a->caller->loaded && a->lookup.verdict != LOOKUP_LOCALHOST) ||
 	    a->lookup.verdict == LOOKUP_UNKNOWN)
 		return KNOT_RCODE_SERVFAIL;
@@ -367,7 +369,7 @@ static enum answer_verdict answer_parsed(struct answer *a, uint8_t *out, size_t 
 	if (rcode >= 0) {
 		knot_wire_set_rcode(a->pkt->wire, KNOT_EDNS_RCODE_LO(rcode));
 		*ret_size = a->pkt->size;
-		/* It fits: its space was reserved before anything was written. */
+		/* The space for the OPT record was reserved above. */
 		if (edns)
 			*ret_size =
 				message_put_edns(out, *ret_size, (uint8_t)KNOT_EDNS_RCODE_HI(rcode),
@@ -412,7 +414,7 @@ size_t answer_refuse(const uint8_t *query, size_t size, uint8_t rcode, bool trun
 	knot_wire_set_rcode(out, rcode);
 	if (truncated)
 		knot_wire_set_tc(out);
-	/* What follows the header of another opcode may be no question. */
+	/* With another opcode, the first section may not be a question. */
 	if (question && knot_wire_get_opcode(query) == KNOT_OPCODE_QUERY) {
 		memcpy(out + answered, query + answered, question);
 		knot_wire_set_qdcount(out, 1);

@@ -1,14 +1,13 @@
-/* Attempt: sends a pending question to one upstream, over UDP from ports that change, or over TCP,
- * and hands on what it sends back. */
+/* Attempt: sends a query to one upstream over UDP or TCP and reports the result. */
 #include "dnsd/dnsd.h"
 
 #include <unistd.h>
 
-#define PORT_QUERIES 64 /* from one port */
-#define BATCH 16	/* packets taken from a port per call */
+#define PORT_QUERIES 64 /* queries per source port before a new port is used */
+#define BATCH 16	/* packets read from a port per system call */
 
-/* A UDP socket that is connected to one upstream: the kernel chooses a random port and drops
- * packets of other senders. Closed when no query uses it. */
+/* A UDP socket connected to one upstream. The kernel chooses a random port and drops packets from
+ * other senders. The socket is closed when no query uses it. */
 struct udp_port {
 	struct dnsd *dnsd; /* borrowed */
 	size_t upstream;
@@ -50,7 +49,7 @@ static void leave_port(struct forward_query *query, size_t upstream)
 
 static int on_udp(sd_event_source *source, int fd, uint32_t events, void *userdata);
 
-/* 0 or a negative errno. */
+/* Reuses the upstream's current port or opens a new one. Returns 0 or a negative errno. */
 static int port_open(struct dnsd *dnsd, size_t upstream, struct udp_port **ret)
 {
 	const struct address *to = &dnsd->forward->upstreams[upstream].address;
@@ -76,7 +75,7 @@ static int port_open(struct dnsd *dnsd, size_t upstream, struct udp_port **ret)
 	return 0;
 }
 
-/* The query without its OPT record, where the upstream refuses that; its size. */
+/* Copies the query, without its OPT record if the upstream refuses EDNS, and returns the size. */
 static size_t form(const struct dnsd *dnsd, const struct forward_query *query, size_t upstream,
 		   uint8_t wire[ASKER_QUERY_MAX])
 {
@@ -94,7 +93,8 @@ int attempt_udp(struct dnsd *dnsd, struct forward_query *query, size_t upstream)
 	struct udp_port *port = query->ports[upstream];
 	int r;
 
-	/* Asked again from the same port: an upstream that is slow answers once. */
+	/* A retry uses the same port, so that a late answer to the first attempt is still
+	 * accepted. */
 	if (!port) {
 		r = port_open(dnsd, upstream, &port);
 		if (r < 0)
@@ -152,7 +152,7 @@ int attempt_tcp(struct dnsd *dnsd, struct forward_query *query, size_t upstream)
 	return r;
 }
 
-/* Sends the rest of the query. 1: complete; 0: not yet; a negative errno. */
+/* Sends the rest of the query. Returns 1 when done, 0 if more remains, or a negative errno. */
 static int stream_write(struct tcp_attempt *stream)
 {
 	ssize_t n = send(stream->fd, stream->io + stream->at, stream->size - stream->at,
@@ -164,7 +164,8 @@ static int stream_write(struct tcp_attempt *stream)
 	return stream->at == stream->size;
 }
 
-/* Reads the length, then as many bytes. 1: complete; 0: not yet; a negative errno. */
+/* Reads the length prefix, then the message. Returns 1 when done, 0 if more remains, or a negative
+ * errno. */
 static int stream_read(struct tcp_attempt *stream)
 {
 	ssize_t n =
@@ -193,7 +194,7 @@ void attempt_end(struct dnsd *dnsd, struct forward_query *query)
 		leave_port(query, i);
 }
 
-/* Nobody listens there, or the network is gone. */
+/* Fails all queries on a port after an error such as ECONNREFUSED or ENETUNREACH. */
 static void port_failed(struct udp_port *port)
 {
 	struct forward_query *query = TAILQ_FIRST(&port->dnsd->forward->by_due), *next;
@@ -224,7 +225,7 @@ static int on_udp(sd_event_source *source _unused_, int fd, uint32_t events _unu
 			.msg_hdr = { .msg_iov = &data[i], .msg_iovlen = 1 },
 		};
 	}
-	/* An answer may end the last query that uses the port. */
+	/* Hold a reference, because an answer may close the last query that uses the port. */
 	port->users++;
 	count = recvmmsg(fd, messages, BATCH, MSG_DONTWAIT, NULL);
 	if (count < 0 && errno != EAGAIN)
@@ -235,7 +236,7 @@ static int on_udp(sd_event_source *source _unused_, int fd, uint32_t events _unu
 				? NULL
 				: forward_by_id(dnsd->forward, knot_wire_get_id(wires[i]));
 
-		/* Larger than it was asked to be. */
+		/* The upstream exceeded the advertised size, so treat the answer as truncated. */
 		if (messages[i].msg_hdr.msg_flags & MSG_TRUNC)
 			knot_wire_set_tc(wires[i]);
 		if (query && query->ports[port->upstream] == port)
@@ -270,7 +271,7 @@ static int on_stream(sd_event_source *source, int fd _unused_, uint32_t events _
 		stream->at = 0;
 		sd_event_source_set_io_events(source, EPOLLIN);
 	} else if (r > 0) {
-		/* The stream ends with the query, or before it is asked again. */
+		/* Take the buffer, because the callback may free the stream. */
 		_cleanup_free_ uint8_t *wire = steal(stream->io);
 
 		if (!dnsd->attempt_ops->received(dnsd, query, upstream, true, wire + 2, size - 2))

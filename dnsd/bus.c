@@ -20,7 +20,7 @@ static const char *rcode_name(uint16_t rcode)
 	return row ? row->name : "SERVFAIL";
 }
 
-/* The records of the answer section as text. */
+/* Adds the records of the answer section as text. */
 static void add_records(const knot_pkt_t *answer, struct resolved *resolved)
 {
 	const knot_pktsection_t *section = knot_pkt_section(answer, KNOT_ANSWER);
@@ -42,7 +42,7 @@ static void add_records(const knot_pkt_t *answer, struct resolved *resolved)
 	}
 }
 
-/* Makes the answer that a packet would get, over TCP so that nothing is truncated. */
+/* Resolves the name as if the query had arrived over TCP, so that the answer is not truncated. */
 static void resolve(struct dnsd *dnsd, const struct zone *zone, const uint8_t *name, uint16_t type,
 		    const struct caller *from, struct resolved *resolved)
 {
@@ -72,7 +72,8 @@ static void resolve(struct dnsd *dnsd, const struct zone *zone, const uint8_t *n
 static void on_resolve(struct bus_call *call, void *data, void *userdata)
 {
 	const struct resolve_request *request = data;
-	/* Only a candidate's own address identifies it. */
+	/* A candidate is identified only by its source address, which a bus request does not
+	 * have. */
 	const struct caller caller = { .ns = request->ns, .candidate = false };
 	struct dnsd *dnsd = userdata;
 	const struct zone *zone = served_zone(dnsd);
@@ -85,7 +86,7 @@ static void on_resolve(struct bus_call *call, void *data, void *userdata)
 	if (!name_write(request->name, wire)) {
 		bus_call_failf(call, FAILURE_INVALID,
 			       "a name consists of labels of at most 63 bytes, joined by dots",
-			       "cannot resolve '%s': not a name", request->name);
+			       "cannot resolve '%s': not a valid domain name", request->name);
 		return;
 	}
 	if (knot_rrtype_from_string(request->type, &type) < 0) {
@@ -108,7 +109,7 @@ static void on_resolve(struct bus_call *call, void *data, void *userdata)
 	bus_call_ok(call, resolved);
 }
 
-/* The projection's, with the watermark of what is served. */
+/* The projection's status, with the watermark of the zone that is served. */
 static json_t *log_status(const struct dnsd *dnsd)
 {
 	json_t *log = projection_status(dnsd->projection);
@@ -140,7 +141,7 @@ static json_t *upstreams(const struct forward *forward)
 	return list;
 }
 
-/* By address: why an upstream is not asked, or asked last. */
+/* Maps the address of each looping or unresponsive upstream to the reason. */
 static json_t *upstream_errors(const struct forward *forward)
 {
 	json_t *object = json_object();

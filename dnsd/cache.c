@@ -1,4 +1,4 @@
-/* Cache (pure): replies of upstreams, until their time to live is over. */
+/* Cache (pure): an LRU cache that keeps upstream replies until their TTL expires. */
 #include "dnsd/dnsd.h"
 
 struct cached {

@@ -1,8 +1,8 @@
-/* Confirmation: `applied` requests, and the stored view that they depend on.
+/* Confirmation: answers `applied` requests and stores the view that they depend on.
  *
- * A view is stored before it is confirmed, and a restarted dnsd serves nothing older: neither a
- * local mirror that is behind the stored view nor, while nothing else is available, anything but
- * the stored view itself. The view is written only when a request needs it, one write at a time. */
+ * A view is stored before it is confirmed, and a restarted dnsd never serves an older view: it
+ * ignores a local mirror that is behind, and falls back to the stored view. The view is written
+ * only when a request needs it, one write at a time. */
 #include "dnsd/dnsd.h"
 
 bool confirmation_serve_stored(struct dnsd *dnsd, const char *why)
@@ -48,7 +48,8 @@ static bool refuse_unstored(struct waiter *waiter, void *userdata)
 	if (!watermark_reached(&failed->dnsd->saving, waiter->wanted))
 		return false;
 	bus_call_failf(waiter->call, FAILURE_FAILED,
-		       "make its directory writable, with free space, and repeat the command",
+		       "make sure that its directory is writable and has free space, then repeat "
+		       "the command",
 		       "cannot store the view in %s: %s", save_path(failed->dnsd->save),
 		       strerror(-failed->error));
 	return true;
@@ -106,7 +107,7 @@ void confirmation_follow(struct dnsd *dnsd)
 	timer_arm(dnsd->saved_timer, SAVED_VIEW_AFTER_USEC);
 }
 
-/* The watermark that a restarted dnsd would serve at least. */
+/* The oldest watermark that a restarted dnsd could serve. */
 static const struct watermark *durable(const struct dnsd *dnsd)
 {
 	bool same = dnsd->loaded && dnsd->settled && !dnsd->changed && !save_is_running(dnsd->save);

@@ -1,11 +1,12 @@
-/* Deferred queries: a container may send its first query before its machine's facts name its
- * address. Until they do, it has no namespace, and a name of its own deploy would be denied. Its
- * queries for the zone wait for the facts, for DEFER_USEC after the first one. */
+/* Defer: delays the queries of a new container until its address appears in the facts.
+ *
+ * Until then the container has no namespace, so names in its own deploy would get NXDOMAIN. Its
+ * queries for the zone wait for at most DEFER_USEC after the first query. */
 #include "dnsd/dnsd.h"
 
 struct deferred_query {
 	struct client client;
-	uint32_t address;  /* of the client, host order */
+	uint32_t address;  /* the client's address, host order */
 	uint64_t deadline; /* boot time, µs */
 	uint8_t *wire;
 	size_t size;
@@ -13,7 +14,7 @@ struct deferred_query {
 	TAILQ_ENTRY(deferred_query) by_age;
 };
 
-/* The row of an address, or the one that was used least recently. */
+/* Returns the entry for an address, or else the least recently used entry. */
 static struct newcomer *find_newcomer(struct dnsd *dnsd, uint32_t address)
 {
 	struct newcomer *oldest = &dnsd->newcomers[0];
@@ -27,8 +28,8 @@ static struct newcomer *find_newcomer(struct dnsd *dnsd, uint32_t address)
 	return oldest;
 }
 
-/* Until when queries of this address wait, boot time; 0: they do not, because the facts have not
- * named it in time. */
+/* Returns the deadline (boot time) for deferring queries from this address, or 0 if it has
+ * passed. */
 static uint64_t wait_until(struct dnsd *dnsd, uint32_t address, uint64_t now)
 {
 	struct newcomer *newcomer = find_newcomer(dnsd, address);
@@ -72,7 +73,7 @@ static void remove_query(struct dnsd *dnsd, struct deferred_query *query)
 	free(query);
 }
 
-/* Answers those that need not wait any longer. */
+/* Resumes the queries whose sender is now known or whose deadline has passed. */
 static void answer_due(struct dnsd *dnsd)
 {
 	const struct zone *zone = served_zone(dnsd);

@@ -1,4 +1,4 @@
-/* dnsd: options, run() and main. */
+/* dnsd: options, startup and shutdown. */
 #include "dnsd/dnsd.h"
 
 #include <sodium.h>
@@ -8,9 +8,9 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct dnsd_config, daemon, "dnsd"),
 	{ "dns-listen", CONFIG_STRV, offsetof(struct dnsd_config, listen), NULL, "ADDRESS:PORT",
-	  "listen here, besides port 53 of the containers' bridge", 0, 0 },
+	  "address to listen on in addition to port 53 of the containers' bridge", 0, 0 },
 	{ "forward", CONFIG_STRV, offsetof(struct dnsd_config, forward), NULL, "ADDRESS:PORT",
-	  "resolver for other names, or `none`; those of /etc/resolv.conf when not given", 0, 0 },
+	  "resolver for other names, or `none`; the default is read from /etc/resolv.conf", 0, 0 },
 	CONFIG_END,
 };
 

@@ -49,7 +49,7 @@ static void on_settled(const struct watermark *applied, void *userdata)
 	served_report(dnsd);
 }
 
-/* The projection has logged it. */
+/* The projection has already logged the change. */
 static void on_stale(bool stale _unused_, void *userdata)
 {
 	served_report(userdata);

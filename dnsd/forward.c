@@ -1,11 +1,12 @@
-/* Forward (pure): questions that are pending at upstreams. Clients that ask the same share one
- * query, so that a loop of resolvers cannot multiply it. */
+/* Forward (pure): tracks the queries that are pending at upstreams, and their clients.
+ *
+ * Clients with the same question share one query, so that a forwarding loop cannot multiply it. */
 #include "dnsd/dnsd.h"
 
 #include <sodium.h>
 #include <stdio.h>
 
-/* Below this name, which dnsd and others forward. */
+/* Loop probes query a name below this domain, which dnsd and other resolvers forward. */
 #define LOOP_DOMAIN "loop.internal"
 
 struct forward *forward_new(const struct address *upstreams, size_t count)
@@ -76,7 +77,7 @@ struct forward_query *forward_open(struct forward *forward, const struct asker *
 struct forward_query *forward_open_probe(struct forward *forward, enum forward_probe probe,
 					 size_t upstream, uint16_t id)
 {
-	struct asker asker = { .header = { 0, 0, 1 }, .question = 5 }; /* RD, the root's name */
+	struct asker asker = { .header = { 0, 0, 1 }, .question = 5 }; /* RD flag, root name */
 	struct forward_query *query;
 	uint16_t type = KNOT_RRTYPE_NS;
 	char text[64];
@@ -217,14 +218,14 @@ bool forward_next(const struct forward *forward, struct forward_query *query, bo
 	}
 	if (lowest == UINT32_MAX)
 		return false;
-	/* An upstream that is silent over UDP may answer over TCP. */
+	/* An upstream that does not answer over UDP may answer over TCP. */
 	*ret_tcp = forward->upstreams[query->at].stream || query->asked[query->at] % 2;
 	if (query->asked[query->at] < UINT8_MAX)
 		query->asked[query->at]++;
 	return true;
 }
 
-/* Every step is as long as the others, so the queue is in order. */
+/* All steps have the same length, so appending keeps the queue sorted. */
 void forward_wait(struct forward *forward, struct forward_query *query, uint64_t now)
 {
 	query->due = now + FORWARD_STEP_USEC;
@@ -248,7 +249,8 @@ static enum forward_verdict verdict_of(bool plain, bool tcp, const uint8_t *wire
 	uint8_t rcode = knot_wire_get_rcode(wire);
 	struct record edns;
 
-	/* RFC 6891, 7, and BADVERS: without its upper bits it would read as NOERROR. */
+	/* RFC 6891, 7: these rcodes indicate missing EDNS support. BADVERS is detected by its upper
+	 * bits, without which it looks like NOERROR. */
 	if (rcode == KNOT_RCODE_FORMERR || rcode == KNOT_RCODE_NOTIMPL ||
 	    (message_edns(wire, size, &edns) && wire[edns.ttl_at]))
 		return plain ? FORWARD_REFUSED : FORWARD_PLAIN;
@@ -257,8 +259,8 @@ static enum forward_verdict verdict_of(bool plain, bool tcp, const uint8_t *wire
 	return knot_wire_get_tc(wire) && !tcp ? FORWARD_TRUNCATED : FORWARD_ANSWER;
 }
 
-enum forward_verdict forward_judge(struct forward *forward, struct forward_query *query, size_t at,
-				   bool tcp, const uint8_t *wire, size_t size)
+enum forward_verdict forward_classify(struct forward *forward, struct forward_query *query,
+				      size_t at, bool tcp, const uint8_t *wire, size_t size)
 {
 	struct upstream *upstream = &forward->upstreams[at];
 	enum forward_verdict verdict;
@@ -266,7 +268,7 @@ enum forward_verdict forward_judge(struct forward *forward, struct forward_query
 	if (!answers(query, wire, size))
 		return FORWARD_IGNORE;
 	upstream->silent = false;
-	/* One lost packet does not show that an upstream answers over TCP only. */
+	/* An upstream counts as TCP-only only if it has never answered over UDP. */
 	upstream->datagrams = upstream->datagrams || !tcp;
 	upstream->stream = !upstream->datagrams;
 	verdict = verdict_of(upstream->plain || query->plain & 1u << at, tcp, wire, size);

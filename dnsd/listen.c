@@ -1,4 +1,4 @@
-/* Listen: sockets on the configured addresses and on the bridge. */
+/* Listen: opens the sockets on the configured addresses and on the bridge. */
 #include "dnsd/dnsd.h"
 
 #include <arpa/inet.h>
@@ -47,7 +47,7 @@ static int on_tcp(sd_event_source *source _unused_, int fd, uint32_t events _unu
 	return 0;
 }
 
-/* The socket that an earlier process had on this address, or a new one; or a negative errno. */
+/* Returns the inherited socket for this address, or a new socket, or a negative errno. */
 static int socket_open(const struct dnsd *dnsd, int type, const struct address *address,
 		       bool bridge)
 {
@@ -58,7 +58,7 @@ static int socket_open(const struct dnsd *dnsd, int type, const struct address *
 
 			return copy < 0 ? -errno : copy;
 		}
-	/* The engine creates and removes the bridge: its address may be bound before it exists. */
+	/* The container engine creates the bridge, so its address may not exist yet. */
 	return type == SOCK_DGRAM ? udp_open(address, bridge) : tcp_open(address, bridge);
 }
 
@@ -134,9 +134,10 @@ static char *bridge_error(const char *address, int error)
 {
 	if (error != -EADDRINUSE)
 		return listen_error(address, error);
-	return xasprintf("cannot listen on %s: another process uses this port; stop it, or make it "
-			 "listen on other addresses only (`ss -lntup sport = 53` names it)",
-			 address);
+	return xasprintf(
+		"cannot listen on %s: another process uses this port; stop it, or make it listen "
+		"on other addresses only (`ss -lntup sport = 53` shows the process)",
+		address);
 }
 
 int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
@@ -145,15 +146,15 @@ int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
 	dnsd->n_inherited = sd_listen_fds(true);
 	if (dnsd->n_inherited < 0)
 		return log_errno(LOG_ERR, dnsd->n_inherited,
-				 "cannot take the sockets of the service manager");
+				 "cannot receive sockets from the service manager");
 	for (char **text = dnsd->config->listen; text && *text; text++) {
 		_cleanup_free_ char *formatted = NULL, *message = NULL;
 		struct address address;
 		int r = address_parse(*text, DNSD_PORT, &address);
 
 		if (r < 0 || address_is_wildcard(&address)) {
-			log_error("cannot listen on '%s': not one address of this machine; write "
-				  "dns-listen as 127.0.0.1:53 or [::1]:53",
+			log_error("cannot listen on '%s': not a specific IP address; set "
+				  "dns-listen to a value such as 127.0.0.1:53 or [::1]:53",
 				  *text);
 			return -EINVAL;
 		}

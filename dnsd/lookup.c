@@ -1,10 +1,10 @@
 /* Lookup (pure): resolves a name for a caller.
  *
- * A candidate finds its deploy's instances before their commit, so that members of one service, and
- * services that need each other, can become ready: ready candidates first, then committed
- * instances, then running candidates. Every other caller finds committed instances only.
+ * A candidate can resolve the instances of its own deploy before the commit, so that instances that
+ * depend on each other can become ready. It gets the first non-empty set of: ready candidates,
+ * ready committed instances, running candidates. All other callers get only committed instances.
  *
- * Instances on machines that this one does not reach are answered only when there are no others. */
+ * Instances on unreachable machines are returned only if there are no others. */
 #include "dnsd/dnsd.h"
 
 #include <stdio.h>
@@ -14,7 +14,7 @@ static const struct zone_port *find_port(const struct zone_service *service,
 {
 	int64_t number = 0;
 
-	/* `_080` is another name than `_80`. */
+	/* `_080` must not match port 80. */
 	if (name->port[0] != '0')
 		int_parse(name->port, 1, 65535, &number);
 	for (size_t i = 0; service && i < service->n_ports; i++) {
@@ -35,7 +35,8 @@ static bool has_protocol(const struct zone_service *service, int protocol)
 	return false;
 }
 
-/* The rule above. `candidate` and `committed` say what the two services have: NULL is none. */
+/* Selects the set as described at the top of this file. `candidate` or `committed` is NULL if there
+ * is no such service. */
 static enum lookup_set choose(const struct zone_service *candidate, size_t ready, size_t running,
 			      const struct zone_service *committed, size_t committed_ready)
 {
@@ -48,7 +49,8 @@ static enum lookup_set choose(const struct zone_service *candidate, size_t ready
 	return LOOKUP_COMMITTED;
 }
 
-/* Whether ready candidates that are `observed` come before the ready committed instances. */
+/* Whether ready candidates in the state `observed` take precedence over ready committed
+ * instances. */
 static bool comes_first(int observed, bool committed, int committed_observed)
 {
 	return observed != OBSERVED_UNREACHABLE || !committed ||
@@ -100,7 +102,7 @@ static int choose_port(const struct zone_service *candidate, const struct zone_s
 	return LOOKUP_PORT;
 }
 
-/* A name of the namespace `ret->ns`. */
+/* Resolves a name within the namespace `ret->ns`. */
 static int lookup_below(const struct name *name, bool candidate, struct lookup *ret)
 {
 	const struct zone_service *started =
@@ -125,8 +127,8 @@ static int lookup_below(const struct name *name, bool candidate, struct lookup *
 	}
 }
 
-/* `web` of the caller's namespace. `shop.ployz.internal` has names below it where shop is a
- * namespace: to deny it would deny them (RFC 8020). */
+/* Resolves a name in the caller's namespace. If `shop` is a namespace, `shop.ployz.internal` must
+ * exist, because NXDOMAIN would apply to all names below it (RFC 8020). */
 static int lookup_own(const struct zone *zone, const struct caller *caller, const struct name *name,
 		      struct lookup *ret)
 {
@@ -143,8 +145,8 @@ static int lookup_own(const struct zone *zone, const struct caller *caller, cons
 	return verdict;
 }
 
-/* Records that describe a zone. They belong to a top-level domain, also where a service has the
- * same name: a validator needs them for every name below it. */
+/* Whether the type describes a zone. For a single label, such queries refer to the top-level domain
+ * even if a service has the same name, because DNSSEC validators need the answers. */
 static bool describes_zone(uint16_t type)
 {
 	switch (type) {
@@ -163,8 +165,8 @@ static bool describes_zone(uint16_t type)
 	}
 }
 
-/* A single label is a service of the caller's namespace, or a top-level domain. Only addresses are
- * denied without asking an upstream: they are what a mistyped service is asked for. */
+/* A single label is a service in the caller's namespace or a top-level domain. Only address queries
+ * get NXDOMAIN without being forwarded, because they usually come from a mistyped service name. */
 static int lookup_single(const struct zone *zone, const struct caller *caller,
 			 const struct name *name, uint16_t type, struct lookup *ret)
 {
@@ -176,7 +178,7 @@ static int lookup_single(const struct zone *zone, const struct caller *caller,
 	verdict = name->kind == NAME_INVALID ? LOOKUP_INVALID : lookup_own(zone, caller, name, ret);
 	if (verdict == LOOKUP_SERVICE || verdict == LOOKUP_UNKNOWN)
 		return verdict;
-	/* There are names below it. */
+	/* `internal` exists because the zone is below it. */
 	if (internal)
 		return LOOKUP_EMPTY;
 	return type == KNOT_RRTYPE_A || type == KNOT_RRTYPE_AAAA || type == KNOT_RRTYPE_ANY
@@ -284,7 +286,7 @@ static void why_slot(const struct lookup *lookup, const struct zone_slot *slot, 
 		strbuf_printf(text, "; slot %lld left out: machine %s %s", (long long)slot->slot,
 			      slot->machine,
 			      slot->observed == OBSERVED_UNREACHABLE
-				      ? "does not answer this one"
+				      ? "is unreachable from this machine"
 				      : "answers again, but the zone has not been compared with "
 					"the store yet");
 }
@@ -304,8 +306,8 @@ static char *why_service(const struct lookup *lookup, uint16_t type)
 	for (size_t i = 0; i < service->n_slots; i++)
 		why_slot(lookup, &service->slots[i], &text);
 	if (set_of(lookup)->answered && set_of(lookup)->nearest == OBSERVED_UNREACHABLE)
-		strbuf_puts(&text, "; this machine reaches none of their machines, so the answer "
-				   "has all of them");
+		strbuf_puts(&text, "; all of their machines are unreachable, so the answer "
+				   "includes every instance");
 	if (type == KNOT_RRTYPE_AAAA)
 		strbuf_puts(&text, "; containers have only IPv4 addresses");
 	if (type == KNOT_RRTYPE_SRV && !lookup->port)
@@ -320,13 +322,13 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 
 	switch ((enum lookup_verdict)lookup->verdict) {
 	case LOOKUP_FORWARD:
-		return xstrdup(
-			"not a name of ployz.internal, such as web.shop.ployz.internal: forwarded");
+		return xstrdup("forwarded: only names such as web.shop.ployz.internal are resolved "
+			       "by dnsd");
 	case LOOKUP_APEX:
 	case LOOKUP_REVERSE_ZONE:
 		return xstrdup("the zone's apex");
 	case LOOKUP_LOCALHOST:
-		return xstrdup("the machine that asks");
+		return xstrdup("localhost always resolves to the loopback address");
 	case LOOKUP_SERVICE:
 	case LOOKUP_PORT:
 		return why_service(lookup, type);
@@ -342,8 +344,8 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 	case LOOKUP_EMPTY:
 		return xstrdup("the name exists and has no records");
 	case LOOKUP_NO_CALLER:
-		return xstrdup("a name without a namespace is one of the caller's namespace, and "
-			       "this caller has none; use SERVICE.NAMESPACE.ployz.internal");
+		return xstrdup("a name without a namespace is resolved in the caller's namespace, "
+			       "but this caller has none; use SERVICE.NAMESPACE.ployz.internal");
 	case LOOKUP_NO_NAMESPACE:
 		return xasprintf("there is no namespace %s", name->ns);
 	case LOOKUP_NO_SERVICE:

@@ -1,23 +1,24 @@
-/* Memo (pure): answers of the zone by the bytes of their queries, until the zone changes. Most
- * queries repeat an earlier one but for its id; a look at one entry costs less than the tables of
- * the zone. */
+/* Memo (pure): caches the zone's answers by the bytes of their queries until the zone changes.
+ *
+ * Most queries repeat an earlier query except for the id, and one hash lookup is cheaper than
+ * building the answer. */
 #include "dnsd/dnsd.h"
 
 #include <sodium.h>
 
 #define SLOTS 32768u	/* a power of two; at most 22 MB of answers */
-#define QUERY_MAX 128u	/* bytes of a query that is remembered */
-#define ANSWER_MAX 512u /* bytes of its answer */
+#define QUERY_MAX 128u	/* largest query that is cached, in bytes */
+#define ANSWER_MAX 512u /* largest answer that is cached, in bytes */
 #define ADDRESS 16u	/* bytes of an A record whose owner is the question's name */
 #define ID 2u		/* bytes of a packet's id */
-#define PLACES 2	/* where the answer to a query may be */
+#define WAYS 2		/* number of slots in which an answer may be stored */
 
 struct entry {
 	uint64_t generation;
-	const char *ns; /* the caller's; only compared */
+	const char *ns; /* the caller's namespace; never dereferenced */
 	bool candidate;
 	uint16_t query, answer; /* bytes */
-	uint16_t addresses;	/* A records that take turns in being the first; 0: none do */
+	uint16_t addresses;	/* number of A records to rotate, or 0 */
 	uint8_t data[];		/* the query, then the answer, both without their ids */
 };
 
@@ -47,16 +48,16 @@ void memo_clear(struct memo *memo)
 	memo->generation++;
 }
 
-/* The two places where an answer may be: with one, many queries would share it and replace each
+/* Finds the two slots for a query. With a single slot, colliding queries would keep evicting each
  * other. */
-static void find(struct memo *memo, const uint8_t *query, size_t size, struct entry **ret[PLACES])
+static void find(struct memo *memo, const uint8_t *query, size_t size, struct entry **ret[WAYS])
 {
 	uint8_t hash[crypto_shorthash_BYTES];
-	uint32_t slots[PLACES];
+	uint32_t slots[WAYS];
 
 	crypto_shorthash(hash, query + ID, size - ID, memo->secret);
 	memcpy(slots, hash, sizeof(slots));
-	for (size_t i = 0; i < PLACES; i++)
+	for (size_t i = 0; i < WAYS; i++)
 		ret[i] = &memo->entries[slots[i] % SLOTS];
 }
 
@@ -85,14 +86,14 @@ bool memo_get(struct memo *memo, const struct answer_caller *caller, const uint8
 	      size_t size, uint8_t *out, size_t *ret_size)
 {
 	const struct entry *entry = NULL;
-	struct entry **places[PLACES];
+	struct entry **ways[WAYS];
 
 	if (size < KNOT_WIRE_HEADER_SIZE || size > QUERY_MAX)
 		return false;
-	find(memo, query, size, places);
-	for (size_t i = 0; i < PLACES && !entry; i++)
-		if (answers(memo, *places[i], caller, query, size))
-			entry = *places[i];
+	find(memo, query, size, ways);
+	for (size_t i = 0; i < WAYS && !entry; i++)
+		if (answers(memo, *ways[i], caller, query, size))
+			entry = *ways[i];
 	if (!entry)
 		return false;
 	memcpy(out, query, ID);
@@ -105,7 +106,7 @@ bool memo_get(struct memo *memo, const struct answer_caller *caller, const uint8
 	return true;
 }
 
-/* How many addresses the answer section consists of; 0: it has other records. */
+/* Returns the number of A records in the answer section, or 0 if it has other records. */
 static uint16_t count_addresses(const uint8_t *answer, size_t size)
 {
 	size_t at = KNOT_WIRE_HEADER_SIZE + message_question(answer, size);
@@ -122,22 +123,22 @@ static uint16_t count_addresses(const uint8_t *answer, size_t size)
 void memo_put(struct memo *memo, const struct answer_caller *caller, const uint8_t *query,
 	      size_t size, const uint8_t *answer, size_t answered)
 {
-	struct entry **places[PLACES], **slot, *entry;
+	struct entry **ways[WAYS], **slot, *entry;
 	uint16_t addresses;
 
-	/* Which records a truncated answer has is a matter of chance. */
+	/* A truncated answer is not cached, because its records depend on the rotation. */
 	if (size > QUERY_MAX || answered > ANSWER_MAX || knot_wire_get_tc(answer))
 		return;
 	addresses = count_addresses(answer, answered);
 	if (!addresses && knot_wire_get_ancount(answer) > 1)
 		return;
-	find(memo, query, size, places);
-	slot = places[0];
-	for (size_t i = 0; i < PLACES; i++) {
-		if (*places[i] && (*places[i])->generation == memo->generation &&
-		    !answers(memo, *places[i], caller, query, size))
+	find(memo, query, size, ways);
+	slot = ways[0];
+	for (size_t i = 0; i < WAYS; i++) {
+		if (*ways[i] && (*ways[i])->generation == memo->generation &&
+		    !answers(memo, *ways[i], caller, query, size))
 			continue;
-		slot = places[i];
+		slot = ways[i];
 		break;
 	}
 	free(*slot);

@@ -1,4 +1,4 @@
-/* Message (pure): the sections of a packet, and the OPT record that dnsd appends. */
+/* Message (pure): parses the sections of a packet, and writes headers and OPT records. */
 #include "dnsd/dnsd.h"
 
 #include <ctype.h>
@@ -9,7 +9,8 @@ size_t message_question(const uint8_t *wire, size_t size)
 
 	if (size <= KNOT_WIRE_HEADER_SIZE || knot_wire_get_qdcount(wire) != 1)
 		return 0;
-	/* Without `pkt`, a compression pointer is an error: there is nothing to point at. */
+	/* With a NULL `pkt`, libknot rejects compression pointers, which are invalid in a
+	 * question. */
 	length = knot_dname_wire_check(wire + KNOT_WIRE_HEADER_SIZE, wire + size, NULL);
 	if (length <= 0 || KNOT_WIRE_HEADER_SIZE + (size_t)length + 4 > size)
 		return 0;
@@ -24,7 +25,7 @@ bool message_same_question(const uint8_t *a, size_t a_size, const uint8_t *b, si
 		return false;
 	a += KNOT_WIRE_HEADER_SIZE;
 	b += KNOT_WIRE_HEADER_SIZE;
-	/* tolower() does not change a label's length: it is below 'A'. */
+	/* tolower() does not change length bytes, because they are smaller than 'A'. */
 	for (size_t i = 0; i < question - 4; i++)
 		if (tolower(a[i]) != tolower(b[i]))
 			return false;
@@ -83,7 +84,8 @@ void message_answer_header(const uint8_t *query, uint8_t *out)
 {
 	memset(out, 0, KNOT_WIRE_HEADER_SIZE);
 	memcpy(out, query, 2);
-	/* Opcode, RD and CD are the query's; AD, Z and its rcode are not (RFC 1035, 4.1.1). */
+	/* Copy the opcode, RD and CD from the query, but not AD, Z or the rcode (RFC 1035,
+	 * 4.1.1). */
 	out[2] = (uint8_t)(0x80 | (query[2] & 0x79));
 	out[3] = (uint8_t)(0x80 | (query[3] & 0x10));
 }

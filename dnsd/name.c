@@ -1,17 +1,18 @@
-/* Name (pure): parses a name of a query. */
+/* Name (pure): parses and classifies the name in a query. */
 #include "dnsd/dnsd.h"
 
 #include <stdio.h>
 
-#define LABELS 6 /* no name of the zone has more, and no reverse name of an IPv4 address */
+#define LABELS 6 /* maximum labels in a name of the zone or an IPv4 reverse name */
 
 struct labels {
 	char text[LABELS][64];
 	size_t count;
-	bool plain; /* only bytes that names of the zone consist of */
+	bool plain; /* contains only characters that are valid in the zone */
 };
 
-/* Keeps the last LABELS labels; a name with more is not plain. The number of all labels. */
+/* Stores the last LABELS labels and returns the total number of labels. A longer name is not
+ * `plain`. */
 static size_t split(const uint8_t *wire, struct labels *ret)
 {
 	size_t total = knot_dname_labels(wire, NULL), skipped = total > LABELS ? total - LABELS : 0;
@@ -41,7 +42,7 @@ static size_t split(const uint8_t *wire, struct labels *ret)
 	return total;
 }
 
-/* Of several spellings of a number only the shortest is a name. */
+/* Accepts only the canonical form of a number, without a sign or leading zeros. */
 static bool number_of(const char *label, int64_t max, int64_t *ret)
 {
 	return *label != '-' && (*label != '0' || !label[1]) && int_parse(label, 0, max, ret) == 0;
@@ -60,7 +61,7 @@ static bool protocol_of(const char *label, int *ret)
 	return false;
 }
 
-/* The labels before `ployz.internal`, or a single label. */
+/* Parses the labels before `ployz.internal`, or a single label. */
 static void parse_zone(const struct labels *labels, size_t count, struct name *ret)
 {
 	const char(*at)[64] = labels->text;
@@ -91,7 +92,7 @@ static void parse_zone(const struct labels *labels, size_t count, struct name *r
 		memcpy(ret->ns, at[1], sizeof(ret->ns));
 }
 
-/* Names below the reverse name of a /24, such as `2.1.0.10.in-addr.arpa`. */
+/* Parses a name in the reverse zone of a /24, such as `2.1.0.10.in-addr.arpa`. */
 static bool parse_reverse(const struct labels *labels, size_t total, struct name *ret)
 {
 	const char(*last)[64];

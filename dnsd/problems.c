@@ -1,7 +1,7 @@
-/* Problems of dnsd: its listener on the bridge, the zone, other machines and the upstreams. */
+/* Problems: reports errors of the bridge listener, the zone, other machines and the upstreams. */
 #include "dnsd/dnsd.h"
 
-/* Ready instances on a machine. */
+/* Counts the ready instances on a machine. */
 static size_t ready_on(const struct zone *zone, const char *machine)
 {
 	size_t count = 0;
@@ -80,7 +80,7 @@ static void check(struct problem_list *list, void *userdata)
 	check_zone(served_zone(dnsd), list);
 }
 
-/* Without queries, nothing else finds out that an upstream answers again. */
+/* Without this probe, a recovered upstream would be noticed only at the next client query. */
 static void poll_upstreams(void *userdata)
 {
 	struct dnsd *dnsd = userdata;

@@ -1,7 +1,7 @@
 /* Query: identifies the client, answers from the zone or forwards, and sends forwarded answers. */
 #include "dnsd/dnsd.h"
 
-/* Loopback is this machine's operator. */
+/* Clients on a loopback address are local users, which are always allowed. */
 void query_identify(const struct zone *zone, const struct client *client, struct answer_caller *ret)
 {
 	const struct zone_host *host;
@@ -25,7 +25,7 @@ static struct share *share_of(struct dnsd *dnsd, const struct client *client,
 	const char *name = caller->caller.ns;
 	uint32_t number;
 
-	/* Those that are refused count together: anybody could take many addresses. */
+	/* All refused clients use one share, because an attacker could use many addresses. */
 	if (!caller->allowed)
 		name = "others";
 	else if (!name && address_ipv4(&client->from, &number))
@@ -54,15 +54,15 @@ static void log_limited(struct share *share, const struct client *client,
 		return;
 	share->logged = now;
 	address = address_format(&client->from);
-	log_warning("refusing queries of %s%s%s: more than %d per second over UDP; %llu refused "
+	log_warning("refusing queries from %s%s%s: more than %d per second over UDP; %llu refused "
 		    "so far",
 		    address, caller->caller.ns ? ", namespace " : "",
 		    caller->caller.ns ? caller->caller.ns : "", SHARE_RATE,
 		    (unsigned long long)share->limited);
 }
 
-/* Whether the query is within its client's rate. Loopback and TCP have none. Otherwise *ret_size is
- * the size of the answer, or 0: no answer is sent. */
+/* Whether the query is within its client's rate limit; loopback and TCP are not limited. If not,
+ * *ret_size is the size of the answer in `out`, or 0 if the query is dropped. */
 static bool within_rate(struct dnsd *dnsd, const struct client *client,
 			const struct answer_caller *caller, const uint8_t *wire, size_t size,
 			uint8_t *out, size_t *ret_size)
@@ -87,8 +87,8 @@ static bool within_rate(struct dnsd *dnsd, const struct client *client,
 	return false;
 }
 
-/* A container of this machine that no fact names yet; *ret is its address. The bridge's own address
- * is the machine's. */
+/* Whether the client is a container on this machine that is not in any facts yet. *ret receives its
+ * address. The bridge's address belongs to the machine, not to a container. */
 static bool is_newcomer(const struct dnsd *dnsd, const struct zone *zone,
 			const struct client *client, const struct answer_caller *caller,
 			uint32_t *ret)
@@ -98,7 +98,7 @@ static bool is_newcomer(const struct dnsd *dnsd, const struct zone *zone,
 	       zone_is_on(zone, dnsd->machine, *ret);
 }
 
-/* As answer_make. */
+/* Like answer_make, but uses the memo. */
 static enum answer_verdict answer_zone(struct dnsd *dnsd, const struct zone *zone,
 				       const struct answer_caller *caller, const uint8_t *wire,
 				       size_t size, uint8_t *out, size_t *ret_size)
@@ -117,7 +117,7 @@ static enum answer_verdict answer_zone(struct dnsd *dnsd, const struct zone *zon
 static void answer_deferred(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
 			    size_t size);
 
-/* Whether an answer is to be sent now. */
+/* Returns true if the answer in `out` must be sent now. */
 static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defer,
 		   const uint8_t *wire, size_t size, uint8_t *out, size_t *ret_size)
 {
@@ -138,7 +138,7 @@ static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defe
 		return *ret_size != 0;
 	switch (answer_zone(dnsd, zone, &caller, wire, size, out, ret_size)) {
 	case ANSWER_SEND:
-		/* Only an answer of the zone is authoritative. */
+		/* The AA bit identifies an answer from the zone. */
 		if (may_defer && knot_wire_get_aa(out) &&
 		    is_newcomer(dnsd, zone, client, &caller, &address) &&
 		    defer_query(dnsd, client, address, wire, size, answer_deferred))

@@ -1,9 +1,9 @@
-/* Reply (pure): an upstream's answer without its OPT record, as each client gets it. */
+/* Reply (pure): validates an upstream's answer and adapts it to each client. */
 #include "dnsd/dnsd.h"
 
-#define TTL_MAX 86400u		/* seconds: of a record that is kept */
+#define TTL_MAX 86400u		/* maximum time to cache a record, in seconds */
 #define TTL_NEGATIVE_MAX 10800u /* RFC 2308, 5: one to three hours */
-#define POINTERS 16384u		/* bytes of a packet that a pointer can lead to */
+#define POINTERS 16384u		/* range of a compression pointer, in bytes */
 #define WORD 64u		/* bits */
 
 bool asker_parse(const uint8_t *wire, size_t size, bool tcp, size_t limit, struct asker *ret)
@@ -31,7 +31,7 @@ void asker_key(const struct asker *asker, char ret[ASKER_KEY_MAX])
 
 	memcpy(name, asker->wire, asker->question - 4);
 	knot_dname_to_lower(name);
-	/* The upstream gets these flags, and its answer may depend on them. */
+	/* These flags are forwarded, and the answer may depend on them. */
 	*at++ = (char)('a' + (asker->dnssec | knot_wire_get_cd(asker->header) >> 3 |
 			      knot_wire_get_rd(asker->header) << 2));
 	for (size_t i = 0; i < 4; i++) {
@@ -68,15 +68,15 @@ size_t asker_refuse(const struct asker *asker, uint8_t rcode, uint8_t *out)
 	return asker->edns ? message_put_edns(out, size, 0, asker->dnssec) : size;
 }
 
-/* Where names, and the ends of names that others share, begin: one bit for each byte that a pointer
- * can lead to. */
+/* A bit set of the offsets at which a label begins; these are the valid targets of compression
+ * pointers. */
 struct names {
 	uint64_t bits[POINTERS / WORD];
 };
 
-/* Takes a name that libknot has checked; its end. 0: a pointer leads to something else than an
- * earlier name (RFC 1035, 4.1.4). It would be another name in the answer to a client, which has its
- * own header and times to live. */
+/* Records the labels of a name that libknot has checked, and returns its end offset. Returns 0 if a
+ * pointer does not point to an earlier name (RFC 1035, 4.1.4). Such a name could change when the
+ * header and TTLs are rewritten for a client. */
 static size_t take_name(struct names *names, const uint8_t *wire, size_t at)
 {
 	for (;; at += wire[at] + 1u) {
@@ -92,7 +92,7 @@ static size_t take_name(struct names *names, const uint8_t *wire, size_t at)
 	}
 }
 
-/* Takes the names in a record's data; false: it is malformed. */
+/* Records the names in a record's data. Returns false if the data is malformed. */
 static bool take_data(struct names *names, const uint8_t *wire, const struct record *record)
 {
 	const knot_rdata_descriptor_t *form = knot_get_rdata_descriptor(record->type);
@@ -119,7 +119,8 @@ static bool take_data(struct names *names, const uint8_t *wire, const struct rec
 				return false;
 			break;
 		default:
-			/* The rest, for which versions of libknot have several names. */
+			/* A negative type means the rest of the data; its name depends on the
+			 * libknot version. */
 			if (*block < 0)
 				return true;
 			at += (size_t)*block;
@@ -130,36 +131,36 @@ static bool take_data(struct names *names, const uint8_t *wire, const struct rec
 	return at == record->end;
 }
 
-/* How long the record lets the reply be kept. */
+/* Returns how long this record allows the reply to be cached, in seconds. */
 static uint32_t lifetime(const uint8_t *wire, const struct record *record, bool authority)
 {
 	uint32_t ttl = record->ttl;
 
-	/* RFC 2181, 8: the highest bit means zero. */
+	/* RFC 2181, 8: a TTL with the highest bit set is treated as zero. */
 	if (ttl > INT32_MAX)
 		return 0;
-	/* RFC 2308, 5: of a negative answer the last number of its SOA record counts as well. */
+	/* RFC 2308, 5: the SOA's MINIMUM field also limits the TTL of a negative answer. */
 	if (authority && record->type == KNOT_RRTYPE_SOA)
 		ttl = MIN2(MIN2(ttl, TTL_NEGATIVE_MAX), knot_wire_read_u32(wire + record->end - 4));
 	return MIN2(ttl, TTL_MAX);
 }
 
 struct sections {
-	uint16_t counts[3]; /* whole records of each section */
-	size_t end;	    /* of the last one */
+	uint16_t counts[3]; /* complete records in each section */
+	size_t end;	    /* end offset of the last complete record */
 	uint32_t ttl;
 	uint8_t extended; /* the upper bits of the rcode */
 	bool answers;	  /* has a record of the type that was asked for */
-	bool soa;	  /* in the authority section */
+	bool soa;	  /* the authority section has an SOA record */
 	bool whole;	  /* no record is missing or malformed */
 };
 
-/* Walks all records up to OPT and TSIG, which are about the message and not kept: a signature is
- * only valid for the packet as it came. */
-static void walk(const uint8_t *wire, size_t size, size_t question, struct sections *ret)
+/* Scans the records before the first OPT or TSIG record. Those two apply only to the original
+ * packet and are not kept. */
+static void scan_records(const uint8_t *wire, size_t size, size_t question, struct sections *ret)
 {
 	uint16_t type = knot_wire_read_u16(wire + KNOT_WIRE_HEADER_SIZE + question - 4);
-	uint16_t promised[3] = { knot_wire_get_ancount(wire), knot_wire_get_nscount(wire),
+	uint16_t declared[3] = { knot_wire_get_ancount(wire), knot_wire_get_nscount(wire),
 				 knot_wire_get_arcount(wire) };
 	struct names names = { 0 };
 	struct record record;
@@ -167,7 +168,7 @@ static void walk(const uint8_t *wire, size_t size, size_t question, struct secti
 	*ret = (struct sections){ .end = KNOT_WIRE_HEADER_SIZE + question, .ttl = TTL_MAX };
 	take_name(&names, wire, KNOT_WIRE_HEADER_SIZE);
 	for (int section = 0; section < 3; section++) {
-		for (; ret->counts[section] < promised[section]; ret->counts[section]++) {
+		for (; ret->counts[section] < declared[section]; ret->counts[section]++) {
 			if (!message_record(wire, size, ret->end, &record))
 				return;
 			if (record.type == KNOT_RRTYPE_OPT)
@@ -197,17 +198,17 @@ struct reply *reply_new(const uint8_t *wire, size_t size)
 
 	if (!question)
 		return NULL;
-	walk(wire, size, question, &sections);
+	scan_records(wire, size, question, &sections);
 	/* Only a truncated answer may end in the middle of a record. */
 	if (!sections.whole && !knot_wire_get_tc(wire))
 		return NULL;
-	/* Without the upper bits an error would read as another rcode. */
+	/* An extended rcode becomes SERVFAIL, because its lower bits alone would mean something
+	 * else. */
 	rcode = sections.extended ? KNOT_RCODE_SERVFAIL : knot_wire_get_rcode(wire);
 	reply = xmalloc(sizeof(*reply) + sections.end);
 	reply->size = sections.end;
 	reply->question = question;
-	/* Errors are not kept, nor is a negative answer that does not say how long (RFC 2308, 5).
-	 */
+	/* Errors and negative answers without an SOA record are not cached (RFC 2308, 5). */
 	reply->ttl =
 		knot_wire_get_tc(wire) ||
 				(rcode != KNOT_RCODE_NOERROR && rcode != KNOT_RCODE_NXDOMAIN) ||
@@ -222,12 +223,12 @@ struct reply *reply_new(const uint8_t *wire, size_t size)
 	return reply;
 }
 
-/* Leaves out the records that end beyond `limit`; the size of the others. */
+/* Omits the records that end beyond `limit`, and returns the remaining size. */
 static size_t cut(const struct reply *reply, size_t limit, uint8_t *out)
 {
 	struct sections kept;
 
-	walk(reply->wire, limit, reply->question, &kept);
+	scan_records(reply->wire, limit, reply->question, &kept);
 	/* RFC 2181, 9: additional records may be left out silently. */
 	if (kept.counts[0] < knot_wire_get_ancount(reply->wire) ||
 	    kept.counts[1] < knot_wire_get_nscount(reply->wire))
@@ -252,7 +253,7 @@ size_t reply_write(const struct reply *reply, const struct asker *asker, uint32_
 	size_t limit = asker->limit - (asker->edns ? KNOT_EDNS_MIN_SIZE : 0), size = reply->size;
 	size_t records = KNOT_WIRE_HEADER_SIZE + reply->question;
 
-	/* The client's id and flags, and below its spelling of the name. */
+	/* Use the client's id and flags and, below, its capitalization of the name. */
 	message_answer_header(asker->header, out);
 	memcpy(out + 4, reply->wire + 4, KNOT_WIRE_HEADER_SIZE - 4);
 	knot_wire_set_rcode(out, knot_wire_get_rcode(reply->wire));

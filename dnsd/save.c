@@ -1,5 +1,4 @@
-/* Save: writes a file durably on a thread of its own, because fsync blocks for milliseconds in
- * which the resolver would not answer. */
+/* Save: writes a file durably on a separate thread, so that fsync does not delay queries. */
 #include "dnsd/dnsd.h"
 
 #include <pthread.h>
@@ -13,9 +12,9 @@ struct save {
 	sd_event_source *source;
 	int event; /* eventfd: the write has ended */
 	bool running;
-	bool threaded; /* `thread` is to be joined */
+	bool threaded; /* `thread` must be joined */
 	pthread_t thread;
-	/* The thread's while it runs, afterwards the loop's: */
+	/* While the thread runs, only the thread may access the remaining fields. */
 	char *text;
 	size_t size;
 	int result;
@@ -80,7 +79,7 @@ void save_start(struct save *save, char *text, size_t size)
 	save->text = text;
 	save->size = size;
 	save->threaded = pthread_create(&save->thread, NULL, write_file, save) == 0;
-	/* Without a thread the loop waits. */
+	/* If the thread cannot be created, write synchronously. */
 	if (!save->threaded)
 		write_file(save);
 }

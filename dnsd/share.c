@@ -1,10 +1,11 @@
-/* Share (pure): what each client uses of the resolver, so that one of them leaves room for others.
- * The containers of a namespace are one client; so is an address without a namespace. */
+/* Share (pure): tracks each client's use of the resolver, so that no client can exhaust it.
+ *
+ * All containers of a namespace count as one client, as does each address without a namespace. */
 #include "dnsd/dnsd.h"
 
 #define INTERVAL_USEC (1000000ull / SHARE_RATE)
 
-/* Forgets clients that use nothing. */
+/* Removes the shares of idle clients. */
 static void forget_idle(struct map *shares, uint64_t now)
 {
 	for (struct map_item *i = NULL; (i = map_next(shares, i));) {

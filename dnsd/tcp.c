@@ -1,4 +1,4 @@
-/* TCP: connections of clients, with several queries each. */
+/* TCP: serves client connections, each of which may carry several queries. */
 #include "dnsd/dnsd.h"
 
 #include <unistd.h>
@@ -11,14 +11,14 @@ struct connection {
 	uint64_t id;
 	int fd;
 	struct address from;
-	struct share *share; /* of the client, which counts this connection */
+	struct share *share; /* the share that counts this connection */
 	sd_event_source *source;
 	struct timer *idle;
-	struct strbuf in;  /* received, not yet a whole query */
-	struct strbuf out; /* not sent yet */
-	size_t pending;	   /* forwarded queries */
-	bool ended;	   /* the client sends no more */
-	bool broken;	   /* to be closed once no caller uses it */
+	struct strbuf in;  /* received bytes that are not processed yet */
+	struct strbuf out; /* bytes that are not sent yet */
+	size_t pending;	   /* queries that wait for an answer */
+	bool ended;	   /* the client has closed its side */
+	bool broken;	   /* close it when control returns to proceed() */
 	TAILQ_ENTRY(connection) by_use;
 };
 
@@ -61,7 +61,7 @@ static void on_idle(void *userdata)
 	connection_close(userdata);
 }
 
-/* A connection in use is the last to be closed for another. */
+/* Marks the connection as most recently used, so that it is evicted last. */
 static void touch(struct connection *c)
 {
 	TAILQ_REMOVE(&c->dnsd->connections, c, by_use);
@@ -91,7 +91,7 @@ static void put(struct connection *c, const uint8_t *wire, size_t size)
 	strbuf_add(&c->out, wire, size);
 }
 
-/* Answers every whole query in the buffer, as long as the client reads its answers. */
+/* Answers every complete query in the buffer, until TCP_UNSENT bytes are waiting to be sent. */
 static void take_queries(struct connection *c)
 {
 	struct client client = { .connection = c->id, .from = c->from };
@@ -117,8 +117,8 @@ static void take_queries(struct connection *c)
 	strbuf_consume(&c->in, at);
 }
 
-/* Answers what can be answered, up to TCP_UNSENT so that other clients have their turn, and waits
- * for the rest. True: the connection is closed. */
+/* Processes buffered queries, flushes the output and updates the event mask. The output per call is
+ * limited so that other clients are served too. Returns true if the connection was closed. */
 static bool proceed(struct connection *c)
 {
 	bool more;
@@ -151,8 +151,7 @@ static int on_io(sd_event_source *source _unused_, int fd, uint32_t events, void
 			c->ended = true;
 		else if (errno != EAGAIN)
 			c->broken = true;
-		/* Nothing can be sent either; without this the loop would report the hang-up
-		 * again and again. */
+		/* After a hang-up nothing can be sent, and the loop would report it repeatedly. */
 		if (n <= 0 && (events & (EPOLLHUP | EPOLLERR)))
 			c->broken = true;
 	}
@@ -161,8 +160,8 @@ static int on_io(sd_event_source *source _unused_, int fd, uint32_t events, void
 	return 0;
 }
 
-/* The connection that is closed for a new one: of the client with the most, the one that was idle
- * longest. */
+/* Returns the connection to evict: the least recently used connection of the client that has the
+ * most. */
 static struct connection *surplus(const struct dnsd *dnsd)
 {
 	struct connection *c, *found = NULL;
@@ -201,8 +200,8 @@ void tcp_accept(struct dnsd *dnsd, int fd)
 		connection_close(c);
 }
 
-/* take_queries may be the caller, when a pending query is dropped for another: nothing is closed
- * here. */
+/* This must not close the connection, because take_queries may be on the stack when a pending query
+ * is evicted. */
 void tcp_send(struct dnsd *dnsd, uint64_t connection, const uint8_t *wire, size_t size)
 {
 	struct connection *c;
@@ -214,7 +213,7 @@ void tcp_send(struct dnsd *dnsd, uint64_t connection, const uint8_t *wire, size_
 		return;
 	c->pending--;
 	put(c, wire, size);
-	/* on_io sends it in the next iteration of the loop. */
+	/* on_io sends the answer in the next iteration of the loop. */
 	sd_event_source_set_io_events(c->source, (c->ended ? 0u : EPOLLIN) | EPOLLOUT);
 }
 

@@ -1,4 +1,4 @@
-/* UDP: batches of queries from a socket, and their answers. */
+/* UDP: receives queries and sends answers in batches. */
 #include "dnsd/dnsd.h"
 
 #include <time.h>
@@ -18,7 +18,7 @@ int udp_open(const struct address *address, bool free_bind)
 		setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &yes, sizeof(yes));
 	setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &buffer, sizeof(buffer));
 	setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer, sizeof(buffer));
-	/* RFC 9715, 3.1: answers are never fragmented, whatever path MTU somebody has reported. */
+	/* RFC 9715, 3.1: never fragment answers, regardless of the reported path MTU. */
 	if (address->socket.ss_family == AF_INET)
 		setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &whole, sizeof(whole));
 	else
@@ -31,7 +31,7 @@ int udp_open(const struct address *address, bool free_bind)
 	return fd;
 }
 
-/* Kept between wake-ups, so that only what a packet needs is written. */
+/* The buffers are reused, so that they need not be initialized at each wake-up. */
 struct udp_batch {
 	struct mmsghdr in[DNSD_BATCH], out[DNSD_BATCH];
 	struct iovec in_data[DNSD_BATCH], out_data[DNSD_BATCH];
@@ -58,7 +58,7 @@ struct udp_batch *udp_batch_new(void)
 	return batch;
 }
 
-/* An answer that does not fit into the socket's buffer is lost, as any UDP packet may be. */
+/* An answer is dropped if the socket's buffer is full; the client then retries. */
 static void send_batch(struct dnsd *dnsd, int fd, struct udp_batch *batch, unsigned count)
 {
 	unsigned at = 0;
@@ -75,7 +75,7 @@ static void send_batch(struct dnsd *dnsd, int fd, struct udp_batch *batch, unsig
 	}
 }
 
-/* Answers one batch; the number of its packets, or -1. */
+/* Answers one batch and returns its number of packets, or -1. */
 static int read_batch(struct dnsd *dnsd, uint64_t listener, int fd)
 {
 	struct udp_batch *batch = dnsd->batch;
@@ -104,8 +104,8 @@ static int read_batch(struct dnsd *dnsd, uint64_t listener, int fd)
 	return count;
 }
 
-/* Under load, queries arrive while the last ones are answered. Waking up for each few of them would
- * take as much processor time as the answers do: they are left to gather. */
+/* Under load, waking up for every few queries costs as much CPU time as answering them. A short
+ * pause lets more queries accumulate. */
 static void gather(int count)
 {
 	const struct timespec pause = { .tv_nsec = DNSD_GATHER_NSEC };

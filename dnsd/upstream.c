@@ -1,4 +1,4 @@
-/* Upstream: asks other resolvers what clients ask, until one has an answer. */
+/* Upstream: forwards queries to other resolvers until one of them answers. */
 #include "dnsd/dnsd.h"
 
 #include <sodium.h>
@@ -16,7 +16,7 @@ static void close_query(struct dnsd *dnsd, struct forward_query *query)
 	forward_close(dnsd->forward, query);
 }
 
-/* `reply` NULL: SERVFAIL. */
+/* Sends the reply to a client, or SERVFAIL if `reply` is NULL. */
 static void answer_client(struct dnsd *dnsd, struct forward_client *client,
 			  const struct reply *reply)
 {
@@ -30,7 +30,7 @@ static void answer_client(struct dnsd *dnsd, struct forward_client *client,
 	forward_leave(dnsd->forward, client);
 }
 
-/* Clients over TCP can use more than a truncated answer. */
+/* With `datagrams_only`, TCP clients keep waiting, because they need the complete answer. */
 static void answer_clients(struct dnsd *dnsd, struct forward_query *query,
 			   const struct reply *reply, bool datagrams_only)
 {
@@ -55,7 +55,8 @@ static void keep_refusal(struct forward_query *query, struct reply *reply)
 	query->refusal = reply;
 }
 
-/* The truncated answer is what clients over UDP get; they ask again over TCP. */
+/* UDP clients get the truncated answer and retry over TCP. For TCP clients, dnsd retries over
+ * TCP. */
 static void take_truncated(struct dnsd *dnsd, struct forward_query *query, size_t upstream,
 			   struct reply *reply)
 {
@@ -87,7 +88,7 @@ static void refuse(struct dnsd *dnsd, struct forward_query *query, size_t upstre
 		keep_refusal(query, reply);
 	else
 		free(reply);
-	/* Another one may still answer. */
+	/* Keep waiting if the most recently queried upstream has not failed. */
 	if (query->refused & 1u << query->at)
 		ask_next(dnsd, query);
 }
@@ -104,7 +105,7 @@ static bool on_received(struct dnsd *dnsd, struct forward_query *query, size_t u
 			const uint8_t *wire, size_t size)
 {
 	enum forward_verdict verdict =
-		forward_judge(dnsd->forward, query, upstream, tcp, wire, size);
+		forward_classify(dnsd->forward, query, upstream, tcp, wire, size);
 	struct reply *reply;
 
 	if (verdict == FORWARD_IGNORE)
@@ -156,13 +157,13 @@ static void wait_for(struct dnsd *dnsd, struct forward_query *query)
 	arm(dnsd);
 }
 
-/* Whether the upstream of `query->at` was asked in any way. */
+/* Sends the query to the upstream `query->at`. Returns whether UDP or TCP succeeded. */
 static bool ask(struct dnsd *dnsd, struct forward_query *query, bool tcp)
 {
 	const struct upstream *upstream = &dnsd->forward->upstreams[query->at];
 	int over_udp = -ELOOP, over_tcp = -ELOOP;
 
-	/* The bridge's address may be among them. */
+	/* An upstream may be the bridge's address, which dnsd binds after startup. */
 	if (!listen_is_own(dnsd, &upstream->address)) {
 		over_udp = upstream->stream ? -EPROTO : attempt_udp(dnsd, query, query->at);
 		over_tcp = tcp ? attempt_tcp(dnsd, query, query->at) : -EPROTO;
@@ -204,8 +205,8 @@ static void set_loops(struct dnsd *dnsd, size_t at, bool loops)
 	_cleanup_free_ char *text = address_format(&upstream->address);
 
 	if (loops && !upstream->loops)
-		log_error("cannot forward to %s: it sends queries back to dnsd; set another "
-			  "resolver with forward",
+		log_error("cannot forward to %s: it sends queries back to dnsd; set `forward` to "
+			  "another resolver",
 			  text);
 	else if (!loops && upstream->loops)
 		log_info("forwarding to %s again", text);
@@ -228,8 +229,8 @@ static void send_probe(struct dnsd *dnsd, enum forward_probe kind, size_t upstre
 	wait_for(dnsd, query);
 }
 
-/* Finds out whether the upstream is silent, or only a name that it was asked for; and whether it
- * sends questions back. */
+/* Tests whether the upstream is unresponsive for all names, and whether it forwards queries back to
+ * dnsd. */
 static void probe(struct dnsd *dnsd, size_t at)
 {
 	struct upstream *upstream = &dnsd->forward->upstreams[at];
@@ -244,7 +245,7 @@ static void probe(struct dnsd *dnsd, size_t at)
 		send_probe(dnsd, PROBE_ALIVE, at);
 }
 
-/* Upstreams that are left out, or asked in another way, may have changed. */
+/* A looping, unresponsive or TCP-only upstream may have recovered. */
 void upstream_probe(struct dnsd *dnsd)
 {
 	for (size_t i = 0; i < dnsd->forward->n_upstreams; i++) {
@@ -255,7 +256,7 @@ void upstream_probe(struct dnsd *dnsd)
 	}
 }
 
-static void lapse_probe(struct dnsd *dnsd, struct forward_query *query)
+static void expire_probe(struct dnsd *dnsd, struct forward_query *query)
 {
 	if (query->probe == PROBE_ALIVE)
 		dnsd->forward->upstreams[query->at].silent = true;
@@ -269,7 +270,7 @@ static void step(struct dnsd *dnsd, struct forward_query *query, uint64_t now)
 	struct forward_client *client = TAILQ_FIRST(&query->clients), *next;
 
 	if (query->probe != PROBE_NONE) {
-		lapse_probe(dnsd, query);
+		expire_probe(dnsd, query);
 		return;
 	}
 	if (client)
@@ -279,7 +280,7 @@ static void step(struct dnsd *dnsd, struct forward_query *query, uint64_t now)
 		if (++client->steps >= FORWARD_STEPS)
 			answer_client(dnsd, client, query->refusal);
 	}
-	/* A connection and its answer take longer than a packet. */
+	/* Allow two steps for the TCP attempt, which is slower than UDP. */
 	if (query->truncated && ++query->steps >= 2)
 		give_up(dnsd, query);
 	else if (TAILQ_EMPTY(&query->clients) && now - query->asked_at >= FORWARD_LATE_USEC)
@@ -301,7 +302,7 @@ static void on_timer(void *userdata)
 	arm(dnsd);
 }
 
-/* The pending query of this key, or a new one. */
+/* Returns the pending query with this key, creating it if necessary. */
 static struct forward_query *find_or_open(struct dnsd *dnsd, const struct asker *asker,
 					  const char *key)
 {
@@ -317,7 +318,7 @@ static struct forward_query *find_or_open(struct dnsd *dnsd, const struct asker 
 	return forward_open(dnsd->forward, asker, key, free_id(dnsd));
 }
 
-/* Whether the answer is known already. */
+/* Writes the answer and returns true if no upstream needs to be queried. */
 static bool answer_now(struct dnsd *dnsd, const struct asker *asker, const char *key, uint8_t *out,
 		       size_t *ret_size)
 {
@@ -392,43 +393,43 @@ static size_t from_resolv_conf(struct dnsd *dnsd, struct address **ret)
 	*ret = NULL;
 	if (r < 0)
 		log_errno(LOG_WARNING, r,
-			  "cannot read " RESOLV_CONF "; refusing names of other zones");
+			  "cannot read " RESOLV_CONF "; refusing queries for other zones");
 	else
 		count = addresses_of_resolv_conf(text, ret, &others);
 	for (char **other = others; other && *other; other++)
 		log_warning("cannot forward to '%s' of " RESOLV_CONF
-			    ": not an address of this machine's networks; using the others",
+			    ": not a usable IP address; using the other resolvers",
 			    *other);
 	for (size_t i = 0; i < count && kept < FORWARD_UPSTREAMS; i++)
 		if (!listen_is_own(dnsd, &(*ret)[i]))
 			(*ret)[kept++] = (*ret)[i];
 	if (r >= 0 && !kept)
 		log_warning("cannot forward: " RESOLV_CONF
-			    " names no other resolver; refusing names of other zones");
+			    " names no other resolver; refusing queries for other zones");
 	return kept;
 }
 
-/* 0 or a negative errno after logging why. */
+/* Returns 0, or a negative errno after logging the reason. */
 static int add_configured(struct dnsd *dnsd, const char *text, struct address **addresses,
 			  size_t *count)
 {
 	struct address address;
 
 	if (address_parse(text, DNSD_PORT, &address) < 0 || address_is_wildcard(&address)) {
-		log_error("cannot forward to '%s': not an address; write forward as 192.0.2.1, "
-			  "192.0.2.1:53 or `none`",
+		log_error("cannot forward to '%s': not an IP address; set `forward` to a value "
+			  "such as 192.0.2.1, 192.0.2.1:53 or `none`",
 			  text);
 		return -EINVAL;
 	}
 	if (listen_is_own(dnsd, &address)) {
-		log_error("cannot forward to %s: dnsd itself listens there; set another resolver "
-			  "with forward",
+		log_error("cannot forward to %s: dnsd itself listens there; set `forward` to "
+			  "another resolver",
 			  text);
 		return -ELOOP;
 	}
 	if (*count == FORWARD_UPSTREAMS) {
-		log_error("cannot forward to %s: there are %d resolvers already; remove one with "
-			  "forward",
+		log_error("cannot forward to %s: at most %d resolvers are allowed; remove one from "
+			  "`forward`",
 			  text, FORWARD_UPSTREAMS);
 		return -E2BIG;
 	}

@@ -1,4 +1,4 @@
-/* Zone (pure): the last entries of heads, members and facts, and the tables that answer queries. */
+/* Zone (pure): builds the tables that answer queries from the heads, members and facts. */
 #include "dnsd/dnsd.h"
 
 #include <arpa/inet.h>
@@ -54,7 +54,7 @@ static void drop_namespace(void *value)
 	free(ns);
 }
 
-/* The caller is about to change it. */
+/* Returns the namespace, creating it if necessary, and marks it for rebuilding. */
 static struct zone_namespace *namespace_get(struct zone *zone, const char *name)
 {
 	struct zone_namespace *ns = map_get(&zone->namespaces, name);
@@ -88,7 +88,7 @@ static uint32_t ipv4(const char *text)
 	return text && inet_pton(AF_INET, text, &address) == 1 ? ntohl(address.s_addr) : 0;
 }
 
-/* What a machine reports is judged again by the next zone_settle. */
+/* Marks every namespace with facts from this machine for rebuilding. */
 static void touch_facts(struct zone *zone, const char *machine)
 {
 	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));) {
@@ -221,7 +221,7 @@ static void slot_set(struct zone_slot *slot, int64_t number, const char *instanc
 
 static void slot_take_fact(struct zone_slot *slot, const struct instance *fact)
 {
-	/* A restarted container may have another address than it was committed with. */
+	/* A restarted container may have a different address from the committed one. */
 	if (fact->address)
 		slot->address = ipv4(fact->address);
 	slot->state = fact->state;
@@ -254,7 +254,7 @@ static void build_service(struct zone_namespace *ns, const struct head_service *
 		slot->address = ipv4(from->slots[i].address);
 	}
 	service_set_ports(service, from->ports, from->n_ports);
-	/* Names are unique in a valid head; of duplicates the last one counts. */
+	/* If an invalid head repeats a name, the last service is used. */
 	drop_service(map_put(&ns->services, from->name, service));
 }
 
@@ -314,7 +314,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 			enum zone_role role = ZONE_OTHER;
 			uint32_t address = ipv4(fact->address);
 
-			/* A machine reports only about its own containers. */
+			/* Ignore addresses outside the machine's own container range. */
 			if (machine && address && !subnet_has_container(&machine->subnet, address))
 				continue;
 			if (slot && streq(slot->machine, item->key)) {
@@ -329,7 +329,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 	}
 }
 
-/* By number; of two with one number the one that can be used comes first. */
+/* Orders slots by number; for equal numbers, ready slots come first, then running slots. */
 static int slot_compare(const void *left, const void *right)
 {
 	const struct zone_slot *a = left, *b = right;
@@ -476,7 +476,8 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 	return NULL;
 }
 
-/* Facts of an unreachable machine stay, and its addresses may be assigned again. */
+/* Several instances can have the same address, because the facts of an unreachable machine remain
+ * while its addresses may be reassigned. */
 static int rank(const struct zone_host *host)
 {
 	return (host->state == INSTANCE_READY ? 2 : 0) + (host->role != ZONE_OTHER ? 1 : 0);

@@ -1,4 +1,4 @@
-/* Address: which listening addresses exclude each other. */
+/* Address (pure): decides whether two listen addresses conflict. */
 #include "placerd/placerd.h"
 
 static bool is_any(const char *address)
@@ -13,7 +13,7 @@ static bool is_any(const char *address)
 	return false;
 }
 
-/* Without the brackets of an IPv6 address. */
+/* Skips the opening bracket of an IPv6 address and returns its length without brackets. */
 static size_t bare(const char **address)
 {
 	size_t length = strlen(*address);

@@ -1,4 +1,4 @@
-/* Bus: the endpoints of placerd, which publishes nothing else. */
+/* Bus: the endpoints probe, plan and status. */
 #include "placerd/placerd.h"
 
 static void on_probed(struct probe *probe, void *userdata)

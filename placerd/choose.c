@@ -1,19 +1,18 @@
-/* Choose: the best of the eligible machines by spread, then the service's volumes, the region's
- * role, capacity, id. */
+/* Choose (pure): ranks eligible machines by spread, volumes, region role, capacity and id. */
 #include "placerd/placerd.h"
 
-/* Capacity is compared in steps: small differences do not count, so a plan that was previewed is
- * the plan that is made a moment later. */
+/* Capacity is compared in coarse steps, so that small fluctuations do not make a deploy differ from
+ * its preview. */
 #define CAPACITY_STEPS 20
 
 struct score {
 	struct host *host;
-	size_t in_zone;	   /* of this service; fewer is better, as everywhere below */
-	size_t on_machine; /* of this service */
+	size_t in_zone;	   /* slots of this service in the zone */
+	size_t on_machine; /* slots of this service on the machine */
 	size_t volumes;	   /* volumes of the service that are not recorded there */
-	int role;	   /* 0: the one that suits */
+	int role;	   /* 0 if the region's role suits the service, else 1 */
 	int used;	   /* steps of capacity that are reserved or used */
-	size_t instances;  /* of all services */
+	size_t instances;  /* instances of all services */
 };
 
 static void count_slots(const struct placing *placing)
@@ -46,9 +45,9 @@ static int capacity_used(const struct host *host)
 {
 	const struct probe *probe = host->view->probe;
 	double memory = probe->memory ? (double)host->memory_left / (double)probe->memory : 0;
-	double really = probe->memory ? (double)probe->memory_free / (double)probe->memory : 0;
+	double available = probe->memory ? (double)probe->memory_free / (double)probe->memory : 0;
 	double cpus = probe->cores ? host->cpus_left / (double)probe->cores : 0;
-	double least = MIN2(MIN2(memory, really), cpus);
+	double least = MIN2(MIN2(memory, available), cpus);
 
 	return CAPACITY_STEPS - (int)(MAX2(least, 0.0) * CAPACITY_STEPS);
 }
@@ -67,7 +66,8 @@ static void score_host(const struct placing *placing, struct host *host, struct 
 	ret->instances = host->instances;
 }
 
-/* The criterion that distinguishes two machines, as text. Negative *ret_order: `a` is better. */
+/* Returns the first criterion in which two machines differ, as text. Lower scores are better;
+ * *ret_order is negative if `a` is better. */
 static const char *compare(const struct score *a, const struct score *b, int *ret_order)
 {
 	const struct {
@@ -88,7 +88,7 @@ static const char *compare(const struct score *a, const struct score *b, int *re
 			return rows[i].what;
 	}
 	*ret_order = strcmp(a->host->view->member->id, b->host->view->member->id);
-	return "it has the lowest id of equal machines";
+	return "it has the lowest id among equally suitable machines";
 }
 
 struct host *choose_host(struct placing *placing, char **ret_why)
@@ -125,7 +125,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 	else if (n_fit == 1)
 		*ret_why = xstrdup("the only machine that can take it");
 	else
-		*ret_why = xasprintf("of %zu machines that can take it: %s", n_fit,
+		*ret_why = xasprintf("best of %zu eligible machines: %s", n_fit,
 				     compare(&best, &second, &order));
 	return best.host;
 }

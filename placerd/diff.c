@@ -1,5 +1,5 @@
-/* Diff: the changes between two versions of a service as text. It names variables but not their
- * values, which may be secret. */
+/* Diff (pure): describes the changes between two versions of a service, without showing values,
+ * which may be secret. */
 #include "placerd/placerd.h"
 
 /* Keys of the manifest that do not change the container itself. */
@@ -13,7 +13,7 @@ static void add(struct strbuf *text, const char *what)
 	strbuf_printf(text, "%s%s", text->size ? ", " : "", what);
 }
 
-/* The first 12 digits, as the engine's own lists show an id. */
+/* Shortens an image id to 12 digits, as the container engine does. */
 static char *short_digest(const char *digest)
 {
 	return xstrndup(str_starts(digest, "sha256:") ? digest + strlen("sha256:") : digest, 12);
@@ -32,7 +32,7 @@ static void image_changes(struct strbuf *text, const struct service *before,
 	} else if (digest_before && digest_after) {
 		from = short_digest(digest_before);
 		to = short_digest(digest_after);
-		change = xasprintf("image %s has another id (%s → %s)", after->image, from, to);
+		change = xasprintf("image %s has a different id (%s → %s)", after->image, from, to);
 	} else {
 		return;
 	}

@@ -1,4 +1,4 @@
-/* Filter: hard filters, each with the reason why a machine is not eligible for a service. */
+/* Filter (pure): decides whether a machine is eligible for a service, and explains why not. */
 #include "placerd/placerd.h"
 
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
@@ -33,7 +33,7 @@ static char *by_engine(_unused_ const struct placing *placing, const struct host
 	return xasprintf("%s: %s",
 			 view->probe ? "its container engine cannot be reached"
 				     : "it did not answer",
-			 error ? error : "no reason known");
+			 error ? error : "reason unknown");
 }
 
 static char *not_among(const char *what, const char *value, char *const *wanted)
@@ -112,8 +112,8 @@ static char *by_image(const struct placing *placing, const struct host *host)
 	if (service->pull != PULL_NEVER || host_digest(host, placing))
 		return NULL;
 	if (host_has_image(host, service->image))
-		return xasprintf("its image %s is not that of machine %s, and the service has "
-				 "pull: never",
+		return xasprintf("its image %s differs from the one on machine %s, and the service "
+				 "has pull: never",
 				 service->image, placing->source->view->member->id);
 	return xasprintf("it does not have image %s, and the service has pull: never",
 			 service->image);
@@ -151,9 +151,9 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 	for (size_t i = 0; i < probe->n_host_ports; i++) {
 		const struct host_port *taken = &probe->host_ports[i];
 
-		/* What the service's own instances hold is free by the time that the next one
-		 * starts: a published port makes it stop-first. Those that stay have a claim,
-		 * above. */
+		/* Ports of the service's own instances are free when the replacement starts,
+		 * because a published port forces stop-first. Instances that are kept have a claim,
+		 * which was checked above. */
 		if (taken->port == publish->host_port && taken->protocol == protocol &&
 		    !streq(taken->owner, self) && taken->owner)
 			return xstrdup(taken->owner);
@@ -208,14 +208,15 @@ static char *by_cpus(const struct placing *placing, const struct host *host)
 {
 	double wanted = placing->service->resources.cpus;
 
-	/* Sums of tenths are not exact. */
+	/* Allow for floating-point rounding. */
 	if (wanted <= 0 || host->cpus_left + 1e-6 >= wanted)
 		return NULL;
 	return xasprintf("the service requests %.3g cpus, %.3g are available", wanted,
 			 host->cpus_left > 0 ? host->cpus_left : 0.0);
 }
 
-/* `lasting`: it also applies to a container that runs. `path` is below the service. */
+/* `lasting` filters also apply to running containers. `path` is relative to the service in the
+ * manifest. */
 static const struct {
 	filter_fn fn;
 	bool lasting;
@@ -230,14 +231,14 @@ static const struct {
 	[FILTER_PLACEMENT] = { by_placement, true, ".placement",
 			       "change `placement`, or the machines' labels" },
 	[FILTER_ARCH] = { by_arch, true, ".placement.labels.arch",
-			  "change `placement`, or add such a machine" },
+			  "change `placement`, or add a machine with that architecture" },
 	[FILTER_VOLUME] = { by_volume, true, ".mounts",
-			    "start that machine again, or give the service a volume of another "
-			    "name" },
+			    "start that machine again, or give the service a volume with a "
+			    "different name" },
 	[FILTER_IMAGE] = { by_image, false, ".image",
 			   "load the image there, or set pull: missing" },
 	[FILTER_PORT] = { by_port, false, ".publish",
-			  "choose another host_port, or stop what uses this one" },
+			  "choose another host_port, or stop the program that uses this port" },
 	[FILTER_MEMORY] = { by_memory, false, ".resources.memory",
 			    "request less, remove another service, or set update: stop-first if "
 			    "the old and the new instance do not fit together" },
@@ -262,7 +263,7 @@ enum filter filter_host(const struct placing *placing, const struct host *host, 
 	return FILTER_COUNT;
 }
 
-/* Machines that failed for the same reason are listed together: 200 of them make one line. */
+/* Machines that failed for the same reason are grouped, to keep the message short. */
 struct group {
 	char *why;
 	char *machines;

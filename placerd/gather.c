@@ -1,18 +1,17 @@
-/* One plan: a snapshot of the store, then the committed manifests and every machine's probe, then
- * the planner. */
+/* Gather: collects the input for one plan (snapshot, manifests and probes) and runs the planner. */
 #include "placerd/placerd.h"
 
 struct gathering {
 	LIST_ENTRY(gathering) entry;
 	struct placerd *placerd;
 	struct bus_call *call;
-	const struct plan_request *request; /* the call's */
+	const struct plan_request *request; /* borrowed from the call */
 	struct snapshot *snapshot;
 	struct manifests *manifests;
 	struct bus_scatter *scatter;
-	struct probing *own; /* this machine's: a function call, not a request over the bus */
-	size_t waiting;	     /* for manifests, this machine's probe, the others' probes */
-	char **images;	     /* whose ids the probes should tell */
+	struct probing *own; /* probe of this machine, made without the bus */
+	size_t waiting;	     /* unfinished parts: manifests, own probe, other probes */
+	char **images;	     /* images whose ids the probes must report */
 };
 
 void gather_drop(struct gathering *g)
@@ -34,7 +33,8 @@ static void fail(struct gathering *g, const struct failure *failure)
 	gather_drop(g);
 }
 
-/* The snapshot as the planner takes it; the arrays are owned by the views. */
+/* The snapshot in the form of the planner's input. The arrays are owned, their contents
+ * borrowed. */
 struct views {
 	struct machine_view *machines;
 	struct namespace_view *others;
@@ -124,7 +124,7 @@ static struct member_entry *find_member(struct gathering *g, const char *machine
 	return NULL;
 }
 
-static void one_less(struct gathering *g)
+static void part_done(struct gathering *g)
 {
 	if (--g->waiting == 0)
 		answer(g);
@@ -136,7 +136,7 @@ static void on_own_probe(struct probe *probe, void *userdata)
 
 	g->own = NULL;
 	find_member(g, probe->machine)->probe = probe;
-	one_less(g);
+	part_done(g);
 }
 
 static void on_probe(const char *machine, const struct failure *failure, void *answered,
@@ -147,13 +147,13 @@ static void on_probe(const char *machine, const struct failure *failure, void *a
 
 	if (!machine) {
 		g->scatter = NULL;
-		one_less(g);
+		part_done(g);
 	} else if (failure) {
 		free(entry->probe_error);
 		entry->probe_error = xstrdup(failure->message);
 	} else if (!streq(((struct probe *)answered)->machine, machine)) {
 		free(entry->probe_error);
-		entry->probe_error = xasprintf("machine %s answered for it",
+		entry->probe_error = xasprintf("machine %s answered instead",
 					       ((struct probe *)answered)->machine);
 	} else {
 		entry->probe = codec_copy(&probe_schema, answered);
@@ -169,7 +169,7 @@ static void on_manifests(const struct failure *failure, void *userdata)
 		return;
 	}
 	manifests_free(steal(g->manifests));
-	one_less(g);
+	part_done(g);
 }
 
 static void push_new(char ***list, const char *item)
@@ -178,7 +178,7 @@ static void push_new(char ***list, const char *item)
 		strv_push(list, xstrdup(item));
 }
 
-/* A pinned image is also requested by its id: its name may be removed, or name another image. */
+/* A pinned image is also requested by id, because its tag may have been removed or moved. */
 static void list_images(struct gathering *g)
 {
 	const struct manifest *manifest = g->request->manifest;

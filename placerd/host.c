@@ -1,4 +1,4 @@
-/* Host: the machines while a plan is made, with their reserved and free capacity. */
+/* Host (pure): tracks the reserved and free capacity of each machine while a plan is made. */
 #include "placerd/placerd.h"
 
 static int compare_hosts(const void *a, const void *b)
@@ -73,8 +73,8 @@ void host_release(struct host *host, const struct service *service)
 	host->instances--;
 }
 
-/* Counts the instances that a committed head names and the machine has: running ones, and those
- * that a deploy is about to resume. `manifest` NULL: their requests are unknown. */
+/* Reserves capacity for the committed instances that are running, or are stopped and may be
+ * resumed. If `manifest` is NULL, their resource requests are unknown and they are only counted. */
 static void reserve_head(struct planning *planning, const struct head *head,
 			 const struct manifest *manifest)
 {
@@ -97,7 +97,7 @@ static void reserve_head(struct planning *planning, const struct head *head,
 	}
 }
 
-/* A reservation whose deploy has committed is in its head's slots already. */
+/* A reservation of a committed deploy is already counted through the slots of its head. */
 static bool reservation_counts(const struct plan_input *input,
 			       const struct reservation *reservation)
 {

@@ -1,5 +1,6 @@
-/* Image (pure): all instances of a service run the same image. The name is resolved on one machine;
- * the others fetch that image if they lack it, or have another one of this name. */
+/* Image (pure): selects the one image that all instances of a service run.
+ *
+ * The name is resolved on one machine. The other machines fetch that image unless they have it. */
 #include "placerd/placerd.h"
 
 static const struct image_seen *seen_as(const struct host *host, const char *name)
@@ -44,7 +45,7 @@ static void take(struct placing *placing, const struct host *host, const struct 
 	placing->source = host;
 }
 
-/* The rollback's image, wherever it is. */
+/* Finds a machine that has the image that a rollback requires. */
 static void find_pinned(struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
@@ -108,7 +109,7 @@ static void warn_other(const struct placing *placing)
 			continue;
 		plan_warn(placing->planning,
 			  "service %s: image %s differs between machines %s and %s; all instances "
-			  "run that of machine %s",
+			  "run the image from machine %s",
 			  slot->service, name, placing->source->view->member->id, slot->machine,
 			  placing->source->view->member->id);
 		return;

@@ -1,4 +1,4 @@
-/* Keep: which slots of the head a service keeps: those that serve. */
+/* Keep (pure): selects the committed slots that a service keeps, preferring ready instances. */
 #include "placerd/placerd.h"
 
 void remove_slot(struct planning *planning, const char *service, const struct slot *slot,
@@ -23,7 +23,7 @@ char *lost_machine(const struct planning *planning, const char *machine)
 	return NULL;
 }
 
-/* A deploy that waited for an unreachable machine would block at every step. */
+/* The instance is abandoned, because waiting for an unreachable machine would block the deploy. */
 bool give_up(struct planning *planning, const char *service, const struct slot *slot)
 {
 	_cleanup_free_ char *lost = lost_machine(planning, slot->machine);
@@ -55,7 +55,7 @@ void find_change(const struct placing *placing, const struct host *host, const s
 				   "if it has not changed, the instance is kept");
 		return;
 	}
-	/* The machine no longer has the image's name, but the instance runs the wanted image. */
+	/* No machine has an image with this name any more, but the instance was created from it. */
 	if (same && streq(image, service->image)) {
 		ret->digest = running;
 		return;
@@ -127,7 +127,7 @@ static void drop_rank(struct placing *placing, const struct rank *rank, bool oth
 		   placing->before ? placing->before : placing->service);
 }
 
-/* Slots are kept in the order of their rank, not of their numbers, which need not be dense. */
+/* Keeps the slots with the best rank. The remaining slot numbers may have gaps. */
 static void keep_best(struct placing *placing)
 {
 	size_t replicas = (size_t)placing->service->replicas, n = placing->n_kept;

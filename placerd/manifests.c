@@ -1,5 +1,4 @@
-/* Manifests: reads the committed manifest of every namespace from PLOYZ_MANIFESTS, at the sequence
- * in its head. */
+/* Manifests: reads the committed manifest of every namespace from PLOYZ_MANIFESTS. */
 #include "placerd/placerd.h"
 
 /* One manifest that is being read. */
@@ -15,7 +14,7 @@ struct manifests {
 	void *userdata;
 	size_t next; /* next namespace to read */
 	size_t waiting;
-	struct fetch fetches[MANIFESTS_AT_ONCE]; /* `manifests` NULL: free */
+	struct fetch fetches[MANIFESTS_AT_ONCE]; /* unused if `manifests` is NULL */
 	struct deferred *end;
 };
 
@@ -30,7 +29,7 @@ void manifests_free(struct manifests *m)
 	free(m);
 }
 
-/* An entry that is no manifest of this namespace is treated like one that was dropped. */
+/* An entry that is not a manifest of this namespace is treated as missing. */
 static struct manifest *take(struct snapshot *s, const struct namespace_entry *of,
 			     const struct stream_entry *entry)
 {

@@ -1,4 +1,4 @@
-/* placerd: options, run() and main. */
+/* placerd: options, startup and shutdown. */
 #include "placerd/placerd.h"
 
 #define SUMMARY "chooses the machine of each slot from live probes"
@@ -6,11 +6,12 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct placerd_config, daemon, "placerd"),
 	{ "proc", CONFIG_STRING, offsetof(struct placerd_config, proc), "/proc", "DIR",
-	  "directory of the kernel's files that show memory, load and ports", 0, 0 },
+	  "mount point of procfs, from which memory, load and ports are read", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct placerd_config, gateway_http), "*:80",
-	  "ADDRESS:PORT", "where the gateway listens for HTTP; may be given several times", 0, 0 },
+	  "ADDRESS:PORT",
+	  "address on which the gateway listens for HTTP; may be given several times", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct placerd_config, gateway_address), "*",
-	  "ADDRESS", "where the gateway listens for tcp routes", 0, 0 },
+	  "ADDRESS", "address on which the gateway listens for tcp routes", 0, 0 },
 	CONFIG_END,
 };
 

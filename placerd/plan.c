@@ -1,5 +1,5 @@
-/* Plan (pure): what a deploy would do, computed from a manifest, the committed state and the
- * present machines, without bus, clock or randomness. */
+/* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
+ * machines. */
 #include "placerd/placerd.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
@@ -25,16 +25,17 @@ static size_t service_index(const struct manifest *manifest, const char *name)
 	return manifest->n_services;
 }
 
-/* Services in the manifest's order, slots by number, removals last. */
+/* Orders rows by the service's position in the manifest, then by slot number; removals come
+ * last. */
 static int compare_rows(const void *a, const void *b, void *userdata)
 {
 	const struct plan_slot *x = a, *y = b;
 	size_t i = service_index(userdata, x->service), j = service_index(userdata, y->service);
-	bool x_goes = x->action == SLOT_REMOVE, y_goes = y->action == SLOT_REMOVE;
+	bool x_removed = x->action == SLOT_REMOVE, y_removed = y->action == SLOT_REMOVE;
 	int by_name;
 
-	if (x_goes != y_goes)
-		return x_goes ? 1 : -1;
+	if (x_removed != y_removed)
+		return x_removed ? 1 : -1;
 	if (i != j)
 		return i < j ? -1 : 1;
 	by_name = strcmp(x->service, y->service);
@@ -43,7 +44,7 @@ static int compare_rows(const void *a, const void *b, void *userdata)
 	return x->slot < y->slot ? -1 : x->slot > y->slot;
 }
 
-static void name_unreachable(struct planning *planning)
+static void warn_unreachable(struct planning *planning)
 {
 	for (size_t i = 0; i < planning->n_hosts; i++) {
 		const struct machine_view *view = planning->hosts[i].view;
@@ -52,11 +53,11 @@ static void name_unreachable(struct planning *planning)
 			continue;
 		strv_push(&planning->plan->unreachable, xstrdup(view->member->id));
 		plan_warn(planning, "machine %s did not answer: %s", view->member->id,
-			  view->probe_error ? view->probe_error : "no reason known");
+			  view->probe_error ? view->probe_error : "reason unknown");
 	}
 }
 
-static void name_open(struct planning *planning)
+static void warn_open(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
 	const struct open_deploy *open = input->head ? input->head->open : NULL;
@@ -64,20 +65,20 @@ static void name_open(struct planning *planning)
 	if (!open || (input->deploy && streq(open->deploy, input->deploy)))
 		return;
 	plan_warn(planning,
-		  "deploy %s of this namespace is open since %s on machine %s%s%s: this plan does "
-		  "not include its changes",
+		  "deploy %s of this namespace has been open since %s on machine %s%s%s: this plan "
+		  "does not include its changes",
 		  open->deploy, open->since ? open->since : "an unknown time",
 		  open->machine ? open->machine : "unknown", open->operator_ ? ", by " : "",
 		  open->operator_ ? open->operator_ : "");
 }
 
-/* Whether a committed manifest that the plan should know is not in the store any more. */
+/* Whether the namespace's committed manifest is no longer in the store. */
 static bool manifest_missing(const struct plan_input *input)
 {
 	return input->head && input->head->revision && !input->before;
 }
 
-static void name_missing(struct planning *planning)
+static void warn_missing(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
 
@@ -98,7 +99,7 @@ static void name_missing(struct planning *planning)
 	}
 }
 
-/* Whether every instance that the head names stays, and nothing else comes. */
+/* Whether the plan does anything other than keep every committed instance. */
 static bool slots_change(const struct planning *planning)
 {
 	const struct plan *plan = planning->plan;
@@ -110,7 +111,7 @@ static bool slots_change(const struct planning *planning)
 	for (size_t i = 0; i < plan->n_slots; i++)
 		if (plan->slots[i].action != SLOT_KEEP)
 			return true;
-	/* A slot that has no row is on a machine that cannot be asked. */
+	/* A committed slot without a row is on an unavailable machine. */
 	return plan->n_slots != committed;
 }
 
@@ -125,7 +126,7 @@ static void find_changes(struct planning *planning)
 	else
 		plan->changes = input->manifest->n_services || input->manifest->n_volumes ||
 				input->manifest->grants.count;
-	/* A refused plan does not count as one without changes. */
+	/* A refused plan always counts as a change. */
 	plan->changes |= plan->n_refusals > 0 || manifest_missing(input) ||
 			 slots_change(planning) || volumes_change(planning);
 	for (size_t i = 0; i < plan->n_routes; i++)
@@ -146,7 +147,7 @@ static void plan_slots(struct planning *planning)
 		placings[i] = placing_of(planning, &manifest->services[i]);
 		slots_select(&placings[i]);
 	}
-	/* All that stays first: what is new takes what they leave. */
+	/* Existing slots are handled first, so that new slots get only the remaining capacity. */
 	for (size_t i = 0; i < manifest->n_services; i++)
 		slots_stay(&placings[i]);
 	for (size_t i = 0; i < manifest->n_services; i++) {
@@ -187,9 +188,9 @@ struct plan *plan_make(const struct plan_input *input)
 	head_take_routes(planning.wanted, input->manifest);
 	listens_make(&planning);
 	hosts_make(&planning);
-	name_unreachable(&planning);
-	name_open(&planning);
-	name_missing(&planning);
+	warn_unreachable(&planning);
+	warn_open(&planning);
+	warn_missing(&planning);
 	volumes_check(&planning);
 	routes_check(&planning);
 	plan_slots(&planning);

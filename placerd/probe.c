@@ -1,11 +1,11 @@
-/* Probe: this machine's state, from the kernel's files and from agentd, which alone reaches the
+/* Probe: collects this machine's state from /proc and from agentd, which has access to the
  * engine. */
 #include <sys/utsname.h>
 #include <unistd.h>
 
 #include "placerd/placerd.h"
 
-/* /proc/net/tcp of a busy gateway has 150 bytes a connection. */
+/* /proc/net/tcp has 150 bytes per connection, and a busy gateway has many connections. */
 #define PROC_FILE_MAX (16u * 1024 * 1024)
 
 struct probing {
@@ -57,7 +57,7 @@ static void read_kernel(const struct placerd *placerd, struct probe *probe)
 	probe->gateway_address = xstrdup(placerd->config->gateway_address);
 }
 
-/* Called after agentd's answer, whose ports have owners. */
+/* Must follow take_listed, so that ports published by containers keep their owners. */
 static void read_ports(const struct placerd *placerd, struct probe *probe)
 {
 	static const struct {

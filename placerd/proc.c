@@ -1,4 +1,4 @@
-/* The kernel's texts: what /proc says about memory, load and listening ports. */
+/* Proc (pure): parses memory, load and listening ports from the files in /proc. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 
 #define TCP_LISTEN 0x0A
 #define UDP_UNCONNECTED 0x07
-#define LINE_START 100 /* characters of a line that have its addresses and its state */
+#define LINE_START 100 /* length of the line prefix with addresses and state */
 
 uint64_t proc_meminfo(const char *text, const char *key)
 {
@@ -33,8 +33,8 @@ double proc_loadavg(const char *text)
 	return end == text || !(load >= 0) ? 0 : load;
 }
 
-/* Words of 32 bits in the machine's byte order, as hexadecimal digits: one of IPv4, four of IPv6.
- */
+/* The address consists of hexadecimal 32-bit words in host byte order: one for IPv4, four for
+ * IPv6. */
 static int address_parse(const char *digits, char *ret, size_t size)
 {
 	uint32_t words[4];
@@ -63,8 +63,9 @@ static void add_port(struct probe *probe, int64_t port, enum protocol protocol, 
 	};
 }
 
-/* `  sl  local_address rem_address   st …`, a line of titles first; addresses are HEX:PORT. The line
- * is copied because sscanf reads its text to the end, which may be megabytes away. */
+/* After a header line, each line is `sl local_address rem_address st …`, with addresses as
+ * HEX:PORT. The line is copied because sscanf calls strlen on its input, which may be megabytes
+ * long. */
 void proc_listeners(const char *text, enum protocol protocol, struct probe *probe)
 {
 	unsigned wanted = protocol == PROTOCOL_TCP ? TCP_LISTEN : UDP_UNCONNECTED;

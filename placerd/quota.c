@@ -16,7 +16,7 @@ static void on_refusal(const char *path, const char *message, void *userdata)
 		    "%s", message);
 }
 
-/* Slots that are replaced count once: what the namespace has after the deploy. */
+/* Checks the usage after the deploy, so a slot that is replaced counts once. */
 static void check_sum(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
@@ -38,7 +38,8 @@ void quota_check(struct planning *planning)
 	const struct plan_input *input = planning->input;
 	const char *ns = input->manifest->ns;
 	_cleanup_free_ char *hint = xasprintf(
-		"`ployzctl ns policy %s` shows the policy, and with KEY=VALUE changes it", ns);
+		"run `ployzctl ns policy %s` to show the policy, or add KEY=VALUE to change it",
+		ns);
 
 	for (size_t i = 0; i < input->manifest->n_services; i++) {
 		struct reporting reporting = { planning, &input->manifest->services[i], hint };

@@ -1,4 +1,4 @@
-/* Routes: refuses routes that conflict, and lists what changes in those of the head. */
+/* Routes (pure): refuses conflicting routes and lists the changes to the committed routes. */
 #include "placerd/placerd.h"
 
 static void add_listens(struct planning *planning, const struct head *head)
@@ -63,8 +63,8 @@ static bool was_claimed(const struct plan_input *input, const char *key)
 	return false;
 }
 
-/* The program that listens on a tcp route's port at this machine's gateway address, or NULL. Owned
- * by the caller. */
+/* Describes the program that listens on this port at the machine's gateway address, or returns
+ * NULL. The caller owns the string. */
 static char *listener(const struct probe *probe, int64_t port, bool *ret_known)
 {
 	*ret_known = true;
@@ -129,9 +129,9 @@ static const struct head_route *committed_route(const struct planning *planning,
 	return planning->input->head ? head_route(planning->input->head, key) : NULL;
 }
 
-/* Warns of routes in another namespace that lose their grant with this plan: no gateway serves them
- * afterwards. */
-static void name_ungranted(struct planning *planning, const struct head *other,
+/* Warns about routes of another namespace that lose their grant with this plan and will no longer
+ * be served. */
+static void warn_ungranted(struct planning *planning, const struct head *other,
 			   const struct route_owners *before, const struct route_owners *after)
 {
 	for (size_t i = 0; i < other->n_routes; i++) {
@@ -165,7 +165,7 @@ static void check_grants(struct planning *planning, const struct route_owners *o
 	known.unreadable = input->routes->unreadable;
 	after = route_owners_new(&known);
 	for (size_t i = 0; i < input->n_others; i++)
-		name_ungranted(planning, input->others[i].head, owners, after);
+		warn_ungranted(planning, input->others[i].head, owners, after);
 }
 
 void routes_check(struct planning *planning)

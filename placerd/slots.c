@@ -1,4 +1,4 @@
-/* Slots: which slots of a service stay, are replaced, are new or are removed. */
+/* Slots (pure): decides which slots of a service are kept, replaced, started or removed. */
 #include "placerd/placerd.h"
 
 static bool is_global(const struct service *service)
@@ -45,8 +45,8 @@ static bool is_planned_on(const struct placing *placing, const char *machine)
 	return false;
 }
 
-/* Binds the service's volumes to the row's machine; the row's reason names those that it creates.
- */
+/* Binds the service's volumes to the row's machine, and adds the new volumes to the row's
+ * reason. */
 static void settle(struct placing *placing, struct plan_slot *row)
 {
 	_cleanup_(strv_freep) char **created = volumes_settle(placing, row->machine);
@@ -77,7 +77,8 @@ static void keep(struct placing *placing, struct host *host, const struct slot *
 	settle(placing, row);
 }
 
-/* Whether the old instance stops first or last decides whether both have to fit. */
+/* Replaces an instance on its machine if possible. With start-first, both instances must fit
+ * there. */
 static bool replace_here(struct placing *placing, struct host *host, const struct slot *slot,
 			 const struct instance *seen, const char *why)
 {
@@ -116,7 +117,7 @@ static char *not_running(const struct slot *slot, const struct instance *seen)
 			 seen->reason ? seen->reason : "");
 }
 
-/* Where it is now, one slot of the head. */
+/* Keeps or replaces one committed slot on its current machine, if possible. */
 static void stay(struct placing *placing, const struct slot *slot)
 {
 	struct host *host = host_find(placing->planning, slot->machine);
@@ -148,14 +149,14 @@ static void stay(struct placing *placing, const struct slot *slot)
 
 void slots_stay(struct placing *placing)
 {
-	/* A head with a duplicate slot number is invalid; the first one counts. */
+	/* If an invalid head repeats a slot number, only the first slot is used. */
 	for (size_t i = 0; i < placing->n_kept; i++)
 		if (!is_planned(placing, placing->kept[i]->slot))
 			stay(placing, placing->kept[i]);
 }
 
-/* Why the slot does not stay where the head has it, as text; *ret_old its instance, when that can
- * be removed. Owned by the caller. */
+/* Returns why the slot moves to another machine; owned by the caller. Sets *ret_old to its old
+ * instance if that can be removed. */
 static char *why_moved(struct placing *placing, const struct slot *slot, const char **ret_old)
 {
 	const struct host *host = host_find(placing->planning, slot->machine);
@@ -204,8 +205,8 @@ static bool is_kept_on(const struct placing *placing, const char *machine)
 	return false;
 }
 
-/* A machine that only lacks capacity, an image or a port is named in a warning and left out; the
- * others get theirs. */
+/* Places one slot on each eligible machine. A machine that lacks only capacity, the image or a port
+ * is skipped with a warning. */
 static void place_global(struct placing *placing)
 {
 	struct planning *planning = placing->planning;
@@ -217,7 +218,7 @@ static void place_global(struct placing *placing)
 		_cleanup_free_ char *why = NULL;
 		enum filter filter;
 
-		/* What is kept there and has no row is refused already. */
+		/* A kept slot without a row has already caused a refusal. */
 		if (is_planned_on(placing, host->view->member->id) ||
 		    is_kept_on(placing, host->view->member->id)) {
 			any = true;
@@ -239,7 +240,7 @@ static void place_global(struct placing *placing)
 		filter_refuse(placing, -1);
 }
 
-/* False: no machine can take it, which is refused. */
+/* If no machine is eligible, adds a refusal and returns false. */
 static bool place_slot(struct placing *placing, int64_t number, const struct slot *slot)
 {
 	_cleanup_free_ char *choice = NULL;
@@ -253,8 +254,8 @@ static bool place_slot(struct placing *placing, int64_t number, const struct slo
 	return true;
 }
 
-/* First the kept slots that have to move, then the slots of lost machines, then the lowest free
- * numbers. */
+/* Places the kept slots that must move, then the slots of unavailable machines, then new slots with
+ * the lowest free numbers. */
 void slots_place(struct placing *placing)
 {
 	int64_t replicas = placing->service->replicas, number = 0;
@@ -290,7 +291,7 @@ void slots_place(struct placing *placing)
 void slots_remove_services(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
-	bool all = !input->manifest->n_services; /* one warning covers all: see plan.c */
+	bool all = !input->manifest->n_services; /* plan.c then adds a single warning */
 
 	for (size_t i = 0; input->head && i < input->head->n_services; i++) {
 		const struct head_service *service = &input->head->services[i];

@@ -1,10 +1,10 @@
-/* Snapshot: PLOYZ_INTENT as the store's leader has it: heads, members, regions, claims, and the
- * policy of the planned namespace. */
+/* Snapshot: reads heads, members, regions, claims and one namespace's policy from the store's
+ * leader. */
 #include "placerd/placerd.h"
 
 struct snapshot_reading {
-	char *ns;      /* namespace whose last entry has to be at `head` or later */
-	uint64_t head; /* 0: any */
+	char *ns;      /* the planned namespace */
+	uint64_t head; /* minimum sequence of its last entry; 0 for any */
 	uint64_t last; /* sequence of the last entry of `ns` so far; 0: none */
 	snapshot_fn fn;
 	void *userdata;
@@ -121,7 +121,7 @@ static bool is_complete(const struct snapshot *s)
 	return s->reading->live && s->reading->last >= s->reading->head;
 }
 
-/* Ends the reading and reports it. */
+/* Stops reading and calls the callback. */
 static void finish(struct snapshot *s, const struct failure *failure)
 {
 	snapshot_fn fn = s->reading->fn;
@@ -195,7 +195,7 @@ static void on_restart(void *userdata)
 	s->reading->live = false;
 }
 
-/* The follower retries by itself; a store that is being started answers within a second or two. */
+/* The follower retries automatically; a restarting store answers within two seconds. */
 static void on_lost(const struct failure *why, void *userdata)
 {
 	struct snapshot *s = userdata;
@@ -212,7 +212,7 @@ static void on_deadline(void *userdata)
 	const struct snapshot_reading *reading = s->reading;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (is_complete(s)) { /* became live in the same turn of the event loop */
+	if (is_complete(s)) { /* completed in this iteration of the event loop */
 		complete(s);
 		return;
 	}

@@ -1,4 +1,4 @@
-/* Volume: a slot must be on the machine with the data of its volumes, which the head records. */
+/* Volume (pure): binds slots to the machines that hold their volumes. */
 #include "placerd/placerd.h"
 
 static const struct volume *mounted(const struct planning *planning, const struct mount *mount)
@@ -14,7 +14,7 @@ static const struct head_volume *recorded(const struct planning *planning, const
 	return head ? head_volume(head, volume, machine) : NULL;
 }
 
-/* The plan's row of a volume: on this machine, or (machine NULL) any. */
+/* Returns the plan's row for a volume on this machine (NULL: on any machine), or NULL. */
 static const struct plan_volume *planned(const struct planning *planning, const char *volume,
 					 const char *machine)
 {
@@ -47,7 +47,8 @@ char *volume_elsewhere(const struct placing *placing, const char *machine)
 		row = planned(planning, volume->name, NULL);
 		if (row && !streq(row->machine, machine))
 			return located(planning, volume->name, row->machine);
-		/* A volume that was shared until now is on several machines: any of them fits. */
+		/* A previously shared volume exists on several machines, any of which is
+		 * eligible. */
 		record = row ? NULL : recorded(planning, volume->name, NULL);
 		if (record && !recorded(planning, volume->name, machine))
 			return located(planning, volume->name, record->machine);
@@ -109,7 +110,7 @@ static int compare_rows(const void *a, const void *b)
 	return by_name ? by_name : strcmp(x->machine, y->machine);
 }
 
-/* Rows of mounted volumes stay, also on machines without a slot. */
+/* A mounted volume keeps all its rows, even on machines that have no slot. */
 void volumes_plan(struct planning *planning)
 {
 	const struct manifest *manifest = planning->input->manifest;
@@ -153,7 +154,7 @@ static void check_driver(struct planning *planning, const struct volume *volume)
 	else if (record && record->driver != VOLUME_AUTO && volume->driver != VOLUME_AUTO &&
 		 record->driver != volume->driver)
 		plan_refuse(planning, xasprintf("volumes.%s.driver", volume->name),
-			    "omit `driver`, or use a volume of another name",
+			    "omit `driver`, or use a volume with a different name",
 			    "volume %s on machine %s has the driver %s, which cannot be changed",
 			    volume->name, record->machine, volume_driver_names[record->driver]);
 }

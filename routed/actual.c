@@ -1,7 +1,7 @@
-/* Actual: what HAProxy reports about itself, its servers and its map (pure). */
+/* Actual (pure): parses HAProxy's reports about its process, servers and map. */
 #include "routed/routed.h"
 
-/* Admin state of `show servers state` (state file version 1). */
+/* Bits of the admin state in `show servers state` (format version 1). */
 #define ADMIN_MAINT 0x01
 #define ADMIN_DRAIN 0x08
 
@@ -15,7 +15,7 @@ void actual_clear(struct actual *actual)
 	free(actual->servers);
 	free(actual->version);
 	map_clear(&actual->backends, free);
-	map_clear(&actual->places, NULL);
+	map_clear(&actual->server_index, NULL);
 	map_clear(&actual->map, free);
 	*actual = (struct actual){ 0 };
 }
@@ -28,21 +28,21 @@ bool actual_has_backend(const struct actual *actual, const char *name)
 struct actual_server *actual_server(const struct actual *actual, const char *backend,
 				    const char *name)
 {
-	_cleanup_free_ char *place = xasprintf("%s/%s", backend, name);
-	uintptr_t at = (uintptr_t)map_get(&actual->places, place);
+	_cleanup_free_ char *key = xasprintf("%s/%s", backend, name);
+	uintptr_t at = (uintptr_t)map_get(&actual->server_index, key);
 
 	return at ? &actual->servers[at - 1] : NULL;
 }
 
 void actual_add(struct actual *actual, const struct actual_server *server)
 {
-	_cleanup_free_ char *place = xasprintf("%s/%s", server->backend, server->name);
+	_cleanup_free_ char *key = xasprintf("%s/%s", server->backend, server->name);
 
 	*array_add(actual->servers, actual->n_servers) = *server;
-	map_put(&actual->places, place, (void *)(uintptr_t)actual->n_servers);
+	map_put(&actual->server_index, key, (void *)(uintptr_t)actual->n_servers);
 }
 
-/* Names are sent back in commands, so a name that would end a command is refused. */
+/* Names are later used in commands, so a name must not contain a command separator. */
 static bool is_word(const char *s)
 {
 	for (; *s; s++)
@@ -123,9 +123,9 @@ int actual_read_servers(struct actual *actual, const char *reply)
 	return 0;
 }
 
-/* A line of `show stat` as CSV: pxname, svname, qcur, qmax, scur, … `scur` counts a session from
- * the moment it is assigned to the server; `show servers conn` misses some of a server that the
- * configuration names. 1: of a server; 0: another line; -EBADMSG. */
+/* Parses a CSV line of `show stat`: pxname, svname, qcur, qmax, scur, … `scur` counts a session as
+ * soon as it is assigned to the server, whereas `show servers conn` misses some sessions of
+ * statically configured servers. Returns 1 for a server, 0 for another line, or -EBADMSG. */
 static int read_stat(const char *line, char **ret_backend, char **ret_server, int64_t *ret_sessions)
 {
 	_cleanup_(strv_freep) char **words = strv_split(line, ",");
@@ -139,7 +139,7 @@ static int read_stat(const char *line, char **ret_backend, char **ret_server, in
 	return 1;
 }
 
-/* Adds to the known servers; with `make`, unknown ones are added. */
+/* Adds the session counts to the known servers. If `make` is set, unknown servers are created. */
 static int read_stats(struct actual *actual, const char *reply, bool make)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
@@ -177,7 +177,7 @@ int actual_read_older(struct actual *older, const char *reply)
 	return read_stats(older, reply, true);
 }
 
-/* Lines `PID worker …` behind `# old workers`. */
+/* Old processes are listed as `PID worker …` after the line `# old workers`. */
 char *actual_older_command(const char *reply)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
@@ -198,7 +198,7 @@ char *actual_older_command(const char *reply)
 	return command.size ? strbuf_steal(&command) : NULL;
 }
 
-/* Lines `0x55… KEY VALUE`. Of several lines with one key HAProxy uses the first. */
+/* Each line is `0x55… KEY VALUE`. If a key is repeated, HAProxy uses its first line. */
 int actual_read_map(struct actual *actual, const char *reply)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");

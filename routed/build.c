@@ -1,4 +1,4 @@
-/* Build: the routing table of a view. */
+/* Build (pure): builds the routing table from a view. */
 #include "routed/routed.h"
 
 #include "lib/model/route-path.h"
@@ -8,8 +8,8 @@
 struct build {
 	const struct view *view;
 	struct table *table;
-	struct map keys;     /* map key or tcp key → its `<ns>/<service>` */
-	struct map backends; /* owner → 1 + index in the table's */
+	struct map keys;     /* map key or tcp key → `<ns>/<service>` */
+	struct map backends; /* owner → 1 + index in table->backends */
 	const int64_t *taken;
 	size_t n_taken;
 };
@@ -34,20 +34,20 @@ static enum server_state state_of(int state)
 {
 	if (instance_is_routable((enum instance_state)state))
 		return SERVER_READY;
-	/* A deploy has drained or stopped it; see hold(). */
+	/* A deploy has drained or stopped the instance; see hold(). */
 	return state == INSTANCE_DRAINING || state == INSTANCE_STOPPED ? SERVER_DRAIN : SERVER_DOWN;
 }
 
-/* Whether requests wait for an instance in this state. One that was resumed after a failed switch
- * is unready until it answers again; its deploy is open until then. */
+/* Whether requests wait for an instance in this state. An instance that was resumed after a failed
+ * switch is unready until it passes a probe, and its deploy stays open until then. */
 static bool is_awaited(const struct head *head, int state)
 {
 	return state_of(state) == SERVER_DRAIN || state == INSTANCE_STARTING ||
 	       (state == INSTANCE_UNREADY && head->open);
 }
 
-/* In a stop-first switch the head still names the instances that were taken out of service while
- * nothing else is ready. */
+/* Holds requests if no server is ready. This happens in a stop-first update, while the head still
+ * lists the stopped instances. */
 static void hold(struct table_backend *backend)
 {
 	for (size_t i = 0; i < backend->n_servers; i++)
@@ -77,9 +77,9 @@ static void add_servers(struct build *build, const struct head *head,
 		server = array_add(backend->servers, backend->n_servers);
 		server->instance = xstrdup(slot->instance);
 		server->machine = xstrdup(slot->machine);
-		/* Name and address are inserted into the proxy's configuration and commands, and
-		 * the proxy reaches more than containers do: an instance whose name is invalid, or
-		 * whose address is not one of its machine's containers, gets no traffic. */
+		/* The name and address end up in HAProxy's configuration and commands, and HAProxy
+		 * can reach more than containers can. An instance therefore gets no traffic if its
+		 * name is invalid or its address is outside its machine's container range. */
 		if (instance_id_valid(slot->instance) && !streq(slot->instance, HOLD_SERVER) &&
 		    member_has_container(view_member(build->view, slot->machine), address))
 			server->address = xstrdup(address);
@@ -115,8 +115,8 @@ static const char *backend_for(struct build *build, const struct head *head,
 
 /* ---- routes ---- */
 
-/* A route whose key does not match its host, path or port: claims are on keys, but traffic follows
- * the other fields. */
+/* Refuses a malformed route, or one whose key does not match its host, path or port. Claims protect
+ * the key, but traffic is routed by the other fields. */
 static char *refuse_form(const struct table_route *route)
 {
 	_cleanup_free_ char *key = NULL;
@@ -124,38 +124,41 @@ static char *refuse_form(const struct table_route *route)
 
 	if (route->kind == KIND_TCP) {
 		if (route->listen < 1)
-			return xstrdup("it names neither a host nor a port to listen on");
+			return xstrdup("the route has neither a host nor a port to listen on");
 		key = route_key_tcp(route->listen);
 	} else {
 		if (!hostname_valid(route->host))
 			return xasprintf("'%s' is not a host name", route->host);
-		/* A path could end a line of the map or a command. */
+		/* An invalid path could inject a line into the map or a command. */
 		why = route_path_error(route->path);
 		if (why)
 			return why;
 		key = route_key_http(route->host, route->path);
 	}
-	return streq(key, route->key) ? NULL
-				      : xasprintf("the head names it %s, not %s", route->key, key);
+	return streq(key, route->key)
+		       ? NULL
+		       : xasprintf("its key in the committed state is %s, but should be %s",
+				   route->key, key);
 }
 
-/* Routes that this gateway can serve for no namespace. */
+/* Refuses a route that this gateway cannot serve, regardless of claims. */
 static char *refuse_service(const struct build *build, const struct table_route *route,
 			    const struct head_service *service, const struct port *port)
 {
 	if (!service)
-		return xasprintf("the head has no service %s", route->service);
+		return xasprintf("the committed state has no service %s", route->service);
 	if (!port)
 		return xasprintf("service %s has no port '%s'", route->service, route->port);
 	if (port->protocol != PROTOCOL_TCP)
-		return xasprintf("port '%s' is udp", route->port);
+		return xasprintf("port '%s' uses UDP, which the gateway does not support",
+				 route->port);
 	if (route->kind == KIND_HTTP && route->strip &&
 	    route_path_segments(route->path) > STRIP_MAX)
-		return xasprintf("strip removes at most %d segments, %s has %d", STRIP_MAX,
+		return xasprintf("strip removes at most %d segments, but %s has %d", STRIP_MAX,
 				 route->path, route_path_segments(route->path));
 	for (size_t i = 0; route->kind == KIND_TCP && i < build->n_taken; i++)
 		if (build->taken[i] == route->listen)
-			return xasprintf("port %lld is the HTTP gateway's own",
+			return xasprintf("port %lld is used by the HTTP gateway",
 					 (long long)route->listen);
 	return NULL;
 }
@@ -170,7 +173,8 @@ static char *refuse(struct build *build, const struct head *head, const struct h
 	char *why;
 
 	if (wanted - head->routes >= MANIFEST_MAX_ROUTES)
-		return xasprintf("the head has %zu routes, a gateway serves %d of a namespace",
+		return xasprintf("the namespace has %zu routes, but a gateway serves at most %d "
+				 "per namespace",
 				 head->n_routes, MANIFEST_MAX_ROUTES);
 	why = refuse_form(route);
 	if (!why)
@@ -182,7 +186,7 @@ static char *refuse(struct build *build, const struct head *head, const struct h
 	key = route->kind == KIND_HTTP ? table_map_key(route) : xstrdup(route->key);
 	holder = map_get(&build->keys, key);
 	if (holder)
-		return xasprintf("the head names it twice; it is served by %s", holder);
+		return xasprintf("the route is defined twice and is already served by %s", holder);
 	map_put(&build->keys, key, xasprintf("%s/%s", head->ns, route->service));
 	return NULL;
 }
@@ -217,15 +221,15 @@ static void add_route(struct build *build, const struct head *head, const struct
 		route.listen = wanted->listen;
 	}
 	route.error = refuse(build, head, wanted, &route, service, port);
-	/* Otherwise the route has an error. */
+	/* refuse() rejects a route without a service or port. */
 	assert(route.error || (service && port));
 	if (!route.error)
 		route.owner = xstrdup(backend_for(build, head, service, port, &route));
 	*array_add(build->table->routes, build->table->n_routes) = route;
 }
 
-/* Whether a host's route can be found without regard to the path. A wildcard covers hosts that may
- * have routes of their own. */
+/* Marks the routes that can be selected by host alone. Wildcards are excluded, because the hosts
+ * that they cover may have their own routes. */
 static void find_alone(struct table *table)
 {
 	_cleanup_(map_clear_borrowed) struct map hosts = MAP_INIT; /* host → its first route */
@@ -246,7 +250,7 @@ static void find_alone(struct table *table)
 
 /* ---- held items, needed facts, ended instances ---- */
 
-/* Every namespace with a route that needs the claim with this key. */
+/* Adds the namespaces that hold or need the claim with this token. */
 static void add_claimants(const struct build *build, const char *token, struct table_held *held)
 {
 	_cleanup_free_ char *key = view_claim_key(token);

@@ -1,5 +1,4 @@
-/* Bus: the endpoints applied, drained and routes; every daemon has `status`. routed sends no
- * requests of its own. */
+/* Bus: the endpoints applied, drained, routes and status. */
 #include "routed/routed.h"
 
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)

@@ -1,8 +1,8 @@
 /* Confirmation: answers `applied` and `drained` requests once HAProxy has the wanted state. */
 #include "routed/routed.h"
 
-/* HAProxy does not count a connection yet that was assigned its server a moment ago: two polls have
- * to agree. */
+/* HAProxy may not yet count a connection that was just assigned to a server, so two consecutive
+ * polls must find no connection. */
 #define QUIET_POLLS 2
 
 /* Whether `applied` covers `wanted`; any applied table covers an empty `wanted`. */
@@ -13,8 +13,8 @@ static bool reached(const struct watermark *applied, const struct watermark *wan
 	return watermark_reached(applied, wanted);
 }
 
-/* An item is reported as held back only once the view covers the wanted entries: one of them may be
- * what replaces the bad entry. A head that waits for its facts is not applied before them. */
+/* An undecodable entry is reported only once the view covers the wanted entries, because one of
+ * them may replace it. A head is not confirmed before the facts that it needs. */
 enum confirmation_answer confirmation_decide(const struct table *table,
 					     const struct watermark *applied,
 					     const struct applied_request *request)
@@ -35,7 +35,7 @@ static const struct watermark *applied_watermark(const struct routed *routed)
 	return routed->applied.version ? &routed->applied.watermark : NULL;
 }
 
-/* The routes of a namespace (NULL: of all) that are not served, as `KEY: reason`; owned by the
+/* Lists the unserved routes of a namespace (NULL: all namespaces) as `KEY: reason`; owned by the
  * caller. */
 static char **unserved(const struct routed *routed, const char *ns)
 {
@@ -54,7 +54,7 @@ static char **unserved(const struct routed *routed, const char *ns)
 	return list;
 }
 
-/* Answers the call if it can be answered now. */
+/* Answers the call if possible, and returns whether it did. */
 static bool answer_applied(struct routed *routed, struct bus_call *call)
 {
 	const struct applied_request *request = bus_call_request(call);
@@ -79,7 +79,7 @@ static bool answer_applied(struct routed *routed, struct bus_call *call)
 	return true;
 }
 
-/* The message has the known reason, or the gateway's watermark. */
+/* Refuses the call, stating the known error or else the watermark that the gateway has applied. */
 static void refuse(struct routed *routed, struct bus_call *call, const struct watermark *wanted)
 {
 	_cleanup_free_ char *text = watermark_text(wanted);
@@ -89,7 +89,8 @@ static void refuse(struct routed *routed, struct bus_call *call, const struct wa
 					      : xstrdup("the gateway has applied nothing yet");
 	const char *error = routed_error(routed);
 
-	bus_call_failf(call, FAILURE_NOT_READY, "`ployzctl status` shows the gateway; then retry",
+	bus_call_failf(call, FAILURE_NOT_READY,
+		       "check the gateway with `ployzctl status`, then retry",
 		       "cannot confirm %s: %s", text, error ? error : so_far);
 }
 
@@ -145,7 +146,7 @@ static bool is_countable(const struct routed *routed, const struct drained_reque
 	return routed->known && applied && reached(applied, &request->wanted);
 }
 
-/* Whether the connections may have been counted before HAProxy got the command to drain. */
+/* Whether the connections may have been counted before HAProxy received the drain command. */
 static bool may_be_older(const struct routed *routed, char *const *instances)
 {
 	for (size_t i = 0; routed->sent && i < routed->actual.n_servers; i++)

@@ -1,4 +1,4 @@
-/* Diff (pure): the commands that change the proxy's state to that of the table. */
+/* Diff (pure): computes the commands that change HAProxy's state to match the table. */
 #include "routed/routed.h"
 
 void diff_clear(struct diff *diff)
@@ -9,7 +9,7 @@ void diff_clear(struct diff *diff)
 	*diff = (struct diff){ 0 };
 }
 
-/* The pool's number in `p7`, or 0. */
+/* The slot number in a backend name such as `p7`, or 0. */
 static int64_t slot_number(const char *backend)
 {
 	int64_t slot;
@@ -22,15 +22,15 @@ static bool is_hold(const struct actual_server *server)
 	return streq(server->name, HOLD_SERVER);
 }
 
-/* Whether requests may still refer to this server: those in progress, and those between two
- * attempts to connect, which HAProxy does not count. 2.6 does not look for the latter when it
- * deletes a server. */
+/* Whether requests may still refer to this server. These include requests between two connection
+ * attempts, which HAProxy does not count and which HAProxy 2.6 overlooks when it deletes a
+ * server. */
 static bool is_used(const struct actual_server *server)
 {
 	return server->state != SERVER_DOWN || server->connections || server->changed_s < CLOSED_S;
 }
 
-/* One bit for each number. */
+/* A bit set of slot numbers. */
 struct numbers {
 	uint8_t bits[SLOT_MAX / 8 + 1];
 };
@@ -45,12 +45,12 @@ static void numbers_add(struct numbers *numbers, int64_t number)
 	numbers->bits[number / 8] |= (uint8_t)(1u << number % 8);
 }
 
-/* The HTTP backends of the proxy, by number. */
+/* The allocation state of HAProxy's HTTP backends. */
 struct slots {
-	struct map owners;    /* owner → number, by the proxy's map */
-	struct numbers busy;  /* the proxy still uses it: by its map, or by a server */
-	struct numbers taken; /* a backend of the table has it */
-	int64_t next;	      /* no lower one is free */
+	struct map owners;    /* owner → slot, according to HAProxy's map */
+	struct numbers busy;  /* still used by HAProxy's map or by a server */
+	struct numbers taken; /* assigned to a backend of the table */
+	int64_t next;	      /* lowest slot that may be free */
 };
 
 static void slots_free(struct slots *slots)
@@ -73,7 +73,8 @@ static struct slots *slots_new(const struct table *table, const struct actual *a
 		int64_t slot = parts ? slot_number(parts[0]) : 0;
 
 		numbers_add(&slots->busy, slot);
-		/* A slot without a backend in the proxy would need every backend before it. */
+		/* Ignore slots that HAProxy has no backend for: keeping one would grow the pool up
+		 * to its number. */
 		if (strv_count(parts) == 3 && slot && actual_has_backend(actual, parts[0]) &&
 		    !map_get(&slots->owners, parts[2]))
 			map_put(&slots->owners, parts[2], (void *)(uintptr_t)slot);
@@ -92,7 +93,7 @@ static void take_slot(struct slots *slots, struct table_backend *backend, int64_
 	numbers_add(&slots->taken, slot);
 }
 
-/* 0: there is none. */
+/* Returns the lowest free slot, or 0 if there is none. */
 static int64_t free_slot(struct slots *slots)
 {
 	while (slots->next <= SLOT_MAX &&
@@ -109,7 +110,7 @@ static bool has_server(const struct table_backend *backend, const char *name)
 	return false;
 }
 
-/* Of a value in the map; 0: it has none. */
+/* Returns the slot in a map value, or 0 if it has none. */
 static int64_t value_slot(const char *value)
 {
 	char *end = NULL;
@@ -118,13 +119,14 @@ static int64_t value_slot(const char *value)
 	return slot > 0 && slot <= SLOT_MAX && *end == '|' ? slot : 0;
 }
 
-/* The table's slots may come from a saved table that is older than the proxy's state: a slot that
- * the proxy uses for another owner would mix the requests of both. */
+/* Unassigns slots that HAProxy uses for another owner, which would mix the requests of two
+ * services. This can happen if the slots come from a saved table that is older than HAProxy's
+ * state. */
 static void release_slots(struct table *table, const struct actual *actual)
 {
 	_cleanup_free_ struct table_backend **users =
 		xcalloc(SLOT_MAX + 1, sizeof(struct table_backend *));
-	struct numbers own = { 0 }; /* the proxy's map has them for the same owner */
+	struct numbers own = { 0 }; /* slots with the same owner in HAProxy's map */
 
 	for (size_t i = 0; i < table->n_backends; i++)
 		if (table->backends[i].kind == KIND_HTTP)
@@ -192,12 +194,13 @@ static void reload(struct diff *diff, char *why)
 		diff->reload = why;
 }
 
-/* Without these words HAProxy 2.6 opens a connection for each request to a server that is added at
- * run time: its defaults are those of the configuration only. */
+/* Without these options, HAProxy 2.6 opens a new connection for each request to a server that was
+ * added at run time, because defaults apply only to statically configured servers. */
 #define POOL "pool-purge-delay 5s pool-max-conn -1"
 
-/* HAProxy closes its idle connections to the old address, but keeps one that becomes idle later,
- * and would send further requests there. The address may be another instance's by then. */
+/* When the address changes, HAProxy closes only the connections that are idle. It would reuse the
+ * others later, when the old address may belong to another instance, so they are shut down
+ * first. */
 static void move_server(struct diff *diff, const char *backend, const struct table_server *wanted)
 {
 	command(diff, xasprintf("shutdown sessions server %s/%s", backend, wanted->instance));
@@ -205,7 +208,7 @@ static void move_server(struct diff *diff, const char *backend, const struct tab
 				wanted->address, (long long)wanted->port));
 }
 
-/* New servers get connections before anything else changes. */
+/* Servers are opened first, so that they are ready before any other change. */
 static void open_server(struct diff *diff, const struct actual *actual, const char *backend,
 			const struct table_server *wanted)
 {
@@ -220,8 +223,8 @@ static void open_server(struct diff *diff, const struct actual *actual, const ch
 		command(diff, xasprintf("set server %s/%s state ready", backend, wanted->instance));
 }
 
-/* It is closed, not deleted, when it is no longer needed: requests that wait for their next retry
- * may still refer to it. */
+/* The hold server is later disabled rather than deleted, because requests that wait for a retry may
+ * still refer to it. */
 static void open_hold(struct diff *diff, const struct actual *actual, const char *backend)
 {
 	const struct actual_server *server = actual_server(actual, backend, HOLD_SERVER);
@@ -257,7 +260,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 	}
 }
 
-/* Whether a value of the map leads to a service of the owner's namespace. */
+/* Whether a map value points to a service in the same namespace as `owner`. */
 static bool is_of_namespace(const char *value, const char *owner)
 {
 	const char *bar = strrchr(value, '|');
@@ -265,8 +268,7 @@ static bool is_of_namespace(const char *value, const char *owner)
 	return bar && strncmp(bar + 1, owner, strcspn(owner, "/") + 1) == 0;
 }
 
-/* One command per key, each of which is atomic in the proxy: first new and changed keys, then
- * deleted ones. */
+/* Emits one atomic command per key: first for new and changed keys, then for deleted keys. */
 static void change_map(const struct table *table, const struct actual *actual, const char *map,
 		       struct diff *diff)
 {
@@ -283,8 +285,9 @@ static void change_map(const struct table *table, const struct actual *actual, c
 			continue;
 		key = table_map_key(route);
 		now = map_get(&actual->map, key);
-		/* Until a reload makes the backend, the host keeps its service. One that another
-		 * namespace has taken over is not served: the reload may fail. */
+		/* Until a reload creates the backend, the host keeps its old service. If another
+		 * namespace has taken over the host, the old entry is deleted now, because the
+		 * reload may fail. */
 		if (!actual_has_backend(actual, name)) {
 			if (!now || is_of_namespace(now, route->owner))
 				map_put(&wanted, key, (void *)route);
@@ -313,7 +316,7 @@ static bool is_wanted(const struct table_backend *backend, const struct actual_s
 	return false;
 }
 
-/* Backends of the table by their names in the proxy. */
+/* Indexes the table's backends by their names in HAProxy. */
 static void name_backends(const struct table *table, struct map *ret)
 {
 	for (size_t i = 0; i < table->n_backends; i++) {
@@ -334,9 +337,9 @@ static bool is_lost(const struct table_backend *backend, const char *instance)
 	return false;
 }
 
-/* A server that is no longer wanted gets no new connections and is deleted after its last one. Not
- * all of them end with its process: a container's network disappears with the data it still had to
- * send, and no end of the connection is ever sent. */
+/* A server that is no longer wanted gets no new connections and is deleted after its last
+ * connection closes. Connections to an exited instance are shut down explicitly, because a
+ * container's network can disappear before the FIN is sent. */
 static void close_servers(const struct table *table, const struct map *names,
 			  const struct actual *actual, struct diff *diff)
 {
@@ -366,12 +369,12 @@ static void close_servers(const struct table *table, const struct map *names,
 	}
 }
 
-/* A port without a route is released. */
+/* Requests a reload to release each port that no longer has a route. */
 static void close_listens(const struct map *names, const struct actual *actual, struct diff *diff)
 {
 	for (struct map_item *i = NULL; (i = map_next(&actual->backends, i));)
 		if (str_starts(i->key, "tcp-") && !map_get(names, i->key))
-			reload(diff, xasprintf("port %.*s has no route any more",
+			reload(diff, xasprintf("port %.*s no longer has a route",
 					       (int)strcspn(i->key + strlen("tcp-"), "-"),
 					       i->key + strlen("tcp-")));
 }

@@ -1,5 +1,4 @@
-/* Follow: entries go into the view; a complete view becomes a table. meshd reports the machines
- * that this one reaches. */
+/* Follow: updates the table from the store and from the reachability reports of meshd. */
 #include "routed/routed.h"
 
 static void on_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
@@ -14,7 +13,7 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 			    (const char *)map_get(&routed->view.errors, subject));
 	foreign = view_foreign(&routed->view, subject);
 	if (foreign)
-		log_warning("%s; it gets no requests", foreign);
+		log_warning("%s; the instance receives no requests", foreign);
 }
 
 static void on_settled(const struct watermark *applied, void *userdata)

@@ -1,4 +1,4 @@
-/* Sessions on HAProxy's sockets: commands go out, replies are gathered. */
+/* HAProxy: sends commands to its sockets and collects the replies. */
 #include "routed/routed.h"
 
 #include <sys/epoll.h>
@@ -6,19 +6,19 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define PROMPT "\n> " /* what ends a reply in prompt mode */
+#define PROMPT "\n> " /* terminates each reply in prompt mode */
 
 struct session {
 	int fd;
 	sd_event_source *source;
-	struct timer *timer; /* the time limit; after a failed connect, what reports it */
-	int error;	     /* of that connect */
+	struct timer *timer; /* timeout; also reports a failed connect */
+	int error;	     /* error of the connect, or 0 */
 	struct strbuf out, in;
-	size_t scanned; /* bytes of `in` in which no prompt begins */
-	size_t wanted;	/* replies, including the one to `prompt` */
+	size_t scanned; /* bytes of `in` already searched for a prompt */
+	size_t wanted;	/* expected replies, including the reply to `prompt` */
 	char **replies;
 	size_t n_replies;
-	bool master; /* one reply, ended by the end of the connection */
+	bool master; /* a single reply, terminated by end of file */
 	session_fn fn;
 	void *userdata;
 };
@@ -43,7 +43,7 @@ static void finish(struct session *session, int error)
 
 	sd_event_source_set_enabled(session->source, SD_EVENT_OFF);
 	timer_disarm(session->timer);
-	/* The first reply is the one to `prompt`. */
+	/* Skip the reply to `prompt`. */
 	session->fn(error, error ? NULL : session->replies + (session->master ? 0 : 1),
 		    session->userdata);
 }
@@ -72,7 +72,7 @@ static void gather(struct session *session)
 		session->in.size > strlen(PROMPT) ? session->in.size - strlen(PROMPT) : 0;
 }
 
-/* 1: complete; 0: more is to come. */
+/* Returns 1 if all replies have arrived, 0 if more are expected, or a negative errno. */
 static int receive(struct session *session)
 {
 	char piece[16384];
@@ -107,7 +107,7 @@ static int transmit(struct session *session)
 	if (session->out.size)
 		return 0;
 	sd_event_source_set_io_events(session->source, EPOLLIN);
-	/* The master ends the connection once it has answered and its input is closed. */
+	/* The master closes the connection once it has answered and its input is closed. */
 	if (session->master)
 		shutdown(session->fd, SHUT_WR);
 	return 0;

@@ -1,4 +1,4 @@
-/* Prepare: the files that HAProxy starts from, and the saved table. */
+/* Prepare: writes the files that HAProxy loads at startup, and saves and loads the table. */
 #include "routed/routed.h"
 
 #include <arpa/inet.h>
@@ -8,7 +8,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* Above what the streams can hold for one gateway. */
+/* More than the streams can hold for one gateway. */
 #define SAVED_MAX_BYTES (256u * 1024 * 1024)
 
 void prepare_paths(struct routed *routed)
@@ -51,11 +51,12 @@ struct table *prepare_saved(const struct routed_config *config, json_t **ret_ent
 	return table;
 }
 
-/* A running HAProxy gets the table through its sockets; one that starts has only the files. */
+/* A running HAProxy is updated through its sockets, so a write error affects only a restarted
+ * HAProxy. */
 static int write_failed(struct routed *routed, const char *path, int error)
 {
-	char *why = xasprintf("cannot write %s: %s; an HAProxy that starts now has older routes, "
-			      "and nothing is confirmed; retrying every second",
+	char *why = xasprintf("cannot write %s: %s; a restarted HAProxy would load outdated "
+			      "routes, and deploys cannot be confirmed; retrying every second",
 			      path, strerror(-error));
 
 	if (!streq(routed->files_error, why))
@@ -68,7 +69,7 @@ static int write_failed(struct routed *routed, const char *path, int error)
 static void write_succeeded(struct routed *routed)
 {
 	if (routed->files_error)
-		log_notice("the gateway's files are written again");
+		log_notice("the gateway's files can be written again");
 	free(steal(routed->files_error));
 }
 
@@ -136,7 +137,7 @@ int prepare_save(struct routed *routed)
 /* 0, or the negative errno of bind or listen. */
 static int try_listen(const char *text, int64_t port)
 {
-	/* IPv6 as [::] */
+	/* An IPv6 address is enclosed in brackets. */
 	_cleanup_free_ char *address =
 		*text == '[' ? xstrndup(text + 1, strcspn(text + 1, "]")) : xstrdup(text);
 	struct sockaddr_in6 in6 = { .sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port) };
@@ -156,7 +157,7 @@ static int try_listen(const char *text, int64_t port)
 	    listen(fd, 1) < 0)
 		r = -errno;
 	close(fd);
-	/* HAProxy may be allowed what this process is not. */
+	/* HAProxy may have privileges that this process lacks. */
 	return r == -EACCES || r == -EPERM ? 0 : r;
 }
 
@@ -180,7 +181,7 @@ static void drop_backend(struct table *table, const char *owner)
 	memset(&table->backends[table->n_backends], 0, sizeof(*backend));
 }
 
-/* The reason that the port cannot be listened on, or NULL; owned by the caller. */
+/* Returns why listening on the port fails, or NULL; owned by the caller. */
 static char *check_listen(const struct routed *routed, const char *port, int64_t listen)
 {
 	int r = try_listen(routed->config->gateway_address, listen);
@@ -201,7 +202,7 @@ static bool is_listening(const struct actual *actual, const char *port)
 	return false;
 }
 
-/* One port that cannot be listened on makes HAProxy refuse its whole configuration. */
+/* HAProxy refuses its whole configuration if it cannot listen on a single port. */
 void prepare_check_listens(struct routed *routed)
 {
 	struct map errors = MAP_INIT;
@@ -213,7 +214,7 @@ void prepare_check_listens(struct routed *routed)
 
 		if (route->kind != KIND_TCP)
 			continue;
-		/* This table was checked already. */
+		/* Keep the error from an earlier check of this table. */
 		if (last && streq(route->error, last))
 			free(map_put(&errors, port, xstrdup(last)));
 		if (!route->owner || is_listening(&routed->actual, port))
@@ -243,8 +244,8 @@ bool prepare_listen_is_free(const struct routed *routed)
 	return false;
 }
 
-/* Whether this gateway's HAProxy runs; then it is the program that uses the ports. Only its answer
- * proves that: on an installed system the service manager listens for it. */
+/* Whether this gateway's HAProxy is running, in which case it is the program that uses the ports. A
+ * successful connect does not prove that, because the service manager may own the socket. */
 static bool master_answers(const char *path)
 {
 	static const char command[] = "show proc\n";
@@ -282,7 +283,7 @@ static int check_binds(const struct routed_config *config)
 				  "gateway-http",
 				  *bind, strerror(-r),
 				  r == -EADDRINUSE ? "stop the program that uses it"
-						   : "make it an address of this machine");
+						   : "assign the address to this machine");
 			return r;
 		}
 	}

@@ -1,4 +1,4 @@
-/* Problems of routed: everything that prevents the gateway from serving the current view. */
+/* Problems: reports what prevents the gateway from serving the current view. */
 #include "routed/routed.h"
 
 char *routed_route_error(const struct routed *routed, const struct table_route *route)
@@ -11,11 +11,11 @@ char *routed_route_error(const struct routed *routed, const struct table_route *
 	/* Without a reload HAProxy has neither more backends nor other ports. */
 	if (routed->known && routed->reload_error && name &&
 	    !actual_has_backend(&routed->actual, name))
-		return xasprintf("HAProxy has no backend for it: %s", routed->reload_error);
+		return xasprintf("HAProxy has no backend for the route: %s", routed->reload_error);
 	return NULL;
 }
 
-/* A process that hangs stops answering before its session fails. */
+/* A hung HAProxy is reported after SILENT_USEC, before its session times out. */
 char *routed_proxy_error(const struct routed *routed)
 {
 	uint64_t silent = boot_now_usec() - routed->answered_usec;
@@ -75,7 +75,7 @@ static void check_machines(const struct routed *routed, struct problem_list *lis
 	}
 }
 
-/* An HAProxy that cannot listen does not start. */
+/* HAProxy does not start if an HTTP port is in use, so the ports are checked too. */
 static void check_proxy(const struct routed *routed, struct problem_list *list)
 {
 	_cleanup_free_ char *error = routed_proxy_error(routed);
@@ -110,7 +110,7 @@ static void check_route(const struct routed *routed, const struct table_route *r
 			      route->ns, route->service, error);
 	if (!problem->route)
 		problem->route = xstrdup(route->key);
-	/* Errors of claims may have their own next step. */
+	/* A claim error may already include a next step. */
 	if (!problem->next || route->kind == KIND_TCP) {
 		free(problem->next);
 		problem->next = xstrdup(route_next_step(route));

@@ -1,7 +1,7 @@
-/* Render: makes haproxy.cfg and its map from a table. */
+/* Render (pure): generates haproxy.cfg and its map from a table. */
 #include "routed/routed.h"
 
-/* The connections of a network are as many as these clients may have. */
+/* A client network may have this many times the connections of a single client. */
 #define NETWORK_CLIENTS 2
 
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
@@ -15,18 +15,18 @@ int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
 	return 0;
 }
 
-/* Where HAProxy runs as a user of its own, its service manager makes the sockets, which belong to
- * routed: ployz-gateway.service.
+/* If HAProxy runs as a separate user, the service manager creates the sockets and makes routed
+ * their owner; see ployz-gateway.service.
  *
- * httpclient: HAProxy's own client is not used, but would read all certificate authorities of this
- * machine at each start, which takes most of the time of a start.
+ * httpclient: HAProxy's HTTP client is unused, but by default it loads all of the machine's CA
+ * certificates, which takes most of the startup time.
  *
- * A process that a reload replaced stays until its last connection has ended: there is no
- * hard-stop-after, which would end living WebSockets after anybody's reload. */
+ * hard-stop-after is not set, so an old process runs until its last connection closes. Otherwise a
+ * reload for one namespace would close the WebSockets of all namespaces. */
 static void render_global(struct strbuf *out, const struct render *render)
 {
-	strbuf_puts(out,
-		    "# Written by routed at each change: what HAProxy starts from. Do not edit.\n");
+	strbuf_puts(out, "# Written by routed at each change and loaded when HAProxy starts. Do "
+			 "not edit.\n");
 	strbuf_printf(out,
 		      "global\n"
 		      "\tfd-hard-limit 100000\n"
@@ -42,54 +42,53 @@ static void render_global(struct strbuf *out, const struct render *render)
 		      (long long)render->head * 2, HEADERS_MAX, render->socket);
 }
 
-/* leastconn: without load it takes servers in turn. With roundrobin a server added at run time can
- * wait for sixteen rounds of the others (measured with 2.6), and a slow one gets as many requests
- * as the rest.
+/* leastconn: without load it uses the servers in turn. With roundrobin, a server added at run time
+ * can be skipped for sixteen rounds (measured with 2.6), and a slow server gets as many requests as
+ * the others.
  *
- * Refused connections are retried each second, 30 times: a service whose instances are being
- * replaced holds its requests as long as a queue would. A request that reached a server is never
- * sent again: one that crashes a server would crash all of them.
+ * Refused connections are retried every second, 30 times, so requests wait while a service's
+ * instances are replaced. A request that has reached a server is never resent, because a request
+ * that crashes one server would crash all of them.
  *
- * abortonclose: a service learns that a client left.
+ * abortonclose: the service sees when a client disconnects.
  *
- * The 503 cannot use nbsrv or another value of a backend: HAProxy 2.6.12 crashes. */
+ * The 503 response must not use nbsrv or another backend value, which crashes HAProxy 2.6.12. */
 static void render_defaults(struct strbuf *out, const struct render *render)
 {
-	strbuf_printf(
-		out,
-		"defaults gateway\n"
-		"\tmode http\n"
-		"\tbalance leastconn\n"
-		"\ttimeout connect 2s\n"
-		"\ttimeout queue 30s\n"
-		"\ttimeout client 5m\n"
-		"\ttimeout server 5m\n"
-		"\ttimeout http-request 10s\n"
-		"\ttimeout http-keep-alive 1m\n"
-		"\ttimeout tunnel 1h\n"
-		"\tretries 30\n"
-		"\toption redispatch 1\n"
-		"\tretry-on conn-failure\n"
-		"\toption abortonclose\n"
-		"\thttp-error status 400 content-type text/plain string \"this is not a valid "
-		"HTTP request, or its head is longer than %lld bytes\\n\"\n",
-		(long long)render->head);
-	strbuf_puts(
-		out,
-		"\thttp-error status 408 content-type text/plain string \"the request did not "
-		"arrive in time\\n\"\n"
-		"\thttp-error status 502 content-type text/plain string \"the service broke off "
-		"its answer, or the answer's head is too long or not valid\\n\"\n"
-		"\thttp-error status 503 content-type text/plain lf-string \"%[var(txn.to),"
-		"field(3,|)] has no ready instance%[srv_id,bool,iif( that accepts connections,)]"
-		"\\n\"\n"
-		"\thttp-error status 504 content-type text/plain string \"the service did not "
-		"answer in time\\n\"\n\n");
+	strbuf_printf(out,
+		      "defaults gateway\n"
+		      "\tmode http\n"
+		      "\tbalance leastconn\n"
+		      "\ttimeout connect 2s\n"
+		      "\ttimeout queue 30s\n"
+		      "\ttimeout client 5m\n"
+		      "\ttimeout server 5m\n"
+		      "\ttimeout http-request 10s\n"
+		      "\ttimeout http-keep-alive 1m\n"
+		      "\ttimeout tunnel 1h\n"
+		      "\tretries 30\n"
+		      "\toption redispatch 1\n"
+		      "\tretry-on conn-failure\n"
+		      "\toption abortonclose\n"
+		      "\thttp-error status 400 content-type text/plain string \"this is not a "
+		      "valid HTTP request, or its headers are longer than %lld bytes\\n\"\n",
+		      (long long)render->head);
+	strbuf_puts(out,
+		    "\thttp-error status 408 content-type text/plain string \"the request did not "
+		    "arrive in time\\n\"\n"
+		    "\thttp-error status 502 content-type text/plain string \"the service aborted "
+		    "its response, or the response headers are too long or invalid\\n\"\n"
+		    "\thttp-error status 503 content-type text/plain lf-string "
+		    "\"%[var(txn.to),field(3,|)] has no ready instance%[srv_id,bool,iif( that "
+		    "accepts connections,)]\\n\"\n"
+		    "\thttp-error status 504 content-type text/plain string \"the service did not "
+		    "answer in time\\n\"\n"
+		    "\n");
 }
 
-/* What is in progress, by namespace, by client address and by the client's network: none can use up
- * what HAProxy has for all. A namespace's containers on one machine have many addresses in one
- * network, and an IPv6 client has a network to itself. */
+/* These tables count active requests and connections per namespace, client address and client
+ * network, so that none of them can exhaust HAProxy. Networks are counted because a namespace's
+ * containers on one machine share a network, and an IPv6 client owns a whole network. */
 static void render_tables(struct strbuf *out)
 {
 	strbuf_puts(out, "backend namespaces from gateway\n"
@@ -100,9 +99,9 @@ static void render_tables(struct strbuf *out)
 			 "\tstick-table type ipv6 size 100k expire 10m store conn_cur\n\n");
 }
 
-/* A balancer before this gateway has the connections of many clients. The first `uncounted`
- * connections of the frontend belong to nobody: HAProxy locks the counters of a connection for each
- * of its requests. */
+/* Trusted load balancers are exempt, because they carry the connections of many clients. The first
+ * `uncounted` connections of the frontend are not tracked, because tracking takes a lock for each
+ * request. */
 static void render_client_limit(struct strbuf *out, const struct render *render, int64_t uncounted)
 {
 	bool trusts = render->trust && *render->trust;
@@ -126,9 +125,9 @@ static void render_client_limit(struct strbuf *out, const struct render *render,
 		      (long long)(NETWORK_CLIENTS * render->connections - uncounted));
 }
 
-/* http-no-delay: a chunk of a stream would otherwise wait up to 200 ms for the next one.
- * idle-close-on-response: a reload ends a client's connection after an answer, not while the client
- * may be sending. */
+/* http-no-delay: without it, a chunk of a stream can be delayed by up to 200 ms.
+ * idle-close-on-response: after a reload, a client's connection is closed after a response, not
+ * while the client may be sending. */
 static void render_gateway(struct strbuf *out, const struct render *render)
 {
 	strbuf_puts(out, "frontend gateway from gateway\n"
@@ -160,8 +159,8 @@ static void render_servers(struct strbuf *out, const struct table_backend *backe
 		strbuf_printf(out, "\tserver " HOLD_SERVER " " HOLD_ADDRESS ":%d\n", HOLD_PORT);
 }
 
-/* A multiple of the pool, so that exceeding it costs one reload and not one for each further
- * service. */
+/* Rounds up to a multiple of the pool size, so that exceeding the pool costs one reload rather than
+ * one for each additional service. */
 static int64_t pool_size(const struct table *table, int64_t pool)
 {
 	int64_t highest = 1;
@@ -221,8 +220,8 @@ char *render_config(const struct table *table, const struct render *render)
 	render_defaults(&out, render);
 	render_tables(&out);
 	render_gateway(&out, render);
-	strbuf_puts(&out, "# Backends without a service wait for one: they cannot be made while "
-			  "HAProxy runs.\n");
+	strbuf_puts(&out, "# Spare backends are declared here because HAProxy cannot add any while "
+			  "it runs.\n");
 	render_pool(&out, table, pool);
 	for (size_t i = 0; i < table->n_backends; i++)
 		if (table->backends[i].kind == KIND_TCP)
@@ -234,8 +233,9 @@ char *render_map(const struct table *table)
 {
 	struct strbuf out = STRBUF_INIT;
 
-	strbuf_puts(&out, "# Written by routed: beginning of host and path, backend|segments to "
-			  "strip|owner.\n");
+	strbuf_puts(
+		&out,
+		"# Written by routed: host and path prefix, backend|segments to strip|owner.\n");
 	for (size_t i = 0; i < table->n_routes; i++) {
 		const struct table_route *route = &table->routes[i];
 		_cleanup_free_ char *value = NULL;

@@ -1,26 +1,27 @@
-/* routed: options, start and end. */
+/* routed: options, startup and shutdown. */
 #include "routed/routed.h"
 
-#define SUMMARY "the gateway: routing events become HAProxy's configuration"
+#define SUMMARY "configures the gateway, an HAProxy, from the committed routes"
 
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct routed_config, daemon, "routed"),
 	{ "prepare", CONFIG_BOOL, offsetof(struct routed_config, prepare), NULL, NULL,
 	  "write haproxy.cfg from the last known routes and exit", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct routed_config, gateway_http), "*:80",
-	  "ADDRESS:PORT", "where the gateway accepts HTTP; may be given several times", 0, 0 },
+	  "ADDRESS:PORT", "address on which the gateway accepts HTTP; may be given several times",
+	  0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct routed_config, gateway_address), "*",
-	  "ADDRESS", "where tcp routes listen", 0, 0 },
+	  "ADDRESS", "address on which tcp routes listen", 0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",
-	  "N", "requests and connections in progress, for each namespace and each client address",
-	  1, 100000 },
+	  "N", "limit of active requests and connections per namespace and per client address", 1,
+	  100000 },
 	{ "gateway-head", CONFIG_INT, offsetof(struct routed_config, head), "65536", "BYTES",
-	  "longest head of a request", 8192, 1048576 },
+	  "maximum size of a request's headers", 8192, 1048576 },
 	{ "gateway-trust", CONFIG_STRV, offsetof(struct routed_config, trust), NULL, "ADDRESS[/N]",
-	  "balancers before the gateway, which may name the client; may be given several times", 0,
+	  "load balancer whose client address headers are trusted; may be given several times", 0,
 	  0 },
 	{ "pool", CONFIG_INT, offsetof(struct routed_config, pool), "512", "N",
-	  "HTTP backends declared ahead: as many services need no reload", 1, 10000 },
+	  "number of HTTP services that can be routed without a reload", 1, 10000 },
 	CONFIG_END,
 };
 

@@ -1,4 +1,4 @@
-/* routed: the gateway. Routing events become the configuration of a running HAProxy. */
+/* routed: configures a running HAProxy, the gateway, from the committed routes. */
 #ifndef PLOYZ_ROUTED_H
 #define PLOYZ_ROUTED_H
 
@@ -7,59 +7,61 @@
 #include "lib/view.h"
 #include "lib/waiters.h"
 
-/* Interval between two polls of HAProxy for its connections and its process. */
+/* Interval for polling HAProxy's connections and process id. */
 #define POLL_USEC 1000000ull
-/* The same while a `drained` request waits: HAProxy has no event for a connection that ended. */
+/* Poll interval while a `drained` request waits; HAProxy does not report closed connections. */
 #define DRAIN_USEC 50000ull
-/* Time limit of each reply of HAProxy, which normally takes less than a millisecond. */
+/* Timeout for each reply from HAProxy, which normally takes less than a millisecond. */
 #define SESSION_USEC 5000000ull
-/* Without an answer for this long, HAProxy counts as silent: several polls, and less than a session
- * may take. */
+/* HAProxy counts as unresponsive after this long without an answer. This is several poll intervals,
+ * but less than SESSION_USEC. */
 #define SILENT_USEC 3000000ull
-/* Time limit of a reload: configuration read, listeners handed over, the new process answers. */
+/* Timeout for a reload, from the request until the new process answers. */
 #define RELOAD_USEC 15000000ull
-/* Delay after a session or a reload that failed. */
+/* Delay before retrying after a failed session. */
 #define RETRY_USEC 1000000ull
-/* A newer watermark alone is saved this often, unless a request waits for it. */
+/* If only the watermark has changed, the table is saved at most this often, unless a request waits
+ * for it. */
 #define SAVE_USEC 1000000ull
-/* An `applied` request is refused after this, with the reason. */
+/* An `applied` request that cannot be confirmed within this time is refused. */
 #define APPLIED_WAIT_USEC 10000000ull
-/* The same while an error is known that prevents the confirmation. */
+/* Shorter timeout for `applied` requests while a known error prevents confirmation. */
 #define APPLIED_ERROR_USEC 1000000ull
-/* Longest wait of a `drained` request. */
+/* Maximum `wait_ms` of a `drained` request. */
 #define DRAIN_MAX_MS 3600000
 #define REPLY_MAX_BYTES (16u * 1024 * 1024)
-/* Number of the last HTTP backend. */
+/* Highest slot number of an HTTP backend. */
 #define SLOT_MAX 100000
-/* Backend of requests that a replaced process passes on: routed leaves it alone. */
+/* The backend through which an old HAProxy process forwards requests to the new process after a
+ * reload. routed never modifies it. */
 #define SUCCESSOR "successor"
-/* Headers of a request or an answer. */
+/* Maximum number of headers in a request or response. */
 #define HEADERS_MAX 500
-/* Requests at the same time on one connection: HAProxy's default for HTTP/2. */
+/* Maximum concurrent requests on one connection; HAProxy's default for HTTP/2. */
 #define STREAMS_MAX 100
-/* Path segments that `strip` can remove: the configuration has one rule for each. */
+/* Maximum number of path segments that `strip` can remove; each count needs its own rules. */
 #define STRIP_MAX 8
-/* Server of a backend whose instances are being replaced: an address where nothing listens. HAProxy
- * retries what is refused there until a server is ready. */
+/* Placeholder server for a backend whose instances are being replaced. Nothing listens at its
+ * address, so HAProxy retries each request until a real server is ready. */
 #define HOLD_SERVER "hold"
 #define HOLD_ADDRESS "127.0.0.1"
 #define HOLD_PORT 1
-/* Once a server is closed for this long, no request refers to it or to its backend: longer than an
- * attempt to connect and the pause before the next one. */
+/* Seconds after which no request can still refer to a closed server or its backend. This exceeds
+ * one connection attempt plus the delay before the next attempt. */
 #define CLOSED_S 10
 
 struct routed_config {
 	struct daemon_config daemon;
 	bool prepare;	       /* --prepare */
-	char **gateway_http;   /* --gateway-http: binds of the HTTP gateway */
+	char **gateway_http;   /* --gateway-http: HTTP listen addresses */
 	char *gateway_address; /* --gateway-address: where tcp routes listen */
-	char **trust;	       /* --gateway-trust: balancers that may name the client */
-	int64_t head;	       /* --gateway-head: longest head of a request, in bytes */
-	int64_t connections;   /* --gateway-connections: of one namespace, and of one address */
-	int64_t pool;	       /* --pool: HTTP backends that are declared ahead */
+	char **trust;	       /* --gateway-trust: trusted load balancers */
+	int64_t head;	       /* --gateway-head: maximum size of request headers, bytes */
+	int64_t connections;   /* --gateway-connections: limit per namespace and address */
+	int64_t pool;	       /* --pool: number of predeclared HTTP backends */
 };
 
-/* ---- view.c: saves, restores and queries the gateway's view (pure) ---- */
+/* --- view.c */
 
 /* Calls view_apply. A subject that then has only an undecodable or waiting entry gets its last good
  * entry from `saved`, which is the result of view_encode, possibly in an earlier process, or NULL.
@@ -75,20 +77,20 @@ const struct instance *view_instance(const struct view *view, const char *machin
  * range. Owned by the caller; NULL if there is no such instance. */
 char *view_foreign(const struct view *view, const char *subject);
 
-/* ---- claims.c: which namespace has a route (pure) ---- */
+/* --- claims.c */
 
-/* Why the claims do not give this route of this head to its namespace, or NULL: they do. Owned by
- * the caller. */
+/* Returns why the claims do not entitle the head's namespace to this route, or NULL if they do. The
+ * caller owns the string. */
 char *claims_refuse(const struct view *view, const struct head *head,
 		    const struct head_route *route);
 
-/* ---- table.c: what the proxy should do ---- */
+/* --- table.c */
 
 enum route_kind { KIND_HTTP, KIND_TCP };
 enum server_state {
-	SERVER_DOWN,  /* named by the head, but no traffic may go there */
-	SERVER_DRAIN, /* no new traffic; existing connections continue to their end */
-	SERVER_HELD,  /* as drain, and no other is ready: requests are held for the next instance */
+	SERVER_DOWN,  /* listed in the head, but must not receive traffic */
+	SERVER_DRAIN, /* no new traffic; existing connections may finish */
+	SERVER_HELD,  /* draining while no server is ready: requests wait for a replacement */
 	SERVER_READY,
 };
 extern const char *const kind_names[];
@@ -97,19 +99,19 @@ extern const char *const server_state_names[];
 struct table_server {
 	char *instance;
 	char *machine;
-	char *address; /* IPv4, or NULL: not known */
+	char *address; /* IPv4 address; NULL if unknown */
 	int64_t port;
 	int state; /* enum server_state */
-	/* Not saved: */
-	bool awaited;	/* requests are held for it when no other is ready */
-	bool left_out;	/* its machine is unreachable, or has returned and others are preferred */
+	/* The remaining fields are not saved. */
+	bool awaited;	/* requests wait for this server if no other is ready */
+	bool left_out;	/* its machine is unreachable, or only just reachable again */
 	bool unreached; /* its machine is unreachable */
-	bool lost;	/* for so long that its connections are closed */
+	bool lost;	/* unreachable for so long that its connections are closed */
 };
 struct table_backend {
-	char *owner; /* <ns>/<service>/<port>, for tcp with the listening port behind it */
+	char *owner; /* <ns>/<service>/<port>; for tcp, followed by /<listening port> */
 	int kind;
-	int64_t slot;	/* http: number of the pool's backend, from 1; 0: none yet */
+	int64_t slot;	/* http: backend number in the pool, from 1; 0 if unassigned */
 	int64_t listen; /* tcp */
 	struct table_server *servers;
 	size_t n_servers;
@@ -120,22 +122,22 @@ struct table_route {
 	char *ns, *service, *port;
 	char *host, *path; /* http */
 	bool strip;
-	bool alone;	/* the host has no other route, and this one is at `/` */
+	bool alone;	/* this route is at `/` and is the host's only route */
 	int64_t listen; /* tcp */
-	char *owner;	/* of its backend; NULL with an error */
+	char *owner;	/* key of its backend; NULL if `error` is set */
 	char *error;	/* why it is not served, or NULL */
 };
-/* A subject whose newest entry cannot be decoded: its last good entry stays. */
+/* A subject whose newest entry cannot be decoded; its last good entry stays in effect. */
 struct table_held {
 	char *reason;	   /* `entry N on SUBJECT: …` */
-	char **namespaces; /* whose confirmations are held back */
+	char **namespaces; /* namespaces whose confirmations are blocked */
 };
-/* The facts that a namespace's head requires; the head takes effect with them. */
+/* The facts that must arrive before a namespace's head takes effect. */
 struct table_need {
 	char *ns;
-	int64_t facts; /* sequence in PLOYZ_FACTS, of the watermark's generation */
+	int64_t facts; /* sequence in PLOYZ_FACTS, in the watermark's generation */
 };
-/* The routing table; only a complete view replaces it. */
+/* The routing table. It is rebuilt only from a complete view. */
 struct table {
 	struct watermark watermark;
 	char *seen; /* projection_seen when it was saved, or NULL */
@@ -147,154 +149,155 @@ struct table {
 	size_t n_held;
 	struct table_need *needs;
 	size_t n_needs;
-	char **ended; /* instances whose process has ended */
+	char **ended; /* instances whose process has exited */
 };
 DEFINE_MODEL(table);
 
 struct table_backend *table_backend(const struct table *table, const char *owner);
-/* Puts the backends in the order in which table_backend() looks for them. */
+/* Sorts the backends by owner, which table_backend() requires. */
 void table_sort(struct table *table);
-/* Leaves out servers on unreachable machines. Servers on machines in OBSERVED_RETURNED are used
- * only if no other is ready. This is not saved, so HAProxy starts with every ready server. Returns
- * whether anything changed. */
+/* Marks servers on unreachable machines as left out. Servers on machines in OBSERVED_RETURNED are
+ * used only if no other server is ready. The marks are not saved, so HAProxy starts with every
+ * ready server. Returns whether any mark changed. */
 bool table_observe(struct table *table, const struct observation *observation);
-/* Whether a server is ready, by the log. */
+/* Whether the store reports the server as ready, regardless of reachability. */
 static inline bool server_is_ready(const struct table_server *server)
 {
 	return server->address && server->state == SERVER_READY;
 }
-/* Whether new connections go there now. */
+/* Whether the server should receive new connections now. */
 static inline bool server_is_open(const struct table_server *server)
 {
 	return server_is_ready(server) && !server->left_out;
 }
-/* Whether requests are held there for the next instance, by the log … */
+/* Whether the backend holds requests for a replacement instance, regardless of reachability. */
 bool table_backend_is_held(const struct table_backend *backend);
-/* … and after unreachable servers are left out. */
+/* Whether the backend holds requests once unreachable servers are left out. */
 bool table_backend_holds(const struct table_backend *backend);
-/* The name of a backend in HAProxy: p7, tcp-5432-shop; owned by the caller, NULL for one without a
- * slot. The configuration counts a port's connections for its namespace: another namespace needs
- * another backend, and so a reload. */
+/* The backend's name in HAProxy, such as p7 or tcp-5432-shop; owned by the caller. NULL if an HTTP
+ * backend has no slot. A tcp name includes the namespace because the configuration counts
+ * connections per namespace; moving a port to another namespace therefore needs a reload. */
 char *table_backend_name(const struct table_backend *backend);
 /* The value of an HTTP route in the map: <backend>|<path>|<owner>; owned by the caller. `path` is
  * the number of segments to strip, or `raw`: the service gets every path as it was sent. NULL when
  * the backend has no slot. */
 char *table_map_value(const struct table *table, const struct table_route *route);
-/* The key of an HTTP route in the map: host and path with a slash behind it, so that the longest
- * prefix match is a match by segment. Owned by the caller. */
+/* The key of an HTTP route in the map; owned by the caller. It is the host and path with a trailing
+ * slash, so that a longest-prefix match compares whole segments. */
 char *table_map_key(const struct table_route *route);
-/* The facts that the heads of a namespace (NULL: of all) require. */
+/* The highest sequence of PLOYZ_FACTS that the heads of a namespace (NULL: all namespaces) need. */
 int64_t table_needs(const struct table *table, const char *ns);
-/* The item of a namespace (NULL: of any) that is held back, with the reason; NULL: none.
- * Borrowed. */
+/* The decoding error that blocks confirmations for a namespace (NULL: any namespace), or NULL;
+ * borrowed. */
 const char *table_held_of(const struct table *table, const char *ns);
 
-/* ---- build.c: the routing table of a view (pure) ---- */
+/* --- build.c */
 
-/* `taken` lists ports that tcp routes cannot have (those of the HTTP gateway). */
+/* Builds the routing table of a view. `taken` lists the ports of the HTTP gateway, which tcp routes
+ * cannot use. */
 struct table *table_build(const struct view *view, const struct watermark *watermark,
 			  const int64_t *taken, size_t n_taken);
 
-/* ---- actual.c: what the proxy does ---- */
+/* --- actual.c */
 
 struct actual_server {
 	char *backend, *name, *address;
 	int64_t port;
 	int state;	     /* enum server_state; SERVER_DOWN: maint */
-	int64_t connections; /* in use */
-	int64_t changed_s;   /* since the last change of its state */
+	int64_t connections; /* currently open */
+	int64_t changed_s;   /* seconds since its state last changed */
 };
 struct actual {
 	int64_t pid;
 	char *version;
 	int64_t uptime_s;
 	bool stopping;
-	struct map backends; /* name → itself */
+	struct map backends; /* set of backend names */
 	struct actual_server *servers;
 	size_t n_servers;
-	struct map places; /* <backend>/<server> → 1 + index in `servers` */
-	struct map map;	   /* key → value */
+	struct map server_index; /* <backend>/<server> → 1 + index in `servers` */
+	struct map map;		 /* key → value */
 };
 void actual_clear(struct actual *actual);
-/* Takes ownership of the texts of `server`. */
+/* Takes ownership of the strings in `server`. */
 void actual_add(struct actual *actual, const struct actual_server *server);
 bool actual_has_backend(const struct actual *actual, const char *name);
 struct actual_server *actual_server(const struct actual *actual, const char *backend,
 				    const char *name);
-/* Each reads one reply of HAProxy. 0 or -EBADMSG. */
+/* Each of these parses one reply from HAProxy and returns 0 or -EBADMSG. */
 int actual_read_info(struct actual *actual, const char *reply);
 int actual_read_backends(struct actual *actual, const char *reply);
 int actual_read_servers(struct actual *actual, const char *reply);
 int actual_read_connections(struct actual *actual, const char *reply);
 int actual_read_map(struct actual *actual, const char *reply);
-/* From the master's `show proc`: the command that queries each process replaced by a reload for its
- * connections; owned by the caller, NULL when there is none. */
+/* Parses the master's reply to `show proc` and returns the command that reads the connections of
+ * all old processes, or NULL if there are none. The caller owns the string. */
 char *actual_older_command(const char *reply);
-/* Its reply: the connections of each server, as servers of `older`. 0 or -EBADMSG. */
+/* Parses the reply to that command and adds each server's connections to `older`. Returns 0 or
+ * -EBADMSG. */
 int actual_read_older(struct actual *older, const char *reply);
 
-/* ---- diff.c: the commands that lead from the proxy's state to the table (pure) ---- */
+/* --- diff.c */
 
 struct diff {
 	char **commands; /* for the runtime socket, in order */
 	size_t n_commands;
-	size_t n_opening;  /* the first ones, which open servers */
-	size_t first, end; /* those of the last session */
-	char *refused;	   /* the first one that HAProxy refused, and why, or NULL */
-	char *reload;	   /* why a reload is needed after them, or NULL */
+	size_t n_opening;  /* number of leading commands that open servers */
+	size_t first, end; /* range of commands sent in the last session */
+	char *refused;	   /* first command that HAProxy refused, with the reason; or NULL */
+	char *reload;	   /* why a reload must follow the commands, or NULL */
 };
 void diff_clear(struct diff *diff);
-/* Gives each HTTP backend of the table its slot: the one it has in the proxy, or else in `before`,
- * or one that is free in both; slots beyond the pool need a reload. `before` is NULL when `actual`
- * is what the proxy has: then a slot that the proxy uses for another owner is replaced. */
+/* Assigns a slot to each HTTP backend of the table: its slot in HAProxy, else its slot in `before`,
+ * else a slot that is free in both. Slots beyond the pool need a reload. Pass NULL as `before` if
+ * `actual` is up to date; a slot that HAProxy uses for another owner is then reassigned. */
 void diff_assign(struct table *table, const struct actual *actual, const struct table *before);
 void diff_make(const struct table *table, const struct actual *actual, const char *map,
 	       struct diff *ret);
 
-/* ---- render.c: haproxy.cfg (pure) ---- */
+/* --- render.c */
 
 struct render {
-	char **http;	     /* binds */
-	const char *address; /* of tcp listens */
+	char **http;	     /* HTTP listen addresses */
+	const char *address; /* listen address of tcp routes */
 	const char *socket;  /* runtime socket */
-	const char *relay;   /* socket for requests that a replaced process passes on */
-	const char *map;     /* the map's file */
-	char **trust;	     /* addresses and networks of balancers before the gateway, or NULL */
-	int64_t head;	     /* longest head of a request, in bytes */
+	const char *relay;   /* socket through which an old process forwards requests */
+	const char *map;     /* path of the map file */
+	char **trust;	     /* addresses and networks of trusted load balancers, or NULL */
+	int64_t head;	     /* maximum size of request headers, in bytes */
 	int64_t pool;
-	int64_t connections; /* of one namespace, and of one address */
+	int64_t connections; /* limit per namespace and per client address */
 };
-/* Both texts are owned by the caller. */
+/* The caller owns the returned strings. */
 char *render_config(const struct table *table, const struct render *render);
 char *render_map(const struct table *table);
-/* `ADDRESS:PORT` as the text before the last colon and a number; `*` stays. 0 or -EINVAL. */
+/* Splits `ADDRESS:PORT` at the last colon; the address may be `*`. Returns 0 or -EINVAL. */
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port);
 
-/* ---- rules.c: what the gateway does with a request (pure) ---- */
+/* --- rules.c */
 
-/* The rules of the frontend, and those of every service's backend. */
+/* These append the rules of the frontend and the rules shared by all service backends. */
 void rules_render(struct strbuf *out, const struct render *render);
 void rules_render_service(struct strbuf *out, const struct render *render);
-/* Whether this is an address, or a network as ADDRESS/LENGTH. */
+/* Whether `network` is an IP address or has the form ADDRESS/LENGTH. */
 bool rules_network_valid(const char *network);
 
-/* ---- haproxy.c: sessions on its sockets ---- */
+/* --- haproxy.c */
 
-/* Sends commands one after the other and gathers the replies. `fn` is called once, never before
- * haproxy_session has returned: with 0 and as many replies as there were commands, or a negative
- * errno. */
+/* Sends the commands in order and collects the replies. `fn` is called once, after haproxy_session
+ * has returned: with 0 and one reply per command, or with a negative errno. */
 struct session;
 typedef void (*session_fn)(int error, char *const *replies, void *userdata);
 void haproxy_session(sd_event *loop, const char *socket, char *const *commands, session_fn fn,
 		     void *userdata, struct session **ret);
-/* The same on the master's socket, which ends the connection after one command: one reply, maybe
- * empty. */
+/* Like haproxy_session, but for the master socket, which closes the connection after one command.
+ * There is one reply, which may be empty. */
 void haproxy_master(sd_event *loop, const char *socket, const char *command, session_fn fn,
 		    void *userdata, struct session **ret);
 void session_free(struct session *session);
 DEFINE_CLEANUP(struct session, session_free);
 
-/* ---- sync.c: applies the table to the proxy ---- */
+/* --- sync.c */
 
 enum sync_state {
 	SYNC_IDLE,	       /* waiting for the next poll */
@@ -309,7 +312,8 @@ enum sync_state {
 	SYNC_RELOAD_READING,   /* checking whether the new process answers */
 	SYNC_STATES,
 };
-/* One table: tables are numbered, because a watermark does not change with a listen error. */
+/* Identifies a table. The watermark is not enough, because a listen error changes the table but not
+ * its watermark. */
 struct mark {
 	uint64_t version;
 	struct watermark watermark;
@@ -321,80 +325,79 @@ struct routed {
 	sd_event *loop;
 	struct bus *bus;
 	struct projection *projection;
-	struct observer *observer; /* machines that this one does not reach */
+	struct observer *observer; /* tracks unreachable machines */
 	struct view view;
 	bool partial;	      /* entries arrived since the last complete view */
-	bool loaded;	      /* `table` is of the projection, not only of table.json */
+	bool loaded;	      /* `table` was built from the store, not read from table.json */
 	json_t *last_good;    /* entries of table.json, until `loaded`; or NULL */
-	struct table *table;  /* wanted; replaced whole */
-	uint64_t version;     /* of `table` */
-	struct actual actual; /* as last read */
-	struct actual
-		older;	  /* servers of the processes that a reload replaced and that still serve */
-	struct diff diff; /* being sent to HAProxy */
-	int64_t *taken;	  /* ports of the HTTP gateway */
+	struct table *table;  /* the wanted state; replaced as a whole */
+	uint64_t version;     /* incremented whenever `table` is replaced */
+	struct actual actual; /* HAProxy's state when it was last read */
+	struct actual older;  /* servers of old HAProxy processes */
+	struct diff diff;     /* being sent to HAProxy */
+	int64_t *taken;	      /* ports of the HTTP gateway */
 	size_t n_taken;
 	char *socket, *master, *relay, *map_path, *config_path, *saved_path;
-	char *rendered;		 /* content of haproxy.cfg: written only when it changes */
-	char *rendered_map;	 /* the same of its map */
-	uint64_t saved;		 /* version of the table in table.json; 0: none of this process */
-	uint64_t saved_usec;	 /* CLOCK_BOOTTIME when it was saved */
-	bool rewritten;		 /* haproxy.cfg or its map changed since then */
-	struct session *session; /* one at a time */
+	char *rendered;		 /* last written content of haproxy.cfg */
+	char *rendered_map;	 /* last written content of the map file */
+	uint64_t saved;		 /* version in table.json; 0 if not saved by this process */
+	uint64_t saved_usec;	 /* CLOCK_BOOTTIME of the last save */
+	bool rewritten;		 /* haproxy.cfg or the map changed since the last save */
+	struct session *session; /* the current session, or NULL */
 	int session_error;	 /* result of the session that has just ended */
 	char *const *replies;	 /* its replies; valid only while its end is handled */
 	enum sync_state state;
 	bool changed;			/* the table changed during a session */
-	bool known;			/* `actual` is what HAProxy has */
+	bool known;			/* `actual` reflects a running HAProxy */
 	bool sent;			/* commands were sent since `actual` was read */
-	uint64_t answered_usec;		/* CLOCK_BOOTTIME of its last answer; 0: none yet */
+	uint64_t answered_usec;		/* CLOCK_BOOTTIME of HAProxy's last answer, or 0 */
 	struct mark syncing;		/* table that is being applied */
-	struct mark reached;		/* table that HAProxy has */
-	struct mark applied;		/* the same, and it is saved */
-	int64_t reload_pid;		/* process that a reload replaces */
-	uint64_t reload_until;		/* CLOCK_BOOTTIME */
-	int64_t reloads;		/* requested by this process */
-	char *reload_error;		/* why the last one failed, or NULL */
-	char *proxy_error;		/* why there is no session with HAProxy, or NULL */
+	struct mark reached;		/* table that is in effect in HAProxy */
+	struct mark applied;		/* table that is both in effect and saved */
+	int64_t reload_pid;		/* process that the current reload replaces */
+	uint64_t reload_until;		/* CLOCK_BOOTTIME: reload deadline, or time of the retry */
+	int64_t reloads;		/* number of reloads that this process requested */
+	char *reload_error;		/* why the last reload failed, or NULL */
+	char *proxy_error;		/* why the last session failed, or NULL */
 	char *files_error;		/* which file cannot be written, and why, or NULL */
-	struct map listen_errors;	/* tcp port → why it cannot be listened on */
+	struct map listen_errors;	/* tcp port → error from listening on it */
 	struct timer *timer;		/* ends the states that have no session */
 	struct waiters applied_waiters; /* `applied` requests */
 	struct waiters drained_waiters; /* `drained` requests */
 };
 void sync_start(struct routed *routed);
 void sync_free(struct routed *routed);
-/* The view is complete up to `watermark`: the table is built again and applied. */
+/* Rebuilds the table from the view, which must be complete up to `watermark`, and applies it. */
 void sync_table(struct routed *routed, const struct watermark *watermark);
 /* Applies a change in the set of reachable machines. */
 void sync_observed(struct routed *routed);
 /* Reads the connections now rather than at the next poll. */
 void sync_poll(struct routed *routed);
-/* Saves the table that HAProxy has if a request waits for it, and answers such requests. */
+/* Saves the table that is in effect if a request waits for it, and answers those requests. */
 void sync_confirm(struct routed *routed);
 
-/* ---- prepare.c: the files that HAProxy starts from ---- */
+/* --- prepare.c */
 
-/* The table that was saved last, or an empty one. `ret_entries` (may be NULL) gets the entries that
- * it was made from (see view_settle), or NULL. */
+/* Returns the last saved table, or an empty table. If `ret_entries` is not NULL, it receives the
+ * entries from which the table was built (see view_settle). */
 struct table *prepare_saved(const struct routed_config *config, json_t **ret_entries);
-/* Writes haproxy.cfg and its map when they changed. 0 or a negative errno after having logged the
- * reason. */
+/* Writes haproxy.cfg and its map if they have changed. Returns 0, or a negative errno after logging
+ * the reason. */
 int prepare_write(struct routed *routed);
-/* Saves the table and the view in the state directory. 0 or a negative errno after having logged
+/* Saves the table and the view in the state directory. Returns 0, or a negative errno after logging
  * the reason. */
 int prepare_save(struct routed *routed);
-/* Puts the paths of `config` into the struct. */
+/* Derives the paths of the sockets and files from the configuration. */
 void prepare_paths(struct routed *routed);
-/* Sets the error of tcp routes of the table whose port another program listens on. */
+/* Sets an error on each tcp route whose port is in use by another program. */
 void prepare_check_listens(struct routed *routed);
-/* Whether a port in `listen_errors` can be listened on now. */
+/* Whether any port in `listen_errors` has become available. */
 bool prepare_listen_is_free(const struct routed *routed);
 /* Writes HAProxy's files from the saved table. Returns 0, or a negative errno after logging the
  * reason. */
 int prepare_files(struct routed *routed);
 
-/* ---- problems.c: why routes are not served or not confirmed ---- */
+/* --- problems.c */
 
 /* Why this gateway does not serve a route of its table, or NULL; owned by the caller. */
 char *routed_route_error(const struct routed *routed, const struct table_route *route);
@@ -404,7 +407,7 @@ char *routed_proxy_error(const struct routed *routed);
 const char *routed_error(const struct routed *routed);
 extern const struct health_ops routed_health;
 
-/* ---- confirmation.c: requests that wait for HAProxy ---- */
+/* --- confirmation.c */
 
 enum confirmation_answer { CONFIRMATION_WAIT, CONFIRMATION_APPLIED, CONFIRMATION_HELD };
 /* Decides how to answer an `applied` request now (pure). `table` is built from the newest complete
@@ -421,16 +424,16 @@ void confirmation_answer_applied(struct routed *routed);
 /* Answers the `drained` requests that are satisfied or have timed out; call it once per poll. */
 void confirmation_answer_drained(struct routed *routed);
 
-/* ---- bus.c: endpoints ---- */
+/* --- bus.c */
 
 int routed_serve(struct routed *routed);
 
-/* ---- follow.c: the projection that feeds the table, and the observation ---- */
+/* --- follow.c */
 
-/* 0 or a negative errno after having logged the reason. */
+/* Returns 0, or a negative errno after logging the reason. */
 int routed_follow(struct routed *routed);
 
-/* ---- routed.c ---- */
+/* --- routed.c */
 
 struct routed *routed_new(struct daemon *daemon, const struct routed_config *config);
 int routed_start(struct routed *routed);

@@ -1,33 +1,33 @@
-/* Rules (pure): what the frontend does with a request, in the order in which HAProxy evaluates it.
+/* Rules (pure): generates the rules for HTTP requests, in the order in which HAProxy evaluates
+ * them.
  *
- * The first two rules decide about almost every request: its host has one route, at `/`, and the
- * request has nothing that needs a closer look. Each further rule costs about a percent of what
- * HAProxy needs for a whole request. */
+ * The first two rules handle the common case: the host has a single route, at `/`, and the request
+ * has no unusual headers. Each additional rule adds about one percent to the cost of a request. */
 #include "routed/routed.h"
 
 #include <arpa/inet.h>
 
-/* No rule has a regular expression: HAProxy compiles them into machine code, and the gateway's unit
- * permits no memory that is writable and executable. */
+/* No rule uses a regular expression: HAProxy compiles those to machine code, and the gateway's unit
+ * forbids memory that is both writable and executable. */
 
 #define DIGITS "0123456789"
 #define HEX DIGITS "abcdefABCDEF"
-/* Of host names as RFC 1123 and RFC 2181 permit them. */
+/* Characters that RFC 1123 and RFC 2181 permit in host names. */
 #define HOST_CHARACTERS DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_"
 #define PLAIN "content-type text/plain "
-/* Whether the request has a header that remove_headers() may remove or change, judged by parts of
- * the names. Each name has a colon behind it. */
+/* Matches a request that may have a header that remove_headers() removes or changes. It searches
+ * the list of header names, each followed by a colon, for substrings. */
 #define UNUSUAL                                                       \
 	"{ req.hdr_names(:),concat(:) -m sub _ forwarded -ip: -url: " \
 	"proxy: keep-alive: http2-settings: connection: upgrade: }"
 
-/* Names by which a client would pretend to be another one or to have asked for another address. */
+/* Headers with which a client could spoof its address or the requested URL. */
 static const char *const identity[] = {
 	"forwarded -m sub", "x-real-ip",      "client-ip -m end",
 	"cf-connecting-ip", "x-original-url", "x-rewrite-url",
 };
-/* Those that concern one connection only. CGI turns `-` into `_`: a service would take X_Real_IP
- * for X-Real-IP, and Proxy for the variable HTTP_PROXY. */
+/* Hop-by-hop headers, and headers that are unsafe with CGI. CGI maps `-` to `_`, so a service could
+ * mistake X_Real_IP for X-Real-IP, and Proxy for the variable HTTP_PROXY. */
 static const char *const hop[] = {
 	"_ -m sub", "proxy", "proxy-connection", "keep-alive", "http2-settings",
 };
@@ -50,8 +50,8 @@ static void rule(struct strbuf *out, const char *text)
 	strbuf_printf(out, "\thttp-request %s\n", text);
 }
 
-/* A host that is in the map as it was sent needs no further check. HAProxy looks only for what
- * precedes a zero byte, which url_enc replaces: `one.test/\0.evil.test` is not `one.test/`. */
+/* A host that matches a map key exactly needs no further validation. HAProxy's lookup stops at a
+ * zero byte, so url_enc escapes it; otherwise `one.test/\0.evil.test` would match `one.test/`. */
 static void accept_usual(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(
@@ -62,8 +62,8 @@ static void accept_usual(struct strbuf *out, const struct render *render)
 		render->map, (long long)render->head);
 }
 
-/* A process that a reload replaced keeps its clients' connections until their next answer. Its
- * routes may be old by then: it passes the request to its successor, unchanged. */
+/* After a reload, the old process keeps each client connection until its next response. Its routes
+ * may be outdated by then, so it forwards the request unchanged to the new process. */
 static void accept_for_successor(struct strbuf *out)
 {
 	rule(out, "allow if { stopping }");
@@ -77,16 +77,18 @@ static void refuse_host(struct strbuf *out, const char *condition)
 		      condition);
 }
 
-/* RFC 9110, 7.2: a name or an IPv6 address in brackets, and maybe a port. What remains when all
- * permitted characters are trimmed is refused. An address is no route, but valid. */
+/* RFC 9110, 7.2: Host is a name or an IPv6 address in brackets, with an optional port. The rules
+ * trim all permitted characters and refuse the request if any are left. An IP address is valid,
+ * although no route matches it. */
 static void refuse(struct strbuf *out, const struct render *render)
 {
-	rule(out, "return status 400 " PLAIN
-		  "string \"the gateway opens no tunnels: CONNECT is refused\\n\" if METH_CONNECT");
+	rule(out,
+	     "return status 400 " PLAIN
+	     "string \"the gateway does not open tunnels: CONNECT is refused\\n\" if METH_CONNECT");
 	strbuf_printf(out,
 		      "\thttp-request return status 431 " PLAIN
-		      "string \"the request's head is longer than %lld bytes\\n\" "
-		      "if { internal.htx.data gt %lld } { req.hdrs,length gt %lld }\n",
+		      "string \"the request headers are longer than %lld bytes\\n\" if { "
+		      "internal.htx.data gt %lld } { req.hdrs,length gt %lld }\n",
 		      (long long)render->head, (long long)render->head, (long long)render->head);
 	refuse_host(out, "unless { req.fhdr(host),rtrim(" DIGITS "),rtrim(:),ltrim(" HOST_CHARACTERS
 			 ") -m len 0 } or { req.fhdr(host),rtrim(" DIGITS
@@ -100,7 +102,7 @@ static bool trusts(const struct render *render)
 	return render->trust && *render->trust;
 }
 
-/* The balancers before this gateway may name the client; nobody else. */
+/* Only trusted load balancers may send headers that identify the client. */
 static void remove_headers(struct strbuf *out, const struct render *render)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(hop); i++)
@@ -113,7 +115,7 @@ static void remove_headers(struct strbuf *out, const struct render *render)
 			      trusts(render) ? " unless trusted" : "");
 }
 
-/* `to` becomes the map's value for the longest known beginning of host and path. */
+/* Sets `txn.to` to the map value of the longest key that is a prefix of the host and path. */
 static void find(struct strbuf *out, const struct render *render, const char *host,
 		 const char *condition)
 {
@@ -123,7 +125,7 @@ static void find(struct strbuf *out, const struct render *render, const char *ho
 		      render->map, condition);
 }
 
-/* Of equal paths the service gets the one by which it was found. */
+/* Normalizes the path, so that the service receives the same path that selected the route. */
 static void normalize(struct strbuf *out)
 {
 	rule(out, "normalize-uri percent-decode-unreserved strict");
@@ -173,9 +175,8 @@ void rules_render(struct strbuf *out, const struct render *render)
 			 "\tuse_backend %[var(txn.to),field(1,|)]\n");
 }
 
-/* For each service. What is in progress is counted for its namespace, which cannot use up what
- * HAProxy has for all. So few connections that they cannot have as many requests are not counted.
- */
+/* Active requests are counted per namespace, so that one namespace cannot exhaust HAProxy. Counting
+ * is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(out,

@@ -57,8 +57,8 @@ static bool save_is_due(const struct routed *routed)
 		routed->drained_waiters.count || boot_now_usec() >= routed->saved_usec + SAVE_USEC);
 }
 
-/* haproxy.cfg is written before table.json, so that the saved watermark never exceeds what the
- * files contain. */
+/* haproxy.cfg is written before table.json, so that the saved watermark is never ahead of HAProxy's
+ * files. */
 static int store_view(struct routed *routed)
 {
 	int r = prepare_write(routed);
@@ -102,7 +102,7 @@ static enum sync_state session_failed(struct routed *routed, int error)
 					      strerror(-error)));
 }
 
-/* HAProxy has answered, and has refused nothing. */
+/* Clears the error after HAProxy has answered without refusing a command. */
 static void proxy_answered(struct routed *routed)
 {
 	if (routed->proxy_error)
@@ -159,7 +159,7 @@ static enum sync_state table_reached(struct routed *routed)
 
 /* ---- reload ---- */
 
-/* The reply without its line ends; owned by the caller. */
+/* Joins the lines of a reply with spaces; the caller owns the result. */
 static char *one_line(const char *reply)
 {
 	_cleanup_(strv_freep) char **words = strv_split(reply, " \r\n");
@@ -216,8 +216,8 @@ static enum sync_state request_reload(struct routed *routed)
 
 /* ---- writing ---- */
 
-/* Whether this reply reports success. A server with idle connections is not deleted yet: the next
- * poll tries again. */
+/* Whether the reply reports success. `del server` fails while the server has idle connections; this
+ * is not an error, because the next poll retries it. */
 static bool succeeded(const char *command, const char *reply)
 {
 	if (str_starts(command, "del server"))
@@ -229,7 +229,7 @@ static bool succeeded(const char *command, const char *reply)
 	return reply[strspn(reply, " \r\n")] == '\0';
 }
 
-/* Sends the next commands: first those that open servers, then the others. */
+/* Sends the next batch of commands: first those that open servers, then the rest. */
 static enum sync_state send_diff(struct routed *routed, enum sync_state state)
 {
 	struct diff *diff = &routed->diff;
@@ -245,22 +245,22 @@ static enum sync_state send_diff(struct routed *routed, enum sync_state state)
 	return state;
 }
 
-/* The servers of a backend stay open when HAProxy refuses a new one there: nothing else may be
- * ready. */
+/* After HAProxy has refused a server command, drops the remaining server commands for that backend.
+ * Its old servers may be the only ones that are ready. */
 static void keep_servers(struct diff *diff, const char *refused)
 {
-	const char *place = strstr(refused, " server ");
-	size_t kept = diff->end, size = place ? strcspn(place, "/") + 1 : 0;
+	const char *backend = strstr(refused, " server ");
+	size_t kept = diff->end, size = backend ? strcspn(backend, "/") + 1 : 0;
 
-	for (size_t i = diff->end; place && i < diff->n_commands; i++) {
+	for (size_t i = diff->end; backend && i < diff->n_commands; i++) {
 		const char *other = strstr(diff->commands[i], " server ");
 
-		if (other && strncmp(other, place, size) == 0)
+		if (other && strncmp(other, backend, size) == 0)
 			free(diff->commands[i]);
 		else
 			diff->commands[kept++] = diff->commands[i];
 	}
-	if (place)
+	if (backend)
 		diff->n_commands = kept;
 	diff->commands[diff->n_commands] = NULL;
 }
@@ -394,13 +394,13 @@ static enum sync_state after_reload_check(struct routed *routed)
 
 	if (running && routed->actual.pid != routed->reload_pid) {
 		free(steal(routed->reload_error));
-		log_info("HAProxy is reloaded: process %lld", (long long)routed->actual.pid);
+		log_info("HAProxy has reloaded: process %lld", (long long)routed->actual.pid);
 		return write_diff(routed);
 	}
 	if (boot_now_usec() < routed->reload_until)
 		return wait_in(routed, SYNC_RELOAD_WAITING, RELOAD_POLL_USEC);
 	routed->known = running;
-	return reload_failed(routed, xstrdup("cannot reload HAProxy: it did not take the new "
+	return reload_failed(routed, xstrdup("cannot reload HAProxy: it did not load the new "
 					     "configuration; its log has the reason"));
 }
 

@@ -1,4 +1,4 @@
-/* Table: encodes the routing table for table.json, and queries it. */
+/* Table (pure): the schema of table.json, and lookups in the routing table. */
 #include "routed/routed.h"
 
 #include "lib/model/route-path.h"

@@ -56,21 +56,21 @@ static void test_judge(void)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		size_t size = dns_query(rows[i].packet, wire);
 
-		is_int(forward_judge(forward, query, 0, false, wire, size), FORWARD_IGNORE,
+		is_int(forward_classify(forward, query, 0, false, wire, size), FORWARD_IGNORE,
 		       "a question is no answer");
 		knot_wire_set_qr(wire);
-		is_int(forward_judge(forward, query, 0, false, wire, size), rows[i].verdict,
+		is_int(forward_classify(forward, query, 0, false, wire, size), rows[i].verdict,
 		       rows[i].name);
-		is_int(forward_judge(forward, query, 0, false, wire, 11), FORWARD_IGNORE,
+		is_int(forward_classify(forward, query, 0, false, wire, 11), FORWARD_IGNORE,
 		       "cut short");
 	}
 	dns_query("example.org A id=43981", wire);
 	knot_wire_set_qr(wire);
 	knot_wire_set_qdcount(wire, 0);
-	is_int(forward_judge(forward, query, 0, false, wire, 12), FORWARD_IGNORE,
+	is_int(forward_classify(forward, query, 0, false, wire, 12), FORWARD_IGNORE,
 	       "an answer without a question");
 	knot_wire_set_rcode(wire, KNOT_RCODE_SERVFAIL);
-	is_int(forward_judge(forward, query, 0, false, wire, 12), FORWARD_REFUSED,
+	is_int(forward_classify(forward, query, 0, false, wire, 12), FORWARD_REFUSED,
 	       "an error without one");
 	forward_close(forward, query);
 	forward_free(forward);

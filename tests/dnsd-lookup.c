@@ -419,14 +419,14 @@ static void test_reasons(void)
 	       "records are at _PORT._PROTOCOL.web");
 	type = KNOT_RRTYPE_A;
 	is_why(zone, false, "_tcp.app.ployz.internal", "app in shop has no tcp port");
-	is_why(zone, false, "localhost", "the machine that asks");
+	is_why(zone, false, "localhost", "localhost always resolves to the loopback address");
 	is_why(zone, false, "ployz.internal", "the zone's apex");
 	is_why(zone, false, "1.101.10.in-addr.arpa", "the zone's apex");
 	is_why(zone, false, "internal", "the name exists and has no records");
 	is_why(zone, false, "50.1.101.10.in-addr.arpa", "slot 0 of app in shop has this address");
 	is_why(zone, false, "99.1.101.10.in-addr.arpa", "no container has this address");
 	is_why(zone, false, "example.org",
-	       "not a name of ployz.internal, such as web.shop.ployz.internal: forwarded");
+	       "forwarded: only names such as web.shop.ployz.internal are resolved by dnsd");
 	is_why(zone, false, "-.shop.ployz.internal", "no service can have this name");
 	type = KNOT_RRTYPE_AAAA;
 	is_why(zone, false, "app",
@@ -440,8 +440,8 @@ static void test_reasons(void)
 	is_why(zone, false, "web", "there is no namespace nix");
 	from = NULL;
 	is_why(zone, false, "web",
-	       "a name without a namespace is one of the caller's namespace, and this caller has "
-	       "none; use SERVICE.NAMESPACE.ployz.internal");
+	       "a name without a namespace is resolved in the caller's namespace, but this caller "
+	       "has none; use SERVICE.NAMESPACE.ployz.internal");
 	zone_free(zone);
 }
 

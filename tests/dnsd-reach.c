@@ -122,13 +122,12 @@ static void test_why(void)
 		const char *reach, *why;
 	} reasons[] = {
 		{ "+-+", "web in shop, revision 1: 3 of 3 instances are ready; slot 1 left out: "
-			 "machine m1 does not answer this one" },
+			 "machine m1 is unreachable from this machine" },
 		{ "+b+", "web in shop, revision 1: 3 of 3 instances are ready; slot 1 left out: "
 			 "machine m1 answers again, but the zone has not been compared with the "
 			 "store yet" },
-		{ "---",
-		  "web in shop, revision 1: 3 of 3 instances are ready; this machine reaches "
-		  "none of their machines, so the answer has all of them" },
+		{ "---", "web in shop, revision 1: 3 of 3 instances are ready; all of their "
+			 "machines are unreachable, so the answer includes every instance" },
 	};
 	const struct caller caller = { .ns = "shop" };
 	const struct name name = { .kind = NAME_SERVICE, .service = "web" };

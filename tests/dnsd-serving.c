@@ -527,10 +527,11 @@ static const struct {
 	{ "nor are later ones, which need another write",
 	  SHOP "away; confirm a shop 1 2 1; facts shop 10.101.7.10; settle 1 2 2; "
 	       "confirm b shop 1 2 2; saved; back",
-	  LOADED "a FAILED: cannot store the view in state/view: No such file or directory; make "
-		 "its directory writable, with free space, and repeat the command, b FAILED: "
-		 "cannot store the view in state/view: No such file or directory; make its "
-		 "directory writable, with free space, and repeat the command" },
+	  LOADED
+	  "a FAILED: cannot store the view in state/view: No such file or directory; make sure "
+	  "that its directory is writable and has free space, then repeat the command, b FAILED: "
+	  "cannot store the view in state/view: No such file or directory; make sure that its "
+	  "directory is writable and has free space, then repeat the command" },
 	{ "also when only the head was asked for",
 	  SHOP "head shop 2 2; settle 1 3 1; confirm a shop 1 3 1; confirm b blog 1 3 1; saved; "
 	       "settle 1 3 2; saved",
@@ -559,9 +560,10 @@ static const struct {
 	{ "a view that cannot be stored is not confirmed, until it can",
 	  SHOP "away; confirm a shop 1 2 1; confirm b shop 1 3 1; saved; log; back; "
 	       "confirm c shop 1 2 1; saved; head shop 2 1; settle 1 3 1; saved; file",
-	  LOADED "a FAILED: cannot store the view in state/view: No such file or directory; make "
-		 "its directory writable, with free space, and repeat the command; cannot store "
-		 "the view in state/view; c 1/2/1; b 1/3/1; ployz-dnsd-view 1 1 3 1 3" },
+	  LOADED
+	  "a FAILED: cannot store the view in state/view: No such file or directory; make sure "
+	  "that its directory is writable and has free space, then repeat the command; cannot "
+	  "store the view in state/view; c 1/2/1; b 1/3/1; ployz-dnsd-view 1 1 3 1 3" },
 	{ "256 requests wait; one more replaces the oldest",
 	  SHOP "confirm a shop 1 9 9; crowd 255; status confirmations; confirm b shop 1 9 9; "
 	       "status confirmations",
@@ -605,12 +607,10 @@ static const struct {
 	  SHOP "ask " WEB "; lose; ask " WEB "; resolve " WEB " A; status problems; facts shop "
 	       "10.101.7.12; settle 1 3 2; ask " WEB "; reach; status problems",
 	  LOADED "10.101.7.10; 10.101.7.10; " WEB " NOERROR [" WEB
-		 ". 1 A 10.101.7.10] (web in shop, "
-		 "revision 1: 1 of 1 instances are ready; this machine reaches none of their "
-		 "machines, so the answer has all of them) at 1/2/1; [\"cannot reach machine m1: "
-		 "answers leave out 1 ready instance there if others are available; run `ployzctl "
-		 "machine rtt m1`\"]; 10.101.7.12; "
-		 "[]" },
+		 ". 1 A 10.101.7.10] (web in shop, revision 1: 1 of 1 instances are ready; all of "
+		 "their machines are unreachable, so the answer includes every instance) at 1/2/1; "
+		 "[\"cannot reach machine m1: answers leave out 1 ready instance there if others "
+		 "are available; run `ployzctl machine rtt m1`\"]; 10.101.7.12; []" },
 	{ "without a stored view nothing is served", "wait 5000; log; bus; ask " WEB,
 	  "waits; SERVFAIL" },
 	{ "a damaged one is logged", "damage; restart; log; wait 2000; ask " WEB "; bus",
@@ -655,13 +655,13 @@ static const struct {
 	  "allow; refuse 10.101.7.1:53 99; wait 1; log; wait 5000; log; allow; wait 5000; log; "
 	  "status problems; wait 5000; log; bound",
 	  "cannot listen on 10.101.7.1:53: another process uses this port; stop it, or make it "
-	  "listen on other addresses only (`ss -lntup sport = 53` names it); retrying every 5 s; "
-	  "[\"containers cannot resolve names: cannot listen on 10.101.7.1:53: another process "
-	  "uses this port; stop it, or make it listen on other addresses only (`ss -lntup sport = "
-	  "53` names it)\",\"view of the store stale: it is not loaded yet\"]; cannot listen on "
-	  "10.101.7.1:53: this machine has no such address; correct dns-listen; retrying every 5 "
-	  "s; ; listening on 10.101.7.1:53; [\"view of the store stale: it is not loaded yet\"]; ; "
-	  "127.0.0.1:5353 10.101.7.1:53 before it exists" },
+	  "listen on other addresses only (`ss -lntup sport = 53` shows the process); retrying "
+	  "every 5 s; [\"containers cannot resolve names: cannot listen on 10.101.7.1:53: another "
+	  "process uses this port; stop it, or make it listen on other addresses only (`ss -lntup "
+	  "sport = 53` shows the process)\",\"view of the store stale: it is not loaded yet\"]; "
+	  "cannot listen on 10.101.7.1:53: this machine has no such address; correct dns-listen; "
+	  "retrying every 5 s; ; listening on 10.101.7.1:53; [\"view of the store stale: it is not "
+	  "loaded yet\"]; ; 127.0.0.1:5353 10.101.7.1:53 before it exists" },
 	{ "also when only TCP is refused",
 	  "refuse +10.101.7.1:53 13; member 7; settle 1 1 0; log; allow; wait 5000; log; "
 	  "status listening",
@@ -677,12 +677,12 @@ static const struct {
 	  "web.shop.ployz.internal NOERROR [web.shop.ployz.internal. 1 A 10.101.7.10] (web in "
 	  "shop, revision 1: 1 of 1 instances are ready) at 1/2/1; web NOERROR [web. 1 A "
 	  "10.101.7.10] (web in shop, revision 1: 1 of 1 instances are ready) at 1/2/1; web "
-	  "NXDOMAIN (a name without a namespace is one of the caller's namespace, and this caller "
-	  "has none; use SERVICE.NAMESPACE.ployz.internal) at 1/2/1; web.shop.ployz.internal "
-	  "NOERROR [web.shop.ployz.internal. 1 TXT \"deploy=d1\" \"revision=1\" \"ready=1/1\"] "
-	  "(web in shop, revision 1: 1 of 1 instances are ready) at 1/2/1; a.org FORWARDED (not a "
-	  "name of ployz.internal, such as web.shop.ployz.internal: forwarded) at 1/2/1; a..b "
-	  "INVALID: cannot resolve 'a..b': not a "
+	  "NXDOMAIN (a name without a namespace is resolved in the caller's namespace, but this "
+	  "caller has none; use SERVICE.NAMESPACE.ployz.internal) at 1/2/1; "
+	  "web.shop.ployz.internal NOERROR [web.shop.ployz.internal. 1 TXT \"deploy=d1\" "
+	  "\"revision=1\" \"ready=1/1\"] (web in shop, revision 1: 1 of 1 instances are ready) at "
+	  "1/2/1; a.org FORWARDED (forwarded: only names such as web.shop.ployz.internal are "
+	  "resolved by dnsd) at 1/2/1; a..b INVALID: cannot resolve 'a..b': not a valid domain "
 	  "name; a name consists of labels of at most 63 bytes, joined by dots; "
 	  "web.shop.ployz.internal INVALID: cannot resolve web.shop.ployz.internal: 'X' is not a "
 	  "record type; use A, AAAA, SRV, TXT or PTR" },
@@ -774,11 +774,11 @@ static void test_program(void)
 		  "local bus does not answer; serving the stored view as of generation 1, intent "
 		  "2, facts 1" },
 		{ "a name", "localhost:53", NULL, 0, 1, 1, 0, 1,
-		  "nothing: cannot listen on 'localhost:53': not one address of this machine; "
-		  "write dns-listen as 127.0.0.1:53 or [::1]:53" },
+		  "nothing: cannot listen on 'localhost:53': not a specific IP address; set "
+		  "dns-listen to a value such as 127.0.0.1:53 or [::1]:53" },
 		{ "every address", "0.0.0.0:53", NULL, 0, 1, 1, 0, 1,
-		  "nothing: cannot listen on '0.0.0.0:53': not one address of this machine; write "
-		  "dns-listen as 127.0.0.1:53 or [::1]:53" },
+		  "nothing: cannot listen on '0.0.0.0:53': not a specific IP address; set "
+		  "dns-listen to a value such as 127.0.0.1:53 or [::1]:53" },
 		{ "a port in use", "127.0.0.1:53", "127.0.0.1:53", EADDRINUSE, 1, 1, 0, 1,
 		  "nothing: cannot listen on 127.0.0.1:53: another process uses this port; stop "
 		  "it, or set another address with dns-listen" },

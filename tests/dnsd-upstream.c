@@ -542,16 +542,14 @@ static const struct {
 	  "-; -; -; 100 192.0.2.1, 100 192.0.2.1; 2/0" },
 	{ "an upstream that sends questions back is found at the start", 2,
 	  "1=loop; wait 10; log; ask a.org A; counts",
-	  "-; ; cannot forward to 192.0.2.1:53: it sends queries back to dnsd; set another "
-	  "resolver with "
-	  "forward; 0 192.0.2.2; 0/0 1/0" },
+	  "-; ; cannot forward to 192.0.2.1:53: it sends queries back to dnsd; set `forward` to "
+	  "another resolver; 0 192.0.2.2; 0/0 1/0" },
 	{ "without another names are refused", 1, "1=loop; wait 10; ask a.org A; counts",
 	  "-; ; 0 REFUSED; 0/0" },
 	{ "once it forwards elsewhere it is used", 1,
 	  "1=loop; wait 3000; 1=ok; ask a.org A; log; ask b.org A",
 	  "-; ; -; 0 REFUSED; cannot forward to 192.0.2.1:53: it sends queries back to dnsd; set "
-	  "another "
-	  "resolver with forward; 0 REFUSED" },
+	  "`forward` to another resolver; 0 REFUSED" },
 
 	/* late, silent and closed upstreams */
 	{ "an answer after 2 s", 1, "1=slow=2000; ask a.org A", "-; 2000 192.0.2.1" },
@@ -698,16 +696,14 @@ static void test_start(void)
 		  "192.0.2.7:5300 [fe80::1%lo]:54 192.0.2.1:53", "" },
 		{ "none", "none", "nameserver 192.0.2.1", "", "" },
 		{ "a name", "localhost", NULL, "-22",
-		  "cannot forward to 'localhost': not an address; write forward as 192.0.2.1, "
-		  "192.0.2.1:53 or "
-		  "`none`" },
+		  "cannot forward to 'localhost': not an IP address; set `forward` to a value such "
+		  "as 192.0.2.1, 192.0.2.1:53 or `none`" },
 		{ "every address", "0.0.0.0", NULL, "-22",
-		  "cannot forward to '0.0.0.0': not an address; write forward as 192.0.2.1, "
-		  "192.0.2.1:53 or "
-		  "`none`" },
+		  "cannot forward to '0.0.0.0': not an IP address; set `forward` to a value such "
+		  "as 192.0.2.1, 192.0.2.1:53 or `none`" },
 		{ "dnsd's own address", "192.0.2.7 192.0.2.9", NULL, "-40",
-		  "cannot forward to 192.0.2.9: dnsd itself listens there; set another resolver "
-		  "with forward" },
+		  "cannot forward to 192.0.2.9: dnsd itself listens there; set `forward` to "
+		  "another resolver" },
 		{ "sixteen",
 		  "1.1.1.1 1.1.1.2 1.1.1.3 1.1.1.4 1.1.1.5 1.1.1.6 1.1.1.7 1.1.1.8 1.1.1.9 "
 		  "1.1.1.10 "
@@ -723,8 +719,8 @@ static void test_start(void)
 		  "1.1.1.10 "
 		  "1.1.1.11 1.1.1.12 1.1.1.13 1.1.1.14 1.1.1.15 1.1.1.16 1.1.1.17",
 		  NULL, "-7",
-		  "cannot forward to 1.1.1.17: there are 16 resolvers already; remove one with "
-		  "forward" },
+		  "cannot forward to 1.1.1.17: at most 16 resolvers are allowed; remove one from "
+		  "`forward`" },
 		{ "those of resolv.conf, without dnsd's own", NULL,
 		  "search a b\nnameserver 192.0.2.9\nnameserver fe80::1%lo\nnameserver 192.0.2.1\n",
 		  "[fe80::1%lo]:53 192.0.2.1:53", "" },
@@ -741,14 +737,13 @@ static void test_start(void)
 		  "" },
 		{ "an interface that does not exist is named", NULL,
 		  "nameserver fe80::1%nix\nnameserver 192.0.2.1\n", "192.0.2.1:53",
-		  "cannot forward to 'fe80::1%nix' of /etc/resolv.conf: not an address of this "
-		  "machine's "
-		  "networks; using the others" },
+		  "cannot forward to 'fe80::1%nix' of /etc/resolv.conf: not a usable IP address; "
+		  "using the other resolvers" },
 		{ "no other resolver there", NULL, "nameserver 192.0.2.9\n", "",
-		  "cannot forward: /etc/resolv.conf names no other resolver; refusing names of "
+		  "cannot forward: /etc/resolv.conf names no other resolver; refusing queries for "
 		  "other zones" },
 		{ "no such file", NULL, NULL, "",
-		  "cannot read /etc/resolv.conf; refusing names of other zones" },
+		  "cannot read /etc/resolv.conf; refusing queries for other zones" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(starts); i++) {

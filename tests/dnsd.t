@@ -329,7 +329,7 @@ within 10 grep -q ready "$work/dnsd.log"
 is "$(status loop web.shop.ployz.internal A)" SERVFAIL 'without any view nothing is denied'
 is "$(loop +short good.example A)" 192.0.2.1 'but other names are forwarded'
 like "$(request resolve '{"name":"web.shop.ployz.internal"}')" 'SERVFAIL.*the zone is not loaded yet' 'resolve says why'
-like "$(request resolve '{"name":"good.example"}')" 'FORWARDED.*not a name of ployz.internal' 'and knows other names'
+like "$(request resolve '{"name":"good.example"}')" 'FORWARDED.*forwarded: only names such as web.shop.ployz.internal' 'and knows other names'
 like "$(request status '{}')" '"serving":"nothing"' 'status says so'
 end_pid "$dnsd_pid"
 dnsd_start

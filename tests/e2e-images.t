@@ -104,7 +104,7 @@ ok 'two builds of one name' layered app:3 256
 sed -i 's/app:2/app:3/' "$work/web.yaml"
 run ctl_at m1 deploy -f "$work/web.yaml"
 exits 0 'one of them is deployed'
-like "$err" 'image app:3 differs between machines m1 and m2; all instances run that of machine m1' 'the plan says which'
+like "$err" 'image app:3 differs between machines m1 and m2; all instances run the image from machine m1' 'the plan says which'
 is "$(id_on m2 app:3)" "$(id_on m1 app:3)" 'and afterwards both machines have it'
 
 # --- pull: never

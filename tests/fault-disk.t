@@ -134,7 +134,7 @@ gateway_disk() {
 	is "$(grep -c 'routed .*error: cannot write .*/table.json' "$work/dev.log")" 1 'routed has logged it once'
 	empty "$cluster_dir/state/routed"
 	ok 'once there is room the files are written again' within 10 \
-		grep -q "gateway's files are written again" "$work/dev.log"
+		grep -q "gateway's files can be written again" "$work/dev.log"
 	run timeout 150 ployzctl --dir "$cluster_dir" deploy sweep full
 	exits 0 'and a sweep finishes the clean-up'
 	is "$(containers full | grep -c -F "$replaced")" 0 'what the deploy replaced is removed'

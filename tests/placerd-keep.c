@@ -164,7 +164,7 @@ static const struct row rollback[] = {
 	{ ROW("another image runs: the pinned one replaces it",
 	      "m1 image=web:1@id-web:1 image=id-old@id-old; pin web=id-old", WEB(""),
 	      "web.0@m1=ready", WEB(""),
-	      "replace web.0 m1: changed: image web:1 has another id (id-web:1 → id-old)\n") },
+	      "replace web.0 m1: changed: image web:1 has a different id (id-web:1 → id-old)\n") },
 	{ ROW("pull: always does not pull a pinned one", SAME "; pin web=id-web:1",
 	      WEB(",'pull':'always'"), "web.0@m1=ready", WEB(",'pull':'always'"),
 	      "keep web.0 m1: unchanged\nno changes\n") },
@@ -176,8 +176,8 @@ static const struct row rollback[] = {
 	{ ROW("otherwise on any machine: it is copied",
 	      "m1 image=web:1@id-new; m2 image=web:1@id-new image=id-old@id-old; pin web=id-old",
 	      NULL, NULL, WEB(""),
-	      "start web.0 m1: new service; of 2 machines that can take it: it has the lowest id "
-	      "of equal machines\n") },
+	      "start web.0 m1: new service; best of 2 eligible machines: it has the lowest id "
+	      "among equally suitable machines\n") },
 	{ ROW("it is nowhere, and its name may mean another image",
 	      "m1 image=web:1@id-new; m2 image=web:1@ image=id-old@; pin web=id-old", NULL, NULL,
 	      WEB(""),

@@ -15,8 +15,8 @@ static const struct row rows[] = {
 	  "replace web.0 m1: changed: image web:1 → web:2\n", NULL, NULL },
 	{ "another build of the same name", "m1 image=web:1@sha256:0123456789abcdef", WEB(""),
 	  "web.0@m1=ready", WEB(""),
-	  "replace web.0 m1: changed: image web:1 has another id (id-web:1 → 0123456789ab)\n", NULL,
-	  NULL },
+	  "replace web.0 m1: changed: image web:1 has a different id (id-web:1 → 0123456789ab)\n",
+	  NULL, NULL },
 	{ "another name for the same image", "m1 image=web:2@id-web:1", WEB(""), "web.0@m1=ready",
 	  NS "{'web':{'image':'web:2'}}}", "keep web.0 m1: unchanged\n", NULL, NULL },
 	{ "environment and command, values untold", "m1", WEB(",'env':{'A':'1','B':'2'}"),
@@ -58,34 +58,33 @@ static const struct row rows[] = {
 	{ "nothing of nothing", "m1", NULL, NULL, NS "{}}", "no changes\n", NULL, NULL },
 	{ "spread over zones, then machines", "m1 zone=a; m2 zone=a; m3 zone=b", NULL, NULL,
 	  WEB(",'replicas':4"),
-	  "start web.0 m1: new service; of 3 machines that can take it: it has the lowest id of "
-	  "equal machines\n"
-	  "start web.1 m3: new service; of 3 machines that can take it: spread over zones\n"
-	  "start web.2 m2: new service; of 3 machines that can take it: spread over machines\n"
-	  "start web.3 m3: new service; of 3 machines that can take it: spread over zones\n",
+	  "start web.0 m1: new service; best of 3 eligible machines: it has the lowest id among "
+	  "equally suitable machines\n"
+	  "start web.1 m3: new service; best of 3 eligible machines: spread over zones\n"
+	  "start web.2 m2: new service; best of 3 eligible machines: spread over machines\n"
+	  "start web.3 m3: new service; best of 3 eligible machines: spread over zones\n",
 	  NULL, NULL },
 	{ "spread over machines only", "m1 zone=a; m2 zone=a; m3 zone=b", NULL, NULL,
 	  WEB(",'replicas':2,'placement':{'spread':'machine'}"),
-	  "start web.0 m1: new service; of 3 machines that can take it: it has the lowest id of "
-	  "equal machines\n"
-	  "start web.1 m2: new service; of 3 machines that can take it: it has the lowest id of "
-	  "equal machines\n",
+	  "start web.0 m1: new service; best of 3 eligible machines: it has the lowest id among "
+	  "equally suitable machines\n"
+	  "start web.1 m2: new service; best of 3 eligible machines: it has the lowest id among "
+	  "equally suitable machines\n",
 	  NULL, NULL },
 	{ "and what has none to compute",
 	  "m1 region=d; m2 region=c; region c=compute; region d=home_data", NULL, NULL, WEB(""),
-	  "start web.0 m2: new service; of 2 machines that can take it: its region's role suits "
-	  "the service\n",
+	  "start web.0 m2: new service; best of 2 eligible machines: its region's role suits the "
+	  "service\n",
 	  NULL, NULL },
 	{ "the most free capacity", "m1 free=1G; m2", NULL, NULL, WEB(""),
-	  "start web.0 m2: new service; of 2 machines that can take it: it has the most free "
+	  "start web.0 m2: new service; best of 2 eligible machines: it has the most free "
 	  "capacity\n",
 	  NULL, NULL },
 	{ "the fewest instances", "m1; m2", NULL, NULL,
 	  NS "{'a':{'image':'a:1'},'b':{'image':'b:1'}}}",
-	  "start a.0 m1: new service; of 2 machines that can take it: it has the lowest id of "
-	  "equal machines\n"
-	  "start b.0 m2: new service; of 2 machines that can take it: it has the fewest "
-	  "instances\n",
+	  "start a.0 m1: new service; best of 2 eligible machines: it has the lowest id among "
+	  "equally suitable machines\n"
+	  "start b.0 m2: new service; best of 2 eligible machines: it has the fewest instances\n",
 	  NULL, NULL },
 	{ "life cycle, region, engine, no answer",
 	  "m1 life=draining; m2 region=x; m3 engine=refused; m4 unreachable; m5 life=standby; "
@@ -173,8 +172,9 @@ static const struct row rows[] = {
 	{ "a volume goes to home_data",
 	  "m1 region=c; m2 region=d; region c=compute; region d=home_data", NULL, NULL,
 	  NS "{'web':{'image':'web:1'" DATA,
-	  "start web.0 m2: new service; of 2 machines that can take it: its region's role suits "
-	  "the service; new volume data\nvolume data m2 new\n",
+	  "start web.0 m2: new service; best of 2 eligible machines: its region's role suits the "
+	  "service; new volume data\n"
+	  "volume data m2 new\n",
 	  NULL, NULL },
 	{ "a machine that does not answer is given up", "m1 unreachable; m2", WEB(""),
 	  "web.0@m1=ready", WEB(""),
@@ -251,7 +251,8 @@ static void open_deploy(void)
 	preview = plan_make(&input);
 	input.deploy = "d1";
 	own = plan_make(&input);
-	ok(preview->warnings && strstr(preview->warnings[0], "deploy d1 of this namespace is open"),
+	ok(preview->warnings &&
+		   strstr(preview->warnings[0], "deploy d1 of this namespace has been open"),
 	   "an open deploy is named");
 	ok(!own->warnings, "but not in its own plan");
 	is_int(own->sequence, 41, "the sequence that committed the state");

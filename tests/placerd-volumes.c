@@ -71,8 +71,8 @@ static const struct row rows[] = {
 	{ ROW("two services with one new volume", "m1; m2", NULL, NULL,
 	      NS "{'copy':{'image':'web:1','mounts':[{'volume':'data','target':'/data','readonly':"
 		 "true}]},'db':{'image':'web:1'" DATA,
-	      "start copy.0 m1: new service; of 2 machines that can take it: it has the lowest id "
-	      "of equal machines; new volume data\n"
+	      "start copy.0 m1: new service; best of 2 eligible machines: it has the lowest id "
+	      "among equally suitable machines; new volume data\n"
 	      "start db.0 m1: new service; the only machine that can take it\n"
 	      "volume data m1 new\n") },
 	{ ROW("no replicas: the record stays, and comes back", "m1; m2", DB, "db.0@m2=ready",
@@ -89,20 +89,24 @@ static const struct row rows[] = {
 	      "keep web.0 m1: unchanged\nno changes\n") },
 	{ ROW("shared: one on each machine", "m1; m2; volume data=m1:shared", NS "{}}", NULL,
 	      SHARED(",'replicas':2"),
-	      "start db.0 m1: new service; of 2 machines that can take it: it has volumes of the "
+	      "start db.0 m1: new service; best of 2 eligible machines: it has volumes of the "
 	      "service\n"
-	      "start db.1 m2: new service; of 2 machines that can take it: spread over machines; "
-	      "new volume data\n"
-	      "volume data m1 shared\nvolume data m2 shared new\n") },
+	      "start db.1 m2: new service; best of 2 eligible machines: spread over machines; new "
+	      "volume data\n"
+	      "volume data m1 shared\n"
+	      "volume data m2 shared new\n") },
 	{ ROW("shared: comes back where it was", "m1; m2; m3; volume data=m3:shared", NS "{}}",
 	      NULL, SHARED(""),
-	      "start db.0 m3: new service; of 3 machines that can take it: it has volumes of the "
-	      "service\nvolume data m3 shared\n") },
+	      "start db.0 m3: new service; best of 3 eligible machines: it has volumes of the "
+	      "service\n"
+	      "volume data m3 shared\n") },
 	{ ROW("shared: spread comes first", "m1; m2; volume data=m1:shared",
 	      SHARED(",'replicas':1"), "db.0@m1=ready", SHARED(",'replicas':2"),
 	      "keep db.0 m1: unchanged\n"
-	      "start db.1 m2: new slot; of 2 machines that can take it: spread over machines; new "
-	      "volume data\nvolume data m1 shared\nvolume data m2 shared new\n") },
+	      "start db.1 m2: new slot; best of 2 eligible machines: spread over machines; new "
+	      "volume data\n"
+	      "volume data m1 shared\n"
+	      "volume data m2 shared new\n") },
 	{ ROW("shared: two slots of one machine create it once", "m1", NULL, NULL,
 	      SHARED(",'replicas':2"),
 	      "start db.0 m1: new service; the only machine; new volume data\n"
@@ -121,8 +125,8 @@ static const struct row rows[] = {
 	      "m1; m2; m3; volume data=m2:shared; "
 	      "volume data=m3:shared",
 	      NS "{}}", NULL, DB,
-	      "start db.0 m2: new service; of 2 machines that can take it: it has the lowest id of "
-	      "equal machines\n"
+	      "start db.0 m2: new service; best of 2 eligible machines: it has the lowest id among "
+	      "equally suitable machines\n"
 	      "volume data m2\n"
 	      "volume data m3\n") },
 	{ ROW("from exclusive to shared is a change", "m1", DB, "db.0@m1=ready", SHARED(""),

@@ -133,10 +133,10 @@ plan "$manifest"
 like "$out" 'cannot decode entry [0-9]* of namespace shop' 'but the own entry has to be readable'
 opened=$(append intent.namespace.shop '{"namespace":"shop","revision":0,"open":{"deploy":"d1","epoch":1,"machine":"m1","since":"2026-01-01T00:00:00Z"}}')
 plan "$manifest"
-has 'deploy d1 of this namespace is open' 'an open deploy is named'
+has 'deploy d1 of this namespace has been open' 'an open deploy is named'
 has '"sequence":0' 'nothing is committed yet'
 plan "$manifest"',"deploy":"d1"'
-hasnt 'is open since' 'but not in its own plan'
+hasnt 'has been open since' 'but not in its own plan'
 
 # --- the entry that a plan is made from
 
@@ -235,7 +235,7 @@ run_placerd m2
 plan "$two"
 has '"slot":0,"action":"start","machine":"m2"' 'a plan over two machines: the one with fewer instances first'
 has '"slot":1,"action":"start","machine":"m1"' 'spread over both'
-has 'differs between machines m1 and m2; all instances run that of machine m1' 'two builds of one name are named'
+has 'differs between machines m1 and m2; all instances run the image from machine m1' 'two builds of one name are named'
 has '"images":[{"service":"web","digest":"sha256:one","machine":"m1"}]' 'the machine that plans decides'
 has '"participants":[{"machine":"m1"},{"machine":"m2","fetches":["web:1"]}]' 'the other one fetches that build'
 hasnt unreachable 'both answered'

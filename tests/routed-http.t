@@ -111,7 +111,7 @@ for from in 127.0.0.2 127.1.2.3; do
 	like "$got" '^x-forwarded-host: shop.test$' '  the host'
 	unlike "$got" '^proxy:' '  but no Proxy'
 done
-is "$(ask 127.0.0.2 "X-Long: $(printf %010000d 0)")" "the request's head is longer than 10000 bytes" 'the limit of heads can be set'
+is "$(ask 127.0.0.2 "X-Long: $(printf %010000d 0)")" "the request headers are longer than 10000 bytes" 'the limit of heads can be set'
 like "$(ask 127.0.0.2)" '^x-forwarded-proto: http$' 'trusted: what it does not name is set'
 got=$(ask 127.0.0.3 'X-Forwarded-For: 192.0.2.1' 'X-Forwarded-Proto: https')
 like "$got" '^x-forwarded-for: 127.0.0.3$' 'not trusted: the address of another client'

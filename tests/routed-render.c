@@ -31,31 +31,30 @@ static struct table *example(void)
 
 static void test_config(void)
 {
-	static const char tail[] = "# Backends without a service wait for one: they cannot be made "
-				   "while HAProxy runs.\n"
-				   "backend p1 from service\n"
-				   "backend p2 from service\n"
-				   "\tserver i1 10.0.0.1:80\n"
-				   "\tserver hold 127.0.0.1:1\n"
-				   "backend p3 from service\n"
-				   "\n"
-				   "# n/db/sql/5432\n"
-				   "frontend listen-5432 from gateway\n"
-				   "\tmode tcp\n"
-				   "\tbind 127.0.0.1:5432\n"
-				   "\ttimeout client 1h\n"
-				   "\ttcp-request connection track-sc1 src table clients\n"
-				   "\ttcp-request connection track-sc2 src,ipmask(24,64) table "
-				   "networks\n"
-				   "\ttcp-request connection reject if { sc1_conn_cur gt 9 }\n"
-				   "\ttcp-request connection reject if { sc2_conn_cur gt 18 }\n"
-				   "\ttcp-request connection track-sc0 str(n) table namespaces\n"
-				   "\ttcp-request connection reject if { sc0_conn_cur gt 9 }\n"
-				   "\tdefault_backend tcp-5432-n\n"
-				   "backend tcp-5432-n from gateway\n"
-				   "\tmode tcp\n"
-				   "\ttimeout server 1h\n"
-				   "\tserver d1 10.0.0.4:5432\n";
+	static const char tail[] =
+		"# Spare backends are declared here because HAProxy cannot add any while it runs.\n"
+		"backend p1 from service\n"
+		"backend p2 from service\n"
+		"\tserver i1 10.0.0.1:80\n"
+		"\tserver hold 127.0.0.1:1\n"
+		"backend p3 from service\n"
+		"\n"
+		"# n/db/sql/5432\n"
+		"frontend listen-5432 from gateway\n"
+		"\tmode tcp\n"
+		"\tbind 127.0.0.1:5432\n"
+		"\ttimeout client 1h\n"
+		"\ttcp-request connection track-sc1 src table clients\n"
+		"\ttcp-request connection track-sc2 src,ipmask(24,64) table networks\n"
+		"\ttcp-request connection reject if { sc1_conn_cur gt 9 }\n"
+		"\ttcp-request connection reject if { sc2_conn_cur gt 18 }\n"
+		"\ttcp-request connection track-sc0 str(n) table namespaces\n"
+		"\ttcp-request connection reject if { sc0_conn_cur gt 9 }\n"
+		"\tdefault_backend tcp-5432-n\n"
+		"backend tcp-5432-n from gateway\n"
+		"\tmode tcp\n"
+		"\ttimeout server 1h\n"
+		"\tserver d1 10.0.0.4:5432\n";
 	static const char *const contained[] = {
 		"\tstats socket \"${PLOYZ_GATEWAY_SOCKET-/run/h.sock}\" mode 600 level admin "
 		"expose-fd listeners\n",
@@ -88,7 +87,7 @@ static void test_config(void)
 	};
 	_cleanup_(table_freep) struct table *table = example();
 	_cleanup_free_ char *text = render_config(table, &render);
-	const char *at = strstr(text, "# Backends without");
+	const char *at = strstr(text, "# Spare backends");
 
 	is(at, tail,
 	   "backends have what is open, and where requests wait; tcp listens have their own");
@@ -134,11 +133,11 @@ static void test_networks(void)
 		const char *network;
 		bool valid;
 	} rows[] = {
-		{ "192.0.2.1", true },	  { "192.0.2.0/24", true },    { "192.0.2.0/0", true },
-		{ "192.0.2.0/32", true }, { "192.0.2.0/33", false },   { "2001:db8::/64", true },
-		{ "::1/128", true },	  { "::1/129", false },	       { "192.0.2.0/", false },
-		{ "192.0.2", false },	  { "balancer.test", false },  { "", false },
-		{ "/24", false },	  { "192.0.2.1 or x", false }, { "192.0.2.1/-1", false },
+		{ "192.0.2.1", true },	   { "192.0.2.0/24", true },	{ "192.0.2.0/0", true },
+		{ "192.0.2.0/32", true },  { "192.0.2.0/33", false },	{ "2001:db8::/64", true },
+		{ "::1/128", true },	   { "::1/129", false },	{ "192.0.2.0/", false },
+		{ "192.0.2", false },	   { "balancer.test", false },	{ "", false },
+		{ "/24", false },	   { "192.0.2.1 or x", false }, { "192.0.2.1/-1", false },
 		{ "192.0.2.1/-0", false },
 	};
 

@@ -525,7 +525,7 @@ static const struct {
 	  "claim shop h.test; facts shop shop1=ready; head shop 1 h.test/; wait 3000; asked; "
 	  "routes; confirm a shop; drain b 0 x; file; settle; asked; file",
 	  "routes 0/0/0 ; b NOT_READY: cannot confirm generation 1, intent 3, facts 3: the gateway "
-	  "has applied nothing yet; `ployzctl status` shows the gateway; then retry; none; a "
+	  "has applied nothing yet; check the gateway with `ployzctl status`, then retry; none; a "
 	  "1/3/3; add server p1/shop1 10.1.0.1:80 pool-purge-delay 5s pool-max-conn -1, set server "
 	  "p1/shop1 state ready, add map run/haproxy-routes.map h.test/ p1|raw|shop/web/http; "
 	  "{\"generation\":1,\"intent\":3,\"facts\":3}" },
@@ -581,8 +581,8 @@ static const struct {
 	  "member 10.2.0.0/24; facts shop shop1=ready; log; head shop 1 h.test/; claim shop "
 	  "h.test; settle; routes",
 	  "machine m1 reports instance shop1 at 10.1.0.1, which is not the address of one of its "
-	  "containers; it gets no requests; routes 1/4/4 [h.test/ http shop/web:http <shop1 of m1 "
-	  "at (null) down 0>]" },
+	  "containers; the instance receives no requests; routes 1/4/4 [h.test/ http shop/web:http "
+	  "<shop1 of m1 at (null) down 0>]" },
 
 	/* waiting */
 	{ "a request waits for entries that have not come",
@@ -590,10 +590,10 @@ static const struct {
 	  "generation 1, intent 4, facts 4; a 1/4/4" },
 	{ "and is refused after 10 s", SHOP "confirm a shop 1 9 9; wait 9999; wait 1001",
 	  "a NOT_READY: cannot confirm generation 1, intent 9, facts 9: the gateway has applied "
-	  "generation 1, intent 3, facts 3; `ployzctl status` shows the gateway; then retry" },
+	  "generation 1, intent 3, facts 3; check the gateway with `ployzctl status`, then retry" },
 	{ "after 1 s when an error is known", SHOP_QUIET "confirm a shop 1 9 9; stale; wait 1000",
-	  "a NOT_READY: cannot confirm generation 1, intent 9, facts 9: no store answers; "
-	  "`ployzctl status` shows the gateway; then retry" },
+	  "a NOT_READY: cannot confirm generation 1, intent 9, facts 9: no store answers; check "
+	  "the gateway with `ployzctl status`, then retry" },
 	{ "a confirmation of a view that is stale", SHOP "stale; confirm a shop; routes",
 	  "a 1/3/3 stale; routes 1/3/3 stale [h.test/ http shop/web:http <shop1 of m1 at "
 	  "10.1.0.1:80 ready 0>]" },
@@ -621,7 +621,7 @@ static const struct {
 	  SHOP "drain a 100 x; wait 100; facts shop shop1=ready; drain b 100 x; wait 99; wait 51; "
 	       "drain c 100 x; settle; wait 100",
 	  "a 0 left; b NOT_READY: cannot confirm generation 1, intent 4, facts 4: the gateway has "
-	  "applied generation 1, intent 3, facts 3; `ployzctl status` shows the gateway; then "
+	  "applied generation 1, intent 3, facts 3; check the gateway with `ployzctl status`, then "
 	  "retry; c 0 left" },
 	{ "the longest wait", SHOP "drain a 3600000 shop1; drain b 3600001 shop1",
 	  "b INVALID: cannot wait for connections: wait_ms is at most 3600000" },
@@ -671,9 +671,9 @@ static const struct {
 	  "log: journalctl -u ployz-gateway\"]; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":0}; a "
 	  "1/3/3; b NOT_READY: cannot confirm generation 1, intent 4, facts 4: HAProxy does not "
-	  "answer at run/haproxy.sock: Connection refused; `ployzctl status` shows the gateway; "
-	  "then retry; ; set server p1/shop1 state drain; HAProxy answers again; c 1/4/4; []; "
-	  "{\"answers\":true,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":4,\"reloads\":0}" },
+	  "answer at run/haproxy.sock: Connection refused; check the gateway with `ployzctl "
+	  "status`, then retry; ; set server p1/shop1 state drain; HAProxy answers again; c 1/4/4; "
+	  "[]; {\"answers\":true,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":4,\"reloads\":0}" },
 	{ "HAProxy has not answered yet",
 	  "hang; restart; wait 1000; routes; status haproxy; go; routes",
 	  "routes 0/0/0 HAProxy has not answered yet at run/haproxy.sock; "
@@ -707,11 +707,10 @@ static const struct {
 		     "allow; wait 1000; asked; log; confirm b shop",
 	  "HAProxy refuses 'add server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1': "
 	  "not today; retrying every second; " ADD_SHOP2
-	  "; ; a NOT_READY: cannot confirm generation "
-	  "1, intent 5, facts 5: HAProxy refuses 'add server p1/shop2 10.1.0.2:80 pool-purge-delay "
-	  "5s pool-max-conn -1': not today; `ployzctl status` shows the gateway; then "
-	  "retry; " ADD_SHOP2 "; ; " ADD_SHOP2 ", " ADD_SHOP2 ", " ADD_SHOP2
-	  ", set server p1/shop1 state "
+	  "; ; a NOT_READY: cannot confirm generation 1, intent 5, facts 5: HAProxy refuses 'add "
+	  "server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1': not today; check the "
+	  "gateway with `ployzctl status`, then retry; " ADD_SHOP2 "; ; " ADD_SHOP2 ", " ADD_SHOP2
+	  ", " ADD_SHOP2 ", set server p1/shop1 state "
 	  "drain; HAProxy answers again; b 1/5/5" },
 	{ "then the other services get their changes",
 	  SHOP
@@ -766,12 +765,10 @@ static const struct {
 		     "servers; confirm a shop; wait 19; wait 1; status haproxy; head shop 1 "
 		     "h.test/; settle; wait 20; asked; log",
 	  "reload; reloading HAProxy: port 5432 is new; p1/shop1 ready, tcp-5432-shop/shop1 ready; "
-	  "a "
-	  "1/5/5; "
+	  "a 1/5/5; "
 	  "{\"answers\":true,\"pid\":2,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":1}; set "
-	  "server tcp-5432-shop/shop1 state drain, reload; HAProxy is reloaded: process 2 | "
-	  "reloading "
-	  "HAProxy: port 5432 has no route any more | HAProxy is reloaded: process 3" },
+	  "server tcp-5432-shop/shop1 state drain, reload; HAProxy has reloaded: process 2 | "
+	  "reloading HAProxy: port 5432 no longer has a route | HAProxy has reloaded: process 3" },
 	{ "the pool is used up",
 	  SHOP_QUIET
 	  "claim a a.test; head a 1 a.test/; claim b b.test c.test; head b 1 b.test/; claim c "
@@ -792,33 +789,34 @@ static const struct {
 	  "at run/haproxy-master.sock (No such file or directory); start it with -W -S; retrying "
 	  "in 30 s; add server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1, set "
 	  "server p1/shop2 state ready, set server p1/shop1 state drain; a 1/6/6 without tcp/5432: "
-	  "HAProxy has no backend for it: cannot reload HAProxy: its master does not answer at "
-	  "run/haproxy-master.sock (No such file or directory); start it with -W -S; b 1/6/6; "
+	  "HAProxy has no backend for the route: cannot reload HAProxy: its master does not answer "
+	  "at run/haproxy-master.sock (No such file or directory); start it with -W -S; b 1/6/6; "
 	  "routes 1/6/6 [h.test/ http shop/web:http <shop2 of m1 at 10.1.0.2:80 ready 0>][tcp/5432 "
-	  "tcp shop/web:http error: HAProxy has no backend for it: cannot reload HAProxy: its "
-	  "master does not answer at run/haproxy-master.sock (No such file or directory); start it "
-	  "with -W -S <shop2 of m1 at 10.1.0.2:80 ready 0>]; [\"cannot reload HAProxy: its master "
-	  "does not answer at run/haproxy-master.sock (No such file or directory); start it with "
-	  "-W -S; see its log: journalctl -u ployz-gateway\",\"route tcp/5432 of shop/web not "
-	  "served by the gateway: HAProxy has no backend for it: cannot reload HAProxy: its master "
-	  "does not answer at run/haproxy-master.sock (No such file or directory); see its log: "
-	  "journalctl -u ployz-gateway\"]; set server p1/shop1 state maint, del server p1/shop1; ; "
-	  "reload; reloading HAProxy: port 5432 is new | HAProxy is reloaded: process 2; c 1/6/6" },
+	  "tcp shop/web:http error: HAProxy has no backend for the route: cannot reload HAProxy: "
+	  "its master does not answer at run/haproxy-master.sock (No such file or directory); "
+	  "start it with -W -S <shop2 of m1 at 10.1.0.2:80 ready 0>]; [\"cannot reload HAProxy: "
+	  "its master does not answer at run/haproxy-master.sock (No such file or directory); "
+	  "start it with -W -S; see its log: journalctl -u ployz-gateway\",\"route tcp/5432 of "
+	  "shop/web not served by the gateway: HAProxy has no backend for the route: cannot reload "
+	  "HAProxy: its master does not answer at run/haproxy-master.sock (No such file or "
+	  "directory); see its log: journalctl -u ployz-gateway\"]; set server p1/shop1 state "
+	  "maint, del server p1/shop1; ; reload; reloading HAProxy: port 5432 is new | HAProxy has "
+	  "reloaded: process 2; c 1/6/6" },
 	{ "the master of HAProxy 2.6 ends the connection",
 	  SHOP_QUIET "reload waits; master 104; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; "
 		     "settle; log; replace; wait 20; log",
-	  "reloading HAProxy: port 5432 is new; HAProxy is reloaded: process 2" },
+	  "reloading HAProxy: port 5432 is new; HAProxy has reloaded: process 2" },
 	{ "the new configuration is refused",
 	  SHOP_QUIET "reload fails; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; "
 		     "log; confirm a shop; wait 30000; log; head shop 2 h.test/; settle; asked; "
 		     "log; confirm b shop; status problems",
 	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it refuses the new "
 	  "configuration: Success=0 it has an error; retrying in 30 s; a 1/5/5 without tcp/5432: "
-	  "HAProxy has no backend for it: cannot reload HAProxy: it refuses the new configuration: "
-	  "Success=0 it has an error; reloading HAProxy: port 5432 is new | cannot reload HAProxy: "
-	  "it refuses the new configuration: Success=0 it has an error; retrying in 30 s; set "
-	  "server p1/shop1 state drain, reload, set server p1/shop1 state maint, del server "
-	  "p1/shop1, reload; ; b 1/6/6; []" },
+	  "HAProxy has no backend for the route: cannot reload HAProxy: it refuses the new "
+	  "configuration: Success=0 it has an error; reloading HAProxy: port 5432 is new | cannot "
+	  "reload HAProxy: it refuses the new configuration: Success=0 it has an error; retrying "
+	  "in 30 s; set server p1/shop1 state drain, reload, set server p1/shop1 state maint, del "
+	  "server p1/shop1, reload; ; b 1/6/6; []" },
 	{ "a reload takes time",
 	  SHOP_QUIET "reload waits; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; "
 		     "confirm a shop; drain b 5000 x; poll; wait 1000; status haproxy; log; "
@@ -826,43 +824,43 @@ static const struct {
 	  "20 ms; "
 	  "{\"answers\":true,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":1,\"reloads\":1}; "
 	  "reloading HAProxy: port 5432 is new; a 1/5/5; set server p1/shop1 state drain, reload; "
-	  "HAProxy is reloaded: process 2; b 0 left" },
+	  "HAProxy has reloaded: process 2; b 0 left" },
 	{ "a reload without a new process",
 	  SHOP_QUIET
 	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; log; wait "
 	  "14980; log; wait 20; log; confirm a shop; confirm b blog; status problems; reload "
 	  "works; "
 	  "wait 29999; asked; wait 1000; asked; log; status problems",
-	  "reloading HAProxy: port 5432 is new; ; cannot reload HAProxy: it did not take the new "
+	  "reloading HAProxy: port 5432 is new; ; cannot reload HAProxy: it did not load the new "
 	  "configuration; its log has the reason; retrying in 30 s; a 1/5/5 without tcp/5432: "
-	  "HAProxy has no backend for it: cannot reload HAProxy: it did not take the new "
+	  "HAProxy has no backend for the route: cannot reload HAProxy: it did not load the new "
 	  "configuration; its log has the reason; b 1/5/5; [\"cannot reload HAProxy: it did not "
-	  "take the new configuration; its log has the reason; see its log: journalctl -u "
+	  "load the new configuration; its log has the reason; see its log: journalctl -u "
 	  "ployz-gateway\",\"route tcp/5432 of shop/web not served by the gateway: HAProxy has no "
-	  "backend for it: cannot reload HAProxy: it did not take the new configuration; see its "
-	  "log: journalctl -u ployz-gateway\"]; reload; reload; reloading HAProxy: port 5432 is "
-	  "new | HAProxy is reloaded: process 2; []" },
+	  "backend for the route: cannot reload HAProxy: it did not load the new configuration; "
+	  "see its log: journalctl -u ployz-gateway\"]; reload; reload; reloading HAProxy: port "
+	  "5432 is new | HAProxy has reloaded: process 2; []" },
 	{ "the process that a reload replaces is stopping",
 	  SHOP_QUIET
 	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
 	  "stopping; wait 15000; log; status haproxy problems; confirm a shop; wait 1000",
-	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it did not take the new "
+	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it did not load the new "
 	  "configuration; its log has the reason; retrying in 30 s | cannot reload HAProxy: it did "
-	  "not take the new configuration; its log has the reason; retrying every second; "
+	  "not load the new configuration; its log has the reason; retrying every second; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":15,\"reloads\":1}; "
-	  "[\"cannot reload HAProxy: it did not take the new configuration; its log has the "
+	  "[\"cannot reload HAProxy: it did not load the new configuration; its log has the "
 	  "reason; run `systemctl restart ployz-gateway`, or see its log: journalctl -u "
-	  "ployz-gateway\"]; a 1/5/5 without tcp/5432: HAProxy has no backend for it: cannot "
-	  "reload HAProxy: it did not take the new configuration; its log has the reason" },
+	  "ployz-gateway\"]; a 1/5/5 without tcp/5432: HAProxy has no backend for the route: "
+	  "cannot reload HAProxy: it did not load the new configuration; its log has the reason" },
 	{ "HAProxy ends during a reload",
 	  SHOP_QUIET
 	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
 	  "down; wait 1000; log; wait 14000; log; status problems; start; up; wait 1000; "
 	  "log; confirm a shop; status problems",
-	  "reloading HAProxy: port 5432 is new; cannot reload HAProxy: it did not take the new "
+	  "reloading HAProxy: port 5432 is new; cannot reload HAProxy: it did not load the new "
 	  "configuration; its log has the reason; retrying in 30 s | cannot reload HAProxy: it did "
-	  "not take the new configuration; its log has the reason; retrying every second; "
-	  "[\"cannot reload HAProxy: it did not take the new configuration; its log has the "
+	  "not load the new configuration; its log has the reason; retrying every second; "
+	  "[\"cannot reload HAProxy: it did not load the new configuration; its log has the "
 	  "reason; run `systemctl restart ployz-gateway`, or see its log: journalctl -u "
 	  "ployz-gateway\"]; new HAProxy 2.6.12, process 2 | HAProxy answers again; a 1/5/5; []" },
 	{ "a change during a reload",
@@ -881,7 +879,7 @@ static const struct {
 		     "a.test; claim b b.test; settle; head b 1 b.test/; settle; head a 1 a.test/; "
 		     "settle; replace; wait 20; served b.test/; served a.test/; reload works; wait "
 		     "20; log; served b.test/; served a.test/; served h.test/",
-	  "p2|raw|b/web/http; p3|raw|a/web/http; reloading HAProxy: port 5432 is new | HAProxy is "
+	  "p2|raw|b/web/http; p3|raw|a/web/http; reloading HAProxy: port 5432 is new | HAProxy has "
 	  "reloaded: process 2; p2|raw|b/web/http; p3|raw|a/web/http; p1|raw|shop/web/http" },
 
 	/* files */
@@ -890,38 +888,40 @@ static const struct {
 	  "away state; facts shop shop1=unready; settle; asked; log; confirm a shop; wait 1000; "
 	  "log; status problems; back state; wait 1000; log; confirm b shop; file",
 	  "set server p1/shop1 state drain; cannot write state/table.json: No such file or "
-	  "directory; an HAProxy that starts "
-	  "now has older routes, and nothing is confirmed; retrying every second; a NOT_READY: "
-	  "cannot confirm generation 1, intent 4, facts 4: cannot write state/table.json: No such "
-	  "file or directory; an HAProxy that starts now has older routes, and nothing is "
-	  "confirmed; retrying every second; `ployzctl status` shows the gateway; then retry; ; "
-	  "[\"cannot write state/table.json: No such file or directory; an HAProxy that starts now "
-	  "has older routes, and nothing is confirmed; retrying every second\"]; the gateway's "
-	  "files are written again; b 1/4/4; {\"generation\":1,\"intent\":4,\"facts\":4}" },
+	  "directory; a restarted HAProxy would load outdated routes, and deploys cannot be "
+	  "confirmed; retrying every second; a NOT_READY: cannot confirm generation 1, intent 4, "
+	  "facts 4: cannot write state/table.json: No such file or directory; a restarted HAProxy "
+	  "would load outdated routes, and deploys cannot be confirmed; retrying every second; "
+	  "check the gateway with `ployzctl status`, then retry; ; [\"cannot write "
+	  "state/table.json: No such file or directory; a restarted HAProxy would load outdated "
+	  "routes, and deploys cannot be confirmed; retrying every second\"]; the gateway's files "
+	  "can be written again; b 1/4/4; {\"generation\":1,\"intent\":4,\"facts\":4}" },
 	{ "a configuration that cannot be written",
 	  SHOP_QUIET
 	  "away run; claim shop x.test; head shop 1 h.test/ x.test/; settle; log; confirm a shop; "
 	  "wait 1000; back run; wait 1000; log; confirm b shop; status problems",
-	  "cannot write run/haproxy-routes.map: No such file or directory; an HAProxy that starts "
-	  "now has older routes, and nothing is confirmed; retrying every second; a NOT_READY: "
-	  "cannot confirm generation 1, intent 5, facts 5: cannot write run/haproxy-routes.map: No "
-	  "such file or directory; an HAProxy that starts now has older routes, and nothing is "
-	  "confirmed; retrying every second; `ployzctl status` shows the gateway; then retry; the "
-	  "gateway's files are written again; b 1/5/5; []" },
+	  "cannot write run/haproxy-routes.map: No such file or directory; a restarted HAProxy "
+	  "would load outdated routes, and deploys cannot be confirmed; retrying every second; a "
+	  "NOT_READY: cannot confirm generation 1, intent 5, facts 5: cannot write "
+	  "run/haproxy-routes.map: No such file or directory; a restarted HAProxy would load "
+	  "outdated routes, and deploys cannot be confirmed; retrying every second; check the "
+	  "gateway with `ployzctl status`, then retry; the gateway's files can be written again; b "
+	  "1/5/5; []" },
 	{ "nor is HAProxy reloaded then",
 	  SHOP_QUIET
 	  "away run; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; log; asked; "
 	  "confirm a shop; wait 1000; back run; wait 30000; asked; log; confirm b shop",
 	  "reloading HAProxy: port 5432 is new | cannot write run/haproxy-routes.map: No such file "
-	  "or directory; an HAProxy that starts now has older routes, and nothing is confirmed; "
-	  "retrying every second | cannot reload HAProxy: cannot write run/haproxy-routes.map: No "
-	  "such file or directory; an HAProxy that starts now has older routes, and nothing is "
-	  "confirmed; retrying every second; retrying in 30 s; ; a NOT_READY: cannot confirm "
-	  "generation 1, intent 5, facts 5: cannot write run/haproxy-routes.map: No such file or "
-	  "directory; an HAProxy that starts now has older routes, and nothing is confirmed; "
-	  "retrying every second; `ployzctl status` shows the gateway; then retry; reload; the "
-	  "gateway's files are written again | reloading HAProxy: port 5432 is new | HAProxy is "
-	  "reloaded: process 2; b 1/5/5" },
+	  "or directory; a restarted HAProxy would load outdated routes, and deploys cannot be "
+	  "confirmed; retrying every second | cannot reload HAProxy: cannot write "
+	  "run/haproxy-routes.map: No such file or directory; a restarted HAProxy would load "
+	  "outdated routes, and deploys cannot be confirmed; retrying every second; retrying in 30 "
+	  "s; ; a NOT_READY: cannot confirm generation 1, intent 5, facts 5: cannot write "
+	  "run/haproxy-routes.map: No such file or directory; a restarted HAProxy would load "
+	  "outdated routes, and deploys cannot be confirmed; retrying every second; check the "
+	  "gateway with `ployzctl status`, then retry; reload; the gateway's files can be written "
+	  "again | reloading HAProxy: port 5432 is new | HAProxy has reloaded: process 2; b "
+	  "1/5/5" },
 	{ "a newer watermark alone is saved each second",
 	  SHOP
 	  "wait 5000; file; settle 1 50 50; file; settle 1 51 51; file; wait 999; file; settle 1 "
@@ -977,7 +977,7 @@ static const struct {
 	  "claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; wait 1000; quiet; "
 	  "claim a tcp/5432; head shop 1 h.test/; facts a a2=ready; head a 2 tcp/5432; settle; "
 	  "wait 20; log; asked; servers; confirm a a",
-	  "reloading HAProxy: port 5432 is new | HAProxy is reloaded: process 3; set server "
+	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded: process 3; set server "
 	  "tcp-5432-shop/shop1 state drain, reload; p1/shop1 ready, tcp-5432-a/a2 ready; a 1/9/9" },
 	{ "a port that is in use",
 	  SHOP_QUIET "busy 5432; claim shop tcp/5432 tcp/5433; head shop 1 h.test/ tcp/5432 "
@@ -985,17 +985,17 @@ static const struct {
 		     "log; busy 0; wait 1000; log; asked; confirm c shop; routes",
 	  "tcp/5432: cannot listen on port 5432: Address already in use; retrying every second | "
 	  "reloading HAProxy: port 5433 is new; reload; a 1/6/6 without tcp/5432: cannot listen on "
-	  "port 5432: Address already in use; retrying every second, b 1/6/6; HAProxy is reloaded: "
-	  "process 2; reloading HAProxy: port 5432 is new | HAProxy is reloaded: process 3; "
-	  "reload; c 1/6/6; routes 1/6/6 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 "
-	  "ready 0>][tcp/5432 tcp shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>][tcp/5433 tcp "
-	  "shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]" },
+	  "port 5432: Address already in use; retrying every second, b 1/6/6; HAProxy has "
+	  "reloaded: process 2; reloading HAProxy: port 5432 is new | HAProxy has reloaded: "
+	  "process 3; reload; c 1/6/6; routes 1/6/6 [h.test/ http shop/web:http <shop1 of m1 at "
+	  "10.1.0.1:80 ready 0>][tcp/5432 tcp shop/web:http <shop1 of m1 at 10.1.0.1:80 ready "
+	  "0>][tcp/5433 tcp shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]" },
 	{ "a port that is not allowed is HAProxy's matter",
 	  SHOP_QUIET "busy 543 13; claim shop tcp/543 tcp/544; head shop 1 h.test/ tcp/543; "
 		     "settle; wait 20; log; busy 544 1; head shop 1 h.test/ tcp/543 tcp/544; "
 		     "settle; wait 20; log; confirm a shop",
-	  "reloading HAProxy: port 543 is new | HAProxy is reloaded: process 2; reloading HAProxy: "
-	  "port 544 is new | HAProxy is reloaded: process 3; a 1/7/7" },
+	  "reloading HAProxy: port 543 is new | HAProxy has reloaded: process 2; reloading "
+	  "HAProxy: port 544 is new | HAProxy has reloaded: process 3; a 1/7/7" },
 	{ "nor one that becomes so",
 	  SHOP_QUIET "busy 545; claim shop tcp/545; head shop 1 h.test/ tcp/545; settle; log; "
 		     "busy 545 13; wait 1000; log",
@@ -1004,14 +1004,14 @@ static const struct {
 	{ "a port that HAProxy listens on already",
 	  SHOP_QUIET "claim shop tcp/5432; head shop 1 tcp/5432; settle; wait 20; log; busy 5432; "
 		     "facts shop shop1=unready; settle; log; confirm a shop; wait 1000; asked",
-	  "reloading HAProxy: port 5432 is new | HAProxy is reloaded: process 2; ; a 1/6/6; del "
+	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded: process 2; ; a 1/6/6; del "
 	  "map run/haproxy-routes.map h.test/, set server p1/shop1 state drain, reload, set server "
 	  "tcp-5432-shop/shop1 state drain, set server tcp-5432-shop/shop1 state maint" },
 	{ "a port of the gateway itself",
 	  "claim shop tcp/80 tcp/8080 tcp/81; head shop 1 tcp/80 tcp/8080 tcp/81; settle; wait 20; "
 	  "confirm a shop",
-	  "a 1/4/4 without tcp/80: port 80 is the HTTP gateway's own + tcp/8080: port 8080 is the "
-	  "HTTP gateway's own" },
+	  "a 1/4/4 without tcp/80: port 80 is used by the HTTP gateway + tcp/8080: port 8080 is "
+	  "used by the HTTP gateway" },
 };
 
 /* ---- the program ---- */
@@ -1079,7 +1079,7 @@ static void test_program(void)
 		  "bus : cannot use gateway-http '127.0.0.1': it is not ADDRESS:PORT" },
 		{ "prepare", "--prepare", 0, 0, 1, 1, 0, 0, "nothing: files" },
 		{ "prepare without an address", "--prepare --gateway-http x:y", 0, 0, 1, 1, 0, 1,
-		  "nothing: cannot listen on x:y: Invalid argument; make it an address of this "
+		  "nothing: cannot listen on x:y: Invalid argument; assign the address to this "
 		  "machine, or choose another address with gateway-http" },
 		{ "prepare with a port in use",
 		  "--prepare --gateway-http 127.0.0.1:81 --gateway-http 127.0.0.1:80", 80,
@@ -1089,7 +1089,7 @@ static void test_program(void)
 		{ "prepare with an address of another machine",
 		  "--prepare --gateway-http [2001:db8::1]:80", 80, EADDRNOTAVAIL, 1, 1, 0, 1,
 		  "nothing: cannot listen on [2001:db8::1]:80: Cannot assign requested address; "
-		  "make it an address of this machine, or choose another address with "
+		  "assign the address to this machine, or choose another address with "
 		  "gateway-http" },
 		{ "prepare with a port that HAProxy may be allowed", "--prepare", 80, EACCES, 1, 1,
 		  0, 0, "nothing: files" },

@@ -175,8 +175,8 @@ is "$(get shop.example /late/)" '127.0.0.2 late' 'so does a path below its host'
 is "$(get late.example /)" 127.0.0.4 'and the rest is served'
 for reason in 'shop.example/: namespace shop has claimed shop.example' \
 	'shop.example/late: host shop.example belongs to namespace shop, which does not grant it to late' \
-	'late.example/1/2/3/4/5/6/7/8/9: strip removes at most 8 segments, /1/2/3/4/5/6/7/8/9 has 9' \
-	"tcp/${gateway#*:}: port ${gateway#*:} is the HTTP gateway's own" \
+	'late.example/1/2/3/4/5/6/7/8/9: strip removes at most 8 segments, but /1/2/3/4/5/6/7/8/9 has 9' \
+	"tcp/${gateway#*:}: port ${gateway#*:} is used by the HTTP gateway" \
 	"tcp/$other_port: cannot listen on port $other_port: Address already in use; retrying every second"; do
 	like "$answer" "\"$reason\"" "applied names $reason"
 	like "$(status)" "\"${reason%%: *} of late/web is not served: ${reason#*: }\"" '  status names it'
@@ -326,7 +326,7 @@ new_port=$(free_port)
 claim new new.example "tcp/$new_port"
 commit new "$(head_json new 1 "$(http_route new.example /),$(tcp_route "$new_port")" "$(slot_json 0 new.web.0.a 127.0.0.2)")"
 facts new "$(fact_json new.web.0.a new ready 127.0.0.2)"
-like "$(applied new)" "\"unserved\":\[\"tcp/$new_port: HAProxy has no backend for it: cannot reload HAProxy: its master does not answer" \
+like "$(applied new)" "\"unserved\":\[\"tcp/$new_port: HAProxy has no backend for the route: cannot reload HAProxy: its master does not answer" \
 	'a route that needs a reload that fails is named'
 is "$(get new.example /)" 127.0.0.2 'everything else of the namespace is served'
 unlike "$(applied shop)" unserved 'and other namespaces are confirmed'

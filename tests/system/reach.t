@@ -66,7 +66,7 @@ for turn in 1 2 3; do
 	changed_after 2 1 "$since" >>"$work/lost"
 	if [ $turn = 1 ]; then
 		like "$(routes)" "\"machine\":\"$(id_of 2)\",[^}]*\"state\":\"unreachable\"" 'the gateway says why'
-		like "$(resolve)" "slot 2 left out: machine $(id_of 2) does not answer this one" 'so does the resolver'
+		like "$(resolve)" "slot 2 left out: machine $(id_of 2) is unreachable from this machine" 'so does the resolver'
 		for daemon in routed dnsd; do
 			like "$(as operator request "ployz.v1.$machine.$daemon.status" '{}')" \
 				"cannot reach machine $(id_of 2): " "and the status of $daemon"
@@ -104,7 +104,7 @@ cut 2
 ok 'a cut: the gateway has none' within 20 only gateway -
 is "$(on 1 curl -s -o /dev/null -w '%{http_code}' -H 'Host: shop.test' "http://$gateway/")" 503 'and says so at once'
 is "$(uses 1 dns)" "$(instance_of 2)" 'the resolver answers by the log'
-like "$(resolve)" 'this machine reaches none of their machines, so the answer has all of them' 'and says why'
+like "$(resolve)" 'all of their machines are unreachable, so the answer includes every instance' 'and says why'
 
 # --- Without an observation everything counts as reachable.
 

@@ -107,7 +107,7 @@ run on m1 ployzctl deploy -f /root/shop.yaml
 exits 0 'a deploy' || lab_explain m1
 ok 'the gateway serves it' within 30 serves
 ok 'also at a port of its own' within 20 on m1 curl -s -m 5 http://127.0.0.1:7000/
-ok 'for which HAProxy was reloaded' journal routed 'HAProxy is reloaded'
+ok 'for which HAProxy was reloaded' journal routed 'HAProxy has reloaded'
 is "$(pid_of gateway)" "$gateway" 'in its unit, by its master process'
 
 # --- Processes that are killed.
