@@ -43,8 +43,8 @@ static char *not_among(const char *what, const char *value, char *const *wanted)
 	if (!wanted || !*wanted || (value && strv_contains(wanted, value)))
 		return NULL;
 	list = strv_join(wanted, ", ");
-	return xasprintf("its %s is %s, the service requires %s", what, value ? value : "not known",
-			 list);
+	return xasprintf("its %s is %s, but the service requires %s", what,
+			 value ? value : "not known", list);
 }
 
 static char *by_labels(const struct placement *placement, const struct member *member)
@@ -211,8 +211,8 @@ static char *by_cpus(const struct placing *placing, const struct host *host)
 	/* Allow for floating-point rounding. */
 	if (wanted <= 0 || host->cpus_left + 1e-6 >= wanted)
 		return NULL;
-	return xasprintf("the service requests %.3g cpus, %.3g are available", wanted,
-			 host->cpus_left > 0 ? host->cpus_left : 0.0);
+	return xasprintf("the service requests %.3g cpus, but the machine has %.3g available",
+			 wanted, host->cpus_left > 0 ? host->cpus_left : 0.0);
 }
 
 /* `lasting` filters also apply to running containers. `path` is relative to the service in the

@@ -113,8 +113,8 @@ static const struct row rows[] = {
 	  "start web.0 m2: new service; the only machine that can take it\n", NULL, NULL },
 	{ "place on a machine that does not exist", "m1 name=alpha; m2", NULL, NULL,
 	  WEB(",'placement':{'machines':['gamma']}"),
-	  "refused services.web.placement: no machine can take slot 0 of service web: m1: its "
-	  "name is alpha, the service requires gamma; m2: its name is m2, the service requires "
+	  "refused services.web.placement: no machine can take slot 0 of service web: m1: its name "
+	  "is alpha, but the service requires gamma; m2: its name is m2, but the service requires "
 	  "gamma\n",
 	  NULL, NULL },
 	{ "place that nothing fits", "m1 zone=a label=disk:hdd; m2", NULL, NULL,
@@ -225,7 +225,7 @@ static const struct row rows[] = {
 	{ "what runs leaves too few cpus", "m1 mem=1G", NULL, NULL,
 	  WEB(",'resources':{'cpus':3.5}"),
 	  "refused services.web.resources.cpus: no machine can take slot 0 of service web: m1: the "
-	  "service requests 3.5 cpus, 3 are available\n",
+	  "service requests 3.5 cpus, but the machine has 3 available\n",
 	  OTHER(",'resources':{'cpus':1}"), "blog.0@m1=ready" },
 	{ "as many cpus as there are", "m1", NULL, NULL, WEB(",'resources':{'cpus':3}"),
 	  "start web.0 m1: new service; the only machine\n", OTHER(",'resources':{'cpus':1}"),
