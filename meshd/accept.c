@@ -1,6 +1,8 @@
-/* store.accept: an operator decides to continue with a store that contradicts what this machine has
- * seen. All its streams get a generation above every one that was seen, so that every reader drops
- * what it holds of the earlier one; missing streams are created. */
+/* Serves store.accept, with which an operator continues with a store that contradicts what this
+ * machine has seen.
+ *
+ * All streams get a generation above every known one, so that every reader discards its state from
+ * earlier generations. Missing streams are created. */
 #include "meshd/meshd.h"
 
 struct accepting {
@@ -8,13 +10,13 @@ struct accepting {
 	struct bus_call *call;
 	struct polling *polling;
 	struct operations *operations;
-	int64_t generation; /* the new one; 0: not decided yet */
-	bool foreign;	    /* the store is used instead of the one that was requested */
-	unsigned checks;    /* polls after the update */
+	int64_t generation; /* the new generation; 0: not decided yet */
+	bool foreign;	 /* an existing store is adopted instead of the one that `init` requested */
+	unsigned checks; /* number of polls since the update */
 	struct timer *timer;
 };
 
-/* A leader that was just elected may describe a stream as it was before. */
+/* Limit on those polls; a newly elected leader may still report a stream's old configuration. */
 #define CHECKS_MAX 10
 
 static void finish(struct accepting *accepting, const struct failure *failure)
@@ -31,10 +33,11 @@ static void finish(struct accepting *accepting, const struct failure *failure)
 	bootstrap_poll_within(meshd, 0);
 }
 
-/* After the update the verdict must be GOOD; the poll of bootstrap.c may have adopted the store
+/* After the update the verdict must be GOOD; the poll in bootstrap.c may have adopted the store
  * already. */
-static void on_checked(struct poll *poll, void *userdata)
+static void on_checked(struct poll *result, void *userdata)
 {
+	_cleanup_(poll_freep) struct poll *poll = result;
 	struct accepting *accepting = userdata;
 	struct meshd *meshd = accepting->meshd;
 	_cleanup_(marker_freep) struct marker *known = store_known(meshd->marker, poll);
@@ -45,21 +48,20 @@ static void on_checked(struct poll *poll, void *userdata)
 	accepting->polling = NULL;
 	if (verdict.state != STORE_TAKE && verdict.state != STORE_GOOD &&
 	    ++accepting->checks < CHECKS_MAX) {
-		poll_free(poll);
 		timer_arm(accepting->timer, STORE_CONFIRM_USEC);
 		return;
 	}
 	if (verdict.state == STORE_TAKE || verdict.state == STORE_GOOD) {
 		r = bootstrap_mark(meshd, poll);
 		if (r < 0)
-			failure_set(&failure, FAILURE_FAILED,
-				    "free space there, then run `ployzctl store accept` again",
-				    "cannot write the marker of the store to %s: %s",
-				    meshd->config->daemon.state, strerror(-r));
+			failure_set(
+				&failure, FAILURE_FAILED,
+				"free space on that disk, then run `ployzctl store accept` again",
+				"cannot write the store marker to %s: %s",
+				meshd->config->daemon.state, strerror(-r));
 	} else {
 		store_failure(&verdict, known, meshd->init, poll, &failure);
 	}
-	poll_free(poll);
 	finish(accepting, failure_is_set(&failure) ? &failure : NULL);
 }
 
@@ -85,7 +87,7 @@ static void on_updated(const struct failure *failure, void *userdata)
 		check(accepting);
 }
 
-/* The configuration of this version; limits in bytes and replicas stay as they are. */
+/* Returns this version's configuration of the stream, keeping its size limit and replica count. */
 static json_t *accepted_config(const struct polled_stream *stream, enum streams_id id,
 			       int64_t replicas, int64_t generation, const char *store)
 {
@@ -116,8 +118,9 @@ static void update(struct accepting *accepting, const struct poll *poll, const c
 	operations_run(accepting->operations);
 }
 
-static void on_polled(struct poll *poll, void *userdata)
+static void on_polled(struct poll *result, void *userdata)
 {
+	_cleanup_(poll_freep) struct poll *poll = result;
 	struct accepting *accepting = userdata;
 	struct meshd *meshd = accepting->meshd;
 	const struct store_accept_request *request = bus_call_request(accepting->call);
@@ -132,10 +135,9 @@ static void on_polled(struct poll *poll, void *userdata)
 	if (!store_is_error(verdict.state) && !forced) {
 		if (!failure_is_set(&failure))
 			failure_set(&failure, FAILURE_REFUSED,
-				    "if `ployzctl status` shows a gateway or resolver that misses "
-				    "entries, run `ployzctl store accept --force`",
+				    "if `ployzctl status` shows a gateway or resolver that reports "
+				    "missing entries, run `ployzctl store accept --force`",
 				    "cannot accept the store: it has no error");
-		poll_free(poll);
 		finish(accepting, &failure);
 		return;
 	}
@@ -147,7 +149,6 @@ static void on_polled(struct poll *poll, void *userdata)
 		   request->why ? ", " : "", request->why ? request->why : "",
 		   forced ? "forced" : failure.message);
 	update(accepting, poll, store_accept_id(known, meshd->init, poll));
-	poll_free(poll);
 }
 
 void accept_serve(struct bus_call *call, _unused_ void *request, void *userdata)
@@ -161,7 +162,7 @@ void accept_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 		return;
 	}
 	if (meshd->accepting || meshd->compaction) {
-		bus_call_failf(call, FAILURE_REFUSED, "repeat the command when it has ended",
+		bus_call_failf(call, FAILURE_REFUSED, "repeat the command when it has finished",
 			       "cannot accept the store: another %s is running",
 			       meshd->accepting ? "store accept" : "store compact");
 		return;

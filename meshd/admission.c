@@ -1,21 +1,22 @@
-/* Admission: writes the member record of a new machine. The first entry claims the id. The claims
- * on name and subnet are valid because they are newer than that entry. The second entry adds
- * both. */
+/* Admits a new machine by writing its member record.
+ *
+ * The first entry claims the id. The claims on the name and the subnet are valid because they are
+ * newer than that entry. The second entry adds both to the record. */
 #include "meshd/meshd.h"
 
 struct admission {
 	struct meshd *meshd;
 	struct admit_request *request;
 	char *region;
-	struct member *member; /* as it is written next */
-	uint64_t sequence;     /* of the last entry; 0: none */
+	struct member *member; /* the record to write next */
+	uint64_t sequence;     /* sequence of the record's last entry; 0: none */
 	uint64_t used;	       /* sequence at which the invite was used */
 	struct subnet_pool pool;
 	unsigned name_attempt, subnet_attempt;
 	struct bus_request *reading;
 	struct claim *claim;
 	struct cas *cas;
-	struct failure refusal; /* reported when the record has been withdrawn */
+	struct failure refusal; /* reported after the record has been withdrawn */
 	admission_fn fn;
 	void *userdata;
 };
@@ -48,7 +49,8 @@ static void write_member(struct admission *admission, cas_fn fn)
 	admission->cas = cas_append(admission->meshd->bus, &options, fn, NULL, admission);
 }
 
-/* True: the entry is written. Otherwise the record is read again, or the admission has ended. */
+/* Returns true if the entry was written. Otherwise the record is being read again, or the admission
+ * has ended. */
 static bool is_written(struct admission *admission, enum cas_outcome outcome, uint64_t sequence,
 		       const struct failure *failure)
 {
@@ -102,8 +104,8 @@ static void on_withdrawn(enum cas_outcome outcome, uint64_t sequence, const stru
 		finish(admission, &admission->refusal);
 }
 
-/* A machine without a subnet does not stay in the log. If this fails, the end of its invite removes
- * it. */
+/* Marks a machine that gets no subnet as removed. If that write fails, the machine is removed when
+ * its invite ends. */
 static void refuse_subnet(struct admission *admission)
 {
 	struct member *member = admission->member;
@@ -183,31 +185,31 @@ static struct member *new_member(const struct admission *admission)
 	return member;
 }
 
-/* `member`: the record as it is, or NULL. */
-static void begin(struct admission *admission, struct member *member)
+/* Takes ownership of `current`, the machine's record, which may be NULL. */
+static void begin(struct admission *admission, struct member *current)
 {
+	_cleanup_(member_freep) struct member *owned = current;
+	const struct member *member = current;
 	const struct admit_request *request = admission->request;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	member_free(steal(admission->member));
 	if ((member && member_is_revoked(member)) ||
 	    revoked_has(admission->meshd->revoked, request->machine, request->public_key)) {
-		member_free(member);
 		failure_set(&failure, FAILURE_REFUSED,
-			    "remove its credentials directory, so that it gets another id and "
-			    "other keys, and create another token",
+			    "remove its credentials directory so that it gets a new id and new "
+			    "keys, then create another token",
 			    "cannot admit machine %s: an operator has removed it", request->name);
 		finish(admission, &failure);
 		return;
 	}
 	if (!member ||
 	    (member->life_cycle == MACHINE_REMOVED && admission->sequence < admission->used)) {
-		member_free(member);
 		admission->member = new_member(admission);
 		write_member(admission, on_begun);
 		return;
 	}
-	admission->member = member;
+	admission->member = steal(owned);
 	if (member->life_cycle == MACHINE_REMOVED) {
 		failure_set(&failure, FAILURE_REFUSED,
 			    "create another token with `ployzctl machine invite`",
@@ -217,7 +219,7 @@ static void begin(struct admission *admission, struct member *member)
 	} else if (!streq(member->public_key, request->public_key) ||
 		   !streq(member->bus_key, request->bus_key)) {
 		failure_set(&failure, FAILURE_REFUSED,
-			    "remove its credentials directory, so that it gets another id",
+			    "remove its credentials directory so that it gets a new id",
 			    "cannot admit machine %s: machine %s has the id %s", request->name,
 			    member_name(member), member->id);
 		finish(admission, &failure);

@@ -1,6 +1,8 @@
-/* Bootstrap: polls the store, judges it, and does what the verdict calls for. The streams of the
- * store are created once, on request. The marker records what has been seen of them; a store that
- * contradicts it is reported and not changed. The same poll then watches the store. */
+/* Polls the store, evaluates its state, and acts on the verdict.
+ *
+ * The store's streams are created once, on request. The marker records what this machine has seen
+ * of them; a store that contradicts the marker is reported and left unchanged. After start-up, the
+ * same poll monitors the store. */
 #include "meshd/meshd.h"
 
 #define POLLING_MACHINES 64 /* up to this many machines poll at the full rate */
@@ -48,7 +50,8 @@ static void pause_then_poll(struct meshd *meshd)
 	meshd->retry_usec = MIN2(meshd->retry_usec * 2, STORE_RETRY_MAX_USEC);
 }
 
-/* The store starts at the same time as meshd: a missing answer is reported later than a refusal. */
+/* The store starts at the same time as meshd, so a missing answer is reported only after a delay; a
+ * refusal is reported at once. */
 static void report_failing(struct meshd *meshd, struct failing *failing, const char *what,
 			   const struct failure *failure)
 {
@@ -63,7 +66,7 @@ static void report_failing(struct meshd *meshd, struct failing *failing, const c
 		return;
 	failure_set(&failing->reported, FAILURE_FAILED, failure->hint, "cannot %s: %s", what,
 		    failure->message);
-	log_warning("cannot %s: %s; retrying, running containers continue%s%s", what,
+	log_warning("cannot %s: %s; retrying, running containers are not affected%s%s", what,
 		    failure->message, failure->hint ? "; " : "",
 		    failure->hint ? failure->hint : "");
 }
@@ -103,7 +106,8 @@ int bootstrap_mark(struct meshd *meshd, const struct poll *poll)
 	if (!changed)
 		return 0;
 	taken = !meshd->marker || meshd->marker->generation != marker->generation;
-	/* Facts of another generation do not prove that another machine wrote them. */
+	/* Facts in another generation must not be taken as evidence that another machine uses this
+	 * id. */
 	if (taken && meshd->note && meshd->marker) {
 		facts_note_free(meshd->note);
 		meshd->note = codec_new(&facts_note_schema);
@@ -202,7 +206,7 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 	case MIRROR_REBUILD:
 		if (meshd->rebuilding || meshd->compaction)
 			break;
-		/* The old mirror goes only where there is room for the new one. */
+		/* Replace the old mirror only if there is disk space for the new one. */
 		if (mirror->result == POLL_PRESENT &&
 		    !server_has_room(&meshd->servers[1], stream->bytes))
 			break;
@@ -233,8 +237,8 @@ static void add_raise(struct meshd *meshd, enum streams_id id)
 	operations_add(meshd->operations, STREAM_UPDATE, id, false, config);
 }
 
-/* A compaction that was interrupted leaves limits that are too low. It may also be another
- * machine's, which is under way: then they are raised later. */
+/* An interrupted compaction leaves limits that are too low. Another machine's compaction may still
+ * be running, so the limits are raised only after a delay. */
 static bool may_raise_limits(struct meshd *meshd)
 {
 	uint64_t now = boot_now_usec();
@@ -251,7 +255,7 @@ static bool may_raise_limits(struct meshd *meshd)
 	return !meshd->started || now - meshd->lowered_since >= LIMIT_REPAIR_USEC;
 }
 
-/* Whether a stream must be updated first. */
+/* Starts the necessary updates of streams and mirrors. Returns false if there are none. */
 static bool update_streams(struct meshd *meshd)
 {
 	bool raise = may_raise_limits(meshd);
@@ -273,7 +277,7 @@ static bool update_streams(struct meshd *meshd)
 	return true;
 }
 
-/* --- the verdict, carried out */
+/* --- acting on the verdict */
 
 /* In a large cluster, machines without a store poll less often, which bounds the stores' load. */
 static uint64_t poll_usec(const struct meshd *meshd, uint64_t usec)
@@ -330,7 +334,7 @@ static void act_good(struct meshd *meshd)
 
 static void act_take(struct meshd *meshd)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r;
 
 	records_stop(meshd);
@@ -340,8 +344,7 @@ static void act_take(struct meshd *meshd)
 		return;
 	}
 	failure_set(&failure, FAILURE_FAILED, NULL, "%s", strerror(-r));
-	bootstrap_retry(meshd, "write the marker of the store to the state directory", &failure);
-	failure_clear(&failure);
+	bootstrap_retry(meshd, "write the store marker to the state directory", &failure);
 }
 
 static void act_unreachable(struct meshd *meshd)
@@ -359,19 +362,19 @@ static void act_unreachable(struct meshd *meshd)
 
 static void act_uninitialised(struct meshd *meshd)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (meshd->step != BOOTSTRAP_WAIT) {
 		store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, &failure);
 		log_notice("%s; %s", failure.message, failure.hint);
-		failure_clear(&failure);
 	}
 	set_step(meshd, BOOTSTRAP_WAIT);
 	meshd->settled = true;
 	timer_arm(meshd->timer, STORE_RETRY_MAX_USEC);
 }
 
-/* Reported once it is confirmed. Nothing is written until an operator has decided. */
+/* Reports the error once a second poll confirms it. Nothing is written until an operator has
+ * decided. */
 static void act_error(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -448,7 +451,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	act(meshd);
 }
 
-/* The request may come at any time: `init` runs beside a meshd that waits for it. */
+/* The request may appear at any time, because `init` can run while meshd is waiting for it. */
 static void read_request(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -477,7 +480,7 @@ int bootstrap_require_good(const struct meshd *meshd, struct failure *failure)
 	if (failure_is_set(&meshd->error)) {
 		failure_copy(failure, &meshd->error);
 	} else if (seating_require_writable(meshd, failure) < 0) {
-		failure->code = FAILURE_NO_QUORUM; /* a machine that joins repeats its request */
+		failure->code = FAILURE_NO_QUORUM; /* makes a joining machine retry its request */
 	} else if (!meshd->poll) {
 		failure_set(failure, FAILURE_NO_QUORUM, "repeat the command in 2 s",
 			    "cannot use the store: it has not been polled yet");

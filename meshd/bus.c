@@ -1,6 +1,6 @@
-/* Bus: the endpoints of meshd.
+/* The requests that meshd serves.
  *
- * It appends intent.member.*, intent.name.*, intent.subnet.*, intent.region.*, intent.operator.*
+ * meshd appends intent.member.*, intent.name.*, intent.subnet.*, intent.region.*, intent.operator.*
  * and facts.<own id>. */
 #include "meshd/meshd.h"
 

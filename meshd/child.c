@@ -1,4 +1,4 @@
-/* Child: a program that runs while this machine joins a cluster. */
+/* Runs helper programs while this machine joins a cluster. */
 #include "meshd/meshd.h"
 
 #include <fcntl.h>
@@ -13,13 +13,13 @@
 #define END_TRIES 200
 #define END_TRY_NSEC 10000000
 
-/* After the fork: nothing here allocates. */
+/* Runs in the child after fork(), so it must not allocate. */
 _noreturn_ static void run(char *const *argv, int output, pid_t parent)
 {
 	int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	sigset_t none;
 
-	/* The terminal's ^C reaches the parent only. */
+	/* Use a separate process group, so that ^C reaches only the parent. */
 	setpgid(0, 0);
 	prctl(PR_SET_PDEATHSIG, SIGTERM);
 	if (getppid() != parent)
@@ -58,7 +58,7 @@ int child_start(struct child *child, char *const *argv, const char *directory,
 	return r;
 }
 
-/* Owned by the caller. */
+/* Returns the last line of the file; the caller owns it. */
 static char *last_line(const char *path)
 {
 	_cleanup_free_ char *text = NULL;
@@ -81,7 +81,7 @@ int child_check(struct child *child, struct failure *failure)
 	child->pid = 0;
 	line = last_line(child->log);
 	return failure_set(failure, FAILURE_FAILED, NULL, "cannot run %s: %s", child->name,
-			   *line ? line : "it has ended");
+			   *line ? line : "it has exited");
 }
 
 void child_end(struct child *child)

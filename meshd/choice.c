@@ -1,5 +1,5 @@
-/* Choice: whether this machine can have a mesh, as `init` and `join` record it in the configuration
- * file. An existing value in the file takes precedence. */
+/* Determines whether this machine can have a mesh; `init` and `join` record the result in the
+ * configuration file. An existing value in the file takes precedence. */
 #include "meshd/meshd.h"
 
 #include <stdio.h>
@@ -7,12 +7,13 @@
 #include <unistd.h>
 
 #define TRIAL_DEVICE "ployz-trial"
-/* wireguard-go makes it. */
+/* This directory is created by wireguard-go. */
 #define SOCKETS "/run/wireguard"
 
-/* --- what the file has */
+/* --- the configuration file */
 
-/* Owned by the caller; NULL: the file does not set it. meshd has read the file without an error. */
+/* Returns the file's `wireguard` value, owned by the caller, or NULL if it is not set. The file has
+ * already been parsed without errors. */
 static char *configured(const struct meshd_config *config)
 {
 	static const struct config_row row[] = {
@@ -51,13 +52,13 @@ int choice_record(const struct meshd_config *config, struct failure *failure)
 
 	if (r >= 0)
 		return 0;
-	hint = xasprintf("write the line `wireguard = %s` there before you start ployz.target",
+	hint = xasprintf("add the line `wireguard = %s` to it before starting ployz.target",
 			 config->wireguard);
 	failure_set(failure, FAILURE_FAILED, hint, "cannot change %s: %s", path, strerror(-r));
 	return r;
 }
 
-/* Where ployz-wireguard.service finds it. */
+/* Checks the paths in which ployz-wireguard.service looks for wireguard-go. */
 static bool has_program(void)
 {
 	return access("/usr/bin/wireguard-go", X_OK) == 0 ||
@@ -96,11 +97,9 @@ static int try_kernel(struct failure *failure)
 
 static bool answers(void)
 {
-	struct wireguard_device device = { .port = 0 };
-	int r = wireguard_userspace.get(TRIAL_DEVICE, &device);
+	_cleanup_(wireguard_device_clear) struct wireguard_device device = { .port = 0 };
 
-	wireguard_device_clear(&device);
-	return r >= 0;
+	return wireguard_userspace.get(TRIAL_DEVICE, &device) >= 0;
 }
 
 static int await_program(struct child *program, struct failure *failure)
@@ -140,7 +139,7 @@ static int try_program(struct failure *failure)
 	return r;
 }
 
-/* *ret_label: what makes the device. */
+/* *ret_label names the WireGuard implementation that was tried. */
 static int try_device(enum wireguard_mode mode, const char **ret_label, struct failure *failure)
 {
 	bool program = device_needs_userspace(mode, TRIAL_DEVICE);
@@ -179,7 +178,7 @@ static void continue_without(struct meshd_config *config, const struct failure *
 	_cleanup_free_ char *next = choice_next_step(config);
 
 	choose(config, "none");
-	log_warning("cannot create a mesh: %s; the cluster works on this machine alone; to add "
+	log_warning("cannot create a mesh: %s; the cluster is limited to this machine; to add "
 		    "machines, %s",
 		    failure->message, next);
 }
@@ -202,6 +201,7 @@ int choice_make(struct meshd_config *config)
 	}
 	log_info("mesh available for further machines: %s", label);
 	if (join_meshd_runs(config))
-		log_warning("meshd runs without this mesh; run `systemctl restart ployz.target`");
+		log_warning(
+			"meshd is running without this mesh; run `systemctl restart ployz.target`");
 	return 0;
 }

@@ -1,13 +1,15 @@
-/* Claims: each name and each subnet belongs to one machine. The last claim on it is read, then the
- * member record of the claimant; a claim that has lapsed is replaced by compare-and-set. */
+/* Claims a name or a subnet for a machine, so that each belongs to only one.
+ *
+ * The last claim is read, then the claimant's member record. A lapsed claim is replaced by
+ * compare-and-set. */
 #include "meshd/meshd.h"
 
 struct claim {
 	struct meshd *meshd;
 	enum subject_id kind;
 	char *token, *subject, *machine;
-	char *holder;	   /* of the last entry */
-	uint64_t sequence; /* the same; 0: there is none */
+	char *holder;	   /* the claimant in the last entry */
+	uint64_t sequence; /* sequence of the last entry; 0: none */
 	char *nonce;
 	struct bus_request *request;
 	struct cas *cas;
@@ -23,7 +25,7 @@ bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 		return false;
 	if (!member || sequence > member_sequence)
 		return true;
-	/* The containers of a machine that has another subnet now may still have addresses in this
+	/* A machine that has changed its subnet may still have containers with addresses in the old
 	 * one. */
 	return kind == SUBJECT_SUBNET || streq(member->name, token);
 }
@@ -87,7 +89,7 @@ static void write_entry(struct claim *claim)
 	claim->cas = cas_append(claim->meshd->bus, &options, on_written, NULL, claim);
 }
 
-/* The record that follows the claim on a name is missing. */
+/* Handles a claim on a name that the claimant's member record does not reflect yet. */
 static void take_pending(struct claim *claim)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -108,8 +110,9 @@ static void take_pending(struct claim *claim)
 	finish(claim, CLAIM_OTHER, &failure);
 }
 
-/* The machine's own claim from before its removal, after which it was admitted again. Another
- * machine may have read it as lapsed in between: only compare-and-set decides between the two. */
+/* Whether this is the machine's own claim from before it was removed and readmitted. Another
+ * machine may have seen it as lapsed in between, so the claim must be written again by
+ * compare-and-set. */
 static bool had_lapsed(const struct claim *claim, const struct member *member, uint64_t sequence)
 {
 	return streq(claim->holder, claim->machine) && member && !member->subnet &&
@@ -132,7 +135,7 @@ static void on_holder(const struct failure *failure, const struct stream_entry *
 	if (entry)
 		codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&member, NULL);
-	/* A claimant whose record cannot be decoded keeps what it has. */
+	/* A claimant whose record cannot be decoded keeps its claim. */
 	broken = entry && !member;
 	if (!broken &&
 	    (!claim_binds(claim->kind, claim->token, claim->sequence, member, sequence) ||
@@ -167,7 +170,7 @@ static void on_entry(const struct failure *failure, const struct stream_entry *e
 	}
 	if (codec_parse(&machine_claim_schema, entry->data, entry->size, CODEC_LENIENT,
 			(void **)&last, &why) < 0) {
-		log_warning("cannot decode entry %llu on %s: %s; leaving it to its claimant",
+		log_warning("cannot decode entry %llu on %s: %s; treating it as taken",
 			    (unsigned long long)entry->sequence, entry->subject, why.message);
 		finish(claim, CLAIM_OTHER, NULL);
 		return;

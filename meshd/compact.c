@@ -1,7 +1,9 @@
-/* store.compact: lowers how many entries a subject keeps, so that the servers drop the oldest,
- * waits until they have, and restores the limit. Head and manifest of every namespace stay: the
- * last entry of a subject is never dropped, and manifests are kept back to the one that the head
- * refers to. An interrupted compaction leaves low limits, which bootstrap.c raises. */
+/* Serves store.compact, which drops old entries from the store.
+ *
+ * It lowers the number of entries kept per subject, waits until the servers have dropped the oldest
+ * ones, and restores the limit. Every namespace keeps its head and manifest: the last entry of a
+ * subject is never dropped, and manifests are kept back to the one that the head refers to. If a
+ * compaction is interrupted, bootstrap.c raises the limits again. */
 #include "meshd/meshd.h"
 
 /* Polls the number of entries per subject of a lowered stream until none exceeds its limit. */
@@ -9,26 +11,26 @@ struct counting {
 	struct compaction *compaction;
 	enum streams_id id;
 	bool mirror;
-	int64_t highest; /* highest number of entries of a subject; -1: unknown */
+	int64_t highest; /* largest number of entries on one subject; -1: unknown */
 	struct bus_request *request;
 };
 struct compaction {
 	struct meshd *meshd;
-	struct bus_call *call;	     /* NULL: of this machine's mirrors alone */
-	struct poll *poll;	     /* before */
+	struct bus_call *call;	     /* NULL: only this machine's mirrors are compacted */
+	struct poll *poll;	     /* the state before the compaction */
 	int64_t keep[STREAMS_COUNT]; /* entries per subject; 0: do not change this stream */
 	struct polling *polling;
 	struct accounting *accounting;
 	struct operations *operations;
 	struct counting counting[2 * STREAMS_COUNT];
 	size_t n_counting, left;
-	struct failure failure;				/* the first one */
-	void (*counted)(struct compaction *compaction); /* when every count has been answered */
+	struct failure failure;				/* the first failure */
+	void (*counted)(struct compaction *compaction); /* called when all counts have arrived */
 	struct timer *timer;
 	uint64_t deadline_usec; /* boot time */
 };
 
-/* --- the end */
+/* --- finishing */
 
 static void add_figures(const struct poll *poll, uint64_t *bytes, int64_t *messages)
 {
@@ -91,7 +93,8 @@ static void set_limits(struct compaction *compaction, bool lowered, operations_f
 
 		if (!compaction->keep[i])
 			continue;
-		/* The polled configuration would end the pause of a migration. */
+		/* Writing the polled configuration back would unpause a stream that a migration has
+		 * paused. */
 		if (compaction->call && !compaction->meshd->seating->note->next)
 			add_limit(compaction, &compaction->poll->store[i], id, false, limit);
 		if (compaction->poll->mirrors[i].result == POLL_PRESENT)
@@ -175,7 +178,7 @@ static void add_counting(struct compaction *compaction, enum streams_id id, bool
 
 static void check_dropped(struct compaction *compaction)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	bool dropped = true;
 
 	for (size_t i = 0; i < compaction->n_counting; i++) {
@@ -195,7 +198,6 @@ static void check_dropped(struct compaction *compaction)
 			    "%llu s",
 			    (unsigned long long)(COMPACT_USEC / 1000000));
 		fail(compaction, &failure);
-		failure_clear(&failure);
 		restore(compaction);
 	}
 }
@@ -228,7 +230,7 @@ static void lower(struct compaction *compaction)
 
 /* --- the request */
 
-/* A stream that keeps no more entries than these is not changed. */
+/* Sets the stream's target; a stream whose limit is not higher is left unchanged. */
 static void keep(struct compaction *compaction, enum streams_id id, int64_t entries)
 {
 	if (entries < streams_rows[id].per_subject)
@@ -263,8 +265,10 @@ static void on_account(const struct failure *failure, struct account *account, v
 		restore(compaction);
 }
 
-/* --- compacting only the mirrors, after another machine's meshd has compacted the store: a mirror
- * keeps the dropped entries until its own limit is lowered, too. */
+/* --- compacting only the mirrors */
+
+/* After another machine has compacted the store, a mirror keeps the dropped entries until its own
+ * limit is lowered too. */
 
 static int64_t excess(const struct poll *poll, enum streams_id id)
 {
@@ -276,7 +280,7 @@ static int64_t excess(const struct poll *poll, enum streams_id id)
 	return (int64_t)(mirror->messages - stream->messages);
 }
 
-/* Two counts of each stream, the store's and the mirror's. */
+/* The counts come in pairs: the store's, then the mirror's. */
 static void check_measured(struct compaction *compaction)
 {
 	bool any = false;
@@ -314,7 +318,7 @@ static void measure(struct compaction *compaction)
 		finish(compaction, NULL);
 }
 
-/* --- the start of both */
+/* --- starting either kind of compaction */
 
 static void on_polled(struct poll *poll, void *userdata)
 {
@@ -356,7 +360,7 @@ void compact_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	struct compaction *compaction;
 
 	if (meshd->accepting || meshd->compaction) {
-		bus_call_failf(call, FAILURE_REFUSED, "repeat the command when it has ended",
+		bus_call_failf(call, FAILURE_REFUSED, "repeat the command when it has finished",
 			       "cannot compact the store: another %s is running",
 			       meshd->accepting ? "store accept" : "store compact");
 		return;

@@ -1,4 +1,4 @@
-/* Connections: closes TCP connections of this machine, by sock_diag(7). */
+/* Closes TCP connections of this machine through sock_diag(7). */
 #include "meshd/meshd.h"
 
 #include <libmnl/libmnl.h>
@@ -60,7 +60,7 @@ int connections_close(const struct in6_addr *from, size_t count, uint16_t port)
 		r = netlink_ask(socket, request(buffer, SOCK_DESTROY, NLM_F_ACK, &search.found[i]),
 				NULL, NULL);
 		closed += r == 0;
-		/* It may have been closed meanwhile. */
+		/* The connection may already have been closed. */
 		r = r == -ENOENT ? 0 : r;
 	}
 	free(search.found);

@@ -1,9 +1,9 @@
-/* Device: this machine's WireGuard device with its address and routes, in the kernel or of a
- * userspace program. Only what differs from the wanted state is changed. */
+/* Configures this machine's WireGuard device (kernel or userspace) with its address and routes,
+ * changing only what differs from the wanted state. */
 #include "meshd/mesh.h"
 
 #define PROGRAM_HINT "install wireguard-go and start ployz-wireguard.service"
-#define KERNEL_HINT "load the kernel's module (`modprobe wireguard`), or "
+#define KERNEL_HINT "load the kernel module (`modprobe wireguard`), or "
 
 int wireguard_mode_parse(const char *text)
 {
@@ -22,10 +22,9 @@ int wireguard_mode_parse(const char *text)
 
 bool device_needs_userspace(enum wireguard_mode mode, const char *name)
 {
-	struct wireguard_device device = { .port = 0 };
+	_cleanup_(wireguard_device_clear) struct wireguard_device device = { .port = 0 };
 	bool kernel = mode != WIREGUARD_AUTO || wireguard_kernel.get(name, &device) != -EOPNOTSUPP;
 
-	wireguard_device_clear(&device);
 	return mode == WIREGUARD_USERSPACE || !kernel;
 }
 
@@ -50,7 +49,7 @@ static int without_kernel(const struct device *device, struct failure *failure)
 		failure_set(failure, FAILURE_NOT_READY, PROGRAM_HINT,
 			    "cannot use %s: no userspace program has created it", device->name);
 	else
-		/* The unit of the program does nothing with `wireguard = kernel`. */
+		/* ployz-wireguard.service does nothing with `wireguard = kernel`. */
 		failure_set(failure, FAILURE_NOT_READY,
 			    device->mode == WIREGUARD_KERNEL ? KERNEL_HINT
 				    "set `wireguard = auto` in ployz.conf, " PROGRAM_HINT
@@ -59,7 +58,7 @@ static int without_kernel(const struct device *device, struct failure *failure)
 	return -EOPNOTSUPP;
 }
 
-/* A new device has no peers: this is not reported as their removal by another program. */
+/* A re-created device has no peers; this must not be reported as another program removing them. */
 static void notice_new_link(struct device *device, const struct local_link *link)
 {
 	if (device->index && device->index != link->index) {
@@ -177,7 +176,7 @@ static char *name_of(const struct mesh_peers *peers, const struct wireguard_key 
 static void report_foreign(const struct device *device, const struct mesh_peers *peers,
 			   const struct wireguard_device *actual)
 {
-	struct wireguard_changes changes;
+	_cleanup_(wireguard_changes_clear) struct wireguard_changes changes = { .port = 0 };
 
 	if (!device->settled)
 		return;
@@ -194,10 +193,9 @@ static void report_foreign(const struct device *device, const struct mesh_peers 
 		log_warning("another program has changed %s: %s was %s; restoring it", device->name,
 			    name, wireguard_change_reverts(&changes.peers[i]));
 	}
-	wireguard_changes_clear(&changes);
 }
 
-/* --- */
+/* --- applying the wanted state */
 
 /* Saves what was applied. `moved` is cleared: WireGuard itself updates the endpoint of a peer. */
 static void remember(struct device *device, const struct wireguard_device *wanted)
@@ -217,7 +215,7 @@ static void remember(struct device *device, const struct wireguard_device *wante
 	}
 }
 
-/* The other machines are not known: those that the device has stay. */
+/* Keeps the device's current peers, for use while the other machines are unknown. */
 static void keep_peers(struct wireguard_changes *changes)
 {
 	free(steal(changes->peers));
@@ -227,7 +225,7 @@ static void keep_peers(struct wireguard_changes *changes)
 static int apply_peers(struct device *device, const struct device_wanted *wanted,
 		       struct wireguard_device *actual, struct failure *failure)
 {
-	struct wireguard_changes changes;
+	_cleanup_(wireguard_changes_clear) struct wireguard_changes changes = { .port = 0 };
 	int r = device->ops->get(device->name, actual);
 
 	if (r < 0)
@@ -240,7 +238,6 @@ static int apply_peers(struct device *device, const struct device_wanted *wanted
 		log_debug("changing %zu peers of %s", changes.n_peers, device->name);
 		r = device->ops->set(device->name, &changes);
 	}
-	wireguard_changes_clear(&changes);
 	if (r < 0)
 		return refused(device, failure, r, "change the peers of");
 	remember(device, wanted->device);

@@ -1,12 +1,13 @@
-/* Echo: ICMPv6 echoes to the overlay addresses of other machines (RFC 4443, 4). The kernels answer
- * them, so that a machine whose meshd does not run is still reachable. */
+/* Sends ICMPv6 echo requests to the overlay addresses of other machines (RFC 4443, section 4).
+ *
+ * The kernel answers them, so a machine counts as reachable even if its meshd is not running. */
 #include "meshd/mesh.h"
 
 #include <netinet/icmp6.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define RECEIVE_MAX 256 /* answers in one wake-up */
+#define RECEIVE_MAX 256 /* maximum number of replies read per wake-up */
 
 /* `process` is a random number that distinguishes answers to this process from those to others. */
 struct echo_packet {

@@ -1,14 +1,15 @@
-/* Endpoints (pure): the addresses at which WireGuard reaches a machine, and their order. */
+/* Finds and orders the addresses at which WireGuard can reach a machine (pure). */
 #include "meshd/mesh.h"
 
 #include <arpa/inet.h>
 
 #define ENDPOINTS_MAX 16
-/* An IPv6 header, a UDP header, and WireGuard's own with its tag. */
+/* Overhead of the tunnel: the IPv6, UDP and WireGuard headers, and the authentication tag. */
 #define TUNNEL_BYTES 80
-#define MTU_MIN 1280 /* IPv6's */
+#define MTU_MIN 1280 /* the minimum for IPv6 */
 
-/* Machines of one site reach each other by the first kind, and usually not by the last. */
+/* In order of preference: machines at one site can reach each other's private addresses, but often
+ * not their public ones. */
 enum kind { PRIVATE, SHARED, PUBLIC, UNUSABLE };
 
 static const struct {
@@ -18,14 +19,14 @@ static const struct {
 	{ "10.0.0.0/8", PRIVATE },
 	{ "172.16.0.0/12", PRIVATE },
 	{ "192.168.0.0/16", PRIVATE },
-	{ "100.64.0.0/10", SHARED }, /* RFC 6598: behind the NAT of a provider */
+	{ "100.64.0.0/10", SHARED }, /* RFC 6598: carrier-grade NAT */
 	{ "0.0.0.0/8", UNUSABLE },
 	{ "127.0.0.0/8", UNUSABLE },
 	{ "169.254.0.0/16", UNUSABLE },
 	{ "224.0.0.0/3", UNUSABLE },
 	{ "::/127", UNUSABLE },
 	{ "::ffff:0.0.0.0/96", UNUSABLE },
-	{ "fc00::/7", UNUSABLE }, /* also the overlay itself */
+	{ "fc00::/7", UNUSABLE }, /* includes the overlay itself */
 	{ "fe80::/10", UNUSABLE },
 	{ "ff00::/8", UNUSABLE },
 };
@@ -66,13 +67,14 @@ static const struct local_link *link_of(const struct links *links, int index)
 	return NULL;
 }
 
-/* Containers and virtual machines are behind such ports. */
+/* Whether the link is of a kind that connects a container or virtual machine. */
 static bool is_guest_port(const struct local_link *link)
 {
 	return streq(link->kind, "veth") || streq(link->kind, "tun") || streq(link->kind, "dummy");
 }
 
-/* A bridge that has a port to a network is the machine's way there; others are for containers. */
+/* A bridge with a port to an external network is the machine's uplink; any other bridge serves
+ * containers. */
 static bool is_container_bridge(const struct links *links, const struct local_link *bridge)
 {
 	if (!streq(bridge->kind, "bridge"))
@@ -83,9 +85,9 @@ static bool is_container_bridge(const struct links *links, const struct local_li
 	return true;
 }
 
-/* NULL: other machines cannot reach the address. */
-static const struct local_link *way_to(const struct links *links,
-				       const struct local_address *address)
+/* Returns the address's link, or NULL if other machines cannot reach the address. */
+static const struct local_link *uplink_of(const struct links *links,
+					  const struct local_address *address)
 {
 	const struct local_link *link = link_of(links, address->link);
 
@@ -120,7 +122,7 @@ char **endpoints_find(const struct links *links, int port, const char *reflexive
 		for (size_t i = 0; i < links->n_addresses; i++) {
 			const struct prefix *prefix = &links->addresses[i].prefix;
 
-			if (way_to(links, &links->addresses[i]) &&
+			if (uplink_of(links, &links->addresses[i]) &&
 			    kind_of(prefix->family, prefix->bytes) == kind)
 				add(&endpoints, endpoint_text(prefix, port));
 		}
@@ -146,7 +148,7 @@ int endpoints_mtu(const struct links *links)
 
 	for (size_t i = 0; i < links->n_addresses; i++) {
 		const struct prefix *prefix = &links->addresses[i].prefix;
-		const struct local_link *link = way_to(links, &links->addresses[i]);
+		const struct local_link *link = uplink_of(links, &links->addresses[i]);
 
 		if (link && kind_of(prefix->family, prefix->bytes) != UNUSABLE)
 			mtu = MIN2(mtu, link->mtu);

@@ -1,4 +1,4 @@
-/* Filter: replaces one of meshd's tables in the packet filter. */
+/* Replaces one of meshd's tables in the packet filter. */
 #include "meshd/meshd.h"
 
 #include <libmnl/libmnl.h>
@@ -7,7 +7,8 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <nftables/libnftables.h>
 
-/* The first line of what libnftables reports; the rest quotes the rules. Owned by the caller. */
+/* Returns the first line of the libnftables error, owned by the caller; the other lines quote the
+ * rules. */
 static char *reason_of(struct nft_ctx *nft)
 {
 	const char *text = nft_ctx_get_error_buffer(nft);
@@ -19,7 +20,7 @@ static char *reason_of(struct nft_ctx *nft)
 	return xstrndup(error, strcspn(error, "\n"));
 }
 
-/* libnftables needs megabytes, which are returned to the kernel at once. */
+/* libnftables allocates megabytes, which are returned to the kernel right afterwards. */
 int filter_apply(const char *rules, const char *what, struct failure *failure)
 {
 	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);

@@ -1,4 +1,4 @@
-/* Follow: reads the members, machine facts, subnet claims and operators from the store. */
+/* Reads the members, machine facts, subnet claims and operators from the store. */
 #include "meshd/meshd.h"
 
 static void *decode(const struct codec_schema *schema, const char *subject, const char *data,
@@ -8,7 +8,7 @@ static void *decode(const struct codec_schema *schema, const char *subject, cons
 	void *object = NULL;
 
 	if (codec_parse(schema, data, size, CODEC_LENIENT, &object, &failure) < 0)
-		log_warning("cannot decode the last entry on %s: %s; keeping the one before",
+		log_warning("cannot decode the last entry on %s: %s; keeping the previous one",
 			    subject, failure.message);
 	return object;
 }
@@ -54,15 +54,16 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 	}
 }
 
-/* The store is judged first: if it has lost entries, the connections to the machines that still
- * have them must stay. */
+/* The store is checked before the change is applied: if it has lost entries, the tunnels to the
+ * machines that still have those entries must stay up. */
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
 	struct mesh *mesh = userdata;
 	const struct member *self = map_get(&mesh->members, mesh->meshd->machine);
 	uint64_t now = boot_now_usec();
 
-	/* The others cut a removed machine off: it may not be able to read its record later. */
+	/* Act on the removal now: the other machines will disconnect this one, so it may not be
+	 * able to read its record later. */
 	if (self && self->life_cycle == MACHINE_REMOVED)
 		records_removed(mesh->meshd, self);
 	mesh->changed = true;

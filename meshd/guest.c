@@ -1,4 +1,4 @@
-/* Guest (pure): what an invite permits, in every order of events. */
+/* Decides what the holder of an invite may do in each state of the invite (pure). */
 #include "meshd/meshd.h"
 
 #define NEXT "create another one with `ployzctl machine invite`"
@@ -116,12 +116,12 @@ static void add_addresses(struct strbuf *out, const struct guests *guests)
 }
 
 /* The chain runs at raw priority, before connection tracking and before another program's rules can
- * change the destination. Packets that are accepted here still pass all other tables. */
+ * change the destination. Packets that are accepted here are still subject to all other tables. */
 char *guest_rules(const char *device, const char *overlay, const struct guests *guests)
 {
 	struct strbuf out = STRBUF_INIT;
 
-	/* Adding it first lets the removal succeed where there is none. */
+	/* Declaring the table first lets the deletion succeed even if the table did not exist. */
 	strbuf_printf(&out, "table inet %s-guests\ndelete table inet %s-guests\n", device, device);
 	if (!guests || !guests->n_list)
 		return strbuf_steal(&out);

@@ -1,5 +1,5 @@
-/* Identity: this machine's id, the password of each user of the local bus, the keys that secrets
- * are sealed to, the key of the local bus, and the key of this machine in the mesh. */
+/* Creates and reads this machine's identity: its id, the passwords for the local bus, the keys for
+ * secrets, the nkey of the local bus and the WireGuard key. */
 #include "meshd/meshd.h"
 
 #include <grp.h>
@@ -21,15 +21,15 @@
 /* The lines of <user>.conf. */
 struct credential {
 	char *user, *password;
-	char *key; /* private; of the users that open secrets */
+	char *key; /* private key; only for users that decrypt secrets */
 };
 static const struct config_row rows[] = {
-	{ "user", CONFIG_STRING, offsetof(struct credential, user), NULL, "NAME", "name on the bus",
+	{ "user", CONFIG_STRING, offsetof(struct credential, user), NULL, "NAME", "user of the bus",
 	  0, 0 },
 	{ "password", CONFIG_STRING, offsetof(struct credential, password), NULL, "TEXT",
-	  "its secret", 0, 0 },
-	{ "key", CONFIG_STRING, offsetof(struct credential, key), NULL, "TEXT", "opens secrets", 0,
-	  0 },
+	  "password of that user", 0, 0 },
+	{ "key", CONFIG_STRING, offsetof(struct credential, key), NULL, "TEXT",
+	  "private key for decrypting secrets", 0, 0 },
 	CONFIG_END,
 };
 
@@ -50,7 +50,7 @@ static bool plain(const char *s)
 	return s && *s && s[strspn(s, "abcdefghijklmnopqrstuvwxyz0123456789")] == '\0';
 }
 
-/* The id is made at the first start and never changes. */
+/* The id is generated at the first start and never changes. */
 static int machine_id(const char *directory, char **ret)
 {
 	_cleanup_free_ char *path = xasprintf("%s/machine", directory);
@@ -92,8 +92,8 @@ static int write_credential(const char *path, const struct credential *credentia
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
 }
 
-/* 1: read; 0: there is no such file. A damaged file is reported and not replaced: running programs
- * use the password that it had. */
+/* Returns 1 if the file was read, or 0 if it does not exist. A damaged file is reported but not
+ * replaced, because running programs still use its password. */
 static int read_credential(const char *path, const char *user, struct credential *ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -110,7 +110,7 @@ static int read_credential(const char *path, const char *user, struct credential
 	return -EINVAL;
 }
 
-/* A user's password, and the public key where it has one, made when they do not exist. */
+/* Returns a user's password and, if it has one, its public key; missing ones are generated. */
 static int credential(const char *directory, const char *file, const char *user,
 		      char **ret_password, char **ret_public_key)
 {
@@ -157,11 +157,12 @@ char *identity_admin_password(const char *directory)
 	return r == 1 ? steal(credential.password) : NULL;
 }
 
-/* meshd may not read the private keys, and publishes these. */
+/* Writes the public keys to a separate file, because meshd publishes them but may not read the
+ * private keys. */
 static int write_public_keys(const char *directory, const struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" PUBLIC_KEYS, directory);
-	struct strbuf text = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	int r;
 
 	for (size_t i = 0; i < identity->n_users; i++)
@@ -170,7 +171,6 @@ static int write_public_keys(const char *directory, const struct identity *ident
 				      identity->users[i].public_key);
 	strbuf_printf(&text, "bus = %s\n", identity->bus_key);
 	r = file_write_atomic(path, text.text, text.size, FILE_MODE);
-	strbuf_clear(&text);
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
 }
 
@@ -189,10 +189,10 @@ void identity_public_keys(const char *directory, struct public_keys *ret)
 
 	config_init(public_rows, ret);
 	if (config_read(public_rows, ret, path, true, &failure) < 0)
-		log_warning(
-			"cannot read the public keys of this machine: %s; secrets are not sealed "
-			"to it, and the store does not know it; run `meshd --prepare`",
-			failure.message);
+		log_warning("cannot read the public keys of this machine: %s; no secrets can be "
+			    "sealed to this machine, and the store cannot authenticate it; run "
+			    "`meshd --prepare`",
+			    failure.message);
 }
 
 void identity_public_keys_clear(struct public_keys *keys)
@@ -200,9 +200,9 @@ void identity_public_keys_clear(struct public_keys *keys)
 	config_clear(public_rows, keys);
 }
 
-/* --- the seed of the local bus: one line, as nats-server has it */
+/* --- the seed of the local bus: one line, in nats-server's format */
 
-/* The store knows this machine by its key: a damaged file is reported and not replaced. */
+/* The store identifies this machine by this key, so a damaged file is reported but not replaced. */
 static int make_bus_seed(const char *directory, struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" BUS_SEED, directory);
@@ -230,7 +230,7 @@ static int make_bus_seed(const char *directory, struct identity *identity)
 	return 0;
 }
 
-/* --- the key in the mesh: one line of base64, as `wg genkey` has it */
+/* --- the WireGuard key: one line of base64, as written by `wg genkey` */
 
 static int read_mesh_key(const char *path, struct wireguard_key *ret)
 {
@@ -257,7 +257,7 @@ int identity_mesh_key(const char *directory, struct wireguard_key *ret)
 	return r;
 }
 
-/* The other machines know this one by its key: a damaged file is reported and not replaced. */
+/* Other machines identify this one by this key, so a damaged file is reported but not replaced. */
 static int make_mesh_key(const char *directory, struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" MESH_KEY, directory);
@@ -326,7 +326,7 @@ int identity_share(const char *directory)
 	return r;
 }
 
-/* Also narrows the mode of one that exists. */
+/* Creates the directory, or tightens the mode of an existing one. */
 static int closed_directory(const char *path)
 {
 	gid_t group = operators_group(path);

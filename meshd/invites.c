@@ -1,12 +1,13 @@
-/* Invites: meshd.invite, meshd.admit, and the end of every invite. The record in the log is changed
- * by compare-and-set from `issued` to `used` before anything else is done for a new machine, so one
- * invite admits one machine, also when several have the token. */
+/* Serves meshd.invite and meshd.admit, and ends invites.
+ *
+ * An invite's record is changed from `issued` to `used` by compare-and-set before anything else is
+ * done for a new machine. One invite therefore admits one machine, even if several have the
+ * token. */
 #include "meshd/meshd.h"
 
 #include <assert.h>
 
-/* Interval at which each invite is checked: whether it has expired, or its machine has signed in.
- */
+/* Interval for checking whether an invite has expired or its machine has signed in. */
 #define REVIEW_USEC 2000000ull
 /* Interval at which the packet filter's table is written again: another program may have removed
  * it.
@@ -15,12 +16,12 @@
 #define GUESTS_MAX 64 /* limit for open invites, and separately for ended ones */
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 
-/* One request of either kind. */
+/* A pending meshd.invite or meshd.admit request. */
 struct invite_call {
 	LIST_ENTRY(invite_call) entry;
 	struct inviting *inviting;
 	struct bus_call *call;
-	struct invite *record;	 /* as it is written next */
+	struct invite *record;	 /* the record to write next */
 	struct invited *invited; /* the answer of meshd.invite */
 	struct bus_request *reading;
 	struct cas *cas;
@@ -35,9 +36,9 @@ struct inviting {
 	bool filtered; /* the packet filter restricts the guests */
 	bool failed;   /* a change of the guests was not applied completely */
 	uint64_t applied_usec;
-	/* the guest that is reviewed now */
+	/* Index of the guest that is being reviewed. */
 	size_t next;
-	bool arriving; /* its machine's record is read, not the invite's */
+	bool arriving; /* the pending read is of the member record, not the invite */
 	struct bus_request *reading;
 	struct cas *cas;
 };
@@ -76,7 +77,7 @@ static int guests_changed(struct inviting *inviting, struct failure *failure)
 	int r = guests_write(state, inviting->guests);
 
 	if (r < 0)
-		failure_set(failure, FAILURE_FAILED, "free space there",
+		failure_set(failure, FAILURE_FAILED, "free space on that disk",
 			    "cannot write %s/guests.json: %s", state, strerror(-r));
 	else
 		r = apply_filter(inviting, failure);
@@ -87,7 +88,7 @@ static int guests_changed(struct inviting *inviting, struct failure *failure)
 	return r;
 }
 
-/* The same where no request waits for it: after a failure it is repeated. */
+/* Like guests_changed(), when no request is waiting; a failure is logged and retried later. */
 static void guests_update(struct inviting *inviting)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -161,7 +162,7 @@ static void call_fail(struct invite_call *call, const struct failure *failure)
 	call_free(call);
 }
 
-/* NULL: the store is not good, and the call has ended. */
+/* Returns NULL, after failing the call, if the store is not usable. */
 static struct invite_call *call_new(struct meshd *meshd, struct bus_call *bus_call)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -251,7 +252,8 @@ static void add_guest(struct inviting *inviting, const char *invite,
 	};
 }
 
-/* The guest is saved before the record is written: no invite is unknown to its issuer. */
+/* The guest is saved before the record is written, so that the issuer knows every invite that it
+ * has issued. */
 static void issue(struct invite_call *call)
 {
 	struct inviting *inviting = call->inviting;
@@ -275,7 +277,7 @@ static void issue(struct invite_call *call)
 	call->cas = write_invite(inviting, record, 0, on_issued, call);
 }
 
-/* 0, or a negative errno with `failure`. */
+/* Returns 0, or a negative errno with `failure` set. */
 static int check_invite(const struct meshd *meshd, const struct invite_request *request,
 			struct failure *failure)
 {
@@ -293,7 +295,7 @@ static int check_invite(const struct meshd *meshd, const struct invite_request *
 				   "cannot issue an invite: machine %s has no store", meshd->name);
 	if (!strv_count(meshd->mesh->endpoints))
 		return failure_set(failure, FAILURE_NOT_READY,
-				   "connect it to a network that the new machine reaches",
+				   "connect it to a network that the new machine can reach",
 				   "cannot issue an invite: machine %s has no address outside the "
 				   "mesh",
 				   meshd->name);
@@ -303,7 +305,7 @@ static int check_invite(const struct meshd *meshd, const struct invite_request *
 	for (size_t i = 0; i < guests->n_list; i++)
 		if (streq(guests->list[i].public_key, request->public_key) ||
 		    streq(guests->list[i].bus_key, request->bus_key))
-			return failure_set(failure, FAILURE_INVALID, "make new keys",
+			return failure_set(failure, FAILURE_INVALID, "generate new keys",
 					   "cannot issue an invite: invite %s has the same key",
 					   guests->list[i].invite);
 	return 0;
@@ -331,24 +333,24 @@ void invite_serve(struct bus_call *bus_call, void *request, void *userdata)
 
 /* --- meshd.admit */
 
-/* The other machines as the log has them, with the seats that the mesh knows: a machine can write
- * that it has the store. Their contents are borrowed. */
+/* Adds the other machines from the log, with borrowed contents. Seats are taken from the mesh
+ * state, because a machine could forge the seat in its own record. */
 static void add_members(struct admitted *admitted, const struct mesh *mesh)
 {
 	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));) {
 		const struct member *member = i->value;
 		const struct machine_facts *facts = map_get(&mesh->facts, i->key);
 		const struct mesh_peer *peer = mesh_peers_find(mesh->peers, i->key);
-		struct member *told;
+		struct member *copy;
 
 		if (member->life_cycle == MACHINE_REMOVED || streq(i->key, admitted->member->id))
 			continue;
-		told = array_add(admitted->members, admitted->n_members);
-		*told = *member;
+		copy = array_add(admitted->members, admitted->n_members);
+		*copy = *member;
 		/* The new machine cannot check claims yet. */
 		if (!streq(i->key, mesh->meshd->machine))
-			told->subnet = peer ? peer->subnet : NULL;
-		told->seat = streq(i->key, mesh->meshd->machine) ? mesh->meshd->has_store
+			copy->subnet = peer ? peer->subnet : NULL;
+		copy->seat = streq(i->key, mesh->meshd->machine) ? mesh->meshd->has_store
 								 : peer && peer->seat;
 		if (facts)
 			*array_add(admitted->facts, admitted->n_facts) = *facts;
@@ -390,8 +392,9 @@ static void on_admitted(const struct failure *failure, const struct member *memb
 	call_free(call);
 }
 
-/* The machine is noted before its record is written, so that the record is removed if it does not
- * sign in. An earlier request may have used the invite and ended before it noted the machine. */
+/* Saves the machine's id before writing its record, so that the record can be removed if the
+ * machine never signs in. An earlier request may have used the invite and been interrupted before
+ * saving the id. */
 static void admit(struct invite_call *call, uint64_t used)
 {
 	const struct admit_request *request = bus_call_request(call->call);
@@ -500,7 +503,7 @@ void admit_serve(struct bus_call *bus_call, void *request, void *userdata)
 		read_used(call);
 }
 
-/* --- the end of invites: one guest after the other */
+/* --- ending invites, one guest at a time */
 
 static void review(void *userdata);
 
@@ -510,7 +513,7 @@ static void review_next(struct inviting *inviting)
 	review(inviting);
 }
 
-/* A migration would interrupt other joins, so the last one that is under way starts it. */
+/* A migration would interrupt other joins, so only the last join in progress starts it. */
 static void grow_store(const struct inviting *inviting)
 {
 	const struct guests *guests = inviting->guests;
@@ -563,7 +566,7 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 			review_next(inviting);
 			return;
 		}
-		log_notice("machine %s was admitted and has not signed in: removing it",
+		log_notice("machine %s was admitted but has not signed in; removing it",
 			   member_name(member));
 		member->life_cycle = MACHINE_REMOVED;
 		free(steal(member->operator_));
@@ -574,7 +577,7 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 				     &member->nonce, entry->sequence, on_ended, inviting);
 		return;
 	}
-	/* Its admission may be under way, also after an earlier removal. */
+	/* Its admission may still be in progress, even if it was removed earlier. */
 	if ((!member || member->life_cycle == MACHINE_REMOVED) && step == GUEST_KEEP) {
 		review_next(inviting);
 		return;
@@ -692,7 +695,7 @@ static void review(void *userdata)
 		    on_record, inviting, &inviting->reading);
 }
 
-/* --- */
+/* --- start and shutdown */
 
 const struct guests *invites_guests(const struct meshd *meshd)
 {
@@ -724,8 +727,7 @@ int invites_start(struct meshd *meshd)
 	inviting->timer = timer_new(meshd->loop, review, inviting);
 	LIST_INIT(&inviting->calls);
 	meshd->inviting = inviting;
-	/* The device and the store's configuration, which have just been prepared, lack the guests.
-	 */
+	/* The device and the store's configuration were just prepared without the guests. */
 	if (inviting->guests->n_list)
 		timer_arm(inviting->timer, 0);
 	return 0;

@@ -1,5 +1,5 @@
-/* Join files: stages the identity in <credentials>.join until the machine is admitted, and keeps
- * the temporary nats-server's configuration in <run>/join. */
+/* Stages the identity in <credentials>.join until the machine is admitted, and keeps the temporary
+ * nats-server's configuration in <run>/join. */
 #include "meshd/meshd.h"
 
 #include <dirent.h>
@@ -8,10 +8,10 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-/* wireguard-go makes the directory. */
+/* The directory is created by wireguard-go. */
 #define WIREGUARD_SOCKET "/run/wireguard/" JOIN_DEVICE ".sock"
 
-/* The parents of `path` that do not exist, the innermost first. */
+/* Records the parents of `path` that do not exist, innermost first. */
 static void note_parents(char ***made, const char *path)
 {
 	_cleanup_free_ char *parent = xstrdup(path);
@@ -67,8 +67,9 @@ static int open_directory(struct join_files *files, struct failure *failure)
 	if (flock(files->lock, LOCK_EX | LOCK_NB) == 0)
 		return 0;
 	free(steal(files->directory));
-	return failure_set(failure, FAILURE_REFUSED, "wait until it has ended",
-			   "cannot join a cluster: another `ployzctl join` runs on this machine");
+	return failure_set(
+		failure, FAILURE_REFUSED, "wait until it has finished",
+		"cannot join a cluster: another `ployzctl join` is running on this machine");
 }
 
 int join_files_open(const struct meshd_config *config, struct join_files *ret,
@@ -80,7 +81,7 @@ int join_files_open(const struct meshd_config *config, struct join_files *ret,
 	*ret = (struct join_files){ .config = config, .lock = -1 };
 	if (join_meshd_runs(config))
 		return failure_set(failure, FAILURE_REFUSED, "run `systemctl stop ployz.target`",
-				   "cannot join a cluster: meshd runs on this machine");
+				   "cannot join a cluster: meshd is running on this machine");
 	r = open_directory(ret, failure);
 	if (r < 0)
 		return r;

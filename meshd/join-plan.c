@@ -1,5 +1,5 @@
-/* Join, decisions (pure): which endpoint is tried, who may join, and what follows from the answer.
- */
+/* The decisions of a join: which endpoint to try, whether this machine may join, and whether the
+ * answer is valid (pure). */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -21,10 +21,9 @@ int join_check(const struct marker *marker, const struct init_request *request, 
 	_cleanup_free_ char *hint = NULL;
 
 	if (marker) {
-		hint = xasprintf(
-			"to make it a new machine, remove it there with `ployzctl machine rm`, "
-			"stop ployz.target and remove %s",
-			state);
+		hint = xasprintf("to make it a new machine, remove it from that cluster with "
+				 "`ployzctl machine rm`, stop ployz.target and remove %s",
+				 state);
 		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "cannot join a cluster: this machine belongs to %s%s",
 				   marker->cluster ? "cluster " : "store ",
@@ -32,11 +31,10 @@ int join_check(const struct marker *marker, const struct init_request *request, 
 	}
 	if (request) {
 		hint = xasprintf("to join another one, stop ployz.target and remove %s", state);
-		return failure_set(
-			failure, FAILURE_REFUSED, hint,
-			"cannot join a cluster: `ployzctl init` has made this machine the "
-			"first one of cluster %s",
-			request->cluster);
+		return failure_set(failure, FAILURE_REFUSED, hint,
+				   "cannot join a cluster: `ployzctl init` has already made this "
+				   "the first machine of cluster %s",
+				   request->cluster);
 	}
 	return 0;
 }
@@ -69,7 +67,7 @@ char *join_proof(const struct admitted *admitted, const struct wireguard_key *pr
 	return hex_text(proof, sizeof(proof));
 }
 
-/* A join checks one answer, so the time of the comparison tells nothing. */
+/* A join checks only one answer, so a comparison that is not constant-time leaks nothing useful. */
 static bool is_proven(const struct admitted *admitted, const struct token *token)
 {
 	_cleanup_free_ char *proof = NULL;
@@ -85,7 +83,7 @@ static bool is_proven(const struct admitted *admitted, const struct token *token
 static struct mesh_peers *peers_of(const struct admitted *admitted)
 {
 	struct map members = { .count = 0 }, facts = { .count = 0 };
-	char **refused = NULL;
+	_cleanup_(strv_freep) char **refused = NULL;
 	struct mesh_peers *peers;
 
 	for (size_t i = 0; i < admitted->n_members; i++)
@@ -94,7 +92,6 @@ static struct mesh_peers *peers_of(const struct admitted *admitted)
 		map_put(&facts, admitted->facts[i].machine, &admitted->facts[i]);
 	map_put(&members, admitted->member->id, admitted->member);
 	peers = mesh_peers_make(&members, &facts, admitted->member->id, NULL, &refused);
-	strv_free(refused);
 	map_clear(&members, NULL);
 	map_clear(&facts, NULL);
 	return peers;

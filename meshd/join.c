@@ -1,4 +1,4 @@
-/* Join: runs the phases of `meshd --join`: device, handshake, nats-server, admission. */
+/* Runs the phases of `meshd --join`: device, handshake, nats-server, admission. */
 #include "meshd/meshd.h"
 
 #include <sys/socket.h>
@@ -19,20 +19,21 @@ struct join {
 	struct token *token;
 	struct join_files files;
 	struct identity identity;
-	char *public_key; /* this machine's own in the mesh */
+	char *public_key; /* this machine's own WireGuard key */
 	struct admit_request request;
 
 	size_t phase;
-	bool started; /* the phase is polled */
+	bool started; /* the phase has started and is being polled */
 	struct timer *timer;
-	uint64_t deadline; /* boot time: of the phase, or of an attempt in it */
+	uint64_t deadline; /* boot time at which the phase or its current attempt expires */
 	struct failure failure;
 
 	struct child wireguard, nats;
 	struct device device;
-	struct wireguard_device peer; /* the guest's key, and the inviting machine */
+	/* Device state: the guest's key, with the inviting machine as peer. */
+	struct wireguard_device peer;
 	unsigned attempt;
-	size_t endpoint; /* that is tried, or has answered */
+	size_t endpoint; /* index of the endpoint that is being tried or has answered */
 
 	char *url, *password; /* of the temporary server */
 	struct bus *bus;
@@ -92,7 +93,7 @@ static int apply_device(struct join *join)
 	};
 	int r;
 
-	/* The token has been checked. */
+	/* The token was validated earlier, so this cannot fail. */
 	wireguard_key_parse(join->token->secret, &join->peer.private_key);
 	wireguard_key_public(&join->peer.private_key, &key);
 	overlay_of(&key, &overlay);
@@ -127,7 +128,7 @@ static enum join_result refuse_device(struct join *join)
 	_cleanup_free_ char *why = steal(join->failure.message);
 
 	failure_set(&join->failure, FAILURE_NOT_READY,
-		    "load the kernel's module (`modprobe wireguard`), or install wireguard-go and "
+		    "load the kernel module (`modprobe wireguard`), or install wireguard-go and "
 		    "provide /dev/net/tun",
 		    "cannot create the WireGuard device %s: %s%s", JOIN_DEVICE,
 		    join->device.mode == WIREGUARD_AUTO ? "the kernel has no WireGuard, and " : "",
@@ -137,14 +138,13 @@ static enum join_result refuse_device(struct join *join)
 
 static enum join_result poll_device(struct join *join)
 {
-	struct wireguard_device actual = { .port = 0 };
+	_cleanup_(wireguard_device_clear) struct wireguard_device actual = { .port = 0 };
 	int r = 0;
 
 	if (join->wireguard.pid) {
 		if (child_check(&join->wireguard, &join->failure) < 0)
 			return refuse_device(join);
 		r = wireguard_userspace.get(JOIN_DEVICE, &actual);
-		wireguard_device_clear(&actual);
 		if (r < 0 && !is_expired(join))
 			return JOIN_WAIT;
 	}
@@ -172,7 +172,7 @@ static void sign_request(struct join *join)
 	join->request.signature = signature_make(key, text);
 }
 
-/* The keys are new, or those of the identity that this machine has. */
+/* Uses this machine's existing keys, or generates new ones. */
 static enum join_result make_request(struct join *join)
 {
 	struct wireguard_key private_key, public_key;
@@ -181,8 +181,9 @@ static enum join_result make_request(struct join *join)
 	if (r >= 0)
 		r = identity_mesh_key(join->files.credentials, &private_key);
 	if (r < 0) {
-		failure_set(&join->failure, FAILURE_FAILED, "the line above has the reason",
-			    "cannot make the keys of this machine in %s", join->files.credentials);
+		failure_set(
+			&join->failure, FAILURE_FAILED, "see the previous message for the reason",
+			"cannot create the keys of this machine in %s", join->files.credentials);
 		return JOIN_FAILED;
 	}
 	wireguard_key_public(&private_key, &public_key);
@@ -211,15 +212,14 @@ static bool has_route(const char *endpoint)
 	return found;
 }
 
-/* A peer that is added again begins its handshake at once; otherwise WireGuard repeats it after
- * 5 s. */
+/* Re-adding a peer starts its handshake at once; otherwise WireGuard would retry only after 5 s. */
 static int replace_peer(struct join *join)
 {
 	const struct wireguard_device none = { .private_key = join->peer.private_key };
 	struct wireguard_changes changes;
 	int r;
 
-	/* A second handshake within 20 ms would be taken for a flood. */
+	/* WireGuard would treat a second handshake within 20 ms as a flood. */
 	wireguard_compare(&none, &join->peer, &changes);
 	r = join->attempt > 1 ? join->device.ops->set(JOIN_DEVICE, &changes) : 0;
 	wireguard_changes_clear(&changes);
@@ -277,7 +277,7 @@ static enum join_result poll_handshake(struct join *join)
 
 /* --- the temporary nats-server */
 
-/* A port of loopback that is free now. 0: there is none. */
+/* Returns a loopback port that is currently free, or 0. */
 static unsigned free_port(void)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET,
@@ -325,7 +325,7 @@ static enum join_result start_nats(struct join *join)
 	join->password = hex_random(PASSWORD_BYTES);
 	r = write_config(join, path);
 	if (r < 0)
-		failure_set(&join->failure, FAILURE_FAILED, "free space there",
+		failure_set(&join->failure, FAILURE_FAILED, "free space on that disk",
 			    "cannot write %s: %s", path, strerror(-r));
 	else
 		r = child_start(&join->nats, argv, join->files.directory, &join->failure);
@@ -377,15 +377,15 @@ static enum join_result start_admission(struct join *join)
 	return JOIN_WAIT;
 }
 
-static enum join_result refuse_silence(struct join *join)
+static enum join_result refuse_unanswered(struct join *join)
 {
 	if (join->asked)
-		failure_set(&join->failure, FAILURE_UNKNOWN,
-			    "check there that ployz-meshd runs, and create another token with "
-			    "`ployzctl machine invite`; if this machine was admitted, the cluster "
-			    "removes it in 10 min",
-			    "cannot join the cluster: no answer to the request has come from the "
-			    "inviting machine");
+		failure_set(
+			&join->failure, FAILURE_UNKNOWN,
+			"check that ployz-meshd is running there, and create another token with "
+			"`ployzctl machine invite`; if this machine was admitted, the cluster "
+			"removes it in 10 min",
+			"cannot join the cluster: the inviting machine did not answer the request");
 	else
 		failure_set(&join->failure, FAILURE_UNREACHABLE,
 			    "check that ployz-store and ployz-meshd are running there, and create "
@@ -395,8 +395,8 @@ static enum join_result refuse_silence(struct join *join)
 	return JOIN_FAILED;
 }
 
-/* A request whose answer was lost, or that the store has not finished, is repeated with the same
- * keys: it continues where it was. */
+/* If the answer was lost or the store did not finish, the request is repeated with the same keys,
+ * and the admission resumes where it stopped. */
 static enum join_result poll_admission(struct join *join)
 {
 	if (join->admitted)
@@ -406,7 +406,7 @@ static enum join_result poll_admission(struct join *join)
 	if (join->asking)
 		return JOIN_WAIT;
 	if (is_expired(join))
-		return refuse_silence(join);
+		return refuse_unanswered(join);
 	bus_ask(join->bus, SUBJECT_ADMIT, join->token->machine, &join->request, JOIN_ANSWER_USEC,
 		on_answer, join, &join->asking);
 	return JOIN_WAIT;
@@ -439,7 +439,7 @@ static enum join_result keep(struct join *join)
 /* Child processes are started early, so that their start-up overlaps with other phases. */
 static const struct {
 	enum join_result (*start)(struct join *join);
-	enum join_result (*poll)(struct join *join); /* NULL: `start` does everything */
+	enum join_result (*poll)(struct join *join); /* NULL: `start` completes the phase */
 } phases[] = {
 	{ start_device, NULL },
 	{ make_request, NULL },
@@ -483,7 +483,7 @@ static int run(struct join *join)
 	return r;
 }
 
-/* --- */
+/* --- entry point */
 
 static int read_token(struct join *join)
 {
@@ -492,7 +492,7 @@ static int read_token(struct join *join)
 
 	if (r < 0)
 		return failure_set(&join->failure, FAILURE_INVALID,
-				   "write the token of `ployzctl machine invite` to stdin",
+				   "pass the token from `ployzctl machine invite` on stdin",
 				   "cannot read the token: %s", strerror(-r));
 	text[strcspn(text, " \t\r\n")] = '\0';
 	return token_parse(text, &join->token, &join->failure);
@@ -510,7 +510,8 @@ static int check_machine(struct join *join)
 	if (r >= 0)
 		r = join_check(marker, request, config->daemon.state, &join->failure);
 	if (r >= 0 && wireguard_mode_parse(config->wireguard) == WIREGUARD_NONE)
-		r = failure_set(&join->failure, FAILURE_REFUSED, "set `wireguard = auto` there",
+		r = failure_set(&join->failure, FAILURE_REFUSED,
+				"set `wireguard = auto` in that file",
 				"cannot join a cluster: %s does not enable the mesh",
 				config->daemon.config);
 	return r < 0 ? r : bus_program_check(config->nats_server, &join->failure);

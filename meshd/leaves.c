@@ -1,9 +1,9 @@
-/* Leaves (pure): which machines may connect to the store. */
+/* Determines which machines may connect to the store as leaf nodes (pure). */
 #include "meshd/meshd.h"
 
 static void add(struct leaves *leaves, const char *machine, const char *key)
 {
-	/* Permissions contain the id; `all` would be those of every machine. */
+	/* The id is used in permissions, where `all` would stand for every machine. */
 	if (name_valid(machine) && !streq(machine, "all") && nkey_valid(key))
 		*array_add(leaves->all, leaves->count) =
 			(struct leaf){ .machine = machine, .key = key };
@@ -23,7 +23,7 @@ static bool has(const struct leaves *leaves, const struct leaf *leaf)
 	return false;
 }
 
-/* Sorts `others` and joins those that are left to `self`. */
+/* Merges `self` and `others` into a sorted list without duplicates, and frees `others`. */
 static void join(struct leaves *others, const struct leaf *self, struct leaves *ret)
 {
 	*ret = (struct leaves){ NULL, 0 };
@@ -47,7 +47,7 @@ void leaves_of_peers(const struct mesh_peers *peers, const struct leaf *self, st
 	join(&others, self, ret);
 }
 
-/* A removed machine does not return under another id. */
+/* A removed machine must not be able to return with the same key under another id. */
 static bool is_revoked(const struct map *members, const char *key)
 {
 	for (struct map_item *i = NULL; (i = map_next(members, i));) {

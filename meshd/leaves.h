@@ -1,4 +1,4 @@
-/* Leaves: the machines whose local buses may connect to the store on this machine. */
+/* The store's configuration, and its leaves: the machines whose local buses may connect to it. */
 #ifndef PLOYZ_MESHD_LEAVES_H
 #define PLOYZ_MESHD_LEAVES_H
 
@@ -10,25 +10,24 @@ struct meshd;
 struct meshd_config;
 struct mesh_peers;
 
-/* Where a store accepts leaf links, on its machine's address in the mesh. */
+/* Port on which a store accepts leaf links, on its machine's overlay address. */
 #define STORE_PORT 7422
 
-/* --- leaves.c: pure. */
+/* --- leaves.c: the list of leaves (pure) */
 
 struct leaf {
 	const char *machine;
-	const char *key; /* with which its local bus signs in: lib/nkey.h */
-	bool guest;	 /* `machine` is its invite: it may only ask to be admitted */
+	const char *key; /* nkey with which its local bus authenticates (lib/nkey.h) */
+	bool guest;	 /* `machine` is an invite's id; it may only request admission */
 };
 /* `all` is owned, its strings are borrowed. */
 struct leaves {
 	struct leaf *all;
 	size_t count;
 };
-/* `self` and the other machines, by id: from the file of the mesh (NULL: there are none), or from
- * the member records (a map of machine ids to struct member). nats-server refuses a configuration
- * that has a key twice: the second machine with it is left out, and so is the key of a removed
- * one. */
+/* List `self` and the other machines, sorted by id, either from the peers file (NULL: none) or from
+ * the member records (machine id → struct member). nats-server rejects duplicate keys, so only the
+ * first machine with a key is listed. Keys of removed machines are omitted. */
 void leaves_of_peers(const struct mesh_peers *peers, const struct leaf *self, struct leaves *ret);
 void leaves_of_members(const struct map *members, const struct leaf *self, struct leaves *ret);
 struct guests;
@@ -36,7 +35,7 @@ struct guests;
 void leaves_add_guests(struct leaves *leaves, const struct guests *guests);
 void leaves_clear(struct leaves *leaves);
 
-/* --- store-config.c: <run>/store/store.conf, written by --prepare and when members change. */
+/* --- store-config.c: writes <run>/store/store.conf */
 
 struct store_config {
 	const char *machine;
@@ -49,18 +48,21 @@ struct store_config {
 };
 /* host:port where the store on this machine accepts leaf links; owned by the caller. */
 char *store_config_listen(const struct meshd_config *config, const char *overlay);
-/* The directory, which only the store's server and meshd can read. 0 or negative errno, logged. */
+/* Creates the configuration directory, which only the store's server and meshd can read. Returns 0,
+ * or a negative errno after logging the reason. */
 int store_config_directory(const struct meshd_config *config);
-/* The supervisor reloads the server after a change. 0 or negative errno, logged. */
+/* Writes the file; the supervisor reloads the server if it has changed. Returns 0, or a negative
+ * errno after logging the reason. */
 int store_config_write(const struct meshd_config *config, const struct store_config *store);
-/* A machine without a store has no such file. */
+/* Removes the file, for a machine without a store. */
 void store_config_remove(const struct meshd_config *config);
 
-/* The list of stores, which the configuration of the local bus includes: meshd may not read the
- * rest of it. Relative to <run>. */
+/* The list of stores, relative to <run>. It is a separate file that the local bus's configuration
+ * includes, because meshd may not read the main file. */
 #define REMOTES_DIRECTORY "remotes"
 #define REMOTES_FILE REMOTES_DIRECTORY "/remotes.conf"
-/* The local bus reads it at its next start. 0 or negative errno, logged. */
+/* Writes the list of stores, which the local bus reads at its next start. Returns 0, or a negative
+ * errno after logging the reason. */
 int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum);
 
 /* Follows the member records, if this machine has a store. 0 or negative errno, logged. */
@@ -69,17 +71,18 @@ int store_users_start(struct meshd *meshd);
 /* Writes or removes the configuration after a change of the quorum. 0 or negative errno, logged. */
 int store_users_apply(struct meshd *meshd);
 void store_users_free(struct store_users *users);
-/* Applies changes of the log if the last verdict on the store is good. Takes NULL. */
+/* Applies changes of the log if the last verdict on the store is good. Accepts NULL. */
 void store_users_judged(struct store_users *users);
-/* The same after a change of the guests. */
+/* Like store_users_judged(), after a change of the guests. */
 void store_users_changed(struct store_users *users);
-/* See projection_reattach. Takes NULL. */
+/* See projection_reattach(). Accepts NULL. */
 void store_users_reattach(struct store_users *users);
 
-/* --- connections.c: a reload of nats-server does not close the leaf links of removed users. */
+/* --- connections.c: closes leaf links of removed users, which a reload leaves open */
 
-/* Closes every TCP connection from one of the `count` addresses to the local `port`. The number of
- * those, or a negative errno; -EOPNOTSUPP: the kernel cannot close connections. */
+/* Closes every TCP connection from one of the `count` addresses to the local `port`. Returns the
+ * number closed, or a negative errno; -EOPNOTSUPP means that the kernel cannot close
+ * connections. */
 int connections_close(const struct in6_addr *from, size_t count, uint16_t port);
 
 #endif

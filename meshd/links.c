@@ -1,5 +1,4 @@
-/* Links: this machine's links, addresses and routes, read and changed by rtnetlink
- * (rtnetlink(7)). */
+/* Reads and changes this machine's links, addresses and routes through rtnetlink(7). */
 #include "meshd/mesh.h"
 
 #include <libmnl/libmnl.h>
@@ -7,10 +6,12 @@
 #include <linux/if_link.h>
 #include <linux/rtnetlink.h>
 
-#define DUMPS_MAX 10 /* a list that changes while it is read is read again */
+#define DUMPS_MAX 10 /* attempts to dump a list that changes while it is read */
 #define REQUEST_BYTES 512
 
-/* --- reading. The kernel writes these messages, so the lengths of numbers are not checked. */
+/* --- reading */
+
+/* These messages come from the kernel, so the lengths of numeric attributes are not checked. */
 
 static void copy_name(char *to, size_t size, const struct nlattr *attr)
 {
@@ -158,7 +159,7 @@ static int on_route(const struct nlmsghdr *header, void *userdata)
 	return MNL_CB_OK;
 }
 
-/* `n` counts what fn has added; an interrupted list begins again. */
+/* `n` counts the items that `fn` adds; an interrupted dump is restarted. */
 static int dump(const struct mnl_socket *socket, uint16_t type, netlink_fn fn, struct links *links,
 		size_t *n)
 {

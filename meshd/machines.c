@@ -1,6 +1,7 @@
-/* machine.set, machine.state, region.set and region.rm. Each reads the members, regions and heads
- * from the store's leader; member.c decides, and the new record is written by compare-and-set. When
- * another writer was first, everything is read again. */
+/* Serves machine.set, machine.state, region.set and region.rm.
+ *
+ * Each request reads the members, regions and heads from the store's leader; member.c decides, and
+ * the new record is written by compare-and-set. After a conflict everything is read again. */
 #include "meshd/meshd.h"
 
 /* Shorter than CHANGE_USEC, the time limit of ployzctl's request. */
@@ -13,16 +14,16 @@ struct machine_change {
 	uint64_t deadline_usec;
 	struct membership membership;
 	struct stream_follow *follow;
-	struct failure lost;   /* why it cannot be read */
-	struct deferred *next; /* after it was read */
+	struct failure lost;   /* why the membership could not be read */
+	struct deferred *next; /* runs after the membership has been read */
 	struct claim *claim;
 	struct cas *cas;
-	struct batch *revoking;	    /* of force_removal */
-	struct bus_request *append; /* the same */
-	struct member *member; /* the next record; or … */
+	struct batch *revoking;	    /* force_removal()'s requests to the seats */
+	struct bus_request *append; /* force_removal()'s append */
+	struct member *member;	    /* the next record, unless `region` is set */
 	struct region *region;
-	uint64_t expected; /* the entry that it replaces */
-	char *was;	   /* of the machine: its name and state before, as text */
+	uint64_t expected; /* sequence of the entry that the record replaces */
+	char *was;	   /* the machine's previous name and state, for the log */
 };
 
 static void change_free(struct machine_change *change)
@@ -87,7 +88,7 @@ static void finish_write(struct machine_change *change)
 	const struct region *region = change->region;
 
 	if (member)
-		log_notice("machine %s was %s, is %s %s, by %s%s%s", member->id, change->was,
+		log_notice("machine %s changed from %s to %s %s by %s%s%s", member->id, change->was,
 			   member_name(member), life_cycle_names[member->life_cycle],
 			   member->operator_, member->why ? ": " : "",
 			   member->why ? member->why : "");
@@ -100,7 +101,8 @@ static void finish_write(struct machine_change *change)
 	confirm(change, member ? (const void *)member : region);
 }
 
-/* Seats that have saved the removal append it themselves, when the store takes entries again. */
+/* The append may fail: seats that have saved the removal append it themselves once the store
+ * accepts entries again. */
 static void on_forced(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		      const struct failure *failure, void *userdata)
 {
@@ -113,7 +115,7 @@ static void on_forced(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		change_fail(change, failure);
 }
 
-/* The fields that a removal needs; borrowed. */
+/* Returns a record with only the fields that a removal needs; they are borrowed. */
 static struct member short_removal(const struct member *member)
 {
 	return (struct member){
@@ -135,8 +137,8 @@ static void on_revoked(void *userdata)
 }
 
 /* A hostile machine can win every compare-and-set, make its record too large to be extended, or
- * append faster than the store writes. So the seats cut it off first, and the append has no
- * condition. */
+ * append faster than the store writes. The seats therefore disconnect it first, and the append is
+ * unconditional. */
 static void force_removal(struct machine_change *change)
 {
 	struct meshd *meshd = change->meshd;
@@ -215,8 +217,8 @@ static void on_claimed(enum claim_outcome outcome, const struct failure *failure
 
 /* --- the decision */
 
-/* The stores refuse the keys in a removal, and a machine can put those of others into its record.
- */
+/* Uses the keys known to the mesh: the stores revoke the keys in a removal record, and a hostile
+ * machine could have put other machines' keys into its own record. */
 static void correct_keys(const struct meshd *meshd, struct member *member)
 {
 	const struct mesh_peers *peers = meshd->mesh->peers;
@@ -298,7 +300,8 @@ static void correct_seats(struct machine_change *change)
 	}
 }
 
-/* The mesh uses the record before one that cannot be decoded: a removal has to revoke its keys. */
+/* If a record cannot be decoded, the mesh still uses the previous one, so a removal must revoke the
+ * keys in that previous record. */
 static void recall_records(struct machine_change *change)
 {
 	const struct mesh *mesh = change->meshd->mesh;
@@ -314,7 +317,7 @@ static void recall_records(struct machine_change *change)
 	}
 }
 
-/* The membership was read. */
+/* Called when the membership has been read. */
 static void decide(void *userdata)
 {
 	struct machine_change *change = userdata;
@@ -351,7 +354,7 @@ static void decide(void *userdata)
 		change_fail(change, &failure);
 }
 
-/* --- the reading */
+/* --- reading the membership */
 
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {

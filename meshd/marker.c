@@ -1,12 +1,12 @@
-/* Marker: the files of meshd's state directory: the store that this machine belongs to, a request
- * to create one, the nonces of its own facts, and the other machines of the mesh. */
+/* Reads and writes the files in meshd's state directory, such as the store marker, the init
+ * request, the nonces of this machine's facts and the list of peers. */
 #include "meshd/meshd.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define STATE_FILE_MAX (1u << 20) /* 200 machines of the mesh have 64 KiB */
+#define STATE_FILE_MAX (1u << 20) /* a peers file for 200 machines takes 64 KiB */
 #define STATE_FILE_MODE 0600
 #define MARKER_FILE "store.json"
 #define REQUEST_FILE "init.json"
@@ -79,8 +79,7 @@ static char *path_of(const char *state, const char *file)
 	return xasprintf("%s/%s", state, file);
 }
 
-/* A damaged file is an error and not treated as absent, because the protection that it gives would
- * be lost. */
+/* A damaged file is an error; treating it as absent would lose the protection that it provides. */
 static int read_object(const char *state, const char *file, const struct codec_schema *schema,
 		       const char *hint, void **ret, struct failure *failure)
 {
@@ -115,7 +114,7 @@ static int write_object(const char *state, const char *file, const struct codec_
 int marker_read(const char *state, struct marker **ret, struct failure *failure)
 {
 	return read_object(state, MARKER_FILE, &marker_schema,
-			   "restore it; without it, this machine adopts the store that it finds",
+			   "restore it; without it, this machine adopts whatever store it finds",
 			   (void **)ret, failure);
 }
 
@@ -179,11 +178,10 @@ int removals_write(const char *state, const struct removals *removals)
 
 int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure)
 {
-	return read_object(
-		state, PEERS_FILE, &mesh_peers_schema,
-		"restore it; on the machine that has the store, meshd writes it again when it was "
-		"removed",
-		(void **)ret, failure);
+	return read_object(state, PEERS_FILE, &mesh_peers_schema,
+			   "restore it, or remove it if this machine has the store, so that meshd "
+			   "writes it again",
+			   (void **)ret, failure);
 }
 
 int mesh_peers_write(const char *state, const struct mesh_peers *peers)
@@ -227,7 +225,7 @@ void init_request_remove(const char *state)
 		log_errno(LOG_WARNING, errno, "cannot remove %s", path);
 }
 
-/* `init` runs as root, meshd as a user of its own, which may run already. */
+/* `init` runs as root, but meshd runs as its own user and may already be running. */
 static int give_to_owner(const char *state, const char *file)
 {
 	_cleanup_free_ char *path = path_of(state, file);
@@ -268,8 +266,8 @@ int joined_write(const char *state, const struct mesh_peers *peers, const struct
 	return r;
 }
 
-/* Whether the marker lets this machine be initialised as `name`: 1 when there is nothing to do, 0
- * when there is no marker. */
+/* Checks whether this machine may be initialised as cluster `name`. Returns 1 if it already is, 0
+ * if there is no marker, or a negative errno. */
 static int check_marker(const char *state, const char *name)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -283,7 +281,7 @@ static int check_marker(const char *state, const char *name)
 	if (!marker)
 		return 0;
 	if (streq(marker->cluster, name)) {
-		log_info("this machine belongs to cluster %s already", name);
+		log_info("this machine already belongs to cluster %s", name);
 		return 1;
 	}
 	log_error("cannot initialise cluster %s: this machine belongs to %s%s; keep that cluster, "
@@ -300,8 +298,8 @@ int init_request_make(const char *state, const char *name)
 	int r;
 
 	if (!name_valid(name)) {
-		log_error("cannot initialise cluster '%s': its name is not valid; use 1 to 63 of "
-			  "a-z, 0-9 and '-', a letter first",
+		log_error("cannot initialise cluster '%s': its name is not valid; use 1 to 63 "
+			  "characters from a-z, 0-9 and '-', starting with a letter",
 			  name);
 		return -EINVAL;
 	}
@@ -317,7 +315,8 @@ int init_request_make(const char *state, const char *name)
 	}
 	if (request && streq(request->cluster, name))
 		return 0;
-	/* Streams may exist already under the id of an earlier request. */
+	/* Keep the store id of an earlier request, because streams with that id may already
+	 * exist. */
 	if (!request) {
 		request = codec_new(&init_request_schema);
 		request->store = id_new();
@@ -331,6 +330,6 @@ int init_request_make(const char *state, const char *name)
 	if (r < 0)
 		return log_errno(LOG_ERR, r, "cannot write the request to create cluster %s to %s",
 				 name, state);
-	log_info("requested the store of cluster %s: meshd creates it", name);
+	log_info("requested the store of cluster %s; meshd will create it", name);
 	return 0;
 }

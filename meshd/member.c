@@ -1,4 +1,4 @@
-/* Member (pure): whether a machine or a region may be changed, and its next record. */
+/* Decides whether a machine or a region may be changed, and builds its next record (pure). */
 #include "meshd/meshd.h"
 
 #include <ctype.h>
@@ -21,7 +21,7 @@ static void take_member(struct membership *membership, const char *id, struct me
 
 	if (!member)
 		member = codec_new(&member_schema);
-	/* As in the mesh, the id is that of the subject, whatever the entry says. */
+	/* As in the mesh, the id is taken from the subject, not from the entry. */
 	free(member->id);
 	member->id = xstrdup(id);
 	member_free(row->member);
@@ -127,7 +127,7 @@ const struct member_row *membership_find(const struct membership *membership, co
 	const struct member_row *found = membership_row(membership, machine);
 
 	if (!found)
-		failure_set(failure, FAILURE_NOT_FOUND, "`ployzctl machine ls` lists them",
+		failure_set(failure, FAILURE_NOT_FOUND, "`ployzctl machine ls` lists the machines",
 			    "cannot find machine %s: no machine has this name or id", machine);
 	if (found && found->error) {
 		failure_set(failure, FAILURE_FAILED, "check that all machines run the same version",
@@ -182,7 +182,7 @@ static int check_region(const struct membership *membership, const struct member
 			   member_name(member), region);
 }
 
-/* The shell and the manifest write them without quotes. */
+/* Keys are restricted to characters that need no quotes in the shell or in a manifest. */
 static bool label_key_valid(const char *key)
 {
 	size_t length = strlen(key);
@@ -213,8 +213,8 @@ static int set_labels(struct member *member, const struct pairs *changes, struct
 
 		if (!label_key_valid(change->key) || strlen(change->value) > LABEL_VALUE_MAX)
 			return failure_set(failure, FAILURE_INVALID,
-					   "a key has 1 to 63 letters, digits and '-', '_', '.', "
-					   "'/', a value at most 255 bytes",
+					   "use a key of 1 to 63 letters, digits, '-', '_', '.' or "
+					   "'/', and a value of at most 255 bytes",
 					   "cannot label machine %s: '%.64s' is not a valid label",
 					   member_name(member), change->key);
 		if (streq(pairs_get(&member->labels, change->key), change->value))
@@ -241,10 +241,11 @@ static int set_fields(const struct membership *membership, const struct machine_
 	if (r >= 0 && request->region)
 		r = check_region(membership, member, request->region, failure);
 	if (r >= 0 && request->zone && !streq(request->zone, "-") && !name_valid(request->zone))
-		r = failure_set(failure, FAILURE_INVALID,
-				"use 1 to 63 of a-z, 0-9 and '-', a letter first",
-				"cannot put machine %s into zone '%s': not a valid name",
-				member_name(member), request->zone);
+		r = failure_set(
+			failure, FAILURE_INVALID,
+			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
+			"cannot put machine %s into zone '%s': not a valid name",
+			member_name(member), request->zone);
 	if (r >= 0)
 		r = set_labels(member, &request->labels, failure);
 	if (r < 0)
@@ -258,7 +259,7 @@ static int set_fields(const struct membership *membership, const struct machine_
 	return 0;
 }
 
-/* `wanted` as the next record, or NULL when it is the same. */
+/* Returns `wanted` as the next record, or frees it and returns NULL if nothing changes. */
 static struct member *next_record(const struct member *actual, struct member *wanted,
 				  const char *operator_, const char *why)
 {
@@ -296,7 +297,7 @@ int member_set(const struct membership *membership, const struct machine_set *re
 
 /* --- the life cycle */
 
-/* What a request does to a machine, as `cannot …`; owned by the caller. */
+/* Returns the `cannot …` prefix of an error message for the request; the caller owns it. */
 static char *cannot(int to, const struct member *member)
 {
 	static const char *const verbs[] = {
@@ -317,8 +318,8 @@ static const char *volume_on(const struct head *head, const char *machine)
 	return NULL;
 }
 
-/* What a namespace has on the machine, or may still put there; NULL: nothing. The next step is in
- * *ret_hint; both are owned by the caller. */
+/* Describes what a namespace has, or may still place, on the machine; NULL if nothing. *ret_hint
+ * receives the next step. The caller owns both. */
 static char *find_use(const struct head_row *row, const char *machine, bool removal,
 		      char **ret_hint)
 {
@@ -331,13 +332,13 @@ static char *find_use(const struct head_row *row, const char *machine, bool remo
 		return xasprintf("the entry of namespace %s cannot be decoded", row->ns);
 	}
 	if (head->open) {
-		*ret_hint =
-			xasprintf("wait for its end, or run `ployzctl deploy sweep %s`", row->ns);
+		*ret_hint = xasprintf(
+			"wait until it has finished, or run `ployzctl deploy sweep %s`", row->ns);
 		return xasprintf("deploy %s of namespace %s may use it", head->open->deploy,
 				 row->ns);
 	}
 	if (instances) {
-		*ret_hint = xasprintf("deploy namespace %s again, which moves them", row->ns);
+		*ret_hint = xasprintf("deploy namespace %s again to move them", row->ns);
 		return xasprintf("it has %zu instance%s of namespace %s", instances,
 				 instances == 1 ? "" : "s", row->ns);
 	}
@@ -392,7 +393,7 @@ static int check_removal(const struct membership *membership, const struct membe
 }
 
 enum step { NOP, SET, EMPTY, REMOVE, REFUSE };
-/* Rows: the state; columns: the state that is requested. */
+/* Rows are the current state, columns the requested state. */
 static const unsigned char steps[][MACHINE_REMOVED + 1] = {
 	[MACHINE_JOINING] = { REFUSE, REFUSE, REFUSE, REFUSE, SET },
 	[MACHINE_ACTIVE] = { REFUSE, NOP, SET, EMPTY, REMOVE },
@@ -401,7 +402,7 @@ static const unsigned char steps[][MACHINE_REMOVED + 1] = {
 	[MACHINE_REMOVED] = { REFUSE, REFUSE, REFUSE, REFUSE, NOP },
 };
 
-/* A machine cannot prevent its removal by a record that cannot be decoded. */
+/* A machine must not be able to block its removal by writing a record that cannot be decoded. */
 static const struct member_row *row_for_state(const struct membership *membership,
 					      const struct machine_state *request,
 					      struct failure *failure)
@@ -482,7 +483,8 @@ int member_region(const struct membership *membership, const char *name, int rol
 	bool removal = role < 0;
 
 	if (removal && !actual)
-		return failure_set(failure, FAILURE_NOT_FOUND, "`ployzctl region ls` lists them",
+		return failure_set(failure, FAILURE_NOT_FOUND,
+				   "`ployzctl region ls` lists the regions",
 				   "cannot remove region %s: it does not exist", name);
 	if (removal) {
 		int r = check_unused(membership, name, failure);

@@ -1,4 +1,5 @@
-/* Members: what operators change of machines and regions, and the claims on names and subnets. */
+/* Changes to machines and regions, claims on names and subnets, and the admission of new
+ * machines. */
 #ifndef PLOYZ_MESHD_MEMBERS_H
 #define PLOYZ_MESHD_MEMBERS_H
 
@@ -6,13 +7,13 @@
 
 struct meshd;
 
-/* --- member.c: pure. Whether a machine or a region may be changed, and its next record. */
+/* --- member.c: decides changes to machines and regions (pure) */
 
 #define LABELS_MAX 64
 #define LABEL_VALUE_MAX 255
 
 struct member_row {
-	struct member *member; /* of a record that cannot be decoded: the id alone */
+	struct member *member; /* has only the id if the record cannot be decoded */
 	char *error;	       /* why it cannot be decoded, or NULL */
 	uint64_t sequence;
 };
@@ -24,7 +25,7 @@ struct head_row {
 	char *ns;
 	struct head *head; /* NULL: it cannot be decoded */
 };
-/* Members, regions and heads as the store's leader has them. */
+/* Members, regions and heads, as read from the store's leader. */
 struct membership {
 	struct member_row *members;
 	size_t n_members;
@@ -33,78 +34,81 @@ struct membership {
 	struct head_row *heads;
 	size_t n_heads;
 };
-/* Takes an entry of PLOYZ_INTENT; a later one of the same subject replaces the earlier one. */
+/* Adds an entry of PLOYZ_INTENT; a later one of the same subject replaces the earlier one. */
 void membership_take(struct membership *membership, const struct stream_entry *entry);
 void membership_clear(struct membership *membership);
 /* The machine with this id or name; a removed one is found by its id only. Borrowed. NULL: none. */
 const struct member_row *membership_row(const struct membership *membership, const char *machine);
-/* The same if its record can be decoded. NULL with `failure`. */
+/* Like membership_row(), but returns NULL with `failure` set if the machine is unknown or its
+ * record cannot be decoded. */
 const struct member_row *membership_find(const struct membership *membership, const char *machine,
 					 struct failure *failure);
 const struct region_row *membership_region(const struct membership *membership, const char *name);
-/* The record after a request, without its nonce; owned by the caller. *ret NULL: nothing changes.
- * 0, or a negative errno with `failure`. */
+/* Build the record that results from a request, without its nonce; the caller owns it. *ret is NULL
+ * if nothing changes. They return 0, or a negative errno with `failure` set. */
 int member_set(const struct membership *membership, const struct machine_set *request,
 	       struct member **ret, struct failure *failure);
 int member_state(const struct membership *membership, const struct machine_state *request,
 		 struct member **ret, struct failure *failure);
-/* The same of a region. `role` -1: it is removed. */
+/* Like member_set(), for a region. A `role` of -1 removes the region. */
 int member_region(const struct membership *membership, const char *name, int role,
 		  struct region **ret, struct failure *failure);
 
-/* Whether an operator has removed the machine. That is final, unlike the end of a failed join. */
+/* Whether an operator has removed the machine. Such a removal is final, unlike one after a failed
+ * join. */
 bool member_is_revoked(const struct member *member);
 
-/* --- revoked.c: the machines that an operator has removed, whatever the log says later. */
+/* --- revoked.c: remembers removed machines, regardless of later log entries */
 
-/* <state>/revoked.json. */
+/* The contents of <state>/revoked.json. */
 struct removals {
 	struct member *list;
 	size_t n_list;
 };
 DEFINE_MODEL(removals);
 struct revoked;
-/* 0, or a negative errno with `failure`. */
+/* Returns 0, or a negative errno with `failure` set. */
 int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
 void revoked_free(struct revoked *revoked);
 /* Whether the id or the key (may be NULL) is revoked. Never true of this machine or of a seat. */
 bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key);
-/* Revokes a machine. 0, or a negative errno with `failure`: that is not on the disk yet. */
+/* Revokes a machine. Returns 0, or a negative errno with `failure` set if the revocation could not
+ * be saved yet. */
 int revoked_add(struct revoked *revoked, const struct member *member, const char *operator_,
 		struct failure *failure);
-/* The same if this record of the log is the removal of a peer. */
+/* Revokes the machine if this record from the log removes a peer. */
 void revoked_learn(struct revoked *revoked, const struct member *member);
-/* The same on a seat, for a removal that another machine cannot append. */
+/* Revokes a machine on a seat, at the request of another machine that cannot append the removal. */
 struct direct_call;
 void revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
-/* Appends a removal without a condition, as stream_append does. */
+/* Appends a removal unconditionally; otherwise like stream_append(). */
 void revoked_append(struct bus *bus, const struct member *removal, stream_append_fn fn,
 		    void *userdata, struct bus_request **ret);
-/* After each poll of the store. */
+/* Call this after each poll of the store. */
 void revoked_polled(struct revoked *revoked);
 
-/* --- claim.c: a name and a subnet belong to one machine each. */
+/* --- claim.c: claims on names and subnets */
 
-/* Whether a claim excludes other machines. It does from its entry on until the claimant is removed,
- * or has written a record with another name: a claim after the claimant's last record is that of a
- * change that is under way. `member` NULL: the claimant has no record. Pure. */
+/* Whether a claim is still valid (pure). It is valid until the claimant is removed or writes a
+ * record with another name; a claim newer than the claimant's last record belongs to a change in
+ * progress. `member` is NULL if the claimant has no record. */
 bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 		 const struct member *member, uint64_t member_sequence);
 
 /* A claim on a name expires after this time unless the claimant's member record has followed it.
  * The time is longer than the deadline of a change. */
 #define CLAIM_INTERRUPTED_USEC 20000000ull
-/* Whether that time has passed since the claim at `sequence` was seen first, in `seen` (name →
- * struct claim_seen), on the boot-time clock. Pure. */
+/* Whether CLAIM_INTERRUPTED_USEC has passed on the boot-time clock since the claim at `sequence`
+ * was first seen (pure). `seen` maps names to struct claim_seen. */
 struct claim_seen {
 	uint64_t sequence, usec;
 };
 bool claim_is_interrupted(struct map *seen, const char *name, uint64_t sequence, uint64_t now);
 
 enum claim_outcome {
-	CLAIM_OWN,   /* the machine has it already */
-	CLAIM_TAKEN, /* the machine has it now */
-	CLAIM_OTHER, /* another machine has it */
+	CLAIM_OWN,   /* the machine already had the claim */
+	CLAIM_TAKEN, /* the machine has just taken the claim */
+	CLAIM_OTHER, /* another machine has the claim */
 	CLAIM_FAILED,
 };
 /* `failure` is set for CLAIM_FAILED, and for CLAIM_OTHER while the claim may be an interrupted one.
@@ -113,34 +117,35 @@ typedef void (*claim_fn)(enum claim_outcome outcome, const struct failure *failu
 struct claim;
 /* Claims the name or the subnet (SUBJECT_MACHINE_NAME, SUBJECT_SUBNET) `token` for a machine. The
  * claim is certain only after the machine's member record has been written by compare-and-set, on
- * an entry that was read before the claim. `fn` is called once, after this has returned, unless the
- * claim is freed first. */
+ * an entry that was read before the claim. `fn` is called once, after claim_take() has returned,
+ * unless the claim is freed first. */
 struct claim *claim_take(struct meshd *meshd, enum subject_id kind, const char *token,
 			 const char *machine, claim_fn fn, void *userdata);
 void claim_free(struct claim *claim);
 
-/* --- machines.c: machine.set, machine.state, region.set, region.rm. */
+/* --- machines.c: machine.set, machine.state, region.set, region.rm */
 
 struct machine_change;
 void machine_serve(struct bus_call *call, void *request, void *userdata);
 void machines_free(struct meshd *meshd);
 
-/* --- guest.c: pure. What an invite permits, in every order of events. */
+/* --- guest.c: decides what the holder of an invite may do (pure) */
 
-/* An invite that this machine has issued. Its guest is the machine that has the token:
- * <state>/guests.json. */
+/* An invite that this machine has issued, saved in <state>/guests.json. Its guest is the machine
+ * that has the token. */
 struct guest {
 	char *invite;
-	char *boot;	      /* id of this machine's boot: another one ends the invite */
+	char *boot;	      /* this machine's boot id; a reboot ends the invite */
 	int64_t expires_usec; /* boot-time clock */
-	char *public_key;     /* in the mesh, base64 */
-	char *bus_key;	      /* lib/nkey.h */
-	char *region;	      /* of the new machine */
-	char *machine;	      /* that was admitted; NULL: none yet */
-	/* The invite admits no machine any more. Until `expires_usec` the guest can still ask, and
-	 * gets the reason. */
+	char *public_key;     /* WireGuard key, base64 */
+	char *bus_key;	      /* nkey (lib/nkey.h) */
+	char *region;	      /* region of the new machine */
+	char *machine;	      /* id of the admitted machine; NULL: none yet */
+	/* The invite no longer admits a machine. Until `expires_usec` the guest can still connect
+	 * and learn the reason. */
 	bool ended;
-	/* The operator on whose behalf the join migrates one store to three; NULL: it does not. */
+	/* If set, the store is migrated from one replica to three after the join, on behalf of this
+	 * operator. */
 	char *grow_for;
 };
 struct guests {
@@ -152,50 +157,53 @@ DEFINE_MODEL(guests);
 enum admit_step {
 	ADMIT_CONSUME,	/* the invite is marked as used, then the machine is admitted */
 	ADMIT_CONTINUE, /* the same machine asks again: an answer was lost */
-	ADMIT_REFUSE,	/* with `failure` */
+	ADMIT_REFUSE,	/* `failure` gives the reason */
 };
-/* Whether the request is that of the guest (NULL: this machine has no such invite), for the cluster
- * with this fingerprint. 0, or a negative errno with `failure`. */
+/* Checks that the request comes from `guest` (NULL if this machine has no such invite) and is meant
+ * for the cluster with this fingerprint. Returns 0, or a negative errno with `failure` set. */
 int guest_check(const struct guest *guest, const char *fingerprint,
 		const struct admit_request *request, struct failure *failure);
-/* After guest_check. `guest` NULL: its keys were removed meanwhile; `record` NULL: the log has
- * none. `now` is the boot-time clock. */
+/* Decides a request that has passed guest_check(). `guest` is NULL if its keys have since been
+ * removed; `record` is NULL if the log has none. `now` is on the boot-time clock. */
 enum admit_step guest_admit(const struct guest *guest, const struct invite *record,
 			    const struct admit_request *request, const char *boot, uint64_t now,
 			    struct failure *failure);
 
 enum guest_step {
 	GUEST_KEEP,    /* the invite can be used, or its machine has time to sign in */
-	GUEST_EXPIRE,  /* it was not used: it ends */
-	GUEST_ABANDON, /* its machine has not signed in: its record ends, too */
-	GUEST_DROP,    /* its keys are removed */
+	GUEST_EXPIRE,  /* the invite was not used in time and ends */
+	GUEST_ABANDON, /* the machine did not sign in and is removed */
+	GUEST_DROP,    /* the guest's keys are deleted */
 };
 enum guest_step guest_decide(const struct guest *guest, const char *boot, uint64_t now);
 
-/* The peers with the guests (NULL: none), who have no name and no subnet; owned by the caller. */
+/* Returns the peers plus the guests (NULL: none), which have no name or subnet. The caller owns the
+ * result. */
 struct mesh_peers;
 struct mesh_peers *guest_peers(const struct mesh_peers *peers, const struct guests *guests);
-/* The packet filter's table for guests, as text for libnftables: they reach the store's port on the
- * address `overlay` and nothing else. Without guests the table is removed. Owned by the caller. */
+/* The packet filter's table for guests, as text for libnftables. Guests can reach the store's port
+ * on the address `overlay` and nothing else. Without guests the table is removed. Owned by the
+ * caller. */
 char *guest_rules(const char *device, const char *overlay, const struct guests *guests);
 
-/* --- admission.c: a new machine's id, name and subnet are claimed, and its record is written. */
+/* --- admission.c: claims a new machine's id, name and subnet, and writes its record */
 
-/* `failure`, or the record; borrowed. The callback may free the admission. */
+/* Either `failure` or `member` is set; both are borrowed. The callback may free the admission. */
 typedef void (*admission_fn)(const struct failure *failure, const struct member *member,
 			     void *userdata);
 struct admission;
-/* `region` NULL: none. An id that another machine has is refused; a name that another machine has
- * becomes the next free one. Repeated for the same machine and keys, it gives the same record.
- * `used` is the sequence at which the invite was used: a machine removed since is refused. */
+/* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use is
+ * replaced by the next free one. Repeating the call for the same machine and keys yields the same
+ * record. `used` is the sequence at which the invite was used; a machine that was removed after it
+ * is refused. */
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
 				  uint64_t used, const char *region, admission_fn fn,
 				  void *userdata);
 void admission_free(struct admission *admission);
 
-/* --- invites.c: invite and admit, and the end of every invite. */
+/* --- invites.c: issues, redeems and ends invites */
 
-/* A machine that was admitted has this time to sign in with its own keys. */
+/* Time that an admitted machine has to sign in with its own keys. */
 #define ARRIVAL_USEC (10 * 60 * 1000000ull)
 /* How long the guest of an ended invite can ask for the reason. */
 #define ENDED_USEC (10 * 60 * 1000000ull)

@@ -1,5 +1,5 @@
-/* Mesh: updates this machine's WireGuard device from the member records and facts of the log, and
- * saves the other machines in a file for the next boot, before the bus runs. */
+/* Updates this machine's WireGuard device from the member records and facts of the log, and saves
+ * the other machines in a file for the next boot, before the bus runs. */
 #include "meshd/meshd.h"
 
 #include <libmnl/libmnl.h>
@@ -57,22 +57,19 @@ static int apply(struct mesh *mesh, struct links *links, struct wireguard_device
 /* Writes peers.json if its content has changed. */
 static void save(struct mesh *mesh)
 {
-	char *text = codec_print(&mesh_peers_schema, mesh->peers);
+	_cleanup_free_ char *text = codec_print(&mesh_peers_schema, mesh->peers);
 	int r;
 
-	if (streq(text, mesh->written)) {
-		free(text);
+	if (streq(text, mesh->written))
 		return;
-	}
 	r = mesh_peers_write(mesh->meshd->config->daemon.state, mesh->peers);
 	if (r < 0) {
 		log_errno(LOG_WARNING, r, "cannot write %s/peers.json; retrying in 5 s",
 			  mesh->meshd->config->daemon.state);
-		free(text);
 		return;
 	}
 	free(mesh->written);
-	mesh->written = text;
+	mesh->written = steal(text);
 }
 
 static void find_endpoints(struct mesh *mesh, const struct links *links)
@@ -94,7 +91,7 @@ static void check(void *userdata)
 {
 	struct mesh *mesh = userdata;
 
-	/* The second turn sets the endpoints that observe_device has chosen. */
+	/* The second pass applies the endpoints that observe_device() has chosen. */
 	for (int i = 0; i < 2; i++) {
 		_cleanup_(wireguard_device_clear) struct wireguard_device actual = { .port = 0 };
 		_cleanup_(links_clear) struct links links = { .device = NULL };
@@ -138,15 +135,14 @@ static void report_refused(struct mesh *mesh, char **refused)
 		return;
 	if (*text)
 		log_warning("cannot use member records for the mesh: %s; `ployzctl events` shows "
-			    "who has written them; a new machine gets another key or subnet if "
-			    "you remove wireguard.key or change `subnet` there and restart "
-			    "ployz.target",
+			    "who wrote them; to give a new machine another key or subnet, remove "
+			    "wireguard.key or change `subnet` on it and restart ployz.target",
 			    text);
 	free(mesh->refused);
 	mesh->refused = steal(text);
 }
 
-/* Whether the peers were replaced. */
+/* Rebuilds the peers from the log. Returns true if they were replaced. */
 static bool take_log(struct mesh *mesh)
 {
 	struct mesh_peers *peers;
@@ -155,7 +151,7 @@ static bool take_log(struct mesh *mesh)
 	if (!mesh->changed || mesh->meshd->verdict.state != STORE_GOOD)
 		return false;
 	mesh->changed = false;
-	/* A machine may have had a seat when its removal arrived. */
+	/* Check all removals again: one is ignored while its machine still has a seat. */
 	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));)
 		revoked_learn(mesh->meshd->revoked, i->value);
 	peers = mesh_peers_make(&mesh->members, &mesh->facts, mesh->meshd->machine, mesh->peers,
@@ -211,7 +207,7 @@ static int on_addresses(_unused_ sd_event_source *source, int fd, _unused_ uint3
 	struct mesh *mesh = userdata;
 	char part[4096];
 
-	/* All addresses are read again. */
+	/* Discard the notifications; all addresses are read again anyway. */
 	while (recv(fd, part, sizeof(part), MSG_DONTWAIT) > 0)
 		;
 	mesh_check_within(mesh, MESH_ADDRESSES_USEC);
@@ -228,7 +224,7 @@ static int follow_addresses(struct mesh *mesh)
 				       mesh);
 }
 
-/* --- */
+/* --- start and shutdown */
 
 static int read_files(struct mesh *mesh, const struct meshd_config *config)
 {
@@ -265,7 +261,8 @@ int mesh_prepare(const struct meshd_config *config)
 	mesh = xcalloc(1, sizeof(*mesh));
 	mesh->meshd = &meshd;
 	r = read_files(mesh, config);
-	/* The containers need the mesh in any case. meshd retries, and reports it in its status. */
+	/* Continue after a failure, because the containers need the mesh. meshd retries later and
+	 * reports the problem in its status. */
 	if (r >= 0 && ports_prepare(mesh, &failure) < 0)
 		log_failure(&failure);
 	if (r >= 0 && device_needs_userspace(mesh->device.mode, mesh->device.name))

@@ -1,5 +1,5 @@
-/* Mesh: the WireGuard network between the machines. A device is in the kernel, or belongs to a
- * userspace program. */
+/* The mesh: the WireGuard network between the machines, implemented by the kernel or by a userspace
+ * program. */
 #ifndef PLOYZ_MESHD_MESH_H
 #define PLOYZ_MESHD_MESH_H
 
@@ -10,76 +10,80 @@
 
 #include "lib/address.h"
 
-#define MESH_KEEPALIVE 25 /* seconds: keeps the way through a NAT open */
-/* WireGuard over IPv6 adds 80 bytes, so that packets fit into links with an MTU of 1500 bytes. */
+#define MESH_KEEPALIVE 25 /* seconds; keeps NAT mappings open */
+/* Leaves room for the 80 bytes that WireGuard over IPv6 adds, on links with an MTU of 1500
+ * bytes. */
 #define MESH_MTU 1420
 
-/* --- wireguard.c: pure. Keys, prefixes, and the state of a device. */
+/* --- wireguard.c: keys, prefixes and the state of a device (pure) */
 
 #define WIREGUARD_KEY_BYTES 32
 
 struct wireguard_key {
 	unsigned char bytes[WIREGUARD_KEY_BYTES];
 };
-/* A new private key, clamped as RFC 7748 has it. */
+/* Generates a private key, clamped according to RFC 7748. */
 void wireguard_key_make(struct wireguard_key *ret);
 void wireguard_key_public(const struct wireguard_key *private_key, struct wireguard_key *ret);
 bool wireguard_key_equal(const struct wireguard_key *a, const struct wireguard_key *b);
-/* Base64, as `wg` has it; owned by the caller. wireguard_key_parse reads it: 0 or -EINVAL. */
+/* Converts a key to and from base64, as used by `wg`. The caller owns the text;
+ * wireguard_key_parse() returns 0 or -EINVAL. */
 char *wireguard_key_text(const struct wireguard_key *key);
 int wireguard_key_parse(const char *text, struct wireguard_key *ret);
 void wireguard_key_clear(struct wireguard_key *key);
 
-/* Addresses with the same first bits. */
+/* An IP network prefix. */
 struct prefix {
 	int family; /* AF_INET, AF_INET6 */
 	int bits;
 	unsigned char bytes[sizeof(struct in6_addr)]; /* network order, 0 beyond `bits` */
 };
-/* `10.101.7.0/24`, `fd00::1`. 0 or -EINVAL, also if bits beyond the length are set. */
+/* Parses `10.101.7.0/24` or `fd00::1`. Returns 0, or -EINVAL if the text is invalid or has host
+ * bits set. */
 int prefix_parse(const char *text, struct prefix *ret);
-/* Owned by the caller. */
+/* The caller owns the result. */
 char *prefix_text(const struct prefix *prefix);
 bool prefix_equal(const struct prefix *a, const struct prefix *b);
 size_t prefix_address_bytes(int family);
-/* Whether address and length can be a prefix: 0 or -EINVAL. Bits beyond the length are cleared. */
+/* Builds a prefix from an address and a length, clearing the host bits. Returns 0 or -EINVAL. */
 int prefix_set(struct prefix *prefix, int family, const void *address, size_t size, int bits);
 /* The overlay address that belongs to a public key: `fd` and its first 15 bytes. */
 void overlay_of(const struct wireguard_key *public_key, struct prefix *ret);
-/* Without the length: `fd12:…`; owned by the caller. */
+/* Returns the overlay address without a prefix length (`fd12:…`); the caller owns it. */
 char *overlay_text(const struct wireguard_key *public_key);
 
 struct wireguard_peer {
 	struct wireguard_key key;
-	/* Of a wanted peer: used if the device has none for it, or `moved`. */
+	/* For a wanted peer, this is applied only if the device has no endpoint for it or `moved`
+	 * is set. */
 	struct address endpoint;
-	bool moved;	    /* wanted: the endpoint replaces the one that the device has */
+	bool moved;	    /* for a wanted peer: replace the device's current endpoint */
 	int keepalive;	    /* seconds; 0: off */
 	bool preshared;	    /* it has a preshared key; no wanted peer has one */
-	uint64_t handshake; /* CLOCK_REALTIME of the last one, µs; 0: none */
+	uint64_t handshake; /* CLOCK_REALTIME of the last handshake, µs; 0: none */
 	uint64_t received, sent;
-	struct prefix *allowed; /* its addresses behind the tunnel */
+	struct prefix *allowed; /* its allowed IPs */
 	size_t n_allowed;
 };
 struct wireguard_device {
 	struct wireguard_key private_key;
 	int port;
-	uint32_t mark; /* of the device's own packets; wanted: 0 */
+	uint32_t mark; /* fwmark of the device's own packets; the wanted value is 0 */
 	struct wireguard_peer *peers;
 	size_t n_peers;
 };
 void wireguard_device_clear(struct wireguard_device *device);
-/* NULL: the device has no such peer. */
+/* Returns NULL if the device has no such peer. */
 struct wireguard_peer *wireguard_find(const struct wireguard_device *device,
 				      const struct wireguard_key *key);
 
-/* --- wireguard-compare.c: pure. Wanted and actual device → the smallest set of changes. */
+/* --- wireguard-compare.c: computes the changes that a device needs (pure) */
 
 struct wireguard_change {
-	struct wireguard_key key; /* of the peer */
+	struct wireguard_key key; /* the peer's public key */
 	bool add, remove;
 	bool set_endpoint, set_keepalive, clear_preshared;
-	bool replace_allowed; /* `allowed` are all; otherwise those that are missing */
+	bool replace_allowed; /* `allowed` is the full list, not only the additions */
 	struct address endpoint;
 	int keepalive;
 	struct prefix *allowed;
@@ -92,76 +96,80 @@ struct wireguard_changes {
 	struct wireguard_change *peers;
 	size_t n_peers;
 };
-/* What makes `actual` the wanted device. An endpoint that the device has is kept: it follows a peer
- * that roams. */
+/* Computes the smallest set of changes that turns `actual` into `wanted`. Existing endpoints are
+ * kept, because WireGuard updates them when a peer roams. */
 void wireguard_compare(const struct wireguard_device *wanted, const struct wireguard_device *actual,
 		       struct wireguard_changes *ret);
 bool wireguard_has_changes(const struct wireguard_changes *changes);
 void wireguard_changes_clear(struct wireguard_changes *changes);
-/* What another program has done to the peer, if this change reverts it: `removed`, `added` …;
- * static text. */
+/* Describes the foreign modification that this change reverts, such as `removed` or `added`. The
+ * text is static. */
 const char *wireguard_change_reverts(const struct wireguard_change *change);
 
-/* --- wireguard-netlink.c: pure. Messages of the kernel's generic netlink family `wireguard`
- * (linux/wireguard.h). */
+/* --- wireguard-netlink.c: generic netlink messages of linux/wireguard.h (pure) */
 
 /* Largest message: a nested attribute has at most 64 KiB. */
 #define WIREGUARD_MESSAGE_BYTES 32768
-/* Smallest buffer that takes one peer. */
+/* Smallest buffer that can hold one peer. */
 #define WIREGUARD_MESSAGE_MIN 512
 
-/* How far a set of changes has been written. Zero at first. */
+/* Position within a set of changes that is being encoded; initially zero. */
 struct wireguard_cursor {
 	size_t peer, allowed;
 	bool begun;	/* the device's own values have been written */
 	bool continues; /* a part of the current peer has been written */
 };
-/* The request for a device's state. */
+/* Builds the request for a device's state. */
 struct nlmsghdr *wireguard_encode_get(void *buffer, uint16_t family, const char *device);
-/* The next request, with as many peers as fit into `size` bytes. NULL: all were written. */
+/* Builds the next request, with as many peers as fit into `size` bytes. Returns NULL when all
+ * changes have been encoded. */
 struct nlmsghdr *wireguard_encode_set(void *buffer, size_t size, uint16_t family,
 				      const char *device, const struct wireguard_changes *changes,
 				      struct wireguard_cursor *cursor);
-/* Adds one message of the answer to a struct wireguard_device, zero at first: a netlink_fn. */
+/* A netlink_fn that adds one message of the answer to a struct wireguard_device, which must start
+ * out zeroed. */
 int wireguard_decode(const struct nlmsghdr *header, void *device);
 
-/* --- wireguard-text.c: pure. The text protocol of userspace programs
- * (www.wireguard.com/xplatform, "Cross-platform Userspace Implementation"). */
+/* --- wireguard-text.c: the text protocol of userspace implementations (pure) */
 
-/* The request that makes these changes; owned by the caller, has the private key. */
+/* It is specified at www.wireguard.com/xplatform, "Cross-platform Userspace Implementation". */
+
+/* Returns the request that applies these changes, owned by the caller. It contains the private
+ * key. */
 char *wireguard_print_set(const struct wireguard_changes *changes);
-/* The answer to `get=1`. 0; -EBADMSG; or the errno that it reports. */
+/* Parses the answer to `get=1`. Returns 0, -EBADMSG, or the negative errno in the answer. */
 int wireguard_parse_get(char *text, struct wireguard_device *ret);
-/* The errno at the end of an answer: 0, negative, or -EBADMSG. */
+/* Returns the errno at the end of an answer (0 or negative), or -EBADMSG. */
 int wireguard_parse_errno(const char *text);
 
-/* --- wireguard-kernel.c, wireguard-userspace.c: the two kinds of devices. Both answer at once. */
+/* --- wireguard-kernel.c, wireguard-userspace.c: synchronous access to a device */
 
 struct wireguard_ops {
 	const char *label;
-	/* *ret is cleared with wireguard_device_clear. 0 or negative errno. */
+	/* The caller frees *ret with wireguard_device_clear(). Both functions return 0 or a
+	 * negative errno. */
 	int (*get)(const char *device, struct wireguard_device *ret);
 	int (*set)(const char *device, const struct wireguard_changes *changes);
 };
 extern const struct wireguard_ops wireguard_kernel, wireguard_userspace;
-/* Waits (blocking, at most `usec`) until the program that makes the device accepts requests; not at
- * all where no such program has been started. */
+/* Blocks for at most `usec` until the userspace program accepts requests. Returns at once if no
+ * such program has been started. */
 void wireguard_userspace_wait(const char *device, uint64_t usec);
 
-/* --- links.c: this machine's links, addresses and routes, by rtnetlink. */
+/* --- links.c: this machine's links, addresses and routes, through rtnetlink */
 
 struct local_link {
-	int index, master; /* master 0: none */
+	int index, master; /* `master` is 0 if there is none */
 	char name[IFNAMSIZ];
-	char kind[16]; /* `bridge`, `wireguard`; empty: a network card */
+	char kind[16]; /* such as `bridge` or `wireguard`; empty for a physical interface */
 	int mtu;
 	bool up, loopback;
 };
 struct local_address {
 	int link;
 	struct prefix prefix;
-	int network;  /* bits of its network */
-	bool lasting; /* not temporary, deprecated, or still being checked */
+	int network;  /* prefix length of its network */
+	bool lasting; /* not temporary, deprecated or tentative */
 };
 struct mesh_route {
 	struct prefix to;
@@ -170,14 +178,15 @@ struct mesh_route {
 struct links {
 	struct local_link *links;
 	struct local_address *addresses;
-	struct mesh_route *routes; /* over `device`, without the kernel's own */
+	struct mesh_route *routes; /* routes through `device`, except those added by the kernel */
 	size_t n_links, n_addresses, n_routes;
-	const struct local_link *device; /* of this name; NULL: there is none */
+	const struct local_link *device; /* the link with the requested name, or NULL */
 };
-/* 0 or negative errno. */
+/* Returns 0 or a negative errno. */
 int links_read(const char *device, struct links *ret);
 void links_clear(struct links *links);
-/* Each 0 or negative errno; -EOPNOTSUPP: the kernel has no links of this kind. */
+/* Each returns 0 or a negative errno; -EOPNOTSUPP means that the kernel does not support this kind
+ * of link. */
 int link_create(const char *name, const char *kind);
 int link_remove(int index);
 int link_start(int index, int mtu);
@@ -186,38 +195,39 @@ int link_address_remove(int index, const struct prefix *address);
 int link_route_set(int index, const struct mesh_route *route);
 int link_route_remove(int index, const struct mesh_route *route);
 
-/* --- endpoints.c: pure. Where WireGuard reaches a machine. */
+/* --- endpoints.c: the addresses at which WireGuard can reach a machine (pure) */
 
-/* Whether other machines may reach this address: no loopback, link-local or overlay address. */
+/* Whether other machines could reach this address; loopback, link-local and overlay addresses are
+ * excluded. */
 bool endpoint_is_usable(const struct address *address);
-/* This machine's own addresses with the port, the nearest kind of network first; `reflexive` (NULL:
- * none) is the address that other machines see. Owned by the caller. */
+/* Returns this machine's addresses with the port, private networks first. `reflexive` (may be NULL)
+ * is the address that other machines see. The caller owns the list. */
 char **endpoints_find(const struct links *links, int port, const char *reflexive);
-/* At most `max` of them: the first and the last ones, so that private and public addresses remain.
- * Owned by the caller. */
+/* Returns at most `max` endpoints, taken from both ends of the list so that private and public
+ * addresses are included. The caller owns the list. */
 char **endpoints_select(char *const *endpoints, size_t max);
-/* Largest packet of the overlay over the links that have these addresses. */
+/* Returns the overlay's MTU, derived from the links that have usable addresses. */
 int endpoints_mtu(const struct links *links);
 /* The endpoint to try after `current`, which may be unknown; borrowed. NULL: no other can be used.
  */
 const char *endpoint_next(char *const *endpoints, const char *current);
 
-/* --- peers.c: pure. The other machines of the mesh, as the log has them, and what follows. */
+/* --- peers.c: derives the peers, the device and the routes from the log (pure) */
 
 /* Another machine. */
 struct mesh_peer {
 	char *machine;
 	char *name;
 	char *public_key;
-	char *subnet;	  /* of its containers, or NULL */
+	char *subnet;	  /* subnet of its containers, or NULL */
 	char **endpoints; /* as the machine reports them */
-	char *endpoint;	  /* the last that worked, or the one that is tried now; NULL: none yet */
-	char *bus_key;	  /* with which its local bus signs in at the store, or NULL */
+	char *endpoint;	  /* the last one that worked or the one being tried; NULL: none yet */
+	char *bus_key;	  /* nkey with which its local bus authenticates to the store, or NULL */
 	bool seat;	  /* it has a store seat */
 };
 /* <state>/peers.json: what --prepare needs to bring the mesh up before there is a bus. */
 struct mesh_peers {
-	char *subnet; /* of this machine's containers, or NULL */
+	char *subnet; /* subnet of this machine's containers, or NULL */
 	bool seat;    /* this machine has a store seat */
 	struct mesh_peer *peers;
 	size_t n_peers;
@@ -225,117 +235,121 @@ struct mesh_peers {
 DEFINE_MODEL(mesh_peers);
 struct mesh_peer *mesh_peers_find(const struct mesh_peers *peers, const char *machine);
 void mesh_peers_remove(struct mesh_peers *peers, size_t index);
-/* Whether a store runs on this machine. `peers` NULL: it has not joined another one. */
+/* Whether a store runs on this machine. `peers` is NULL if the machine has not joined a cluster. */
 bool mesh_has_store(const struct mesh_peers *peers);
 /* host:port where the stores of the other machines accept leaf links; owned by the caller. */
 char **mesh_stores(const struct mesh_peers *peers);
-/* From the member records and facts of all machines (maps of machine ids to struct member and
- * struct machine_facts); endpoints that work are taken over from `last`. Two machines never have
- * the same overlay address or subnet: the one that is not in `last`, or else the later one, is left
- * out and named in `ret_refused` (owned by the caller); if both are in `last`, they keep their
- * subnets. The machines with a store are those of `last`, with the same keys. NULL: this machine
- * has no record yet. */
+/* Builds the peers from the member records and facts of all machines (machine id → struct member,
+ * struct machine_facts). Working endpoints, and the seats with their keys, are taken from `last`.
+ * If two machines have the same overlay address or subnet, the one that is not in `last` (or else
+ * the later one) is omitted and named in *ret_refused, which the caller owns; if both are in
+ * `last`, they keep their previous subnets. Returns NULL if this machine has no record yet. */
 struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *facts,
 				   const char *machine, const struct mesh_peers *last,
 				   char ***ret_refused);
-/* A machine gets a new subnet only with its claim (`claims`: tokens of lib/subjects.def to machine
- * ids). Otherwise it is named in `refused` and keeps what it has in `last`; a new machine with the
- * subnet of another one is left out. */
+/* Checks that every machine with a new subnet has claimed it (`claims`: subnet token → machine id).
+ * A machine without the claim is named in `refused` and keeps its subnet from `last`; a new machine
+ * that uses another machine's subnet is omitted. */
 void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
 		      const struct mesh_peers *last, char ***refused);
 /* The device that these peers need; wireguard_device_clear frees it. */
 void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *private_key, int port,
 		 struct wireguard_device *ret);
-/* The routes to these peers. Those to their containers have the address of this machine's bridge as
- * source, and are omitted until a link has it. The number; *ret is owned by the caller. */
+/* Computes the routes to these peers and returns their number; the caller owns *ret. Routes to
+ * containers use the address of this machine's bridge as source, and are omitted until a link has
+ * that address. */
 size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 		   struct mesh_route **ret);
-/* The machines whose subnets are in a network of this machine, as text; NULL: none. They get no
- * route, which would take packets from that network. */
+/* Lists, as text, the machines whose subnets overlap a local network, or returns NULL. They get no
+ * route, because it would divert traffic from that network. */
 char *mesh_overlaps(const struct mesh_peers *peers, const struct links *links);
 /* Whether `routes` has exactly this one. */
 bool mesh_has_route(const struct mesh_route *routes, size_t count, const struct mesh_route *route);
 
-/* --- device.c: creates this machine's device and changes it to the wanted state. */
+/* --- device.c: creates this machine's device and applies the wanted state */
 
 enum wireguard_mode { WIREGUARD_NONE, WIREGUARD_AUTO, WIREGUARD_KERNEL, WIREGUARD_USERSPACE };
-/* `none`, `auto` …; -EINVAL. */
+/* Parses `none`, `auto`, `kernel` or `userspace`. Returns the mode or -EINVAL. */
 int wireguard_mode_parse(const char *text);
 struct device {
 	const char *name;
 	enum wireguard_mode mode;
 	const struct wireguard_ops *ops; /* NULL: not known yet */
-	int index;			 /* of the link when it was last set; 0: not yet */
-	struct wireguard_device applied; /* as it was left last; port 0: not known */
-	bool settled; /* a difference from `applied` is another program's change */
+	int index; /* index of the link when it was last configured; 0: not yet */
+	struct wireguard_device applied; /* the state that was last applied; port 0: unknown */
+	bool settled; /* any difference from `applied` was caused by another program */
 };
 struct device_wanted {
 	const struct wireguard_device *device;
-	const struct mesh_peers *peers; /* NULL: not known; those of the device stay */
+	const struct mesh_peers *peers; /* NULL: unknown; the device's peers are kept */
 	const struct prefix *overlay;	/* this machine's address */
 };
 /* Creates the device when it is missing, and changes only what differs. `ret_links` and
- * `ret_actual` are the state before: both are cleared by the caller, also after a failure. 0, or a
+ * `ret_actual` receive the previous state; the caller clears both, even after a failure. 0, or a
  * negative errno with `failure`. */
 int device_apply(struct device *device, const struct device_wanted *wanted, struct links *ret_links,
 		 struct wireguard_device *ret_actual, struct failure *failure);
 void device_clear(struct device *device);
-/* Whether a userspace program has to make the device. */
+/* Whether a userspace program must create the device. */
 bool device_needs_userspace(enum wireguard_mode mode, const char *name);
 
-/* --- reach.c: pure. Whether a machine answers. */
+/* --- reach.c: decides whether a machine is reachable (pure) */
 
 /* A machine is reported as unreachable less than 3 s after its last answer. */
-#define REACH_TICK_USEC 250000ull  /* between two checks of all machines */
-#define REACH_ECHO_USEC 1000000ull /* between two echoes to a machine */
-#define REACH_LOST_USEC 2500000ull /* from the last answer until a machine is unreachable */
-#define REACH_ANSWERS 2		   /* after which it is reachable again */
+#define REACH_TICK_USEC 250000ull  /* interval between checks of all machines */
+#define REACH_ECHO_USEC 1000000ull /* interval between echoes to one machine */
+#define REACH_LOST_USEC 2500000ull /* time without an answer until a machine is unreachable */
+#define REACH_ANSWERS 2		   /* answers needed to become reachable again */
 
 struct reach_state {
 	uint64_t asked, answered; /* boot time of the last echo and answer; 0: none */
-	uint64_t rtt_usec;	  /* of the last one; 0: none */
+	uint64_t rtt_usec;	  /* round-trip time of the last echo; 0: none */
 	uint64_t began;		  /* boot time of the first tick */
-	unsigned answers;	  /* since it is unreachable */
+	unsigned answers;	  /* number of answers since it became unreachable */
 	bool reachable;
-	bool known; /* it has answered, or has had the time for that */
+	bool known; /* it has answered, or has had enough time to answer */
 };
-/* Whether an echo is due. One that is not answered is followed by others soon. */
+/* Whether an echo is due. Unanswered echoes are repeated at a shorter interval. */
 bool reach_due(const struct reach_state *reach, uint64_t now);
-/* An answer to the echo sent at `asked`. Whether the machine has become reachable. */
+/* Records the answer to the echo sent at `asked`. Returns true if the machine has become
+ * reachable. */
 bool reach_answered(struct reach_state *reach, uint64_t asked, uint64_t now);
-/* Whether it has become unreachable. `late`: how long this process has not run before. */
+/* Returns true if the machine has become unreachable. `late` is how long this process was not
+ * scheduled before this call. */
 bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late);
-/* Microseconds since its last answer or, without one, since this process asks; 0: it is reachable.
- */
+/* Returns the microseconds since the machine's last answer or, without one, since the first echo; 0
+ * if it is reachable. */
 uint64_t reach_silent(const struct reach_state *reach, uint64_t now);
 
-/* --- echo.c: ICMPv6 echoes over the overlay, which the kernels answer. */
+/* --- echo.c: ICMPv6 echoes over the overlay */
 
 struct echo;
 typedef void (*echo_fn)(const struct in6_addr *from, uint64_t asked, void *userdata);
-/* 0 or negative errno. */
+/* Returns 0 or a negative errno. */
 int echo_new(sd_event *loop, echo_fn fn, void *userdata, struct echo **ret);
 void echo_free(struct echo *echo);
-/* An echo that cannot be sent is one without an answer. */
+/* An echo that cannot be sent counts as unanswered. */
 void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now);
 
-/* --- mesh.c: updates this machine's device from the log. */
+/* --- mesh.c: updates this machine's device from the log */
 
-/* Interval at which the device is compared with the wanted state, and a machine that does not
- * answer gets its next endpoint. WireGuard repeats a handshake after 5 s: the endpoint is set
- * before. */
+/* Interval for comparing the device with the wanted state and for trying the next endpoint of an
+ * unreachable machine. It is below 5 s, so that the new endpoint is set before WireGuard repeats
+ * its handshake. */
 #define MESH_CHECK_USEC 4500000ull
-/* Between two polls for changed records, for each member. Every machine sees each change, so
- * together they cause at most 40 polls a second. */
+/* Minimum interval between polls caused by changed records, multiplied by the number of members.
+ * Every machine sees each change, so together they cause at most 40 polls a second. */
 #define MESH_JUDGE_USEC 25000ull
-/* Several addresses often change together: they are read once, after this time. */
+/* Delay before addresses are read after a change, since several often change together. */
 #define MESH_ADDRESSES_USEC 300000ull
-/* How often other machines are asked where they see this one. */
+/* Interval for asking other machines at which address they see this one. */
 #define MESH_REFLEXIVE_USEC (600 * 1000000ull)
 #define MESH_REFLEXIVE_FIRST_USEC 3000000ull
-#define MESH_ANNOUNCE_USEC 5000000ull /* events without a change */
+#define MESH_ANNOUNCE_USEC                                                    \
+	5000000ull /* interval between reachability events if nothing changes \
+		    */
 
-/* How long --mesh waits for a userspace program, which is started just before. */
+/* How long --mesh waits for a userspace program, which is started just before it. */
 #define MESH_PROGRAM_USEC 5000000ull
 
 struct meshd;
@@ -346,11 +360,11 @@ struct contact {
 	struct wireguard_key key;
 	struct in6_addr overlay;
 	struct reach_state reach;
-	/* of the device, at the last check */
+	/* The peer's values on the device at the last check. */
 	struct address endpoint;
 	uint64_t handshake, received, sent;
-	char *trying; /* endpoint that is tried in place of the last one that worked, or NULL */
-	bool moved;   /* `trying` has not been set yet */
+	char *trying; /* endpoint being tried instead of the last working one, or NULL */
+	bool moved;   /* `trying` has not been applied to the device yet */
 	bool is_peer; /* still in the mesh */
 };
 struct mesh {
@@ -359,31 +373,31 @@ struct mesh {
 	char *public_key;
 	char *overlay;
 	struct device device;
-	struct mesh_peers *peers; /* as in the file */
-	char *written;		  /* the file's text, or NULL */
+	struct mesh_peers *peers; /* the contents of peers.json */
+	char *written;		  /* the text last written to peers.json, or NULL */
 	struct map contacts;	  /* machine → struct contact */
-	char **endpoints;	  /* this machine's own */
-	char *reflexive;	  /* where other machines see it, or NULL */
-	struct failure error;	  /* of the device; empty: none */
+	char **endpoints;	  /* this machine's own endpoints */
+	char *reflexive;	  /* this machine's address as other machines see it, or NULL */
+	struct failure error;	  /* the device's current error, if any */
 
 	struct projection *projection;
 	struct map members, facts; /* machine → struct member, struct machine_facts */
-	struct map operators;	   /* name → struct operator_record: who may sign a quorum */
-	struct map claims;	   /* `10-101-7` → the machine that has claimed this subnet */
-	bool changed;		   /* since the store was judged last */
-	char *overlaps;		   /* of mesh_overlaps, as reported; NULL: none */
-	char *refused;		   /* members that were left out, as reported; NULL: none */
+	struct map operators; /* name → struct operator_record, for verifying quorum signatures */
+	struct map claims;    /* `10-101-7` → the machine that has claimed this subnet */
+	bool changed;	      /* the records have changed since they were last applied */
+	char *overlaps;	      /* result of mesh_overlaps(), for problem reports; may be NULL */
+	char *refused;	      /* the omitted members that were last logged; may be NULL */
 
 	struct timer *judge;  /* requests the poll after a change */
-	uint64_t judge_after; /* boot time before which it does not */
+	uint64_t judge_after; /* earliest boot time of the next such poll */
 	struct timer *check;
-	struct mnl_socket *events; /* changed addresses */
+	struct mnl_socket *events; /* notifications of address changes */
 	sd_event_source *events_source;
 
-	/* observe.c */
+	/* State of observe.c. */
 	struct echo *echo;
 	struct timer *tick, *announce, *reflexive_timer;
-	uint64_t ticked; /* boot time; 0: not yet */
+	uint64_t ticked; /* boot time of the last tick; 0: none yet */
 	struct bus_scatter *asking;
 };
 
@@ -391,30 +405,30 @@ struct mesh {
  * logged. */
 struct meshd_config;
 int mesh_prepare(const struct meshd_config *config);
-/* NULL in *ret: this machine has no mesh. 0, or a negative errno after logging why. */
+/* Sets *ret unless this machine has no mesh. Returns 0, or a negative errno after logging the
+ * reason. */
 int mesh_new(struct meshd *meshd, struct mesh **ret);
 void mesh_free(struct mesh *mesh);
-/* Applies the changes in the log if the last verdict on the store is good. Takes NULL. */
+/* Applies the changes in the log if the last verdict on the store is good. Accepts NULL. */
 void mesh_judged(struct mesh *mesh);
-/* Marks the seats of the quorum among the peers. Takes NULL. */
+/* Marks the seats of the quorum among the peers. Accepts NULL. */
 void mesh_seats(struct mesh *mesh, const struct quorum *quorum);
-/* Checks the device within `usec`. Takes NULL. */
+/* Checks the device within `usec`. Accepts NULL. */
 void mesh_check_within(struct mesh *mesh, uint64_t usec);
 json_t *mesh_status(const struct mesh *mesh);
 
-/* --- follow.c: reads the records that the mesh is built from. */
+/* --- follow.c: reads the records from which the mesh is built */
 
 void mesh_follow(struct mesh *mesh);
 
-/* --- observe.c: which machines answer, what that means for their endpoints, and who is notified.
- */
+/* --- observe.c: tracks and announces reachability, and rotates endpoints */
 
-/* 0 or negative errno. */
+/* Returns 0 or a negative errno. */
 int observe_start(struct mesh *mesh);
 void observe_free(struct mesh *mesh);
-/* After a change of mesh->peers. */
+/* Call this after mesh->peers has changed. */
 void observe_peers(struct mesh *mesh);
-/* Takes the state of the device. Whether an endpoint has to be set at once. */
+/* Records the state of the device. Returns true if an endpoint must be applied at once. */
 bool observe_device(struct mesh *mesh, const struct wireguard_device *actual);
 /* Puts the endpoints that are being tried into the wanted device. */
 void observe_endpoints(struct mesh *mesh, struct wireguard_device *wanted);

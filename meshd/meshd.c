@@ -1,4 +1,4 @@
-/* meshd: options, run() and main. */
+/* Options, start-up and shutdown of meshd. */
 #include "meshd/meshd.h"
 
 #include <signal.h>
@@ -13,7 +13,7 @@ static const struct config_row rows[] = {
 	{ "prepare", CONFIG_BOOL, offsetof(struct meshd_config, prepare), NULL, NULL,
 	  "write identity, credentials and the servers' configuration, and exit", 0, 0 },
 	{ "mesh", CONFIG_BOOL, offsetof(struct meshd_config, mesh), NULL, NULL,
-	  "bring up the device of the mesh, which --prepare does too, and exit", 0, 0 },
+	  "bring up the mesh device (as --prepare does), and exit", 0, 0 },
 	{ "join", CONFIG_BOOL, offsetof(struct meshd_config, join), NULL, NULL,
 	  "make this machine a member of the cluster whose token is read from stdin, and exit", 0,
 	  0 },
@@ -22,14 +22,14 @@ static const struct config_row rows[] = {
 	{ "operator", CONFIG_STRING, offsetof(struct meshd_config, operator_), NULL, "NAME",
 	  "with --init: name of the first operator", 0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct meshd_config, name), NULL, "NAME",
-	  "name of this machine, if it has no member record yet; without it, the host name", 0, 0 },
+	  "name of this machine, if it has no member record yet (default: the host name)", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct meshd_config, region), "default", "REGION",
 	  "region of this machine, if it has no member record yet", 0, 0 },
 	{ "leaf-listen", CONFIG_STRING, offsetof(struct meshd_config, leaf_listen), "127.0.0.1:423",
 	  "ADDRESS:PORT", "where the store accepts leaf links if this machine has no mesh", 0, 0 },
 	{ "store-listen", CONFIG_STRING, offsetof(struct meshd_config, store_listen),
-	  "127.0.0.1:424", "ADDRESS:PORT", "where the store accepts its administrator; on loopback",
-	  0, 0 },
+	  "127.0.0.1:424", "ADDRESS:PORT",
+	  "loopback address on which the store accepts its administrator", 0, 0 },
 	{ "bus-data", CONFIG_STRING, offsetof(struct meshd_config, bus_data), "/var/lib/ployz/bus",
 	  "DIR", "directory of the local bus's data", 0, 0 },
 	{ "store-data", CONFIG_STRING, offsetof(struct meshd_config, store_data),
@@ -38,24 +38,24 @@ static const struct config_row rows[] = {
 	  "PROGRAM", "the nats-server whose version --prepare checks", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct meshd_config, subnet), "10.101.0.0/16",
 	  "NETWORK",
-	  "for containers: 10.B.0.0/16, to claim a free /24 of it, or a certain 10.B.N.0/24", 0,
+	  "network for containers: 10.B.0.0/16 to claim any free /24, or a specific 10.B.N.0/24", 0,
 	  0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct meshd_config, wireguard), "none", "KIND",
-	  "device of the mesh: auto, kernel, userspace, or none", 0, 0 },
+	  "kind of mesh device: auto, kernel, userspace or none", 0, 0 },
 	{ "choose", CONFIG_STRING, offsetof(struct meshd_config, choose), NULL, "KIND",
 	  "with --init or --join: value to use and save if the configuration lacks `wireguard`", 0,
 	  0 },
 	{ "no-device", CONFIG_BOOL, offsetof(struct meshd_config, no_device), NULL, NULL,
-	  "with --prepare: leave the device of the mesh to --mesh", 0, 0 },
+	  "with --prepare: do not bring up the mesh device", 0, 0 },
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct meshd_config, wireguard_device),
-	  "ployz-mesh", "NAME", "name of this device", 0, 0 },
+	  "ployz-mesh", "NAME", "name of the mesh device", 0, 0 },
 	{ "wireguard-port", CONFIG_INT, offsetof(struct meshd_config, wireguard_port), "51820",
 	  "PORT", "UDP port on which other machines reach this one", 1, 65535 },
 	{ "needs-userspace", CONFIG_BOOL, offsetof(struct meshd_config, needs_userspace), NULL,
-	  NULL, "exit with 0 if the device of the mesh needs a userspace program, with 1 if not", 0,
+	  NULL, "exit with 0 if the mesh device needs a userspace program, otherwise with 1", 0,
 	  0 },
 	{ "run-userspace", CONFIG_BOOL, offsetof(struct meshd_config, run_userspace), NULL, NULL,
-	  "run wireguard-go, which makes the device of the mesh, in place of meshd", 0, 0 },
+	  "run wireguard-go for the mesh device instead of meshd", 0, 0 },
 	CONFIG_END,
 };
 
@@ -158,7 +158,7 @@ static int run_userspace(const struct meshd_config *config)
 			 config->wireguard_device);
 }
 
-/* With --init, the file is changed only when everything else is prepared. */
+/* With --init, the configuration file is changed only when everything else is prepared. */
 static int prepare(struct meshd_config *config)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

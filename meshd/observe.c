@@ -1,10 +1,11 @@
-/* Observe: which machines of the mesh answer. A machine that does not is tried at its other
- * endpoints. The result is published on this machine's bus, and not stored. */
+/* Tracks which machines of the mesh answer, and tries the other endpoints of those that do not.
+ *
+ * The result is published on this machine's bus and is not stored. */
 #include "meshd/meshd.h"
 
 #include <arpa/inet.h>
 
-#define REFLEXIVE_ASKED 3 /* machines, at the same time */
+#define REFLEXIVE_ASKED 3 /* number of machines asked at the same time */
 #define REFLEXIVE_ANSWER_USEC 2000000ull
 
 /* --- contacts */
@@ -29,7 +30,7 @@ static struct contact *contact_new(const struct mesh *mesh, const struct mesh_pe
 	contact->key = *key;
 	overlay_of(key, &overlay);
 	memcpy(&contact->overlay, overlay.bytes, sizeof(contact->overlay));
-	/* Their echoes are spread over the ticks of a second. */
+	/* Spread the machines' echoes over the ticks of one second. */
 	contact->reach.asked =
 		boot_now_usec() - REACH_ECHO_USEC +
 		mesh->contacts.count % (REACH_ECHO_USEC / REACH_TICK_USEC) * REACH_TICK_USEC;
@@ -81,7 +82,7 @@ static void announce(void *userdata)
 		const struct contact *contact = i->value;
 		struct reachable_machine *machine;
 
-		/* After a start of meshd, machines first get the time to answer. */
+		/* After meshd starts, a machine is not reported until it has had time to answer. */
 		if (!contact->reach.known)
 			continue;
 		machine = array_add(event.machines, event.n_machines);
@@ -150,9 +151,10 @@ static void tick(void *userdata)
 		timer_arm(mesh->tick, REACH_TICK_USEC);
 }
 
-/* --- endpoints of the others */
+/* --- endpoints of other machines */
 
-/* An endpoint that works is the one to begin with after a boot; it follows a machine that roams. */
+/* Saves the working endpoint, so that it is tried first after a boot, even if the machine has
+ * roamed. */
 static void keep_endpoint(struct mesh *mesh, const struct contact *contact)
 {
 	struct mesh_peer *peer = mesh_peers_find(mesh->peers, contact->machine);
@@ -216,7 +218,7 @@ void observe_endpoints(struct mesh *mesh, struct wireguard_device *wanted)
 	}
 }
 
-/* --- where the others see this machine: behind a NAT it does not know that itself */
+/* --- this machine's address as others see it, which differs behind a NAT */
 
 static void on_reflexive(_unused_ const char *machine, _unused_ const struct failure *failure,
 			 void *answer, void *userdata)
@@ -255,7 +257,7 @@ static void ask_reflexive(void *userdata)
 			    REFLEXIVE_ANSWER_USEC, on_reflexive, mesh, &mesh->asking);
 }
 
-/* --- the endpoint */
+/* --- meshd.peers */
 
 static void add_view(struct peer_list *list, const struct contact *contact)
 {
@@ -278,16 +280,15 @@ void peers_serve(struct bus_call *call, void *request, void *userdata)
 {
 	const struct meshd *meshd = userdata;
 	const struct peers_request *wanted = request;
-	struct peer_list *list = codec_new(&peer_list_schema);
+	_cleanup_(peer_list_freep) struct peer_list *list = codec_new(&peer_list_schema);
 
 	for (struct map_item *i = NULL; meshd->mesh && (i = map_next(&meshd->mesh->contacts, i));)
 		if (!wanted->machine || streq(wanted->machine, i->key))
 			add_view(list, i->value);
 	bus_call_ok(call, list);
-	peer_list_free(list);
 }
 
-/* --- */
+/* --- start and shutdown */
 
 int observe_start(struct mesh *mesh)
 {

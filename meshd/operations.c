@@ -1,5 +1,7 @@
-/* Several changes of streams that are sent at once and awaited together. Those of the store are
- * sent to the store itself, as its administrator: no leaf link may change a stream. */
+/* Sends several stream changes at once and waits for all of them.
+ *
+ * Changes to the store are sent over a direct connection as its administrator, because leaf links
+ * may not change streams. */
 #include "meshd/meshd.h"
 
 #include <assert.h>
@@ -23,7 +25,7 @@ struct operations {
 	struct operation *all[2 * STREAMS_COUNT];
 	size_t count, left;
 	struct bus *store;	/* the administrator's connection; NULL: none */
-	struct failure failure; /* the first one */
+	struct failure failure; /* the first failure */
 	struct timer *finish;
 	operations_fn fn;
 	void *userdata;
@@ -50,7 +52,7 @@ static void on_done(const struct failure *failure, void *userdata)
 	if (!failure)
 		log_info("%s %s%s", done_texts[operation->verb],
 			 operation->mirror ? "the local mirror of " : "", name);
-	/* From the loop: fn may free the operations. */
+	/* Call `fn` from the loop, because it may free the operations. */
 	if (--operations->left == 0)
 		timer_arm(operations->finish, 0);
 }
@@ -101,7 +103,8 @@ int operations_connect(const struct meshd *meshd, const char *user, struct bus *
 	return daemon_sign_in(meshd->daemon, USER_ADMIN, &options, ret, failure);
 }
 
-/* Without the connection the operations on the store fail, and those on local mirrors do not. */
+/* If the connection fails, only the operations on the store fail; those on local mirrors still
+ * run. */
 static void open_store(struct operations *operations)
 {
 	for (size_t i = 0; i < operations->count; i++)

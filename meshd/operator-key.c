@@ -1,6 +1,8 @@
-/* The key of this machine's first operator: `init` and `dev` make it, so that one person on one
- * machine needs no further step. The private key stays in the operator's credentials; the record
- * with the public one is written to the store by meshd. */
+/* Generates the key of this machine's first operator for `init` and `dev`, so that a single user
+ * needs no further setup.
+ *
+ * The private key stays in the operator's credentials; meshd writes the record with the public key
+ * to the store. */
 #include "meshd/meshd.h"
 
 #define FILE_MAX 4096
@@ -23,7 +25,7 @@ static void key_clear(struct operator_key *key)
 	config_clear(rows, key);
 }
 
-/* Appends the two lines to the credentials, which have user and password already. */
+/* Appends the two lines to the credentials, which already have the user and password. */
 static int key_append(const char *path, const struct operator_key *key)
 {
 	_cleanup_(signature_key_freep) char *text = NULL;
@@ -36,7 +38,7 @@ static int key_append(const char *path, const struct operator_key *key)
 	return file_write_atomic(path, whole, strlen(whole), FILE_MODE);
 }
 
-/* The key in the credentials; made when there is none. */
+/* Reads the key from the credentials, or generates one if there is none. */
 static int key_open(const char *path, const char *name, struct operator_key *ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

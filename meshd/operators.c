@@ -1,9 +1,10 @@
-/* operator.add and operator.rm, and the record of this machine's first operator. A record is never
- * deleted: that of a removed operator has no key. */
+/* Serves operator.add and operator.rm, and writes the record of this machine's first operator.
+ *
+ * Records are never deleted; a removed operator's record has no key. */
 #include "meshd/meshd.h"
 
-/* One change: the records of both operators are read, the decision is scope_check_change's, and the
- * new record is written by compare-and-set. */
+/* One change: the records of both operators are read, scope_check_change() decides, and the new
+ * record is written by compare-and-set. */
 struct operator_change {
 	LIST_ENTRY(operator_change) entry;
 	struct meshd *meshd;
@@ -29,7 +30,7 @@ static void change_fail(struct operator_change *change, const struct failure *fa
 	change_free(change);
 }
 
-/* NULL without a failure: there is no entry. */
+/* Returns NULL without setting *ret if there is no entry. */
 static struct operator_record *decode(const struct failure *failure,
 				      const struct stream_entry *entry, struct failure *ret)
 {
@@ -87,7 +88,7 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		return;
 	}
 	if (record->key)
-		log_notice("operator %s has the scopes %s, by %s", record->name, scopes,
+		log_notice("operator %s was given the scopes %s by %s", record->name, scopes,
 			   record->operator_);
 	else
 		log_notice("operator %s removed by %s", record->name, record->operator_);
@@ -167,8 +168,7 @@ void operators_free(struct meshd *meshd)
 	operator_record_free(steal(meshd->first_operator));
 }
 
-/* --- the first operator: written where the store has no entry, so once, or again into a store that
- * has lost it */
+/* --- the first operator, whose record is written whenever the store has none */
 
 static void first_retry(struct meshd *meshd, const struct failure *failure)
 {
@@ -186,7 +186,7 @@ static void on_first_written(enum cas_outcome outcome, _unused_ uint64_t sequenc
 		return;
 	}
 	if (outcome == CAS_DONE)
-		log_notice("operator %s may do everything in this cluster",
+		log_notice("operator %s has full access to this cluster",
 			   meshd->first_operator->name);
 	bootstrap_records_done(meshd);
 }
@@ -209,14 +209,11 @@ struct operator_record *operators_local(const char *name, void *userdata)
 {
 	const struct meshd *meshd = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct operator_record *record = NULL;
+	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
 
 	if (first_operator_read(meshd->config->daemon.state, &record, &failure) < 0)
 		log_failure(&failure);
-	if (record && streq(record->name, name))
-		return record;
-	operator_record_free(record);
-	return NULL;
+	return record && streq(record->name, name) ? steal(record) : NULL;
 }
 
 void operators_first(struct meshd *meshd)

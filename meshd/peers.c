@@ -1,10 +1,11 @@
-/* Peers (pure): the other machines of the mesh, from their member records and facts, and the device
- * and routes that follow from them. */
+/* Derives the other machines of the mesh from their member records and facts, and the device and
+ * routes from those machines (pure). */
 #include "meshd/leaves.h"
 #include "meshd/mesh.h"
 
-#define ENDPOINTS_READ_MAX 32 /* of one machine */
-/* Base64 characters of the 15 bytes of a key from which overlay_of makes the address. */
+#define ENDPOINTS_READ_MAX 32 /* endpoints used per machine */
+/* Number of base64 characters that encode the 15 key bytes from which overlay_of() derives the
+ * address. */
 #define OVERLAY_KEY_CHARACTERS 20
 
 static const struct codec_field mesh_peer_fields[] = {
@@ -84,7 +85,8 @@ static bool is_in_mesh(const struct member *member)
 	       wireguard_key_parse(member->public_key, &key) == 0;
 }
 
-/* A network for containers: a /24 of 10.0.0.0/8 in canonical notation, so that texts compare. */
+/* Whether `text` is a valid container network: a /24 in 10.0.0.0/8, in canonical notation so that
+ * it can be compared as text. */
 static bool is_subnet(const char *text)
 {
 	_cleanup_free_ char *written = NULL;
@@ -97,14 +99,15 @@ static bool is_subnet(const char *text)
 	return streq(written, text);
 }
 
-/* Two machines with one overlay address would take each other's packets, whoever has the private
- * key. */
+/* Two keys with the same overlay address conflict even if they differ otherwise, because the
+ * machines would receive each other's packets. */
 static bool has_same_overlay(const char *key, const char *other)
 {
 	return strncmp(key, other, OVERLAY_KEY_CHARACTERS) == 0;
 }
 
-/* What the peer would take from this machine or from another peer; NULL: nothing. */
+/* Returns "key" or "subnet" if the member's value conflicts with that of this machine or another
+ * peer; otherwise NULL. */
 static const char *taken(const struct mesh_peers *peers, const struct member *self,
 			 const struct member *member)
 {
@@ -163,7 +166,7 @@ struct source {
 	const struct mesh_peers *last;
 };
 
-/* Whether this machine has the subnet, or another one that is or stays a peer. */
+/* Whether the subnet belongs to this machine, or to one that is or remains a peer. */
 static bool is_held(const char *subnet, const struct mesh_peers *peers, const struct source *source)
 {
 	for (size_t i = 0; i < peers->n_peers; i++)
@@ -180,8 +183,8 @@ static bool is_held(const char *subnet, const struct mesh_peers *peers, const st
 	return streq(source->self->subnet, subnet);
 }
 
-/* No conflict puts a peer out of the mesh, for any machine may have written the record that causes
- * it. A peer keeps its subnet if the new one is another machine's. */
+/* A conflict never removes an existing peer, because any machine may have written the conflicting
+ * record. If the peer's new subnet belongs to another machine, it keeps its old one. */
 static void keep_peer(struct mesh_peers *peers, const struct source *source,
 		      const struct member *member, char ***refused)
 {
@@ -197,7 +200,7 @@ static void keep_peer(struct mesh_peers *peers, const struct source *source,
 	add_peer(peers, &kept, map_get(source->facts, member->id), last);
 }
 
-/* `known`: adds the machines that were peers already; otherwise, the others. */
+/* Adds the machines that already were peers if `known` is set, and the others otherwise. */
 static void add_peers(struct mesh_peers *peers, const struct source *source, bool known,
 		      char ***refused)
 {
@@ -222,9 +225,9 @@ static void add_peers(struct mesh_peers *peers, const struct source *source, boo
 	}
 }
 
-/* Every machine can write member records, and the one with the store is what all others rely on: it
- * stays as it was when this machine joined, whatever its record says. It cannot be removed, and
- * with another key it would reach nobody. */
+/* Keeps the machines with a store regardless of their records. Every machine can write member
+ * records, and removing such a machine or changing its key would cut all others off from the
+ * store. */
 static void keep_stores(struct mesh_peers *peers, const struct source *source, char ***refused)
 {
 	for (size_t i = 0; source->last && i < source->last->n_peers; i++) {
@@ -240,7 +243,7 @@ static void keep_stores(struct mesh_peers *peers, const struct source *source, c
 	}
 }
 
-/* No later record makes a machine one with the store. */
+/* Seats are taken from the previous peers; a later member record cannot grant one. */
 static void mark_stores(struct mesh_peers *peers, const struct source *source)
 {
 	peers->seat = source->last ? source->last->seat : source->self->seat;
@@ -265,7 +268,7 @@ struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *
 		return NULL;
 	peers = codec_new(&mesh_peers_schema);
 	peers->subnet = is_subnet(source.self->subnet) ? xstrdup(source.self->subnet) : NULL;
-	/* A new record never takes the place of a machine that is in the mesh. */
+	/* Existing peers are added first, so that a new record never displaces one. */
 	keep_stores(peers, &source, ret_refused);
 	add_peers(peers, &source, true, ret_refused);
 	add_peers(peers, &source, false, ret_refused);
@@ -317,7 +320,7 @@ void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
 	}
 }
 
-/* --- what follows */
+/* --- the device and the routes */
 
 void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *private_key, int port,
 		 struct wireguard_device *ret)
@@ -343,7 +346,7 @@ void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *pri
 	}
 }
 
-/* The bridge's address: the first of the subnet. False: no link has it yet. */
+/* Finds the bridge's address, the first in the subnet. Returns false if no link has it yet. */
 static bool find_source(const struct mesh_peers *peers, const struct links *links,
 			struct prefix *ret)
 {
@@ -369,8 +372,8 @@ static uint32_t network_of(const struct prefix *prefix, int bits)
 	return bits > 0 ? be32toh(word) >> (32 - bits) : 0;
 }
 
-/* The subnet of another machine's containers. False: it has none, or this machine is in that
- * network itself. */
+/* Finds the subnet of another machine's containers. Returns false if it has none, or if the subnet
+ * overlaps a local network. */
 static bool find_subnet(const struct mesh_peer *peer, const struct links *links, struct prefix *ret)
 {
 	if (!peer->subnet || prefix_parse(peer->subnet, ret) < 0)

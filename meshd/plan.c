@@ -1,4 +1,4 @@
-/* Plan (pure): names, subnets, and whether a record has to be written. */
+/* Chooses names and subnets, and decides whether this machine's records must be written (pure). */
 #include "meshd/meshd.h"
 
 #include <ctype.h>
@@ -43,7 +43,7 @@ char *plan_name_attempt(const char *name, unsigned attempt)
 	return xasprintf("%.*s%s", (int)length, name, suffix);
 }
 
-/* .0 and .255 stay free: people take them for mistakes. */
+/* The third bytes 0 and 255 are not used, because people would mistake them for errors. */
 #define SUBNET_FIRST 1
 #define SUBNET_COUNT 254
 
@@ -120,7 +120,7 @@ static void set_size(uint64_t *field, uint64_t is, const char *what, struct strb
 	*field = is;
 }
 
-/* A key that this process does not know stays as it is. */
+/* If this process does not know the key, the recorded one is kept. */
 static void set_key(char **field, const char *is, const char *whose, struct strbuf *why)
 {
 	if (!is || streq(*field, is))
@@ -151,7 +151,7 @@ static void replace(char **field, const char *with)
 struct member *plan_member(const struct member *actual, const struct plan_machine *machine,
 			   char **ret_why)
 {
-	struct member *wanted =
+	_cleanup_(member_freep) struct member *wanted =
 		actual ? codec_copy(&member_schema, actual) : codec_new(&member_schema);
 	struct strbuf why = STRBUF_INIT;
 
@@ -163,7 +163,7 @@ struct member *plan_member(const struct member *actual, const struct plan_machin
 		wanted->seat = machine->seat;
 		strbuf_puts(&why, "first record");
 	}
-	/* It was admitted by another machine, and has reached the store with its own keys. */
+	/* Another machine admitted this one, which has now reached the store with its own keys. */
 	if (wanted->life_cycle == MACHINE_JOINING) {
 		wanted->life_cycle = MACHINE_ACTIVE;
 		strbuf_puts(&why, "arrived");
@@ -178,22 +178,21 @@ struct member *plan_member(const struct member *actual, const struct plan_machin
 	set_key(&wanted->bus_key, machine->bus_key, "the local bus", &why);
 	if (machine->overlay)
 		set_text(&wanted->overlay, machine->overlay, "overlay address", &why);
-	if (!why.size) {
-		member_free(wanted);
+	if (!why.size)
 		return NULL;
-	}
 	replace(&wanted->operator_, NULL);
 	replace(&wanted->why, NULL);
 	replace(&wanted->nonce, machine->nonce);
 	*ret_why = strbuf_steal(&why);
-	return wanted;
+	return steal(wanted);
 }
 
 struct machine_facts *plan_facts(const struct machine_facts *actual,
 				 const struct plan_machine *machine, char **ret_why)
 {
-	struct machine_facts *wanted = actual ? codec_copy(&machine_facts_schema, actual)
-					      : codec_new(&machine_facts_schema);
+	_cleanup_(machine_facts_freep) struct machine_facts *wanted =
+		actual ? codec_copy(&machine_facts_schema, actual)
+		       : codec_new(&machine_facts_schema);
 	struct strbuf why = STRBUF_INIT;
 
 	replace(&wanted->machine, machine->machine);
@@ -205,12 +204,10 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 	set_number(&wanted->cpus, machine->cpus, "cpus", &why);
 	set_size(&wanted->memory, machine->memory, "memory", &why);
 	set_number(&wanted->generation, machine->generation, "generation", &why);
-	if (!why.size) {
-		machine_facts_free(wanted);
+	if (!why.size)
 		return NULL;
-	}
 	replace(&wanted->since, machine->now);
 	replace(&wanted->nonce, machine->nonce);
 	*ret_why = strbuf_steal(&why);
-	return wanted;
+	return steal(wanted);
 }

@@ -1,8 +1,10 @@
-/* One poll of all streams: STREAM.INFO of the local mirrors, then of the store. The mirrors come
- * first: what is appended in between can only put a mirror behind, never ahead. */
+/* Polls STREAM.INFO of all local mirrors, then of all streams of the store.
+ *
+ * The mirrors are polled first, so that an entry appended in between can only make a mirror look
+ * behind, never ahead. */
 #include "meshd/meshd.h"
 
-struct question {
+struct query {
 	struct polling *polling;
 	enum streams_id id;
 	bool repeated;
@@ -12,11 +14,11 @@ struct question {
 struct polling {
 	struct meshd *meshd;
 	struct poll *poll;
-	struct question questions[2 * STREAMS_COUNT];
+	struct query queries[2 * STREAMS_COUNT];
 	size_t count;
-	size_t left; /* answers of this round */
+	size_t left; /* outstanding answers in this round */
 	void (*next)(struct polling *polling);
-	struct seen marked; /* of the marker, when the poll began */
+	struct seen marked; /* the marker's PLOYZ_INTENT entry when the poll began */
 	struct bus_request *marked_request;
 	poll_fn fn;
 	void *userdata;
@@ -54,7 +56,7 @@ void poll_cancel(struct polling *polling)
 	if (!polling)
 		return;
 	for (size_t i = 0; i < polling->count; i++)
-		bus_request_cancelp(&polling->questions[i].request);
+		bus_request_cancelp(&polling->queries[i].request);
 	bus_request_cancelp(&polling->marked_request);
 	poll_free(polling->poll);
 	free(polling);
@@ -99,49 +101,48 @@ static void read_info(struct polled_stream *stream, const json_t *info)
 	stream->cluster = json_incref(json_object_get(info, "cluster"));
 }
 
-static void ask(struct question *question);
+static void ask(struct query *query);
 
 /* A server loses requests while it reloads its configuration, which it does at every join. */
-static bool may_repeat(const struct question *question)
+static bool may_repeat(const struct query *query)
 {
-	for (size_t i = 0; !question->mirror && !question->repeated && i < STREAMS_COUNT; i++)
-		if (question->polling->poll->store[i].result == POLL_PRESENT)
+	for (size_t i = 0; !query->mirror && !query->repeated && i < STREAMS_COUNT; i++)
+		if (query->polling->poll->store[i].result == POLL_PRESENT)
 			return true;
 	return false;
 }
 
 static void on_info(const struct failure *failure, const json_t *info, void *userdata)
 {
-	struct question *question = userdata;
-	struct polling *polling = question->polling;
-	struct polled_stream *stream = question->mirror ? &polling->poll->mirrors[question->id]
-							: &polling->poll->store[question->id];
+	struct query *query = userdata;
+	struct polling *polling = query->polling;
+	struct polled_stream *stream = query->mirror ? &polling->poll->mirrors[query->id]
+						     : &polling->poll->store[query->id];
 
-	question->request = NULL;
+	query->request = NULL;
 	if (!failure) {
 		read_info(stream, info);
 	} else if (failure->code == FAILURE_NOT_FOUND) {
 		stream->result = POLL_ABSENT;
-	} else if (may_repeat(question)) {
-		question->repeated = true;
-		ask(question);
+	} else if (may_repeat(query)) {
+		query->repeated = true;
+		ask(query);
 		return;
 	} else {
 		stream->result = POLL_UNANSWERED;
-		if (!question->mirror)
+		if (!query->mirror)
 			failure_copy(&polling->poll->unanswered, failure);
 	}
 	if (--polling->left == 0)
 		polling->next(polling);
 }
 
-static void ask(struct question *question)
+static void ask(struct query *query)
 {
-	const struct meshd *meshd = question->polling->meshd;
+	const struct meshd *meshd = query->polling->meshd;
 
-	stream_info(meshd->bus, question->mirror ? meshd->machine : STORE_DOMAIN,
-		    streams_rows[question->id].name, STORE_ASK_USEC, on_info, question,
-		    &question->request);
+	stream_info(meshd->bus, query->mirror ? meshd->machine : STORE_DOMAIN,
+		    streams_rows[query->id].name, STORE_ASK_USEC, on_info, query, &query->request);
 }
 
 static void ask_all(struct polling *polling, bool mirror, void (*next)(struct polling *polling))
@@ -151,17 +152,17 @@ static void ask_all(struct polling *polling, bool mirror, void (*next)(struct po
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		polling->left += !mirror || streams_rows[i].mirrored;
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
-		struct question *question = &polling->questions[polling->count];
+		struct query *query = &polling->queries[polling->count];
 
 		if (mirror && !streams_rows[i].mirrored)
 			continue;
 		polling->count++;
-		*question = (struct question){
+		*query = (struct query){
 			.polling = polling,
 			.id = (enum streams_id)i,
 			.mirror = mirror,
 		};
-		ask(question);
+		ask(query);
 	}
 }
 
@@ -171,7 +172,7 @@ static void on_marked(_unused_ const struct failure *failure, const struct strea
 	struct polling *polling = userdata;
 
 	polling->marked_request = NULL;
-	/* A later entry: the one that was seen was dropped. */
+	/* If a later entry is returned, the marked one was dropped. */
 	if (entry && (int64_t)entry->sequence == polling->marked.sequence)
 		polling->poll->marked = (struct seen){
 			.sequence = polling->marked.sequence,
@@ -180,7 +181,8 @@ static void on_marked(_unused_ const struct failure *failure, const struct strea
 	finish(polling);
 }
 
-/* A store that was reverted and has grown past what the marker has seen has another entry there. */
+/* Reads the entry at the marker's sequence, to detect a store that was reverted and has since grown
+ * past it. */
 static void ask_marked(struct polling *polling)
 {
 	const struct polled_stream *intent = &polling->poll->store[STREAMS_INTENT];

@@ -1,5 +1,5 @@
-/* Prepare: `meshd --prepare` writes the files that the two nats-servers need, and the request of
- * `init`. */
+/* Implements `meshd --prepare`, which writes the configuration of the two nats-servers and the
+ * request of `init`. */
 #include "meshd/meshd.h"
 
 #include <grp.h>
@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define RENDERED_MAX (1u << 20) /* a longer one is written again */
+#define RENDERED_MAX (1u << 20) /* a longer file is rewritten without being compared */
 
 /* Clients sign in on loopback only. */
 static bool is_loopback(const char *address)
@@ -27,8 +27,8 @@ static const char *bus_listen(const char *url)
 	return is_loopback(at) ? at : NULL;
 }
 
-/* On an installed system root prepares for a server of another user, which reads the file in place.
- * 0: there is no such user, as with `ployzctl dev`. */
+/* Returns the group of the server's user, or 0 if there is none, as with `ployzctl dev`. On an
+ * installed system, root writes the file and the server reads it through this group. */
 static gid_t server_group(const char *name)
 {
 	_cleanup_free_ char *user = xasprintf("ployz-%s", name);
@@ -46,7 +46,8 @@ static bool is_written(const char *path, const char *text, gid_t group)
 	       file_read(path, RENDERED_MAX, &last, NULL) == 0 && streq(last, text);
 }
 
-/* The file holds passwords. It has its group before the rename, at which the server is reloaded. */
+/* The file contains passwords. Its group is set before the rename, which triggers the server's
+ * reload. */
 static int write_rendered(const char *directory, const char *name, char *text)
 {
 	_cleanup_free_ char *path = xasprintf("%s/%s.conf", directory, name);
@@ -67,7 +68,7 @@ static int write_rendered(const char *directory, const char *name, char *text)
 	return 0;
 }
 
-/* The local bus is a leaf of every store, also of that on this machine. */
+/* The local bus is a leaf of every store, including the one on this machine. */
 static int render_local(const struct meshd_config *config, const struct identity *identity,
 			const char *listen, bool mesh)
 {
@@ -126,27 +127,27 @@ int meshd_prepare(const struct meshd_config *config)
 {
 	const char *listen = bus_listen(config->daemon.bus);
 	_cleanup_(identity_clear) struct identity identity = { 0 };
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r;
 
 	if (!listen) {
-		log_error("cannot listen on %s: the local bus listens on loopback only; change "
-			  "--bus, as in nats://127.0.0.1:422",
+		log_error("cannot listen on %s: the local bus listens on loopback only; set --bus "
+			  "to an address such as nats://127.0.0.1:422",
 			  config->daemon.bus);
 		return -EINVAL;
 	}
 	if (!is_loopback(config->store_listen)) {
 		log_error("cannot listen on %s: the store's administrator signs in on loopback "
-			  "only; change --store-listen, as in 127.0.0.1:424",
+			  "only; set --store-listen to an address such as 127.0.0.1:424",
 			  config->store_listen);
 		return -EINVAL;
 	}
-	/* Every daemon reads what is not secret; each secret file has a mode of its own. */
+	/* Files without secrets must be readable by every daemon; secret files get an explicit
+	 * mode. */
 	umask(022);
 	r = bus_program_check(config->nats_server, &failure);
 	if (r < 0)
 		log_failure(&failure);
-	failure_clear(&failure);
 	if (r >= 0)
 		r = identity_open(config->daemon.credentials, &identity);
 	if (r >= 0)
@@ -165,7 +166,7 @@ int meshd_prepare(const struct meshd_config *config)
 		r = mesh_prepare(config);
 	if (r < 0)
 		return r;
-	log_info("prepared %s: the configuration of its nats-servers in %s", identity.machine,
+	log_info("prepared %s: the configuration of its nats-servers is in %s", identity.machine,
 		 config->daemon.run);
 	return 0;
 }

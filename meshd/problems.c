@@ -1,4 +1,5 @@
-/* Problems of meshd: this machine's membership, the store, the mesh, and the machine itself. */
+/* Collects the problems of meshd: this machine's membership, the store, the mesh, and the machine
+ * itself. */
 #include "meshd/meshd.h"
 
 #include <net/if.h>
@@ -25,15 +26,15 @@ static void check_mesh(const struct mesh *mesh, struct problem_list *list)
 	problem_add_failure(list, &mesh->error);
 	if (mesh->overlaps)
 		problem_raise(list,
-			      "cannot route to the containers of %s: this machine's own network "
-			      "has these addresses; change `subnet` on the other machine",
+			      "cannot route to the containers of %s: their subnet overlaps a "
+			      "network of this machine; change `subnet` on the other machine",
 			      mesh->overlaps);
 }
 
 static void check(struct problem_list *list, void *userdata)
 {
 	struct meshd *meshd = userdata;
-	/* The unit hides the directory above it. */
+	/* Check a subdirectory, because the unit hides the run directory itself. */
 	_cleanup_free_ char *run = xasprintf("%s/" SERVERS_RESTART, meshd->config->daemon.run);
 
 	servers_check(meshd, list);
@@ -45,7 +46,8 @@ static void check(struct problem_list *list, void *userdata)
 	check_clock(list, &meshd->clock, time_now_usec(), boot_now_usec());
 }
 
-/* The regular check of the device is expensive with many peers, and therefore rare. */
+/* Detects a missing device quickly; the full check is expensive with many peers and runs less
+ * often. */
 static void poll_device(void *userdata)
 {
 	struct meshd *meshd = userdata;

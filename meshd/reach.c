@@ -1,4 +1,4 @@
-/* Reach (pure): whether a machine answers the echoes. */
+/* Decides from echo replies whether a machine is reachable (pure). */
 #include "meshd/mesh.h"
 
 bool reach_due(const struct reach_state *reach, uint64_t now)
@@ -29,13 +29,14 @@ bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late)
 	if (!reach->reachable) {
 		bool first = !reach->known && now - reach->began >= REACH_LOST_USEC;
 
-		/* The answers have to follow each other. */
+		/* Only consecutive answers count. */
 		if (now - reach->answered >= REACH_LOST_USEC)
 			reach->answers = 0;
 		reach->known |= first;
 		return first;
 	}
-	/* Answers were not read while this process did not run. */
+	/* Time in which this process was not scheduled does not count, because it could not read
+	 * answers. */
 	reach->answered = MIN2(reach->answered + late, now);
 	if (now - reach->answered < REACH_LOST_USEC)
 		return false;

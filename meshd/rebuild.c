@@ -1,9 +1,10 @@
-/* Rebuild: rebuilds a local mirror from a snapshot of the store's stream. nats-server 2.10 checks
- * the compare-and-set header of an entry in a mirror too, against the mirror's own content: a
- * mirror that lacks an earlier entry of the subject, which the stream has dropped, stops at it for
- * good. So a mirror of a stream that has entries is restored from a snapshot, after which it
- * follows by itself, and one that has stopped is replaced. The old mirror is deleted only when the
- * snapshot is complete. */
+/* Rebuilds a local mirror from a snapshot of the store's stream.
+ *
+ * nats-server 2.10 also checks an entry's compare-and-set header in a mirror, against the mirror's
+ * own content. If the mirror lacks an earlier entry that the stream has dropped, it stops
+ * permanently at that point. A mirror of a non-empty stream is therefore restored from a snapshot,
+ * after which it follows the stream again. The old mirror is deleted only after the snapshot is
+ * complete. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -13,9 +14,8 @@ struct rebuilding {
 	struct meshd *meshd;
 	enum streams_id id;
 	int fd;
-	json_t *config; /* of the mirror, with the generation that the store had before the snapshot
-			 */
-	json_t *state;	/* of the snapshot */
+	json_t *config; /* the mirror's config, with the generation from before the snapshot */
+	json_t *state;	/* the snapshot's StreamState */
 	struct snapshot_copy *copy;
 	struct bus_request *request;
 };
@@ -56,7 +56,8 @@ static void finish(const struct failure *failure, _unused_ json_t *state, void *
 	else
 		log_info("rebuilt the local mirror of %s from the store", name);
 	rebuild_free(meshd);
-	/* A poll that began while the mirror was absent would have it rebuilt again. */
+	/* Cancel a poll that may have seen the mirror as absent; it would trigger another
+	 * rebuild. */
 	if (!failure)
 		poll_cancel(steal(meshd->polling));
 	bootstrap_poll_within(meshd, failure ? retry_usec() : 0);

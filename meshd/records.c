@@ -1,5 +1,7 @@
-/* Records: this machine's facts, member record, name, subnet and region. Each is read from the
- * stream's leader and written by compare-and-set, only when something has changed. */
+/* Writes this machine's facts, member record, name, subnet and region.
+ *
+ * Each is read from the stream's leader and written by compare-and-set, but only if it has
+ * changed. */
 #include "meshd/meshd.h"
 
 #define NOTE_PENDING_MAX 16 /* unconfirmed writes that are remembered */
@@ -29,7 +31,8 @@ static void read_last(struct meshd *meshd, const char *stream, const char *subje
 		    &meshd->request);
 }
 
-/* An entry that cannot be decoded is never overwritten. NULL: `entry` is NULL, or *ret_failed. */
+/* Returns NULL if `entry` is NULL or cannot be decoded; in the latter case `failure` is set, so
+ * that the entry is not overwritten. */
 static void *decode(const struct codec_schema *schema, const struct stream_entry *entry,
 		    struct failure *failure)
 {
@@ -97,15 +100,16 @@ static struct plan_machine describe(const struct meshd *meshd, const char *subne
 	};
 }
 
-/* --- facts.<machine>: this meshd is the only writer, so an unknown nonce shows another machine
- * with this id. */
+/* --- facts.<machine> */
+
+/* This meshd is the only writer, so an unknown nonce reveals another machine with the same id. */
 
 static bool is_own(const struct meshd *meshd, const struct machine_facts *facts)
 {
 	const struct facts_note *note = meshd->note;
 
-	/* Without a note the state directory is new, and the last entry is taken for this machine's
-	 * own. */
+	/* Without a note the state directory is new, and the last entry is assumed to be this
+	 * machine's own. */
 	return !note || (!note->written && !note->pending) ||
 	       (facts->nonce &&
 		(streq(note->written, facts->nonce) || strv_contains(note->pending, facts->nonce)));
@@ -144,7 +148,7 @@ static int note_write(struct meshd *meshd)
 	return r;
 }
 
-/* The last entry is this machine's: it needs no list of candidates any more. */
+/* Records that the last entry is this machine's, and clears the pending nonces. */
 static int note_confirm(struct meshd *meshd, const char *nonce)
 {
 	struct facts_note *note = meshd->note;
@@ -157,8 +161,8 @@ static int note_confirm(struct meshd *meshd, const char *nonce)
 	return note_write(meshd);
 }
 
-/* Noted before the write, which may be stored even if this process ends. If it is not stored,
- * `actual` (or NULL) remains the last entry, and must still count as this machine's. */
+/* Saves the nonce before the write, which may be stored even if this process exits. If it is not
+ * stored, `actual` (may be NULL) remains the last entry and must still count as this machine's. */
 static int note_pending(struct meshd *meshd, const struct machine_facts *actual)
 {
 	struct facts_note *note = meshd->note;
@@ -267,7 +271,7 @@ static void on_check(_unused_ const struct failure *failure, const struct stream
 		report_clone(meshd, facts, entry->sequence);
 }
 
-/* --- the member record as it is */
+/* --- reading the member record */
 
 void records_removed(struct meshd *meshd, const struct member *member)
 {
@@ -283,7 +287,7 @@ void records_removed(struct meshd *meshd, const struct member *member)
 	bootstrap_poll_within(meshd, WATCH_ERROR_USEC);
 }
 
-/* Takes over the record as the log has it. False: it could not be read, with `failure`. */
+/* Adopts the record from the log. Returns false with `failure` set if it cannot be decoded. */
 static bool take_member(struct meshd *meshd, const struct stream_entry *entry,
 			struct failure *failure)
 {
@@ -330,7 +334,7 @@ static void read_member(struct meshd *meshd, stream_entry_fn fn, struct bus_requ
 		    request);
 }
 
-/* Operators rename and remove machines while they run. */
+/* Operators can rename or remove a machine while its meshd is running. */
 static void on_member_check(_unused_ const struct failure *failure,
 			    const struct stream_entry *entry, void *userdata)
 {
@@ -338,7 +342,7 @@ static void on_member_check(_unused_ const struct failure *failure,
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
 	meshd->member_check = NULL;
-	/* A step that writes records reads this one itself. */
+	/* While records are being written, the steps read the member record themselves. */
 	if (meshd->record_step != RECORD_DONE)
 		return;
 	if (entry && take_member(meshd, entry, &why) &&
@@ -356,7 +360,7 @@ void records_check(struct meshd *meshd)
 		read_member(meshd, on_member_check, &meshd->member_check);
 }
 
-/* --- the claims on a name and a subnet: the next one is tried when another machine has it */
+/* --- claiming a name and a subnet; if one is taken, the next is tried */
 
 static void on_name(enum claim_outcome outcome, const struct failure *failure, void *userdata)
 {
@@ -424,7 +428,7 @@ static void claim_subnet(struct meshd *meshd)
 	if (third < 0) {
 		failure_set(&failure, FAILURE_REFUSED,
 			    "remove machines that no longer exist, or change --subnet",
-			    "no subnet of %s is left, other machines have claimed them",
+			    "no subnet of %s is left: other machines have claimed them all",
 			    meshd->config->subnet);
 		meshd->subnet_attempt = 0;
 		retry(meshd, &failure);
@@ -481,7 +485,7 @@ static void write_member(struct meshd *meshd)
 		step(meshd, RECORD_REGION);
 }
 
-/* --- the region: an operator sets its role; a region without a record gets one. */
+/* --- the region, whose record is created if it is missing */
 
 static void on_region_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 			      const struct failure *failure, void *userdata)

@@ -1,6 +1,8 @@
-/* Revoked: the machines that an operator has removed. The log cannot make that final: a machine can
- * append its record until its link is closed, and a recovery can lose the removal. So each meshd
- * saves the removals that it has seen, and appends them again when the log contradicts them. */
+/* Remembers the machines that operators have removed.
+ *
+ * The log alone cannot make a removal final: a machine can append its record until its link is
+ * closed, and a recovery can lose the removal. Each meshd therefore saves the removals that it has
+ * seen, and appends them again if the log contradicts them. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -20,12 +22,12 @@ struct revoked {
 	struct meshd *meshd;
 	struct removals *removals;
 	bool unsaved;
-	bool repairing; /* the timer is armed, or the append is under way */
+	bool repairing; /* the timer is armed, or the append is pending */
 	struct timer *timer;
 	struct bus_request *append;
 };
 
-/* Any machine can write a removal, and none may take a store out of the mesh. */
+/* Any machine can write a removal, so a removal must not disconnect this machine or a store. */
 static bool is_exempt(const struct meshd *meshd, const char *machine)
 {
 	return streq(machine, meshd->machine) ||
@@ -51,7 +53,7 @@ static int save(struct revoked *revoked, struct failure *failure)
 
 	revoked->unsaved = r < 0;
 	if (r < 0)
-		return failure_set(failure, FAILURE_FAILED, "free space there",
+		return failure_set(failure, FAILURE_FAILED, "free space on that disk",
 				   "cannot write %s/revoked.json: %s", state, strerror(-r));
 	return 0;
 }
@@ -70,7 +72,7 @@ int revoked_add(struct revoked *revoked, const struct member *member, const char
 		memmove(removals->list, removals->list + 1,
 			--removals->n_list * sizeof(*removals->list));
 	}
-	/* The key is the one in the mesh: the record may name that of another machine. */
+	/* Use the key known to the mesh, because the record may contain another machine's key. */
 	peer = mesh_peers_find(meshd->mesh->peers, member->id);
 	*array_add(removals->list, removals->n_list) = (struct member){
 		.id = xstrdup(member->id),
@@ -188,7 +190,7 @@ void revoked_polled(struct revoked *revoked)
 					 : randombytes_uniform(REPAIR_SPREAD_USEC)));
 }
 
-/* --- */
+/* --- start and shutdown */
 
 int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure)
 {

@@ -1,12 +1,14 @@
-/* Servers: watches the machine's two nats-servers and their disks. A server whose write has failed
- * may store nothing until it is restarted, even when there is free space again: meshd then requests
- * that of its supervisor. Each restart is reported, and their number is bounded. */
+/* Watches the machine's two nats-servers and their disks.
+ *
+ * After a failed write, a server may store nothing until it is restarted, even if there is free
+ * space again. meshd then asks the supervisor to restart it. Each restart is reported, and their
+ * number is limited. */
 #include "meshd/meshd.h"
 
 #include <sys/statvfs.h>
 
-/* From 2.14 on a server keeps the error of the failed write. Earlier ones disable JetStream, which
- * the rendered configurations always enable, and report only that. */
+/* Since 2.14 a server keeps reporting the error of the failed write. Earlier versions disable
+ * JetStream, which the rendered configurations always enable, and report only that. */
 static bool stores_nothing(const char *error)
 {
 	return stream_disk_full(error, NULL, NULL) || strstr(error, "JetStream not enabled");
@@ -99,7 +101,7 @@ static void poll_disk(struct watched_server *server)
 }
 
 /* A store that was removed from the quorum disables JetStream, as it does on a full disk. If it
- * were restarted, 2.10 could count it as a member again. */
+ * were restarted, nats-server 2.10 could count it as a member again. */
 static bool is_leaving(const struct watched_server *server)
 {
 	const struct meshd *meshd = server->meshd;
@@ -116,7 +118,8 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 	server->request = NULL;
 	if (failure)
 		return; /* the poll of its streams reports a missing answer */
-	/* 2.10 renames the directory of a stream while it deletes it, and takes it for a stream. */
+	/* nats-server 2.10 renames a stream's directory while deleting it, and then mistakes it for
+	 * a stream. */
 	if (error && strstr(error, "stream 'PLOYZ > ."))
 		return;
 	if (error && !server->error)

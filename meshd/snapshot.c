@@ -1,29 +1,29 @@
-/* Snapshot: copies a stream into a file, and from a file into a server (nats-server 2.10:
- * STREAM.SNAPSHOT, STREAM.RESTORE). */
+/* Copies a stream into a file, and from a file into a server (nats-server 2.10: STREAM.SNAPSHOT,
+ * STREAM.RESTORE). */
 #include "meshd/meshd.h"
 
 #include <fcntl.h>
 #include <unistd.h>
 
-#define STEP_USEC 10000000ull /* one answer, or one chunk */
+#define STEP_USEC 10000000ull /* time limit for one answer or one chunk */
 /* In a quorum, the answer may arrive before the subscription for the chunks. The server waits 5 s
  * for them. */
 #define RESEND_USEC 50000ull
 #define RESENDS_MAX 80
-#define CHUNK_BYTES (256u * 1024) /* sent to a server at once */
+#define CHUNK_BYTES (256u * 1024) /* size of the chunks sent to a server */
 
 struct snapshot_copy {
 	struct bus *bus;
 	int fd;
-	off_t offset; /* bytes that the server has taken */
-	size_t sent;  /* bytes of the chunk that follows them */
+	off_t offset; /* bytes that the server has accepted */
+	size_t sent;  /* size of the chunk in flight */
 	unsigned resends;
-	json_t *state; /* of a snapshot that is saved; NULL: not answered yet */
-	bool complete; /* its last chunk has arrived */
-	char *deliver; /* subject on which the server takes the chunks */
+	json_t *state; /* state of the snapshot being saved; NULL: no answer yet */
+	bool complete; /* the last chunk has arrived */
+	char *deliver; /* subject on which the server receives the chunks */
 	struct bus_subscription *subscription;
 	struct bus_request *request;
-	struct timer *timer; /* reports the end, or that the server is silent */
+	struct timer *timer; /* reports completion or a timeout, and resends chunks */
 	bool ended;
 	struct failure failure;
 	snapshot_copy_fn fn;
@@ -118,7 +118,7 @@ static void on_timer(void *userdata)
 	copy->fn(failure_is_set(&failure) ? &failure : NULL, state, copy->userdata);
 }
 
-/* One member of the server's answer, as a new reference; NULL: the copy has failed. */
+/* Returns a new reference to one member of the server's answer, or NULL if the copy has failed. */
 static json_t *take_answer(struct snapshot_copy *copy, int error, const struct bus_message *reply,
 			   const char *key)
 {
@@ -144,9 +144,9 @@ static struct snapshot_copy *copy_new(struct bus *bus, int fd, snapshot_copy_fn 
 	return copy;
 }
 
-/* --- into a server */
+/* --- restoring */
 
-/* nats-server 2.10 expects a tar archive, which a snapshot of 2.15 is not. */
+/* nats-server 2.10 expects a tar archive, but 2.15 writes snapshots in another format. */
 static void check_format(struct snapshot_copy *copy)
 {
 	if (copy->failure.message && strstr(copy->failure.message, "archive/tar"))
@@ -223,9 +223,10 @@ struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain, json
 	return copy;
 }
 
-/* --- out of a server */
+/* --- saving */
 
-/* Each chunk is acknowledged: the server sends no more than a few ahead. The last one is empty. */
+/* Each chunk must be acknowledged, because the server sends only a few in advance. The last chunk
+ * is empty. */
 static void on_chunk(const struct bus_message *message, void *userdata)
 {
 	struct snapshot_copy *copy = userdata;

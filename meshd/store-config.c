@@ -1,12 +1,12 @@
-/* Store configuration: <run>/store/store.conf, with a user for each machine whose local bus may
- * connect. meshd writes it again when the members change. */
+/* Writes <run>/store/store.conf, with a user for each machine whose local bus may connect, and
+ * rewrites it when the members change. */
 #include "meshd/meshd.h"
 
 #include <grp.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define CONFIG_FILE_MAX (8u << 20) /* 200 machines have 2 MiB */
+#define CONFIG_FILE_MAX (8u << 20) /* the file for 200 machines takes 2 MiB */
 
 static char *path_of(const struct meshd_config *config)
 {
@@ -25,8 +25,8 @@ char *store_config_listen(const struct meshd_config *config, const char *overlay
 	return overlay ? xasprintf("[%s]:%d", overlay, STORE_PORT) : xstrdup(config->leaf_listen);
 }
 
-/* On an installed system the server and meshd have users of their own: both are in the group that
- * the directory gets. Elsewhere one user runs everything. */
+/* On an installed system the server and meshd run as separate users, both in the directory's group.
+ * Elsewhere one user runs everything. */
 static int make_directory(const struct meshd_config *config, const char *name, mode_t others)
 {
 	_cleanup_free_ char *path = xasprintf("%s/%s", config->daemon.run, name);
@@ -116,7 +116,7 @@ struct store_users {
 	struct projection *projection;
 	struct map members; /* machine → struct member */
 	char *admin_password;
-	bool changed; /* since the store was judged last */
+	bool changed; /* the members have changed since they were last applied */
 };
 
 static void on_entry(const char *subject, _unused_ uint64_t sequence, const char *data, size_t size,
@@ -130,11 +130,11 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 	if (!subject_match(SUBJECT_MEMBER, subject, &machine, NULL))
 		return;
 	if (data && codec_parse(&member_schema, data, size, CODEC_LENIENT, &member, &failure) < 0) {
-		log_warning("cannot decode the last entry on %s: %s; keeping the one before",
+		log_warning("cannot decode the last entry on %s: %s; keeping the previous one",
 			    subject, failure.message);
 		return;
 	}
-	/* The removal stays in force. */
+	/* Ignore a later record of a revoked machine; its removal stays in force. */
 	if (member && !member_is_revoked(member) &&
 	    revoked_has(users->meshd->revoked, machine, NULL)) {
 		member_free(member);
@@ -154,10 +154,11 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	bootstrap_poll_within(users->meshd, 0);
 }
 
-/* The server has no user for them any more, but does not close their connections. */
+/* Closes the connections of removed machines; the server drops their users on reload but leaves the
+ * connections open. */
 static void close_removed(const struct store_users *users)
 {
-	struct in6_addr *removed = NULL;
+	_cleanup_free_ struct in6_addr *removed = NULL;
 	size_t count = 0;
 	int closed;
 
@@ -175,14 +176,14 @@ static void close_removed(const struct store_users *users)
 	closed = count ? connections_close(removed, count, STORE_PORT) : 0;
 	if (closed < 0)
 		log_errno(LOG_WARNING, closed,
-			  "cannot close the connections of removed machines to the store; without "
-			  "answers they end after 6 s");
+			  "cannot close the connections of removed machines to the store; they "
+			  "time out after 6 s");
 	else if (closed)
 		log_notice("closed %d connections of removed machines to the store", closed);
-	free(removed);
 }
 
-/* `judged`: the member records can be trusted; otherwise the machines of the mesh are admitted. */
+/* If `judged` is set, the member records can be trusted; otherwise the peers of the mesh are
+ * used. */
 static int write_users(const struct store_users *users, bool judged)
 {
 	const struct meshd *meshd = users->meshd;

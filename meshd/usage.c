@@ -1,12 +1,14 @@
-/* Usage: store.usage reports how full each stream is, and the bytes of each namespace. The sizes
- * come from consumers that deliver headers only, so that no payload crosses the bus; the last heads
- * and route claims are read whole. No result is kept between two requests, but requests share one
- * that is under way. */
+/* Serves store.usage, which reports the size of each stream and namespace.
+ *
+ * The sizes come from consumers that deliver only headers, so no payload crosses the bus; only the
+ * last heads and route claims are read in full. Results are not cached, but concurrent requests
+ * share one measurement. */
 #include "meshd/meshd.h"
 
 /* --- gathering */
 
-#define GATHERED (STREAMS_COUNT + 1) /* every stream's sizes; heads and route claims */
+/* One follower per stream, plus one for heads and route claims. */
+#define GATHERED (STREAMS_COUNT + 1)
 
 struct gathering {
 	struct accounting *accounting;
@@ -35,7 +37,7 @@ void accounting_cancel(struct accounting *accounting)
 	free(accounting);
 }
 
-/* From the loop, never from inside a follower's callback. */
+/* Runs from the loop, never inside a follower's callback. */
 static void on_finish(void *userdata)
 {
 	struct accounting *accounting = userdata;
@@ -56,7 +58,7 @@ static void on_deadline(void *userdata)
 	struct accounting *accounting = userdata;
 
 	failure_set(&accounting->failure, FAILURE_TIMEOUT,
-		    "repeat the command; `ployzctl status` shows the store",
+		    "repeat the command; `ployzctl status` shows the state of the store",
 		    "cannot measure the usage of the store: not finished within %llu s",
 		    (unsigned long long)(USAGE_USEC / 1000000));
 	timer_arm(accounting->finish, 0);
@@ -70,12 +72,12 @@ static void on_size(const struct stream_entry *entry, void *userdata)
 		      entry->size);
 }
 
-/* An entry that cannot be decoded counts with its size alone. */
+/* An entry that cannot be decoded contributes only its size. */
 static void on_content(const struct stream_entry *entry, void *userdata)
 {
 	struct gathering *gathering = userdata;
 	struct account *account = gathering->accounting->account;
-	struct failure why = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	void *object = NULL;
 
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
@@ -88,7 +90,6 @@ static void on_content(const struct stream_entry *entry, void *userdata)
 		account_claim(account, entry->subject, ((const struct route_claim *)object)->ns);
 		codec_destroy(&route_claim_schema, object);
 	}
-	failure_clear(&why);
 }
 
 static void on_live(_unused_ uint64_t sequence, void *userdata)
@@ -110,15 +111,14 @@ static void on_lost(const struct failure *why, void *userdata)
 	timer_arm(accounting->finish, 0);
 }
 
-/* The counted stream does not exist any more. */
+/* The stream was replaced while it was being counted. */
 static void on_restart(void *userdata)
 {
-	struct failure why = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
 	failure_set(&why, FAILURE_STALE, "repeat the command",
 		    "cannot measure the usage of the store: a stream was created again");
 	on_lost(&why, userdata);
-	failure_clear(&why);
 }
 
 static const struct stream_follow_ops size_ops = {
@@ -171,7 +171,7 @@ struct accounting *accounting_start(struct meshd *meshd, accounting_fn fn, void 
 
 struct usage {
 	struct meshd *meshd;
-	struct bus_call **calls; /* that wait for it */
+	struct bus_call **calls; /* the requests that wait for the result */
 	size_t n_calls;
 	struct polling *polling;
 	struct accounting *accounting;
@@ -217,8 +217,9 @@ static void add_stream(struct store_usage *answer, enum streams_id id,
 	row->alarm = stream_refuses(id, stream);
 }
 
-static void on_polled(struct poll *poll, void *userdata)
+static void on_polled(struct poll *result, void *userdata)
 {
+	_cleanup_(poll_freep) struct poll *poll = result;
 	struct usage *usage = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
@@ -231,11 +232,10 @@ static void on_polled(struct poll *poll, void *userdata)
 			failure_copy(&failure, &poll->unanswered);
 		else
 			failure_set(&failure, FAILURE_NOT_FOUND,
-				    "`ployzctl status` shows the store",
+				    "`ployzctl status` shows the state of the store",
 				    "cannot measure the usage of the store: %s does not exist",
 				    streams_rows[i].name);
 	}
-	poll_free(poll);
 	if (failure_is_set(&failure))
 		finish(usage, &failure);
 	else

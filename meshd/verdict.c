@@ -1,5 +1,4 @@
-/* Verdict (pure): judges the store from its streams, this machine's marker and its local mirrors.
- */
+/* Checks the store's streams against this machine's marker and local mirrors (pure). */
 #include "meshd/meshd.h"
 
 const char *const store_state_names[] = {
@@ -58,7 +57,7 @@ bool stream_refuses(enum streams_id id, const struct polled_stream *stream)
 	return !streams_rows[id].discard_old && stream_alarm(stream->bytes, stream->max_bytes);
 }
 
-/* nats-server adds this to a stream's metadata from 2.11 on. */
+/* Since 2.11, nats-server adds this key to a stream's metadata. */
 static bool has_api_level(const struct polled_stream *stream)
 {
 	return json_object_get(json_object_get(stream->config, "metadata"), "_nats.level");
@@ -76,8 +75,8 @@ enum mirror_step mirror_decide(const struct polled_stream *mirror,
 		return empty ? MIRROR_CREATE : MIRROR_REBUILD;
 	if (mirror_outdated(mirror, marker))
 		return empty ? MIRROR_DELETE : MIRROR_REBUILD;
-	/* During an upgrade a mirror that is behind is kept: 2.10 could not read its replacement.
-	 */
+	/* During an upgrade, a stalled mirror is kept, because nats-server 2.10 could not read the
+	 * newer store's snapshot. */
 	if (stalled && !empty && (has_api_level(mirror) || !has_api_level(stream)))
 		return MIRROR_REBUILD;
 	return mirror->per_subject == per_subject ? MIRROR_LEAVE : MIRROR_UPDATE;
@@ -152,7 +151,7 @@ static size_t first_with(const struct poll *poll, enum poll_result result)
 	return i;
 }
 
-/* The first stream that is of another store, or STREAMS_COUNT. */
+/* The first stream that belongs to another store, or STREAMS_COUNT. */
 static size_t first_other(const struct poll *poll, const char *store)
 {
 	size_t i = 0;
@@ -163,7 +162,7 @@ static size_t first_other(const struct poll *poll, const char *store)
 	return i;
 }
 
-/* The first stream whose generation is not that of the first one, or STREAMS_COUNT. */
+/* The first stream whose generation differs from that of stream 0, or STREAMS_COUNT. */
 static size_t first_mixed(const struct poll *poll)
 {
 	size_t i = 0;
@@ -204,7 +203,7 @@ static struct store_verdict judge_unknown(const struct poll *poll)
 	return verdict_of(STORE_TAKE, 0, 0, 0);
 }
 
-/* Sequences and entries, within one generation. */
+/* Compares the sequences and entries within one generation. */
 static struct store_verdict judge_content(const struct marker *marker, const struct marker *known,
 					  const struct poll *poll)
 {
@@ -219,13 +218,13 @@ static struct store_verdict judge_content(const struct marker *marker, const str
 		const struct polled_stream *stream = &poll->store[i];
 		const struct seen *seen = &known->seen[i];
 
-		/* An empty stream keeps no time: what was in it has expired. */
+		/* An empty stream has no time to compare, because its entries have expired. */
 		if (stream->messages && stream->last_sequence == seen->sequence &&
 		    seen->time_usec && stream->last_time_usec != seen->time_usec)
 			return verdict_of(STORE_DIVERGED, i, seen->sequence, seen->sequence);
 	}
-	/* A mirror may have followed the store past that entry: only the marker knows what it was.
-	 */
+	/* A mirror may have followed the store past that entry, so only the marker still has its
+	 * original time. */
 	if (intent && marked->sequence && marked->sequence == intent->sequence &&
 	    intent->time_usec && marked->time_usec != intent->time_usec)
 		return verdict_of(STORE_DIVERGED, STREAMS_INTENT, intent->sequence,
@@ -242,7 +241,7 @@ struct store_verdict store_judge(const struct marker *marker, const struct marke
 
 	if (first_with(poll, POLL_UNANSWERED) < STREAMS_COUNT)
 		return verdict_of(STORE_UNREACHABLE, first_with(poll, POLL_UNANSWERED), 0, 0);
-	/* The streams of a request are created only where nothing speaks of another store. */
+	/* The requested streams are created only if there is no evidence of another store. */
 	if (!marker && request && (!known || streq(known->store, request->store)))
 		return judge_requested(request, poll);
 	if (!known)
@@ -266,7 +265,7 @@ struct store_verdict store_judge(const struct marker *marker, const struct marke
 	return verdict;
 }
 
-/* --- what is reported */
+/* --- error messages */
 
 void store_failure(const struct store_verdict *verdict, const struct marker *known,
 		   const struct init_request *request, const struct poll *poll, struct failure *ret)
@@ -278,8 +277,8 @@ void store_failure(const struct store_verdict *verdict, const struct marker *kno
 	switch (verdict->state) {
 	case STORE_FOREIGN:
 		failure_set(ret, FAILURE_REFUSED,
-			    "run `ployzctl store accept` to use the store that exists",
-			    "cannot initialise cluster %s: %s of store %s exists already",
+			    "run `ployzctl store accept` to use the existing store",
+			    "cannot initialise cluster %s: %s of store %s already exists",
 			    request->cluster, stream, id ? id : "(no id)");
 		return;
 	case STORE_MISSING:
@@ -289,10 +288,10 @@ void store_failure(const struct store_verdict *verdict, const struct marker *kno
 			    stream, (long long)known->seen[verdict->stream].sequence);
 		return;
 	case STORE_OTHER:
-		failure_set(
-			ret, FAILURE_REFUSED, ACCEPT_HINT,
-			"cannot use the store: %s belongs to store %s, this machine to store %s",
-			stream, id ? id : "(no id)", known ? known->store : "(none)");
+		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
+			    "cannot use the store: %s belongs to store %s, but this machine "
+			    "belongs to store %s",
+			    stream, id ? id : "(no id)", known ? known->store : "(none)");
 		return;
 	case STORE_MIXED:
 		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
@@ -329,7 +328,7 @@ void store_failure(const struct store_verdict *verdict, const struct marker *kno
 	}
 }
 
-/* --- the marker that follows */
+/* --- updating the marker */
 
 struct marker *store_mark(const struct marker *marker, const struct marker *known,
 			  const struct init_request *request, const struct poll *poll,
@@ -358,7 +357,7 @@ struct marker *store_mark(const struct marker *marker, const struct marker *know
 	return mark;
 }
 
-/* The id that other machines know, so that they follow an accepted store by themselves. */
+/* Prefers the id that other machines know, so that they follow the accepted store automatically. */
 const char *store_accept_id(const struct marker *known, const struct init_request *request,
 			    const struct poll *poll)
 {

@@ -1,5 +1,5 @@
-/* Watch: reports the results of a poll in log and status: how full each stream is, and how far each
- * local mirror is. */
+/* Reports the results of a poll in the log and the status: how full each stream is, and how far
+ * behind each local mirror is. */
 #include "meshd/meshd.h"
 
 static void report_usage(struct meshd *meshd, enum streams_id id)

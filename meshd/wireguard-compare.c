@@ -1,4 +1,5 @@
-/* WireGuard, compared (pure): wanted and actual device, merged in the order of the peers' keys. */
+/* Compares the wanted with the actual WireGuard device by merging their peers in key order
+ * (pure). */
 #include "meshd/mesh.h"
 
 typedef const struct wireguard_peer *peer_ref;
@@ -10,7 +11,7 @@ static int by_key(const void *a, const void *b)
 	return memcmp((*x)->key.bytes, (*y)->key.bytes, WIREGUARD_KEY_BYTES);
 }
 
-/* Owned by the caller. */
+/* Returns the device's peers sorted by key; the caller frees the array. */
 static peer_ref *sorted(const struct wireguard_device *device)
 {
 	peer_ref *refs = xcalloc(device->n_peers + 1, sizeof(*refs));
@@ -120,7 +121,7 @@ static void compare_peers(const struct wireguard_device *wanted,
 		else if (order > 0)
 			drop(changes, a[j++]);
 		else if (must_begin_again(w[i], a[j]))
-			drop(changes, a[j++]); /* and, in the next turn, add */
+			drop(changes, a[j++]); /* the next iteration adds it again */
 		else
 			update(changes, w[i++], a[j++]);
 	}

@@ -1,11 +1,11 @@
-/* WireGuard in the kernel: a device behind the generic netlink family `wireguard`. */
+/* Reads and configures a kernel WireGuard device through generic netlink. */
 #include "meshd/mesh.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/genetlink.h>
 #include <linux/wireguard.h>
 
-#define DUMPS_MAX 10 /* a list that changes while it is read is read again */
+#define DUMPS_MAX 10 /* attempts to dump a list that changes while it is read */
 
 static int on_family_value(const struct nlattr *attr, void *userdata)
 {
@@ -20,7 +20,7 @@ static int on_family(const struct nlmsghdr *header, void *userdata)
 	return mnl_attr_parse(header, sizeof(struct genlmsghdr), on_family_value, userdata);
 }
 
-/* The number that the kernel has given to the family. */
+/* Looks up the id of the generic netlink family `wireguard`. */
 static int find_family(const struct mnl_socket *socket, uint16_t *ret)
 {
 	char buffer[512];

@@ -1,5 +1,4 @@
-/* WireGuard over netlink (pure): the messages of the kernel's generic netlink family `wireguard`,
- * as linux/wireguard.h describes them. */
+/* Encodes and decodes the generic netlink messages that linux/wireguard.h describes (pure). */
 #include "meshd/mesh.h"
 
 #include <assert.h>
@@ -29,7 +28,9 @@ struct nlmsghdr *wireguard_encode_get(void *buffer, uint16_t family, const char 
 	return request(buffer, family, NLM_F_DUMP, WG_CMD_GET_DEVICE, device);
 }
 
-/* --- changes. Each put_ function gives false when the message has no room for its part. */
+/* --- encoding changes */
+
+/* Each put_ function returns false if its part does not fit into the message. */
 
 static void put_device(struct nlmsghdr *header, const struct wireguard_changes *changes)
 {
@@ -59,7 +60,7 @@ static bool put_prefix(struct nlmsghdr *header, size_t size, const struct prefix
 	return false;
 }
 
-/* What does not fit goes into the next message. */
+/* Addresses that do not fit are sent in the next message. */
 static bool put_allowed(struct nlmsghdr *header, size_t size, const struct wireguard_change *change,
 			size_t *at)
 {
@@ -151,8 +152,10 @@ struct nlmsghdr *wireguard_encode_set(void *buffer, size_t size, uint16_t family
 	return header;
 }
 
-/* --- the state of a device. Each function gets one attribute of its level; the lengths are the
- * kernel's, and are checked all the same. */
+/* --- decoding the state of a device */
+
+/* Each function handles one attribute at its nesting level. Lengths are checked although they come
+ * from the kernel. */
 
 static bool copy(const struct nlattr *attr, void *to, size_t size)
 {

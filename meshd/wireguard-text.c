@@ -1,5 +1,7 @@
-/* WireGuard as text (pure): the protocol of userspace programs, as www.wireguard.com/xplatform
- * describes it: lines of `key=value`, keys in hexadecimal, an empty line at the end. */
+/* Encodes and decodes the protocol of userspace WireGuard implementations (pure).
+ *
+ * As www.wireguard.com/xplatform describes, a message consists of `key=value` lines, with WireGuard
+ * keys in hexadecimal, and ends with an empty line. */
 #include "meshd/mesh.h"
 
 #include <errno.h>
@@ -67,7 +69,7 @@ char *wireguard_print_set(const struct wireguard_changes *changes)
 
 struct parsing {
 	struct wireguard_device *device;
-	struct wireguard_peer *peer; /* the last one; NULL: values are the device's */
+	struct wireguard_peer *peer; /* the current peer; NULL while reading the device's values */
 	int error;		     /* the errno that the program reports; -1: not yet */
 };
 

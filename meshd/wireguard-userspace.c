@@ -1,5 +1,5 @@
-/* WireGuard in a userspace program: a device behind the socket of wireguard-go, or of another
- * program with the same protocol. */
+/* Reads and configures a userspace WireGuard device through the socket of wireguard-go or a
+ * compatible program. */
 #include "meshd/mesh.h"
 
 #include <poll.h>
@@ -13,9 +13,10 @@
 #define SOCKET_PATH DIRECTORY "/%s.sock"
 /* The socket exists a moment before the program accepts connections. */
 #define ACCEPT_MS 20
-/* The program answers from its memory. One that does not is reported, and asked again later. */
+/* The program answers from memory, so the timeout is short. A timeout is reported, and the request
+ * is repeated later. */
 #define ANSWER_SECONDS 1
-#define ANSWER_MAX (4u << 20) /* 200 peers have 60 KiB */
+#define ANSWER_MAX (4u << 20) /* the answer for 200 peers takes 60 KiB */
 #define GET "get=1\n\n"
 
 static void closep(int *fd)
@@ -67,7 +68,7 @@ static int ask(const char *device, const char *request, struct strbuf *answer)
 			strbuf_add(answer, part, (size_t)n);
 		explicit_bzero(part, sizeof(part));
 	}
-	/* What an expired SO_RCVTIMEO gives. */
+	/* An expired SO_RCVTIMEO is reported as EAGAIN. */
 	return r == -EAGAIN ? -ETIMEDOUT : r;
 }
 
@@ -105,7 +106,7 @@ void wireguard_userspace_wait(const char *device, uint64_t usec)
 		if (fd >= 0)
 			return;
 		if (now + usec == end)
-			log_info("waiting for the program that makes %s", device);
+			log_info("waiting for the program that creates %s", device);
 		poll(&changed, 1, fd == -ECONNREFUSED ? ACCEPT_MS : (int)((end - now) / 1000 + 1));
 		while (read(events, unread, sizeof(unread)) > 0)
 			;

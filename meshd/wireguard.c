@@ -1,4 +1,4 @@
-/* WireGuard (pure): keys, prefixes, and the state of a device. */
+/* WireGuard keys, IP prefixes and the state of a device (pure). */
 #include "meshd/mesh.h"
 
 #include <arpa/inet.h>
@@ -6,7 +6,7 @@
 
 _Static_assert(WIREGUARD_KEY_BYTES == crypto_scalarmult_SCALARBYTES &&
 		       WIREGUARD_KEY_BYTES == crypto_scalarmult_BYTES,
-	       "WireGuard's keys are those of X25519");
+	       "WireGuard keys must be X25519 keys");
 
 void wireguard_key_make(struct wireguard_key *ret)
 {
@@ -142,7 +142,8 @@ struct wireguard_peer *wireguard_find(const struct wireguard_device *device,
 				      const struct wireguard_key *key)
 {
 	for (size_t i = 0; i < device->n_peers; i++)
-		if (memcmp(&device->peers[i].key, key, sizeof(*key)) == 0) /* public keys */
+		/* Public keys need no constant-time comparison. */
+		if (memcmp(&device->peers[i].key, key, sizeof(*key)) == 0)
 			return &device->peers[i];
 	return NULL;
 }

@@ -77,7 +77,7 @@ lock_pid=$started
 within 5 sh -c '! flock -n "$1" true' sh "$work/2/lib/meshd/lock"
 join 2 "$token"
 exits 6 'a meshd that runs'
-like "$err" 'meshd runs on this machine; run .systemctl stop ployz.target' '  is named'
+like "$err" 'meshd is running on this machine; run .systemctl stop ployz.target' '  is named'
 end_pid "$lock_pid"
 rm -r "$work/2/lib"
 
@@ -97,7 +97,7 @@ like "$(cat "$work/interrupted")" 'cannot join the cluster: interrupted; run the
 is "$(left 2)" '' '  nothing is left'
 ip link set port2 up
 end_pid "$meshd_pid"
-refused 'a stopped meshd there' 9 "$token" 'no answer to the request has come' 'that ployz-meshd runs'
+refused 'a stopped meshd there' 9 "$token" 'did not answer the request' 'that ployz-meshd is running'
 sed -i 's/"boot":"[^"]*"/"boot":"another"/g' "$state/guests.json"
 meshd_start
 ended() {

@@ -48,7 +48,7 @@ static void test_check(void)
 		{ &named, NULL, "this machine belongs to cluster east" },
 		{ &named, &request, "this machine belongs to cluster east" },
 		{ &unnamed, NULL, "this machine belongs to store " STORE },
-		{ NULL, &request, "the first one of cluster west" },
+		{ NULL, &request, "the first machine of cluster west" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

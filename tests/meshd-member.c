@@ -104,7 +104,7 @@ static const struct {
 	  "{'id':'ml','name':'liar','life_cycle':'removed','operator':'ada','why':'disk'}" },
 	{ "delta", MACHINE_REMOVED, false, NULL,
 	  "cannot find machine delta: no machine has this name or id; `ployzctl machine ls` lists "
-	  "them" },
+	  "the machines" },
 	{ "mx", MACHINE_DRAINING, false, NULL,
 	  "cannot decode the record of machine mx: not valid JSON at line 1, column 3: '[' or '{' "
 	  "expected near 'not'; check "
@@ -126,7 +126,7 @@ static const struct {
 	  "{'namespace':'more','services':[{'name':'a','slots':[{'slot':0,'instance':'i','machine':"
 	  "'mc'},{'slot':1,'instance':'j','machine':'mc'}]}]}",
 	  "cannot remove machine gamma: it has 2 instances of namespace more; deploy namespace "
-	  "more again, which moves them" },
+	  "more again to move them" },
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
 	  "cannot remove machine gamma: it has volume db of namespace more; use --force if "
@@ -137,7 +137,8 @@ static const struct {
 	  "'disk'}" },
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','open':{'deploy':'d7','epoch':1,'generation':1}}",
-	  "cannot remove machine gamma: deploy d7 of namespace more may use it; wait for its end, "
+	  "cannot remove machine gamma: deploy d7 of namespace more may use it; wait until it has "
+	  "finished, "
 	  "or run `ployzctl deploy sweep more`" },
 	{ "gamma", MACHINE_REMOVED, false, "[]",
 	  "cannot remove machine gamma: the entry of namespace more cannot be decoded; check that "
@@ -228,8 +229,8 @@ static const struct {
 	  "cannot put machine beta into region old: it does not exist; `ployzctl region set "
 	  "old compute` creates it" },
 	{ NULL, NULL, "Rack 1", NULL, NULL,
-	  "cannot put machine beta into zone 'Rack 1': not a valid name; use 1 to 63 of a-z, 0-9 "
-	  "and '-', a letter first" },
+	  "cannot put machine beta into zone 'Rack 1': not a valid name; use 1 to 63 characters "
+	  "from a-z, 0-9 and '-', starting with a letter" },
 	{ NULL, NULL, NULL, "gpu", "a100",
 	  "{'id':'mb','name':'beta','region':'eu','labels':{'disk':'ssd','gpu':'a100'},"
 	  "'life_cycle':'active','operator':'ada'}" },
@@ -240,9 +241,9 @@ static const struct {
 	  "{'id':'mb','name':'beta','region':'eu','life_cycle':'active','operator':'ada'}" },
 	{ NULL, NULL, NULL, "gpu", "", "same" },
 	{ NULL, NULL, NULL, "a b", "c",
-	  "cannot label machine beta: 'a b' is not a valid label; a key has 1 to 63 letters, "
-	  "digits "
-	  "and '-', '_', '.', '/', a value at most 255 bytes" },
+	  "cannot label machine beta: 'a b' is not a valid label; use a key of 1 to 63 letters, "
+	  "digits, "
+	  "'-', '_', '.' or '/', and a value of at most 255 bytes" },
 };
 
 static void test_sets(void)
@@ -306,11 +307,11 @@ static void test_regions(void)
 		  "--region REGION` moves it" },
 		{ "spare", -1, "{'name':'spare','role':'disabled','removed':true}" },
 		{ "old", -1,
-		  "cannot remove region old: it does not exist; `ployzctl region ls` lists "
-		  "them" },
+		  "cannot remove region old: it does not exist; `ployzctl region ls` lists the "
+		  "regions" },
 		{ "asia", -1,
-		  "cannot remove region asia: it does not exist; `ployzctl region ls` lists "
-		  "them" },
+		  "cannot remove region asia: it does not exist; `ployzctl region ls` lists the "
+		  "regions" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

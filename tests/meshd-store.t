@@ -16,7 +16,7 @@ status
 unlike "$(cat "$work/meshd.log")" ': ready' 'is not ready'
 store_start
 ok 'until the store answers' within 30 says ': ready'
-like "$(sed '/: ready/q' "$work/meshd.log")" 'operator .* may do everything' 'and has the first operator'
+like "$(sed '/: ready/q' "$work/meshd.log")" 'operator .* has full access' 'and has the first operator'
 meshd_restart
 ok 'a cluster' within 10 says ': ready'
 as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","release":1}' 0 >/dev/null
@@ -132,7 +132,7 @@ store_start
 within 15 linked
 as admin streams 1 stranger 1
 meshd_start
-errs other "PLOYZ_INTENT belongs to store stranger, this machine to store $request"
+errs other "PLOYZ_INTENT belongs to store stranger, but this machine belongs to store $request"
 accepts 5
 
 # A lower generation, and an accept that was interrupted.
@@ -182,7 +182,7 @@ done
 prepare --init fresh
 meshd_start
 ok 'init finds a store that exists' within 10 \
-	says "cannot initialise cluster fresh: PLOYZ_INTENT of store $request exists already.*store accept"
+	says "cannot initialise cluster fresh: PLOYZ_INTENT of store $request already exists.*store accept"
 status
 is "$(json '$j->{ok}{store}{state}')" foreign 'the status says so'
 ask store.accept '{}'

@@ -232,17 +232,19 @@ static void test_texts(void)
 		{ NULL, NULL, "", "cannot find a cluster: PLOYZ_INTENT does not exist",
 		  "ployzctl init NAME" },
 		{ NULL, "s", "all=t:1:9",
-		  "cannot initialise cluster prod: PLOYZ_INTENT of store t exists already",
+		  "cannot initialise cluster prod: PLOYZ_INTENT of store t already exists",
 		  "store accept" },
 		{ "s:1 intent=7@3", NULL, "",
 		  "cannot use the store: PLOYZ_INTENT does not exist, but this machine has seen "
 		  "its entry 7",
 		  "store accept" },
 		{ "s:1", NULL, "all=t:1:0",
-		  "cannot use the store: PLOYZ_INTENT belongs to store t, this machine to store s",
+		  "cannot use the store: PLOYZ_INTENT belongs to store t, but this machine belongs "
+		  "to store s",
 		  "store accept" },
 		{ "s:1", NULL, "all=none:0:0",
-		  "cannot use the store: PLOYZ_INTENT belongs to store (no id), this machine to "
+		  "cannot use the store: PLOYZ_INTENT belongs to store (no id), but this machine "
+		  "belongs to "
 		  "store s",
 		  "store accept" },
 		{ "s:1", NULL, "all=s:1:0 facts=s:2:0",

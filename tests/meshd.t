@@ -27,10 +27,10 @@ exits 1 'one that is something else'
 ok 'nothing was written' test ! -e "$credentials"
 prepare --bus nats://192.0.2.1:4222
 exits 1 'a local bus that is not local'
-like "$err" '192\.0\.2\.1.*loopback.*change --bus' 'is named'
+like "$err" '192\.0\.2\.1.*loopback.*set --bus' 'is named'
 prepare --store-listen 192.0.2.1:424
 exits 1 'a store that anybody may administer from elsewhere'
-like "$err" '192\.0\.2\.1.*loopback.*change --store-listen' 'is named'
+like "$err" '192\.0\.2\.1.*loopback.*set --store-listen' 'is named'
 prepare --subnet 192.168.0.0/16
 exits 1 'a subnet outside 10.0.0.0/8'
 like "$err" '192\.168\.0\.0/16' 'is named'
@@ -72,7 +72,7 @@ ok 'no state without --init' test ! -e "$state"
 meshd_start
 ok 'waits for the bus' within 5 says 'retrying until it answers'
 local_start
-ok 'reports a store that does not answer' within 10 says 'cannot reach the store: .*retrying, running containers continue'
+ok 'reports a store that does not answer' within 10 says 'cannot reach the store: .*retrying, running containers are not affected'
 ok 'and is ready all the same' within 5 says ': ready'
 status
 is "$(json '$j->{ok}{store}{state}')" unreachable 'the status says so'

@@ -50,7 +50,7 @@ printf 'bus = %s\nmachine = %s\n' "$url" "$machine" >>"$ada"
 local_start
 store_start
 meshd_start
-ok 'meshd writes the record' within 20 says 'operator ada-lovelace may do everything'
+ok 'meshd writes the record' within 20 says 'operator ada-lovelace has full access'
 ok 'and the local mirrors' within 10 says ': ready'
 daemon_start leased
 daemon_start placerd
@@ -210,6 +210,6 @@ accepted() {
 	[ "$code" -eq 0 ]
 }
 ok 'the first operator accepts a store that has lost everything' within 30 accepted
-ok 'and is in it again' within 20 says 'operator ada-lovelace may do everything'
+ok 'and is in it again' within 20 says 'operator ada-lovelace has full access'
 
 done_testing

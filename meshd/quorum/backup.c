@@ -1,4 +1,4 @@
-/* Backup: the requests with which ployzctl fetches snapshots of the streams, and uploads them. */
+/* Serves the requests with which ployzctl downloads and uploads snapshots of the streams. */
 #include "meshd/meshd.h"
 
 #define CONFIGURATION_MAX (64u * 1024)
@@ -122,7 +122,7 @@ static int take_chunk(struct seating *seating, const struct upload_request *uplo
 	r = fd_write(saved->fd, bytes, size);
 	if (r < 0) {
 		saved_free(saved);
-		return failure_set(failure, FAILURE_FAILED, "free space there",
+		return failure_set(failure, FAILURE_FAILED, "free space on that disk",
 				   "cannot upload %s to %s: %s", upload->part,
 				   seating->meshd->config->daemon.state, strerror(-r));
 	}

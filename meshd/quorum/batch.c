@@ -1,4 +1,4 @@
-/* Batch: requests to machines and servers that are sent at once and awaited together. */
+/* Sends several requests to machines and servers at once and waits for all of them. */
 #include "meshd/meshd.h"
 
 struct batch *batch_new(struct meshd *meshd, loop_fn done, void *userdata)

@@ -1,10 +1,10 @@
-/* Change: the lists of steps, and the dispatcher that executes them. */
+/* The list of steps for each kind of quorum change, and the dispatcher that executes them. */
 #include "meshd/quorum/change.h"
 
 #include <unistd.h>
 
-#define REPEAT_USEC 100000ull	    /* between two attempts of a step … */
-#define REPEAT_SLOW_USEC 1000000ull /* … and once it has taken STEP_USEC */
+#define REPEAT_USEC 100000ull	    /* interval between attempts of a step */
+#define REPEAT_SLOW_USEC 1000000ull /* interval once the step has taken STEP_USEC */
 #define ELECTION_ASK_USEC 250000ull
 
 /* clang-format off */
@@ -43,7 +43,7 @@ static const struct step *const nothing[] = { NULL };
 
 static const struct {
 	const struct step *const *steps, *const *undo;
-	const char *hint; /* after a failure */
+	const char *hint; /* shown after a failure */
 } methods[] = {
 	[METHOD_MIGRATION] = { migration, undo_migration,
 			       "the store is unchanged; fix the cause and repeat the command" },
@@ -117,7 +117,7 @@ static bool has_own_hint(const struct failure *why)
 	return why->hint && (why->code == FAILURE_LEASE_HELD || why->code == FAILURE_INVALID);
 }
 
-/* The first failure is the one that is reported. */
+/* Only the first failure is reported. */
 static void fail(struct change *change, const char *what, const struct step *const *undo)
 {
 	struct quorum_change *record = change->record;
@@ -202,8 +202,8 @@ static bool is_stopped(struct change *change)
 	return true;
 }
 
-/* A Raft group drops requests during an election, and writers wait for these steps. So their
- * time limit is short at first, and grows for servers that are slow. */
+/* A Raft group drops requests during an election, and writers are blocked during these steps. The
+ * timeout therefore starts short and grows, to allow for slow servers. */
 static uint64_t election_usec(const struct change *change)
 {
 	uint64_t usec = ELECTION_ASK_USEC + (boot_now_usec() - change->began) / 8;
@@ -275,7 +275,7 @@ static bool replaces_empty_store(const struct meshd *meshd, const struct quorum_
 	       !meshd->marker->seen[STREAMS_MANIFESTS].sequence;
 }
 
-/* A change that has failed may wait for a store that never returns: a recovery replaces it. */
+/* A failed change may wait forever for a store that never returns, so a recovery may replace it. */
 static int check_order(const struct meshd *meshd, const struct quorum_order *order,
 		       struct failure *failure)
 {
@@ -283,10 +283,12 @@ static int check_order(const struct meshd *meshd, const struct quorum_order *ord
 
 	if (seating->note->order &&
 	    !(order->method == METHOD_RECOVERY && seating->change->record->error))
-		return failure_set(failure, FAILURE_STALE, "repeat the command when it has ended",
+		return failure_set(failure, FAILURE_STALE,
+				   "repeat the command when it has finished",
 				   "cannot change the quorum: another change is running");
 	if (meshd->compaction || meshd->accepting)
-		return failure_set(failure, FAILURE_STALE, "repeat the command when it has ended",
+		return failure_set(failure, FAILURE_STALE,
+				   "repeat the command when it has finished",
 				   "cannot change the quorum: `store %s` is running",
 				   meshd->accepting ? "accept" : "compact");
 	if (!meshd->marker || !streq(order->next->store, meshd->marker->store))

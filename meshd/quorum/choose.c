@@ -1,4 +1,4 @@
-/* Choose (pure): the change of the quorum that fulfils a request, or why there is none. */
+/* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
 #include "meshd/meshd.h"
 
 /* A machine may report any generation; one that is further ahead than this is ignored. */
@@ -8,7 +8,7 @@ struct choice {
 	struct quorum_plan *plan;
 	const struct quorum_request *request;
 	const struct probed_machine *self;
-	const struct probed_machine *named; /* by the request, or NULL */
+	const struct probed_machine *named; /* the machine named in the request, or NULL */
 	struct quorum *next;
 	char *what; /* completes "cannot …" */
 	struct failure *failure;
@@ -28,7 +28,7 @@ static int refuse(struct choice *choice, enum failure_code code, const char *hin
 	return failure_set(choice->failure, code, hint, "cannot %s: %s", choice->what, reason);
 }
 
-/* NULL: the machine does not answer. */
+/* Returns NULL if the machine did not answer. */
 static const struct store_probe *probe_of(const struct quorum_plan *plan, const char *machine)
 {
 	const struct probed_machine *view = quorum_plan_machine(plan, machine);
@@ -36,7 +36,7 @@ static const struct store_probe *probe_of(const struct quorum_plan *plan, const 
 	return view ? view->probe : NULL;
 }
 
-/* The first seat that answers and stays, or NULL. */
+/* Returns the first current seat that answers and remains in `quorum`, or NULL. */
 static const char *first_answering(const struct quorum_plan *plan, const struct quorum *quorum)
 {
 	for (size_t i = 0; i < quorum->n_seats; i++)
@@ -90,7 +90,7 @@ static char *obstacle(const struct quorum_plan *plan, const struct probed_machin
 	return NULL;
 }
 
-/* Why the machine gets a seat alongside those of `quorum` only with --force, or NULL. */
+/* Why the machine needs --force to get a seat alongside those of `quorum`, or NULL. */
 static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
 		       const struct probed_machine *view)
 {
@@ -159,7 +159,7 @@ static int refuse_candidates(struct choice *choice, bool force_helps)
 				      view->unfit);
 	}
 	if (!why.size && strv_count(choice->request->with))
-		return refuse(choice, FAILURE_REFUSED, "name more of them, or omit --with",
+		return refuse(choice, FAILURE_REFUSED, "name more machines, or omit --with",
 			      "--with names too few machines that have no store");
 	if (!why.size)
 		return refuse(choice, FAILURE_REFUSED,
@@ -187,7 +187,7 @@ static int add_seats(struct choice *choice, size_t count)
 	return 0;
 }
 
-/* --- the seats that stay */
+/* --- the seats that are kept */
 
 static int merit(const struct choice *choice, const struct seat *seat)
 {
@@ -249,7 +249,7 @@ static struct quorum_order *make_order(struct choice *choice, enum quorum_method
 	order->coordinator = xstrdup(coordinator);
 	order->revision = current->revision;
 	order->next = next;
-	/* The revision in between is that of note_transition. */
+	/* The revision in between is used by note_transition(). */
 	next->revision = current->revision + 2;
 	if (method == METHOD_MIGRATION || method == METHOD_RECOVERY) {
 		next->generation = highest_generation(choice) + 1;
@@ -277,7 +277,7 @@ static int refuse_silent_seats(struct choice *choice)
 		      "meshd does not answer on the machines that run the store");
 }
 
-/* `count` seats, none of them on the machine `except` (may be NULL). */
+/* Chooses `count` seats, none of them on the machine `except` (may be NULL). */
 static int choose_seats(struct choice *choice, size_t count, const char *except)
 {
 	const struct quorum *current = choice->plan->current;
@@ -362,7 +362,7 @@ static int choose_step_down(struct choice *choice)
 
 /* --- recovery */
 
-/* `hint` is the next step while the store has a quorum. */
+/* Refuses unless the store is lost; `hint` is the next step if it still has a quorum. */
 static int require_lost(struct choice *choice, const char *hint)
 {
 	const struct quorum_plan *plan = choice->plan;
@@ -395,7 +395,8 @@ static bool is_empty(const struct quorum_plan *plan)
 	       !plan->streams[STREAMS_SECRETS].sequence;
 }
 
-/* A backup replaces its own store if that is lost, or an empty one of the same name. */
+/* A backup may replace the store that it was made from, if that is lost, or an empty store of a
+ * cluster with the same name. */
 static int require_replaceable(struct choice *choice, const struct backup_ref *backup)
 {
 	const struct quorum_plan *plan = choice->plan;
@@ -405,9 +406,10 @@ static int require_replaceable(struct choice *choice, const struct backup_ref *b
 	if (streq(backup->store, plan->store))
 		return require_lost(choice, hint);
 	if (!streq(backup->cluster, plan->cluster))
-		return refuse(choice, FAILURE_REFUSED, hint,
-			      "the backup belongs to cluster %s, and this machine to cluster %s",
-			      backup->cluster, plan->cluster ? plan->cluster : "(unknown)");
+		return refuse(
+			choice, FAILURE_REFUSED, hint,
+			"the backup belongs to cluster %s, but this machine belongs to cluster %s",
+			backup->cluster, plan->cluster ? plan->cluster : "(unknown)");
 	if (!is_empty(plan))
 		return refuse(
 			choice, FAILURE_REFUSED, hint,
@@ -469,7 +471,7 @@ static int choose_recover(struct choice *choice)
 	return 0;
 }
 
-/* --- */
+/* --- entry points */
 
 static int choose_nothing(struct choice *choice)
 {

@@ -1,10 +1,10 @@
-/* Direct: requests to the meshd of another machine, over the mesh and without the bus.
+/* Sends requests to meshd on another machine over the mesh, without the bus.
  *
- * A TCP connection carries one request and one answer. Each is a length (4 bytes, big endian), a
- * nonce and a crypto_secretbox of JSON: {"verb", "body"}, then {"ok"} or {"code", "message",
- * "hint"}. WireGuard proves only which machine a connection comes from. The keys prove that it is
- * meshd and not another program there: they are derived from the two machines' keys in the mesh,
- * and the key of an answer also depends on the request's nonce. */
+ * A TCP connection carries one request and one answer. Each consists of a length (4 bytes, big
+ * endian), a nonce and a crypto_secretbox of JSON: {"verb", "body"} for the request, and {"ok"} or
+ * {"code", "message", "hint"} for the answer. WireGuard authenticates only the machine; the
+ * encryption keys prove that the sender is its meshd and not another program. They are derived from
+ * the two machines' WireGuard keys, and the answer's key also depends on the request's nonce. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -24,7 +24,7 @@ struct channel {
 	sd_event_source *source;
 	struct timer *timer;
 	struct strbuf in, out;
-	unsigned char key[crypto_secretbox_KEYBYTES]; /* of the next frame */
+	unsigned char key[crypto_secretbox_KEYBYTES]; /* key for the next frame */
 };
 struct direct {
 	struct meshd *meshd;
@@ -53,7 +53,8 @@ struct direct_request {
 
 /* --- frames */
 
-/* The key of requests between this machine and a peer, in one direction. 0 or -EINVAL. */
+/* Derives the key for requests between this machine and a peer, in one direction. Returns 0 or
+ * -EINVAL. */
 static int channel_key(struct channel *channel, const struct mesh *mesh, const struct contact *peer,
 		       bool outgoing)
 {
@@ -75,7 +76,7 @@ static void advance_key(struct channel *channel, const unsigned char *nonce)
 			   sizeof(channel->key));
 }
 
-/* Takes `json` over. */
+/* Takes ownership of `json`. */
 static void channel_queue(struct channel *channel, json_t *json)
 {
 	_cleanup_free_ char *text = json_text(json);
@@ -94,7 +95,7 @@ static void channel_queue(struct channel *channel, json_t *json)
 	sd_event_source_set_io_events(channel->source, EPOLLOUT);
 }
 
-/* 1: everything is sent; 0: not yet; or a negative errno. */
+/* Returns 1 when everything has been sent, 0 if data remains, or a negative errno. */
 static int channel_send(struct channel *channel)
 {
 	ssize_t n = send(channel->fd, channel->out.text, channel->out.size, MSG_NOSIGNAL);
@@ -121,7 +122,8 @@ static json_t *open_frame(struct channel *channel)
 	return json_bounded(text, size, 0, NULL);
 }
 
-/* 1 with *ret: the frame is complete; 0: not yet; or a negative errno. */
+/* Returns 1 with *ret set when the frame is complete, 0 if more data is needed, or a negative
+ * errno. */
 static int channel_receive(struct channel *channel, size_t max, json_t **ret)
 {
 	char part[32768];
@@ -225,7 +227,7 @@ static void dispatch(struct direct_call *call, const json_t *json)
 		if (streq(call->direct->endpoints[i].name, verb))
 			call->endpoint = &call->direct->endpoints[i];
 	if (!call->endpoint)
-		direct_call_refuse(call, "meshd " PLOYZ_VERSION " does not know the request");
+		direct_call_refuse(call, "meshd " PLOYZ_VERSION " does not support the request");
 	else if (codec_decode_new(call->endpoint->request, json_object_get(json, "body"),
 				  CODEC_LENIENT, &call->request, &failure) < 0)
 		direct_call_end(call, &failure, NULL);
@@ -233,8 +235,8 @@ static void dispatch(struct direct_call *call, const json_t *json)
 		call->endpoint->handler(call->direct->meshd, call, call->request);
 }
 
-/* Once the request is complete, further bytes are an error; so is the end of the connection, with
- * which the sender cancels. */
+/* After a complete request, further bytes are an error, and closing the connection cancels the
+ * call. */
 static int on_call(_unused_ sd_event_source *source, _unused_ int fd, _unused_ uint32_t revents,
 		   void *userdata)
 {
@@ -250,7 +252,7 @@ static int on_call(_unused_ sd_event_source *source, _unused_ int fd, _unused_ u
 	return 0;
 }
 
-/* Takes `fd` over. `peer` NULL: the call is this meshd's own. */
+/* Takes ownership of `fd`. `peer` is NULL for a call from this meshd to itself. */
 static void call_new(struct direct *direct, int fd, const struct contact *peer)
 {
 	struct meshd *meshd = direct->meshd;
@@ -311,7 +313,8 @@ static int on_connection(_unused_ sd_event_source *source, int listener, _unused
 	return 0;
 }
 
-/* A socket on this machine's address in the mesh, which the device may not have yet. */
+/* Opens a socket bound to this machine's overlay address, even if the device does not have that
+ * address yet. */
 static int open_socket(const struct mesh *mesh, uint16_t port)
 {
 	const int on = 1;
@@ -418,7 +421,8 @@ static int on_request(_unused_ sd_event_source *source, _unused_ int fd, _unused
 	return 0;
 }
 
-/* Both ends have a key of zeros: no other process has access to the pair. */
+/* Both ends use an all-zero key, which is safe because no other process can access the socket
+ * pair. */
 static int connect_self(struct direct *direct, struct channel *channel)
 {
 	int pair[2];

@@ -1,5 +1,5 @@
-/* Load: fills the store of the next generation on this machine with a stream that some machine has
- * saved, and writes the store's files to the disk. */
+/* Loads a stream's snapshot into this machine's store of the next generation, and flushes the
+ * store's files to disk. */
 #include "meshd/meshd.h"
 
 #include <fcntl.h>
@@ -61,7 +61,7 @@ static void on_restored(const struct failure *failure, json_t *state, void *user
 	direct_call_end(loading->call, failure, &view);
 }
 
-/* A failure after which the request may be repeated: no restore has begun. */
+/* Reports a failure before the restore began, after which the request may be repeated. */
 static void fail_early(struct loading *loading, const struct failure *failure)
 {
 	struct failure early = *failure;
@@ -169,12 +169,14 @@ void load_serve(struct meshd *meshd, struct direct_call *call, const void *reque
 		read_more(loading);
 }
 
-/* --- nats-server does not sync the files of a restored stream, and meshd cannot open them. It
- * syncs their file system, in a thread because that may take seconds. */
+/* --- flushing */
+
+/* nats-server does not sync the files of a restored stream, and meshd cannot open them. meshd
+ * therefore syncs their file system, in a thread because that may take seconds. */
 
 struct flush {
 	int directory; /* -1: all file systems */
-	int result;    /* socket that gets the errno */
+	int result;    /* socket to which the errno is sent */
 };
 
 static void *flush_thread(void *userdata)
@@ -216,7 +218,7 @@ static void release_source(void *source)
 	sd_event_source_disable_unref(source);
 }
 
-/* Takes `result` over. 0 or an errno. */
+/* Takes ownership of `result`. Returns 0 or a positive errno. */
 static int start_flush(const char *directory, int result)
 {
 	struct flush *flush = xmalloc(sizeof(*flush));

@@ -1,4 +1,5 @@
-/* Note (pure): what a machine knows of the quorum, and what it accepts from other machines. */
+/* Maintains the note, a machine's saved knowledge of the quorum, and decides which updates from
+ * other machines it accepts (pure). */
 #include "meshd/meshd.h"
 
 static const struct codec_field quorum_note_fields[] = {
@@ -90,7 +91,8 @@ void note_announce(struct quorum_note *note, const struct quorum *next, const ch
 {
 	note_withdraw(note);
 	note->next = codec_copy(&quorum_schema, next);
-	/* With the signature, any machine could present it to the others as decided. */
+	/* Drop the signature, with which any machine could present this quorum as already
+	 * decided. */
 	free(steal(note->next->signature));
 	note->coordinator = xstrdup(coordinator);
 	note->announced = MAX2(note->announced, next->generation);
@@ -155,8 +157,8 @@ static bool merge_current(struct quorum_note *note, const struct map *operators,
 	return true;
 }
 
-/* Nobody signs the quorum that follows a join. A machine that has also missed the change before it
- * learns from that one which machines have a seat. */
+/* The quorum that results from a join is unsigned. A machine that has also missed the preceding
+ * change first uses that signed quorum to learn which machines have a seat. */
 static bool merge_quorums(struct quorum_note *note, const char *store, const struct map *operators,
 			  const char *from, const struct quorum_sync *sync)
 {
@@ -196,16 +198,17 @@ bool note_merge(struct quorum_note *note, const char *store, const struct map *o
 		note->unsynced = note->next && sync->unsynced;
 		return true;
 	}
-	/* Only in this direction: a late message must not undo it. */
+	/* `unsynced` can only be cleared here, so that a late message cannot set it again. */
 	if (!note->unsynced || sync->unsynced || !streq(from, note->coordinator))
 		return changed;
 	note->unsynced = false;
 	return true;
 }
 
-/* --- what follows from a quorum */
+/* --- consequences of a quorum */
 
-/* The revision does not suffice: a recovery on a machine that has missed a change reuses one. */
+/* Comparing revisions is not enough, because a recovery on a machine that has missed a change
+ * reuses a revision. */
 bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
 		     int64_t generation)
 {
@@ -238,7 +241,7 @@ char *note_rules(const char *device, const char *overlay, const struct quorum *q
 {
 	struct strbuf out = STRBUF_INIT;
 
-	/* Adding the table first lets its removal succeed where there is none. */
+	/* Declaring the table first lets the deletion succeed even if the table did not exist. */
 	strbuf_printf(&out, "table inet %s-stores\ndelete table inet %s-stores\n", device, device);
 	if (!quorum)
 		return strbuf_steal(&out);

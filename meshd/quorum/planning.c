@@ -1,17 +1,20 @@
-/* Planning: meshd.quorum.plan asks every machine and the store, and choose.c decides.
- * meshd.quorum.progress asks the coordinator of a change. */
+/* Serves meshd.quorum.plan and meshd.quorum.progress.
+ *
+ * For a plan, every machine and the store are queried, and choose.c decides. Progress is requested
+ * from the coordinator of the change. */
 #include "meshd/quorum/change.h"
 
 #define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
-/* Concurrent calls per verb. Any operator may send them, and changes need the same connections. */
+/* Limit on concurrent calls per verb. Any operator may send them, and they share the direct
+ * connections with quorum changes. */
 #define REQUESTS_MAX 8
 
 struct planning {
 	LIST_ENTRY(planning) entry;
 	struct meshd *meshd;
-	struct bus_call *call; /* NULL: a join has requested the plan, and it is executed */
-	char *operator_;       /* who invited that machine */
+	struct bus_call *call; /* NULL: a join requested the plan, which is executed at once */
+	char *operator_;       /* the operator who invited the joining machine */
 	uint64_t began;	       /* boot time */
 	struct timer *timer;
 	struct batch *batch;
@@ -58,7 +61,7 @@ static void planning_end(struct planning *planning, const struct failure *failur
 	planning_free(planning);
 }
 
-/* Refuses the call if too many of its verb are running. */
+/* Refuses the call if too many calls with the same verb are running. */
 static bool admit(const struct meshd *meshd, struct bus_call *call)
 {
 	enum subject_id subject = bus_call_subject(call);
@@ -81,7 +84,7 @@ void planning_free_all(struct seating *seating)
 		planning_free(LIST_FIRST(&seating->plannings));
 }
 
-/* --- the answers as a plan */
+/* --- building the plan from the answers */
 
 static void add_machine(struct quorum_plan *plan, const struct planning *planning,
 			const char *machine, const char *name)
@@ -143,7 +146,7 @@ static struct quorum_plan *observed(const struct planning *planning)
 	return plan;
 }
 
-/* Adds what choose.c leaves out: random ids, and how the seats are reached. */
+/* Adds what choose.c leaves out: random ids, and the seats' keys and endpoints. */
 static void complete(struct quorum_order *order, const struct meshd *meshd)
 {
 	const struct mesh *mesh = meshd->mesh;
@@ -187,7 +190,7 @@ static void decide(struct planning *planning)
 	planning_end(planning, r < 0 ? &failure : NULL, plan);
 }
 
-/* With old member records, a machine that was just removed could get a seat. */
+/* With outdated member records, a machine that was just removed could get a seat. */
 static bool lacks_members(const struct planning *planning)
 {
 	const struct meshd *meshd = planning->meshd;
@@ -255,7 +258,7 @@ void planning_grow(struct meshd *meshd, const char *operator_)
 		observe(meshd, NULL)->operator_ = xstrdup(operator_);
 }
 
-/* From the admission of a machine until the end of the migration that its join starts. */
+/* True from the admission of a machine until the end of the migration that its join starts. */
 static bool is_growing(const struct seating *seating)
 {
 	const struct guests *guests = invites_guests(seating->meshd);

@@ -1,8 +1,8 @@
-/* Ports: reserves the ports of the store in the packet filter.
+/* Reserves the ports of the store in the packet filter.
  *
- * Any user can listen on them while no store runs, and nats-server trusts what it connects to: it
- * sends the password of the routes, and accepts every message. Each machine has these rules,
- * because others may learn of its seat before it does. */
+ * Without these rules, any user could listen on the ports while no store runs. nats-server trusts
+ * whatever it connects to: it sends the route password and accepts every message. Every machine has
+ * the rules, because others may learn of its seat before it does. */
 #include "meshd/meshd.h"
 
 #include <pwd.h>
@@ -16,7 +16,7 @@ static uid_t store_user(void)
 	return user ? user->pw_uid : geteuid();
 }
 
-/* A SYN cookie has no owner, and is dropped too. */
+/* A SYN-ACK that carries a SYN cookie has no owning socket, so it is dropped too. */
 static char *port_rules(const struct mesh *mesh)
 {
 	const char *device = mesh->device.name;

@@ -1,4 +1,4 @@
-/* Probe: what this machine reports about itself before the quorum changes. */
+/* Reports this machine's state for the planning of a quorum change. */
 #include "meshd/meshd.h"
 
 #include <sys/statvfs.h>
@@ -82,8 +82,9 @@ static void add_mirrors(struct store_probe *probe, const struct poll *poll, cons
 	}
 }
 
-static void on_polled(struct poll *poll, void *userdata)
+static void on_polled(struct poll *result, void *userdata)
 {
+	_cleanup_(poll_freep) struct poll *poll = result;
 	struct probing *probing = userdata;
 	struct meshd *meshd = probing->meshd;
 	const struct quorum_note *note = meshd->seating->note;
@@ -106,14 +107,14 @@ static void on_polled(struct poll *poll, void *userdata)
 	if (meshd->unreachable.since)
 		probe->silent_usec = (int64_t)(boot_now_usec() - meshd->unreachable.since);
 	add_mirrors(probe, poll, known->store);
-	poll_free(poll);
 	if (!probe->usable && last && !attaches)
 		read_recent(probing);
 	else
 		on_live(0, probing);
 }
 
-/* A machine that has never had a store lacks its directory. */
+/* A machine that has never had a store has no store directory, so the state directory is used
+ * instead. */
 static uint64_t free_bytes(const struct meshd_config *config)
 {
 	struct statvfs disk;
@@ -132,7 +133,7 @@ void probe_serve(struct meshd *meshd, struct direct_call *call, _unused_ const v
 	    bus_server_version(meshd->config->daemon.bus, ADMIN_CONNECT_USEC, &version, NULL) < 0) {
 		direct_call_refuse(call, "%s",
 				   meshd->marker ? "the local bus does not answer"
-						 : "it belongs to no cluster yet");
+						 : "it does not belong to a cluster yet");
 		return;
 	}
 	probing = xcalloc(1, sizeof(*probing));

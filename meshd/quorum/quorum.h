@@ -1,10 +1,10 @@
-/* Quorum: which machines run the store, and how that changes.
+/* Determines which machines run the store (the seats of the quorum), and changes that set.
  *
- * A change between three and five stores, or of one of their machines, adds servers to the running
- * ones and removes others. Every other change is a migration to the next generation. One side of a
- * migration is always a single store, and its machine is the coordinator: it alone decides, by one
- * write of its note. That costs no availability, because the cluster depends on this machine just
- * before or just after the migration anyway. */
+ * Changing between three and five stores, or replacing one of them, adds servers to the running
+ * cluster and removes others. Every other change is a migration to the next generation. One side of
+ * a migration is always a single store, and its machine is the coordinator: it alone decides the
+ * outcome, with one write of its note. This costs no availability, because the cluster depends on
+ * this machine just before or just after the migration anyway. */
 #ifndef PLOYZ_MESHD_QUORUM_H
 #define PLOYZ_MESHD_QUORUM_H
 
@@ -18,50 +18,52 @@ struct meshd;
 struct meshd_config;
 struct mesh_peers;
 
-/* TCP ports on a machine's address in the mesh. */
-#define ROUTE_PORT 6222	 /* of a store, for the other stores */
-#define DIRECT_PORT 7421 /* of meshd, for other meshds */
+/* TCP ports on a machine's overlay address. */
+#define ROUTE_PORT 6222	 /* on which a store accepts routes from other stores */
+#define DIRECT_PORT 7421 /* on which meshd accepts direct requests */
 
-#define DIRECT_USEC 2000000ull	   /* an answer that needs no server */
-#define PROBE_USEC 8000000ull	   /* an answer that needs a poll of mirrors and store */
-#define TRANSFER_USEC 120000000ull /* a whole stream */
+#define DIRECT_USEC 2000000ull	   /* time limit for an answer that needs no server */
+#define PROBE_USEC 8000000ull	   /* time limit for an answer that polls mirrors and store */
+#define TRANSFER_USEC 120000000ull /* time limit for transferring a whole stream */
 
-/* --- note.c: pure. What a machine knows of the quorum, and what it accepts from others. */
+/* --- note.c: a machine's saved knowledge of the quorum (pure) */
 
-/* <state>/quorum.json. */
+/* The contents of <state>/quorum.json. */
 struct quorum_note {
 	struct quorum *current;
-	struct quorum *last_signed; /* while `current` has no signature; may be NULL */
-	struct quorum *next;	    /* of a migration that is not decided; NULL: none */
-	char *coordinator;	    /* of that migration */
-	bool unsynced; /* the servers of `next` are being filled, and do not sync each entry */
-	int64_t announced;	    /* the highest generation that `next` has had */
-	struct quorum_order *order; /* that this machine executes; NULL: none */
+	/* The last signed quorum, if `current` is unsigned; may be NULL. */
+	struct quorum *last_signed;
+	struct quorum *next; /* target of an undecided migration; NULL: none */
+	char *coordinator;   /* coordinator of that migration */
+	bool unsynced;	   /* the servers of `next` are being filled, and do not sync each entry */
+	int64_t announced; /* the highest generation that `next` has had */
+	struct quorum_order *order; /* the order that this machine is executing, or NULL */
 	bool bus_outdated;	    /* the running local bus may not know the current stores */
 };
 DEFINE_MODEL(quorum_note);
-/* What two machines exchange of their notes. */
+/* The parts of their notes that two machines exchange. */
 struct quorum_sync {
 	struct quorum *current;
 	struct quorum *last_signed;
-	struct quorum *next; /* only from its coordinator */
-	bool unsynced;	     /* as in its note */
+	struct quorum *next; /* set only if the sender is its coordinator */
+	bool unsynced;	     /* as in the sender's note */
 	char *change;	     /* id of the change that the sender executes, or NULL */
 	char *server;	     /* name of the store's server that runs on the sender, or NULL */
 };
 DEFINE_MODEL(quorum_sync);
 
-/* Revision 0: the seats that `peers` (may be NULL) marks. Owned by the caller. */
+/* Returns the initial quorum (revision 0), with the seats that `peers` (may be NULL) marks. The
+ * caller owns it. */
 struct quorum *note_first(const struct mesh_peers *peers, const char *machine,
 			  const char *public_key);
 /* Marks the seats among the peers, and adds those that are missing. */
 void note_mark_peers(const struct quorum *quorum, const char *machine, struct mesh_peers *peers);
-/* A copy for the machine `to` (NULL: an operator), with the password only if it has a seat. Owned
- * by the caller; NULL for NULL. */
+/* Returns a copy for the machine `to` (NULL: an operator), with the password only if that machine
+ * has a seat. The caller owns it. Returns NULL if `quorum` is NULL. */
 struct quorum *note_share(const struct quorum *quorum, const char *to);
-/* Takes what the machine `from` has sent. A newer quorum counts if it comes from a seat, or if an
- * operator with the scope for the cluster has signed it (`operators`: name → struct
- * operator_record). `store` is the id of this machine's store. Whether the note has changed. */
+/* Merges the note that machine `from` has sent. A newer quorum is accepted if it comes from a seat
+ * or was signed by an operator with the cluster scope (`operators`: name → struct operator_record).
+ * `store` is the id of this machine's store. Returns true if the note has changed. */
 bool note_merge(struct quorum_note *note, const char *store, const struct map *operators,
 		const char *from, const struct quorum_sync *sync);
 /* Whether two independent recoveries created the two quorums. */
@@ -76,52 +78,54 @@ bool note_serves(const struct quorum *quorum, const char *machine);
  * no store, or could find one of an earlier generation. */
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
 /* Whether another change has replaced the order: `current` is neither its result nor the quorum
- * that it started from. `generation` is that of the latter. */
+ * that it started from. `generation` is the generation that it started from. */
 bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
 		     int64_t generation);
-/* The quorum while `current` becomes `next` by METHOD_SEATS; owned by the caller. */
+/* Returns the intermediate quorum for a change from `current` to `next` by METHOD_SEATS; the caller
+ * owns it. */
 struct quorum *note_transition(const struct quorum *current, const struct quorum *next);
-/* The packet filter's table, as text for libnftables: only seats reach ROUTE_PORT on `overlay`.
- * `quorum` NULL: the table is removed. Owned by the caller. */
+/* Returns the libnftables rules that let only seats reach ROUTE_PORT on `overlay`, or that remove
+ * the table if `quorum` is NULL. The caller owns the text. */
 char *note_rules(const char *device, const char *overlay, const struct quorum *quorum);
 
-/* --- replicas.c: pure. nats-server's ClusterInfo (2.10) in terms of seats. */
+/* --- replicas.c: maps nats-server's ClusterInfo to seats (pure) */
 
 /* The name of a seat's server; owned by the caller. */
 char *replicas_server(const struct seat *seat);
-/* Fills leader and replicas of `view`. `cluster` NULL: a single store. */
+/* Fills the leader and replicas of `view`. `cluster` is NULL for a single store. */
 void replicas_read(const json_t *cluster, const struct quorum *quorum, struct stream_view *view);
-/* The whole view from an answer to STREAM.INFO. */
+/* Fills the whole view from an answer to STREAM.INFO. */
 void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
 		     struct stream_view *ret);
 /* The last sequence of a stream in one server's answer to JSZ; -1: it lacks the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);
-/* The Raft peer id of a follower that has no seat in `quorum`, borrowed, or NULL. One that is down
- * comes first: the others may be needed for the majority that removes it. */
+/* The Raft peer id of a follower that has no seat in `quorum`, borrowed, or NULL. An offline
+ * follower is preferred, because the others may be needed for the majority that removes it. */
 const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
 /* The name of the server with this Raft peer id, owned by the caller; NULL if it has no seat. */
 char *replicas_peer_server(const struct quorum *quorum, const char *peer);
 
-/* --- choose.c: pure. The change that fulfils a request. */
+/* --- choose.c: chooses the change that fulfils a request (pure) */
 
-/* A longer round trip would slow down every write. */
+/* Maximum round-trip time to a seat; a longer one would slow down every write. */
 #define SEAT_RTT_MAX_USEC 250000
-/* Entries by which a candidate's mirror may be behind. */
+/* Maximum number of entries by which a candidate's mirror may be behind. */
 #define SEAT_LAG_MAX 1000
 /* While a majority of the stores runs, the store counts as lost only after this time: an election
  * takes up to 9 s, a restart of all stores 12 s. */
 #define STORE_LOST_USEC 30000000
 
-/* Sets `unfit` of the machines and `order`, without its ids and keys. `machine` is the one that
- * plans. 0, or a negative errno with `failure`. */
+/* Sets each machine's `unfit` and the plan's `order`, except for its ids and keys. `machine` is the
+ * id of the planning machine. Returns 0, or a negative errno with `failure` set. */
 int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 		 const char *machine, struct failure *failure);
 /* Whether `machine` may execute an order on this quorum. 0, or a negative errno with `failure`. */
 int choose_check(const struct quorum *current, const struct quorum_order *order,
 		 const char *machine, struct failure *failure);
 
-/* --- direct.c: requests to the meshd of another machine over the mesh. The bus cannot carry them:
- * it connects machines through the store. */
+/* --- direct.c: requests to meshd on another machine over the mesh */
+
+/* The bus cannot carry these requests, because it connects machines through the store. */
 
 enum direct_verb {
 	DIRECT_SYNC,
@@ -149,12 +153,12 @@ struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *end
 /* Starts listening, if necessary. 0 or a negative errno. */
 int direct_listen(struct direct *direct);
 void direct_free(struct direct *direct);
-/* `fn` is called once, after this has returned, unless the request is cancelled. It owns the
- * answer. `machine` may be this one. */
+/* `fn` is called once, after direct_ask() has returned, unless the request is cancelled. `fn` owns
+ * the answer. `machine` may be this one. */
 struct direct_request *direct_ask(struct direct *direct, const char *machine, enum direct_verb verb,
 				  const void *body, uint64_t timeout_usec, bus_answer_fn fn,
 				  void *userdata);
-/* Takes NULL. */
+/* Accepts NULL. */
 void direct_cancel(struct direct_request *request);
 /* The machine that has sent the call; borrowed. */
 const char *direct_call_machine(const struct direct_call *call);
@@ -164,13 +168,13 @@ void direct_call_own(struct direct_call *call, loop_fn release, void *userdata);
 void direct_call_end(struct direct_call *call, const struct failure *failure, const void *answer);
 void direct_call_refuse(struct direct_call *call, const char *format, ...) _printf_(2, 3);
 
-/* --- batch.c: requests that are sent together and awaited together. */
+/* --- batch.c: sends several requests and waits for all of them */
 
 struct batch_item {
 	struct batch *batch;
 	char *key;		/* the machine or the subject that was asked */
-	struct failure failure; /* empty: it has answered */
-	void *answer;		/* of a machine */
+	struct failure failure; /* empty if the request succeeded */
+	void *answer;		/* a machine's answer */
 	json_t *json;		/* a server's answer, even if it is an error */
 	enum direct_verb verb;
 	struct direct_request *direct;
@@ -189,71 +193,72 @@ void batch_ask(struct batch *batch, const char *machine, enum direct_verb verb, 
 	       uint64_t timeout_usec);
 /* Exchanges notes with a machine. */
 void batch_sync(struct batch *batch, const char *machine);
-/* Sends a request to a nats-server. `body` (may be NULL) is taken over. `bus` NULL: the request
- * fails. */
+/* Sends a request to a nats-server and takes ownership of `body` (may be NULL). The request fails
+ * if `bus` is NULL. */
 void batch_request(struct batch *batch, struct bus *bus, const char *subject,
 		   const struct bus_headers *headers, json_t *body);
-/* The same with `STREAM.<verb>` for a stream of the store, and with STREAM.INFO for each. */
+/* batch_stream() sends `STREAM.<verb>` for one stream of the store; batch_streams() sends
+ * STREAM.INFO for every stream. */
 void batch_stream(struct batch *batch, struct bus *bus, const char *verb, enum streams_id id,
 		  json_t *body);
 void batch_streams(struct batch *batch, struct bus *bus);
 /* Calls `ask` for every other machine that is reachable. */
 void batch_others(struct batch *batch, void (*ask)(struct batch *batch, const char *machine));
-/* After the last request: `done` is called from the loop when all have ended. */
+/* Call this after adding the last request; `done` is called from the loop when all have ended. */
 void batch_run(struct batch *batch);
 /* The first failure, borrowed, or NULL. */
 const struct failure *batch_failure(const struct batch *batch);
 /* The first answer of this machine to this verb, borrowed, or NULL. */
 void *batch_answer(const struct batch *batch, const char *machine, enum direct_verb verb);
 
-/* --- seating.c: keeps this machine's note current, and its servers as the note describes them. */
+/* --- seating.c: keeps this machine's note current and applies it to the servers */
 
 struct seating {
 	struct meshd *meshd;
 	struct quorum_note *note;
 	struct direct *direct;
-	bool switched;	    /* the coordinator runs the server of `next` */
-	char *server;	    /* name of the store's server as last configured; NULL: none */
+	bool switched;	     /* the coordinator runs the server of `next` */
+	char *server;	     /* name of the store's server as last configured; NULL: none */
 	bool loads_unsynced; /* the coordinator's new store does not sync until it is loaded */
-	bool unsynced;	    /* it was configured not to sync each entry */
-	bool server_runs;   /* that server was seen running */
-	uint64_t restarted; /* boot time of the last request to restart it */
-	char *rules;	    /* in the packet filter; NULL: none */
-	uint64_t adopted;   /* boot time when the current quorum arrived */
-	bool reattached;    /* a poll has reached its store since then */
-	uint64_t announced; /* boot time when the coordinator last confirmed `next` */
-	uint64_t synced;    /* boot time of the last round of requests */
-	int64_t inherited;  /* the last generation that was announced before meshd started */
-	size_t turn;	    /* round-robin index of the next peer to ask */
-	size_t reachable;   /* machines, at the last tick */
+	bool unsynced;	     /* the server is configured not to sync each entry */
+	bool server_runs;    /* that server was seen running */
+	uint64_t restarted;  /* boot time of the last request to restart it */
+	char *rules;	     /* the rules last applied to the packet filter; NULL: none */
+	uint64_t adopted;    /* boot time when the current quorum arrived */
+	bool reattached;     /* a poll has reached its store since then */
+	uint64_t announced;  /* boot time when the coordinator last confirmed `next` */
+	uint64_t synced;     /* boot time of the last exchange of notes */
+	int64_t inherited;   /* the last generation that was announced before meshd started */
+	size_t turn;	     /* round-robin index of the next peer to ask */
+	size_t reachable;    /* number of reachable machines at the last tick */
 	struct batch *syncing;
 	struct timer *tick;
 	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
 	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
 	bool behind_confirmed;
-	uint64_t mute_since; /* boot time when all its replicas fell behind; 0: one is current */
-	unsigned mute_restarts;
-	struct failure error; /* of applying the note; empty: none */
+	uint64_t isolated_since; /* boot time since which no local replica is current; 0: one is */
+	unsigned isolated_restarts;
+	struct failure error; /* error from applying the note, if any */
 
 	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */
-	LIST_HEAD(, planning) plannings; /* planning.c */
-	struct change *change;		 /* change.c: the last one; NULL: none */
-	struct lease_watch *leases;	 /* from the first change on */
+	LIST_HEAD(, planning) plannings; /* pending requests of planning.c */
+	struct change *change;		 /* the current or last change; NULL: none */
+	struct lease_watch *leases;	 /* created by the first change */
 	char *incarnation;
 	char *not_grown; /* why the last join started no migration, or NULL */
 };
 /* Reads the note. 0, or a negative errno after logging why. */
 int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
 void seating_free(struct meshd *meshd);
-/* Writes a changed copy of the note, which it takes over, and applies it. 0, or a negative errno
- * with `failure`: the note is unchanged then. */
+/* Saves and applies a changed copy of the note, and takes ownership of it. Returns 0, or a negative
+ * errno with `failure` set, in which case the current note is unchanged. */
 int seating_update(struct seating *seating, struct quorum_note *note, struct failure *failure);
 void seating_apply(struct seating *seating);
 /* The quorum whose server runs on this machine, borrowed, or NULL. */
 const struct quorum *seating_served(const struct seating *seating);
 /* Whether that server answers; blocks for at most 0.5 s. */
 bool seating_server_runs(struct seating *seating);
-/* What is sent to another machine; owned by the caller. */
+/* Returns the note's contents to send to machine `to`; the caller owns the result. */
 struct quorum_sync *seating_offer(struct seating *seating, const char *to);
 void seating_take(struct seating *seating, const char *from, const struct quorum_sync *sync);
 void seating_serve(struct meshd *meshd, struct direct_call *call, const void *request);
@@ -261,9 +266,9 @@ void seating_serve(struct meshd *meshd, struct direct_call *call, const void *re
 bool seating_reaches(const struct seating *seating, const char *machine);
 /* Refuses writers during a migration. 0, or a negative errno with `failure`. */
 int seating_require_writable(const struct meshd *meshd, struct failure *failure);
-/* bus_server_version for the store's server on this machine. */
+/* Calls bus_server_version() for the store's server on this machine. */
 int seating_ask_server(const struct seating *seating, char **ret_version, char **ret_name);
-/* After each poll of the store. */
+/* Call this after each poll of the store. */
 void seating_polled(struct seating *seating);
 /* Restarts this machine's store at the request of a seat, during a change. */
 void seating_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
@@ -271,48 +276,48 @@ json_t *seating_status(const struct seating *seating);
 /* Adds the problem of the quorum, if it has one. */
 void seating_check(const struct seating *seating, struct problem_list *list);
 
-/* --- ports.c: only the store's user listens on its ports, or opens a route. */
+/* --- ports.c: restricts the store's ports to the store's user */
 
 /* Both return 0, or a negative errno with `failure`. */
 int ports_reserve(const struct mesh *mesh, struct failure *failure);
-/* At boot, before the store starts: also applies note_rules. */
+/* Used at boot, before the store starts; also applies note_rules(). */
 int ports_prepare(const struct mesh *mesh, struct failure *failure);
 
 /* --- probe.c */
 
 void probe_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 
-/* --- saved.c: snapshots of streams, kept until they have been read. */
+/* --- saved.c: snapshots of streams, kept until they have been read */
 
 struct saved {
 	struct seating *seating;
 	char *key, *id;
 	int fd;
 	struct timer *expiry;
-	struct snapshot_copy *copy; /* that writes it, or NULL */
-	struct direct_call *call;   /* of the machine that waits for it, or NULL */
-	struct bus_call *bus_call;  /* the same for an operator */
-	json_t *state;		    /* of an upload that is complete; otherwise NULL */
+	struct snapshot_copy *copy; /* the copy that is writing the snapshot, or NULL */
+	struct direct_call *call;   /* call of a machine that waits for the snapshot, or NULL */
+	struct bus_call *bus_call;  /* call of an operator that waits for it, or NULL */
+	json_t *state;		    /* StreamState of a complete upload; otherwise NULL */
 };
 /* Creates an empty snapshot with an expiry. It replaces the owner's earlier one of this stream.
- * NULL with `failure`. */
+ * Returns NULL with `failure` set on error. */
 struct saved *saved_new(struct seating *seating, const char *owner, const char *stream,
 			struct failure *failure);
 void saved_free(void *userdata);
-/* Borrowed, or NULL. */
+/* Returns the snapshot (borrowed), or NULL. */
 struct saved *saved_get(const struct seating *seating, const char *owner, const char *stream);
 /* Postpones the expiry of all snapshots. */
 void saved_renew(struct seating *seating);
 /* The members of the result are borrowed. */
 struct saved_stream saved_describe(const struct saved *saved, json_t *state);
-/* The `data` of a chunk, owned by the caller. NULL with `failure`. */
+/* Returns the `data` of a chunk, owned by the caller, or NULL with `failure` set. */
 char *saved_read(const struct seating *seating, const struct read_request *request,
 		 struct failure *failure);
 void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void *request);
 void saved_serve_read(struct meshd *meshd, struct direct_call *call, const void *request);
 void saved_free_all(struct seating *seating);
 
-/* --- backup.c: meshd.backup.origin, save, read and upload. */
+/* --- backup.c: meshd.backup.origin, save, read and upload */
 
 void backup_serve_origin(struct bus_call *call, void *request, void *userdata);
 void backup_serve_save(struct bus_call *call, void *request, void *userdata);
@@ -322,7 +327,7 @@ void backup_serve_upload(struct bus_call *call, void *request, void *userdata);
 const struct saved *backup_uploaded(const struct seating *seating, const struct quorum_order *order,
 				    const char *part);
 
-/* --- load.c: fills the store of the next generation on this machine. */
+/* --- load.c: fills the store of the next generation on this machine */
 
 struct load_request {
 	json_t *config;		    /* StreamConfig */
@@ -333,25 +338,25 @@ void load_serve(struct meshd *meshd, struct direct_call *call, const void *reque
 /* Answers when the store's files are on the disk. */
 void load_serve_flush(struct meshd *meshd, struct direct_call *call, const void *request);
 
-/* --- planning.c: meshd.quorum.plan and meshd.quorum.progress. */
+/* --- planning.c: meshd.quorum.plan and meshd.quorum.progress */
 
 void planning_serve(struct bus_call *call, void *request, void *userdata);
 void planning_serve_progress(struct bus_call *call, void *request, void *userdata);
 /* Whether the cluster has a single store and at least three machines. */
 bool planning_may_grow(const struct meshd *meshd);
-/* The last step of a join: migrates such a store to three machines. */
+/* Migrates such a store to three machines, as the last step of a join. */
 void planning_grow(struct meshd *meshd, const char *operator_);
 /* Adds `growing` and `not_grown`, which `ployzctl join` polls, to the status of the quorum. */
 void planning_status(const struct seating *seating, json_t *status);
 void planning_free_all(struct seating *seating);
 
-/* --- change.c: meshd.quorum.change; change.h has its steps. */
+/* --- change.c: meshd.quorum.change; change.h declares its steps */
 
 void change_serve(struct bus_call *call, void *request, void *userdata);
 void change_serve_progress(struct meshd *meshd, struct direct_call *call, const void *request);
-/* 0, or a negative errno with `failure`. */
+/* Returns 0, or a negative errno with `failure` set. */
 int change_begin(struct meshd *meshd, const struct quorum_order *order, struct failure *failure);
-/* Ends the change that the note names, which a restart has interrupted. */
+/* Finishes or undoes the change in the note, after a restart has interrupted it. */
 void change_resume(struct meshd *meshd);
 void change_free_all(struct seating *seating);
 

@@ -1,4 +1,4 @@
-/* Replicas (pure): nats-server's ClusterInfo (2.10, STREAM.INFO and JSZ) in terms of seats. */
+/* Maps the ClusterInfo in nats-server's STREAM.INFO and JSZ answers to seats (pure). */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -12,7 +12,8 @@ char *replicas_server(const struct seat *seat)
 }
 
 /* A leader does not know the name of a server that has been down since the leader started. The peer
- * id follows from the name: the first bytes of its SHA-256, each as one digit of base 62. */
+ * id can be derived from the name: each of the first bytes of its SHA-256 becomes one base-62
+ * digit. */
 static bool has_peer_id(const char *server, const char *peer)
 {
 	static const char digits[] =

@@ -1,4 +1,4 @@
-/* Saved: snapshots of streams in unnamed files, kept until they have been read. */
+/* Keeps snapshots of streams in unnamed files until they have been read. */
 #include "meshd/meshd.h"
 
 #include <unistd.h>

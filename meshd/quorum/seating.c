@@ -1,14 +1,15 @@
-/* Seating: keeps this machine's note current by exchanging it with other machines, and keeps its
- * servers and its packet filter as the note describes them. */
+/* Keeps this machine's note current by exchanging it with other machines, and configures its
+ * servers and packet filter accordingly. */
 #include "meshd/meshd.h"
 
 #include "lib/lease.h"
 
 #define TICK_USEC 1000000ull
-/* Interval of exchanges while the store is usable; otherwise there is one at each tick. */
+/* Interval between exchanges of notes while the store is usable; otherwise they happen at every
+ * tick. */
 #define SYNC_USEC 30000000ull
-/* When a store is lost, all machines ask at once: each waits this long per machine of the cluster.
- */
+/* Minimum interval between exchanges, per machine of the cluster. It limits the load when a store
+ * is lost and all machines ask at once. */
 #define SYNC_PER_MACHINE_USEC 100000ull
 /* An announcement is dropped when its coordinator has been silent for this long. That is safe,
  * because the coordinator alone decides. */
@@ -16,7 +17,7 @@
 /* The local bus learns of new stores from the one that it is connected to. It is restarted with the
  * current list if it finds none within this time. */
 #define REATTACH_USEC 10000000ull
-#define MUTE_USEC 30000000ull
+#define ISOLATED_USEC 30000000ull
 #define RESTART_AGAIN_USEC 5000000ull
 
 bool seating_reaches(const struct seating *seating, const char *machine)
@@ -121,7 +122,8 @@ static void apply_server(struct seating *seating, struct failure *failure)
 	if (store_users_apply(meshd) < 0)
 		failure_set(failure, FAILURE_FAILED, "read the log of meshd",
 			    "cannot configure the store of this machine");
-	/* A server that is starting does not answer yet, and would not be noticed. */
+	/* Request the restart now, because seating_server_runs() cannot detect an old server that
+	 * is still starting. */
 	if (other && seating->server) {
 		seating->restarted = boot_now_usec();
 		servers_restart(meshd->config, "store");
@@ -182,7 +184,7 @@ int seating_update(struct seating *seating, struct quorum_note *note, struct fai
 
 	if (r < 0) {
 		quorum_note_free(note);
-		return failure_set(failure, FAILURE_FAILED, "free space there",
+		return failure_set(failure, FAILURE_FAILED, "free space on that disk",
 				   "cannot write %s/quorum.json: %s", meshd->config->daemon.state,
 				   strerror(-r));
 	}
@@ -383,27 +385,27 @@ int seating_require_writable(const struct meshd *meshd, struct failure *failure)
 	return 0;
 }
 
-/* After a race at its start, nats-server 2.10.27 sends no Raft message until it is restarted. None
- * of its replicas is current then, although every stream has a leader. */
-static void restart_mute(struct seating *seating, bool mute)
+/* After a race during its start, nats-server 2.10.27 sends no Raft messages until it is restarted.
+ * The symptom is that none of its replicas is current although every stream has a leader. */
+static void restart_isolated(struct seating *seating, bool isolated)
 {
 	uint64_t now = boot_now_usec();
 
-	if (!mute || !seating->mute_since)
-		seating->mute_since = mute ? now : 0;
-	if (!mute || now - seating->mute_since < MUTE_USEC ||
-	    seating->mute_restarts >= SERVER_RESTARTS_MAX)
+	if (!isolated || !seating->isolated_since)
+		seating->isolated_since = isolated ? now : 0;
+	if (!isolated || now - seating->isolated_since < ISOLATED_USEC ||
+	    seating->isolated_restarts >= SERVER_RESTARTS_MAX)
 		return;
-	seating->mute_since = 0;
-	seating->mute_restarts++;
+	seating->isolated_since = 0;
+	seating->isolated_restarts++;
 	log_warning("the store on this machine does not answer the other stores; requested its "
 		    "restart (%u of at most %d)",
-		    seating->mute_restarts, SERVER_RESTARTS_MAX);
+		    seating->isolated_restarts, SERVER_RESTARTS_MAX);
 	servers_restart(seating->meshd->config, "store");
 }
 
 /* Each seat reports its own replicas. A follower is briefly behind after every write, so a problem
- * counts from the second poll that finds it. */
+ * is reported only after the second poll that finds it. */
 void seating_polled(struct seating *seating)
 {
 	const struct meshd *meshd = seating->meshd;
@@ -424,10 +426,10 @@ void seating_polled(struct seating *seating)
 		following += own && own->current;
 	}
 	if (following)
-		seating->mute_restarts = 0;
-	restart_mute(seating, silent == STREAMS_COUNT && !meshd->servers[0].full);
-	/* The removal of a machine follows the move of its store, and must not wait for a
-	 * heartbeat. */
+		seating->isolated_restarts = 0;
+	restart_isolated(seating, silent == STREAMS_COUNT && !meshd->servers[0].full);
+	/* Reattach now: a machine's removal may follow the move of its store, and must not be
+	 * delayed until a heartbeat is missed. */
 	if (seating->note->bus_outdated && !seating->reattached && is_attached(meshd) &&
 	    meshd->mesh) {
 		projection_reattach(meshd->mesh->projection);
@@ -491,7 +493,7 @@ json_t *seating_status(const struct seating *seating)
 	return json;
 }
 
-/* --- */
+/* --- start and shutdown */
 
 int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints)
 {

@@ -3,13 +3,13 @@
 #include "meshd/quorum/change.h"
 
 #define REELECTION_USEC 3500000ull
-#define IDLE_USEC 5000000ull /* for deploys that are about to end */
+#define IDLE_USEC 5000000ull /* time allowed for running deploys to finish */
 
-/* A new replica syncs each entry that it fetches. From this many on, it is faster to fill the
- * servers without that and to restart them. */
+/* A new replica syncs each entry that it fetches. With at least this many entries, it is faster to
+ * fill the servers without syncing and then restart them. */
 #define UNSYNCED_ENTRIES 20000
 
-#define PAUSED_BY "ployz.paused-by" /* in a stream's metadata: the id of the change */
+#define PAUSED_BY "ployz.paused-by" /* stream metadata key; its value is the id of the change */
 
 static bool recovers(const struct change *change)
 {
@@ -66,9 +66,9 @@ static enum step_result judge_idle(struct change *change)
 
 		if (seen == own || seen->lease->state != LEASE_HELD)
 			continue;
-		hint = xasprintf(
-			"repeat the command when it has ended, or run `ployzctl lease break %s`",
-			i->key);
+		hint = xasprintf("repeat the command when the deploy has finished, or run "
+				 "`ployzctl lease break %s`",
+				 i->key);
 		failure_set(&change->why, FAILURE_LEASE_HELD, hint,
 			    "a deploy holds the lease of namespace %s", i->key);
 		return STEP_REPEAT;
@@ -76,9 +76,9 @@ static enum step_result judge_idle(struct change *change)
 	return STEP_DONE;
 }
 
-/* In 2.15, a new group elects its first leader only with the votes of all servers. The first
- * attempt of the other stores fails, and the next one follows after 4 s or more: writers need not
- * wait for that. */
+/* In nats-server 2.15, a new group needs the votes of all servers to elect its first leader. The
+ * other stores' first election therefore fails, and the next follows after at least 4 s. That time
+ * is spent here, before the writers are paused. */
 static enum step_result judge_started(struct change *change)
 {
 	if (change->seating->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
@@ -107,8 +107,10 @@ const struct step step_idle = {
 	.limit_usec = IDLE_USEC,
 };
 
-/* --- The pause is part of the streams' configuration. So it is replicated and durable: the old
- * generation takes no entry even on stores that never learn of the decision. */
+/* --- the pause */
+
+/* The pause is part of the streams' configuration, so it is replicated and durable: the old
+ * generation accepts no entries, even on stores that never learn of the decision. */
 
 static void set_paused(struct change *change, enum streams_id id, bool paused)
 {
@@ -131,8 +133,8 @@ static void ask_pause(struct change *change)
 		set_paused(change, (enum streams_id)i, true);
 }
 
-/* Appends that a stream took just before the pause may still be acknowledged. An append that must
- * fail queues behind them, and its refusal names the final sequence. */
+/* Appends that a stream received just before the pause may still be acknowledged. A deliberately
+ * failing append is queued behind them, and its error reports the final sequence. */
 static void ask_settle(struct change *change)
 {
 	static const struct bus_headers impossible = {
@@ -164,7 +166,8 @@ static enum step_result judge_settled(struct change *change)
 	return STEP_DONE;
 }
 
-/* Once the leases are paused, this one cannot be renewed, and no other machine can take it. */
+/* Once the lease bucket is paused, the cluster lease can be neither renewed nor taken by another
+ * machine. */
 static enum step_result judge_paused(struct change *change)
 {
 	if (step_answered(change) != STEP_DONE)
@@ -242,8 +245,8 @@ static enum step_result switch_server(struct change *change)
 	return step_wait(change, "the store on machine %s has not started", change->meshd->machine);
 }
 
-/* One replica at first: nats-server 2.10 reports a stream as permanently unhealthy after restoring
- * it with several. */
+/* Streams start with one replica, because nats-server 2.10 reports a stream as permanently
+ * unhealthy after restoring it with several. */
 static json_t *next_config(const struct change *change, enum streams_id id)
 {
 	const struct quorum *next = change->order->next;
@@ -362,7 +365,7 @@ const struct step step_flush = {
 
 /* --- servers that were filled without syncs */
 
-/* Judges the answer of one seat to step_ask_servers. */
+/* Evaluates one seat's answer to step_ask_servers(). */
 static enum step_result judge_syncs(struct change *change, size_t seat)
 {
 	const json_t *data = json_object_get(change->batch->items[seat]->json, "data");
@@ -441,7 +444,7 @@ static enum step_result revert(struct change *change)
 	return step_update(change, note);
 }
 
-/* Only this change's pause counts: another one may have begun while this machine was away. */
+/* Only this change's pause counts: another one may have begun while this machine was offline. */
 static bool is_paused(const struct change *change, size_t id)
 {
 	const json_t *config = json_object_get(change->streams[id].info, "config");

@@ -45,8 +45,8 @@ static bool append_line(struct change *change, const char *line, size_t size)
 	return true;
 }
 
-/* A repeated attempt appends records twice. That is harmless: each is the whole state of its
- * subject, and the store has no other writer yet. */
+/* A repeated attempt appends records twice. This is harmless, because each record is the complete
+ * state of its subject and the store has no other writer yet. */
 static void ask_amend(struct change *change)
 {
 	const struct saved *saved = backup_uploaded(change->seating, change->order, UPLOAD_RECORDS);

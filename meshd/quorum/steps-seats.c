@@ -3,10 +3,11 @@
 #include "meshd/quorum/change.h"
 
 #define META_GROUP "the JetStream meta group"
-/* An order to the servers takes effect after its answer; it is not repeated within this time. */
+/* A reconfiguration takes effect some time after its answer, so it is not repeated within this
+ * interval. */
 #define ORDER_USEC 1000000ull
-#define REASSIGN_USEC 4000000ull /* for nats-server to move the replicas of a removed server */
-#define JOIN_USEC 8000000ull /* time limit for the leader to list a new server */
+#define REASSIGN_USEC 4000000ull /* time for nats-server to move a removed server's replicas */
+#define JOIN_USEC 8000000ull	 /* time limit for the leader to list a new server */
 
 static enum step_result begin_transition(struct change *change)
 {
@@ -40,7 +41,7 @@ const struct step step_add = {
 	.limit_usec = STEP_USEC,
 };
 
-/* --- the servers' own Raft group */
+/* --- the JetStream meta group */
 
 static void ask_meta(struct change *change)
 {
@@ -57,7 +58,7 @@ static enum step_result take_meta(struct change *change, size_t index)
 	return change->meta ? STEP_DONE : step_wait(change, META_GROUP " has no leader");
 }
 
-/* The leader never lists a new server that sends no Raft messages (see restart_mute). */
+/* The leader never lists a new server that sends no Raft messages (see restart_isolated). */
 static void ask_joined(struct change *change)
 {
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
@@ -95,7 +96,7 @@ static void ask_all(struct change *change)
 	ask_meta(change);
 }
 
-/* Whether the batch has requests besides those of ask_all. */
+/* Whether the batch has requests besides those of ask_all(). */
 static bool has_orders(const struct change *change)
 {
 	return change->batch->count > STREAMS_COUNT + 1;
@@ -132,7 +133,7 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
 
 	replicas_read(cluster, change->order->next, view);
-	/* Leaders that outlive the restart of the other stores save an election of 4 to 9 s. */
+	/* If the leaders are not on the stores that restart, an election of 4 to 9 s is avoided. */
 	if (*change->step == &step_lead)
 		return !streq(view->leader, change->meshd->machine);
 	return !quorum_seat(change->order->next, view->leader) ||
@@ -179,7 +180,7 @@ const struct step step_down = {
 	.limit_usec = STEP_USEC,
 };
 
-/* The same in a migration, where all leaders move to the coordinator. */
+/* Like step_down, but for a migration, where all leaders move to the coordinator. */
 const struct step step_lead = {
 	.name = "step-down",
 	.what = "move the leaders",
@@ -188,7 +189,7 @@ const struct step step_lead = {
 	.limit_usec = STEP_USEC,
 };
 
-/* --- members: nats-server gives the replicas of a removed server to one that has none */
+/* --- members; nats-server moves a removed server's replicas to a server without any */
 
 static void order_removal(struct change *change, const char *peer)
 {
@@ -229,8 +230,9 @@ static size_t count_replicas(const struct change *change, size_t id)
 	return 1 + json_array_size(json_object_get(cluster_of(change, id), "replicas"));
 }
 
-/* nats-server 2.10 makes one attempt to move the replicas of a removed server. It fails if its
- * leader changes at that moment, or does not have the statistics of the new server yet. */
+/* nats-server 2.10 makes one attempt to move the replicas of a removed server. That attempt fails
+ * if the meta leader changes at that moment or does not have the statistics of the new server
+ * yet. */
 static bool lacks_replica(const struct change *change, size_t id)
 {
 	const struct quorum *next = change->order->next;
@@ -249,8 +251,8 @@ static void order_size(struct change *change, size_t id, size_t size)
 	batch_stream(change->batch, step_admin(change), "UPDATE", (enum streams_id)id, config);
 }
 
-/* The server chooses a new peer when one is removed, or when the configured number rises. So that
- * number is lowered to the actual one, and the next attempt raises it. */
+/* The server chooses a new peer when one is removed, or when the configured number rises. The
+ * configured number is therefore lowered to the actual one, and the next attempt raises it. */
 static void order_replica(struct change *change, size_t id)
 {
 	const char *peer = replicas_unseated(cluster_of(change, id), change->order->next);
@@ -287,7 +289,7 @@ static enum step_result judge_scaled(struct change *change)
 	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;
 	if (has_orders(change))
-		return step_wait(change, "the last order has not taken effect");
+		return step_wait(change, "the last reconfiguration has not taken effect yet");
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has_wrong_size(change, i) || lacks_replica(change, i))
 			return step_wait(change, "%s has the wrong number of replicas",
@@ -310,9 +312,11 @@ const struct step step_scale = {
 	.limit_usec = 2 * STEP_USEC,
 };
 
-/* --- Raft members. In nats-server 2.10, a new replica takes the members of its group from old
- * entries of the log, and a leader does not save that it has removed one. A majority would then
- * need servers that are gone. */
+/* --- Raft members */
+
+/* In nats-server 2.10, a new replica reads the members of its group from old log entries, and a
+ * leader does not persist the removal of a member. A majority could then require servers that no
+ * longer exist. */
 
 static void order_pruning(struct change *change)
 {
@@ -341,7 +345,8 @@ static void ask_prune(struct change *change)
 		order_pruning(change);
 }
 
-/* The readings in the same batch may fail, because the orders cause elections. */
+/* Checks only the reconfigurations: the reads in the same batch may fail because of the resulting
+ * elections. */
 static bool orders_succeeded(const struct change *change)
 {
 	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++)

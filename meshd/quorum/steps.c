@@ -1,7 +1,7 @@
-/* Steps shared by all kinds of change of the quorum. */
+/* Steps shared by all kinds of quorum change. */
 #include "meshd/quorum/change.h"
 
-#define SPREAD_USEC 5000000ull	/* a machine that misses it asks for the quorum itself */
+#define SPREAD_USEC 5000000ull	/* time to inform the others; any that are missed ask later */
 #define ATTACH_USEC 20000000ull /* covers the restart of a local bus that finds no store */
 
 struct bus *step_admin(struct change *change)
@@ -75,7 +75,7 @@ enum step_result step_servers_run(struct change *change)
 
 static void on_lease(_unused_ void *userdata)
 {
-	/* The dispatcher polls it. */
+	/* Nothing to do: the dispatcher polls the lease. */
 }
 
 static bool executes(const char *id, void *userdata)
@@ -212,9 +212,9 @@ static int64_t leader_sequence(const struct change_stream *stream)
 		json_object_get(json_object_get(stream->info, "state"), "last_seq"));
 }
 
-/* When one replica becomes several, 2.10 may elect an empty one. The new replicas get the entries
- * as soon as the original one is the leader. */
-static void depose_empty_leaders(struct change *change)
+/* When a stream grows from one replica to several, nats-server 2.10 may elect an empty one as
+ * leader. The new replicas receive the entries only once the original replica is the leader. */
+static void replace_empty_leaders(struct change *change)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (change->streams[i].info &&
@@ -244,7 +244,7 @@ static void ask_replicas(struct change *change)
 	ask_streams(change);
 	step_ask_servers(change);
 	if (step_may_order(change))
-		depose_empty_leaders(change);
+		replace_empty_leaders(change);
 }
 
 /* A new replica syncs each entry that it fetches, so no fixed time suffices for a long stream. */

@@ -304,7 +304,7 @@ ok 'others report that it has no claim' within 20 grep -q "^m3 .* $m2: no machin
 unlike "$(allowed_of m3 "$overlay2")" "${lan1%.*}\.0/24" 'refused: it takes a subnet without a claim (claims)'
 within 20 appends "ployz.v1.intent.subnet.$(echo "${lan1%.*}" | tr . -)" "{\"machine\":\"$m2\"}"
 ok "refused: it has the others' own network routed to it (own networks)" within 20 \
-	grep -q "^m3 .*cannot route to the containers of $m2 (${lan1%.*}.0/24): this machine's own network" "$work/lab.log"
+	grep -q "^m3 .*cannot route to the containers of $m2 (${lan1%.*}.0/24): their subnet overlaps" "$work/lab.log"
 is "$(stores_of m3)" "$m1" 'refused: it takes the place of the store (stores are those of the admission)'
 is "$(from m3 "$overlay3")" open "refused: it cuts the others off from the store (keys are those of the admission)"
 
