@@ -150,10 +150,12 @@ static void take_bridge(struct filter_links *links, const struct link_message *l
 		mac_text(link->mac, now.mac);
 	if (now.index == links->bridge.index && streq(now.mac, links->bridge.mac))
 		return;
+	/* Only once per bridge: the event may be outdated, and writing its address back causes
+	 * another event. Two different addresses would then alternate without end. */
+	if (now.index && now.index != links->bridge.index)
+		configure(links, link);
 	links->bridge = now;
 	links->changed = true;
-	if (now.index)
-		configure(links, link);
 }
 
 static void take_mesh(struct filter_links *links, const struct link_message *link)
