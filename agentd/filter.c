@@ -406,6 +406,8 @@ void filter_free(struct filter *filter)
 {
 	if (!filter)
 		return;
+	if (timer_is_armed(filter->save))
+		save(filter);
 	if (filter->forward && filter->agentd->config->temporary_filter)
 		forward_set(filter->agentd->config->bridge, agentd_mesh(filter->agentd->config),
 			    false);

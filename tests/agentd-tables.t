@@ -132,11 +132,29 @@ has_one_link() {
 }
 ok 'a port that is gone is removed' within 5 has_one_link
 
+has_bridge_mac() {
+	nft list table bridge "$bridge" | grep -q "ether daddr set $1"
+}
+bridge_mac=$(ip -brief link show "$bridge" | awk '{ print $3 }')
+kill -STOP "$agentd_pid"
+ip link set "$bridge" address 02:00:00:00:00:0a
+ip link set "$bridge" address 02:00:00:00:00:0b
+kill -CONT "$agentd_pid"
+ok "the last of two quick changes of the bridge's address applies" within 5 has_bridge_mac 02:00:00:00:00:0b
+ip link set "$bridge" address "$bridge_mac"
+ok 'and so does the next change' within 5 has_bridge_mac "$bridge_mac"
+
 is_saved() {
 	grep -q "$shop : goto from-shop" "$work/agentd/filter.nft"
 }
 ok 'the tables are saved' within 5 is_saved
 end_pid "$agentd_pid"
+rm "$work/agentd/filter.nft"
+nft flush ruleset
+agentd_start
+within 5 has_instances
+end_pid "$agentd_pid"
+ok 'also if agentd is stopped right after a change' is_saved
 nft flush ruleset
 ok 'as at a boot, they are restored without a bus' agentd --restore-filter --state "$work/agentd" --config "$work/none"
 ok 'with the instances' has_instances
