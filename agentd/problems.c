@@ -48,7 +48,7 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 }
 
 /* The network is checked only when the engine answers. */
-static void check_network(const struct agentd *agentd, struct problem_list *list)
+static void check_network(struct agentd *agentd, struct problem_list *list)
 {
 	const struct network *network = &agentd->network;
 
@@ -75,7 +75,7 @@ static void check_containers(const struct agentd *agentd, struct problem_list *l
 
 static void check(struct problem_list *list, void *userdata)
 {
-	const struct agentd *agentd = userdata;
+	struct agentd *agentd = userdata;
 
 	check_engine(agentd->engine, list);
 	facts_check(agentd->facts, list);

@@ -232,8 +232,12 @@ void bridge_watch_poll(struct agentd *agentd)
 	watch->faulty = watch->found.n_problems ? watch->faulty + 1 : 0;
 }
 
-void bridge_watch_check(const struct agentd *agentd, struct problem_list *list)
+/* A report of no problem must cover the engine's rules, so they are recorded without waiting for
+ * the next poll: a flush before that poll would never be noticed. */
+void bridge_watch_check(struct agentd *agentd, struct problem_list *list)
 {
+	if (!agentd->bridge_watch.expected && is_expected(agentd))
+		bridge_watch_poll(agentd);
 	if (agentd->bridge_watch.faulty >= WATCH_BRIDGE_POLLS)
 		problem_list_extend(list, &agentd->bridge_watch.found);
 }

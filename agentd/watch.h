@@ -48,7 +48,7 @@ struct bridge_watch {
 	struct mnl_socket *netfilter; /* NULL: not open yet */
 };
 void bridge_watch_poll(struct agentd *agentd);
-void bridge_watch_check(const struct agentd *agentd, struct problem_list *list);
+void bridge_watch_check(struct agentd *agentd, struct problem_list *list);
 void bridge_watch_clear(struct bridge_watch *watch);
 
 /* problems.c */
