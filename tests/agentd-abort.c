@@ -1,4 +1,5 @@
-/* Presumed abort: what becomes of an instance that a deploy has stopped when its holder is gone. */
+/* Tests the presumed abort, which restores an instance that a deploy has stopped when the deploy's
+ * holder is gone. */
 #include "tests/lib/surroundings.h"
 
 static struct deploy_of d0, d1, d2;
@@ -28,7 +29,7 @@ static void one_committed(void)
 	is_state(OLD, "ready", "an instance is committed and ready");
 }
 
-/* A stop-first update, as far as that its candidate is ready. */
+/* Runs a stop-first update until its candidate is ready. */
 static void updated(void)
 {
 	one_committed();
@@ -123,7 +124,7 @@ static void superseded(void)
 	world_end();
 }
 
-/* The next holder's own commands meet the abort. */
+/* The commands of the next holder arrive during the abort. */
 static void next_holder(void)
 {
 	updated();
@@ -165,7 +166,7 @@ static void next_holder_stops(void)
 	world_end();
 }
 
-/* agentd dies at any point of it. */
+/* agentd is killed at each point of the abort. */
 static void restarts(void)
 {
 	updated();
@@ -196,7 +197,7 @@ static void killed_early(void)
 	updated();
 	agentd_kill();
 	agentd_begin();
-	/* The lock that was read from the file has its whole term again. */
+	/* A lock that is read from the file gets its full term again. */
 	pass(LOCK_TERM_USEC - 2 * SECOND);
 	ok(streq(engine_state(NEW), "running"), "after a restart the holder has its term again");
 	engine.away = true;
@@ -222,7 +223,7 @@ static void before_adoption(void)
 	pass(10 * SECOND);
 	is_restored("when they are known");
 	world_end();
-	/* Only drained: a restart does not stop it. */
+	/* An instance that is only drained is not stopped by a restart. */
 	one_committed();
 	open_deploy(&d1, "d0", NAMES_OLD);
 	take_lock(&d1);
@@ -266,7 +267,7 @@ static void store_away_committed(void)
 	world_end();
 }
 
-/* The holder was only cut off, and comes back. */
+/* The holder was only disconnected, and returns. */
 static void comes_back(void)
 {
 	updated();
@@ -296,7 +297,7 @@ static void comes_back(void)
 	world_end();
 }
 
-/* The deploy aborts by itself, and dies or unlocks before the instance runs. */
+/* The deploy aborts on its own, and its holder crashes or unlocks before the instance runs. */
 static void own_abort(void)
 {
 	updated();
@@ -345,8 +346,8 @@ static void resumed_unstored(void)
 	world_end();
 }
 
-/* The holder that has locked again stops the instance once more and resumes its candidate: that is
- * not undone. */
+/* The holder locks again, stops the instance once more and resumes its candidate. agentd must not
+ * undo that. */
 static void comes_back_and_resumes(void)
 {
 	updated();
@@ -360,8 +361,8 @@ static void comes_back_and_resumes(void)
 	world_end();
 }
 
-/* The holder was cut off while its commit was on its way, and locks again before that is stored:
- * the head names the candidate that the presumed abort has stopped. */
+/* The holder is disconnected while its commit is in flight, and locks again before the commit is
+ * stored. The head then names the candidate that the presumed abort has stopped. */
 static void comes_back_and_commits(void)
 {
 	updated();
@@ -399,7 +400,7 @@ static void comes_back_and_starts(void)
 	world_end();
 }
 
-/* The holder dies after it has resumed the instance, before that runs. */
+/* The holder crashes after resuming the instance, before the instance runs. */
 static void resumed_in_doubt(void)
 {
 	updated();
@@ -413,7 +414,7 @@ static void resumed_in_doubt(void)
 	world_end();
 }
 
-/* The engine may still have the port of the candidate, which has just ended. */
+/* The engine may still hold the port of the candidate, which has just exited. */
 static void resumed_refused(void)
 {
 	updated();
@@ -436,7 +437,7 @@ static void resumed_refused(void)
 	world_end();
 }
 
-/* What is recorded is shown, until it is reached. */
+/* The recorded target state is reported until the instance reaches it. */
 static void status(void)
 {
 	json_t *json;
@@ -463,7 +464,7 @@ static void status(void)
 	world_end();
 }
 
-/* Only drained: it runs, but gets no traffic. */
+/* A drained instance runs, but gets no traffic. */
 static void drained(void)
 {
 	one_committed();
@@ -511,7 +512,7 @@ static void port_moves(void)
 	world_end();
 }
 
-/* What cannot be saved is not done. */
+/* An action that cannot be saved is not executed. */
 static void unsaved(void)
 {
 	_cleanup_free_ char *path = NULL;

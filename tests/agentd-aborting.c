@@ -1,4 +1,5 @@
-/* Presumed abort, the pure part: the table, what a head means, which instances are candidates. */
+/* Tests the pure part of the presumed abort: the state table, the interpretation of a head, and the
+ * choice of candidates. */
 #include "tests/lib/surroundings.h"
 
 #define OLD "shop.web.0.d0"
@@ -145,9 +146,7 @@ static void table(void)
 	ok(reversed, "only a late commit reverses");
 }
 
-/* The whole table, one row a state, one word an event in their order: the next state and the
- * action.
- */
+/* The whole table, with one row per state and one word per event: the next state and the action. */
 static void whole_table(void)
 {
 	static const char *const actions[] = {

@@ -1,4 +1,4 @@
-/* The addresses that agentd gives to containers. */
+/* Tests the addresses that agentd assigns to containers. */
 #include "agentd/agentd.h"
 #include "tests/tap.h"
 

@@ -1,10 +1,11 @@
-/* Archives of images, in any pieces, and the layers that an image's configuration names. */
+/* Tests the parsing of image archives in arbitrary pieces, and of the layers in an image's
+ * configuration. */
 #include "agentd/agentd.h"
 #include "tests/tap.h"
 
 struct seen {
 	struct strbuf text; /* `[size]content;` of each file */
-	size_t stop_at;	    /* bytes of it after which the reader is told to stop; 0: never */
+	size_t stop_at;	    /* the reader stops after this many bytes; 0: never */
 };
 
 static bool on_begin(uint64_t size, void *userdata)
@@ -39,7 +40,8 @@ static void add_member(struct strbuf *archive, const char *name, char type, cons
 
 	tar_header(name, size, header);
 	if (type != '0') {
-		/* The checksum is a sum: another type changes it by as much. */
+		/* The checksum is a plain sum, so changing the type changes it by the same
+		 * amount. */
 		unsigned sum =
 			(unsigned)strtoul((char *)header + 148, NULL, 8) + (unsigned)type - '0';
 		char digits[8];
@@ -78,7 +80,7 @@ static void read_archives(void)
 
 	add_member(&archive, "a", '0', "hello", 5);
 	add_member(&archive, "dir", '5', NULL, 0);
-	add_member(&archive, "link", '2', NULL, 700); /* its size means nothing */
+	add_member(&archive, "link", '2', NULL, 700); /* its size is ignored */
 	add_member(&archive, "extended", 'x', "13 path=name\n", 13);
 	add_member(&archive, "empty", '0', "", 0);
 	add_member(&archive, "z", '\0' + '0', "z", 1);

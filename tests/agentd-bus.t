@@ -1,5 +1,5 @@
 #!/bin/sh
-# agentd on a real bus and a real store, with an engine that has no containers: who commands, presumed abort, facts.
+# Tests agentd with a real bus and store and the fake engine: admission of commands, presumed abort, and facts.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"
 . "$(dirname "$0")/lib/bus.sh"
@@ -7,7 +7,7 @@
 bus=$BUILD/tool/bus
 ns=shop
 
-ask() { # ask VERB JSON: the answer in $out
+ask() { # ask VERB JSON: stores the answer in $out.
 	run "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.$1" "$2"
 }
 
@@ -15,7 +15,7 @@ fields() {
 	printf '"namespace":"%s","epoch":%d,"deploy":"%s","generation":1,"opened":%d' "$ns" "$epoch" "$deploy" "$opened"
 }
 
-slots() { # slots [INSTANCE]: the services of a head that names it
+slots() { # slots [INSTANCE]: prints the services of a head that names this instance.
 	[ -z "${1-}" ] || printf '{"name":"web","slots":[{"slot":0,"instance":"%s","machine":"%s","deploy":"%s"}]}' \
 		"$1" "$bus_machine" "${1##*.}"
 }
@@ -84,7 +84,7 @@ is "$out" '{"ok":{}}' 'it commits and unlocks'
 ask fence "{\"namespace\":\"$ns\",\"epoch\":5,\"deploy\":\"../x\",\"generation\":1,\"opened\":1}"
 like "$out$err" 'INVALID.*deploy' 'a deploy id that is a path is refused'
 
-# The next deploy stops it first, and its holder dies.
+# The next deploy stops the old instance first, and then its holder crashes.
 open_deploy d2 2 d1 "$old"
 lock
 ask drain "$(ref "$old")"
@@ -107,7 +107,7 @@ lock
 like "$out" 'FENCED.*deploy d3' 'the second one is refused from then on'
 deploy=d3 epoch=3
 
-# The store is away.
+# The store is down.
 kill -STOP "$store_pid"
 deploy=d4 epoch=4 opened=1000
 ask fence "{$(fields)}"

@@ -1,4 +1,5 @@
-/* Whose commands agentd executes: head, epoch and lock; the fence; what arrives late. */
+/* Tests which commands agentd accepts: the checks of head, epoch and lock, the fence, and late
+ * commands. */
 #include "tests/lib/surroundings.h"
 
 /* --- the pure decision */
@@ -199,8 +200,8 @@ static void fence(void)
 	world_end();
 }
 
-/* A late entry of a lower epoch cannot unseat the rightful holder; a store that has gone back
- * reports which epoch a holder has to exceed. */
+/* A late entry with a lower epoch must not displace the current holder. After the store was
+ * reverted, agentd reports the epoch that a holder must exceed. */
 static void restored(void)
 {
 	struct deploy_of d9 = { "d9", 9, 0 }, d2 = { "d2", 2, 0 }, raised = { "d2", 10, 0 };
@@ -275,7 +276,7 @@ static void waiting(void)
 	world_end();
 }
 
-/* What is sent before a removal, an unlock or a closing entry and arrives after it. */
+/* Commands that are sent before a removal, an unlock or a closing entry, and arrive after it. */
 static void late(void)
 {
 	struct deploy_of d1 = { "d1", 5, 0 };
@@ -343,7 +344,7 @@ static void lapse(void)
 	world_end();
 }
 
-/* What the head names is nobody's to remove. */
+/* No deploy may remove an instance that the head names. */
 static void committed(void)
 {
 	struct deploy_of d1 = { "d1", 5, 0 }, d2 = { "d2", 6, 0 };
@@ -369,7 +370,8 @@ static void committed(void)
 	world_end();
 }
 
-/* The leader takes its time for the head that a stop needs; meanwhile the deploy is given up. */
+/* The leader is slow to return the head that a stop needs, and the deploy is abandoned
+ * meanwhile. */
 static void in_order(void)
 {
 	struct deploy_of d1 = { "d1", 5, 0 }, d2 = { "d2", 6, 0 };
@@ -401,7 +403,7 @@ static void in_order(void)
 	world_end();
 }
 
-/* A full disk under the file of epochs. */
+/* The disk of the epochs file is full. */
 static void unsaved(void)
 {
 	struct deploy_of d1 = { "d1", 5, 0 };
@@ -452,7 +454,7 @@ static void before_adoption(void)
 	world_end();
 }
 
-/* What the machine has not got is not reserved. */
+/* Capacity that the machine does not have cannot be reserved. */
 static void capacity(void)
 {
 	struct deploy_of d1 = { "d1", 5, 0 };

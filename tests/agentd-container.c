@@ -1,4 +1,5 @@
-/* The engine's description of a container for a service, and back from what the engine shows. */
+/* Tests the conversion of a service to the engine's description of a container, and the parsing of
+ * the engine's replies. */
 #include <unistd.h>
 
 #include "agentd/agentd.h"
@@ -195,7 +196,7 @@ static void capabilities(void)
 	}
 }
 
-/* What the engine says is read without trust. */
+/* The engine's replies are untrusted input. */
 static void strange(void)
 {
 	static const char *const texts[] = {
@@ -220,7 +221,7 @@ static void strange(void)
 	}
 }
 
-/* An image may bring labels of its own: what cannot be an instance is none. */
+/* An image may contain its own labels. A container with invalid labels is not an instance. */
 static void labels(void)
 {
 	static const struct {
@@ -397,7 +398,7 @@ static void on_saved(_unused_ int error, _unused_ void *userdata)
 {
 }
 
-/* Which containers agentd has made. */
+/* The records of the containers that agentd has created. */
 static void owners(void)
 {
 	static const struct {

@@ -1,6 +1,6 @@
-/* An image is copied between two agentds in this process, over real connections: they break, repeat
- * themselves, send other bytes or none, and strangers connect. The engines and the bus are played;
- * the agentds' time runs 40 times as fast. */
+/* Copies an image between two agentds in this process over real connections. The connections break,
+ * repeat data, send wrong data or stall, and unauthorised clients connect. The engines and the bus
+ * are faked, and the agentds' timers run 40 times as fast. */
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -24,7 +24,7 @@ void __wrap_timer_arm(struct timer *timer, uint64_t usec)
 	__real_timer_arm(timer, usec / SPEED);
 }
 
-/* --- an image of two layers, and its archive as the engine of the source gives it */
+/* --- an image of two layers, and the archive that the source's engine exports */
 
 static struct {
 	char *base, *top; /* contents */
@@ -97,7 +97,7 @@ static void machine_start(struct machine *m)
 	m->agentd.engine = &m->engine;
 }
 
-/* --- their engines: each answer comes with a later turn of the loop */
+/* --- their engines, which answer in a later iteration of the loop */
 
 struct engine_request {
 	struct engine *engine;
@@ -157,7 +157,8 @@ static bool on_end(_unused_ void *userdata)
 	return true;
 }
 
-/* What an engine answers to an archive: it needs each layer that it lacks. */
+/* Returns the engine's response to an archive, which must contain each layer that the engine
+ * lacks. */
 static const char *load(const struct engine_request *request)
 {
 	static const struct tar_ops ops = { on_begin, on_data, on_end };
@@ -263,12 +264,12 @@ char *engine_disk_message(_unused_ const struct engine *engine, char *message)
 	return message;
 }
 
-/* --- between them: a relay in a process of its own, with a fault for each connection */
+/* --- a relay between them, in a separate process, with a fault for each connection */
 
 enum fault { PASS, CUT, LIE, SILENT };
 struct connection_fault {
 	enum fault fault;
-	size_t at; /* byte of what the source sends */
+	size_t at; /* offset in the source's output */
 };
 static struct relay {
 	pid_t pid;
@@ -288,7 +289,7 @@ static void write_all(int fd, const char *data, size_t size)
 	}
 }
 
-/* Passes bytes on until one end closes, or the fault comes. */
+/* Relays bytes until one end closes or the fault occurs. */
 static void relay_one(int client, int server, const struct connection_fault *fault)
 {
 	struct pollfd fds[] = { { client, POLLIN, 0 }, { server, POLLIN, 0 } };
@@ -468,7 +469,7 @@ struct row {
 	const char *name;
 	bool base;			   /* the target has the lower layer */
 	struct connection_fault faults[8]; /* of the first connections */
-	const char *error;		   /* part of it; NULL: the image arrives */
+	const char *error;		   /* part of the error; NULL: the image arrives */
 	size_t offers;
 	const char *id; /* NULL: the image's */
 };
@@ -508,7 +509,8 @@ static void try_row(const struct row *row)
 static const struct row rows[] = {
 	{ .name = "an image arrives whole", .offers = 1 },
 	{ .name = "without the layers that are there", .base = true, .offers = 1 },
-	/* A copy that began again each time would never get beyond the first million bytes. */
+	/* A copy that restarted from the beginning each time would never get beyond the first
+	 * million bytes. */
 	{ .name = "a broken connection continues where it was",
 	  .faults = { { CUT, IN_LAYER },
 		      { CUT, IN_LAYER },
@@ -561,10 +563,10 @@ static void lose_base(void)
 	has_lost_base = false;
 }
 
-/* --- strangers */
+/* --- unauthorised clients */
 
-/* What the source answers, at most a few bytes; it has closed the connection afterwards. Runs the
- * loop meanwhile. */
+/* Runs the loop until the source has closed the connection, and returns the first few bytes of its
+ * response. */
 static char *tell(const char *text)
 {
 	uint64_t deadline = boot_now_usec() + 20 * 1000000ull;

@@ -1,5 +1,5 @@
-/* What agentd and the engine say to each other: listings, images, commands in containers, output,
- * events, an engine that is away; progress, and agentd's end. */
+/* Tests agentd's use of the engine (listings, images, exec, output, events and an unreachable
+ * engine), its progress messages and its shutdown. */
 #include "tests/lib/surroundings.h"
 
 static struct deploy_of d1;
@@ -62,7 +62,7 @@ static void owners(void)
 		  "'ports':{'http':{'port':80}},'publish':[{'port':'http','host_port':8080}],"
 		  "'ready':{'running':'1s'}");
 	pass(2 * SECOND);
-	/* The same ports and labels, made by hand. */
+	/* A manually created container with the same ports and labels. */
 	engine_make("copy", engine_find(WEB)->labels)->body = json_incref(engine_find(WEB)->body);
 	ask(SUBJECT_AGENT_LIST, "{}");
 	is_int((long long)count(answer.text, "\"owner\":\"shop/web\""), 1,
@@ -106,7 +106,7 @@ static void images(void)
 	world_end();
 }
 
-/* The deploy knows which image it is. */
+/* The deploy already has the image's id. */
 static void known_images(void)
 {
 	world_with_deploy(&d1);
@@ -231,7 +231,7 @@ static void output(void)
 	world_end();
 }
 
-/* A change is progress once the store has it. */
+/* A change is published as progress only after it is stored. */
 static void reports(void)
 {
 	size_t before;
@@ -294,8 +294,8 @@ static void away(void)
 
 #define PORT "'ports':{'http':{'port':80}},'publish':[{'port':'http','host_port':8080}],"
 
-/* The store did not take the fact that it is ready: only its restart policy tells the next process
- * of agentd. */
+/* The ready fact was not stored, so the next agentd process can infer readiness only from the
+ * restart policy. */
 static void ready_unstored(void)
 {
 	world_with_deploy(&d1);
@@ -346,8 +346,8 @@ static void start_with_secret(const char *directory)
 	    command(&d1), value, wrapped);
 }
 
-/* The same for an instance that agentd restarts itself: it is slow after the next process of agentd
- * has begun. */
+/* The same for an instance that agentd restarts itself, and that is slow after agentd's own
+ * restart. */
 static void ready_unstored_own(void)
 {
 	static const char *const ways[] = { "an engine without policies", "secrets in files" };
@@ -414,8 +414,8 @@ static void boots(void)
 	world_end();
 }
 
-/* What the engine is asked for, and what it is never asked for: a request that no manifest leads
- * to, sent with a daemon's password. */
+/* The options that agentd passes to the engine, and those that it never passes, even for a request
+ * that no manifest could produce and that is sent with a daemon's password. */
 static void privileges(void)
 {
 	static const char *const refused[] = {
@@ -488,7 +488,7 @@ static void policies(void)
 	world_end();
 }
 
-/* The same while a failed candidate's process is being ended, and presumed abort acts meanwhile. */
+/* The same while a failed candidate is being stopped and the presumed abort runs. */
 static void halt_after_loss(void)
 {
 	world_with_deploy(&d1);
@@ -514,7 +514,7 @@ static void halt_after_loss(void)
 	world_end();
 }
 
-/* Events come in pieces, and of anything. */
+/* Events arrive in pieces, and may concern any object. */
 static void events(void)
 {
 	static const char *const pieces[] = {
@@ -555,7 +555,7 @@ static void events(void)
 	world_end();
 }
 
-/* A start waits for the end of what holds its port. */
+/* A start waits until the container that holds its port has exited. */
 static void ports(void)
 {
 	static const char *const more = PORT "'ready':{'running':'1s'}";
@@ -589,8 +589,8 @@ static void stopped_for_next(void)
 	pass(3 * SECOND);
 }
 
-/* The engine goes away while a candidate is removed that holds the port of the resumed instance,
- * which was made first. */
+/* The engine becomes unreachable during the removal of a candidate. The candidate holds the port of
+ * the resumed instance, which was created first. */
 static void ports_after_loss(void)
 {
 	stopped_for_next();
@@ -621,7 +621,7 @@ static void ports_of_candidate(void)
 	world_end();
 }
 
-/* Removal and stop at any moment of its way. */
+/* Removal and stop at each stage of a start. */
 static void interrupted(void)
 {
 	static const char *const held[] = { "/containers/create", "/start", "/json" };
@@ -667,7 +667,7 @@ static void interrupted(void)
 	world_end();
 }
 
-/* Told to end while the engine makes something, agentd waits for it. */
+/* agentd is signalled while the engine creates a container, and waits for the result. */
 static void its_end(void)
 {
 	world_with_deploy(&d1);
@@ -729,7 +729,7 @@ static void earlier_run(void)
 	world_end();
 }
 
-/* The engine makes its container while another deploy locks the namespace. */
+/* The engine creates the command's container while another deploy locks the namespace. */
 static void earlier_run_in_creation(void)
 {
 	struct deploy_of d2 = { "d2", 6, 0 };
@@ -753,7 +753,7 @@ static void earlier_run_in_creation(void)
 	world_end();
 }
 
-/* A pre_deploy command is not called gone before the engine has removed its container. */
+/* A pre_deploy command is not reported as gone before the engine has removed its container. */
 static void removed_run(void)
 {
 	static const char *const held[] = {
@@ -795,8 +795,8 @@ static void removed_run(void)
 	world_end();
 }
 
-/* The engine creates a container although the connection of the request was closed: when the
- * deploy's request to remove it was answered already, agentd removes it by itself. */
+/* The engine creates a container although the request's connection was closed. If the deploy's
+ * removal request has already been answered, agentd removes the container on its own. */
 static void created_late(void)
 {
 	static const struct {

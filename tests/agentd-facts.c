@@ -1,5 +1,5 @@
-/* Facts: the last query before the commit, what is appended and what is not, another machine with
- * the same id, and pre_deploy commands, which are in the facts while they run. */
+/* Tests agentd's facts: the last query before the commit, which changes are appended, another
+ * machine with the same id, and running pre_deploy commands. */
 #include "tests/lib/surroundings.h"
 
 static struct deploy_of d1;
@@ -153,7 +153,7 @@ static void cloned(void)
 	world_end();
 }
 
-/* A write of an earlier process that arrives late is no clone. */
+/* A late write of an earlier process is not mistaken for a clone. */
 static void late_write(void)
 {
 	_cleanup_free_ char *nonce = NULL;
@@ -202,8 +202,8 @@ static void refused(void)
 	world_end();
 }
 
-/* The refused start is undone before the store takes facts again: nothing remains to be written, so
- * no later append would end the refusal. */
+/* The refused start is undone before the store accepts facts again. Nothing remains to be written,
+ * so no later append would end the refusal. */
 static void refusal_forgotten(void)
 {
 	struct deploy_of d2 = { "d2", 6, 0 };
@@ -277,7 +277,7 @@ static void refusal_stays(void)
 	world_end();
 }
 
-/* Many instances with many ports: an entry has a largest size. */
+/* Many instances with many ports reach the maximum size of an entry. */
 static void too_large(void)
 {
 	struct deploy_of d2 = { "d2", 6, 0 };
@@ -503,7 +503,7 @@ static void pre_deploy(void)
 	world_end();
 }
 
-/* Podman sometimes follows the output of a process that has ended without an end. */
+/* Podman sometimes never ends the followed output of a process that has exited. */
 static void pre_deploy_endless(void)
 {
 	world_with_deploy(&d1);
@@ -565,7 +565,8 @@ static void is_left(const char *name)
 	world_end();
 }
 
-/* agentd dies while it runs, or before it has started it; in Podman's words, too. */
+/* agentd is killed while the command runs or before it has started; also with Podman's state
+ * names. */
 static void pre_deploy_restarts(void)
 {
 	static const char *const made[] = { "created", "configured", "initialized" };
@@ -634,7 +635,7 @@ static void pre_deploy_restarts(void)
 	world_end();
 }
 
-/* What another deploy has left, and what is only labelled like it. */
+/* Leftovers of another deploy, and a container that only has the same labels. */
 static void pre_deploy_sweep(void)
 {
 	struct deploy_of d2 = { "d2", 6, 0 };

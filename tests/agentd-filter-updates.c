@@ -1,10 +1,10 @@
-/* When the packet filter's tables are replaced: at once after a change, and not all the time; and
- * the networks in them. */
+/* Tests that the packet filter's tables are replaced promptly after a change but at a limited rate,
+ * and tests the networks in them. */
 #include "tests/lib/surroundings.h"
 
 #include <nftables/libnftables.h>
 
-/* --- the kernel: replacing the tables takes as long as the test says */
+/* --- the fake kernel: the test sets how long replacing the tables takes */
 
 static size_t updates;
 static uint64_t takes_usec, replaced_usec;
@@ -91,7 +91,7 @@ void projection_free(_unused_ struct projection *projection)
 {
 }
 
-/* Another machine has a container with another address than before. */
+/* A container on another machine has changed its address. */
 static void change(void)
 {
 	static const char subject[] = "ployz.v1.facts.m2.shop";
@@ -106,7 +106,7 @@ static void change(void)
 	log_ops->entry(subject, 1, text, strlen(text), log_userdata);
 	log_ops->settled(NULL, log_userdata);
 	pass(0);
-	/* pass() returns at its own time, whatever the tables have taken. */
+	/* pass() returns at its deadline, regardless of how long the tables took. */
 	fake_now = MAX2(fake_now, replaced_usec);
 }
 

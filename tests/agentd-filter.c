@@ -1,18 +1,18 @@
-/* The packet filter's tables, as they follow from containers, heads and published ports; what the
- * filter takes of the log; and its reports.
+/* Tests the packet filter: the tables that it derives from containers, heads and published ports,
+ * its use of the log, and its reports.
  *
  * `agentd-filter rules BRIDGE ADDRESS MAC [CONTAINER…] [-- NAMESPACES]` prints the tables for nft
  * instead: tests/firewall.t and tests/bench/filter load them. A container is
  * NAMESPACE/SERVICE/ADDRESS[/INDEX] (of its link) or, of another machine,
  * NAMESPACE/SERVICE/@ADDRESS; NAMESPACE/SERVICE+OTHER makes the service reachable from OTHER,
- * NAMESPACE/SERVICE:PORT publishes a port of the machine. So many more namespaces have one remote
- * container each and may connect to the first container. */
+ * NAMESPACE/SERVICE:PORT publishes a port of the machine. NAMESPACES further namespaces have one
+ * remote container each and may connect to the first container. */
 #include <stdio.h>
 
 #include "agentd/agentd.h"
 #include "tests/tap.h"
 
-/* --- a model of words */
+/* --- a model built from arguments */
 
 struct words {
 	struct filter_container containers[8192];
@@ -99,7 +99,8 @@ static void words_free(struct words *words)
 	free(words);
 }
 
-/* So many namespaces with a container on another machine; the first service admits all. */
+/* Adds that many namespaces with a container on another machine; the first service admits all of
+ * them. */
 static void add_namespaces(struct words *words, int64_t count)
 {
 	const struct filter_container *first = &words->containers[0];
@@ -168,7 +169,7 @@ static void test_rules(void)
 	static const struct {
 		const char *words; /* separated by spaces */
 		bool open;
-		const char *expected; /* part of the rules; with `!` before it: none of them */
+		const char *expected; /* expected in the rules; after `!`: must be absent */
 		const char *name;
 	} rows[] = {
 		{ "", false, "!elements = {  }", "nft refuses an empty list of elements" },
@@ -231,7 +232,7 @@ static void test_rules(void)
 	}
 }
 
-/* Parts of the rules that depend on the mesh; with `!` before it: none of them. */
+/* Parts of the rules that depend on the mesh; a part after `!` must be absent. */
 static void test_mesh(void)
 {
 	static const struct {
@@ -425,7 +426,7 @@ static void test_packets(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		/* Of exactly this size, so that sanitizers see a read beyond it. */
+		/* Allocated in exactly this size, so that sanitizers detect a read beyond it. */
 		_cleanup_free_ char *copy = xmalloc(rows[i].size + !rows[i].size);
 		_cleanup_free_ char *text = NULL;
 		struct filter_packet packet;

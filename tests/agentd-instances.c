@@ -1,4 +1,4 @@
-/* Instances: what is ready, who restarts what, what is ours, and volumes. */
+/* Tests instances: readiness, restarts by the engine and by agentd, identity, and volumes. */
 #include "tests/lib/surroundings.h"
 
 static struct deploy_of d1;
@@ -70,7 +70,7 @@ static void ends_early(void)
 	}
 }
 
-/* It would have run for long enough, had it not ended. */
+/* The instance would have been ready by now if it had not exited. */
 static void ends_before_its_time(void)
 {
 	world_with_deploy(&d1);
@@ -160,7 +160,7 @@ static void engine_restarts(void)
 	world_end();
 }
 
-/* No event of it reaches agentd. */
+/* agentd receives no event for it. */
 static void restart_quietly(void)
 {
 	engine.quiet = true;
@@ -176,8 +176,8 @@ static void are_counted(const char *wanted, const char *name)
 	is(restarts, wanted, name);
 }
 
-/* Each once, although the engine's own count begins again with a start that somebody requests, and
- * when the engine itself is started. */
+/* Each restart is counted once, although the engine resets its own count after a requested start
+ * and after its own restart. */
 static void counted_restarts(void)
 {
 	world_with_deploy(&d1);
@@ -228,7 +228,7 @@ static void missed_restart(void)
 	world_end();
 }
 
-/* An engine that cannot change the policy: agentd restarts. */
+/* If the engine cannot change the restart policy, agentd restarts the container itself. */
 static void own_restarts(void)
 {
 	_cleanup_free_ char *restarts = NULL;
@@ -271,7 +271,7 @@ static void own_restarts(void)
 	world_end();
 }
 
-/* It dies between being ready and the engine's change of policy. */
+/* The container exits after it is ready, but before the engine has changed its policy. */
 static void policy_races(void)
 {
 	world_with_deploy(&d1);
@@ -300,7 +300,7 @@ static void policy_races(void)
 	world_end();
 }
 
-/* An end before the last start, of which an event comes late. */
+/* A late event about an exit before the last start. */
 static void late_event(void)
 {
 	struct http_request *stream = NULL;
@@ -321,7 +321,7 @@ static void late_event(void)
 	world_end();
 }
 
-/* What a deploy has stopped is not to run, whoever starts it. */
+/* An instance that a deploy has stopped must not run, even if another program starts it. */
 static void started_outside(void)
 {
 	world_with_deploy(&d1);
@@ -404,7 +404,7 @@ static void strangers(void)
 	world_end();
 }
 
-/* The answer to the creation is lost with the process, or with the engine. */
+/* The response to the creation is lost because agentd or the engine is killed. */
 static void lost_answers(void)
 {
 	static const char *const ways[] = { "with the process", "with the engine" };
@@ -442,7 +442,7 @@ static void lost_answers(void)
 	}
 }
 
-/* The file of records is gone: facts know the ids too. */
+/* The records file is missing; the ids are recovered from the facts. */
 static void lost_records(void)
 {
 	_cleanup_free_ char *path = NULL;

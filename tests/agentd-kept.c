@@ -1,4 +1,4 @@
-/* The limits of the output that agentd keeps from failed deploys. */
+/* Tests the limits on the output that agentd keeps from failed deploys. */
 #include <ftw.h>
 #include <sys/time.h>
 

@@ -1,4 +1,4 @@
-/* Bytes from the engine: output in frames, lines of a pull, references of images. */
+/* Tests the parsers of framed output, pull progress and image references. */
 #include "agentd/agentd.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
-/* The containers' network: what this machine needs of the engine's, by the engine's version, and
- * what becomes of one that differs. */
+/* Tests the containers' network: the options that each engine version needs, and the handling of a
+ * network that differs from them. */
 #include "tests/lib/surroundings.h"
 
 static struct deploy_of d1;
@@ -102,7 +102,7 @@ static void compared(void)
 	}
 }
 
-/* --- what agentd does */
+/* --- agentd's actions */
 
 #define WITHOUT_MASQUERADE \
 	SUBNET ",'Options':{" GOOD ",'" NET "bridge.enable_ip_masquerade':'false'}"

@@ -1,5 +1,5 @@
-/* Random deploys against agentd, whose process, engine and store fail at any point: whatever
- * happens, the instance that the head names runs in the end, and what no head names is gone.
+/* Runs random deploys against agentd while its process, engine and store fail at any point. In the
+ * end, the instance that the head names must run, and all others must be gone.
  *
  *   agentd-random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
 #include "tests/lib/surroundings.h"
@@ -7,7 +7,7 @@
 #define PUBLISHED "'publish':[{'port':'http','host_port':8080}],"
 #define SERVICE "'name':'%s','image':'x','ports':{'http':{'port':80}},%s'ready':{'running':'2s'}"
 
-/* --- agentd's files, in memory: most of the time went to the disk */
+/* --- agentd's files, kept in memory because disk writes would dominate the run time */
 
 static struct map files;
 
@@ -33,7 +33,7 @@ static uint64_t seed;
 static bool trace;
 static char violation[256];
 
-/* --- chance */
+/* --- random numbers */
 
 static uint64_t draw(uint64_t below)
 {
@@ -97,7 +97,7 @@ static void repeat_request(void)
 	send_text(old->subject, old->text);
 }
 
-/* It starts what has a restart policy, and agentd sees none of it. */
+/* The engine restarts the containers that have a restart policy, and agentd receives no events. */
 static void restart_engine(void)
 {
 	engine.quiet = true;
@@ -112,7 +112,7 @@ static void restart_engine(void)
 			c->state = "exited";
 	}
 	engine.quiet = false;
-	/* Every connection to it breaks. */
+	/* Every connection to the engine breaks. */
 	engine.away = true;
 	settle();
 }
@@ -193,8 +193,8 @@ static void wait_for(uint64_t usec)
 	}
 }
 
-/* Until nothing changes any more. Chance may have delayed a restart by the engine until the end of
- * the wait: the process then needs its time to be ready. */
+/* Runs until the state is stable. A random delay may postpone a restart by the engine until the end
+ * of the wait, after which the container still needs time to become ready. */
 static void come_to_rest(void)
 {
 	calm();
@@ -205,7 +205,7 @@ static void come_to_rest(void)
 	pass(5 * SECOND);
 }
 
-/* --- a holder: what leased asks of one machine */
+/* --- a holder: leased's requests to one machine */
 
 struct holder {
 	struct deploy_of deploy;
@@ -213,7 +213,7 @@ struct holder {
 	bool published;
 	bool taken_out;
 	bool dead;
-	bool committing; /* it has died while its commit was on its way */
+	bool committing; /* it crashed while its commit was in flight */
 	uint64_t locked;
 };
 
@@ -275,8 +275,8 @@ static bool lock(struct holder *h)
 	return reply->text != NULL;
 }
 
-/* Repeats a request about an instance until its state is one of `wanted`; false: the limit, or it
- * can never be. */
+/* Repeats a request about an instance until its state is one of `wanted`; returns false on timeout
+ * or if that state cannot be reached. */
 static bool bring(struct holder *h, enum subject_id subject, const char *instance,
 		  const char *wanted, uint64_t limit_usec)
 {
@@ -330,7 +330,7 @@ static void close_head(const struct holder *h, const char *instance, const char 
 	write_head(&h->deploy, false, *deploy ? deploy : NULL, slots);
 }
 
-/* What the head does not name is removed. */
+/* Removes the instances that the head does not name. */
 static void sweep(struct holder *h)
 {
 	const struct reply *reply = request(SUBJECT_AGENT_FENCE, "{%s}", command(&h->deploy));
@@ -383,7 +383,7 @@ static void wait_for_commit(struct holder *h)
 		wait_for(draw(5 * SECOND));
 }
 
-/* Whether everything was done that its end needs. */
+/* Returns whether the deploy completed all its final steps. */
 static bool execute(struct holder *h)
 {
 	sweep(h);
@@ -423,7 +423,7 @@ static bool execute(struct holder *h)
 	return true;
 }
 
-/* --- what has to hold */
+/* --- invariants */
 
 static void head_names(char *instance, char *deploy)
 {
@@ -465,7 +465,8 @@ static void run(uint64_t number)
 	struct holder h = { .deploy = { .epoch = 0 } };
 	static const char *const ids[] = { "d0", "d1", "d2", "d3", "d4", "d5" };
 
-	/* Mixed: neighbouring seeds would draw the same numbers, shifted by one. */
+	/* The seed is mixed, because neighbouring seeds would produce the same numbers shifted by
+	 * one. */
 	seed = number;
 	seed = draw(UINT64_MAX);
 	violation[0] = 0;
@@ -493,7 +494,7 @@ static void run(uint64_t number)
 		check(h.dead ? "its holder is dead" : "it has ended");
 		(void)done;
 	}
-	/* The last one only sweeps. */
+	/* The last holder only sweeps. */
 	calm();
 	wait_for(5 * SECOND);
 	h = (struct holder){ .deploy = { "d9", 9, 0 } };

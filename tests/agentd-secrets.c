@@ -1,5 +1,5 @@
-/* Secrets on a machine: opened for an instance that is started, in memory only, and again from what
- * agentd has stored. */
+/* Tests that agentd decrypts secrets for a starting instance, keeps them only in memory, and can
+ * decrypt them again from its stored state. */
 #include <linux/magic.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -162,12 +162,12 @@ static void test_refusals(void)
 	pairs_free(&env);
 }
 
-/* --- what was opened does not stay in agentd's memory */
+/* --- decrypted values do not stay in agentd's memory */
 
 #define VALUE_SIZE 96
 #define END_SIZE 32
-/* The end of the value: free() overwrites its beginning. This program's own variables are searched
- * too. */
+/* The search uses the end of the value, because free() overwrites its beginning. This program's own
+ * variables are searched too. */
 static char inverted[END_SIZE];
 
 static struct sealed sealed_value(void)
@@ -199,8 +199,8 @@ static size_t copies_between(const char *at, const char *end)
 	return found;
 }
 
-/* Of the value, in all memory that can be written, except the unused part of the stack: the next
- * calls overwrite it. */
+/* Searches for the value in all writable memory, except the unused part of the stack, which the
+ * next calls overwrite. */
 static size_t copies(void)
 {
 	const char *frame = __builtin_frame_address(0);

@@ -1,5 +1,5 @@
-/* agentd's pure files: what becomes of an instance, when the next probe is due, what a lock holds
- * and reserves, what conflicts. */
+/* Tests agentd's pure files: the states of an instance, the probe schedule, locks with their
+ * reservations, and conflicts. */
 #include "agentd/agentd.h"
 #include "tests/tap.h"
 
@@ -124,9 +124,7 @@ static void transitions(void)
 	}
 }
 
-/* The whole table, one row a state, one word an event in their order: the next state and the
- * action.
- */
+/* The whole table, with one row per state and one word per event: the next state and the action. */
 static void whole_table(void)
 {
 	static const char *const actions[] = { "",	   ":create", ":start", ":probe",
@@ -174,7 +172,7 @@ static void whole_table(void)
 	}
 }
 
-/* Nothing but a deploy's command takes an instance back from an end, and only a probe makes it
+/* Only a deploy's command can move an instance out of a final state, and only a probe can make it
  * ready. */
 static void laws(void)
 {
@@ -443,7 +441,7 @@ static void locks(void)
 	locks_clear(&again);
 }
 
-/* What was saved is read back. */
+/* Saved locks are read back unchanged. */
 static void saved(void)
 {
 	struct locks locks = { .map = MAP_INIT }, again = { .map = MAP_INIT },

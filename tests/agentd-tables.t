@@ -1,6 +1,6 @@
 #!/bin/sh
-# How agentd keeps the packet filter's tables: with instances, heads, ports of the bridge, and after others have removed
-# them. On a real bus, with an engine that has no containers; network namespaces stand in for them.
+# Tests how agentd updates the packet filter's tables when instances, heads and bridge ports change, and when another
+# program removes the tables. It uses a real bus and the fake engine; network namespaces stand in for containers.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/bus.sh
@@ -15,7 +15,7 @@ ask() {
 	run "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.$1" "$2"
 }
 
-# head NAMESPACE FIELDS: appended; its sequence in $opened.
+# head NAMESPACE FIELDS: appends a head, and sets $opened to its sequence.
 head() {
 	opened=$("$bus" "$bus_url" append "ployz.v1.intent.namespace.$1" \
 		"{\"namespace\":\"$1\",\"writer\":\"d1\",\"epoch\":1,\"generation\":1,$2}" any)
@@ -30,7 +30,7 @@ instance() {
 	ok "$1 has an instance" within 10 is_ready "$1"
 }
 
-# As agentd names them, whatever separates the parts.
+# Matches agentd's names, with any separator between the parts.
 instance_id() {
 	printf '%s.web.0.d1' "$1"
 }
@@ -47,7 +47,7 @@ address_of() {
 	fact "$1" | sed -n 's/.*"address":"\([^"]*\)".*/\1/p'
 }
 
-# container NAME ADDRESS: what the engine would have made.
+# container NAME ADDRESS: creates the network namespace and link that the engine would create.
 container() {
 	ip netns add "$1"
 	# shellcheck disable=SC2046 # the bytes of the address
@@ -159,7 +159,7 @@ nft flush ruleset
 ok 'as at a boot, they are restored without a bus' agentd --restore-filter --state "$work/agentd" --config "$work/none"
 ok 'with the instances' has_instances
 nft flush ruleset
-# The machine has a connection to the service when the tables come. The next packet is the service's.
+# The machine is already connected to the service when the tables are loaded. The service sends the next packet.
 mkfifo "$work/go"
 start "$work/older.log" ip netns exec shop perl -MIO::Socket::INET -e '
 	$| = 1;
@@ -181,7 +181,7 @@ echo late >"$work/go"
 ok 'a connection that is older than the tables continues' within 5 grep -q late "$work/heard"
 end_pid "$agentd_pid"
 agentd_start --temporary-filter
-# One that was left has the instances too, but no owner.
+# A table that was left behind also has the instances, but no owner.
 is_temporary() {
 	nft list table inet "$bridge" | grep -q 'flags.* owner' && has_instances
 }

@@ -13,7 +13,7 @@ image=plt-agentd:$tag
 network=plt-agentd-$tag
 bridge=plag$(($$ % 100000))
 subnet=10.101.$(subnet_number)
-# An engine that ends leaves its link behind.
+# An engine leaves its link behind when it exits.
 at_end "ip link del $bridge 2>/dev/null"
 at_end "nft delete table inet $bridge; nft delete table bridge $bridge"
 epoch=1
@@ -22,12 +22,12 @@ opened=0
 host_port=$(free_port)
 second_port=$(free_port)
 
-# ask VERB JSON: the answer in $out, the code in $code.
+# ask VERB JSON: stores the answer in $out and the exit code in $code.
 ask() {
 	run "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.$1" "$2"
 }
 
-# What every command begins with.
+# The fields that every command begins with.
 fields() {
 	printf '"namespace":"%s","epoch":%d,"deploy":"%s","generation":1,"opened":%d' "$ns" "$epoch" "$deploy" "$opened"
 }
@@ -42,7 +42,7 @@ slots() {
 	printf '[%s]' "$slots_text"
 }
 
-# head OPEN COMMITTED SERVICES: appends the head of $ns, written by $deploy; its sequence in $opened.
+# head OPEN COMMITTED SERVICES: appends the head of $ns, written by $deploy, and sets $opened to its sequence.
 head_append() {
 	"$bus" "$bus_url" append "ployz.v1.intent.namespace.$ns" \
 		"$(printf '{"namespace":"%s","writer":"%s","epoch":%d,"generation":1,"deploy":"%s","services":%s%s}' \
@@ -50,7 +50,7 @@ head_append() {
 	opened=$(cat "$work/sequence")
 }
 
-# open_deploy DEPLOY EPOCH [COMMITTED [SLOTS…]]: its opening entry.
+# open_deploy DEPLOY EPOCH [COMMITTED [SLOTS…]]: appends the deploy's opening entry.
 open_deploy() {
 	deploy=$1 epoch=$2 committed=${3-}
 	shift 2
@@ -59,7 +59,7 @@ open_deploy() {
 		"$(slots "$@")"
 }
 
-# commit SLOTS…: an entry that $deploy commits; close_deploy COMMITTED SLOTS…: one that closes it without.
+# commit SLOTS…: appends the commit of $deploy. close_deploy COMMITTED SLOTS…: closes $deploy without a commit.
 commit() {
 	kept=$opened
 	head_append '' "$deploy" "$(slots "$@")"
@@ -88,7 +88,7 @@ lock() {
 	printf '{%s,"holder":"m1","reserve":{%s}}' "$(fields)" "${1-}"
 }
 
-# The last fact of the namespace, one instance a line.
+# Prints the last fact of the namespace, one instance per line.
 fact_lines() {
 	"$bus" "$bus_url" last PLOYZ_FACTS "$facts.$ns" | sed 's/{"id"/\n{"id"/g'
 }
@@ -98,7 +98,7 @@ fact() {
 	fact_lines | grep -F "\"id\":\"$1\"" | sed -n "s/.*\"$2\":\"\{0,1\}\([^\",}]*\).*/\1/p"
 }
 
-# Podman 4 raises its limits where this machine may not.
+# Podman 4 tries to raise its resource limits, which this machine may not permit.
 engine_ulimits() {
 	printf ',"Ulimits":[{"Name":"nofile","Soft":1024,"Hard":1024},{"Name":"nproc","Soft":1024,"Hard":1024}]'
 }
@@ -126,7 +126,7 @@ clean() {
 	engine_image_rm "$image"
 }
 
-# Containers of an engine that is shared carry this machine's label: it is the test's own.
+# On a shared engine, the test's containers are identified by this machine's label, which is unique to the test.
 bus_machine=m$tag
 facts=ployz.v1.facts.$bus_machine
 ns=shop
@@ -229,7 +229,7 @@ ok 'and comes as lines' within 5 grep -q '"kind":"line".*"stream":"std' "$work/l
 ask logs '{"stream":"stream1","namespace":"shop","stop":true}'
 end_pid "$listen_pid"
 
-# What fails, and why.
+# Failures and their reasons.
 ask start "$(order bad 0 '"command":["/bin/testsvc","--port","8080","--exit","7","--die-after","100"],"ready":{"exec":["/bin/false"]}')"
 ok 'one that exits has failed' within 10 fact_is "$ns.bad.0.$deploy" state failed
 like "$(fact_lines)" 'exit code 7 before it was ready' 'with its exit code as the reason'
@@ -244,7 +244,7 @@ ask start "$(printf '%s' "$(order none 0)" | sed "s/$image/plt-none:1/")"
 ok 'one whose image is not here has failed' within 10 fact_is "$ns.none.0.$deploy" state failed
 like "$(fact_lines)" 'cannot create it: .*o such image' "in the engine's words"
 
-# Probes by http and exec; a service that gets sick and well again.
+# HTTP and exec probes; a service that becomes unready and recovers.
 ask start "$(order web 1 '"ports":{"http":{"port":8080}},"command":["/bin/testsvc","--port","8080"],"ready":{"http":{"port":"http","path":"/health"},"interval":"200ms"}')"
 ask start "$(order ex 0 '"command":["/bin/testsvc","--port","8080"],"ready":{"exec":["/bin/sh","-c","test -f /etc/version"]}')"
 two=$ns.web.1.$deploy
@@ -255,13 +255,13 @@ ok 'sick: unready' within 10 fact_is "$two" state unready
 curl -s --max-time 5 "http://$(fact "$two" address):8080/well" >"$work/out"
 ok 'well: ready again' within 10 fact_is "$two" state ready
 
-# The engine starts one again: another address, perhaps, and a restart more.
+# The engine restarts a container: its address may change, and its restart count increases.
 restarted() {
 	fact_is "$two" state ready && [ "$(fact "$two" restarts)" = 1 ]
 }
 curl -s --max-time 5 "http://$(fact "$two" address):8080/exit/3" >"$work/out"
 ok 'it ends by itself and the engine starts it again' within 15 restarted
-# A kill by the engine's own interface counts as a stop: the engine leaves it. With Podman, agentd
+# A kill through the engine's API counts as a stop, so the engine does not restart the container. With Podman, agentd
 # restarts it at once.
 fell() {
 	fact_is "$two" state failed || fact_is "$two" restarts 2
@@ -288,7 +288,7 @@ is "$(engine_containers "ployz.instance=$two" "ployz.machine=$bus_machine")" '' 
 ask remove "$(ref "$ns.web.7.$deploy")"
 is "$out" '{"ok":{"sequence":0}}' 'what does not exist is reported so'
 
-# A restart adopts: nothing is started again, and nothing is written that did not change.
+# A restarted agentd adopts the containers: it restarts none of them, and writes only facts that have changed.
 started_at() {
 	engine_api GET "/containers/$id/json" | sed -n 's/.*"StartedAt":"\([^"]*\)".*/\1/p'
 }
@@ -334,7 +334,7 @@ ask lock "$(lock)"
 exits 0 'its own holder locks'
 renewed
 
-# What ended leaves the list with the next deploy.
+# Instances that have ended are dropped from the list at the next deploy.
 unlike "$(fact_lines)" '"state":"gone"' 'what had ended left the list with the next deploy'
 
 # pre_deploy.
@@ -354,13 +354,13 @@ ok 'one that fails' within 10 ran "$(pre poor '["/bin/sh","-c","echo no such tab
 ran "$(pre poor '["/bin/sh","-c","echo no such table; exit 4"]' 5s)" failed
 like "$out" 'exit code 4; its last line: no such table' 'says with what, and its last line'
 ok 'one that does not end' within 15 ran "$(pre long '["/bin/sleep","60"]' 1s)" failed
-# Their removal is on its way when their end is told.
+# Their removal is still in progress when their end is reported.
 none_left() {
 	! engine_api GET "/containers/json?all=1" | grep -q '"/shop\.[a-z]*\.-1\.'
 }
 ok 'nothing of them is left' within 10 none_left
 
-# A worker without a port: ready when it has run for its time; one that ends before runs once.
+# A worker without a port is ready after it has run for the configured time. One that exits earlier is run only once.
 worker() {
 	printf '"command":["/bin/sh","-c","%s"],"ready":{"running":"%s"}%s' "$1" "${3:-1s}" "${2:+,$2}"
 }
@@ -390,7 +390,7 @@ kill_process() {
 kill -9 "$(kill_process "$ns.worker.0.$deploy")"
 ok 'one that dies after it was ready is started again' within 15 restarted_worker
 
-# A copy of its image, run by hand, is not ours.
+# A manually started container of the same image is not an instance.
 copy=$(engine_api POST "/commit?container=$ns.worker.0.$deploy&repo=plt-copy&tag=$tag" -H 'Content-Type: application/json' -d '{}' |
 	sed -n 's/.*"Id": *"\(sha256:\)*\([0-9a-f]*\)".*/\2/p')
 at_end "engine_image_rm $copy"
@@ -407,7 +407,7 @@ sleep 1
 fact_is "$ns.worker.0.$deploy" state ready
 is $? 0 'its end is not that of ours'
 
-# Presumed abort: a holder dies during a stop-first update, and another one follows.
+# Presumed abort: a holder crashes during a stop-first update, and another holder takes over.
 old=$ns.port.0.$deploy
 port_order() {
 	order port 0 '"ports":{"http":{"port":8080}},"command":["/bin/testsvc","--port","8080"],"publish":[{"port":"http","host_port":'"$second_port"'}],"stop_grace":"1s"'
@@ -454,7 +454,7 @@ run_gone() {
 }
 ok 'and not afterwards' within 10 run_gone
 
-# Nor does one outlive its deploy: it ends with the lock, and when it is removed.
+# A pre_deploy command does not outlive its deploy: it is stopped when the lock ends or when it is removed.
 sleeps() {
 	pre "$1" '["/bin/sh","-c","sleep 600"]' 20m
 }
@@ -481,7 +481,7 @@ ok 'it ends with the lock of its deploy' within 10 none_left
 ask lock "$(lock)"
 renewed
 
-# The engine goes away and comes back, its containers do not: no fact turns into a failure.
+# The engine restarts while its containers keep running. No fact may change to a failure.
 relay_start() {
 	start "$work/relay.log" perl tests/lib/relay.pl "$work/engine.sock" "${DOCKER_HOST#unix://}"
 	relay_pid=$started
@@ -506,7 +506,7 @@ like "$out" 'ENGINE' 'nor removed'
 is "$(sequence)" "$last" 'but no fact has changed'
 engine_api POST "/containers/$id/kill?signal=KILL" >"$work/out"
 relay_start
-# Podman has no restart policy that agentd could use: agentd itself starts again what has died.
+# Podman has no restart policy that agentd could use, so agentd restarts exited containers itself.
 case $DOCKER_HOST in
 *podman*) killed='failed ready' ;;
 *) killed=failed ;;
@@ -522,14 +522,15 @@ ok 'it is back: what it did meanwhile is seen' within 15 again
 engine_api POST "/containers/$id/start" >"$work/out"
 ok 'and what it does from then on' within 15 fact_is "$id" state ready
 is "$(grep -c 'cannot reach the container engine' "$work/agentd.log")" 1 'that it was away was logged once'
-# An engine that takes a request and never answers it is one that does not answer.
+# An engine that accepts a request and never answers is treated as unreachable.
 kill -STOP "$relay_pid"
 ask list '{}'
 like "$out" '"instances"|"engine":false' 'a hanging engine does not hang agentd'
 kill -CONT "$relay_pid"
 within 15 status_says '"reachable":true'
 
-# Told to end while the engine makes something: it waits to hear of it, for nobody else would know of it.
+# agentd is signalled while the engine creates a container. It waits for the result, because the container would
+# otherwise be untracked.
 waits_for_the_engine() {
 	[ "$(grep -c 'stopping once the container engine has answered' "$work/agentd.log")" -eq "$1" ]
 }
@@ -560,7 +561,7 @@ kill -CONT "$relay_pid"
 agentd_start --engine "unix://$work/engine.sock"
 within 15 status_says '"reachable":true'
 
-# The store is away: facts wait, which is logged once.
+# The store is down: facts are queued, which is logged once.
 commit
 ask drain "$(ref "$id")"
 kill -9 "$store_pid"

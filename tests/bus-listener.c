@@ -1,4 +1,5 @@
-/* Lines of /proc/net/tcp and tcp6: which socket accepts connections to loopback at a port. */
+/* Tests the search of /proc/net/tcp and tcp6 for the socket that accepts loopback connections on a
+ * port. */
 #include <errno.h>
 
 #include "lib/bus-private.h"

@@ -1,4 +1,5 @@
-/* The check of the installed nats-server: programs that answer `--version` well, badly or never. */
+/* Tests the check of the installed nats-server, with programs that answer `--version` correctly,
+ * incorrectly or never. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -15,7 +16,7 @@
 static char directory[] = "/tmp/plt-bus-program.XXXXXX";
 static char *program;
 
-/* The time limit of the check passes sooner here. */
+/* Shortens the timeout of the check. */
 static uint64_t limit_usec;
 static uint64_t sooner_usec = 10000000;
 
@@ -29,7 +30,7 @@ int sd_event_add_time_relative(sd_event *e, sd_event_source **ret, clockid_t clo
 
 static const struct {
 	const char *what, *script;
-	const char *message; /* a part of it; NULL: the program can be used */
+	const char *message; /* part of the error; NULL: the program can be used */
 } rows[] = {
 	{ "of this version", "echo 'nats-server: v2.10.27'", NULL },
 	{ "of a later one, with more text", "echo 'nats-server: v3.0 (abc)'; echo more", NULL },
@@ -111,7 +112,7 @@ int main(void)
 {
 	int input[2];
 
-	/* A program that reads this test's input reads a line. */
+	/* If the program inherited this test's input, it would read this line. */
 	if (!mkdtemp(directory) || pipe(input) < 0 || write(input[1], "line\n", 5) != 5 ||
 	    dup2(input[0], STDIN_FILENO) < 0)
 		return 1;

@@ -1,5 +1,5 @@
-/* Endpoints and requests: what a daemon answers to requests, good and bad, and what a client makes
- * of the answers. */
+/* Tests endpoints and requests: a daemon's answers to valid and invalid requests, and a client's
+ * handling of the answers. */
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -51,7 +51,7 @@ static json_t *status(void *userdata)
 }
 
 static long blocks;
-static bool warm; /* what libraries allocate once is allocated */
+static bool warm; /* triggers the one-time allocations of libraries */
 
 static void begin(bus_status_fn fn)
 {
@@ -96,7 +96,7 @@ static void ask_own(const char *verb, const char *text)
 	ask(OWN ">", subject, "_INBOX.y.1", text);
 }
 
-/* The text at a path of the last message: `ok/state`. NULL: it is not there. */
+/* Returns the text at a path of the last message, such as `ok/state`, or NULL if it is absent. */
 static char *got(const char *where)
 {
 	_cleanup_json_ json_t *json = fake_last.data ? json_loads(fake_last.data, 0, NULL) : NULL;
@@ -179,7 +179,7 @@ static void test_requests(void)
 	end();
 }
 
-/* What a signed-in daemon accepts as a request. */
+/* The requests that a signed-in daemon accepts. */
 static void test_replies(void)
 {
 	static const struct {
@@ -227,7 +227,7 @@ static void test_replies(void)
 	end();
 }
 
-/* The log names who was refused, and what. */
+/* The log names the refused user and request. */
 static void test_logged(void)
 {
 	static const struct {
@@ -310,7 +310,8 @@ static void test_refused(void)
 	end();
 }
 
-/* Whatever a request holds, it is answered: a client that gets nothing waits for its time limit. */
+/* Every request is answered regardless of its contents, because a client would otherwise wait for
+ * its timeout. */
 static void test_oversized(void)
 {
 	static const char *const fields[] = { "namespace", "operator", "why" };
@@ -456,7 +457,7 @@ static void test_open_calls(void)
 	end();
 }
 
-/* --- requests to others --- */
+/* --- requests to others */
 
 static size_t answers;
 static char *message, *hint, *path;
@@ -642,7 +643,7 @@ static void test_event(void)
 	end();
 }
 
-/* --- the server's version --- */
+/* --- the server's version */
 
 static void test_versions(void)
 {
@@ -731,7 +732,7 @@ static void test_server_version(void)
 	   "a port without a listener");
 	r = bus_server_version("nats://255.255.255.255:1", 50000, &version, NULL);
 	ok(r == -ENETUNREACH || r == -EACCES, "an address that cannot be connected to (%d)", r);
-	/* A server may run there. */
+	/* A real server may be listening on that port. */
 	ok(bus_server_version("nats://127.0.0.1", 50000, &version, NULL) != -EADDRNOTAVAIL,
 	   "without a port it is 4222");
 	is_int(files_open(), files, "no socket is left open");

@@ -12,7 +12,7 @@ printed() {
 	grep -q -- "$1" "$log"
 }
 
-# The machine's local mirrors have this last sequence of PLOYZ_INTENT.
+# Whether the machine's local mirror of PLOYZ_INTENT has this last sequence.
 mirrored() {
 	"$bus" "$bus_url" request "\$JS.$bus_machine.API.STREAM.INFO.PLOYZ_INTENT" '' | grep -q "\"last_seq\": *$1,"
 }
@@ -47,7 +47,7 @@ is "$(grep -c "^entry $subject.a" "$log")" 1 'the older entries of a subject are
 "$bus" "$bus_url" append $subject.c '{"n":4}' 0 >"$work/out"
 ok 'a later entry is handed over' within 2 printed '^settled 1 4 1'
 
-# The store is killed: the view stays, and continues when it is back, without a gap or a duplicate.
+# The store is killed: the view is kept, and continues when the store returns, without a gap or a duplicate.
 kill -9 "$store_pid"
 within 5 gone "$store_pid"
 run "$bus" "$bus_url" append $subject.c '{"n":5}' 4
@@ -58,7 +58,7 @@ ok 'the store is back with everything' within 10 "$bus" "$bus_url" last PLOYZ_IN
 ok 'the projection follows again' within 20 printed "^entry $subject.c 5"
 is "$(grep -c "^entry $subject.c 4" "$log")" 1 'nothing is handed over twice'
 
-# The local bus is killed: the connection is restored by itself.
+# The local bus is killed: the connection is restored automatically.
 kill -9 "$bus_pid"
 within 5 gone "$bus_pid"
 ok 'the view is stale without the bus' within 5 printed '^stale'
@@ -82,7 +82,7 @@ ok 'as of its generation' within 2 printed '^settled 1 6 1'
 is "$(grep -c '^entry' "$log")" 5 'without handing anything over again'
 end_pid "$follow_pid"
 
-# An older server is refused: here a listener that claims to be one.
+# An older server is refused; a listener simulates one.
 old_port=$(free_port)
 start "$work/old.log" perl -MIO::Socket::INET -e '
 	my $l = IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ARGV[0]", Listen => 5, ReuseAddr => 1) or die;

@@ -1,4 +1,4 @@
-/* The compare-and-set writer on a store that loses answers, refuses and is full. */
+/* Tests the compare-and-set writer with a store that loses answers, refuses writes or is full. */
 #include "lib/cas.h"
 
 #include "tests/lib/blocks.h"
@@ -11,7 +11,7 @@
 
 static struct store_stream *intent, *leases;
 static struct cas *cas;
-static int outcome; /* of the writer; -1: none yet */
+static int outcome; /* result of the writer; -1: none yet */
 static uint64_t at;
 static size_t calls, waits;
 static char *why, *told;
@@ -260,14 +260,14 @@ static void test_superseded(void)
 	start(1, 30);
 	store_run();
 	store_put(intent, KEY, THEIRS);
-	store_put(intent, KEY, OURS); /* another place than the one that was asked for */
+	store_put(intent, KEY, OURS); /* a different position than the requested one */
 	store_pass(SECONDS(2.25));
 	ok(ended(CAS_CONFLICT, 0) && strstr(why, "another writer"),
 	   "only the first entry after the expected one can be ours");
 	ok(store_n_appends == 1, "nothing is written over another writer's entry");
 	end();
 
-	/* The successor cannot be read: that it is stored is known. */
+	/* The next entry cannot be read, although it is known to exist. */
 	begin();
 	store_appends = STORE_LOSES_ACK;
 	start(0, 30);
@@ -281,7 +281,7 @@ static void test_superseded(void)
 	end();
 }
 
-/* Where entries are gone, ours may be among them. */
+/* If entries were dropped, ours may be among them. */
 static void test_dropped(void)
 {
 	begin();
@@ -329,7 +329,7 @@ static void test_dropped(void)
 	end();
 }
 
-/* A conflict or a refusal after a doubtful attempt decides nothing. */
+/* A conflict or a refusal after an unanswered attempt does not determine the outcome. */
 static void test_doubtful_answers(void)
 {
 	begin();
@@ -373,7 +373,8 @@ static void test_doubtful_answers(void)
 	end();
 }
 
-/* A leader that conflicts although nothing is stored: an append of another writer is in flight. */
+/* The leader reports a conflict although nothing is stored, because another writer's append is in
+ * flight. */
 static void test_no_tight_loop(void)
 {
 	static const char *const conflict =
@@ -452,7 +453,7 @@ static void test_deadlines(void)
 	ok(ended(CAS_UNKNOWN, 0) && stored() == 0, "after a suspension nothing is written");
 	end();
 
-	/* An answer that comes before the time-out counts, however late the clock is. */
+	/* An answer that arrives before the timeout fires is accepted, regardless of the clock. */
 	begin();
 	start(0, 1);
 	expected = fake_now;
@@ -505,7 +506,7 @@ static void test_disk(void)
 	   "and nothing of it is under way any more");
 	end();
 
-	/* The writer ends while its repetition is under way. */
+	/* The writer is freed while its retry is in flight. */
 	begin();
 	store_appends = STORE_SILENT;
 	o = options(0, 30);
@@ -599,7 +600,8 @@ static void test_disk(void)
 	ok(ended(CAS_DONE, 1), "a write ends within 0.5 s after an election");
 	end();
 
-	/* Health is asked again with each doubtful answer, one question at a time. */
+	/* The store's health is queried after each inconclusive answer, with one query at a
+	 * time. */
 	begin();
 	store_appends = store_reads = STORE_SILENT;
 	start(0, 20);

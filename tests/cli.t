@@ -1,6 +1,6 @@
 #!/bin/sh
-# The command line of every verb, against the real daemons and an engine without containers: help, repeated options, names
-# that do not exist, output on narrow terminals, and what errors say. Verbs and options are taken from --help.
+# Tests the command line of every verb with the real daemons and the fake engine: help, repeated options, names that do
+# not exist, output on narrow terminals, and error messages. Verbs and options are taken from --help.
 # shellcheck disable=SC2086 # the rows of the tables are lists of words
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -9,7 +9,7 @@
 . tests/lib/apart.sh
 apart "$0"
 
-# ends CODE REGEX ARGUMENT…: the exit code of ployzctl, and a line of its output.
+# ends CODE REGEX ARGUMENT…: checks the exit code of ployzctl and a line of its output.
 ends() {
 	ends_code=$1 ends_regex=$2
 	shift 2
@@ -153,7 +153,7 @@ written() {
 	ployzctl lease ls | cut -d ' ' -f 1
 }
 before=$(written)
-# Verbs that act on this host get too many words, so that they do not run if the option is ignored.
+# Verbs that act on this host get too many arguments, so that they do not run if the option is ignored.
 while read -r verb; do
 	case $verb in
 	dev) ends 2 'not a known option' --machine nosuch dev --help ;;
@@ -246,7 +246,7 @@ END
 # --- narrow terminals, -o wide, -o json
 
 id=$(cat "$cluster_dir/etc/credentials/machine")
-# The lines of a text and the first word of each: ages and sizes change between two calls.
+# Compares only the lines and their first words, because ages and sizes change between two calls.
 outline() {
 	tr -d '\r' | awk '/^[ A-Z-]*$/ {$1 = $1; print; next} {print $1}'
 }

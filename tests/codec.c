@@ -1,3 +1,4 @@
+/* Tests the decoding, encoding and copying of objects by their schemas. */
 #include <malloc.h>
 
 #include "lib/codec.h"
@@ -69,7 +70,7 @@ static const struct codec_schema thing_schema = {
 static const struct {
 	const char *json;
 	const char *path;    /* NULL: at the top */
-	const char *message; /* NULL: it is good */
+	const char *message; /* NULL: it is valid */
 } rows[] = {
 	{ "{\"id\":\"a\"}", NULL, NULL },
 	{ "{\"id\":\"a\",\"text\":null}", NULL, NULL },
@@ -163,8 +164,8 @@ static void test_round_trip(void)
 	codec_destroy(&thing_schema, copy);
 }
 
-/* Whatever got into a struct from an argument or a container: it travels, and nobody ends for it.
- */
+/* Any bytes that reach a struct from an argument or a container can be encoded without aborting the
+ * process. */
 static void test_bytes(void)
 {
 	struct pair pair = { (char *)"K\xff", (char *)"v\xc3" };
@@ -179,7 +180,7 @@ static void test_bytes(void)
 	   "what is no UTF-8 is replaced: %s", text);
 }
 
-/* A list that came over the bus is gone on with: a deploy's record gets its next phase. */
+/* A decoded list can be extended, as when a deploy's record gets its next phase. */
 static void test_grown(void)
 {
 	static const char text[] =
@@ -201,7 +202,7 @@ static void test_grown(void)
 	codec_destroy(&thing_schema, thing);
 }
 
-/* Texts that take little room and much memory once they are parsed. */
+/* Small texts that need much memory once they are parsed. */
 static void test_excess(void)
 {
 	static const struct {

@@ -1,3 +1,4 @@
+/* Tests the parsing of options from the command line and from configuration files. */
 #include "lib/config.h"
 #include "lib/file.h"
 #include "lib/str.h"
@@ -29,7 +30,7 @@ static const struct config_row rows[] = {
 };
 
 static const struct {
-	const char *arguments; /* cut at blanks */
+	const char *arguments; /* split at spaces */
 	const char *message;   /* NULL: good */
 	const char *shown;     /* name level wait on listen… */
 } lines[] = {

@@ -1,4 +1,5 @@
-/* The bus connection on a real nats-server: messages, requests, loss and return of the server. */
+/* Tests the bus connection with a real nats-server: messages, requests, loss and return of the
+ * server. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +25,7 @@ static char url[64], directory[] = "/tmp/plt-connection.XXXXXX";
 static int port;
 static pid_t server;
 
-/* --- the server --- */
+/* --- the server */
 
 static int free_port(void)
 {
@@ -92,10 +93,10 @@ static void at_end(void)
 	rmdir(directory);
 }
 
-/* --- nats.c --- */
+/* --- nats.c */
 
-static struct strbuf settings; /* what nats.c was asked for */
-static natsStatus refusal;     /* what it answers to a message or a subscription */
+static struct strbuf settings; /* the recorded arguments of nats.c calls */
+static natsStatus refusal;     /* injected result of publishing or subscribing */
 
 static void *native(const char *name)
 {
@@ -202,11 +203,11 @@ void natsSubscription_Destroy(natsSubscription *subscription)
 	next(subscription);
 }
 
-/* --- the loop --- */
+/* --- the loop */
 
-static size_t count; /* what the tests wait for */
+static size_t count; /* the counter that the tests wait for */
 
-/* Runs the loop until `count` has reached this, or for too long. */
+/* Runs the loop until `count` reaches this value or a timeout expires. */
 static bool until(size_t wanted)
 {
 	uint64_t deadline = boot_now_usec() + PATIENCE_USEC;
@@ -240,7 +241,7 @@ static struct bus *open_as(const char *user, const char *password, int *ret_r, c
 	return opened;
 }
 
-/* --- messages --- */
+/* --- messages */
 
 static struct strbuf heard;
 static struct bus_subscription *once;
@@ -372,7 +373,7 @@ static void test_many(void)
 	count = 0;
 }
 
-/* --- requests --- */
+/* --- requests */
 
 struct asked {
 	int error;
@@ -406,7 +407,7 @@ static struct {
 } kept[300];
 static size_t n_kept;
 
-/* Answers in the opposite order, when all are there. */
+/* Answers the requests in reverse order once all have arrived. */
 static void on_question(const struct bus_message *message, void *userdata)
 {
 	size_t all = *(size_t *)userdata;
@@ -504,7 +505,7 @@ static void test_requests(void)
 	publish(own, "x");
 	ok(until(1) && strstr(heard.text, ":x:") && !asked.calls, "what comes there is no reply");
 	forget();
-	/* What is sent to its reply subjects and belongs to no request. */
+	/* Messages to the bus's reply subjects that belong to no request. */
 	strange = xasprintf("%.*s.nothing", (int)(strstr(own, ".x.") - own), own);
 	publish(strange, "x");
 	free(strange);
@@ -521,7 +522,7 @@ static void test_requests(void)
 	free(other);
 }
 
-/* --- loss and return --- */
+/* --- loss and return */
 
 static char states[64];
 static bool unwatch_in;
@@ -539,7 +540,7 @@ static void on_state(bool connected, void *userdata)
 
 static struct asked again;
 
-/* A request from the callback of one that failed. */
+/* Sends a request from the callback of a failed one. */
 static void on_reply_ask(int error, const struct bus_message *reply, void *userdata)
 {
 	on_reply(error, reply, userdata);
@@ -604,7 +605,7 @@ static void test_loss(void)
 	ok(bus_flush(bus, 5000000) == 0, "and afterwards it does");
 }
 
-/* --- opening and freeing --- */
+/* --- opening and freeing */
 
 static void test_open(void)
 {
@@ -642,7 +643,7 @@ static void test_open(void)
 	ok(bus && r == 0 && !message && bus_loop(bus) == loop, "with a server it is opened");
 }
 
-/* What nats.c is asked for, and what its refusals mean. */
+/* The calls to nats.c, and the handling of its errors. */
 static void test_native(void)
 {
 	static const char *const wanted[] = {
@@ -721,7 +722,7 @@ static json_t *no_status(_unused_ void *userdata)
 	return json_object();
 }
 
-/* A bus with much of everything, opened and freed. */
+/* Opens and frees a bus with many subscriptions and requests. */
 static void cycle(void)
 {
 	static const struct bus_endpoint none[1];

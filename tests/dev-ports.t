@@ -1,6 +1,6 @@
 #!/bin/sh
-# Several `ployzctl dev` that start at once, before the servers of the first listen: none takes a port of another.
-# None takes a bridge, network or subnet either, and one that is refused leaves nothing.
+# Starts several `ployzctl dev` at once, before the servers of the first are listening. None may take another's port,
+# bridge, network or subnet, and a refused start must leave nothing behind.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -11,7 +11,7 @@ apart "$0"
 engine_start_fake
 gates_make
 
-# dev NUMBER BUS-PORT [OPTION…]: in $work/NUMBER, its words in $work/NUMBER.log.
+# dev NUMBER BUS-PORT [OPTION…]: starts a cluster in $work/NUMBER, with its output in $work/NUMBER.log.
 dev() {
 	dev_number=$1 dev_bus=$2
 	shift 2
@@ -42,7 +42,7 @@ let_back store bus
 ok 'the first is ready' within 60 is_ready 1
 ok 'and the second' within 60 is_ready 2
 
-# refused CODE REGEX OPTION…: a dev in a new directory.
+# refused CODE REGEX OPTION…: checks that `ployzctl dev` is refused in a new directory.
 refused() {
 	refused_code=$1 refused_text=$2
 	shift 2

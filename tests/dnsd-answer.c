@@ -1,4 +1,4 @@
-/* answer: packets in, packets out: sizes, truncation, and bytes that are not a packet. */
+/* Tests the answers to DNS packets: sizes, truncation and malformed input. */
 #define BLOCKS_GUARDED
 #include "tests/lib/blocks.h"
 
@@ -188,7 +188,7 @@ static void test_rules(const struct zone *zone)
 	}
 }
 
-/* What no standard says. */
+/* Cases that no standard specifies. */
 static void test_texts(const struct zone *zone)
 {
 	static const struct {
@@ -255,7 +255,7 @@ static void test_texts(const struct zone *zone)
 	}
 }
 
-/* What a client gets that is to ask again over TCP. */
+/* The truncated answer that makes a client retry over TCP. */
 static void test_refusal(void)
 {
 	uint8_t query[600], out[ANSWER_REFUSE_MAX];
@@ -269,8 +269,8 @@ static void test_refusal(void)
 	   "and the question");
 }
 
-/* A client that takes the first address: each ready instance gets its share, whichever slots are
- * not ready, and whatever else is asked in between. */
+/* A client that uses the first address reaches each ready instance equally often, regardless of
+ * unready slots and of other queries in between. */
 static void test_shares_of_slots(const struct zone *zone)
 {
 	static const struct {
@@ -322,8 +322,7 @@ static void test_shares_of_slots(const struct zone *zone)
 	}
 }
 
-/* Every cut of a good packet, and every single byte of it changed: an answer or none, never
- * more. */
+/* Every truncation and every single-byte change of a valid packet produces at most one answer. */
 static void test_damage(const struct zone *zone)
 {
 	struct answer_caller caller = { .allowed = true, .loaded = true };

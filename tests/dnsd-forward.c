@@ -1,4 +1,5 @@
-/* forward and address: which bytes are the answer, which upstream is next, addresses in text. */
+/* Tests the matching of upstream answers, the choice of the next upstream, and the parsing of
+ * addresses. */
 #define BLOCKS_GUARDED
 #include "tests/lib/blocks.h"
 
@@ -76,7 +77,8 @@ static void test_judge(void)
 	forward_free(forward);
 }
 
-/* One client fills the table: its own questions make room for others, and for its own. */
+/* One client fills the table. Its queries are evicted for those of other clients and for its own
+ * newer ones. */
 static void test_shares(void)
 {
 	struct forward *forward = with_upstreams(1);
@@ -112,7 +114,7 @@ static void test_shares(void)
 	forward_free(forward);
 }
 
-/* Who is the same client, and how long it is patient. */
+/* How clients are identified, and how long they wait. */
 static void test_repeated(void)
 {
 	struct forward *forward = with_upstreams(1);
@@ -140,7 +142,7 @@ static void test_repeated(void)
 	forward_free(forward);
 }
 
-/* Which upstream is asked, and how: by what it has done before. */
+/* The choice of upstream and transport, based on each upstream's history. */
 static void test_order(void)
 {
 	static const struct {
@@ -196,7 +198,7 @@ static void test_probes(void)
 	struct forward_query *query;
 	static const struct {
 		const char *what, *format;
-		int upstream; /* -1: it is none */
+		int upstream; /* -1: not a probe */
 	} rows[] = {
 		{ "of the first upstream", "%s00.loop.internal TXT", 0 },
 		{ "of the second", "%s01.loop.internal TXT", 1 },

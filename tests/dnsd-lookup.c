@@ -1,4 +1,4 @@
-/* lookup: which instances a name means, for each kind of caller and each state of a service. */
+/* Tests which instances a name resolves to, for each kind of client and each state of a service. */
 #include "dnsd/dnsd.h"
 
 #define BLOCKS_GUARDED
@@ -31,8 +31,8 @@ static const struct {
 	[PRE_DEPLOY] = { "pre_deploy container", "10.101.1.54", true },
 };
 
-/* One letter a slot: r ready, s starting, u unready, d draining, p pulling (without an address), f
- * failed; other letters: no fact. */
+/* One letter per slot: r ready, s starting, u unready, d draining, p pulling (without an address),
+ * f failed; other letters: no fact. */
 static const char *state_of(char letter)
 {
 	static const struct {
@@ -137,7 +137,7 @@ static size_t make_query(const char *name, uint16_t type, uint8_t *wire)
 	return size;
 }
 
-/* `c0 n1 …`: whose address it is; for SRV the ports, `:8080 …`. Sorted. */
+/* Returns the sorted owners of the addresses, as `c0 n1 …`, or for SRV the ports, as `:8080 …`. */
 static void add_record(const knot_rrset_t *rr, char *text, size_t room)
 {
 	const uint8_t *data = rr->rrs.rdata->data;
@@ -151,7 +151,7 @@ static void add_record(const knot_rrset_t *rr, char *text, size_t room)
 			 knot_wire_read_u16(data + 4));
 }
 
-/* What the caller gets for a name; "NX": NXDOMAIN, "": no records. */
+/* Returns the client's answer for a name: "NX" for NXDOMAIN, or "" for no records. */
 static void query_zone(const struct zone *zone, enum kind kind, const char *name, uint16_t type,
 		       char *text, size_t room)
 {
@@ -188,7 +188,7 @@ static void query_zone(const struct zone *zone, enum kind kind, const char *name
 struct row {
 	const char *committed, *candidates; /* states of web's slots */
 	const char *name;		    /* without a namespace */
-	const char *others;		    /* what every caller but a candidate gets */
+	const char *others;		    /* the answer for every client except a candidate */
 	const char *candidate;
 };
 
@@ -357,7 +357,7 @@ static void test_edges(void)
 	zone_free(zone);
 }
 
-/* Two candidates of one slot, which no rollout makes: the one that can be used counts. */
+/* Two candidates for one slot, which no rollout creates: the usable one is chosen. */
 static void test_twice(void)
 {
 	struct zone *zone = make_zone(NULL, "s");

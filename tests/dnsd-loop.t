@@ -1,6 +1,6 @@
 #!/bin/sh
-# Resolvers that forward to each other, and one that forwards to an alias of itself: a question does not multiply. The test
-# runs in a network namespace of its own, whose packets it counts.
+# Tests that a query is not multiplied by resolvers that forward to each other, or by one that forwards to an alias of
+# itself. The test counts the packets in its own network namespace.
 . tests/lib/netns.sh
 . tests/lib/fixture.sh
 . tests/lib/tap.sh
@@ -11,7 +11,7 @@ two=$(free_port)
 alias=$(free_port)
 mkdir "$work/one" "$work/two" "$work/three"
 
-# resolver NAME ADDRESS:PORT UPSTREAM…: there is no bus.
+# resolver NAME ADDRESS:PORT UPSTREAM…: starts a dnsd without a bus.
 resolver() {
 	resolver_name=$1
 	resolver_listen=$2
@@ -27,7 +27,7 @@ resolver() {
 datagrams() {
 	sed -n 's/^Udp: \([0-9]\)/\1/p' /proc/net/snmp | cut -d ' ' -f 1
 }
-# asked PORT NAME: the answer's status; $sent: datagrams in the 3 seconds from then on.
+# asked PORT NAME: prints the response code, and sets $sent to the number of datagrams in the next 3 seconds.
 asked() {
 	before=$(datagrams)
 	dig @127.0.0.1 -p "$1" +tries=1 +time=8 "$2" A >"$work/answer"

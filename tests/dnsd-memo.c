@@ -1,5 +1,5 @@
-/* memo: a repeated query has the answer that the zone would give, each address is the first as
- * often as the others, and nothing outlives a change of the zone. */
+/* Tests memoised answers. A repeated query gets the zone's answer, each address is first equally
+ * often, and a change of the zone invalidates every entry. */
 #define BLOCKS_GUARDED
 #include "tests/lib/blocks.h"
 
@@ -22,7 +22,7 @@ static char *get(struct memo *memo, const struct answer_caller *caller, const ch
 	return memo_get(memo, caller, query, length, out, &size) ? dns_text(out, size) : NULL;
 }
 
-/* An answer to `asked` with so many addresses, 10.0.0.1 and on, and an OPT record. */
+/* An answer to `asked` with that many addresses from 10.0.0.1 upwards, and an OPT record. */
 static size_t make_answer(const char *asked, int addresses, uint16_t type, uint8_t *answer)
 {
 	size_t size = dns_query(asked, answer);
@@ -47,7 +47,7 @@ static void is_answer(struct memo *memo, const struct answer_caller *caller, con
 	is(got, expected, what);
 }
 
-/* More queries than there is room for: an answer is that of its query, or there is none. */
+/* More queries than the table holds: a lookup returns the correct answer or none. */
 static void test_many(struct memo *memo, const struct answer_caller *caller)
 {
 	unsigned found = 0, wrong = 0;

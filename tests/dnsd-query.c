@@ -1,5 +1,5 @@
-/* Clients over UDP: who is answered, as whom, how often, and which queries wait for the facts of a
- * container that has just started. The clock is the test's. */
+/* Tests UDP clients: which are answered, in which namespace and at what rate, and which queries
+ * wait for the facts of a new container. The test controls the clock. */
 #include "dnsd/dnsd.h"
 
 #include <arpa/inet.h>
@@ -258,7 +258,7 @@ static const struct {
 	  "1001 REFUSED; 1000 REFUSED, 1 NOERROR tc" },
 };
 
-/* Queries of so many addresses of the subnet. */
+/* Sends queries from that many addresses of the subnet. */
 static void spread(int count, struct strbuf *said)
 {
 	for (int i = 0; i < count; i++) {
@@ -271,7 +271,7 @@ static void spread(int count, struct strbuf *said)
 	strbuf_printf(said, "%d -", count);
 }
 
-/* 16 queries of each of so many addresses; how many of them wait. */
+/* Sends 16 queries from each of that many addresses, and returns how many of them wait. */
 static void crowd(int count, struct strbuf *said)
 {
 	int waiting = 0;

@@ -1,12 +1,12 @@
-/* Which instances the resolver answers when it does not reach their machines. */
+/* Tests which instances the resolver returns when their machines are unreachable. */
 #include "dnsd/dnsd.h"
 
 #include "tests/tap.h"
 
 /* Each machine m0, m1, m2 has one instance of the committed service and may have a candidate of the
- * open deploy. `states`: r ready, u unready, - none. `reach`: `+` answers, `-` does not, `b` again,
- * but the view was not compared with the store since. `answer`: machines of the instances in the
- * answer, those of candidates behind `c`. */
+ * open deploy. `states`: r ready, u unready, - none. `reach`: `+` answers, `-` does not, `b`
+ * answers again, but the view has not been compared with the store since. `answer`: machines of the
+ * instances in the answer, those of candidates after `c`. */
 static const struct {
 	const char *name, *committed, *candidates, *reach, *answer;
 } rows[] = {

@@ -1,4 +1,4 @@
-/* reply and cache: how long an upstream's answer may be kept, and what each client gets of it. */
+/* Tests how long an upstream's answer is cached, and how it is adapted for each client. */
 #define BLOCKS_GUARDED
 #include "tests/lib/blocks.h"
 
@@ -113,7 +113,7 @@ static void test_damage(void)
 	is_int(wrong, 0, "a truncated one has its whole records");
 }
 
-/* An answer to `a.org A` with so many records, from hexadecimal digits. The labels of the
+/* An answer to `a.org A` with that many records, from hexadecimal digits. The labels of the
  * question's name are at 12 and 14, its end at 18, the first record at 23. */
 static struct reply *reply_of(const char *hex, uint16_t records)
 {
@@ -128,8 +128,8 @@ static struct reply *reply_of(const char *hex, uint16_t records)
 	return reply_new(wire, size);
 }
 
-/* A pointer to bytes that are no name would be another name in a client's answer, whose header and
- * times to live are its own. Many of these bytes are zero, which reads as the root. */
+/* A pointer to bytes that are not a name would resolve differently in a client's answer, which has
+ * its own header and TTLs. Many of these bytes are zero, which reads as the root. */
 static void test_pointers(void)
 {
 	static const struct {
@@ -168,7 +168,8 @@ static void test_pointers(void)
 	}
 }
 
-/* Where the data of each type has its names: c00c is the question's, c004 is none. */
+/* The positions of names in the data of each type. c00c points to the question's name; c004 points
+ * to no name. */
 static void test_data(void)
 {
 	static const struct {
@@ -199,7 +200,7 @@ static void test_data(void)
 		{ "TYPE7", "c00c", true }, /* MB, obsolete */
 		{ "TYPE7", "c004", false },
 		{ "TXT", "02c004", true },
-		{ "TYPE1000", "c004", true }, /* RFC 3597, 4: there are no names in it */
+		{ "TYPE1000", "c004", true }, /* RFC 3597, 4: its data contains no names */
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -322,7 +323,7 @@ static void test_keys(void)
 		   rows[i].a, rows[i].b, rows[i].same ? "share" : "do not share");
 }
 
-/* What an upstream is asked, and what a client gets without an answer. */
+/* The query that is sent upstream, and the client's answer if the upstream does not respond. */
 static void test_queries(void)
 {
 	static const struct {
@@ -398,7 +399,7 @@ static void test_cache(void)
 	cache_free(cache);
 }
 
-/* Answers of 8 KiB: their size is the limit. */
+/* With answers of 8 KiB, the cache is limited by size. */
 static void test_bytes(void)
 {
 	struct cache *cache = cache_new();

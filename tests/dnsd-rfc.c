@@ -1,5 +1,5 @@
-/* What the standards require of an answer: each row names its RFC. `shop: ` before a query is the
- * namespace of its client. Rows about TCP are in dnsd-tcp.c, those about forwarding in
+/* Tests the answers against the DNS standards. Each row names its RFC. `shop: ` before a query is
+ * the namespace of its client. Rows about TCP are in dnsd-tcp.c, those about forwarding in
  * dnsd-upstream.c and dnsd-reply.c. */
 #include "tests/lib/dns.h"
 #include "tests/tap.h"

@@ -1,4 +1,4 @@
-/* save: a file is written while the loop runs, and whole when the callback is called. */
+/* Tests that a file is saved while the loop runs, and is complete when the callback is called. */
 #include "dnsd/dnsd.h"
 
 #include <dlfcn.h>

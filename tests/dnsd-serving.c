@@ -1,5 +1,5 @@
-/* What dnsd serves and confirms while the store, the disk and its addresses come and go: a whole
- * dnsd whose store is the test. The clock is the test's, the files and sockets are real. */
+/* Tests what a complete dnsd serves and confirms while the store, the disk and its addresses fail
+ * and recover. The store and the clock are faked; the files and sockets are real. */
 #include "dnsd/dnsd.h"
 
 #include <poll.h>
@@ -29,16 +29,16 @@ static void on_log(int level, const char *line)
 		strbuf_printf(&logged, "%s%s", logged.size ? " | " : "", line);
 }
 
-/* ---- the store ---- */
+/* --- the store */
 
 struct projection {
 	const struct projection_ops *ops;
 	void *userdata;
 	uint64_t stale_since;
-	void *block; /* as long as it is not freed */
+	void *block; /* valid until it is freed */
 };
 static struct projection store;
-static struct strbuf followed, expected; /* what dnsd has asked of it */
+static struct strbuf followed, expected; /* the calls that dnsd has made */
 
 static void add_words(struct strbuf *text, const char *const *words)
 {
@@ -93,7 +93,7 @@ json_t *projection_status(_unused_ const struct projection *projection)
 	return json_pack("{s:i}", "subjects", 7);
 }
 
-/* ---- requests ---- */
+/* --- requests */
 
 static char *resolved_text(const struct resolved *resolved)
 {
@@ -127,7 +127,7 @@ void bus_call_ok(struct bus_call *call, const void *object)
 	end_call(call, text);
 }
 
-/* ---- sockets: of every address on loopback, at any port ---- */
+/* --- sockets: of every address on loopback, at any port */
 
 static struct strbuf bound;
 static const char *refused; /* an address that cannot be bound, or NULL */
@@ -238,7 +238,7 @@ static char *ask(const char *name, bool tcp)
 		       : xstrndup(text, strcspn(text, " "));
 }
 
-/* ---- dnsd ---- */
+/* --- dnsd */
 
 static struct dnsd_config config;
 
@@ -355,7 +355,7 @@ static void say(struct strbuf *said, const char *text)
  * `damage`, `spoil` (an entry), `restart [unconnected]`, `connect`, `bus` (it does not answer),
  * `wait MS`, `ask NAME`, `tcp NAME`, `refuse ADDRESS ERRNO`, `allow`, `bound`, `sockets` (of the
  * listeners 1 to 3), `log`, `followed`, `expected`, `activity`, `crowd N`, `loops` (the first
- * upstream does). What requests were answered follows each command. */
+ * upstream does). The output of each command ends with the requests that were answered. */
 static void command(const char *text, struct strbuf *said)
 {
 	_cleanup_(strv_freep) char **words = strv_split(text, " ");
@@ -688,7 +688,7 @@ static const struct {
 	  "record type; use A, AAAA, SRV, TXT or PTR" },
 };
 
-/* ---- the program ---- */
+/* --- the program */
 
 int program_main(int argc, char **argv);
 
@@ -729,7 +729,7 @@ void daemon_free(struct daemon *daemon)
 	sd_event_unref(daemon->loop);
 }
 
-/* Each process begins its answers with addresses of its own choice. */
+/* Each process starts its address rotation at a random position. */
 static void is_random(void)
 {
 	struct dnsd *one = dnsd_new(&process, &config), *other = dnsd_new(&process, &config);
@@ -748,7 +748,7 @@ static void test_program(void)
 	static const struct {
 		const char *what, *listen, *refused;
 		int refusal, created, bus, loop, exit;
-		const char *expected; /* what happened, and the log's lines */
+		const char *expected; /* the trace and the log lines */
 	} runs[] = {
 		{ "a signal ends it", "127.0.0.1:5353", NULL, 0, 1, 1, 0, 0,
 		  "serves, 2 verbs, follows: listening on 127.0.0.1:5353 | cannot load the zone: "
@@ -846,7 +846,7 @@ int main(void)
 	pthread_t thread;
 
 	blocks_begin();
-	/* The C library keeps what the first thread needs. */
+	/* The C library never frees its allocations for the first thread. */
 	if (pthread_create(&thread, NULL, do_nothing, NULL) != 0)
 		return 1;
 	pthread_join(thread, NULL);

@@ -1,6 +1,6 @@
 #!/bin/sh
-# One client of dnsd asks thousands of times per second and opens hundreds of connections; another one is answered as
-# before. The test runs in a network namespace of its own, so that containers' addresses exist without containers.
+# One client of dnsd sends thousands of queries per second and opens hundreds of connections; another client must be
+# answered as before. The test runs in its own network namespace, so that it can add the addresses of containers.
 . tests/lib/netns.sh
 . tests/lib/fixture.sh
 . tests/lib/tap.sh
@@ -27,7 +27,7 @@ tenant() {
 tenant greedy 10.101.7.10
 tenant modest 10.101.7.40
 
-# The resolver behind dnsd needs 100 ms for each answer.
+# The upstream resolver takes 100 ms for each answer.
 cat >"$work/upstream.pl" <<'END'
 use IO::Socket::INET; use Time::HiRes qw(time); use Socket;
 my $s = IO::Socket::INET->new(Proto => 'udp', LocalAddr => "127.0.0.1:$ARGV[0]") or die;
@@ -87,7 +87,7 @@ ok 'held: one client with 7,700 queries per second (shares of the forward table)
 ok 'refused: most of its queries (rate of a client)' \
 	within 10 grep -q 'refusing queries from 10.101.7.10:.*, namespace greedy' "$work/dnsd.log"
 
-# Each connection asks for a name, so that the other client's is the one that was idle longest.
+# Each connection sends a query, so that the other client's connection has been idle for longest.
 cat >"$work/connections.pl" <<'END'
 use IO::Socket::INET;
 sub dial { IO::Socket::INET->new(LocalAddr => $_[0], PeerAddr => '10.101.7.1:53', Timeout => 5) or die "cannot connect: $!\n" }

@@ -1,5 +1,5 @@
-/* Clients over TCP: what they get, and when their connections are closed. The clock is the test's.
- */
+/* Tests the answers to TCP clients, and when their connections are closed. The test controls the
+ * clock. */
 #include "dnsd/dnsd.h"
 
 #include <unistd.h>
@@ -23,7 +23,7 @@ static struct {
 static int accepted; /* dnsd's end */
 static size_t accepting;
 
-/* ---- in place of other files ---- */
+/* --- fakes of other files */
 
 int accept4(_unused_ int fd, struct sockaddr *address, socklen_t *size, _unused_ int flags)
 {
@@ -44,7 +44,7 @@ int listen_socket(_unused_ const struct dnsd *of, _unused_ uint64_t id)
 	return -1;
 }
 
-/* Questions for an upstream, until the test answers them. */
+/* Queries for an upstream, kept until the test answers them. */
 static struct client waiting[1000];
 static uint8_t asked[1000][64];
 static size_t n_waiting;
@@ -58,7 +58,7 @@ bool upstream_query(_unused_ struct dnsd *of, const struct client *client,
 	return false;
 }
 
-/* ---- the script ---- */
+/* --- the script */
 
 static void settle(void)
 {
@@ -290,8 +290,8 @@ static void add_service(struct zone *zone)
 	strbuf_clear(&facts);
 }
 
-/* Others wait while a connection has its turn, which ends after TCP_UNSENT even if the client reads
- * at once. */
+/* Other clients wait while a connection is served. Its turn ends after TCP_UNSENT even if the
+ * client reads at once. */
 static void test_turn(void)
 {
 	static uint8_t data[1 << 20];

@@ -1,5 +1,4 @@
-/* Batches of queries over real sockets of this machine's loopback: each client gets its own
- * answers. */
+/* Tests batches of queries over real loopback sockets; each client must get its own answers. */
 #include "dnsd/dnsd.h"
 
 #include <poll.h>
@@ -38,7 +37,7 @@ static int open_client(const char *address, const struct address *to)
 	/* At the same place in both families. */
 	((struct sockaddr_in *)&from.socket)->sin_port = 0;
 	fd = socket(from.socket.ss_family, SOCK_DGRAM, 0);
-	/* The default does not hold all answers. */
+	/* The default buffer does not hold all answers. */
 	setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &buffer, sizeof(buffer));
 	if (fd < 0 || bind(fd, (struct sockaddr *)&from.socket, from.length) < 0 ||
 	    connect(fd, (const struct sockaddr *)&to->socket, to->length) < 0)
@@ -55,7 +54,7 @@ static bool readable(int fd, int patience_ms)
 	return poll(&wanted, 1, patience_ms) > 0;
 }
 
-/* Takes so many queries; the number of wake-ups. */
+/* Receives that many queries, and returns the number of wake-ups. */
 static int serve(struct dnsd *dnsd, int fd, unsigned queries)
 {
 	uint64_t until = dnsd->counts.udp + queries;
@@ -66,7 +65,7 @@ static int serve(struct dnsd *dnsd, int fd, unsigned queries)
 	return wakeups;
 }
 
-/* Answers with ids from 0 on; 0: one of them is wrong, or there are more. */
+/* Reads answers with ids from 0 upwards. Returns 0 if one is wrong or if there are more. */
 static unsigned count_answers(int fd, unsigned expected)
 {
 	uint8_t answer[DNSD_UDP_MAX];
@@ -104,7 +103,7 @@ static void test_socket(struct dnsd *dnsd, int fd, const char *address, const ch
 	is_int(count_answers(clients[0], QUERIES / 2), QUERIES / 2, "one client has its answers");
 	is_int(count_answers(clients[1], QUERIES / 2), QUERIES / 2, "and so has another");
 	is_int((long long)dnsd->counts.udp, QUERIES, "all are counted");
-	/* Larger than dnsd says that it accepts, and no packet at all. */
+	/* A packet larger than dnsd's advertised size, and bytes that are not a packet. */
 	if (send(clients[0], query, sizeof(query), 0) < 0 || send(clients[0], "x", 1, 0) < 0)
 		abort();
 	serve(dnsd, fd, 2);

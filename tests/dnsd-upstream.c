@@ -1,5 +1,5 @@
-/* Forwarding: what clients get from upstreams that are slow, silent, closed, old or in a loop, and
- * when. The clock is the test's, and nothing leaves the process. */
+/* Tests forwarding to upstreams that are slow, silent, closed, old or in a loop: which answers
+ * clients get, and when. The test controls the clock, and nothing leaves the process. */
 #include "dnsd/dnsd.h"
 
 #include <sodium.h>
@@ -21,18 +21,17 @@
 static struct dnsd dnsd;
 static uint32_t own_address; /* of a listener */
 
-/* ---- upstreams ---- */
+/* --- upstreams */
 
-/* Words: `silent`, `closed`, `slow=MS`, `servfail`, `refused`, `formerr` (any query), `plain`
- * (refuses EDNS), `badvers` (the same in another way), `versed` (in any case), `stream` (silent
- * over UDP), `cut` (truncates over UDP), `deaf` (silent over TCP), `shut` (closed over TCP),
- * `fails` (SERVFAIL over TCP), `leaves` (closes TCP instead of answering), `empty` (answers nothing
- * over TCP), `wrong` (another id over TCP), `parts` (answers byte by byte over TCP), `far` (no
- * way there over TCP), `busy` (every other call for a TCP socket does nothing), `once` (its port is
- * closed after an answer), `big` (2,000 bytes over UDP), `huge` (5,000), `loop` (asks dnsd),
- * `noise` (wrong packets first), `half` (an answer that ends too early), `lame` (an answer without
- * a question). Names with `bad` are silent.
- */
+/* The modes of an upstream: `silent`, `closed`, `slow=MS`, `servfail`, `refused`, `formerr` (any
+ * query), `plain` (refuses EDNS), `badvers` (the same in another way), `versed` (in any case),
+ * `stream` (silent over UDP), `cut` (truncates over UDP), `deaf` (silent over TCP), `shut` (closed
+ * over TCP), `fails` (SERVFAIL over TCP), `leaves` (closes TCP instead of answering), `empty`
+ * (answers nothing over TCP), `wrong` (another id over TCP), `parts` (answers byte by byte over
+ * TCP), `far` (no route over TCP), `busy` (every other call for a TCP socket does nothing), `once`
+ * (its port is closed after an answer), `big` (2,000 bytes over UDP), `huge` (5,000), `loop` (asks
+ * dnsd), `noise` (wrong packets first), `half` (an answer that ends too early), `lame` (an answer
+ * without a question). Names with `bad` are silent. */
 static char modes[PEERS][64];
 static unsigned asked[PEERS], asked_tcp[PEERS], probes[PEERS];
 
@@ -54,7 +53,7 @@ struct line { /* a socket of dnsd, and the other end */
 static struct line *lines;
 static size_t n_lines, n_seen;
 
-struct packet { /* on its way to dnsd */
+struct packet { /* in flight to dnsd */
 	uint64_t at;
 	size_t line, size;
 	uint8_t *data;
@@ -83,7 +82,7 @@ int connect(int fd, const struct sockaddr *address, _unused_ socklen_t size)
 			line = &lines[i];
 	if (!line)
 		abort();
-	/* Of 192.0.2.1 and on; others are not answered. */
+	/* The upstreams are 192.0.2.1 and upwards; other addresses do not answer. */
 	line->peer = (int)(ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) & 255) - 1;
 	if (address->sa_family != AF_INET || line->peer >= PEERS)
 		line->peer = PEERS - 1;
@@ -99,7 +98,7 @@ int connect(int fd, const struct sockaddr *address, _unused_ socklen_t size)
 	return line->tcp ? -1 : 0;
 }
 
-/* Ids come twice: the second time they are taken. */
+/* Each id is generated twice, so that the second one collides. */
 void randombytes_buf(void *const buffer, const size_t size)
 {
 	static uint16_t count;
@@ -134,7 +133,7 @@ ssize_t recv(int fd, void *data, size_t size, int flags)
 	return is_busy(fd) ? -1 : recvfrom(fd, data, size, flags, NULL, NULL);
 }
 
-/* A port that is closed is known from what the network sends back. */
+/* A closed port is reported by an error from the network. */
 int recvmmsg(int fd, struct mmsghdr *messages, unsigned count, int flags, struct timespec *timeout)
 {
 	for (size_t i = 0; i < n_lines; i++) {
@@ -273,7 +272,7 @@ static void take_query(size_t n, const uint8_t *query, size_t size)
 	send_later(n, slow ? (uint64_t)atoi(slow + 5) * MS : 0, out, answered);
 }
 
-/* What dnsd has sent reaches the upstreams. False: it has sent nothing. */
+/* Delivers dnsd's packets to the upstreams. Returns false if there were none. */
 static bool hear(void)
 {
 	uint8_t data[1024];
@@ -292,7 +291,7 @@ static bool hear(void)
 	return any;
 }
 
-/* ---- clients ---- */
+/* --- clients */
 
 static struct answered {
 	uint64_t client, at;
@@ -300,7 +299,7 @@ static struct answered {
 } answers[64];
 static size_t n_answers;
 
-/* In place of query.c's. */
+/* Replaces the function of query.c. */
 void query_answered(_unused_ struct dnsd *of, const struct client *client, const uint8_t *wire,
 		    size_t size)
 {
@@ -341,7 +340,7 @@ static void close_line(struct line *line)
 	line->last = true;
 }
 
-/* Lets time pass until there are so many answers, or the time has come. */
+/* Advances the time until there are that many answers or the deadline is reached. */
 static void pass(size_t wanted, uint64_t until)
 {
 	for (;;) {
@@ -390,7 +389,7 @@ static void ask(const char *text, uint16_t number)
 		query_answered(&dnsd, &client, out, answered);
 }
 
-/* The second upstream answers what the first one was asked, with the right id. */
+/* The second upstream answers the query that was sent to the first, with the right id. */
 static void forge(void)
 {
 	const struct line *first = NULL;
@@ -674,7 +673,7 @@ static const struct {
 	  "1=huge; ask a.org A; ask a.org A tcp", "-; 0 192.0.2.1 tc; 0 192.0.2.101" },
 };
 
-/* ---- configuration ---- */
+/* --- configuration */
 
 static const char *resolv_conf; /* NULL: cannot be read */
 

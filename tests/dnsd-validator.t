@@ -1,6 +1,6 @@
 #!/bin/sh
-# Validators behind dnsd: delv and unbound, with a root that is signed here. The test runs in a network namespace of its
-# own.
+# Tests the DNSSEC validators delv and unbound behind dnsd, with a locally signed root zone. The test runs in its own
+# network namespace.
 . tests/lib/netns.sh
 . tests/lib/fixture.sh
 . tests/lib/tap.sh
@@ -43,7 +43,7 @@ zone:
     dnssec-signing: off
 END
 mkdir "$work/keys" "$work/state"
-# ds ZONE: a new key, and its DS record.
+# ds ZONE: creates a key, and prints its DS record.
 ds() {
 	keymgr -c "$work/knot.conf" "$1" generate algorithm=ecdsap256sha256 ksk=yes zsk=yes >/dev/null &&
 		keymgr -c "$work/knot.conf" "$1" ds | head -n 1
@@ -69,7 +69,7 @@ view_make 1 1 1 >"$work/state/view"
 start "$work/dnsd.log" dnsd --config /dev/null --bus nats://127.0.0.1:1 --machine m1 --credentials "$work" \
 	--state "$work/state" --run "$work" --dns-listen "127.0.0.1:$port" --forward "127.0.0.1:$root"
 
-# The words of the anchor: `. DS TAG ALGORITHM DIGEST-TYPE DIGEST`.
+# The fields of the trust anchor: `. DS TAG ALGORITHM DIGEST-TYPE DIGEST`.
 # shellcheck disable=SC2086
 set -- $anchor
 echo "trust-anchors { . static-ds $3 $4 $5 \"$6\"; };" >"$work/anchor"

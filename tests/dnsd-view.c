@@ -1,4 +1,4 @@
-/* view: entries in, a file out, and back; files that are damaged are refused. */
+/* Tests writing the view to a file and reading it back, and the refusal of damaged files. */
 #include "dnsd/dnsd.h"
 
 #define BLOCKS_GUARDED
@@ -49,7 +49,7 @@ static void test_round(const char *text, size_t size)
 	stored_view_free(view);
 }
 
-/* Each length that is not the whole one, and each byte changed: refused, or another whole view. */
+/* Every truncation and every single-byte change is either refused or gives a complete view. */
 static void test_damage(const char *text, size_t size)
 {
 	_cleanup_free_ char *copy = xmemdup(text, size);

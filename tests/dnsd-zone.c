@@ -1,4 +1,4 @@
-/* zone, name and lookup: entries in, answers out. */
+/* Tests the zone that is built from store entries, and its answers. */
 #include "dnsd/dnsd.h"
 
 #define BLOCKS_GUARDED
@@ -189,7 +189,8 @@ static void test_facts(struct zone *zone)
 	ok(!zone_bridge(zone, "m2", &bridge), "a machine without a record has none");
 }
 
-/* A machine that names another one's container could answer for it, or ask in its name. */
+/* A machine that claims another machine's container could answer for it or send queries in its
+ * name. */
 static void test_foreign(struct zone *zone)
 {
 	static const struct {
@@ -369,12 +370,12 @@ static void test_first_waits(void)
 	zone_free(zone);
 }
 
-/* Whose address it is when two instances report it, in whatever order. */
+/* The owner of an address that two instances report, in either order. */
 static void test_ranks(void)
 {
 	static const struct {
 		const char *what, *committed, *other;
-		int64_t slot; /* of the one that counts: 0 is committed, 7 is not */
+		int64_t slot; /* of the winner: 0 is committed, 7 is not */
 	} rows[] = {
 		{ "a ready one before one that is committed", "unready", "ready", 7 },
 		{ "a committed one before another", "ready", "ready", 0 },
@@ -423,7 +424,7 @@ static void test_numbers(void)
 	zone_free(zone);
 }
 
-/* Only what has changed is built again. */
+/* Only changed entries are rebuilt. */
 static void test_changes(void)
 {
 	static const char facts[] = FACTS(FACT(0, "a", "ready", "10.101.1.2"));

@@ -1,6 +1,6 @@
 #!/bin/sh
-# dnsd with real servers, queried by kdig and dig. The test runs in a network namespace of its own, so that
-# containers' addresses exist without containers.
+# dnsd with real servers, queried by kdig and dig. The test runs in its own network namespace, so that it can add the
+# addresses of containers.
 . tests/lib/netns.sh
 . tests/lib/fixture.sh
 . tests/lib/tap.sh
@@ -16,7 +16,7 @@ bus_start || bail 'no servers'
 streams_make || bail 'no streams'
 mirrors_make || bail 'no local mirrors'
 
-# intent NAME JSON, facts MACHINE NS JSON…: appended to the store; the sequence.
+# intent NAME JSON, facts MACHINE NS JSON…: append an entry to the store and print its sequence.
 intent() {
 	bus "$bus_url" append "ployz.v1.intent.$1" "$2" any
 }
@@ -29,13 +29,13 @@ facts() {
 	bus "$bus_url" append "ployz.v1.facts.$facts_subject" "$facts_body" any
 }
 
-# slot NS SERVICE SLOT ADDRESS: of deploy a, in a head.
+# slot NS SERVICE SLOT ADDRESS: prints a slot of deploy a, for a head.
 slot() {
 	printf '{"slot":%s,"instance":"%s.%s.%s.a","machine":"m1","address":"%s","deploy":"a","hash":"h"}' \
 		"$3" "$1" "$2" "$3" "$4"
 }
 
-# head NS REVISION DEPLOY: web with two slots and a port, idle with one slot that no fact calls ready.
+# head NS REVISION DEPLOY: web with two slots and a port, idle with one slot that is never ready.
 head_of() {
 	printf '{"namespace":"%s","revision":%s,"deploy":"%s","verb":"deploy","operator":"me","from":"m1",
 	"at":"2026-01-01T00:00:00.000Z","writer":"%s","epoch":1,"generation":1,"nonce":"n%s","hash":"h","services":[
@@ -186,7 +186,7 @@ applied() {
 	request applied '{"namespace":"'"$1"'","wanted":{"generation":'"${4:-1}"',"intent":'"$2"',"facts":'"$3"'}}'
 }
 
-# Watermarks, and the view that they rest on.
+# Watermarks, and the stored view that they are based on.
 view=$work/dnsd/view
 ok 'nothing is stored before it is to be confirmed' test ! -e "$view"
 like "$(applied shop 3 1)" '"ok":.*"generation":1,"intent":3,"facts":1' 'applied'
@@ -226,7 +226,7 @@ is "$(status from 10.101.7.40 db AAAA)" NOERROR 'the name exists for every type'
 is "$(status loop db.duo.ployz.internal A)" NXDOMAIN 'nobody else finds it'
 is "$(status from 10.101.7.10 db.duo.ployz.internal A)" NXDOMAIN "nor does another namespace's instance"
 like "$(request resolve '{"name":"db","namespace":"duo"}')" NXDOMAIN 'nor does resolve'
-# A container that asks before its facts have arrived.
+# A container that sends a query before its facts have arrived.
 before=$(ms)
 from 10.101.7.43 db A +short >"$work/early" &
 early=$!
@@ -266,7 +266,7 @@ like "$(request status '{}')" '"what":"cannot decode entry [0-9]+ on [a-z0-9.]*b
 like "$(applied blog 9 6)" '"held":"entry 9 on ployz.v1.intent.namespace.blog: revision' 'its namespace is held back'
 unlike "$(applied shop 9 6)" '"held"' 'no other namespace is'
 
-# A restart, with the entry still there: the stored view has its last good one.
+# A restart while that entry is still the latest: the stored view has the last good entry.
 dnsd_restart() {
 	kill -KILL "$dnsd_pid"
 	wait "$dnsd_pid" 2>/dev/null
@@ -343,7 +343,7 @@ like "$(request status '{}')" '"stale_since"' 'with stale since'
 like "$(request status '{}')" '"stale_reason"' 'and the reason'
 like "$(applied shop 11 28)" '"ok":.*"intent":11.*"stale_since"' 'what it was stored for is confirmed'
 
-# A request that arrives before that.
+# A request that arrives before dnsd has loaded its view.
 kill -KILL "$dnsd_pid"
 wait "$dnsd_pid" 2>/dev/null
 dnsd_start
@@ -374,7 +374,7 @@ ok 'a damaged view is logged' \
 like "$(applied shop 11 28)" '"ok"' 'and replaced'
 like "$(head -n 1 "$view")" '^ployz-dnsd-view 1 1 11 28 ' 'by the one that is confirmed'
 
-# A store that has lost entries: a copy of an earlier one is put back.
+# A store that has lost entries: an earlier copy is restored.
 store_kill() {
 	kill -KILL "$store_pid"
 	wait "$store_pid" 2>/dev/null
@@ -426,7 +426,7 @@ ok 'an operator accepts it' streams_make 1 second 3
 ok 'then its names are gone' within 20 eval '[ "$(status loop web.shop.ployz.internal A)" = NXDOMAIN ]'
 like "$(applied shop 0 0 3)" '"ok":.*"generation":3' 'and that is confirmed'
 
-# A head that arrives before the facts that it relies on. The old store's mirrors have gone, as meshd sees to.
+# A head that arrives before the facts that it relies on. The old store's mirrors are deleted, as meshd would do.
 end_pid "$bus_pid"
 rm -rf "$work/bus"
 mkdir "$work/bus"

@@ -1,3 +1,4 @@
+/* Tests the parsing of JSON and YAML documents, with the positions of their values. */
 #include "lib/document.h"
 #include "lib/str.h"
 #include "tests/tap.h"

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The whole way of a deploy on one machine, as an operator types it, seen from outside: the gateway, the
-# resolver, the engine, and what ployzctl says.
+# Tests a complete deploy on one machine with an operator's commands, and checks the gateway, the resolver, the engine
+# and the output of ployzctl.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -8,7 +8,7 @@
 
 cluster_with_images
 
-# shop WEB-IMAGE REPLICAS COLOUR: two services, one of which talks to the other by name.
+# shop WEB-IMAGE REPLICAS COLOUR: two services, one of which calls the other by name.
 shop() {
 	cat <<-END
 	namespace: shop
@@ -83,7 +83,7 @@ is "$(ask_status nobody.shop.ployz.internal A)" NXDOMAIN 'an unknown service doe
 is "$(lines "$(ask web.shop.ployz.internal A +tcp)")" 2 'the resolver answers over TCP'
 is "$(ask_status web.shop.ployz.internal A +noedns)" NOERROR 'and without EDNS'
 
-# What ployzctl shows.
+# The output of ployzctl.
 run ctl ps
 exits 0 'ps'
 is "$(printf '%s\n' "$out" | grep -Ec '\bready\b')" 3 'three are ready'
@@ -145,7 +145,7 @@ run ctl deploy -f "$work/shop.yaml"
 exits 0 'scale down'
 is "$(containers shop)" "$before" 'the earlier ones are left'
 
-# Changes of what runs.
+# Changes to running services.
 api_before=$(containers shop api)
 web_before=$(containers shop web)
 shop v1 2 blue >"$work/shop.yaml"
@@ -161,7 +161,7 @@ is "$(get shop.test /file/etc/version)" v2 'is in effect'
 run ctl --json ns history shop
 is "$(lines "$out")" 5 'five revisions in the history'
 
-# What the manifest omits goes.
+# Services that the manifest omits are removed.
 grep -v depends_on "$work/shop.yaml" | sed '/^  api:/,$d' >"$work/web-only.yaml"
 run ctl plan -f "$work/web-only.yaml"
 like "$out" 'api.*' 'the plan names what goes'
@@ -182,7 +182,7 @@ isnt "$(get_status shop.test /)" 200 'no traffic'
 run ctl ps
 unlike "$out" 'shop' 'ps shows nothing of it'
 
-# Leaves nothing behind.
+# Nothing is left behind.
 end_pid "$dev_pid" 30
 ok 'dev ends' gone "$dev_pid"
 is "$(engine_api GET '/networks' | grep -o "\"Name\":\"$bridge\"")" '' 'its network is gone'

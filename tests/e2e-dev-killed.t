@@ -1,5 +1,5 @@
 #!/bin/sh
-# A `ployzctl dev` with a dockerd of its own is killed and started again at once. After its end nothing is left.
+# A `ployzctl dev` with its own dockerd is killed and restarted at once. Nothing may be left after it exits.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -21,7 +21,7 @@ links() {
 before=$(links)
 cluster_up
 engine_image plt:v1 || bail 'the engine takes no image'
-# The engine needs the whole stop_grace to end this container.
+# The engine needs the whole stop_grace to stop this container.
 web_manifest shop 1 shop --ignore-term | sed 's/stop_grace: 1s/stop_grace: 3s/' >"$work/shop.yaml"
 run ctl deploy -f "$work/shop.yaml"
 exits 0 'a deploy'

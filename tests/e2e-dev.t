@@ -1,5 +1,6 @@
 #!/bin/sh
-# ployzctl dev: what it starts, restarts and ends; what it refuses; several at the same time; and ployzctl init.
+# Tests `ployzctl dev` (starting, restarting and stopping programs; refused starts; several clusters at once) and
+# `ployzctl init`.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -38,7 +39,7 @@ is "$(stat -c %a "$cluster_dir/run/operator.conf")" 600 'the operator has creden
 like "$(cat "$cluster_dir/run/operator.conf")" "^bus = nats://127.0.0.1:$bus_port" 'that name the bus'
 ok 'the network comes' within 20 network_is_there
 
-# The NATS Services protocol, as standard tools speak it.
+# The NATS Services protocol, as used by standard tools.
 operator() {
 	sed -n "s/^$1 = //p" "$cluster_dir/run/operator.conf"
 }
@@ -50,7 +51,7 @@ for name in meshd agentd placerd leased dnsd routed; do
 	done
 done
 
-# A second one in the same directory, and one whose ports are taken.
+# A second cluster in the same directory, and one whose ports are taken.
 first_pid=$dev_pid
 cp "$work/dev.log" "$work/first.log"
 run ployzctl dev --dir "$cluster_dir"
@@ -105,8 +106,8 @@ at_end "rm -rf '$(readlink "$cluster_dir/run")'"
 # shellcheck disable=SC2046 # a list of pids
 is "$(echo $first_pids)" "$(cluster_dir=$first_dir; echo $(pids))" 'and the first was not touched'
 
-# The end: with --keep the containers stay, without it they go.
-container() { # container MACHINE [FILE]: which it has as /file
+# Shutdown: containers are kept with --keep, and removed without it.
+container() { # container MACHINE [FILE]: FILE is mounted as /file.
 	engine_api POST '/containers/create' -H 'Content-Type: application/json' \
 		-d "{\"Image\":\"$image:v1\",\"Cmd\":[\"/bin/sleep\",\"60\"],\"Labels\":{\"ployz.machine\":\"$1\"},
 			\"HostConfig\":{\"Binds\":[${2:+\"$2:/file:ro\"}]}}" |
@@ -150,7 +151,7 @@ ok 'so is the network' sh -c '! curl -sf --unix-socket "${DOCKER_HOST#unix://}" 
 ok 'another machine kept its own' engine_api GET "/containers/$kept/json"
 ok 'no trace of what ran' test ! -e "$cluster_dir/run"
 
-# In the same directory again: the same machine and the same store. Killed, it ends all with it.
+# A restart in the same directory keeps the machine and the store. When dev is killed, all its programs exit.
 cluster_choose
 cluster_run
 ok 'in the same directory again' within 60 cluster_is_up
@@ -162,7 +163,7 @@ kill -KILL "$dev_pid"
 ok 'killed: the others end by themselves' within 20 none_alive $running
 engine_api DELETE "/networks/$bridge" >/dev/null 2>&1
 
-# A store that is gone is reported, and nothing is created in its place.
+# A missing store is reported, and is not created again.
 rm -rf "$cluster_dir/state/store"
 cluster_choose
 cluster_run
@@ -212,7 +213,7 @@ id=$(cat "$work/init/credentials/machine")
 run ployzctl init blue --config "$configuration"
 exits 0 'init again with the same name'
 is "$(cat "$work/init/credentials/machine")" "$id" 'changes nothing'
-# What a machine remembers once its streams exist.
+# The state that a machine stores once its streams exist.
 cp "$cluster_dir/state/meshd/store.json" "$work/init/state/"
 run ployzctl init green --config "$configuration"
 exits 1 'init of another cluster on a machine that has one'

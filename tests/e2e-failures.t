@@ -1,5 +1,5 @@
 #!/bin/sh
-# What an operator sees of containers that have failed: the output of failed deploys, and restarts and reasons in `ps`.
+# Tests how failed containers are reported: the output of failed deploys, and restarts and reasons in `ps`.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -8,7 +8,7 @@
 cluster_with_images
 within 30 ctl ps
 
-# deploy NAMESPACE SERVICE SCRIPT [KEYS]: its id in $id.
+# deploy NAMESPACE SERVICE SCRIPT [KEYS]: deploys and sets $id.
 deploy() {
 	cat >"$work/app.yaml" <<-END
 	namespace: $1

@@ -1,6 +1,6 @@
 #!/bin/sh
-# A program in a container tries what the machine does not permit to it. The same program with more privileges shows that
-# each attempt could succeed.
+# A program in a container attempts forbidden operations. The same program with more privileges shows that each attempt
+# could otherwise succeed.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -63,7 +63,7 @@ tried() {
 }
 
 attack system 'privileged: true'
-# Where this test has not all capabilities itself, a privileged container cannot be started.
+# A privileged container cannot be started unless this test has all capabilities.
 [ "$code" -eq 0 ] || attack system 'cap_add: [SYS_ADMIN, NET_ADMIN, NET_RAW, SYS_TIME, SYSLOG, SYS_NICE]'
 tried system
 privileged=$(output_of system)

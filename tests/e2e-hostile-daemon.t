@@ -1,5 +1,5 @@
 #!/bin/sh
-# Somebody has a daemon's password of the bus, and uses it on a real cluster for what the daemon would not do.
+# An attacker uses a daemon's bus password to send requests that the daemon would never send, on a real cluster.
 # tests/hostile-bus.t tries every subject.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -11,9 +11,10 @@ cluster_with_images
 machine=$(cat "$cluster_dir/etc/credentials/machine")
 generation=$(sed -n 's/.*"generation":\([0-9]*\).*/\1/p' "$cluster_dir/state/meshd/store.json")
 
-# --- leased's, which may command agentd: in a namespace, and in `system`, where the same is permitted
+# --- leased's password, which may command agentd: in an ordinary namespace, and in `system`, where the same requests
+# are permitted
 
-# order NAMESPACE VERB FIELDS: of the deploy that open_deploy has opened.
+# order NAMESPACE VERB FIELDS: sends a command of the deploy that open_deploy has opened.
 order() {
 	eval "order_opened=\$opened_$1"
 	run as leased request "ployz.v1.$machine.agentd.$2" "$(printf \
@@ -34,7 +35,7 @@ open_deploy() { # open_deploy NAMESPACE
 open_deploy thief
 open_deploy system
 
-# service FIELDS: one that does nothing.
+# service FIELDS: prints a service that does nothing.
 service() {
 	printf '"service":{"name":"web","image":"%s:v1","command":["/bin/busybox","true"],%s}' "$image" "$1"
 }
@@ -98,7 +99,7 @@ manifest thief >"$work/thief.yaml"
 run ctl deploy -f "$work/thief.yaml"
 exits 0 'held: the next deploy of that namespace (limit of epochs)'
 
-# --- placerd's, which may not
+# --- placerd's password, which may not command agentd
 run as placerd request "ployz.v1.$machine.agentd.start" "$(printf \
 	'{"namespace":"system","epoch":1,"deploy":"d1","generation":%d,"opened":%d,"instance":"system.web.99.d1","slot":99,%s}' \
 	"$generation" "$opened_system" "$(service '"privileged":true,"mounts":[{"bind":"/","target":"/h"}]')")" 1
@@ -106,7 +107,7 @@ ok "refused: a privileged container with the host's root by the password of plac
 	within 5 grep -Eq "placerd\".* Subject \"ployz.v1.$machine.agentd.start\"" \
 	"$cluster_dir/log/bus.log"
 
-# --- agentd's, which reports the instances of its machine: another one's, or a service of the machine itself
+# --- agentd's password, used to report another machine's instance, or a service of the host as an instance
 port=$(free_port)
 start "$work/inner.log" testsvc --port "$port" --name inner
 within 5 listens "127.0.0.1:$port" || bail 'no service at the loopback'
@@ -115,7 +116,7 @@ run ctl deploy -f "$work/shop.yaml"
 exits 0 'a service is deployed'
 fact=$(as agentd last PLOYZ_FACTS "ployz.v1.facts.$machine.shop")
 
-# report FACT: in the place of agentd; applied by gateway and resolver.
+# report FACT: appends a fact as agentd, and waits until the gateway and the resolver have applied it.
 report() {
 	report_sequence=$(as agentd append "ployz.v1.facts.$machine.shop" "$1" any)
 	for daemon in routed dnsd; do

@@ -1,20 +1,21 @@
 #!/bin/sh
-# A manifest that a stranger has written tries to get what is the machine's or another namespace's, on a real cluster. It
-# goes to leased as it is: ployzctl, which checks it first, is not what protects the cluster. Each refusal is in the log
-# with the operator and the reason, and a manifest that asks for the permitted form of the same can be planned.
+# Hostile manifests try to access the machine or another namespace, on a real cluster. They are sent to leased directly,
+# because the checks in ployzctl are not a protection. Each refusal must be logged with the operator and the reason, and
+# a permitted variant of each manifest must produce a plan.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 . tests/lib/hostile.sh
 
-# Where the engine is not the test's own, these would stay.
+# On a shared engine, these would be left behind.
 at_end 'for volume in ployz.a-b.c ployz.a.b-c ployz.evil.disk; do engine_api DELETE "/volumes/$volume"; done >/dev/null 2>&1'
 cluster_with_images
 operator_make mallory evil
 file=$work/hostile.yaml
 
-# attempt WHAT PROTECTION REGEX PERMITTED: the manifest in $file; the script PERMITTED for sed makes it a permitted one.
+# attempt WHAT PROTECTION REGEX PERMITTED: submits the manifest in $file. PERMITTED is a sed script that turns it into a
+# permitted one.
 attempt() {
 	sed -E "$4" "$file" >"$work/permitted.yaml"
 	run ctl plan -f "$work/permitted.yaml"
@@ -90,7 +91,7 @@ like "$err" "'80-10' is not a range" 'is invalid'
 run ctl ns policy evil ports=
 exits 0 'the ports are the default ones again'
 
-# --- what another namespace has
+# --- resources of another namespace
 web_manifest shop 1 shop >"$work/shop.yaml"
 sed -i 's/routes: \[\(.*\)\]$/routes: [\1, {tcp: {port: http, listen: '"$free"'}}]/' "$work/shop.yaml"
 run ctl deploy -f "$work/shop.yaml"
@@ -128,7 +129,7 @@ exits 0 'what is within the quota is deployed'
 run ctl deploy -f "$file"
 exits 0 'and may be deployed again'
 
-# --- what an engine would accept and a manifest has no word for: ployzctl refuses it, and a daemon does not know it
+# --- engine options that a manifest cannot express: ployzctl refuses them, and the daemons ignore them
 run ctl ns rm evil --yes
 exits 0 'and is removed'
 {
@@ -148,7 +149,7 @@ like "$inspected" '"Devices":(null|\[\])' 'refused: a device (unknown keys)'
 like "$inspected" '"SecurityOpt":\["no-new-privileges[^,]*\]' 'refused: a security option (unknown keys)'
 like "$(engine_api GET /volumes/ployz.evil.disk)" '"Options":(null|\{\})' "refused: a volume that is the host's root (unknown keys)"
 
-# --- what an image may bring
+# --- settings that an image can contain
 container=$(containers shop)
 engine_api POST "/exec/$(engine_api POST "/containers/$container/exec" -H 'Content-Type: application/json' \
 	-d '{"Cmd":["/bin/busybox","ln","-s","/proc","/link"]}' | sed 's/.*"Id":"\([^"]*\).*/\1/')/start" \

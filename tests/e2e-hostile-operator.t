@@ -1,6 +1,6 @@
 #!/bin/sh
-# An operator of one namespace tries to get at the others, and at the machine, with ployzctl on a real cluster; the first
-# operator succeeds with the same commands. tests/operator.t has the requests that ployzctl would not send.
+# An operator of one namespace tries to access other namespaces and the machine with ployzctl on a real cluster; the
+# first operator succeeds with the same commands. tests/operator.t has the requests that ployzctl would not send.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -16,7 +16,7 @@ done
 printf 'hers\n' | ctl secret set pay/db >"$work/out" || bail 'no secret'
 operator_make eve evil
 
-# eve WHAT SCOPE ARGUMENT…: what operator eve has no scope for.
+# eve WHAT SCOPE ARGUMENT…: checks that operator eve is refused for lack of this scope.
 eve() {
 	eve_what=$1 eve_scope=$2
 	shift 2
@@ -27,7 +27,7 @@ eve() {
 manifest system 'mounts: [{bind: /, target: /host}]' >"$work/system.yaml"
 printf 'mine\n' >"$work/value"
 
-# tries COMMAND: all that somebody else may do, by COMMAND WHAT SCOPE ARGUMENT….
+# tries COMMAND: calls COMMAND WHAT SCOPE ARGUMENT… for each action that needs another scope.
 tries() {
 	"$1" 'a deploy of namespace pay' 'namespace pay' deploy -f "$work/pay.yaml"
 	"$1" 'the output of namespace pay' 'namespace pay' logs --tail 1 pay/web
@@ -42,7 +42,7 @@ before=$(containers pay)
 tries eve
 is "$(containers pay)" "$before" 'the other namespace is as it was'
 
-# Every operator can read what is stored, so also a sealed value, and store it again as one of the own namespace.
+# Every operator can read the store, and so can copy a sealed value into the operator's own namespace.
 copied=$(as operator last PLOYZ_SECRETS ployz.v1.secret.sealed.pay.db | perl -MJSON::PP -e '
 	my $secret = decode_json(join "", <STDIN>);
 	my $version = $secret->{versions}[0];

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Images without a registry: two machines, each with its own container engine. What one lacks is copied from the other,
-# layer by layer, by `image push` and by a deploy.
+# Images without a registry: two machines, each with its own container engine. An image that one machine lacks is copied
+# from the other, layer by layer, by `image push` and by a deploy.
 . tests/lib/netns.sh
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -21,7 +21,7 @@ docker_of() { # docker_of MACHINE METHOD PATH…
 	DOCKER_HOST=$(eval "echo \$docker_$docker_of") engine_api "$@"
 }
 
-# layered NAME KIB: on m1, the image $base with another layer, which has that many KiB that nothing compresses.
+# layered NAME KIB: builds an image on m1 from $base and a layer of KIB incompressible kibibytes.
 layered() {
 	rm -rf "$work/layer"
 	mkdir -p "$work/layer/www"
@@ -38,7 +38,7 @@ id_on() { # id_on MACHINE IMAGE
 	docker_of "$1" GET "/images/$2/json" 2>/dev/null | sed -n 's/^{"Id":"\([^"]*\)".*/\1/p'
 }
 
-# What a machine's nats-server has read until now.
+# The bytes that a machine's nats-server has read so far.
 bus_bytes() {
 	sed -n 's/^rchar: //p' "/proc/$(cat "$work/$1/bus.pid")/io"
 }
@@ -98,7 +98,7 @@ for machine in m1 m2; do
 	is "$(get_at "$machine" wide.test | head -n 1)" two "the gateway of $machine serves it"
 done
 
-# Another build of the same name on the machine that does not decide.
+# A different build with the same name, on the machine that does not resolve the tag.
 docker_of m2 POST "/images/$(id_on m2 app:1)/tag?repo=app&tag=3" >"$work/out"
 ok 'two builds of one name' layered app:3 256
 sed -i 's/app:2/app:3/' "$work/web.yaml"

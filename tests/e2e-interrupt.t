@@ -1,6 +1,6 @@
 #!/bin/sh
-# ^C on a terminal, at many moments of `ployzctl dev`, `make demo` and `make check`: everything ends, and nothing is
-# left behind: no process, link, route, rule, mount, socket, file, container, network or image.
+# Types ^C on a terminal at many moments of `ployzctl dev`, `make demo` and `make check`: everything must exit and leave
+# behind no process, link, route, rule, mount, socket, file, container, network or image.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -51,7 +51,7 @@ note_things() {
 	things | sort -u >"$before"
 }
 
-# nothing_left NAME: within the time that processes need to end, nothing exists that did not exist before.
+# nothing_left NAME: waits for processes to exit, and checks that nothing exists that did not exist before.
 nothing_left() {
 	if within 10 settled; then
 		pass "$1: nothing is left"
@@ -62,7 +62,7 @@ $(tail -n 30 "$said")"
 	fi
 }
 
-# typed NAME: the terminal typed ^C before the command had ended.
+# typed NAME: checks that ^C was typed before the command exited.
 typed() {
 	like "$(cat "$said")" '^terminal: typing' "$1: interrupted" || diag "$(tail -n 30 "$said")"
 	nothing_left "$1"
@@ -104,7 +104,7 @@ ends() {
 }
 
 # shellcheck disable=SC2086 # $make is two words
-# The variables of the make that runs this test are not for the makes below.
+# The variables of the calling make must not reach the makes below.
 unset MAKEFLAGS MFLAGS MAKELEVEL MAKEOVERRIDES
 make="make --no-print-directory BUILD=$BUILD"
 # Another demo that runs in this tree is not touched.
@@ -135,7 +135,7 @@ dev() {
 	rm -rf "$dir"
 }
 
-# --- ployzctl dev, with an engine of its own
+# --- ployzctl dev, with its own engine
 note_things
 dev interrupted 'dev starts its engine' 'starting dockerd' ployzctl dev
 ends 1
@@ -160,7 +160,7 @@ timeout -k 5 90 terminal -i 'ready in [^:]*: 3 machines' -i ' ending' ployzctl d
 nothing_left 'three machines, two signals'
 rm -rf "$dir"
 
-# --- ployzctl dev, with an engine that runs already
+# --- ployzctl dev, with an engine that is already running
 engine_start || bail "$engine_reason"
 mkdir -p /run/containerd/s # the engine makes it for its first container
 note_things

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Two namespaces in real containers, under an engine that writes its own firewall rules: who reaches whom, and what
-# the log says about the others. tests/firewall.t has everything that a container may try.
+# Tests the isolation of two namespaces with real containers, under an engine that writes its own firewall rules: which
+# connections succeed, and how the others are logged. tests/firewall.t has the complete list of attempts.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -34,7 +34,7 @@ manifest() {
 	END
 }
 
-# field_of CONTAINER NAME: of what the engine knows of it.
+# field_of CONTAINER NAME: prints a field of the engine's inspection.
 field_of() {
 	engine_api GET "/containers/$1/json" | grep -o "\"$2\":\"\{0,1\}[^\",}]*" | sed 's/.*://; s/"//' | grep . | head -n 1
 }
@@ -43,7 +43,7 @@ address_of() {
 	engine_api GET "/containers/$(containers "$1" "$2")/json" | grep -o '"IPAddress":"10[^"]*' | head -n 1 | cut -d '"' -f 4
 }
 
-# from NAMESPACE PROTOCOL ADDRESS PORT: out of its service `other`.
+# from NAMESPACE PROTOCOL ADDRESS PORT: connects from the namespace's service `other`.
 from() {
 	from_pid=$(field_of "$(containers "$1" other)" Pid)
 	shift
@@ -101,7 +101,7 @@ blog_reaches_shop() {
 ok 'it opens the services to that namespace' within 5 blog_reaches_shop
 is "$(from shop tcp "$blog" 8080)" refused 'in one direction'
 
-# A container that is restarted by the engine has another port of the bridge.
+# A container that is restarted by the engine gets a new bridge port.
 engine_api POST "/containers/$(containers blog other)/restart?t=0"
 ok 'after a restart too' within 10 blog_reaches_shop
 

@@ -1,6 +1,6 @@
 #!/bin/sh
-# kill -9 of every process of the cluster in turn, idle and in the middle of a deploy, under a steady load:
-# traffic goes on, containers stay, and the next deploy succeeds.
+# Kills each process of the cluster in turn with SIGKILL, when idle and during a deploy, under a steady load. Traffic
+# continues, containers keep running, and the next deploy succeeds.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -39,7 +39,7 @@ next_deploy() {
 	is "$(lines "$(containers tough)")" 2 'two containers, no more'
 }
 
-# kill_one NAME: KILL, and another one in its place.
+# kill_one NAME: kills the process, and waits for its replacement.
 kill_one() {
 	old=$(pid_of "$1")
 	if [ -z "$old" ]; then
@@ -104,14 +104,14 @@ ok 'the cluster is whole again' within 40 ctl status
 is "$(containers tough)" "$before" 'the containers are the same'
 next_deploy 'the deploy after all'
 
-# A container dies by itself: its engine starts it again, and it serves again.
+# A container exits on its own: the engine restarts it, and it serves again.
 web dies >"$work/dies.yaml"
 run ctl deploy -f "$work/dies.yaml"
 exits 0 'a service whose containers will die'
 one=$(containers tough | head -n 1)
 process=$(engine_api GET "/containers/$one/json" | grep -o '"Pid":[0-9]*' | cut -d : -f 2)
 kill -KILL "$process"
-# What was sent to it before that is lost with it.
+# Requests that were sent to it before the restart are lost.
 within 5 gone "$process"
 ok 'the other one serves' answers tough.test / dies
 both_ready() {

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The order of a deploy, and what stops one: two at once, a stale plan, a candidate that fails, host ports,
-# stop-first, depends_on, pre_deploy. What served before serves on.
+# Tests the order of a deploy and the conditions that stop one: concurrent deploys, a stale plan, a failing candidate,
+# host ports, stop-first, depends_on and pre_deploy. The committed revision must keep serving.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -8,7 +8,7 @@
 
 cluster_with_images
 
-# one NAMESPACE IMAGE [ARGUMENTS OF testsvc]: a namespace of one service; further lines from stdin.
+# one NAMESPACE IMAGE [ARGUMENTS OF testsvc]: a namespace of one service; further lines are read from stdin.
 one() {
 	one_ns=$1 one_image=$2
 	shift 2
@@ -33,7 +33,7 @@ json_number() {
 	printf '%s\n' "$1" | grep -o "\"$2\":[0-9]*" | head -n 1 | cut -d : -f 2
 }
 
-# Two at once: the second is refused at once, and told who holds the lease and since when.
+# Two concurrent deploys: the second is refused at once, with the holder of the lease and the time when it was taken.
 route busy.test | one busy "$image:v1" >"$work/busy.yaml"
 run ctl deploy -f "$work/busy.yaml"
 exits 0 'a service to begin with'
@@ -54,7 +54,7 @@ wait "$slow"
 is "$?" 0 'the first one is done'
 is "$(get busy.test /file/etc/version)" v2 'and in effect'
 
-# A plan that is not of today.
+# An outdated plan.
 run ctl --json plan -f "$work/busy.yaml"
 sequence=$(json_number "$out" sequence)
 route busy.test | one busy "$image:v1" --start-after 10 >"$work/third.yaml"
@@ -87,7 +87,7 @@ exits 6 'an image that does not exist fails the deploy'
 like "$err" 'plt-nowhere:none' 'naming it'
 is "$(containers busy)" "$before" 'nothing changed'
 
-# A host port: stop-first by force, and nobody else's.
+# A host port forces stop-first, and cannot be used by another service.
 port=$(free_port)
 printf 'publish: [{port: http, host_port: %s, address: 127.0.0.1}]\n' "$port" >"$work/publish"
 one door "$image:v1" <"$work/publish" >"$work/door.yaml"
@@ -188,7 +188,7 @@ like "$err" '\b5\b' 'and its exit code'
 is "$(get before.test /file/etc/version)" v1 'what served before serves on'
 is "$(lines "$(containers before)")" 1 'nothing is left of it'
 
-# One that ignores TERM is killed after its grace.
+# A container that ignores SIGTERM is killed after its grace period.
 one deaf "$image:v1" --ignore-term </dev/null >"$work/deaf.yaml"
 run ctl deploy -f "$work/deaf.yaml"
 exits 0 'a service that ignores TERM'
@@ -196,7 +196,7 @@ run ctl ns rm deaf --yes
 exits 0 'goes all the same'
 is "$(containers deaf)" '' 'and is gone'
 
-# The operator's hand is killed: the deploy goes on.
+# ployzctl is killed: the deploy continues.
 route busy.test | one busy "$image:v2" --start-after 3000 >"$work/slow.yaml"
 ctl deploy -f "$work/slow.yaml" >"$work/killed.out" 2>&1 </dev/null &
 hand=$!

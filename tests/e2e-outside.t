@@ -1,6 +1,6 @@
 #!/bin/sh
-# What plans and reports say after something changed outside of a deploy: a container that was stopped or removed, a
-# gateway that hangs, a grant that was withdrawn; and that a deploy which changes nothing appends nothing.
+# Tests plans and reports after a change outside of a deploy: a container that was stopped or removed, a gateway that
+# hangs, a grant that was withdrawn. It also checks that a deploy which changes nothing appends nothing.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh

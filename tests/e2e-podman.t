@@ -1,5 +1,5 @@
 #!/bin/sh
-# The whole way of a deploy on Podman's socket: the test of it from end to end, with another engine behind the same API.
+# Runs the end-to-end test of a deploy on Podman's socket.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Revisions and what goes wrong after a commit, with a real cluster: diff, rollback with the images that ran, cancel,
+# Tests revisions and failures after a commit with a real cluster: diff, rollback with the images that ran, cancel,
 # sweep, a route that the gateway cannot serve; status and exit codes report each of them.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -50,7 +50,7 @@ like "$out" '~ env.COLOUR: blue to green' 'in the environment'
 run ctl diff shop 2
 exits 0 'the current one equals itself'
 
-# --- rollback: the image that ran, although its name means another one now
+# --- rollback: uses the image that ran, although its tag now refers to another image
 engine_api POST "/images/$image:v2/tag?repo=$image&tag=v1" >/dev/null
 run ctl rollback shop
 exits 0 'back to the revision before'

@@ -1,12 +1,12 @@
 #!/bin/sh
-# Secrets with real containers: they reach the process that names them, and nobody else. Planted values are looked for
-# on the disk, in every stream, in all that the programs print, in every process's command line, and in agentd's memory.
+# Tests that secrets reach only the container that names them. The test searches for the secret values on the disk, in
+# every stream, in the output of all programs, in every command line, and in agentd's memory.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 
-plant() { # its length is a multiple of three, so that its base64 stands alone
+plant() { # a multiple of three bytes, so that its base64 does not depend on the following bytes
 	head -c 512 /dev/urandom | tr -dc a-z0-9 | head -c 30
 }
 variable=$(plant) second=$(plant) file=$(plant)
@@ -17,7 +17,7 @@ cluster_with_images
 everything=$work/everything # all that ployzctl has printed
 : >"$everything"
 
-ctl_said() { # ctl_said ARGUMENT…: `run ctl`, kept for the search
+ctl_said() { # ctl_said ARGUMENT…: like `run ctl`, and saves the output for the search.
 	run ctl "$@"
 	printf '%s\n%s\n' "$out" "$err" >>"$everything"
 }
@@ -74,7 +74,7 @@ second line" 'the file has its bytes'
 ctl_said plan -f "$work/shop.yaml"
 exits 0 'the same versions change nothing'
 
-# --- looked for
+# --- the search
 memory=$(sed -n 's/^secrets = //p' "$cluster_dir/etc/ployz.conf")
 container=$(containers shop)
 engine_root=$(engine_api GET /info | sed -n 's/.*"DockerRootDir":"\([^"]*\)".*/\1/p')
@@ -82,7 +82,7 @@ engine_root=$(engine_api GET /info | sed -n 's/.*"DockerRootDir":"\([^"]*\)".*/\
 base64_of() {
 	printf %s "$1" | base64
 }
-found_below() { # found_below VALUE PATH…: files that have it, as it is or encoded
+found_below() { # found_below VALUE PATH…: prints the files that contain the value, plain or encoded.
 	sought=$1
 	shift
 	grep -raslF -e "$sought" -e "$(base64_of "$sought")" "$@"
@@ -99,7 +99,7 @@ not_below() { # not_below NAME PATH…
 command_lines() {
 	cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' >"$work/cmdlines"
 }
-in_memory() { # in_memory PID VALUE…: those that the process has in memory that it can write to
+in_memory() { # in_memory PID VALUE…: prints the values that occur in the writable memory of the process.
 	perl -e '
 		my $pid = shift;
 		open my $maps, "<", "/proc/$pid/maps" or die "maps: $!\n";
@@ -154,7 +154,7 @@ is "$(get shop.test /env/PASSWORD)" "$variable" 'to the version of that revision
 container=$(containers shop)
 search 'after a rollback'
 
-# --- a process that ends is started again by agentd, which has what it needs
+# --- agentd restarts an exited container with its secrets
 opened() { # files in memory that have it
 	grep -rlF "$file" "$memory" 2>/dev/null
 }
@@ -169,7 +169,7 @@ is "$(lines "$(opened)")" 1 'one opened file, in memory'
 engine_api POST "/containers/$container/kill" >/dev/null
 ok 'a killed container runs again' within 30 serves_file
 
-# --- a reboot without the bus: no process, nothing in memory, no packet filter, and the engine starts nothing
+# --- a reboot without the bus: processes, memory and the packet filter are lost, and the engine starts nothing
 boot_without_bus() {
 	keep_away agentd bus store
 	engine_api POST "/containers/$container/kill" >/dev/null
@@ -201,7 +201,7 @@ is "$(opened)" '' 'nor opened'
 let_back bus store
 ok 'until the bus is there' within 60 is_ready
 
-# --- a machine that cannot open them: it has another key now
+# --- a machine that cannot decrypt the secrets because its key has changed
 keep_away agentd meshd
 sed -i /^key/d "$cluster_dir/etc/credentials/agentd.conf"
 "$BUILD/bin/meshd" --config "$cluster_dir/etc/ployz.conf" --state "$cluster_dir/state/meshd" --prepare >"$work/prepare.log" 2>&1

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A redeploy of a service of two replicas under a steady load of the gateway: not one request fails.
+# Redeploys a service of two replicas under a steady load through the gateway. No request may fail.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -45,14 +45,14 @@ for name in one two three four; do
 	like "$loaded" " $name=[0-9]" "$name was seen"
 done
 
-# Answers that are under way when the switch comes are finished by the one that began them.
+# Responses that are in progress at the switch are completed by the old instance.
 load_start steady.test /slow/700
 deploy five v2 2 'a redeploy while every request takes 0.7 s'
 deploy six v1 2 'and another'
 load_end
 load_was_clean 'slow answers: not one request failed'
 
-# A redeploy that fails is not seen at all.
+# A failed redeploy is not visible to clients.
 load_start steady.test /
 web seven v2 2 | sed 's/--name, seven/--name, seven, --exit, "3"/' >"$work/bad.yaml"
 run ctl deploy -f "$work/bad.yaml"
@@ -62,7 +62,7 @@ load_was_clean 'not one request failed'
 unlike "$loaded" ' seven=' 'and nothing of it was seen'
 is "$(lines "$(containers steady)")" 2 'two containers are left'
 
-# Stop-first: what is under way ends by itself, what comes meanwhile waits, also when it all was for nothing.
+# Stop-first: requests in progress are completed and new requests wait, even if the deploy then fails.
 stop_first() {
 	web "$1" v1 2 | sed 's/stop_grace.*/update: stop-first/'
 }

@@ -1,7 +1,8 @@
 #!/bin/sh
-# Answers of the store that are lost between it and leased: of each write that a deploy makes, the answer is lost, or the
-# answer and then that of the reading back, or the write itself, or the write comes late, after its own repetition. Each
-# time the deploy is done, the writer knows its own entry again, and the log has exactly one opening and one end.
+# Tests lost messages between leased and the store. For each write of a deploy, the test drops the answer, drops the
+# answer and that of the read-back, drops the write, or delays the write until after its retry. In each case the deploy
+# must succeed, the writer must recognise its own entry, and the log must have exactly one opening and one closing
+# entry.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"
 . "$(dirname "$0")/lib/bus.sh"
@@ -10,7 +11,7 @@
 export PLOYZ_FAILPOINT=$work/hold
 mkdir "$PLOYZ_FAILPOINT"
 
-# The reading back of what was written to namespace $2.
+# The read-back of a write to namespace $2.
 reading() {
 	case $1 in
 	lease | renewal | release) printf '^\\$JS\.ployz\.API\.STREAM\.MSG\.GET\.KV_PLOYZ_LEASES .*PLOYZ_LEASES\.%s"' "$2" ;;
@@ -21,7 +22,8 @@ reading() {
 WRITES='lease opening commit closing renewal release'
 LOSSES='answer answers request late'
 
-# lose LOSS WRITE NAMESPACE: from now on. All but a renewal come after a first reading of the same, lost too.
+# lose LOSS WRITE NAMESPACE: starts this loss. Every write except a renewal is preceded by a read of the same subject,
+# which is also lost.
 lose() {
 	case $1 in
 	answer) tell m1 "answer 1 $(pattern "$2" "$3")" ;;
@@ -34,7 +36,7 @@ lose() {
 	esac
 }
 
-word_of() { # what the relay says of a LOSS
+word_of() { # the relay's output for a LOSS
 	case $1 in
 	answer | answers) echo answer ;;
 	request) echo request ;;
@@ -65,7 +67,7 @@ end_of() {
 	esac
 }
 
-# what_is_wrong WRITE LOSS: nothing, or how its deploy did not end as it should have.
+# what_is_wrong WRITE LOSS: prints how the deploy's outcome differs from the expected one, if it does.
 what_is_wrong() {
 	ns=$1-$2
 	said m1 "$(word_of "$2")" "$(subject "$1" "$ns")" || echo 'nothing was lost'
@@ -91,7 +93,8 @@ relay_start m1
 machine_start m1
 leased_start m1 "$relay_url" || bail "$(cat "$work/leased-m1.log")"
 
-# All at once: each in a namespace of its own. The one whose renewal is lost waits for it before it starts anything.
+# All cases run at once, each in its own namespace. The deploy whose renewal is lost waits for that renewal before it
+# starts anything.
 for write in $WRITES; do
 	for loss in $LOSSES; do
 		ns=$write-$loss
@@ -104,7 +107,7 @@ for write in $WRITES; do
 	done
 done
 
-# A renewal comes 10 s after the taking, which was not to be lost.
+# The renewal comes 10 s after the lease is taken; the write that takes the lease must not be lost.
 for loss in $LOSSES; do
 	within 30 grep -q "deploy d-renewal-$loss: failpoint: waiting before phase start" "$work/leased-m1.log" || bail "renewal-$loss is not held"
 	lose "$loss" renewal "renewal-$loss"
@@ -114,14 +117,14 @@ missed() {
 }
 ok 'four renewals are missed' within 20 missed
 
-# What is late comes after its repetition: when that is in the log and the deploy over.
+# A delayed write is released when its retry is in the log and the deploy has ended.
 rm "$PLOYZ_FAILPOINT"/renewal-*.start
 for write in $WRITES; do
 	ok "$write, late: the deploy ends without it" within 20 ended m1 "d-$write-late" "$(end_of "$write")"
 done
 tell m1 go
 ok 'what was late has come' within 5 grep -q '^went 6$' "$work/relay-m1.log"
-entries "$HEAD.none" >"$work/out" # answered behind it
+entries "$HEAD.none" >"$work/out" # answered after the delayed write
 
 for write in $WRITES; do
 	for loss in $LOSSES; do

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Everything killed at once, and started again: what was committed serves, without a command, from the same
+# Kills all programs at once and restarts them. The committed state must be served again without a command, by the same
 # containers, which never stopped.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -36,7 +36,7 @@ both_ready() {
 	[ "$(ctl --json ps | grep -c '"ready"')" -eq 2 ]
 }
 
-# as_before WHAT: without a command, all is as it was.
+# as_before WHAT: checks that the earlier state is restored without a command.
 as_before() {
 	ok "$1: it serves" within 10 answers whole.test / "$serving"
 	ok "$1: names are answered" within 10 names_answer
@@ -84,7 +84,7 @@ deploy three 'the next deploy'
 # In the middle of a deploy whose candidates are ready.
 : >"$PLOYZ_FAILPOINT/whole.commit"
 web_manifest whole 2 four >"$work/mid.yaml"
-# Not ctl: a shell function in the background is a process beside ployzctl.
+# `ctl` is not used, because a shell function in the background would add a process between the test and ployzctl.
 ployzctl --dir "$cluster_dir" deploy -f "$work/mid.yaml" >"$work/mid.out" 2>&1 </dev/null &
 hand=$!
 end_later $hand

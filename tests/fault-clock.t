@@ -1,10 +1,10 @@
 #!/bin/sh
-# The wall clock stepped by an hour, forward and back, under everything of the cluster that is not Go: nothing expires,
-# nothing hangs, a deploy that runs across the step succeeds and keeps its lease.
+# Steps the wall clock forward and back by an hour for all programs that are not written in Go. Nothing may expire or
+# hang, and a deploy that spans the step must succeed and keep its lease.
 #
-# libfaketime fakes CLOCK_REALTIME alone, for the daemons, HAProxy and ployzctl. The nats-servers and dockerd are Go,
-# ask the kernel without libc, and keep the machine's own clock: between them and the daemons the step shows as clocks
-# that differ by an hour. Their own behaviour at a step is not tested here.
+# libfaketime fakes only CLOCK_REALTIME, for the daemons, HAProxy and ployzctl. nats-server and dockerd bypass libc and
+# keep the real time, so their clocks differ from those of the daemons by an hour. Their own behaviour at a step is not
+# tested.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -21,12 +21,12 @@ image=plt-$$
 engine_image "$image:v1" || bail 'the engine takes no image'
 at_end "engine_image_rm $image:v1"
 
-# faked COMMAND…: under the clock of this test.
+# faked COMMAND…: runs the command with the faked clock.
 faked() {
 	LD_PRELOAD=$library FAKETIME_TIMESTAMP_FILE=$stamp FAKETIME_DONT_FAKE_MONOTONIC=1 DONT_FAKE_MONOTONIC=1 \
 		FAKETIME_NO_CACHE=1 "$@"
 }
-# Written at once: a reader must never see half of it.
+# Written atomically, so that no reader sees a partial file.
 step() {
 	echo "$1" >"$stamp.new"
 	mv "$stamp.new" "$stamp"
@@ -64,7 +64,7 @@ deploy() {
 step +0
 export LD_PRELOAD="$library" FAKETIME_TIMESTAMP_FILE="$stamp" FAKETIME_DONT_FAKE_MONOTONIC=1 DONT_FAKE_MONOTONIC=1 \
 	FAKETIME_NO_CACHE=1
-# In a build with sanitizers theirs would have to come before it.
+# In a build with sanitizers, their runtime would have to be preloaded first.
 export ASAN_OPTIONS="$ASAN_OPTIONS:verify_asan_link_order=0"
 cluster_start
 unset LD_PRELOAD
@@ -100,7 +100,7 @@ for by in +3600 -3600; do
 	exits 0 'the next deploy'
 	run timeout 10 "$BUILD/bin/ployzctl" --dir "$cluster_dir" logs web
 	exits 0 'output is shown'
-	# What waits by the clock shows when connections have to come back.
+	# Reconnecting exposes timers that depend on the wall clock.
 	for name in bus store; do
 		old=$(pid_of "$name")
 		kill -KILL "$old"

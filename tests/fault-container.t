@@ -1,21 +1,21 @@
 #!/bin/sh
-# Containers that misbehave: that print bytes of every kind, or 1 GB without a line break, that exit at once for ever,
-# that answer probes with 10 MB, with nothing, or with one byte a second. One service's trouble never blocks another's
-# deploy: beside each, a service of another namespace is deployed and timed, and ps, status and logs go on; agentd's
-# memory stays what it was, and what is printed stays bounded on the disk.
+# Tests containers that misbehave: they print arbitrary bytes or 1 GB without a newline, exit in a loop, or answer
+# probes with 10 MB, with nothing, or with one byte a second. Such a service must not block other deploys, so a service
+# of another namespace is deployed and timed during each case. ps, status and logs must keep working, agentd's memory
+# must not grow, and the output on disk must stay bounded.
 #
-# Short: all of them at once. FAULTS=whole: each alone first.
+# By default all cases run at once. FAULTS=whole first runs each case alone.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 
-RSS_MORE_KB=16384 # agentd may hold some lines and answers more
+RSS_MORE_KB=16384 # allowance for buffered lines and answers
 SLOWER=10         # a deploy beside may take so many times what it took before, and a second
 FLOOD_MB=1024
 LOG_MAX_KB=40960  # two files of 16 MiB, and what is not cut yet
 
-# In a build with sanitizers what was freed is kept for a while: that is not to count.
+# Sanitizers keep freed memory in quarantine, which must not be counted.
 export ASAN_OPTIONS="$ASAN_OPTIONS:quarantine_size_mb=4"
 cluster_with_images
 
@@ -41,7 +41,7 @@ service() { # service NAMESPACE PATH RESTART [ARGUMENT…]
 	    stop_grace: 1s
 	END
 }
-# The misbehaving ones: MANIFEST of each; those that get ready, and those that never do.
+# The manifests of the misbehaving services: first those that become ready, then those that never do.
 manifest_of() {
 	case $1 in
 	garbage) service garbage /health always --garbage ;;
@@ -55,7 +55,7 @@ manifest_of() {
 READY='garbage flood large'
 NEVER='loop hold drip'
 
-# beside NAME: another namespace is deployed anew, and is not kept from it.
+# beside NAME: checks that another namespace can be redeployed meanwhile.
 count=0
 beside() {
 	count=$((count + 1))
@@ -67,7 +67,7 @@ beside() {
 	exits 0 "$1: a deploy of another namespace"
 	diag "beside $1: $took ms"
 }
-sights() { # sights NAME: who looks, sees
+sights() { # sights NAME: checks that the reporting commands still work.
 	run timeout 10 "$BUILD/bin/ployzctl" --dir "$cluster_dir" ps
 	# An instance that misbehaves may be unready for a moment.
 	like "$code $(printf '%s' "$err" | grep -vc ' unready')" '^[01] 0$' "$1: ps"
@@ -75,12 +75,12 @@ sights() { # sights NAME: who looks, sees
 	run timeout 10 "$BUILD/bin/ployzctl" --dir "$cluster_dir" status
 	ok 'status answers' test "$code" -le 1
 }
-held() { # held NAME: agentd holds no more than before
+held() { # held NAME: checks that agentd's memory has not grown.
 	now=$(rss "$(pid_of agentd)")
 	is "$(pid_of agentd)" "$agent" "$1: agentd is the same process"
 	ok "and holds no more than before (from $first kB to $now kB)" test "$now" -le $((first + RSS_MORE_KB))
 }
-quick() { # quick NAME: the last deploy beside was not slower than that
+quick() { # quick NAME: checks that the last concurrent deploy finished within the limit.
 	ok "beside $1: in $took ms, alone $alone ms" test "$took" -le $((alone * SLOWER + 1000))
 }
 
@@ -90,13 +90,13 @@ alone=$took
 agent=$(pid_of agentd)
 first=$(rss "$agent")
 
-hand_over() { # hand_over NAME: begins its deploy
+hand_over() { # hand_over NAME: starts its deploy.
 	manifest_of "$1" >"$work/$1.yaml"
 	timeout 120 "$BUILD/bin/ployzctl" --dir "$cluster_dir" deploy -f "$work/$1.yaml" >"$work/$1.out" 2>&1 </dev/null &
 	eval "hand_$1=$!"
 	at_end "end_pid $!"
 }
-stands() { # stands NAME: its container was made
+stands() { # stands NAME: whether its container has been created.
 	[ -n "$(containers "$1")" ]
 }
 ended_well() { # ended_well NAME…
@@ -132,7 +132,7 @@ quick all
 sights all
 ended_well $READY
 
-# Output: bytes of every kind are followed by somebody, and are text when they arrive; 1 GB is cut into pieces.
+# Output: arbitrary bytes reach a follower as valid text, and a line of 1 GB is split into pieces.
 start "$work/follow.out" ployzctl --dir "$cluster_dir" logs -f garbage/web
 follow_pid=$started
 followed() {
@@ -157,7 +157,7 @@ log_kb() {
 isnt "$(log_kb)" 0 'the flood is on the disk'
 ok "bounded: $(log_kb) kB" test "$(log_kb)" -le $LOG_MAX_KB
 
-# Those that never get ready fail, each for its reason, and nothing else.
+# The services that never become ready fail, each with its own reason; no other service fails.
 for name in $NEVER; do
 	eval "end_pid \$hand_$name"
 	unlike "$(cat "$work/$name.out")" 'committed revision' "$name: never committed"

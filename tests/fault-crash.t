@@ -2,10 +2,11 @@
 # The crash matrix: kill -9 of every program, and `lease break`, at every phase of a deploy, under a steady load of the
 # gateway. A rollout is held before the phase (PLOYZ_FAILPOINT of leased(8)), the victim is killed, and the rollout
 # continues without it. Each case is one result: traffic continued, nothing of the committed head was touched, the next
-# deploy began in time and succeeded, nothing of an earlier deploy is left, and the deploy's outcome is what the log holds.
+# deploy began in time and succeeded, nothing of an earlier deploy is left, and the deploy's outcome agrees with the
+# log.
 #
 #   ONLY='VICTIM/PHASE …'   only these
-#   REPLICAS=3              a store of three replicas (tests/fault-replicas.t), with victims of its own
+#   REPLICAS=3              a store of three replicas (tests/fault-replicas.t), with additional victims
 #   FAULTS=whole            every victim at every phase; otherwise a selection
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -24,7 +25,7 @@ PHASES='lease head preview open list sweep plan lock claim prepare run start sta
 ABORT_PHASES='abort resume close'
 SERVE_CS=100 # from the gateway's death to the next answer
 
-# How long it may take until what died works again and the next deploy has begun. Three stores elect a leader in up to 8 s.
+# Time limit for the victim to recover and the next deploy to begin. Three stores need up to 8 s to elect a leader.
 back_cs() {
 	case $1 in
 	leader | stores | follower) echo 1500 ;;
@@ -35,8 +36,8 @@ back_cs() {
 export PLOYZ_FAILPOINT=$work/hold
 mkdir "$PLOYZ_FAILPOINT"
 
-# manifest NAME: web answers NAME. $pre_deploy, $start_after and $worker add to it; $worker is the code that an own
-# service ends with, or `runs`.
+# manifest NAME: web answers NAME. $pre_deploy, $start_after and $worker add to it; $worker is the exit code of a
+# separate service, or `runs`.
 manifest() {
 	web_manifest tough 2 "$1" ${start_after:+--start-after "$start_after"}
 	[ -z "$pre_deploy" ] || echo '    pre_deploy: {command: [/bin/true]}'
@@ -63,7 +64,7 @@ stopping_worker() {
 
 victim_pids() {
 	case $1 in
-	# A dockerd that dies does not take its pid with it.
+	# A killed dockerd leaves its pid file behind.
 	dockerd)
 		within 10 engine_answers "$DOCKER_HOST" && cat "$engine_own/pid"
 		;;
@@ -81,7 +82,7 @@ serves() {
 	[ "$(curl -s -o /dev/null -w '%{http_code}' --max-time 1 -H 'Host: tough.test' "http://$gateway/")" = 200 ]
 }
 
-# The stores may elect a leader just now.
+# The stores may be electing a leader.
 leader() {
 	within 20 leader_of PLOYZ_INTENT && leader_of PLOYZ_INTENT
 }
@@ -93,7 +94,7 @@ break_lease() {
 	died=$(centiseconds)
 }
 
-# kill_victim NAME PHASE: sets $died to when.
+# kill_victim NAME PHASE: kills the victim, and sets $died to the time.
 kill_victim() {
 	if [ "$1" = lease ]; then
 		break_lease "$2"
@@ -119,7 +120,7 @@ kill_victim() {
 
 # --- one case
 
-# The rollout of the next deploy has begun. A request that was refused before is repeated.
+# Whether the rollout of the next deploy has begun. A refused request is repeated.
 next_begun() {
 	grep -q '^deploy ' "$work/next.out" && grep -Eq ' s  (planning|waiting)|nothing to change' "$work/next.out" && return
 	if gone "$next"; then
@@ -157,7 +158,7 @@ $(cat "$work/next.out")"
 	answers tough.test / "w$number" || wrong "w$number is not in effect: $(get tough.test / | head -n 1)"
 }
 
-# The head is that of the next deploy, and its containers are all that there is.
+# Whether the head is that of the next deploy, and only its containers exist.
 settled() {
 	id=$(deploy_id "$work/next.out")
 	expected=$((revision + 1))
@@ -193,7 +194,7 @@ deploy_until() {
 	esac
 	number=$((number + 1))
 	manifest "w$number" >"$work/mid.yaml"
-	# Without the output of the deploy before.
+	# Discards the output of the previous deploy.
 	: >"$work/mid.out"
 	[ "$1" = starting ] || : >"$PLOYZ_FAILPOINT/tough.$1"
 	ctl deploy -f "$work/mid.yaml" >"$work/mid.out" 2>&1 </dev/null &
@@ -218,7 +219,7 @@ leave_something() {
 	within 10 ctl lease ls || wrong 'leased does not come back'
 }
 
-# mid_ends VICTIM: sets $outcome to how the deploy ended in which the victim died.
+# mid_ends VICTIM: sets $outcome to the outcome of the deploy during which the victim was killed.
 mid_ends() {
 	case $1 in
 	leased) outcome=dead ;;
@@ -235,7 +236,7 @@ mid_ends() {
 	[ "$1" != dockerd ] || engine_returns
 }
 
-# A dockerd that is killed while it starts containers may never know them again; the test ends them.
+# A dockerd that is killed while it starts containers may lose track of them, so the test kills them.
 engine_returns() {
 	within 10 engine_answers "$DOCKER_HOST" || wrong 'the engine does not answer again'
 	lost=$(engine_forgotten | cut -d ' ' -f 1)
@@ -245,8 +246,8 @@ engine_returns() {
 	engine_forget $lost
 }
 
-# Docker before 23.0 can deadlock when two containers leave a network at the same moment (moby/moby, pull request 42545):
-# then no container of that network ends any more until dockerd is started again.
+# Docker before 23.0 can deadlock when two containers leave a network at the same moment (moby/moby, pull request
+# 42545): no container of that network can then be stopped until dockerd is restarted.
 engine_deadlocked() {
 	rm -f "$engine_own"/exec/goroutine-stacks-*
 	kill -USR1 "$(cat "$engine_own/pid")" || return
@@ -337,7 +338,7 @@ matrix() {
 	done
 }
 
-# Victims and phases side by side until each has had its turn.
+# Pairs victims with phases until each of both has been used.
 diagonal() {
 	n=0
 	for phase in $PHASES; do

@@ -1,10 +1,10 @@
 #!/bin/sh
-# A full disk under the store, the local bus, agentd's state, the gateway's files, or the container engine: what has to be
-# written is refused with the cause and the next step, traffic continues, and once there is room everything works again
-# without help. The disks are small tmpfs mounts of this test.
+# Fills the disk of the store, the local bus, agentd's state, the gateway's files or the container engine. Writes are
+# refused with the cause and the next step, traffic continues, and everything recovers automatically once space is free.
+# The disks are small tmpfs mounts of this test.
 #
-# Short: the installed nats-server. FAULTS=whole: each version that Debian's releases have (tests/setup/nats-servers);
-# from 2.14 on a store that could not write has to be restarted, which meshd does.
+# By default the installed nats-server is used. FAULTS=whole uses each version that Debian's releases have
+# (tests/setup/nats-servers); from 2.14 on a store that could not write has to be restarted, which meshd does.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -36,7 +36,7 @@ deploy() { # deploy NAME
 serves() { # serves NAME
 	answers full.test / "$1"
 }
-goes_on() { # goes_on NAME: a deploy succeeds without help, within the time that a restart of the store may need
+goes_on() { # goes_on NAME: checks that a deploy succeeds without intervention, allowing time for a restart of the store.
 	web "$1" >"$work/next.yaml"
 	if within 45 ctl deploy -f "$work/next.yaml"; then
 		pass "with room: the deploy of $1 goes through, without help"
@@ -118,8 +118,8 @@ agent_disk() {
 	goes_on "state-$1"
 }
 
-# HAProxy is configured through its sockets; one that starts now would have the routes of the files. routed confirms
-# nothing that it has not stored: what the commit replaced stays until there is room.
+# HAProxy is configured through its sockets, but a restarted HAProxy would load the outdated files. routed confirms only
+# what it has stored, so the replaced instances stay until space is free.
 gateway_disk() {
 	replaced=$(containers full)
 	fill "$cluster_dir/state/routed"

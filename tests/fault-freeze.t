@@ -1,6 +1,6 @@
 #!/bin/sh
-# A leased that is stopped (SIGSTOP) while another deploy is forced through with `lease break`: it cannot commit when it
-# continues, and reports why. It is stopped between two renewals, before each of its writes, and with each write under
+# Stops leased with SIGSTOP while another deploy is forced through with `lease break`. When it resumes, it must not
+# commit and must report why. It is stopped between two renewals, before each of its writes, and with each write under
 # way. All cases run at the same time, each in its own namespace.
 #
 # The leased of m1 is stopped for 45 s, longer than its lease. That of m3 is stopped only as long as the other deploy
@@ -11,7 +11,7 @@
 . "$(dirname "$0")/lib/leased.sh"
 
 STOPPED_S=45
-PATIENCE_S=30 # for an event; it only ends a test that has failed
+PATIENCE_S=30 # wait for an event; reached only if the test fails
 # `open commit close`: before that write. `opening committing closing renewal`: leased has sent the write, and it reaches
 # the store when the namespace has another holder.
 CASES='between open commit close opening committing closing renewal'
@@ -109,12 +109,12 @@ why() {
 	record "$1" "old-$1-$2" | sed -n 's/.*"failure":{"code":"\([A-Z_]*\)","message":"\([^"]*\)".*/\1: \2/p'
 }
 
-# m1: its clock, or the lease that it sees, whichever it handles first.
+# m1 reports either its expired deadline or the new lease, whichever it handles first.
 LOST='LEASE_LOST: lease of namespace [a-z0-9-]* lost: (broken by boss@desk|taken over by new-[a-z0-9-]*@desk|another process changed it|it could not be renewed in time)'
 EXPIRED='LEASE_LOST: cannot continue deploy [a-z0-9-]*: the lease of namespace [a-z0-9-]* was not renewed in time'
 # The commit was under way: the log decides, and reports the entry that followed the opening one.
 DECIDED='FAILED: deploy [a-z0-9-]* did not commit: entry [0-9]* of namespace [a-z0-9-]*, by deploy new-[a-z0-9-]*, followed its opening entry'
-# m3: the next write, renewal or command meets those of the other holder.
+# m3: the next write, renewal or command conflicts with those of the other holder.
 FENCED='FENCED: (cannot continue deploy [a-z0-9-]*: another deploy opened the namespace before the commit|epoch 1 is over, 2 was seen)'
 CONFLICT='LEASE_LOST: lease of namespace [a-z0-9-]* lost: another process changed it'
 # Its record was closed meanwhile: that is the outcome.
@@ -137,7 +137,7 @@ what_is_wrong() {
 	why "$1" "$2" | grep -Eq "^($(reason_of "$1" "$2"))" || echo "its reason is: $(why "$1" "$2")"
 	case $1:$2 in
 	m3:clos*)
-		# Unless it has learnt first that its lease is lost.
+		# This does not apply if leased first detects that its lease is lost.
 		why "$1" "$2" | grep -Eq "^$TAKEN_OVER" ||
 			grep -q "cannot close deploy old-$ns in the log: cannot append to .*: another writer changed it" \
 			"$work/leased-$1.log" || echo 'it does not report that it could not close the deploy'
@@ -153,7 +153,7 @@ what_is_wrong() {
 	esac
 }
 
-# continued MACHINE: each rollout has ended, and appended nothing.
+# continued MACHINE: checks that each rollout has ended without appending anything.
 continued() {
 	ok "$1: four writes arrive late" grep -q '^went [1-9]' "$work/relay-$1.log"
 	for case in $CASES; do

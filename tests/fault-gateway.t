@@ -1,19 +1,19 @@
 #!/bin/sh
-# A gateway or a resolver that is away while its proxy serves: what a commit replaced is not removed before it has
-# confirmed, no deploy fails because of it, the pending clean-up is recorded, and once it is back a sweep removes
-# everything and closes the record. Several namespaces at the same time, each with another change.
+# Tests deploys while routed or dnsd is down and the proxy keeps serving. Replaced instances are not removed before the
+# daemon confirms, no deploy fails, and the pending clean-up is recorded. When the daemon returns, a sweep removes the
+# instances and closes the record. Several namespaces run at the same time, each with a different change.
 #
-# Away: `stopped` by SIGSTOP, or `gone`: killed, and not started again before the test lets it.
+# A daemon is down in one of two ways: `stopped` by SIGSTOP, or `gone`, which means killed and kept from restarting.
 #
-#   FAULTS=whole        routed and dnsd, stopped and gone, before and after they have confirmed; otherwise one round
-#   ONLY='DAEMON/HOW/PHASE …'   these rounds
+#   FAULTS=whole                 routed and dnsd, stopped and gone, before and after confirming; otherwise one round
+#   ONLY='DAEMON/HOW/PHASE …'    only these rounds
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 . tests/lib/crash.sh
 
-# What the deploy does: another version; fewer replicas; a service less; a namespace less; an instance that is stopped first.
+# The changes: a new version, fewer replicas, a removed service, a removed namespace, and a stop-first update.
 CHANGES='replace scale drop remove stopfirst'
 
 export PLOYZ_FAILPOINT=$work/hold
@@ -51,7 +51,7 @@ after() {
 	esac
 }
 
-# --- daemons that are away
+# --- daemons that are down
 
 take_away() { # take_away DAEMON HOW
 	case $2 in
@@ -73,7 +73,7 @@ bring_back() { # bring_back DAEMON HOW
 
 # --- one round
 
-# gone_of NAMESPACE: those containers of before the deploy that do not exist any more.
+# gone_of NAMESPACE: prints the containers from before the deploy that no longer exist.
 gone_of() {
 	containers "$1" >"$work/now-$1"
 	grep -vxFf "$work/now-$1" "$work/old-$1" | tr '\n' ' '
@@ -123,7 +123,7 @@ first_deploys() {
 		within 60 ctl_ended "$work/first-$ns"
 		[ "$(ctl_code "$work/first-$ns")" = 0 ] || fail "$ns: the first deploy" "$(cat "$work/first-$ns")"
 		containers "$ns" >"$work/old-$ns"
-		# The routes of a namespace that is removed go with its commit.
+		# The routes of a removed namespace disappear at the commit.
 		[ "$change" != remove ] || continue
 		load -k 1 -n 1 -r 10 -H "$ns.test" "$gateway" / >"$work/load-$ns" 2>&1 &
 		eval "load_$change=$!"
@@ -131,7 +131,7 @@ first_deploys() {
 	done
 }
 
-# until_phase PHASE: the deploys of all namespaces, up to this phase.
+# until_phase PHASE: runs the deploys of all namespaces up to this phase.
 until_phase() {
 	for change in $changes; do
 		: >"$PLOYZ_FAILPOINT/$prefix-$change.$1"
@@ -154,7 +154,7 @@ end_load() { # end_load CHANGE
 	esac
 }
 
-# away_from PHASE DAEMON HOW: the deploys of all namespaces continue with this phase while the daemon is away.
+# away_from PHASE DAEMON HOW: the deploys of all namespaces continue with this phase while the daemon is down.
 away_from() {
 	first_deploys
 	until_phase "$1"
@@ -162,7 +162,7 @@ away_from() {
 	rm -f "$PLOYZ_FAILPOINT"/*
 }
 
-# pending_round DAEMON HOW: away before the deploys confirm.
+# pending_round DAEMON HOW: the daemon goes down before it confirms the deploys.
 pending_round() {
 	away_from confirm "$1" "$2"
 	for change in $changes; do
@@ -211,13 +211,13 @@ nothing_pending() {
 	! ctl --json deploy ls | grep -q '"epoch":[0-9]*,"phase":"cleanup_pending"'
 }
 
-# sweep_with DAEMON: it is back.
+# sweep_with DAEMON: brings the daemon back and sweeps.
 sweep_with() {
 	within 20 ctl_answers "$1" || wrong "$1 does not answer again"
 	ctl deploy sweep >"$work/sweep" 2>&1 || wrong "the sweep ends with $?"
 }
 
-# only_committed NAMESPACE: it has as many containers as its head has instances.
+# only_committed NAMESPACE: whether it has as many containers as its head has instances.
 only_committed() {
 	[ "$(lines "$(containers "$1")")" -eq "$(committed_count "$1")" ] ||
 		wrong "$1: containers: $(life $(containers "$1")); committed: $(committed_count "$1")"
@@ -246,7 +246,7 @@ ctl_answers() {
 	as operator request "ployz.v1.$(cat "$cluster_dir/etc/credentials/machine").$1.status" '{}' | grep -q '"ok"'
 }
 
-# clean_round DAEMON HOW: it has confirmed, and is away while the old instances are drained and removed.
+# clean_round DAEMON HOW: the daemon confirms, and is then down while the old instances are drained and removed.
 clean_round() {
 	away_from clean "$1" "$2"
 	for change in $changes; do

@@ -1,9 +1,10 @@
 #!/bin/sh
-# The nats-servers of Debian's releases (tests/setup/nats-servers): the oldest that is good enough and the newest that is
-# packaged both carry a cluster through the death of its servers; one that is too old is refused in one sentence.
+# Tests the nats-servers of Debian's releases (tests/setup/nats-servers). With the oldest supported and the newest
+# packaged version, a cluster survives the killing of its servers. A version that is too old is refused with a one-line
+# error.
 #
-# Short: the newest, end to end, and the tests of the bus with it. FAULTS=whole: all of them, and what leased and meshd
-# stand on too.
+# By default the newest version runs the end-to-end case and the tests of the bus. FAULTS=whole uses all versions, and
+# adds the tests of leased and meshd.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -24,7 +25,7 @@ isnt "$too_old" '' 'there is one that is too old (tests/setup/nats-servers build
 newest=$(echo "$good" | tail -n 1)
 diag "too old: $too_old; good: $(echo "$good" | tr '\n' ' ')"
 
-# What a server says of itself when somebody connects.
+# The version in the INFO line that a server sends to a new client.
 version_at() {
 	perl -MIO::Socket::INET -e '
 		my $s = IO::Socket::INET->new(PeerAddr => $ARGV[0], Timeout => 2) or exit 1;
@@ -59,7 +60,7 @@ done
 end_pid "$old_pid"
 PATH=$plain_path
 
-# --- good: the tests of what stands on it
+# --- supported versions: the tests that depend on the server
 
 unit_tests() {
 	if [ "${FAULTS-}" = whole ]; then
@@ -89,7 +90,7 @@ for version in $chosen; do
 	done
 done
 
-# --- good: end to end
+# --- supported versions: end to end
 
 engine_start || bail "$engine_reason"
 image=plt-$$

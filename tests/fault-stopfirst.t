@@ -1,13 +1,14 @@
 #!/bin/sh
-# The window of a stop-first update: its old instance is drained or stopped, its candidate starts or is ready, and the
-# deploy has not committed. Then the holder, its lease, the participant, or several of them are lost. Without a further
-# command the committed instance runs again within 45 s (presumed abort, agentd(8)), and its candidate does not run beside
-# it. Afterwards the next deploy succeeds. All points of a victim run at the same time, each in a namespace of its own.
+# Tests faults in the window of a stop-first update: its old instance is drained or stopped, its candidate starts or is
+# ready, and the deploy has not committed. Then the holder, its lease, the participant, or several of them are lost.
+# Without a further command the committed instance runs again within 45 s (presumed abort, agentd(8)), and its candidate
+# does not run beside it. Afterwards the next deploy succeeds. All points of a victim run at the same time, each in its
+# own namespace.
 #
 # Victims: `leased agentd`: kill -9; `both`: of both, and of the ployzctl that follows the deploy and would resolve its
-# outcome; `lease`: `ployzctl lease break`; `stopped`: leased is stopped (SIGSTOP) for 45 s and continues then; `store`:
-# leased and ployzctl are killed, and the store is away for 25 s; `leader`: leased and ployzctl are killed, and so is the
-# leader of PLOYZ_INTENT, one of three stores.
+# outcome; `lease`: `ployzctl lease break`; `stopped`: leased is stopped (SIGSTOP) for 45 s and then resumed; `store`:
+# leased and ployzctl are killed, and the store is down for 25 s; `leader`: leased and ployzctl are killed, and so is
+# the leader of PLOYZ_INTENT, one of three stores.
 #
 #   FAULTS=whole    every victim at every point, on one and on three replicas; otherwise one round
 #   ONLY='VICTIM/POINT …'   one round of these
@@ -17,7 +18,7 @@
 . tests/lib/cluster.sh
 . tests/lib/crash.sh
 
-AGAIN_CS=4500 # from the fault until what is committed runs
+AGAIN_CS=4500 # from the fault until the committed instance runs
 STOPPED_S=45
 STORE_AWAY_S=25
 # Failpoints of leased(8), and `starting`: while the candidate starts. After `abort` the deploy has failed already.
@@ -26,7 +27,8 @@ POINTS='stop candidate starting manifest query commit abort resume close'
 export PLOYZ_FAILPOINT=$work/hold
 mkdir "$PLOYZ_FAILPOINT"
 
-# manifest NAMESPACE NAME [ARGUMENT…]: `web` is never out of service, `worker` is stopped first; ARGUMENTs are its own.
+# manifest NAMESPACE NAME [ARGUMENT…]: `web` is never out of service, `worker` is stopped first; the ARGUMENTs are
+# passed to `worker`.
 manifest() {
 	manifest_ns=$1 manifest_name=$2
 	shift 2
@@ -67,7 +69,7 @@ committed_worker() {
 	show_head "$1" && grep -o "\"instance\":\"$1\.worker\.[^\"]*\"" "$work/head-$1" | cut -d '"' -f 4
 }
 
-# runs_alone NAMESPACE: the committed instance of worker runs and is ready, and no other one runs.
+# runs_alone NAMESPACE: whether the committed instance of worker is ready and no other instance of it runs.
 runs_alone() {
 	worker=$(committed_worker "$1") && [ -n "$worker" ] || return 1
 	# shellcheck disable=SC2046 # a list of containers
@@ -81,7 +83,7 @@ namespace_of() {
 
 # --- faults
 
-# kill_clients VICTIM: of its deploys.
+# kill_clients VICTIM: kills the ployzctl processes that follow this victim's deploys.
 kill_clients() {
 	for pair in $pairs; do
 		[ "${pair%/*}" != "$1" ] || kill -KILL "$(cat "$work/mid-$(namespace_of "$pair").pid")"
@@ -120,7 +122,7 @@ fault() { # fault VICTIM
 	esac
 }
 
-# fault_over VICTIM: ends what lasts for a time of its own.
+# fault_over VICTIM: ends a fault that has a fixed duration.
 fault_over() {
 	case $1 in
 	store)
@@ -134,7 +136,7 @@ since_s() {
 	[ $(($(centiseconds) - since)) -ge $(($1 * 100)) ]
 }
 
-# fault_end VICTIM: what is left of the fault when the committed instances run.
+# fault_end VICTIM: undoes the rest of the fault once the committed instances run.
 fault_end() {
 	[ "$1" = stopped ] || return 0
 	within $STOPPED_S since_s $STOPPED_S
@@ -207,7 +209,7 @@ $(ctl ps "$ns" 2>&1)"
 	done
 }
 
-# head_is_right NAMESPACE: only a deploy that went on without its lost participant may have committed.
+# head_is_right NAMESPACE: only a deploy that continued without its lost participant may have committed.
 head_is_right() {
 	committed_worker "$1" >"$work/after-$1"
 	cmp -s "$work/worker-$1" "$work/after-$1" && return

@@ -1,8 +1,8 @@
 #!/bin/sh
-# A store that comes back as another one: created again, reverted to an older copy, behind in one stream, or grown into
-# something else since. Gateways and resolvers serve the last good view, also when they and the other daemons are
-# restarted meanwhile; nothing of what serves is removed, whatever is asked for; `status` ends with 1 and names
-# `ployzctl store accept`. Once an operator has accepted the store, a deploy works, and only its instances are left.
+# Tests a store that returns with different contents: recreated, reverted to an older copy, behind in one stream, or
+# diverged. Gateways and resolvers serve the last good view, also when they and the other daemons are restarted
+# meanwhile; no command removes a serving instance; `status` exits with 1 and names `ployzctl store accept`. Once an
+# operator has accepted the store, a deploy works, and only its instances are left.
 #
 #   FAULTS=whole        every way, on one and on three replicas; otherwise one
 #   ONLY='WAY …'        these, on one replica; ONLY_THREE='WAY …' on three
@@ -17,7 +17,7 @@
 # entries since. behind-STREAM: an older copy of that stream alone.
 WAYS='created stranger reverted unseen grown behind-PLOYZ_INTENT behind-PLOYZ_FACTS behind-PLOYZ_MANIFESTS behind-PLOYZ_STATUS behind-KV_PLOYZ_LEASES'
 WAYS_THREE='created reverted grown behind-PLOYZ_INTENT'
-# One replica of three, after which nothing has to be accepted: its directory is empty; it has been away for some commits.
+# Faults of one replica of three, which need no `store accept`: its directory is empty, or it has missed some commits.
 WAYS_ONE_OF_THREE='replica-empty replica-behind'
 
 web() { # web NAME
@@ -29,7 +29,7 @@ deploy() { # deploy NAME
 	run timeout 90 ployzctl --dir "$cluster_dir" deploy -f "$work/next.yaml"
 }
 
-# deployed NAME: and it is in effect.
+# deployed NAME: deploys, and checks that the deploy is in effect.
 deployed() {
 	deploy "$1"
 	[ "$code" -eq 0 ] || wrong "the deploy of $1 ended with $code: $out$err"
@@ -43,7 +43,7 @@ stores() {
 	esac
 }
 
-# The stores end, $1 is done with their directories, and they start again.
+# Stops the stores, applies $1 to their directories, and restarts them.
 with_stores_away() {
 	# shellcheck disable=SC2046 # a list of names
 	keep_away $(stores)
@@ -69,7 +69,8 @@ put_back() {
 	cp -a "$2" "$1"
 }
 
-# The stream and, with replicas, its Raft log, which has the newer entries too: only that of PLOYZ_INTENT is looked for.
+# Copies the stream and, with replicas, its Raft log, which also has the newer entries. Only the Raft log of
+# PLOYZ_INTENT is located.
 put_stream_back() {
 	for part in "$1"/jetstream/*/streams/"$stream" "$1"/jetstream/*/_js_/S-*; do
 		case $part in
@@ -89,7 +90,7 @@ last_sequence() { # last_sequence STREAM
 	stream_info "$1" | sed -n 's/.*"last_seq":\([0-9]*\).*/\1/p'
 }
 
-# grow_to SEQUENCE: entries of other namespaces, until PLOYZ_INTENT has that many.
+# grow_to SEQUENCE: appends entries of other namespaces until PLOYZ_INTENT reaches that sequence.
 grow_to() {
 	grown=0
 	while [ "$(last_sequence PLOYZ_INTENT)" -lt "$1" ]; do
@@ -98,7 +99,7 @@ grow_to() {
 	done
 }
 
-# noted STREAM KEY: meshd has noted the stream's last entry.
+# noted STREAM KEY: whether meshd has recorded the stream's last entry.
 noted() {
 	[ "$(sed -n "s/.*\"$2\":{\"sequence\":\([0-9]*\).*/\1/p" "$cluster_dir/state/meshd/store.json")" = "$(last_sequence "$1")" ]
 }
@@ -138,7 +139,7 @@ status_names_accept() {
 	! ctl status >"$work/status" 2>&1 && grep -q 'ployzctl store accept' "$work/status"
 }
 
-# --- what is claimed
+# --- assertions
 
 untouched() { # untouched WHEN
 	# shellcheck disable=SC2086 # a list of containers
@@ -230,7 +231,7 @@ store_case() {
 	finish
 }
 
-# replica_case WAY: the other two have everything.
+# replica_case WAY: damages one replica while the other two are complete.
 replica_case() {
 	begin "$1"
 	follower=$(leader_of PLOYZ_INTENT | sed 's/^store$/store2/; t; s/^store2$/store3/; t; s/.*/store/')
@@ -246,7 +247,7 @@ replica_case() {
 	esac
 	let_back "$follower"
 	restart routed dnsd
-	# Whatever they read while it catches up, an older state is not served.
+	# The daemons must not serve an older state while the replica catches up.
 	within 20 all_answer || wrong 'not every daemon answers again'
 	name=$(get kept.test / | head -n 1)
 	case $1:$name in

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The packet filter's tables in the kernel: everything that a container may try against the machine and against
-# other namespaces, first without them, when it succeeds, then with them. Network namespaces stand in for containers.
+# Tests the packet filter's tables in the kernel. Each attempt of a container against the machine or another namespace
+# is made twice: without the tables, where it must succeed, and with them. Network namespaces stand in for containers.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -57,7 +57,7 @@ ip -n lan link set lo up
 ip -n lan link set eth0 up
 ip -n lan addr add 192.0.2.9/24 dev eth0
 ip -n lan route add default via 192.0.2.1
-# The service of a cloud provider that tells a machine's programs who the machine is.
+# A cloud provider's instance metadata service.
 ip -n lan addr add 169.254.169.254/32 dev lo
 ip route add 169.254.169.254 via 192.0.2.9
 container web 2
@@ -69,7 +69,7 @@ for name in web db blog api; do
 done
 serve lan 'ip netns exec lan' tcp 0.0.0.0 80
 serve machine '' tcp :: 4222 tcp :: 2375 tcp 0.0.0.0 80 tcp "$net.1" 53 udp "$net.1" 53 udp 127.0.0.1 90 tcp 0.0.0.0 8080 tcp 0.0.0.0 8081
-# An IPv6 address is usable once the kernel has looked for another owner of it.
+# An IPv6 address is usable only after duplicate address detection.
 ipv6_ready() {
 	! ip -6 addr show tentative | grep -q . || return 1
 	for ready_name in web db blog api; do
@@ -101,7 +101,8 @@ arp_believed() {
 	ip -n db neigh show "$net.2" | grep -q "$(mac 4)"
 }
 
-# attempts CALLBACK: each with what it is, the protection that has to stop it, and the command.
+# attempts CALLBACK: calls the callback with each attempt's description, the protection that must stop it, and its
+# command.
 attempts() {
 	"$1" "tcp to another namespace's container" namespace try blog tcp "$net.2" 80
 	"$1" "udp to another namespace's container" namespace try blog udp "$net.2" 90
@@ -148,7 +149,7 @@ index_of() {
 	open/api+blog shop/web:8080 open/api:8081/192.0.2.1 >"$work/rules"
 ok 'the kernel takes the tables' nft -f "$work/rules"
 ok 'and once more, in their own place' nft -f "$work/rules"
-# What was learned from forged packets.
+# Flushes the entries that were learned from forged packets.
 for name in web db blog api; do
 	ip -n "$name" neigh flush all
 done
@@ -159,7 +160,7 @@ attempts refused
 is "$(try blog tcp "$net.2" 80)" refused 'a refused connection is told so at once'
 is "$(try blog udp "$net.2" 90)" refused 'so is a datagram'
 
-# Docker and others may have the machine's own filter see the bridge's packets too.
+# Docker and other programs may pass bridged packets through the machine's own filter too.
 for also in 0 1; do
 	sysctl -qw "net.bridge.bridge-nf-call-iptables=$also" 2>/dev/null
 	how="(bridge-nf-call-iptables $also)"
@@ -179,7 +180,7 @@ is "$(packets connect tcp "$net.2" 80)" open 'the machine reaches every containe
 is "$(try lan tcp "$net.2" 80)" open 'so does what comes from outside: published ports lead there'
 is "$(packets connect tcp 127.0.0.1 4222)" open "the machine's own connections are not filtered"
 
-# A container that the engine has restarted while agentd was away has a link that no rule names.
+# A container that the engine has restarted while agentd was down has a link that no rule names.
 sed -E "s/\{ $(index_of vweb)( \.|,)/{ 999999\1/" "$work/rules" | nft -f -
 is "$(try db tcp "$net.2" 80)" open 'a container with a new link works before agentd knows it'
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Every fuzz target with the inputs that the tree has, and some seconds of new ones: tests/fuzz/run.
+# Runs every fuzz target with its committed corpus and for a few more seconds; see tests/fuzz/run.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 

@@ -1,5 +1,5 @@
-/* The guard of a daemon's endpoints, with the real client: which requests reach their handler, and
- * who is told to the handler. The store, the bus and the clock are the test's. */
+/* Tests the guard of a daemon's endpoints with the real client: which requests reach their handler,
+ * and with which operator name. The store, the bus and the clock are faked. */
 #include "lib/guard.h"
 
 #include "lib/challenge.h"
@@ -81,7 +81,8 @@ static void end(void)
 	store_reset();
 }
 
-/* What was published last reaches the daemon; the answer is published last afterwards. */
+/* Delivers the last published message to the daemon; the answer then becomes the last published
+ * message. */
 static void deliver(const char *subject, const char *reply, const char *data,
 		    const struct fake_headers *headers)
 {
@@ -223,7 +224,7 @@ static void test_again(void)
 
 	begin();
 	request_as("ada", ADA, DEPLOY, PAY);
-	/* The signer knows the challenge now: this one is accepted at once. */
+	/* The signer now has the challenge, so this request is accepted at once. */
 	message = signed_message_new(&fake_bus, DEPLOY, "_INBOX.operator.x.2", PAY, strlen(PAY));
 	signed_message_send(&fake_bus, message);
 	copy_headers(&headers, keys, values);
@@ -287,7 +288,7 @@ static void test_store(void)
 	request_as("ada", ADA, DEPLOY, SHOP);
 	ok(!served && answer_has("cannot read the record"), "a record that cannot be decoded");
 	end();
-	/* The guard goes while a record is read. */
+	/* The guard is freed while it reads a record. */
 	begin();
 	store_reads = STORE_SILENT;
 	request_as("ada", ADA, LIST, "{}");
@@ -296,7 +297,7 @@ static void test_store(void)
 	ok(!fake_requests, "and nothing is left behind");
 }
 
-/* Nobody has to have a key for it: the signature is checked with the record. */
+/* No key is needed to get this far, because the signature is checked against the record. */
 static void test_crowd(void)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;

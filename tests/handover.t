@@ -1,5 +1,5 @@
 #!/bin/sh
-# lib/bus and lib/handoff, where nats.c's threads meet the loop, under load against a real nats-server.
+# Tests the hand-off from nats.c's threads to the loop (lib/bus and lib/handoff) under load against a real nats-server.
 # `make check-thread` runs this with ThreadSanitizer.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"
@@ -16,7 +16,7 @@ server_start() {
 	within 10 listens "127.0.0.1:$port"
 }
 
-# said WORD COUNT: the log has the word that often.
+# said WORD COUNT: whether the word occurs COUNT times in the log.
 said() {
 	[ "$(grep -c "^$1\$" "$log")" -ge "$2" ]
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# A stolen password of the bus, on real servers: each user tries every subject, and what permissions do not see. Each kind
-# of attempt is a result `refused: WHAT (PROTECTION)`.
+# Tests stolen bus passwords on real servers. Each user tries every subject, and the attacks that permissions do not
+# cover. Each kind of attempt is a result `refused: WHAT (PROTECTION)`.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/meshd.sh
@@ -8,7 +8,7 @@
 users='meshd leased placerd routed dnsd agentd operator'
 plain_path=$PATH
 
-# refused WHAT PROTECTION COMMAND…: the command finds that nothing came of it.
+# refused WHAT PROTECTION COMMAND…: the command verifies that the attempt had no effect.
 refused() {
 	refused_name="refused: $1 ($2)"
 	shift 2
@@ -27,8 +27,8 @@ tries() {
 	done <"$work/kinds"
 }
 
-# The same attempts on a server that restricts nobody: what is refused above is refused by the permissions, and JetStream
-# answers each request whose silence is taken for a refusal below.
+# The same attempts on a server without permissions. This shows that the refusals above are caused by the permissions,
+# and that JetStream would answer each request for which a timeout counts as a refusal below.
 unrestricted() {
 	open_port=$(free_port)
 	cat >"$work/open.conf" <<-END
@@ -51,7 +51,7 @@ unrestricted() {
 	rm -rf "$work/open"
 }
 
-# What changes streams. answered URL USER: each of these requests.
+# Requests that change streams. answered URL USER: sends each of them.
 managing='STREAM.DELETE.PLOYZ_INTENT STREAM.PURGE.PLOYZ_INTENT STREAM.MSG.DELETE.PLOYZ_INTENT STREAM.DELETE.KV_PLOYZ_LEASES
 	STREAM.PURGE.KV_PLOYZ_LEASES STREAM.DELETE.PLOYZ_MANIFESTS STREAM.PURGE.PLOYZ_FACTS STREAM.CREATE.OTHER
 	STREAM.RESTORE.PLOYZ_INTENT'
@@ -66,7 +66,7 @@ unanswered() {
 	done
 }
 
-# logged USER LOG: the server names who and what.
+# logged USER LOG: checks that the server logs the user and the subject.
 logged() {
 	grep -Eq "(user:$1\" - Publish Violation - |Publish Violation - User \"$1\", )Subject \"ployz\.v1\." "$2"
 }
@@ -84,7 +84,7 @@ servers_end() {
 	store_end
 }
 
-# consumer DOMAIN NAME DELIVER: dnsd makes one that sends the facts, and a heartbeat every 0.1 s.
+# consumer DOMAIN NAME DELIVER: creates a consumer as dnsd that sends the facts, and a heartbeat every 0.1 s.
 consumer() {
 	run as dnsd request "\$JS.$1.API.CONSUMER.CREATE.PLOYZ_FACTS.$2" "$(printf \
 		'{"stream_name":"PLOYZ_FACTS","config":{"name":"%s","deliver_subject":"%s","ack_policy":"none",
@@ -120,7 +120,8 @@ rollups() {
 	done
 }
 
-# A consumer delivers where its maker may not publish, if somebody subscribes to exactly that subject.
+# A consumer can deliver to a subject on which its creator may not publish, if a client subscribes to exactly that
+# subject.
 consumers() {
 	state_before=$(log_state)
 	manifests_before=$(entries PLOYZ_MANIFESTS)
@@ -133,7 +134,7 @@ consumers() {
 			consumer "$domain" "h$n" "$deliver"
 		done
 	done
-	# When one to dnsd itself has sent some heartbeats, the others have had their time.
+	# When a consumer that delivers to dnsd has sent some heartbeats, the other consumers have had enough time.
 	start "$work/own.log" bus "$url" "dnsd:$(secret dnsd)" listen "_INBOX.dnsd.$machine.own" 8 20
 	consumer "$machine" own "_INBOX.dnsd.$machine.own"
 	ok "$version: a consumer to an own inbox delivers" within 20 received "$work/own.log" 8
@@ -142,7 +143,8 @@ consumers() {
 	refused 'dnsd has consumers deliver into the manifests' 'no subscription to exactly these subjects' \
 		test "$(entries PLOYZ_MANIFESTS)" = "$manifests_before"
 
-	# One stolen password makes the subscription, another the consumer: the daemon itself has to refuse.
+	# One stolen password creates the subscription and another the consumer, so the daemon itself must refuse the
+	# delivery.
 	start "$work/literal.log" bus "$url" "meshd:$(secret meshd)" listen ployz.v1.all.meshd.store.usage 2 20
 	consumer "$machine" literal ployz.v1.all.meshd.store.usage
 	ok "$version: a consumer delivers a request" within 20 received "$work/literal.log" 1
@@ -151,8 +153,8 @@ consumers() {
 		"cannot accept a message on (_R_.ployz.v1.facts.$machine|ployz.v1.all.meshd.store.usage): its reply subject '(.JS.ACK.*)?' is not"
 }
 
-# JetStream answers wherever its requester wants the answer, also where the requester may not publish. A consumer's name
-# is a key of the answer: it would have replaced the operator's record by one without a key, which means a removed operator.
+# JetStream answers on any reply subject, even one on which the requester may not publish. The answer contains the
+# consumer's name, and would have replaced the operator's record with one that has no key, which removes the operator.
 answers() {
 	state_before="$(all_last) $(as operator last PLOYZ_INTENT ployz.v1.intent.operator.operator)"
 	for reply in ployz.v1.intent.operator.operator ployz.v1.manifest.shop '$KV.PLOYZ_LEASES.shop'; do
@@ -174,14 +176,14 @@ answers() {
 	ok "$version: agentd's entry is there" within 5 as operator last PLOYZ_FACTS "ployz.v1.facts.$machine.shop"
 	refused 'agentd: the acknowledgement of an entry becomes an entry' 'streams listen on no subject that can be replied to' \
 		test "$(last_of PLOYZ_INTENT)" = "$state_before"
-	# nats-server 2.11 or newer sends traces of a message where one of its headers says.
+	# nats-server 2.11 or newer sends the traces of a message to the subject in one of its headers.
 	as dnsd publish '$JS.ployz.API.STREAM.INFO.PLOYZ_INTENT' '' '' Nats-Trace-Dest _R_.ployz.v1.intent.operator.operator
 	as dnsd request '$JS.ployz.API.STREAM.INFO.PLOYZ_INTENT' '' >/dev/null
 	refused 'dnsd: the trace of a message becomes an entry' 'permissions of the bus' \
 		test "$(last_of PLOYZ_INTENT)" = "$state_before"
 }
 
-# The machine's own key, with a server that restricts nobody.
+# The machine's own key, with a server that has no permissions.
 leaf_link() {
 	state_before=$(log_state)
 	rogue_port=$(free_port)
@@ -210,7 +212,7 @@ leaf_link() {
 	is "$(log_state)" "$state_before" "$version: the log is as it was"
 }
 
-# A consumer that nobody can name again would take the store's memory for ever.
+# An abandoned consumer must not use the store's memory forever.
 endless() {
 	for domain in ployz "$machine"; do
 		run as operator request "\$JS.$domain.API.CONSUMER.CREATE.PLOYZ_INTENT.endless" '{"stream_name":"PLOYZ_INTENT",
@@ -220,7 +222,7 @@ endless() {
 	done
 }
 
-# Texts that are small for what they take once they are decoded.
+# Small payloads that take much memory when they are decoded.
 sizes() {
 	perl -e 'print "{\"keep\":10,\"x\":[", "{}," x 2400000, "0]}"' >"$work/objects"
 	perl -e 'print "{\"keep\":10,\"x\":", "[" x 100000, "]" x 100000, "}"' >"$work/nested"

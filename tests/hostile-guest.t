@@ -1,7 +1,7 @@
 #!/bin/sh
-# Somebody has a token, and speaks the protocol of leaf links to the store without a nats-server that keeps to the
-# permissions. Its keys stay valid for some minutes after the invite was used or has expired. The end of this test shows what
-# the key of a member can do in the same way.
+# An attacker with a token uses the raw leaf protocol, without a nats-server that enforces the permissions. The token's
+# keys stay valid for some minutes after the invite is used or expires. The last section shows what a member's key can
+# do in the same way.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh

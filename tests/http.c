@@ -1,4 +1,4 @@
-/* lib/http against servers of the test's own, which answer well and badly. */
+/* Tests lib/http against local servers that send valid and invalid responses. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
@@ -35,7 +35,7 @@ static void take_upload(int fd, const char *request, ssize_t n)
 	dprintf(fd, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(answer), answer);
 }
 
-/* One thread a connection, ended with the process. */
+/* One thread per connection; the threads end with the process. */
 static void *serve(void *userdata)
 {
 	int fd = (int)(intptr_t)userdata;
@@ -178,7 +178,7 @@ static void on_limit(void *userdata)
 	sd_event_exit(userdata, 1);
 }
 
-/* Asks `count` times at once and waits for all. */
+/* Sends `count` requests at once and waits for all of them. */
 static void ask(struct seen *seen, struct http_options options, unsigned count)
 {
 	struct timer *limit = timer_new(seen->loop, on_limit, seen->loop);
@@ -191,7 +191,7 @@ static void ask(struct seen *seen, struct http_options options, unsigned count)
 		http_start(seen->http, &options, &seen->request);
 	sd_event_loop(seen->loop);
 	timer_free(limit);
-	/* A loop that ended does not begin again: each question has its own. */
+	/* An event loop cannot be restarted, so each request uses a new one. */
 }
 
 static struct seen begin(void)
@@ -320,7 +320,7 @@ int main(void)
 		struct http_options options = { .url = plain, .done = on_done, .userdata = &seen };
 
 		for (int i = 0; i < 5; i++) {
-			seen.left = 2; /* the loop goes on */
+			seen.left = 2; /* the loop continues */
 			seen.status = -1;
 			http_start(seen.http, &options, NULL);
 			while (seen.status < 0)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Invites: one token admits one machine. Real nats-servers, meshd and WireGuard; the machines that join are their requests
-# alone, sent over the local bus (join.t has real ones).
+# Invites: one token admits one machine. Real nats-servers, meshd and WireGuard; the joining machines are simulated by
+# requests on the local bus (join.t has real ones).
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -16,10 +16,10 @@ ip link set eth0 up
 ctl() {
 	run ployzctl --context "$work/operator.conf" "$@"
 }
-log_of() { # log_of KIND NAME: the last entry, in $out
+log_of() { # log_of KIND NAME: stores the last entry in $out.
 	run as operator last PLOYZ_INTENT "ployz.v1.intent.$1.$2"
 }
-# invite [MORE]: a new one; sets $secret and $invite. MORE: further fields of the request.
+# invite [MORE]: issues an invite, and sets $secret and $invite. MORE: further fields of the request.
 invite() {
 	guest new >"$work/guest"
 	guest_secret=$(sed -n 1p "$work/guest")
@@ -27,7 +27,7 @@ invite() {
 	invite=$(json '$j->{ok}{invite}')
 	fingerprint=$(json '$j->{ok}{fingerprint}')
 }
-# admit MACHINE NAME KEY [SECRET]: its answer in $out.
+# admit MACHINE NAME KEY [SECRET]: requests admission, and stores the answer in $out.
 admit() {
 	run as meshd request "ployz.v1.$machine.meshd.admit" "$(guest admit "${4-$guest_secret}" "$invite" "$fingerprint" "$1" "$2" "$3")" 20
 }
@@ -104,7 +104,7 @@ like "$out" 'the invite has expired' 'and admits nobody any more'
 admit mccccccccccc other "$(guest key)"
 like "$out" 'another machine has used the invite' 'a second machine is told why'
 
-# --- a member writes that it has the store
+# --- a member falsely claims to have the store
 log_of member mbbbbbbbbbbb
 as meshd append ployz.v1.intent.member.mbbbbbbbbbbb "$(printf '%s' "$out" | sed 's/}$/,"seat":true}/; s/^[^{]*//')" any >/dev/null
 invite
@@ -125,7 +125,7 @@ invite
 admit mbbbbbbbbbbb thief "$(guest key)"
 like "$out" 'machine web-01-2 has the id mbbbbbbbbbbb' 'the id of another machine is refused'
 
-# --- many at once, from different machines, with one wish for a name
+# --- many machines at once that request the same name
 for i in 2 3 4 5 6 7; do
 	invite
 	guest admit "$guest_secret" "$invite" "$fingerprint" "mddddddddd$i$i" node "$(guest key)" >"$work/admit.$i"
@@ -235,7 +235,7 @@ none_joining() {
 }
 ok 'none is left half-joined' within 10 none_joining
 
-# --- who may do it
+# --- permissions
 ctl operator add bob --namespaces '*' --file "$work/bob.conf"
 run env BUS_SIGN="$work/bob.conf" bus "$url" "operator:$(secret operator)" request "ployz.v1.$machine.meshd.invite" "$(sed -n 2p "$work/guest")"
 like "$out" 'operator bob has no scope for the cluster' 'inviting needs the scope for the cluster'

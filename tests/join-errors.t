@@ -1,5 +1,6 @@
 #!/bin/sh
-# What a join refuses: one sentence with the cause and the next step, the exit code for it, and a machine that is as it was.
+# Tests refused joins. Each prints one sentence with the cause and the next step, exits with the matching code, and
+# leaves the machine unchanged.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -57,7 +58,7 @@ start "$work/engine.log" perl -MIO::Socket::UNIX -e '
 within 5 test -S "$work/old.sock"
 printf 'engine = unix://%s/old.sock\n' "$work" >>"$conf"
 refused 'an old container engine' 6 "$token" 'its version is not supported .*1\.40' 'install Docker 20\.10'
-# hidden PATH: machine 2 cannot use it.
+# hidden PATH: makes the path unusable on machine 2.
 hidden() {
 	at 2 mount --bind /dev/null "$1"
 }

@@ -1,4 +1,4 @@
-/* Leases: watching them, and breaking one. */
+/* Tests watching and breaking leases. */
 #include "tests/lib/leases.h"
 
 static void test_watch(void)
@@ -70,7 +70,7 @@ static void test_watch(void)
 	lease_watch_free(NULL);
 }
 
-/* --- breaking one --- */
+/* --- breaking one */
 
 static struct lease_breaking *breaking;
 static size_t breaks;
@@ -202,7 +202,7 @@ static void test_break(void)
 	end();
 	lease_breaking_free(NULL);
 
-	/* Conflicts up to the end. */
+	/* Every attempt conflicts until the deadline. */
 	break_begin();
 	put(LEASE_HELD, "m2", "x", 3, "d0");
 	breaking = lease_break(&fake_bus, "shop", "carol", on_broken, NULL);

@@ -1,7 +1,7 @@
-/* Leases: the decision, and holding one on a store that loses answers. */
+/* Tests the decision to take a lease, and holding a lease on a store that loses answers. */
 #include "tests/lib/leases.h"
 
-/* --- the decision (pure) --- */
+/* --- the decision (pure) */
 
 static const struct {
 	const char *what;
@@ -294,7 +294,7 @@ static void test_take_trouble(void)
 	end();
 }
 
-/* Taking it ends at once where the disk is full; renewing goes on. */
+/* On a full disk, taking a lease fails at once, while a renewal is retried. */
 static void test_disk(void)
 {
 	begin();
@@ -538,7 +538,7 @@ static void test_raise(void)
 	end();
 }
 
-/* The time for a renewal comes while another write is under way. */
+/* A renewal is due while another write is in flight. */
 static void test_write_under_way(void)
 {
 	begin();

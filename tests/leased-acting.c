@@ -1,5 +1,5 @@
-/* A deploy from request to end, as leased's own program executes it: its lease, its requests, its
- * reads and appends, with answers that are late, lost or refused. */
+/* Tests complete deploys in the real leased program: its lease, requests, reads and appends, with
+ * answers that are late, lost or refused. */
 #include "tests/lib/acting.h"
 
 #define FULL                                                           \
@@ -129,7 +129,7 @@ static void own_lease(void)
 	faults_clear();
 	deploy("d2", "ok:2");
 	ended("d2", "done", "the next deploy here takes it over at once");
-	/* A deploy whose own lease is there already. */
+	/* A deploy whose own lease already exists. */
 	text = xasprintf(
 		"{\"namespace\":\"shop\",\"state\":\"held\",\"epoch\":9,\"machine\":\"m1\","
 		"\"incarnation\":\"%s\",\"deploy\":\"d3\",\"nonce\":\"z\"}",
@@ -341,7 +341,7 @@ static void full_disk(void)
 	ended("d2", "done", "and is stored then");
 }
 
-/* Appends that are on their way when the deploy ends are cancelled. */
+/* Appends that are in flight when the deploy ends are cancelled. */
 static void cancelled_write(void)
 {
 	fault(HEAD, "\"revision\":1", STORE_SILENT, -1);

@@ -1,4 +1,4 @@
-/* What leased's endpoints answer, and how it resolves the outcome of any deploy. */
+/* Tests the answers of leased's endpoints, and how leased resolves the outcome of a deploy. */
 #include "tests/lib/acting.h"
 
 #define RECORD(id) "ployz.v1.status.deploy.shop." id
@@ -48,7 +48,7 @@ static void refusals(void)
 	is_int((long long)leased->executed, 0, "nothing was executed");
 }
 
-/* A manifest with a file that makes it as long as it may be, and longer by one. */
+/* A manifest whose file brings it to the maximum size, and one byte over. */
 static void sizes(void)
 {
 	static const char begin[] =
@@ -231,7 +231,7 @@ static void attach_ended(void)
 	is_int((long long)leased->executed, 0, "and is not executed");
 }
 
-/* Another machine's leased executes it, as long as that renews the lease. */
+/* Another machine's leased counts as executing the deploy while it renews the lease. */
 static void attach_elsewhere(void)
 {
 	put_head("d1", OPEN("d1"));

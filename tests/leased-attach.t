@@ -1,5 +1,5 @@
 #!/bin/sh
-# An attach to a deploy that another machine's leased executes, by one that cannot follow the leases yet.
+# Tests attaching to a deploy of another machine through a leased that cannot follow the leases yet.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"
 . "$(dirname "$0")/lib/bus.sh"

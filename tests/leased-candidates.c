@@ -1,4 +1,4 @@
-/* The phases of a rollout that prepare and start its candidates. */
+/* Tests the phases of a rollout that prepare and start its candidates. */
 #include "tests/rollouts/rows.h"
 
 #define PREPARE                                                                                \
@@ -10,7 +10,7 @@
 	"\"web\",\"digest\":\"sha256:2\",\"machine\":\"m3\"}],\"slots\":[" ROW(            \
 		"web", "0", "start", "m1", "") "," ROW("web", "1", "start", "m2", "") "]}"
 
-/* One line a line of the script. */
+/* Each line is one line of the script. */
 /* clang-format off */
 static const struct script_row rows[] = {
 	/* --- prepare, start */

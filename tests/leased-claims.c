@@ -1,5 +1,5 @@
-/* A namespace that takes other hosts with each deploy, or the same ones again and again: its claims
- * stay in the log, so their number and their size have limits. */
+/* Tests the limits on the number and size of a namespace's claims, which stay in the log when
+ * deploys claim new hosts or the same hosts repeatedly. */
 #include "tests/rollouts/rows.h"
 
 /* The script of a deploy whose namespace and another one have claimed `count` other hosts before,

@@ -1,7 +1,7 @@
-/* The phases of a rollout from its last query to its end. */
+/* Tests the phases of a rollout from its last query to its end. */
 #include "tests/rollouts/rows.h"
 
-/* One line a line of the script. */
+/* Each line is one line of the script. */
 /* clang-format off */
 /* After the commit. */
 #define CONFIRMED_BY_M1                \

@@ -1,7 +1,7 @@
-/* The phases of a rollout up to its route claims. */
+/* Tests the phases of a rollout up to its route claims. */
 #include "tests/rollouts/rows.h"
 
-/* One line a line of the script. */
+/* Each line is one line of the script. */
 /* clang-format off */
 static const struct script_row rows[] = {
 	/* --- lease, head */

@@ -1,6 +1,6 @@
-/* Random histories of leased: several deploys, cancelled, attached to and swept, whose leases are
- * broken, while the store and the agents fail and leased is killed. Afterwards every deploy's
- * record tells what the log has, and nothing is pending.
+/* Runs random histories of leased. Deploys are cancelled, attached to and swept, leases are broken,
+ * the store and the agents fail, and leased is killed. Afterwards every deploy's record must agree
+ * with the log, and nothing may be pending.
  *
  *   leased-random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
 #include "tests/lib/acting.h"
@@ -48,7 +48,7 @@ static void _printf_(1, 2) violate(const char *format, ...)
 	note("%s", violation);
 }
 
-/* --- what happens */
+/* --- events */
 
 static const char *next_id(void)
 {
@@ -145,7 +145,7 @@ static void one_life(void)
 	note("leased is killed");
 }
 
-/* --- what has to hold */
+/* --- invariants */
 
 static bool committed(const char *id)
 {
@@ -178,7 +178,7 @@ static struct deploy *record_of(const char *id)
 	return decoded;
 }
 
-/* As `ployzctl status` judges it. */
+/* Uses the same criteria as `ployzctl status`. */
 static bool taken_over(const char *id)
 {
 	bool found = false;
@@ -199,7 +199,7 @@ static void check_record(const char *id)
 	_cleanup_(deploy_freep) struct deploy *last = record_of(id);
 	bool is = committed(id);
 
-	/* Nothing waits for records: leased may be killed before it could write any. */
+	/* Records are not awaited, because leased may be killed before it writes any. */
 	if (!last)
 		return;
 	note("%s: %s, %s", id, deploy_phase_names[last->phase], is ? "committed" : "not committed");
@@ -246,7 +246,7 @@ static void check_instances(void)
 	head_free(head);
 }
 
-/* All faults end, and an operator does what `ployzctl status` says. */
+/* All faults end, and an operator follows the advice of `ployzctl status`. */
 static void last_life(void)
 {
 	note("the last life");

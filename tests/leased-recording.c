@@ -1,5 +1,5 @@
-/* The stored record of a deploy and its progress: what they hold, when they are written, and what
- * happens while the store does not take them. */
+/* Tests the stored record and the progress of a deploy: their contents, when they are written, and
+ * the behaviour while the store refuses them. */
 #include "tests/lib/acting.h"
 
 #define RECORD(id) "ployz.v1.status.deploy.shop." id
@@ -67,7 +67,7 @@ static void without_bus(void)
 	like(answer, "\"phase\":\"failed\"", "but an attach does later");
 }
 
-/* Changes while a record is written are in the next one. */
+/* Changes during a write are included in the next write. */
 static void changes(void)
 {
 	fault(RECORD("d1"), NULL, STORE_SILENT, 1);

@@ -186,8 +186,7 @@ static void last(struct world *w, _unused_ void *userdata)
 	holder_begin(w, 0, "shop", "d9", NULL, true);
 }
 
-/* Without faults a deploy is done or, if its candidates do not become ready, undone without
- * remains. */
+/* Without faults a deploy is done or, if its candidates do not become ready, undone completely. */
 static struct world *run_calm(uint64_t seed, const struct phase_row *table)
 {
 	struct options options = {
@@ -304,7 +303,7 @@ static enum phase_result skip_phase(_unused_ struct rollout *r)
 static const struct {
 	const char *what;
 	enum phase phase;
-	int next, on_failure; /* -1: as it is */
+	int next, on_failure; /* -1: unchanged */
 	bool skip;
 } mutations[] = {
 	{ "no opening entry", PHASE_OPEN, -1, -1, true },

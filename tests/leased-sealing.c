@@ -1,6 +1,5 @@
-/* How leased stores sealed secrets: within the quota of their namespace, without reading all of
- * them.
- */
+/* Tests that leased stores sealed secrets within the quota of their namespace, without reading all
+ * of them. */
 #include "tests/lib/acting.h"
 
 #define ENTRIES 300

@@ -1,5 +1,5 @@
-/* The secrets of a rollout: read before the preview, and refused where a machine cannot open them.
- */
+/* Tests that a rollout reads its secrets before the preview, and is refused if a machine cannot
+ * decrypt them. */
 #include "tests/rollouts/rows.h"
 
 #define SEALED                                                                                   \
@@ -14,7 +14,7 @@
 	"{\"namespace\":\"shop\",\"head\":0,\"changes\":true,\"slots\":[" ROW("web", "0", "start", \
 									      machine, "") "]}"
 
-/* One line a line of the script. */
+/* Each line is one line of the script. */
 /* clang-format off */
 static const struct script_row rows[] = {
 	{ "a secret is read sealed, and its last version chosen",

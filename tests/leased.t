@@ -10,7 +10,7 @@ leased_world
 machine_start m1
 leased_start m1
 
-# The plain way.
+# A successful deploy.
 like "$(deploy m1 first ok:1)" '"ok":{"deploy":"first"' 'a deploy is accepted at once'
 ok 'and ends as done' within 10 ended m1 first done
 like "$(head_of)" '"revision":1,' 'its revision is the head'
@@ -22,7 +22,7 @@ deploy m1 noop ok:1 >"$work/out"
 ok 'a deploy with nothing to change' within 10 ended m1 noop done
 is "$(head_of)" "$first" 'appends nothing'
 
-# What fails before the commit changes nothing.
+# A failure before the commit changes nothing.
 deploy m1 absent absent:1 >"$work/out"
 ok 'an image that cannot be fetched' within 10 ended m1 absent failed
 like "$(record m1 absent)" 'cannot start service web on machine m1: cannot fetch image absent:1: no such image' 'is named, with the reason'
@@ -65,7 +65,7 @@ ok 'a second deploy while one runs is refused' within 5 ended m1 second refused
 like "$(record m1 second)" 'LEASE_HELD.*slow@desk holds it for deploy slow on machine m1 since' 'naming the holder'
 like "$(ask m1 lease.list '{}')" '"state":"held"' 'the lease shows as held'
 
-# Killed in the middle: its next incarnation takes over at once, and nothing of the dead deploy is left.
+# leased is killed during a deploy. Its next incarnation takes over at once, and nothing of that deploy is left.
 kill -9 "$leased_m1"
 within 5 gone "$leased_m1"
 leased_start m1
@@ -75,7 +75,7 @@ like "$(record m1 slow)" '"phase":"failed"' 'the dead one is recorded as failed'
 unlike "$("$bus" "$bus_url" request ployz.v1.m1.agentd.list '{}')" '"deploy":"slow"' 'nothing of it is left'
 like "$(head_of)" '"revision":2,' 'one head'
 
-# Frozen while another takes over: it cannot commit when it wakes.
+# leased is frozen while another takes over, and cannot commit when it resumes.
 machine_start m2
 leased_start m2
 deploy m1 frozen slow:2 >"$work/out"
@@ -99,7 +99,7 @@ deploy m1 outdated ok:2 later >"$work/out"
 ok 'a lease of an earlier epoch than the head' within 10 ended m1 outdated done
 like "$(head_of later)" '"revision":2,.*"epoch":100' 'is raised above it'
 
-# What ends after it was ready is not committed.
+# A candidate that exits after it was ready is not committed.
 deploy m1 died dies:1 later >"$work/out"
 ok 'a candidate that ends between ready and commit' within 10 ended m1 died failed
 like "$(record m1 died)" 'cannot commit: service web, slot [01] on machine m[12] was ready and is failed now: it exited with code 3' 'is found by the last query'
@@ -161,7 +161,7 @@ ask m1 sweep '{"deploy":"broom","namespace":"later"}' >"$work/out"
 ok 'a sweep with nothing to clean' within 10 ended m1 broom done
 is "$(head_of later)" "$swept" 'appends nothing'
 
-# A holder that dies for good: its lease lapses, counted by who waits.
+# A holder that never returns: its lease expires, as timed by the waiting leased.
 deploy m1 dead slow:3 >"$work/out"
 within 5 grep -q 'deploy dead of namespace shop: starting' "$work/leased-m1.log"
 kill -9 "$leased_m1"
@@ -177,7 +177,7 @@ deploy m2 heir ok:5 >"$work/out"
 ok 'and the next holder takes over' within 10 ended m2 heir done
 unlike "$("$bus" "$bus_url" request ployz.v1.m1.agentd.list '{}')" '"deploy":"dead"' 'and removes what was left'
 
-# The store dies in the middle: the rollout repeats its requests until it is back.
+# The store is killed during a deploy: the rollout retries its requests until the store returns.
 kill -9 "$store_pid"
 within 5 gone "$store_pid"
 deploy m2 rides ok:6 >"$work/out"
@@ -192,7 +192,7 @@ leased_start m2
 like "$(deploy m2 rides ok:7)" '"phase":"done"' 'a repeated id after a restart is about the same deploy'
 like "$(head_of)" '"deploy":"rides"' 'and nothing is deployed again'
 
-# A holder that died after it opened: attach finds no entry that follows, and a sweep decides.
+# A holder that crashed after opening: attach finds no later entry, and a sweep determines the outcome.
 deploy m2 lost slow:4 >"$work/out"
 within 5 grep -q 'deploy lost of namespace shop: starting' "$work/leased-m2.log"
 kill -9 "$leased_m2"

@@ -1,5 +1,5 @@
-/* Log: what strangers have written stays on the line that quotes it, and the text of an error
- * stands before the next step. */
+/* Tests that untrusted text cannot break a log line, and that the error text precedes the next
+ * step. */
 #include "lib/log.h"
 
 #include <fcntl.h>
@@ -27,7 +27,7 @@ static const struct {
 	  "test: warning: cannot write x; y: No space left on device; retrying\n", ENOSPC },
 };
 
-/* What the line is on stderr; owned by the caller. */
+/* Returns the line as it appears on stderr; the caller owns it. */
 static char *written(const char *text, int error)
 {
 	char name[] = FILE_NAME;

@@ -1,5 +1,5 @@
-/* manifest: one with tens of thousands of parts is refused soon. placerd and leased check what any
- * client sends, and serve nobody else meanwhile. */
+/* Tests that a manifest with tens of thousands of parts is refused quickly. placerd and leased
+ * check every client's manifest, and serve no other request meanwhile. */
 #include <errno.h>
 #include <time.h>
 
@@ -38,8 +38,8 @@ static void add_item(struct strbuf *text, const char *item, size_t number)
 		strbuf_printf(text, "%zu%s", number, at + 1);
 }
 
-/* As the bus hands it over: types and ranges are checked, rules are not. Every client's requests
- * are decoded, also those that are refused then because nobody has signed them. */
+/* Decodes the manifest as the bus does: types and ranges are checked, but rules are not. Every
+ * request is decoded, even one that is then refused because it is unsigned. */
 static struct manifest *received(size_t row, struct failure *failure)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;

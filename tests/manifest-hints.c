@@ -1,4 +1,5 @@
-/* Errors of a manifest that is written like a Compose file: their order, and hints that work. */
+/* Tests the order and the hints of the errors for a manifest that is written like a Compose
+ * file. */
 #include "lib/ployz.h"
 #include "tests/tap.h"
 
@@ -78,7 +79,7 @@ static const struct row of_top[] = {
 	{ "volumes: {data: {driver: local}}", "the machine's default" },
 };
 
-/* One on each line; "" if the manifest is valid. */
+/* One error per line; "" if the manifest is valid. */
 static char *errors_of(const char *text)
 {
 	_cleanup_(manifest_freep) struct manifest *manifest = NULL;

@@ -1,10 +1,11 @@
+/* Tests the parsing, validation, limits and hashing of manifests. */
 #include "lib/ployz.h"
 #include "tests/lib/manifest-decode.h"
 #include "tests/tap.h"
 
-/* Every row is what stands in service `web` (which has an image and the ports http and dns), or a
- * whole manifest where it begins with `namespace`. NULL: it is good; otherwise a part of the
- * error. */
+/* Each row has the fields of service `web` (which has an image and the ports http and dns), or a
+ * whole manifest if it begins with `namespace`. The expected value is a part of the error, or NULL
+ * for a valid manifest. */
 struct row {
 	const char *yaml;
 	const char *error;
@@ -202,7 +203,7 @@ static const struct row rows[] = {
 	{ "ready: {interval: -1s}", "must be a duration" },
 	{ "ready: {retries: 0}", "must be between 1" },
 	{ "ready: {retires: 1}", "did you mean 'retries'?" },
-	/* order and ends */
+	/* order and shutdown */
 	{ "update: start-first", NULL },
 	{ "update: stop-first", NULL },
 	{ "update: rolling", "must be one of" },
@@ -346,7 +347,7 @@ static char *whole(const char *yaml)
 	return strbuf_steal(&text);
 }
 
-/* Heads in the log carry manifests: what was encoded has to decode to the same. */
+/* Heads in the log contain manifests, so an encoded manifest must decode to the same value. */
 static void round_trip(const struct manifest *manifest, const char *name)
 {
 	_cleanup_json_ json_t *json = codec_encode(&manifest_schema, manifest), *again = NULL;
@@ -499,8 +500,8 @@ static void test_long_path(void)
 	}
 }
 
-/* A large manifest must not keep the daemons that check it from their other work: a check whose
- * time grows with the square of the size takes from 10 to 60 s for these. */
+/* A large manifest must not block the daemons that check it. A quadratic check takes 10 to 60 s for
+ * these manifests. */
 static void check_quickly(const char *name, struct strbuf *text, const char *error)
 {
 	_cleanup_json_ json_t *json = json_loadb(text->text, text->size, 0, NULL);

@@ -1,14 +1,14 @@
 #!/bin/sh
-# Compares the manual pages with the programs, in both directions: options with their arguments and defaults, verbs, keys
-# of the configuration, exit codes, environment variables, failures and the wire. Every message that a page explains is
-# one of its programs. mandoc has no warning about any page.
+# Compares the manual pages with the programs, in both directions: options with their arguments and defaults, verbs,
+# keys of the configuration, exit codes, environment variables, failures and the wire. Every message that a page
+# explains must exist in the sources. mandoc has no warning about any page.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
 daemons='meshd leased placerd routed dnsd agentd'
 tab=$(printf '\t')
 
-# items PAGE SECTION: the lists of a page, one item a line: subsection, the items it stands in, heading, text.
+# items PAGE SECTION: prints the list items of a section, one per line: subsection, enclosing items, heading and text.
 items() {
 	perl tests/lib/mdoc.pl "man/$1" | grep "^$2$tab" | cut -f 2-
 }
@@ -112,7 +112,7 @@ done
 variables() {
 	cat "$@" | grep -o 'getenv("[A-Z_]*")' | cut -d '"' -f 2
 }
-# Those that children get if the environment does not have them.
+# The variables that children get by default.
 defaults() {
 	cat "$@" | grep -o '_ENVIRONMENT "[A-Z_]*=' | cut -d '"' -f 2 | tr -d '='
 }
@@ -140,7 +140,7 @@ wanted=$(printf '%s\n' "$failures" | while read -r code exit; do
 done)
 same "$(items ployz-wire.7 FAILURES | cut -f 3)" "$wanted" 'ployz-wire(7) has every failure and its exit code'
 
-# --- messages: each that a page explains is in its programs' sources
+# --- messages: each one that a page explains must be in the sources of its programs
 
 # All strings of a source; adjacent ones are joined.
 strings_of() {
@@ -161,7 +161,7 @@ for page in ployz.8:lib 'meshd.8:meshd meshd/quorum' leased.8:leased placerd.8:p
 	is "$(cat "$work/messages")" '' "${page%:*} explains messages of its programs"
 done
 
-# The wire, as the page and as the programs have it: one line for each subject and field.
+# Prints the wire format from the page and from the programs, with one line for each subject and field.
 page_subjects() {
 	awk '/^\.Sh /{on = /SUBJECTS/} on && /^\.It Li /{print $3}' man/ployz-wire.7
 }

@@ -1,3 +1,4 @@
+/* Tests the map from strings to pointers. */
 #include "lib/map.h"
 
 #include "tests/tap.h"

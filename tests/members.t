@@ -1,6 +1,6 @@
 #!/bin/sh
-# Machines and regions as operators change them: real nats-servers and meshd with the users of the bus, and a second
-# machine that is a record only.
+# Tests changes to machines and regions, with real nats-servers, meshd and the bus users. The second machine exists only
+# as a record.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/meshd.sh
@@ -8,7 +8,7 @@
 ctl() {
 	run ployzctl --context "$work/operator.conf" "$@"
 }
-log_of() { # log_of KIND NAME: the last entry, in $out
+log_of() { # log_of KIND NAME: stores the last entry in $out.
 	run as operator last PLOYZ_INTENT "ployz.v1.intent.$1.$2"
 }
 intent() { # intent KIND NAME JSON
@@ -21,7 +21,7 @@ cp "$credentials/operator.conf" "$work/operator.conf"
 printf 'bus = %s\nmachine = %s\n' "$url" "$machine" >>"$work/operator.conf"
 intent member mbbbbbbbbbbb '{"id":"mbbbbbbbbbbb","name":"beta","life_cycle":"active","region":"default","subnet":"10.101.255.0/24"}'
 
-# --- names in the place of ids
+# --- names instead of ids
 ctl machine ls
 exits 0 'machine ls'
 like "$out" "^web-01 +$machine +active +default +- +10\\.101\\.[0-9]+\\.0/24 +0 +[0-9.]+ " 'has name, id, state, region, subnet and version'
@@ -72,7 +72,7 @@ exits 0 'and back'
 ctl machine rename beta 'No Name'
 exits 2 'an invalid name'
 
-# Two operators at once: one of them gets it.
+# Two operators request the same name at once, and only one succeeds.
 for one in alpha beta; do
 	ployzctl --context "$work/operator.conf" machine rename $one delta >"$work/rename.$one" 2>&1 &
 	eval "pid_$one=$!"
@@ -184,7 +184,7 @@ ctl region set default compute
 plan
 exits 1 'until the region is enabled again'
 
-# --- who may do it
+# --- permissions
 ctl operator add bob --namespaces '*' --file "$work/bob.conf"
 run ployzctl --context "$work/bob.conf" machine drain beta
 exits 6 'an operator without the scope for the cluster'
@@ -192,7 +192,7 @@ like "$err" 'operator bob has no scope for the cluster' 'is refused'
 run ployzctl --context "$work/bob.conf" region set default disabled
 exits 6 'the same of regions'
 
-# --- a machine that was removed while it was away
+# --- a machine that was removed while it was offline
 intent member mbbbbbbbbbbb '{"id":"mbbbbbbbbbbb","name":"other","life_cycle":"active"}'
 end_pid "$meshd_pid"
 log_of member "$machine"

@@ -1,4 +1,4 @@
-/* Bytes and entries of each namespace. */
+/* Tests the accounting of bytes and entries for each namespace. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 

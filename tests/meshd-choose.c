@@ -1,4 +1,4 @@
-/* The change of the quorum that fulfils a request, and the orders that a coordinator accepts. */
+/* Tests the choice of a quorum change for a request, and the orders that a coordinator accepts. */
 #include "meshd/meshd.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"

@@ -1,10 +1,10 @@
-/* A WireGuard device with 200 peers, of the kernel if it has WireGuard, otherwise of wireguard-go:
- * set, left alone, changed, and restored.
+/* Sets, keeps, changes and restores a WireGuard device with 200 peers. It uses the kernel's
+ * WireGuard if available, and wireguard-go otherwise.
  *
  *   meshd-device bench   prints instead how long it takes to set them, and how long `wg syncconf`
  * does, without the start of its process; medians, in µs
  *
- * tests/kernel runs it with a kernel that has WireGuard. */
+ * tests/system/kernel.t runs it with a kernel that has WireGuard. */
 #include "meshd/meshd.h"
 
 #include <fcntl.h>
@@ -31,7 +31,7 @@ static struct wireguard_key private_key, public_key;
 static struct prefix overlay;
 static struct device device = { .name = DEVICE, .mode = WIREGUARD_AUTO };
 
-/* --- a network of its own, with a device that ends with it */
+/* --- a private network namespace, whose device is destroyed with it */
 
 static void end_program(void)
 {
@@ -122,7 +122,8 @@ static struct outcome apply(const struct mesh_peers *peers)
 	return outcome;
 }
 
-/* How many peers would have to be changed now; -1: it failed, -2: the device itself differs. */
+/* Returns how many peers would have to be changed, -1 on failure, or -2 if the device's own
+ * settings differ. */
 static long differing(const struct mesh_peers *peers)
 {
 	_cleanup_(wireguard_device_clear) struct wireguard_device wanted = { .port = 0 };
@@ -201,7 +202,7 @@ static void test_others(struct mesh_peers *peers)
 	applies(peers, "and undone");
 	test_link(peers->n_peers);
 
-	/* The other machines are not known: none is lost. */
+	/* While the other machines are unknown, no peer is removed. */
 	outcome = apply(NULL);
 	is_int(outcome.result, 0, "without the list of machines");
 	is_int(differing(peers), 0, "  they stay");

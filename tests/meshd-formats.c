@@ -1,4 +1,5 @@
-/* Entries and state files of the previous version are still read, without losing a field.
+/* Tests that entries and state files of the previous version are still read, without losing a
+ * field.
  *
  * tests/formats/ was written by the programs of the last version without a quorum, in a cluster of
  * two machines after a deploy. Do not regenerate it when a format changes. */

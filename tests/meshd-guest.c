@@ -1,4 +1,5 @@
-/* What an invite permits, in every order of: issued, used, expired, restarted, asked again. */
+/* Tests what an invite permits, for every order of issuing, use, expiry, restart and repeated
+ * requests. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 
@@ -10,9 +11,9 @@
 
 static const struct {
 	const char *what;
-	bool known;	     /* the machine that is asked has issued it, and it has not ended */
+	bool known;	     /* the queried machine has issued it, and it is still valid */
 	int state;	     /* of its record; -1: the log has none */
-	const char *machine; /* that has used it */
+	const char *machine; /* the machine that has used it */
 	const char *boot;
 	uint64_t now;
 	const char *token; /* with whose key the request is signed */
@@ -174,7 +175,7 @@ static void test_cluster(void)
 	free(guest.bus_key);
 }
 
-/* Each guest is a peer with its address alone, and reaches one port. */
+/* Each guest is a peer with only its own address, and can reach only one port. */
 static void test_reach(void)
 {
 	struct guest list[] = { { .invite = (char *)"i1", .public_key = (char *)KEY },

@@ -1,5 +1,5 @@
-/* Joining, decisions: the order of the endpoints, which machine may join, and what the answer must
- * have. */
+/* Tests the decisions of a join: the order of the endpoints, which machine may join, and the
+ * validation of the answer. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 
@@ -64,7 +64,7 @@ static void test_check(void)
 	}
 }
 
-/* What is changed in a good answer. */
+/* The change that is applied to a valid answer. */
 enum alteration {
 	NOTHING,
 	OTHER_STORE,

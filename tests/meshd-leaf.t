@@ -1,6 +1,6 @@
 #!/bin/sh
-# A machine that has joined another one has no store: it signs in at that of the first one with its own key. When it is
-# removed, it is cut off at once, and gets nothing when it returns.
+# A machine that has joined another one has no store, and signs in at the first machine's store with its own key. When
+# it is removed, it is cut off at once, and receives nothing when it returns.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -68,8 +68,8 @@ run two meshd --config "$work/2/ployz.conf" --prepare --init another
 exits 1 'nor does it become the first machine of another cluster'
 like "$err" 'cannot initialise cluster another: this machine belongs to store' 'and says so'
 
-# --- Progress and output go to the machine that has asked for them, and to no other, even to a server of somebody who has
-# the second machine's seed.
+# --- Progress and output reach only the machine that requested them, and not even an attacker's server that has the
+# second machine's seed.
 
 rogue_port=10500
 cat >"$work/2/rogue.conf" <<END

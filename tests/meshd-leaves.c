@@ -1,4 +1,4 @@
-/* Which machines may connect to the store, and where a machine finds it. */
+/* Tests which machines may connect to the store, and where a machine finds the store. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# meshd on a machine whose id another one has, and whose local mirrors have stopped.
+# Tests meshd on a machine whose id another machine also uses, and with local mirrors that have stalled.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/meshd.sh
@@ -24,7 +24,7 @@ ok 'meshd becomes ready nevertheless' within 30 says ': ready'
 meshd_restart
 within 20 says ': ready'
 
-# A new generation empties the note. Its first write is lost, and meshd ends before it repeats it.
+# A new generation empties the note. Its first write is lost, and meshd exits before it repeats it.
 end_pid "$meshd_pid"
 rm "$state/facts.json"
 run as meshd append "ployz.v1.facts.$machine" "{\"machine\":\"$machine\",\"version\":\"8\",\"nonce\":\"earlier\"}" any
@@ -53,7 +53,7 @@ rm "$state/facts.json"
 meshd_start
 ok 'taken for its own: written again' within 10 says "this machine's facts are entry .*version 9 → "
 ok 'and done' within 10 status_says '$j->{ok}{bootstrap}' '^done$'
-# Two clones that write in turn: the nonce of a write that was not confirmed is its own too.
+# Two clones that write in turn: meshd also recognises the nonce of its own unconfirmed write.
 end_pid "$meshd_pid"
 printf '{"written":"old","pending":["other","stranger"]}\n' >"$state/facts.json"
 run as meshd append "ployz.v1.facts.$machine" "$facts" any
@@ -65,7 +65,7 @@ unlike "$(cat "$work/meshd.log")" 'another machine' 'as this machine'\''s'
 fact=$(as agentd append "ployz.v1.facts.$machine.stall" '{"n":1}' 0)
 ok 'the mirrors have it' within 20 mirrored
 end_pid "$nats_pid"
-# As a leaf link, in the place of the local bus: the writes are sent without a reply subject, and nobody else writes.
+# Writes as a leaf link instead of the local bus, without a reply subject and with no other writer.
 leaf_publish() { # leaf_publish SUBJECT EXPECTED JSON
 	perl -MIO::Socket::INET -MIPC::Open2 -e '
 		my ($port, $seed, $subject, $expected, $data) = @ARGV;

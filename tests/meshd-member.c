@@ -1,5 +1,5 @@
-/* Which changes of machines and regions are accepted, what they lead to, and which claims exclude
- * others. */
+/* Tests which changes of machines and regions are accepted, their results, and conflicts between
+ * claims. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 
@@ -46,7 +46,7 @@ static void cluster(struct membership *m)
 	put(m, 13, MEMBER "ml", "{'id':'ma','name':'liar','life_cycle':'standby'}");
 }
 
-/* What a request answers: the changed record's text, `same`, or the refusal. */
+/* Returns the answer to a request: the changed record's text, `same`, or the refusal. */
 static char *answer(int r, const struct codec_schema *schema, void *record,
 		    const struct failure *failure)
 {
@@ -121,7 +121,7 @@ static const struct {
 	  "'operator':'ada','why':'disk'}" },
 	{ "alpha", MACHINE_REMOVED, true, NULL,
 	  "cannot remove machine alpha: it has a store; run `ployzctl quorum replace` first" },
-	/* gamma with something on it */
+	/* gamma is not empty */
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','services':[{'name':'a','slots':[{'slot':0,'instance':'i','machine':"
 	  "'mc'},{'slot':1,'instance':'j','machine':'mc'}]}]}",
@@ -179,7 +179,7 @@ static void test_states(void)
 	}
 }
 
-/* The only machine stays, whatever is left of others. */
+/* The last machine cannot be removed, even if records of removed machines remain. */
 static void test_only(void)
 {
 	_cleanup_(membership_clear) struct membership m = { .members = NULL };

@@ -1,10 +1,9 @@
-/* The mesh's decisions: where a machine is reached, which machines are peers, their routes, and
- * when one does not answer any more. */
+/* Tests the decisions of the mesh: endpoints, peers, routes and reachability. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 
 /* --- endpoints. Links in text: `name[/kind][<master][:mtu][-]=address[?],address …`; `-`: it is
- * down; `?`: the address does not last. */
+ * down; `?`: the address is temporary. */
 
 static void read_addresses(struct links *links, int index, char *text)
 {
@@ -164,7 +163,7 @@ static const struct {
 
 #define BUS_KEY "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
 
-/* The overlay address follows from the first character alone. */
+/* The overlay address depends only on the first character. */
 static char *key_text(const char *name)
 {
 	const struct wireguard_key key = {
@@ -314,7 +313,7 @@ static void test_stores(const struct map *facts, const struct mesh_peers *last)
 	}
 }
 
-/* One record is changed so that it has what another machine of the mesh has. */
+/* One record is changed to duplicate a value of another machine in the mesh. */
 static void test_conflicts(const struct map *facts, const struct mesh_peers *last)
 {
 	static const struct {

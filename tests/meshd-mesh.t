@@ -1,7 +1,7 @@
 #!/bin/sh
-# A cluster of two machines, each a network namespace, with a userspace WireGuard: the mesh comes up from its file before
-# there is a bus, then follows the log. A restart changes nothing; what another program changes is restored; a machine that
-# does not answer is known within 3 s, and followed to another address.
+# A cluster of two machines, each a network namespace, with a userspace WireGuard: the mesh comes up from its file
+# before there is a bus, then follows the log. A restart changes nothing; changes by other programs are reverted; an
+# unreachable machine is detected within 3 s, and is found again at a new address.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -18,7 +18,7 @@ second_begin
 wg_show() {
 	wg show "$device" "$@"
 }
-# The events, each behind the time at which it came.
+# Records each event after its arrival time.
 listen() {
 	as operator listen "ployz.v1.$machine.meshd.reach" 100000 1000 |
 		perl -MTime::HiRes -ne 'BEGIN { $| = 1 } printf "%d %s", 1000 * Time::HiRes::clock_gettime(7), $_'
@@ -167,7 +167,7 @@ is "$(wg_show listen-port)" 51820 'which is restored'
 ip addr add 10.101.9.9/32 dev "$device"
 ok 'and another address' within 10 says 'had the address 10.101.9.9/32'
 
-# --- The userspace program ends, and is started again.
+# --- wireguard-go exits and is restarted.
 
 foreign() {
 	grep -c 'another program has changed' "$work/meshd.log"
@@ -197,11 +197,11 @@ for turn in 1 2 3; do
 	ok '  healed: an event says so' within 20 arrived "\"machine\":\"$machine2\",\"reachable\":true"
 	event_since '"reachable":true' >>"$work/found"
 done
-# On a machine that does other things too, one of them may take longer.
+# On a busy machine, one of them may take longer.
 ok "known within 3 s (ms: $(xargs <"$work/lost"))" test "$(sort -n "$work/lost" | head -n 1)" -le "$DETECT_MS"
 ok "and so is its return (ms: $(xargs <"$work/found"))" test "$(sort -n "$work/found" | head -n 1)" -le "$DETECT_MS"
 
-# --- The kernels answer: this process may stop without withdrawing the others.
+# --- The kernel answers the echoes, so a stopped meshd does not make its machine unreachable.
 
 since_ms=$(now_ms)
 kill -STOP "$meshd_pid"
@@ -210,7 +210,7 @@ kill -CONT "$meshd_pid"
 sleep 3
 is "$(event_since '"reachable":false')" '' 'a pause of meshd is no failure of the others'
 
-# --- The second machine gets another address, which it does not take for its own: others see it.
+# --- The second machine gets an address that it does not list as its own, but that other machines observe.
 
 two ip link add br0 type bridge
 two ip link set br0 up
@@ -237,7 +237,7 @@ ok 'a removed machine is no peer any more' within 2 no_peers
 is "$(ip -6 route show dev "$device" | grep -c "^$overlay2 ")" 0 'nor is there a route'
 unlike "$(cat "$work/meshd.log")" 'cannot accept a message' 'meshd ignores its own events'
 
-# --- Keys are nowhere else.
+# --- The private keys appear nowhere else.
 
 private=$(cat "$credentials/wireguard.key")
 is "$(grep -rlF "$private" "$work" | xargs -n 1 basename | xargs)" wireguard.key 'the private key is in its file alone'

@@ -1,4 +1,5 @@
-/* What a machine accepts of the quorums that others send, and what follows from a quorum. */
+/* Tests which quorums a machine accepts from others, and the settings that it derives from a
+ * quorum. */
 #include "meshd/meshd.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
@@ -117,7 +118,7 @@ static void test_password(void)
 	is(note->current->password, "pw", "and keeps it in the next revision");
 }
 
-/* Machine d has recovered the store, and a join has then made three stores of it. */
+/* Machine d has recovered the store, and a join has then expanded it to three stores. */
 static void test_missed_recovery(enum variant variant, const char *from, int generation)
 {
 	const struct row row = { .seats = "d", .generation = 3, .revision = 6, .variant = variant };

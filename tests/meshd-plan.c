@@ -1,4 +1,4 @@
-/* Names, subnets, and whether a machine's records have to be written. */
+/* Tests names, subnets, and whether a machine's records have to be written. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 
@@ -168,7 +168,7 @@ static void test_member(void)
 	is(why, "first record, name web-01, subnet 10.101.7.0/24, the key of the local bus",
 	   "says what changed");
 	ok(!plan_member(first, &machine, &changed_why), "the same: nothing to write");
-	/* What operators decide is theirs. */
+	/* Values that operators have set are never overwritten. */
 	first->life_cycle = MACHINE_DRAINING;
 	free(first->region);
 	first->region = xstrdup("north");
@@ -275,7 +275,7 @@ static void test_mesh(void)
 	is_int((long long)strv_count(fewer->endpoints), 1, "  in its facts");
 }
 
-/* A server is ended only when that can help, and not without end. */
+/* A server is restarted only when that can help, and only a limited number of times. */
 static void test_servers(void)
 {
 	static const char *const full = "JetStream stream write error: no space left on device";

@@ -1,4 +1,5 @@
-/* The configurations of the two nats-servers, and what each user may publish and subscribe to. */
+/* Tests the configurations of the two nats-servers, and what each user may publish and subscribe
+ * to. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 
@@ -227,7 +228,8 @@ static void test_store(void)
 	   "a closed store knows the machines and admits none of them");
 }
 
-/* One row: a user (or the leaf link of maaa), what it would do, and whether it may. */
+/* Each row has a user (or the leaf link of maaa), an action, and whether the action is
+ * permitted. */
 static const struct {
 	const char *user;
 	bool publish;
@@ -443,7 +445,7 @@ static const struct {
 	{ "leaf", true, "_INBOX.operator.mbbb.c.x.1", true },
 };
 
-/* Whether a subject fits a pattern with `*` and `>`. */
+/* Whether a subject matches a pattern with `*` and `>`. */
 static bool fits(const char *pattern, const char *subject)
 {
 	for (;;) {
@@ -493,7 +495,7 @@ static void test_permissions(void)
 	}
 }
 
-/* Nobody may change or delete a stream of the store through the local bus; meshd replaces the
+/* No user may change or delete a stream of the store through the local bus; meshd replaces the
  * mirrors of its own machine. */
 static void test_nothing_changes(void)
 {
@@ -536,7 +538,7 @@ static void test_nothing_changes(void)
 	}
 }
 
-/* Every verb of lib/subjects.def may be asked by somebody, and is answered by its owner. */
+/* Every request of lib/subjects.def may be sent by at least one user, and answered by its owner. */
 static void test_verbs(void)
 {
 	for (size_t i = 0; i < SUBJECT_COUNT; i++) {

@@ -1,4 +1,4 @@
-/* nats-server's reports about replicas in terms of seats, and the pause of a stream. */
+/* Tests the mapping of nats-server's replica reports to seats, and the pausing of a stream. */
 #include "meshd/meshd.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"

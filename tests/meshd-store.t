@@ -1,6 +1,6 @@
 #!/bin/sh
-# meshd against a store that is not the one that it knows: gone, put back, empty, another's; and how an operator
-# accepts it.
+# Tests meshd with a store that contradicts its marker (missing, reverted, empty or foreign), and how an operator
+# accepts such a store.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/meshd.sh
@@ -25,7 +25,7 @@ as leased append '$KV.PLOYZ_LEASES.shop' '{"namespace":"shop"}' 0 >/dev/null
 as leased append ployz.v1.status.deploy.shop.d1 '{"deploy":"d1"}' 0 >/dev/null
 ok 'the mirrors have all' within 10 mirrored
 
-# The store goes, and comes back.
+# The store stops and returns.
 store_end
 ok 'a store that is gone is reported' within 20 says 'cannot reach the store'
 status
@@ -42,14 +42,14 @@ ok 'and so is its return' within 30 says 'the store answers again'
 ask store.accept '{}'
 like "$out" 'it has no error.*store accept --force' 'a good store is not accepted again'
 
-# put_back DIRECTORY: the store has its data of then, and meshd runs meanwhile.
+# put_back DIRECTORY: restores the store's data from this copy while meshd runs.
 put_back() {
 	store_end
 	rm -rf "$work/store"
 	cp -a "$1" "$work/store"
 	store_start
 }
-errs() { # errs STATE REGEX: reported in log and status, with the next step; nothing is written.
+errs() { # errs STATE REGEX: checks that the log and the status report the error with the next step, and that nothing is written.
 	ok "the store is $1: reported" within 30 says "error: cannot use the store: .*$2.*writes nothing to it.*ployzctl store accept"
 	status
 	is "$(json '$j->{ok}{store}{state}')" "$1" 'the status has the state'
@@ -64,7 +64,7 @@ errs() { # errs STATE REGEX: reported in log and status, with the next step; not
 	ok 'ready all the same' within 5 says ': ready'
 	is "$(all_last)" "$written" 'and nothing was written'
 }
-accepts() { # accepts GENERATION: the machine goes on with it, and its mirrors follow.
+accepts() { # accepts GENERATION: checks that the machine and its mirrors continue with this generation.
 	ask store.accept '{"operator":"anna","why":"restored"}'
 	is "$out" "{\"ok\":{\"generation\":$1}}" "accepted as generation $1"
 	ok 'it is logged, with the operator and why' says "accepting the store as generation $1, for operator, restored: cannot use the store"
@@ -89,7 +89,7 @@ accepts() { # accepts GENERATION: the machine goes on with it, and its mirrors f
 	unlike "$(cat "$work/meshd.log")" 'error|belongs to' 'it knows this store'
 }
 
-# It is put back while meshd runs.
+# The store is reverted while meshd runs.
 as leased append ployz.v1.intent.namespace.later '{"namespace":"later"}' 0 >/dev/null
 newest=$(last_of PLOYZ_INTENT)
 ok 'the marker has the newest entry' within 15 marker_names intent "$newest"
@@ -97,7 +97,7 @@ put_back "$work/backup"
 errs behind "it has lost entries: PLOYZ_INTENT ends at entry $((newest - 1)), but this machine has seen entry $newest"
 accepts 2
 
-# It is put back, and has grown again before meshd sees it.
+# The store is reverted, and has grown again before meshd polls it.
 store_end
 rm -rf "$work/backup"
 cp -a "$work/store" "$work/backup"
@@ -115,7 +115,7 @@ meshd_start
 errs diverged "entry $newest of PLOYZ_INTENT differs from the one that this machine has seen"
 accepts 3
 
-# It is empty.
+# The store is empty.
 store_end
 rm -rf "$work/store"
 store_start
@@ -124,7 +124,7 @@ accepts 4
 run as operator last PLOYZ_INTENT "ployz.v1.intent.member.$machine"
 like "$out" "\"id\":\"$machine\"" 'the member record is there again'
 
-# Another has created it.
+# Another machine has created the store.
 end_pid "$meshd_pid"
 store_end
 rm -rf "$work/store"
@@ -151,7 +151,7 @@ ok 'a higher generation is taken' within 20 status_says '$j->{ok}{store}{generat
 unlike "$(cat "$work/meshd.log")" 'error' 'without an error'
 ok 'and the facts name it' within 15 says 'generation 8 → 9'
 
-# Without its state the machine takes the store that its mirrors fit …
+# Without its state, the machine adopts the store that matches its mirrors …
 end_pid "$meshd_pid"
 rm -r "$state"
 meshd_start
@@ -195,7 +195,7 @@ ask store.accept '{"operator":"anna","force":true}'
 is "$out" '{"ok":{"generation":12}}' 'a store without an error is accepted with force'
 ok 'and is the one of that generation' within 15 status_says '$j->{ok}{store}{generation}' '^12$'
 
-# A damaged marker is no absent one.
+# A damaged marker is not treated as a missing one.
 end_pid "$meshd_pid"
 cp "$state/store.json" "$work/store.json"
 echo '{"store":' >"$state/store.json"

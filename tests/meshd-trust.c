@@ -1,4 +1,5 @@
-/* Records and notes with which a machine could stay in the cluster, or revert the quorum. */
+/* Tests records and notes with which a hostile machine could stay in the cluster or revert the
+ * quorum. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 

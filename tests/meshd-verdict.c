@@ -1,4 +1,5 @@
-/* What the streams, the marker and the local mirrors say about the store: tables. */
+/* Tests the verdict on the store that meshd derives from the streams, the marker and the local
+ * mirrors. */
 #include "meshd/meshd.h"
 #include "tests/tap.h"
 

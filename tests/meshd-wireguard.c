@@ -1,5 +1,5 @@
-/* WireGuard devices: keys, the changes between wanted and actual state, and both protocols that
- * carry them, against a model of a device. */
+/* Tests WireGuard keys, the changes between wanted and actual state, and both protocols that apply
+ * them, against a model of a device. */
 #include "meshd/mesh.h"
 
 #include <libmnl/libmnl.h>
@@ -217,8 +217,8 @@ static void test_compare(void)
 	}
 }
 
-/* --- a model of a device: what linux/wireguard.h says about WG_CMD_SET_DEVICE. `allowed` of a peer
- * are taken from the others. */
+/* --- a model of a device: WG_CMD_SET_DEVICE as linux/wireguard.h specifies it. An allowed IP of
+ * one peer is removed from the others. */
 
 static void take_prefix(struct wireguard_device *model, const struct prefix *prefix)
 {
@@ -476,7 +476,7 @@ static struct wireguard_device told(const struct wireguard_device *model)
 	return device;
 }
 
-/* What wireguard-go does with each line of a change. */
+/* Applies each line of a change as wireguard-go does. */
 static void apply_text(struct wireguard_device *model, const struct wireguard_changes *changes)
 {
 	_cleanup_free_ char *text = wireguard_print_set(changes);
@@ -528,7 +528,7 @@ static void apply_text(struct wireguard_device *model, const struct wireguard_ch
 	}
 }
 
-/* --- any device becomes any other, over both protocols */
+/* --- any state can be changed into any other, over both protocols */
 
 static unsigned below(unsigned limit)
 {

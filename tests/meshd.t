@@ -1,6 +1,6 @@
 #!/bin/sh
-# meshd against real nats-servers: what it prepares, how it bootstraps the store, what it writes, what each user may do,
-# how full the store is, and its compaction.
+# Tests meshd with real nats-servers: --prepare, the bootstrap of the store, the records, the permissions of each user,
+# usage and compaction.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -68,7 +68,7 @@ prepare
 is "$(stat -c %a "$credentials")" 700 'an opened directory is closed again'
 ok 'no state without --init' test ! -e "$state"
 
-# The servers, and meshd before them.
+# meshd is started before the servers.
 meshd_start
 ok 'waits for the bus' within 5 says 'retrying until it answers'
 local_start
@@ -99,7 +99,7 @@ like "$out" 'not signed.*ployzctl init' 'nor to compact'
 ask store.usage '{}'
 like "$out" 'not signed.*ployzctl init' 'nor to account'
 
-# init beside the meshd that waits, after a first one with a wrong name and a crash in the middle of it.
+# init while meshd is waiting, after an attempt with an invalid name and a crash during the bootstrap.
 end_pid "$meshd_pid"
 prepare --init porduction
 exits 0 'init'
@@ -169,7 +169,7 @@ ok 'the machine has local mirrors' within 10 mirrored
 info PLOYZ_INTENT "$machine"
 like "$out" '"deny_purge":true' 'which nobody purges either'
 
-# Started again: nothing is appended that did not change.
+# After a restart, only changed records are appended.
 entries=$(all_last)
 ok 'the marker follows' within 15 marker_names intent "${entries%% *}"
 meshd_restart
@@ -198,11 +198,11 @@ ok 'a free one is taken at once' within 10 says 'claimed subnet 10\.102\.8\.0/24
 meshd_restart
 ok 'as before' within 10 says ': ready'
 
-# What each user may do: it tries all that the library has.
+# The permissions of each user, tested with every operation of the library.
 may() {
 	permitted "$url" "$1" "$(secret "$1")" "$machine" 2>/dev/null | grep -v '^no ' | sed "s/$machine/SELF/g"
 }
-verbs_of() { # verbs_of STREAM[:] WHERE: with a colon entry by entry only
+verbs_of() { # verbs_of STREAM[:] WHERE: a colon means that the stream may only be read entry by entry.
 	for verb in info last follow; do
 		case $verb$1 in follow*:) continue ;; esac
 		echo "yes $verb ${1%:} of $2"
@@ -216,7 +216,7 @@ reads() { # reads STREAMS MIRRORS
 		verbs_of "$stream" 'the mirror'
 	done
 }
-appends() { # what a user may append, nobody may roll up
+appends() { # no user may send a rollup header
 	for what in "$@"; do
 		printf 'yes append %s\nrefused roll up %s (all)\nrefused roll up %s (sub)\n' "$what" "$what" "$what"
 	done
@@ -249,7 +249,7 @@ run bus "$url" request ployz.v1.x.y.z '{}'
 exits 1 'nobody without a name'
 run bus "$url" operator:wrong request ployz.v1.x.y.z '{}'
 exits 1 'nobody with a wrong password'
-# An inbox is its user's own, and only those who may be asked by it may answer there.
+# Only its owner can read an inbox, and only the daemons that the owner may query can publish to it.
 start "$work/spy.log" bus "$url" "dnsd:$(secret dnsd)" listen '_INBOX.operator.>' 1 2
 as operator request "ployz.v1.$machine.meshd.status" '{}' >/dev/null
 wait "$started"
@@ -354,7 +354,7 @@ mirror_compacted() {
 		[ "$(limit_of PLOYZ_INTENT "$machine")" = 256 ]
 }
 ok 'a mirror drops what the store has dropped' within 25 mirror_compacted
-# Interrupted, it leaves low limits.
+# An interrupted compaction leaves the lowered limits.
 end_pid "$meshd_pid"
 edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 7'
 edit PLOYZ_MANIFESTS "$machine" '$c->{max_msgs_per_subject} = 7'

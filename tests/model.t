@@ -1,6 +1,7 @@
 #!/bin/sh
-# The models of the deploy protocol (tests/model/*.pml) in SPIN. Within the bounds of its row in tests/model/rows each is
-# explored completely and holds, and reaches all that its text says it reaches; each mutation there is caught.
+# Verifies the models of the deploy protocol (tests/model/*.pml) with SPIN. Each model is explored completely within the
+# bounds in tests/model/rows. Its properties must hold, all its marked states must be reached, and each mutation must be
+# caught.
 #
 #   MODEL=whole    every row, not only the quick ones
 #   MODEL_COUNTS   a file that gets the number of states explored and of mutations caught
@@ -18,7 +19,7 @@ mutations_caught=0
 begin() {
 	begin_dir=$work/$1 begin_expected=$3 begin_model=$4
 	shift 4
-	# A mutation is found within a moment: compiling is most of it.
+	# A mutation is caught quickly, so compiling takes most of the time.
 	case $begin_expected in
 	caught) optimize=-O0 ;;
 	*) optimize=-O2 ;;
@@ -28,7 +29,7 @@ begin() {
 	eval "pid_${begin_dir##*/}=$started"
 }
 
-# The last steps before an error, one a line.
+# Prints the last steps before an error, one per line.
 trail() {
 	(cd "$work/$1" && spin -t -p "$@" ./*.pml 2>&1) | grep -F '[' | tail -n 60
 }
@@ -61,7 +62,7 @@ judge() {
 $unreached
 $( [ "${errors:-0}" = 0 ] || trail "${judge_dir##*/}" "$@")"
 	fi
-	# Only what is being explored needs its room.
+	# Deletes the files of a finished verification to save space.
 	rm -rf "$judge_dir"
 }
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# tests/mutants: what it changes in a C file, and what it leaves alone. `make check-mutants` uses it.
+# Tests which mutations tests/mutants makes in a C file, and which code it leaves unchanged.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -31,7 +31,7 @@ static int f(const struct x *x)
 }
 END
 
-# A mutant a line: where, kind, and the changed line.
+# Prints one mutant per line: position, kind and the changed line.
 mutants() {
 	tests/mutants -l -n 1000 "$@" "$work/sample.c" | sed "s,^$work/,," |
 		awk '/^sample/ {place = $0} /^\t\+/ && !seen[place]++ {sub(/^\t\+\t*/, ""); print place " " $0}

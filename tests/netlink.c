@@ -1,4 +1,4 @@
-/* Answers of the kernel, datagram by datagram. */
+/* Tests the parsing of the kernel's netlink replies, datagram by datagram. */
 #include "lib/netlink.h"
 
 #include <errno.h>

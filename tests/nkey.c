@@ -1,4 +1,4 @@
-/* Keys with which machines sign in at a nats-server. */
+/* Tests the keys with which machines sign in at a nats-server. */
 #include "lib/nkey.h"
 
 #include "lib/str.h"

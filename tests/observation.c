@@ -1,4 +1,4 @@
-/* Which machines count as unreachable: reports, their end, and the return of a machine. */
+/* Tests which machines count as unreachable: reports, their expiry, and the return of a machine. */
 #include "lib/observation.h"
 #include "lib/str.h"
 

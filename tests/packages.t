@@ -1,6 +1,6 @@
 #!/bin/sh
-# tests/setup/packages and ^C: what only fetches ends at once, what installs comes to its end; no policy-rc.d stays.
-# apt-get is a fake: a real one would have to install something here.
+# Tests ^C in tests/setup/packages: a download stops at once, an installation finishes, and no policy-rc.d is left.
+# apt-get is faked, because the real one would install packages on this machine.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -13,7 +13,8 @@ mkdir -p "$wants"
 ln -s /nowhere "$wants/haproxy.service"
 export SETUP_ROOT work wants
 
-# Fetching and installing take until they are told to end; an install that is told half way is in pieces.
+# The fake download and installation run until the test releases them. An installation that is signalled is left
+# incomplete.
 cat >"$work/bin/apt-get" <<'END'
 #!/bin/sh
 phase=install
@@ -35,7 +36,7 @@ for unit in docker haproxy nats-server; do
 	ln -sf /nowhere "$wants/$unit.service"
 done
 END
-# Everything is there but pkg-config, until it is installed.
+# All packages except pkg-config are installed at first.
 cat >"$work/bin/dpkg-query" <<'END'
 #!/bin/sh
 for package in $(sed -n "/^BUILD='/,/'\$/p" tests/setup/packages | sed "s/BUILD=//" | tr -d "'"); do
@@ -94,7 +95,7 @@ ok 'the new server is disabled' test ! -L "$wants/nats-server.service"
 ok 'apt-get heard nothing of it' sh -c '! grep -q "install told" "$work/apt"'
 ok 'no policy-rc.d stays' test ! -e "$policy"
 
-# What somebody else has said of services stays; what a killed setup has left does not.
+# An administrator's policy file is kept; one left by a killed setup is removed.
 printf '#!/bin/sh\nexit 101\n' >"$policy"
 begin
 touch "$work/fetch.may" "$work/install.may"

@@ -1,5 +1,5 @@
-/* What a deploy keeps of what runs: scaling down, a deploy that changes nothing, a rollback, a
- * committed manifest that is gone. */
+/* Tests which running instances a plan keeps when scaling down, when nothing changes, in a
+ * rollback, and when the committed manifest is missing. */
 #include "placerd/placerd.h"
 #include "tests/lib/plan-rows.h"
 
@@ -201,7 +201,8 @@ static const struct row rollback[] = {
 	      WEB(""), "start web.0 m1: new service; the only machine\n") },
 };
 
-/* The row of a slot names the pinned image where it is, and none where it has to be pulled. */
+/* A slot names the pinned image if its machine has the image, and none if the image must be
+ * pulled. */
 static void pinned_digests(void)
 {
 	static const struct row there = { ROW("",

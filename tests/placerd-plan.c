@@ -1,5 +1,4 @@
-/* The planner in rows: a world, what was committed and runs in it, and a manifest give a plan, as
- * text. */
+/* Tests the planner with rows of a cluster state, a manifest and the expected plan as text. */
 #include "placerd/placerd.h"
 #include "tests/lib/plan-rows.h"
 
@@ -262,7 +261,7 @@ static void open_deploy(void)
 	end_world(&world);
 }
 
-/* The namespace's policy: what it has after the deploy counts, not what the deploy replaces. */
+/* The namespace's policy applies to the state after the deploy, without the replaced instances. */
 static void policies(void)
 {
 	static const struct {

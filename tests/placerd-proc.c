@@ -1,4 +1,4 @@
-/* What a probe reads in /proc. */
+/* Tests the parsers of the /proc files that a probe reads. */
 #include "placerd/placerd.h"
 #include "tests/tap.h"
 
@@ -30,7 +30,7 @@ static void listeners(void)
 	is_int(probe->host_ports[3].port, 80, "its port");
 }
 
-/* A gateway's table: time must not grow with the square of its lines. */
+/* A table as large as a gateway's; parsing must not take quadratic time. */
 static void many_connections(void)
 {
 	_cleanup_(probe_freep) struct probe *probe = codec_new(&probe_schema);

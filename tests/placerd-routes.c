@@ -1,4 +1,5 @@
-/* Routes and ports in a plan: who owns a host, and which ports the gateways can listen on. */
+/* Tests routes and ports in a plan: the ownership of hosts, and the ports on which the gateways can
+ * listen. */
 #include "placerd/placerd.h"
 #include "tests/lib/plan-rows.h"
 

@@ -39,7 +39,7 @@ static char *_printf_(1, 2) quoted(const char *format, ...)
 	return text;
 }
 
-/* ---- placerd's requests, which stay pending until the script answers them ---- */
+/* --- placerd's requests, which stay pending until the script answers them */
 
 struct bus_request {
 	char *name; /* by which the script answers it */
@@ -148,7 +148,7 @@ void stream_follow_free(struct stream_follow *follow)
 	bus_request_cancel((struct bus_request *)follow);
 }
 
-/* ---- placerd's answers ---- */
+/* --- placerd's answers */
 
 static void plan_print(struct strbuf *text, const struct plan *plan)
 {
@@ -206,7 +206,7 @@ void bus_call_fail(struct bus_call *call, const struct failure *failure)
 		       failure->path ? failure->path : failure->message);
 }
 
-/* ---- the script ---- */
+/* --- the script */
 
 static const struct failure timeout = { FAILURE_TIMEOUT, (char *)"no answer", NULL, NULL };
 static uint64_t sequence;
@@ -587,7 +587,7 @@ static void run_script(const char *script, struct strbuf *said)
 		command(*text, said);
 }
 
-/* ---- the program ---- */
+/* --- the program */
 
 int program_main(int argc, char **argv);
 

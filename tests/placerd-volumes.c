@@ -1,5 +1,5 @@
-/* Volumes in a plan: a slot is bound to where its data is recorded, and nothing starts empty that
- * is not named as new. */
+/* Tests volumes in a plan. A slot is bound to the machine that has its data, and a volume starts
+ * empty only if the plan marks it as new. */
 #include "placerd/placerd.h"
 #include "tests/lib/plan-rows.h"
 
@@ -166,7 +166,7 @@ static const struct row rows[] = {
 	      "is already service a\n") },
 };
 
-/* What the plan says of a volume beyond its place. */
+/* The fields of a planned volume other than its machine. */
 static void records(void)
 {
 	static const struct row row = { ROW("", "m1; m2; volume data=m1:shared", NS "{}}", NULL,
@@ -181,7 +181,7 @@ static void records(void)
 	end_world(&world);
 }
 
-/* A driver cannot be changed under the data. */
+/* The driver of an existing volume cannot be changed. */
 static void recorded_driver(void)
 {
 	struct world world = { .n_machines = 0 };

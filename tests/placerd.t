@@ -1,18 +1,18 @@
 #!/bin/sh
-# placerd against a real nats-server and store: its probe of this machine, and plans over two machines.
-# agentd is played: the test needs answers that an engine cannot be made to give.
+# placerd against a real nats-server and store: its probe of this machine, and plans over two machines. agentd is
+# simulated: the test needs answers that an engine cannot be made to give.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"
 . "$(dirname "$0")/lib/bus.sh"
 
 bus=$BUILD/tool/bus
 
-# ask MACHINE VERB JSON: the answer in $out.
+# ask MACHINE VERB JSON: stores the answer in $out.
 ask() {
 	run "$bus" "$bus_url" request "ployz.v1.$1.placerd.$2" "$3"
 }
 
-# plan JSON-OF-REQUEST-FIELDS: by m1.
+# plan JSON-OF-REQUEST-FIELDS: requests a plan from m1.
 plan() {
 	ask m1 plan "{$1}"
 }
@@ -186,7 +186,7 @@ has "cannot decode entry $unreadable of PLOYZ_MANIFESTS" 'one that cannot be dec
 has '"action":"replace"' 'and the plan is made without it'
 committed "$stored"
 
-# More namespaces than manifests are asked for at once.
+# More namespaces than the number of manifests that are requested at once.
 i=0
 while [ $i -lt 40 ]; do
 	at=$(append "manifest.n$i" '{"namespace":"n'$i'","revision":1,"manifest":{"namespace":"n'$i'","services":{"s":{"image":"s:1"}}}}')
@@ -240,7 +240,7 @@ has '"images":[{"service":"web","digest":"sha256:one","machine":"m1"}]' 'the mac
 has '"participants":[{"machine":"m1"},{"machine":"m2","fetches":["web:1"]}]' 'the other one fetches that build'
 hasnt unreachable 'both answered'
 
-# Several at once; each gets its own.
+# Concurrent requests each get their own plan.
 for i in 1 2 3 4 5 6 7 8; do
 	"$bus" "$bus_url" request ployz.v1.m2.placerd.plan \
 		'{"manifest":{"namespace":"ns'$i'","services":{"web":{"image":"web:1"}}}}' >"$work/plan.$i" &
@@ -252,7 +252,7 @@ done
 is "$(cat "$work"/plan.[1-8] | grep -c '"action":"start"')" 8 'eight plans at once'
 is "$(grep -c '"namespace":"ns3"' "$work/plan.3")" 1 'each its own'
 
-# --- requests that are wrong
+# --- invalid requests
 
 plan ''
 like "$out" '"code":"INVALID".*manifest is missing' 'no manifest'
@@ -263,7 +263,7 @@ has '"error"' 'not JSON'
 ask m1 status '{}'
 like "$out" '"plans":[1-9]' 'its status'
 
-# --- the store dies: no plan from an old state
+# --- the store is killed: no plan is made from a stale state
 
 kill -9 "$store_pid"
 within 5 gone "$store_pid"

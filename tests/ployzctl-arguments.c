@@ -1,4 +1,5 @@
-/* The command line: verbs of one word and two, options anywhere, short and long, own and global. */
+/* Tests the command-line parser: verbs of one or two words, and short, long, global and
+ * verb-specific options in any position. */
 #include "ployzctl/ployzctl.h"
 #include "tests/tap.h"
 

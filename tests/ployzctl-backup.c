@@ -1,4 +1,4 @@
-/* The file of a backup, and the secrets in it. */
+/* Tests the backup file and the secrets in it. */
 #include <unistd.h>
 
 #include "ployzctl/backup.h"

@@ -1,4 +1,4 @@
-/* Lines and tables at the width of a terminal. */
+/* Tests fitting lines and tables to the width of a terminal. */
 #include "ployzctl/ployzctl.h"
 #include "tests/tap.h"
 

@@ -1,4 +1,4 @@
-/* The switch between the machines of a lab: which port gets a frame, and when. */
+/* Tests the switch between the machines of a lab: which port gets a frame, and when. */
 #include <stdio.h>
 
 #include "ployzctl/dev/lan.h"

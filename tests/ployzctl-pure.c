@@ -1,4 +1,4 @@
-/* The pure decisions and texts of ployzctl. */
+/* Tests the pure decisions and texts of ployzctl. */
 #include "ployzctl/pure.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/status.h"
@@ -316,7 +316,7 @@ static void try_schemas(void)
 	is_int((long long)seen, (long long)n, "each schema once");
 }
 
-/* --- what the log says about a deploy whose leased ended */
+/* --- the outcome in the log of a deploy whose leased has exited */
 
 static const struct {
 	const char *name;
@@ -474,7 +474,7 @@ static void try_revisions(void)
 	revision_list_clear(&list);
 }
 
-/* --- what differs between two releases */
+/* --- differences between two releases */
 
 static struct release *release_of(const char *services, const char *more, const char *digests)
 {

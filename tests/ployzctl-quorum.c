@@ -1,4 +1,4 @@
-/* The quorum as text. */
+/* Tests the text output about the quorum. */
 #include "ployzctl/ployzctl.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
@@ -33,8 +33,8 @@ static const struct {
 	  "|b - - - start it|a 1 2.10 leader wait for running deploys" },
 };
 
-/* Takes `text` over. In `part`, one blank separates columns and | separates lines; NULL: no text.
- */
+/* Takes ownership of `text`. In `part`, one blank separates columns and | separates lines; NULL: no
+ * text. */
 static void has(char *text, const char *part)
 {
 	_cleanup_(strbuf_clear) struct strbuf line = STRBUF_INIT;

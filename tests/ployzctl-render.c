@@ -1,4 +1,4 @@
-/* The texts of ployzctl: tables, plans, progress, outcomes. */
+/* Tests the output of ployzctl: tables, plans, progress, outcomes. */
 #include "ployzctl/ployzctl.h"
 #include "tests/tap.h"
 
@@ -106,7 +106,7 @@ static void test_plans(void)
 		.n_volumes = ARRAY_SIZE(volumes),
 		.warnings = warnings,
 		.unreachable = silent,
-		.removes_all = true, /* the planner's warning says it */
+		.removes_all = true, /* the planner's warning covers it */
 	};
 	const struct plan nothing = { .ns = (char *)"shop" };
 
@@ -357,7 +357,7 @@ static void test_outcomes(void)
 		size_t size = 0;
 		int code;
 
-		stderr = open_memstream(&text, &size); /* glibc: a variable */
+		stderr = open_memstream(&text, &size); /* in glibc, stderr is assignable */
 		code = outcome_report(nowhere, &record, true);
 		fclose(stderr);
 		stderr = terminal;

@@ -1,4 +1,4 @@
-/* The decisions of init, join, uninit and machine add. */
+/* Tests the decisions of init, join, uninit and machine add. */
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
 #include "tests/tap.h"

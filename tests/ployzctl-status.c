@@ -1,11 +1,11 @@
-/* What `ployzctl status` lists as a problem: each thing that can be wrong, alone. */
+/* Tests each problem that `ployzctl status` can list, one at a time. */
 #include "ployzctl/status.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
 
 #define M1 (char *)"m1"
 
-/* A cluster of one machine in which nothing is wrong; a row changes one thing of it. */
+/* A healthy one-machine cluster; each row changes one detail. */
 static struct slot slot = { .instance = (char *)"i1", .machine = M1 };
 static struct head_service service = { .name = (char *)"web", .slots = &slot, .n_slots = 1 };
 static struct head_route route = { .key = (char *)"a.test/", .service = (char *)"web" };

@@ -1,4 +1,4 @@
-/* The supervisor of `ployzctl dev`, with small children. */
+/* Tests the supervisor of `ployzctl dev`, with small children. */
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -23,7 +23,7 @@ struct run {
 	unsigned kills; /* to be sent when `victim` is up */
 	bool stop_when_ready;
 	bool off_and_on; /* when it is ready */
-	bool trace;	 /* it is traced when it is killed, and for a while more */
+	bool trace;	 /* it is traced when it is killed, and shortly after */
 	pid_t tracer;
 	int leash; /* the tracer runs as long as this is open */
 };

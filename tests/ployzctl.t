@@ -11,7 +11,7 @@ ctl() {
 	ployzctl --bus "$bus_url" --machine m1 "$@"
 }
 
-# answer VERB JSON: what machine m1 answers to requests of DAEMON.VERB from now on; they are kept in $requests/VERB.
+# answer VERB JSON: sets the answer of machine m1 to requests of DAEMON.VERB. The requests are saved in $requests/VERB.
 answer() {
 	printf '%s' "$2" >"$answers/$1"
 	[ ! -e "$requests/$1" ] || return 0
@@ -20,7 +20,7 @@ answer() {
 	: >"$requests/$1"
 }
 
-# The subscription is there when a request is answered.
+# The subscription exists once a request is answered.
 asked() {
 	"$bus" "$bus_url" request "ployz.v1.m1.$1" '{}' 1
 }
@@ -43,7 +43,7 @@ status_record() {
 	append "ployz.v1.status.deploy.$1.$2" "$(record "$@")" >"$work/out"
 }
 
-# submitted VERB: the id of the deploy that was submitted to leased.VERB, once it was.
+# submitted VERB: waits for a request to leased.VERB, and prints the deploy's id.
 submitted() {
 	sed -n 's/.*"deploy":"\([a-z2-7]*\)".*/\1/p' "$requests/leased.$1" | tail -n 1
 }
@@ -51,7 +51,7 @@ is_submitted() {
 	[ -n "$(submitted "$1")" ]
 }
 
-# ends DEPLOY RECORD: its leased reports its end.
+# ends DEPLOY RECORD: publishes the end of the deploy, as leased would.
 ends() {
 	"$bus" "$bus_url" publish "ployz.v1.progress.m1.$1" "{\"kind\":\"end\",\"record\":$2}"
 }
@@ -68,7 +68,7 @@ in_background() {
 	isnt "$id" '' "$1: submitted"
 }
 
-# ended CODE NAME: the exit code of the one in the background; its output in $out.
+# ended CODE NAME: checks the exit code of the background command, and stores its output in $out.
 ended() {
 	wait "$pid"
 	code=$?
@@ -408,7 +408,7 @@ like "$out" '^  box +dnsd .*applied generation 1, intent 9, facts 3' 'and how fa
 run ctl --json status
 like "$out" '^\{"problems":\[\],' 'in JSON, no problem'
 
-# problem NAME REGEX: status lists it and ends with 1.
+# problem NAME REGEX: status lists the problem and exits with 1.
 problem() {
 	run ctl status
 	exits 1 "$1: status says no"
@@ -477,7 +477,7 @@ ok 'followed: what changes is shown' within 10 grep -q 'web/0 ready, then unread
 kill -TERM "$pid"
 ended 0 'a signal ends it'
 
-# --- the store is away: the local mirrors
+# --- the store is down: the local mirrors
 mirrored() {
 	"$bus" "$bus_url" request '$JS.m1.API.STREAM.INFO.PLOYZ_MANIFESTS' '' | grep -q '"messages":2'
 }

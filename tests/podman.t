@@ -1,5 +1,5 @@
 #!/bin/sh
-# agentd on Podman's socket: the whole test of agentd, with another engine behind the same API.
+# Runs the test of agentd on Podman's socket.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -7,5 +7,5 @@
 . tests/lib/podman.sh
 
 podman_start "$0"
-# Its own lines are the test's; the plan is its own too.
+# The results and the plan of that test become those of this one.
 sh tests/agentd.t

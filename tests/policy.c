@@ -1,4 +1,5 @@
-/* Policies: what a namespace may publish and route, its quota, and the texts that set one. */
+/* Tests policies: the ports and routes that a namespace may use, its quota, and the parsing of
+ * settings. */
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

@@ -1,4 +1,4 @@
-/* The list of problems, its dates and STATUS=, and the check of the clock. */
+/* Tests the list of problems, its timestamps and STATUS=, and the check of the clock. */
 #include "lib/check.h"
 #include "lib/str.h"
 #include "tests/tap.h"

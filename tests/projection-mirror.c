@@ -1,4 +1,4 @@
-/* The projection on local mirrors, and after a restart of its reader. */
+/* Tests the projection on local mirrors, and after a restart of its reader. */
 #include "tests/lib/projected.h"
 
 static void test_mirror(void)
@@ -44,7 +44,7 @@ static void test_mirror(void)
 	ok(!strstr(seen.text ? seen.text : "", "a=1"), "nothing is handed over again");
 	end();
 
-	/* The mirror never overrules what is applied. */
+	/* The mirror never overrides entries that are already applied. */
 	begin();
 	put(intent, A, "x");
 	put(facts, F, "y");
@@ -61,7 +61,7 @@ static void test_mirror(void)
 	   "a mirror that is behind is not used later");
 	end();
 
-	/* While the mirror is read, the store comes. */
+	/* The store becomes reachable while the mirror is read. */
 	begin();
 	put(intent, A, "x");
 	mirrors();
@@ -78,7 +78,7 @@ static void test_mirror(void)
 	   "an older entry never follows a newer one");
 	end();
 
-	/* Older than what is served. */
+	/* The mirror is older than the served view. */
 	begin();
 	put(intent, A, "x");
 	put(facts, F, "y");
@@ -96,7 +96,7 @@ static void test_mirror(void)
 	ok(strstr(seen.text, "[1 2 1]") != NULL, "with the generation that is served");
 	end();
 
-	/* A store that has less than the mirror. */
+	/* A store that has fewer entries than the mirror. */
 	begin();
 	put(intent, A, "x");
 	put(intent, B, "x");
@@ -176,7 +176,7 @@ static void test_mirror(void)
 	ok(told("stale a=1x [3 1 0] "), "one of a higher generation is");
 	end();
 
-	/* What the mirror has served, the store must have. */
+	/* The store must have every entry that was served from the mirror. */
 	begin();
 	put(intent, A, "x");
 	mirrors();
@@ -194,7 +194,7 @@ static void test_mirror(void)
 	ok(is_stale_for("1, but entry 2 was seen") && told(""), "and a store that has less then");
 	end();
 
-	/* The store is there before the mirror has been read. */
+	/* The store is reachable before the mirror has been read. */
 	begin();
 	put(intent, A, "x");
 	put(facts, F, "y");
@@ -213,7 +213,7 @@ static void test_mirror(void)
 	   "when the store is there, the mirror is not read on");
 	end();
 
-	/* Freed while it collects. */
+	/* The projection is freed while it collects entries. */
 	begin();
 	put(intent, A, "x");
 	put(intent, B, "x");
@@ -244,7 +244,7 @@ static void test_mirror(void)
 	ok(strstr(seen.text, "a=1x") != NULL, "a mirror that is created later is found");
 	end();
 
-	/* What is served, and a store that is behind it. */
+	/* A store that is behind the served view. */
 	begin();
 	put(intent, A, "x");
 	put(facts, F, "y");
@@ -264,7 +264,7 @@ static void test_mirror(void)
 	ok(is_stale_for("generation 2 was seen"), "one of a lower generation too");
 	end();
 
-	/* The mirror's probe is silent. */
+	/* The mirror's probe is not answered. */
 	begin();
 	put(intent, A, "x");
 	mirrors();
@@ -392,7 +392,7 @@ static void test_saved(void)
 	ok(!strstr(seen.text, "a=1x"), "or is of another store");
 	saved_end();
 
-	/* What was saved by another program, or not at all. */
+	/* Saved state that is foreign or missing. */
 	static const char *const broken[] = {
 		"?",
 		"{}",

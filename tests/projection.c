@@ -1,4 +1,4 @@
-/* The projection on a store that is silent, behind, reverted and created again. */
+/* Tests the projection on a store that is silent, behind, reverted or recreated. */
 #include "tests/lib/projected.h"
 
 static void test_start(void)
@@ -39,7 +39,7 @@ static void test_first_load(void)
 	ok(n_checked == 2 && told("[1 3 2] "), "then each is checked every 30 s");
 	end();
 
-	/* One of the two is late. */
+	/* One of the two streams is late. */
 	begin();
 	put(intent, A, "x");
 	put(facts, F, "y");
@@ -82,7 +82,7 @@ static void test_first_load(void)
 	ok(told("fresh [1 0 0] "), "an empty store is a view");
 	end();
 
-	/* A replica that is behind: half a view is handed to nobody. */
+	/* A replica is behind: a partial view is never delivered. */
 	begin();
 	for (int i = 0; i < 5; i++)
 		put(intent, i % 2 ? A : B, "x");
@@ -154,7 +154,8 @@ static void test_store_away(void)
 	   "what is read again is handed over only where it differs");
 	end();
 
-	/* Many changes while it was away: only the last of each subject counts. */
+	/* Many changes while the projection was disconnected: only the last entry of each subject
+	 * counts. */
 	begin();
 	put(intent, A, "x");
 	start();
@@ -290,7 +291,7 @@ static void test_generations(void)
 	store_run();
 	forget();
 
-	/* Reverted and moved on, with equal sequences. */
+	/* The store was reverted and has grown to the same sequences. */
 	store_vanishes();
 	store_pass(S(15));
 	store_stream_clear(intent);
@@ -321,7 +322,8 @@ static void test_generations(void)
 	   "then it is the higher one");
 	end();
 
-	/* Both are raised while nothing is missing: a check asks at once. */
+	/* Both generations are raised while no entry is missing: a check queries the store at
+	 * once. */
 	begin();
 	put(intent, A, "x");
 	put(facts, F, "y");
@@ -346,7 +348,7 @@ static void test_generations(void)
 	ok(!projection_checked(projection), "a view that is not live is not checked");
 	end();
 
-	/* Both are raised: the stream that was never lost is asked at once. */
+	/* Both generations are raised: the stream that was never lost is queried at once. */
 	begin();
 	put(intent, A, "x");
 	put(facts, F, "y");
@@ -382,7 +384,8 @@ static void test_generations(void)
 	end();
 }
 
-/* A reload of facts, which prove nothing, waits until intent has proved itself. */
+/* Facts cannot verify the store's identity, so their reload waits until intent has been
+ * verified. */
 static void test_gate(void)
 {
 	begin();
@@ -394,7 +397,7 @@ static void test_gate(void)
 	forget();
 	store_vanishes();
 	store_pass(S(15));
-	/* Reverted: facts that moved on, and intent that lacks an entry. */
+	/* The store was reverted: facts have advanced, and intent lacks an entry. */
 	store_stream_clear(intent);
 	store_stream_clear(facts);
 	put(facts, F, "old");
@@ -444,7 +447,7 @@ static void test_status(void)
 	end();
 }
 
-/* The attempts to follow the one stream are between those of the other. */
+/* The attempts to follow the two streams are interleaved. */
 static void test_reason(void)
 {
 	int named = 0;
@@ -470,7 +473,7 @@ static void test_reason(void)
 	end();
 }
 
-/* Attaching again for a skipped delivery is not staleness, and not liveness either. */
+/* While it reattaches after a skipped delivery, the projection is neither stale nor live. */
 static void test_attach_again(void)
 {
 	begin();

@@ -32,7 +32,7 @@ store_kill() {
 	within 5 gone "$store_pid"
 }
 
-# The store as it was when it was saved. Its copy is what a backup is: the same creation times.
+# Restores the saved copy of the store. Like a backup, the copy keeps the creation times.
 store_save() {
 	store_kill
 	rm -rf "$work/saved"
@@ -58,7 +58,7 @@ store_save
 append $member.c '{"n":3}'
 append $member.d '{"n":4}'
 
-# A store that has gone back behind what was seen.
+# A store that ends before the last entry seen.
 follow_start "$work/reverted.log"
 ok 'a projection has everything' within 5 printed '^settled 1 4 1'
 store_revert
@@ -67,7 +67,7 @@ ok 'and the next step named' printed 'ployzctl store accept'
 is "$(lines '^gone')" 0 'nothing is dropped'
 is "$(lines '^settled')" 1 'and nothing taken'
 
-# The same store, that has moved past what was seen.
+# The same store, after it has grown past the last entry seen.
 for entry in e f g; do
 	append $member.$entry "{\"n\":\"$entry\"}"
 done
@@ -77,7 +77,7 @@ sleep 6
 is "$(lines '^entry.*{"n":"[efgh]"}')" 0 'its entries are not taken'
 is "$(lines '^gone')" 0 'and nothing is dropped'
 
-# An operator decides for it.
+# An operator accepts the store.
 ok 'its generation is raised' streams_make 1 first 2
 ok 'then it is taken' within 10 printed '^settled 2 6 1'
 ok 'with its entries' printed "^entry $member.h 6"
@@ -116,7 +116,7 @@ done
 ok 'a store of a lower generation is refused' within 30 printed 'PLOYZ_INTENT has store generation 1, but generation 3 was seen'
 end_pid "$follow_pid"
 
-# A projection that starts then knows from the local mirror what the store had.
+# A projection that starts now learns the store's earlier state from the local mirror.
 ok 'the streams are of the next generation' streams_make 1 third 4
 ok 'the local mirrors are created' mirrors_make
 mirrored() {
@@ -141,7 +141,7 @@ end_pid "$bus_pid"
 store_kill
 rm -rf "$work/bus"
 
-# Three replicas, one of them behind: a consumer may be on any.
+# Three replicas, one of them behind: a consumer may be placed on any of them.
 bus_start_three || bail 'three stores did not start'
 ok 'the streams are created on three replicas' within 30 streams_make 3
 for subject in ployz.v1.status.deploy.shop.d1 '$KV.PLOYZ_LEASES.shop'; do

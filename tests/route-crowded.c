@@ -1,5 +1,5 @@
-/* route: the owners of 15,000 routes are found soon, also when a manifest grants hosts: then the
- * plan looks at every route of every namespace. */
+/* Tests that the owners of 15,000 routes are found quickly, even when a manifest grants hosts and
+ * the plan must examine every route of every namespace. */
 #include <time.h>
 
 #include "lib/mem.h"

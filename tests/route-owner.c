@@ -1,5 +1,5 @@
-/* Ownership of routes: rows of claims and heads with the conflict that follows, and a model of
- * concurrent deploys, in which no two namespaces ever commit routes that exclude each other. */
+/* Tests the ownership of routes with rows of claims, heads and expected conflicts, and with a model
+ * of concurrent deploys, in which no two namespaces ever commit routes that exclude each other. */
 #include "lib/ployz.h"
 #include "tests/tap.h"
 
@@ -48,7 +48,7 @@ static void parse_deploy(const char *word, char **ret_deploy, int64_t *ret_epoch
 	*ret_epoch = colon ? strtol(colon + 1, NULL, 10) : 1;
 }
 
-/* From the words behind `head`. */
+/* Parses the words after `head`. */
 static struct head *make_head(char **words)
 {
 	struct head *head = codec_new(&head_schema);
@@ -408,7 +408,8 @@ static void claim_or_commit(size_t i)
 			end(i, true);
 		return;
 	}
-	/* Compare-and-set: what was written since the claims were read is not overwritten. */
+	/* Compare-and-set: a claim that was written after the claims were read is not
+	 * overwritten. */
 	if (entry && entry->sequence > model.read[i]) {
 		model.lost++;
 		end(i, false);

@@ -1,3 +1,4 @@
+/* Tests the keys of routes. */
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

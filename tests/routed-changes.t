@@ -1,6 +1,6 @@
 #!/bin/sh
-# Others add and remove routes, each tcp port with a reload of HAProxy: no request of a namespace fails, WebSockets live
-# on, events are not late. CHANGES=N (a multiple of 4) instead of 200.
+# Other namespaces add and remove routes, and each TCP port causes a reload of HAProxy. No request may fail, WebSockets
+# must stay open, and events must not be delayed. CHANGES=N (a multiple of 4) sets the number of changes (200).
 . tests/lib/fixture.sh
 . tests/lib/tap.sh
 . tests/lib/bus.sh
@@ -17,7 +17,7 @@ deploy_at() {
 	commit "$1" "$(head_json "$1" "$2" "$(http_route "$3" /)" "$(slot_json 0 "$1.web.0.$2" "$4")")"
 }
 
-# change NUMBER: of four in turn, a host comes, a port comes, the host goes, the port goes.
+# change NUMBER: cycles through adding a host, adding a port, removing the host and removing the port.
 change() {
 	change_of=c$(($1 / 4))
 	case $(($1 % 4)) in
@@ -35,7 +35,7 @@ change() {
 	is_applied
 }
 
-# word NAME FILE: what follows it on the last line.
+# word NAME FILE: prints the value after NAME on the last line.
 word() {
 	tail -n 1 "$2" | awk -v name="$1" '{ for (i = 1; i < NF; i++) if ($i == name) { print $(i + 1); exit } }'
 }
@@ -77,7 +77,7 @@ is "$(word cut "$work/linger") $(word refused "$work/linger") $(word wrong "$wor
 	diag "$(cat "$work/linger")"
 is "$(number_of reloads "$(cat "$work/status")")" $((CHANGES / 2)) 'a reload for each port that comes or goes, none for a host'
 
-# --- a client that sends nothing for a while: its process is replaced, and so is the instance that it knows
+# --- an idle client whose HAProxy process and instance are both replaced
 mkfifo "$work/go"
 perl -MIO::Socket::INET -e '
 	my $s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or die;

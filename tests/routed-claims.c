@@ -1,8 +1,8 @@
-/* Route claims: which namespace is served at a route, for heads and claims. */
+/* Tests which namespace is served at a route, for heads and claims. */
 #include "routed/routed.h"
 #include "tests/tap.h"
 
-/* ---- heads and claims from text ---- */
+/* --- heads and claims from text */
 
 static void add_route(struct head *head, const char *key)
 {
@@ -87,7 +87,7 @@ static void put_claim(struct view *view, const char *words)
 	put_claim_of(view, sequence, parts[1], parts[2], parts[3] ? parts[3] : "d");
 }
 
-/* ---- each combination by itself ---- */
+/* --- each combination by itself */
 
 struct row {
 	const char *name;
@@ -314,7 +314,7 @@ static void test_rows(void)
 	}
 }
 
-/* ---- every combination of two namespaces, a wildcard, a host and a path ---- */
+/* --- every combination of two namespaces, a wildcard, a host and a path */
 
 static const char *const keys[] = { "*.w.example/", "h.w.example/", "h.w.example/api" };
 static const char *const claim_keys[] = { "*.w.example", "h.w.example", "h.w.example/api" };
@@ -459,7 +459,7 @@ static void test_worlds(void)
 				bool own = world.claims[i] == ns + 1 && world.heads[ns] & 1u << i;
 
 				unclaimed += served[ns] & 1u << i && !own;
-				/* The other namespace grants everything; everything was claimed
+				/* The other namespace grants everything; all routes were claimed
 				 * first. */
 				granted += own && world.grants[!ns] && !(served[ns] & 1u << i);
 				first += own && world.order == 0 && world.claims[0] == ns + 1 &&

@@ -1,5 +1,5 @@
-/* routed: 15,000 routes of 60 namespaces become HAProxy's configuration soon. Until then routed
- * serves no other change and no request. */
+/* Tests that 15,000 routes of 60 namespaces are converted to HAProxy's configuration quickly,
+ * because routed handles no other change or request meanwhile. */
 #include <time.h>
 
 #include "tests/routed-view.h"
@@ -39,7 +39,7 @@ static void put_namespace(struct view *view, size_t number, size_t routes)
 	}
 }
 
-/* What HAProxy reports once it has the table. */
+/* The state that HAProxy reports once it has the table. */
 static void read_back(const struct table *table, struct actual *actual)
 {
 	_cleanup_(strbuf_clear) struct strbuf backends = STRBUF_INIT, servers = STRBUF_INIT,

@@ -1,4 +1,5 @@
-/* The commands for HAProxy that a table needs, given what HAProxy has; and reading its replies. */
+/* Tests the commands that bring HAProxy from its actual state to a table, and the parsing of its
+ * replies. */
 #include "routed/routed.h"
 #include "tests/tap.h"
 

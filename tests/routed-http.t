@@ -1,6 +1,6 @@
 #!/bin/sh
 # A real HAProxy with routed's configuration: which requests reach which service, and in which form. The rows are in
-# tests/lib/http-rows.pl. HAPROXY=PROGRAM takes another version.
+# tests/lib/http-rows.pl. HAPROXY=PROGRAM selects another version.
 . tests/lib/fixture.sh
 . tests/lib/tap.sh
 
@@ -21,7 +21,7 @@ backend() {
 }
 
 # Answers with its name and the request; `X-Answer: N` asks for a header of N bytes. On /wait it does not answer and
-# makes a file when the connection ends.
+# creates a file when the connection ends.
 cat >"$work/service.pl" <<'END'
 use IO::Select;
 use IO::Socket::INET;
@@ -55,7 +55,8 @@ printf '{"routes":[%s,%s,%s,%s,%s,%s],"backends":[%s]}' "$(route one.test / one 
 	"$(route two.test /api api ',"strip":true')" "$(route two.test /deep/er api ',"strip":true')" \
 	"$(route limited.test /public limited)" "$(route '*.wild.test' / wild)" "$backends" >"$work/state/table.json"
 
-# As in its unit (MemoryDenyWriteExecute), where regular expressions cannot be compiled: PR_SET_MDWE, since Linux 6.3.
+# Forbids writable executable memory as the unit does (MemoryDenyWriteExecute), which disables the JIT for regular
+# expressions. PR_SET_MDWE exists since Linux 6.3.
 cat >"$work/confined.pl" <<'END'
 use POSIX;
 my %prctl = (x86_64 => 157, aarch64 => 167);
@@ -85,15 +86,15 @@ while read -r result name; do
 	esac
 done <"$work/rows"
 
-# --- a client that leaves
+# --- a client that disconnects
 curl -s --max-time 1 -H 'Host: one.test' "http://$gateway/wait"
 ok 'a service learns at once that a client left' within 5 test -e "$work/left"
 
-# --- a balancer before the gateway
+# --- a load balancer in front of the gateway
 end_pid "$haproxy_pid"
 gateway_start --gateway-trust 127.0.0.2 --gateway-trust 127.1.0.0/16 --gateway-connections 2 --gateway-head 10000
 
-# ask FROM HEADER…: what the service got.
+# ask FROM HEADER…: prints the request that the service received.
 ask() {
 	ask_from=$1
 	shift

@@ -1,9 +1,9 @@
-/* Which servers the gateway uses when it does not reach their machines. */
+/* Tests which servers the gateway uses when their machines are unreachable. */
 #include "tests/routed-view.h"
 
-/* Facts of the instances on m1 and m2; whether these answer: `+`, `-`, or `b`: again, but the view
- * was not compared with the store since. `use`: the servers that get connections, by machine, and
- * `h`: requests are held. */
+/* Facts of the instances on m1 and m2; whether these answer: `+`, `-`, or `b` (answers again, but
+ * the view has not been compared with the store since). `use`: the servers that get connections, by
+ * machine, and `h`: requests are held. */
 static const struct {
 	const char *name, *facts[2], *reach, *use;
 } rows[] = {
@@ -22,7 +22,7 @@ static const struct {
 	{ "both are replaced", { "draining", "draining" }, "+-", "h" },
 };
 
-/* `back`: those that return have returned. */
+/* `back`: whether the returning machines have returned. */
 static void observe(struct observation *observation, const char *reach, bool back, uint64_t now)
 {
 	struct reachable_machine machines[2] = { { .machine = (char *)"m1" },

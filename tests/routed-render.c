@@ -1,4 +1,4 @@
-/* haproxy.cfg of a table: what is in it for each route, and what is not. */
+/* Tests the haproxy.cfg that is generated for each kind of route. */
 #include "routed/routed.h"
 #include "tests/tap.h"
 
@@ -100,7 +100,7 @@ static void test_config(void)
 	   "a pool grows by whole pools");
 }
 
-/* What the balancers before the gateway may do, and nobody else; which connections are counted. */
+/* The privileges of trusted load balancers, and which connections are counted. */
 static void test_trust(void)
 {
 	static const char *const contained[] = {

@@ -1,6 +1,5 @@
-/* What the gateway serves and confirms while HAProxy, its master, the disk and ports come and go: a
- * whole routed whose store and HAProxy are the test. The clock is the test's, the files are real.
- */
+/* Tests what a complete routed serves and confirms while HAProxy, its master, the disk and ports
+ * fail and recover. The store, HAProxy and the clock are faked; the files are real. */
 #include "routed/routed.h"
 
 #include <arpa/inet.h>
@@ -37,17 +36,17 @@ static void on_log(int level, const char *line)
 		strbuf_printf(&logged, "%s%s", logged.size ? " | " : "", line);
 }
 
-/* ---- the store ---- */
+/* --- the store */
 
 struct projection {
 	const struct projection_ops *ops;
 	void *userdata;
 	uint64_t stale_since;
-	void *block; /* as long as it is not freed */
+	void *block; /* valid until it is freed */
 };
 static struct projection store;
 static bool has_member;			 /* routed has the record of m1 */
-static struct strbuf followed, expected; /* what routed has asked of it */
+static struct strbuf followed, expected; /* the calls that routed has made */
 
 struct projection *projection_new(_unused_ struct bus *bus,
 				  const struct projection_options *options,
@@ -99,7 +98,7 @@ json_t *projection_status(_unused_ const struct projection *projection)
 	return json_pack("{s:i}", "subjects", 7);
 }
 
-/* ---- requests ---- */
+/* --- requests */
 
 static char *applied_text(const struct applied *applied)
 {
@@ -148,7 +147,7 @@ void bus_call_ok(struct bus_call *call, const void *object)
 	end_call(call, text);
 }
 
-/* ---- ports ---- */
+/* --- ports */
 
 static int busy_port, busy_error; /* 0: every port is free */
 
@@ -173,13 +172,13 @@ int listen(int fd, int backlog)
 	return domain == AF_UNIX ? (int)syscall(SYS_listen, fd, backlog) : 0;
 }
 
-/* Each table is written whole: nothing here depends on a disk that has it. */
+/* Skips syncing: each table is written completely, and no test depends on its durability. */
 int fsync(_unused_ int fd)
 {
 	return 0;
 }
 
-/* ---- routed ---- */
+/* --- routed */
 
 static struct routed_config config;
 
@@ -1014,7 +1013,7 @@ static const struct {
 	  "used by the HTTP gateway" },
 };
 
-/* ---- the program ---- */
+/* --- the program */
 
 int program_main(int argc, char **argv);
 
@@ -1061,7 +1060,7 @@ static void test_program(void)
 	static const struct {
 		const char *what, *arguments;
 		int busy, error, created, bus, loop, exit;
-		const char *expected; /* what happened, the log's lines, and the files in `run` */
+		const char *expected; /* the trace, the log lines and the files in `run` */
 	} runs[] = {
 		{ "a signal ends it", "", 0, 0, 1, 1, 0, 0, "bus follows 3 verbs : " },
 		{ "an error ends it", "", 0, 0, 1, 1, -EIO, 1, "bus follows 3 verbs : " },

@@ -1,5 +1,5 @@
-/* Sessions with HAProxy: what is sent, and which replies or error come of what arrives. The sockets
- * are real, the clock is the test's. */
+/* Tests sessions with HAProxy: the commands that are sent, and the replies or errors that result
+ * from its output. The sockets are real, and the test controls the clock. */
 #include "routed/routed.h"
 
 #include <sys/socket.h>
@@ -30,7 +30,7 @@ static void turn(void)
 		;
 }
 
-/* All that routed has sent. */
+/* Returns everything that routed has sent. */
 static char *received(int fd)
 {
 	char text[256];
@@ -120,7 +120,7 @@ static void test_replies(void)
 	}
 }
 
-/* More than the socket takes at once, and more than a reply may have. */
+/* A command larger than the socket buffer, and a reply larger than the limit. */
 static void test_sizes(void)
 {
 	_cleanup_free_ char *command = xcalloc(1, 1 << 20), *piece = xcalloc(1, 1 << 16);

@@ -47,7 +47,7 @@ answers() {
 	[ "$(get "$@")" = yes ]
 }
 ok 'a request' within 10 answers greedy / 2
-# A request that still ends counts too: one that is refused for it is repeated.
+# A request that is just finishing still counts, so a refused request is retried.
 for from in 3 4 5; do
 	start "$work/held.$from" curl -s --retry 9 --retry-delay 1 --max-time 60 --interface "127.0.0.$from" \
 		-H 'Host: greedy.test' "http://127.0.0.1:$gateway/hold"
@@ -58,7 +58,7 @@ refuses() {
 ok 'refused: a fourth request to a namespace that holds three (limit of a namespace)' within 10 refuses
 ok 'held: requests to another namespace (limit of a namespace)' answers modest / 6
 
-# Threads of HAProxy accept side by side: any of the four may be the one too many.
+# HAProxy's threads accept concurrently, so any of the four requests may be the one over the limit.
 cat >"$work/idle.pl" <<'END'
 use IO::Select;
 use IO::Socket::INET;

@@ -1,4 +1,4 @@
-/* The routing table of a view: which servers are open, and what one bad route does. */
+/* Tests the routing table of a view: which servers are open, and the effect of an invalid route. */
 #include "tests/routed-view.h"
 
 static void test_states(void)
@@ -91,7 +91,7 @@ static void test_ports(void)
 	view_clear(&view);
 }
 
-/* What a machine that was removed last reported counts as absent. */
+/* The last facts of a removed machine count as absent. */
 static void test_removed(void)
 {
 	static const struct {
@@ -122,8 +122,8 @@ static void test_removed(void)
 	}
 }
 
-/* HAProxy reaches what no container does: an address that its machine's containers cannot have gets
- * no traffic, whether the fact or the head names it. */
+/* HAProxy can reach addresses that containers cannot. An address outside the machine's container
+ * subnet therefore gets no traffic, whether a fact or the head names it. */
 static void test_foreign(void)
 {
 	static const struct {
@@ -160,7 +160,7 @@ static void test_foreign(void)
 
 #define NO_PATH " is not a path: it begins with / and has no blanks, quotes, ?, #, ; or |"
 
-/* Each of these routes stands in one head beside a good one, which is served in any case. */
+/* Each of these routes is in one head with a valid route, which must always be served. */
 static void test_unserved(void)
 {
 	static const struct {

@@ -1,8 +1,8 @@
-/* The gateway's view: entries that cannot be decoded, heads that wait, what is saved and what is
- * confirmed. */
+/* Tests the gateway's view: entries that cannot be decoded, heads that wait for facts, and which
+ * state is saved and confirmed. */
 #include "tests/routed-view.h"
 
-/* ---- entries that cannot be decoded ---- */
+/* --- entries that cannot be decoded */
 
 #define SHOP_HEAD "ployz.v1.intent.namespace.shop"
 
@@ -136,7 +136,7 @@ static void test_held_and_mended(void)
 	view_clear(&view);
 }
 
-/* After a restart the last good entry of a bad one comes from what was saved. */
+/* After a restart, the last good version of an undecodable entry is loaded from the saved view. */
 static void test_restored(void)
 {
 	static const char *const subjects_of[] = { SHOP_HEAD, "ployz.v1.facts.m1.shop",
@@ -156,7 +156,7 @@ static void test_restored(void)
 		put_member(&before, "m2", "removed");
 		saved = view_encode(&before);
 		is_int((long long)json_object_size(saved), 6, "every last good entry is saved");
-		/* The same entries again, but for one. */
+		/* The same entries again, except one. */
 		for (void *j = json_object_iter(saved); j; j = json_object_iter_next(saved, j)) {
 			const char *key = json_object_iter_key(j);
 			_cleanup_free_ char *text =
@@ -196,7 +196,7 @@ static void test_not_restored(void)
 	view_clear(&view);
 }
 
-/* What table.json keeps. */
+/* The contents of table.json. */
 static void test_saved(void)
 {
 	_cleanup_(table_freep) struct table *table = NULL;
@@ -220,7 +220,7 @@ static void test_saved(void)
 	view_clear(&view);
 }
 
-/* ---- confirmation ---- */
+/* --- confirmation */
 
 static void test_waiters(void)
 {
@@ -326,7 +326,7 @@ static void test_waiting(void)
 	view_clear(&view);
 }
 
-/* While it waits the one before serves, also after a restart; and it is not confirmed. */
+/* While a head waits, it is not confirmed and the previous head is served, also after a restart. */
 static void test_waiting_unconfirmed(void)
 {
 	static const struct watermark early = { 1, 9, 4 }, late = { 1, 9, 5 };

@@ -66,7 +66,7 @@ static inline void put_member(struct view *view, const char *id, const char *lif
 	take(view, subject, 1, text);
 }
 
-/* Facts of a machine, which is a member from then on. */
+/* Adds facts of a machine, and makes the machine a member. */
 static inline void put_fact(struct view *view, const char *machine, const char *ns,
 			    const char *slot, const char *state, const char *address)
 {

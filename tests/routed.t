@@ -1,5 +1,5 @@
 #!/bin/sh
-# routed between real nats-servers and a real HAProxy: the gateway does what the store says.
+# Tests that the gateway follows the store, with routed, real nats-servers and a real HAProxy.
 . tests/lib/fixture.sh
 . tests/lib/tap.sh
 . tests/lib/bus.sh
@@ -93,7 +93,7 @@ wait "$load_pid"
 is "$(sort -u "$work/load.out")" 200 'no request failed meanwhile'
 is "$(get_status a.wild.example /)" 404 'a route that the head no longer has is gone'
 
-# --- instances that become ready together are used in turn from the first request on, also in a backend that others had
+# --- instances that become ready together are used in turn from the first request on, also in a reused backend
 claim more more.example
 asked_of() { # asked_of REVISION: how many of three have answered three requests
 	all= slots= slot=0
@@ -115,7 +115,7 @@ asked_of() { # asked_of REVISION: how many of three have answered three requests
 is "$(for revision in 1 3 5 7 9 11 13 15; do asked_of $revision; done | tr '\n' ' ')" '3 3 3 3 3 3 3 3 ' \
 	'three new instances answer three requests'
 
-# --- a connection that stays is waited for
+# --- the drain waits for an open connection
 claim tcp "tcp/$tcp_port"
 commit tcp "$(head_json tcp 1 "$(tcp_route "$tcp_port")" "$(slot_json 0 tcp.web.0.a 127.0.0.4)")"
 facts tcp "$(fact_json tcp.web.0.a tcp ready 127.0.0.4)"
@@ -130,7 +130,7 @@ within 5 routes_show '"connections": *1'
 like "$(drained 300 tcp.web.0.a)" '"connections": *1' 'drained counts what is left when the wait is over'
 like "$(drained 9000 tcp.web.0.a)" '"connections": *0' 'and waits until it has ended'
 
-# --- nothing ready; held over a stop-first switch
+# --- no instance is ready; requests are held during a stop-first update
 facts shop "$(fact_json shop.web.0.b shop unready 127.0.0.3)"
 applied >"$work/out"
 is "$(get_status shop.example /)" 503 'no ready instance is 503'
@@ -278,7 +278,7 @@ applied >"$work/out"
 like "$(drained 300 tcp.web.0.a)" '"connections": *1' 'a connection of the process before the reload counts'
 like "$(drained 9000 tcp.web.0.a)" '"connections": *0' 'and is waited for'
 
-# --- a connection to an instance that has ended, whose end is never sent
+# --- a connection to an exited instance that never sends a FIN
 perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or die; sysread($s, $b, 1); print "end"' \
 	"127.0.0.1:$tcp_port" >"$work/ended.out" &
 holder=$!
@@ -341,7 +341,7 @@ unlike "$(applied new)" unserved 'and confirmed'
 
 # --- a local mirror and a store that are behind what was served
 
-# servers_end: the store and the local bus.
+# servers_end: stops the store and the local bus.
 servers_end() {
 	end_pid "$bus_pid"
 	end_pid "$store_pid"
@@ -360,7 +360,7 @@ is_served() {
 	[ "$(get shop.example /)" = "$1" ]
 }
 
-# What it serves, and that HAProxy is still told nothing else.
+# Checks what the gateway serves, and that routed still sends no changes to HAProxy.
 stays_at() {
 	is "$(get shop.example /)" "$1" "$2"
 }
@@ -375,7 +375,7 @@ facts shop "$(fact_json shop.web.0.c shop ready 127.0.0.4)"
 ok 'the store is followed again' within 20 is_applied shop
 stays_at 127.0.0.4 'a newer view is served and confirmed'
 
-# The mirror of before, and no store.
+# The older mirror, and no store.
 routed_end
 servers_end
 rm -rf "$work/bus"
@@ -405,7 +405,7 @@ routed_start
 ok 'a mirror that is not behind is served' within 20 is_applied shop
 like "$(applied shop)" '"stale_since"' 'and marked as stale'
 
-# The store of before.
+# The older store.
 rm -rf "$work/store"
 cp -a "$work/store.old" "$work/store"
 store_start
@@ -420,7 +420,7 @@ routed_end
 routed_start
 ok 'nor after a restart' within 30 status_shows '"stale_reason":"entries of PLOYZ_FACTS are missing'
 stays_at 127.0.0.4 'does it'
-# The saved view remembers what it was made from.
+# The saved view records the store that it was made from.
 routed_end
 end_pid "$bus_pid"
 rm -rf "$work/bus"

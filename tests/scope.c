@@ -1,4 +1,4 @@
-/* What operators may request: every request with operators of different scopes. */
+/* Tests every request with operators of different scopes. */
 #include "lib/scope.h"
 
 #include "lib/model/deploy.h"
@@ -110,7 +110,7 @@ static void test_requests(void)
 	}
 }
 
-/* Whoever may add operators gives away only what is theirs. */
+/* An operator can grant only scopes that the operator has. */
 static const struct {
 	const char *by, *record;
 	bool covers;

@@ -1,4 +1,4 @@
-/* The versions of a secret in the store, and the choice of those that a manifest names. */
+/* Tests the versions of a secret in the store, and the choice of those that a manifest names. */
 #include "lib/ployz.h"
 #include "tests/tap.h"
 
@@ -71,7 +71,7 @@ static void test_changes(void)
 	}
 }
 
-/* The bus carries an entry whole. */
+/* An entry must fit in one message of the bus. */
 static void test_limits(void)
 {
 	_cleanup_free_ char *large = xcalloc(1, SECRET_ENTRY_MAX / 3 + 1);

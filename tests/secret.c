@@ -1,5 +1,5 @@
-/* Secrets: a value opens only with the right key, under the namespace, name and version that it was
- * sealed for, and unchanged. */
+/* Tests that a sealed value can be opened only with the right key, under its original namespace,
+ * name and version, and only if it is unmodified. */
 #include "lib/secret.h"
 
 #include <errno.h>
@@ -147,7 +147,7 @@ static const struct {
 	{ "an empty text", "" },
 	{ "a short key", "AAAA" },
 	{ "text that is not base64", "not a key" },
-	/* The result would be known to everybody. */
+	/* The resulting key would be publicly known. */
 	{ "the public key zero", "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" },
 };
 

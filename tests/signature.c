@@ -1,4 +1,4 @@
-/* Signatures of operators' requests, and the challenges that they contain. */
+/* Tests the signatures of operators' requests, and the challenges that they contain. */
 #include "lib/signature.h"
 
 #include "lib/challenge.h"

@@ -1,12 +1,12 @@
 #!/bin/sh
-# A standard NATS client with the operator's password, set up as ployz-wire(7) says: it reads, and cannot write.
+# A standard NATS client with the operator's password, configured as ployz-wire(7) describes, can read but cannot write.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/meshd.sh
 
 plain_path=$PATH
 
-# example WORD: what follows it in the examples of the manual.
+# example WORD: prints the text after WORD in the examples of the manual.
 example() {
 	sed -n "/^\.Sh EXAMPLES/,\$s/.* $1 \([^ ']*\).*/\1/p" man/ployz-wire.7 | sed -n "s/\$machine/$machine/p"
 }
@@ -69,7 +69,7 @@ reader_cannot_write() {
 	is "$(created)" "$before" 'so are the store and the mirror'
 }
 
-# With its name, the operator could delete or change a consumer.
+# An operator who knew the name of a consumer could delete or change it.
 hides_consumers() {
 	as operator request '$JS.ployz.API.CONSUMER.CREATE.PLOYZ_FACTS.own' \
 		'{"stream_name":"PLOYZ_FACTS","config":{"name":"own","ack_policy":"none","deliver_policy":"new"}}' >"$work/out"

@@ -1,3 +1,4 @@
+/* Tests the string functions: names, durations, sizes, lists and hashes. */
 #include "lib/str.h"
 
 #include "tests/tap.h"

@@ -1,4 +1,4 @@
-/* Following a stream: what is delivered, and on a store that is silent or behind. */
+/* Tests which entries a follower receives, also from a store that is silent or behind. */
 #include "tests/lib/follow.h"
 
 static void test_policies(void)
@@ -97,7 +97,7 @@ static void test_policies(void)
 	follow_end();
 }
 
-/* Live is what has reached the leader's last entry for the filters. */
+/* A follower is live once it has reached the leader's last entry for its filters. */
 static void test_lag(void)
 {
 	follow_begin();
@@ -146,7 +146,7 @@ static void test_lag(void)
 	ok(losses == 0, "deliveries that come slowly are progress");
 	follow_end();
 
-	/* What other filters match need not be delivered. */
+	/* Entries that match only other filters need not be delivered. */
 	follow_begin();
 	put(A);
 	put(D);
@@ -276,7 +276,7 @@ static void test_check(void)
 	is_int((long long)store_n_infos, 2, "so no second check runs beside it");
 	follow_end();
 
-	/* Asked at once. */
+	/* The leader is queried at once. */
 	follow_begin();
 	fill();
 	start(STREAM_FROM_LAST_PER_SUBJECT, members);
@@ -388,7 +388,7 @@ static void test_silence(void)
 	ok(losses == 2, "after that it begins with 100 ms again");
 	follow_end();
 
-	/* Nothing of an attachment is left when the next begins. */
+	/* An attachment is freed completely before the next one begins. */
 	follow_begin();
 	fill();
 	start(STREAM_FROM_ALL, NULL);

@@ -1,5 +1,5 @@
-/* Following a stream again: after deliveries that are missing, without the bus, and where the
- * stream is another one. */
+/* Tests reattaching to a stream after missing deliveries, after a loss of the bus, and after the
+ * stream was replaced. */
 #include "tests/lib/follow.h"
 
 static struct bus_subscription *inbox(void)
@@ -97,7 +97,7 @@ static void test_deliveries(void)
 	follow_end();
 }
 
-/* Of each entry only its size. */
+/* Only the size of each entry is delivered. */
 static size_t last_size;
 static void on_sized(const struct stream_entry *entry, _unused_ void *userdata)
 {
@@ -152,7 +152,7 @@ static void test_connection(void)
 	ok(has_heard("6 L6 "), "with it it attaches at once");
 	follow_end();
 
-	/* Callbacks may free it. */
+	/* Callbacks may free the follower. */
 	for (const char *callback = "elrsx"; *callback; callback++) {
 		follow_begin();
 		fill();
@@ -174,7 +174,7 @@ static void test_connection(void)
 	}
 	stream_follow_free(NULL);
 
-	/* Freed at any point of its attachment. */
+	/* The follower is freed at each point of its attachment. */
 	for (int steps = 0; steps < 12; steps++) {
 		follow_begin();
 		fill();
@@ -299,7 +299,7 @@ static void test_identity(void)
 	   "until its generation is higher");
 	follow_end();
 
-	/* The last entry that was read is gone, as it is where a subject keeps one entry. */
+	/* The last entry that was read is gone, as happens when a subject keeps only one entry. */
 	follow_begin();
 	intent->per_subject = 1;
 	fill();
@@ -354,7 +354,7 @@ static void test_identity(void)
 	ok(has_heard("6 L6 "), "with it it continues");
 	follow_end();
 
-	/* What the reader knew before. */
+	/* The state that the reader had before. */
 	follow_begin();
 	fill();
 	struct stream_follow_options options = { .domain = "ployz",
@@ -391,7 +391,7 @@ static void test_identity(void)
 	ok(has_heard("restart 2 3 4 5 L5 "), "is that of the stream that was refused");
 	follow_end();
 
-	/* Where the evidence is another one from the start. */
+	/* The evidence differs from the start. */
 	follow_begin();
 	fill();
 	seen = (struct stream_seen){ .sequence = 4, .time_usec = 7 };

@@ -1,4 +1,4 @@
-/* Streams: requests to the store, and what is known of a stream. */
+/* Tests requests to the store, and the recorded state of a stream. */
 #include "lib/bucket.h"
 #include "lib/stream-private.h"
 #include "tests/lib/blocks.h"
@@ -14,7 +14,7 @@
 static struct store_stream *intent;
 static long blocks;
 
-/* --- requests --- */
+/* --- requests */
 
 static int outcome;
 static uint64_t at, at_usec;
@@ -99,12 +99,12 @@ static void append(uint64_t expected, size_t size)
 	stream_append(&fake_bus, &what, on_append, NULL, NULL);
 }
 
-/* What a store answers to an append, and what that means. */
+/* The store's answers to an append, and their interpretation. */
 static const struct {
 	const char *answer;
 	enum stream_outcome outcome;
 	int code;
-	const char *message; /* a part of it */
+	const char *message; /* part of the error */
 } answers[] = {
 	{ "{\"stream\":\"PLOYZ_INTENT\",\"seq\":7}", STREAM_DONE, FAILURE_NONE, NULL },
 	{ "{\"error\":{\"code\":400,\"err_code\":10071,\"description\":\"wrong\"}}",
@@ -460,7 +460,7 @@ static void test_buckets(void)
 	end();
 }
 
-/* --- what is known of a stream (pure) --- */
+/* --- what is known of a stream (pure) */
 
 static const struct {
 	const char *what;
@@ -610,11 +610,11 @@ static void test_verdicts(void)
 	json_decref(info);
 }
 
-/* --- the configuration of a consumer (pure) --- */
+/* --- the configuration of a consumer (pure) */
 
 static const char *const one_filter[] = { A, NULL }, *const two_filters[] = { A, B, NULL };
 
-/* The first row has all that consumers have in common; the others, what differs from it. */
+/* The first row has the settings that all consumers share; the others have only the differences. */
 static const struct {
 	struct stream_consumer consumer;
 	const char *config;

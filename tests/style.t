@@ -30,6 +30,7 @@ row lib/a.c "$top"'int essays, life_cycle, new_life_cycle;\n' '' 'parts of words
 row tests/a.c "$top"'char *m = "/* says */";\nint said;\n' '' 'code and strings of a test are not prose'
 row tests/a.c "$top"'char c = \047"\047;\nint i; /* said */\n' "3: 'said'" 'comments of a C test are prose'
 row tests/a.t 'said=1\ntrue # it said so\n' "2: 'said'" 'comments of a shell test are prose'
+row tests/a.t '# says TEXT: prints `told` and $said.\nsays() {\n' '' 'code that a comment quotes is not prose'
 row tests/a.t 'errand=1\n' "1: 'errand'" 'a former name is reported in the code of a test'
 
 purpose='1: the file does not begin with a sentence'

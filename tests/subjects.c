@@ -1,5 +1,5 @@
-/* Subjects: made from the table, matched against it, and the stream of each; the configuration of
- * each stream. */
+/* Tests building and matching subjects, the stream of each subject, and the configuration of each
+ * stream. */
 #include "lib/streams.h"
 #include "lib/str.h"
 #include "lib/subjects.h"
@@ -139,7 +139,7 @@ static void test_replies(void)
 		   "%s: askers.def has a row for each request, and no other", subjects[i].pattern);
 }
 
-/* A made-up epoch or generation would leave no higher one. */
+/* A forged maximum epoch or generation would leave no higher value. */
 static void test_epochs(void)
 {
 	static const char text[] = "{\"namespace\":\"shop\",\"epoch\":%lld,\"deploy\":\"d1\","

@@ -1,4 +1,4 @@
-/* terminal: what is written out, and what passes stdout and stderr. */
+/* Tests the escaping of control characters, and the filter on stdout and stderr. */
 #include "lib/terminal.h"
 
 #include <sys/wait.h>
@@ -63,7 +63,7 @@ static void test_words(void)
 	map_clear(&words, NULL);
 }
 
-/* What a process prints after terminal_guard(); `out` has room for 64 KiB. */
+/* Captures what a process prints after terminal_guard(); `out` must hold 64 KiB. */
 static void printed(void (*print)(void), char *out)
 {
 	size_t size = 0;

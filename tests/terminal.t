@@ -1,6 +1,6 @@
 #!/bin/sh
-# Text that strangers wrote, as ployzctl shows it: what containers print, what an engine and other machines say, names
-# from the bus. None of it controls the terminal. The daemons' answers are written by this test.
+# Tests that untrusted text cannot control the terminal through ployzctl: the output of containers, messages of an
+# engine or another machine, and names from the bus. The test simulates the daemons' answers.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/bus.sh
@@ -29,8 +29,8 @@ record='{"deploy":"d1abcdefghij","namespace":"shop","machine":"m1","verb":"deplo
 	"failure":{"code":"FAILED","message":"'"$evil"'","hint":"'"$evil"'"}}'
 append ployz.v1.status.deploy.shop.d1abcdefghij "$record"
 
-# harmless FILE…: nothing is left that a terminal would obey, once ployzctl's own colours and its block are taken out;
-# and no line begins as one of its own does.
+# harmless FILE…: checks that no control sequence remains apart from ployzctl's own colours and progress block, and that
+# no line imitates one of ployzctl's.
 cat >"$work/harmless.pl" <<'END'
 use strict; use warnings; use Encode;
 my $bytes = do { local $/; <STDIN> };
@@ -65,7 +65,7 @@ shown 'control sequences in the reason of an instance' ps shop
 shown 'control sequences in a deploy record' deploy show d1abcdefghij
 shown 'control sequences in a status' status
 
-# answer VERB JSON: machine m1's, from now on.
+# answer VERB JSON: sets the answer of machine m1.
 answer() {
 	printf '%s' "$2" >"$work/answer.$1"
 	start "$work/requests.$1" "$bus" "$bus_url" answer "ployz.v1.m1.$1" "$work/answer.$1"
@@ -78,7 +78,7 @@ answer placerd.plan '{"error":{"code":"REFUSED","message":"'"$evil"'","hint":"'"
 printf 'namespace: shop\nservices: {web: {image: x}}\n' >"$work/shop.yaml"
 shown "control sequences in a daemon's error" plan -f "$work/shop.yaml"
 
-# Output of instances. `speaker` sends it to whoever asks, then ends.
+# Output of instances. `speaker` sends it to the first requester and exits.
 answer agentd.logs '{"ok":{"streams":1}}'
 line='{"kind":"line","machine":"m1","namespace":"shop","service":"web","slot":0,"instance":"i","message":"'"$evil"'"'
 cat >"$work/speaker" <<END
@@ -100,7 +100,7 @@ exits 0 'logs --raw'
 ok 'gives control sequences as they are' grep -q "$(printf '\033\\[2J\302\23331m')" "$work/run.out"
 ok 'and bytes that are no text' perl -e 'local $/; exit(<STDIN> !~ /web\/0 \| \xff\x00\x1b\[31m\n/)' <"$work/run.out"
 
-# Lines of a pre_deploy command, and what a deploy reports as it goes.
+# Lines of a pre_deploy command, and the progress of a deploy.
 answer leased.attach "{\"ok\":$(printf '%s' "$record" | sed 's/"phase":"failed","operator"/"phase":"starting","operator"/')}"
 cat >"$work/progress" <<END
 while :; do

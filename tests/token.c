@@ -1,4 +1,4 @@
-/* Tokens: what they hold, and that no part of one can be missing or changed. */
+/* Tests the contents of tokens, and that a truncated or modified token is refused. */
 #include "lib/token.h"
 
 #include "lib/secret.h"

@@ -1,11 +1,11 @@
 #!/bin/sh
-# The units say the same of every daemon: what it needs, how it is told, how it is watched, what it may not do.
+# Checks that the units of all daemons have the same dependencies, credentials, watchdog and restrictions.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"
 
 programs="meshd leased placerd routed dnsd agentd"
 
-# has UNIT LINE: an extended regular expression, the whole line.
+# has UNIT LINE: whether a whole line of the unit matches the extended regular expression.
 has() {
 	grep -Exq "$2" "$1"
 }

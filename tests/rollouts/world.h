@@ -147,7 +147,7 @@ void world_at(struct world *world, uint64_t usec_from_now, event_fn fn, void *us
 void world_violation(struct world *world, const char *format, ...) _printf_(2, 3);
 int world_namespace(const char *ns); /* 0 or 1 */
 
-/* store.c */
+/* --- store.c */
 const struct log_entry *store_last(const struct world *world, const char *stream,
 				   const char *subject);
 const struct log_entry *store_head(const struct world *world, const char *ns);
@@ -177,14 +177,14 @@ void *gateway_answer(struct world *world, int machine, enum subject_id subject, 
 		     struct failure *failure);
 void gateways_follow(struct world *world);
 
-/* holders.c */
+/* --- holders.c */
 struct holder *holder_of(const struct rollout *rollout);
 void holder_begin(struct world *world, int index, const char *ns, const char *deploy,
 		  const char *image, bool sweep);
 void holder_break(struct world *world, const char *ns);
 void holder_free(struct holder *holder);
 
-/* checks.c */
+/* --- checks.c */
 void check_append(struct world *world, const struct log_entry *entry);
 void check_removed(struct world *world, const struct sim_agent *agent,
 		   const struct sim_instance *instance);
