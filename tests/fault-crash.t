@@ -338,7 +338,7 @@ matrix() {
 	done
 }
 
-# Pairs victims with phases until each of both has been used.
+# Pairs victims with phases until every victim and every phase has been used.
 diagonal() {
 	n=0
 	for phase in $PHASES; do
