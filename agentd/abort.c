@@ -1,6 +1,6 @@
-/* Presumed abort: records which instances a deploy has taken out of service, requests the head when
- * the deploy's lock has ended, and carries out the decisions of aborting.c. Each decision is saved
- * before it is carried out, and carried out again after a restart. */
+/* Presumed abort: records the instances that a deploy takes out of service, reads the head when the
+ * deploy's lock ends, and executes the decisions of aborting.c. Each decision is saved before it is
+ * executed, and repeated after a restart. */
 #include "agentd/agentd.h"
 
 struct aborts {
@@ -40,7 +40,8 @@ static void resume(struct control *control)
 		control_command(control, EVENT_RESUME, -1, NULL);
 }
 
-/* The fact may report it as resumed although the start was lost with an earlier process. */
+/* The fact may show the instance as resumed although the previous process exited before starting
+ * it. */
 static void start_again(struct control *control)
 {
 	if (control && control->want == WANT_RUN &&
@@ -56,8 +57,8 @@ static void stop(struct control *control)
 		control_command(control, EVENT_STOP, -1, NULL);
 }
 
-/* The candidates of its deploy that conflict with the instance: the one of its slot, and those that
- * hold its host port or volume. */
+/* Whether `other` is a candidate of the deploy that has the instance's slot, or one of its host
+ * ports or volumes. */
 static bool is_conflicting(const struct stopped *stopped, const struct control *instance,
 			   const struct control *other)
 {
@@ -71,7 +72,7 @@ static bool is_conflicting(const struct stopped *stopped, const struct control *
 	       services_conflict(instance->fact->ns, instance->service, fact->ns, other->service);
 }
 
-/* Calls `fn` for each of these candidates; it may free the control. */
+/* Calls `fn` for each conflicting candidate; `fn` may free the control. */
 static void each_conflicting(const struct agentd *agentd, const struct lock *lock,
 			     const struct stopped *stopped,
 			     void (*fn)(struct control *control, const struct stopped *stopped))
@@ -91,7 +92,8 @@ static void stop_candidate(struct control *control, _unused_ const struct stoppe
 	stop(control);
 }
 
-/* The candidate that presumed abort has stopped; the next holder's sweep removes the others. */
+/* Removes only a candidate that presumed abort has stopped; the next holder's sweep removes the
+ * others. */
 static void remove_candidate(struct control *control, _unused_ const struct stopped *stopped)
 {
 	if (is_out_of_service(control))
@@ -185,13 +187,13 @@ static void drop_done(struct lock *lock)
 		else
 			lock->stopped[kept++] = lock->stopped[i];
 	}
-	/* array_add counts on zeroes behind the last element. */
+	/* array_add requires zeroed memory after the last element. */
 	if (kept < lock->n_stopped)
 		memset(lock->stopped + kept, 0, (lock->n_stopped - kept) * sizeof(*lock->stopped));
 	lock->n_stopped = kept;
 }
 
-/* Saves each decision, then carries it out. A failed write is repeated. */
+/* Saves all decisions, then executes them. A failed write is retried. */
 static int commit(struct aborts *aborts)
 {
 	struct agentd *agentd = aborts->agentd;
@@ -209,7 +211,7 @@ static int commit(struct aborts *aborts)
 				(enum aborting_action)lock->stopped[j].pending;
 
 			lock->stopped[j].pending = ABORTING_NOP;
-			/* Before the containers are known, abort_begin does this. */
+			/* Before adoption, the action is left to abort_begin. */
 			if (agentd->adopted || action == ABORTING_READ)
 				execute(agentd, lock, &lock->stopped[j], action);
 		}
@@ -328,10 +330,10 @@ void abort_head(struct aborts *aborts, const struct head_seen *seen)
 	commit(aborts);
 }
 
-/* --- whether a decision is carried out */
+/* --- completion of decisions */
 
-/* The next process of agentd knows the state only from the stored fact: with an older one it would
- * take an instance that was resumed for one that was started from outside, and stop it. */
+/* A restarted agentd knows only the stored fact. If that is outdated, agentd would mistake a
+ * resumed instance for one that was started externally, and stop it. */
 static bool is_stored(const struct control *control)
 {
 	return facts_sequence(control->agentd->facts, control->fact) > 0;
@@ -422,9 +424,9 @@ void abort_settle(struct aborts *aborts)
 		commit(aborts);
 }
 
-/* --- repeating decisions, also after a restart */
+/* --- repetition of decisions */
 
-/* Repeats each decision until it is carried out; a record that waits for a head requests it. */
+/* Repeats each decision until it is complete, and reads the head for records that wait for one. */
 static void on_tick(void *userdata)
 {
 	struct aborts *aborts = userdata;
@@ -446,7 +448,7 @@ static void on_tick(void *userdata)
 	}
 }
 
-/* Records that were resumed already; the others wait for the head. */
+/* Starts the candidates that were already resumed; the others wait for the head. */
 static void start_candidates(const struct agentd *agentd, const struct lock *lock,
 			     const struct stopped *stopped)
 {

@@ -1,5 +1,5 @@
-/* Aborting (pure): presumed abort, the decision about an instance that a deploy has stopped or
- * drained when the deploy's lock ends. There is one record per instance, and the head decides. */
+/* Aborting (pure): the state machine of presumed abort, which decides from the head what happens to
+ * an instance that a deploy had stopped or drained when its lock ended. */
 #include "agentd/agentd.h"
 
 const char *const aborting_state_names[] = {
@@ -37,10 +37,10 @@ const char *const aborting_event_names[] = {
 #define DONE ABORTING_DONE
 #define nop ABORTING_NOP
 
-/* While the deploy holds its lock (HELD, RESUMED) its own commands decide. Only a head decides
- * afterwards: DOUBT lasts until one was read, and ABORTED until an entry has closed the deploy,
- * because a commit may still be on its way until then. That is so also when the holder has locked
- * again: until it commands the instance, its candidate is stopped. */
+/* While the deploy holds its lock (HELD, RESUMED), its commands drive the record; afterwards only
+ * heads do. DOUBT lasts until a head has been read. ABORTED lasts until an entry closes the deploy,
+ * because a commit may arrive until then. If the holder locks again in ABORTED, its candidate stays
+ * stopped until the holder sends a command for the instance. */
 static const struct aborting_move moves[][ABORTING_EVENT_COUNT] = {
 	[HELD] = {
 		[ABORTING_TAKEN_OUT] = { HELD, nop },
@@ -173,7 +173,7 @@ enum aborting_action aborting_repeat(enum aborting_state state)
 	return nop;
 }
 
-/* The deploy has committed, with this entry or before a later deploy's entry. */
+/* Whether the deploy has committed, in this entry or an earlier one. */
 static bool names_deploy(const struct head *head, const char *deploy)
 {
 	if (streq(head->deploy, deploy))
@@ -192,8 +192,8 @@ bool aborting_head(const struct stopped *stopped, const struct head *head, uint6
 
 	if (!head)
 		return false;
-	/* An entry before the opening one has not closed the deploy: a commit may still be on its
-	 * way. */
+	/* An entry older than the opening entry cannot have closed the deploy, so a commit is still
+	 * possible. */
 	open = (head->open && streq(head->open->deploy, stopped->deploy)) ||
 	       sequence < (uint64_t)stopped->opened;
 	if (head_instance(head, stopped->instance, NULL))
@@ -201,8 +201,7 @@ bool aborting_head(const struct stopped *stopped, const struct head *head, uint6
 	else if (names_deploy(head, stopped->deploy))
 		*ret = ABORTING_COMMITTED;
 	else if (open)
-		/* The store is behind what the deploy was opened in, and the instance was
-		 * committed later still: this entry decides nothing about it. */
+		/* This entry predates the commit of the instance, so it is irrelevant. */
 		return false;
 	else
 		*ret = ABORTING_DROPPED;

@@ -1,5 +1,5 @@
-/* Address (pure): the addresses of containers on the bridge. agentd chooses them, so that the
- * packet filter knows a container before it runs. */
+/* Address (pure): chooses the addresses of containers on the bridge, so that the packet filter
+ * knows each address before its container runs. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>
@@ -7,7 +7,7 @@
 
 #define HOST_FIRST 2u /* .1 is the bridge */
 #define HOST_LAST 254u
-#define MAC_BEGIN "02:42" /* locally administered; what Docker gives to such an address, too */
+#define MAC_BEGIN "02:42" /* locally administered; Docker uses the same prefix */
 
 static uint32_t number_of(const char *address)
 {

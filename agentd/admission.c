@@ -2,7 +2,7 @@
  * stored epoch and the lock. */
 #include "agentd/agentd.h"
 
-/* Who may command according to a head: the open deploy or, once it is closed, the writer of the
+/* The deploy that a head authorises: the open deploy or, if there is none, the writer of the
  * entry. */
 struct shown {
 	const char *deploy;
@@ -42,11 +42,11 @@ static enum admission not_reached(const struct admission_input *input, struct fa
 	const struct agent_command *command = input->command;
 	_cleanup_free_ char *why =
 		input->head
-			? xasprintf("its last entry in the store is %llu, before the deploy's "
-				    "opening entry %lld",
+			? xasprintf("the namespace's last entry in the store is %llu, which "
+				    "precedes the deploy's opening entry %lld",
 				    (unsigned long long)input->sequence, (long long)command->opened)
-			: xasprintf("the store has no entry of it, not even the deploy's opening "
-				    "entry %lld",
+			: xasprintf("the store has no entry for the namespace, not even the "
+				    "deploy's opening entry %lld",
 				    (long long)command->opened);
 
 	return fenced(command, failure, "deploy again", why);
@@ -57,8 +57,8 @@ static enum admission other_shown(const struct admission_input *input, const str
 {
 	const struct agent_command *command = input->command;
 	_cleanup_free_ char *why =
-		xasprintf("its last entry names deploy %s with epoch %lld and generation %lld, but "
-			  "the command has epoch %lld and generation %lld",
+		xasprintf("the namespace's last entry names deploy %s with epoch %lld and "
+			  "generation %lld, but the command has epoch %lld and generation %lld",
 			  shown->deploy ? shown->deploy : "(none)", (long long)shown->epoch,
 			  (long long)shown->generation, (long long)command->epoch,
 			  (long long)command->generation);
@@ -66,7 +66,7 @@ static enum admission other_shown(const struct admission_input *input, const str
 	return fenced(command, failure, "`ployzctl lease show` names the current holder", why);
 }
 
-/* The head names the command's deploy: compares this machine's own epoch and lock. */
+/* The head names the command's deploy; checks the command against this machine's epoch and lock. */
 static enum admission admit_shown(const struct admission_input *input, const struct shown *shown,
 				  struct failure *failure)
 {
@@ -75,15 +75,17 @@ static enum admission admit_shown(const struct admission_input *input, const str
 
 	if (input->needs & NEEDS_OPEN && !shown->open)
 		return fenced(command, failure, "deploy again", "the deploy is closed");
-	/* A request that was delayed: the deploy has ended without replacing the instance. */
+	/* The request was delayed, and the deploy has ended without replacing the instance. */
 	if (input->named && !shown->open)
-		return fenced(command, failure, "deploy again",
-			      "the deploy is closed, and the committed revision has the instance");
+		return fenced(
+			command, failure, "deploy again",
+			"the deploy is closed, and the instance belongs to the committed revision");
 	if (command->epoch < input->stored && !(input->needs & NEEDS_NO_EPOCH)) {
-		why = xasprintf("its epoch is %lld, but this machine has already seen epoch %lld",
-				(long long)command->epoch, (long long)input->stored);
+		why = xasprintf(
+			"the command has epoch %lld, but this machine has already seen epoch %lld",
+			(long long)command->epoch, (long long)input->stored);
 		return fenced(command, failure,
-			      "the holder raises its epoch and opens the deploy again", why);
+			      "the lease holder raises its epoch and reopens the deploy", why);
 	}
 	if (input->needs & NEEDS_LOCK && !input->locked) {
 		failure_set(failure, FAILURE_REFUSED, "lock the machine again, or deploy again",
@@ -113,6 +115,6 @@ enum admission admission_decide(const struct admission_input *input, struct fail
 	if (streq(shown.deploy, command->deploy) && shown.epoch == command->epoch &&
 	    shown.generation == command->generation)
 		return admit_shown(input, &shown, failure);
-	/* The command's own entry may have followed an entry that was read earlier. */
+	/* A cached head may be older than the entry that authorises the command. */
 	return input->fresh ? other_shown(input, &shown, failure) : ADMISSION_READ;
 }

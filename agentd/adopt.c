@@ -1,12 +1,13 @@
-/* Adoption: the engine's containers and our facts, compared when the engine or agentd has started;
- * and the engine's events. */
+/* Adoption: reconciles the engine's containers with the facts after the engine or agentd has
+ * started, and handles the engine's events. */
 #include "agentd/agentd.h"
 
 #define MACHINE_LABEL "ployz.machine"
 #define INSTANCE_LABEL "ployz.instance"
 #define RUN_LABEL "ployz.run"
 
-/* What agentd was asked to start; the container's label has only a part of it. */
+/* Returns the service from the saved start request; the container's label has only some of its
+ * fields. */
 static struct service *ordered_service(const struct agentd *agentd, const char *instance)
 {
 	_cleanup_(agent_start_freep) struct agent_start *order = order_load(agentd, instance);
@@ -14,8 +15,8 @@ static struct service *ordered_service(const struct agentd *agentd, const char *
 	return order ? steal(order->service) : NULL;
 }
 
-/* The fact of a container that has none is made from its labels: it was not stored before agentd
- * ended. */
+/* If the previous process exited before it stored the container's fact, the fact is rebuilt from
+ * the labels. */
 static void adopt(struct agentd *agentd, struct container_seen *seen)
 {
 	struct control *control = control_get(agentd, seen->instance->id);
@@ -29,7 +30,7 @@ static void adopt(struct agentd *agentd, struct container_seen *seen)
 			seen->instance = NULL;
 		}
 		control = control_new(agentd, fact);
-		/* The engine has made it after it was removed. */
+		/* The engine created the container after the instance was removed. */
 		if (fact->state == INSTANCE_GONE && seen->created)
 			control->want = WANT_REMOVE;
 		if (fact->state == INSTANCE_GONE)
@@ -60,7 +61,8 @@ static void read_containers(struct agentd *agentd, const json_t *list, struct ma
 
 		container_read(item, agentd->config->network, &seen);
 		if (!records_owner(agentd->records, &seen, agentd->config->daemon.machine))
-			log_debug("container %s carries labels of agentd, which did not make it",
+			log_debug("ignoring container %s: it has agentd's labels, but agentd did "
+				  "not create it",
 				  seen.name ? seen.name : "(unnamed)");
 		else if (seen.instance)
 			adopt(agentd, &seen);
@@ -69,7 +71,7 @@ static void read_containers(struct agentd *agentd, const json_t *list, struct ma
 	}
 }
 
-/* The file of records may have been lost; facts name the engine's ids too. */
+/* Restores a record from the container id in a fact, in case the records file was lost. */
 static void record_fact(struct instance *fact, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -79,7 +81,7 @@ static void record_fact(struct instance *fact, void *userdata)
 		records_created(agentd->records, fact->id, fact->container);
 }
 
-/* A fact without a container: an instance that was never created can be started again. */
+/* Creates a control for a fact without a container, so that its start can be repeated. */
 static void adopt_fact(struct instance *fact, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -89,8 +91,8 @@ static void adopt_fact(struct instance *fact, void *userdata)
 		control_new(agentd, fact);
 }
 
-/* What the list does not show may have been made after it: only an inspection proves that a
- * container is lost. */
+/* A container that is missing from the list may have been created since, so only an inspection
+ * proves that it is lost. */
 static void reconcile(struct control *control)
 {
 	if (control->container || control->request || control->order || control->want != WANT_RUN)
@@ -99,7 +101,7 @@ static void reconcile(struct control *control)
 		control_event(control, EVENT_LOST, REASON_MISSING);
 }
 
-/* Of instances that ended while agentd did not run. */
+/* Removes the start requests and files of instances that ended while agentd was not running. */
 static void forget_orders(const struct agentd *agentd)
 {
 	_cleanup_(strv_freep) char **instances = orders_list(agentd);
@@ -131,13 +133,13 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 		forget_orders(agentd);
 	agentd->adopted = true;
 	filter_touch(agentd->filter);
-	/* A deploy's record takes precedence over the containers' states. */
+	/* The records of presumed abort take precedence over the containers' states. */
 	abort_begin(agentd->aborts);
 	runs_unlocked(agentd->runs);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		reconcile(i->value);
 	if (first)
-		log_info("controlling %zu instances of this machine", agentd->controls.count);
+		log_info("controlling %zu instances on this machine", agentd->controls.count);
 	deferred_schedule(agentd->changed);
 	commands_poll(agentd->commands);
 }
@@ -157,9 +159,8 @@ void adopt_begin(struct agentd *agentd)
 		   &agentd->adopting);
 }
 
-/* Whether an end that an event reports may be that before the last start: events and answers do not
- * come in one order (seen with Podman 5.4: a stop's after the start that followed it). An
- * inspection shows the present state. */
+/* Whether an exit event may predate the container's last start. Events and answers are not ordered:
+ * Podman 5.4 can deliver the event of a stop after the answer to the following start. */
 static bool may_be_stale(const struct control *control, const json_t *event)
 {
 	json_int_t nanoseconds = json_integer_value(json_object_get(event, "timeNano"));
@@ -185,7 +186,7 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 	int64_t exit_code = 0;
 
 	control->paused = false;
-	control->own_start = false; /* the next start is not by our request */
+	control->own_start = false; /* agentd has not requested the next start */
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !may_be_stale(control, event) &&
 	    !control_may_hide_oom(control, exit_code))
 		control_died(control, exit_code);
@@ -204,7 +205,8 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 	const char *name = run && *run ? run : id;
 	struct control *control = id && agentd->adopted ? control_get(agentd, id) : NULL;
 
-	/* A request without an answer, which may be an earlier process's, was carried out. */
+	/* The engine has executed an unanswered request, possibly one of an earlier agentd
+	 * process. */
 	if (action && name && streq(action, "create") && !control &&
 	    records_awaits(agentd->records, name))
 		adopt_begin(agentd);

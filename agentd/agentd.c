@@ -1,4 +1,4 @@
-/* agentd: options, start, end, and the reactions to a change. */
+/* agentd: options, startup, shutdown, and the dispatch of events from the lower layers. */
 #include "agentd/agentd.h"
 
 #define SUMMARY "controls this machine's containers"
@@ -8,27 +8,27 @@ static const struct config_row rows[] = {
 	{ "engine", CONFIG_STRING, offsetof(struct agentd_config, engine), ENGINE_DEFAULT, "URL",
 	  "the container engine's socket", 0, 0 },
 	{ "network", CONFIG_STRING, offsetof(struct agentd_config, network), "ployz", "NAME",
-	  "the engine's name of the containers' network", 0, 0 },
+	  "name of the containers' network in the engine", 0, 0 },
 	{ "bridge", CONFIG_STRING, offsetof(struct agentd_config, bridge), "ployz0", "LINK",
 	  "the bridge of the containers' network", 0, 0 },
 	{ "publish-address", CONFIG_STRING, offsetof(struct agentd_config, publish_address),
-	  "127.0.0.1", "ADDRESS", "address for published ports that name none", 0, 0 },
+	  "127.0.0.1", "ADDRESS", "default address for published ports", 0, 0 },
 	{ "isolation", CONFIG_STRING, offsetof(struct agentd_config, isolation), FILTER_CLOSED,
-	  "POLICY", "closed, open or off: who may connect to services of other namespaces", 0, 0 },
+	  "POLICY", "isolation between namespaces: closed, open or off", 0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct agentd_config, wireguard), "none", "KIND",
 	  "type of the mesh device, as in meshd; none: there is no mesh", 0, 0 },
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct agentd_config, wireguard_device),
-	  "ployz-mesh", "NAME", "name of this device", 0, 0 },
+	  "ployz-mesh", "NAME", "name of the mesh device", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct agentd_config, gateway_http), "*:80",
 	  "ADDRESS:PORT", "where the gateway accepts HTTP; containers may connect there", 0, 0 },
 	{ "machine-port", CONFIG_STRV, offsetof(struct agentd_config, machine_port), NULL,
 	  "PORT[/udp]", "additional port of the machine that containers may connect to", 0, 0 },
 	{ "temporary-filter", CONFIG_BOOL, offsetof(struct agentd_config, temporary_filter), NULL,
-	  NULL, "remove the packet filter when agentd ends", 0, 0 },
+	  NULL, "remove the packet filter when agentd exits", 0, 0 },
 	{ "restore-filter", CONFIG_BOOL, offsetof(struct agentd_config, restore_filter), NULL, NULL,
 	  "load the last saved packet filter, and exit", 0, 0 },
 	{ "secrets", CONFIG_STRING, offsetof(struct agentd_config, secrets), "/run/ployz/agentd",
-	  "DIR", "directory of opened secrets, on a tmpfs", 0, 0 },
+	  "DIR", "directory for decrypted secrets, on a tmpfs", 0, 0 },
 	CONFIG_END,
 };
 
@@ -113,8 +113,8 @@ static const struct facts_ops facts_ops = {
 };
 static const struct filter_ops filter_ops = { .ready = on_resource_ready, .mtu = on_mesh_mtu };
 
-/* A higher epoch ends an earlier holder's lock; the same entry decides about the instances that
- * this holder has stopped. The epoch is stored before any command is executed. */
+/* A higher epoch ends the previous holder's lock, and presumed abort uses the same head for the
+ * instances that this holder stopped. The epoch is saved before any command is executed. */
 static void on_head(const struct head_seen *seen, const struct failure *failure,
 		    struct agentd *agentd)
 {
@@ -131,7 +131,8 @@ static void on_head(const struct head_seen *seen, const struct failure *failure,
 	commands_poll(agentd->commands);
 }
 
-/* A start may wait for the end of another instance. */
+/* Runs after any change of an instance; for example, a start may be waiting for another instance to
+ * stop. */
 static void on_changed(void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -151,7 +152,7 @@ static void on_recorded(int error, void *userdata)
 {
 	struct agentd *agentd = userdata;
 	_cleanup_free_ char *reason =
-		error < 0 ? xasprintf("agentd cannot record its container: %s", strerror(-error))
+		error < 0 ? xasprintf("cannot record the container's name: %s", strerror(-error))
 			  : NULL;
 
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
@@ -184,8 +185,8 @@ static void on_end(void *userdata)
 {
 	struct agentd *agentd = userdata;
 
-	log_warning("the container engine has not answered requests to create containers; the next "
-		    "start of agentd adopts them");
+	log_warning("the container engine has not finished creating containers; agentd adopts them "
+		    "at its next start");
 	sd_event_exit(agentd->daemon->loop, 0);
 }
 
@@ -293,7 +294,7 @@ static void start_clear(struct start *start)
 	agentd_free(start->agentd);
 }
 
-/* boot.c needs the engine alone. */
+/* Starts agentd before the bus is reachable, because boot.c needs only the engine. */
 static int without_bus(void *userdata)
 {
 	struct start *start = userdata;
@@ -308,7 +309,7 @@ static int run(int argc, char **argv)
 	_cleanup_(start_clear) struct start start = { .config = &config };
 	int r;
 
-	/* What the engine is given for a container, and what it answers, has secrets. */
+	/* Requests to the engine and its answers can contain secrets. */
 	json_set_alloc_funcs(malloc, free_wiped);
 	r = daemon_new("agentd", SUMMARY, rows, &config, argc, argv, &daemon);
 	if (r <= 0)

@@ -1,5 +1,5 @@
-/* Boot: starts the containers that the engine does not restart, after a reboot: those with secrets
- * in files, and all containers under Podman. Needs no bus. */
+/* Boot: after a reboot, and without the bus, starts the containers that the engine does not
+ * restart: those with secret files, and all containers under Podman. */
 #include "agentd/agentd.h"
 
 #define START_USEC (30 * 1000000ull)
@@ -29,7 +29,8 @@ static void start(const struct boot *boot, const struct container_seen *seen)
 		log_warning("cannot start %s: %s", boot->instance, failure.message);
 		return;
 	}
-	log_notice("starting %s, which ran before the machine or the engine ended", boot->instance);
+	log_notice("starting %s, which was running before the machine or the engine restarted",
+		   boot->instance);
 	engine_ask_detached(agentd->engine, "POST", path, START_USEC);
 }
 

@@ -27,21 +27,22 @@ static bool engine_available(struct bus_call *call, const struct agentd *agentd)
 	const char *machine = agentd->config->daemon.machine;
 
 	if (agentd->daemon->stopping) {
-		bus_call_failf(call, FAILURE_UNREACHABLE, "retry when it has started again",
+		bus_call_failf(call, FAILURE_UNREACHABLE, "retry when agentd has restarted",
 			       "cannot execute a command on machine %s: its agentd is stopping",
 			       machine);
 		return false;
 	}
 	if (agentd->engine->up && agentd->adopted)
 		return true;
-	bus_call_failf(call, FAILURE_ENGINE, "`docker info` on that machine shows its state",
-		       "cannot reach the container engine of machine %s: %s", machine,
-		       agentd->engine->error ? agentd->engine->error
-					     : "its containers are not known yet");
+	bus_call_failf(
+		call, FAILURE_ENGINE, "`docker info` on that machine shows the engine's state",
+		"cannot reach the container engine of machine %s: %s", machine,
+		agentd->engine->error ? agentd->engine->error : "its containers are not known yet");
 	return false;
 }
 
-/* A request that no manifest leads to: somebody has the password of a daemon that may send it. */
+/* Refuses a service that no valid manifest can contain; such a request suggests a stolen daemon
+ * password. */
 static bool is_permitted(struct bus_call *call, const struct agent_command *command,
 			 const struct service *service, const struct volume *volumes,
 			 size_t n_volumes)
@@ -54,7 +55,7 @@ static bool is_permitted(struct bus_call *call, const struct agent_command *comm
 	return false;
 }
 
-/* The same for what placerd's plan would not have. */
+/* Refuses a service that violates the namespace's policy, which placerd would never plan. */
 static bool is_within_policy(struct bus_call *call, const struct agentd *agentd,
 			     const struct agent_command *command, const struct service *service)
 {
@@ -74,9 +75,10 @@ static bool may_start(struct bus_call *call, const struct agentd *agentd, const 
 	const char *problem;
 
 	if (!service->name || !name_valid(service->name)) {
-		bus_call_failf(call, FAILURE_INVALID, "give the service a name",
-			       "cannot start a service on machine %s: it has no name",
-			       agentd->config->daemon.machine);
+		bus_call_failf(
+			call, FAILURE_INVALID, "give the service a valid name",
+			"cannot start a service on machine %s: the service has no valid name",
+			agentd->config->daemon.machine);
 		return false;
 	}
 	if (refused) {
@@ -86,7 +88,7 @@ static bool may_start(struct bus_call *call, const struct agentd *agentd, const 
 	problem = agentd->network.error ? agentd->network.error : filter_problem(agentd->filter);
 	if (!problem)
 		return true;
-	bus_call_failf(call, FAILURE_NOT_READY, "`ployzctl status` shows when it is ready",
+	bus_call_failf(call, FAILURE_NOT_READY, "`ployzctl status` shows when the machine is ready",
 		       "cannot start service %s on machine %s: %s", service->name,
 		       agentd->config->daemon.machine, problem);
 	return false;
@@ -161,7 +163,7 @@ static void execute_lock(struct bus_call *call, void *object, void *userdata)
 	other = locks_take(&agentd->locks, order, boot_now_usec());
 	abort_locked(agentd->aborts, ns, order->command.deploy);
 	after = locks_encode(&agentd->locks);
-	/* A renewal changes nothing that outlives a restart. */
+	/* A plain renewal changes no saved field, so it needs no write. */
 	if ((!json_equal(before, after) || agentd->locks.unsaved) && locks_save(agentd) < 0) {
 		locks_release(&agentd->locks, ns, order->command.deploy);
 		locks_ended(agentd);
@@ -184,7 +186,7 @@ static void execute_unlock(struct bus_call *call, void *object, void *userdata)
 	const struct agent_command *command = &((const struct agent_unlock *)object)->command;
 
 	if (locks_release(&agentd->locks, command->ns, command->deploy)) {
-		/* A command that arrives late is compared with the head of that time. */
+		/* Make a late command read the head again. */
 		heads_forget(agentd->heads, command->ns);
 		agentd->locks.unsaved = true;
 		locks_ended(agentd);
@@ -242,8 +244,8 @@ static bool is_removed(struct bus_call *call, const struct agentd *agentd, const
 	return true;
 }
 
-/* The holder was cut off for longer than its lock, and has locked again. The instance that it has
- * stopped runs again, with the volumes that the new one would mount. */
+/* The holder was disconnected until its lock expired, and has locked again. The instance that it
+ * stopped is running again and uses the volumes that the new instance would mount. */
 static bool is_aborted(struct bus_call *call, const struct agentd *agentd,
 		       const struct agent_start *order)
 {
@@ -252,13 +254,14 @@ static bool is_aborted(struct bus_call *call, const struct agentd *agentd,
 	if (!abort_is_presumed(agentd->aborts, command->ns, command->deploy))
 		return false;
 	bus_call_failf(call, FAILURE_REFUSED, "deploy again",
-		       "cannot start %s: machine %s lost the connection to its deploy and has "
-		       "resumed the committed instances",
+		       "cannot start %s: machine %s lost contact with the deploy and has resumed "
+		       "the committed instances",
 		       order->instance, agentd->config->daemon.machine);
 	return true;
 }
 
-/* An id of another namespace's would take its container's name, and its traffic. */
+/* An instance with an id from another namespace would take over that container's name and
+ * traffic. */
 static bool is_own_id(struct bus_call *call, const struct agent_start *order)
 {
 	const struct agent_command *command = &order->command;
@@ -269,7 +272,7 @@ static bool is_own_id(struct bus_call *call, const struct agent_start *order)
 		return true;
 	bus_call_failf(call, FAILURE_INVALID, NULL,
 		       "cannot start %.80s: slot %lld of service %s in namespace %s and deploy %s "
-		       "is instance %s",
+		       "must have the id %s",
 		       order->instance, (long long)order->slot, order->service->name, command->ns,
 		       command->deploy, id);
 	return false;
@@ -306,7 +309,7 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 	if (control)
 		control_order(control, order);
 	refused = facts_refused(agentd->facts, order->command.ns);
-	/* An instance of another namespace would never be published. */
+	/* Report that the instance's state cannot be published. */
 	if (refused)
 		bus_call_fail(call, refused);
 	else
@@ -328,7 +331,8 @@ static void execute_run(struct bus_call *call, void *object, void *userdata)
 		return;
 	if (!order->service->pre_deploy) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
-			       "cannot run the pre_deploy command of service %s: it has none",
+			       "cannot run the pre_deploy command of service %s: the service has "
+			       "no such command",
 			       order->service->name);
 		return;
 	}
@@ -356,7 +360,7 @@ static bool is_committed(struct bus_call *call, const struct agentd *agentd,
 
 	if (!seen || !seen->head || !head_instance(seen->head, ref->instance, NULL))
 		return false;
-	bus_call_failf(call, FAILURE_REFUSED, "deploy a manifest without it",
+	bus_call_failf(call, FAILURE_REFUSED, "deploy a manifest that does not contain it",
 		       "cannot remove %s: it is committed in namespace %s", ref->instance,
 		       ref->command.ns);
 	return true;
@@ -381,7 +385,7 @@ static void command(struct bus_call *call, struct agentd *agentd, const struct a
 	}
 	if (event == EVENT_REMOVE && is_committed(call, agentd, ref))
 		return;
-	/* A request to run a pre_deploy command that arrives late must not run it again. */
+	/* Record the removal, so that a delayed start or run request is refused. */
 	if (event == EVENT_REMOVE && (!fact || fact->slot == INSTANCE_RUN_SLOT) &&
 	    locks_refuse(&agentd->locks, ref->command.ns, ref->instance))
 		agentd->locks.unsaved = true;
@@ -421,10 +425,10 @@ static void execute_list(struct bus_call *call, void *object, void *userdata)
 	const struct agent_list *request = object;
 
 	if (strv_count(request->images) > LIST_IMAGES_MAX)
-		bus_call_failf(call, FAILURE_TOO_LARGE, "name fewer images",
-			       "cannot list containers: the request names %zu images, the limit is "
-			       "%d",
-			       strv_count(request->images), LIST_IMAGES_MAX);
+		bus_call_failf(
+			call, FAILURE_TOO_LARGE, "name fewer images",
+			"cannot list containers: the request names %zu images, but the limit is %d",
+			strv_count(request->images), LIST_IMAGES_MAX);
 	else
 		list_answer(userdata, call, request);
 }
@@ -446,9 +450,9 @@ static void execute_logs(struct bus_call *call, void *object, void *userdata)
 		return;
 	answer.instances = logs_serve(agentd->logs, request);
 	if (answer.instances < 0)
-		bus_call_failf(call, FAILURE_REFUSED, "end another `ployzctl logs`",
-			       "cannot show the output of namespace %s on machine %s: %d requests "
-			       "already follow it",
+		bus_call_failf(call, FAILURE_REFUSED, "stop another `ployzctl logs` command",
+			       "cannot show the output of namespace %s on machine %s: %d output "
+			       "streams are already open",
 			       request->ns, agentd->config->daemon.machine, LOGS_STREAMS_MAX);
 	else
 		bus_call_ok(call, &answer);
@@ -464,7 +468,7 @@ static void execute_image_copy(struct bus_call *call, void *object, void *userda
 		return;
 	if (!layers_digest_valid(order->digest)) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
-			       "cannot copy image %.100s: '%.100s' is not the id of an image",
+			       "cannot copy image %.100s: '%.100s' is not an image id",
 			       order->image, order->digest);
 		return;
 	}
@@ -483,7 +487,7 @@ static void execute_image_offer(struct bus_call *call, void *object, void *userd
 		return;
 	if (!layers_digest_valid(request->digest)) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
-			       "cannot export image '%.100s': it is not the id of an image",
+			       "cannot export image '%.100s': it is not an image id",
 			       request->digest);
 		return;
 	}
@@ -499,7 +503,8 @@ static const char *instance_of_ref(const void *request)
 	return ((const struct agent_ref *)request)->instance;
 }
 
-/* The admission of each command. Removal needs no lock, because the sweep precedes the locks. */
+/* The admission rule of each command. Removal needs no lock, because a deploy sweeps before it
+ * locks. */
 static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_LOCK] = { execute_lock, 0, NULL },
 	[SUBJECT_AGENT_UNLOCK] = { execute_unlock, 0, NULL },
@@ -538,21 +543,21 @@ static void take(struct bus_call *call, struct agentd *agentd, enum subject_id s
 	{                                                                              \
 		take(call, userdata, subject);                                         \
 	}
-ENDPOINT(serve_lock, SUBJECT_AGENT_LOCK)
-ENDPOINT(serve_unlock, SUBJECT_AGENT_UNLOCK)
-ENDPOINT(serve_prepare, SUBJECT_AGENT_PREPARE)
-ENDPOINT(serve_run, SUBJECT_AGENT_RUN)
-ENDPOINT(serve_start, SUBJECT_AGENT_START)
-ENDPOINT(serve_probe, SUBJECT_AGENT_PROBE)
-ENDPOINT(serve_drain, SUBJECT_AGENT_DRAIN)
-ENDPOINT(serve_stop, SUBJECT_AGENT_STOP)
-ENDPOINT(serve_resume, SUBJECT_AGENT_RESUME)
-ENDPOINT(serve_remove, SUBJECT_AGENT_REMOVE)
-ENDPOINT(serve_fence, SUBJECT_AGENT_FENCE)
-ENDPOINT(serve_list, SUBJECT_AGENT_LIST)
-ENDPOINT(serve_logs, SUBJECT_AGENT_LOGS)
-ENDPOINT(serve_image_copy, SUBJECT_IMAGE_COPY)
-ENDPOINT(serve_image_offer, SUBJECT_IMAGE_OFFER)
+ENDPOINT(on_lock, SUBJECT_AGENT_LOCK)
+ENDPOINT(on_unlock, SUBJECT_AGENT_UNLOCK)
+ENDPOINT(on_prepare, SUBJECT_AGENT_PREPARE)
+ENDPOINT(on_run, SUBJECT_AGENT_RUN)
+ENDPOINT(on_start, SUBJECT_AGENT_START)
+ENDPOINT(on_probe, SUBJECT_AGENT_PROBE)
+ENDPOINT(on_drain, SUBJECT_AGENT_DRAIN)
+ENDPOINT(on_stop, SUBJECT_AGENT_STOP)
+ENDPOINT(on_resume, SUBJECT_AGENT_RESUME)
+ENDPOINT(on_remove, SUBJECT_AGENT_REMOVE)
+ENDPOINT(on_fence, SUBJECT_AGENT_FENCE)
+ENDPOINT(on_list, SUBJECT_AGENT_LIST)
+ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
+ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
+ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
 
 static json_t *lock_status(const struct lock *lock)
 {
@@ -581,21 +586,14 @@ static json_t *status(void *userdata)
 int agentd_serve(struct agentd *agentd)
 {
 	static const struct bus_endpoint verbs[] = {
-		{ SUBJECT_AGENT_LOCK, serve_lock },
-		{ SUBJECT_AGENT_UNLOCK, serve_unlock },
-		{ SUBJECT_AGENT_PREPARE, serve_prepare },
-		{ SUBJECT_AGENT_START, serve_start },
-		{ SUBJECT_AGENT_RUN, serve_run },
-		{ SUBJECT_AGENT_PROBE, serve_probe },
-		{ SUBJECT_AGENT_DRAIN, serve_drain },
-		{ SUBJECT_AGENT_STOP, serve_stop },
-		{ SUBJECT_AGENT_RESUME, serve_resume },
-		{ SUBJECT_AGENT_REMOVE, serve_remove },
-		{ SUBJECT_AGENT_FENCE, serve_fence },
-		{ SUBJECT_AGENT_LIST, serve_list },
-		{ SUBJECT_AGENT_LOGS, serve_logs },
-		{ SUBJECT_IMAGE_COPY, serve_image_copy },
-		{ SUBJECT_IMAGE_OFFER, serve_image_offer },
+		{ SUBJECT_AGENT_LOCK, on_lock },	 { SUBJECT_AGENT_UNLOCK, on_unlock },
+		{ SUBJECT_AGENT_PREPARE, on_prepare },	 { SUBJECT_AGENT_START, on_start },
+		{ SUBJECT_AGENT_RUN, on_run },		 { SUBJECT_AGENT_PROBE, on_probe },
+		{ SUBJECT_AGENT_DRAIN, on_drain },	 { SUBJECT_AGENT_STOP, on_stop },
+		{ SUBJECT_AGENT_RESUME, on_resume },	 { SUBJECT_AGENT_REMOVE, on_remove },
+		{ SUBJECT_AGENT_FENCE, on_fence },	 { SUBJECT_AGENT_LIST, on_list },
+		{ SUBJECT_AGENT_LOGS, on_logs },	 { SUBJECT_IMAGE_COPY, on_image_copy },
+		{ SUBJECT_IMAGE_OFFER, on_image_offer },
 	};
 
 	agentd->daemon->health_ops = &agentd_health;

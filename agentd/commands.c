@@ -1,14 +1,14 @@
-/* Commands: each waits until this machine's containers are known and the namespace's head is recent
- * enough; then it is admitted or refused (admission.c) and executed, in the order of arrival. */
+/* Commands: queues each command until the containers are adopted and the namespace's head is recent
+ * enough, then executes or refuses it as admission.c decides. */
 #include "agentd/agentd.h"
 
 struct waiting {
 	TAILQ_ENTRY(waiting) link;
 	struct bus_call *call;
 	const struct command_rule *rule;
-	uint64_t since; /* boot-time clock */
-	uint64_t read;	/* number of the read that decides; 0: none was requested */
-	bool retry;	/* that read was behind the opening entry: the timer requests another */
+	uint64_t since; /* arrival, boot-time clock */
+	uint64_t read;	/* number of the head read that it waits for; 0: none requested */
+	bool retry;	/* that read predates the opening entry; the timer requests another */
 };
 TAILQ_HEAD(waiting_list, waiting);
 
@@ -101,7 +101,7 @@ static enum admission decide(const struct commands *commands, const struct waiti
 	return admission_decide(&input, failure);
 }
 
-/* Only a read that began after the command arrived decides. */
+/* The decision requires a read that began after the command arrived. */
 static void read_head(struct commands *commands, struct waiting *waiting)
 {
 	struct heads *heads = commands->agentd->heads;
@@ -132,7 +132,7 @@ static void refuse(struct commands *commands, struct waiting *waiting,
 	waiting_free(commands, waiting);
 }
 
-/* An epoch that is not on the disk would not fence after a restart. */
+/* Saves the epoch first; otherwise it would not fence older deploys after a restart. */
 static bool stored(struct commands *commands, struct waiting *waiting)
 {
 	struct agentd *agentd = commands->agentd;
@@ -145,8 +145,8 @@ static bool stored(struct commands *commands, struct waiting *waiting)
 	return false;
 }
 
-/* A command that takes its instance out of service has arrived before and waits for the head: the
- * resume that overtakes it would be undone by it. */
+/* A resume must not overtake an earlier stop or drain of the same instance that is still waiting
+ * for the head, because that command would undo it. */
 static bool is_next_in_order(const struct waiting *waiting)
 {
 	const struct agent_ref *ref = bus_call_request(waiting->call);
@@ -172,7 +172,7 @@ static void poll(struct commands *commands, struct waiting *waiting)
 		timer_arm_within(commands->retry, HEAD_RETRY_USEC);
 		if (!late)
 			return;
-		/* The answer is not needed any more. */
+		/* The caller has already timed out. */
 		bus_call_drop(waiting->call);
 		waiting_free(commands, waiting);
 		return;
@@ -241,7 +241,7 @@ void commands_head_failed(struct commands *commands, const struct head_seen *see
 		    streq(command_of(waiting)->ns, seen->ns))
 			refuse(commands, waiting, failure);
 	}
-	/* Others may have waited for their turn. */
+	/* Other commands may have been queued behind the refused ones. */
 	commands_poll(commands);
 }
 
@@ -252,7 +252,7 @@ void commands_take(struct commands *commands, struct bus_call *call,
 	struct waiting *waiting;
 
 	if (commands->count == COMMANDS_WAITING_MAX) {
-		bus_call_failf(call, FAILURE_UNREACHABLE, "retry in some seconds",
+		bus_call_failf(call, FAILURE_UNREACHABLE, "retry in a few seconds",
 			       "cannot execute a command on machine %s: %d other commands are "
 			       "already waiting",
 			       agentd->config->daemon.machine, COMMANDS_WAITING_MAX);

@@ -1,4 +1,4 @@
-/* Conflicts (pure): whether two services need the same exclusive host port or volume. */
+/* Conflicts (pure): detects whether two services need the same exclusive host port or volume. */
 #include "agentd/agentd.h"
 
 static int protocol_of(const struct service *service, const struct publish *publish)
@@ -27,7 +27,7 @@ static bool shares_volume(const struct service *a, const struct service *b)
 	return false;
 }
 
-/* Ports of the host's own network are as exclusive as published ones. */
+/* Ports of services on the host network are as exclusive as published ports. */
 static bool shares_network_port(const struct service *a, const struct service *b)
 {
 	if (!a->host_network || !b->host_network)

@@ -1,5 +1,5 @@
-/* Container (pure): a container as the engine describes it. Its labels may be an image's or another
- * program's: only records.c knows whether agentd made it. */
+/* Container (pure): parses the engine's description of a container. Its labels may come from an
+ * image or another program, so only records.c can determine whether agentd created it. */
 #include "agentd/agentd.h"
 
 #define LABEL "ployz."
@@ -46,8 +46,8 @@ static void read_interrupted(struct container_seen *seen)
 	seen->exit_code = EXIT_INTERRUPTED;
 }
 
-/* Docker's states, and those that Podman has besides: configured, initialized, stopped, stopping.
- */
+/* Handles Docker's states and Podman's additional ones: configured, initialized, stopped,
+ * stopping. */
 static void read_state(const json_t *json, struct container_seen *seen)
 {
 	static const char *const made[] = { "created", "configured", "initialized", NULL };
@@ -84,7 +84,7 @@ static bool is_instance(const json_t *labels, const char *id)
 	       name_valid(label_get(labels, "service"));
 }
 
-/* A port on all addresses has no address. */
+/* A port that is bound to all addresses gets a NULL address. */
 static void add_host_port(struct container_seen *seen, int64_t number, bool udp,
 			  const char *address)
 {
@@ -121,7 +121,7 @@ static struct instance *read_instance(const json_t *json, const json_t *labels, 
 	instance->epoch = label_int(labels, "epoch", 0);
 	instance->hash = xstrdup(label_get(labels, "hash"));
 	instance->address = xstrdup(seen->address);
-	/* A list has the id under ImageID, an inspection under Image. */
+	/* The image id is ImageID in a list item, and Image in an inspection. */
 	instance->digest =
 		xstrdup(text(json, "ImageID") ? text(json, "ImageID") : text(json, "Image"));
 	instance->restarts = MAX2(json_integer_value(json_object_get(json, "RestartCount")), 0);
@@ -141,7 +141,7 @@ static struct instance *read_instance(const json_t *json, const json_t *labels, 
 	return instance;
 }
 
-/* A container that does not run has no address in the engine: its label has it. */
+/* The engine reports no address for a stopped container, so the label is the fallback. */
 static void read_address(const json_t *json, const json_t *labels, const char *network,
 			 struct container_seen *seen)
 {

@@ -1,11 +1,11 @@
-/* Control engine: the requests of instance control to the engine, one at a time, each answer an
- * event. A missing answer is no event: control_continue continues when the engine is reachable
- * again. */
+/* Control engine: sends the engine requests of instance control, one at a time, and turns each
+ * answer into an event. An unanswered request causes no event; control_continue resumes the work
+ * when the engine is reachable again. */
 #include "agentd/agentd.h"
 
 #define DEFAULT_GRACE_MS 10000
 #define LAST_OUTPUT_USEC (2 * 1000000ull)
-#define START_REFUSALS_MAX 8 /* with the delays of a restart: 25 s */
+#define START_REFUSALS_MAX 8 /* about 25 s with the restart backoff */
 
 static const char *const policies[] = {
 	[RESTART_UNLESS_STOPPED] = "unless-stopped",
@@ -27,9 +27,9 @@ static bool is_unanswered(const struct engine_answer *answer)
 	return answer->error < 0;
 }
 
-/* An instance that was ready before is resumed or restarted. The engine may refuse that only for a
- * moment: it still has a port of the container that ended just before, or it is overloaded. A
- * deploy that has failed would otherwise leave the committed instance stopped. */
+/* Retries the start of an instance that was ready before. The engine's refusal may be temporary: it
+ * may be overloaded, or still hold a port of a container that has just exited. Without the retry, a
+ * failed deploy could leave the committed instance stopped. */
 static bool start_later(struct control *control, const char *message)
 {
 	_cleanup_free_ char *reason = NULL;
@@ -38,7 +38,7 @@ static bool start_later(struct control *control, const char *message)
 	if (control->fact->state != INSTANCE_UNREADY || control->want != WANT_RUN ||
 	    control->refusals >= START_REFUSALS_MAX)
 		return false;
-	reason = xasprintf("the engine cannot start it: %s; retrying", message);
+	reason = xasprintf("the engine cannot start the container: %s; retrying", message);
 	if (!streq(control->fact->reason, reason)) {
 		log_warning("%s: %s", control->fact->id, reason);
 		facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY, reason,
@@ -62,7 +62,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 	struct control *control = userdata;
 
 	control->request = NULL;
-	/* 304: it runs already. */
+	/* 304: the container is already running. */
 	if (!engine_ok(answer) || answer->status == 304)
 		control->own_start = false;
 	if (is_unanswered(answer))
@@ -70,7 +70,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 	control->start_wanted = false;
 	if (!engine_ok(answer)) {
 		if (!start_later(control, answer->message))
-			refuse(control, "the engine cannot start it", answer->message);
+			refuse(control, "the engine cannot start the container", answer->message);
 		return;
 	}
 	forget_refusals(control);
@@ -81,8 +81,8 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 		control_next(control);
 }
 
-/* An instance that is ending holds its host ports and volumes until its container has stopped, also
- * while the stop waits for the engine or, after a restart of agentd, for the deploy. */
+/* An instance holds its host ports and volumes until its container has stopped, even if the stop is
+ * still waiting for the engine or, after a restart of agentd, for the deploy. */
 static bool is_holding(const struct control *control)
 {
 	if (control->halt_wanted ||
@@ -101,9 +101,9 @@ static bool may_run(const struct control *control)
 	       (!control->start_wanted || control->request);
 }
 
-/* An instance that was ready before also waits for one that nobody has ended yet: a deploy resumes
- * it although its candidate could not be removed. A new instance is refused by the engine instead,
- * which tells the deploy why. */
+/* An instance that was ready before also waits for a conflicting instance that is still running,
+ * because a deploy may resume it without having removed its candidate. A new instance does not
+ * wait; the engine refuses it, and the deploy receives the reason. */
 static bool is_blocked(const struct control *control)
 {
 	const struct map *all = &control->agentd->controls;
@@ -136,7 +136,7 @@ void control_start(struct control *control)
 		control_event(control, EVENT_REFUSED, failure.message);
 		return;
 	}
-	/* This start is by our request, whatever the state was before. */
+	/* Clear the state of the previous run. */
 	free(steal(control->started_at));
 	control->ending = control->ended = control->oom = control->killed = false;
 	control->own_start = true;
@@ -156,16 +156,17 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
 	records_set_restart(control->agentd->records, control->fact->id,
 			    !engine_ok(answer) && control->fact->state == INSTANCE_READY);
 	if (!engine_ok(answer))
-		log_info("cannot set the restart policy of %s: %s; agentd restarts it itself",
+		log_info("cannot set the restart policy of %s: %s; agentd restarts the container "
+			 "instead of the engine",
 			 control->fact->id, answer->message);
 }
 
-/* The engine does not restart a service with secrets in files: after a reboot they are gone, and
- * only agentd can open them again. Podman restarts none: version 4 cannot change a policy, and
- * version 5 does not apply it after a reboot.
+/* A service with secret files gets no restart policy, because only agentd can recreate the files
+ * after a reboot. Under Podman no service gets one: version 4 cannot change a policy, and version 5
+ * does not apply it after a reboot.
  *
- * Until the end of the deploy that started it, agentd restarts every instance itself: to change a
- * policy the engine runs a program, and that would compete with the switch of the traffic. */
+ * Until its deploy ends, agentd restarts every instance itself. The engine runs a helper program to
+ * change a policy, which would slow down the traffic switch. */
 void control_allow_restarts(struct control *control)
 {
 	const struct instance *fact = control->fact;
@@ -194,7 +195,8 @@ void control_allow_restarts(struct control *control)
 
 static const char name_taken[] = "cannot create its container";
 
-/* A container with this name is ours if an earlier request may have created it. */
+/* An existing container with this name belongs to agentd if an earlier request may have created
+ * it. */
 static void on_found(const struct engine_answer *answer, void *userdata)
 {
 	struct control *control = userdata;
@@ -217,8 +219,8 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 		records_remove(agentd->records, control->fact->id);
 	if (!ours)
 		refuse(control, name_taken,
-		       "a container that agentd did not make has this name; remove or rename it, "
-		       "then deploy again");
+		       "a container that agentd did not create has the same name; remove or rename "
+		       "it, then deploy again");
 	else if (control->want == WANT_RUN)
 		control_inspect(control);
 	else
@@ -240,7 +242,7 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 
 	control->request = NULL;
 	if (is_unanswered(answer)) {
-		/* The engine may have created it. */
+		/* The engine may have created the container anyway. */
 		records_set_uncertain(control->agentd->records, control->fact->id);
 		return;
 	}
@@ -250,20 +252,20 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	}
 	if (!engine_ok(answer) || !id) {
 		records_remove(control->agentd->records, control->fact->id);
-		refuse(control, "the engine cannot create it", answer->message);
+		refuse(control, "the engine cannot create the container", answer->message);
 		return;
 	}
 	control_set_container(control, id);
 	if (control->want != WANT_RUN)
 		control_next(control);
 	else if (control->unsaved < 0)
-		refuse(control, "agentd cannot store the command to start it",
-		       strerror(-control->unsaved));
+		refuse(control, "cannot save the start request", strerror(-control->unsaved));
 	else
 		control_event(control, EVENT_CREATED, NULL);
 }
 
-/* The address that the instance had before its container was lost is kept. False: none is free. */
+/* Reuses the address of an instance whose container was lost. Returns false if no address is
+ * free. */
 static bool assign_address(struct control *control)
 {
 	struct network *network = &control->agentd->network;
@@ -297,7 +299,7 @@ static void ask_create(struct control *control)
 	}
 	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, control,
 		   &control->request);
-	/* The disk is written while the engine works. */
+	/* Save the start request while the engine creates the container. */
 	control->unsaved = order_save(agentd, control->order);
 }
 
@@ -318,11 +320,12 @@ void control_create(struct control *control)
 {
 	struct agentd *agentd = control->agentd;
 
-	/* The instance waits for each of these; control_continue or control_create continues it. */
+	/* If any of these is not ready, control_continue or control_create resumes the creation
+	 * later. */
 	if (control->request || control->volumes || !control->order || !agentd->engine->up ||
 	    !agentd->network.ready || !filter_ready(agentd->filter) || agentd->daemon->stopping)
 		return;
-	/* A list has shown the container already. */
+	/* Adoption has already found the container. */
 	if (control->container) {
 		control_inspect(control);
 		return;
@@ -368,7 +371,7 @@ static void on_halted(const struct engine_answer *answer, void *userdata)
 		return;
 	}
 	if (!engine_ok(answer) && answer->status != 404)
-		log_warning("cannot stop %s, which has failed: %s", control->fact->id,
+		log_warning("cannot stop failed instance %s: %s", control->fact->id,
 			    answer->message);
 	control_next(control);
 }
@@ -392,17 +395,17 @@ static void on_removed(const struct engine_answer *answer, void *userdata)
 	deferred_schedule(control->agentd->changed);
 	if (is_unanswered(answer))
 		return;
-	/* 409: another removal of it is under way; its end comes as an event. */
+	/* 409: a removal is already in progress, and an event reports its completion. */
 	if (engine_ok(answer) || answer->status == 404)
 		control_event(control, EVENT_REMOVED, NULL);
 	else if (answer->status != 409)
-		log_warning("cannot remove %s: %s; the next request to remove it retries",
+		log_warning("cannot remove %s: %s; retrying at the next removal request",
 			    control->fact->id, answer->message);
 }
 
 static void ask_delete(struct control *control)
 {
-	/* v: anonymous volumes only. Those of a namespace have names and stay. */
+	/* v=1 removes only anonymous volumes; a namespace's volumes are named and remain. */
 	_cleanup_free_ char *path = xasprintf("/containers/%s?force=1&v=1", control->container);
 
 	engine_ask(control->agentd->engine, "DELETE", path, NULL, ENGINE_USEC, on_removed, control,
@@ -452,7 +455,7 @@ static void on_stopped(const struct engine_answer *answer, void *userdata)
 	} else if (control->want == WANT_STOP) {
 		control_event(control, EVENT_STOPPED, NULL);
 	} else {
-		/* Resumed meanwhile. */
+		/* The instance was resumed in the meantime. */
 		control_next(control);
 	}
 }
@@ -461,7 +464,7 @@ bool control_end(struct control *control)
 {
 	bool stopped = control->fact->state == INSTANCE_STOPPED;
 
-	/* The request under way ends first; its answer comes back here. */
+	/* If a request is pending, its callback calls this function again. */
 	if (control->request || control->ending || control->want == WANT_RUN)
 		return true;
 	if (control->want == WANT_STOP && (stopped || control->fact->state == INSTANCE_FAILED)) {

@@ -1,5 +1,5 @@
-/* Control: one instance from its start request to its removal. The requests to the engine are in
- * control-engine.c. */
+/* Control: manages one instance from its start request to its removal; control-engine.c sends the
+ * engine requests. */
 #include "agentd/agentd.h"
 
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
@@ -90,7 +90,7 @@ static void begin_probe(struct control *control)
 				     control->fact->state == INSTANCE_READY, on_probe, control);
 }
 
-/* The instance has neither a container nor any state here. */
+/* Removes the instance's files and records, and frees the control. */
 static void destroy(struct control *control)
 {
 	struct agentd *agentd = control->agentd;
@@ -102,7 +102,7 @@ static void destroy(struct control *control)
 	control_free(control);
 }
 
-/* False: the control was freed. */
+/* Returns false if the control was freed. */
 static bool act(struct control *control, enum action action)
 {
 	switch (action) {
@@ -155,7 +155,7 @@ bool control_event(struct control *control, enum event event, const char *reason
 					 .epoch = (uint64_t)fact->epoch };
 
 	deferred_schedule(agentd->changed);
-	/* A start that a deploy requests is no restart. */
+	/* A start that a deploy requests does not count as a restart. */
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
 		free(steal(fact->started));
 	if (move.next != state) {
@@ -202,12 +202,12 @@ bool control_verdict(struct control *control, enum event event, const char *reas
 {
 	if (control->verdict != EVENT_COUNT)
 		return true;
-	/* No traffic meanwhile. */
+	/* Take the instance out of traffic while its output is fetched. */
 	if (control->fact->state == INSTANCE_READY && !control_event(control, EVENT_DIED, reason))
 		return false;
 	if (control->request || !control->container || !control->agentd->engine->up)
 		return control_event(control, event, reason);
-	/* What has ended does not become ready meanwhile. */
+	/* An exited instance must not become ready in the meantime. */
 	prober_free(steal(control->prober));
 	control->verdict = event;
 	control->verdict_reason = xstrdup(reason);
@@ -215,8 +215,8 @@ bool control_verdict(struct control *control, enum event event, const char *reas
 	return true;
 }
 
-/* The engine restarts it where its policy could be set; otherwise it is found dead when this timer
- * ends, and agentd starts it. */
+/* Inspects the container after the restart delay. Unless the engine has a restart policy for it,
+ * agentd then starts it. */
 static void on_restart(void *userdata)
 {
 	struct control *control = userdata;
@@ -304,10 +304,9 @@ bool control_died(struct control *control, int64_t exit_code)
 	return control_event(control, EVENT_DIED, reason);
 }
 
-/* Counts each restart of its process once, whoever restarted it. The engine's own count misses
- * those by agentd, and begins again with each start that somebody requests. True: it was restarted
- * since an inspection last found it running, which may have been that of an earlier process of
- * agentd. */
+/* Counts each restart of the process once, whoever caused it. The engine's own count omits restarts
+ * by agentd and is reset by every explicit start. Returns true if the process was restarted since
+ * this or an earlier agentd process last saw it running. */
 static bool count_restarts(struct control *control, const struct container_seen *seen)
 {
 	struct instance *fact = control->fact;
@@ -326,7 +325,8 @@ static bool count_restarts(struct control *control, const struct container_seen 
 	return restarted;
 }
 
-/* True: its process was restarted since it was last inspected. */
+/* Updates the fact from an inspection; returns true if the process was restarted since the last
+ * one. */
 static bool take_seen(struct control *control, struct container_seen *seen)
 {
 	struct instance *fact = control->fact, *now = seen->instance;
@@ -337,8 +337,7 @@ static bool take_seen(struct control *control, struct container_seen *seen)
 	/* A failed instance keeps its state. */
 	if (states_is_end((enum instance_state)fact->state))
 		return false;
-	/* A container that does not run has no address: the last one is kept until it gets another.
-	 */
+	/* A stopped container has no address; the fact keeps the last one. */
 	if (now->address && !streq(fact->address, now->address)) {
 		free(fact->address);
 		fact->address = steal(now->address);
@@ -372,7 +371,7 @@ static bool apply_running(struct control *control, const struct container_seen *
 	if (state == INSTANCE_PULLING || state == INSTANCE_CREATED)
 		return control_event(control, EVENT_STARTED, NULL);
 	if (again)
-		return control_event(control, EVENT_RESTARTED, "its process was started again");
+		return control_event(control, EVENT_RESTARTED, "its process was restarted");
 	if (!control->prober &&
 	    (state == INSTANCE_STARTING || state == INSTANCE_READY || state == INSTANCE_UNREADY))
 		begin_probe(control);
@@ -381,13 +380,12 @@ static bool apply_running(struct control *control, const struct container_seen *
 	return true;
 }
 
-/* An engine does not restart a container that was stopped from outside, whatever its restart policy
- * is. */
+/* The engine never restarts a container that was stopped externally, regardless of its restart
+ * policy. */
 static bool left_ended(struct control *control, int64_t exit_code)
 {
 	_cleanup_free_ char *ended = exit_text(control, exit_code);
-	_cleanup_free_ char *reason =
-		xasprintf("%s, and the engine does not start it again", ended);
+	_cleanup_free_ char *reason = xasprintf("%s, and the engine does not restart it", ended);
 
 	return control_event(control, EVENT_ENDED, reason);
 }
@@ -407,15 +405,15 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 	return control_died(control, seen->instance->exit_code);
 }
 
-/* Only an instance that was ready once is restarted: by the engine, or by agentd where the engine
- * has no policy for it. */
+/* Automatic restarts, by the engine or by agentd, are enabled only for an instance that has been
+ * ready. */
 static bool was_ready(const struct control *control, const struct container_seen *seen)
 {
 	return seen->engine_restarts ||
 	       records_restart(control->agentd->records, control->fact->id);
 }
 
-/* A failed instance runs again: an operator or a restarted dockerd has started it. */
+/* Makes a failed instance unready if an operator or a restarted dockerd has started it again. */
 static void mark_restarted(struct control *control, const struct container_seen *seen)
 {
 	if (control->fact->state != INSTANCE_FAILED || !seen->running ||
@@ -425,7 +423,7 @@ static void mark_restarted(struct control *control, const struct container_seen 
 		    "it was started from outside", NULL);
 }
 
-/* False: the control was freed. */
+/* Returns false if the control was freed. */
 static bool apply_inspection(struct control *control, struct container_seen *seen)
 {
 	bool restarted;
@@ -433,13 +431,13 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	control->ended = !seen->running && !seen->restarting;
 	mark_restarted(control, seen);
 	restarted = take_seen(control, seen);
-	/* An earlier process of agentd could not store that it was ready. The instance does not
-	 * fail for being slow or restarted now. */
+	/* The previous agentd process did not manage to store the state `ready`. Mark the instance
+	 * unready, so that a slow probe or a restart does not make it fail. */
 	if (!control->started_at && was_ready(control, seen) &&
 	    control->fact->state == INSTANCE_STARTING)
 		facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY,
 			    "it was ready before agentd was restarted", NULL);
-	/* dockerd starts a container with policy `always` when it starts itself. */
+	/* At its own startup, dockerd starts every container with the policy `always`. */
 	if (seen->running && control->fact->state == INSTANCE_STOPPED && !control->start_wanted) {
 		control->want = MAX2(control->want, WANT_STOP);
 		return control_event(control, EVENT_RESTARTED, "it was started from outside");
@@ -546,14 +544,14 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	/* An instance that is being removed is not resumed. */
 	if (event == EVENT_RESUME && control->want == WANT_REMOVE)
 		return true;
-	/* A deploy removes its own instances only when it has failed. */
+	/* A deploy removes its own instances only if the deploy has failed. */
 	if (event == EVENT_REMOVE &&
 	    (streq(subscriber, control->fact->deploy) || control->fact->state == INSTANCE_FAILED))
 		control->keep_output = true;
 	control->want = want_after(control->want, event);
 	if (control->want != WANT_RUN)
 		control->start_wanted = false;
-	/* Also when it is stopped or removed, the process of a failed instance has to end. */
+	/* Only a resume cancels the pending stop of a failed instance's process. */
 	if (event == EVENT_RESUME)
 		control->halt_wanted = false;
 	if (grace_ms >= 0)

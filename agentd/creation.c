@@ -1,5 +1,5 @@
-/* Creation: what the engine is given to make a container, of an instance or a pre_deploy command.
- */
+/* Creation: prepares the files and the request body for the container of an instance or a
+ * pre_deploy command. */
 #include "agentd/agentd.h"
 
 json_t *creation_body(const struct agentd *agentd, const struct creation *what,

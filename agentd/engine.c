@@ -3,17 +3,17 @@
 
 #define UNIX_SCHEME "unix://"
 #define MESSAGE_MAX 400
-#define EVENT_MAX_BYTES (1024 * 1024) /* one event is one line */
+#define EVENT_MAX_BYTES (1024 * 1024) /* limit of one event line */
 
 struct engine_request {
-	TAILQ_ENTRY(engine_request) link; /* of those that could not be started */
+	TAILQ_ENTRY(engine_request) link; /* in engine->unsent */
 	struct engine *engine;
-	struct http_request *http; /* NULL: it could not be started */
-	engine_fn fn;		   /* of a gathered answer */
-	http_body_fn on_body;	   /* of a streamed one … */
-	http_done_fn done;	   /* … and its end */
+	struct http_request *http; /* NULL: the request could not be sent */
+	engine_fn fn;		   /* callback for a buffered answer */
+	http_body_fn on_body;	   /* callback for each chunk of a streamed answer */
+	http_done_fn done;	   /* callback for the end of a streamed answer */
 	void *userdata;
-	bool creates; /* counted as making */
+	bool creates; /* counted in engine->creating */
 };
 
 static void ask_version(void *userdata);
@@ -72,7 +72,7 @@ char *engine_disk_message(const struct engine *engine, char *message)
 		engine->root ? engine->root : engine->socket, text);
 }
 
-/* The engine's `message`, else the status. Bounded, one line. */
+/* Returns the engine's error message, or else the HTTP status, as one line of limited length. */
 static char *message_of(const struct engine *engine, const struct http_answer *answer,
 			const json_t *json)
 {
@@ -108,8 +108,8 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	if (http->status)
 		engine->unanswered_polls = 0;
 	free(request);
-	/* The callback runs first, so that its owner keeps its state and continues when the engine
-	 * is reachable again. */
+	/* Call back before marking the engine as lost, so that the request's owner can save its
+	 * state for the reconnection. */
 	fn(&answer, data);
 	if (answer.error < 0 && answer.error != -EFBIG && engine->up)
 		engine_lost(engine, message);
@@ -121,7 +121,7 @@ static enum http_flow on_stream_body(int status, const char *data, size_t size, 
 {
 	struct engine_request *request = userdata;
 
-	/* The callback may cancel it. */
+	/* The callback may cancel the request. */
 	return request->on_body(status, data, size, request->userdata);
 }
 
@@ -135,7 +135,8 @@ static void on_stream_end(const struct http_answer *answer, void *userdata)
 	done(answer, data);
 }
 
-/* A request that could not be started is answered like a refusal: the engine may be reachable. */
+/* Fails a request that could not be sent with an HTTP error, because the engine may well be
+ * reachable. */
 static void on_unsent(void *userdata)
 {
 	static const struct http_answer refusal = {
@@ -147,7 +148,7 @@ static void on_unsent(void *userdata)
 	struct engine *engine = userdata;
 	struct engine_request *request = TAILQ_FIRST(&engine->unsent);
 
-	/* A callback may cancel others. */
+	/* Handle one request at a time, because its callback may cancel others. */
 	if (request) {
 		TAILQ_REMOVE(&engine->unsent, request, link);
 		if (!TAILQ_EMPTY(&engine->unsent))
@@ -165,7 +166,7 @@ static bool creates(const char *path)
 	       str_starts(path, "/libpod/networks/create");
 }
 
-/* `options` has the time-out and the callbacks; method, path and body are filled in here. */
+/* The caller sets the timeout and the callbacks in `options`; this function fills in the rest. */
 static void start_request(struct engine_request *request, const char *method, const char *path,
 			  const json_t *body, struct http_options *options)
 {
@@ -273,7 +274,7 @@ static void on_detached(const struct engine_answer *answer, void *userdata)
 	_cleanup_free_ char *what = userdata;
 
 	if (!engine_ok(answer) && answer->status != 404 && answer->status != 409)
-		log_warning("the container engine refuses %s: %s", what, answer->message);
+		log_warning("cannot complete engine request %s: %s", what, answer->message);
 }
 
 void engine_ask_detached(struct engine *engine, const char *method, const char *path, uint64_t usec)
@@ -297,10 +298,9 @@ void engine_lost(struct engine *engine, const char *why)
 	timer_arm(engine->timer, ENGINE_RETRY_USEC);
 	if (!changed)
 		return;
-	log_warning(
-		"cannot reach the container engine at %s: %s; containers keep running, retrying "
-		"until it answers",
-		engine->socket, error);
+	log_warning("cannot reach the container engine at %s: %s; retrying until it answers, while "
+		    "containers keep running",
+		    engine->socket, error);
 	engine->ops->down(engine->agentd);
 }
 
@@ -329,10 +329,10 @@ static void on_events_end(const struct http_answer *answer, void *userdata)
 	struct engine *engine = userdata;
 
 	engine->events = NULL;
-	engine_lost(engine, answer->error < 0 ? answer->text : "its stream of events ended");
+	engine_lost(engine, answer->error < 0 ? answer->text : "its event stream ended");
 }
 
-/* Since one second ago: an event between the connection and the first list may be delivered twice
+/* Requests events from one second ago, so that an event just before the first list may be repeated
  * but is not lost. */
 static void follow_events(struct engine *engine)
 {
@@ -352,7 +352,7 @@ static void set_up(struct engine *engine)
 	if (engine->tried)
 		log_notice("container engine reachable again at %s", engine->socket);
 	else
-		log_info("container engine %s at %s", engine->version, engine->socket);
+		log_info("container engine %s reachable at %s", engine->version, engine->socket);
 	engine->up = true;
 	engine->tried = true;
 	free(steal(engine->error));
@@ -397,7 +397,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->cpus = json_integer_value(json_object_get(answer->json, "NCPU"));
 	engine->limits_memory = json_is_true(json_object_get(answer->json, "MemoryLimit"));
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
-	/* Podman reports PidsLimit with every cgroup2, also with one that has no controllers. */
+	/* Podman reports PidsLimit on every cgroup2 hierarchy, even one without controllers. */
 	if (engine->podman && engine->limits_pids && !engine->limits_memory)
 		engine_ask(engine, "GET", "/libpod/info", NULL, ENGINE_INFO_USEC, on_controllers,
 			   engine, &engine->info);

@@ -1,34 +1,35 @@
-/* Facts: the states of this machine's instances, one list per namespace. Each list is one entry in
- * PLOYZ_FACTS, written by compare-and-set: another writer there is another machine with this id. */
+/* Facts: publishes the states of this machine's instances in PLOYZ_FACTS, one entry per namespace.
+ * Entries are written by compare-and-set, so a foreign entry reveals another machine with the same
+ * id. */
 #include "agentd/agentd.h"
 
 /* A change of state, reported to a deploy's progress once it is acknowledged. */
 struct report {
-	uint64_t version; /* of the namespace's list that holds it */
+	uint64_t version; /* the list version that contains the change */
 	char *subscriber;
 	struct progress progress;
 };
 
-/* A namespace's list: all changes of a turn of the loop go out in one entry. */
+/* The instances of one namespace. All changes of a loop iteration are written as one entry. */
 struct fact_list {
 	struct facts *facts;
 	char *ns;
 	struct instance **instances;
 	size_t n_instances;
-	uint64_t version;   /* raised by each change */
-	struct map touched; /* instance → version of its own last change, as a number; absent: an
-			       earlier process's */
-	uint64_t sent;	    /* version that is on its way, or was last */
-	uint64_t acked;	    /* version that is stored */
-	uint64_t sequence;  /* of the subject's last entry, as far as it is known */
-	char *stored;	    /* the instances in it, encoded; NULL: not known */
-	char *sending;	    /* those on their way */
-	char *nonce;	    /* of that write */
+	uint64_t version; /* incremented by each change */
+	/* Instance id → version of its last change; absent if unchanged since loading. */
+	struct map touched;
+	uint64_t sent;	   /* version of the pending or last write */
+	uint64_t acked;	   /* last version that the store acknowledged */
+	uint64_t sequence; /* last known sequence of the subject */
+	char *stored;	   /* encoded content of that entry; NULL: unknown */
+	char *sending;	   /* encoded content of the pending write */
+	char *nonce;	   /* nonce of the pending write */
 	struct cas *cas;
-	struct bus_request *read; /* of the entry that the write did not expect */
-	bool failing;		  /* its last write failed: its facts are not stored yet */
-	struct failure refused;	  /* set: they are larger than an entry may be */
-	bool cloned;		  /* another machine writes it: this one does not any more */
+	struct bus_request *read; /* reads the last entry after a conflict */
+	bool failing;		  /* the last write failed */
+	struct failure refused;	  /* set if the entry exceeds the size limit */
+	bool cloned;		  /* another machine writes this subject, so writing has stopped */
 	struct report *reports;
 	size_t n_reports;
 };
@@ -38,14 +39,14 @@ struct facts {
 	const struct facts_ops *ops;
 	struct map lists; /* ns → struct fact_list */
 	struct deferred *flush;
-	struct timer *gather; /* until what can wait is sent */
+	struct timer *gather; /* batches changes that are not urgent */
 	struct timer *retry;
-	struct stream_follow *follow; /* while an earlier process's facts are read */
+	struct stream_follow *follow; /* reads the previous process's facts */
 	bool loaded;
-	int64_t generation;	/* of the store, as a head last showed it; 0: none did */
-	bool failing;		/* it was logged that the store refuses them */
-	struct failure refused; /* set: why it takes none, such as a full disk */
-	struct failure cloned;	/* set: another machine has this one's id */
+	int64_t generation;	/* the store's generation in the last head; 0: unknown */
+	bool failing;		/* the current store error has been logged */
+	struct failure refused; /* set if the store refuses all facts, as with a full disk */
+	struct failure cloned;	/* set if another machine has the same id */
 };
 
 static void flush(void *userdata);
@@ -146,7 +147,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	list->sequence = entry->sequence;
 	if (codec_parse(&instances_schema, entry->data, entry->size, CODEC_LENIENT,
 			(void **)&instances, &failure) < 0) {
-		/* Only this machine writes it. */
+		/* Only this machine writes the subject, so the entry can be overwritten. */
 		log_warning("cannot decode entry %llu on %s: %s%s%s; the next change replaces it",
 			    (unsigned long long)entry->sequence, entry->subject,
 			    failure.path ? failure.path : "", failure.path ? ": " : "",
@@ -230,10 +231,10 @@ void facts_touch(struct facts *facts, const struct instance *instance)
 	facts->ops->changed(facts->agentd);
 	list->version++;
 	map_put(&list->touched, instance->id, (void *)(uintptr_t)list->version);
-	/* An instance that is not ready gets no traffic, so its fact can wait: while it is created
-	 * for the other instances of its deploy, while it starts for its first probe. A pre_deploy
-	 * command resolves names as soon as it runs, and the resolver identifies it by the address
-	 * in its fact. */
+	/* An instance gets no traffic before it is ready, so its fact can be batched with those of
+	 * the deploy's other instances, or with the result of its first probe. A pre_deploy command
+	 * cannot wait: it resolves names at once, and the resolver identifies it by the address in
+	 * its fact. */
 	if (instance->slot == INSTANCE_RUN_SLOT)
 		deferred_schedule(facts->flush);
 	else if (instance->state == INSTANCE_PULLING || instance->state == INSTANCE_CREATED)
@@ -269,11 +270,11 @@ void facts_state(struct facts *facts, struct instance *instance, enum instance_s
 	report->progress.slot = instance->slot;
 	report->progress.instance = xstrdup(instance->id);
 	report->progress.state = xstrdup(instance_state_names[state]);
-	/* `reason` may have been the instance's own, which was freed above. */
+	/* `reason` may point to the old instance->reason, which was freed above. */
 	report->progress.message = xstrdup(instance->reason);
 }
 
-/* array_add counts on zeroes behind the last element. */
+/* Truncates the list. array_add requires zeroed memory after the last element. */
 static void keep(struct fact_list *list, size_t kept)
 {
 	if (kept == list->n_instances)
@@ -281,7 +282,7 @@ static void keep(struct fact_list *list, size_t kept)
 	memset(list->instances + kept, 0, (list->n_instances - kept) * sizeof(*list->instances));
 	list->n_instances = kept;
 	list->version++;
-	/* What is left may be small enough. */
+	/* The shorter list may fit into an entry. */
 	failure_clear(&list->refused);
 	list->facts->ops->changed(list->facts->agentd);
 	deferred_schedule(list->facts->flush);
@@ -326,7 +327,8 @@ uint64_t facts_sequence(const struct facts *facts, const struct instance *instan
 {
 	const struct fact_list *list = map_get(&facts->lists, instance->ns);
 
-	/* Its own last change counts: another instance's may still be on its way. */
+	/* Only this instance's last change matters; changes of other instances may still be
+	 * pending. */
 	return list && (uintptr_t)map_get(&list->touched, instance->id) <= list->acked
 		       ? list->sequence
 		       : 0;
@@ -375,8 +377,8 @@ const struct failure *facts_refused(const struct facts *facts, const char *ns)
 
 /* --- writing */
 
-/* A refusal is remembered only while a write is outstanding; afterwards it would refuse every start
- * although nothing asks the store again. */
+/* A refusal is remembered only while a write is outstanding. Otherwise it would block every start,
+ * and no later write would clear it. */
 static void forget_refusal(struct facts *facts)
 {
 	if (!facts->failing)
@@ -416,13 +418,14 @@ static void acknowledged(struct fact_list *list, uint64_t sequence)
 		deferred_schedule(facts->flush);
 }
 
-/* The next attempt sends the facts of that time. */
+/* Records a failed write; the next attempt sends the facts as they are then. */
 static void failed(struct fact_list *list, const struct failure *failure)
 {
 	struct facts *facts = list->facts;
 
 	list->failing = true;
-	/* This concerns no other namespace, and is not repeated until the facts change. */
+	/* An oversized entry affects only this namespace, and is not retried until its facts
+	 * change. */
 	if (failure->code == FAILURE_TOO_LARGE) {
 		failure_copy(&list->refused, failure);
 	} else {
@@ -438,8 +441,8 @@ static void failed(struct fact_list *list, const struct failure *failure)
 		    failure->message);
 }
 
-/* Two machines that report as one: each answers the other's commands. Nothing is overwritten, and
- * nothing is started, until an operator has given one of them another id. */
+/* Two machines with the same id would execute each other's commands. agentd overwrites nothing and
+ * starts nothing until an operator has changed one of the ids. */
 static void cloned(struct fact_list *list, uint64_t sequence)
 {
 	struct facts *facts = list->facts;
@@ -451,8 +454,8 @@ static void cloned(struct fact_list *list, uint64_t sequence)
 		    "namespace %s (entry %llu of %s)",
 		    facts->agentd->config->daemon.machine, list->ns, (unsigned long long)sequence,
 		    STREAM_FACTS);
-	log_write(LOG_CRIT, NULL, "%s; %s; nothing is started", facts->cloned.message,
-		  facts->cloned.hint);
+	log_write(LOG_CRIT, NULL, "%s; %s; no instance is started until then",
+		  facts->cloned.message, facts->cloned.hint);
 }
 
 /* The last entry of the subject decides the outcome of a write and the sequence that the next one
@@ -470,7 +473,7 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 		failed(list, failure);
 		return;
 	}
-	/* An entry that cannot be decoded is not this machine's. */
+	/* An entry that cannot be decoded counts as another machine's. */
 	if (entry)
 		codec_parse(&instances_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&instances, NULL);
@@ -569,7 +572,7 @@ static void send_list(struct fact_list *list)
 	free(list->sending);
 	list->sending = json_text(json);
 	list->sent = list->version;
-	/* Back to what is stored: nothing is appended when nothing has changed. */
+	/* Skip the append if the content equals the stored entry. */
 	if (streq(list->sending, list->stored)) {
 		list->acked = list->sent;
 		withdraw(list);
@@ -598,7 +601,7 @@ static void flush(void *userdata)
 {
 	struct facts *facts = userdata;
 
-	/* Nothing is written before the facts of an earlier process were read. */
+	/* Nothing is written until the previous process's facts have been read. */
 	if (!facts->loaded)
 		return;
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));) {
@@ -609,7 +612,7 @@ static void flush(void *userdata)
 	}
 }
 
-/* What the list's entry holds is unknown. */
+/* Forces a new write, because the stored content is unknown. */
 static void send_again(struct fact_list *list)
 {
 	free(steal(list->stored));
@@ -625,7 +628,7 @@ void facts_generation(struct facts *facts, int64_t generation)
 	facts->generation = MAX2(facts->generation, generation);
 	if (!raised)
 		return;
-	log_notice("the store is of generation %lld now; sending this machine's facts again",
+	log_notice("the store's generation is now %lld; sending this machine's facts again",
 		   (long long)generation);
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));)
 		send_again(i->value);

@@ -1,5 +1,5 @@
-/* Filter events: what the kernel's packet filter reports: packets that our rules have refused, and
- * tables of ours that another process has removed. */
+/* Filter events: receives the kernel's notifications about refused packets and about changes to
+ * agentd's tables by other processes. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>
@@ -10,14 +10,14 @@
 #include <linux/netfilter/nfnetlink_log.h>
 
 #define RECEIVE_BYTES 65536
-#define COPY_BYTES 128	      /* of each packet: its headers */
-#define QUEUE_BYTES (8 << 20) /* one message for each rule and element of a transaction */
+#define COPY_BYTES 128	      /* bytes copied per packet; enough for its headers */
+#define QUEUE_BYTES (8 << 20) /* a transaction sends one message per rule and element */
 
 struct filter_events {
 	struct mnl_socket *tables, *packets;
 	sd_event_source *tables_source, *packets_source;
 	char *table;
-	unsigned gone; /* families whose table was removed and not made again */
+	unsigned gone; /* bit mask of families whose table was removed and not recreated */
 	bool forward;  /* a chain of the engine's filter has changed */
 	struct filter_events_ops ops;
 	void *userdata;
@@ -25,7 +25,8 @@ struct filter_events {
 
 /* --- tables */
 
-/* Of iptables' table `filter`: a chain was created, or a rule was removed from it. */
+/* Whether the message reports that a forwarding chain of iptables' table `filter` was created or
+ * lost a rule. */
 static bool is_forward(const struct nlmsghdr *header)
 {
 	const struct nfgenmsg *message = mnl_nlmsg_get_payload(header);
@@ -48,7 +49,8 @@ static bool is_forward(const struct nlmsghdr *header)
 	return streq(table, "filter") && forward_is_chain(chain);
 }
 
-_Static_assert((int)NFTA_RULE_TABLE == (int)NFTA_TABLE_NAME, "one attribute names the table");
+_Static_assert((int)NFTA_RULE_TABLE == (int)NFTA_TABLE_NAME,
+	       "rules and tables must use the same attribute for the table name");
 
 /* A table that has lost a rule counts as removed. */
 static int on_table(const struct nlmsghdr *header, void *userdata)
@@ -73,7 +75,8 @@ static int on_table(const struct nlmsghdr *header, void *userdata)
 	return MNL_CB_OK;
 }
 
-/* Our own transaction removes each table and makes it again: both messages are here at once. */
+/* agentd's own transaction deletes and recreates each table. Both messages arrive together, so they
+ * cancel out. */
 static int on_tables(_unused_ sd_event_source *source, int fd, _unused_ uint32_t revents,
 		     void *userdata)
 {
@@ -146,7 +149,7 @@ static struct nlmsghdr *configure(void *buffer, unsigned group)
 	return header;
 }
 
-/* Binds the group, then has the headers of each packet copied. */
+/* Binds the nflog group, and requests a copy of each packet's headers. */
 static int bind_group(const struct mnl_socket *socket, unsigned group)
 {
 	const struct nfulnl_msg_config_cmd bind = { .command = NFULNL_CFG_CMD_BIND };
@@ -165,7 +168,7 @@ static int bind_group(const struct mnl_socket *socket, unsigned group)
 	return netlink_ask(socket, header, NULL, NULL);
 }
 
-/* --- both */
+/* --- sockets */
 
 static int listen_to(sd_event *loop, unsigned groups, sd_event_io_handler_t fn,
 		     struct filter_events *events, struct mnl_socket **ret,

@@ -42,7 +42,7 @@ static const json_t *find_rule(const json_t *list, const char *comment)
 	return NULL;
 }
 
-/* iptables must be able to read the rule: it has nothing that iptables does not know. */
+/* The rule uses only features that iptables can parse. */
 static void add_rule(struct strbuf *commands, const json_t *list, const char *chain,
 		     const char *from, const char *to)
 {
@@ -78,7 +78,7 @@ char *forward_commands(const json_t *list, const char *chain, const char *bridge
 	return commands.size ? strbuf_steal(&commands) : NULL;
 }
 
-/* --- */
+/* --- changes in the kernel */
 
 /* NULL: the chain does not exist. */
 static json_t *list_chain(struct nft_ctx *nft, const char *chain)
@@ -99,8 +99,8 @@ static int change(struct nft_ctx *nft, const char *chain, const json_t *list, co
 		return 0;
 	if (nft_run_cmd_from_buffer(nft, commands) == 0) {
 		if (permit)
-			log_info("packets between %s and %s are accepted in the chain %s", bridge,
-				 mesh, chain);
+			log_info("added rules that accept packets between %s and %s to chain %s",
+				 bridge, mesh, chain);
 		return 0;
 	}
 	log_warning("cannot change the chain %s of the table " TABLE ": %s; retrying in 1 s", chain,

@@ -1,5 +1,5 @@
-/* Filter links: the ports of the containers' bridge and the MAC address behind each, and the device
- * of the mesh, from rtnetlink. */
+/* Filter links: uses rtnetlink to track the ports of the containers' bridge, the MAC address behind
+ * each port, and the mesh device. */
 #include "agentd/agentd.h"
 
 #include <libmnl/libmnl.h>
@@ -8,23 +8,23 @@
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 
-#define RECEIVE_BYTES 32768 /* a link with all of its attributes */
+#define RECEIVE_BYTES 32768 /* enough for a link with all of its attributes */
 #define MAC_BYTES 6
 #define TEXT_BYTES 18
 
 struct link_port {
 	int index;
-	char mac[TEXT_BYTES]; /* of the other end; empty: not known */
+	char mac[TEXT_BYTES]; /* MAC address of the veth peer; empty: unknown */
 };
 
 struct filter_links {
 	struct mnl_socket *events, *requests;
 	sd_event_source *source;
-	char *name; /* of the bridge */
+	char *name; /* name of the bridge */
 	struct link_port bridge;
 	struct map ports; /* index as text → struct link_port */
-	char *mesh;	  /* name of the device that leads to other machines; NULL: none */
-	int mesh_index;	  /* 0: it does not exist */
+	char *mesh;	  /* name of the mesh device; NULL: there is no mesh */
+	int mesh_index;	  /* 0: the mesh device does not exist */
 	int mesh_mtu;
 	bool changed;
 	void (*fn)(void *userdata);
@@ -33,7 +33,7 @@ struct filter_links {
 
 struct link_message {
 	int index, master, peer;
-	int netns; /* id of the other end's; -1: this one */
+	int netns; /* network namespace id of the peer; -1: the same namespace */
 	int mtu;
 	const char *name;
 	const unsigned char *mac;
@@ -76,7 +76,7 @@ static void read_link(const struct nlmsghdr *header, struct link_message *ret)
 	}
 }
 
-/* --- requests: the kernel answers at once */
+/* --- synchronous requests */
 
 static struct nlmsghdr *request(void *buffer, uint16_t type, uint16_t flags, int index)
 {
@@ -150,8 +150,8 @@ static void take_bridge(struct filter_links *links, const struct link_message *l
 		mac_text(link->mac, now.mac);
 	if (now.index == links->bridge.index && streq(now.mac, links->bridge.mac))
 		return;
-	/* Only once per bridge: the event may be outdated, and writing its address back causes
-	 * another event. Two different addresses would then alternate without end. */
+	/* Configure each bridge only once: the event may be outdated, and writing its address back
+	 * causes another event. Two different addresses would then alternate without end. */
 	if (now.index && now.index != links->bridge.index)
 		configure(links, link);
 	links->bridge = now;
@@ -200,7 +200,7 @@ static int on_link(const struct nlmsghdr *header, void *userdata)
 	if (header->nlmsg_type != RTM_NEWLINK && header->nlmsg_type != RTM_DELLINK)
 		return MNL_CB_OK;
 	read_link(header, &link);
-	/* The bridge reports a port that leaves it in a message of another family. */
+	/* Ignore the AF_BRIDGE message that the kernel also sends when a port leaves the bridge. */
 	if (((const struct ifinfomsg *)mnl_nlmsg_get_payload(header))->ifi_family != AF_UNSPEC)
 		return MNL_CB_OK;
 	if (streq(link.name, links->name))
@@ -231,7 +231,7 @@ static int on_events(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	ssize_t size;
 
 	while ((size = recv(fd, buffer, RECEIVE_BYTES, MSG_DONTWAIT)) > 0)
-		/* EINTR: links have changed while the list was made. */
+		/* EINTR: links changed during the dump. */
 		if (mnl_cb_run(buffer, (size_t)size, 0, 0, on_link, links) < 0)
 			lost = lost || errno == EINTR;
 	if (lost || (size < 0 && errno == ENOBUFS))

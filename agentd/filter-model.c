@@ -1,5 +1,5 @@
-/* Filter model: gathers what the packet filter's tables follow from: this machine's instances and
- * pre_deploy commands, those of other machines, the committed heads and the configuration. */
+/* Filter model: collects the input for the packet filter's tables: local instances and pre_deploy
+ * commands, other machines' containers, the committed heads, and the configuration. */
 #include "agentd/agentd.h"
 
 #define RESOLVER_PORT 53
@@ -15,9 +15,9 @@ struct gathered {
 	size_t n_ports;
 	struct filter_link *links;
 	size_t n_links;
-	struct map addresses; /* those that are added: a transaction with one twice would fail */
+	struct map addresses; /* addresses added so far; a duplicate would fail the transaction */
 	struct map macs;      /* MAC address → address of a local container, borrowed */
-	const char *bridge;   /* its address */
+	const char *bridge;   /* the bridge's address */
 	const struct filter_view *view;
 };
 
@@ -52,8 +52,8 @@ static void add_local(const char *ns, const char *service, const char *address, 
 	add_container(all, (struct filter_container){ ns, service, address, true });
 }
 
-/* This machine's own containers are known sooner than they are stored. Another machine cannot claim
- * them, or those of a third one, for a namespace. */
+/* Local containers come from agentd's own state, which is newer than the store. A machine's entry
+ * counts only for addresses in that machine's own subnet. */
 static bool is_remote(const struct gathered *all, const struct filter_entry *entry,
 		      const struct filter_seen *item, const char *machine)
 {
@@ -78,7 +78,7 @@ static void add_entry(const struct filter_entry *entry, const char *machine, str
 
 /* --- ports of the machine */
 
-/* Before its start, an instance does not have its port yet: another process may have it. */
+/* An instance does not own its host ports before it starts; another process may be using them. */
 static bool has_ports(const struct instance *fact)
 {
 	return fact->state == INSTANCE_STARTING || fact->state == INSTANCE_READY ||
@@ -96,7 +96,8 @@ static void add_published(const struct agentd *agentd, const struct control *con
 		const char *address =
 			publish->address ? publish->address : agentd->config->publish_address;
 
-		/* No container reaches the machine's loopback, and none has IPv6. */
+		/* Containers can reach neither the machine's loopback addresses nor IPv6
+		 * addresses. */
 		if (!port || !instance_address_valid(address) || str_starts(address, "127."))
 			continue;
 		*array_add(all->publishes, all->n_publishes) = (struct filter_publish){
@@ -159,7 +160,7 @@ static void add_link(int index, const char *mac, void *userdata)
 
 /* --- networks */
 
-/* Machines claim their subnets out of a /16, and mostly out of the same one. */
+/* Machines take their subnets from a /16, usually the same one. */
 static void add_pool(struct map *pools, const char *subnet)
 {
 	_cleanup_free_ char *address = subnet ? network_bridge_address(subnet) : NULL, *pool = NULL;

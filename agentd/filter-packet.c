@@ -6,7 +6,7 @@
 #include <netinet/ip.h>
 #include <netinet/ip6.h>
 
-#define PORT_BYTES 4 /* source and destination begin each TCP and UDP header */
+#define PORT_BYTES 4 /* TCP and UDP headers begin with the source and destination ports */
 
 static void take_port(const unsigned char *transport, size_t size, struct filter_packet *ret)
 {
@@ -103,7 +103,7 @@ char *filter_packet_refusal(const struct filter_packet *packet, const char *prot
 	static const struct {
 		const char *protection, *reason;
 	} reasons[] = {
-		{ FILTER_SOURCE, "the source address is not the container's" },
+		{ FILTER_SOURCE, "the source address does not belong to the container" },
 		{ FILTER_LOOPBACK,
 		  "containers cannot connect to the machine's loopback addresses" },
 		{ FILTER_MACHINE, "containers may not connect to this port of the machine; the "

@@ -1,22 +1,23 @@
-/* Filter rules (pure): the nftables tables that follow from the containers of all machines and from
- * who may connect to whom.
+/* Filter rules (pure): generates the nftables tables from the containers of all machines and their
+ * access rules.
  *
- * Containers on the bridge see each other's frames, so the bridge is filtered first. It checks that
- * a packet has its container's own addresses, and passes it on if the other container is of the
- * same namespace. Every other packet goes to the machine, whose filter knows connections, can
- * refuse them with an answer, and sees packets of other machines too. This needs neither
- * br_netfilter nor connection tracking in the bridge, which not every kernel has.
+ * Containers on a bridge can exchange frames directly, so the bridge table filters first. It checks
+ * that a packet has its container's own source addresses, and accepts it if the destination is in
+ * the same namespace. All other packets are redirected to the host, whose inet table tracks
+ * connections, can reject them with an answer, and also sees packets from other machines. This
+ * needs neither br_netfilter nor bridge connection tracking, which some kernels lack.
  *
- * Both filters look an address up in hash tables, and jump to the chain of its namespace: the cost
- * does not grow with the number of namespaces. */
+ * Both tables look up the source address in a hash table and jump to the chain of its namespace, so
+ * the cost does not grow with the number of namespaces. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
 
-/* The store's routes, which meshd restricts further; meshd itself; the store's leaf links. */
+/* Ports of the store's routes (which meshd restricts further), of meshd, and of the store's leaf
+ * nodes. */
 #define MESH_PORTS "6222, 7421, 7422"
-#define NETWORK_BYTES 3 /* of an address on the bridge that all of this machine's have */
+#define NETWORK_BYTES 3 /* length of the subnet prefix */
 
 bool filter_name_valid(const char *bridge)
 {
@@ -43,7 +44,7 @@ static const struct reach *reach_of(const struct filter_model *model, const char
 	return NULL;
 }
 
-/* --- sets: elements are gathered, since nft refuses an empty list of them */
+/* --- sets: elements are collected first, because nft rejects an empty list */
 
 struct elements {
 	struct strbuf text;
@@ -61,8 +62,8 @@ static void _printf_(2, 3) element(struct elements *elements, const char *format
 	strbuf_printf(&elements->text, "%s%s", elements->count++ ? ", " : "", text);
 }
 
-/* A set or map of these elements, which are cleared. With its size, the kernel chooses a hash table
- * that is faster than one that can grow. */
+/* Writes a set or map, and clears `elements`. Given the size, the kernel chooses a fixed hash
+ * table, which is faster than a resizable one. */
 static void put_set(struct strbuf *rules, const char *kind, const char *name, const char *type,
 		    struct elements *elements)
 {
@@ -75,7 +76,7 @@ static void put_set(struct strbuf *rules, const char *kind, const char *name, co
 	elements->count = 0;
 }
 
-/* --- the namespaces that containers of a namespace may connect to */
+/* --- connections between namespaces */
 
 struct target {
 	const struct filter_container *container;
@@ -118,7 +119,8 @@ static void put_reachable(const struct filter_model *model, const struct targets
 	}
 }
 
-/* The namespace's set and chain. False: it may connect to no local container, and has neither. */
+/* Writes the namespace's set and chain. Returns false, and writes nothing, if the namespace may not
+ * connect to any local container. */
 static bool put_namespace(const struct filter_model *model, const struct targets *targets,
 			  const char *ns, struct strbuf *rules)
 {
@@ -141,7 +143,7 @@ static void put_namespaces(const struct filter_model *model, struct strbuf *rule
 	struct elements sources = { 0 };
 	_cleanup_(targets_clear) struct targets targets = local_targets(model);
 	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
-	_cleanup_(map_clear_keys) struct map chains = MAP_INIT; /* names of namespaces */
+	_cleanup_(map_clear_keys) struct map chains = MAP_INIT;
 
 	for (size_t i = 0; i < model->n_containers; i++) {
 		const struct filter_container *from = &model->containers[i];
@@ -172,8 +174,8 @@ static void put_ports(const struct filter_model *model, struct strbuf *rules)
 	put_set(rules, "set", "ports", "inet_proto . inet_service", &elements);
 }
 
-/* The engine's proxy accepts connections to published ports on the machine and makes another one to
- * the container: the first one is judged like one to the container. */
+/* The engine's proxy accepts a connection to a published port on the host and opens a second one to
+ * the container. The first connection therefore gets the container's access rules. */
 static void put_published(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements anywhere = { 0 }, at = { 0 };
@@ -219,7 +221,7 @@ static void put_open_ports(const struct filter_model *model, struct strbuf *rule
 
 /* --- refusals */
 
-/* Each refusal is reported with the protection's name, at most one a second in the long run. */
+/* Logs refusals with the protection's name, limited to one per second after a burst. */
 static void put_refusal(const struct filter_model *model, struct strbuf *rules, const char *chain,
 			const char *protection, bool reject)
 {
@@ -236,8 +238,8 @@ static void put_refusal(const struct filter_model *model, struct strbuf *rules, 
 
 /* --- the bridge's table */
 
-/* The chain of a local container's namespace. Packets to the same namespace and to the machine take
- * the bridge's way. */
+/* Writes a chain for each local namespace. Packets to the same namespace or to the host are bridged
+ * normally. */
 static void put_neighbours(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements elements = { 0 };
@@ -297,15 +299,15 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 	put_set(rules, "set", "indexes", "iface_index", &indexes);
 }
 
-/* Broadcast and multicast would reach other namespaces: outside of the network, a container sends
- * only to the machine.
+/* Writes the bridge table. Broadcast and multicast would reach other namespaces, so a packet for an
+ * address outside the subnet may be sent only to the host.
  *
- * The hook has the frames of all bridges of the machine, and cannot tell them apart in every
- * kernel: what is not of our network or for its MAC addresses passes.
+ * The hook sees the frames of all bridges on the machine, and some kernels cannot distinguish them.
+ * Frames that involve neither this subnet nor its MAC addresses are therefore accepted.
  *
- * A port whose container is known takes only its addresses. Another one (of a container that the
- * engine has restarted while agentd was away) takes the addresses of every container. ARP goes to
- * the same chains, where a rule for IP does not match it. */
+ * A port with a known container accepts only that container's source addresses. Any other port (for
+ * example, of a container that the engine restarted while agentd was down) accepts the addresses of
+ * every container. ARP packets use the same chains, where IP rules do not match them. */
 static void put_bridge(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
 	_cleanup_free_ char *ours = address_mac(model->address);
@@ -348,8 +350,8 @@ static void put_bridge(const struct filter_model *model, const char *network, st
  * program on it: Alibaba's, Azure's, that of most others, and Oracle's first one. */
 #define METADATA "{ 100.100.100.200, 168.63.129.16, 169.254.0.0/16, 192.0.0.192 }"
 
-/* Connections that are older than the tables: the kernel may take the next packet of either side
- * for their first. Without a SYN nobody opens a connection. */
+/* For a connection that predates the tables, conntrack may treat the next packet from either side
+ * as the first. Accepting non-SYN packets is safe, because they cannot open a connection. */
 #define CONTINUES "ct state established,related accept\n\t\ttcp flags & (syn | ack) != syn accept"
 /* A machine's own packets have the first address of its subnet as their source, and are
  * accepted. */
@@ -376,20 +378,20 @@ static void put_addresses_kept(const struct filter_model *model, const char *net
 static void put_machines(const struct filter_model *model, struct strbuf *rules)
 {
 	put_open_ports(model, rules);
-	strbuf_puts(rules,
-		    "\tchain other-machine {\n"
-		    "\t\t" CONTINUES "\n"
-		    "\t\tmeta l4proto { 1, 58 } accept\n" /* ICMP, ICMPv6: nft has no names here */
-		    "\t\tmeta l4proto . th dport @ports accept\n"
-		    "\t\tmeta l4proto . th dport @open-ports accept\n"
-		    "\t\ttcp dport { " MESH_PORTS ", 32768-65535 } accept\n"
-		    "\t\tgoto refuse-machine\n"
-		    "\t}\n");
+	strbuf_puts(rules, "\tchain other-machine {\n"
+			   "\t\t" CONTINUES "\n"
+			   "\t\tmeta l4proto { 1, 58 } accept\n" /* ICMP and ICMPv6; nft accepts no
+								    names here */
+			   "\t\tmeta l4proto . th dport @ports accept\n"
+			   "\t\tmeta l4proto . th dport @open-ports accept\n"
+			   "\t\ttcp dport { " MESH_PORTS ", 32768-65535 } accept\n"
+			   "\t\tgoto refuse-machine\n"
+			   "\t}\n");
 }
 
 static void put_inet(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
-	/* The links that packets of containers come from. */
+	/* The interfaces on which packets from containers arrive. */
 	_cleanup_free_ char *links =
 		model->mesh ? xasprintf("{ \"%s\", \"%s\" }", model->bridge, model->mesh)
 			    : xasprintf("\"%s\"", model->bridge);
@@ -401,8 +403,8 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 	put_namespaces(model, rules);
 	put_ports(model, rules);
 	put_published(model, rules);
-	/* The network has no IPv6: what comes is for link-local addresses of the machine or of
-	 * other containers. */
+	/* The network has no IPv6, so any IPv6 packet targets a link-local address of the host or
+	 * of another container. */
 	strbuf_printf(rules,
 		      "\tchain source {\n"
 		      "\t\ttype filter hook prerouting priority -300; policy accept;\n"
@@ -412,8 +414,8 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\tip daddr 127.0.0.0/8 goto refuse-loopback\n"
 		      "\t}\n",
 		      model->bridge, network);
-	/* Containers of other machines come through the mesh, where WireGuard has checked their
-	 * addresses; nobody else has such an address. */
+	/* Packets from other machines' containers arrive through the mesh, where WireGuard has
+	 * verified their addresses. On any other interface, such an address is spoofed. */
 	strbuf_printf(rules,
 		      "\tchain connection {\n"
 		      "\t\tiifname != %s ip saddr %s goto refuse-source\n"
@@ -424,8 +426,8 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\tgoto refuse-namespace\n"
 		      "\t}\n",
 		      links, model->pool, links);
-	/* Before the kernel decides to forward a packet to where it came from: it would first
-	 * advise the sender of the direct way, and then be too busy to tell it of the refusal. */
+	/* Filter before routing. Otherwise the kernel first sends an ICMP redirect, which uses up
+	 * its rate limit for the ICMP error that rejects the packet. */
 	strbuf_printf(rules,
 		      "\tchain bridged {\n"
 		      "\t\ttype filter hook prerouting priority -150; policy accept;\n"
@@ -442,9 +444,9 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 	strbuf_puts(rules, "\t}\n");
 	if (model->mesh)
 		put_machines(model, rules);
-	/* The resolver trusts the source address of a question, for which one datagram suffices.
-	 * Other ports stay open to machines whose own network is in the same /16; another cluster
-	 * on this machine has its resolver in the rest of the /16. */
+	/* The resolver trusts the source address of a query, and a single UDP datagram is easy to
+	 * spoof. Other ports stay open to hosts whose own network is in the same /16. Another
+	 * cluster on this machine has its resolver elsewhere in the /16. */
 	strbuf_printf(rules,
 		      "\tchain question {\n"
 		      "\t\tip daddr != %s goto refuse-source\n"
@@ -467,8 +469,8 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		"\t\tiifname != %s iifname != \"lo\" ip saddr %s udp dport 53 goto question\n",
 		links, links, model->pool);
 	if (model->mesh)
-		/* Other machines may connect to instances. Only with an engine without containers
-		 * are their addresses local, so that the packets pass this chain. */
+		/* Other machines may connect to instances. Such packets reach this chain only with
+		 * a simulated engine, whose instances have local addresses. */
 		strbuf_printf(rules,
 			      "\t\tiifname \"%s\" ip daddr %s ip daddr != %s tcp flags syn accept\n"
 			      "\t\tiifname \"%s\" goto other-machine\n",
@@ -492,7 +494,7 @@ char *filter_rules(const struct filter_model *model)
 	struct strbuf rules = STRBUF_INIT;
 
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++) {
-		/* `delete` fails without a table: the first line creates one. */
+		/* `delete` fails if the table does not exist, so the first command creates it. */
 		strbuf_printf(&rules, "table %s %s {\n%s}\ndelete table %s %s\ntable %s %s {\n%s",
 			      families[i], model->bridge, flags, families[i], model->bridge,
 			      families[i], model->bridge, flags);

@@ -1,5 +1,5 @@
-/* Filter view (pure): what the packet filter needs of the log: the containers of all machines, and
- * who may connect to the services. */
+/* Filter view (pure): extracts from the log the containers of all machines and the access rules of
+ * their services. */
 #include "agentd/agentd.h"
 
 static void entry_free(void *p)

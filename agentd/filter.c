@@ -1,12 +1,12 @@
-/* Filter: keeps the packet filter's tables in the kernel as they follow from the log and this
- * machine's containers. They stay when agentd ends. */
+/* Filter: keeps the packet filter's tables in the kernel consistent with the log and this machine's
+ * containers. The tables remain when agentd exits. */
 #include "agentd/agentd.h"
 
 #include <nftables/libnftables.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#define GROUP_BASE 0x5000u /* of netlink; the number of the machine's /24 is added */
+#define GROUP_BASE 0x5000u /* nflog group; the third byte of the machine's subnet is added */
 #define NEEDS "agentd needs CAP_NET_ADMIN, or `isolation = off`"
 
 DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
@@ -21,21 +21,22 @@ struct filter {
 	struct deferred *ready;
 	struct timer *update, *retry, *save, *idle;
 	struct timer *forward; /* NULL: there is no mesh */
-	int mesh_mtu;	       /* 0: its device does not exist yet */
+	int mesh_mtu;	       /* 0: the mesh device does not exist yet */
 	unsigned group;
-	uint64_t refused;  /* packets that were reported */
+	uint64_t refused;  /* number of refused packets that the kernel reported */
 	bool loaded;	   /* the heads and the other machines' containers are known */
-	bool saved_loaded; /* the tables are there as they were last: this process needs no bus */
+	bool saved_loaded; /* the saved tables are in the kernel */
 	bool touched;
-	uint64_t next_usec; /* boot-time clock: the next update begins no earlier */
-	char *rules;	    /* in the kernel; NULL: not known */
+	uint64_t next_usec; /* earliest time of the next update, boot-time clock */
+	char *rules;	    /* the rules in the kernel; NULL: unknown */
 	char *error;	    /* why the tables are not up to date */
 };
 
 /* --- the tables */
 
-/* libnftables needs megabytes for each change. They are kept while changes follow each other, as
- * within a deploy: getting them from the kernel takes far longer than the change. */
+/* libnftables allocates megabytes for each change. The memory is kept between closely spaced
+ * changes, as in a deploy, because getting it from the kernel takes far longer than the change
+ * itself. */
 static bool run(struct filter *filter, const char *commands)
 {
 	daemon_keep_memory(true);
@@ -43,8 +44,8 @@ static bool run(struct filter *filter, const char *commands)
 	return nft_run_cmd_from_buffer(filter->nft, commands) == 0;
 }
 
-/* The context stays, because the kernel removes temporary tables with its socket. libnftables frees
- * what it remembers of the tables after a dry run. */
+/* Releases the memory. The context must stay open, because closing its socket removes temporary
+ * tables; a dry run makes libnftables free its cache. */
 static void on_idle(void *userdata)
 {
 	struct filter *filter = userdata;
@@ -55,14 +56,15 @@ static void on_idle(void *userdata)
 	daemon_keep_memory(false);
 }
 
-/* The first line of what libnftables reports; the rest quotes the rules. Owned by the caller. */
+/* Returns the first line of the libnftables error, without the quoted rules; owned by the
+ * caller. */
 static char *nft_reason(struct nft_ctx *nft)
 {
 	const char *text = nft_ctx_get_error_buffer(nft);
 	const char *error = text ? strstr(text, "Error: ") : NULL;
 
 	if (!error)
-		return xstrdup("the kernel refuses it");
+		return xstrdup("the kernel rejected the rules");
 	error += strlen("Error: ");
 	return xstrndup(error, strcspn(error, "\n"));
 }
@@ -78,7 +80,6 @@ static void set_error(struct filter *filter, char *error)
 	log_error("cannot start containers: %s", error);
 }
 
-/* The tables are there (again). */
 static void on_ready(void *userdata)
 {
 	struct filter *filter = userdata;
@@ -93,7 +94,8 @@ static void install(struct filter *filter, const char *rules)
 
 	if (run(filter, rules)) {
 		if (!filter->rules) {
-			log_info("packet filter: tables inet %s and bridge %s", bridge, bridge);
+			log_info("packet filter installed in tables inet %s and bridge %s", bridge,
+				 bridge);
 			deferred_schedule(filter->ready);
 		}
 		free(filter->rules);
@@ -109,15 +111,15 @@ static void install(struct filter *filter, const char *rules)
 				    bridge, reason));
 }
 
-/* --- the file: after a boot the engine starts containers before agentd runs */
+/* --- the saved tables: after a boot, the engine starts containers before agentd runs */
 
 static char *file_of(const struct agentd_config *config)
 {
 	return xasprintf("%s/filter.nft", config->daemon.state);
 }
 
-/* Links have other numbers after a boot, and the bridge has another MAC address: without it,
- * packets between namespaces are dropped until agentd runs. */
+/* Omits interface indexes and the bridge's MAC address, which change at a boot. Without that
+ * address, packets between namespaces are dropped until agentd runs. */
 static void save(void *userdata)
 {
 	struct filter *filter = userdata;
@@ -141,7 +143,7 @@ static struct nft_ctx *nft_new(void)
 	return nft;
 }
 
-/* 0, also when there is no file yet, or a negative errno after logging why. */
+/* Returns 0, even if the file does not exist, or a negative errno after logging the reason. */
 static int load(struct nft_ctx *nft, const struct agentd_config *config)
 {
 	_cleanup_free_ char *path = file_of(config), *reason = NULL;
@@ -190,7 +192,7 @@ static void on_removed(void *userdata)
 
 /* --- the mesh */
 
-/* The engine's chains exist once it has started. */
+/* The engine's chains exist only after the engine has started. */
 static void permit_forward(void *userdata)
 {
 	struct filter *filter = userdata;
@@ -211,9 +213,9 @@ static void on_forward(void *userdata)
 	filter_check_engine(userdata);
 }
 
-/* --- */
+/* --- updates */
 
-/* A table that an earlier process has left cannot be taken over by one that ends with agentd. */
+/* Deletes the tables of an earlier process, because an existing table cannot be made temporary. */
 static void remove_left(struct filter *filter)
 {
 	const char *bridge = filter->agentd->config->bridge;
@@ -253,8 +255,8 @@ bool filter_load_saved(struct filter *filter)
 	return filter->saved_loaded;
 }
 
-/* The network is known: each machine has a group of its own for reports, also where several share a
- * kernel. */
+/* Starts once the subnet is known. Each machine uses its own nflog group, because several machines
+ * may share a kernel. */
 static void follow_events(struct filter *filter)
 {
 	static const struct filter_events_ops ops = { on_refused, on_removed, on_forward };
@@ -270,7 +272,7 @@ static void follow_events(struct filter *filter)
 			      filter, &filter->events);
 	if (r < 0) {
 		set_error(filter,
-			  xasprintf("cannot follow the packet filter: %s; " NEEDS, strerror(-r)));
+			  xasprintf("cannot monitor the packet filter: %s; " NEEDS, strerror(-r)));
 		return;
 	}
 	if (!filter->group)
@@ -280,7 +282,7 @@ static void follow_events(struct filter *filter)
 		remove_left(filter);
 }
 
-/* The first change is applied at once; those that follow closely share an update. */
+/* The first change is applied at once; changes that follow closely are batched. */
 static void pause_after(struct filter *filter, uint64_t began_usec)
 {
 	uint64_t now = boot_now_usec();
@@ -297,7 +299,7 @@ static void update(void *userdata)
 	_cleanup_free_ char *rules = NULL;
 
 	follow_events(filter);
-	/* Containers may run that are not known yet: until then the tables stay as they were. */
+	/* Leave the tables unchanged until all running containers are known. */
 	if (!filter->touched || !filter->loaded || !agentd->adopted || !filter->events)
 		return;
 	filter->touched = false;
@@ -311,7 +313,8 @@ void filter_take(struct filter *filter, const char *subject, uint64_t sequence, 
 		 size_t size)
 {
 	if (filter_view_take(&filter->view, subject, data, size) < 0)
-		log_warning("cannot decode entry %llu on %s; the packet filter keeps the last one",
+		log_warning("cannot decode entry %llu on %s; the packet filter keeps using the "
+			    "previous entry",
 			    (unsigned long long)sequence, subject);
 }
 
@@ -333,7 +336,7 @@ static void on_links(void *userdata)
 	filter->ops->mtu(filter->agentd, mtu);
 }
 
-/* --- */
+/* --- public interface */
 
 static bool is_off(const struct agentd_config *config)
 {
@@ -352,8 +355,8 @@ static int check(const struct agentd_config *config)
 		return -EINVAL;
 	}
 	if (!filter_name_valid(config->bridge)) {
-		log_error("cannot create the packet filter's tables: they have the name of the "
-			  "bridge, and '%s' is not valid for a table; use a bridge whose name "
+		log_error("cannot create the packet filter's tables: they are named after the "
+			  "bridge, and '%s' is not a valid table name; use a bridge whose name "
 			  "begins with a letter, or `isolation = off`",
 			  config->bridge);
 		return -EINVAL;
@@ -396,7 +399,7 @@ int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filte
 	r = filter_links_new(agentd->daemon->loop, config->bridge, agentd_mesh(config), on_links,
 			     filter, &filter->links);
 	if (r < 0)
-		return log_errno(LOG_ERR, r, "cannot follow the ports of bridge %s",
+		return log_errno(LOG_ERR, r, "cannot monitor the ports of bridge %s",
 				 config->bridge);
 	*ret = steal(filter);
 	return 0;

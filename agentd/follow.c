@@ -12,7 +12,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		return;
 	if (codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&member,
 			&failure) < 0)
-		log_warning("cannot decode entry %llu on %s: %s%s%s; the subnet stays as it was",
+		log_warning("cannot decode entry %llu on %s: %s%s%s; keeping the current subnet",
 			    (unsigned long long)entry->sequence, entry->subject,
 			    failure.path ? failure.path : "", failure.path ? ": " : "",
 			    failure.message);

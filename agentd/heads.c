@@ -1,5 +1,5 @@
-/* Heads: the last entry of each namespace that agentd was asked about, read from the stream's
- * leader. Reads are numbered, so that a reader knows one that began after its question. */
+/* Heads: reads the last entry of a namespace from the stream's leader, and caches it. Reads are
+ * numbered, so that a caller can wait for a read that began after its request. */
 #include "agentd/agentd.h"
 
 struct heads {
@@ -57,7 +57,8 @@ static int take(struct head_seen *seen, const struct stream_entry *entry, struct
 
 	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
 				 (void **)&head, &why) < 0) {
-		failure_set(failure, FAILURE_FAILED, "deploy again with a leased of this version",
+		failure_set(failure, FAILURE_FAILED,
+			    "run the same version of leased and agentd, then deploy again",
 			    "cannot decode entry %llu on %s: %s%s%s",
 			    (unsigned long long)entry->sequence, entry->subject,
 			    why.path ? why.path : "", why.path ? ": " : "", why.message);

@@ -14,13 +14,13 @@
 #include "lib/address.h"
 
 #define RECEIVE_BYTES (64u * 1024)
-#define RECEIVE_TURNS 4 /* in one turn of the loop */
+#define RECEIVE_TURNS 4 /* reads per loop iteration */
 
 /* The image's configuration, or the archive of a layer. */
 struct content {
 	char *digest;
 	int64_t size, got;
-	off_t position; /* in the archive */
+	off_t position; /* offset in the archive */
 	crypto_hash_sha256_state hash;
 };
 struct copy {
@@ -32,15 +32,15 @@ struct copy {
 
 	struct engine_request *request;
 	char **images; /* ids of this machine's images */
-	size_t next;   /* of them, to be inspected */
-	char ***local; /* their layers */
+	size_t next;   /* index of the next image to inspect */
+	char ***local; /* layer digests of each local image */
 	size_t n_local;
 
 	struct bus_request *offer_request;
-	struct image_offered *offer; /* the last one */
+	struct image_offered *offer; /* the latest offer */
 	struct timer *retry, *idle, *stall, *limit;
-	int mismatches; /* contents that differed from their digest */
-	char *error;	/* of the last connection or request */
+	int mismatches; /* number of digest mismatches */
+	char *error;	/* error of the last connection or request */
 
 	int fd; /* the connection, or -1 */
 	sd_event_source *source;
@@ -48,11 +48,11 @@ struct copy {
 
 	struct strbuf config;
 	char **layers;
-	size_t have;	 /* lowest layers that the engine has */
+	size_t have;	 /* number of base layers that the engine already has */
 	bool all_layers; /* a partial load failed: copy all layers */
 	struct content *contents;
 	size_t n_contents, at;
-	int archive; /* -1: none yet */
+	int archive; /* file descriptor; -1: not open yet */
 	off_t archive_size;
 };
 
@@ -77,7 +77,7 @@ static void clear_contents(struct copy *copy)
 	copy->archive = -1;
 }
 
-/* Frees what only a copy in progress needs. */
+/* Releases the resources that only a running copy needs. */
 static void release(struct copy *copy)
 {
 	disconnect(copy);
@@ -108,7 +108,7 @@ static void finish_errno(struct copy *copy, const char *what, int error)
 
 static void ask_offer(void *userdata);
 
-/* The other agentd may be restarting. */
+/* Retries after a delay, because the other agentd may be restarting. */
 static void broken(struct copy *copy, const char *why)
 {
 	disconnect(copy);
@@ -131,7 +131,8 @@ static void on_offer(const struct failure *failure, void *answer, void *userdata
 	if (failure) {
 		broken(copy, failure->message);
 	} else if (streq(offered->state, "failed")) {
-		finish(copy, offered->reason ? offered->reason : "it cannot be exported");
+		finish(copy, offered->reason ? offered->reason
+					     : "the source machine cannot export the image");
 	} else if (!streq(offered->state, "ready") || !offered->address || !offered->token) {
 		timer_arm(copy->stall, COPY_STALL_USEC);
 		timer_arm(copy->retry, COPY_POLL_USEC);
@@ -151,12 +152,13 @@ static void ask_offer(void *userdata)
 		COPY_OFFER_USEC, on_offer, copy, &copy->offer_request);
 }
 
-/* --- the engine gets the archive */
+/* --- loading the archive into the engine */
 
 static void next_content(struct copy *copy);
 static int plan_layers(struct copy *copy);
 
-/* The engine reports errors in a stream that began as a success; owned by the caller. */
+/* Returns the error of a load, owned by the caller, or NULL. The engine can report errors in the
+ * body of a successful answer. */
 static char *load_error(const struct engine_answer *answer)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(answer->body, "\r\n");
@@ -189,8 +191,9 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 		if (plan_layers(copy) == 0)
 			ask_offer(copy);
 	} else {
-		message = engine_disk_message(copy->agentd->engine,
-					      xasprintf("the engine cannot load it: %s", error));
+		message = engine_disk_message(
+			copy->agentd->engine,
+			xasprintf("the engine cannot load the image: %s", error));
 		finish(copy, message);
 	}
 }
@@ -297,7 +300,7 @@ static bool has_space(const struct copy *copy)
 		       (uint64_t)copy->archive_size + COPY_DISK_BYTES;
 }
 
-/* 0, or negative: the copy has ended. */
+/* Returns 0, or a negative errno after ending the copy. */
 static int plan_layers(struct copy *copy)
 {
 	int r;
@@ -312,9 +315,9 @@ static int plan_layers(struct copy *copy)
 	if (r == 0 && !has_space(copy))
 		r = -ENOSPC;
 	if (r == -EFBIG)
-		finish(copy, "one of its layers is missing there, or larger than 8 GiB");
+		finish(copy, "a layer is missing on the source machine or is larger than 8 GiB");
 	else if (r < 0)
-		finish_errno(copy, "cannot store its layers", -r);
+		finish_errno(copy, "cannot store the image's layers", -r);
 	return r;
 }
 
@@ -404,12 +407,12 @@ static bool receive(struct copy *copy)
 	if (n < 0 && (errno == EAGAIN || errno == EINTR))
 		return false;
 	if (n < 0 || (n == 0 && wanted)) {
-		broken(copy, n < 0 ? strerror(errno) : "it has closed the connection");
+		broken(copy, n < 0 ? strerror(errno) : "the source machine closed the connection");
 		return false;
 	}
 	r = store(copy, content, data, (size_t)n);
 	if (r < 0) {
-		finish_errno(copy, "cannot store its layers", -r);
+		finish_errno(copy, "cannot store the image's layers", -r);
 		return false;
 	}
 	if (n > 0) {
@@ -449,7 +452,7 @@ static int on_io(_unused_ sd_event_source *source, _unused_ int fd, _unused_ uin
 
 static void on_idle(void *userdata)
 {
-	broken(userdata, "it has sent nothing for 20 s");
+	broken(userdata, "the source machine has sent nothing for 20 s");
 }
 
 /* The peer supplies the address: accept only fd00::/8, or loopback if there is no mesh. */
@@ -494,7 +497,8 @@ static void connect_to(struct copy *copy)
 		int64_t size = size_of(copy, copy->id);
 
 		if (size < 1 || size > COPY_CONFIG_MAX) {
-			finish(copy, "its configuration is missing there, or too large");
+			finish(copy, "the image's configuration is missing on the source machine "
+				     "or is too large");
 			return;
 		}
 		add_content(copy, copy->id, size);
@@ -505,7 +509,7 @@ static void connect_to(struct copy *copy)
 	request(copy, &copy->contents[copy->at]);
 }
 
-/* --- the layers that are here */
+/* --- local layers */
 
 static void inspect_next(struct copy *copy);
 
@@ -561,13 +565,13 @@ static void on_images(const struct engine_answer *answer, void *userdata)
 	inspect_next(copy);
 }
 
-/* --- begin and end */
+/* --- start and timeouts */
 
 static void on_stall(void *userdata)
 {
 	struct copy *copy = userdata;
 
-	finish(copy, copy->error ? copy->error : "nothing has arrived for 60 s");
+	finish(copy, copy->error ? copy->error : "no data has arrived for 60 s");
 }
 
 static void on_limit(void *userdata)

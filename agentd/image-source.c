@@ -1,11 +1,12 @@
-/* Exports: images that other machines copy from this one. The engine's archive of an image is
- * stored by contents, each under its digest. A machine that has a token connects, and requests the
- * contents that it lacks, from any offset:
+/* Exports: serves images to other machines. Each file of the engine's image archive is stored under
+ * its digest. A machine with a token connects and requests the files that it lacks, from any
+ * offset:
  *
- *   its token \n
- *   a digest, blank, an offset \n      → the rest of that content
+ *   TOKEN <newline>
  *
- * A client that breaks these rules, or sends nothing, is disconnected. */
+ *   DIGEST OFFSET <newline>   (answered with the rest of that file)
+ *
+ * A client that violates the protocol or stays idle is disconnected. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -19,8 +20,8 @@
 #include "agentd/agentd.h"
 #include "lib/address.h"
 
-#define SEND_BYTES (256u * 1024) /* in one turn of the loop */
-#define LINE_BYTES 128		 /* a digest, an offset */
+#define SEND_BYTES (256u * 1024) /* sent per loop iteration */
+#define LINE_BYTES 128		 /* limit of a request line */
 #define TOKEN_BYTES 16
 #define DISK_CHECK_BYTES (16u << 20) /* written between two checks of free space */
 #define TIDY_USEC (5 * 1000000ull)
@@ -31,17 +32,17 @@ struct export
 	struct exports *exports;
 	char *id, *directory;
 	struct image_offered offered; /* without address and token */
-	uint64_t used;		      /* boot-time clock: the last request for it */
+	uint64_t used;		      /* time of the last request, boot-time clock */
 	uint64_t received; /* boot-time clock: the start of the export, or its last data */
 	struct engine_request *request;
 	struct tar_reader reader;
-	char *error; /* of the export, until the request has ended */
-	int file;    /* of the content that is being written, or -1 */
+	char *error; /* the first error of the export, or NULL */
+	int file;    /* the file being written, or -1 */
 	crypto_hash_sha256_state hash;
 	uint64_t unchecked; /* bytes written since the free space was read */
 };
 struct permit {
-	char *id; /* of the image */
+	char *id; /* image id */
 	uint64_t until;
 };
 struct connection {
@@ -51,8 +52,8 @@ struct connection {
 	sd_event_source *source;
 	struct timer *idle;
 	struct strbuf in;
-	char *id; /* of the image that its token was for; NULL: it has shown none */
-	int file; /* that is being sent, or -1 */
+	char *id; /* image id from the token; NULL: no token received yet */
+	int file; /* the file being sent, or -1 */
 	off_t at, end;
 };
 struct exports {
@@ -64,8 +65,8 @@ struct exports {
 	size_t n_connections;
 	int listener; /* -1: none */
 	sd_event_source *source;
-	char *host;    /* where it listens */
-	char *address; /* the same with its port */
+	char *host;    /* listening address */
+	char *address; /* listening address with port */
 	struct timer *tidy;
 };
 
@@ -120,8 +121,8 @@ static bool on_data(const void *data, size_t size, void *userdata)
 		    (uint64_t)fs.f_bavail * fs.f_frsize < COPY_DISK_BYTES)
 			r = -ENOSPC;
 	}
-	return r == 0 || set_error(e, xasprintf("cannot write its layers to %s: %s", e->directory,
-						strerror(-r)));
+	return r == 0 || set_error(e, xasprintf("cannot write the image's layers to %s: %s",
+						e->directory, strerror(-r)));
 }
 
 static bool on_end(void *userdata)
@@ -148,7 +149,7 @@ static enum http_flow on_archive(_unused_ int status, const char *data, size_t s
 	e->received = boot_now_usec();
 	if (tar_feed(&e->reader, data, size) == 0)
 		return HTTP_GO_ON;
-	set_error(e, xstrdup("the engine's archive of it is damaged"));
+	set_error(e, xstrdup("the engine's image archive is damaged"));
 	return HTTP_END;
 }
 
@@ -164,7 +165,7 @@ static bool add_content(struct export *e, const char *digest)
 	struct stat st;
 
 	if (stat(path, &st) < 0)
-		return set_error(e, xasprintf("the engine's archive of it lacks %s", digest));
+		return set_error(e, xasprintf("the engine's image archive lacks %s", digest));
 	blob = array_add(e->offered.blobs, e->offered.n_blobs);
 	blob->digest = xstrdup(digest);
 	blob->size = st.st_size;
@@ -181,7 +182,7 @@ static void list_contents(struct export *e)
 	if (!add_content(e, e->id))
 		return;
 	if (file_read(path, COPY_CONFIG_MAX, &config, &size) < 0)
-		why = "its configuration is too large";
+		why = "the image's configuration is too large";
 	else
 		layers = layers_read(e->id, config, size, &why);
 	if (why)
@@ -198,7 +199,7 @@ static void on_exported(const struct http_answer *answer, void *userdata)
 	if (answer->error < 0 && !e->error)
 		set_error(e, xstrdup(answer->text));
 	else if (answer->status >= 300)
-		set_error(e, xasprintf("the engine refuses to export it: HTTP status %d",
+		set_error(e, xasprintf("the engine answered the export request with HTTP status %d",
 				       answer->status));
 	if (!e->error)
 		list_contents(e);
@@ -304,7 +305,7 @@ static bool take_request(struct connection *c, const char *line)
 	return true;
 }
 
-/* False: the connection is over. */
+/* Returns false if the connection must be closed. */
 static bool take_lines(struct connection *c)
 {
 	char *newline;
@@ -493,7 +494,7 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 	ret->reason = xasprintf("cannot listen on %s: %s", host ? host : "loopback", strerror(-r));
 }
 
-/* --- all */
+/* --- expiry and setup */
 
 static void on_tidy(void *userdata)
 {

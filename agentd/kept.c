@@ -1,6 +1,6 @@
-/* Kept: the last output of containers that a failed deploy has removed, in the files
- * output/<namespace>.<deploy>/<service>.<slot>. It is not in the store, which every operator may
- * read: agentd.logs serves it, and that request needs the scope of the namespace. */
+/* Kept: saves the last output of a failed deploy's containers in
+ * output/<namespace>.<deploy>/<service>.<slot>. The output is not put into the store, which every
+ * operator can read; agentd.logs serves it only to operators of the namespace. */
 #include "agentd/agentd.h"
 
 #include <endian.h>
@@ -8,7 +8,7 @@
 
 #define CUT " … (line cut)"
 
-/* What the engine sends before each piece of output. */
+/* The header that precedes each chunk of the engine's output. */
 struct frame {
 	uint8_t stream; /* 1: stdout, 2: stderr */
 	uint8_t zero[3];
@@ -152,7 +152,7 @@ void kept_save(const char *state, const struct instance *of, const struct last_l
 	_cleanup_free_ char *directory = NULL, *path = NULL;
 	int r;
 
-	/* The deploy of an adopted container comes from a label. */
+	/* Validate the deploy id, which may come from a container label. */
 	if (!last->count || !name_valid(of->deploy))
 		return;
 	directory = deploy_path(state, of->ns, of->deploy);
@@ -161,7 +161,7 @@ void kept_save(const char *state, const struct instance *of, const struct last_l
 	if (r >= 0)
 		r = file_write_atomic(path, last->frames.text, last->frames.size, 0600);
 	if (r < 0)
-		log_errno(LOG_WARNING, r, "cannot keep the output of %s in %s", of->id, path);
+		log_errno(LOG_WARNING, r, "cannot save the output of %s in %s", of->id, path);
 	prune(state, of->ns, directory);
 }
 
@@ -181,8 +181,8 @@ void kept_take(const char *state, const struct instance *of, const struct engine
 	if (engine_ok(answer)) {
 		last_lines_feed(&last, answer->body, answer->size);
 		kept_save(state, of, &last);
-	} else if (answer->status != 404 && answer->status != 409) { /* it is being removed */
-		log_warning("cannot keep the output of %s: %s", of->id, answer->message);
+	} else if (answer->status != 404 && answer->status != 409) { /* 404, 409: already removed */
+		log_warning("cannot save the output of %s: %s", of->id, answer->message);
 	}
 }
 

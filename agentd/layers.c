@@ -1,6 +1,6 @@
-/* Layers (pure): an image is a configuration, whose digest is the image's id, and the archives of
- * its layers, which the configuration names by their digests. An engine has a layer only together
- * with those below it. */
+/* Layers (pure): parses image configurations, which list an image's layers by digest. The digest of
+ * the configuration is the image id. An engine can reuse a layer only together with all layers
+ * below it. */
 #include "agentd/agentd.h"
 
 bool layers_digest_valid(const char *digest)
@@ -19,18 +19,18 @@ static const char *read_into(const char *id, const char *config, size_t size, ch
 	size_t i;
 
 	if (!streq(digest, id))
-		return "its configuration does not match its id";
+		return "the image's configuration does not match its id";
 	json = json_bounded(config, size, 0, NULL);
 	all = json_object_get(json_object_get(json, "rootfs"), "diff_ids");
 	if (!json_array_size(all))
-		return "its configuration names no layers";
+		return "the image's configuration names no layers";
 	if (json_array_size(all) > COPY_LAYERS_MAX)
-		return "it has too many layers";
+		return "the image has too many layers";
 	json_array_foreach (all, i, item) {
 		const char *layer = json_string_value(item);
 
 		if (!layer || !layers_digest_valid(layer))
-			return "its configuration has an invalid layer digest";
+			return "the image's configuration has an invalid layer digest";
 		strv_push(layers, xstrdup(layer));
 	}
 	return NULL;

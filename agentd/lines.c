@@ -1,4 +1,4 @@
-/* Lines (pure): the engine's multiplexed output becomes lines. */
+/* Lines (pure): splits the engine's multiplexed output into lines. */
 #include "agentd/agentd.h"
 
 static size_t stream_index(const struct lines *lines)
@@ -11,7 +11,7 @@ static void emit(struct lines *lines, size_t index)
 	static const char *const names[] = { "stdout", "stderr" };
 	size_t size = lines->streams[index].size;
 
-	/* A line of a terminal ends with both. */
+	/* Terminal output ends lines with CR LF. */
 	if (size && lines->streams[index].text[size - 1] == '\r')
 		size--;
 	/* The newline that ends a flushed line is not an empty line. */
@@ -47,8 +47,8 @@ static void add(struct lines *lines, size_t index, const char *data, size_t size
 	}
 }
 
-/* {stream, 0, 0, 0, size big-endian}, then as many bytes. Anything else is plain output: a
- * container with a terminal, which is none of ours, has no frames. */
+/* A frame header is {stream, 0, 0, 0, 32-bit big-endian size}. Other input is plain output, as from
+ * a container with a terminal (agentd creates none). */
 static bool header_read(struct lines *lines)
 {
 	const unsigned char *h = lines->header;

@@ -1,9 +1,9 @@
-/* agentd.list: the containers of this machine, with what the engine shows at this moment. */
+/* List: answers agentd.list with this machine's containers as the engine currently reports them. */
 #include "agentd/agentd.h"
 
 #include <sys/statvfs.h>
 
-/* One answer being gathered: the containers, and each image that was asked for. */
+/* An answer in progress, which waits for the container list and each requested image. */
 struct listing {
 	struct agentd *agentd;
 	struct bus_call *call;
@@ -122,7 +122,7 @@ void list_instances(const struct agentd *agentd, const char *ns, struct instance
 	facts_each(agentd->facts, add_running, &running);
 }
 
-/* `<ns>/<service>` of a container that agentd made; owned by the caller; NULL: not agentd's. */
+/* Returns `<ns>/<service>`, owned by the caller, or NULL if agentd did not create the container. */
 static char *owner_of(const struct agentd *agentd, const struct container_seen *seen)
 {
 	if (!seen->instance ||
@@ -163,7 +163,8 @@ static void on_containers(const struct engine_answer *answer, void *userdata)
 		container_read(item, listing->agentd->config->network, &seen);
 		add_host_ports(listing, &seen);
 	}
-	/* Read now: it includes containers that were being created when the engine was asked. */
+	/* List the instances only now, to include containers that were created during the
+	 * request. */
 	list_instances(listing->agentd, listing->ns, &listed->instances, &listed->n_instances);
 	finish(listing);
 }
@@ -184,7 +185,7 @@ static struct listing *listing_new(struct agentd *agentd, struct bus_call *call,
 	listed->engine_version = xstrdup(agentd->engine->version);
 	listed->engine_error = xstrdup(agentd->engine->error);
 	if (!listed->engine && !listed->engine_error)
-		listed->engine_error = xstrdup("no answer yet");
+		listed->engine_error = xstrdup("the engine has not answered yet");
 	listed->arch = xstrdup(agentd->engine->arch);
 	return listing;
 }

@@ -25,7 +25,7 @@ int locks_load(struct agentd *agentd)
 	r = locks_decode(&agentd->locks, json, boot_now_usec());
 	if (r < 0)
 		log_error("cannot read %s, which holds the namespaces' epochs: it is damaged; when "
-			  "no deploy is under way, remove it and start agentd again",
+			  "no deploy is running, remove it and start agentd again",
 			  path);
 	return r;
 }
@@ -50,13 +50,13 @@ void locks_failure(const struct agentd *agentd, struct failure *failure)
 	const char *machine = agentd->config->daemon.machine, *state = agentd->config->daemon.state;
 
 	if (agentd->locks.error == -ENOSPC)
-		failure_set(
-			failure, FAILURE_FAILED, "free space there, then deploy again",
-			"cannot store the epoch on machine %s: the disk of agentd's state is full "
-			"(%s)",
-			machine, state);
+		failure_set(failure, FAILURE_FAILED, "free space there, then deploy again",
+			    "cannot store the epoch on machine %s: the disk with agentd's state "
+			    "directory is full (%s)",
+			    machine, state);
 	else
-		failure_set(failure, FAILURE_FAILED, "repair it, then deploy again",
+		failure_set(failure, FAILURE_FAILED,
+			    "make that directory writable, then deploy again",
 			    "cannot store the epoch on machine %s: cannot write under %s: %s",
 			    machine, state, strerror(-agentd->locks.error));
 }

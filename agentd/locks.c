@@ -84,7 +84,7 @@ static void release(struct lock *lock)
 	codec_init(&reservation_schema, &lock->reserve);
 }
 
-/* What is known only so that late requests of the deploy are not executed. */
+/* Drops the state that serves only to reject delayed requests of the last deploy. */
 static void forget_deploy(struct lock *lock)
 {
 	strv_free(steal(lock->removed));
@@ -99,7 +99,7 @@ bool locks_raise_epoch(struct locks *locks, const char *ns, int64_t epoch, const
 		return false;
 	lock = locks_add(locks, ns);
 	lock->epoch = epoch;
-	/* A holder that has raised its epoch keeps its lock; another one's is void. */
+	/* A holder that has raised its own epoch keeps its lock; any other lock is released. */
 	if (!open || !streq(open, lock->deploy)) {
 		release(lock);
 		forget_deploy(lock);
@@ -273,7 +273,7 @@ int locks_decode(struct locks *locks, const json_t *json, uint64_t now)
 		if (!deploy || codec_decode(&reservation_schema, json_object_get(one, "reserve"),
 					    CODEC_LENIENT, &lock->reserve, NULL) < 0)
 			continue;
-		/* How long agentd was away is unknown: the holder has its whole term again. */
+		/* The downtime of agentd is unknown, so the holder gets a full term again. */
 		lock->held = true;
 		lock->deploy = xstrdup(deploy);
 		lock->holder = xstrdup(json_string_value(json_object_get(one, "holder")));

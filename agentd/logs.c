@@ -8,18 +8,18 @@
 /* One client's stream: the output of some instances, each with its own request to the engine. */
 struct log_stream {
 	struct logs *logs;
-	char *key; /* in `streams` */
+	char *key; /* key in logs->streams */
 	char *id;
 	char *ns, *service, *instance;
 	char *deploy; /* the failed deploy whose output is sent; NULL: existing containers */
 	bool follow;
 	int64_t tail;
-	int64_t since_s; /* of the machine's clock, as the engine wants it; 0: from the beginning */
+	int64_t since_s;  /* Unix time of the oldest output to send; 0: from the beginning */
 	struct map tails; /* instance → struct log_tail */
-	size_t running;	  /* tails that are not at their end */
+	size_t running;	  /* number of tails that have not finished */
 	struct timer *term;
 	struct deferred *finish;
-	bool ended; /* its client has ended it, or everything was sent */
+	bool ended; /* stopped by the client or expired; no end event is sent */
 };
 
 struct log_tail {
@@ -30,16 +30,16 @@ struct log_tail {
 	struct lines lines;
 	struct timer *resume;
 	struct timer *hold;   /* until an incomplete line is sent */
-	uint64_t pause_until; /* boot-time clock: its next output is not read before */
-	bool paused;	      /* the engine waits until then */
+	uint64_t pause_until; /* no output is read before this time, boot-time clock */
+	bool paused;	      /* the transfer from the engine is paused */
 };
 
 struct logs {
 	struct agentd *agentd;
-	/* <namespace>/<id> → struct log_stream: the client chooses the id, and can end the stream
-	 * of no other namespace with it. */
+	/* <namespace>/<id> → struct log_stream. The client chooses the id, so the namespace in the
+	 * key keeps it from stopping another namespace's stream. */
 	struct map streams;
-	size_t paused; /* tails */
+	size_t paused; /* number of paused tails */
 };
 
 struct logs *logs_new(struct agentd *agentd)
@@ -89,7 +89,7 @@ void logs_free(struct logs *logs)
 	free(logs);
 }
 
-/* Ended in the loop's next turn: its callers may stand inside it. */
+/* Runs in the next loop iteration, because the caller may still be using the stream. */
 static void finish(void *userdata)
 {
 	struct log_stream *stream = userdata;
@@ -111,7 +111,7 @@ static void on_term(void *userdata)
 {
 	struct log_stream *stream = userdata;
 
-	log_debug("the output stream %s was not renewed: it ends", stream->id);
+	log_debug("ending output stream %s, which was stopped or not renewed", stream->id);
 	stream->ended = true;
 	deferred_schedule(stream->finish);
 }
@@ -168,9 +168,9 @@ static void on_resume(void *userdata)
 		engine_resume(tail->request);
 }
 
-/* Whatever containers write and however many clients follow, agentd's other work comes first: after
- * each piece a tail rests, in proportion to the time that the piece took and to the number of tails
- * that have more. Until then its output waits in the engine. */
+/* Keeps output from starving agentd's other work. After each chunk, a tail pauses in proportion to
+ * the processing time and to the number of paused tails. Meanwhile the engine buffers the
+ * output. */
 static enum http_flow on_output(_unused_ int status, const char *data, size_t size, void *userdata)
 {
 	struct log_tail *tail = userdata;
@@ -199,10 +199,10 @@ static void on_end(const struct http_answer *answer, void *userdata)
 	tail->request = NULL;
 	lines_flush(&tail->lines);
 	if (answer->error < 0 || answer->status >= 300)
-		log_debug("output of %s: %s", tail->instance,
+		log_debug("cannot read the output of %s: %s", tail->instance,
 			  answer->error < 0 ? answer->text : answer->body);
-	/* A followed instance may start again and others may be added: the client ends the stream.
-	 */
+	/* With `follow`, only the client ends the stream, because instances may restart or be
+	 * added. */
 	if (--stream->running == 0 && !stream->follow)
 		deferred_schedule(stream->finish);
 }
@@ -243,7 +243,7 @@ static struct log_tail *add_tail(struct log_stream *stream, const char *instance
 	return tail;
 }
 
-/* Instances that were started meanwhile are shown from their beginning. */
+/* Adds a tail for each instance that has none yet. */
 static void add_tails(struct log_stream *stream)
 {
 	for (struct map_item *i = NULL; (i = map_next(&stream->logs->agentd->controls, i));) {
@@ -275,7 +275,7 @@ static void send_kept(void *userdata)
 	int r = kept_load(stream->logs->agentd->config->daemon.state, &of, &last);
 
 	if (r < 0)
-		log_errno(LOG_WARNING, r, "cannot read the kept output of %s", tail->instance);
+		log_errno(LOG_WARNING, r, "cannot read the saved output of %s", tail->instance);
 	if (stream->tail >= 0)
 		last_lines_limit(&last, (size_t)stream->tail);
 	lines_feed(&tail->lines, last.frames.text, last.frames.size);
@@ -293,7 +293,7 @@ static void add_kept(const char *service, int64_t slot, void *userdata)
 		timer_arm(tail->resume, stream->running++ * KEPT_SEND_USEC);
 }
 
-/* The engine has started some again: what they write from now on is shown too. */
+/* Follows the containers again whose output had ended, in case they were restarted. */
 static void follow_again(struct log_stream *stream)
 {
 	for (struct map_item *i = NULL; (i = map_next(&stream->tails, i));) {

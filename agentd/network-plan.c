@@ -1,5 +1,5 @@
-/* Network plan (pure): the containers' network as this machine needs it, and how the existing one
- * differs from it. */
+/* Network plan (pure): describes the required containers' network, and compares the existing
+ * network with it. */
 #include "agentd/agentd.h"
 
 #include <stdio.h>
@@ -70,9 +70,9 @@ static json_t *docker_body(const struct network_plan *plan)
 			 "Options", options_of(plan), "Labels", NETWORK_LABEL, plan->machine);
 }
 
-/* By Podman's own interface, since Docker's has no field that turns its resolver off: it would
- * listen on the bridge's port 53, which is dnsd's, and where its program is not installed, Podman 5
- * does not get as far as starting a container again (measured with 5.4). */
+/* Uses Podman's native API, because the Docker API cannot disable Podman's resolver. That resolver
+ * would take port 53 on the bridge from dnsd, and if it is not installed, Podman 5.4 fails to
+ * restart containers. */
 static json_t *podman_body(const struct network_plan *plan)
 {
 	return json_pack("{s:s, s:s, s:s, s:b, s:[{s:s, s:s}], s:o, s:{s:s}}", "name", plan->name,
@@ -98,7 +98,7 @@ static const char *value_of(const json_t *options, const char *key)
 	return value;
 }
 
-/* Packets of a network with a smaller MTU fit too. */
+/* A smaller MTU is acceptable too. */
 static bool suits(const char *key, const char *value, const char *wanted)
 {
 	int64_t is = 0, most = 0;

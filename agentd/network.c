@@ -31,7 +31,7 @@ void network_new(struct agentd *agentd, void (*on_ready)(struct agentd *agentd))
 	agentd->network.on_ready = on_ready;
 	agentd->network.mtu = MESH_MTU_DEFAULT;
 	agentd->network.agentd = agentd;
-	agentd->network.error = xstrdup("the store has no member record of this machine yet");
+	agentd->network.error = xstrdup("the store has no member record for this machine yet");
 	agentd->network.retry = timer_new(agentd->daemon->loop, on_retry, &agentd->network);
 }
 
@@ -89,8 +89,8 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 				    network->agentd->config->bridge, answer->message));
 }
 
-/* Another link of this machine that has the bridge's address (left behind by an engine that ended,
- * say): packets to the containers would go there. Owned by the caller; NULL: there is none. */
+/* Returns the name of another interface with the bridge's address, or NULL; owned by the caller.
+ * Such an interface, perhaps left behind by an engine, would receive the containers' packets. */
 static char *other_link(const struct network *network)
 {
 	struct ifaddrs *all = NULL;
@@ -150,7 +150,7 @@ static void create(struct network *network)
 		   on_created, network, &network->request);
 }
 
-/* --- a network that differs from what is wanted */
+/* --- a network that differs from the plan */
 
 /* Keeps the network and checks it again later. Containers can start if subnet and bridge match. */
 static void keep(struct network *network, const char *reason, const char *hint)
@@ -203,7 +203,8 @@ static void on_users(const struct engine_answer *answer, void *userdata)
 		keep(network, answer->message, "retrying in 30 s");
 	else if (json_array_size(answer->json) || engine->creating)
 		keep(network, "containers use it",
-		     "remove all containers from this machine: agentd then replaces it");
+		     "remove all containers from this machine, so that agentd can replace the "
+		     "network");
 	else
 		engine_ask(engine, "DELETE", path, NULL, ENGINE_USEC, on_deleted, network,
 			   &network->request);
@@ -243,7 +244,7 @@ static void on_seen(const struct engine_answer *answer, void *userdata)
 	if (answer->status == 404)
 		create(network);
 	else if (!engine_ok(answer))
-		set_error(network, xasprintf("the engine does not show its network %s: %s",
+		set_error(network, xasprintf("the engine cannot inspect network %s: %s",
 					     network->agentd->config->network, answer->message));
 	else
 		network->verdict = network_compare(&plan, answer->json, &network->differs);
@@ -328,9 +329,9 @@ void network_set_member(struct network *network, const struct member *member)
 	free(network->overlay);
 	network->overlay = xstrdup(member->overlay);
 	if (!address) {
-		set_error(network,
-			  xasprintf("this machine's member record has no subnet a.b.c.0/24 (%s)",
-				    member->subnet ? member->subnet : "none"));
+		set_error(network, xasprintf("this machine's member record has no subnet of the "
+					     "form a.b.c.0/24 (found: %s)",
+					     member->subnet ? member->subnet : "none"));
 	} else if (!streq(member->subnet, network->subnet)) {
 		network->ready = false;
 		free(network->subnet);

@@ -1,12 +1,12 @@
-/* Orders: what each `start` gave agentd, kept on the disk until the instance is removed. An
- * instance is started again from it, without the bus. Its secrets are sealed. */
+/* Orders: keeps each start request on disk, with its secrets sealed, until the instance is removed,
+ * so that agentd can restart the instance without the bus. */
 #include "agentd/agentd.h"
 
 #include <errno.h>
 #include <unistd.h>
 
 #define SUFFIX ".json"
-/* A payload of the bus has 8 MB at most. */
+/* A bus payload is at most 8 MB. */
 #define ORDER_MAX_BYTES (8 * 1024 * 1024)
 
 static char *path_of(const struct agentd *agentd, const char *instance)

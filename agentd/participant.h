@@ -1,21 +1,21 @@
-/* The participant's side of the deploy protocol: admission of commands, locks with their
- * reservations, and presumed abort. Part of agentd.h. */
+/* Declarations for the participant's side of the deploy protocol (part of agentd.h): admission of
+ * commands, locks with their reservations, and presumed abort. */
 #ifndef PLOYZ_AGENTD_PARTICIPANT_H
 #define PLOYZ_AGENTD_PARTICIPANT_H
 
-/* admission.c (pure): whether a command may be executed */
+/* --- admission.c (pure): whether a command may be executed */
 enum command_needs {
-	NEEDS_LOCK = 1 << 0,	 /* the deploy's lock on this machine */
+	NEEDS_LOCK = 1 << 0,	 /* the deploy must hold the lock on this machine */
 	NEEDS_OPEN = 1 << 1,	 /* the deploy must not be closed yet */
-	NEEDS_NO_EPOCH = 1 << 2, /* fence: a lower epoch than the stored one is answered, too */
-	NEEDS_NOTHING = 1 << 3,	 /* not a command: it only waits until the containers are known */
-	NEEDS_ORDER = 1 << 4, /* its instance's stop or drain that has arrived before has ended */
+	NEEDS_NO_EPOCH = 1 << 2, /* admitted even below the stored epoch (fence) */
+	NEEDS_NOTHING = 1 << 3,	 /* not a deploy command; only waits for adoption */
+	NEEDS_ORDER = 1 << 4,	 /* waits for earlier stops and drains of its instance */
 };
 struct admission_input {
 	const struct agent_command *command;
 	unsigned needs;
 	bool known; /* the head was read */
-	bool fresh; /* after the command had arrived */
+	bool fresh; /* the read began after the command arrived */
 	const struct head *head;
 	uint64_t sequence; /* of the head's entry */
 	bool named;	   /* the head names the instance that the command takes out of service */
@@ -23,20 +23,20 @@ struct admission_input {
 	bool locked;	   /* the deploy has the lock */
 };
 enum admission {
-	ADMISSION_READ,	  /* the known head is too old to decide: read it again */
-	ADMISSION_BEHIND, /* the store is behind the opening entry: refuse with `failure` if it does
-			     not catch up */
+	ADMISSION_READ, /* the known head is too old to decide: read it again */
+	/* The store lacks the opening entry: refuse with `failure` unless it catches up. */
+	ADMISSION_BEHIND,
 	ADMISSION_ADMITTED,
 	ADMISSION_FENCED,
 	ADMISSION_REFUSED,
 };
 enum admission admission_decide(const struct admission_input *input, struct failure *failure);
-/* The epoch that a head shows; 0: none. */
+/* Returns the epoch in a head; 0: there is no head. */
 int64_t admission_epoch(const struct head *head);
-/* The generation of the store that a head shows; 0: none. */
+/* Returns the store's generation in a head; 0: there is no head. */
 int64_t admission_generation(const struct head *head);
 
-/* heads.c: heads as read from the stream's leader */
+/* --- heads.c: heads as read from the stream's leader */
 struct heads;
 struct head_seen {
 	struct heads *heads;
@@ -44,27 +44,27 @@ struct head_seen {
 	bool known;
 	struct head *head; /* NULL: the namespace has no entry */
 	uint64_t sequence;
-	uint64_t begun, done; /* numbers of the last read that began, and that ended */
+	uint64_t begun, done; /* numbers of the last read started and the last completed */
 	bool again;	      /* another read follows */
 	struct bus_request *request;
 };
-/* A read has ended; with `failure` the head is unknown. */
+/* Called when a read completes; `failure` is set if it failed. */
 typedef void (*head_fn)(const struct head_seen *seen, const struct failure *failure,
 			struct agentd *agentd);
 struct heads *heads_new(struct agentd *agentd, head_fn fn);
 void heads_free(struct heads *heads);
 const struct head_seen *heads_get(const struct heads *heads, const char *ns);
-/* Gives the number of a read that begins now, or after the one under way. */
+/* Starts a read, or queues one behind the pending read, and returns its number. */
 uint64_t heads_read(struct heads *heads, const char *ns);
 /* Marks the known head as too old to decide. */
 void heads_forget(struct heads *heads, const char *ns);
 
-/* commands.c: commands that wait for their admission */
+/* --- commands.c: commands that wait for their admission */
 struct command_rule {
-	bus_endpoint_fn fn; /* executes it */
+	bus_endpoint_fn fn; /* executes the command */
 	unsigned needs;
-	/* The instance that it takes out of service; NULL: none. A head that names it decides only
-	 * if it was read after the command had arrived. */
+	/* Returns the instance that the command takes out of service; may be NULL. If the head
+	 * names this instance, the head is read again after the command's arrival. */
 	const char *(*instance)(const void *request);
 };
 struct commands;
@@ -72,34 +72,34 @@ struct commands *commands_new(struct agentd *agentd);
 void commands_free(struct commands *commands);
 void commands_take(struct commands *commands, struct bus_call *call,
 		   const struct command_rule *rule);
-/* A condition that commands wait for is met. */
+/* Re-evaluates all waiting commands. */
 void commands_poll(struct commands *commands);
-/* The head that they wait for could not be read. */
+/* Refuses the commands that waited for a failed read of the head. */
 void commands_head_failed(struct commands *commands, const struct head_seen *seen,
 			  const struct failure *failure);
 
-/* aborting.c (pure): presumed abort of one instance that a deploy has taken out of service */
+/* --- aborting.c (pure): presumed abort of one instance that a deploy has taken out of service */
 enum aborting_state {
 	ABORTING_HELD,	   /* the deploy holds its lock */
 	ABORTING_RESUMED,  /* the deploy itself has resumed the instance */
-	ABORTING_DOUBT,	   /* the lock has ended; the head is not read yet */
-	ABORTING_ABORTED,  /* presumed aborted; a late commit may still come */
+	ABORTING_DOUBT,	   /* the lock has ended; the head has not been read yet */
+	ABORTING_ABORTED,  /* presumed aborted; a late commit is still possible */
 	ABORTING_CLOSED,   /* a later entry has closed the deploy */
 	ABORTING_SWEPT,	   /* only the candidate is left to remove */
-	ABORTING_REVERSED, /* a late commit came */
+	ABORTING_REVERSED, /* the deploy committed after it was presumed aborted */
 	ABORTING_DONE,
 };
 enum aborting_event {
 	ABORTING_TAKEN_OUT, /* the deploy stops or drains the instance */
 	ABORTING_RESUME,    /* the deploy resumes it */
 	ABORTING_LOCKED,    /* the deploy has taken the lock (again) */
-	ABORTING_UNLOCKED,  /* the lock has lapsed, was released or superseded */
+	ABORTING_UNLOCKED,  /* the lock has expired, or was released or superseded */
 	ABORTING_OPEN,	    /* the head names the instance; the deploy is open */
 	ABORTING_ENDED,	    /* the head names the instance; the deploy is closed */
 	ABORTING_COMMITTED, /* the head names the deploy's instances instead */
 	ABORTING_DROPPED,   /* the head names neither */
 	ABORTING_SETTLED,   /* the state's action is complete */
-	ABORTING_OTHER,	    /* another deploy commands the instance */
+	ABORTING_OTHER,	    /* another deploy has sent a command for the instance */
 	ABORTING_EVENT_COUNT,
 };
 enum aborting_action {
@@ -122,41 +122,41 @@ struct aborting_move aborting_move(enum aborting_state state, enum aborting_even
 enum aborting_action aborting_repeat(enum aborting_state state);
 /* Whether the state waits for a head. */
 bool aborting_reads(enum aborting_state state);
-struct stopped { /* one record */
+struct stopped { /* the record of one instance that is out of service */
 	char *instance, *service;
 	int64_t slot;
 	char *deploy;	/* deploy that has taken it out of service */
-	int64_t opened; /* that deploy's opening entry */
+	int64_t opened; /* sequence of that deploy's opening entry */
 	bool stop;	/* stopped, not only drained */
 	int state;	/* enum aborting_state */
-	int pending;	/* enum aborting_action, when the record is saved */
+	int pending;	/* enum aborting_action to execute once the record is saved */
 };
 void stopped_clear(struct stopped *stopped);
-/* The event that a head causes for the record. False: none. */
+/* Derives the record's next event from a head; returns false if there is none. */
 bool aborting_head(const struct stopped *stopped, const struct head *head, uint64_t sequence,
 		   enum aborting_event *ret);
-/* Whether an instance is one that the deploy has started. */
+/* Whether `fact` is an instance that the record's deploy has started. */
 bool aborting_is_candidate(const struct stopped *stopped, const struct instance *fact);
 
-/* locks.c (pure) */
+/* --- locks.c (pure) */
 struct lock {
 	char *ns;
-	int64_t epoch; /* highest that a head has shown; kept for ever */
+	int64_t epoch; /* highest epoch seen in a head; never discarded */
 	bool held;
 	char *deploy, *holder;
 	struct reservation reserve;
-	uint64_t until;	   /* boot-time clock */
-	char *last_deploy; /* that locked the namespace last */
+	uint64_t until;	   /* expiry, boot-time clock */
+	char *last_deploy; /* the last deploy that locked the namespace */
 	char **removed;	   /* instances that the deploy removed before they were started */
 	struct stopped *stopped;
 	size_t n_stopped;
-	struct pairs ran; /* the deploy's pre_deploy commands that have ended → why they failed, ""
-			     if they have not */
+	/* Finished pre_deploy commands of the deploy → reason of failure, or "" after success. */
+	struct pairs ran;
 };
 struct locks {
 	struct map map; /* ns → struct lock */
-	bool unsaved;	/* differs from the file: no command is admitted before it is written */
-	int error;	/* of the last write */
+	bool unsaved;	/* differs from the file; no command is admitted until it is saved */
+	int error;	/* negative errno of the last write, or 0 */
 };
 struct lock *locks_get(const struct locks *locks, const char *ns);
 struct lock *locks_add(struct locks *locks, const char *ns);
@@ -164,37 +164,38 @@ struct lock *locks_add(struct locks *locks, const char *ns);
 int64_t locks_epoch(const struct locks *locks, const char *ns);
 /* Whether this deploy holds the lock. `lock` may be NULL. */
 bool locks_held(const struct lock *lock, const char *deploy, uint64_t now);
-/* A head shows this epoch, and this open deploy (NULL: none). True: it is higher than the stored
- * one; the lock of another deploy has ended. */
+/* Applies the epoch and the open deploy (NULL: none) of a head. If the epoch is higher than the
+ * stored one, stores it, releases any other deploy's lock, and returns true. */
 bool locks_raise_epoch(struct locks *locks, const char *ns, int64_t epoch, const char *open);
-/* True: another deploy than the namespace's last one. */
+/* Takes or renews the lock; returns true if a different deploy locked the namespace last. */
 bool locks_take(struct locks *locks, const struct agent_lock *want, uint64_t now);
-/* A message of the holder renews its lock. */
+/* Renews the lock if this deploy holds it. */
 void locks_renew(struct locks *locks, const char *ns, const char *deploy, uint64_t now);
 bool locks_release(struct locks *locks, const char *ns, const char *deploy);
-/* True: some have lapsed. */
+/* Releases expired locks; returns true if there were any. */
 bool locks_lapse(struct locks *locks, uint64_t now);
 /* Records an instance that was removed before it was started, so that a late start is refused.
- * True: it is new. */
+ * Returns false if it was already recorded. */
 bool locks_refuse(struct locks *locks, const char *ns, const char *instance);
 bool locks_refuses(const struct locks *locks, const char *ns, const char *instance);
-/* Records how a pre_deploy command has ended, so that it is not run again; `reason` NULL: it has
- * succeeded. */
+/* Records the outcome of a pre_deploy command, so that it is not run again; `reason` is NULL after
+ * success. */
 void locks_ran(struct locks *locks, const char *ns, const char *command, const char *reason);
-/* Why it failed, "" if it has not; NULL: it has not ended. Borrowed. */
+/* Returns the command's reason of failure, "" after success, or NULL if it has not finished.
+ * Borrowed. */
 const char *locks_outcome(const struct locks *locks, const char *ns, const char *command);
 void locks_clear(struct locks *locks);
 json_t *locks_encode(const struct locks *locks);
 int locks_decode(struct locks *locks, const json_t *json, uint64_t now);
 
-/* reservations.c (pure) */
+/* --- reservations.c (pure) */
 struct instance_use {
 	const char *ns, *service, *deploy;
 	uint64_t memory;
 	double cpus;
 	const struct service *published;
 };
-struct capacity { /* of the machine, and what instances use of it */
+struct capacity { /* the machine's resources, and their use by instances */
 	uint64_t memory;
 	double cpus;
 	const struct instance_use *uses;
@@ -204,29 +205,30 @@ struct capacity { /* of the machine, and what instances use of it */
 int reservations_fit(const struct locks *locks, const struct agent_lock *want,
 		     const struct capacity *capacity, uint64_t now, struct failure *failure);
 
-/* locks-file.c: 0 or negative errno. */
+/* --- locks-file.c: loads and saves the locks; both return 0 or a negative errno */
 int locks_load(struct agentd *agentd);
 int locks_save(struct agentd *agentd);
-/* Why it cannot be saved, as the answer to a request. */
+/* Describes the last failed write, for the answer to a request. */
 void locks_failure(const struct agentd *agentd, struct failure *failure);
 
-/* abort.c: presumed abort */
+/* --- abort.c: presumed abort */
 struct aborts;
 struct aborts *abort_new(struct agentd *agentd);
 void abort_free(struct aborts *aborts);
-/* Before a drain, stop, resume or remove is carried out. 0, or a negative errno: not recorded. */
+/* Records a drain, stop, resume or remove before it is executed. Returns 0, or a negative errno if
+ * the record cannot be saved. */
 int abort_command(struct aborts *aborts, const struct agent_command *command, const char *instance,
 		  enum event event);
 void abort_locked(struct aborts *aborts, const char *ns, const char *deploy);
-/* Whether this deploy is presumed aborted: an instance runs again that it has taken out of service.
- */
+/* Whether this deploy is presumed aborted, so that an instance that it took out of service was
+ * resumed. */
 bool abort_is_presumed(const struct aborts *aborts, const char *ns, const char *deploy);
-/* Some lock may have ended. */
+/* Starts presumed abort for the records whose deploy no longer holds its lock. */
 void abort_unlocked(struct aborts *aborts);
 void abort_head(struct aborts *aborts, const struct head_seen *seen);
-/* Some instance has changed. */
+/* Completes the records whose action has finished; called after an instance has changed. */
 void abort_settle(struct aborts *aborts);
-/* The containers are known (again). */
+/* Continues the saved decisions after the containers have been adopted. */
 void abort_begin(struct aborts *aborts);
 json_t *abort_status(const struct lock *lock);
 

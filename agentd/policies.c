@@ -1,10 +1,10 @@
-/* Policies: what each namespace may use, as the store has it. placerd has refused plans that exceed
- * it; agentd checks each instance again, because a plan is not signed. */
+/* Policies: enforces each namespace's resource policy. placerd already refuses plans that violate
+ * it, but agentd checks each instance again because plans are not signed. */
 #include "agentd/agentd.h"
 
 struct policy_seen {
-	struct policy *policy; /* NULL: it cannot be decoded */
-	char *error;	       /* why */
+	struct policy *policy; /* NULL: the policy cannot be decoded */
+	char *error;	       /* the decoding error */
 };
 
 static void seen_free(void *p)
@@ -36,15 +36,15 @@ bool policies_take(struct map *policies, const struct stream_entry *entry)
 			(void **)&seen->policy, &failure) < 0) {
 		seen->error = xasprintf("cannot decode the policy of namespace %s (entry %llu): %s",
 					ns, (unsigned long long)entry->sequence, failure.message);
-		log_warning("%s; none of its instances is started", seen->error);
+		log_warning("%s; no instance of the namespace is started", seen->error);
 	}
 	seen_free(map_get(policies, ns));
 	map_put(policies, ns, seen);
 	return true;
 }
 
-/* The quota counts what a namespace has after a deploy, and only placerd knows which instances stay
- * then: of a single deploy no machine starts more than the quota. */
+/* The quota applies to the namespace after the deploy, and only placerd knows which instances
+ * remain. agentd therefore checks only that this deploy's local instances fit the quota. */
 static int check_quota(const struct agentd *agentd, const struct policy *policy,
 		       const struct agent_command *command, const struct service *service,
 		       struct failure *failure)
@@ -79,7 +79,8 @@ int policies_permit(const struct agentd *agentd, const struct agent_command *com
 	const struct policy_seen *seen = map_get(&agentd->policies, ns);
 	const struct policy *policy = seen ? seen->policy : NULL;
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
-	_cleanup_free_ char *hint = xasprintf("`ployzctl ns policy %s` shows and changes it", ns);
+	_cleanup_free_ char *hint =
+		xasprintf("`ployzctl ns policy %s` shows and changes the policy", ns);
 
 	if (seen && seen->error)
 		failure_set(&why, FAILURE_FAILED, NULL, "%s", seen->error);

@@ -1,5 +1,5 @@
-/* Prober: probes one instance by TCP, HTTP or a command, or lets it run for its time, and reports
- * what is new. */
+/* Prober: checks the readiness of one instance by TCP, HTTP, a command or its running time, and
+ * reports changes. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>
@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define PROBE_ANSWER_MAX (64 * 1024) /* only the status counts */
+#define PROBE_ANSWER_MAX (64 * 1024) /* only the HTTP status is evaluated */
 #define EXEC_OUTPUT_MAX 200
 
 struct prober {
@@ -17,15 +17,15 @@ struct prober {
 	struct ready ready; /* borrowed from the service */
 	char *container, *address;
 	struct schedule schedule;
-	struct timer *due;     /* the next probe */
-	struct timer *timeout; /* of the one that is under way */
+	struct timer *due;     /* starts the next probe */
+	struct timer *timeout; /* timeout of the running probe */
 	sd_event_source *connecting;
 	int fd;
 	struct http_request *http;
 	struct engine_request *exec;
 	struct engine_request *output;
 	char *exec_id; /* of the last command, until the engine reports that it has ended */
-	struct strbuf exec_output; /* first output of an exec */
+	struct strbuf exec_output; /* beginning of the command's output */
 	prober_fn fn;
 	void *userdata;
 };
@@ -48,7 +48,7 @@ static void passed(struct prober *prober)
 
 	cancel_probe(prober);
 	timer_arm(prober->due, schedule_passed(&prober->schedule, &prober->ready));
-	/* The last thing: it may free the probe. */
+	/* Call back last, because the callback may free the prober. */
 	if (changed)
 		prober->fn(EVENT_PASSED, NULL, prober->userdata);
 }
@@ -123,7 +123,7 @@ static void try_tcp(struct prober *prober)
 	int r;
 
 	if (!prober->address || inet_pton(AF_INET, prober->address, &to.sin_addr) != 1) {
-		missed(prober, "it has no address");
+		missed(prober, "the container has no address");
 		return;
 	}
 	prober->fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -148,7 +148,7 @@ static void on_http(const struct http_answer *answer, void *userdata)
 	_cleanup_free_ char *why = NULL;
 
 	prober->http = NULL;
-	/* A status that came counts, whatever became of the body. */
+	/* An acceptable status passes even if reading the body failed. */
 	if (answer->status >= http->status.first && answer->status <= http->status.last) {
 		passed(prober);
 		return;
@@ -173,7 +173,7 @@ static void try_http(struct prober *prober)
 	};
 
 	if (!prober->address || http_start(prober->agentd->http, &options, &prober->http) < 0)
-		missed(prober, "it has no address");
+		missed(prober, "the container has no address");
 }
 
 static void inspect_exec(struct prober *prober, engine_fn fn)
@@ -229,7 +229,7 @@ static enum http_flow on_exec_output(_unused_ int status, const char *data, size
 	_cleanup_(lines_clear) struct lines lines = { .fn = add_output,
 						      .userdata = &prober->exec_output };
 
-	/* The first piece is enough for a reason; the rest only has to flow. */
+	/* The first chunk is enough for a failure reason; the rest is discarded. */
 	if (prober->exec_output.size == 0) {
 		lines_feed(&lines, data, size);
 		lines_flush(&lines);
@@ -314,7 +314,7 @@ static void on_due(void *userdata)
 	struct prober *prober = userdata;
 
 	if (prober->ready.exec && !prober->agentd->engine->up) {
-		/* The result does not depend on the service. */
+		/* Skip the probe: a failure would be the engine's, not the service's. */
 		timer_arm(prober->due, prober->ready.interval);
 		return;
 	}
@@ -326,14 +326,15 @@ static void on_due(void *userdata)
 	else if (prober->ready.tcp)
 		try_tcp(prober);
 	else {
-		/* It has run for its time without ending. */
+		/* The service has no probe, and its process has run for the required time. */
 		cancel_probe(prober);
 		prober->schedule.ready = true;
 		prober->fn(EVENT_PASSED, NULL, prober->userdata);
 	}
 }
 
-/* A service without a probe, or an unknown one, is ready once it has run for its time. */
+/* Returns the delay of the first probe. An unknown service, or one without a probe, is ready after
+ * a fixed running time. */
 static uint64_t first_probe(const struct prober *prober)
 {
 	const struct ready *ready = &prober->ready;

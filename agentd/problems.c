@@ -1,9 +1,10 @@
-/* Problems of agentd: the engine, the network, the packet filter, facts, containers and images. */
+/* Problems: the health checks of the engine, the network, the packet filter, facts, containers and
+ * images. */
 #include "agentd/agentd.h"
 
 #include <unistd.h>
 
-/* An engine that has never answered is known only by its socket. */
+/* If the engine has never answered, only its socket path indicates whether it is Podman. */
 static const char *engine_units(const struct engine *engine)
 {
 	return engine->podman || strstr(engine->socket, "podman")
@@ -11,7 +12,8 @@ static const char *engine_units(const struct engine *engine)
 		       : "docker.socket docker";
 }
 
-/* NULL: it answers. Open connections outlast the socket's file and its permissions. */
+/* Returns NULL if the engine is usable. The socket file is checked too, because open connections
+ * survive its removal or a change of its permissions. */
 static const char *engine_error(const struct engine *engine)
 {
 	int error = access(engine->socket, W_OK) < 0 ? errno : 0;
@@ -29,8 +31,8 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 
 	if (engine->unsupported)
 		problem_add(list,
-			    "version of the container engine at %s not supported: %s; install "
-			    "Docker 20.10 to 28, or Podman 4 or newer",
+			    "cannot use the container engine at %s: its version is not supported: "
+			    "%s; install Docker 20.10 to 28, or Podman 4 or newer",
 			    engine->socket, engine->error);
 	else if (error)
 		problem_add(list,
@@ -40,8 +42,8 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 	else if (engine->unanswered_polls >= WATCH_UNANSWERED_POLLS)
 		problem_raise(
 			list,
-			"container engine at %s does not answer: it is stopped or overloaded; "
-			"run `systemctl restart %s`, or continue its process",
+			"container engine at %s does not answer: it is stopped or overloaded; run "
+			"`systemctl restart %s`, or resume its process with SIGCONT",
 			engine->socket, engine_units(engine));
 	if (engine->root)
 		check_disk(list, "the container engine", engine->root);

@@ -1,7 +1,7 @@
 /* Progress: sends the progress of deploys and output streams to the machine that requested it. */
 #include "agentd/agentd.h"
 
-#define READERS_MAX 1024 /* deploys and output streams whose requesting machine is remembered */
+#define READERS_MAX 1024 /* limit of agentd->readers */
 
 void progress_set_reader(struct agentd *agentd, const char *id, const struct bus_call *call)
 {

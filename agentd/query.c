@@ -1,10 +1,10 @@
-/* Query: agentd.probe, the last query before the commit. It inspects each instance, and the answer
- * has the sequence of the entry in PLOYZ_FACTS with the observed state. */
+/* Query: serves agentd.probe, the last check before a commit, by inspecting each instance and
+ * returning the sequence of the PLOYZ_FACTS entry with the observed state. */
 #include "agentd/agentd.h"
 
 struct query_item {
 	char *id;
-	uint64_t inspection; /* number of the one that answers it */
+	uint64_t inspection; /* number of the inspection to wait for */
 };
 
 struct query {
@@ -64,8 +64,8 @@ static struct instance *fact_of(const struct query *query, const struct query_it
 	return fact && streq(fact->ns, query->ns) ? fact : NULL;
 }
 
-/* An instance without a container cannot be inspected. While the last output of an ended one is
- * fetched, its state has not changed yet. */
+/* An instance without a container needs no inspection. An exited instance is not finished until its
+ * last output has been fetched, because its state changes only then. */
 static bool is_inspected(const struct query *query, const struct query_item *item)
 {
 	const struct control *control = control_get(query->queries->agentd, item->id);
@@ -125,7 +125,8 @@ static void on_limit(void *userdata)
 		answer(query);
 		return;
 	}
-	bus_call_failf(query->call, FAILURE_ENGINE, "`docker info` on that machine shows its state",
+	bus_call_failf(query->call, FAILURE_ENGINE,
+		       "`docker info` on that machine shows the engine's state",
 		       "cannot inspect the candidates on machine %s: the container engine did not "
 		       "answer within %llu s",
 		       agentd->config->daemon.machine, QUERY_USEC / 1000000);

@@ -1,28 +1,29 @@
-/* Records: which containers agentd has made, by name and engine id. Labels alone identify none: an
- * image committed from a container carries them too. A name is recorded before the request to
- * create its container, so that a container whose answer was lost is still known. */
+/* Records: remembers the name and id of each container that agentd has created. Labels are not
+ * sufficient, because an image committed from a container has them too. The name is saved before
+ * the creation is requested, so the container is recognised even if the answer is lost. */
 #include "agentd/agentd.h"
 
 #define RECORDS_MAX_BYTES (16 * 1024 * 1024)
-/* Ids and removals are saved together this much later: until then name and label identify. */
+/* Writes of ids and removals are batched for this long; until then, name and label identify a
+ * container. */
 #define RECORDS_GATHER_USEC 100000ull
 
 struct record {
-	char *id;	/* the engine's; NULL: not known */
-	bool restart;	/* agentd starts it after a reboot, as the engine does with others */
+	char *id;	/* container id; NULL: unknown */
+	bool restart;	/* agentd, not the engine, starts the container after a reboot */
 	bool saved;	/* the name is in the file */
-	bool uncertain; /* an earlier request may have made it, or may still do so */
-	bool used;	/* this process has asked for it, and has not removed it */
+	bool uncertain; /* an unanswered request may have created the container, or still may */
+	bool used;	/* this process has requested the container and not removed it */
 };
 
 struct records {
 	char *path;
 	struct map map;	   /* name → struct record */
-	char *incarnation; /* of this process: its writes of facts carry it */
-	char *previous;	   /* of the process that wrote facts before */
+	char *incarnation; /* id of this process, included in the facts that it writes */
+	char *previous;	   /* incarnation of the previous process that wrote facts */
 	bool writes;
-	struct deferred *save; /* names are waited for … */
-	struct timer *gather;  /* … ids are not */
+	struct deferred *save; /* saves new names at once, because creations wait for them */
+	struct timer *gather;  /* saves other changes after a delay */
 	void (*saved)(int error, void *userdata);
 	void *userdata;
 };
@@ -157,7 +158,8 @@ const char *records_previous(const struct records *records)
 void records_write_facts(struct records *records)
 {
 	records->writes = true;
-	/* Without it a late write of this process would look like that of another machine. */
+	/* Unless the incarnation is saved, the next process would attribute a delayed write to
+	 * another machine. */
 	if (save(records) < 0)
 		deferred_schedule(records->save);
 }
@@ -202,8 +204,8 @@ void records_created(struct records *records, const char *name, const char *id)
 	timer_arm_within(records->gather, RECORDS_GATHER_USEC);
 }
 
-/* An engine carries out a request although its connection was closed: a container that it makes
- * late is still agentd's. */
+/* The engine executes a request even after its connection was closed, so a container that it
+ * creates late must still be recognised. */
 void records_remove(struct records *records, const char *name)
 {
 	struct record *record = map_get(&records->map, name);

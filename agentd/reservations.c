@@ -1,5 +1,5 @@
-/* Reservations (pure): whether a lock's reservation fits beside those of other namespaces and what
- * their instances use. */
+/* Reservations (pure): checks whether a lock's reservation fits beside the reservations and
+ * instances of other namespaces. */
 #include "agentd/agentd.h"
 
 static bool shares(char *const *a, char *const *b, const char **ret)
@@ -25,11 +25,11 @@ static const struct host_port *port_in(const struct reservation *reserve, int64_
 static int port_taken(int64_t port, const char *by, struct failure *failure)
 {
 	return failure_set(failure, FAILURE_REFUSED,
-			   "choose another host_port, or wait until it is free",
+			   "choose another host_port, or wait until the port is free",
 			   "cannot reserve host port %lld: %s uses it", (long long)port, by);
 }
 
-/* Against one other namespace's reservation. */
+/* Checks for a conflict with the reservation of one other namespace. */
 static int conflict(const struct reservation *want, const struct lock *other,
 		    struct failure *failure)
 {
@@ -41,12 +41,14 @@ static int conflict(const struct reservation *want, const struct lock *other,
 			    want->host_ports[i].protocol))
 			return port_taken(want->host_ports[i].port, by, failure);
 	if (shares(want->volumes, other->reserve.volumes, &what))
-		return failure_set(failure, FAILURE_REFUSED, "deploy again when it has ended",
+		return failure_set(failure, FAILURE_REFUSED,
+				   "deploy again when that deploy has ended",
 				   "cannot reserve volume %s: %s has reserved it", what, by);
 	if (shares(want->routes, other->reserve.routes, &what))
-		return failure_set(failure, FAILURE_REFUSED,
-				   "choose another route, or deploy again when it has ended",
-				   "cannot reserve route %s: %s has reserved it", what, by);
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"choose another route, or deploy again when that deploy has ended",
+			"cannot reserve route %s: %s has reserved it", what, by);
 	return 0;
 }
 
@@ -67,7 +69,7 @@ static int published(const struct reservation *want, const struct instance_use *
 	return 0;
 }
 
-/* A candidate of a deploy that holds a reservation is counted there. */
+/* A candidate is already included in its deploy's reservation. */
 static bool is_reserved(const struct locks *locks, const struct instance_use *use)
 {
 	const struct lock *lock = map_get(&locks->map, use->ns);
@@ -78,7 +80,7 @@ static bool is_reserved(const struct locks *locks, const struct instance_use *us
 struct tally {
 	uint64_t memory;
 	double cpus;
-	const char *biggest; /* namespace that uses most of the memory */
+	const char *biggest; /* the namespace with the largest memory use */
 	uint64_t most;
 };
 
@@ -96,7 +98,8 @@ static int within_capacity(const struct reservation *want, const struct capacity
 			   const struct tally *used, struct failure *failure)
 {
 	_cleanup_free_ char *other =
-		used->biggest ? xasprintf(", most by namespace %s", used->biggest) : xstrdup("");
+		used->biggest ? xasprintf(" (the largest user is namespace %s)", used->biggest)
+			      : xstrdup("");
 
 	if (capacity->memory && want->memory && used->memory + want->memory > capacity->memory) {
 		_cleanup_free_ char *wanted = size_human(want->memory),
@@ -125,8 +128,9 @@ static bool contains(char *const *all, char *const *some)
 	return true;
 }
 
-/* A renewal reserves nothing new. Another namespace may have reserved more since: its deploy's own
- * old instances did not count then, and they would now. */
+/* Whether the request only renews a reservation. A renewal must not be checked again: another
+ * namespace may have reserved more in the meantime, and its old instances, which were excluded from
+ * its own check, would count now. */
 static bool is_held(const struct locks *locks, const struct agent_lock *want, uint64_t now)
 {
 	const struct lock *lock = locks_get(locks, want->command.ns);

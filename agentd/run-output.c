@@ -1,31 +1,30 @@
-/* Run output: what a pre_deploy command prints, passed on as progress of its deploy. Everybody who
- * follows the deploy receives it over the bus, so only so much of it is passed on per second; then
- * the engine waits. */
+/* Run output: forwards the output of a pre_deploy command as progress of its deploy. The rate is
+ * limited, because every client of the deploy receives the output over the bus. */
 #include "agentd/agentd.h"
 
-#define OUTPUT_USEC (2 * 1000000ull) /* that it may take after the end of the command */
+#define OUTPUT_USEC (2 * 1000000ull) /* wait for remaining output after the command exits */
 #define WINDOW_USEC 1000000ull
 #define WINDOW_BYTES (256 * 1024)
 #define WINDOW_LINES 500
-#define LAST_LINES 20 /* that are passed on in any case */
+#define LAST_LINES 20 /* final lines that are forwarded even after throttling */
 
 struct run_output {
 	struct agentd *agentd;
 	const struct agent_run *order;	/* borrowed */
-	char *container;		/* the engine's id */
-	struct engine_request *request; /* NULL: it is complete */
+	char *container;		/* container id */
+	struct engine_request *request; /* NULL: the output is complete */
 	struct lines lines;
-	char *last; /* line: often the reason of a failure */
+	char *last; /* the last line, which often explains a failure */
 	uint64_t received;
-	uint64_t skip;	     /* bytes that were received before and are read again */
-	struct timer *limit; /* after the end of the command */
+	uint64_t skip;	     /* already received bytes to skip when reading again */
+	struct timer *limit; /* limits the wait for output after the command exits */
 	struct timer *hold;  /* until an incomplete line is sent */
 	bool ended, reread;
-	struct timer *window;  /* until the engine continues */
-	uint64_t window_since; /* boot-time clock */
+	struct timer *window;  /* resumes the transfer after a pause */
+	uint64_t window_since; /* start of the rate limit window, boot-time clock */
 	size_t window_bytes, window_lines;
-	size_t left_out; /* lines of this turn that were not passed on */
-	bool throttled;	 /* the engine has waited */
+	size_t left_out; /* lines dropped in this window */
+	bool throttled;	 /* the transfer has been paused at least once */
 	loop_fn complete;
 	void *userdata;
 };
@@ -129,7 +128,7 @@ static void on_end(_unused_ const struct http_answer *answer, void *userdata)
 	is_complete(output);
 }
 
-/* `more`: parameters of the request. */
+/* `more` holds additional query parameters. */
 static void read_output(struct run_output *output, const char *more)
 {
 	_cleanup_free_ char *path =
@@ -139,7 +138,7 @@ static void read_output(struct run_output *output, const char *more)
 		      &output->request);
 }
 
-/* The command has written faster than its output is passed on. */
+/* Skips to the last lines, because the command wrote more than the rate limit allows. */
 static void read_last_lines(struct run_output *output)
 {
 	_cleanup_free_ char *tail = xasprintf("&tail=%d", LAST_LINES);
@@ -151,8 +150,8 @@ static void read_last_lines(struct run_output *output)
 	read_output(output, tail);
 }
 
-/* Podman may follow the output of a process that ends while the request begins for ever (its issues
- * 6627 and 11461): what has not arrived is read without following. */
+/* Podman may never end a followed log if the process exits just as the request begins (Podman
+ * issues 6627 and 11461), so the remaining output is read without following. */
 static void on_limit(void *userdata)
 {
 	struct run_output *output = userdata;

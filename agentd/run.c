@@ -1,7 +1,7 @@
-/* Run: executes a pre_deploy command once in the new image before the commit. While it runs it is
- * an instance of slot INSTANCE_RUN_SLOT in the facts: the resolver finds its deploy by its address.
- * It stays in the facts until the engine has removed its container, because for its deploy a
- * command without a fact is gone. */
+/* Run: executes a pre_deploy command once, in the new image, before the commit. The command appears
+ * in the facts as an instance of slot INSTANCE_RUN_SLOT, so that the resolver can map its address
+ * to its deploy. The fact stays until the container is removed, because the deploy treats a command
+ * without a fact as gone. */
 #include "agentd/agentd.h"
 
 #define RUN_GRACE_S 2
@@ -11,21 +11,21 @@
 struct run {
 	struct runs *runs;
 	struct agent_run *order;
-	char *name;	   /* of its container, and its instance id */
-	char *container;   /* the engine's id */
-	char *address;	   /* of its container; NULL: it has ended */
+	char *name;	   /* container name, which is also the instance id */
+	char *container;   /* container id */
+	char *address;	   /* the container's address; NULL after the command has ended */
 	const char *state; /* running, done, failed */
 	int64_t exit_code;
 	char *reason;
-	bool record_wanted; /* its creation waits until its name is recorded */
+	bool record_wanted; /* creation waits until the name is recorded on disk */
 	struct volume_check *volumes;
 	struct engine_request *request;
 	struct run_output *output;
 	struct timer *limit;
-	bool unknown; /* the engine may have made its container, or may still do so */
+	bool unknown; /* the engine may have created the container, or may still do so */
 	bool started, ended;
 	bool timed_out;
-	bool cancelled; /* its deploy has ended, or removes it */
+	bool cancelled; /* its deploy has ended or has requested its removal */
 };
 
 struct runs {
@@ -74,7 +74,7 @@ void runs_free(struct runs *runs)
 	free(runs);
 }
 
-/* --- its fact */
+/* --- facts */
 
 static void publish(struct run *run, const char *address)
 {
@@ -108,7 +108,7 @@ static struct instance *fact_of(const struct runs *runs, const char *name)
 	return fact && fact->slot == INSTANCE_RUN_SLOT ? fact : NULL;
 }
 
-/* Its process has ended: its address may be assigned to another container soon. */
+/* Publishes the exit and drops the address, which may soon be assigned to another container. */
 static void publish_end(struct facts *facts, struct instance *fact)
 {
 	if (!fact || fact->state == INSTANCE_STOPPED)
@@ -117,7 +117,7 @@ static void publish_end(struct facts *facts, struct instance *fact)
 	facts_state(facts, fact, INSTANCE_STOPPED, NULL, NULL);
 }
 
-/* Nothing is left of it. */
+/* Removes the command's record and fact. */
 static void forget(const struct runs *runs, const char *name)
 {
 	struct instance *fact = fact_of(runs, name);
@@ -127,10 +127,10 @@ static void forget(const struct runs *runs, const char *name)
 		facts_drop(runs->agentd->facts, fact);
 }
 
-/* --- its end */
+/* --- completion */
 
-/* A command that has run is not run again, also when agentd is restarted before its deploy has the
- * answer. */
+/* Saves the outcome, so that the command is not repeated if agentd restarts before the deploy
+ * receives the answer. */
 static void record_end(const struct run *run)
 {
 	struct agentd *agentd = run->runs->agentd;
@@ -150,7 +150,7 @@ static void on_removed(const struct engine_answer *answer, void *userdata)
 
 	if (engine_ok(answer) || answer->status == 404)
 		forget(removal->runs, removal->name);
-	else if (answer->status != 409) /* another removal of it is under way */
+	else if (answer->status != 409) /* 409: a removal is already in progress */
 		log_warning("cannot remove the pre_deploy container %s: %s; retrying when its "
 			    "deploy ends",
 			    removal->name, answer->message);
@@ -245,12 +245,13 @@ static void on_exit_code(const struct engine_answer *answer, void *userdata)
 
 	run->request = NULL;
 	if (!engine_ok(answer)) {
-		end(run, "failed", -1, xasprintf("its exit code is unknown: %s", answer->message));
+		end(run, "failed", -1,
+		    xasprintf("cannot read the command's exit code: %s", answer->message));
 		return;
 	}
 	container_read(answer->json, "", &seen);
 	if (seen.exit_code < 0)
-		end(run, "failed", -1, xstrdup("the engine reports that it has not ended"));
+		end(run, "failed", -1, xstrdup("the engine reports no exit code for the command"));
 	else
 		end_with(run, seen.exit_code, seen.oom);
 }
@@ -277,7 +278,8 @@ static void on_waited(const struct engine_answer *answer, void *userdata)
 
 	run->request = NULL;
 	if (answer->error < 0) {
-		end(run, "failed", -1, xasprintf("its end is unknown: %s", answer->message));
+		end(run, "failed", -1,
+		    xasprintf("cannot wait for the command: %s", answer->message));
 		return;
 	}
 	run->ended = true;
@@ -293,7 +295,7 @@ static void wait_for_end(struct run *run)
 		   &run->request);
 }
 
-/* The answer to `wait` reports its end. */
+/* The pending `wait` request reports the exit. */
 static void stop(struct run *run)
 {
 	_cleanup_free_ char *path =
@@ -311,9 +313,9 @@ static void on_limit(void *userdata)
 		stop(run);
 }
 
-/* --- its start */
+/* --- start */
 
-/* It runs, or has ended already. */
+/* Publishes the address unless the command has already exited. */
 static void on_address(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;
@@ -333,7 +335,7 @@ static void follow(struct run *run)
 	run->started = true;
 	inspect(run, run->container, on_address);
 	run->output = run_output_new(run->runs->agentd, run->order, run->container, on_output, run);
-	/* Its time was over before it began. */
+	/* The command timed out or was cancelled while it was starting. */
 	if (run->timed_out || run->cancelled)
 		stop(run);
 }
@@ -347,7 +349,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 		follow(run);
 	else
 		end(run, "failed", -1,
-		    xasprintf("the engine cannot start it: %s", answer->message));
+		    xasprintf("the engine cannot start the container: %s", answer->message));
 }
 
 static void start(struct run *run)
@@ -370,7 +372,8 @@ static void start(struct run *run)
 		   &run->request);
 }
 
-/* An earlier process of agentd started it: a command that has run is not run again. */
+/* The container already exists. If an earlier agentd process started it, it is not started
+ * again. */
 static void on_found(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;
@@ -386,8 +389,8 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 	container_read(answer->json, agentd->config->network, &seen);
 	if (!records_owner(agentd->records, &seen, agentd->config->daemon.machine)) {
 		end(run, "failed", -1,
-		    xasprintf("a container that agentd did not make has its name, %s; remove or "
-			      "rename it, then deploy again",
+		    xasprintf("a container that agentd did not create is already named %s; remove "
+			      "or rename it, then deploy again",
 			      run->name));
 	} else {
 		run->container = xstrdup(seen.id);
@@ -414,7 +417,7 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 		inspect(run, run->name, on_found);
 	} else if (!engine_ok(answer) || !id) {
 		end(run, "failed", -1,
-		    xasprintf("the engine cannot create it: %s", answer->message));
+		    xasprintf("the engine cannot create the container: %s", answer->message));
 	} else {
 		run->container = xstrdup(id);
 		records_created(records, run->name, id);
@@ -449,7 +452,7 @@ static void create(struct run *run)
 		end(run, "failed", -1, xstrdup(failure.message));
 		return;
 	}
-	/* Podman also waits this long in a forced removal. */
+	/* Podman also applies this timeout to a forced removal. */
 	json_object_set_new(body, "StopTimeout", json_integer(RUN_GRACE_S));
 	timer_arm(run->limit, run->order->service->pre_deploy->timeout);
 	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, run, &run->request);
@@ -489,7 +492,7 @@ void runs_saved(struct runs *runs, int error)
 		run->record_wanted = false;
 		if (error < 0)
 			end(run, "failed", -1,
-			    xasprintf("agentd cannot record it: %s", strerror(-error)));
+			    xasprintf("cannot record the container's name: %s", strerror(-error)));
 		else
 			begin(run);
 	}
@@ -525,9 +528,9 @@ void runs_order(struct runs *runs, const struct agent_run *order, struct agent_r
 	ret->reason = xstrdup(run->reason);
 }
 
-/* --- the end of its deploy */
+/* --- cancellation */
 
-/* Its container is removed when the process has ended, or when the engine has made it. */
+/* The container is removed after its process has exited or its creation has completed. */
 static void cancel(struct run *run)
 {
 	if (run->cancelled || !streq(run->state, "running"))
@@ -547,7 +550,7 @@ void runs_remove(struct runs *runs, const char *name)
 	else if (fact && fact->container)
 		remove_container(runs, name, fact->container);
 	else if (fact)
-		runs->relist(runs->agentd); /* only a list shows whether the engine has made it */
+		runs->relist(runs->agentd); /* only a list shows whether the container exists */
 }
 
 static bool is_locked(const struct runs *runs, const char *ns, const char *deploy)
@@ -559,7 +562,7 @@ static void remove_unlocked(struct instance *fact, void *userdata)
 {
 	struct runs *runs = userdata;
 
-	/* The engine may have made a container after the deploy had removed the command. */
+	/* The engine may have created a container after the deploy removed the command. */
 	if (fact->slot == INSTANCE_RUN_SLOT &&
 	    (!is_locked(runs, fact->ns, fact->deploy) ||
 	     locks_refuses(&runs->agentd->locks, fact->ns, fact->id)))
@@ -568,7 +571,8 @@ static void remove_unlocked(struct instance *fact, void *userdata)
 
 void runs_unlocked(struct runs *runs)
 {
-	/* Also while the engine does not answer: what it makes meanwhile is not started. */
+	/* Cancel even while the engine is unreachable, so that a container that it creates later is
+	 * not started. */
 	for (struct map_item *i = NULL; (i = map_next(&runs->map, i));) {
 		struct run *run = i->value;
 
@@ -583,7 +587,7 @@ void runs_unlocked(struct runs *runs)
 
 struct earlier {
 	struct runs *runs;
-	const char *ns, *deploy; /* the present one */
+	const char *ns, *deploy; /* the current deploy */
 };
 
 static void remove_earlier(struct instance *fact, void *userdata)
@@ -604,7 +608,7 @@ void runs_sweep(struct runs *runs, const char *ns, const char *deploy)
 
 		if (!streq(run->order->command.ns, ns) || streq(run->order->command.deploy, deploy))
 			continue;
-		/* The engine may be making its container: only the answer has its id. */
+		/* The engine may be creating the container, and only its answer has the id. */
 		if (!run->container && streq(run->state, "running")) {
 			cancel(run);
 			continue;
@@ -612,7 +616,7 @@ void runs_sweep(struct runs *runs, const char *ns, const char *deploy)
 		map_remove(&runs->map, run->name);
 		run_free(run);
 	}
-	/* Without its struct run, a command is not given time to end. */
+	/* Commands whose struct run was freed above are removed without a grace period. */
 	if (runs->agentd->adopted && runs->agentd->engine->up)
 		facts_each(runs->agentd->facts, remove_earlier, &earlier);
 }
@@ -623,7 +627,7 @@ void runs_found(struct runs *runs, struct container_seen *seen)
 	struct instance *fact = fact_of(runs, seen->run);
 
 	records_created(runs->agentd->records, seen->run, seen->id);
-	/* agentd ended before it was stored. */
+	/* The previous agentd process exited before it stored the fact. */
 	if (!fact) {
 		fact = facts_add(facts, steal(seen->command));
 		facts_state(facts, fact, INSTANCE_STARTING, NULL, NULL);

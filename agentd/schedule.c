@@ -1,16 +1,17 @@
-/* Probe schedule (pure): when the next probe is due, when an instance has failed, and when an ended
- * one is started again. */
+/* Probe schedule (pure): computes the delays of probes and restarts, and decides when an instance
+ * has failed. */
 #include "agentd/agentd.h"
 
 /* A service that is ready at once is detected within tens of milliseconds; the delay between probes
  * then grows up to the service's interval. */
 static const uint64_t early_usec[] = { 5000,  10000,  20000,  30000,  50000,
 				       50000, 100000, 100000, 200000, 400000 };
-/* Delay of the next probe after a missed one of a ready instance, so that one lost packet does not
- * count. */
+/* A ready instance is probed again this soon after a failure, so that one lost packet does not make
+ * it unready. */
 #define RECHECK_USEC 1000000ull
 #define UNREADY_FAILURES 2
-/* As Docker does: the delay doubles, and is reset by a process that ran for long. */
+/* As in Docker, the restart delay doubles each time, and is reset once the process has run long
+ * enough. */
 #define RESTART_FIRST_USEC 100000ull
 #define RESTART_LAST_USEC (60 * 1000000ull)
 #define RESTART_RAN_USEC (10 * 1000000ull)

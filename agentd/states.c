@@ -24,9 +24,9 @@ const char *const event_names[] = {
 #define FAILED INSTANCE_FAILED
 #define nop ACTION_NOP
 
-/* A failed one keeps its entry until it is removed: the reason outlives its container. An instance
- * fails by itself only before it was ever ready; one that is resumed was ready, and stays unready
- * until it is ready again. A restart is a death. */
+/* A failed instance keeps its fact until it is removed, so that the reason remains visible. Failed
+ * probes and restarts make an instance fail only before it has first been ready. A resumed instance
+ * has been ready, so it stays unready until its probes pass again. */
 static const struct move moves[][EVENT_COUNT] = {
 	[PULLING] = {
 		[EVENT_ORDERED] = { PULLING, ACTION_CREATE },

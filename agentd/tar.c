@@ -1,10 +1,10 @@
-/* Tar (pure): reads and writes archives of images. Only the contents of regular files matter: each
- * is known by its digest, whatever its name is. */
+/* Tar (pure): reads and writes image archives. Only the contents of regular files matter, because
+ * each is identified by its digest, not its name. */
 #include <stdio.h>
 
 #include "agentd/agentd.h"
 
-/* struct posix_header of POSIX.1-1988 */
+/* Field offsets in the POSIX.1-1988 ustar header. */
 #define NAME 0
 #define MODE 100
 #define SIZE 124
@@ -22,7 +22,8 @@ static unsigned checksum(const unsigned char *header)
 	return sum;
 }
 
-/* Octal digits, with blanks before and a blank or zero behind them. */
+/* Parses octal digits with optional leading spaces and a terminating space or NUL; returns -1 on
+ * error. */
 static int64_t octal(const unsigned char *field, size_t size)
 {
 	int64_t value = 0;
@@ -72,7 +73,7 @@ static int take_header(struct tar_reader *reader)
 	}
 	if (size < 0 || octal(header + CHECKSUM, 8) != checksum(header))
 		return -EINVAL;
-	/* Links and directories have no content, whatever their size says. */
+	/* Links and directories have no content, regardless of their size field. */
 	if (type >= '1' && type <= '6')
 		size = 0;
 	reader->regular = type == '0' || !type;
@@ -118,7 +119,7 @@ int tar_feed(struct tar_reader *reader, const void *data, size_t size)
 {
 	const char *at = data;
 
-	/* What follows the end is padding. */
+	/* Data after the end marker is padding. */
 	while (size && !reader->ended) {
 		size_t taken = 0;
 		int r = feed_some(reader, at, size, &taken);

@@ -1,5 +1,5 @@
-/* Bridge watch: finds what other programs have changed in the containers' network: the link, its
- * address, forwarding, the engine's firewall rules, and the engine's network itself. */
+/* Bridge watch: detects outside changes to the containers' network: the bridge, its address, IP
+ * forwarding, the engine's firewall rules, and the engine's network itself. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>
@@ -56,7 +56,8 @@ static bool has_address(int fd, struct ifreq *link, const char *address)
 {
 	struct sockaddr_in wanted = { .sin_family = AF_INET }, found;
 
-	/* Of several addresses, the kernel returns the one given in the request. */
+	/* If the interface has several addresses, the kernel returns the one given in the
+	 * request. */
 	inet_pton(AF_INET, address, &wanted.sin_addr);
 	memcpy(&link->ifr_addr, &wanted, sizeof(wanted));
 	if (ioctl(fd, SIOCGIFADDR, link) < 0)
@@ -83,7 +84,7 @@ static void check_link(const struct agentd *agentd, struct problem_list *list)
 			      bridge, bridge);
 	else if (!has_address(fd, &link, address))
 		problem_raise(list,
-			      "bridge %s without its address: containers cannot be reached; run "
+			      "bridge %s has lost its address: containers cannot be reached; run "
 			      "`ip address add %s/24 dev %s`",
 			      bridge, address, bridge);
 	close(fd);
@@ -99,7 +100,8 @@ static bool forwarding_is_off(const char *link)
 	return file_read(path, 16, &value, NULL) == 0 && *value == '0';
 }
 
-/* An engine with firewall rules enables it for all links; agentd does for these two. */
+/* An engine with firewall rules enables forwarding globally; agentd enables it on the bridge and
+ * the mesh device. */
 static void check_forwarding(const struct agentd *agentd, struct problem_list *list)
 {
 	const char *const links[] = { agentd->config->bridge, agentd_mesh(agentd->config) };
@@ -112,8 +114,8 @@ static void check_forwarding(const struct agentd *agentd, struct problem_list *l
 	for (size_t i = 0; agentd->filter && i < ARRAY_SIZE(links); i++)
 		if (links[i] && forwarding_is_off(links[i]))
 			problem_raise(list,
-				      "IP forwarding off on %s: packets of containers are dropped; "
-				      "run `sysctl -w net.ipv4.conf.%s.forwarding=1`",
+				      "IP forwarding off on %s: container traffic is dropped; run "
+				      "`sysctl -w net.ipv4.conf.%s.forwarding=1`",
 				      links[i], links[i]);
 }
 
@@ -125,7 +127,8 @@ static int on_rule(_unused_ const struct nlmsghdr *header, void *count)
 	return MNL_CB_OK;
 }
 
-/* 0 also if the chain does not exist; or a negative errno. libnftables would need megabytes. */
+/* Returns the number of rules (0 for a missing chain) or a negative errno. Uses netlink directly,
+ * because libnftables would allocate megabytes. */
 static int count_rules(struct bridge_watch *watch, const struct engine_chain *chain)
 {
 	_Alignas(struct nlmsghdr) char buffer[256] = { 0 };
@@ -144,7 +147,8 @@ static int count_rules(struct bridge_watch *watch, const struct engine_chain *ch
 	return r < 0 ? r : count;
 }
 
-/* Owned by the caller. It has the boot's id: after a reboot the engine may use another firewall. */
+/* Returns the chain's key, owned by the caller. The key includes the boot id, because the engine
+ * may use another firewall after a reboot. */
 static char *chain_name(size_t index)
 {
 	sd_id128_t boot;
@@ -212,7 +216,7 @@ static void poll_network(struct agentd *agentd)
 		   &watch->inspection);
 }
 
-/* --- */
+/* --- public interface */
 
 void bridge_watch_poll(struct agentd *agentd)
 {

@@ -1,5 +1,5 @@
-/* Image watch: finds images that were removed from the engine while an instance needs them. They
- * are inspected once, and again after each event of the engine about any image. */
+/* Image watch: detects images that were removed from the engine while an instance needs them. Each
+ * image is inspected once, and again after every image event. */
 #include "agentd/agentd.h"
 
 struct watched_image {
@@ -69,7 +69,7 @@ static void inspect(struct engine *engine, const char *name, struct watched_imag
 	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_inspected, image, &image->request);
 }
 
-/* The replacement of a container that no deploy has removed needs its image too. */
+/* The image of a container that was removed externally is still needed for its replacement. */
 static void mark_used(struct instance *fact, void *userdata)
 {
 	struct image_watch *watch = userdata;
@@ -129,8 +129,8 @@ void image_watch_check(const struct agentd *agentd, struct problem_list *list)
 
 		if (image->seen && image->absent)
 			problem_raise(list,
-				      "image %s gone from the container engine: the next deploy of "
-				      "its service needs it; pull or build it again, or run "
+				      "image %s missing from the container engine: the next deploy "
+				      "of its service needs it; pull or build it again, or run "
 				      "`ployzctl image push %s` on a machine that has it",
 				      i->key, i->key);
 	}

@@ -1,4 +1,5 @@
-/* Seen files: one name on each line. Only what the engine has had can be reported as missing. */
+/* Seen files: saves the names of the images and chains seen in the engine, one per line, so that
+ * only those are reported as missing. */
 #include "agentd/agentd.h"
 
 #define SEEN_MAX_BYTES (1u << 20)

@@ -1,30 +1,31 @@
-/* Watch: the state of the engine and the kernel that no request of a deploy shows. */
+/* Declarations for the health checks that detect outside changes to the engine and the kernel (part
+ * of agentd.h). */
 #ifndef PLOYZ_AGENTD_WATCH_H
 #define PLOYZ_AGENTD_WATCH_H
 
 #include "lib/health.h"
 
 /* Times are counted in polls, one per second, so time in which agentd is suspended is ignored. */
-#define WATCH_UNANSWERED_POLLS 2 /* without an answer from the engine; a ping takes milliseconds \
-				  */
-#define WATCH_BRIDGE_POLLS 2	 /* the engine makes a bridge and its rules in several steps */
-#define WATCH_NETWORK_POLLS 3	 /* between two inspections of a network that may have changed */
+#define WATCH_UNANSWERED_POLLS 2 /* before the engine is reported as unresponsive */
+/* Polls before a bridge problem is reported; the engine sets up a bridge in several steps. */
+#define WATCH_BRIDGE_POLLS 2
+#define WATCH_NETWORK_POLLS 3 /* between two inspections of a network that may have changed */
 
 struct agentd;
 
-/* watch-seen.c: names of what the engine has had, in a file that outlasts a restart of agentd */
+/* --- watch-seen.c: persistent lists of images and chains seen in the engine */
 
 struct seen_file {
 	char *path; /* NULL: not read yet */
 	char **names;
 };
-/* Reads the file `name` of the state directory, unless that was done. Errors are logged. */
+/* Reads the file `name` in the state directory, on the first call only. Errors are logged. */
 void seen_file_load(struct seen_file *file, const struct agentd *agentd, const char *name);
-/* Takes `names`, and writes them if they have changed. Errors are logged. */
+/* Takes ownership of `names`, and saves them if they have changed. Errors are logged. */
 void seen_file_set(struct seen_file *file, char **names);
 void seen_file_clear(struct seen_file *file);
 
-/* watch-images.c: whether the engine still has the images of this machine's instances */
+/* --- watch-images.c: whether the engine still has the images of this machine's instances */
 
 struct image_watch {
 	struct map images; /* name → struct watched_image */
@@ -35,15 +36,15 @@ void image_watch_poll(struct agentd *agentd);
 void image_watch_check(const struct agentd *agentd, struct problem_list *list);
 void image_watch_clear(struct image_watch *watch);
 
-/* watch-bridge.c: the containers' network in the kernel */
+/* --- watch-bridge.c: the containers' network in the kernel */
 
 struct bridge_watch {
-	struct problem_list found; /* by the last poll */
-	unsigned faulty;	   /* polls in a row that found something */
-	struct seen_file chains;   /* in which the engine has had rules */
+	struct problem_list found; /* problems found by the last poll */
+	unsigned faulty;	   /* consecutive polls that found a problem */
+	struct seen_file chains;   /* firewall chains in which the engine had rules earlier */
 	bool expected;		   /* the bridge had to exist at the last poll */
-	unsigned index;		   /* of the bridge at the last inspection of its network */
-	unsigned polls;		   /* since then */
+	unsigned index;		   /* the bridge's ifindex at the last inspection of the network */
+	unsigned polls;		   /* polls since that inspection */
 	struct engine_request *inspection;
 	struct mnl_socket *netfilter; /* NULL: not open yet */
 };
@@ -51,7 +52,7 @@ void bridge_watch_poll(struct agentd *agentd);
 void bridge_watch_check(struct agentd *agentd, struct problem_list *list);
 void bridge_watch_clear(struct bridge_watch *watch);
 
-/* problems.c */
+/* --- problems.c */
 
 extern const struct health_ops agentd_health;
 

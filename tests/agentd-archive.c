@@ -129,12 +129,12 @@ static void read_layers(void)
 		{ "its layers, from the lowest one",
 		  "{\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"" ONE "\",\"" TWO "\"]}}",
 		  ONE " " TWO },
-		{ "no layers", "{\"rootfs\":{}}", "its configuration names no layers" },
-		{ "no JSON", "hello", "its configuration names no layers" },
+		{ "no layers", "{\"rootfs\":{}}", "the image's configuration names no layers" },
+		{ "no JSON", "hello", "the image's configuration names no layers" },
 		{ "a path instead of a digest", "{\"rootfs\":{\"diff_ids\":[\"sha256:../../x\"]}}",
-		  "its configuration has an invalid layer digest" },
+		  "the image's configuration has an invalid layer digest" },
 		{ "a number instead of a digest", "{\"rootfs\":{\"diff_ids\":[1]}}",
-		  "its configuration has an invalid layer digest" },
+		  "the image's configuration has an invalid layer digest" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -158,7 +158,7 @@ static void judge_layers(void)
 	int64_t offset = 0;
 
 	ok(!layers_read(ONE, "{}", 2, &why), "a configuration that is not the image's");
-	is(why, "its configuration does not match its id", "  is refused with the reason");
+	is(why, "the image's configuration does not match its id", "  is refused with the reason");
 	is_int(layers_common(both, one), 1, "the lowest layers that two images share");
 	is_int(layers_common(both, both), 2, "  all of them");
 	is_int(layers_common(both, other), 0, "  none: a layer counts with those below it");

@@ -114,7 +114,7 @@ ask fence "{$(fields)}"
 like "$out" '"code":"(NO_QUORUM|TIMEOUT|UNREACHABLE)".*head of namespace shop' 'a store that does not answer is named'
 kill -CONT "$store_pid"
 ask fence "{$(fields)}"
-like "$out" 'FENCED.*before the deploy.s opening entry 1000' 'an opening entry that does not exist is none'
+like "$out" 'FENCED.*which precedes the deploy.s opening entry 1000' 'an opening entry that does not exist is none'
 ask list '{"namespace":"shop"}'
 like "$out" '"epoch":3' 'and its epoch is not remembered'
 

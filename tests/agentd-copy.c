@@ -538,7 +538,7 @@ static const struct row rows[] = {
 	  .offers = COPY_STALL_USEC / COPY_IDLE_USEC },
 	{ .name = "an image that the source's engine does not have",
 	  .id = "sha256:0000000000000000000000000000000000000000000000000000000000000000",
-	  .error = "archive of it lacks sha256:0000",
+	  .error = "image archive lacks sha256:0000",
 	  .offers = 0 },
 };
 

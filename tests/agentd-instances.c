@@ -393,8 +393,8 @@ static void strangers(void)
 	pass(SECOND);
 	is_state(WEB, "failed", "one of ours cannot be made beside it");
 	reason = published_field("shop", WEB, "reason");
-	ok(reason && strstr(reason, "did not make has this name; remove or rename it"), "  %s",
-	   reason);
+	ok(reason && strstr(reason, "did not create has the same name; remove or rename it"),
+	   "  %s", reason);
 	ask_ref(SUBJECT_AGENT_REMOVE, &d1, WEB);
 	pass(SECOND);
 	is_state(WEB, "gone", "ours is gone");

@@ -258,7 +258,7 @@ static void oom_of_committed(void)
 	is_field("ended", PLAIN, "the OOM kill of a child process does not change an earlier exit");
 	container_end(engine_find(WEB), 137, "exited");
 	pass(5 * SECOND);
-	is_field("reason", OOM ", and the engine does not start it again",
+	is_field("reason", OOM ", and the engine does not restart it",
 		 "a final exit has the cause");
 	world_end();
 }

@@ -242,7 +242,7 @@ ok 'before that it was told as starting' grep -q "\"id\":\"$ns.slow.0.$deploy\"[
 end_pid "$entries_pid"
 ask start "$(printf '%s' "$(order none 0)" | sed "s/$image/plt-none:1/")"
 ok 'one whose image is not here has failed' within 10 fact_is "$ns.none.0.$deploy" state failed
-like "$(fact_lines)" 'cannot create it: .*o such image' "in the engine's words"
+like "$(fact_lines)" 'cannot create the container: .*o such image' "in the engine's words"
 
 # HTTP and exec probes; a service that becomes unready and recovers.
 ask start "$(order web 1 '"ports":{"http":{"port":8080}},"command":["/bin/testsvc","--port","8080"],"ready":{"http":{"port":"http","path":"/health"},"interval":"200ms"}')"
@@ -269,7 +269,7 @@ fell() {
 engine_api POST "/containers/$two/kill?signal=KILL" >"$work/out"
 ok 'killed from outside: it has ended' within 10 fell
 [ "$(fact "$two" state)" != failed ] ||
-	like "$(fact "$two" reason)" 'exit code 137' 'and the engine does not start it again'
+	like "$(fact "$two" reason)" 'exit code 137' 'and the engine does not restart it'
 engine_api POST "/containers/$two/start" >"$work/out"
 ok 'started again: ready again' within 10 fact_is "$two" state ready
 

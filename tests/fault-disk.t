@@ -110,7 +110,7 @@ agent_disk() {
 	load_start full.test /
 	deploy "no-state-$1"
 	exits 6 "the disk of agentd's state is full: the deploy is refused"
-	like "$err" "the epoch on machine [a-z0-9-]*: the disk of agentd's state is full \\($cluster_dir/state/agentd\\)" 'naming the disk'
+	like "$err" "the epoch on machine [a-z0-9-]*: the disk with agentd's state directory is full \\($cluster_dir/state/agentd\\)" 'naming the disk'
 	like "$err" '; free space there, then deploy again' 'and the next step'
 	load_end
 	load_was_clean 'traffic continued'

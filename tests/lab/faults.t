@@ -169,7 +169,7 @@ slow fault 'image gone while agentd is stopped' agentd \
 
 # --- the network
 slow fault 'bridge down' agentd 'ip link set ployz0 down' 'bridge ployz0 down: .*; run'
-slow fault 'bridge without address' agentd 'ip address flush dev ployz0' 'bridge ployz0 without its address: .*; run'
+slow fault 'bridge without address' agentd 'ip address flush dev ployz0' 'bridge ployz0 has lost its address: .*; run'
 fault 'bridge removed' agentd 'ip link del ployz0' 'bridge ployz0 missing: .*; run'
 fault 'network replaced' agentd 'replace_network' \
 	'network ployz, which has subnet 10.77.0.0/24 .*; remove it' 'remove_network'
