@@ -46,7 +46,7 @@
 /* Interval between checks of a network that cannot be replaced. */
 #define NETWORK_RETRY_USEC (30 * 1000000ull)
 /* After an update, the packet filter pauses for this multiple of the update's duration. */
-#define FILTER_TIME_DIVISOR 20
+#define FILTER_PAUSE_FACTOR 20
 /* Upper limit of that pause; connections of new containers are refused until the next update. */
 #define FILTER_UPDATE_USEC 1000000ull
 /* The memory of libnftables is released after this long without an update. */
@@ -64,9 +64,8 @@
  * limit clients could use up the file descriptors that probes need. */
 #define LOGS_STREAMS_MAX 32
 #define LIST_IMAGES_MAX 2000 /* image names and ids in one list request */
-#define LOGS_TERM_USEC                                                                      \
-	(30 * 1000000ull)	   /* an output stream ends unless renewed within this time \
-				    */
+/* An output stream ends unless renewed within this time. */
+#define LOGS_TERM_USEC (30 * 1000000ull)
 #define LINE_MAX_BYTES (16 * 1024) /* longer output lines are truncated and marked */
 /* Output may use at most 1/LOGS_TIME_DIVISOR of agentd's time. */
 #define LOGS_TIME_DIVISOR 5
@@ -814,15 +813,15 @@ enum network_verdict network_compare(const struct network_plan *plan, const json
 struct network {
 	struct agentd *agentd;
 	bool ready;
-	char *subnet;	     /* from the member record; NULL: none yet */
-	char *address;	     /* of the bridge */
-	char *overlay;	     /* this machine's overlay address, or NULL */
-	unsigned last;	     /* last byte of the most recently assigned address */
-	char *error;	     /* why the network is not ready */
-	bool started;	     /* network_start was called */
-	int mtu;	     /* of the mesh device, bytes */
-	struct map commands; /* address → struct agent_run of the pre_deploy command that has it;
-				borrowed */
+	char *subnet;  /* from the member record; NULL: none yet */
+	char *address; /* of the bridge */
+	char *overlay; /* this machine's overlay address, or NULL */
+	unsigned last; /* last byte of the most recently assigned address */
+	char *error;   /* why the network is not ready */
+	bool started;  /* network_start was called */
+	int mtu;       /* of the mesh device, bytes */
+	/* Address → struct agent_run of the pre_deploy command that has it; borrowed. */
+	struct map commands;
 	void (*on_ready)(struct agentd *agentd);
 	struct engine_request *request;
 	enum network_verdict verdict; /* result of the last comparison with the plan */

@@ -288,7 +288,7 @@ static void pause_after(struct filter *filter, uint64_t began_usec)
 	uint64_t now = boot_now_usec();
 
 	filter->next_usec =
-		now + MIN2(FILTER_TIME_DIVISOR * (now - began_usec), FILTER_UPDATE_USEC);
+		now + MIN2(FILTER_PAUSE_FACTOR * (now - began_usec), FILTER_UPDATE_USEC);
 }
 
 static void update(void *userdata)

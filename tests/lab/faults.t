@@ -152,7 +152,7 @@ fault 'server too old' - 'hide /usr/sbin/nats-server; cp /root/nats-server.old /
 
 # --- the engine
 fault 'engine frozen' agentd 'signal STOP docker' \
-	'container engine .* does not answer: .*; .*continue its process' 'signal CONT docker'
+	'container engine .* does not answer: .*; .*resume its process' 'signal CONT docker'
 fault 'engine absent' agentd 'systemctl stop docker.socket docker' 'cannot reach the container engine .*; run'
 fault 'engine too old' agentd 'systemctl stop docker.socket docker; old_engine' \
 	'container engine .* not supported: .*1\.40; install Docker 20\.10' 'dismiss; systemctl start docker'
@@ -162,10 +162,10 @@ fault 'container removed' - 'docker rm -f $(web)' \
 	'instance shop.web.*: its container (was removed|does not exist).*`ployzctl rollback shop' 'deploy'
 fault 'container paused' agentd 'docker pause $(web)' 'container shop.web.* paused; run'
 fault 'image gone' agentd 'docker save -o /root/image plt/svc:1; docker rmi -f plt/svc:1' \
-	'image .*plt/svc:1 gone .*; pull or build it' 'docker load -i /root/image'
+	'image .*plt/svc:1 missing .*; pull or build it' 'docker load -i /root/image'
 slow fault 'image gone while agentd is stopped' agentd \
 	'docker save -o /root/image plt/svc:1; instead_of agentd docker rmi -f plt/svc:1' \
-	'image .*plt/svc:1 gone .*; pull or build it' 'docker load -i /root/image'
+	'image .*plt/svc:1 missing .*; pull or build it' 'docker load -i /root/image'
 
 # --- the network
 slow fault 'bridge down' agentd 'ip link set ployz0 down' 'bridge ployz0 down: .*; run'
@@ -216,10 +216,10 @@ lab_remove m1
 prepare m2 podman
 check_busy
 fault 'Podman frozen' agentd 'signal STOP --kill-who=main ployz-podman' \
-	'container engine .* does not answer: .*; .*continue its process' 'signal CONT --kill-who=main ployz-podman'
+	'container engine .* does not answer: .*; .*resume its process' 'signal CONT --kill-who=main ployz-podman'
 fault 'Podman absent' agentd 'systemctl stop ployz-podman.socket ployz-podman' 'cannot reach the container engine .*; run'
 fault 'Podman: image gone' agentd 'podman save -o /root/image plt/svc:1; podman untag plt/svc:1' \
-	'image .*plt/svc:1 gone .*; pull or build it' 'podman load -i /root/image'
+	'image .*plt/svc:1 missing .*; pull or build it' 'podman load -i /root/image'
 fault 'Podman: firewall flushed' agentd 'nft flush ruleset' 'firewall rules of the container engine flushed: .*; run'
 fault 'Podman: bridge removed' agentd 'ip link del ployz0' 'bridge ployz0 missing: .*; run'
 fault 'Podman: network replaced' agentd 'replace_network' \
