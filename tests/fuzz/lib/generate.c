@@ -182,7 +182,7 @@ static json_t *make_object(struct cursor *c, const struct codec_schema *schema, 
 			json_object_set_new(object, field->key, make_field(c, field, depth));
 	}
 	if (schema->keyed && depth == 0)
-		json_object_set_new(object, KEY_OF_ITS_OWN, make_name(c));
+		json_object_set_new(object, CODEC_NAME_KEY, make_name(c));
 	if (cursor_byte(c) == 0xfe)
 		json_object_set_new(object, "of a later version", make_any(c));
 	return object;
