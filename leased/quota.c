@@ -11,7 +11,7 @@ struct quota {
 	struct bus *bus;
 	char *ns, *subject; /* namespace and subject of the new entry */
 	char *filter;	    /* matches every secret of the namespace */
-	size_t size;	    /* namespace and subject of the new entry */
+	size_t size;	    /* size of the new entry */
 	struct policy *policy;
 	uint64_t bytes;	  /* total size of the entries read so far */
 	int64_t replaced; /* number of those entries on `subject` */

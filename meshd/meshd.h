@@ -607,7 +607,7 @@ struct meshd {
 
 	/* State of bootstrap.c. */
 	struct marker *marker;	      /* the contents of store.json; NULL: none */
-	struct init_request *init;    /* the pending request, or NULL */
+	struct init_request *init;    /* the request of `init`; NULL: none */
 	struct poll *poll;	      /* the last poll; NULL: none yet */
 	struct marker *known;	      /* the marker combined with the mirrors of that poll */
 	struct store_verdict verdict; /* the verdict on that poll */
@@ -628,7 +628,7 @@ struct meshd {
 	bool started;		    /* the first complete bootstrap is done */
 
 	struct lease_copy lease_copy;
-	struct rebuilding *rebuilding; /* the pending request, or NULL */
+	struct rebuilding *rebuilding; /* the rebuild in progress; NULL: none */
 	bool bus_too_old;	       /* the local bus cannot read the snapshots of the store */
 	struct stall stalls[STREAMS_COUNT]; /* progress of each local mirror */
 
@@ -670,7 +670,7 @@ struct meshd {
 	int64_t mirror_excess[STREAMS_COUNT]; /* extra entries in each mirror when last measured */
 	struct accepting *accepting;
 
-	struct mesh *mesh;		 /* the pending request, or NULL */
+	struct mesh *mesh;		 /* NULL if this machine has no mesh */
 	struct seating *seating;	 /* the quorum */
 	struct revoked *revoked;	 /* machines that operators have removed */
 	struct store_users *store_users; /* NULL: this machine has no store */
@@ -712,7 +712,7 @@ int bootstrap_require_good(const struct meshd *meshd, struct failure *failure);
  * errno with `failure` set. */
 int bootstrap_require_store(const struct meshd *meshd, struct failure *failure);
 
-/* State of records.c. */
+/* --- records.c */
 /* Notes that this machine's facts have changed; they are written once the store is good. */
 void records_changed(struct meshd *meshd);
 void records_run(struct meshd *meshd);
