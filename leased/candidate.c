@@ -20,18 +20,6 @@ void candidate_free(struct candidate *c)
 	free(c);
 }
 
-bool candidate_may_start(const struct rollout *r, const struct candidate *c)
-{
-	for (size_t i = 0; i < r->n_candidates; i++) {
-		const struct candidate *other = r->candidates[i];
-
-		if (other->service && other->state != CANDIDATE_READY &&
-		    strv_contains(c->service->depends_on, other->service->name))
-			return false;
-	}
-	return true;
-}
-
 const char *candidate_old_machine(const struct candidate *c)
 {
 	return c->slot->from ? c->slot->from : c->slot->machine;
@@ -284,7 +272,7 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 	switch (c->state) {
 	case CANDIDATE_WAITING:
 		run = run_of(r, c->service->name);
-		if ((run && run->state != RUN_DONE) || !candidate_may_start(r, c))
+		if ((run && run->state != RUN_DONE) || !rollout_may_start(r, c))
 			return PHASE_WAIT;
 		begin(r, c);
 		return PHASE_WAIT;

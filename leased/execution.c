@@ -250,24 +250,17 @@ static void on_tick(void *userdata)
 	on_poll(execution);
 }
 
-void execution_ended(struct execution *execution)
-{
-	execution->reported = true;
-	deferred_schedule(execution->poll);
-}
-
 /* Progress events from agentd are not durable, so they only trigger a repeated request. */
 static void on_progress(const struct bus_message *message, void *userdata)
 {
 	struct execution *execution = userdata;
-	void *decoded = NULL;
+	_cleanup_(progress_freep) struct progress *decoded = NULL;
 
 	if (!bus_is_event(message) || codec_parse(&progress_schema, message->data, message->size,
-						  CODEC_LENIENT, &decoded, NULL) < 0)
+						  CODEC_LENIENT, (void **)&decoded, NULL) < 0)
 		return;
 	progress_forward(execution, decoded);
 	rollout_on_progress(execution->rollout, decoded);
-	progress_free(decoded);
 }
 
 struct execution *execution_new(struct leased *leased, const struct deploy_request *request)

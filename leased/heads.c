@@ -182,6 +182,6 @@ size_t head_size(struct rollout *r, size_t *ret_limit)
 	*ret_limit = HEAD_BYTES_MAX;
 	for (size_t i = 0; i < head->n_services; i++)
 		*ret_limit += head->services[i].n_slots * HEAD_BYTES_SLOT;
-	rollout_clear_candidates(r);
+	planning_clear(r);
 	return strlen(text);
 }

@@ -120,9 +120,6 @@ void execution_free(struct execution *execution);
 struct execution *execution_find(const struct leased *leased, const char *deploy);
 /* Returns the record (borrowed) of a deploy that is running here or ended recently, or NULL. */
 const struct deploy *execution_record(const struct leased *leased, const char *deploy);
-/* Call this after reporting the end. The record is kept, and the execution is freed later, outside
- * its own callbacks. */
-void execution_ended(struct execution *execution);
 
 /* --- execution-store.c: reads and appends of a rollout */
 void execution_read_last(struct store_read *read, const char *stream, const char *subject);

@@ -69,6 +69,9 @@ enum phase_result phase_end_start(struct rollout *r)
 {
 	count_left(r);
 	rollout_conclude(r);
+	if (!r->cleaned && (r->record->phase == DEPLOY_CLEANUP_PENDING ||
+			    r->failure.code == FAILURE_CLEANUP_PENDING))
+		cleaning_left(r, r->failure.message);
 	r->ended = true;
 	r->ops->record(r, true);
 	return PHASE_WAIT;

@@ -100,16 +100,6 @@ static enum phase_result check(struct rollout *r)
 	return r->renewed ? participants_renew(r) : PHASE_WAIT;
 }
 
-bool rollout_is_stopped(struct rollout *r, const char *point)
-{
-	bool stopped = r->ops->stopped && r->ops->stopped(r, point);
-
-	if (stopped && !r->stopped)
-		rollout_note(r, "failpoint: waiting before phase %s", point);
-	r->stopped = stopped;
-	return stopped;
-}
-
 static enum phase_result run(struct rollout *r)
 {
 	const struct phase_row *row = &r->table[r->phase];

@@ -83,9 +83,21 @@ static void need(struct rollout *r, const char *machine)
 	rollout_participant(r, machine)->needed = true;
 }
 
+void planning_clear(struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_candidates; i++)
+		candidate_free(r->candidates[i]);
+	free(steal(r->candidates));
+	r->n_candidates = 0;
+	for (size_t i = 0; i < r->n_runs; i++)
+		run_free(r->runs[i]);
+	free(steal(r->runs));
+	r->n_runs = 0;
+}
+
 void planning_take(struct rollout *r)
 {
-	rollout_clear_candidates(r);
+	planning_clear(r);
 	for (size_t i = 0; i < r->n_participants; i++)
 		r->participants[i]->needed = false;
 	for (size_t i = 0; i < r->plan->n_slots; i++) {
@@ -100,7 +112,7 @@ void planning_take(struct rollout *r)
 
 void planning_again(struct rollout *r)
 {
-	rollout_clear_candidates(r);
+	planning_clear(r);
 	plan_free(steal(r->plan));
 	planning_ask(r, false);
 }

@@ -23,7 +23,9 @@ static void report_end(struct record_writer *writer)
 	const struct rollout *r = execution->rollout;
 
 	progress_send_end(execution->leased, r->record, r->now_usec - r->began_usec);
-	execution_ended(execution);
+	/* The next poll frees the execution, outside its own callbacks. */
+	execution->reported = true;
+	deferred_schedule(execution->poll);
 }
 
 static void repeat(struct record_writer *writer, const struct failure *why)

@@ -1,108 +1,9 @@
 /* The state of one rollout, and the operations on it that all phases share. */
 #include "leased/rollout.h"
 
-static struct deploy *record_new(const struct rollout *r)
-{
-	const struct deploy_request *request = r->request;
-	struct deploy *record = codec_new(&deploy_schema);
-
-	record->deploy = xstrdup(request->deploy);
-	record->ns = xstrdup(r->ns);
-	record->verb = xstrdup(request->verb);
-	record->operator_ = xstrdup(request->operator_);
-	record->from = xstrdup(request->from);
-	record->why = xstrdup(request->why);
-	record->machine = xstrdup(r->self);
-	record->at = r->ops->now_text((struct rollout *)r);
-	return record;
-}
-
 const char *request_namespace(const struct deploy_request *request)
 {
 	return request->manifest ? request->manifest->ns : request->ns;
-}
-
-struct rollout *rollout_new(const struct rollout_ops *ops, void *userdata, const char *self,
-			    const struct deploy_request *request)
-{
-	struct rollout *r = xcalloc(1, sizeof(*r));
-
-	r->table = phases;
-	r->ops = ops;
-	r->userdata = userdata;
-	r->self = self;
-	r->request = codec_copy(&deploy_request_schema, request);
-	r->ns = request_namespace(r->request);
-	if (r->request->manifest)
-		r->manifest = codec_copy(&manifest_schema, r->request->manifest);
-	r->read.rollout = r->write.rollout = r;
-	r->lease.state = HELD_TAKING;
-	r->record = record_new(r);
-	return r;
-}
-
-void rollout_clear_candidates(struct rollout *r)
-{
-	for (size_t i = 0; i < r->n_candidates; i++)
-		candidate_free(r->candidates[i]);
-	free(steal(r->candidates));
-	r->n_candidates = 0;
-	for (size_t i = 0; i < r->n_runs; i++)
-		run_free(r->runs[i]);
-	free(steal(r->runs));
-	r->n_runs = 0;
-}
-
-static void participant_free(struct participant *p)
-{
-	rpc_clear(&p->list);
-	rpc_clear(&p->rpc);
-	rpc_clear(&p->renewal);
-	free(p->machine);
-	free(p);
-}
-
-void rollout_free(struct rollout *r)
-{
-	if (!r)
-		return;
-	confirmation_free(r->confirmation);
-	strv_free(r->omitted);
-	removal_free(r->removal);
-	claiming_free(r->claiming);
-	rpc_clear(&r->planning);
-	read_clear(&r->read);
-	write_clear(&r->write);
-	rollout_clear_candidates(r);
-	for (size_t i = 0; i < r->n_participants; i++)
-		participant_free(r->participants[i]);
-	free(r->participants);
-	for (size_t i = 0; i < r->n_leftovers; i++) {
-		free(r->leftovers[i].machine);
-		free(r->leftovers[i].instance);
-		free(r->leftovers[i].service);
-	}
-	free(r->leftovers);
-	plan_free(r->plan);
-	head_free(r->head);
-	head_free(r->base);
-	head_free(r->trying);
-	open_deploy_free(r->orphan);
-	deploy_free(r->previous);
-	deploy_free(r->record);
-	manifest_free(r->manifest);
-	secrets_clear(r);
-	pairs_free(&r->pinned);
-	free(r->release_hash);
-	strv_free(r->unserved);
-	strv_free(r->never);
-	strv_free(r->perhaps);
-	failure_clear(&r->failure);
-	failure_clear(&r->lease.failure);
-	free(r->cancelled);
-	free(r->outcome);
-	deploy_request_free(r->request);
-	free(r);
 }
 
 void rollout_note(struct rollout *r, const char *format, ...)
@@ -373,11 +274,30 @@ void rollout_conclude(struct rollout *r)
 		r->record->failure->code = (int)end_code(r);
 	}
 	change_phase(r, end_phase(r), r->failure.message ? r->failure.message : r->outcome);
-	if (!r->cleaned && (r->record->phase == DEPLOY_CLEANUP_PENDING ||
-			    r->failure.code == FAILURE_CLEANUP_PENDING))
-		cleaning_left(r, r->failure.message);
 	/* Without a commit, the previous deploy remains responsible for the clean-up. After a
 	 * commit the superseded ids stay in the record, because closing their records may fail. */
 	if (!r->committed && !r->unknown)
 		strv_free(steal(r->record->supersedes));
+}
+
+bool rollout_is_stopped(struct rollout *r, const char *point)
+{
+	bool stopped = r->ops->stopped && r->ops->stopped(r, point);
+
+	if (stopped && !r->stopped)
+		rollout_note(r, "failpoint: waiting before phase %s", point);
+	r->stopped = stopped;
+	return stopped;
+}
+
+bool rollout_may_start(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (other->service && other->state != CANDIDATE_READY &&
+		    strv_contains(c->service->depends_on, other->service->name))
+			return false;
+	}
+	return true;
 }

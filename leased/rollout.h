@@ -358,13 +358,15 @@ struct rollout {
 	bool ended;
 };
 
-/* --- rollout.c: the model */
-/* The namespace of a request; borrowed. */
-const char *request_namespace(const struct deploy_request *request);
+/* --- lifetime.c */
 struct rollout *rollout_new(const struct rollout_ops *ops, void *userdata, const char *self,
 			    const struct deploy_request *request);
 void rollout_free(struct rollout *rollout);
 DEFINE_CLEANUP(struct rollout, rollout_free);
+
+/* --- rollout.c: the model */
+/* The namespace of a request; borrowed. */
+const char *request_namespace(const struct deploy_request *request);
 /* Records the first failure; later ones become progress notes. Returns PHASE_FAILED. */
 enum phase_result rollout_fail(struct rollout *rollout, const struct failure *failure);
 enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code, const char *hint,
@@ -398,19 +400,20 @@ struct participant *rollout_participant(const struct rollout *rollout, const cha
 /* How long connections to an instance of this service may continue, µs: the service's stop_grace in
  * `base`. */
 uint64_t rollout_grace(const struct rollout *rollout, const char *service);
-/* Sets the record's final phase, failure and `left`. */
+/* Sets the record's final phase and failure. */
 void rollout_conclude(struct rollout *rollout);
-void rollout_clear_candidates(struct rollout *rollout);
 /* The watermark that every gateway and resolver must have applied before replaced instances are
  * removed. */
 struct watermark rollout_watermark(const struct rollout *rollout);
+/* Whether a failpoint stops the rollout at this point; a stop is reported once. */
+bool rollout_is_stopped(struct rollout *rollout, const char *point);
+/* Whether all dependencies of the candidate's service are ready. */
+bool rollout_may_start(const struct rollout *rollout, const struct candidate *candidate);
 
 /* --- phases.c: the table and the dispatcher */
 extern const struct phase_row phases[PHASE_COUNT];
 /* Polls the current phase and performs the resulting transitions. */
 void rollout_poll(struct rollout *rollout, uint64_t now_usec);
-/* Whether a failpoint stops the rollout at this point; a stop is reported once. */
-bool rollout_is_stopped(struct rollout *rollout, const char *point);
 /* Makes the rollout fail at the next poll. Returns -EALREADY once PHASE_COMMIT is reached. */
 int rollout_cancel(struct rollout *rollout, const char *operator_);
 /* Handles a progress event from agentd by repeating the requests about its instance. */
@@ -487,6 +490,8 @@ void planning_again(struct rollout *rollout);
 enum phase_result planning_check(struct rollout *rollout);
 /* Creates the candidates, runs and participants for rollout->plan. */
 void planning_take(struct rollout *rollout);
+/* Frees the candidates and runs. */
+void planning_clear(struct rollout *rollout);
 
 /* --- opening.c: raises the epoch above all known epochs, then appends the opening entry */
 enum phase_result opening_poll(struct rollout *rollout);
@@ -507,8 +512,6 @@ bool participants_are_locked(const struct rollout *rollout, const char **ret_mac
 /* --- candidate.c */
 void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
-/* Whether all dependencies of the candidate's service are ready. */
-bool candidate_may_start(const struct rollout *rollout, const struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);
 /* Time that the candidate has to become ready after its start, in µs. */
 uint64_t candidate_ready_usec(const struct candidate *candidate);

@@ -104,7 +104,7 @@ enum phase_result run_poll(struct rollout *r, struct run *run)
 		return PHASE_DONE;
 	}
 	if (run->state == RUN_WAITING) {
-		if (!candidate_may_start(r, c) || rollout_is_stopped(r, "run"))
+		if (!rollout_may_start(r, c) || rollout_is_stopped(r, "run"))
 			return PHASE_WAIT;
 		rollout_note(r, "running pre_deploy of service %s on machine %s", c->service->name,
 			     c->slot->machine);

@@ -30,7 +30,7 @@ static void finish(struct accepting *accepting, const struct failure *failure)
 		bus_call_ok(accepting->call, &accepted);
 	accepting->call = NULL;
 	accept_free(meshd);
-	bootstrap_poll_within(meshd, 0);
+	poll_within(meshd, 0);
 }
 
 /* After the update the verdict must be GOOD; the poll in bootstrap.c may have adopted the store
@@ -156,7 +156,7 @@ void accept_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 	struct meshd *meshd = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (bootstrap_require_store(meshd, &failure) < 0 ||
+	if (require_local_store(meshd, &failure) < 0 ||
 	    seating_require_writable(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;

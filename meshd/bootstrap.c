@@ -7,33 +7,12 @@
 
 #define POLLING_MACHINES 64 /* up to this many machines poll at the full rate */
 
-static const char *const step_texts[] = {
-	[BOOTSTRAP_POLL] = "polling the store",
-	[BOOTSTRAP_WAIT] = "waiting for `ployzctl init NAME`",
-	[BOOTSTRAP_CREATE] = "creating the streams",
-	[BOOTSTRAP_MIRRORS] = "updating streams and local mirrors",
-	[BOOTSTRAP_RECORDS] = "writing this machine's records",
-	[BOOTSTRAP_DONE] = "done",
-	[BOOTSTRAP_ERROR] = "waiting for `ployzctl store accept`",
-};
-
-const char *bootstrap_step_text(const struct meshd *meshd)
-{
-	return step_texts[meshd->step];
-}
-
 static void set_step(struct meshd *meshd, enum bootstrap_step step)
 {
 	if (meshd->step == step)
 		return;
 	meshd->step = step;
-	daemon_status(meshd->daemon, "%s", step_texts[step]);
-}
-
-void bootstrap_poll_within(struct meshd *meshd, uint64_t usec)
-{
-	if (meshd->timer)
-		timer_arm_within(meshd->timer, usec);
+	daemon_status(meshd->daemon, "%s", watch_step_text(meshd));
 }
 
 /* --- steps that failed and are retried */
@@ -79,7 +58,7 @@ static void recovered(struct failing *failing, const char *report)
 	failing->since = 0;
 }
 
-void bootstrap_retry(struct meshd *meshd, const char *what, const struct failure *failure)
+static void retry(struct meshd *meshd, const char *what, const struct failure *failure)
 {
 	report_failing(meshd, &meshd->failing, what, failure);
 	pause_then_poll(meshd);
@@ -150,10 +129,10 @@ static void on_operations(const struct failure *failure, void *userdata)
 
 	operations_free(steal(meshd->operations));
 	if (failure) {
-		bootstrap_retry(meshd,
-				meshd->step == BOOTSTRAP_CREATE ? "create the streams of the store"
-								: "update the local mirrors",
-				failure);
+		retry(meshd,
+		      meshd->step == BOOTSTRAP_CREATE ? "create the streams of the store"
+						      : "update the local mirrors",
+		      failure);
 		return;
 	}
 	timer_arm(meshd->timer, 0);
@@ -171,14 +150,6 @@ static void create_streams(struct meshd *meshd)
 	operations_run(meshd->operations);
 }
 
-json_t *mirror_config(const struct meshd *meshd, enum streams_id id)
-{
-	json_t *config = streams_mirror_config(id);
-
-	streams_mark(config, meshd->marker->generation, meshd->marker->store);
-	return config;
-}
-
 static void add_mirror(struct meshd *meshd, enum streams_id id)
 {
 	const struct polled_stream *mirror = &meshd->poll->mirrors[id];
@@ -193,7 +164,8 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 	case MIRROR_LEAVE:
 		break;
 	case MIRROR_CREATE:
-		operations_add(operations, STREAM_CREATE, id, true, mirror_config(meshd, id));
+		operations_add(operations, STREAM_CREATE, id, true,
+			       operations_mirror_config(meshd, id));
 		break;
 	case MIRROR_DELETE:
 		operations_add(operations, STREAM_DELETE, id, true, NULL);
@@ -201,7 +173,7 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 	case MIRROR_UPDATE:
 		if (!meshd->compaction)
 			operations_add(operations, STREAM_UPDATE, id, true,
-				       mirror_config(meshd, id));
+				       operations_mirror_config(meshd, id));
 		break;
 	case MIRROR_REBUILD:
 		if (meshd->rebuilding || meshd->compaction)
@@ -296,7 +268,7 @@ static void watch_on(struct meshd *meshd)
 					: poll_usec(meshd, WATCH_USEC));
 }
 
-void bootstrap_records_done(struct meshd *meshd)
+static void on_records_done(struct meshd *meshd)
 {
 	_cleanup_free_ char *subnet = plan_subnet_text(&meshd->pool, meshd->subnet);
 
@@ -310,6 +282,8 @@ void bootstrap_records_done(struct meshd *meshd)
 	watch_on(meshd);
 }
 
+static const struct records_ops records_ops = { .done = on_records_done, .retry = retry };
+
 static void act_good(struct meshd *meshd)
 {
 	report_marker(meshd, bootstrap_mark(meshd, meshd->poll));
@@ -320,7 +294,7 @@ static void act_good(struct meshd *meshd)
 		watch_on(meshd);
 	} else if (meshd->record_step != RECORD_DONE || meshd->facts_changed) {
 		set_step(meshd, BOOTSTRAP_RECORDS);
-		records_run(meshd);
+		records_run(meshd, &records_ops);
 	} else {
 		succeeded(meshd);
 		set_step(meshd, BOOTSTRAP_DONE);
@@ -344,7 +318,7 @@ static void act_take(struct meshd *meshd)
 		return;
 	}
 	failure_set(&failure, FAILURE_FAILED, NULL, "%s", strerror(-r));
-	bootstrap_retry(meshd, "write the store marker to the state directory", &failure);
+	retry(meshd, "write the store marker to the state directory", &failure);
 }
 
 static void act_unreachable(struct meshd *meshd)
@@ -473,45 +447,6 @@ static void poll_now(void *userdata)
 		return;
 	read_request(meshd);
 	meshd->polling = poll_start(meshd, on_polled, meshd);
-}
-
-int bootstrap_require_good(const struct meshd *meshd, struct failure *failure)
-{
-	if (failure_is_set(&meshd->error)) {
-		failure_copy(failure, &meshd->error);
-	} else if (seating_require_writable(meshd, failure) < 0) {
-		failure->code = FAILURE_NO_QUORUM; /* makes a joining machine retry its request */
-	} else if (!meshd->poll) {
-		failure_set(failure, FAILURE_NO_QUORUM, "repeat the command in 2 s",
-			    "cannot use the store: it has not been polled yet");
-	} else if (meshd->verdict.state != STORE_GOOD) {
-		store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, failure);
-		if (!failure_is_set(failure))
-			failure_set(failure, FAILURE_NO_QUORUM, "repeat the command in 2 s",
-				    "cannot use the store: %s", step_texts[meshd->step]);
-	}
-	return failure_is_set(failure) ? -EAGAIN : 0;
-}
-
-int bootstrap_require_store(const struct meshd *meshd, struct failure *failure)
-{
-	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
-	const struct mesh_peer *seat = NULL;
-	_cleanup_free_ char *hint = NULL;
-
-	if (meshd->has_store)
-		return 0;
-	for (size_t i = 0; peers && i < peers->n_peers; i++) {
-		const struct mesh_peer *peer = &peers->peers[i];
-		const struct contact *contact = map_get(&meshd->mesh->contacts, peer->machine);
-
-		if (peer->seat && (!seat || (contact && contact->reach.reachable)))
-			seat = peer;
-	}
-	if (seat)
-		hint = xasprintf("add --machine %s", seat->name ? seat->name : seat->machine);
-	return failure_set(failure, FAILURE_REFUSED, hint,
-			   "cannot change the streams of the store: it is on another machine");
 }
 
 void bootstrap_start(struct meshd *meshd)

@@ -42,6 +42,12 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_BACKUP_UPLOAD, backup_serve_upload },
 };
 
+static void on_revoke(struct meshd *meshd, struct direct_call *call, const void *request)
+{
+	if (revoked_serve(meshd, call, request))
+		mesh_judged(meshd->mesh);
+}
+
 const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {
 	[DIRECT_SYNC] = { "sync", &quorum_sync_schema, &quorum_sync_schema, seating_serve },
 	[DIRECT_PROBE] = { "probe", &empty_schema, &store_probe_schema, probe_serve },
@@ -52,7 +58,7 @@ const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {
 	[DIRECT_LOAD] = { "load", &load_request_schema, &stream_view_schema, load_serve },
 	[DIRECT_FLUSH] = { "flush", &empty_schema, &empty_schema, load_serve_flush },
 	[DIRECT_RESTART] = { "restart", &empty_schema, &empty_schema, seating_serve_restart },
-	[DIRECT_REVOKE] = { "revoke", &member_schema, &empty_schema, revoked_serve },
+	[DIRECT_REVOKE] = { "revoke", &member_schema, &empty_schema, on_revoke },
 };
 
 static json_t *status(void *userdata)
@@ -61,7 +67,7 @@ static json_t *status(void *userdata)
 	_cleanup_free_ char *now = time_format(time_now_usec());
 	json_t *json =
 		json_pack("{s:s, s:s, s:s, s:s}", "machine", meshd->machine, "name", meshd->name,
-			  "version", PLOYZ_VERSION, "bootstrap", bootstrap_step_text(meshd));
+			  "version", PLOYZ_VERSION, "bootstrap", watch_step_text(meshd));
 
 	if (meshd->marker && meshd->marker->cluster)
 		json_object_set_new(json, "cluster", json_string(meshd->marker->cluster));
@@ -73,6 +79,7 @@ static json_t *status(void *userdata)
 	json_object_set_new(json, "time", json_string(now));
 	json_object_set_new(json, "store", watch_status(meshd));
 	json_object_set_new(json, "quorum", seating_status(meshd->seating));
+	planning_status(meshd->seating, json_object_get(json, "quorum"));
 	if (meshd->mesh)
 		json_object_set_new(json, "mesh", mesh_status(meshd->mesh));
 	return json;

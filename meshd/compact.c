@@ -55,7 +55,7 @@ static void finish(struct compaction *compaction, const struct poll *after)
 		log_failure(&compaction->failure);
 	}
 	compact_free(meshd);
-	bootstrap_poll_within(meshd, WATCH_ERROR_USEC);
+	poll_within(meshd, WATCH_ERROR_USEC);
 }
 
 static void on_polled_after(struct poll *poll, void *userdata)
@@ -365,8 +365,7 @@ void compact_serve(struct bus_call *call, _unused_ void *request, void *userdata
 			       meshd->accepting ? "store accept" : "store compact");
 		return;
 	}
-	if (bootstrap_require_store(meshd, &failure) < 0 ||
-	    bootstrap_require_good(meshd, &failure) < 0) {
+	if (require_local_store(meshd, &failure) < 0 || require_good_store(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}

@@ -33,8 +33,7 @@ struct inviting {
 	char *boot;
 	struct timer *timer;
 	LIST_HEAD(, invite_call) calls;
-	bool filtered; /* the packet filter restricts the guests */
-	bool failed;   /* a change of the guests was not applied completely */
+	bool failed; /* a change of the guests was not applied completely */
 	uint64_t applied_usec;
 	/* Index of the guest that is being reviewed. */
 	size_t next;
@@ -64,7 +63,7 @@ static int apply_filter(struct inviting *inviting, struct failure *failure)
 		return 0;
 	rules = guest_rules(meshd->mesh->device.name, meshd->mesh->overlay, inviting->guests);
 	r = filter_apply(rules, "the guests of the mesh", failure);
-	inviting->filtered = r >= 0;
+	inviting->meshd->guests = r >= 0 ? inviting->guests : NULL;
 	return r;
 }
 
@@ -127,7 +126,7 @@ static size_t count_guests(const struct inviting *inviting, bool ended)
 	return count;
 }
 
-/* Ends the invite. The guest's keys are kept for ENDED_USEC, so that it can be told why it is
+/* Ends the invite. The guest's keys are kept for ENDED_USEC, so that it can learn why it is
  * refused. Beyond GUESTS_MAX ended invites, the oldest is removed. */
 static void end_guest(struct inviting *inviting, size_t at)
 {
@@ -168,7 +167,7 @@ static struct invite_call *call_new(struct meshd *meshd, struct bus_call *bus_ca
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct invite_call *call;
 
-	if (bootstrap_require_good(meshd, &failure) < 0) {
+	if (require_good_store(meshd, &failure) < 0) {
 		bus_call_fail(bus_call, &failure);
 		return NULL;
 	}
@@ -290,7 +289,7 @@ static int check_invite(const struct meshd *meshd, const struct invite_request *
 		return failure_set(failure, FAILURE_REFUSED, next,
 				   "cannot issue an invite: machine %s has no mesh", meshd->name);
 	}
-	if (bootstrap_require_store(meshd, &elsewhere) < 0)
+	if (require_local_store(meshd, &elsewhere) < 0)
 		return failure_set(failure, FAILURE_REFUSED, elsewhere.hint,
 				   "cannot issue an invite: machine %s has no store", meshd->name);
 	if (!strv_count(meshd->mesh->endpoints))
@@ -655,7 +654,7 @@ static void repeat_filter(struct inviting *inviting)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	inviting->applied_usec = boot_now_usec();
-	if (!inviting->filtered || inviting->failed)
+	if (!inviting->meshd->guests || inviting->failed)
 		guests_update(inviting);
 	else if (apply_filter(inviting, &failure) < 0)
 		log_failure(&failure);
@@ -697,13 +696,6 @@ static void review(void *userdata)
 
 /* --- start and shutdown */
 
-const struct guests *invites_guests(const struct meshd *meshd)
-{
-	const struct inviting *inviting = meshd->inviting;
-
-	return inviting && inviting->filtered && inviting->guests->n_list ? inviting->guests : NULL;
-}
-
 int invites_start(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -744,6 +736,7 @@ void invites_free(struct meshd *meshd)
 	bus_request_cancelp(&inviting->reading);
 	cas_free(inviting->cas);
 	timer_free(inviting->timer);
+	meshd->guests = NULL;
 	guests_free(inviting->guests);
 	free(inviting->boot);
 	free(inviting);

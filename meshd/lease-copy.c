@@ -10,7 +10,7 @@ static const struct streams_row *const row = &streams_rows[STREAMS_LEASES];
 static json_t *copy_config(const struct meshd *meshd)
 {
 	_cleanup_free_ char *stored = subject_to_store(row->subject);
-	json_t *config = mirror_config(meshd, STREAMS_LEASES);
+	json_t *config = operations_mirror_config(meshd, STREAMS_LEASES);
 	json_t *source = json_object_get(config, "mirror");
 
 	json_object_set_new(source, "subject_transforms",

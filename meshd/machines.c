@@ -415,7 +415,7 @@ void machine_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct machine_change *change;
 
-	if (bootstrap_require_good(meshd, &failure) < 0) {
+	if (require_good_store(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}

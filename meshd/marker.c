@@ -74,6 +74,12 @@ const struct codec_schema facts_note_schema = {
 	.fields = facts_note_fields,
 };
 
+static const struct codec_field removals_fields[] = {
+	FIELD_LIST(struct removals, list, n_list, CODEC_LIST, &member_schema),
+	FIELD_END,
+};
+const struct codec_schema removals_schema = SCHEMA(removals);
+
 static char *path_of(const char *state, const char *file)
 {
 	return xasprintf("%s/%s", state, file);

@@ -78,9 +78,10 @@ int revoked_add(struct revoked *revoked, const struct member *member, const char
 		struct failure *failure);
 /* Revokes the machine if this record from the log removes a peer. */
 void revoked_learn(struct revoked *revoked, const struct member *member);
-/* Revokes a machine on a seat, at the request of another machine that cannot append the removal. */
+/* Revokes a machine on a seat, at the request of another machine that cannot append the removal.
+ * Returns false if the request was refused. */
 struct direct_call;
-void revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Appends a removal unconditionally; otherwise like stream_append(). */
 void revoked_append(struct bus *bus, const struct member *removal, stream_append_fn fn,
 		    void *userdata, struct bus_request **ret);
@@ -211,9 +212,6 @@ void admission_free(struct admission *admission);
 struct inviting;
 void invite_serve(struct bus_call *call, void *request, void *userdata);
 void admit_serve(struct bus_call *call, void *request, void *userdata);
-/* The guests who may connect to this machine: NULL while there are none, or while the packet filter
- * does not restrict them. Borrowed. */
-const struct guests *invites_guests(const struct meshd *meshd);
 /* 0, or negative errno after logging why. */
 int invites_start(struct meshd *meshd);
 void invites_free(struct meshd *meshd);

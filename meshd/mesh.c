@@ -34,9 +34,9 @@ static int apply(struct mesh *mesh, struct links *links, struct wireguard_device
 {
 	_cleanup_(wireguard_device_clear) struct wireguard_device device = { .port = 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	const struct guests *guests = invites_guests(mesh->meshd);
+	const struct guests *guests = mesh->meshd->guests;
 	_cleanup_(mesh_peers_freep) struct mesh_peers *all =
-		mesh->peers && guests ? guest_peers(mesh->peers, guests) : NULL;
+		mesh->peers && guests && guests->n_list ? guest_peers(mesh->peers, guests) : NULL;
 	const struct mesh_peers *peers = all ? all : mesh->peers;
 	struct prefix overlay;
 	const struct device_wanted wanted = {
@@ -123,7 +123,7 @@ static void judge(void *userdata)
 	struct mesh *mesh = userdata;
 
 	mesh->judge_after = boot_now_usec() + mesh->contacts.count * MESH_JUDGE_USEC;
-	bootstrap_poll_within(mesh->meshd, 0);
+	poll_within(mesh->meshd, 0);
 }
 
 static void report_refused(struct mesh *mesh, char **refused)

@@ -90,6 +90,10 @@ void meshd_free(struct meshd *meshd)
 {
 	if (!meshd)
 		return;
+	if (meshd->seating) {
+		change_free_all(meshd->seating);
+		planning_free_all(meshd->seating);
+	}
 	seating_free(meshd);
 	store_users_free(meshd->store_users);
 	mesh_free(meshd->mesh);

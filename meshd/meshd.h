@@ -352,6 +352,8 @@ typedef void (*poll_fn)(struct poll *poll, void *userdata);
 struct meshd;
 struct polling *poll_start(struct meshd *meshd, poll_fn fn, void *userdata);
 void poll_cancel(struct polling *polling);
+/* Makes the next poll of bootstrap.c start within `usec`. */
+void poll_within(struct meshd *meshd, uint64_t usec);
 
 /* A local mirror that is behind and does not advance. */
 struct stall {
@@ -499,6 +501,8 @@ void operations_free(struct operations *operations);
  * negative errno with `failure`. */
 int operations_connect(const struct meshd *meshd, const char *user, struct bus **ret,
 		       struct failure *failure);
+/* The StreamConfig of a local mirror of the store that the marker names; a new reference. */
+json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id);
 
 /* --- filter.c */
 
@@ -633,6 +637,7 @@ struct meshd {
 	struct stall stalls[STREAMS_COUNT]; /* progress of each local mirror */
 
 	/* State of records.c. */
+	const struct records_ops *records_ops; /* set by records_run() */
 	enum record_step record_step;
 	bool facts_changed;	     /* the facts changed after they were last read */
 	struct bus_request *request; /* a step's read */
@@ -683,6 +688,8 @@ struct meshd {
 	LIST_HEAD(, machine_change) machine_changes;
 
 	struct inviting *inviting; /* open invites */
+	/* The guests that may connect; NULL until the packet filter restricts them. */
+	const struct guests *guests;
 	/* State of claim.c. */
 	struct map claims_seen; /* name → struct claim_seen, for claims without a record */
 };
@@ -691,31 +698,30 @@ struct meshd *meshd_new(struct daemon *daemon, const struct meshd_config *config
 void meshd_free(struct meshd *meshd);
 DEFINE_CLEANUP(struct meshd, meshd_free);
 
-/* The StreamConfig of a local mirror of the store that the marker names; a new reference. */
-json_t *mirror_config(const struct meshd *meshd, enum streams_id id);
 /* --- bootstrap.c: polls the store and acts on the verdict */
 void bootstrap_start(struct meshd *meshd);
 void bootstrap_free(struct meshd *meshd);
-/* The current activity; static text. */
-const char *bootstrap_step_text(const struct meshd *meshd);
-/* Polls within `usec`. */
-void bootstrap_poll_within(struct meshd *meshd, uint64_t usec);
-/* records.c calls these when all records are written, and when a step must be retried. */
-void bootstrap_records_done(struct meshd *meshd);
-void bootstrap_retry(struct meshd *meshd, const char *what, const struct failure *failure);
 /* Adopts the store of this poll, judged TAKE or GOOD, as this machine's. 0 or negative errno. */
 int bootstrap_mark(struct meshd *meshd, const struct poll *poll);
+
+/* --- require.c: preconditions of requests */
 /* Refuses a store verb while the store is not good. Returns 0, or a negative errno with `failure`
  * set. */
-int bootstrap_require_good(const struct meshd *meshd, struct failure *failure);
+int require_good_store(const struct meshd *meshd, struct failure *failure);
 /* Refuses a change of the store's streams on a machine without a store. Returns 0, or a negative
  * errno with `failure` set. */
-int bootstrap_require_store(const struct meshd *meshd, struct failure *failure);
+int require_local_store(const struct meshd *meshd, struct failure *failure);
 
 /* --- records.c */
 /* Notes that this machine's facts have changed; they are written once the store is good. */
 void records_changed(struct meshd *meshd);
-void records_run(struct meshd *meshd);
+struct records_ops {
+	/* All records are written. */
+	void (*done)(struct meshd *meshd);
+	/* A step has failed; `what` completes "cannot …". The caller runs the steps again later. */
+	void (*retry)(struct meshd *meshd, const char *what, const struct failure *failure);
+};
+void records_run(struct meshd *meshd, const struct records_ops *ops);
 void records_stop(struct meshd *meshd);
 /* Checks that the last entry of this machine's facts is still its own, and reads operators' changes
  * to its member record. */
@@ -728,6 +734,8 @@ void records_free(struct meshd *meshd);
 /* --- watch.c: reports the results of a poll in the log and the status */
 void watch_report(struct meshd *meshd);
 json_t *watch_status(const struct meshd *meshd);
+/* The current activity; static text. */
+const char *watch_step_text(const struct meshd *meshd);
 /* Sets `error` and `hint` of a status object, if the failure is set. */
 void watch_add_error(json_t *json, const struct failure *failure);
 

@@ -104,7 +104,7 @@ static void now_reachable(struct mesh *mesh, struct contact *contact)
 	log_notice("machine %s is reachable (%s)", contact->name, rtt);
 	free(steal(contact->trying));
 	timer_arm_within(mesh->announce, 0);
-	mesh_check_within(mesh, MESH_ADDRESSES_USEC);
+	timer_arm_within(mesh->check, MESH_ADDRESSES_USEC);
 	timer_arm_within(mesh->reflexive_timer, MESH_REFLEXIVE_FIRST_USEC);
 }
 
@@ -238,7 +238,7 @@ static void on_reflexive(_unused_ const char *machine, _unused_ const struct fai
 	log_info("machine %s reaches this one at %s", machine, endpoint);
 	free(mesh->reflexive);
 	mesh->reflexive = xstrdup(endpoint);
-	mesh_check_within(mesh, 0);
+	timer_arm_within(mesh->check, 0);
 }
 
 static void ask_reflexive(void *userdata)

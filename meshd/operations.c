@@ -149,3 +149,11 @@ void operations_free(struct operations *operations)
 	failure_clear(&operations->failure);
 	free(operations);
 }
+
+json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id)
+{
+	json_t *config = streams_mirror_config(id);
+
+	streams_mark(config, meshd->marker->generation, meshd->marker->store);
+	return config;
+}

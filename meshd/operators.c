@@ -172,7 +172,7 @@ void operators_free(struct meshd *meshd)
 
 static void first_retry(struct meshd *meshd, const struct failure *failure)
 {
-	bootstrap_retry(meshd, "write the record of this machine's operator", failure);
+	meshd->records_ops->retry(meshd, "write the record of this machine's operator", failure);
 }
 
 static void on_first_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
@@ -188,7 +188,7 @@ static void on_first_written(enum cas_outcome outcome, _unused_ uint64_t sequenc
 	if (outcome == CAS_DONE)
 		log_notice("operator %s has full access to this cluster",
 			   meshd->first_operator->name);
-	bootstrap_records_done(meshd);
+	meshd->records_ops->done(meshd);
 }
 
 static void on_first(const struct failure *failure, const struct stream_entry *entry,
@@ -200,7 +200,7 @@ static void on_first(const struct failure *failure, const struct stream_entry *e
 	if (failure)
 		first_retry(meshd, failure);
 	else if (entry)
-		bootstrap_records_done(meshd);
+		meshd->records_ops->done(meshd);
 	else
 		meshd->cas = write_record(meshd, meshd->first_operator, 0, on_first_written, meshd);
 }
@@ -226,5 +226,5 @@ void operators_first(struct meshd *meshd)
 	if (meshd->first_operator)
 		read_record(meshd, meshd->first_operator->name, on_first, meshd, &meshd->request);
 	else
-		bootstrap_records_done(meshd);
+		meshd->records_ops->done(meshd);
 }

@@ -215,3 +215,9 @@ struct polling *poll_start(struct meshd *meshd, poll_fn fn, void *userdata)
 	ask_all(polling, true, ask_store);
 	return polling;
 }
+
+void poll_within(struct meshd *meshd, uint64_t usec)
+{
+	if (meshd->timer)
+		timer_arm_within(meshd->timer, usec);
+}

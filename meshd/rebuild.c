@@ -60,7 +60,7 @@ static void finish(const struct failure *failure, _unused_ json_t *state, void *
 	 * rebuild. */
 	if (!failure)
 		poll_cancel(steal(meshd->polling));
-	bootstrap_poll_within(meshd, failure ? retry_usec() : 0);
+	poll_within(meshd, failure ? retry_usec() : 0);
 }
 
 static void on_deleted(const struct failure *failure, void *userdata)
@@ -100,7 +100,7 @@ void rebuild_start(struct meshd *meshd, enum streams_id id)
 	meshd->rebuilding = rebuilding;
 	rebuilding->meshd = meshd;
 	rebuilding->id = id;
-	rebuilding->config = mirror_config(meshd, id);
+	rebuilding->config = operations_mirror_config(meshd, id);
 	rebuilding->fd = snapshot_file(meshd->config->daemon.state, &failure);
 	if (rebuilding->fd < 0)
 		finish(&failure, NULL, rebuilding);

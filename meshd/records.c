@@ -21,7 +21,7 @@ static void step(struct meshd *meshd, enum record_step to);
 
 static void retry(struct meshd *meshd, const struct failure *failure)
 {
-	bootstrap_retry(meshd, steps[meshd->record_step].writing, failure);
+	meshd->records_ops->retry(meshd, steps[meshd->record_step].writing, failure);
 }
 
 static void read_last(struct meshd *meshd, const char *stream, const char *subject,
@@ -132,7 +132,7 @@ static void report_clone(struct meshd *meshd, const struct machine_facts *facts,
 		    facts->since ? facts->since : "");
 	log_failure(&meshd->excluded);
 	records_stop(meshd);
-	bootstrap_poll_within(meshd, WATCH_ERROR_USEC);
+	poll_within(meshd, WATCH_ERROR_USEC);
 }
 
 static int note_write(struct meshd *meshd)
@@ -284,7 +284,7 @@ void records_removed(struct meshd *meshd, const struct member *member)
 		    member->why ? ": " : "", member->why ? member->why : "");
 	log_failure(&meshd->excluded);
 	records_stop(meshd);
-	bootstrap_poll_within(meshd, WATCH_ERROR_USEC);
+	poll_within(meshd, WATCH_ERROR_USEC);
 }
 
 /* Adopts the record from the log. Returns false with `failure` set if it cannot be decoded. */
@@ -589,15 +589,16 @@ static void step(struct meshd *meshd, enum record_step to)
 void records_changed(struct meshd *meshd)
 {
 	meshd->facts_changed = true;
-	bootstrap_poll_within(meshd, 0);
+	poll_within(meshd, 0);
 }
 
-void records_run(struct meshd *meshd)
+void records_run(struct meshd *meshd, const struct records_ops *ops)
 {
 	if (meshd->request || meshd->cas || meshd->claim || failure_is_set(&meshd->excluded))
 		return;
 	if (!meshd->note)
 		meshd->note = codec_new(&facts_note_schema);
+	meshd->records_ops = ops;
 	meshd->facts_changed = false;
 	step(meshd, RECORD_FACTS);
 }

@@ -12,12 +12,6 @@
 #define REPAIR_USEC 500000u
 #define REPAIR_SPREAD_USEC 5000000u
 
-static const struct codec_field removals_fields[] = {
-	FIELD_LIST(struct removals, list, n_list, CODEC_LIST, &member_schema),
-	FIELD_END,
-};
-const struct codec_schema removals_schema = SCHEMA(removals);
-
 struct revoked {
 	struct meshd *meshd;
 	struct removals *removals;
@@ -83,7 +77,7 @@ int revoked_add(struct revoked *revoked, const struct member *member, const char
 										       : "unknown"),
 	};
 	revoked->unsaved = true;
-	bootstrap_poll_within(meshd, 0);
+	poll_within(meshd, 0);
 	return save(revoked, failure);
 }
 
@@ -98,7 +92,7 @@ void revoked_learn(struct revoked *revoked, const struct member *member)
 
 /* Only a seat with a working store accepts this request: its peers could append the removal anyway.
  * Any other machine may have been offline, and still have a removed machine as a peer. */
-void revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request)
+bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request)
 {
 	const struct member *removal = request;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -107,13 +101,13 @@ void revoked_serve(struct meshd *meshd, struct direct_call *call, const void *re
 	if (!meshd->has_store || meshd->verdict.state != STORE_GOOD ||
 	    is_exempt(meshd, removal->id)) {
 		direct_call_refuse(call, "it has no working store, or the machine has a seat");
-		return;
+		return false;
 	}
 	log_notice("machine %s is revoked at the request of machine %s", removal->id,
 		   direct_call_machine(call));
 	r = revoked_add(meshd->revoked, removal, removal->operator_, &failure);
-	mesh_judged(meshd->mesh);
 	direct_call_end(call, r < 0 ? &failure : NULL, NULL);
+	return true;
 }
 
 /* --- the log */

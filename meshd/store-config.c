@@ -119,6 +119,11 @@ struct store_users {
 	bool changed; /* the members have changed since they were last applied */
 };
 
+static const struct quorum *served_quorum(const struct meshd *meshd)
+{
+	return note_served(meshd->seating->note, meshd->machine, meshd->seating->switched);
+}
+
 static void on_entry(const char *subject, _unused_ uint64_t sequence, const char *data, size_t size,
 		     void *userdata)
 {
@@ -151,7 +156,7 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	struct store_users *users = userdata;
 
 	users->changed = true;
-	bootstrap_poll_within(users->meshd, 0);
+	poll_within(users->meshd, 0);
 }
 
 /* Closes the connections of removed machines; the server drops their users on reload but leaves the
@@ -188,7 +193,7 @@ static int write_users(const struct store_users *users, bool judged)
 {
 	const struct meshd *meshd = users->meshd;
 	const struct leaf self = { .machine = meshd->machine, .key = meshd->keys.bus };
-	const struct quorum *served = seating_served(meshd->seating);
+	const struct quorum *served = served_quorum(meshd);
 	_cleanup_(leaves_clear) struct leaves leaves;
 	const struct store_config store = {
 		.machine = meshd->machine,
@@ -205,7 +210,7 @@ static int write_users(const struct store_users *users, bool judged)
 		leaves_of_members(&users->members, &self, &leaves);
 	else
 		leaves_of_peers(meshd->mesh ? meshd->mesh->peers : NULL, &self, &leaves);
-	leaves_add_guests(&leaves, invites_guests(meshd));
+	leaves_add_guests(&leaves, meshd->guests);
 	return store_config_write(meshd->config, &store);
 }
 
@@ -222,7 +227,7 @@ int store_users_apply(struct meshd *meshd)
 {
 	int r;
 
-	if (!seating_served(meshd->seating)) {
+	if (!served_quorum(meshd)) {
 		store_users_free(steal(meshd->store_users));
 		store_config_remove(meshd->config);
 		return 0;
@@ -256,7 +261,7 @@ int store_users_start(struct meshd *meshd)
 	const struct projection_options options = { .machine = meshd->machine, .intent = intent };
 	struct store_users *users;
 
-	if (meshd->store_users || !seating_served(meshd->seating))
+	if (meshd->store_users || !served_quorum(meshd))
 		return 0;
 	users = xcalloc(1, sizeof(*users));
 	users->meshd = meshd;

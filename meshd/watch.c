@@ -2,6 +2,21 @@
  * behind each local mirror is. */
 #include "meshd/meshd.h"
 
+static const char *const step_texts[] = {
+	[BOOTSTRAP_POLL] = "polling the store",
+	[BOOTSTRAP_WAIT] = "waiting for `ployzctl init NAME`",
+	[BOOTSTRAP_CREATE] = "creating the streams",
+	[BOOTSTRAP_MIRRORS] = "updating streams and local mirrors",
+	[BOOTSTRAP_RECORDS] = "writing this machine's records",
+	[BOOTSTRAP_DONE] = "done",
+	[BOOTSTRAP_ERROR] = "waiting for `ployzctl store accept`",
+};
+
+const char *watch_step_text(const struct meshd *meshd)
+{
+	return step_texts[meshd->step];
+}
+
 static void report_usage(struct meshd *meshd, enum streams_id id)
 {
 	const struct polled_stream *stream = &meshd->poll->store[id];

@@ -15,7 +15,7 @@ void backup_serve_origin(struct bus_call *call, _unused_ void *request, void *us
 	if (r < 0 && r != -ENOENT)
 		bus_call_failf(call, FAILURE_FAILED, "make the backup on another machine",
 			       "cannot read %s: %s", path, strerror(-r));
-	else if (bootstrap_require_good(meshd, &failure) < 0)
+	else if (require_good_store(meshd, &failure) < 0)
 		bus_call_fail(call, &failure);
 	else if (!marker->cluster)
 		bus_call_failf(call, FAILURE_REFUSED, "make the backup on another machine",

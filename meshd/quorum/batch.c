@@ -20,7 +20,8 @@ void batch_free(struct batch *batch)
 
 		direct_cancel(item->direct);
 		bus_request_cancelp(&item->request);
-		codec_destroy(direct_endpoints[item->verb].answer, item->answer);
+		if (item->answer)
+			codec_destroy(item->schema, item->answer);
 		json_decref(item->json);
 		failure_clear(&item->failure);
 		free(item->key);
@@ -68,6 +69,7 @@ void batch_ask(struct batch *batch, const char *machine, enum direct_verb verb, 
 
 	batch->left++;
 	item->verb = verb;
+	item->schema = direct_answer_schema(batch->meshd->seating->direct, verb);
 	item->direct = direct_ask(batch->meshd->seating->direct, machine, verb, body, timeout_usec,
 				  on_answer, item);
 }

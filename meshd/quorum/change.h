@@ -9,6 +9,9 @@
 #include "meshd/meshd.h"
 
 #define STEP_USEC 30000000ull /* covers the start of a server and two elections */
+/* A reconfiguration takes effect some time after its answer, so it is not repeated within this
+ * interval. */
+#define ORDER_USEC 1000000ull
 
 enum step_result { STEP_DONE, STEP_REPEAT, STEP_FAILED };
 struct step {
@@ -20,6 +23,7 @@ struct step {
 	enum step_result (*judge)(struct change *change);
 	uint64_t limit_usec; /* time limit; 0: repeat until done */
 	bool optional;	     /* its failure is logged, and the change continues */
+	bool urgent;	     /* writers are paused, so reconfigurations are repeated sooner */
 };
 
 enum prune_order {
@@ -93,6 +97,9 @@ void step_sync_all(struct change *change);
 enum step_result step_servers_run(struct change *change);
 /* Whether steps wait for this seat. METHOD_SEATS skips existing seats that are unreachable. */
 bool step_awaits(const struct change *change, const char *machine);
+/* Whether the next reconfiguration may be sent: the servers' state has been read, and the previous
+ * request has had time to take effect. */
+bool step_may_order(struct change *change);
 
 /* --- steps-migration.c */
 
@@ -104,10 +111,6 @@ extern const struct step step_announce, step_start, step_idle, step_pause, step_
 extern const struct step step_uploads, step_amend;
 
 /* --- steps-seats.c */
-
-/* Whether the next reconfiguration may be sent: the servers' state has been read, and the previous
- * request has had time to take effect. */
-bool step_may_order(struct change *change);
 
 extern const struct step step_transition, step_add, step_join, step_down, step_lead, step_remove,
 	step_prune, step_scale;

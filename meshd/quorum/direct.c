@@ -500,3 +500,8 @@ void direct_free(struct direct *direct)
 	sd_event_source_disable_unref(direct->listener);
 	free(direct);
 }
+
+const struct codec_schema *direct_answer_schema(const struct direct *direct, enum direct_verb verb)
+{
+	return direct->endpoints[verb].answer;
+}

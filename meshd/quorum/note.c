@@ -264,6 +264,16 @@ bool note_serves(const struct quorum *quorum, const char *machine)
 	return quorum_seat(quorum, machine) && (quorum->n_seats == 1 || quorum->password);
 }
 
+const struct quorum *note_served(const struct quorum_note *note, const char *machine, bool switched)
+{
+	bool seated = quorum_seat(note->current, machine);
+
+	if (quorum_seat(note->next, machine) &&
+	    (streq(note->coordinator, machine) ? switched : !seated))
+		return note_serves(note->next, machine) ? note->next : NULL;
+	return note_serves(note->current, machine) ? note->current : NULL;
+}
+
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum)
 {
 	size_t kept = 0;

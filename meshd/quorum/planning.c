@@ -261,7 +261,7 @@ void planning_grow(struct meshd *meshd, const char *operator_)
 /* True from the admission of a machine until the end of the migration that its join starts. */
 static bool is_growing(const struct seating *seating)
 {
-	const struct guests *guests = invites_guests(seating->meshd);
+	const struct guests *guests = seating->meshd->guests;
 	const struct quorum_note *note = seating->note;
 	const struct planning *planning;
 

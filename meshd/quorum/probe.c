@@ -98,7 +98,7 @@ static void on_polled(struct poll *result, void *userdata)
 
 	probing->polling = NULL;
 	if (state != meshd->verdict.state || paused != poll_is_paused(meshd->poll))
-		bootstrap_poll_within(meshd, 0);
+		poll_within(meshd, 0);
 	probe->generation = MAX2(store_accept_generation(known, poll) - 1, note->announced);
 	probe->usable =
 		state == STORE_GOOD && !paused && known->generation >= note->current->generation;

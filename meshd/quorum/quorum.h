@@ -74,6 +74,10 @@ void note_withdraw(struct quorum_note *note);
 void note_adopt(struct quorum_note *note, const struct quorum *quorum);
 /* Whether the machine has a seat, and everything it needs to run its server. */
 bool note_serves(const struct quorum *quorum, const char *machine);
+/* Returns the quorum whose server runs on `machine` (borrowed), or NULL. `switched` is as in struct
+ * seating. */
+const struct quorum *note_served(const struct quorum_note *note, const char *machine,
+				 bool switched);
 /* Whether a local bus that lists the stores of `old` must be restarted for `quorum`: it would find
  * no store, or could find one of an earlier generation. */
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
@@ -153,6 +157,7 @@ struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *end
 /* Starts listening, if necessary. 0 or a negative errno. */
 int direct_listen(struct direct *direct);
 void direct_free(struct direct *direct);
+const struct codec_schema *direct_answer_schema(const struct direct *direct, enum direct_verb verb);
 /* `fn` is called once, after direct_ask() has returned, unless the request is cancelled. `fn` owns
  * the answer. `machine` may be this one. */
 struct direct_request *direct_ask(struct direct *direct, const char *machine, enum direct_verb verb,
@@ -177,6 +182,7 @@ struct batch_item {
 	void *answer;		/* a machine's answer */
 	json_t *json;		/* a server's answer, even if it is an error */
 	enum direct_verb verb;
+	const struct codec_schema *schema; /* type of `answer` */
 	struct direct_request *direct;
 	struct bus_request *request;
 };

@@ -36,14 +36,7 @@ static bool coordinates(const struct seating *seating)
 
 const struct quorum *seating_served(const struct seating *seating)
 {
-	const struct quorum_note *note = seating->note;
-	const char *machine = seating->meshd->machine;
-	bool seated = quorum_seat(note->current, machine);
-
-	if (quorum_seat(note->next, machine) &&
-	    (coordinates(seating) ? seating->switched : !seated))
-		return note_serves(note->next, machine) ? note->next : NULL;
-	return note_serves(note->current, machine) ? note->current : NULL;
+	return note_served(seating->note, seating->meshd->machine, seating->switched);
 }
 
 /* --- the servers */
@@ -200,7 +193,7 @@ int seating_update(struct seating *seating, struct quorum_note *note, struct fai
 			   note->current->unfinished ? "is moving to" : "runs on", machines);
 		seating->reattached = false;
 		seating->adopted = boot_now_usec();
-		bootstrap_poll_within(meshd, 0);
+		poll_within(meshd, 0);
 	}
 	if (restart)
 		servers_restart(meshd->config, "nats");
@@ -489,7 +482,6 @@ json_t *seating_status(const struct seating *seating)
 	else
 		find_problem(seating, &failure);
 	watch_add_error(json, &failure);
-	planning_status(seating, json);
 	return json;
 }
 
@@ -531,8 +523,6 @@ void seating_free(struct meshd *meshd)
 
 	if (!seating)
 		return;
-	change_free_all(seating);
-	planning_free_all(seating);
 	batch_free(seating->syncing);
 	direct_free(seating->direct);
 	saved_free_all(seating);

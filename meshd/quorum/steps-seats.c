@@ -3,9 +3,6 @@
 #include "meshd/quorum/change.h"
 
 #define META_GROUP "the JetStream meta group"
-/* A reconfiguration takes effect some time after its answer, so it is not repeated within this
- * interval. */
-#define ORDER_USEC 1000000ull
 #define REASSIGN_USEC 4000000ull /* time for nats-server to move a removed server's replicas */
 #define JOIN_USEC 8000000ull	 /* time limit for the leader to list a new server */
 
@@ -109,18 +106,6 @@ static enum step_result take_all(struct change *change)
 	return step_take_streams(change) == STEP_DONE ? meta : STEP_REPEAT;
 }
 
-bool step_may_order(struct change *change)
-{
-	uint64_t now = boot_now_usec();
-	uint64_t pause = *change->step == &step_lead ? ORDER_USEC / 4 : ORDER_USEC;
-
-	if (!change->meta || !change->streams[STREAMS_COUNT - 1].info ||
-	    (change->ordered > change->began && now - change->ordered < pause))
-		return false;
-	change->ordered = now;
-	return true;
-}
-
 static const json_t *cluster_of(const struct change *change, size_t id)
 {
 	return json_object_get(change->streams[id].info, "cluster");
@@ -183,6 +168,7 @@ const struct step step_down = {
 /* Like step_down, but for a migration, where all leaders move to the coordinator. */
 const struct step step_lead = {
 	.name = "step-down",
+	.urgent = true,
 	.what = "move the leaders",
 	.ask = ask_down,
 	.judge = judge_down,

@@ -51,6 +51,18 @@ bool step_awaits(const struct change *change, const char *machine)
 	       seating_reaches(change->seating, machine);
 }
 
+bool step_may_order(struct change *change)
+{
+	uint64_t now = boot_now_usec();
+	uint64_t pause = (*change->step)->urgent ? ORDER_USEC / 4 : ORDER_USEC;
+
+	if (!change->meta || !change->streams[STREAMS_COUNT - 1].info ||
+	    (change->ordered > change->began && now - change->ordered < pause))
+		return false;
+	change->ordered = now;
+	return true;
+}
+
 enum step_result step_servers_run(struct change *change)
 {
 	const struct quorum *next = change->order->next;
