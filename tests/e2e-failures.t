@@ -82,7 +82,7 @@ else
 	skip 'a lack of memory is named' 'the engine cannot limit memory here'
 fi
 engine_api DELETE "/containers/$web?force=1" >"$work/out"
-ok 'a removed container stays listed' within 30 shows ' gone .* its container (was removed|does not exist)'
+ok 'a removed container stays listed' within 30 shows ' gone .* its container (was removed|does not exist|no longer exists)'
 run ctl ps
 exits 1 'and ps says no'
 deploy shop web 'exit 1' "$NEVER"

@@ -159,7 +159,7 @@ fault 'engine too old' agentd 'systemctl stop docker.socket docker; old_engine' 
 slow fault 'socket of the engine closed' agentd 'chmod 600 /run/docker.sock' \
 	'cannot reach the container engine .*: Permission denied; run'
 fault 'container removed' - 'docker rm -f $(web)' \
-	'instance shop.web.*: its container (was removed|does not exist).*`ployzctl rollback shop' 'deploy'
+	'instance shop.web.*: its container (was removed|does not exist|no longer exists).*`ployzctl rollback shop' 'deploy'
 fault 'container paused' agentd 'docker pause $(web)' 'container shop.web.* paused; run'
 fault 'image gone' agentd 'docker save -o /root/image plt/svc:1; docker rmi -f plt/svc:1' \
 	'image .*plt/svc:1 missing .*; pull or build it' 'docker load -i /root/image'

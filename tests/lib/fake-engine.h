@@ -69,7 +69,7 @@ static void engine_event(const struct container *c, const char *action)
 	line = xasprintf("%s\n", text);
 	for (struct http_request *r = agentd ? agentd->http->requests : NULL; r && !engine.quiet;
 	     r = r->next)
-		if (strstr(r->url, "/events")) {
+		if (strstr(r->url, "/events?since")) {
 			fake_piece(r, 200, line, strlen(line));
 			return;
 		}
@@ -449,6 +449,8 @@ static bool engine_respond(struct http_request *request, const char *path)
 		respond(request, 200,
 			json_pack("{s:s, s:[{s:s}]}", "Version", "1.0", "Components", "Name",
 				  engine.podman ? "Podman Engine" : "Engine"));
+	else if (str_starts(path, "/_ping"))
+		fake_end(request, 0, 200);
 	else if (str_starts(path, "/info"))
 		respond(request, 200,
 			json_pack("{s:s, s:I, s:I}", "Architecture", "x86_64", "MemTotal",

@@ -10,6 +10,7 @@
 #include <ftw.h>
 #include <ifaddrs.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "agentd/agentd.h"
@@ -57,8 +58,8 @@ struct reply {
 	char *text; /* the answer; NULL: a failure, or no answer */
 };
 static struct progress_line {
-	char *id, *text;
-} * progress;
+	char *id, *text, *reader;
+} *progress;
 static size_t n_progress;
 
 static void progress_clear(void)
@@ -66,6 +67,7 @@ static void progress_clear(void)
 	for (size_t i = 0; i < n_progress; i++) {
 		free(progress[i].id);
 		free(progress[i].text);
+		free(progress[i].reader);
 	}
 	free(steal(progress));
 	n_progress = 0;
@@ -120,9 +122,11 @@ void bus_call_drop(struct bus_call *call)
 	call_end(call);
 }
 
+static const char *caller_machine;
+
 char *bus_call_machine(_unused_ const struct bus_call *call)
 {
-	return NULL;
+	return xstrdup(caller_machine);
 }
 
 void *bus_call_request(struct bus_call *call)
@@ -130,12 +134,13 @@ void *bus_call_request(struct bus_call *call)
 	return call->request;
 }
 
-int bus_event(_unused_ struct bus *bus, enum subject_id subject, _unused_ const char *a,
-	      const char *b, const void *object)
+int bus_event(_unused_ struct bus *bus, enum subject_id subject, const char *a, const char *b,
+	      const void *object)
 {
 	_cleanup_json_ json_t *json = codec_encode(subjects[subject].request, object);
 
-	*array_add(progress, n_progress) = (struct progress_line){ xstrdup(b), json_text(json) };
+	*array_add(progress, n_progress) =
+		(struct progress_line){ xstrdup(b), json_text(json), xstrdup(a) };
 	return 0;
 }
 
@@ -151,9 +156,11 @@ static struct agentd_config config_ = {
 	.publish_address = (char *)"127.0.0.1",
 };
 
+static struct ifaddrs *interface_addresses;
+
 int getifaddrs(struct ifaddrs **ret)
 {
-	*ret = NULL;
+	*ret = interface_addresses;
 	return 0;
 }
 
@@ -161,9 +168,13 @@ void freeifaddrs(_unused_ struct ifaddrs *all)
 {
 }
 
-/* TCP probes always fail to connect. */
-int socket(_unused_ int domain, _unused_ int type, _unused_ int protocol)
+/* A test that sets this loop uses real sockets; otherwise socket() fails. */
+static sd_event *socket_loop;
+
+int socket(int domain, int type, int protocol)
 {
+	if (socket_loop)
+		return (int)syscall(SYS_socket, domain, type, protocol);
 	errno = EMFILE;
 	return -1;
 }
@@ -220,6 +231,7 @@ static void settle(void)
 			any = d->scheduled;
 		if (any)
 			fake_turn();
+		any |= socket_loop && sd_event_run(socket_loop, 0) > 0;
 		fake_http_turn(agentd->http);
 		if (engine_answer() || follow_answer() || store_answer() || any)
 			continue;
@@ -254,7 +266,8 @@ static void pass(uint64_t usec)
 
 static void agentd_begin(void)
 {
-	daemon_ = (struct daemon){ .name = "agentd", .config = &config_.daemon };
+	daemon_ =
+		(struct daemon){ .name = "agentd", .config = &config_.daemon, .loop = socket_loop };
 	if (agentd_new(&daemon_, &config_, &agentd) < 0 || agentd_start(agentd) < 0) {
 		printf("Bail out! agentd does not start: %s\n", log_lines ? log_lines : "");
 		exit(1);
@@ -572,6 +585,42 @@ static const char *progress_take(void)
 		strbuf_printf(&all, "%s %s\n", progress[i].id, progress[i].text);
 	progress_clear();
 	return all.text ? all.text : "";
+}
+
+static bool lacks_part(const char *text, const char *part, const char *name)
+{
+	bool absent = !text || !strstr(text, part);
+
+	if (!ok(absent, "%s", name))
+		tap_show("got", text);
+	return absent;
+}
+
+/* Runs the health polls, and returns the problems as a JSON array; borrowed until the next call. */
+static const char *problems_after(int polls)
+{
+	static char *text;
+	_cleanup_json_ json_t *found = NULL;
+
+	while (polls-- > 0) {
+		agentd_health.poll(agentd);
+		settle();
+	}
+	found = problems_found(&agentd_health);
+	free(text);
+	text = json_text(found);
+	return text;
+}
+
+/* The answer to a status request; borrowed until the next call. */
+static const char *status_now(void)
+{
+	static char *text;
+	_cleanup_json_ json_t *json = status_fn(agentd);
+
+	free(text);
+	text = json_text(json);
+	return text;
 }
 
 static void is_asked(const char *what, size_t times, const char *name)
