@@ -36,7 +36,7 @@ void config_clear(const struct config_row *rows, void *config);
  * includes file:line. */
 int config_read(const struct config_row *rows, void *config, const char *path, bool shared,
 		struct failure *failure);
-/* Sets one value from text. 0 or -EINVAL with `failure` set. */
+/* Sets one value from text. Returns 0 or -EINVAL with `failure` set. */
 int config_set(const struct config_row *rows, void *config, const char *key, const char *value,
 	       struct failure *failure);
 /* Parses `--key value` and `--key=value` from argv, up to `--` or the first argument that is not an

@@ -80,11 +80,12 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
  * and waits for it, logging that once. Returns 1 to continue; 0 when a signal ended the daemon
  * meanwhile; a negative errno after logging why. */
 int daemon_open_bus(struct daemon *daemon);
-/* Connects to another nats-server, with the password of <credentials>/<user>.conf, and as its
- * user unless `options` names one. 0, or a negative errno with `failure`. */
+/* Connects to another nats-server, with the password of <credentials>/<user>.conf, and as its user
+ * unless `options` names one. Returns 0, or a negative errno with `failure` set. */
 int daemon_sign_in(const struct daemon *daemon, const char *user, const struct bus_options *options,
 		   struct bus **ret, struct failure *failure);
-/* Serves its endpoints on the bus (see bus_serve). 0, or a negative errno after logging why. */
+/* Serves its endpoints on the bus (see bus_serve). Returns 0, or a negative errno after logging the
+ * reason. */
 int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t count,
 		 bus_status_fn status, void *userdata);
 /* Sends READY=1, runs the loop until it ends, and sends STOPPING=1. Returns the loop's exit

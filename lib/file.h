@@ -17,7 +17,8 @@ int file_write_atomic(const char *path, const void *data, size_t size, unsigned 
 /* Like file_write_atomic, but follows symbolic links and preserves mode and owner. `mode` applies
  * only to a new file. */
 int file_replace(const char *path, const void *data, size_t size, unsigned mode);
-/* Creates the directory and its missing parents, each with `mode`. 0 or negative errno. */
+/* Creates the directory and its missing parents, each with `mode`. Returns 0 or a negative
+ * errno. */
 int directory_make(const char *path, unsigned mode);
 /* Removes the directory and the files in it. A directory that has subdirectories is not removed. */
 void directory_remove(const char *path);

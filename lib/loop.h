@@ -8,7 +8,7 @@
 
 /* A loop that ends on SIGTERM and SIGINT, ignores SIGPIPE and notifies the service manager's
  * watchdog where that is configured. Blocks these signals: call it before anything starts threads.
- * 0 or negative errno; free with sd_event_unref. */
+ * Returns 0 or a negative errno; free with sd_event_unref. */
 int loop_new(sd_event **ret);
 /* Like loop_new(), but `fn` handles the signals; if it is NULL, they end the loop. */
 int loop_new_signals(sd_event **ret, sd_event_signal_handler_t fn, void *userdata);

@@ -11,7 +11,7 @@ struct nlmsghdr;
 typedef int (*netlink_fn)(const struct nlmsghdr *header, void *userdata);
 
 /* A socket for one of the kernel's protocols (NETLINK_ROUTE), subscribed to these multicast groups.
- * 0 or negative errno. */
+ * Returns 0 or a negative errno. */
 int netlink_open(int protocol, unsigned groups, struct mnl_socket **ret);
 /* Accepts NULL. */
 void netlink_close(struct mnl_socket *socket);

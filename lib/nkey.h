@@ -15,7 +15,7 @@
 char *nkey_seed_new(void);
 /* Encodes NKEY_BYTES bytes as a seed; free it with free_wiped(). */
 char *nkey_seed_text(const unsigned char *bytes);
-/* The public key of a seed; owned by the caller. NULL: the text is not a user's seed. */
+/* The public key of a seed; owned by the caller. Returns NULL if the text is not a user's seed. */
 char *nkey_public(const char *seed);
 /* Decode a user's public key or seed into NKEY_BYTES bytes. They return 0, or -EINVAL if the text
  * is invalid. */

@@ -54,7 +54,7 @@ void observation_clear(struct observation *observation);
 struct observer;
 typedef void (*observer_fn)(void *userdata);
 /* `fn` is called after each change. `machine`, this machine's id, and the projection of the
- * reader's view are borrowed. 0 or a negative errno. */
+ * reader's view are borrowed. Returns 0 or a negative errno. */
 int observer_new(struct bus *bus, const char *machine, struct projection *projection,
 		 observer_fn fn, void *userdata, struct observer **ret);
 /* Accepts NULL. */

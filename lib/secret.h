@@ -22,21 +22,22 @@ struct secret_value_key {
 
 /* A new private key; owned by the caller, freed with secret_text_free. */
 char *secret_private_key(void);
-/* The public key of a private one; owned by the caller. NULL: the text is not a key. */
+/* The public key of a private one; owned by the caller. Returns NULL if the text is not a key. */
 char *secret_public_key(const char *private_key);
 
-/* Encrypts a value under a new value key; owned by the caller. NULL: it has more than
+/* Encrypts a value under a new value key; owned by the caller. Returns NULL if it has more than
  * SECRET_VALUE_MAX bytes. */
 char *secret_seal(const struct secret_about *about, const void *value, size_t size,
 		  struct secret_value_key *ret_key);
-/* The value key sealed to a recipient; owned by the caller. NULL: `public_key` is not a key. */
+/* The value key sealed to a recipient; owned by the caller. Returns NULL if `public_key` is not a
+ * key. */
 char *secret_wrap(const struct secret_value_key *key, const char *public_key);
 /* Decrypts a value key. Returns 0, -EINVAL if the text is not a sealed key, or -EACCES if it was
  * not sealed to this private key. */
 int secret_unwrap(const char *wrapped, const char *private_key, struct secret_value_key *ret);
 /* Decrypts a value; *ret_value is zero-terminated beyond *ret_size, owned by the caller, freed with
- * secret_value_free. 0; -EINVAL: the text is not a sealed value; -EBADMSG: it was modified or
- * belongs to another key, namespace, name or version. */
+ * secret_value_free. Returns 0; -EINVAL: the text is not a sealed value; -EBADMSG: it was modified
+ * or belongs to another key, namespace, name or version. */
 int secret_open(const struct secret_about *about, const char *sealed,
 		const struct secret_value_key *key, char **ret_value, size_t *ret_size);
 

@@ -22,12 +22,12 @@ char *signature_text(const struct signed_request *request);
 
 /* A new private key; owned by the caller, freed with signature_key_free. */
 char *signature_private_key(void);
-/* The public key of a private one; owned by the caller. NULL: the text is not a key. */
+/* The public key of a private one; owned by the caller. Returns NULL if the text is not a key. */
 char *signature_public_key(const char *private_key);
 /* Whether the text is a valid public key; weak keys, for which signatures can be forged, are
  * rejected. */
 bool signature_key_valid(const char *public_key);
-/* The signature of a text; owned by the caller. NULL: `private_key` is not a key. */
+/* The signature of a text; owned by the caller. Returns NULL if `private_key` is not a key. */
 char *signature_make(const char *private_key, const char *text);
 /* Whether the owner of `public_key` has signed this text. */
 bool signature_valid(const char *public_key, const char *text, const char *signature);

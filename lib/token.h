@@ -24,15 +24,15 @@ DEFINE_CLEANUP(struct token, token_free);
  * secret_text_free. */
 char *token_secret(void);
 /* The guest's ed25519 key, derived from the secret, in its two forms: for lib/signature, freed with
- * signature_key_free, and as the seed of lib/nkey, freed with free_wiped. NULL: the secret is
- * invalid. */
+ * signature_key_free, and as the seed of lib/nkey, freed with free_wiped. Returns NULL if the
+ * secret is invalid. */
 char *token_signing_key(const char *secret);
 char *token_bus_seed(const char *secret);
 /* Derives the fingerprint from the random id of a cluster's store; the caller owns it. */
 char *token_fingerprint(const char *store);
 
-/* The token as one word; owned by the caller, freed with secret_text_free. NULL: a field is not
- * valid. */
+/* The token as one word; owned by the caller, freed with secret_text_free. Returns NULL if a field
+ * is not valid. */
 char *token_print(const struct token *token);
 /* Parses a token. Returns 0, or -EINVAL with `failure` set if it is truncated or modified. */
 int token_parse(const char *text, struct token **ret, struct failure *failure);

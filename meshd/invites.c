@@ -67,8 +67,8 @@ static int apply_filter(struct inviting *inviting, struct failure *failure)
 	return r;
 }
 
-/* Saves the guests, and admits them to the device and the store. 0, or a negative errno with
- * `failure`. */
+/* Saves the guests, and admits them to the device and the store. Returns 0, or a negative errno
+ * with `failure` set. */
 static int guests_changed(struct inviting *inviting, struct failure *failure)
 {
 	const struct meshd *meshd = inviting->meshd;

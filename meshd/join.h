@@ -30,7 +30,7 @@ bool join_attempt(size_t endpoints, unsigned attempt, size_t *ret_endpoint, uint
 struct marker;
 struct init_request;
 /* Refuses a machine that belongs to a cluster (`marker`) or will create one (`request`); both may
- * be NULL. 0, or a negative errno with `failure`. */
+ * be NULL. Returns 0, or a negative errno with `failure` set. */
 int join_check(const struct marker *marker, const struct init_request *request, const char *state,
 	       struct failure *failure);
 struct mesh_peers;
@@ -55,7 +55,7 @@ struct child {
 	char *log;	  /* path of its output */
 	pid_t pid;	  /* 0: not running */
 };
-/* argv[0] is looked up in $PATH. 0, or a negative errno with `failure`. */
+/* argv[0] is looked up in $PATH. Returns 0, or a negative errno with `failure` set. */
 int child_start(struct child *child, char *const *argv, const char *directory,
 		struct failure *failure);
 /* 0 if the child is running; otherwise a negative errno, with its last output line in `failure`. */
@@ -72,7 +72,8 @@ void choice_begin(struct meshd_config *config);
  * `wireguard` becomes `none`; with any other value, the reason is logged and a negative errno is
  * returned. */
 int choice_make(struct meshd_config *config);
-/* Writes `wireguard` to the configuration file. 0, or a negative errno with `failure`. */
+/* Writes `wireguard` to the configuration file. Returns 0, or a negative errno with `failure`
+ * set. */
 int choice_record(const struct meshd_config *config, struct failure *failure);
 /* Returns the hint that explains how to enable the mesh; the caller owns it. */
 char *choice_next_step(const struct meshd_config *config);

@@ -65,10 +65,12 @@ void store_config_remove(const struct meshd_config *config);
  * errno after logging the reason. */
 int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum);
 
-/* Follows the member records, if this machine has a store. 0 or negative errno, logged. */
+/* Follows the member records, if this machine has a store. Returns 0, or a negative errno after
+ * logging the reason. */
 struct store_users;
 int store_users_start(struct meshd *meshd);
-/* Writes or removes the configuration after a change of the quorum. 0 or negative errno, logged. */
+/* Writes or removes the configuration after a change of the quorum. Returns 0, or a negative errno
+ * after logging the reason. */
 int store_users_apply(struct meshd *meshd);
 void store_users_free(struct store_users *users);
 /* Applies changes of the log if the last verdict on the store is good. Accepts NULL. */

@@ -212,7 +212,7 @@ void admission_free(struct admission *admission);
 struct inviting;
 void invite_serve(struct bus_call *call, void *request, void *userdata);
 void admit_serve(struct bus_call *call, void *request, void *userdata);
-/* 0, or negative errno after logging why. */
+/* Returns 0, or a negative errno after logging the reason. */
 int invites_start(struct meshd *meshd);
 void invites_free(struct meshd *meshd);
 

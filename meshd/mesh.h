@@ -285,8 +285,8 @@ struct device_wanted {
 	const struct prefix *overlay;	/* this machine's address */
 };
 /* Creates the device when it is missing, and changes only what differs. `ret_links` and
- * `ret_actual` receive the previous state; the caller clears both, even after a failure. 0, or a
- * negative errno with `failure`. */
+ * `ret_actual` receive the previous state; the caller clears both, even after a failure. Returns 0,
+ * or a negative errno with `failure` set. */
 int device_apply(struct device *device, const struct device_wanted *wanted, struct links *ret_links,
 		 struct wireguard_device *ret_actual, struct failure *failure);
 void device_clear(struct device *device);
@@ -401,8 +401,8 @@ struct mesh {
 	struct bus_scatter *asking;
 };
 
-/* With --prepare and --mesh: brings up the device from the peers file. 0, or negative errno,
- * logged. */
+/* With --prepare and --mesh: brings up the device from the peers file. Returns 0, or a negative
+ * errno after logging the reason. */
 struct meshd_config;
 int mesh_prepare(const struct meshd_config *config);
 /* Sets *ret unless this machine has no mesh. Returns 0, or a negative errno after logging the

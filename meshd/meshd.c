@@ -112,7 +112,7 @@ void meshd_free(struct meshd *meshd)
 	free(meshd);
 }
 
-/* Reads the state directory. 0 or negative errno after having logged why. */
+/* Reads the state directory. Returns 0, or a negative errno after logging the reason. */
 static int read_state(struct meshd *meshd)
 {
 	const char *state = meshd->config->daemon.state;

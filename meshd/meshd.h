@@ -245,7 +245,8 @@ int identity_mesh_key(const char *directory, struct wireguard_key *ret);
  * it exists, and saves the record that meshd later writes to the store. `name` (NULL: `operator`)
  * is used only for a new key. Returns 0, or a negative errno after logging the reason. */
 int operator_key_make(const char *credentials, const char *state, const char *name);
-/* Creates the directory with `mode`, its missing parents with 0755. 0 or negative errno, logged. */
+/* Creates the directory with `mode`, its missing parents with 0755. Returns 0, or a negative errno
+ * after logging the reason. */
 int private_directory(const char *path, unsigned mode);
 
 /* --- prepare.c: --prepare, which runs before the servers start */
@@ -497,8 +498,8 @@ size_t operations_count(const struct operations *operations);
 /* Sends the changes. The callback is called from the loop even if there are none. */
 void operations_run(struct operations *operations);
 void operations_free(struct operations *operations);
-/* Connects to this machine's store as USER_ADMIN or USER_SYSTEM; blocks for at most 1 s. 0, or a
- * negative errno with `failure`. */
+/* Connects to this machine's store as USER_ADMIN or USER_SYSTEM; blocks for at most 1 s. Returns 0,
+ * or a negative errno with `failure` set. */
 int operations_connect(const struct meshd *meshd, const char *user, struct bus **ret,
 		       struct failure *failure);
 /* The StreamConfig of a local mirror of the store that the marker names; a new reference. */
@@ -506,8 +507,8 @@ json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id);
 
 /* --- filter.c */
 
-/* Replaces a table of the packet filter, which restricts `what`. 0, or a negative errno with
- * `failure`. */
+/* Replaces a table of the packet filter, which restricts `what`. Returns 0, or a negative errno
+ * with `failure` set. */
 int filter_apply(const char *rules, const char *what, struct failure *failure);
 /* Whether the table <device>-<name> has rules. It uses netlink directly, to avoid the memory cost
  * of libnftables. */
@@ -701,7 +702,8 @@ DEFINE_CLEANUP(struct meshd, meshd_free);
 /* --- bootstrap.c: polls the store and acts on the verdict */
 void bootstrap_start(struct meshd *meshd);
 void bootstrap_free(struct meshd *meshd);
-/* Adopts the store of this poll, judged TAKE or GOOD, as this machine's. 0 or negative errno. */
+/* Adopts the store of this poll, judged TAKE or GOOD, as this machine's. Returns 0 or a negative
+ * errno. */
 int bootstrap_mark(struct meshd *meshd, const struct poll *poll);
 
 /* --- require.c: preconditions of requests */

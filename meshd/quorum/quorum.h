@@ -123,7 +123,8 @@ char *replicas_peer_server(const struct quorum *quorum, const char *peer);
  * id of the planning machine. Returns 0, or a negative errno with `failure` set. */
 int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 		 const char *machine, struct failure *failure);
-/* Whether `machine` may execute an order on this quorum. 0, or a negative errno with `failure`. */
+/* Whether `machine` may execute an order on this quorum. Returns 0, or a negative errno with
+ * `failure` set. */
 int choose_check(const struct quorum *current, const struct quorum_order *order,
 		 const char *machine, struct failure *failure);
 
@@ -154,7 +155,7 @@ struct direct_endpoint {
 };
 /* `endpoints` has DIRECT_VERBS rows. Without a mesh, only this machine can be asked. */
 struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *endpoints);
-/* Starts listening, if necessary. 0 or a negative errno. */
+/* Starts listening, if necessary. Returns 0 or a negative errno. */
 int direct_listen(struct direct *direct);
 void direct_free(struct direct *direct);
 const struct codec_schema *direct_answer_schema(const struct direct *direct, enum direct_verb verb);
@@ -253,7 +254,7 @@ struct seating {
 	char *incarnation;
 	char *not_grown; /* why the last join started no migration, or NULL */
 };
-/* Reads the note. 0, or a negative errno after logging why. */
+/* Reads the note. Returns 0, or a negative errno after logging the reason. */
 int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
 void seating_free(struct meshd *meshd);
 /* Saves and applies a changed copy of the note, and takes ownership of it. Returns 0, or a negative
@@ -270,7 +271,7 @@ void seating_take(struct seating *seating, const char *from, const struct quorum
 void seating_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Whether the machine is this one or answers its echoes. */
 bool seating_reaches(const struct seating *seating, const char *machine);
-/* Refuses writers during a migration. 0, or a negative errno with `failure`. */
+/* Refuses writers during a migration. Returns 0, or a negative errno with `failure` set. */
 int seating_require_writable(const struct meshd *meshd, struct failure *failure);
 /* Calls bus_server_version() for the store's server on this machine. */
 int seating_ask_server(const struct seating *seating, char **ret_version, char **ret_name);
