@@ -31,7 +31,7 @@ static const struct {
 	  &route_claim_schema,
 	  { "key", "shop.example/api" } },
 	{ "ployz.v1.intent.route.tcp%2F5432", &route_claim_schema, { "key", "tcp/5432" } },
-	{ "ployz.v1.intent.region.r1", &region_schema, { NULL } },
+	{ "ployz.v1.intent.operator.o1", &operator_record_schema, { NULL } },
 };
 
 /* Most entries match their subject, because all others are refused at once. */
@@ -43,7 +43,7 @@ static void set_names(json_t *json, const char *const names[4])
 
 static bool is_followed(const char *subject)
 {
-	return !subject_match(SUBJECT_REGION, subject, NULL, NULL);
+	return !subject_match(SUBJECT_OPERATOR, subject, NULL, NULL);
 }
 
 /* Generates route keys that match their hosts and paths, because others are refused at once. */
