@@ -1,4 +1,4 @@
-/* Arguments: parses the verb, its options anywhere among its arguments, and the global options. */
+/* Parsing of the command line: the verb, its arguments and options, and the global options. */
 #include "ployzctl/ployzctl.h"
 
 static const struct short_option global_shorts[] = { { 'h', "help" },
@@ -51,7 +51,7 @@ static const char *short_key(const struct short_option *shorts, char letter)
 struct given {
 	const struct config_row *row;
 	const char *value; /* NULL: a flag, or the value is missing */
-	int words;	   /* of the command line: 1 or 2 */
+	int words;	   /* number of command-line words consumed: 1 or 2 */
 };
 
 static bool is_option(const char *word)
@@ -59,7 +59,8 @@ static bool is_option(const char *word)
 	return word[0] == '-' && word[1];
 }
 
-/* Reads `--file X`, `--file=X`, `-f X`, `-fX` or `-f=X`. False: argv[0] is not in `rows`. */
+/* Reads an option written as `--file X`, `--file=X`, `-f X`, `-fX` or `-f=X`. Returns false if
+ * argv[0] is not an option of `rows`. */
 static bool option_read(const struct config_row *rows, const struct short_option *shorts, int argc,
 			char *const *argv, struct given *ret)
 {
@@ -106,7 +107,7 @@ void arguments_verb_first(int argc, char **argv)
 	}
 }
 
-/* A flag may be repeated: nothing is lost. */
+/* A flag may be repeated with the same value, because the repetition overrides nothing. */
 int arguments_once(const struct config_row *rows, int argc, char **argv, struct failure *failure)
 {
 	_cleanup_(pairs_free) struct pairs seen = { NULL, 0 };
@@ -120,7 +121,7 @@ int arguments_once(const struct config_row *rows, int argc, char **argv, struct 
 
 		if (first && !(row->type == CONFIG_BOOL && streq(first, value)))
 			return failure_set(
-				failure, FAILURE_INVALID, "give it once",
+				failure, FAILURE_INVALID, "specify it only once",
 				"cannot use option --%s: it is given twice, as '%s' and '%s'",
 				row->key, first, value);
 		if (row->type != CONFIG_STRV)
@@ -141,7 +142,7 @@ static int unknown_option(const struct config_row *rows, const char *word, struc
 			strv_push(&keys, xstrdup(row->key));
 	nearest = str_nearest(name + strspn(name, "-"), (const char *const *)keys);
 	if (nearest)
-		hint = xasprintf("the nearest option is --%s", nearest);
+		hint = xasprintf("did you mean --%s?", nearest);
 	return failure_set(failure, FAILURE_INVALID, hint, "cannot use option '%s': unknown option",
 			   name);
 }
@@ -164,7 +165,7 @@ static int choose_output(struct global_options *global, struct failure *failure)
 				   "cannot use output format '%s': it does not exist",
 				   global->output);
 	else if (global->output && global->json)
-		return failure_set(failure, FAILURE_INVALID, "give one of them",
+		return failure_set(failure, FAILURE_INVALID, "specify only one of them",
 				   "cannot use output format 'wide': it conflicts with --json");
 	return 0;
 }
@@ -203,11 +204,11 @@ int arguments_parse(struct global_options *global, const struct config_row *rows
 	return r;
 }
 
-/* --- the words of a verb */
+/* --- positional arguments */
 
 static char *usage_hint(const struct verb *verb)
 {
-	return xasprintf("write `ployzctl %s%s%s`", verb->name, *verb->arguments ? " " : "",
+	return xasprintf("use `ployzctl %s%s%s`", verb->name, *verb->arguments ? " " : "",
 			 verb->arguments);
 }
 
@@ -219,15 +220,16 @@ static int refuse_missing(const struct verb *verb)
 			      verb->name);
 }
 
-/* `first`: the word follows the verb, so it may be a misspelt verb or a manifest without -f. It is
- * the only one that the error repeats: a later one may be the value of a secret. */
+/* If `first` is set, the word directly follows the verb and may be a misspelt verb or a manifest
+ * without -f. Only that word is quoted in the error, because a later one may be the value of a
+ * secret. */
 static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 {
 	const struct verb *nearest = first ? verbs_nearest(verb->name, word) : NULL;
 	_cleanup_free_ char *hint = NULL;
 
 	if (first && !nearest && str_starts(verb->arguments, "-f FILE"))
-		hint = xasprintf("write `ployzctl %s -f %s`", verb->name, word);
+		hint = xasprintf("use `ployzctl %s -f %s`", verb->name, word);
 	else
 		hint = usage_hint(nearest ? nearest : verb);
 	if (!first)
@@ -237,7 +239,7 @@ static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 			      verb->name, word);
 }
 
-/* Acts on the global options; returns as arguments_take does. */
+/* Handles the global options. The return value is that of arguments_take. */
 static int take_global(const struct ployzctl *ctl, const struct verb *verb,
 		       const struct config_row *rows)
 {
@@ -253,9 +255,10 @@ static int take_global(const struct ployzctl *ctl, const struct verb *verb,
 		return -1;
 	}
 	if (options->machine && verb->flags & VERB_LOCAL)
-		return session_refuse(FAILURE_INVALID, "omit --machine",
-				      "cannot run `%s` on machine %s: the verb acts on this host",
-				      verb->name, options->machine);
+		return session_refuse(
+			FAILURE_INVALID, "omit --machine",
+			"cannot run `%s` on machine %s: the verb acts only on this host",
+			verb->name, options->machine);
 	return options->machine ? machine_argument(options->machine) : 0;
 }
 
@@ -294,7 +297,7 @@ int assignment_arguments(char *const *words)
 
 		for (char *const *later = words + 1; *later; later++)
 			if (strncmp(*words, *later, length + 1) == 0)
-				return session_refuse(FAILURE_INVALID, "give it once",
+				return session_refuse(FAILURE_INVALID, "specify it only once",
 						      "cannot set %.*s: it is given twice",
 						      (int)length, *words);
 	}
@@ -306,7 +309,7 @@ int revision_argument(const char *word, int64_t *ret)
 	if (int_parse(word, 1, INT64_MAX, ret) == 0)
 		return 0;
 	return session_refuse(FAILURE_INVALID, "run `ployzctl ns history NS`",
-			      "cannot read revision '%s': not a whole number from 1", word);
+			      "cannot read revision '%s': not a positive integer", word);
 }
 
 int namespace_argument(const char *word)

@@ -1,10 +1,10 @@
-/* Await: requests that run the loop until they are answered, for verbs that send a long series. */
+/* Synchronous requests, which run the loop until the answer arrives. */
 #include "ployzctl/backup.h"
 
 struct awaited {
 	bool done;
 	struct failure *failure;
-	const struct codec_schema *schema; /* of the answer; NULL: it is not wanted */
+	const struct codec_schema *schema; /* schema of the answer; NULL: the answer is discarded */
 	void *answer;
 	const struct record_query *query;
 	struct record_list *list;

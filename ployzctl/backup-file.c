@@ -1,4 +1,4 @@
-/* Backup file: frames that are encrypted to a recipient's public key. */
+/* The backup file format: a sequence of frames, encrypted to a recipient's public key. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -15,11 +15,11 @@
 
 struct backup_file {
 	char *path;
-	char *temporary; /* its name until it is committed, or NULL */
+	char *temporary; /* path of the file until it is committed, or NULL */
 	FILE *stream;
 	crypto_secretstream_xchacha20poly1305_state state, first_state;
 	long first_offset;
-	unsigned char *plain; /* of the last frame that was read */
+	unsigned char *plain; /* plaintext of the last frame read */
 };
 
 static struct backup_file *file_new(const char *path)
@@ -49,7 +49,7 @@ void backup_file_free(struct backup_file *file)
 
 static int cannot_write(const struct backup_file *file, int error, struct failure *failure)
 {
-	return failure_set(failure, FAILURE_FAILED, "name another file",
+	return failure_set(failure, FAILURE_FAILED, "choose another path",
 			   "cannot write backup %s: %s", file->path, strerror(error));
 }
 
@@ -66,7 +66,7 @@ int backup_file_create(const char *path, const char *public_key, struct backup_f
 	wrapped = secret_wrap(&key, public_key);
 	if (!wrapped)
 		return failure_set(failure, FAILURE_INVALID,
-				   "`ployzctl backup key FILE` prints one",
+				   "run `ployzctl backup key FILE` to create one",
 				   "cannot encrypt backup %s: --to is not a public key", path);
 	if (access(path, F_OK) == 0)
 		return cannot_write(file, EEXIST, failure);
@@ -103,7 +103,8 @@ int backup_file_write(struct backup_file *file, enum frame_kind kind, const void
 	return 0;
 }
 
-/* Some file systems cannot sync a directory. The file is complete there, too. */
+/* Errors are ignored: some file systems cannot sync a directory, and the file itself is already
+ * synced. */
 static void sync_directory(const char *path)
 {
 	_cleanup_free_ char *copy = xstrdup(path);
@@ -133,7 +134,7 @@ int backup_file_commit(struct backup_file *file, struct failure *failure)
 
 static int cannot_read(const struct backup_file *file, const char *reason, struct failure *failure)
 {
-	return failure_set(failure, FAILURE_INVALID, "name another copy or another backup",
+	return failure_set(failure, FAILURE_INVALID, "use another copy or another backup",
 			   "cannot read backup %s: %s", file->path, reason);
 }
 
@@ -156,7 +157,7 @@ int backup_file_open(const char *path, const char *private_key, struct backup_fi
 	if (!file->stream)
 		return cannot_read(file, strerror(errno), failure);
 	if (!fgets(line, sizeof(line), file->stream) || !streq(line, FORMAT_LINE))
-		return cannot_read(file, "it is not a backup in a format that this version knows",
+		return cannot_read(file, "it is not a backup, or its format is unsupported",
 				   failure);
 	if (!fgets(line, sizeof(line), file->stream) ||
 	    fread(header, sizeof(header), 1, file->stream) != 1)
@@ -164,8 +165,8 @@ int backup_file_open(const char *path, const char *private_key, struct backup_fi
 	line[strcspn(line, "\n")] = '\0';
 	if (secret_unwrap(line, private_key, &key) < 0)
 		return failure_set(failure, FAILURE_INVALID,
-				   "give the key that it was encrypted to with --key",
-				   "cannot read backup %s: this key does not open it", path);
+				   "pass the matching private key with --key",
+				   "cannot read backup %s: this key does not decrypt it", path);
 	crypto_secretstream_xchacha20poly1305_init_pull(&file->state, header, key.bytes);
 	file->first_state = file->state;
 	file->first_offset = ftell(file->stream);

@@ -1,4 +1,4 @@
-/* Backup records (pure): what a backup has besides its streams, and what a restore appends. */
+/* The member and secret records that a backup stores and a restore appends (pure). */
 #include "ployzctl/backup.h"
 
 #define RECIPIENT_BACKUP "backup"
@@ -16,7 +16,8 @@ void record_list_clear(struct record_list *list)
 	list->count = 0;
 }
 
-/* Owned by the caller. NULL: it has another subject, or cannot be decoded. */
+/* Decodes a record; the caller owns the result. Returns NULL if the record has a different subject
+ * or cannot be decoded. */
 static void *decode(const struct backup_record *record, enum subject_id subject)
 {
 	void *object = NULL;
@@ -37,7 +38,8 @@ void record_list_remove_members(struct record_list *list, const struct record_li
 
 		if (!member)
 			continue;
-		/* The snapshot is older than the record, and may lack its removal. */
+		/* A member that is already removed is appended too: the stream's snapshot is older
+		 * than the record and may predate the removal. */
 		removed = *member;
 		if (member->life_cycle != MACHINE_REMOVED) {
 			removed.life_cycle = MACHINE_REMOVED;
@@ -52,7 +54,7 @@ void record_list_remove_members(struct record_list *list, const struct record_li
 
 /* --- secrets */
 
-/* 1: the recipient was added; 0: the version has it already; -1: it cannot be added. */
+/* Returns 1 if the recipient was added, 0 if it was already present, and -1 on failure. */
 static int seal_version(struct secret_version *version, const char *private_key, const char *to,
 			const char *public_key)
 {
@@ -74,7 +76,7 @@ static int seal_version(struct secret_version *version, const char *private_key,
 	return 1;
 }
 
-/* Whether the secret has changed. */
+/* Seals every version to the recipient. Returns whether the secret was modified. */
 static bool seal_secret(struct secret *secret, const char *private_key, const char *to,
 			const char *public_key, char ***unopened)
 {

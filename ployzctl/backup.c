@@ -1,9 +1,9 @@
-/* `ployzctl backup`, `backup key` and `backup show`: the store in an encrypted file. */
+/* `ployzctl backup`, `backup key` and `backup show`: create and inspect encrypted backups. */
 #include "ployzctl/backup.h"
 
 #include <unistd.h>
 
-#define SAVE_USEC (120 * 1000000ull) /* meshd copies a whole stream */
+#define SAVE_USEC (120 * 1000000ull) /* timeout for the snapshot of a whole stream */
 #define KEY_FILE_MAX 256
 /* Distinguishes the private key from the public one, which has the same form. */
 #define KEY_PREFIX "ployz-private-key:"
@@ -63,7 +63,7 @@ static int read_key(const char *path, char **ret, struct failure *failure)
 	}
 	if (!public_key)
 		return failure_set(failure, FAILURE_INVALID,
-				   "name a file created by `ployzctl backup key`",
+				   "use a file created by `ployzctl backup key`",
 				   "cannot read key %s: %s", path,
 				   r < 0 ? strerror(-r) : "it is not a private key for backups");
 	*ret = xstrdup(text + strlen(KEY_PREFIX));
@@ -77,7 +77,7 @@ static int write_key(const char *path, struct failure *failure)
 	int r = file_write_atomic(path, text, strlen(text), 0600);
 
 	if (r < 0)
-		return failure_set(failure, FAILURE_FAILED, "name another file",
+		return failure_set(failure, FAILURE_FAILED, "choose another path",
 				   "cannot write key %s: %s", path, strerror(-r));
 	terminal_line(stderr, "private key written to %s; keep it outside the cluster", path);
 	return 0;
@@ -115,7 +115,7 @@ static void *parse_frame(const struct frame *frame, const struct codec_schema *s
 	return object;
 }
 
-/* Whether the frame is valid at this position. */
+/* Adds the frame's content to `backup`. Returns false if the frame is invalid or out of order. */
 static bool take_frame(struct backup *backup, const struct frame *frame)
 {
 	_cleanup_(backup_record_freep) struct backup_record *record = NULL;
@@ -151,8 +151,7 @@ int backup_read(struct backup *backup, const char *path, const char *key_path,
 	int r;
 
 	if (!key_path)
-		return failure_set(failure, FAILURE_INVALID,
-				   "name the file of its private key with --key",
+		return failure_set(failure, FAILURE_INVALID, "pass the private key file with --key",
 				   "cannot read backup %s: no key was given", path);
 	r = read_key(key_path, &backup->private_key, failure);
 	if (r >= 0)
@@ -185,7 +184,7 @@ int verb_backup_show(struct ployzctl *ctl, int argc, char **argv)
 {
 	static const struct config_row rows[] = {
 		{ "key", CONFIG_STRING, offsetof(struct backup_options, key), NULL, "FILE",
-		  "the private key that opens the backup", 0, 0 },
+		  "file with the private key that decrypts the backup", 0, 0 },
 		CONFIG_END,
 	};
 	_cleanup_(strv_freep) char **words = NULL;
@@ -210,7 +209,7 @@ static int write_object(struct backup *backup, enum frame_kind kind,
 	return backup_file_write(backup->file, kind, text, strlen(text), failure);
 }
 
-/* Advances the request's offset. */
+/* Copies one chunk of a snapshot into the backup file and advances request->offset. */
 static int write_chunk(struct ployzctl *ctl, struct backup *backup, struct read_request *request,
 		       struct failure *failure)
 {
@@ -241,8 +240,8 @@ static int write_stream(struct ployzctl *ctl, struct backup *backup,
 	return r < 0 ? r : write_object(backup, FRAME_STREAM, &saved_stream_schema, saved, failure);
 }
 
-/* Writers continue meanwhile. PLOYZ_INTENT is saved first, so the later snapshots have every
- * manifest and secret that its heads refer to. */
+/* The store stays writable during the backup. PLOYZ_INTENT is saved first, so the later snapshots
+ * contain every manifest and secret that its heads refer to. */
 static int save_store(struct ployzctl *ctl, struct backup *backup, struct failure *failure)
 {
 	static const enum subject_id members[] = { SUBJECT_MEMBER, SUBJECT_COUNT },
@@ -264,8 +263,9 @@ static int save_store(struct ployzctl *ctl, struct backup *backup, struct failur
 	if (r >= 0)
 		r = await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, &after, failure);
 	if (r >= 0 && after->generation != backup->origin->generation)
-		r = failure_set(failure, FAILURE_STALE, "repeat the command",
-				"cannot back up the store: its generation has changed meanwhile");
+		r = failure_set(
+			failure, FAILURE_STALE, "repeat the command",
+			"cannot back up the store: its generation changed during the backup");
 	return r;
 }
 
@@ -302,9 +302,9 @@ static int back_up(struct ployzctl *ctl, const char *path, const char *public_ke
 	for (char **name = unopened; name && *name; name++)
 		session_refuse(
 			FAILURE_REFUSED,
-			"make the backup on a machine that existed when it was stored",
+			"make the backup on a machine that was a member when the secret was stored",
 			"cannot keep secret %s usable for a new machine: this operator's key "
-			"does not open all its versions",
+			"cannot decrypt all its versions",
 			*name);
 	return EXIT_DONE;
 }

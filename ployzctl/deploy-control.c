@@ -1,4 +1,4 @@
-/* `ployzctl deploy attach|cancel|sweep`: deploys that are under way or have a pending clean-up. */
+/* `ployzctl deploy attach`, `cancel` and `sweep`: act on running deploys and pending clean-ups. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -7,7 +7,7 @@ struct control_options {
 };
 static const struct config_row rows[] = {
 	{ "verbose", CONFIG_BOOL, offsetof(struct control_options, verbose), NULL, NULL,
-	  "print the time of each phase (-v)", 0, 0 },
+	  "print the duration of each phase (-v)", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
@@ -19,10 +19,10 @@ struct control {
 	struct records_read *read;
 	bool absent; /* cancel: the store has no record of the deploy */
 	struct follow *follow;
-	struct deferred *next; /* sweep: the next namespace */
+	struct deferred *next; /* sweep: schedules the next namespace */
 	char **namespaces;     /* sweep: the namespaces to sweep */
-	size_t done;	       /* sweep: number of namespaces that are done */
-	int code;	       /* sweep: the first one that is not 0 */
+	size_t done;	       /* sweep: number of namespaces started */
+	int code;	       /* sweep: the first non-zero exit code */
 };
 
 static int control_run(struct control *control)
@@ -45,8 +45,9 @@ static void on_ended(int exit_code, _unused_ const struct deploy *record, void *
 
 /* --- attach */
 
-/* Operators attach to deploys of their namespaces only, so the request has the namespace. Without a
- * record leased decides: the store may not answer, or the deploy has just begun. */
+/* An operator may attach only to deploys of permitted namespaces, so the request names the
+ * namespace. If no record was found, the request is sent anyway: the store may be unreachable, or
+ * the deploy may have just begun. */
 static void on_attach_found(_unused_ const struct failure *failure, const struct records *records,
 			    void *userdata)
 {
@@ -139,8 +140,8 @@ static void on_cancelled(const struct failure *failure, void *answer, void *user
 	control->follow = follow_new(control->ctl, &options, on_cancel_ended, control);
 }
 
-/* Reports a deploy that can no longer be cancelled, and returns the exit code; 0: the deploy may be
- * under way. */
+/* If the deploy can no longer be cancelled, prints the reason and returns the exit code. Returns 0
+ * if it may still be running. */
 static int refuse_ended(const struct deploy *record)
 {
 	_cleanup_free_ char *hint = NULL;
@@ -162,8 +163,9 @@ static int refuse_ended(const struct deploy *record)
 			      record->deploy, record->ns, deploy_phase_names[record->phase]);
 }
 
-/* The request goes to the machine in the deploy's record. Without a record it goes to the session's
- * machine: the store may not answer, or the deploy has just begun. */
+/* The request is sent to the machine named in the deploy's record. If no record was found, it is
+ * sent to the session's machine: the store may be unreachable, or the deploy may have just
+ * begun. */
 static void on_found(const struct failure *failure, const struct records *records, void *userdata)
 {
 	struct control *control = userdata;
@@ -200,7 +202,7 @@ int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv)
 	return control_run(&control);
 }
 
-/* --- sweep: the namespaces one after the other */
+/* --- sweep, one namespace at a time */
 
 static void on_swept(int exit_code, _unused_ const struct deploy *record, void *userdata)
 {

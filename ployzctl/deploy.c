@@ -1,26 +1,25 @@
-/* `ployzctl deploy`: plans, confirms where everything is removed, submits and follows. */
+/* `ployzctl deploy`: plans a deploy, submits it and follows its progress. */
 #include "ployzctl/ployzctl.h"
 
 static const struct config_row rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct deploy_options, file), NULL, "FILE",
 	  "the manifest (-f); - for standard input", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
-	  "do not ask before everything is removed", 0, 0 },
+	  "do not ask for confirmation before removing all services", 0, 0 },
 	{ "plan-seq", CONFIG_INT, offsetof(struct deploy_options, plan_seq), "-1", "N",
-	  "sequence of the approved plan: refuse (5) if the namespace was committed after it; "
-	  "by default, that of the plan that is shown",
-	  -1, INT64_MAX },
+	  "sequence of the approved plan; exit with 5 if the namespace has changed since then", -1,
+	  INT64_MAX },
 	{ "why", CONFIG_STRING, offsetof(struct deploy_options, why), NULL, "TEXT",
 	  "reason, stored with the revision", 0, 0 },
 	{ "verbose", CONFIG_BOOL, offsetof(struct deploy_options, verbose), NULL, NULL,
-	  "print the time of each phase (-v)", 0, 0 },
+	  "print the duration of each phase (-v)", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "file" }, { 'v', "verbose" }, { 0, NULL } };
 
 /* --- plan, confirm, submit, follow */
 
-/* Without the refusals: they are the reason for the error that follows. */
+/* Prints the plan without its refusals, which the subsequent error message lists. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
@@ -73,7 +72,7 @@ static void submit(struct deploy_task *task, const struct plan *plan)
 		.verb = (char *)task->verb,
 		.from = (char *)task->ctl->machine,
 		.why = task->options->why,
-		.yes = task->options->yes || plan->removes_all, /* confirmed */
+		.yes = task->options->yes || plan->removes_all, /* the user has already confirmed */
 		.plan_seq = task->options->plan_seq >= 0 ? task->options->plan_seq : plan->sequence,
 		.to = task->to,
 	};
@@ -150,7 +149,7 @@ int verb_deploy(struct ployzctl *ctl, int argc, char **argv)
 	int code = arguments_take(ctl, "deploy", rows, shorts, &options, argc, argv, 0, 0, &words);
 
 	if (!code && !options.file)
-		code = session_refuse(FAILURE_INVALID, "give -f FILE",
+		code = session_refuse(FAILURE_INVALID, "specify one with -f FILE",
 				      "cannot deploy: no manifest was given");
 	if (!code)
 		code = manifest_file_read(options.file, &manifest, &source);

@@ -1,11 +1,11 @@
-/* `ployzctl deploy ls|show`: deploys of the last 90 days, from their records. */
+/* `ployzctl deploy ls` and `deploy show`: print the deploy records of the last 90 days. */
 #include "ployzctl/ployzctl.h"
 
 struct listing {
 	struct ployzctl *ctl;
 	struct records_read *read;
-	const char *ns;	    /* ls: NULL: all */
-	const char *deploy; /* show: its id */
+	const char *ns;	    /* ls: the namespace; NULL: all namespaces */
+	const char *deploy; /* show: the deploy's id */
 	int code;
 };
 

@@ -1,4 +1,4 @@
-/* `ployzctl diff`: what two revisions of a namespace run differently. */
+/* `ployzctl diff`: compares two revisions of a namespace. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -29,7 +29,8 @@ static void print_text(const struct diff *diff, const struct revision *revisions
 	       text);
 }
 
-/* A revision without a manifest has no services; one whose manifest was dropped is unknown. */
+/* A revision that never had a manifest is compared as empty. A revision whose manifest was dropped
+ * from the store cannot be compared. */
 static bool kept(const struct diff *diff, const struct revision *revision)
 {
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", diff->ns);

@@ -1,4 +1,5 @@
-/* `ployzctl dns query`: what this machine's resolver would answer, and why. */
+/* `ployzctl dns query`: shows the answer that this machine's resolver would give, with the
+ * reason. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"
@@ -9,7 +10,7 @@ struct dns_options {
 };
 static const struct config_row dns_rows[] = {
 	{ "as", CONFIG_STRING, offsetof(struct dns_options, as), NULL, "NS",
-	  "query as a container of this namespace does", 0, 0 },
+	  "resolve the name as a container in this namespace would", 0, 0 },
 	{ "type", CONFIG_STRING, offsetof(struct dns_options, type), "A", "TYPE",
 	  "a record type, such as A, SRV or TXT", 0, 0 },
 	CONFIG_END,

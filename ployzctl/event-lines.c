@@ -1,4 +1,4 @@
-/* Event lines (pure): the entries of the log as text: operator, verb, machine, and what changed. */
+/* Formats log entries as text for `ployzctl events` (pure). */
 #include "ployzctl/pure.h"
 
 static void free_instances(void *instances)
@@ -251,11 +251,10 @@ static void invite_lines(const struct invite *invite, char ***lines)
 	add_line(lines, &text);
 }
 
-/* The object of an entry: a namespace, which is in the entry's subject or content, or one of these
- * names. */
+/* The kinds of entries, each with the category under which `events` lists it. */
 static const struct kind {
 	enum subject_id subject;
-	const char *about; /* NULL: the last name of the subject */
+	const char *about; /* NULL: the namespace, which is the last token of the subject */
 } kinds[] = {
 	{ SUBJECT_NAMESPACE, NULL },	      { SUBJECT_INSTANCES, NULL },
 	{ SUBJECT_MANIFEST, NULL },	      { SUBJECT_MEMBER, "machine" },

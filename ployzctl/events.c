@@ -1,11 +1,10 @@
-/* `ployzctl events`: intent, facts and manifests as readable lines, merged in the order of time.
- * Facts are read from the beginning, because a change shows only against the entry before it. */
+/* `ployzctl events`: prints intent, facts and manifests as text, merged in chronological order. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-#define LAST_SHOWN 50 /* entries, without --since */
+#define LAST_SHOWN 50 /* number of entries shown without --since */
 
 struct events_options {
 	bool follow;
@@ -13,15 +12,15 @@ struct events_options {
 };
 static const struct config_row events_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct events_options, follow), NULL, NULL,
-	  "print further entries as they arrive (-f)", 0, 0 },
+	  "print new entries as they arrive (-f)", 0, 0 },
 	{ "since", CONFIG_INT, offsetof(struct events_options, since), "-1", "SEQ",
-	  "begin with this sequence of the intent; without it, the last 50 entries", -1,
+	  "start at this sequence of the intent stream; by default, show the last 50 entries", -1,
 	  INT64_MAX },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "follow" }, { 0, NULL } };
 
-/* An entry as text that waits until all streams are read. */
+/* A formatted entry, buffered until all streams have been read. */
 struct held_entry {
 	uint64_t time_usec;
 	size_t source;
@@ -32,22 +31,22 @@ struct events;
 struct source {
 	struct events *events;
 	const char *stream;
-	const char *name; /* in the lines */
+	const char *name; /* label of the stream in the output */
 	struct stream_follow *follow;
 	bool live;
 };
 struct events {
 	struct ployzctl *ctl;
 	struct events_options options;
-	const char *ns; /* NULL: all */
+	const char *ns; /* NULL: all namespaces */
 	bool found;	/* an entry of `ns` was read */
 	struct event_memory memory;
 	struct source sources[3];
 	struct deferred *again;
-	bool switching;	     /* to the local mirrors: other losses are still the store's */
-	bool mirror;	     /* the local mirrors are read: the store does not answer */
-	bool live;	     /* everything that was stored is shown */
-	uint64_t since_usec; /* time of the first entry from --since on; 0: there is none yet */
+	bool switching;	     /* switching to the mirrors; further store errors are ignored */
+	bool mirror;	     /* the store does not answer, so the local mirrors are read */
+	bool live;	     /* all stored entries have been printed */
+	uint64_t since_usec; /* time of the first entry at or after --since; 0: not seen yet */
 	struct held_entry *held;
 	size_t n_held;
 };
@@ -65,7 +64,7 @@ static char *entry_json(const struct source *source, const struct stream_entry *
 	return xasprintf("%s\n", text);
 }
 
-/* One entry as the lines that are shown; empty when it changed nothing. */
+/* Formats the lines of one entry. The result is empty if the entry changed nothing. */
 static char *entry_text(const struct source *source, const struct stream_entry *entry,
 			const char *about, char *const *lines)
 {
@@ -83,12 +82,12 @@ static char *entry_text(const struct source *source, const struct stream_entry *
 
 static void show(const struct events *events, const char *text)
 {
-	/* The process that reads the output has ended. */
+	/* A write error means that the reader of the output has exited. */
 	if (fputs(text, stdout) == EOF || (events->live && fflush(stdout) != 0))
 		session_end(events->ctl, EXIT_DONE);
 }
 
-/* --- lines that wait until all streams are read */
+/* --- buffering until all streams have been read */
 
 static void hold(struct events *events, size_t source, const struct stream_entry *entry, char *text)
 {
@@ -116,8 +115,8 @@ static int compare_held(const void *a, const void *b)
 	return (x->sequence > y->sequence) - (x->sequence < y->sequence);
 }
 
-/* --since counts the entries of the intent; those of the other streams are shown from the time of
- * the first of these on. */
+/* --since is a sequence of the intent stream. Entries of the other streams are shown if they are
+ * not older than the first selected intent entry. */
 static bool wanted(const struct events *events, uint64_t time_usec)
 {
 	return events->options.since < 0 || (events->since_usec && time_usec >= events->since_usec);
@@ -222,7 +221,7 @@ static void on_restart(void *userdata)
 {
 	struct source *source = userdata;
 
-	terminal_line(stderr, "ployzctl: stream %s was restored or created again", source->stream);
+	terminal_line(stderr, "ployzctl: stream %s was restored or recreated", source->stream);
 	event_memory_clear(&source->events->memory);
 }
 

@@ -1,4 +1,4 @@
-/* Fit: the width of the terminal, and text that is broken between words or shortened to fit it. */
+/* Wraps and shortens text to fit the width of the terminal. */
 #include <locale.h>
 #include <sys/ioctl.h>
 #include <wchar.h>
@@ -6,16 +6,16 @@
 #include "ployzctl/ployzctl.h"
 
 #define COLUMNS_MIN 20 /* a narrower terminal is treated as this wide */
-#define INDENT 2       /* of continuation lines */
-#define TAB_WIDTH 8    /* the most that a tab can take */
+#define INDENT 2       /* indentation of continuation lines */
+#define TAB_WIDTH 8    /* maximum width of a tab */
 #define ELLIPSIS "\u2026"
 
 static bool enabled;
 
 /* --- widths */
 
-/* The output is UTF-8 whatever the user's locale is. Without that locale each character counts as
- * one column. */
+/* The output is UTF-8 regardless of the user's locale. If the locale C.UTF-8 is missing, each
+ * character counts as one column. */
 static size_t character_width(const char *text, size_t size)
 {
 	static locale_t utf8;
@@ -82,8 +82,8 @@ char *fit_shorten(const char *text, size_t columns)
 
 /* --- lines */
 
-/* Bytes of the first word with the blanks before it. A `quoted command` that fits into `columns`
- * counts as one word, so that it can be copied. */
+/* Returns the size in bytes of the first word, including leading blanks. A `quoted command` that
+ * fits into `columns` counts as one word, so that it stays on one line and can be copied. */
 static size_t word_size(const char *text, size_t columns)
 {
 	const char *word = text + strspn(text, " ");
@@ -107,7 +107,8 @@ char *fit_take(const char **text, size_t columns)
 	return xstrndup(line, size);
 }
 
-/* The value of `label  value` continues below itself if that leaves it 2/5 of the width. */
+/* In a `label value` line, continuation lines are aligned with the value if that leaves at least
+ * 2/5 of the width. */
 static size_t hanging_indent(const char *line, size_t columns)
 {
 	size_t leading = strspn(line, " "), indent = leading + INDENT;

@@ -1,20 +1,19 @@
-/* Follow: shows the progress of a deploy until its end. Without progress it polls with
- * leased.attach, which also resolves a deploy that no leased executes any more. */
+/* Shows the progress of a deploy until it ends, and polls leased while no progress arrives. */
 #include <unistd.h>
 
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-#define TICK_USEC 1000000ull /* ages in the block are whole seconds */
+#define TICK_USEC 1000000ull /* redraw interval of the animated display */
 
 struct follow {
 	struct ployzctl *ctl;
 	follow_fn fn;
 	void *userdata;
 	char *deploy;
-	char *ns;	       /* of the deploy; NULL: unknown */
-	char *machine;	       /* whose leased is asked */
-	struct deploy *record; /* the last one received */
+	char *ns;	       /* namespace of the deploy; NULL: unknown */
+	char *machine;	       /* machine whose leased receives the requests */
+	struct deploy *record; /* the last record received */
 	bool submitted;	       /* this process submitted the deploy */
 	bool report;	       /* print the outcome */
 	bool verbose;
@@ -24,9 +23,9 @@ struct follow {
 	struct live *live;   /* NULL with --json */
 	struct timer *quiet; /* expires after POLL_USEC without progress */
 	struct timer *tick;
-	struct bus_request *request; /* the one that waits for its answer, or NULL */
-	uint64_t silent_since;	     /* leased does not answer; 0: it does */
-	uint64_t unresolved_since;   /* the outcome is unknown; 0: it is not */
+	struct bus_request *request; /* the pending request, or NULL */
+	uint64_t silent_since;	     /* time since which leased has not answered, or 0 */
+	uint64_t unresolved_since;   /* time since which the outcome has been unknown, or 0 */
 	struct stream_follow *log;   /* reads the namespace's entries, or NULL */
 	struct deferred *log_end;
 	struct outcome_log found;
@@ -35,7 +34,7 @@ struct follow {
 
 static void poll_record(void *userdata);
 
-/* --- the end */
+/* --- completion */
 
 static void finish(struct follow *f, int code)
 {
@@ -78,14 +77,15 @@ static void note(struct follow *f, const char *text)
 		live_print(f->live, "%s", text);
 }
 
-/* --- an unknown outcome: waits until leased has resolved it */
+/* --- waiting for leased to resolve an unknown outcome */
 
 static void finish_unknown(struct follow *f, const char *reason)
 {
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl deploy attach %s`", f->deploy);
 
-	finish(f, session_refuse(FAILURE_UNKNOWN, hint, "cannot tell the outcome of deploy %s: %s",
-				 f->deploy, reason));
+	finish(f,
+	       session_refuse(FAILURE_UNKNOWN, hint,
+			      "cannot determine the outcome of deploy %s: %s", f->deploy, reason));
 }
 
 static void wait_unresolved(struct follow *f, const char *reason)
@@ -103,8 +103,7 @@ static void wait_unresolved(struct follow *f, const char *reason)
 	timer_arm(f->quiet, POLL_USEC);
 }
 
-/* --- leased has no record of a deploy that it had accepted: it ended before it stored one, and the
- * log decides */
+/* --- reading the outcome from the log, if leased exited before it stored a record of the deploy */
 
 static void on_log_entry(const struct stream_entry *entry, void *userdata)
 {
@@ -160,7 +159,8 @@ static void on_log_end(void *userdata)
 					 f->deploy, f->record->ns, machine));
 		return;
 	case OUTCOME_OPEN:
-		hint = xasprintf("leased of machine %s ended before it reported", machine);
+		hint = xasprintf("leased of machine %s ended before it reported the outcome",
+				 machine);
 		wait_unresolved(f, hint);
 		return;
 	}
@@ -189,7 +189,7 @@ static void read_log(struct follow *f)
 	f->log = stream_follow_new(f->ctl->bus, &options, &ops, f);
 }
 
-/* --- the poll */
+/* --- polling with leased.attach, which also resolves a deploy that no leased is executing */
 
 static void no_answer(struct follow *f, const struct failure *failure)
 {
@@ -263,8 +263,9 @@ static void poll_record(void *userdata)
 
 /* --- progress */
 
-/* An executing leased reports `unknown` at its deadline: the process that submitted the deploy
- * prints the next step, one that attached to it waits for the resolution. */
+/* leased reports `unknown` when its deadline for the commit expires. The ployzctl that submitted
+ * the deploy then prints the next step and exits; a ployzctl that attached waits for the
+ * resolution. */
 static void on_end(struct follow *f, const struct deploy *record)
 {
 	if (record->phase != DEPLOY_UNKNOWN || f->submitted) {
@@ -284,7 +285,8 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	    codec_parse(&progress_schema, message->data, message->size, CODEC_LENIENT, (void **)&p,
 			NULL) < 0)
 		return;
-	/* Output of another namespace that was requested with the deploy's id. */
+	/* Ignore container output of another namespace, which a client can request under this
+	 * deploy's id. */
 	if (f->record && p->ns && !streq(p->ns, f->record->ns))
 		return;
 	f->silent_since = 0;
@@ -305,7 +307,7 @@ static void on_accepted(const struct failure *failure, void *answer, void *userd
 	f->request = NULL;
 	if (f->ended)
 		return;
-	/* A lost answer is no refusal: the rollout may be under way; its record shows that. */
+	/* A timeout is not a refusal: the rollout may be running, and polling finds out. */
 	if (failure && failure->code != FAILURE_TIMEOUT) {
 		finish(f, session_report(failure));
 		return;

@@ -2,7 +2,7 @@
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-#define COPY_POLL_USEC 200000ull /* between two requests about one copy */
+#define COPY_POLL_USEC 200000ull /* poll interval for the progress of a copy */
 #define PROGRESS_USEC (5 * 1000000ull)
 
 struct push_options {
@@ -10,8 +10,7 @@ struct push_options {
 };
 static const struct config_row rows[] = {
 	{ "to", CONFIG_STRV, offsetof(struct push_options, to), NULL, "MACHINE",
-	  "copy to this machine; may be given several times; without it, to all active ones", 0,
-	  0 },
+	  "copy to this machine; may be repeated; by default, copy to all active machines", 0, 0 },
 	CONFIG_END,
 };
 
@@ -19,16 +18,16 @@ struct push {
 	struct ployzctl *ctl;
 	const struct push_options *options;
 	char *image;
-	struct agent_list list; /* the request for the ids of the image */
+	struct agent_list list; /* request for the image's digest on each machine */
 	const struct snapshot *snapshot;
-	char **machines; /* that answered with an id, … */
-	char **digests;	 /* … which is here */
+	char **machines; /* machines that have the image */
+	char **digests;	 /* the image's digest on each of `machines` */
 	char *digest, *from;
 	struct copying *copies;
 	size_t left;
 	int code;
 };
-/* The copy to one machine. */
+/* State of the copy to one machine. */
 struct copying {
 	struct push *push;
 	const char *machine;
@@ -98,7 +97,7 @@ static void on_copying(const struct failure *failure, void *object, void *userda
 	}
 }
 
-/* A repeated request continues the copy, and is answered with its progress. */
+/* The first request starts the copy; repeating the request returns its progress. */
 static void ask(void *userdata)
 {
 	struct copying *c = userdata;
@@ -112,7 +111,8 @@ static void ask(void *userdata)
 		on_copying, c, NULL);
 }
 
-/* Machines that take part and are not the source; with --to, those alone. */
+/* The targets are the machines named with --to, or else all active machines, but never the
+ * source. */
 static bool is_target(const struct push *push, const struct member *member)
 {
 	if (streq(member->id, push->from))
@@ -148,7 +148,7 @@ static void copy_all(struct push *push)
 	session_end(push->ctl, EXIT_DONE);
 }
 
-/* The connected machine's image, if it has one: it was probably built there. */
+/* Prefers the image on the connected machine, where it was probably built. */
 static void choose_source(struct push *push)
 {
 	size_t chosen = 0;
@@ -158,7 +158,8 @@ static void choose_source(struct push *push)
 			chosen = i;
 	if (!push->machines) {
 		session_end(push->ctl,
-			    session_refuse(FAILURE_NOT_FOUND, "build or load it on one of them",
+			    session_refuse(FAILURE_NOT_FOUND,
+					   "build or load the image on one machine first",
 					   "cannot push image %s: no machine has it", push->image));
 		return;
 	}

@@ -1,5 +1,4 @@
-/* `ployzctl machine invite`: the token with which a new machine joins. Its secret is made here and
- * goes into the token alone: meshd gets the public keys derived from it. */
+/* `ployzctl machine invite`: creates the token with which a new machine joins. */
 #include "ployzctl/backup.h"
 
 struct invite_options {
@@ -11,7 +10,7 @@ static const struct config_row invite_rows[] = {
 	{ "lifetime", CONFIG_STRING, offsetof(struct invite_options, lifetime), INVITE_LIFETIME,
 	  "DURATION", "how long the token can be used, 1m to 24h", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct invite_options, region), NULL, "REGION",
-	  "region of the new machine; that of the inviting one when not given", 0, 0 },
+	  "region of the new machine; by default, that of the inviting machine", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct invite_options, keep_store), NULL, NULL,
 	  "keep a single store, even with three or more machines", 0, 0 },
 	CONFIG_END,
@@ -64,7 +63,7 @@ static int invite(struct ployzctl *ctl, const struct invite_options *options)
 
 	if (duration_parse(options->lifetime, &request.lifetime) < 0 ||
 	    request.lifetime < INVITE_MIN_USEC || request.lifetime > INVITE_MAX_USEC)
-		return session_refuse(FAILURE_INVALID, "write it as 10m or 2h",
+		return session_refuse(FAILURE_INVALID, "use a value such as 10m or 2h",
 				      "cannot use the lifetime '%s': not a duration from 1m to 24h",
 				      options->lifetime);
 	code = session_open(ctl);
@@ -77,7 +76,8 @@ static int invite(struct ployzctl *ctl, const struct invite_options *options)
 			json_pack("{s:s, s:s}", "token", token, "lifetime", options->lifetime));
 	} else {
 		puts(token);
-		terminal_line(stderr, "the token admits one machine, within %s", options->lifetime);
+		terminal_line(stderr, "the token admits one machine and expires in %s",
+			      options->lifetime);
 	}
 	return EXIT_DONE;
 }

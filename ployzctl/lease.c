@@ -1,10 +1,10 @@
-/* `ployzctl lease ls|show|break`: the holders of leases. */
+/* `ployzctl lease ls`, `show` and `break`: inspect and break the leases of namespaces. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-/* The store may be electing a leader, and leased repeats its write until then. */
+/* Long enough for an election in the store, during which leased retries its write. */
 #define BREAK_USEC (40 * 1000000ull)
 
 static char *free_in(const struct lease_view *view)
@@ -183,9 +183,10 @@ struct break_options {
 	char *why;
 };
 static const struct config_row break_rows[] = {
-	{ "yes", CONFIG_BOOL, offsetof(struct break_options, yes), NULL, NULL, "do not ask", 0, 0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct break_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct break_options, why), NULL, "TEXT",
-	  "reason, for the log of leased", 0, 0 },
+	  "reason, recorded in the log of leased", 0, 0 },
 	CONFIG_END,
 };
 
@@ -195,7 +196,7 @@ struct breaking {
 	const char *ns;
 };
 
-/* The holder loses the lease in the middle of a deploy: an operator has to agree. */
+/* Breaking a lease makes the holder's deploy fail, so the operator must confirm it. */
 static bool agreed(const struct breaking *breaking, const struct lease_view *view)
 {
 	_cleanup_free_ char *what = xasprintf("break the lease of namespace %s", breaking->ns);

@@ -1,29 +1,28 @@
-/* Live: a deploy's progress, as a block that is redrawn on a terminal, otherwise as one line per
- * event. */
+/* Displays a deploy's progress as a redrawn block on a terminal, or as one line per event. */
 #include "ployzctl/ployzctl.h"
 
 #define USUAL_COLUMNS 80
-#define BLOCK_MAX 24 /* lines: a usual terminal has no room for more */
+#define BLOCK_MAX 24 /* maximum height of the block; fits a standard terminal */
 
 struct live_slot {
-	char *key;  /* instance, or service/slot */
-	char *name; /* service/slot */
+	char *key;  /* the instance id, or else "service/slot" */
+	char *name; /* "service/slot" */
 	char *machine;
 	char *state;
 	char *message;
-	uint64_t since_usec; /* boot-time clock */
+	uint64_t since_usec; /* CLOCK_BOOTTIME of the last state change */
 };
 
 struct live {
 	FILE *to;
 	bool animated;
-	bool plan; /* shows the plan when it comes */
+	bool plan; /* print the plan when it arrives */
 	struct live_slot *slots;
 	size_t n_slots;
-	struct pairs reasons; /* of failures, not printed yet: reason → the line that has it */
-	char *pull;	     /* the last line about images */
-	unsigned drawn;	     /* lines of the block on the terminal now */
-	uint64_t begun_usec; /* start of the deploy on our boot-time clock; 0: unknown */
+	struct pairs reasons; /* maps each failure reason not yet printed to its line */
+	char *pull;	      /* the last line about images */
+	unsigned drawn;	      /* number of block lines currently on the terminal */
+	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
 };
 
 struct live *live_new(FILE *to, bool animated, bool plan)
@@ -36,7 +35,7 @@ struct live *live_new(FILE *to, bool animated, bool plan)
 	return live;
 }
 
-/* A progress event has the name of a state, not its number. */
+/* Progress events carry states as names, not as enum values. */
 static const char *live_state(const char *state)
 {
 	return streq(state, instance_state_names[INSTANCE_PULLING])
@@ -98,7 +97,7 @@ static void erase(struct live *live)
 	live->drawn = 0;
 }
 
-/* `text` is escaped already. It is cut: a wrapped line would count as two for the next erase. */
+/* `text` is already escaped. It is truncated, because erase() would miscount a line that wraps. */
 static void draw_line(struct live *live, const char *text)
 {
 	size_t columns = fit_terminal(terminal_descriptor(live->to));
@@ -179,8 +178,7 @@ static struct live_slot *slot_of(struct live *live, const struct progress *p)
 	return slot;
 }
 
-/* The machine's agentd and the executing leased both report a slot: a known state is not shown
- * again. */
+/* Both agentd and leased report the state of a slot, so a repeated state is not shown. */
 static bool slot_changed(struct live *live, const struct progress *p)
 {
 	struct live_slot *slot = slot_of(live, p);
@@ -228,7 +226,8 @@ static void show(struct live *live, const struct progress *p)
 {
 	_cleanup_free_ char *line = live_line(p);
 
-	/* Only leased reports the elapsed time; events of agentd are placed on the same clock. */
+	/* Only leased reports the elapsed time. The start time derived from it also dates the
+	 * events from agentd. */
 	if (p->elapsed_ms > 0)
 		live->begun_usec = boot_now_usec() - (uint64_t)p->elapsed_ms * 1000;
 	if (p->kind == PROGRESS_PLAN && p->plan && live->plan)
@@ -254,7 +253,7 @@ static void show(struct live *live, const struct progress *p)
 		   line);
 }
 
-/* --- the reason for a failure is printed once: by the outcome, or else just before it */
+/* --- failure reasons, each printed once: in the outcome or just before it */
 
 static bool is_failure(const struct progress *p)
 {
@@ -270,7 +269,7 @@ void live_progress(struct live *live, const struct progress *p)
 
 		pairs_add(&live->reasons, p->message, line);
 	}
-	/* An instance keeps its reason in its later states. */
+	/* Later events of a failed instance repeat the reason; suppress it there. */
 	if (p->kind != PROGRESS_LINE && pairs_get(&live->reasons, p->message))
 		shown.message = NULL;
 	show(live, &shown);
@@ -278,7 +277,7 @@ void live_progress(struct live *live, const struct progress *p)
 
 void live_end(struct live *live, const char *outcome)
 {
-	live->animated = false; /* the block stays as it is, above what follows */
+	live->animated = false; /* leave the block on the screen above further output */
 	for (size_t i = 0; i < live->reasons.count; i++)
 		if (!outcome || !strstr(outcome, live->reasons.items[i].key))
 			live_print(live, "           %s", live->reasons.items[i].value);

@@ -1,5 +1,4 @@
-/* `ployzctl logs`: the output of services, from every machine that may run one of their instances.
- */
+/* `ployzctl logs`: streams the output of services from all machines. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <unistd.h>
@@ -9,7 +8,7 @@
 
 #define RENEW_USEC (10 * 1000000ull) /* agentd ends a stream 30 s after its last request */
 #define FLUSH_USEC (1000000ull)
-#define QUIET_TURNS 3 /* renewals without a line: the event of its end was lost */
+#define QUIET_TURNS 3 /* after this many silent renewals, assume the end event was lost */
 
 struct logs_options {
 	bool follow;
@@ -20,15 +19,15 @@ struct logs_options {
 };
 static const struct config_row logs_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct logs_options, follow), NULL, NULL,
-	  "print further lines as they arrive (-f)", 0, 0 },
+	  "print new lines as they arrive (-f)", 0, 0 },
 	{ "since", CONFIG_DURATION, offsetof(struct logs_options, since), NULL, "DURATION",
 	  "only lines not older than this: 10m", 0, 0 },
 	{ "tail", CONFIG_INT, offsetof(struct logs_options, tail), "-1", "N",
-	  "the last N lines of each instance; -1: all", -1, 1000000 },
+	  "show only the last N lines of each instance; -1 shows all", -1, 1000000 },
 	{ "raw", CONFIG_BOOL, offsetof(struct logs_options, raw), NULL, NULL,
-	  "print the bytes as the instances wrote them, also on a terminal", 0, 0 },
+	  "print the output unescaped, even on a terminal", 0, 0 },
 	{ "deploy", CONFIG_STRING, offsetof(struct logs_options, deploy), NULL, "ID",
-	  "the last lines of the containers that this failed deploy has removed", 0, 0 },
+	  "show the last lines of the containers that this failed deploy removed", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "follow" }, { 0, NULL } };
@@ -40,18 +39,18 @@ struct source {
 	struct logs *logs;
 	struct output *output;
 	char *machine;
-	bool answered; /* it has answered once */
-	bool failing;  /* its last answer was a failure, which was printed */
+	bool answered; /* the machine has answered at least once */
+	bool failing;  /* the last request failed, and the error was printed */
 	bool ended;
-	unsigned quiet;		/* renewals since its last line */
-	uint64_t answered_usec; /* CLOCK_BOOTTIME of its last answer */
+	unsigned quiet;		/* number of renewals since the last line */
+	uint64_t answered_usec; /* CLOCK_BOOTTIME of the last answer */
 };
-/* One service (or namespace) that was asked for: a stream of its own. */
+/* The output stream of one requested service or namespace. */
 struct output {
 	struct logs *logs;
 	struct target target; /* borrowed from logs->targets */
 	const char *deploy;   /* the failed deploy, borrowed; NULL: existing containers */
-	int64_t instances;    /* that the machines have reported */
+	int64_t instances;    /* number of instances that the machines have reported */
 	char *id;
 	struct source *sources;
 	size_t n_sources;
@@ -59,7 +58,7 @@ struct output {
 struct logs {
 	struct ployzctl *ctl;
 	struct logs_options options;
-	char **names; /* of the targets */
+	char **names; /* targets as given on the command line */
 	struct output *outputs;
 	size_t n_outputs;
 	struct targets known; /* services that have instances */
@@ -67,9 +66,9 @@ struct logs {
 	char **machines;
 	struct records_read *records;
 	struct timer *renew;
-	size_t width; /* of the widest name so far */
+	size_t width; /* width of the longest line prefix so far */
 	bool colours;
-	bool namespaces; /* of more than one: each line names its namespace */
+	bool namespaces; /* the targets span namespaces, so each line names its namespace */
 	int code;
 };
 
@@ -84,7 +83,7 @@ static int colour(const char *instance)
 	return colours[hash % ARRAY_SIZE(colours)];
 }
 
-/* The line as the instance wrote it: `bytes` has it where it is not valid text. */
+/* Prints the line unmodified. A line that is not valid text arrives in `bytes`, as base64. */
 static void print_raw(const char *name, const struct progress *line)
 {
 	size_t room = line->bytes ? strlen(line->bytes) : 0, size = 0;
@@ -125,13 +124,14 @@ static void end_when_all_ended(struct logs *logs)
 		for (size_t j = 0; j < logs->outputs[i].n_sources; j++)
 			if (!logs->outputs[i].sources[j].ended)
 				return;
-	/* A machine that has refused or not answered may have the output. */
+	/* Report missing output only if every machine answered; a machine that failed may have
+	 * it. */
 	for (size_t i = 0; !logs->code && i < logs->n_outputs; i++)
 		if (logs->outputs[i].deploy && !logs->outputs[i].instances)
 			logs->code = session_refuse(
 				FAILURE_NOT_FOUND, NULL,
 				"cannot show the output of deploy %s: its containers wrote "
-				"nothing, or no machine has kept it",
+				"nothing, or no machine has kept their output",
 				logs->outputs[i].deploy);
 	session_end(logs->ctl, logs->code);
 }
@@ -159,7 +159,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 		failure_clear(&failure);
 		return;
 	}
-	/* Output of another namespace that was requested with the id of this stream. */
+	/* Ignore output of another namespace, which a client can request under this stream's id. */
 	if (progress->ns && !streq(progress->ns, output->target.ns))
 		return;
 	source = source_of(output, progress->machine);
@@ -170,7 +170,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 			session_json(&progress_schema, progress);
 		else
 			print_line(logs, progress);
-		/* The process that reads the output has ended. */
+		/* A write error means that the reader of the output has exited. */
 		if (logs->options.follow && fflush(stdout) != 0)
 			session_end(logs->ctl, EXIT_DONE);
 	} else if (progress->kind == PROGRESS_END && source) {
@@ -218,7 +218,8 @@ static void request_lines(struct source *source)
 		.since_ms = logs->options.since ? (int64_t)(logs->options.since / 1000) : -1,
 	};
 
-	/* A restarted agentd has no such stream: requests the lines that were not shown yet. */
+	/* If agentd has restarted, the renewal creates a new stream, so request only the lines
+	 * written since the last answer. */
 	if (source->answered) {
 		request.tail = -1;
 		request.since_ms = (int64_t)((boot_now_usec() - source->answered_usec) / 1000);
@@ -253,7 +254,7 @@ static void renew(void *userdata)
 	end_when_all_ended(logs);
 }
 
-/* Services that the heads name, and those of instances that no head names yet. */
+/* Collects the committed services, and the services of instances that are not committed yet. */
 static void gather_known(const struct snapshot *snapshot, struct targets *known)
 {
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
@@ -290,7 +291,7 @@ static void gather_aborted(const struct deploy *record, struct targets *known)
 		targets_add(known, record->ns, *service);
 }
 
-/* The last deploy that has failed after it started the target, or NULL. */
+/* Returns the last deploy that failed after starting the target, or NULL. */
 static const char *last_aborted(const struct records *records, const struct target *target)
 {
 	const char *deploy = NULL;
@@ -312,7 +313,7 @@ static int choose_aborted(struct logs *logs, const struct records *records, cons
 	const char *deploy;
 	int r;
 
-	/* None of these matches, but one may be the nearest. */
+	/* No running service matches, but the error message may suggest one with a similar name. */
 	for (size_t i = 0; i < logs->known.count; i++)
 		targets_add(&known, logs->known.items[i].ns, logs->known.items[i].service);
 	for (size_t i = 0; i < records->count; i++)
@@ -411,7 +412,7 @@ static void on_records(const struct failure *lost, const struct records *records
 		open_outputs(logs);
 }
 
-/* The records are read only if they are needed: they have no local mirror. */
+/* Deploy records have no local mirror, so they are read only when needed. */
 static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 {
 	struct logs *logs = userdata;
@@ -439,14 +440,15 @@ static void stop(const struct source *source)
 				      .stop = true };
 	_cleanup_free_ char *subject = subject_make(SUBJECT_AGENT_LOGS, source->machine, NULL);
 	_cleanup_free_ char *text = codec_print(&agent_logs_schema, &request);
-	/* Nobody reads the answer, but agentd executes only what it may answer. */
+	/* The answer is ignored, but agentd executes only requests with a permitted reply
+	 * subject. */
 	_cleanup_free_ char *inbox = bus_inbox(source->logs->ctl->bus);
 
 	bus_publish(source->logs->ctl->bus, subject, inbox, NULL, text, strlen(text));
 }
 
-/* Ends the streams on their machines now rather than after 30 s. No answer is requested: the loop
- * has ended. */
+/* Stops the streams now instead of letting them expire after 30 s. Does not wait for answers,
+ * because the loop is about to end. */
 static void stop_all(const struct logs *logs)
 {
 	for (size_t i = 0; i < logs->n_outputs; i++)
@@ -481,8 +483,8 @@ static int stream(struct logs *logs)
 	return code;
 }
 
-/* Subscriptions and requests of the connection may still point here, but the loop has ended, and
- * session_close cancels them without calling back. */
+/* Pending subscriptions and requests may still refer to `logs`. That is safe: the loop has ended,
+ * and session_close cancels them without invoking their callbacks. */
 static void logs_clear(struct logs *logs)
 {
 	for (size_t i = 0; i < logs->n_outputs; i++) {
@@ -498,12 +500,12 @@ static void logs_clear(struct logs *logs)
 	records_read_free(logs->records);
 }
 
-/* 0, or the exit code after the reason was printed. */
+/* Returns 0, or an exit code after printing an error. */
 static int check_arguments(const struct logs_options *options, char *const *names)
 {
 	if (!options->deploy && !names)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl logs --help`",
-				      "cannot run logs: it needs a TARGET or --deploy");
+				      "cannot run `logs`: it needs a TARGET or --deploy");
 	if (options->deploy && (options->follow || options->since))
 		return session_refuse(FAILURE_INVALID, "use --tail",
 				      "cannot use --follow or --since with --deploy: its output "

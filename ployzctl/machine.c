@@ -1,5 +1,4 @@
-/* `ployzctl machine ls|inspect|label|rename|activate|standby|drain|rm`: the members of the cluster.
- */
+/* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -15,8 +14,8 @@ struct machine_task {
 	struct machine_options options;
 	const char *machine; /* id or name */
 	struct member *changed;
-	struct quorum *current;	   /* as the local meshd knows it, or NULL */
-	int life_cycle;		   /* that is requested */
+	struct quorum *current;	   /* the quorum according to the local meshd, or NULL */
+	int life_cycle;		   /* the requested state */
 	struct quorum_task quorum; /* moves the store off a machine before its removal */
 };
 
@@ -24,7 +23,7 @@ struct machine_task {
 
 static const struct config_row ls_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct machine_options, all), NULL, NULL,
-	  "also machines that were removed", 0, 0 },
+	  "include removed machines", 0, 0 },
 	CONFIG_END,
 };
 
@@ -254,7 +253,7 @@ static const struct config_row label_rows[] = {
 	{ "region", CONFIG_STRING, offsetof(struct machine_options, region), NULL, "REGION",
 	  "move the machine into this region", 0, 0 },
 	{ "zone", CONFIG_STRING, offsetof(struct machine_options, zone), NULL, "ZONE",
-	  "its zone, over which replicas are spread; - for none", 0, 0 },
+	  "set the zone, used to spread replicas; - removes it", 0, 0 },
 	CONFIG_END,
 };
 
@@ -292,7 +291,7 @@ static int send_set(struct machine_task *task, struct machine_set *request)
 	return session_run(task->ctl);
 }
 
-/* KEY=VALUE …; an empty value removes the label. */
+/* Parses KEY=VALUE arguments. An empty value removes the label. */
 static int take_labels(char *const *words, struct pairs *ret)
 {
 	for (; *words; words++) {
@@ -301,7 +300,7 @@ static int take_labels(char *const *words, struct pairs *ret)
 
 		if (!equals)
 			return session_refuse(FAILURE_INVALID,
-					      "write KEY=VALUE, or KEY= to remove it",
+					      "use KEY=VALUE, or KEY= to remove a label",
 					      "cannot use label '%s': it has no value", *words);
 		key = xstrndup(*words, (size_t)(equals - *words));
 		pairs_add(ret, key, equals + 1);
@@ -346,7 +345,8 @@ int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code && !name_valid(words[1]))
 		code = session_refuse(
-			FAILURE_INVALID, "use 1 to 63 of a-z, 0-9 and '-', a letter first",
+			FAILURE_INVALID,
+			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
 			"cannot rename machine %s: '%s' is not a valid name", words[0], words[1]);
 	if (!code) {
 		request.machine = words[0];
@@ -360,18 +360,18 @@ int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv)
 
 static const struct config_row state_rows[] = {
 	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",
-	  "the reason, for the log", 0, 0 },
+	  "reason, recorded in the log", 0, 0 },
 	CONFIG_END,
 };
 static const struct config_row rm_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct machine_options, force), NULL, NULL,
-	  "also while it is active, or has instances or volumes", 0, 0 },
+	  "remove the machine even if it is active or has instances or volumes", 0, 0 },
 	{ "with", CONFIG_STRV, offsetof(struct machine_options, with), NULL, "MACHINE",
 	  "the machine that takes over its store", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct machine_options, yes), NULL, NULL, "do not ask", 0,
-	  0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct machine_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",
-	  "the reason, for the log", 0, 0 },
+	  "reason, recorded in the log", 0, 0 },
 	CONFIG_END,
 };
 
@@ -383,7 +383,7 @@ static bool any_active(const struct snapshot *snapshot)
 	return false;
 }
 
-/* What a drained machine still has, and whether deploys have another machine. */
+/* Lists the instances that remain on a drained machine, and warns if no machine is active. */
 static void on_drained(const struct snapshot *snapshot, void *userdata)
 {
 	struct machine_task *task = userdata;
@@ -465,7 +465,7 @@ static void ask_state(void *userdata)
 		on_changed, task, NULL);
 }
 
-/* meshd gets --with only if the machine has a store. */
+/* Validates --with here, because meshd receives the option only if the machine runs a store. */
 static void check_successors(const struct snapshot *snapshot, void *userdata)
 {
 	struct machine_task *task = userdata;
@@ -533,8 +533,8 @@ static int remove_machine(struct machine_task *task)
 	_cleanup_free_ char *what = xasprintf("remove machine %s", task->machine);
 	_cleanup_free_ char *question =
 		xasprintf("Remove machine %s from the cluster?%s", task->machine,
-			  task->options.force ? " Its instances no longer get traffic, and the "
-						"data of its volumes is lost."
+			  task->options.force ? " Its instances will no longer receive traffic, "
+						"and the data in its volumes will be lost."
 					      : "");
 	int code = EXIT_DONE;
 

@@ -22,7 +22,8 @@ int manifest_file_read(const char *file, struct manifest **ret, struct manifest_
 			 : file_read(file, MANIFEST_MAX_BYTES, &text, &size);
 
 	if (r == -EFBIG)
-		return session_refuse(FAILURE_TOO_LARGE, "shorten its files and env",
+		return session_refuse(FAILURE_TOO_LARGE,
+				      "reduce the size of its `files` and `env` entries",
 				      "cannot read manifest %s: larger than the limit of %d bytes",
 				      name, MANIFEST_MAX_BYTES);
 	if (r < 0)

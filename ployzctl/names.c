@@ -1,12 +1,12 @@
-/* Names of machines: read once when a session begins, so that people neither need ids nor see them.
- */
+/* Reads the names of machines at the start of a session, so that arguments and output can use names
+ * instead of ids. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
 /* How long to wait for the mirror, and then for the store. If neither answers, ids are printed. */
 #define NAMES_USEC 1000000ull
 
-/* The one read of a session; the names are used until the program ends. */
+/* The names are read once per session and remain valid until the program exits. */
 static struct {
 	struct member **members;
 	size_t n_members;
@@ -14,7 +14,7 @@ static struct {
 	bool ended, complete;
 } reading;
 
-/* --- which machine has which name (pure) */
+/* --- mapping ids to names (pure) */
 
 static bool is_live_name(struct member *const *members, size_t count, const char *name)
 {
@@ -43,7 +43,7 @@ const char *names_find(const struct map *names, const char *machine)
 	return NULL;
 }
 
-/* --- the read */
+/* --- reading the members */
 
 static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
 {
@@ -72,7 +72,8 @@ static void clear_members(void)
 	reading.n_members = 0;
 }
 
-/* Whether the member records of this domain could be read. Runs the loop meanwhile. */
+/* Reads the member records from a JetStream domain, running the loop until that is done. Returns
+ * whether it succeeded. */
 static bool read_members(const struct ployzctl *ctl, const char *domain)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
@@ -103,7 +104,8 @@ static bool read_members(const struct ployzctl *ctl, const char *domain)
 	return reading.complete && reading.n_members > 0;
 }
 
-/* Replaces the names by those of a domain; false: it cannot be read. */
+/* Replaces the names with those read from a JetStream domain. Returns false if they cannot be
+ * read. */
 static bool read_names(const struct ployzctl *ctl, const char *domain)
 {
 	map_clear(&reading.names, NULL);
@@ -113,8 +115,8 @@ static bool read_names(const struct ployzctl *ctl, const char *domain)
 	return true;
 }
 
-/* The id of a machine that is given by id or name, or NULL. The context's own machine counts even
- * without a member record: its daemons report that. */
+/* Resolves a machine name or id to an id, or returns NULL. The context's own machine is accepted
+ * even without a member record, so that its daemons can report the missing record. */
 static const char *machine_id(const struct ployzctl *ctl, const char *machine)
 {
 	const char *named = names_find(&reading.names, machine);

@@ -1,12 +1,11 @@
-/* Next steps (pure): those of an installed system, rewritten for `ployzctl dev`, which has log
- * files and no units. */
+/* Rewrites the hints in messages for `ployzctl dev`, which uses log files and no units (pure). */
 #include "ployzctl/ployzctl.h"
 
 #define JOURNAL "journalctl -u ployz-"
 #define RESTART "run `systemctl restart "
 #define ALTERNATIVE "`, or "
 
-/* The length of "run `systemctl restart UNITS`, or " at the beginning of the text, or 0. */
+/* Returns the length of a leading "run `systemctl restart UNITS`, or " in `text`, or 0. */
 static size_t restart_length(const char *text)
 {
 	const char *end = str_starts(text, RESTART) ? strchr(text + strlen(RESTART), '`') : NULL;
@@ -14,7 +13,8 @@ static size_t restart_length(const char *text)
 	return end && str_starts(end, ALTERNATIVE) ? (size_t)(end - text) + strlen(ALTERNATIVE) : 0;
 }
 
-/* Returns the length of the unit's name. */
+/* Appends the log path of the unit named at the start of `text`. Returns the length of that
+ * name. */
 static size_t add_log(struct strbuf *result, const char *logs, const char *text)
 {
 	_cleanup_free_ char *unit = xstrndup(text, strspn(text, "abcdefghijklmnopqrstuvwxyz"));

@@ -1,4 +1,4 @@
-/* `ployzctl ns ls|show|history|rm`: namespaces and their revisions. */
+/* `ployzctl ns ls`, `show`, `history` and `rm`: inspect and remove namespaces. */
 #include "ployzctl/ployzctl.h"
 
 struct ns_view {
@@ -7,7 +7,7 @@ struct ns_view {
 	const struct snapshot *snapshot;
 	struct table table;
 	bool exists;	  /* history: the log has an entry */
-	int64_t revision; /* history: revision of the entry before */
+	int64_t revision; /* history: revision of the previous entry */
 };
 
 static json_t *head_json(const struct head *head, uint64_t sequence)
@@ -34,7 +34,7 @@ static void no_namespace(struct ployzctl *ctl, const char *ns)
 	session_fail(ctl, &failure);
 }
 
-/* A session makes at most one check, which is valid until the program ends. */
+/* State of namespace_require, which is called at most once per session. */
 static struct {
 	struct ployzctl *ctl;
 	const char *ns;
@@ -85,7 +85,7 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 		_cleanup_free_ char *slots = xasprintf("%zu", slot_count(head)),
 				    *age = age_of(head->at, time_now_usec());
 
-		/* An emptied namespace stays in the log; the list leaves it out. */
+		/* A removed namespace remains in the log as an empty head, which is not listed. */
 		if (!head->n_services && !head->open)
 			continue;
 		if (view->ctl->options.json)
@@ -189,7 +189,7 @@ static void show_head(const struct head *head, uint64_t sequence)
 			      (long long)head->volumes[i].generation);
 }
 
-/* The manifest that the head refers to has the images' names. */
+/* The head has only image digests; the image names come from its release. */
 static void on_release(struct revision *revisions, _unused_ size_t count, void *userdata)
 {
 	const struct ns_view *view = userdata;
@@ -254,7 +254,7 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 	}
 	head = object;
 	view->exists = true;
-	/* Opening and closing entries repeat the state that was committed before them. */
+	/* The entries that open and close a deploy repeat the last committed revision. */
 	if (head->revision && head->revision != view->revision) {
 		view->revision = head->revision;
 		revision = xasprintf("%lld", (long long)head->revision);
@@ -333,15 +333,15 @@ int verb_ns_history(struct ployzctl *ctl, int argc, char **argv)
 	return code ? MAX2(code, 0) : history(ctl, words[0]);
 }
 
-/* --- rm: a deploy of nothing */
+/* --- rm, which deploys an empty manifest */
 
 static const struct config_row rm_rows[] = {
-	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL, "do not ask", 0,
-	  0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct deploy_options, why), NULL, "TEXT",
 	  "reason, stored with the revision", 0, 0 },
 	{ "verbose", CONFIG_BOOL, offsetof(struct deploy_options, verbose), NULL, NULL,
-	  "print the time of each phase (-v)", 0, 0 },
+	  "print the duration of each phase (-v)", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option rm_shorts[] = { { 'v', "verbose" }, { 0, NULL } };

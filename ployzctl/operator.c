@@ -1,4 +1,4 @@
-/* `ployzctl operator add|ls|rm`: who may give commands to this cluster, and which. */
+/* `ployzctl operator add`, `ls` and `rm`: manage operators and their scopes. */
 #include <unistd.h>
 
 #include "ployzctl/ployzctl.h"
@@ -13,8 +13,8 @@ struct operator_task {
 	struct ployzctl *ctl;
 	struct operator_options options;
 	const char *name;
-	char *private_key; /* made here; NULL: the operator has one, or --key names one */
-	char *path;	   /* of the new context */
+	char *private_key; /* newly generated; NULL if the operator has a key or --key is given */
+	char *path;	   /* path of the new context file */
 	struct stream_follow *follow;
 	struct table table;
 };
@@ -28,19 +28,21 @@ static const char *context_value(const char *value)
 
 static const struct config_row add_rows[] = {
 	{ "namespaces", CONFIG_STRING, offsetof(struct operator_options, namespaces), NULL, "LIST",
-	  "comma-separated namespaces that it may deploy; '*' for all but system", 0, 0 },
+	  "comma-separated namespaces that the operator may deploy; '*' for all but system", 0, 0 },
 	{ "system", CONFIG_BOOL, offsetof(struct operator_options, system), NULL, NULL,
-	  "it may also deploy namespace system, whose containers may have every privilege", 0, 0 },
+	  "allow deploys to namespace system, whose containers may have every privilege", 0, 0 },
 	{ "cluster", CONFIG_BOOL, offsetof(struct operator_options, cluster), NULL, NULL,
-	  "it may also change the store, machines, regions, policies and other operators", 0, 0 },
+	  "allow changes to the store, machines, regions, policies and other operators", 0, 0 },
 	{ "key", CONFIG_STRING, offsetof(struct operator_options, key), NULL, "KEY",
-	  "its ed25519 public key; without it, a new operator gets a new key", 0, 0 },
+	  "the operator's ed25519 public key; by default, a key is generated for a new operator", 0,
+	  0 },
 	{ "file", CONFIG_STRING, offsetof(struct operator_options, context), NULL, "FILE",
-	  "where the new operator's context is written (NAME.conf)", 0, 0 },
+	  "file for the new operator's context; by default, NAME.conf", 0, 0 },
 	CONFIG_END,
 };
 
-/* The new operator's whole context: with it, `ployzctl --context FILE` works on this machine. */
+/* Writes a complete context for the new operator, for use with `ployzctl --context FILE` on this
+ * machine. */
 static int write_context(struct operator_task *task)
 {
 	const struct context *own = &task->ctl->context;
@@ -59,7 +61,7 @@ static int write_context(struct operator_task *task)
 	if (r == 0)
 		return EXIT_DONE;
 	free(steal(task->path)); /* it is not this program's */
-	return session_refuse(FAILURE_FAILED, "give another one with --file",
+	return session_refuse(FAILURE_FAILED, "choose another path with --file",
 			      "cannot write the context of operator %s: %s", task->name,
 			      strerror(-r));
 }
@@ -105,7 +107,7 @@ static void send_add(struct operator_task *task)
 		on_added, task, NULL);
 }
 
-/* An operator that exists keeps its key. */
+/* An existing operator keeps its key; only a new operator gets a generated one. */
 static void on_known(const struct failure *failure, const struct stream_entry *entry,
 		     void *userdata)
 {
@@ -153,10 +155,12 @@ static int add(struct operator_task *task)
 
 static int name_argument(const char *name)
 {
-	return name_valid(name) ? 0
-				: session_refuse(FAILURE_INVALID,
-						 "use 1 to 63 of a-z, 0-9 and '-', a letter first",
-						 "'%s' is not a valid name of an operator", name);
+	return name_valid(name)
+		       ? 0
+		       : session_refuse(FAILURE_INVALID,
+					"use 1 to 63 characters from a-z, 0-9 and '-', starting "
+					"with a letter",
+					"cannot use operator '%s': not a valid name", name);
 }
 
 int verb_operator_add(struct ployzctl *ctl, int argc, char **argv)

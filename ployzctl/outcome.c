@@ -1,5 +1,4 @@
-/* Outcome: the report and exit code of an ended deploy, and its outcome by the log if its leased
- * ended before it could report. */
+/* Reports the outcome of a deploy, and derives it from the log if leased could not report it. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -19,8 +18,9 @@ void outcome_log_add(struct outcome_log *log, const struct head *head, uint64_t 
 		log->found = OUTCOME_CLOSED;
 }
 
-/* An entry after the opening one decides. A deploy without an opening entry cannot commit; but when
- * its record names one that the log does not have, nothing is certain. */
+/* The first entry after the opening entry determines the outcome. A deploy without an opening entry
+ * cannot commit. However, if its record names an opening entry that is missing from the log, the
+ * outcome is unknown. */
 enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t opened)
 {
 	if (log->found == OUTCOME_ABSENT && opened && log->first != opened)
@@ -67,7 +67,7 @@ static int report_failure(const struct deploy *record)
 
 	if (record->failure)
 		error_to_failure(record->failure, &failure);
-	/* A sweep, which commits nothing. */
+	/* Only a sweep fails with this code; a sweep has no commit to report. */
 	if (record->phase == DEPLOY_FAILED && failure.code == FAILURE_CLEANUP_PENDING)
 		state = "did not finish the clean-up";
 	if (record->phase == DEPLOY_UNKNOWN)

@@ -1,4 +1,4 @@
-/* `ployzctl plan`: what a deploy would do, and why. */
+/* `ployzctl plan`: shows the changes that a deploy would make, with their reasons. */
 #include "ployzctl/ployzctl.h"
 
 /* --- the request */
@@ -21,8 +21,8 @@ static void plan_ask(struct planning *planning)
 		planning, NULL);
 }
 
-/* placerd waits some seconds for the store. One that elects a leader may take longer: the request
- * is repeated once. */
+/* placerd waits only a few seconds for the store. A leader election can take longer, so the request
+ * is retried once. */
 static void on_plan(const struct failure *failure, void *answer, void *userdata)
 {
 	struct planning *planning = userdata;
@@ -121,7 +121,7 @@ int verb_plan(struct ployzctl *ctl, int argc, char **argv)
 	int code = arguments_take(ctl, "plan", rows, shorts, &options, argc, argv, 0, 0, &words);
 
 	if (!code && !options.file)
-		code = session_refuse(FAILURE_INVALID, "give -f FILE",
+		code = session_refuse(FAILURE_INVALID, "specify one with -f FILE",
 				      "cannot plan: no manifest was given");
 	else if (!code)
 		code = plan_file(ctl, options.file);

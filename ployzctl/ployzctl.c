@@ -1,4 +1,4 @@
-/* Entry of ployzctl: prepares the output and runs the verb. */
+/* Entry point of ployzctl: sets up the output and runs the verb. */
 #include "ployzctl/ployzctl.h"
 
 static int run(struct ployzctl *ctl, int argc, char **argv)

@@ -1,10 +1,10 @@
-/* `ployzctl ns policy`: what a namespace may use. */
+/* `ployzctl ns policy`: shows and sets the resource limits of a namespace. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-/* leased repeats its write while the store elects a leader. */
+/* Long enough for an election in the store, during which leased retries its write. */
 #define POLICY_USEC (25 * 1000000ull)
 
 struct policy_options {
@@ -20,13 +20,14 @@ struct policy_task {
 	struct ployzctl *ctl;
 	struct policy_options options;
 	const char *ns;
-	char *const *changes;  /* KEY=VALUE … */
-	struct policy *policy; /* as it is, or as it is to be */
+	char *const *changes;  /* KEY=VALUE arguments; NULL: only show the policy */
+	struct policy *policy; /* the stored policy, to which the changes are applied */
 };
 
 /* --- changes (pure) */
 
-/* `80,443` becomes a list; a number stays one; other text is a string, as `4G`. */
+/* Converts an argument to JSON: a list for ports, a number if it is numeric, otherwise a string
+ * such as "4G". */
 static json_t *value_of(const char *key, const char *text)
 {
 	_cleanup_(strv_freep) char **ports = NULL;

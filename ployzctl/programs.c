@@ -1,4 +1,4 @@
-/* Programs beside ployzctl: where the daemons are, and running one to its end. */
+/* Locates the daemons' executables and runs a program synchronously. */
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>

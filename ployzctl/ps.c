@@ -1,16 +1,15 @@
-/* `ployzctl ps`: the instances of all machines as their engines show them now, or by the last facts
- * of a machine that does not answer. */
+/* `ployzctl ps`: lists the instances of all machines, from stored facts if a machine is down. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
 struct listing {
 	struct ployzctl *ctl;
-	const char *ns; /* NULL: all */
+	const char *ns; /* NULL: all namespaces */
 	const struct snapshot *snapshot;
 	struct instance_row {
 		char *machine;
 		struct instance *instance;
-	} * rows;
+	} *rows;
 	size_t n_rows;
 	int code;
 };
@@ -24,7 +23,7 @@ static void add(struct listing *listing, const char *machine, const struct insta
 	row = array_add(listing->rows, listing->n_rows);
 	row->machine = xstrdup(machine);
 	row->instance = codec_copy(&instance_schema, instance);
-	/* The facts have the time of the state, which the engine does not know. */
+	/* The engine does not record when the state changed, so the time comes from the facts. */
 	if (!row->instance->since) {
 		const struct instance *fact =
 			snapshot_instance(listing->snapshot, machine, instance->id);
@@ -69,8 +68,8 @@ static void each_slot(struct listing *listing, slot_fn fn)
 	}
 }
 
-/* A committed instance whose container was removed is in no list. Its last fact shows its end,
- * until the next deploy of the namespace locks the machine. */
+/* The engine does not list a committed instance whose container was removed. The instance's last
+ * fact records how it ended, until the next deploy of the namespace locks the machine. */
 static void add_gone(struct listing *listing, const struct head *head,
 		     const struct head_service *service, const struct slot *slot)
 {
@@ -120,7 +119,8 @@ static int compare(const void *a, const void *b)
 	return r ? r : strcmp(x->id, y->id);
 }
 
-/* Other instances are candidates of an open deploy, or were left by one that ended early. */
+/* An uncommitted instance is a candidate of an open deploy, or was left by an interrupted
+ * deploy. */
 static bool is_committed(const struct listing *listing, const struct instance *instance)
 {
 	const struct snapshot_head *at = snapshot_head(listing->snapshot, instance->ns);
@@ -152,7 +152,8 @@ static char *state_text(const struct listing *listing, const struct instance *in
 	return xasprintf("%s%s", state, is_committed(listing, instance) ? "" : ", not committed");
 }
 
-/* Why it is not ready, without the details after a semicolon; otherwise why it was restarted. */
+/* Returns why the instance is not ready, up to the first semicolon, or else why it was
+ * restarted. */
 static char *reason_text(const struct instance *instance)
 {
 	if (instance->reason)

@@ -1,50 +1,53 @@
-/* Pure decisions and texts of ployzctl, tested without a bus. */
+/* Functions of ployzctl that perform no I/O and are tested without a bus. */
 #ifndef PLOYZ_PURE_H
 #define PLOYZ_PURE_H
 
 #include "lib/ployz.h"
 
-/* --- outcome.c: the outcome of a deploy whose leased ended, by the entries of its namespace */
+/* --- outcome.c: derives a deploy's outcome from the log after its leased has exited */
 
 enum outcome_found {
-	OUTCOME_ABSENT,	   /* no entry of this deploy: it never opened */
-	OUTCOME_OPEN,	   /* only its opening entry: a late commit may follow */
-	OUTCOME_CLOSED,	   /* a later entry closed it without its commit */
-	OUTCOME_COMMITTED, /* its commit is in the log */
+	OUTCOME_ABSENT,	   /* the log has no entry of the deploy */
+	OUTCOME_OPEN,	   /* the log has only the opening entry; a commit may still follow */
+	OUTCOME_CLOSED,	   /* a later entry closed the deploy without a commit */
+	OUTCOME_COMMITTED, /* the log has the deploy's commit */
 };
 struct outcome_log {
 	const char *deploy;
 	enum outcome_found found;
 	uint64_t first; /* sequence of the first entry that was read; 0: none */
 };
-/* Entries are added in the order of their sequences. */
+/* Adds an entry. Entries must be added in sequence order. */
 void outcome_log_add(struct outcome_log *log, const struct head *head, uint64_t sequence);
-/* `opened`: sequence of its opening entry as its record has it; 0: none. */
+/* Returns the outcome. `opened` is the sequence of the opening entry according to the deploy's
+ * record, or 0. */
 enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t opened);
 
 /* --- machine.c */
 
-/* A member as lines of `field  value`; `facts` and `region` may be NULL. Owned by the caller. */
+/* Formats a member as `field value` lines. `facts` and `region` may be NULL. The caller owns the
+ * result. */
 char *machine_text(const struct member *member, const struct machine_facts *facts,
 		   const struct region *region, uint64_t now_usec);
 
 /* --- names.c */
 
-/* Machine id → name, borrowed from the members. The name of a removed machine counts as long as no
- * other has it. */
+/* Builds a map from machine id to name; the names are borrowed from `members`. A removed machine is
+ * included only if no current member has its name. */
 void names_make(struct member *const *members, size_t count, struct map *ret);
-/* The machine that has this name, or NULL; borrowed. */
+/* Returns the id of the machine with this name, or NULL. The id is borrowed from the map. */
 const char *names_find(const struct map *names, const char *machine);
 
 /* --- policy.c */
 
-/* Replaces fields: KEY=VALUE, or KEY= for the default. 0, or a negative errno with `failure`. */
+/* Applies KEY=VALUE changes to a policy; KEY= restores the default. Returns 0, or a negative errno
+ * and sets `failure`. */
 int policy_apply(struct policy **policy, char *const *changes, struct failure *failure);
 char *policy_text(const struct policy *policy); /* owned by the caller */
 
 /* --- records.c */
 
-/* Whether a leased's status lists the deploy among those that it executes. */
+/* Whether the status of a leased lists the deploy as running. */
 bool rollout_listed(const json_t *status, const char *deploy);
 /* Whether the clean-up of this deploy is pending, and no later deploy has taken it over. */
 struct records;
@@ -55,29 +58,30 @@ bool record_left_open(const struct records *records, const struct deploy *record
 
 /* --- revisions.c */
 
-/* Revisions of a namespace, the oldest first, as its entries show them. */
+/* The revisions found in a namespace's log entries, from oldest to newest. */
 struct revision_list {
 	struct revision_row {
 		int64_t number;
 		int64_t release; /* sequence in PLOYZ_MANIFESTS; 0: none */
 		char *deploy;
-	} * rows;
+	} *rows;
 	size_t count;
-	bool exists; /* the namespace has an entry, maybe without a revision */
+	bool exists; /* the namespace has a log entry, possibly without a revision */
 };
 void revision_list_add(struct revision_list *list, const struct head *head);
 void revision_list_clear(struct revision_list *list);
-/* The row of a number, REVISION_CURRENT or REVISION_BEFORE; borrowed. NULL with `failure`. */
+/* Finds a revision by number, REVISION_CURRENT or REVISION_BEFORE. Returns a pointer into the list,
+ * or NULL and sets `failure`. */
 const struct revision_row *revision_list_find(const struct revision_list *list, const char *ns,
 					      int64_t wanted, struct failure *failure);
 
-/* --- release-diff.c: what differs between two releases */
+/* --- release-diff.c: differences between two releases */
 
 struct difference {
-	char *part;  /* services.web, volumes.data, grants, namespace */
-	char *field; /* env.COLOUR; NULL: the part itself */
-	char *from;  /* as JSON or as text; NULL: it is new */
-	char *to;    /* NULL: it is gone */
+	char *part;  /* such as services.web, volumes.data, grants or namespace */
+	char *field; /* such as env.COLOUR; NULL: the whole part was added or removed */
+	char *from;  /* old value, as JSON or text; NULL: added */
+	char *to;    /* new value; NULL: removed */
 };
 struct differences {
 	struct difference *items;
@@ -85,68 +89,74 @@ struct differences {
 };
 void release_diff(const struct release *from, const struct release *to, struct differences *ret);
 void differences_clear(struct differences *differences);
-/* Lines with `+`, `-` and `~` under a heading for each part; owned by the caller. */
+/* Formats the differences as lines marked `+`, `-` or `~`, grouped by part. The caller owns the
+ * result. */
 char *differences_text(const struct differences *differences);
 
 /* --- schema.c */
 
-/* Every schema of the wire once, each before those that its fields name. The caller owns the
- * list. */
+/* Returns every wire schema once, each followed by the schemas that it refers to. The caller owns
+ * the list. */
 const struct codec_schema **schema_list(size_t *ret_count);
-/* A field's type as text: `integer 1 to 65535`, `list of slot`; owned by the caller. */
+/* Describes a field's type, such as "integer 1 to 65535" or "list of slot". The caller owns the
+ * result. */
 char *schema_type(const struct codec_field *field);
 
 /* --- event-lines.c: entries of the log as text */
 
-/* What was read before of each subject, so that only changes are shown. */
+/* The previous entry of each subject, kept so that only changes are shown. */
 struct event_memory {
-	struct map facts; /* subject → struct instances */
+	struct map facts; /* maps a subject to its struct instances */
 };
 void event_memory_clear(struct event_memory *memory);
-/* Adds a line for each change that the entry contains; *ret_about is the namespace, or `machine`,
- * `region`, `subnet` (owned by the caller). An entry that cannot be decoded gives a line too. */
+/* Returns one line for each change in the entry, or an error line if the entry cannot be decoded.
+ * *ret_about is the namespace concerned, or a category such as "machine" or "region". The caller
+ * owns both results. */
 void event_lines(struct event_memory *memory, const struct stream_entry *entry, char **ret_about,
 		 char ***ret_lines);
 
-/* --- targets.c: whose output `logs` shows */
+/* --- targets.c: the services selected by the arguments of `logs` */
 
 struct target {
 	char *ns;
 	char *service; /* NULL: the whole namespace */
 };
-/* All services that are known, as targets. */
+/* A list of targets without duplicates. */
 struct targets {
 	struct target *items;
 	size_t count;
 };
-void targets_add(struct targets *targets, const char *ns, const char *service); /* once */
+/* Ignores duplicates. */
+void targets_add(struct targets *targets, const char *ns, const char *service);
 void targets_clear(struct targets *targets);
-/* Adds `web`, `shop/web` or `shop` from the known ones to `to`. 0, or a negative errno with
- * `failure`. */
+/* Looks up a name such as `web`, `shop/web` or `shop` in `known` and adds the match to `to`.
+ * Returns 0, or a negative errno and sets `failure`. */
 int targets_find(const struct targets *known, const char *name, struct targets *to,
 		 struct failure *failure);
 
 /* --- lease.c */
 
-/* A lease as lines of `field  value`; `now_usec` is CLOCK_REALTIME. Owned by the caller. */
+/* Formats a lease as `field value` lines. `now_usec` is CLOCK_REALTIME. The caller owns the
+ * result. */
 char *lease_text(const struct lease_view *view, uint64_t now_usec);
 
 /* --- status-problems.c */
 
-/* Why a committed instance is not ready, with the next step; `seen` NULL: nothing is known of it.
- * NULL: it is ready. Owned by the caller. */
+/* Describes why a committed instance is not ready and the next step, or returns NULL if it is
+ * ready. `seen` is NULL if the instance's state is unknown. The caller owns the result. */
 char *instance_problem(const struct head *head, const struct head_service *service,
 		       const struct slot *slot, const struct instance *seen);
 
 /* --- route.c */
 
-/* The number of servers that are ready; and the route's state: served, held, no server, error. */
+/* route_ready counts the ready servers. route_state returns "served", "held", "unreachable", "no
+ * server" or "error". */
 size_t route_ready(const struct route_view *route);
 const char *route_state(const struct route_view *route);
 
 /* --- secret.c */
-/* The size of a value without the newline that ends its only line; several lines stay as they are.
- */
+/* Returns the size of a value without its trailing newline if it is a single line, and otherwise
+ * `size`. */
 size_t secret_line(const char *value, size_t size);
 
 #endif

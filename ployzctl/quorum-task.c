@@ -1,5 +1,4 @@
-/* A change of the quorum: it is planned, signed, ordered and followed. Progress is polled through
- * this machine's meshd, which reaches the coordinator without the store. */
+/* Plans, signs, submits and follows a change of the quorum. */
 #include "lib/signature.h"
 #include "ployzctl/ployzctl.h"
 
@@ -64,7 +63,7 @@ static void report_end(struct quorum_task *task, const struct quorum_change *cha
 	ask_plan(task, &show, on_result);
 }
 
-/* The local bus may restart during the change. */
+/* Errors are tolerated for SILENT_USEC, because the local bus may restart during the change. */
 static void on_progress(const struct failure *failure, void *answer, void *userdata)
 {
 	struct quorum_task *task = userdata;
@@ -117,7 +116,7 @@ static void follow_change(struct quorum_task *task, const char *coordinator, con
 	task->ctl->interrupted_data = task;
 }
 
-/* An order whose answer is lost may have been accepted. */
+/* After a timeout the order may still have been accepted, so its progress is polled. */
 static void on_ordered(const struct failure *failure, void *answer, void *userdata)
 {
 	struct quorum_task *task = userdata;
@@ -155,7 +154,7 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		session_fail(task->ctl, failure);
 		return;
 	}
-	/* Just after a change, neither the mirror nor the store may have provided the names. */
+	/* Right after a change, names_read may have reached neither the mirror nor the store. */
 	for (size_t i = 0; i < plan->n_machines; i++)
 		names_learn(plan->machines[i].machine, plan->machines[i].name);
 	if (task->planned && !task->planned(task, plan))

@@ -1,8 +1,8 @@
-/* The quorum as text (pure). */
+/* Formats the state of the quorum as text (pure). */
 #include "lib/streams.h"
 #include "ployzctl/ployzctl.h"
 
-#define MISSING_MAX 4 /* missing subjects listed per mirror */
+#define MISSING_MAX 4 /* maximum number of missing subjects listed per mirror */
 
 char *quorum_summary(const struct quorum *quorum, size_t machines)
 {
@@ -32,7 +32,7 @@ char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size
 			 size / 2 + 1, stores, stores == 1 ? "s" : "");
 }
 
-/* Whether the leaders report none of the replicas on this machine as current. */
+/* Whether no replica on this machine is current, according to the stream leaders. */
 static bool store_is_silent(const struct quorum_plan *plan, const char *machine)
 {
 	for (size_t i = 0; i < plan->n_streams; i++) {
@@ -135,8 +135,8 @@ char *quorum_order_text(const struct quorum_plan *plan)
 
 	switch ((enum quorum_method)order->method) {
 	case METHOD_MIGRATION:
-		return xasprintf("migrate the store from %s to %s as generation %lld; writers wait "
-				 "meanwhile",
+		return xasprintf("migrate the store from %s to %s as generation %lld; writes are "
+				 "paused meanwhile",
 				 from, to, generation);
 	case METHOD_SEATS:
 		if (streq(from, to))
@@ -176,7 +176,7 @@ char *quorum_problem(const struct quorum_plan *plan)
 
 /* --- recover */
 
-/* The newest subjects of PLOYZ_INTENT that `fresher` has beyond `sequence`. */
+/* Appends the most recent PLOYZ_INTENT subjects that the mirror `fresher` has after `sequence`. */
 static void add_names(struct strbuf *text, const struct store_probe *fresher, int64_t sequence)
 {
 	const size_t prefix = strlen(INTENT_ALL) - 1;

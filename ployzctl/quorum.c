@@ -1,5 +1,4 @@
-/* `ployzctl quorum show|plan|set|replace|step-down`, `recover` and `upgrade plan`: the machines
- * that run the store. */
+/* `ployzctl quorum`, `recover` and `upgrade plan`: show and change which machines run the store. */
 #include "ployzctl/ployzctl.h"
 
 struct quorum_options {
@@ -9,23 +8,25 @@ struct quorum_options {
 };
 static const struct config_row seat_rows[] = {
 	{ "with", CONFIG_STRV, offsetof(struct quorum_options, with), NULL, "MACHINE",
-	  "give a new store only to MACHINE; may be given several times", 0, 0 },
+	  "place new stores only on MACHINE; may be repeated", 0, 0 },
 	{ "force", CONFIG_BOOL, offsetof(struct quorum_options, force), NULL, NULL,
-	  "accept a machine in the same zone, with a different version or a slow link", 0, 0 },
+	  "accept a machine that shares a zone, runs a different version or has a slow link", 0,
+	  0 },
 	CONFIG_END,
 };
 static const struct config_row recover_rows[] = {
 	{ "from", CONFIG_STRING, offsetof(struct quorum_options, from), NULL, "MACHINE",
 	  "use the mirrors of MACHINE instead of the freshest ones", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct quorum_options, yes), NULL, NULL, "do not ask", 0,
-	  0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct quorum_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	CONFIG_END,
 };
 static const struct config_row no_rows[] = { CONFIG_END };
 
-/* --- what is printed of a plan */
+/* --- printing a plan */
 
-/* Prints the table, which it takes over, or the plan as JSON. Whether further text is wanted. */
+/* Prints `table`, or the plan with --json, and frees `table`. Returns false with --json, in which
+ * case the caller must print no further text. */
 static bool print_plan(const struct quorum_task *task, const struct quorum_plan *plan, char *table)
 {
 	if (task->ctl->options.json)
@@ -86,8 +87,8 @@ static bool show_order(struct quorum_task *task, const struct quorum_plan *plan)
 static bool show_upgrade(struct quorum_task *task, const struct quorum_plan *plan)
 {
 	if (print_plan(task, plan, upgrade_table(plan)))
-		puts("upgrade one machine at a time, in this order; `ployzctl upgrade run` does "
-		     "that");
+		puts("upgrade one machine at a time, in this order; `ployzctl upgrade run` "
+		     "automates this");
 	return end_with_problem(task, plan, "fix this before the upgrade");
 }
 
@@ -126,7 +127,7 @@ static int take_word(struct quorum_request *request, char *word)
 	if (int_parse(word, 0, INT32_MAX, &request->count) == 0)
 		return 0;
 	return session_refuse(FAILURE_INVALID, "choose 1, 3 or 5",
-			      "cannot use '%s': it is not a number of stores", word);
+			      "cannot use '%s' as the number of stores: not a number", word);
 }
 
 static int run(struct ployzctl *ctl, const char *name, enum quorum_verb verb,

@@ -1,4 +1,4 @@
-/* Deploy records: the last entry of each deploy in PLOYZ_STATUS, read once. */
+/* Reads the last record of each deploy from PLOYZ_STATUS. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -20,7 +20,8 @@ bool rollout_listed(const json_t *status, const char *deploy)
 	return false;
 }
 
-/* A deploy names the clean-ups that pass to it before its commit, which may fail. */
+/* A deploy lists the clean-ups that it supersedes before it commits, so the list counts only if the
+ * commit succeeded. */
 static bool has_taken_over(const struct deploy *later, const struct deploy *record)
 {
 	return (later->phase == DEPLOY_CLEANUP_PENDING || later->phase == DEPLOY_DONE) &&
@@ -66,7 +67,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		*array_add(read->records.items, read->records.count) = record;
 }
 
-/* Without the follower, which would report a later loss of the store as another end. */
+/* Frees the follower first; otherwise a later loss of the store would invoke the callback again. */
 static void end(struct records_read *read, const struct failure *why)
 {
 	stream_follow_free(steal(read->follow));

@@ -1,4 +1,4 @@
-/* `ployzctl region ls|set|rm`: regions and their roles in placement. */
+/* `ployzctl region ls`, `set` and `rm`: manage regions and their placement roles. */
 #include "ployzctl/ployzctl.h"
 
 /* --- ls */
@@ -75,7 +75,8 @@ static int region_argument(const char *word)
 {
 	return name_valid(word) ? 0
 				: session_refuse(FAILURE_INVALID,
-						 "use 1 to 63 of a-z, 0-9 and '-', a letter first",
+						 "use 1 to 63 characters from a-z, 0-9 and '-', "
+						 "starting with a letter",
 						 "cannot use region '%s': not a valid name", word);
 }
 

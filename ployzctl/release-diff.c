@@ -1,9 +1,8 @@
-/* What differs between two releases: the fields of their services, volumes and grants as they are
- * encoded, and the images that ran (pure). */
+/* Compares the services, volumes, grants and image digests of two releases (pure). */
 #include "ployzctl/pure.h"
 #include "ployzctl/ployzctl.h"
 
-#define SHOWN_MAX 60	/* characters of a value that are shown */
+#define SHOWN_MAX 60	/* a wider value is shown as its size */
 #define DIGEST_SHOWN 12 /* hex digits of a digest that are shown */
 
 static void add(struct differences *to, const char *part, const char *field, char *before,
@@ -29,7 +28,7 @@ void differences_clear(struct differences *differences)
 	*differences = (struct differences){ NULL, 0 };
 }
 
-/* A string stands for itself, everything else is JSON; owned by the caller. */
+/* Returns a string value unquoted and any other value as JSON. The caller owns the result. */
 static char *value_text(const json_t *value)
 {
 	return json_is_string(value) ? xstrdup(json_string_value(value)) : json_text(value);
@@ -43,8 +42,7 @@ static char *field_name(const char *prefix, const char *key)
 static void compare_objects(struct differences *to, const char *part, const char *prefix,
 			    json_t *from, json_t *after);
 
-/* An object that one side lacks is compared with an empty one, so that each of its keys is shown.
- */
+/* A missing object is treated as empty, so that each key of the other object is reported. */
 static void compare_values(struct differences *to, const char *part, const char *field,
 			   json_t *from, json_t *after)
 {
@@ -76,7 +74,8 @@ static void compare_objects(struct differences *to, const char *part, const char
 	}
 }
 
-/* A part that is new or gone is one difference of its own, with what identifies it. */
+/* An added or removed part is reported as a single difference, summarised by its field
+ * `summary_key`. */
 static void compare_parts(struct differences *to, const char *part, json_t *from, json_t *after,
 			  const char *summary_key)
 {
@@ -124,7 +123,7 @@ static json_t *grants_json(const struct release *release)
 	return json;
 }
 
-/* In an object: the whole manifest is one part, of which only this field is compared here. */
+/* Returns the manifest's `reachable_from` wrapped in an object, as compare_objects expects. */
 static json_t *reach_json(const struct release *release)
 {
 	json_t *json = json_object(),
@@ -172,7 +171,8 @@ void release_diff(const struct release *from, const struct release *to, struct d
 
 /* --- as text */
 
-/* A value on one line: a digest is shortened, a long or multi-line one becomes its size. */
+/* Formats a value for one line. A digest is shortened; a long or multi-line value is replaced by
+ * its size. */
 static char *shown(const char *field, const char *value)
 {
 	const char *colon = strchr(value, ':');

@@ -1,4 +1,4 @@
-/* `ployzctl restore`: uploads a backup to meshd, and orders a recovery from it. */
+/* `ployzctl restore`: uploads a backup to meshd and has meshd create a store from it. */
 #include "ployzctl/backup.h"
 
 struct restore_options {
@@ -8,10 +8,10 @@ struct restore_options {
 struct restore {
 	struct ployzctl *ctl;
 	struct backup backup;
-	char *upload; /* id */
+	char *upload; /* id of the upload */
 	struct quorum_plan *plan;
-	bool new_machine;	    /* it has never belonged to the store of the backup */
-	struct record_list records; /* that are appended to the restored streams */
+	bool new_machine;	    /* this machine never belonged to the backed-up cluster */
+	struct record_list records; /* records to append to the restored streams */
 	char **unopened;	    /* secrets that stay unusable on this machine */
 	struct failure failure;
 };
@@ -26,7 +26,7 @@ static void restore_clear(struct restore *restore)
 	failure_clear(&restore->failure);
 }
 
-/* --- the records that are appended */
+/* --- records to append */
 
 static const struct mirror_view *own_mirror(const struct restore *restore, const char *stream)
 {
@@ -34,8 +34,8 @@ static const struct mirror_view *own_mirror(const struct restore *restore, const
 				     stream);
 }
 
-/* The sequence after which a mirror of PLOYZ_INTENT (may be NULL) is newer than the backup; -1: it
- * is not newer. */
+/* Returns the sequence after which a mirror of PLOYZ_INTENT (may be NULL) has entries that the
+ * backup lacks, or -1 if the mirror is not newer than the backup. */
 static int64_t newer_after(const struct backup *backup, const struct mirror_view *mirror)
 {
 	int64_t last = saved_number(backup->streams[STREAMS_INTENT], "last_seq");
@@ -47,8 +47,8 @@ static int64_t newer_after(const struct backup *backup, const struct mirror_view
 	return mirror->sequence > last ? last : -1;
 }
 
-/* Machines and operators stay as this machine knows them. Otherwise a restore would lock out those
- * that were added since the backup, and admit those that were removed. */
+/* Preserves this machine's current records of machines and operators. Otherwise a restore would
+ * lock out those added since the backup and readmit those removed. */
 static int keep_members(struct restore *restore)
 {
 	static const enum subject_id kept[] = { SUBJECT_MEMBER,	       SUBJECT_MACHINE_NAME,
@@ -99,7 +99,7 @@ static int send_request(struct restore *restore, const struct upload_request *re
 			    &restore->failure);
 }
 
-/* Advances the part's offset. */
+/* Uploads `bytes` in chunks and advances part->offset. */
 static int upload_bytes(struct restore *restore, struct upload_request *part, const char *bytes,
 			size_t size)
 {
@@ -191,13 +191,13 @@ static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 	if (!restore->new_machine &&
 	    newer_after(&restore->backup, probed_machine_mirror(freshest, STREAM_INTENT)) >= 0)
 		terminal_line(stderr,
-			      "the mirror of %s is newer than the backup: `ployzctl recover` "
-			      "would lose less",
+			      "the mirror of %s is newer than the backup: `ployzctl recover` would "
+			      "lose fewer entries",
 			      freshest->name);
 	for (char **name = restore->unopened; name && *name; name++)
 		session_refuse(FAILURE_REFUSED, "run `ployzctl secret set` after the restore",
-			       "cannot seal secret %s to this machine: the backup's key does not "
-			       "open all its versions",
+			       "cannot seal secret %s to this machine: the backup's key cannot "
+			       "decrypt all its versions",
 			       *name);
 	return session_confirm(yes, restore->new_machine ? on_new : on_member, "restore the backup",
 			       ret_code);
@@ -222,7 +222,8 @@ static int run(struct restore *restore, bool yes)
 		return code;
 	if (upload(restore) < 0)
 		return await_report(restore->ctl, &restore->failure);
-	/* It plans again: the store may have returned meanwhile. */
+	/* The task requests a new plan, because the old store may have come back during the
+	 * upload. */
 	quorum_task_start(&task);
 	code = session_run(restore->ctl);
 	if (code == EXIT_DONE)
@@ -236,9 +237,9 @@ int verb_restore(struct ployzctl *ctl, int argc, char **argv)
 {
 	static const struct config_row rows[] = {
 		{ "key", CONFIG_STRING, offsetof(struct restore_options, key), NULL, "FILE",
-		  "the private key that opens the backup", 0, 0 },
+		  "file with the private key that decrypts the backup", 0, 0 },
 		{ "yes", CONFIG_BOOL, offsetof(struct restore_options, yes), NULL, NULL,
-		  "do not ask", 0, 0 },
+		  "do not ask for confirmation", 0, 0 },
 		CONFIG_END,
 	};
 	_cleanup_(restore_clear) struct restore restore = { .ctl = ctl, .upload = id_new() };

@@ -1,5 +1,4 @@
-/* Revisions of a namespace: their numbers from the entries of its log, what each ran from its
- * release in PLOYZ_MANIFESTS. */
+/* Reads a namespace's revisions from its log entries, and their releases from PLOYZ_MANIFESTS. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -11,7 +10,7 @@ void revision_list_add(struct revision_list *list, const struct head *head)
 	struct revision_row *row = last && last->number == head->revision ? last : NULL;
 
 	list->exists = true;
-	/* Opening and closing entries repeat the state that was committed before them. */
+	/* The entries that open and close a deploy repeat the last committed revision. */
 	if (!head->revision)
 		return;
 	if (!row)
@@ -73,14 +72,14 @@ const struct revision_row *revision_list_find(const struct revision_list *list, 
 
 /* --- reading */
 
-/* The one read of a session exists until the program ends. */
+/* Revisions are read once per session and remain valid until the program exits. */
 static struct {
 	struct ployzctl *ctl;
 	const char *ns;
 	int64_t wanted[2];
 	struct revision revisions[2];
-	size_t count, done; /* releases that are read */
-	bool mirror;	    /* the store does not answer */
+	size_t count, done; /* number of releases wanted, and read so far */
+	bool mirror;	    /* the store does not answer, so the local mirrors are read */
 	struct revision_list list;
 	struct stream_follow *follow;
 	struct deferred *next;
@@ -93,7 +92,7 @@ static const char *domain(void)
 	return reading.mirror ? reading.ctl->local : STORE_DOMAIN;
 }
 
-/* Everything is read again from the local mirrors. */
+/* If the store is lost, the read restarts from the local mirrors. */
 static void on_lost(const struct failure *why, _unused_ void *userdata)
 {
 	if (reading.mirror) {

@@ -1,15 +1,15 @@
-/* `ployzctl rollback`: an earlier revision as an ordinary deploy, with the images that it ran. */
+/* `ployzctl rollback`: deploys an earlier revision again, with its original image digests. */
 #include "ployzctl/ployzctl.h"
 
 static const struct config_row rows[] = {
 	{ "to", CONFIG_INT, offsetof(struct deploy_options, to), NULL, "N",
-	  "revision to deploy; without it, the one before the current one", 1, INT64_MAX },
+	  "revision to deploy; by default, the previous revision", 1, INT64_MAX },
 	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
-	  "do not ask before everything is removed", 0, 0 },
+	  "do not ask for confirmation before removing all services", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct deploy_options, why), NULL, "TEXT",
 	  "reason, stored with the revision", 0, 0 },
 	{ "verbose", CONFIG_BOOL, offsetof(struct deploy_options, verbose), NULL, NULL,
-	  "print the time of each phase (-v)", 0, 0 },
+	  "print the duration of each phase (-v)", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
@@ -38,7 +38,7 @@ static void on_revisions(struct revision *revisions, _unused_ size_t count, void
 		return;
 	}
 	if (!task->ctl->options.json)
-		terminal_line(stderr, "namespace %s: back to revision %lld, deployed by %s",
+		terminal_line(stderr, "namespace %s: rolling back to revision %lld, deployed by %s",
 			      rollback->ns, (long long)revisions[0].number,
 			      revisions[0].deploy ? revisions[0].deploy : "-");
 	task->manifest = release->manifest;

@@ -1,4 +1,4 @@
-/* `ployzctl route ls`: the routing table of every machine's gateway, as its proxy has it. */
+/* `ployzctl route ls`: lists the routes in effect on each machine's gateway. */
 #include "lib/problem.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"

@@ -1,11 +1,11 @@
-/* `ployzctl machine rtt`: what each machine observes of its links to the others. */
+/* `ployzctl machine rtt`: lists the round-trip times that each machine measures to the others. */
 #include "ployzctl/ployzctl.h"
 
 struct rtt_task {
 	struct ployzctl *ctl;
-	const char *machine; /* id or name; NULL: all */
+	const char *machine; /* id or name; NULL: all machines */
 	char **machines;     /* ids of all members, in the order of their names */
-	struct map answers;  /* machine id → struct peer_list */
+	struct map answers;  /* maps a machine id to its struct peer_list */
 	int code;
 	struct bus_scatter *scatter;
 };

@@ -1,5 +1,4 @@
-/* `ployzctl schema`: every subject, and the fields of every object on the wire, from the tables
- * that the daemons use. A test compares ployz-wire(7) with it. */
+/* `ployzctl schema`: prints the subjects and wire objects from the tables that the daemons use. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"
@@ -9,8 +8,8 @@ struct schema_options {
 	bool all;
 };
 static const struct config_row schema_rows[] = {
-	{ "all", CONFIG_BOOL, offsetof(struct schema_options, all), NULL, NULL,
-	  "every schema, each after those that name it", 0, 0 },
+	{ "all", CONFIG_BOOL, offsetof(struct schema_options, all), NULL, NULL, "show every schema",
+	  0, 0 },
 	CONFIG_END,
 };
 
@@ -23,7 +22,7 @@ static bool known(const struct codec_schema *const *schemas, size_t n,
 	return false;
 }
 
-/* A schema, then those that its fields name. */
+/* Adds a schema and, recursively, the schemas that its fields refer to. */
 static void gather(const struct codec_schema ***schemas, size_t *n,
 		   const struct codec_schema *schema)
 {
@@ -111,7 +110,7 @@ static json_t *field_json(const struct codec_field *field)
 	return json;
 }
 
-/* A keyed object has its name as key in a map, and as a field where it stands alone. */
+/* The name of a keyed object is its key inside a map, and a field of the object elsewhere. */
 static const struct codec_field name_field = {
 	.key = "name",
 	.type = CODEC_NAME,
@@ -202,15 +201,16 @@ static const char *nearest(const struct codec_schema *const *schemas, size_t n, 
 static int unknown(const char *nearest_name, const char *name)
 {
 	_cleanup_free_ char *hint =
-		nearest_name ? xasprintf("the nearest is '%s', see `ployzctl schema --all`",
-					 nearest_name)
-			     : xstrdup("run `ployzctl schema --all`");
+		nearest_name
+			? xasprintf("did you mean '%s'? See `ployzctl schema --all`", nearest_name)
+			: xstrdup("run `ployzctl schema --all`");
 
 	return session_refuse(FAILURE_NOT_FOUND, hint, "cannot show schema '%s': it does not exist",
 			      name);
 }
 
-/* The schema of that name, or all; false: there is none. */
+/* Prints the schema named `word`, or all schemas if `word` is NULL. Returns false if none
+ * matches. */
 static bool print_schemas(const struct ployzctl *ctl, const struct codec_schema *const *schemas,
 			  size_t n, const char *word)
 {

@@ -1,5 +1,4 @@
-/* Sealing: seals secrets to the keys of all machines and of their operators, also those that came
- * after the secret was stored. Values are sealed and opened here and by agentd, nowhere else. */
+/* Seals secrets to the keys of all machines and their operators, including those added later. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -7,7 +6,7 @@
 	(15 * 1000000ull) /* leased repeats its write while the store elects a leader \
 			   */
 
-/* --- reading; the one read of a session exists until the program ends */
+/* --- reading; secrets are read once per session and remain valid until the program exits */
 
 static struct {
 	struct ployzctl *ctl;
@@ -125,7 +124,7 @@ struct sharing {
 	void *userdata;
 	struct secret **secrets;
 	size_t n_secrets;
-	struct secret_set *requests; /* further recipients of versions that exist */
+	struct secret_set *requests; /* requests that add recipients to existing versions */
 	size_t n_requests, sent;
 };
 
@@ -187,9 +186,9 @@ static void add_request(struct sharing *sharing, const struct secret *secret, in
 	}
 	if (set.n_recipients)
 		session_refuse(FAILURE_REFUSED,
-			       "deploy from a machine that existed when the secret was stored",
+			       "deploy from a machine that was a member when the secret was stored",
 			       "cannot seal secret %s/%s to machine %s: this operator's key cannot "
-			       "open it",
+			       "decrypt it",
 			       secret->ns, secret->name, set.recipients[0].to);
 	codec_clear(&secret_set_schema, &set);
 }

@@ -1,5 +1,5 @@
-/* `ployzctl secret set|ls|rm`: values that only agentd and operators can open. A value is read from
- * standard input or a file, because every user of the machine can read a command line. */
+/* `ployzctl secret set`, `ls` and `rm`: manage values that only agentd and operators can
+ * decrypt. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -10,8 +10,8 @@
 	(15 * 1000000ull) /* leased repeats its write while the store elects a leader \
 			   */
 
-/* `NS/NAME` cut in two; the parts are borrowed from `word`. 0, or the exit code after the error was
- * printed. */
+/* Splits `NS/NAME` in place; the results point into `word`. Returns 0, or an exit code after
+ * printing an error. */
 static int secret_argument(char *word, const char **ret_ns, const char **ret_name)
 {
 	char *slash = strchr(word, '/');
@@ -23,7 +23,7 @@ static int secret_argument(char *word, const char **ret_ns, const char **ret_nam
 		*ret_name = slash + 1;
 		return 0;
 	}
-	return session_refuse(FAILURE_INVALID, "write it as NAMESPACE/NAME, such as shop/db",
+	return session_refuse(FAILURE_INVALID, "use the form NAMESPACE/NAME, such as shop/db",
 			      "cannot use secret '%s%s%s': not a valid name", word,
 			      slash ? "/" : "", slash ? slash + 1 : "");
 }
@@ -35,7 +35,7 @@ struct set_options {
 };
 static const struct config_row set_rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct set_options, file), NULL, "FILE",
-	  "file with the value (-f); without it, standard input", 0, 0 },
+	  "file with the value (-f); by default, standard input", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option set_shorts[] = { { 'f', "file" }, { 0, NULL } };
@@ -63,10 +63,10 @@ static int read_value(struct setting_secret *set, const char *file)
 	int r;
 
 	if (standard && isatty(STDIN_FILENO)) {
-		/* It reads one line without showing it. */
+		/* getpass reads one line without echoing it. */
 		typed = getpass("Value: ");
 		if (!typed)
-			return session_refuse(FAILURE_INVALID, "give --file FILE",
+			return session_refuse(FAILURE_INVALID, "use --file FILE",
 					      "cannot read the value from the terminal: %s",
 					      strerror(errno));
 		set->size = strlen(typed);
@@ -81,7 +81,8 @@ static int read_value(struct setting_secret *set, const char *file)
 				      "cannot store secret %s/%s: %s has more than %d bytes",
 				      set->ns, set->name, from, SECRET_VALUE_MAX);
 	if (r < 0)
-		return session_refuse(FAILURE_INVALID, "give --file FILE, or write it to the input",
+		return session_refuse(FAILURE_INVALID,
+				      "use --file FILE, or pipe the value to standard input",
 				      "cannot read the value from %s: %s", from, strerror(-r));
 	set->size = secret_line(set->value, set->size);
 	if (!set->size)
@@ -195,7 +196,7 @@ static void add_row(struct table *table, const struct secret *secret)
 	table_row(table, name, version, oldest, machines, age, last->operator_);
 }
 
-/* The wire object without what is sealed. */
+/* Prints the wire object without the sealed value and keys. */
 static void print_json(struct secret *secret)
 {
 	for (size_t i = 0; i < secret->n_versions; i++) {
@@ -232,7 +233,7 @@ static void print_list(struct ployzctl *ctl, struct secret **secrets, size_t cou
 
 struct listing {
 	struct ployzctl *ctl;
-	const char *ns; /* NULL: all */
+	const char *ns; /* NULL: all namespaces */
 };
 
 static void on_none(void *userdata)
@@ -274,7 +275,8 @@ struct rm_options {
 	bool yes;
 };
 static const struct config_row rm_rows[] = {
-	{ "yes", CONFIG_BOOL, offsetof(struct rm_options, yes), NULL, NULL, "do not ask", 0, 0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct rm_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	CONFIG_END,
 };
 
@@ -304,7 +306,7 @@ int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	question = xasprintf("Remove every version of secret %s/%s? Rollbacks to revisions that "
-			     "name it will fail.",
+			     "use it will fail.",
 			     ns, name);
 	what = xasprintf("remove secret %s/%s", ns, name);
 	return session_confirm(options.yes, question, what, &code) ? remove_secret(ctl, ns, name)

@@ -1,4 +1,4 @@
-/* One connection to the cluster: its context, the loop, error output, and how a verb ends. */
+/* The session with the cluster: context, event loop, bus connection, error output and exit code. */
 #include <fcntl.h>
 #include <pwd.h>
 #include <sched.h>
@@ -27,7 +27,7 @@ static const struct config_row context_rows[] = {
 
 /* --- errors and output */
 
-/* `logs` of the open session's context; borrowed. */
+/* The log directory of the open session; borrowed from its context. */
 static const char *session_logs;
 
 char *session_next_step(const char *text)
@@ -35,7 +35,8 @@ char *session_next_step(const char *text)
 	return next_step_rewrite(session_logs, text);
 }
 
-/* The hint follows the first line; further lines of a message are its details. */
+/* The hint is appended to the first line of the message. Further lines are printed as indented
+ * details. */
 int session_report(const struct failure *failure)
 {
 	_cleanup_free_ char *message = session_next_step(failure->message);
@@ -161,7 +162,7 @@ static int named_context(struct ployzctl *ctl, const char *name, struct failure 
 
 	if (r == -ENOENT)
 		return failure_set(failure, FAILURE_INVALID,
-				   "name another one with --context, or a bus with --bus",
+				   "specify another context with --context, or a bus with --bus",
 				   "cannot read context %s: no such file", path);
 	return r;
 }
@@ -185,10 +186,9 @@ static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *fa
 	int r = read_dev_context(ctl, dir, failure);
 
 	if (r == -ENOENT)
-		return failure_set(failure, FAILURE_UNREACHABLE, hint,
-				   "cannot reach the cluster in %s: `ployzctl dev` does not run "
-				   "there",
-				   dir);
+		return failure_set(
+			failure, FAILURE_UNREACHABLE, hint,
+			"cannot reach the cluster in %s: `ployzctl dev` is not running there", dir);
 	return r;
 }
 
@@ -207,7 +207,8 @@ static int find_context(struct ployzctl *ctl, struct failure *failure)
 		return named_context(ctl, context, failure);
 	if (dir && *dir)
 		return dev_context(ctl, dir, failure);
-	/* The installed system's context names no bus: the daemons' configuration does. */
+	/* On an installed system, the bus address is in the daemons' configuration, not in the
+	 * context. */
 	r = read_settings(&ctl->context, CONFIGURATION, failure);
 	if (r < 0 && r != -ENOENT)
 		return r;
@@ -219,7 +220,7 @@ static int find_context(struct ployzctl *ctl, struct failure *failure)
 	if (ctl->options.bus)
 		return 0;
 	return failure_set(failure, FAILURE_UNREACHABLE,
-			   "start one with `ployzctl init NAME` or `ployzctl dev`, or name one "
+			   "start one with `ployzctl init NAME` or `ployzctl dev`, or specify one "
 			   "with --context or --bus",
 			   "cannot find a cluster: neither %s nor %s exists", usual[0], usual[1]);
 }
@@ -267,7 +268,8 @@ int session_loop(struct ployzctl *ctl)
 	sigset_t set;
 	int r;
 
-	/* Blocked before the bus opens: nats.c's threads inherit the mask. */
+	/* Block the signals before opening the bus, because the threads of nats.c inherit the
+	 * mask. */
 	sigemptyset(&set);
 	sigaddset(&set, SIGINT);
 	sigaddset(&set, SIGTERM);
@@ -281,7 +283,8 @@ int session_loop(struct ployzctl *ctl)
 	return r;
 }
 
-/* A machine of a lab has its own loopback, where its bus listens. */
+/* The bus of a lab machine listens on the loopback interface of that machine's network
+ * namespace. */
 static int enter_network(const char *path, struct failure *failure)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -318,8 +321,8 @@ static void on_meshd_status(int error, const struct bus_message *reply, void *us
 		check->exit_code = session_refuse(FAILURE_REFUSED, hint, "%s", message);
 }
 
-/* During a migration a write would only time out; meshd knows the reason. Runs the loop meanwhile.
- */
+/* Asks meshd whether the store is being migrated, because a write would then time out without a
+ * reason. Runs the loop until meshd answers. */
 static int check_migration(const struct ployzctl *ctl)
 {
 	_cleanup_free_ char *subject = subject_status(ctl->local, "meshd");
@@ -360,15 +363,15 @@ int session_open(struct ployzctl *ctl)
 	    bus_sign_as(ctl->bus, ctl->context.operator_, ctl->context.signing_key) < 0)
 		return session_refuse(
 			FAILURE_INVALID, "restore the lines `operator` and `signing-key`",
-			"cannot sign requests: %s holds no operator's key", ctl->context_file);
+			"cannot sign requests: %s has no valid operator key", ctl->context_file);
 	if (!ctl->machine)
-		return session_refuse(FAILURE_INVALID, "give --machine MACHINE",
+		return session_refuse(FAILURE_INVALID, "specify one with --machine",
 				      "cannot choose a machine: the context names none");
 	if (!names_read(ctl) && !ctl->signalled)
 		return machine_unknown(ctl->machine);
 	names_show(true);
 	r = ctl->writes ? check_migration(ctl) : 0;
-	/* A signal has ended the loop meanwhile. */
+	/* A signal may have ended the loop during these requests. */
 	return sd_event_get_state(ctl->loop) == SD_EVENT_FINISHED ? ctl->exit_code : r;
 }
 
@@ -376,7 +379,7 @@ int session_run(struct ployzctl *ctl)
 {
 	int r = sd_event_loop(ctl->loop);
 
-	if (r == -EACCES) /* the bus refused the user, and lib/bus has logged it */
+	if (r == -EACCES) /* the bus rejected the login; lib/bus has logged the error */
 		return EXIT_UNREACHABLE;
 	if (r < 0)
 		return session_refuse(FAILURE_BUG, NULL, "cannot run the event loop: %s",

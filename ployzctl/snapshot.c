@@ -1,13 +1,13 @@
-/* The last entry of each subject of PLOYZ_INTENT and PLOYZ_FACTS, read once: from the store, or
- * from this machine's local mirrors while the store does not answer. */
+/* Reads the last entry of each subject of PLOYZ_INTENT and PLOYZ_FACTS, from the store or else from
+ * the local mirrors. */
 #include "lib/streams.h"
 #include "ployzctl/ployzctl.h"
 
-/* The one read of a session exists until the program ends. */
+/* The snapshot is read once per session and remains valid until the program exits. */
 static struct {
 	struct ployzctl *ctl;
 	struct snapshot snapshot;
-	bool facts; /* intent is read, facts are next */
+	bool facts; /* the intent has been read, and the facts are being read */
 	struct stream_follow *follow;
 	struct deferred *next;
 	snapshot_fn fn;
@@ -28,7 +28,7 @@ static void *decode(const struct codec_schema *schema, const struct stream_entry
 	return object;
 }
 
-/* As for meshd, the id is that of the subject, whatever the entry says. */
+/* Like meshd, take the id from the subject and ignore the id in the entry. */
 static void take_member(struct snapshot *snapshot, const struct stream_entry *entry)
 {
 	struct member *member = decode(&member_schema, entry);
@@ -90,7 +90,7 @@ static bool removed(const struct snapshot *snapshot, const char *machine)
 	return false;
 }
 
-/* Facts of a removed member count as absent. */
+/* Drops the instances of removed members, and the regions that were removed. */
 static void drop_removed(struct snapshot *snapshot)
 {
 	size_t left = 0;

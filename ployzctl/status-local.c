@@ -1,5 +1,4 @@
-/* Local problems: what the daemons of an installed system cannot report, because they cannot see
- * it or do not run. Only the machine where ployzctl runs is checked. */
+/* Checks the local installation for problems that the daemons cannot detect or report. */
 #include <pwd.h>
 #include <sys/stat.h>
 #include <systemd/sd-journal.h>
@@ -9,13 +8,14 @@
 
 #define CREDENTIALS "/etc/ployz/credentials"
 #define TARGET_LINK "/etc/systemd/system/multi-user.target.wants/ployz.target"
-#define RECENT_USEC (3 * 1000000ull) /* a daemon that fails is restarted every second */
+/* Maximum age of a relevant error; daemons restart every second. */
+#define RECENT_USEC (3 * 1000000ull)
 
 struct file_row {
 	const char *path;
-	const char *owner;  /* NULL: any */
-	unsigned required;  /* bits of the mode */
-	unsigned forbidden; /* the same */
+	const char *owner;  /* NULL: any owner */
+	unsigned required;  /* mode bits that must be set */
+	unsigned forbidden; /* mode bits that must not be set */
 	bool optional;
 };
 static const struct file_row files[] = {
@@ -60,7 +60,7 @@ static void check_file(struct problem_list *list, const struct file_row *row)
 	mode = file.st_mode & 0777;
 	wanted = (mode | row->required) & ~row->forbidden;
 	if (S_ISREG(file.st_mode) && !file.st_size && !row->optional)
-		problem_add(list, "%s empty; restore it before the next start", row->path);
+		problem_add(list, "%s is empty; restore it before the next start", row->path);
 	if (owner && owner->pw_uid != file.st_uid)
 		problem_add(list, "%s not owned by user %s; run `chown %s %s`", row->path,
 			    row->owner, row->owner, row->path);
@@ -89,7 +89,8 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 		check_inotify(list, CREDENTIALS);
 }
 
-/* Moves to the last error that a process of this user has logged; false: there is no recent one. */
+/* Seeks to the last error logged by a process of this user. Returns false if there is no recent
+ * error. */
 static bool seek_error(sd_journal *journal, uid_t uid)
 {
 	_cleanup_free_ char *match = xasprintf("_UID=%u", (unsigned)uid);

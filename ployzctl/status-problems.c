@@ -1,5 +1,4 @@
-/* Status problems (pure): the list of problems of `ployzctl status`, from everything that it has
- * read. */
+/* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
 #include "ployzctl/pure.h"
 #include "ployzctl/status.h"
 
@@ -64,7 +63,7 @@ static bool is_mistaken(const struct status *status, const char *machine)
 	return streq(status->ctl->options.machine, machine);
 }
 
-/* Whether none of the daemons of a machine answers: it is away, or cut off. */
+/* Whether no daemon of the machine answers, which means that it is down or disconnected. */
 static bool is_away(const struct status *status, const char *machine)
 {
 	size_t asked = 0;
@@ -79,14 +78,15 @@ static bool is_away(const struct status *status, const char *machine)
 	return asked > 1;
 }
 
-/* A number of machines in the status of a meshd: `machines` or `reachable`. 0 of other daemons. */
+/* Returns the count `key` ("machines" or "reachable") from the status of a meshd, or 0 for other
+ * daemons. */
 static int64_t mesh_count(const struct observed *observed, const char *key)
 {
 	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
 }
 
-/* Whether this machine can reach neither another machine nor the store. It cannot distinguish a
- * network failure from having been removed while it was offline. */
+/* Whether this machine reaches neither another machine nor the store. The cause is a network
+ * failure, or the machine was removed while it was offline; the two look the same. */
 static bool is_alone(const struct status *status)
 {
 	bool others = false;
@@ -105,7 +105,7 @@ static bool is_alone(const struct status *status)
 	return others && status->snapshot->mirror;
 }
 
-/* The quorum as the local meshd knows it; NULL: that meshd does not answer. */
+/* Returns the quorum according to the local meshd, or NULL if that meshd does not answer. */
 static struct quorum *status_quorum(const struct status *status)
 {
 	void *quorum = NULL;
@@ -194,9 +194,8 @@ static void add_away(const struct status *status, const char *machine,
 			machine, quorum->n_seats, machine);
 	else if (snapshot->mirror)
 		problem_add(problems,
-			    "other machines cannot be asked without the store; `ployzctl machine "
-			    "rtt %s` "
-			    "shows which of them are reachable",
+			    "other machines cannot be queried without the store; `ployzctl machine "
+			    "rtt %s` shows which of them are reachable",
 			    status->ctl->local);
 	else
 		problem_add(
@@ -212,8 +211,8 @@ static void add_unanswered(const struct status *status, const struct observed *o
 {
 	if (is_mistaken(status, o->machine))
 		problem_add(problems,
-			    "machine %s is not a member of the cluster; give --machine one of "
-			    "those listed above",
+			    "machine %s is not a member of the cluster; pass one of the machines "
+			    "listed above to --machine",
 			    o->machine);
 	else if (o->logged)
 		problem_add(problems, "%s of machine %s cannot start: %s; " NEXT_LOG("%s"),
@@ -225,7 +224,7 @@ static void add_unanswered(const struct status *status, const struct observed *o
 			    o->daemon, o->machine, o->error, o->daemon, o->daemon);
 }
 
-/* A daemon's next step may be this verb. */
+/* If the daemon's next step is to run `ployzctl status`, its log is suggested instead. */
 static void add_reported(const struct observed *o, const struct problem *problem,
 			 struct problem_list *problems)
 {
@@ -237,7 +236,8 @@ static void add_reported(const struct observed *o, const struct problem *problem
 		     problem->since);
 }
 
-/* A machine that is away is listed once, not for each gateway and resolver. */
+/* An unreachable machine is listed once, not again for each gateway and resolver that reports
+ * it. */
 static void reported_problems(const struct status *status, const struct observed *o,
 			      struct problem_list *problems)
 {
@@ -253,7 +253,8 @@ static void reported_problems(const struct status *status, const struct observed
 			add_reported(o, &list->problems[i], problems);
 }
 
-/* meshd has read its clock between the two readings of this program. */
+/* meshd read its clock between `asked_usec` and `now_usec`, so only a time outside that interval
+ * indicates skew. */
 static void clock_problem(const struct status *status, const struct observed *o,
 			  struct problem_list *problems)
 {
@@ -286,8 +287,8 @@ static void daemon_problems(const struct status *status, struct problem_list *pr
 	}
 }
 
-/* Requests pass through the store, so two machines answer also when the link between them is cut.
- * Machines that are away are listed already. */
+/* Requests are routed through the store, so two machines can both answer while the link between
+ * them is down. Unreachable machines are already listed and do not count here. */
 static void link_problems(const struct status *status, struct problem_list *problems)
 {
 	int64_t away = 0;
@@ -337,7 +338,7 @@ char *instance_problem(const struct head *head, const struct head_service *servi
 	/* The output of a container that is gone is lost. */
 	if (!gone)
 		logs = xasprintf("run `ployzctl logs %s/%s`", head->ns, service->name);
-	/* Nothing starts it again: a deploy of the same revision replaces it. */
+	/* Such an instance is never restarted; only a deploy of the same revision replaces it. */
 	if (gone || (seen && seen->state == INSTANCE_FAILED))
 		replace = xasprintf("%s`ployzctl rollback %s --to %lld` to replace it",
 				    gone ? "run " : ", then ", head->ns, (long long)head->revision);
@@ -410,8 +411,8 @@ static bool knows_ready(const struct snapshot *snapshot, const struct head_servi
 	return false;
 }
 
-/* One route of a head on one gateway. A gateway that has not applied the head yet is not wrong, and
- * routed reports the error of a route itself. */
+/* Checks one route on one gateway. Skips a gateway that has not applied the head yet, and a route
+ * with an error, which routed reports itself. */
 static void route_problem(const struct status *status, const struct observed_routes *routes,
 			  const struct snapshot_head *at, const struct head_route *route,
 			  struct problem_list *problems)
@@ -464,8 +465,9 @@ static const struct observed *leased_of(const struct status *status, const char 
 	return NULL;
 }
 
-/* The snapshot was read before leased answered, and the record after it: a deploy that the snapshot
- * has, the answer lacks and the record calls unfinished has lost its executor. */
+/* The snapshot was read before leased answered, and the record afterwards. A deploy has therefore
+ * lost its executor if it is in the snapshot, missing from the answer, and unfinished according to
+ * the record. */
 static bool is_orphan(const struct status *status, const struct deploy *record)
 {
 	const struct snapshot_head *at = snapshot_head(status->snapshot, record->ns);
@@ -487,8 +489,7 @@ static const struct deploy *record_of(const struct status *status, const char *d
 	return NULL;
 }
 
-/* An open deploy whose record was never written, or whose holder lost its lease and could not close
- * it. */
+/* Reports an open deploy that has no record, or that lost its lease before it could be closed. */
 static void open_problem(const struct status *status, const struct head *head,
 			 struct problem_list *problems)
 {
@@ -510,7 +511,8 @@ static void open_problem(const struct status *status, const struct head *head,
 		    head->open->deploy, head->ns, head->ns);
 }
 
-/* The gateways' present answers are newer than the record's list of routes. */
+/* Whether all gateways now serve the namespace's routes. Their answers supersede the list of
+ * unserved routes in the deploy's record. */
 static bool gateways_serve(const struct status *status, const struct snapshot_head *at)
 {
 	const struct watermark wanted = { .generation = status->snapshot->applied.generation,

@@ -1,4 +1,4 @@
-/* Intent, store, status and observation side by side, each with its age and its observer. */
+/* Prints the report of `ployzctl status` and `doctor`, as text or JSON. */
 #include <inttypes.h>
 
 #include "ployzctl/status.h"
@@ -65,7 +65,7 @@ static void print_intent(const struct status *status)
 	table_clear(&table);
 }
 
-/* --- the store's bytes */
+/* --- store usage */
 
 static void print_streams(const struct store_usage *usage)
 {
@@ -153,7 +153,7 @@ static void print_deploys(const struct status *status)
 			     deploy->phase != DEPLOY_UNKNOWN &&
 			     deploy->phase != DEPLOY_CLEANUP_PENDING;
 
-		/* Deploys with a pending clean-up or an unknown outcome are shown whatever their
+		/* Running deploys, pending clean-ups and unknown outcomes are shown regardless of
 		 * age. */
 		if (i >= first || !ended)
 			table_row(&table, id, deploy->ns, deploy_phase_names[deploy->phase],
@@ -181,7 +181,7 @@ static char *applied_text(const json_t *log)
 	return watermark_text(&watermark);
 }
 
-/* A daemon's state, in one cell. */
+/* Summarises a daemon's state for one table cell. */
 static char *observed_text(const struct observed *observed)
 {
 	const json_t *log = json_object_get(observed->answer, "log");
@@ -211,7 +211,8 @@ static void print_leases(const struct status *status)
 		if (lease->state != LEASE_HELD)
 			continue;
 		held++;
-		terminal_line(stdout, "  lease of %s: held by %s on machine %s for %s %s since %s",
+		terminal_line(stdout,
+			      "  lease of %s: held by %s on machine %s for %s %s, acquired %s ago",
 			      lease->ns, lease->operator_ ? lease->operator_ : "-",
 			      lease->machine ? lease->machine : "-",
 			      lease->verb ? lease->verb : "deploy",

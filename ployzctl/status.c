@@ -1,10 +1,9 @@
-/* `ployzctl status` and `doctor`: gather intent and facts from the log, status from the deploy
- * records, and observation from every daemon now; none is derived from another. */
+/* `ployzctl status` and `doctor`: gather the log, the deploy records and every daemon's status. */
 #include "ployzctl/status.h"
 
 /* `doctor` must report a hung daemon or store within 5 s. */
 #define DOCTOR_USEC 3500000ull
-#define DOCTOR_MIRROR_USEC 1000000ull /* without the store only local daemons answer */
+#define DOCTOR_MIRROR_USEC 1000000ull /* timeout for the daemons if the store is down */
 
 static const char *const daemons[] = { DAEMON_NAMES };
 
@@ -26,8 +25,8 @@ static void print(struct status *status)
 	session_end(status->ctl, problems->n_problems ? EXIT_NO : EXIT_DONE);
 }
 
-/* --- status: deploys, read after the daemons were asked: a deploy that its leased does not execute
- * any more has its last record by then */
+/* --- deploy records; they are read after the daemons have answered, so that a deploy that leased
+ * no longer executes already has its final record */
 
 static void on_records(const struct failure *failure, const struct records *records, void *userdata)
 {
@@ -40,7 +39,7 @@ static void on_records(const struct failure *failure, const struct records *reco
 	print(status);
 }
 
-/* Without the store, all other requests only repeat that it is missing. */
+/* Without the store, the other requests would only report the same outage again. */
 static bool asks_only_daemons(const struct status *status)
 {
 	return status->doctor && status->snapshot->mirror;
@@ -58,7 +57,7 @@ static void done(struct status *status)
 
 /* --- observation: leases, usage, daemons, routes */
 
-/* A machine that has joined has no operator's key at first, which is not a problem. */
+/* A newly joined machine has no operator key, so a refused request is not a problem there. */
 static void note_failure(struct status *status, const struct failure *failure, char **error)
 {
 	*error = xstrdup(failure->message);
@@ -106,7 +105,7 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 
 struct question {
 	struct status *status;
-	size_t index; /* in `observed`, which does not move once all were asked */
+	size_t index; /* index into `observed`, which may be reallocated while requests are sent */
 };
 
 static void on_status(int error, const struct bus_message *reply, void *userdata)
@@ -186,8 +185,8 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	struct ployzctl *ctl = status->ctl;
 	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
 
-	/* A store that is not this cluster's has no member record of this machine, and its meshd
-	 * reports that. */
+	/* If the store belongs to another cluster, it has no member record of this machine. Query
+	 * the machine anyway, so that its meshd can report the mismatch. */
 	if (!strv_contains(machines, ctl->machine))
 		strv_push(&machines, xstrdup(ctl->machine));
 	status->snapshot = snapshot;
@@ -255,7 +254,8 @@ static int gather(struct status *status, const char *verb, int argc, char **argv
 
 	if (code)
 		return MAX2(code, 0);
-	/* The threads of the bus must not take the signal of the child of status_check_local. */
+	/* status_check_local starts a child, whose SIGCHLD must not be delivered to a bus
+	 * thread. */
 	block_sigchld();
 	code = session_open(ctl);
 	status_check_local(ctl, &status->local);

@@ -1,49 +1,49 @@
-/* `ployzctl status` and `doctor`: what their files share. */
+/* Declarations shared by the files of `ployzctl status` and `doctor`. */
 #ifndef PLOYZ_PLOYZCTL_STATUS_H
 #define PLOYZ_PLOYZCTL_STATUS_H
 
 #include "lib/check.h"
 #include "ployzctl/ployzctl.h"
 
-#define STATUS_DEPLOYS 8 /* shown of those that have ended */
+#define STATUS_DEPLOYS 8 /* number of recent deploys shown */
 
-/* One daemon of one machine, asked now. */
+/* The result of querying one daemon of one machine. */
 struct observed {
 	char *machine;
 	char *daemon;
 	char *version;	/* from its answer to $SRV.PING; NULL: none */
-	json_t *answer; /* its status; NULL: */
-	char *error;	/* why there is none */
-	char *logged;	/* its last error in the journal, if it does not run; or NULL */
+	json_t *answer; /* the daemon's status; NULL: see `error` */
+	char *error;	/* why there is no answer */
+	char *logged;	/* last journal error of a daemon that is not running, or NULL */
 	int64_t took_ms;
 };
 
-/* The routing table of one machine's gateway, asked now. */
+/* The result of querying the routing table of one machine's gateway. */
 struct observed_routes {
 	char *machine;
-	struct route_list *list; /* NULL: it did not answer */
+	struct route_list *list; /* NULL: routed did not answer */
 };
 
 struct status {
 	struct ployzctl *ctl;
 	const struct snapshot *snapshot;
-	bool doctor;		       /* only the problems are wanted */
-	uint64_t wait_usec;	       /* for each answer */
+	bool doctor;		       /* print only the problems */
+	uint64_t wait_usec;	       /* timeout of each request */
 	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
-	struct problem_list local;     /* of status_check_local */
-	const struct records *records; /* deploys; NULL: */
+	struct problem_list local;     /* problems found by status_check_local */
+	const struct records *records; /* deploy records; NULL: see `records_error` */
 	char *records_error;
-	struct lease_list *leases; /* NULL: */
+	struct lease_list *leases; /* NULL if the request failed */
 	char *leases_error;
-	struct store_usage *usage; /* NULL: */
+	struct store_usage *usage; /* NULL if the request failed */
 	char *usage_error;
-	bool lacks_key; /* leases, usage and routes are refused: the requests are not signed */
+	bool lacks_key; /* the requests for leases, usage and routes were refused as unsigned */
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;
 	size_t n_routes;
 
-	unsigned pending; /* answers that are awaited */
+	unsigned pending; /* number of outstanding answers */
 	uint64_t begun_usec;
 	struct records_read *read;
 	struct bus_subscription *pings;
@@ -53,30 +53,32 @@ struct status {
 
 /* --- status-problems.c (pure) */
 
-/* Everything that is wrong; owned by the caller. */
+/* Returns all problems. The caller owns the list. */
 struct problem_list *status_problems(const struct status *status);
-/* Slots of a service whose instance is ready by its machine's last facts. */
+/* Counts the slots of a service whose instance is ready according to the facts. */
 size_t status_ready(const struct snapshot *snapshot, const struct head_service *service);
-/* The problems that a daemon reports; owned by the caller. NULL: its answer has no valid list. */
+/* Returns the problems that a daemon reports, or NULL if its answer has no valid list. The caller
+ * owns the list. */
 struct problem_list *status_reported(const struct observed *observed);
-/* Where the store runs and what that means now; NULL: the local meshd does not answer. Owned by the
- * caller. */
+/* Describes where the store runs and whether it is available, or returns NULL if the local meshd
+ * does not answer. The caller owns the result. */
 char *status_store_summary(const struct status *status);
 
 /* --- status-show.c */
 
 void status_print(const struct status *status, const struct problem_list *problems);
-/* The same as one line of JSON. */
+/* Prints the report as one line of JSON. */
 void status_print_json(const struct status *status, const struct problem_list *problems);
 
-/* The output of `doctor`. */
+/* Prints only the problems, for `doctor`. */
 void status_print_problems(const struct status *status, const struct problem_list *problems);
 
-/* --- status-local.c; neither finds anything unless the context is that of the installed system */
+/* --- status-local.c: both functions act only if the context is that of the installed system */
 
-/* Adds the problems of this machine's keys, directories, programs and limits. */
+/* Checks this machine's keys, directories, programs and limits, and adds any problems to `list`. */
 void status_check_local(const struct ployzctl *ctl, struct problem_list *list);
-/* The error that a local daemon has logged in the last seconds, or NULL; owned by the caller. */
+/* Returns the error that a local daemon logged in the last few seconds, or NULL. The caller owns
+ * it. */
 char *status_last_error(const struct ployzctl *ctl, const char *daemon);
 
 #endif

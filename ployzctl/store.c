@@ -1,11 +1,10 @@
-/* `ployzctl store usage|compact|accept`: the bytes of the store, and an operator's decisions about
- * its entries. */
+/* `ployzctl store usage`, `compact` and `accept`: inspect and maintain the store. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"
 
 #define COMPACT_KEEP "16"
-/* Lowering and restoring a limit updates each stream on each replica and every local mirror. */
+/* Compaction lowers and restores a limit of each stream, on every replica and local mirror. */
 #define STORE_CHANGE_USEC (60 * 1000000ull)
 
 struct store_options {
@@ -118,8 +117,9 @@ int verb_store_usage(struct ployzctl *ctl, int argc, char **argv)
 
 static const struct config_row compact_rows[] = {
 	{ "keep", CONFIG_INT, offsetof(struct store_options, keep), COMPACT_KEEP, "N",
-	  "number of entries that stay for each subject", 1, 256 },
-	{ "yes", CONFIG_BOOL, offsetof(struct store_options, yes), NULL, NULL, "do not ask", 0, 0 },
+	  "number of entries to keep for each subject", 1, 256 },
+	{ "yes", CONFIG_BOOL, offsetof(struct store_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	CONFIG_END,
 };
 
@@ -147,10 +147,10 @@ static void on_compacted(const struct failure *failure, void *answer, void *user
 
 static int compact(struct store_task *task)
 {
-	_cleanup_free_ char *question =
-		xasprintf("Drop all but the last %" PRId64 " entries of each subject? Older "
-			  "revisions can then neither be shown nor be rolled back to.",
-			  task->options.keep);
+	_cleanup_free_ char *question = xasprintf("Drop all but the last %" PRId64
+						  " entries of each subject? You will no longer be "
+						  "able to show or roll back to older revisions.",
+						  task->options.keep);
 	const struct store_compact_request request = { .keep = task->options.keep };
 	int code = EXIT_DONE;
 
@@ -181,10 +181,11 @@ int verb_store_compact(struct ployzctl *ctl, int argc, char **argv)
 
 static const struct config_row accept_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct store_options, force), NULL, NULL,
-	  "accept it even if meshd sees no error in it", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct store_options, yes), NULL, NULL, "do not ask", 0, 0 },
+	  "accept the store even if meshd has detected no loss", 0, 0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct store_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct store_options, why), NULL, "TEXT",
-	  "reason, for the log of meshd", 0, 0 },
+	  "reason, recorded in the log of meshd", 0, 0 },
 	CONFIG_END,
 };
 

@@ -1,14 +1,14 @@
-/* Tables of text: each column is as wide as its widest cell, as far as the terminal permits. */
+/* Formats text tables and fits their columns to the terminal. */
 #include <unistd.h>
 
 #include "ployzctl/ployzctl.h"
 
 #define GAP 2
-#define TEXT_MIN 22 /* optional columns are omitted before a sentence gets narrower than this */
+#define TEXT_MIN 22 /* omit optional columns rather than wrap text narrower than this */
 
 struct column {
 	size_t width; /* 0: omitted */
-	size_t least; /* width at which no word is shortened */
+	size_t least; /* minimum width at which no word has to be shortened */
 };
 
 void table_init(struct table *table, const char *const *heading)
@@ -74,7 +74,8 @@ static void omit(const struct table *table, struct column *columns, size_t width
 				columns[i].width = 0;
 }
 
-/* Takes from the widest column until all fit. `shorten`: even if its words no longer fit. */
+/* Narrows the widest column until the table fits. With `shorten`, a column may become narrower than
+ * its words. */
 static void narrow(struct column *columns, size_t count, size_t width, bool shorten)
 {
 	while (total(columns, count, false) > width) {
@@ -92,7 +93,8 @@ static void narrow(struct column *columns, size_t count, size_t width, bool shor
 
 /* --- the text */
 
-/* Adds one line of a row, and advances each of `rest` past the text shown. True: text is left. */
+/* Appends one output line of a row, and advances each pointer in `rest` past the text shown.
+ * Returns whether text remains. */
 static bool add_line(struct strbuf *text, const struct column *columns, size_t count,
 		     const char **rest)
 {
@@ -160,6 +162,6 @@ char *age_of(const char *since, uint64_t now_usec)
 
 	if (!since || time_parse(since, &at) < 0)
 		return NULL;
-	/* A clock that runs behind gives 0, never a huge number. */
+	/* A timestamp in the future gives an age of 0 instead of wrapping around. */
 	return duration_human(at > now_usec ? 0 : now_usec - at);
 }

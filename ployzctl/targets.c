@@ -1,4 +1,4 @@
-/* Targets of `ployzctl logs`: `web`, `shop/web`, or a whole namespace, `shop`. */
+/* Resolves the arguments of `ployzctl logs`, such as `web`, `shop/web` or `shop`, to services. */
 #include "ployzctl/pure.h"
 
 void targets_add(struct targets *targets, const char *ns, const char *service)
@@ -38,7 +38,7 @@ static int not_found(const struct targets *known, const char *name, struct failu
 	}
 	nearest = names ? str_nearest(name, (const char *const *)names) : NULL;
 	if (nearest)
-		hint = xasprintf("the nearest is '%s', see `ployzctl ps`", nearest);
+		hint = xasprintf("did you mean '%s'? See `ployzctl ps`", nearest);
 	return failure_set(failure, FAILURE_NOT_FOUND, hint ? hint : "run `ployzctl ps`",
 			   "cannot show the output of '%s': no such service or namespace", name);
 }
@@ -56,7 +56,7 @@ static int several(const struct targets *matches, const char *name, struct failu
 			   list.text);
 }
 
-/* `service`, or `namespace/service`. */
+/* `name` is either SERVICE or NAMESPACE/SERVICE. */
 static bool matches(const struct target *target, const char *name)
 {
 	const char *slash = strchr(name, '/');

@@ -1,4 +1,4 @@
-/* A plan as a tree of text (pure). */
+/* Formats a plan as a tree (pure). */
 #include "ployzctl/ployzctl.h"
 
 static const char *const signs[] = {
@@ -35,7 +35,8 @@ static void slots(const struct plan *plan, struct strbuf *to)
 		const struct plan_slot *slot = &plan->slots[i];
 		bool removed = slot->action == SLOT_REMOVE;
 
-		/* Removals are last in the plan; their service may have been named before. */
+		/* Removals come last in the plan, so their service heading may have to be
+		 * repeated. */
 		if (!streq(service, slot->service) || removed != removing)
 			strbuf_printf(to, "  %s\n", slot->service);
 		service = slot->service;

@@ -1,4 +1,4 @@
-/* The table of verbs, from which dispatch and --help are made. */
+/* The verb table, which drives both dispatch and --help. */
 #include "ployzctl/ployzctl.h"
 
 #define USAGE_COLUMN 30
@@ -13,13 +13,13 @@ const struct config_row global_rows[] = {
 	{ "context", CONFIG_STRING, offsetof(struct global_options, context), NULL, "NAME|FILE",
 	  "a context file, or its name in ~/.config/ployz", 0, 0 },
 	{ "dir", CONFIG_STRING, offsetof(struct global_options, dir), NULL, "DIR",
-	  "the cluster of `ployzctl dev --dir DIR`", 0, 0 },
+	  "use the cluster started by `ployzctl dev --dir DIR`", 0, 0 },
 	{ "machine", CONFIG_STRING, offsetof(struct global_options, machine), NULL, "MACHINE",
 	  "send requests to the daemons of this machine: a name or an id", 0, 0 },
 	{ "version", CONFIG_BOOL, offsetof(struct global_options, version), NULL, NULL,
 	  "print the version", 0, 0 },
 	{ "help", CONFIG_BOOL, offsetof(struct global_options, help), NULL, NULL,
-	  "print help (-h); after a verb, that of the verb", 0, 0 },
+	  "print this help, or the help of the given verb (-h)", 0, 0 },
 	CONFIG_END,
 };
 
@@ -30,8 +30,9 @@ const struct verb verbs[] = {
 	  verb_dev_boot, VERB_HIDDEN | VERB_RAW },
 	{ "dev mesh", "new|old DIR...", "Wait until the machines of a lab reach each other",
 	  verb_dev_mesh, VERB_HIDDEN },
-	{ "dev cut", "MACHINE [MACHINE]", "Cut a machine's links, or the one between two",
-	  verb_dev_fault, VERB_LOCAL },
+	{ "dev cut", "MACHINE [MACHINE]",
+	  "Cut all links of a machine, or the link between two machines", verb_dev_fault,
+	  VERB_LOCAL },
 	{ "dev loss", "MACHINE [MACHINE] PERCENT", "Drop a percentage of packets", verb_dev_fault,
 	  VERB_LOCAL },
 	{ "dev delay", "MACHINE [MACHINE] DURATION", "Delay packets on links", verb_dev_fault,
@@ -48,7 +49,7 @@ const struct verb verbs[] = {
 	{ "uninit", "[--keep-containers] [--keep-state] [--dry-run] [--yes]",
 	  "Remove the cluster from this machine", verb_uninit, VERB_LOCAL },
 	{ "plan", "-f FILE",
-	  "Show what a deploy would do, and why; ends with 1 if there are changes", verb_plan, 0 },
+	  "Show what a deploy would do, and why; exit with 1 if there are changes", verb_plan, 0 },
 	{ "deploy", "-f FILE [--yes] [--plan-seq N] [--why TEXT] [-v]",
 	  "Deploy a namespace and show its progress", verb_deploy, VERB_WRITES },
 	{ "deploy attach", "ID [-v]", "Follow a deploy to its end, and resolve an unknown outcome",
@@ -56,11 +57,11 @@ const struct verb verbs[] = {
 	{ "deploy cancel", "ID [-v]", "Stop a deploy that has not committed", verb_deploy_cancel,
 	  0 },
 	{ "deploy sweep", "[NS] [-v]", "Finish pending clean-ups", verb_deploy_sweep, VERB_WRITES },
-	{ "deploy ls", "[NS]", "List deploys, the latest last", verb_deploy_ls, 0 },
+	{ "deploy ls", "[NS]", "List deploys, oldest first", verb_deploy_ls, 0 },
 	{ "deploy show", "ID", "Show a deploy's phases and outcome", verb_deploy_show, 0 },
 	{ "rollback", "NS [--to N] [--yes] [--why TEXT] [-v]",
 	  "Deploy an earlier revision again, with the images it ran", verb_rollback, VERB_WRITES },
-	{ "diff", "NS A [B]", "Compare two revisions; ends with 1 if they differ", verb_diff, 0 },
+	{ "diff", "NS A [B]", "Compare two revisions; exit with 1 if they differ", verb_diff, 0 },
 	{ "ns ls", "", "List namespaces", verb_ns_ls, 0 },
 	{ "ns show", "NS", "Show a namespace: services, slots, routes, volumes", verb_ns_show, 0 },
 	{ "ns history", "NS", "List the revisions of a namespace", verb_ns_history, 0 },
@@ -92,14 +93,14 @@ const struct verb verbs[] = {
 	  VERB_WRITES },
 	{ "image push", "IMAGE [--to MACHINE]...",
 	  "Copy an image to machines that lack it, without a registry", verb_image_push, 0 },
-	{ "store usage", "", "Show the bytes of each stream and namespace", verb_store_usage, 0 },
+	{ "store usage", "", "Show the size of each stream and namespace", verb_store_usage, 0 },
 	{ "store compact", "[--keep N] [--yes]", "Drop old entries", verb_store_compact, 0 },
 	{ "store accept", "[--force] [--yes] [--why TEXT]", "Accept a store that has lost entries",
 	  verb_store_accept, 0 },
 	{ "quorum show", "", "Show the stores, their replicas, and the candidates",
 	  verb_quorum_show, 0 },
 	{ "quorum plan", "N [--with MACHINE]... [--force]",
-	  "Show what `quorum set` would do; ends with 1 if there are changes", verb_quorum_plan,
+	  "Show what `quorum set` would do; exit with 1 if there are changes", verb_quorum_plan,
 	  0 },
 	{ "quorum set", "N [--with MACHINE]... [--force]", "Run the store on 1, 3 or 5 machines",
 	  verb_quorum_set, 0 },
@@ -170,8 +171,10 @@ static void print_verb(const struct verb *verb, FILE *to)
 
 void verbs_help(FILE *to)
 {
-	fprintf(to, "ployzctl: command line of a Ployz cluster\n\nUsage: ployzctl [OPTION]... VERB "
-		    "[ARGUMENT]...\n\n");
+	fprintf(to, "ployzctl: command-line client of a Ployz cluster\n"
+		    "\n"
+		    "Usage: ployzctl [OPTION]... VERB [ARGUMENT]...\n"
+		    "\n");
 	for (size_t i = 0; i < n_verbs; i++)
 		if (!(verbs[i].flags & VERB_HIDDEN))
 			print_verb(&verbs[i], to);
@@ -211,7 +214,7 @@ static const char *nearest_verb(const char *word)
 	return str_nearest(word, names);
 }
 
-/* `ns ls` is of the family `ns`. */
+/* A family is the set of verbs with the same first word; `ns ls` belongs to the family `ns`. */
 static bool is_of_family(const struct verb *verb, const char *family)
 {
 	size_t n = strlen(family);
@@ -232,7 +235,8 @@ const struct verb *verbs_nearest(const char *family, const char *word)
 	return nearest ? verb_find(nearest - skipped) : NULL;
 }
 
-/* Lists the verbs of a family after `before` and its usage; false: the family does not exist. */
+/* Prints `before`, the family's usage line and its verbs. Returns false if the family does not
+ * exist. */
 static bool family_help(const char *family, const char *before)
 {
 	bool found = false;
@@ -276,12 +280,12 @@ static int unknown_verb(int argc, char **argv)
 	if (family.size)
 		hint = xasprintf("use one of: %s", family.text);
 	else if (nearest)
-		hint = xasprintf("the nearest verb is '%s', see `ployzctl help`", nearest);
+		hint = xasprintf("did you mean '%s'? See `ployzctl help`", nearest);
 	return session_refuse(FAILURE_INVALID, hint ? hint : "run `ployzctl help`",
 			      "cannot run '%s': not a verb", family.size ? typed : argv[0]);
 }
 
-/* A command line without a verb. */
+/* Handles a command line that has no verb. */
 static int run_options(struct ployzctl *ctl, char *const *options)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -293,8 +297,8 @@ static int run_options(struct ployzctl *ctl, char *const *options)
 	if (arguments_parse(&ctl->options, NULL, NULL, NULL, (int)strv_count(line), line, &words,
 			    &failure) < 0) {
 		if (!failure.hint)
-			failure.hint =
-				xstrdup("a verb's own options follow it, see `ployzctl help`");
+			failure.hint = xstrdup(
+				"put a verb's own options after the verb; see `ployzctl help`");
 		return session_report(&failure);
 	}
 	if (ctl->options.version)
@@ -304,7 +308,7 @@ static int run_options(struct ployzctl *ctl, char *const *options)
 	return ctl->options.version || ctl->options.help ? EXIT_DONE : EXIT_USAGE;
 }
 
-/* `ns --help` or `ns help`. */
+/* Recognises forms such as `ns --help` and `ns help`. */
 static bool wants_family_help(char *const *line)
 {
 	if (strv_contains(line, "--help") || strv_contains(line, "-h"))

@@ -81,22 +81,22 @@ deploy -h | 0 | ^  deploy attach ID
 help nosuch | 2 | 'nosuch': not a verb
 ns nosuch -h | 2 | 'ns nosuch': not a verb; use one of: ns ls
 ps --version | 0 | ^ployzctl [0-9]
-deploy -f a -f b | 2 | --file: it is given twice, as 'a' and 'b'; give it once
+deploy -f a -f b | 2 | --file: it is given twice, as 'a' and 'b'; specify it only once
 plan -fa --file b | 2 | --file: it is given twice
 ns rm shop --yes --yes=no | 2 | --yes: it is given twice
 -o wide ps -o json | 2 | --output: it is given twice
 ns policy shop cpus=1 cpus=2 | 2 | cannot set cpus: it is given twice
 machine label box a=1 a=2 | 2 | cannot set a: it is given twice
 ps -o yaml | 2 | use `-o wide` or `-o json`
-ps -o wide --json | 2 | give one of them
+ps -o wide --json | 2 | specify only one of them
 ps -o | 2 | needs a value
-ps --jsn | 2 | the nearest option is --json
--f a deploy | 2 | a verb's own options follow it
-deploy a.yaml | 2 | write `ployzctl deploy -f a.yaml`
-plan a.yaml | 2 | write `ployzctl plan -f a.yaml`
-deploy atach x | 2 | write `ployzctl deploy attach ID
-ns show | 2 | an argument is missing; write `ployzctl ns show NS`
-ns show a b | 2 | too many arguments; write `ployzctl ns show NS`
+ps --jsn | 2 | did you mean --json
+-f a deploy | 2 | put a verb's own options after the verb
+deploy a.yaml | 2 | use `ployzctl deploy -f a.yaml`
+plan a.yaml | 2 | use `ployzctl plan -f a.yaml`
+deploy atach x | 2 | use `ployzctl deploy attach ID
+ns show | 2 | an argument is missing; use `ployzctl ns show NS`
+ns show a b | 2 | too many arguments; use `ployzctl ns show NS`
 ps --machine a.b | 2 | not a valid name
 lease show a.b | 2 | not a valid name
 END
@@ -158,7 +158,7 @@ while read -r verb; do
 	case $verb in
 	dev) ends 2 'not a known option' --machine nosuch dev --help ;;
 	dev\ * | init | uninit | join | help | version | 'backup key' | 'backup show')
-		ends 2 'on machine nosuch: the verb acts on this host' --machine nosuch $verb too many words for it ;;
+		ends 2 'on machine nosuch: the verb acts only on this host' --machine nosuch $verb too many words for it ;;
 	*)
 		usage=$(ployzctl $verb -h | sed -n "1s/^Usage: ployzctl $verb//p")
 		set --

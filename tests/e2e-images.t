@@ -68,7 +68,7 @@ run ctl_at m2 image push app:1 --to m1
 like "$out" '^machine m1: already has the image$' 'a machine that has it gets nothing'
 run ctl_at m1 image push nosuch:1
 exits 1 'an image that no machine has'
-like "$err" 'cannot push image nosuch:1: no machine has it; build or load it on one of them' '  is refused'
+like "$err" 'cannot push image nosuch:1: no machine has it; build or load the image on one machine first' '  is refused'
 run ctl_at m1 image push app:1 --to m9
 like "$err" 'cannot push image app:1 to machine m9: no machine has this name or id' 'so is a machine that does not exist'
 

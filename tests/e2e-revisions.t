@@ -54,7 +54,7 @@ exits 0 'the current one equals itself'
 engine_api POST "/images/$image:v2/tag?repo=$image&tag=v1" >/dev/null
 run ctl rollback shop
 exits 0 'back to the revision before'
-like "$err" 'namespace shop: back to revision 1' 'says to which'
+like "$err" 'namespace shop: rolling back to revision 1' 'says to which'
 like "$err" '~ 0 replace on' 'shows the plan'
 is "$(get shop.test /env/COLOUR)" blue 'its environment is in effect'
 is "$(get shop.test /file/etc/version)" v1 'and its image, not what the name means now'

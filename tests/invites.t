@@ -57,7 +57,7 @@ has_mesh() {
 ok 'with one it prints a token' within 20 has_mesh || diag "$(cat "$work/meshd.log" "$work/store.log")"
 ctl machine invite
 is "$(printf '%s\n' "$out" | wc -l)" 1 'which is the only line'
-like "$err" 'admits one machine, within 10m' 'and for how long'
+like "$err" 'admits one machine and expires in 10m' 'and for how long'
 key=$(wg pubkey <"$credentials/wireguard.key")
 run guest read "$out"
 ok 'the token has the key of this machine' sh -c "printf '%s' '$out' | grep -Fqx 'key $key'"

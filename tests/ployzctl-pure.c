@@ -15,8 +15,8 @@ static const struct {
 	{ "blog", "blog/*" },
 	{ "api", "cannot choose service 'api': several namespaces have it: shop, blog; run "
 		 "`ployzctl logs shop/api`" },
-	{ "wbe", "cannot show the output of 'wbe': no such service or namespace; the nearest is "
-		 "'web', see `ployzctl ps`" },
+	{ "wbe", "cannot show the output of 'wbe': no such service or namespace; did you mean "
+		 "'web'? See `ployzctl ps`" },
 	{ "shop/nothing-near", "cannot show the output of 'shop/nothing-near': no such service or "
 			       "namespace; run `ployzctl ps`" },
 	{ "both", "shop/both" }, /* a service's name wins over a namespace's */

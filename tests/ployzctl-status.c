@@ -351,7 +351,7 @@ static const struct {
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
 	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
 	  "store, " NEXT_RESTART(
-		  "store") " / other machines cannot be asked without the "
+		  "store") " / other machines cannot be queried without the "
 			   "store; `ployzctl machine rtt m1` shows which of them are reachable" },
 	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
 	  "machine m1 reaches no other machine: it was removed from the cluster; run the command "
@@ -363,7 +363,8 @@ static const struct {
 	  "instance i1 of shop/web lost: machine m1 was removed; run `ployzctl rollback shop --to "
 	  "3` to replace it" },
 	{ "a machine that the cluster does not have", machine_mistaken, IDLE, FINE,
-	  "machine m1 is not a member of the cluster; give --machine one of those listed above" },
+	  "machine m1 is not a member of the cluster; pass one of the machines listed above to "
+	  "--machine" },
 	{ "the problems of a daemon", nothing, IDLE,
 	  "{\"problems\":[{\"what\":\"one\",\"next\":\"do it\"},{\"what\":\"two\"}]}",
 	  "routed of machine m1: one; do it / routed of machine m1: two; " NEXT_LOG("routed") },

@@ -316,7 +316,7 @@ static void test_stubborn(void)
 	    NULL);
 	supervise_start(run.supervise);
 	ok(sd_event_loop(run.loop) == 0 && run.stopped, "a child that ignores TERM ends too");
-	is(run.output, "*stubborn: does not end; killing it\n", "and that is printed");
+	is(run.output, "*stubborn: did not exit in time; killing it\n", "and that is printed");
 	run_free(&run);
 }
 

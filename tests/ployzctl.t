@@ -86,9 +86,9 @@ run ployzctl ns
 exits 2 'a family is no verb'
 run ployzctl depoly -f nowhere.yaml
 exits 2 'a verb with two letters exchanged'
-like "$err" "the nearest verb is 'deploy'" 'is recognised'
+like "$err" "did you mean 'deploy'" 'is recognised'
 run ployzctl rm shop
-unlike "$err" 'nearest' 'a word without a similar verb has none'
+unlike "$err" 'did you mean' 'a word without a similar verb has none'
 unlike "$(ployzctl logs --help; ployzctl deploy --help; ployzctl events --help)" 'default -1' 'no default that stands for none'
 run ployzctl plan -f "$work/nowhere.yaml"
 exits 2 'a manifest that does not exist'
@@ -166,7 +166,7 @@ answer placerd.plan "{\"ok\":{\"namespace\":\"shop\",\"sequence\":$last,\"revisi
 run ctl rollback shop
 exits 4 'a rollback while the lease is held'
 is "$(printf '%s\n' "$err" | tail -n 1)" 'ployzctl: held by eve; wait' 'says who holds it'
-like "$err" '^namespace shop: back to revision 1, deployed by d1$' 'it goes to the revision before'
+like "$err" '^namespace shop: rolling back to revision 1, deployed by d1$' 'it goes to the revision before'
 like "$err" '~ 0 replace on box: image' 'it shows the plan'
 like "$(cat "$requests/placerd.plan")" '"image":"shop:1"' 'made of the stored manifest'
 like "$(cat "$requests/placerd.plan")" '"digests":\{"web":"sha256:111111111111aaaa"\}' 'with the images that it ran'

@@ -1,5 +1,5 @@
-/* `ployzctl dev boot`: the first process of a machine of a lab, in namespaces that its parent has
- * made. It gives the machine its own mounts, runs one program, and ends with it. */
+/* `ployzctl dev boot`: the init process of a lab machine, which sets up mounts and runs one
+ * program. */
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
@@ -30,8 +30,8 @@ static const struct {
 	{ "cgroup2", GROUPS, NULL, true },
 };
 
-/* Makes all mounts private. In a chroot the root mount is out of reach: setns() moves the process
- * to it, and chroot() restores the previous root. */
+/* Makes all mounts private. The root mount is not accessible inside a chroot, so setns() first
+ * moves the process to the real root, and chroot() returns it afterwards. */
 static int separate_mounts(void)
 {
 	int root = open("/", O_PATH | O_CLOEXEC), here = open(".", O_PATH | O_CLOEXEC);
@@ -47,8 +47,9 @@ static int separate_mounts(void)
 	return r;
 }
 
-/* The addresses of resolvers. With systemd-resolved, /etc/resolv.conf is a link to a file in /run
- * that names a resolver on loopback: the machine gets the upstream resolvers at the same path. */
+/* The machine's resolv.conf. With systemd-resolved, /etc/resolv.conf links to a file in /run that
+ * names a resolver on the host's loopback. The machine gets a file with the upstream resolvers at
+ * the same path. */
 struct resolvers {
 	char *path; /* NULL: the file is not in /run */
 	char *text;
@@ -86,7 +87,8 @@ static int write_resolvers(const struct resolvers *resolvers)
 					 0644);
 }
 
-/* A group that has processes cannot pass the memory controller on to the groups of containers. */
+/* Moves this process to a child cgroup, because a cgroup that contains processes cannot delegate
+ * the memory controller to the containers' cgroups. */
 static int leave_root_group(void)
 {
 	int fd, r;
@@ -121,7 +123,7 @@ static int make_machine(const char *name, const char *run)
 		r = leave_root_group();
 	if (r >= 0)
 		r = write_resolvers(&resolvers);
-	/* Process ids and sockets of its last run. */
+	/* Remove the pid files and sockets of the previous boot. */
 	if (r >= 0)
 		dev_remove_tree(run);
 	return r;
@@ -175,7 +177,7 @@ int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
 	if (r < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot boot machine %s: %s", argv[1],
 				      strerror(-r));
-	unsetenv("DOCKER_HOST"); /* it names the host's engine */
+	unsetenv("DOCKER_HOST"); /* the variable refers to the host's engine */
 	program = run_program(argv + 3, &before);
 	if (program < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot run %s: %s", argv[3],

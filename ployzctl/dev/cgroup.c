@@ -1,5 +1,4 @@
-/* The control group of a machine, which contains and can freeze all its processes, including
- * containers. The hierarchy is opened with fsmount(), so it need not be mounted. */
+/* Manages the cgroup that contains all processes of a lab machine, including its containers. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -10,7 +9,7 @@
 
 #include "ployzctl/dev/lab.h"
 
-#define EMPTY_MS 2000 /* killed processes leave their group within this time */
+#define EMPTY_MS 2000 /* how long to wait for killed processes to leave the cgroup */
 
 int cgroup_hierarchy(void)
 {
@@ -55,7 +54,7 @@ int cgroup_freeze(int group, bool frozen)
 	return put(group, "cgroup.freeze", frozen ? "1" : "0");
 }
 
-/* Waits until no process is left: cgroup.events changes then. */
+/* Waits until cgroup.events reports that the cgroup is empty. */
 static void await_empty(int group)
 {
 	struct pollfd events = { .fd = openat(group, "cgroup.events", O_RDONLY | O_CLOEXEC),
@@ -69,7 +68,7 @@ static void await_empty(int group)
 		close(events.fd);
 }
 
-/* Removes the groups below this one, which containers had. */
+/* Recursively removes the child cgroups, such as those of containers. */
 static void remove_below(int group)
 {
 	DIR *directory = fdopendir(dup(group));

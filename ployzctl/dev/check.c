@@ -12,7 +12,7 @@
 #include "ployzctl/dev/lab.h"
 #include "ployzctl/ployzctl.h"
 
-/* A Unix socket's path ends at 107 bytes, and HAProxy adds to the name while it binds. */
+/* A Unix socket path is limited to 107 bytes, and HAProxy appends a suffix while it binds. */
 #define RUN_MAX 70
 #define DEFAULT_RUN "/run/ployz-dev"
 #define LEAF_PORT 7422
@@ -40,13 +40,13 @@ static int take_lock(struct dev *dev, struct failure *failure)
 	dev->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (dev->lock < 0)
 		return failure_set(failure, FAILURE_FAILED,
-				   "give a directory of your own with --dir", "cannot open %s: %s",
-				   path, strerror(errno));
+				   "choose a directory that you own with --dir",
+				   "cannot open %s: %s", path, strerror(errno));
 	if (flock(dev->lock, LOCK_EX | LOCK_NB) < 0) {
-		strv_free(steal(dev->made)); /* the other one uses it */
+		strv_free(steal(dev->made)); /* the other `dev` uses these directories */
 		file_read(path, 64, &holder, NULL);
 		return failure_set(
-			failure, FAILURE_FAILED, "stop it, or give another directory with --dir",
+			failure, FAILURE_FAILED, "stop it, or choose another directory with --dir",
 			"cannot use directory %s: another `ployzctl dev`%s%.*s runs there",
 			dev->dir, holder && *holder ? ", pid " : "",
 			(int)strcspn(holder ? holder : "", "\n"), holder ? holder : "");
@@ -58,7 +58,8 @@ static int take_lock(struct dev *dev, struct failure *failure)
 	return 0;
 }
 
-/* Whether the directory is this user's and no link: everybody may write where it is. */
+/* Whether the path is a directory owned by this user and not a symbolic link. Its parent may be
+ * world-writable. */
 static bool is_own(const char *directory)
 {
 	struct stat st;
@@ -79,7 +80,8 @@ static int make_secrets(struct dev *dev, struct failure *failure)
 			   r < 0 ? strerror(-r) : "another user owns it");
 }
 
-/* <dir>/run is the common path; it is a link if the path would be too long for sockets. */
+/* Clients always use <dir>/run. If that path is too long for sockets, it is a link to a shorter
+ * one. */
 static int make_run(struct dev *dev, struct failure *failure)
 {
 	_cleanup_free_ char *run = xasprintf("%s/run", dev->dir),
@@ -94,23 +96,23 @@ static int make_run(struct dev *dev, struct failure *failure)
 	else
 		dev->run =
 			xasprintf("%s-%.8s", geteuid() == 0 ? DEFAULT_RUN : "/tmp/ployz-dev", hash);
-	if (streq(dev->run, run)) /* a link that a killed dev has left */
+	if (streq(dev->run, run)) /* remove a link left by a killed `dev` */
 		unlink(run);
 	r = directory_make(dev->run, 0755);
 	if (r < 0)
-		return failure_set(failure, FAILURE_FAILED, "give another directory with --dir",
-				   "cannot make %s: %s", dev->run, strerror(-r));
+		return failure_set(failure, FAILURE_FAILED, "choose another directory with --dir",
+				   "cannot create %s: %s", dev->run, strerror(-r));
 	if (streq(dev->run, run))
 		return 0;
 	if (!is_own(dev->run))
 		return failure_set(failure, FAILURE_FAILED,
-				   "give a directory with a shorter path with --dir",
+				   "choose a directory with a shorter path with --dir",
 				   "cannot use %s: another user owns it", dev->run);
 	if (unlink(run) < 0 && errno != ENOENT)
 		return failure_set(failure, FAILURE_FAILED, "remove it",
-				   "cannot replace %s by a link: %s", run, strerror(errno));
+				   "cannot replace %s with a link: %s", run, strerror(errno));
 	if (symlink(dev->run, run) < 0)
-		return failure_set(failure, FAILURE_FAILED, NULL, "cannot make %s: %s", run,
+		return failure_set(failure, FAILURE_FAILED, NULL, "cannot create %s: %s", run,
 				   strerror(errno));
 	return 0;
 }
@@ -126,7 +128,7 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 	for (size_t n = strlen(dev->dir); n > 1 && dev->dir[n - 1] == '/'; n--)
 		dev->dir[n - 1] = '\0';
 	if (strpbrk(dev->dir, "#\n"))
-		return failure_set(failure, FAILURE_INVALID, "give another with --dir",
+		return failure_set(failure, FAILURE_INVALID, "choose another directory with --dir",
 				   "cannot use directory %s: its name has a '#' or a line break",
 				   dev->dir);
 	r = dev->config.machines ? lab_check(dev, failure) : 0;
@@ -138,8 +140,8 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 		r = dev_make_directory(dev, path);
 		if (r < 0)
 			return failure_set(failure, FAILURE_FAILED,
-					   "give a directory of your own with --dir",
-					   "cannot make %s: %s", path, strerror(-r));
+					   "choose a directory that you own with --dir",
+					   "cannot create %s: %s", path, strerror(-r));
 	}
 	r = take_lock(dev, failure);
 	if (r >= 0)
@@ -201,8 +203,8 @@ static int resolve(const char *address, int type, struct addrinfo **ret)
 		       : -EINVAL;
 }
 
-/* Binds for a moment, so that a port in use is found before anything is started. The port that was
- * bound, or a negative errno. */
+/* Binds the address briefly, to detect a port in use before anything is started. Returns the bound
+ * port, or a negative errno. */
 static int try_bind(const char *address, int type)
 {
 	struct addrinfo *where = NULL;
@@ -229,8 +231,9 @@ static int try_bind(const char *address, int type)
 	return r;
 }
 
-/* Two `dev`s that start at once find the same port free. The first holds an abstract socket, which
- * closes when it exits and, like ports and links, belongs to the network namespace. */
+/* Two `dev` processes that start simultaneously would find the same port free, so each reserves the
+ * name with an abstract socket. The socket is closed on exit and, like ports and interfaces, is
+ * scoped to the network namespace. */
 bool dev_reserve(struct dev *dev, const char *kind, const char *name)
 {
 	_cleanup_free_ char *hash = hash_hex(name, strlen(name));
@@ -251,8 +254,8 @@ static int check_port(struct dev *dev, const char *address, int type, const char
 		      const char *option, struct failure *failure)
 {
 	_cleanup_free_ char *hint = xasprintf(
-		"stop the program that listens there, or give another address with %s", option);
-	_cleanup_free_ char *option_hint = xasprintf("give %s", option);
+		"stop the program that listens there, or choose another address with %s", option);
+	_cleanup_free_ char *option_hint = xasprintf("use %s", option);
 	int r = try_bind(address, type);
 
 	if (r >= 0 && !dev_reserve(dev, type == SOCK_DGRAM ? "udp" : "tcp", address))
@@ -276,7 +279,8 @@ static int check_loopback(struct dev *dev, int64_t port, const char *user, const
 	return check_port(dev, address, SOCK_STREAM, user, option, failure);
 }
 
-/* A port of the store: only meshd uses it, so any free one does when none was given. */
+/* Chooses a port for the store. Only meshd needs to know it, so any free port is acceptable if none
+ * was given. */
 static int choose_port(struct dev *dev, int64_t *port, int usual, const char *option,
 		       struct failure *failure)
 {
@@ -320,7 +324,7 @@ int dev_check_ports(struct dev *dev, struct failure *failure)
 	return r;
 }
 
-/* dev starts the engine; its socket is in dev's directory. */
+/* Selects an engine that `dev` starts itself, with its socket in the run directory. */
 static void use_own_engine(struct dev *dev)
 {
 	free(dev->engine);
@@ -329,7 +333,8 @@ static void use_own_engine(struct dev *dev)
 	dev_cleanup_note(dev);
 }
 
-/* Both change the network and the mounts of the machine that they run on. */
+/* Podman and the fake engine modify the network and mounts of their host, so they run only in a lab
+ * machine. */
 static int find_lab_engine(struct dev *dev, const char *name, struct failure *failure)
 {
 	bool podman = streq(name, DEV_PODMAN);
@@ -337,7 +342,8 @@ static int find_lab_engine(struct dev *dev, const char *name, struct failure *fa
 	if (!dev->config.inside)
 		return failure_set(
 			failure, FAILURE_INVALID, "add --machines 1",
-			"cannot start container engine %s: it needs a machine of its own", name);
+			"cannot start container engine %s: it runs only inside a lab machine",
+			name);
 	dev->engine_program = podman ? supervise_program(name)
 				     : xasprintf("%s/../tool/engine-fake", dev->programs);
 	if (!dev->engine_program || access(dev->engine_program, X_OK) < 0)
@@ -372,10 +378,10 @@ static int find_engine(struct dev *dev, const char *wanted, const char *hint,
 int dev_check_engine(struct dev *dev, const char *why, struct failure *failure)
 {
 	static const char *const hint =
-		"start it (systemctl start docker), or name another with --engine unix://PATH";
+		"start it (systemctl start docker), or specify another with --engine unix://PATH";
 	const char *wanted = dev->config.engine ? dev->config.engine : getenv("DOCKER_HOST");
 
-	if (!why) { /* first: only the address */
+	if (!why) { /* first call: only determine the address */
 		if (!wanted || !*wanted)
 			wanted = DEFAULT_ENGINE;
 		return find_engine(dev, wanted, hint, failure);
@@ -390,8 +396,8 @@ int dev_check_engine(struct dev *dev, const char *why, struct failure *failure)
 			dev->dockerd ? "only root can start one" : "dockerd is not installed");
 	if (!dev_has_cgroups())
 		return failure_set(failure, FAILURE_ENGINE,
-				   "mount -t cgroup2 none /sys/fs/cgroup, or name an engine with "
-				   "--engine unix://PATH",
+				   "mount -t cgroup2 none /sys/fs/cgroup, or specify an engine "
+				   "with --engine unix://PATH",
 				   "cannot reach a container engine at " DEFAULT_ENGINE
 				   ": %s, and dockerd cannot start: no cgroups are mounted",
 				   why);

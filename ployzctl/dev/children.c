@@ -1,4 +1,4 @@
-/* What `ployzctl dev` runs, in the order of its start, and the configuration that it gives them. */
+/* Defines the programs that `ployzctl dev` runs, their start order and their configuration. */
 #include <linux/capability.h>
 #include <sys/prctl.h>
 #include <unistd.h>
@@ -7,10 +7,11 @@
 #include "ployzctl/ployzctl.h"
 
 #define CONFIGURATION "%s/etc/ployz.conf"
-#define DEVICE "ployz-mesh" /* of the mesh */
+#define DEVICE "ployz-mesh" /* the WireGuard device */
 #define ENGINE_STOP_USEC 20000000ull
-/* Go collects garbage when its heap has doubled; with 20 % the servers have 54 and 31 MB after 500
- * deploys in a row, for 13 % more processor time of busy servers. The units set it too. */
+/* By default, Go collects garbage when the heap has doubled. With a threshold of 20 %, the two
+ * servers use 54 and 31 MB after 500 consecutive deploys, at the cost of 13 % more CPU time under
+ * load. The systemd units set the same value. */
 #define NATS_ENVIRONMENT "GOGC=20"
 
 /* Whether agentd may change the packet filter here. */
@@ -59,8 +60,8 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	return 0;
 }
 
-/* nats-server: warnings and errors, without its pid. Passwords are in plain text in a file that
- * only root can read. */
+/* Shows the warnings and errors of nats-server, without the pid prefix. The warning about plaintext
+ * passwords is hidden, because only root can read the file. */
 static const char *filter_nats(const char *line)
 {
 	const char *level = strstr(line, "] [");
@@ -71,7 +72,8 @@ static const char *filter_nats(const char *line)
 	return level + 2;
 }
 
-/* HAProxy: warnings, except those about what was requested: its end, a server's state. */
+/* Shows the warnings of HAProxy, except expected ones about its shutdown and server state
+ * changes. */
 static const char *filter_haproxy(const char *line)
 {
 	static const char *const usual[] = {
@@ -105,7 +107,7 @@ static const char *filter_dockerd(const char *line)
 		       : NULL;
 }
 
-/* A list of owned strings from owned strings. */
+/* Builds a string vector that takes ownership of the given strings. */
 #define argv(...) argv_of((char *[]){ __VA_ARGS__, NULL })
 static char **argv_of(char **owned)
 {
@@ -123,7 +125,8 @@ static char **daemon_argv(const struct dev *dev, const char *daemon)
 		    xasprintf("%s/state/%s", dev->dir, daemon));
 }
 
-/* agentd waits for what the engine is creating: no other process knows of it. */
+/* Before it exits, agentd waits for containers that the engine is still creating, because no other
+ * process tracks them. */
 #define AGENTD_STOP_USEC 20000000ull
 
 static void add_daemon(struct dev *dev, const char *name, const char *also)
@@ -139,8 +142,8 @@ static void add_daemon(struct dev *dev, const char *name, const char *also)
 	supervise_add(dev->supervise, &child);
 }
 
-/* `name` runs once: a daemon's --prepare. meshd's also requests the streams, which exist already
- * where an earlier `dev` has run in this directory: the same request then changes nothing. */
+/* Adds a one-shot child that runs a daemon with --prepare. For meshd it also requests the creation
+ * of the streams, which has no effect if an earlier `dev` created them in this directory. */
 static void add_prepare(struct dev *dev, const char *name, const char *daemon, const char *after)
 {
 	struct supervise_child child = {
@@ -180,7 +183,7 @@ static void add_server(struct dev *dev, const char *name, const char *file, int 
 	supervise_add(dev->supervise, &child);
 }
 
-/* A program that gets the path of its socket: an engine of tests, for example. */
+/* Adds Podman, or an engine program that takes its socket path as the only argument. */
 static void add_engine_program(struct dev *dev)
 {
 	const struct supervise_child child = {
@@ -196,8 +199,8 @@ static void add_engine_program(struct dev *dev)
 	supervise_add(dev->supervise, &child);
 }
 
-/* Under dev's own directory, without a bridge and without firewall rules, so that nothing of it
- * stays on the system. */
+/* Adds a dockerd that keeps its files in the `dev` directory and creates no bridge or firewall
+ * rules, so that it leaves nothing on the system. */
 static void add_dockerd(struct dev *dev)
 {
 	_cleanup_free_ char *directory = xasprintf("%s/engine", dev->run);
@@ -210,14 +213,14 @@ static void add_dockerd(struct dev *dev)
 			     xasprintf("--host=unix://%s", dev->engine), xstrdup("--bridge=none"),
 			     xstrdup("--iptables=false"), xstrdup("--ip6tables=false"),
 			     xstrdup("--ip-forward=false"), xstrdup("--ip-masq=false")),
-		.ready = SUPERVISE_NOTIFY, /* it accepts connections long before it answers */
+		.ready = SUPERVISE_NOTIFY, /* dockerd accepts connections long before it answers */
 		.stop_usec = ENGINE_STOP_USEC,
-		/* A containerd that hangs writes its stacks there when it is killed. */
+		/* When a hung containerd is killed, it writes a stack dump to $TMPDIR. */
 		.tmp = xstrdup(directory),
 		.filter = filter_dockerd,
 	};
 
-	/* dockerd refuses to start if the id in this file is that of any process, even a zombie. */
+	/* dockerd refuses to start if its pid file names any existing process, even a zombie. */
 	unlink(pid_file);
 	directory_make(directory, 0700);
 	supervise_add(dev->supervise, &child);
@@ -239,7 +242,8 @@ static void add_gateway(struct dev *dev)
 	supervise_add(dev->supervise, &child);
 }
 
-/* What ployz-wireguard.service runs where the kernel has no WireGuard. 0 or negative errno. */
+/* Adds wireguard-go if the kernel lacks WireGuard, as ployz-wireguard.service does. Returns 0 or a
+ * negative errno. */
 static int add_wireguard(struct dev *dev)
 {
 	struct supervise_child child = { .name = "wireguard",
@@ -262,7 +266,7 @@ static int add_wireguard(struct dev *dev)
 	return 0;
 }
 
-/* What `ployzctl join` does, once for a machine. */
+/* Adds the equivalent of `ployzctl join`, unless the machine has already joined. */
 static void add_join(struct dev *dev)
 {
 	struct supervise_child child = {
@@ -323,7 +327,8 @@ int dev_children(struct dev *dev)
 
 void dev_demo(struct dev *dev)
 {
-	/* In the source tree, or installed; the image is built if its script exists. */
+	/* The examples are in the source tree or installed. The image is built if its script
+	 * exists. */
 	static const char *const directories[] = { "examples", "/usr/share/doc/ployz/examples" };
 	struct supervise_child image = { .name = "image",
 					 .ready = SUPERVISE_EXIT,

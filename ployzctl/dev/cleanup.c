@@ -1,5 +1,4 @@
-/* Removes what `ployzctl dev` must not leave behind: files that are valid only while it runs, and
- * what its own engine makes outside dev's directory. */
+/* Removes the runtime files of `ployzctl dev` and of its container engine. */
 #include <fnmatch.h>
 #include <ftw.h>
 #include <mntent.h>
@@ -12,8 +11,8 @@
 
 #define MOUNTS "/proc/self/mounts"
 
-/* In <dir>/run, by name: other programs may use the directory that --dir names. The servers'
- * configuration has passwords. */
+/* Files to remove from <dir>/run. They are listed by name, because other programs may also use the
+ * directory. The servers' configuration files contain passwords. */
 static const char *const rendered[] = {
 	"operator.conf",	"notify",	 "nats.conf",
 	"store/store.conf",	"store",	 "haproxy.cfg",
@@ -23,7 +22,7 @@ static const char *const rendered[] = {
 	"remotes/remotes.conf", "remotes"
 };
 
-/* dockerd and containerd make these in addition to the directories that they are given. */
+/* dockerd and containerd create these paths regardless of their configured directories. */
 static const char *const engine_places[] = { "/run/containerd/s", "/run/containerd",
 					     "/run/docker/plugins", "/run/docker" };
 
@@ -76,7 +75,7 @@ static void unmount_below(const char *directory)
 			strv_push(&found, xstrdup(mount->mnt_dir));
 	if (mounts)
 		endmntent(mounts);
-	/* In reverse: a later one may be mounted on an earlier one. */
+	/* Unmount in reverse order, because a later mount may be nested in an earlier one. */
 	for (n = strv_count(found); found && n > 0; n--)
 		if (umount2(found[n - 1], MNT_DETACH) < 0)
 			log_debug("cannot unmount %s: %s", found[n - 1], strerror(errno));
@@ -85,7 +84,7 @@ static void unmount_below(const char *directory)
 static int remove_one(const char *path, _unused_ const struct stat *st, _unused_ int kind,
 		      _unused_ struct FTW *where)
 {
-	/* A file that cannot be removed stays, and its directory with it. */
+	/* If a file cannot be removed, it and its directory are left in place. */
 	if (remove(path) < 0)
 		log_debug("cannot remove %s: %s", path, strerror(errno));
 	return 0;
@@ -126,7 +125,7 @@ int dev_make_directory(struct dev *dev, const char *path)
 	return 0;
 }
 
-/* A directory in which another program has made a file stays. */
+/* A directory is kept if another program has created a file in it. */
 void dev_cleanup_made(const struct dev *dev)
 {
 	for (size_t n = strv_count(dev->made); n > 0; n--)
@@ -152,10 +151,11 @@ void dev_cleanup_run(const struct dev *dev)
 		unmount_below(engine);
 		dev_remove_tree(engine);
 	}
-	/* Containers that stay keep what they have mounted; agentd opens it again for a start. */
+	/* Remaining containers keep the secrets that they have mounted; agentd decrypts them again
+	 * before it restarts a container. */
 	if (dev->secrets)
 		dev_remove_tree(dev->secrets);
-	/* rmdir removes only empty ones. */
+	/* rmdir leaves directories that are not empty. */
 	for (char **path = dev->leftovers; path && *path; path++)
 		rmdir(*path);
 	link = xasprintf("%s/run", dev->dir);

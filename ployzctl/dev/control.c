@@ -1,5 +1,4 @@
-/* The control socket in a lab's directory, used by `ployzctl dev cut` and the other fault verbs.
- * Each connection carries one request and one reply. */
+/* The control socket through which `ployzctl dev cut` and the other fault verbs reach a lab. */
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/time.h>
@@ -27,7 +26,7 @@ static int open_socket(const char *directory, struct sockaddr_un *ret)
 	return fd < 0 ? -errno : fd;
 }
 
-/* --- the lab */
+/* --- server */
 
 static int on_request(sd_event_source *source, int fd, _unused_ uint32_t revents, void *userdata)
 {
@@ -44,7 +43,7 @@ static int on_request(sd_event_source *source, int fd, _unused_ uint32_t revents
 		if (send(fd, answer, strlen(answer), MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
 			log_debug("cannot answer: %s", strerror(errno));
 	}
-	/* The loop's reference was the only one. */
+	/* Each connection carries one request. Dropping the loop's reference frees the source. */
 	return sd_event_source_set_floating(source, false);
 }
 
@@ -94,9 +93,9 @@ void control_free(struct lab *lab)
 	unlink(path);
 }
 
-/* --- the verbs */
+/* --- client */
 
-/* The answer's size, or negative errno. */
+/* Sends a request. Returns the size of the answer, or a negative errno. */
 static ssize_t ask(const char *directory, const char *request, char answer[PACKET_BYTES])
 {
 	const struct timeval timeout = { .tv_sec = ANSWER_S };
@@ -124,7 +123,7 @@ static int request(const char *dir, const char *text)
 
 	if (size == -ENOENT || size == -ECONNREFUSED || size == 0)
 		return session_refuse(FAILURE_UNREACHABLE,
-				      "start one with `ployzctl dev --machines 3`, or name its "
+				      "start one with `ployzctl dev --machines 3`, or specify its "
 				      "directory with --dir",
 				      "cannot reach the machines in %s: no `ployzctl dev "
 				      "--machines` runs there",

@@ -1,4 +1,4 @@
-/* `ployzctl dev`: the whole cluster on this machine, in the foreground, under one directory. */
+/* `ployzctl dev`: runs a whole cluster on this machine, in the foreground, under one directory. */
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -11,29 +11,28 @@
 
 #define NAME_WIDTH 8
 #define OWN_NAME "dev"
-#define ENGINE "engine" /* the child that an own engine is */
+#define ENGINE "engine" /* child name of an engine that `dev` starts */
 #define CONTEXT_BYTES 4096
 
 static const struct config_row rows[] = {
 	{ "dir", CONFIG_STRING, offsetof(struct dev_config, dir), NULL, "DIR",
-	  "directory of all files; without it, /var/lib/ployz-dev for root, ~/.ployz-dev for "
+	  "directory for all files; by default, /var/lib/ployz-dev for root, ~/.ployz-dev for "
 	  "others",
 	  0, 0 },
 	{ "keep", CONFIG_BOOL, offsetof(struct dev_config, keep), NULL, NULL,
-	  "leave the containers and their network at the end", 0, 0 },
+	  "keep the containers and their network on exit", 0, 0 },
 	{ "demo", CONFIG_BOOL, offsetof(struct dev_config, demo), NULL, NULL,
 	  "deploy examples/hello.yaml when ready", 0, 0 },
 	{ "machines", CONFIG_INT, offsetof(struct dev_config, machines), NULL, "N",
-	  "run 1 to 9 machines, each in namespaces of its own; without it, this machine alone", 0,
-	  9 },
+	  "simulate 1 to 9 machines, each in its own Linux namespaces", 0, 9 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct dev_config, keep_store), NULL, NULL,
 	  "keep the store on the first machine; by default three machines run it", 0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct dev_config, name), NULL, "NAME",
-	  "the machine's name; without it, the host name", 0, 0 },
+	  "the machine's name; by default, the host name", 0, 0 },
 	{ "engine", CONFIG_STRING, offsetof(struct dev_config, engine), NULL, "unix://PATH|PROGRAM",
-	  "the container engine, or a program that dev starts with the path of its socket; without "
-	  "it, $DOCKER_HOST, Docker's own socket, or a dockerd that dev starts; with --machines "
-	  "also podman or fake",
+	  "the container engine, or a program that dev starts with the path of its socket; by "
+	  "default, $DOCKER_HOST, Docker's own socket, or a dockerd that dev starts; with "
+	  "--machines also podman or fake",
 	  0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct dev_config, wireguard), "none", "KIND",
 	  "the mesh's device: auto, kernel, userspace, none", 0, 0 },
@@ -44,28 +43,27 @@ static const struct config_row rows[] = {
 	{ "bridge", CONFIG_STRING, offsetof(struct dev_config, bridge), "ployz0", "NAME",
 	  "the containers' bridge", 0, 0 },
 	{ "network", CONFIG_STRING, offsetof(struct dev_config, network), "ployz", "NAME",
-	  "the engine's network on it", 0, 0 },
+	  "name of the engine's network on the bridge", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct dev_config, subnet), "10.101.0.0/16", "NETWORK",
-	  "for containers: 10.B.0.0/16, to claim a free /24 of it, or a certain 10.B.N.0/24", 0,
-	  0 },
+	  "subnet for containers: 10.B.0.0/16 to claim a free /24 in it, or a specific 10.B.N.0/24",
+	  0, 0 },
 	{ "bus-port", CONFIG_INT, offsetof(struct dev_config, bus_port), "4222", "PORT",
-	  "of the bus, on loopback", 1, 65535 },
+	  "loopback port of the bus", 1, 65535 },
 	{ "leaf-port", CONFIG_INT, offsetof(struct dev_config, leaf_port), "0", "PORT",
-	  "of the store, on loopback; 0: 7422, or any that is free", 0, 65535 },
+	  "loopback port of the store; 0 means 7422 or any free port", 0, 65535 },
 	{ "store-port", CONFIG_INT, offsetof(struct dev_config, store_port), "0", "PORT",
-	  "of the store's administrator, on loopback; 0: 7423, or any that is free", 0, 65535 },
+	  "loopback port for administering the store; 0 means 7423 or any free port", 0, 65535 },
 	{ "gateway-http", CONFIG_STRING, offsetof(struct dev_config, gateway_http),
 	  "127.0.0.1:8080", "ADDRESS:PORT", "where the gateway listens for HTTP", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct dev_config, gateway_address),
 	  "127.0.0.1", "ADDRESS", "where the gateway listens for tcp routes", 0, 0 },
 	{ "dns-listen", CONFIG_STRV, offsetof(struct dev_config, dns_listen), "127.0.0.1:5353",
-	  "ADDRESS:PORT",
-	  "where the resolver listens in addition to the bridge; may be given several times", 0,
-	  0 },
+	  "ADDRESS:PORT", "where the resolver listens in addition to the bridge; may be repeated",
+	  0, 0 },
 	{ "forward", CONFIG_STRV, offsetof(struct dev_config, forward), NULL, "ADDRESS:PORT",
-	  "resolver for all other names; without it, those of /etc/resolv.conf", 0, 0 },
+	  "resolver for all other names; by default, those of /etc/resolv.conf", 0, 0 },
 	{ "log-level", CONFIG_INT, offsetof(struct dev_config, log_level), "6", "N",
-	  "of the daemons: 0 to 7", 0, 7 },
+	  "log level of the daemons, 0 to 7", 0, 7 },
 	{ "help", CONFIG_BOOL, offsetof(struct dev_config, help), NULL, NULL, "print this help", 0,
 	  0 },
 	CONFIG_END,
@@ -135,7 +133,8 @@ static void show_ready(const struct dev *dev)
 	printf("  gateway   http://%s\n", dev->config.gateway_http);
 	printf("  resolver  %s (dig @%.*s -p %s SERVICE.NAMESPACE.ployz.internal)\n", listens,
 	       (int)(colon - first), first, colon + 1);
-	printf("  engine    unix://%s%s\n", dev->engine, dev->engine_own ? " (dev's own)" : "");
+	printf("  engine    unix://%s%s\n", dev->engine,
+	       dev->engine_own ? " (started by dev)" : "");
 	printf("  state     %s/state\n  logs      %s/log\n", dev->dir, dev->dir);
 	printf("  image     DOCKER_HOST=unix://%s examples/image\n", dev->engine);
 	printf("  deploy    ployzctl%s%s deploy -f examples/hello.yaml\n", usual ? "" : " --dir ",
@@ -144,14 +143,14 @@ static void show_ready(const struct dev *dev)
 	fflush(stdout);
 }
 
-/* --- the operator's context, with which another ployzctl finds this cluster */
+/* --- the context file through which other ployzctl commands find this cluster */
 
 static char *context_path(const struct dev *dev)
 {
 	return xasprintf("%s/operator.conf", dev->run);
 }
 
-/* This machine's id, which meshd --prepare has written. 0 or negative errno. */
+/* The id file is written by `meshd --prepare`. */
 int dev_read_id(const char *dir, char **ret)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" DEV_ID_FILE, dir);
@@ -185,7 +184,7 @@ static void add_operator(const struct dev *dev, struct strbuf *text)
 			strbuf_printf(text, "%s\n", *line);
 }
 
-/* In a lab a problem may be that of any machine: the pattern matches the directories of all. */
+/* In a lab, a problem can concern any machine, so the path is a glob that matches all machines. */
 static char *logs_path(const struct dev *dev)
 {
 	return dev->config.inside ? xasprintf("%.*s?/log", (int)strlen(dev->dir) - 1, dev->dir)
@@ -214,8 +213,8 @@ static int write_context(struct dev *dev)
 
 /* --- phases */
 
-/* The lab prints the summary for all machines. It supervises each machine's first process, on whose
- * behalf the notification is sent. */
+/* Reports readiness to the lab, which prints the summary for all machines. The notification is sent
+ * on behalf of the machine's init process, which is the process that the lab supervises. */
 static void notify_lab(const struct problem_list *problems)
 {
 	_cleanup_free_ char *status = problem_list_status(problems);
@@ -306,7 +305,8 @@ static void on_slow(void *userdata)
 
 static void finish(struct dev *dev)
 {
-	/* The last line of a machine has the reason why it could not start. */
+	/* A lab machine prints nothing here, because the lab reports its last line as the reason
+	 * for a failed start. */
 	if (dev->supervise && !dev->config.inside)
 		dev_print(dev, "ended");
 	sd_event_exit(dev->loop, dev->exit_code);
@@ -326,8 +326,8 @@ static void on_stopped(void *userdata)
 {
 	struct dev *dev = userdata;
 
-	/* Containers are removed after the daemons have ended and before the engine does. A machine
-	 * without an id has none. */
+	/* Containers are removed after the daemons have stopped and before the engine stops. A
+	 * machine without an id has no containers. */
 	if (dev->lab) {
 		finish(dev);
 	} else if (dev->phase == DEV_ENDING && !dev->config.keep && read_machine(dev) == 0) {
@@ -361,8 +361,8 @@ static void stop(struct dev *dev, int exit_code)
 		finish(dev);
 }
 
-/* The first signal ends all in order, the second kills the daemons and then removes the containers,
- * the third leaves the containers. */
+/* The first signal stops everything in order. The second kills the daemons but still removes the
+ * containers. The third exits at once and leaves the containers. */
 static int on_signal(_unused_ sd_event_source *source, const struct signalfd_siginfo *info,
 		     void *userdata)
 {
@@ -370,18 +370,19 @@ static int on_signal(_unused_ sd_event_source *source, const struct signalfd_sig
 
 	dev->signals++;
 	if (dev->signals > 2) {
-		dev_print(dev, "ending at once, without removing the containers");
+		dev_print(dev, "exiting at once, without removing the containers");
 		dev->exit_code = 128 + (int)info->ssi_signo;
 		return sd_event_exit(dev->loop, 0);
 	}
 	if (dev->phase < DEV_ENDING) {
 		dev_print(dev, "ending (a second signal kills the daemons)");
-		/* A signal after the start is the expected end. */
+		/* Once the cluster is running, a signal is the normal way to stop it. */
 		stop(dev, dev->phase == DEV_RUNNING ? EXIT_DONE : EXIT_NO);
 		return 0;
 	}
-	dev_print(dev, "killing the daemons (a third signal ends without removing the containers)");
-	/* Not the engine: it removes the containers. */
+	dev_print(dev,
+		  "killing the daemons (a third signal exits without removing the containers)");
+	/* The engine keeps running, because it is needed to remove the containers. */
 	if (dev->supervise && dev->phase == DEV_ENDING)
 		supervise_kill(dev->supervise, ENGINE);
 	return 0;
@@ -416,7 +417,7 @@ static int open_supervisor(struct dev *dev, struct failure *failure)
 
 static void start(struct dev *dev)
 {
-	/* From here on the logs explain a failure. */
+	/* Keep the directories from now on, because their logs explain a failed start. */
 	strv_free(steal(dev->made));
 	timer_arm(dev->slow, DEV_SLOW_USEC);
 	supervise_start(dev->supervise);
@@ -431,7 +432,7 @@ static void on_engine(struct dev *dev, const char *error)
 		return;
 	if (error)
 		r = dev_check_engine(dev, error, &failure);
-	read_machine(dev); /* a new directory has none */
+	read_machine(dev); /* fails in a new directory, which has no machine id yet */
 	if (r >= 0)
 		r = dev_check_network(dev, &failure);
 	if (r >= 0)
@@ -482,7 +483,8 @@ static void dev_clear(struct dev *dev)
 	lab_free(dev->lab);
 	http_free(dev->http);
 	sd_event_unref(dev->loop);
-	/* The lock is released last: until then no other `dev` uses the directory. */
+	/* The lock is released last, so that no other `dev` uses the directory during the
+	 * clean-up. */
 	dev_cleanup_run(dev);
 	dev_cleanup_made(dev);
 	if (dev->lock >= 0)
@@ -520,7 +522,7 @@ static int check(struct dev *dev, struct failure *failure)
 	return r < 0 ? r : dev_check_engine(dev, NULL, failure);
 }
 
-/* Each machine finds its own engine. */
+/* A lab starts no engine itself; each of its machines does. */
 static int run(struct dev *dev, struct failure *failure)
 {
 	int r = check(dev, failure);
@@ -552,8 +554,10 @@ static int parse_options(struct dev_config *config, int argc, char **argv, struc
 		config->help = true;
 	else if (rest < argc)
 		return failure_set(failure, FAILURE_INVALID, "run `ployzctl dev --help`",
-				   "cannot use argument '%s': dev has only options", argv[rest]);
-	/* A machine of a lab gets the lab's options, followed by those that override them. */
+				   "cannot use argument '%s': `dev` takes only options",
+				   argv[rest]);
+	/* A lab machine receives the lab's options followed by overrides, so repetitions are
+	 * allowed. */
 	return config->inside ? 0 : arguments_once(rows, argc, argv, failure);
 }
 
@@ -573,13 +577,14 @@ int verb_dev(_unused_ struct ployzctl *ctl, int argc, char **argv)
 	}
 	if (!dev.config.dir)
 		dev.config.dir = xstrdup(getenv("PLOYZ_DIR"));
-	fit_enable(false); /* the output is a log, and commands to be copied */
+	fit_enable(false); /* wrapping would break log lines and commands meant for copying */
 	if (dev_check_options(&dev.config, &failure) < 0) {
 		refuse(&dev, &failure);
 		return EXIT_USAGE;
 	}
 	dev.colour = isatty(STDOUT_FILENO) && !getenv("NO_COLOR");
-	/* First: from here on a signal is an event of the loop, and everything is cleaned up. */
+	/* Create the loop first: it handles the signals, so an interrupted start is cleaned up
+	 * too. */
 	r = open_loop(&dev);
 	if (r < 0) {
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",

@@ -1,4 +1,4 @@
-/* `ployzctl dev`: what its files share. */
+/* Declarations shared by the files of `ployzctl dev`. */
 #ifndef PLOYZ_PLOYZCTL_DEV_H
 #define PLOYZ_PLOYZCTL_DEV_H
 
@@ -8,33 +8,34 @@
 
 #define DEV_PODMAN "podman" /* values of --engine for the machines of a lab */
 #define DEV_FAKE "fake"
-#define DEV_DIR "/var/lib/ployz-dev" /* default directory for root */
-#define DEV_CLUSTER "dev"	     /* name of the cluster that it initialises */
-#define DEV_SLOW_USEC 5000000ull     /* after this a start reports what it waits for */
-#define DEV_PROBLEMS_USEC (3 * 1000000ull) /* normal start-up problems clear sooner */
+#define DEV_DIR "/var/lib/ployz-dev"	   /* default directory for root */
+#define DEV_CLUSTER "dev"		   /* name of the cluster */
+#define DEV_SLOW_USEC 5000000ull	   /* interval of progress reports during a slow start */
+#define DEV_PROBLEMS_USEC (3 * 1000000ull) /* delay before start-up problems are printed */
 
-#define DEV_ID_FILE "etc/credentials/machine" /* in the directory of a machine */
+#define DEV_ID_FILE "etc/credentials/machine" /* relative to the machine's directory */
 
 struct dev_config {
 	char *dir;
 	bool keep;
 	bool demo;
 	bool help;
-	bool keep_store;  /* on the first machine alone */
-	int64_t machines; /* 0: this machine alone */
-	char *join; /* FIFO with the token of the cluster to join; NULL: a cluster of its own */
-	char *operator_; /* with join: credentials of the operator who uses the machine, or NULL */
-	char *inside;	 /* path of the network namespace, in a machine of a lab; NULL: in none */
+	bool keep_store;  /* keep the store on the first machine only */
+	int64_t machines; /* number of lab machines; 0: no lab */
+	char *join;	  /* FIFO that supplies the join token; NULL: create a new cluster */
+	char *operator_;  /* with `join`: path of the operator's credentials, or NULL */
+	char *inside;	  /* path of this lab machine's network namespace; NULL outside a lab */
 	char *name;
-	/* unix:// address, or a program; NULL: $DOCKER_HOST, the default one, or an own one */
+	/* A unix:// address or a program. If NULL, `dev` uses $DOCKER_HOST or the default socket,
+	 * or starts dockerd. */
 	char *engine;
 	char *wireguard; /* kind of the mesh's device, as in ployz.conf */
 	char *bridge;
 	char *network;
 	char *subnet;
 	int64_t bus_port;
-	int64_t leaf_port;  /* 0: 7422 or any that is free */
-	int64_t store_port; /* 0: 7423 or any that is free */
+	int64_t leaf_port;  /* 0: 7422, or any free port */
+	int64_t store_port; /* 0: 7423, or any free port */
 	char *gateway_http;
 	char *gateway_address;
 	char **dns_listen;
@@ -52,125 +53,132 @@ struct dev {
 	uint64_t begun_usec;
 
 	/* check.c */
-	char *dir;	      /* absolute */
-	char *run;	      /* of sockets: short */
-	char *secrets;	      /* of opened secrets: in memory */
+	char *dir;	      /* absolute path of the `dev` directory */
+	char *run;	      /* directory for sockets, with a short path */
+	char *secrets;	      /* directory for decrypted secrets, on a tmpfs */
 	char *programs;	      /* directory of the daemons */
 	char *engine;	      /* path of the engine's socket */
-	bool engine_own;      /* dev started it */
-	char *engine_program; /* that dev starts in the place of dockerd, or NULL */
+	bool engine_own;      /* `dev` starts and stops the engine */
+	char *engine_program; /* program to start instead of dockerd, or NULL */
 	char *nats_server, *haproxy, *dockerd;
-	char **leftovers; /* paths that an own engine makes elsewhere, absent before its start */
-	char **made;	  /* paths that this dev has made, parents first; a refusal removes them */
+	char **leftovers; /* paths outside `dir` that the engine may create and must not leave */
+	char **made; /* directories and files created, parents first; removed after a refusal */
 	int lock;
-	int *ports; /* sockets that reserve them: see check.c */
+	int *ports; /* sockets held by dev_reserve */
 	size_t n_ports;
 
 	struct supervise *supervise;
-	struct lab *lab;	      /* the machines; NULL: this machine alone */
-	char **options;		      /* as they were given, for the machines */
-	sd_event_source *requests[3]; /* servers.c */
+	struct lab *lab;	      /* NULL without --machines */
+	char **options;		      /* the command-line options, which the lab machines inherit */
+	sd_event_source *requests[3]; /* inotify sources of servers.c */
 	bool announced;		      /* the line `ready` was printed */
 	struct timer *slow;
-	struct http *http;  /* to the engine */
-	unsigned http_left; /* requests whose answer is awaited */
+	struct http *http;  /* client for requests to the engine */
+	unsigned http_left; /* number of outstanding requests */
 	void (*pinged)(struct dev *dev, const char *error);
-	json_t *networks; /* of an engine that ran before dev, or NULL */
+	json_t *networks; /* networks of an engine that was already running, or NULL */
 	void (*cleaned)(struct dev *dev);
-	unsigned removed, removed_before; /* containers; when they were last listed */
-	char *machine;			  /* id; known once it is prepared */
-	unsigned signals;		  /* received; 0 at the end: the start failed */
-	bool colour;			  /* names in colours */
+	/* Containers removed in total, and before the last listing. */
+	unsigned removed, removed_before;
+	char *machine;	  /* machine id; NULL until the machine is prepared */
+	unsigned signals; /* number of signals received; 0 at shutdown means a failed start */
+	bool colour;	  /* print program names in colour */
 };
 
-/* --- check.c: preconditions; each 0, or negative errno with `failure`. */
+/* --- check.c: the int functions return 0, or a negative errno and set `failure` */
 
-/* The directory, absolute and made, its lock, and a short directory for sockets. */
+/* Creates and locks the `dev` directory, and creates the directories for sockets and secrets. */
 int dev_check_dir(struct dev *dev, struct failure *failure);
 int dev_check_programs(struct dev *dev, struct failure *failure);
 int dev_check_ports(struct dev *dev, struct failure *failure);
-/* Reserves a name among the `dev`s of this network namespace, until this one ends. False: another
- * has it. */
+/* Reserves a name against other `dev` processes in this network namespace until this process exits.
+ * Returns false if the name is taken. */
 bool dev_reserve(struct dev *dev, const char *kind, const char *name);
-/* After the engine did not answer: starts an own one when it may. `why` says what was tried. */
+/* If `why` is NULL, determines the engine's address. Otherwise `why` is the error of the attempt to
+ * reach that engine, and the function falls back to starting dockerd if possible. */
 int dev_check_engine(struct dev *dev, const char *why, struct failure *failure);
 
 /* --- options.c */
 
-/* Checks the values that only a daemon would refuse. 0, or negative errno with `failure`. */
+/* Validates option values that would otherwise be rejected later by a daemon. Returns 0, or a
+ * negative errno and sets `failure`. */
 int dev_check_options(const struct dev_config *config, struct failure *failure);
 
 /* --- network.c */
 
-/* Whether bridge, network and subnet are free, or belong to this directory's machine. 0, or
- * negative errno with `failure`. */
+/* Checks that the bridge, network and subnet are unused or belong to this directory's machine.
+ * Returns 0, or a negative errno and sets `failure`. */
 int dev_check_network(struct dev *dev, struct failure *failure);
 
-/* --- previous.c: a `dev` that was killed in the same directory */
+/* --- previous.c: recovery after a killed `dev` in the same directory */
 
 /* Waits briefly for the end of the process that the lock file names. */
 void dev_previous_await(const char *lock);
-/* Waits for the end of its programs, and kills those that hang. 0, or negative errno with
- * `failure`. */
+/* Waits for the programs of the previous `dev` to exit, and kills those that hang. Returns 0, or a
+ * negative errno and sets `failure`. */
 int dev_previous_end(const struct dev *dev, struct failure *failure);
 
-/* --- cleanup.c: files that do not outlive `dev` */
+/* --- cleanup.c: removal of runtime files */
 
 /* Whether cgroups are mounted, without which dockerd does not start. */
 bool dev_has_cgroups(void);
-/* Remembers which of the paths that an own engine makes are absent. */
+/* Records which of the paths that the engine may create do not exist yet. */
 void dev_cleanup_note(struct dev *dev);
-/* Makes a directory with its parents, and remembers which were absent. 0 or negative errno. */
+/* Creates a directory and its parents, and records the new ones in dev->made. Returns 0 or a
+ * negative errno. */
 int dev_make_directory(struct dev *dev, const char *path);
-/* After a refusal: removes what `made` lists. */
+/* Removes the paths in dev->made after a refused start. */
 void dev_cleanup_made(const struct dev *dev);
 /* Removes a directory recursively, without crossing mount points. */
 void dev_remove_tree(const char *path);
-/* Before a start of the server `bus` or `store`: does what ExecStartPre= of its unit does. */
+/* Removes the stale consumers of the server "bus" or "store" before it starts, as ExecStartPre=
+ * does in its unit. */
 void dev_remove_consumers(const char *server, void *userdata);
-/* Removes sockets, pids, rendered configuration with its passwords, and what an own engine left.
- * Called last, when nothing runs any more. */
+/* Removes sockets, pid files, generated configuration and the engine's leftovers. Call it after all
+ * children have exited. */
 void dev_cleanup_run(const struct dev *dev);
 
 /* --- children.c */
 
 /* Writes the configuration that all daemons share. 0 or negative errno. */
 int dev_configure(struct dev *dev, struct failure *failure);
-/* Adds every child with those that it needs first. 0, or -ENOENT: the mesh needs wireguard-go,
- * which is not installed. */
+/* Adds all children and their dependencies to the supervisor. Returns 0, or -ENOENT if wireguard-go
+ * is needed but not installed. */
 int dev_children(struct dev *dev);
 /* Whether the machine with this directory is a member of a cluster. */
 bool dev_has_cluster(const char *dir);
-/* --demo: deploys the example, once all is ready. */
+/* Deploys the example for --demo. Call it when the cluster is ready. */
 void dev_demo(struct dev *dev);
 
-/* --- servers.c: reloads and restarts the nats-servers for meshd, as path units do. */
+/* --- servers.c */
 
-/* 0 or negative errno. */
+/* Watches for meshd's requests to reload or restart a nats-server. Returns 0 or a negative
+ * errno. */
 int dev_servers_watch(struct dev *dev);
 
 /* --- podman.c */
 
-/* In a lab: remembers which of the directories that its machines mount over are absent. */
+/* Called by the lab. Records which of the mount points that its machines need do not exist yet. */
 void dev_podman_note(struct dev *dev);
-/* In a machine: separates its Podman from the others. 0, or negative errno with `failure`. */
+/* Called by a lab machine. Isolates its Podman from those of the other machines. Returns 0, or a
+ * negative errno and sets `failure`. */
 int dev_podman_prepare(const struct dev *dev, struct failure *failure);
-/* Owned by the caller. */
+/* Returns the command line that starts Podman's API service. The caller owns it. */
 char **dev_podman_command(const struct dev *dev);
 
 /* --- engine.c */
 
-/* Asks the engine for its networks; `fn` gets NULL or the error. */
+/* Pings the engine and reads its networks, then calls `fn` with NULL or an error message. */
 void dev_engine_ping(struct dev *dev, void (*fn)(struct dev *dev, const char *error));
-/* Removes this machine's containers, then the network; then calls `fn`. After a start that failed
- * only the network, and only when no container is left of an earlier --keep. */
+/* Removes this machine's containers and network, then calls `fn`. After a failed start, containers
+ * from an earlier run with --keep are preserved, together with their network. */
 void dev_engine_clean(struct dev *dev, void (*fn)(struct dev *dev));
 
 /* --- dev.c */
 
-/* Prints a line of dev's own. */
+/* Prints a line with the prefix "dev". */
 void dev_print(const struct dev *dev, const char *format, ...) _printf_(2, 3);
-/* The id of the machine in `dir`, owned by the caller. 0 or negative errno. */
+/* Reads the id of the machine in `dir`; the caller owns *ret. Returns 0 or a negative errno. */
 int dev_read_id(const char *dir, char **ret);
 
 #endif

@@ -1,5 +1,5 @@
-/* Requests of `ployzctl dev` to the container engine: its networks at the start, and the removal of
- * its containers at the end. */
+/* Queries the container engine when `ployzctl dev` starts, and removes its containers when it
+ * stops. */
 #include "ployzctl/dev/dev.h"
 
 #define PING_USEC 5000000ull
@@ -84,7 +84,7 @@ static char *network_path(const struct dev *dev)
 	return xasprintf("/networks/%s", name);
 }
 
-/* A network of this name that belongs to another machine stays. */
+/* The network is removed only if it belongs to this machine. */
 static void on_inspected(const struct http_answer *answer, void *userdata)
 {
 	struct dev *dev = userdata;
@@ -118,7 +118,8 @@ static void on_removed(const struct http_answer *answer, void *userdata)
 		dev->removed++;
 	if (--dev->http_left > 0)
 		return;
-	/* Containers that the engine was creating during the listing exist now. */
+	/* List again, to catch containers that the engine was still creating during the last
+	 * listing. */
 	if (dev->removed > dev->removed_before)
 		list_containers(dev);
 	else
@@ -138,7 +139,7 @@ static void on_list(const struct http_answer *answer, void *userdata)
 	else
 		list = json_loadb(answer->body, answer->size, 0, NULL);
 	if (!dev->signals && json_array_size(list)) {
-		dev_print(dev, "leaving %zu containers of an earlier --keep",
+		dev_print(dev, "leaving %zu containers from an earlier run with --keep",
 			  json_array_size(list));
 		cleaned(dev);
 		return;

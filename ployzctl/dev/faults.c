@@ -1,8 +1,8 @@
-/* The faults of a lab: `ployzctl dev cut`, `heal`, `loss`, `delay`, `kill`, `start`, `pause`,
- * `resume`. */
+/* Injects faults into a lab's links and machines for `ployzctl dev cut` and related verbs. */
 #include "ployzctl/dev/lab.h"
 
-/* The target of a verb. `b` is NULL for all links of `a`, and `a` for all machines. */
+/* The target of a fault. If `b` is NULL, it is all links of `a`; if `a` is NULL too, all
+ * machines. */
 struct order {
 	struct lab *lab;
 	struct lab_machine *a, *b;
@@ -136,7 +136,7 @@ static char *kill_(struct order order)
 	return NULL;
 }
 
-/* --- */
+/* --- dispatch */
 
 static const struct verb_row rows[] = {
 	{ "cut", 1, 2, false, cut },	  { "heal", 0, 2, false, heal },
@@ -145,7 +145,7 @@ static const struct verb_row rows[] = {
 	{ "pause", 1, 1, false, pause_ }, { "resume", 1, 1, false, resume },
 };
 
-/* Fills in the machines. NULL, or an error message; owned by the caller. */
+/* Parses the arguments into `order`. Returns NULL, or an error message that the caller owns. */
 static char *read_order(const struct verb_row *row, char *const *words, struct order *order)
 {
 	const struct lab *lab = order->lab;

@@ -1,4 +1,4 @@
-/* A lab: several machines on this one, the switch between them, and this machine's own port. */
+/* Sets up a lab: several simulated machines on this host, connected to it by a switch. */
 #include "ployzctl/dev/lab.h"
 
 #include <arpa/inet.h>
@@ -10,7 +10,7 @@
 
 #include "ployzctl/ployzctl.h"
 
-/* Sockets are in DIR/mN/run, and a Unix socket's path ends at 107 bytes. */
+/* Sockets are in DIR/mN/run, and a Unix socket path is limited to 107 bytes. */
 #define DIR_MAX 60
 #define NETWORK 0x0ac70000u /* 10.199.0.0/16: the directory's hash chooses one /24 of it */
 
@@ -26,19 +26,19 @@ int lab_check(const struct dev *dev, struct failure *failure)
 		hidden |= str_starts(dev->dir, own[i]);
 	if (geteuid() != 0)
 		return failure_set(failure, FAILURE_FAILED, "run it as root",
-				   "cannot run %d machines: only root can make their namespaces",
+				   "cannot run %d machines: only root can create their namespaces",
 				   (int)dev->config.machines);
 	if (dev->config.engine && str_starts(dev->config.engine, "unix://"))
 		return failure_set(
-			failure, FAILURE_INVALID, "omit --engine, or give podman or fake",
+			failure, FAILURE_INVALID, "omit --engine, or use podman or fake",
 			"cannot use container engine %s for machines: each needs its own",
 			dev->config.engine);
 	if (!hidden && strlen(dev->dir) <= DIR_MAX)
 		return 0;
-	return failure_set(failure, FAILURE_INVALID, "give another directory with --dir",
+	return failure_set(failure, FAILURE_INVALID, "choose another directory with --dir",
 			   "cannot use directory %s for machines: %s", dev->dir,
-			   hidden ? "each machine has its own files there"
-				  : "the names of sockets in it would be too long");
+			   hidden ? "each machine mounts a private file system over it"
+				  : "the socket paths in it would be too long");
 }
 
 static bool has_address_in(uint32_t network)
@@ -60,17 +60,18 @@ static bool has_address_in(uint32_t network)
 	return found;
 }
 
-/* Machines need other networks to fetch images, and for nothing else. */
+/* The machines need the uplink only to pull images, so a failure is not fatal. */
 static void open_uplink(struct lab *lab, const char *card)
 {
 	_cleanup_free_ char *address = ports_address(lab->ports, LAN_HOST);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (uplink_new(card, address, &lab->uplink, &failure) < 0)
-		dev_print(lab->dev, "%s; they cannot reach other networks", failure.message);
+		dev_print(lab->dev, "%s; the machines cannot reach other networks",
+			  failure.message);
 }
 
-/* The same network in every run: the machines know each other's addresses. */
+/* The network must be the same in every run, because the machines store each other's addresses. */
 static int open_network(struct lab *lab, struct failure *failure)
 {
 	_cleanup_free_ char *hash = hash_hex(lab->dev->dir, strlen(lab->dev->dir)), *card = NULL;
@@ -79,7 +80,7 @@ static int open_network(struct lab *lab, struct failure *failure)
 	int r;
 
 	if (has_address_in(network))
-		return failure_set(failure, FAILURE_FAILED, "give another directory with --dir",
+		return failure_set(failure, FAILURE_FAILED, "choose another directory with --dir",
 				   "cannot use network 10.199.%u.0/24 for the machines: this "
 				   "machine has an address in it",
 				   third);
@@ -122,7 +123,7 @@ static int add_machine(struct lab *lab, unsigned number, struct failure *failure
 	r = machine->network < 0 ? -errno : dev_make_directory(lab->dev, machine->dir);
 	if (r >= 0 && number > 1)
 		r = make_fifo(machine);
-	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "cannot make %s: %s",
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "cannot create %s: %s",
 				   machine->dir, strerror(-r))
 		     : 0;
 }
@@ -145,7 +146,7 @@ int lab_new(struct dev *dev, struct failure *failure)
 		r = add_machine(lab, i, failure);
 	if (streq(dev->config.engine, DEV_PODMAN))
 		dev_podman_note(dev);
-	/* Where images are built: a deploy copies them to the other machines. */
+	/* Images are built on the first machine; a deploy copies them to the others. */
 	dev->engine = xasprintf("%s/run/docker.sock", lab->machines[0].dir);
 	if (r >= 0)
 		r = open_network(lab, failure);
@@ -181,7 +182,7 @@ struct lab_machine *lab_find(const struct lab *lab, const char *name)
 	return NULL;
 }
 
-/* --- what runs in a machine */
+/* --- the lab's child processes */
 
 static void push(char ***argv, const char *option, char *value)
 {
@@ -219,7 +220,8 @@ static char **command(const struct lab_machine *machine)
 	return argv;
 }
 
-/* The first machine invites one that is not a member yet. */
+/* Adds a child that requests an invite from the first machine for a machine that has not joined
+ * yet. */
 static void add_invite(struct lab *lab, const struct lab_machine *machine)
 {
 	struct supervise_child child = {
@@ -236,7 +238,8 @@ static void add_invite(struct lab *lab, const struct lab_machine *machine)
 	supervise_add(lab->dev->supervise, &child);
 }
 
-/* A machine that is ready reaches the store, but perhaps no other machine yet. */
+/* Adds a child that waits for the full mesh: a ready machine reaches the store, but not necessarily
+ * its peers. */
 static void add_mesh(struct lab *lab)
 {
 	struct supervise_child child = { .name = "mesh", .ready = SUPERVISE_EXIT };
@@ -298,7 +301,7 @@ void lab_stop(struct lab *lab)
 			lab_machine_pause(&lab->machines[i], false);
 }
 
-/* --- */
+/* --- after the start */
 
 int lab_write_context(const struct lab *lab)
 {

@@ -1,5 +1,5 @@
-/* `ployzctl dev --machines N`: a lab of several machines on this one. Each is a set of namespaces
- * in which the ordinary `ployzctl dev` runs. */
+/* Declarations for the lab of `ployzctl dev --machines N`, in which each simulated machine is a set
+ * of namespaces that runs an ordinary `ployzctl dev`. */
 #ifndef PLOYZ_PLOYZCTL_LAB_H
 #define PLOYZ_PLOYZCTL_LAB_H
 
@@ -7,21 +7,21 @@
 #include "ployzctl/dev/lan.h"
 
 #define LAB_MACHINES_MAX 9
-/* An orderly end removes containers and ends the engine; then the machine is turned off. */
+/* Time allowed for a machine to remove its containers and stop its engine before it is killed. */
 #define LAB_STOP_USEC 90000000ull
 
 enum lab_state { LAB_ON, LAB_PAUSED, LAB_OFF };
 
 struct lab_machine {
 	struct lab *lab;
-	unsigned number; /* from 1; also its port of the switch */
-	char *name;	 /* m1 */
-	char *invite;	 /* name of the child that invites it */
+	unsigned number; /* starts at 1; also the machine's switch port */
+	char *name;	 /* such as "m1" */
+	char *invite;	 /* name of the child that requests its invite */
 	char *dir;
-	char *token; /* FIFO through which it gets a token of the first machine's cluster */
+	char *token; /* FIFO that delivers the join token */
 	char *group_name;
-	int group;   /* its control group, or -1 */
-	int network; /* its network namespace; /dev/null while it is off */
+	int group;   /* descriptor of its cgroup, or -1 */
+	int network; /* descriptor of its network namespace, or of /dev/null while it is off */
 	enum lab_state state;
 };
 
@@ -29,79 +29,81 @@ struct lab {
 	struct dev *dev;
 	struct ports *ports;
 	struct uplink *uplink;
-	int hierarchy; /* of control groups */
+	int hierarchy; /* descriptor of the cgroup2 root */
 	struct lab_machine *machines;
 	size_t n_machines;
-	int control; /* socket of the verbs, or -1 */
+	int control; /* listening control socket, or -1 */
 	sd_event_source *control_source;
 };
 
-/* --- cgroup.c: the control group of a machine. Each 0, a descriptor, or negative errno. */
+/* --- cgroup.c: the int functions return 0, a descriptor, or a negative errno */
 
-/* The root of the hierarchy (cgroup2), to be closed by the caller. */
+/* Opens the root of the cgroup2 hierarchy with fsmount(), so it need not be mounted. The caller
+ * closes it. */
 int cgroup_hierarchy(void);
-/* A new group; one of this name that an earlier run left is removed first. */
+/* Creates and opens a cgroup, after removing any cgroup of that name from an earlier run. */
 int cgroup_make(int hierarchy, const char *name);
 int cgroup_freeze(int group, bool frozen);
-/* Kills what still runs in the group, and removes it with all below it. */
+/* Kills the processes in a cgroup, and removes it and its descendants. */
 void cgroup_remove(int hierarchy, const char *name);
 
-/* --- uplink.c: the machines' access to other networks. */
+/* --- uplink.c: the machines' access to other networks */
 
 struct uplink;
-/* `card` and `address` are the host's interface to the machines; the nftables table is named after
- * it. 0, or negative errno with `failure`. The caller frees *ret in either case. */
+/* Sets up NAT for the lab. `card` and `address` identify the host's interface on the lab network;
+ * the nftables table is named after the interface. Returns 0, or a negative errno and sets
+ * `failure`. The caller frees *ret in either case. */
 int uplink_new(const char *card, const char *address, struct uplink **ret, struct failure *failure);
 void uplink_free(struct uplink *uplink);
 /* Turns IPv4 forwarding on or off in the current network namespace. 0 or negative errno. */
 int uplink_forward(bool on);
 
-/* --- machine.c: what is done to one machine. */
+/* --- machine.c */
 
-/* Makes the machine's namespaces, network card and control group, and its first process, as fork()
- * does. For struct supervise_child. */
+/* Creates the machine's namespaces, network interface, cgroup and init process. Returns as fork()
+ * does; used as the `fork` hook of struct supervise_child. */
 pid_t lab_machine_fork(void *machine);
 /* Simulates a power failure: disconnects the machine, then kills its processes. */
 void lab_machine_off(struct lab_machine *machine);
 void lab_machine_start(struct lab_machine *machine);
-/* Stops or continues all processes; its network card is disconnected while they are stopped. 0 or
- * negative errno. */
+/* Freezes or thaws all processes of the machine, and disconnects it while they are frozen. Returns
+ * 0 or a negative errno. */
 int lab_machine_pause(struct lab_machine *machine, bool paused);
 void lab_machine_clear(struct lab_machine *machine);
 
 /* --- lab.c */
 
-/* Whether machines can run in dev's directory, which does not exist yet. 0, or negative errno with
- * `failure`. */
+/* Checks the preconditions of a lab before its directory is created. Returns 0, or a negative errno
+ * and sets `failure`. */
 int lab_check(const struct dev *dev, struct failure *failure);
-/* The machines, all off, their switch, and this machine's port. 0, or negative errno with
- * `failure`. dev->lab is to be freed in each case. */
+/* Creates the machines, initially off, and the switch with the host's port. Returns 0, or a
+ * negative errno and sets `failure`. The caller frees dev->lab in either case. */
 int lab_new(struct dev *dev, struct failure *failure);
 void lab_free(struct lab *lab);
 /* Adds the machines to dev's children. */
 void lab_children(struct lab *lab);
-/* After all are ready: writes the context with which ployzctl finds the first one. 0 or negative
- * errno. */
+/* Writes the context through which ployzctl reaches the first machine. Call it when all machines
+ * are ready. Returns 0 or a negative errno. */
 int lab_write_context(const struct lab *lab);
-/* Prints how to reach them. */
+/* Prints the machines' addresses and some example commands. */
 void lab_show_ready(const struct lab *lab);
 /* Resumes paused machines so that they can shut down. */
 void lab_stop(struct lab *lab);
-/* m2 or 2; NULL: there is none of this name. */
+/* Finds a machine by a name such as "m2" or "2", or returns NULL. */
 struct lab_machine *lab_find(const struct lab *lab, const char *name);
 
-/* --- control.c: `ployzctl dev cut` and the others, which reach the lab by a socket in its
- * directory. */
+/* --- control.c */
 
-/* 0 or negative errno. */
+/* Listens on the lab's control socket. Returns 0 or a negative errno. */
 int control_new(struct lab *lab);
 void control_free(struct lab *lab);
 
-/* --- faults.c: what these verbs do. */
+/* --- faults.c */
 
-/* How many arguments a verb takes. */
+/* Returns the minimum and maximum number of arguments of a fault verb. */
 void faults_arguments(const char *verb, size_t *ret_min, size_t *ret_max);
-/* The words are the verb and its arguments. NULL, or why it is refused; owned by the caller. */
+/* Executes the fault verb in words[0] with its arguments. Returns NULL, or an error message that
+ * the caller owns. */
 char *faults_run(struct lab *lab, char *const *words);
 
 #endif

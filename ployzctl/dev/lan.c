@@ -1,7 +1,7 @@
-/* Pure: the ethernet switch between the machines of a lab, and the faults of its links. */
+/* Simulates the Ethernet switch of a lab and the faults of its links (pure). */
 #include "ployzctl/dev/lan.h"
 
-/* Locally administered; the last byte is the port. */
+/* A locally administered MAC address, whose last byte is the port number. */
 static const unsigned char first_address[LAN_MAC_BYTES] = { 0x02, 'p', 'l', 'o', 'y', 0 };
 
 void lan_init(struct lan *lan, uint64_t seed)
@@ -33,7 +33,7 @@ struct lan_link *lan_link(struct lan *lan, unsigned a, unsigned b)
 	return &lan->links[MIN2(a, b)][MAX2(a, b)];
 }
 
-/* xorshift64*: 0 to 99. */
+/* Returns a pseudo-random number from 0 to 99, using xorshift64*. */
 static unsigned percent(struct lan *lan)
 {
 	lan->random ^= lan->random >> 12;
@@ -47,8 +47,7 @@ static bool is_linked(struct lan *lan, unsigned a, unsigned b)
 	return a != b && lan->up[a] && lan->up[b] && !lan_link(lan, a, b)->cut;
 }
 
-/* The ports that the frame's destination address names, as bits: one, or all for a group address.
- */
+/* Returns the bit mask of the frame's destination ports; a multicast address selects all ports. */
 static unsigned addressed(const unsigned char *frame)
 {
 	unsigned port = frame[LAN_MAC_BYTES - 1];

@@ -1,4 +1,4 @@
-/* A machine of a lab: creates its namespaces, and starts, kills and pauses it. */
+/* Creates the namespaces of a lab machine, and starts, kills and pauses it. */
 #include "ployzctl/dev/lab.h"
 
 #include <fcntl.h>
@@ -10,9 +10,10 @@
 
 #define CARD "eth0"
 
-/* --- the first process */
+/* --- the init process */
 
-/* The descriptor's number is in the machine's context: it stays the same. */
+/* Points machine->network at `path`. The descriptor number must not change, because the machine's
+ * context file refers to it. */
 static int note_network(const struct lab_machine *machine, const char *path)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC), r = 0;
@@ -24,7 +25,7 @@ static int note_network(const struct lab_machine *machine, const char *path)
 	return r;
 }
 
-/* In the machine's new network namespace. */
+/* Runs inside the machine's new network namespace. */
 static int prepare(struct lab_machine *machine)
 {
 	int r = note_network(machine, "/proc/self/ns/net");
@@ -33,7 +34,7 @@ static int prepare(struct lab_machine *machine)
 	if (r >= 0)
 		r = ports_open(machine->lab->ports, machine->number, CARD);
 	if (r >= 0)
-		r = uplink_forward(true); /* as on each machine with containers */
+		r = uplink_forward(true); /* containers need forwarding */
 	if (machine->group >= 0)
 		close(machine->group);
 	machine->group = r < 0 ? -1 : cgroup_make(machine->lab->hierarchy, machine->group_name);
@@ -87,7 +88,8 @@ pid_t lab_machine_fork(void *userdata)
 
 void lab_machine_off(struct lab_machine *machine)
 {
-	/* First the network: the kernel resets the connections of a process that is killed. */
+	/* Disconnect first; otherwise the kernel would reset the connections of the killed
+	 * processes, which a power failure does not do. */
 	ports_close(machine->lab->ports, machine->number);
 	note_network(machine, "/dev/null");
 	machine->state = LAB_OFF;

@@ -1,9 +1,9 @@
-/* `ployzctl dev mesh`: waits until every machine of a lab reaches every other. Two machines learn
- * of each other at different times, and WireGuard repeats a handshake only after 5 s. */
+/* `ployzctl dev mesh`: waits until every machine of a lab reaches every other. */
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
-#define ROUND_USEC 200000ull /* the events about reachability stay on each machine's own bus */
+/* Poll interval; reachability events are visible only on each machine's own bus. */
+#define ROUND_USEC 200000ull
 #define NEW_USEC (60 * 1000000ull)
 #define OLD_USEC (15 * 1000000ull)
 
@@ -24,9 +24,9 @@ static int read_ids(char *const *directories, char ***ids, struct failure *failu
 
 struct mesh_wait {
 	struct ployzctl *ctl;
-	char **machines;	/* ids, of m1 first */
+	char **machines;	/* machine ids, starting with m1 */
 	bool old;		/* the lab has run before: an operator may have removed machines */
-	uint64_t until_usec;	/* boot time */
+	uint64_t until_usec;	/* deadline, in CLOCK_BOOTTIME */
 	struct failure missing; /* a link that does not work in this round */
 	struct timer *timer;
 };

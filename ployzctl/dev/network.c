@@ -14,15 +14,16 @@ static int refuse(const char *option, const char *value, const char *owner, cons
 		  struct failure *failure)
 {
 	_cleanup_free_ char *hint =
-		removal ? xasprintf("give another with --%s, or run `%s` if it is unused", option,
+		removal ? xasprintf("choose another with --%s, or run `%s` if it is unused", option,
 				    removal)
-			: xasprintf("give another with --%s", option);
+			: xasprintf("choose another with --%s", option);
 
 	return failure_set(failure, FAILURE_FAILED, hint, "cannot use %s %s: it belongs to %s",
 			   option, value, owner);
 }
 
-/* A `dev` that has just started has no network in the engine yet. */
+/* Reserves the names, because another `dev` that is still starting has not created its network in
+ * the engine yet. */
 static int reserve(struct dev *dev, struct failure *failure)
 {
 	static const char other[] = "another `ployzctl dev`";
@@ -70,7 +71,8 @@ int dev_check_network(struct dev *dev, struct failure *failure)
 
 	for (size_t i = 0; r >= 0 && i < json_array_size(dev->networks); i++)
 		r = check_network(dev, json_array_get(dev->networks, i), failure);
-	/* A new machine has made no link. This one may be another engine's. */
+	/* A new machine has not created a bridge yet, so an existing one belongs to another
+	 * program. */
 	if (r >= 0 && !dev->machine && if_nametoindex(bridge))
 		return refuse("bridge", bridge, "another program", removal, failure);
 	return r;

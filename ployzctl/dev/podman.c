@@ -1,13 +1,13 @@
-/* Podman as the container engine of a machine of a lab, with files of that machine alone. */
+/* Runs Podman as the container engine of a lab machine, isolated from the other machines. */
 #include <sys/mount.h>
 #include <unistd.h>
 
 #include "ployzctl/dev/dev.h"
 
-/* The default limit needs a controller that a machine's control group may lack. */
+/* Podman's default pids limit needs a controller that the machine's cgroup may lack. */
 #define SETTINGS "[containers]\npids_limit = 0\n"
 
-/* No option moves these: the addresses that are in use, and a cache. */
+/* No option relocates these directories, which hold the allocated addresses and a cache. */
 static const char *const shared[] = { "/var/lib/cni", "/var/lib/containers" };
 
 void dev_podman_note(struct dev *dev)
@@ -32,7 +32,7 @@ int dev_podman_prepare(const struct dev *dev, struct failure *failure)
 	}
 	if (r < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL,
-				   "cannot make the files of Podman: %s", strerror(-r));
+				   "cannot create the files for Podman: %s", strerror(-r));
 	setenv("CONTAINERS_CONF", settings, 1);
 	return 0;
 }

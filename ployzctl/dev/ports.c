@@ -1,4 +1,4 @@
-/* The ports of the switch: TAP devices, one in the network namespace of each machine. */
+/* Implements the switch ports as TAP devices, one in the network namespace of each machine. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <linux/if_tun.h>
@@ -12,7 +12,7 @@
 
 #include "ployzctl/dev/lan.h"
 
-/* Frames that one port may send before the others have their turn. */
+/* Maximum number of frames read from one port per wake-up, so that no port starves the others. */
 #define FRAMES_PER_WAKE 64
 
 struct lan_port {
@@ -26,12 +26,12 @@ struct ports {
 	uint32_t network;
 	struct lan lan;
 	struct lan_port ports[LAN_PORTS];
-	struct timer *timer; /* the next delayed frame */
+	struct timer *timer; /* expires when the next delayed frame is due */
 };
 
 /* --- frames */
 
-/* A card whose queue is full, or that is not up, drops the frame, as a real one does. */
+/* Like real hardware, an interface drops the frame if its queue is full or it is down. */
 static void deliver(const struct ports *ports, unsigned to, const void *frame, size_t size)
 {
 	if (ports->ports[to].fd >= 0 && write(ports->ports[to].fd, frame, size) < 0)
@@ -81,7 +81,7 @@ static int on_frames(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	return 0;
 }
 
-/* --- network cards */
+/* --- network interfaces */
 
 static struct sockaddr address_of(uint32_t address)
 {
@@ -188,7 +188,7 @@ void ports_close(struct ports *ports, unsigned number)
 	port->fd = -1;
 }
 
-/* --- */
+/* --- the switch */
 
 struct lan *ports_lan(struct ports *ports)
 {

@@ -1,5 +1,4 @@
-/* Ends what a killed `ployzctl dev` has left in the same directory. The kernel has sent TERM to its
- * programs, but they hold their ports and files until they have ended. */
+/* Waits for or kills the programs that a killed `ployzctl dev` left in the same directory. */
 #include <dirent.h>
 #include <poll.h>
 #include <signal.h>
@@ -8,11 +7,11 @@
 
 #include "ployzctl/dev/dev.h"
 
-#define KILLED_MS 1000	/* a killed process has closed its files within this time */
-#define ENDING_MS 20000 /* an engine first stops its containers */
+#define KILLED_MS 1000	/* time for a killed process to close its files */
+#define ENDING_MS 20000 /* time for an orderly exit; an engine stops its containers first */
 #define ENVIRONMENT_BYTES (4 << 20)
 
-/* 0: the file names no other process. */
+/* Returns the pid in the file, or 0 if it is missing, invalid or this process's own. */
 static pid_t read_pid(const char *path)
 {
 	_cleanup_free_ char *text = NULL;
@@ -44,7 +43,7 @@ void dev_previous_await(const char *lock)
 		ends_within(pid, KILLED_MS);
 }
 
-/* An unrelated process may have the id by now. The programs of a `dev` have its socket in their
+/* The pid may have been reused. A program of `dev` is recognised by NOTIFY_SOCKET in its
  * environment. */
 static bool is_program(const struct dev *dev, pid_t pid)
 {
@@ -58,7 +57,8 @@ static bool is_program(const struct dev *dev, pid_t pid)
 
 static int end_program(const struct dev *dev, const char *name, pid_t pid, struct failure *failure)
 {
-	/* A process that exits loses its environment before its files. */
+	/* Wait before checking the environment: an exiting process releases its environment before
+	 * it closes its files. */
 	if (ends_within(pid, KILLED_MS) || !is_program(dev, pid))
 		return 0;
 	dev_print(dev, "waiting for %s (pid %d) to exit: a killed dev left it running", name,
@@ -66,7 +66,7 @@ static int end_program(const struct dev *dev, const char *name, pid_t pid, struc
 	kill(pid, SIGCONT);
 	if (ends_within(pid, ENDING_MS))
 		return 0;
-	dev_print(dev, "%s does not end; killing it", name);
+	dev_print(dev, "%s did not exit in time; killing it", name);
 	kill(-pid, SIGKILL);
 	if (ends_within(pid, ENDING_MS))
 		return 0;

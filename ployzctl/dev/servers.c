@@ -1,5 +1,4 @@
-/* Servers: what ployz-reload@.path and ployz-restart@.path do on an installed system. A server is
- * reloaded after a change of its configuration and restarted when meshd requests that. */
+/* Reloads and restarts the nats-servers at meshd's request, as the path units do when installed. */
 #include <signal.h>
 #include <sys/inotify.h>
 
@@ -7,7 +6,7 @@
 
 static const struct {
 	const char *file, *child;
-	int signal; /* after TERM the supervisor starts it again */
+	int signal; /* after SIGTERM the supervisor restarts the server */
 } requests[] = {
 	{ "nats.conf", "bus", SIGHUP },
 	{ "store.conf", "store", SIGHUP },

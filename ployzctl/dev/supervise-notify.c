@@ -1,4 +1,4 @@
-/* The notification socket of the children: sd_notify(3), received as by a service manager. */
+/* Receives the sd_notify(3) messages of the supervisor's children. */
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -15,7 +15,7 @@ struct supervise_notify {
 	void *userdata;
 };
 
-/* The sender's pid as the kernel reports it; 0: unknown. */
+/* Returns the sender's pid from the kernel's credentials, or 0 if they are missing. */
 static pid_t sender_of(struct msghdr *message)
 {
 	struct ucred credentials;

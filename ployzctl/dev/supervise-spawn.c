@@ -1,4 +1,4 @@
-/* Starting children, and connecting to them. */
+/* Starts the supervisor's children and probes their sockets. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -15,14 +15,15 @@ static bool put(int fd, int at)
 	return fd >= 0 && dup2(fd, at) >= 0;
 }
 
-/* In the child, after the fork: nothing here allocates. */
+/* Runs in the child after the fork, and must not allocate memory. */
 _noreturn_ static void child_exec(const struct supervise_child *child, int output,
 				  char *const *environment, pid_t parent)
 {
 	char *const *argv = child->argv;
 	sigset_t none;
 
-	/* The terminal's ^C reaches the parent only, which ends its children in order. */
+	/* A separate process group keeps ^C from reaching the child; the parent stops its children
+	 * in order. */
 	setpgid(0, 0);
 	prctl(PR_SET_PDEATHSIG, SIGTERM);
 	if (parent && getppid() != parent)
@@ -40,7 +41,7 @@ _noreturn_ static void child_exec(const struct supervise_child *child, int outpu
 	_exit(127);
 }
 
-/* The environment without what the parent's service manager has set. */
+/* Returns the child's environment, without the variables set by the parent's service manager. */
 static char **child_environment(const struct supervise_child *child, const char *notify)
 {
 	static const char *const dropped[] = {
@@ -75,7 +76,7 @@ int supervise_spawn(const struct supervise_child *child, const char *notify, pid
 		    int *ret_output)
 {
 	_cleanup_(strv_freep) char **environment = child_environment(child, notify);
-	/* A child in other namespaces does not see its parent. */
+	/* A child in another PID namespace cannot see its parent's pid. */
 	pid_t parent = child->fork ? 0 : getpid(), pid;
 	int pipes[2], r;
 

@@ -1,5 +1,5 @@
-/* Supervisor of `ployzctl dev`: starts children in order, restarts those that end, and stops all.
- */
+/* The supervisor of `ployzctl dev`, which starts, restarts and stops children in dependency
+ * order. */
 #include "ployzctl/dev/supervise.h"
 
 #include <fcntl.h>
@@ -11,15 +11,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define PROBE_USEC 20000ull  /* between two tries to connect to a child that starts */
-#define STOP_USEC 5000000ull /* from TERM to KILL */
+#define PROBE_USEC 20000ull  /* interval of connection attempts to a starting child */
+#define STOP_USEC 5000000ull /* default time between SIGTERM and SIGKILL */
 #define PAUSE_FIRST_USEC \
 	100000ull /* after the second death in a row; doubled from one to the next */
 #define PAUSE_MAX_USEC 5000000ull
-#define STEADY_USEC 3000000ull /* after this run time a child's deaths count from zero */
-#define START_ATTEMPTS 2       /* deaths before ready until the start has failed */
+#define STEADY_USEC 3000000ull /* running this long resets a child's count of exits */
+#define START_ATTEMPTS 2       /* this many exits before readiness fail the start */
 #define LINE_MAX_BYTES 8192
-#define LOG_MAX_BYTES (16ll << 20) /* a larger log is renamed, and a new one begins */
+#define LOG_MAX_BYTES (16ll << 20) /* a larger log is rotated */
 
 enum state { WAITING, STARTING, READY, PAUSING, STOPPING, ENDED };
 
@@ -27,24 +27,24 @@ struct child {
 	struct supervise *supervise;
 	struct supervise_child spec;
 	enum state state;
-	pid_t pid;	/* 0: does not run */
-	int due_signal; /* sent when it is ready: before that it may have no handler; 0: none */
+	pid_t pid;	/* 0: not running */
+	int due_signal; /* signal deferred until the child is ready and can handle it, or 0 */
 	sd_event_source *exit_source;
 	sd_event_source *output_source;
 	int output;
 	int log;
 	int64_t log_bytes;
-	int probe;	     /* a connection that is being tried, or -1 */
-	struct strbuf text;  /* of its line that is not complete */
-	char *status;	     /* its STATUS= */
-	char *last;	     /* its last line */
-	struct timer *timer; /* the next probe, the next start, or KILL */
+	int probe;	     /* socket of the pending connection attempt, or -1 */
+	struct strbuf text;  /* incomplete last line of output */
+	char *status;	     /* last STATUS= notification */
+	char *last;	     /* last complete line of output */
+	struct timer *timer; /* triggers the next probe, the restart or SIGKILL */
 	uint64_t started_usec;
-	unsigned deaths; /* in a row */
+	unsigned deaths; /* number of consecutive early exits */
 	bool was_ready;
 	bool wanted_down;
-	bool restarting; /* its end was requested, and is not a failure */
-	bool due_start; /* start it again after it has exited */
+	bool restarting; /* the exit was requested and is not a failure */
+	bool due_start;	 /* restart the child after it has exited */
 };
 
 struct supervise {
@@ -57,8 +57,8 @@ struct supervise {
 	char *notify_path;
 	struct supervise_notify *notify;
 	struct deferred *next;
-	bool reported; /* ready or failed */
-	bool stopping; /* `stopped` is not called yet */
+	bool reported; /* ops->ready or ops->failed must not be called again */
+	bool stopping; /* a stop is in progress; ops->stopped has not been called yet */
 };
 
 static void own_line(struct child *child, const char *format, ...) _printf_(2, 3);
@@ -124,7 +124,8 @@ static void take_line(struct child *child, const char *line)
 	size_t n = strlen(child->spec.name);
 
 	log_line(child, line);
-	/* A daemon's log lines begin with its name, which is printed here already. */
+	/* Strip the daemon's name from its log line, because the output already has it as a
+	 * prefix. */
 	if (strncmp(line, child->spec.name, n) == 0 && str_starts(line + n, ": "))
 		text = line + n + 2;
 	free(child->last);
@@ -178,8 +179,8 @@ static int on_output(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	return 0;
 }
 
-/* Reads what the child wrote before it ended; a pipe that a grandchild keeps open is not awaited.
- */
+/* Reads the remaining output of an exited child. Does not wait for EOF, because a grandchild may
+ * keep the pipe open. */
 static void drain_output(struct child *child)
 {
 	for (int i = 0; child->output >= 0 && i < 64; i++) {
@@ -257,9 +258,9 @@ static int spawn(struct child *child)
 	if (r >= 0)
 		r = sd_event_add_child(loop, &child->exit_source, child->pid, WEXITED, on_exit_,
 				       child);
-	/* sd-event's child source is one-shot: while the child is traced, waitid() does not report
-	 * its end, and the one shot would be lost. It cannot change from one-shot to on directly.
-	 */
+	/* An sd-event child source is one-shot by default. While the child is traced, waitid() does
+	 * not report its exit, and the single event would be lost. The source must be turned off
+	 * before it can be enabled permanently. */
 	if (r >= 0)
 		r = sd_event_source_set_enabled(child->exit_source, SD_EVENT_OFF);
 	if (r >= 0)
@@ -305,12 +306,12 @@ static void on_timer(void *userdata)
 	else if (child->state == PAUSING)
 		start(child);
 	else if (child->state == STOPPING && child->pid) {
-		own_line(child, "does not end; killing it");
+		own_line(child, "did not exit in time; killing it");
 		kill(child->pid, SIGKILL);
 	}
 }
 
-/* --- ending */
+/* --- stopping */
 
 static char *exit_text(const siginfo_t *info)
 {
@@ -404,7 +405,8 @@ static bool needs(const struct child *child, const char *name)
 	return false;
 }
 
-/* Sends TERM to children that no running child needs; those that do not run have ended. */
+/* Sends SIGTERM to each child that is to be stopped and that no running child depends on. Returns
+ * whether any child remains to be stopped. */
 static bool stop_more(struct supervise *supervise)
 {
 	bool left = false;

@@ -1,5 +1,4 @@
-/* Uplink: gives the machines of a lab access to other networks through NAT on the host. The kernel
- * removes the rules when the lab exits, even if it is killed. */
+/* Gives the machines of a lab access to other networks through NAT on the host. */
 #include <fcntl.h>
 #include <nftables/libnftables.h>
 #include <sys/file.h>
@@ -14,11 +13,11 @@
 	"ip saddr %s/24 oifname != \"%s\" masquerade; }; }"
 
 struct uplink {
-	struct nft_ctx *nft; /* the table belongs to its socket */
-	int lock;	     /* shared by all labs for which forwarding was turned on; or -1 */
+	struct nft_ctx *nft; /* owns the table, which the kernel removes when this process exits */
+	int lock; /* lock shared by all labs that rely on the enabled forwarding, or -1 */
 };
 
-/* In the current network namespace. 0 or negative errno. */
+/* Affects the current network namespace. Returns 0 or a negative errno. */
 int uplink_forward(bool on)
 {
 	int fd = open(FORWARD, O_WRONLY | O_CLOEXEC), r;
@@ -65,14 +64,14 @@ static void end_forwarding(const struct uplink *uplink)
 	close(uplink->lock);
 }
 
-/* The first line of what libnftables reports; the rest quotes the rules. */
+/* Reports only the first line of the libnftables error; the remaining lines quote the rules. */
 static int refuse(struct nft_ctx *nft, struct failure *failure)
 {
 	const char *text = nft_ctx_get_error_buffer(nft);
 
 	return failure_set(failure, FAILURE_FAILED, NULL,
-			   "cannot translate the addresses of the machines: %.*s",
-			   (int)strcspn(text, "\n"), text);
+			   "cannot set up NAT for the machines: %.*s", (int)strcspn(text, "\n"),
+			   text);
 }
 
 int uplink_new(const char *card, const char *address, struct uplink **ret, struct failure *failure)

@@ -4,7 +4,7 @@
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
-	  "install this instead of this machine's package; may be given several times", 0, 0 },
+	  "install this package instead of a copy of the local one; may be repeated", 0, 0 },
 	{ "engine", CONFIG_STRING, offsetof(struct remote_options, engine), NULL, "ENGINE",
 	  "as for `join`", 0, 0 },
 	{ "gateway", CONFIG_STRING, offsetof(struct remote_options, gateway), NULL, "ADDR",
@@ -17,7 +17,7 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 
-/* --- stages; the action that one starts has ended before the next begins */
+/* --- stages; each stage finishes on all hosts of a batch before the next begins */
 
 static void check(struct remote *remote, struct host *host)
 {
@@ -82,7 +82,7 @@ static void join(struct remote *remote, struct host *host)
 					      host->token, strlen(host->token), 0 });
 }
 
-/* The report keeps the stage that has failed. */
+/* Preserves host->stage, so that the report shows the stage that failed. */
 static void uninstall(struct remote *remote, struct host *host)
 {
 	_cleanup_(strv_freep) char **words = NULL;
@@ -136,9 +136,10 @@ static void add_batch(struct remote *remote, struct host *hosts, size_t count)
 			conclude(remote, host);
 }
 
-/* --- */
+/* --- the verb */
 
-/* Only a machine with a store issues invites. Borrowed from the session or the plan. */
+/* Only a machine with a store can issue invites. The result is borrowed from the session or the
+ * plan. */
 static const char *choose_issuer(const struct ployzctl *ctl, const struct quorum_plan *plan)
 {
 	if (ctl->options.machine || quorum_seat(plan->current, ctl->machine))

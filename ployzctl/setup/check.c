@@ -9,8 +9,8 @@
 #include "ployzctl/setup/setup.h"
 
 #define FREE_MIN_BYTES (256ull << 20)
-/* The bridge does not exist yet. Like its address, this unused one conflicts only with a listener
- * on every address. */
+/* The bridge does not exist yet, so this unused address stands in for the bridge's address. Both
+ * conflict only with a listener on the wildcard address. */
 #define RESOLVER_PROBE "127.53.53.53:53"
 
 static int check_membership(struct setup *setup, struct failure *failure)
@@ -65,7 +65,7 @@ static int check_daemons(struct setup *setup, struct failure *failure)
 
 		if (check->status)
 			return failure_set(failure, FAILURE_REFUSED,
-					   check->status < 0 ? "install all of ployz"
+					   check->status < 0 ? "reinstall the ployz package"
 							     : "correct " SETUP_CONFIG,
 					   "cannot run %s: %s", *daemon, check->errors);
 	}
@@ -128,7 +128,7 @@ static int try_bind(const struct address *address, int type)
 	return r;
 }
 
-/* The configuration may have a host name, which only the server resolves. */
+/* An address with a host name is not checked, because only the server resolves it. */
 static int check_port(const char *text, int type, const char *user, const char *alternative,
 		      struct failure *failure)
 {
@@ -172,7 +172,7 @@ static int check_ports(struct setup *setup, struct failure *failure)
 
 	for (char **address = settings->gateway_http; r >= 0 && *address; address++)
 		r = check_port(*address, SOCK_STREAM, "the gateway",
-			       "give another address with --gateway", failure);
+			       "choose another address with --gateway", failure);
 	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(ports); i++)
 		if (ports[i].address)
 			r = check_port(ports[i].address, ports[i].type, ports[i].user,
@@ -188,9 +188,9 @@ static int check_links(struct setup *setup, struct failure *failure)
 	     name++)
 		if (if_nametoindex(*name))
 			return failure_set(failure, FAILURE_REFUSED,
-					   "end `ployzctl dev`, or remove the containers and the "
+					   "stop `ployzctl dev`, or remove the containers and the "
 					   "network of the earlier cluster",
-					   "cannot create the link %s: it exists", *name);
+					   "cannot create the link %s: it already exists", *name);
 	return 0;
 }
 
@@ -233,12 +233,12 @@ static int check_subnet(struct setup *setup, struct failure *failure)
 	return r;
 }
 
-/* --- */
+/* --- all checks */
 
-/* Each scope includes the earlier ones. */
+/* Each scope includes the checks of the preceding scopes. */
 enum check_scope {
 	CHECK_FILES, /* no unit is started */
-	CHECK_START, /* Ployz may have its ports and links already */
+	CHECK_START, /* units are started, but Ployz may already hold its ports and interfaces */
 	CHECK_FIRST_START,
 };
 

@@ -3,8 +3,8 @@
 
 #define SCHEME "unix://"
 #define MACHINE_LABEL "ployz.machine"
-#define VERSION_USEC (20 * 1000000ull) /* the request may activate the engine */
-#define ANSWER_MAX_BYTES (16u << 20)   /* a list of several hundred containers */
+#define VERSION_USEC (20 * 1000000ull) /* the request may socket-activate the engine */
+#define ANSWER_MAX_BYTES (16u << 20)   /* enough for a list of several hundred containers */
 
 struct engine_reply {
 	bool ended;
@@ -97,7 +97,7 @@ static int for_each_own(const struct setup *setup, const json_t *list, const cha
 	return r;
 }
 
-/* Named volumes stay, so each container is stopped cleanly first. */
+/* Named volumes are kept, so each container is first stopped cleanly to protect its data. */
 int engine_remove_containers(const struct setup *setup, struct failure *failure)
 {
 	_cleanup_(engine_reply_clear) struct engine_reply list = { .body = NULL };

@@ -1,9 +1,8 @@
-/* The end of `ployzctl join`: waits while the inviting machine migrates the
- * store to three machines. A new machine has no operator's key, so it can only poll `status`. */
+/* The last step of `ployzctl join`: waits for the inviting machine to migrate the store. */
 #include "ployzctl/setup/setup.h"
 
 #define STATUS_USEC 250000ull
-/* The inviting machine cannot be reached while it copies the streams. */
+/* Timeout of the migration. The inviting machine is unreachable while it copies the streams. */
 #define MIGRATION_USEC (180 * 1000000ull)
 
 struct growth_task {
@@ -11,7 +10,7 @@ struct growth_task {
 	const char *issuer;
 	size_t machines;
 	struct timer *timer;
-	uint64_t deadline; /* boot time */
+	uint64_t deadline; /* CLOCK_BOOTTIME */
 };
 
 static void report(const struct growth_task *task, const json_t *status)

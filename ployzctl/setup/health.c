@@ -1,4 +1,4 @@
-/* Waits until a machine works after its daemons were started. */
+/* Waits until all daemons of a machine are healthy after a start. */
 #include "ployzctl/setup/process.h"
 
 #define HEALTH_POLL_USEC 200000ull
@@ -17,7 +17,7 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 		error ? NULL : json_bounded(reply->data, reply->size, JSON_ALLOW_NUL, NULL);
 }
 
-/* Owned by the caller; NULL: the daemon does not answer. */
+/* Returns the daemon's reply, which the caller owns, or NULL if it does not answer. */
 static json_t *ask_status(struct ployzctl *ctl, const char *machine, const char *daemon)
 {
 	_cleanup_free_ char *subject = subject_status(machine, daemon);
@@ -31,7 +31,8 @@ static json_t *ask_status(struct ployzctl *ctl, const char *machine, const char 
 	return request.reply;
 }
 
-/* The first problem that neither another machine nor a route causes; borrowed, or NULL. */
+/* Returns the first problem that is not caused by another machine or a route, or NULL. The result
+ * is borrowed. */
 static const json_t *own_problem(const json_t *status)
 {
 	const json_t *problem;
@@ -65,7 +66,7 @@ int health_of_daemons(struct ployzctl *ctl, const char *machine, struct failure 
 	return 0;
 }
 
-/* Runs the loop until the next poll. False: a signal has arrived, or the loop has ended. */
+/* Runs the loop for one poll interval. Returns false if a signal arrived or the loop ended. */
 static bool await_poll(struct ployzctl *ctl)
 {
 	uint64_t now = boot_now_usec(), end = now + HEALTH_POLL_USEC;

@@ -1,4 +1,4 @@
-/* A machine that is reached over ssh: its address, its facts, and whether it can join (pure). */
+/* Validates the ssh destination of a remote machine and checks whether it can join (pure). */
 #include <ctype.h>
 
 #include "ployzctl/setup/remote.h"
@@ -6,10 +6,8 @@
 #define DEBIAN_MIN "12"
 #define SYSTEMD_MIN 252
 
-#define ROW(key, type, member)                                                                 \
-	{                                                                                      \
-		key, type, offsetof(struct host_facts, member), NULL, NULL, NULL, 0, INT32_MAX \
-	}
+#define ROW(key, type, member) \
+	{ key, type, offsetof(struct host_facts, member), NULL, NULL, NULL, 0, INT32_MAX }
 static const struct config_row rows[] = {
 	ROW("system", CONFIG_STRING, system),
 	ROW("release", CONFIG_STRING, release),
@@ -34,8 +32,7 @@ int host_check_destination(const char *text, struct failure *failure)
 		valid &= isalnum((unsigned char)*c) || strchr("@._-:/[]%", *c);
 	if (valid)
 		return 0;
-	return failure_set(failure, FAILURE_INVALID,
-			   "write USER@HOST, HOST or ssh://USER@HOST:PORT",
+	return failure_set(failure, FAILURE_INVALID, "use USER@HOST, HOST or ssh://USER@HOST:PORT",
 			   "cannot connect to '%s': not an ssh destination", text);
 }
 

@@ -15,9 +15,10 @@ static int init(struct setup *setup, const char *cluster)
 	int code;
 
 	if (!name_valid(cluster))
-		return session_refuse(FAILURE_INVALID,
-				      "use 1 to 63 of a-z, 0-9 and '-', a letter first",
-				      "cannot initialise cluster '%s': not a valid name", cluster);
+		return session_refuse(
+			FAILURE_INVALID,
+			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
+			"cannot initialise cluster '%s': not a valid name", cluster);
 	setup->cluster = cluster;
 	code = setup_run(setup);
 	if (code)

@@ -1,5 +1,4 @@
-/* `ployzctl join`: makes this machine a member of the cluster that the token names. meshd does it,
- * and reads the token from its stdin. */
+/* `ployzctl join`: makes this machine a member of the cluster that issued the token. */
 #include <unistd.h>
 
 #include "ployzctl/setup/setup.h"
@@ -8,7 +7,7 @@
 
 static const struct config_row rows[] = { SETUP_ROWS, CONFIG_END };
 
-/* Other users can read the arguments of every process. */
+/* Erases the token from argv, because other users can read the arguments of every process. */
 static void hide(char **argv, const char *token)
 {
 	for (; *argv; argv++)
@@ -16,7 +15,7 @@ static void hide(char **argv, const char *token)
 			explicit_bzero(*argv, strlen(*argv));
 }
 
-/* Owned by the caller; NULL after a message. */
+/* Returns the token, which the caller owns, or NULL after printing an error. */
 static char *read_token(const char *word, char **argv)
 {
 	char *token = NULL;

@@ -1,4 +1,4 @@
-/* The steps of init, join and uninit, from the options and the survey (pure). */
+/* Derives the steps of init, join and uninit from the options and the survey (pure). */
 #include "ployzctl/setup/setup.h"
 
 #define HTTP_PORT 80
@@ -31,7 +31,8 @@ void steps_clear(struct steps *steps)
 
 /* --- options and settings */
 
-/* `*` and `*:80` or, without an address, `:80`; returns what follows the address, or NULL. */
+/* If `text` has a wildcard address, as in "*", "*:80" or ":80", returns the text after the address.
+ * Otherwise returns NULL. */
 static const char *after_wildcard(const char *text)
 {
 	if (streq(text, "*") || str_starts(text, "*:"))
@@ -47,7 +48,8 @@ int listen_parse(const char *text, struct address *ret)
 	return address_parse(numeric, HTTP_PORT, ret);
 }
 
-/* The value of `gateway-http`, owned by the caller; NULL: the option is invalid. */
+/* Converts --gateway to a value for `gateway-http`, which the caller owns. Returns NULL if the
+ * option is invalid. */
 static char *gateway_value(const char *option)
 {
 	_cleanup_free_ char *text = NULL;
@@ -67,20 +69,21 @@ int plan_check_options(const struct setup_options *options, struct failure *fail
 
 	if (engine && !engine_kind_find(engine) &&
 	    (!str_starts(engine, "unix:///") || strpbrk(engine, "# \t\r\n")))
-		return failure_set(failure, FAILURE_INVALID, "write docker, podman or unix:///PATH",
+		return failure_set(failure, FAILURE_INVALID, "use docker, podman or unix:///PATH",
 				   "cannot use --engine '%s': not a container engine", engine);
 	if (options->gateway && listen_parse(options->gateway, &address) < 0)
 		return failure_set(failure, FAILURE_INVALID,
-				   "write it as 192.0.2.1, 192.0.2.1:8080 or :8080",
+				   "use a value such as 192.0.2.1, 192.0.2.1:8080 or :8080",
 				   "cannot use --gateway '%s': not an address", options->gateway);
 	if (options->wireguard && !strv_contains((char *const *)meshes, options->wireguard))
-		return failure_set(
-			failure, FAILURE_INVALID, "write auto, kernel, userspace or none",
-			"cannot use --wireguard '%s': not a kind of device", options->wireguard);
+		return failure_set(failure, FAILURE_INVALID, "use auto, kernel, userspace or none",
+				   "cannot use --wireguard '%s': not a kind of device",
+				   options->wireguard);
 	if (options->name && !name_valid(options->name))
-		return failure_set(failure, FAILURE_INVALID,
-				   "use 1 to 63 of a-z, 0-9 and '-', a letter first",
-				   "cannot use --name '%s': not a valid name", options->name);
+		return failure_set(
+			failure, FAILURE_INVALID,
+			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
+			"cannot use --name '%s': not a valid name", options->name);
 	return 0;
 }
 
@@ -113,7 +116,7 @@ static int set(struct setup *setup, const char *key, char **setting, const char 
 	return 0;
 }
 
-/* NULL: the setting stays. */
+/* Returns the new value for `engine`, or NULL to keep the current one. */
 static const char *engine_value(const struct setup *setup)
 {
 	const struct survey *survey = &setup->survey;
@@ -194,7 +197,8 @@ void plan_setup(const struct setup *setup, struct steps *steps)
 	add(steps, STEP_AWAIT, NULL);
 }
 
-/* agentd would create the network again. Podman's API is one of Ployz's units, and stops later. */
+/* agentd is stopped first, because it would recreate the network. The other units are stopped
+ * later, because one of them provides Podman's API. */
 static void add_teardown(const struct survey *survey, bool containers, struct steps *steps)
 {
 	if (containers) {
@@ -217,8 +221,8 @@ static bool has_step(const struct step *list, size_t count, enum step_kind kind,
 	return false;
 }
 
-/* A machine that was a member before keeps its containers and files. One that has lost its state
- * keeps the containers on its bridge. */
+/* A machine that was already a member keeps its containers and files. A machine that had lost its
+ * state but still has its bridge keeps the containers on that bridge. */
 void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
 	       struct steps *steps)
 {
@@ -240,7 +244,7 @@ void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
 		add(steps, STEP_START, SETUP_TARGET);
 }
 
-/* The configuration goes last: a repeated uninit needs it and the machine's id. */
+/* The configuration is removed last, because a repeated uninit needs it and the machine's id. */
 void plan_removal(const struct setup *setup, struct steps *steps)
 {
 	const struct survey *survey = &setup->survey;

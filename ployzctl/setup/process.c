@@ -1,4 +1,4 @@
-/* Child processes whose input and output are files in memory, so no pipe can block. */
+/* Runs child processes with memfd files as input and output, so that no pipe can block. */
 #include "ployzctl/setup/process.h"
 
 #include <fcntl.h>
@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define OUTPUT_MAX_BYTES (256u << 10) /* another machine may write without end */
+#define OUTPUT_MAX_BYTES (256u << 10) /* limits the output of a misbehaving remote machine */
 #define KILL_USEC (10 * 1000000ull)   /* between SIGTERM and SIGKILL */
 
 static void ignore_interrupt(_unused_ void *userdata)
@@ -59,7 +59,7 @@ bool process_confirm(bool yes, const char *what, int *ret_code)
 	return confirmed;
 }
 
-/* The file has the size of its limit; its offset is the end of the output. */
+/* The file was pre-sized to the output limit, so its offset marks the end of the output. */
 static int read_written(int fd, char **ret_text, size_t *ret_size)
 {
 	off_t written = lseek(fd, 0, SEEK_CUR);

@@ -1,4 +1,4 @@
-/* Child processes and waits for verbs that are a sequence of steps; they run the session's loop. */
+/* Child processes and health checks for sequential verbs; waiting runs the session's loop. */
 #ifndef PLOYZ_PLOYZCTL_SETUP_PROCESS_H
 #define PLOYZ_PLOYZCTL_SETUP_PROCESS_H
 
@@ -10,15 +10,15 @@ struct process_options {
 	const char *const *argv; /* argv[0] is looked up in $PATH */
 	const char *input;	 /* standard input; NULL: empty */
 	size_t input_size;
-	size_t output_max; /* bytes of each output, beyond which its writes fail; 0: a default */
+	size_t output_max; /* limit in bytes for stdout and for stderr; 0: the default */
 	uint64_t timeout_usec;
-	bool prints_errors; /* it inherits standard error */
-	bool interruptible; /* process_run ends it after a signal */
+	bool prints_errors; /* the child inherits standard error */
+	bool interruptible; /* process_run terminates the child if a signal arrives */
 };
 struct process {
 	bool ended;
 	int status;   /* exit status, 128 + signal, or negative errno: -ETIMEDOUT, -ENOENT … */
-	char *output; /* standard output, once it has ended */
+	char *output; /* standard output; set when the process has ended */
 	size_t output_size;
 	char *errors; /* standard error, or a description of `status` if that is empty */
 
@@ -33,23 +33,26 @@ struct process {
 /* Creates the session's loop. From now on SIGINT, SIGTERM and SIGHUP only set ctl->signalled. Call
  * it before session_open. 0, or the exit code after the error was printed. */
 int process_prepare(struct ployzctl *ctl);
-/* session_confirm for a printed plan; a signal at the prompt ends the program. */
+/* Asks for confirmation of a printed plan, as session_confirm does. A signal at the prompt
+ * terminates the program. */
 bool process_confirm(bool yes, const char *what, int *ret_code);
-/* Starts a program in a session of its own, so ^C does not reach it. Never NULL: a program that
- * cannot be started has ended. Owned by the caller. */
+/* Starts a program in a new session, so that ^C does not reach it. Never returns NULL: if the
+ * program cannot be started, the result has `ended` and `status` set. The caller owns the
+ * result. */
 struct process *process_start(struct ployzctl *ctl, const struct process_options *options);
-/* The same, and waits for its end. */
+/* Starts a program as process_start does, and waits for it to exit. */
 struct process *process_run(struct ployzctl *ctl, const struct process_options *options);
-/* Runs the loop until it has ended. If it is `interruptible`, a signal ends its process group. */
+/* Runs the loop until the process has ended. With `interruptible`, a signal terminates its process
+ * group. */
 void process_wait(struct ployzctl *ctl, struct process *process, bool interruptible);
 /* Kills the program if it still runs. */
 void process_free(struct process *process);
 DEFINE_CLEANUP(struct process, process_free);
 
 /* --- health.c */
-/* 0, or a negative errno with `failure`. */
+/* A health check. Returns 0, or a negative errno and sets `failure`. */
 typedef int (*health_fn)(struct ployzctl *ctl, const char *machine, struct failure *failure);
-/* Whether every daemon of the machine answers and reports no problem. */
+/* Checks that every daemon of the machine answers and reports no problem of its own. */
 int health_of_daemons(struct ployzctl *ctl, const char *machine, struct failure *failure);
 /* Polls `fn` until it succeeds, `usec` have passed or a signal arrives; returns its last result. */
 int health_await(struct ployzctl *ctl, health_fn fn, const char *machine, uint64_t usec,

@@ -56,7 +56,7 @@ static char *login_command(void)
 	return strbuf_steal(&command);
 }
 
-/* ssh uses the first value of an option, so the operator's come first. */
+/* ssh uses the first value given for an option, so the operator's options precede the defaults. */
 static char **command_for(const struct remote *remote, const char *destination)
 {
 	const char *const *fixed =
@@ -114,7 +114,8 @@ int remote_archive(struct remote *remote, struct failure *failure)
 	}
 	if (!remote->archive->status)
 		return 0;
-	return failure_set(failure, FAILURE_INVALID, "give a file from `make deb` with --package",
+	return failure_set(failure, FAILURE_INVALID,
+			   "pass a file built by `make deb` with --package",
 			   "cannot read the package: %s", remote->archive->errors);
 }
 
@@ -163,7 +164,7 @@ static size_t collect_ended(struct remote *remote)
 	size_t running = 0;
 
 	for (struct host *host = remote->hosts; host < remote->hosts + remote->n_hosts; host++) {
-		/* Without a loop, the wait fails at once. */
+		/* If the loop has ended, process_wait marks the process as failed immediately. */
 		if (host->process && sd_event_get_state(remote->ctl->loop) == SD_EVENT_FINISHED)
 			process_wait(remote->ctl, host->process, false);
 		if (host->process && host->process->ended)

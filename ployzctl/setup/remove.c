@@ -130,7 +130,7 @@ int tree_list(const char *path, char ***paths, struct failure *failure)
 	return 0;
 }
 
-/* A mount point is emptied and stays, with the directories above it. */
+/* A mount point is emptied but not removed, and its parent directories are kept. */
 int remove_tree(const char *path, char *const *kept, struct failure *failure)
 {
 	_cleanup_(strv_freep) char **paths = NULL;

@@ -20,7 +20,7 @@ static int undo(struct setup *setup, const struct steps *done, size_t begun, int
 							    : "run `ployzctl uninit`",
 				      "cannot undo every change: a step has failed");
 	if (setup->survey.system)
-		terminal_line(stderr, "this machine is as it was");
+		terminal_line(stderr, "this machine is unchanged");
 	return code;
 }
 

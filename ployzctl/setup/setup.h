@@ -1,5 +1,5 @@
-/* `ployzctl init`, `join` and `uninit`: each surveys this machine, checks it, prints a list of
- * steps and executes them. Functions with a `failure` return 0, or a negative errno and set it. */
+/* Declarations shared by `ployzctl init`, `join` and `uninit`, which survey this machine, check it,
+ * and execute a list of steps. */
 #ifndef PLOYZ_PLOYZCTL_SETUP_H
 #define PLOYZ_PLOYZCTL_SETUP_H
 
@@ -14,41 +14,42 @@
 #define SETUP_CONFIG SETUP_ETC "/ployz.conf"
 #define SETUP_TARGET "ployz.target"
 #define SETUP_AGENTD "ployz-agentd.service"
-/* Debian has these units for programs that Ployz runs in its own units. */
+/* Debian's units for programs that Ployz runs under its own units instead. */
 #define SETUP_UNUSED "nats-server.service", "haproxy.service"
 
 #define SETUP_FILE_MAX_BYTES (1u << 20)
 #define SETUP_STEP_USEC (180 * 1000000ull) /* longer than systemd waits for a unit */
-#define SETUP_READY_USEC (60 * 1000000ull) /* a first machine is ready in seconds */
+/* Readiness timeout of init; it normally takes seconds. */
+#define SETUP_READY_USEC (60 * 1000000ull)
 
 struct setup_options {
 	char *config, *engine, *gateway, *name, *wireguard;
 	bool no_start, dry_run;
-	bool yes, keep_containers, keep_state; /* uninit */
+	bool yes, keep_containers, keep_state; /* options of uninit */
 };
 /* clang-format off */
 #define SETUP_ROWS \
 	{ "engine", CONFIG_STRING, offsetof(struct setup_options, engine), NULL, "ENGINE", \
-	  "docker, podman or unix://PATH; the installed one when not given", 0, 0 }, \
+	  "docker, podman or unix://PATH; by default, the installed engine", 0, 0 }, \
 	{ "gateway", CONFIG_STRING, offsetof(struct setup_options, gateway), NULL, "ADDR", \
-	  "ADDRESS[:PORT] where the gateway accepts HTTP; *:80 when not given", 0, 0 }, \
+	  "ADDRESS[:PORT] where the gateway accepts HTTP; by default, *:80", 0, 0 }, \
 	{ "name", CONFIG_STRING, offsetof(struct setup_options, name), NULL, "NAME", \
-	  "name of this machine; the host name when not given", 0, 0 }, \
+	  "name of this machine; by default, the host name", 0, 0 }, \
 	{ "config", CONFIG_STRING, offsetof(struct setup_options, config), SETUP_CONFIG, "FILE", \
 	  "the configuration of the daemons", 0, 0 }, \
 	{ "no-start", CONFIG_BOOL, offsetof(struct setup_options, no_start), NULL, NULL, \
-	  "only write files: enable and start no unit", 0, 0 }, \
+	  "only write files; do not enable or start any unit", 0, 0 }, \
 	{ "dry-run", CONFIG_BOOL, offsetof(struct setup_options, dry_run), NULL, NULL, \
 	  "check this machine, print the steps, and change nothing", 0, 0 }
 /* clang-format on */
 
 struct engine_kind {
 	const char *name, *program, *package, *url;
-	const char *unit;	  /* provides the socket */
-	const char *const *units; /* activated by starting it; in stop order */
+	const char *unit;	  /* the unit that provides the API socket */
+	const char *const *units; /* units that starting `unit` activates, in stop order */
 };
 
-/* The keys of the daemons' configuration that matter here. */
+/* The settings from the daemons' configuration that setup needs. */
 struct site_config {
 	char *engine, *network, *bridge, *subnet, *name;
 	char *bus, *store_listen, **gateway_http;
@@ -56,19 +57,20 @@ struct site_config {
 	int64_t wireguard_port;
 };
 
-/* This machine before the first change. */
+/* The state of this machine before the first change. */
 struct survey {
-	bool system;			    /* the configuration is the one that the units read */
-	bool systemd;			    /* … and systemd runs */
-	bool identity;			    /* it has an id, which containers may carry */
-	bool bridge;			    /* the containers' bridge exists */
-	char *config_text;		    /* NULL: there is no such file */
-	struct site_config settings;	    /* from that file; plan_settings applies the options */
-	char *cluster;			    /* that it belongs to, or NULL */
-	size_t peers;			    /* other machines of that cluster */
-	char **engines;			    /* names of the installed ones */
-	char **loaded, **active, **enabled; /* units */
-	char **paths;			    /* in and including Ployz's directories */
+	bool system;	   /* the configuration file is the one that the units read */
+	bool systemd;	   /* `system` is set and systemd is running */
+	bool identity;	   /* the machine has an id, which may appear in container labels */
+	bool bridge;	   /* the containers' bridge exists */
+	char *config_text; /* content of the configuration file; NULL if it is missing */
+	/* Settings from that file; plan_settings applies the options. */
+	struct site_config settings;
+	char *cluster;			    /* name of the machine's cluster, or NULL */
+	size_t peers;			    /* number of other machines in that cluster */
+	char **engines;			    /* names of the installed container engines */
+	char **loaded, **active, **enabled; /* names of the units in each state */
+	char **paths;			    /* Ployz's directories and everything in them */
 };
 
 enum step_kind {
@@ -101,22 +103,23 @@ struct steps {
 struct setup {
 	struct ployzctl *ctl;
 	struct setup_options options;
-	const char *cluster; /* init: its name; otherwise NULL */
-	const char *token;   /* join; otherwise NULL */
+	const char *cluster; /* init: the cluster's name; otherwise NULL */
+	const char *token;   /* join: the token; otherwise NULL */
 	struct survey survey;
-	struct steps changes; /* of the configuration */
-	json_t *admission;    /* the output of `meshd --join`; from then on nothing is undone */
+	struct steps changes; /* steps that change the configuration */
+	json_t *admission;    /* output of `meshd --join`; once it is set, no step is undone */
 	int reported;	      /* exit code of a step that has printed its error itself */
-	int lock;	      /* -1: not held */
+	int lock;	      /* descriptor of the lock file, or -1 */
 };
 
-/* --- plan.c (pure) */
+/* --- plan.c (pure). In this header, a function with a `failure` parameter returns 0, or a negative
+ * errno and sets `failure`. */
 extern const struct engine_kind engine_kinds[2];
-/* By name or URL; NULL: the operator runs this engine. */
+/* Finds an engine by name or URL. Returns NULL for an engine that the operator manages. */
 const struct engine_kind *engine_kind_find(const char *word);
-/* `ADDRESS:PORT`, where `*` is every IPv4 address. 0 or -EINVAL. */
+/* Parses ADDRESS:PORT, where `*` means every IPv4 address. Returns 0 or -EINVAL. */
 int listen_parse(const char *text, struct address *ret);
-/* Refuses values that are invalid on every machine. */
+/* Validates the options that can be checked without looking at the machine. */
 int plan_check_options(const struct setup_options *options, struct failure *failure);
 /* Applies the options to survey.settings and fills `changes`. Refuses to replace a value. */
 int plan_settings(struct setup *setup, struct failure *failure);
@@ -124,7 +127,8 @@ int plan_settings(struct setup *setup, struct failure *failure);
 bool plan_starts(const struct setup *setup);
 /* The configured engine if its unit has to be started; otherwise NULL. */
 const struct engine_kind *plan_stopped_engine(const struct survey *survey);
-/* These append to `steps`: for init and join, for undoing their first `begun` steps, for uninit. */
+/* These functions append to `steps`. plan_setup plans init and join, plan_undo plans the reversal
+ * of their first `begun` steps, and plan_removal plans uninit. */
 void plan_setup(const struct setup *setup, struct steps *steps);
 void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
 	       struct steps *steps);
@@ -134,47 +138,48 @@ void steps_clear(struct steps *steps);
 /* --- survey.c */
 /* Takes the lock and fills setup->survey. */
 int survey_take(struct setup *setup, struct failure *failure);
-/* The id that this machine has now, or NULL; owned by the caller. */
+/* Reads this machine's current id, or returns NULL. The caller owns the result. */
 char *survey_machine(void);
 /* Releases the lock and frees everything but the options. */
 void setup_clear(struct setup *setup);
 
 /* --- check.c */
-/* The preconditions of init and join. */
+/* Checks the preconditions of init and join. */
 int check_machine(struct setup *setup, struct failure *failure);
 
 /* --- steps.c */
-/* An imperative such as `start docker.service`; owned by the caller (pure). */
+/* Describes a step, as in "start docker.service". The caller owns the result. */
 char *step_text(const struct step *step);
 void steps_print(const struct setup *setup, const struct steps *steps);
-/* Prints the progress and executes steps->list[index]. 0, or the exit code after the error was
- * printed. */
+/* Prints the progress and executes steps->list[index]. Returns 0, or an exit code after printing an
+ * error. */
 int step_run(struct setup *setup, const struct steps *steps, size_t index);
 
 /* --- setup.c */
-/* All of init or join but the last lines of output. 0, -1 after a dry run, or the exit code after
- * the error was printed. */
+/* Performs init or join, except for the final output. Returns 0, -1 after a dry run, or an exit
+ * code after printing an error. */
 int setup_run(struct setup *setup);
 /* Prints what was enabled and started, and the next commands. */
 void setup_print_result(const struct setup *setup);
-/* Adds the same to an object, prints it and releases it. */
+/* Adds the enabled units and the engine to `result`, prints it and consumes the reference. */
 void setup_print_json(const struct setup *setup, json_t *result);
 
-/* --- engine.c: a failure has only the reason, which completes `cannot STEP: ` */
-/* FAILURE_REFUSED: its version is not supported. FAILURE_ENGINE: it does not answer. */
+/* --- engine.c: failure messages contain only the reason; the caller prefixes "cannot STEP: " */
+/* Checks the engine. Fails with FAILURE_REFUSED if its version is not supported, and with
+ * FAILURE_ENGINE if it does not answer. */
 int engine_check(const struct setup *setup, struct failure *failure);
-/* These remove only what is labelled with this machine's id. */
+/* These functions remove only objects that are labelled with this machine's id. */
 int engine_remove_containers(const struct setup *setup, struct failure *failure);
 int engine_remove_network(const struct setup *setup, struct failure *failure);
 
-/* --- remove.c: failures as in engine.c; a missing object is not an error */
+/* --- remove.c: failure messages contain only the reason; a missing object is not an error */
 /* The nft commands that delete Ployz's part of a listed rule set; owned by the caller (pure). */
 char *rules_removal(const json_t *ruleset, const struct site_config *settings);
 int remove_rules(const struct site_config *settings, struct failure *failure);
 int remove_link(const char *name, struct failure *failure);
 /* Appends `path` and everything below it, each directory after its entries. */
 int tree_list(const char *path, char ***paths, struct failure *failure);
-/* Removes the same, except the paths in `kept`. */
+/* Removes `path` and everything below it, except the paths in `kept`. */
 int remove_tree(const char *path, char *const *kept, struct failure *failure);
 
 /* --- growth.c */

@@ -1,4 +1,4 @@
-/* The text and the action of each step; an action's failure has only the reason. */
+/* Describes and executes the steps of init, join and uninit. */
 #include "ployzctl/setup/setup.h"
 
 /* meshd prints its own errors. */
@@ -179,7 +179,7 @@ static int tree(_unused_ struct setup *setup, const struct step *step, struct fa
 	return remove_tree(step->object, NULL, failure);
 }
 
-/* --- */
+/* --- the table of steps */
 
 static const struct {
 	const char *text; /* the step's object follows */

@@ -1,4 +1,4 @@
-/* Survey: reads the configuration, membership, engines, units and files of this machine. */
+/* Reads the configuration, membership, engines, units and files of this machine. */
 #include <fcntl.h>
 #include <net/if.h>
 #include <sys/file.h>
@@ -13,11 +13,8 @@
 #define UNITS_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #define MESHD_STATE SETUP_STATE "/meshd"
 
-#define ROW(key, type, member, initial)                                                  \
-	{                                                                                \
-		key, type, offsetof(struct site_config, member), initial, NULL, NULL, 1, \
-			UINT16_MAX                                                       \
-	}
+#define ROW(key, type, member, initial) \
+	{ key, type, offsetof(struct site_config, member), initial, NULL, NULL, 1, UINT16_MAX }
 /* The defaults are those of the daemons. */
 static const struct config_row rows[] = {
 	ROW("engine", CONFIG_STRING, engine, ENGINE_DEFAULT),
@@ -34,7 +31,8 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 
-/* The holder unlinks the file when it exits; a lock on an unlinked file excludes nobody. */
+/* The lock holder unlinks the file on exit. A lock on an unlinked file excludes no other process,
+ * so the link count is checked. */
 static int take_lock(struct setup *setup, struct failure *failure)
 {
 	struct stat st;
@@ -52,7 +50,7 @@ static int take_lock(struct setup *setup, struct failure *failure)
 		return 0;
 	}
 	close(fd);
-	return failure_set(failure, FAILURE_REFUSED, "wait until it has ended",
+	return failure_set(failure, FAILURE_REFUSED, "wait until it has finished",
 			   "cannot change this machine: another init, join or uninit is running");
 }
 
@@ -67,12 +65,13 @@ static int read_config(struct setup *setup, struct failure *failure)
 		return 0;
 	if (r < 0)
 		return failure_set(failure, FAILURE_INVALID,
-				   survey->system ? NULL : "write that file, or omit --config",
+				   survey->system ? NULL : "create that file, or omit --config",
 				   "cannot read configuration %s: %s", path, strerror(-r));
 	return config_read(rows, &survey->settings, path, true, failure);
 }
 
-/* meshd's user can replace its files by links or FIFOs. NULL: it is missing or damaged. */
+/* Does not follow links or block, because meshd's user could replace the file with a link or a
+ * FIFO. Returns NULL if the file is missing or damaged. */
 static json_t *read_state(const char *path)
 {
 	int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -85,7 +84,7 @@ static json_t *read_state(const char *path)
 	return json;
 }
 
-/* A damaged file still proves a membership. */
+/* Even a damaged file shows that the machine belongs to a cluster. */
 static char *read_cluster(const char *path)
 {
 	_cleanup_json_ json_t *json = read_state(path);
@@ -143,7 +142,7 @@ static int read_system(struct setup *setup, struct failure *failure)
 	struct survey *survey = &setup->survey;
 	int r;
 
-	/* Programs are found as the units find them, and the daemons can read new files. */
+	/* Use the same PATH as the units, and a umask that lets the daemons read new files. */
 	setenv("PATH", UNITS_PATH, 1);
 	umask(022);
 	survey->systemd = sd_booted() > 0;

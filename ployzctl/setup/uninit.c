@@ -3,12 +3,13 @@
 
 static const struct config_row rows[] = {
 	{ "keep-containers", CONFIG_BOOL, offsetof(struct setup_options, keep_containers), NULL,
-	  NULL, "leave the containers and their network", 0, 0 },
+	  NULL, "keep the containers and their network", 0, 0 },
 	{ "keep-state", CONFIG_BOOL, offsetof(struct setup_options, keep_state), NULL, NULL,
-	  "leave the configuration, the keys and the store", 0, 0 },
+	  "keep the configuration, the keys and the store", 0, 0 },
 	{ "dry-run", CONFIG_BOOL, offsetof(struct setup_options, dry_run), NULL, NULL,
 	  "print the steps, and change nothing", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct setup_options, yes), NULL, NULL, "do not ask", 0, 0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct setup_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	CONFIG_END,
 };
 
@@ -28,7 +29,7 @@ static void warn(const struct setup *setup)
 			      survey->cluster);
 }
 
-/* A removal cannot be undone, so after the first one a signal no longer ends the command. */
+/* Removals cannot be undone, so signals are ignored once the first step has changed anything. */
 static int execute(struct setup *setup, const struct steps *steps)
 {
 	bool changed = false;
@@ -43,7 +44,8 @@ static int execute(struct setup *setup, const struct steps *steps)
 			continue;
 		terminal_line(stderr, "%s",
 			      changed ? "repeat the command to finish the removal"
-				      : "nothing was removed; --keep-containers needs no engine");
+				      : "nothing was removed; start the engine, or use "
+					"--keep-containers");
 		return changed ? EXIT_CLEANUP_PENDING : EXIT_FAILED;
 	}
 	return EXIT_DONE;

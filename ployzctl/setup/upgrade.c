@@ -1,16 +1,15 @@
-/* `ployzctl upgrade run`: upgrades the package on one machine at a time, and stops at the first
- * that does not work afterwards. */
+/* `ployzctl upgrade run`: upgrades one machine at a time, and stops at the first failure. */
 #include "ployzctl/backup.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
-	  "install this instead of the newest ployz that apt offers; may be given several times", 0,
+	  "install this package instead of the newest ployz that apt offers; may be repeated", 0,
 	  0 },
 	REMOTE_SSH_ROW,
-	{ "yes", CONFIG_BOOL, offsetof(struct remote_options, yes), NULL, NULL, "do not ask", 0,
-	  0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct remote_options, yes), NULL, NULL,
+	  "do not ask for confirmation", 0, 0 },
 	CONFIG_END,
 };
 
@@ -82,7 +81,7 @@ static void on_stepped_down(void *done)
 	*(bool *)done = true;
 }
 
-/* The task prints a failure and ends the loop. */
+/* If the step-down fails, the quorum task prints the error and ends the loop. */
 static void step_down(struct remote *remote, struct host *host)
 {
 	struct ployzctl *ctl = remote->ctl;
@@ -124,7 +123,7 @@ static void verify(struct remote *remote, struct host *host)
 		host->result = "upgraded";
 }
 
-/* Whether the next machine may follow. */
+/* Upgrades one machine. Returns whether the upgrade may continue with the next. */
 static bool upgrade_host(struct remote *remote, struct host *host)
 {
 	static void (*const stages[])(struct remote *, struct host *) = { await_quorum, step_down,
@@ -142,7 +141,7 @@ static bool upgrade_host(struct remote *remote, struct host *host)
 
 /* --- the machines, and the checks before the first change */
 
-/* The machine of an argument MACHINE[=DESTINATION]; borrowed, or NULL. */
+/* Finds the machine named by a MACHINE[=DESTINATION] argument, or returns NULL. */
 static const struct probed_machine *named_machine(const struct remote *remote, const char *word)
 {
 	_cleanup_free_ char *name = xstrndup(word, strcspn(word, "="));
@@ -164,7 +163,7 @@ static int check_words(const struct remote *remote, char *const *words, struct f
 	return 0;
 }
 
-/* `own`: the id of this machine, or NULL. */
+/* `own` is the id of this machine, or NULL. */
 static void add_if_selected(struct remote *remote, const struct probed_machine *view,
 			    const char *own, char *const *words)
 {
@@ -193,11 +192,12 @@ static void preview(struct remote *remote, struct host *host)
 		start_action(remote, host, "check", "preview");
 	else
 		failure_set(&host->failure, FAILURE_REFUSED,
-			    "write the argument as MACHINE=USER@HOST",
+			    "specify the machine as MACHINE=USER@HOST",
 			    "cannot upgrade %s: ssh reaches another machine", host->label);
 }
 
-/* A machine that has the package already must work: an earlier run may have stopped there. */
+/* A machine that is already up to date must also be healthy, because an earlier run may have failed
+ * there. */
 static bool check_hosts(struct remote *remote)
 {
 	bool good = true;

@@ -89,7 +89,7 @@ echo 0 >/proc/sys/net/ipv4/ip_forward
 things | sort >"$work/before"
 run ployzctl dev --machines 3 --dir /run/lab
 exits 1 'a directory that each machine has for itself is refused'
-like "$err" 'each machine has its own files there; give another directory' 'with the reason'
+like "$err" 'each machine mounts a private file system over it; choose another directory' 'with the reason'
 run timeout 20 ployzctl dev --machines 3 --dir "$lab" --engine unix:///nowhere
 like "$err" 'for machines: each needs its own; ' 'so is one engine for all machines'
 run fault cut m1 m2
@@ -249,7 +249,7 @@ done <<'END'
 END
 
 run ployzctl --dir "$lab" machine invite --lifetime 1s
-like "$err" 'not a duration from 1m to 24h; write it as' 'refused: a lifetime that is too short'
+like "$err" 'not a duration from 1m to 24h; use a value such as' 'refused: a lifetime that is too short'
 run ployzctl --dir "$lab" image push any:1 --to m1
 is "$out" 'machine m1: already has the image' 'an image is not pushed to its source'
 
