@@ -8,12 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static void closep(int *fd)
-{
-	if (*fd >= 0)
-		close(*fd);
-}
-
 int fd_write(int fd, const void *bytes, size_t size)
 {
 	const char *data = bytes;
@@ -64,7 +58,7 @@ int fd_read(int fd, size_t max, char **ret_text, size_t *ret_size)
 
 int file_read(const char *path, size_t max, char **ret_text, size_t *ret_size)
 {
-	_cleanup_(closep) int fd = open(path, O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	return fd < 0 ? -errno : fd_read(fd, max, ret_text, ret_size);
 }
@@ -76,7 +70,7 @@ static int directory_sync(const char *path)
 	_cleanup_free_ char *parent = slash == path ? xstrdup("/")
 				      : slash	    ? xstrndup(path, (size_t)(slash - path))
 						    : xstrdup(".");
-	_cleanup_(closep) int fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	_cleanup_close_ int fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
 	if (fd < 0 || fsync(fd) < 0)
 		return -errno;
@@ -88,7 +82,7 @@ static int write_atomic(const char *path, const void *data, size_t size, unsigne
 			const struct stat *owner)
 {
 	_cleanup_free_ char *beside = xasprintf("%s.XXXXXX", path);
-	_cleanup_(closep) int fd = mkostemp(beside, O_CLOEXEC);
+	_cleanup_close_ int fd = mkostemp(beside, O_CLOEXEC);
 	int r;
 
 	if (fd < 0)

@@ -2,7 +2,31 @@
 #ifndef PLOYZ_FILE_H
 #define PLOYZ_FILE_H
 
+#include <errno.h>
+#include <unistd.h>
+
 #include "lib/mem.h"
+
+/* Closes a descriptor unless it is negative, and preserves errno. */
+static inline void closep(const int *fd)
+{
+	int saved = errno;
+
+	if (*fd >= 0)
+		close(*fd);
+	errno = saved;
+}
+
+#define _cleanup_close_ _cleanup_(closep)
+
+/* Returns a descriptor and sets the variable to -1, to transfer its ownership. */
+static inline int fd_steal(int *fd)
+{
+	int stolen = *fd;
+
+	*fd = -1;
+	return stolen;
+}
 
 /* Reads a file of at most `max` bytes into a zero-terminated buffer that the caller frees.
  * `ret_size` may be NULL. Returns 0, -EFBIG, or the negative errno of open() or read(). */

@@ -19,12 +19,6 @@
 #define ANSWER_MAX (4u << 20) /* the answer for 200 peers takes 60 KiB */
 #define GET "get=1\n\n"
 
-static void closep(int *fd)
-{
-	if (*fd >= 0)
-		close(*fd);
-}
-
 static int open_socket(const char *device)
 {
 	const struct timeval limit = { .tv_sec = ANSWER_SECONDS };
@@ -53,7 +47,7 @@ static bool is_complete(const struct strbuf *answer)
 /* The answer ends with an empty line. */
 static int ask(const char *device, const char *request, struct strbuf *answer)
 {
-	_cleanup_(closep) int fd = open_socket(device);
+	_cleanup_close_ int fd = open_socket(device);
 	int r = fd < 0 ? fd : fd_write(fd, request, strlen(request));
 
 	while (r >= 0 && !is_complete(answer)) {
@@ -92,7 +86,7 @@ static int userspace_set(const char *device, const struct wireguard_changes *cha
 
 void wireguard_userspace_wait(const char *device, uint64_t usec)
 {
-	_cleanup_(closep) int events = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
+	_cleanup_close_ int events = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
 	struct pollfd changed = { .fd = events, .events = POLLIN };
 	uint64_t now = boot_now_usec(), end = now + usec;
 	char unread[4096];
@@ -101,7 +95,7 @@ void wireguard_userspace_wait(const char *device, uint64_t usec)
 	if (events < 0 || inotify_add_watch(events, DIRECTORY, IN_CREATE) < 0)
 		return;
 	for (; now < end; now = boot_now_usec()) {
-		_cleanup_(closep) int fd = open_socket(device);
+		_cleanup_close_ int fd = open_socket(device);
 
 		if (fd >= 0)
 			return;

@@ -271,6 +271,7 @@ int arguments_take(struct ployzctl *ctl, const char *name, const struct config_r
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r;
 
+	assert(verb);
 	if (rows)
 		config_init(rows, config);
 	r = arguments_parse(&ctl->options, rows, shorts, config, argc, argv, &words, &failure);
@@ -288,6 +289,11 @@ int arguments_take(struct ployzctl *ctl, const char *name, const struct config_r
 		return refuse_surplus(verb, words[max], max == 0);
 	*ret_words = steal(words);
 	return 0;
+}
+
+void options_clear(const struct options_cleanup *options)
+{
+	config_clear(options->rows, options->config);
 }
 
 int assignment_arguments(char *const *words)

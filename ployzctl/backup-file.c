@@ -108,12 +108,10 @@ int backup_file_write(struct backup_file *file, enum frame_kind kind, const void
 static void sync_directory(const char *path)
 {
 	_cleanup_free_ char *copy = xstrdup(path);
-	int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	_cleanup_close_ int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-	if (fd < 0)
-		return;
-	fsync(fd);
-	close(fd);
+	if (fd >= 0)
+		fsync(fd);
 }
 
 int backup_file_commit(struct backup_file *file, struct failure *failure)

@@ -189,12 +189,12 @@ int verb_backup_show(struct ployzctl *ctl, int argc, char **argv)
 	};
 	_cleanup_(strv_freep) char **words = NULL;
 	struct backup_options options = { .key = NULL };
+	CLEANUP_OPTIONS(rows, &options);
 	int code =
 		arguments_take(ctl, "backup show", rows, NULL, &options, argc, argv, 1, 1, &words);
 
 	if (!code)
 		code = show(ctl, words[0], options.key);
-	config_clear(rows, &options);
 	return MAX2(code, 0);
 }
 
@@ -318,10 +318,10 @@ int verb_backup(struct ployzctl *ctl, int argc, char **argv)
 	};
 	_cleanup_(strv_freep) char **words = NULL;
 	struct backup_options options = { .to = NULL };
+	CLEANUP_OPTIONS(rows, &options);
 	int code = arguments_take(ctl, "backup", rows, NULL, &options, argc, argv, 1, 1, &words);
 
 	if (!code)
 		code = back_up(ctl, words[0], options.to);
-	config_clear(rows, &options);
 	return MAX2(code, 0);
 }

@@ -25,15 +25,13 @@ struct control {
 	int code;	       /* sweep: the first non-zero exit code */
 };
 
-static int control_run(struct control *control)
+static void control_clear(struct control *control)
 {
-	int code = session_run(control->ctl);
 
 	follow_free(control->follow);
 	records_read_free(control->read);
 	deferred_free(control->next);
 	strv_free(control->namespaces);
-	return code;
 }
 
 static void on_ended(int exit_code, _unused_ const struct deploy *record, void *userdata)
@@ -66,7 +64,7 @@ static void on_attach_found(_unused_ const struct failure *failure, const struct
 int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct control control = { .ctl = ctl };
+	_cleanup_(control_clear) struct control control = { .ctl = ctl };
 	int code = arguments_take(ctl, "deploy attach", rows, shorts, &control.options, argc, argv,
 				  1, 1, &words);
 
@@ -78,7 +76,7 @@ int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv)
 		return MAX2(code, 0);
 	control.deploy = words[0];
 	control.read = records_read(ctl, NULL, control.deploy, on_attach_found, &control);
-	return control_run(&control);
+	return session_run(ctl);
 }
 
 /* --- cancel */
@@ -187,7 +185,7 @@ static void on_found(const struct failure *failure, const struct records *record
 int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct control control = { .ctl = ctl };
+	_cleanup_(control_clear) struct control control = { .ctl = ctl };
 	int code = arguments_take(ctl, "deploy cancel", rows, shorts, &control.options, argc, argv,
 				  1, 1, &words);
 
@@ -199,7 +197,7 @@ int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv)
 		return MAX2(code, 0);
 	control.deploy = words[0];
 	control.read = records_read(ctl, NULL, control.deploy, on_found, &control);
-	return control_run(&control);
+	return session_run(ctl);
 }
 
 /* --- sweep, one namespace at a time */
@@ -271,7 +269,7 @@ static void on_pending(const struct failure *failure, const struct records *reco
 int verb_deploy_sweep(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct control control = { .ctl = ctl };
+	_cleanup_(control_clear) struct control control = { .ctl = ctl };
 	int code = arguments_take(ctl, "deploy sweep", rows, shorts, &control.options, argc, argv,
 				  0, 1, &words);
 
@@ -288,5 +286,5 @@ int verb_deploy_sweep(struct ployzctl *ctl, int argc, char **argv)
 	} else {
 		control.read = records_read(ctl, NULL, NULL, on_pending, &control);
 	}
-	return control_run(&control);
+	return session_run(ctl);
 }

@@ -146,6 +146,7 @@ int verb_deploy(struct ployzctl *ctl, int argc, char **argv)
 	struct deploy_task task = {
 		.ctl = ctl, .options = &options, .verb = "deploy", .subject = SUBJECT_DEPLOY
 	};
+	CLEANUP_OPTIONS(rows, &options);
 	int code = arguments_take(ctl, "deploy", rows, shorts, &options, argc, argv, 0, 0, &words);
 
 	if (!code && !options.file)
@@ -158,6 +159,5 @@ int verb_deploy(struct ployzctl *ctl, int argc, char **argv)
 		task.source = &source;
 		code = deploy_task_run(&task);
 	}
-	config_clear(rows, &options);
 	return MAX2(code, 0);
 }

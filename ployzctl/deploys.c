@@ -3,10 +3,8 @@
 
 struct listing {
 	struct ployzctl *ctl;
-	struct records_read *read;
 	const char *ns;	    /* ls: the namespace; NULL: all namespaces */
 	const char *deploy; /* show: the deploy's id */
-	int code;
 };
 
 static void print_errors(const struct records *records)
@@ -21,7 +19,7 @@ static void print_list(const struct records *records)
 {
 	static const char *const heading[] = { "DEPLOY", "NAMESPACE", "VERB", "PHASE", "REVISION",
 					       "WHO",	 "MACHINE",   "AGE",  "WHY",   NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "MACHINE,WHY,WHO,REVISION,VERB";
@@ -36,7 +34,6 @@ static void print_list(const struct records *records)
 			  record->machine, age, record->why);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void on_none(void *userdata)
@@ -72,6 +69,7 @@ static void on_list(const struct failure *failure, const struct records *records
 int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(records_read_freep) struct records_read *read = NULL;
 	struct listing listing = { .ctl = ctl };
 	int code = arguments_take(ctl, "deploy ls", NULL, NULL, NULL, argc, argv, 0, 1, &words);
 
@@ -82,10 +80,8 @@ int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	listing.ns = words ? words[0] : NULL;
-	listing.read = records_read(ctl, listing.ns, NULL, on_list, &listing);
-	code = session_run(ctl);
-	records_read_free(listing.read);
-	return code;
+	read = records_read(ctl, listing.ns, NULL, on_list, &listing);
+	return session_run(ctl);
 }
 
 /* --- show */
@@ -174,6 +170,7 @@ static void on_shown(const struct failure *failure, const struct records *record
 int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(records_read_freep) struct records_read *read = NULL;
 	struct listing listing = { .ctl = ctl };
 	int code = arguments_take(ctl, "deploy show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
 
@@ -184,8 +181,6 @@ int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	listing.deploy = words[0];
-	listing.read = records_read(ctl, NULL, words[0], on_shown, &listing);
-	code = session_run(ctl);
-	records_read_free(listing.read);
-	return code;
+	read = records_read(ctl, NULL, words[0], on_shown, &listing);
+	return session_run(ctl);
 }

@@ -76,6 +76,7 @@ int verb_dns_query(struct ployzctl *ctl, int argc, char **argv)
 	_cleanup_(strv_freep) char **words = NULL;
 	struct dns_options options;
 	struct query query = { .ctl = ctl };
+	CLEANUP_OPTIONS(dns_rows, &options);
 	int code = arguments_take(ctl, "dns query", dns_rows, NULL, &options, argc, argv, 1, 1,
 				  &words);
 
@@ -93,6 +94,5 @@ int verb_dns_query(struct ployzctl *ctl, int argc, char **argv)
 			ask(&query);
 		code = session_run(ctl);
 	}
-	config_clear(dns_rows, &options);
 	return MAX2(code, 0);
 }

@@ -42,7 +42,7 @@ struct events {
 	bool found;	/* an entry of `ns` was read */
 	struct event_memory memory;
 	struct source sources[3];
-	struct deferred *again;
+	struct deferred *reattach;
 	bool switching;	     /* switching to the mirrors; further store errors are ignored */
 	bool mirror;	     /* the store does not answer, so the local mirrors are read */
 	bool live;	     /* all stored entries have been printed */
@@ -242,7 +242,7 @@ static void on_lost(const struct failure *why, void *userdata)
 	}
 	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors", why->message);
 	events->mirror = events->switching = true;
-	deferred_schedule(events->again);
+	deferred_schedule(events->reattach);
 }
 
 static void detach(struct events *events)
@@ -303,11 +303,11 @@ static int read_log(struct events *events)
 		events->sources[i] = (struct source){ .events = events,
 						      .stream = streams[i].stream,
 						      .name = streams[i].name };
-	events->again = deferred_new(ctl->loop, attach, events);
+	events->reattach = deferred_new(ctl->loop, attach, events);
 	attach(events);
 	code = session_run(ctl);
 	detach(events);
-	deferred_free(events->again);
+	deferred_free(events->reattach);
 	return code;
 }
 
@@ -315,6 +315,7 @@ int verb_events(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct events events = { .ctl = ctl };
+	CLEANUP_OPTIONS(events_rows, &events.options);
 	int code = arguments_take(ctl, "events", events_rows, shorts, &events.options, argc, argv,
 				  0, 1, &words);
 
@@ -324,7 +325,5 @@ int verb_events(struct ployzctl *ctl, int argc, char **argv)
 		events.ns = words ? words[0] : NULL;
 		code = read_log(&events);
 	}
-	event_memory_clear(&events.memory);
-	config_clear(events_rows, &events.options);
 	return MAX2(code, 0);
 }

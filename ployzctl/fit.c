@@ -73,6 +73,7 @@ char *fit_shorten(const char *text, size_t columns)
 	size_t width = text_width(text);
 	const char *tail;
 
+	assert(columns > 0);
 	if (width <= columns)
 		return xstrdup(text);
 	for (tail = text; width > (columns - 1) / 2; tail += character_size(tail))

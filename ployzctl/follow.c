@@ -108,14 +108,14 @@ static void wait_unresolved(struct follow *f, const char *reason)
 static void on_log_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct follow *f = userdata;
-	void *head = NULL;
+	_cleanup_(head_freep) struct head *head = NULL;
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &head, NULL) < 0) {
+	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
+			NULL) < 0) {
 		f->log_failed = true;
 		return;
 	}
 	outcome_log_add(&f->found, head, entry->sequence);
-	head_free(head);
 }
 
 static void on_log_live(_unused_ uint64_t sequence, void *userdata)

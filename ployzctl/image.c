@@ -31,12 +31,13 @@ struct push {
 struct copying {
 	struct push *push;
 	const char *machine;
-	struct timer *again;
+	struct timer *poll;
 	uint64_t begun_usec, shown_usec;
 };
 
 static void end_one(struct push *push)
 {
+	assert(push->left > 0);
 	if (--push->left == 0)
 		session_end(push->ctl, push->code);
 }
@@ -93,7 +94,7 @@ static void on_copying(const struct failure *failure, void *object, void *userda
 		end_one(c->push);
 	} else {
 		show_progress(c, answer);
-		timer_arm(c->again, COPY_POLL_USEC);
+		timer_arm(c->poll, COPY_POLL_USEC);
 	}
 }
 
@@ -138,7 +139,7 @@ static void copy_all(struct push *push)
 		c->push = push;
 		c->machine = snapshot->members[i]->id;
 		c->begun_usec = c->shown_usec = boot_now_usec();
-		c->again = timer_new(push->ctl->loop, ask, c);
+		c->poll = timer_new(push->ctl->loop, ask, c);
 		ask(c);
 	}
 	if (push->left)
@@ -214,10 +215,19 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		    on_listed, push, NULL);
 }
 
+static void push_clear(struct push *push)
+{
+	for (size_t i = 0; push->copies && push->copies[i].push; i++)
+		timer_free(push->copies[i].poll);
+	free(push->copies);
+	strv_free(push->machines);
+	strv_free(push->digests);
+}
+
 static int push_image(struct ployzctl *ctl, const struct push_options *options, char *image)
 {
 	char *images[] = { image, NULL };
-	struct push push = {
+	_cleanup_(push_clear) struct push push = {
 		.ctl = ctl, .options = options, .image = image, .list.images = images
 	};
 	int code = session_open(ctl);
@@ -225,24 +235,18 @@ static int push_image(struct ployzctl *ctl, const struct push_options *options, 
 	if (code)
 		return code;
 	snapshot_read(ctl, on_snapshot, &push);
-	code = session_run(ctl);
-	for (size_t i = 0; push.copies && push.copies[i].push; i++)
-		timer_free(push.copies[i].again);
-	free(push.copies);
-	strv_free(push.machines);
-	strv_free(push.digests);
-	return code;
+	return session_run(ctl);
 }
 
 int verb_image_push(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct push_options options;
+	CLEANUP_OPTIONS(rows, &options);
 	int code =
 		arguments_take(ctl, "image push", rows, NULL, &options, argc, argv, 1, 1, &words);
 
 	if (!code)
 		code = push_image(ctl, &options, words[0]);
-	config_clear(rows, &options);
 	return MAX2(code, 0);
 }

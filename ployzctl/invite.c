@@ -86,11 +86,11 @@ int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct invite_options options;
+	CLEANUP_OPTIONS(invite_rows, &options);
 	int code = arguments_take(ctl, "machine invite", invite_rows, NULL, &options, argc, argv, 0,
 				  0, &words);
 
 	if (!code)
 		code = invite(ctl, &options);
-	config_clear(invite_rows, &options);
 	return MAX2(code, 0);
 }

@@ -24,7 +24,7 @@ static void print_leases(const struct lease_list *list)
 	static const char *const heading[] = { "NAMESPACE",	  "STATE",   "BY",    "VERB",
 					       "DEPLOY",	  "MACHINE", "EPOCH", "SINCE",
 					       "FREE IN AT MOST", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "EPOCH,MACHINE,VERB,SINCE,DEPLOY";
@@ -41,7 +41,6 @@ static void print_leases(const struct lease_list *list)
 			  left);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void on_list(const struct failure *failure, void *answer, void *userdata)
@@ -251,6 +250,7 @@ int verb_lease_break(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct breaking breaking = { .ctl = ctl };
+	CLEANUP_OPTIONS(break_rows, &breaking.options);
 	int code = arguments_take(ctl, "lease break", break_rows, NULL, &breaking.options, argc,
 				  argv, 1, 1, &words);
 
@@ -260,6 +260,5 @@ int verb_lease_break(struct ployzctl *ctl, int argc, char **argv)
 		breaking.ns = words[0];
 		code = break_lease(&breaking);
 	}
-	config_clear(break_rows, &breaking.options);
 	return MAX2(code, 0);
 }

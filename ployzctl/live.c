@@ -196,16 +196,15 @@ static bool slot_changed(struct live *live, const struct progress *p)
 
 static bool pull_changed(struct live *live, const struct progress *p)
 {
-	char *text =
+	_cleanup_free_ char *text =
 		xasprintf("%s: %s", p->machine ? p->machine : "", p->message ? p->message : "");
 	bool changed = !live->pull || strcmp(text, live->pull) != 0;
 
 	free(live->pull);
 	if (!live->animated) {
-		live->pull = text;
+		live->pull = steal(text);
 		return changed;
 	}
-	free(text);
 	live->pull = live_line(p);
 	live_tick(live);
 	return false;
@@ -213,13 +212,12 @@ static bool pull_changed(struct live *live, const struct progress *p)
 
 static void show_plan(struct live *live, const struct plan *plan)
 {
-	struct strbuf text = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 
 	tree_plan(plan, NULL, &text);
 	if (text.size)
 		text.text[text.size - 1] = '\0';
 	print_above(live, text.text);
-	strbuf_clear(&text);
 }
 
 static void show(struct live *live, const struct progress *p)

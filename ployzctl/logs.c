@@ -12,7 +12,7 @@
 
 struct logs_options {
 	bool follow;
-	uint64_t since;
+	char *since;
 	int64_t tail;
 	bool raw;
 	char *deploy;
@@ -20,8 +20,9 @@ struct logs_options {
 static const struct config_row logs_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct logs_options, follow), NULL, NULL,
 	  "print new lines as they arrive (-f)", 0, 0 },
-	{ "since", CONFIG_DURATION, offsetof(struct logs_options, since), NULL, "DURATION",
-	  "only lines not older than this: 10m", 0, 0 },
+	{ "since", CONFIG_STRING, offsetof(struct logs_options, since), NULL, "WHEN",
+	  "show only lines since this duration or time, such as 10m, 2d or 2026-01-31T14:30", 0,
+	  0 },
 	{ "tail", CONFIG_INT, offsetof(struct logs_options, tail), "-1", "N",
 	  "show only the last N lines of each instance; -1 shows all", -1, 1000000 },
 	{ "raw", CONFIG_BOOL, offsetof(struct logs_options, raw), NULL, NULL,
@@ -63,6 +64,7 @@ struct logs {
 	size_t n_outputs;
 	struct targets known; /* services that have instances */
 	struct targets targets;
+	uint64_t since_usec; /* CLOCK_REALTIME of --since */
 	char **machines;
 	struct records_read *records;
 	struct timer *renew;
@@ -86,11 +88,11 @@ static int colour(const char *instance)
 /* Prints the line unmodified. A line that is not valid text arrives in `bytes`, as base64. */
 static void print_raw(const char *name, const struct progress *line)
 {
-	size_t room = line->bytes ? strlen(line->bytes) : 0, size = 0;
-	_cleanup_free_ unsigned char *bytes = xmalloc(room + 1);
+	size_t length = line->bytes ? strlen(line->bytes) : 0, size = 0;
+	_cleanup_free_ unsigned char *bytes = xmalloc(length + 1);
 
 	terminal_print(stdout, "%s | ", name);
-	if (line->bytes && sodium_base642bin(bytes, room, line->bytes, room, NULL, &size, NULL,
+	if (line->bytes && sodium_base642bin(bytes, length, line->bytes, length, NULL, &size, NULL,
 					     sodium_base64_VARIANT_ORIGINAL) == 0)
 		terminal_raw(stdout, bytes, size);
 	else if (line->message)
@@ -149,16 +151,13 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	struct output *output = userdata;
 	struct logs *logs = output->logs;
 	_cleanup_(progress_freep) struct progress *progress = NULL;
-	struct failure failure = FAILURE_INIT;
 	struct source *source;
 
 	if (!bus_is_event(message))
 		return;
 	if (codec_parse(&progress_schema, message->data, message->size, CODEC_LENIENT,
-			(void **)&progress, &failure) < 0) {
-		failure_clear(&failure);
+			(void **)&progress, NULL) < 0)
 		return;
-	}
 	/* Ignore output of another namespace, which a client can request under this stream's id. */
 	if (progress->ns && !streq(progress->ns, output->target.ns))
 		return;
@@ -208,6 +207,7 @@ static void request_lines(struct source *source)
 {
 	const struct logs *logs = source->logs;
 	const struct output *output = source->output;
+	uint64_t now = time_now_usec();
 	struct agent_logs request = {
 		.stream = output->id,
 		.ns = output->target.ns,
@@ -215,7 +215,9 @@ static void request_lines(struct source *source)
 		.deploy = (char *)output->deploy,
 		.follow = logs->options.follow,
 		.tail = logs->options.tail,
-		.since_ms = logs->options.since ? (int64_t)(logs->options.since / 1000) : -1,
+		.since_ms = logs->options.since
+				    ? (int64_t)((now - MIN2(now, logs->since_usec)) / 1000)
+				    : -1,
 	};
 
 	/* If agentd has restarted, the renewal creates a new stream, so request only the lines
@@ -478,9 +480,7 @@ static int stream(struct logs *logs)
 	logs->colours = isatty(STDOUT_FILENO) && !getenv("NO_COLOR");
 	logs->renew = timer_new(ctl->loop, renew, logs);
 	snapshot_read(ctl, on_snapshot, logs);
-	code = session_run(ctl);
-	timer_free(logs->renew);
-	return code;
+	return session_run(ctl);
 }
 
 /* Pending subscriptions and requests may still refer to `logs`. That is safe: the loop has ended,
@@ -494,6 +494,7 @@ static void logs_clear(struct logs *logs)
 		free(logs->outputs[i].id);
 	}
 	free(logs->outputs);
+	timer_free(logs->renew);
 	targets_clear(&logs->targets);
 	targets_clear(&logs->known);
 	strv_free(logs->machines);
@@ -501,32 +502,36 @@ static void logs_clear(struct logs *logs)
 }
 
 /* Returns 0, or an exit code after printing an error. */
-static int check_arguments(const struct logs_options *options, char *const *names)
+static int check_arguments(struct logs *logs)
 {
-	if (!options->deploy && !names)
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct logs_options *options = &logs->options;
+
+	if (!options->deploy && !logs->names)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl logs --help`",
 				      "cannot run `logs`: it needs a TARGET or --deploy");
 	if (options->deploy && (options->follow || options->since))
 		return session_refuse(FAILURE_INVALID, "use --tail",
 				      "cannot use --follow or --since with --deploy: its output "
 				      "has ended and has no timestamps");
+	if (options->since &&
+	    since_parse(options->since, time_now_usec(), &logs->since_usec, &failure) < 0)
+		return session_report(&failure);
 	return options->deploy ? deploy_argument(options->deploy) : 0;
 }
 
 int verb_logs(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct logs logs = { .ctl = ctl };
+	_cleanup_(logs_clear) struct logs logs = { .ctl = ctl };
+	CLEANUP_OPTIONS(logs_rows, &logs.options);
 	int code = arguments_take(ctl, "logs", logs_rows, shorts, &logs.options, argc, argv, 0,
 				  SIZE_MAX, &words);
 
+	logs.names = words;
 	if (!code)
-		code = check_arguments(&logs.options, words);
-	if (!code) {
-		logs.names = words;
+		code = check_arguments(&logs);
+	if (!code)
 		code = stream(&logs);
-	}
-	logs_clear(&logs);
-	config_clear(logs_rows, &logs.options);
 	return MAX2(code, 0);
 }

@@ -19,6 +19,13 @@ struct machine_task {
 	struct quorum_task quorum; /* moves the store off a machine before its removal */
 };
 
+static void machine_task_clear(struct machine_task *task)
+{
+	quorum_task_clear(&task->quorum);
+	member_free(task->changed);
+	quorum_free(task->current);
+}
+
 /* --- ls */
 
 static const struct config_row ls_rows[] = {
@@ -65,7 +72,7 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 					       "ZONE", "SUBNET", "INSTANCES", "VERSION",
 					       "AGE",  "LABELS", NULL };
 	struct machine_task *task = userdata;
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "ID,SUBNET,AGE,LABELS,VERSION,ZONE";
@@ -82,14 +89,13 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 	}
 	if (!task->ctl->options.json)
 		table_print(&table);
-	table_clear(&table);
 	session_end(task->ctl, EXIT_DONE);
 }
 
 int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct machine_task task = { .ctl = ctl };
+	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
 	int code = arguments_take(ctl, "machine ls", ls_rows, NULL, &task.options, argc, argv, 0, 0,
 				  &words);
 
@@ -228,7 +234,7 @@ int machine_unknown(const char *machine)
 int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct machine_task task = { .ctl = ctl };
+	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
 	_cleanup_free_ char *subject = NULL;
 	int code =
 		arguments_take(ctl, "machine inspect", NULL, NULL, NULL, argc, argv, 1, 1, &words);
@@ -242,9 +248,7 @@ int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
 	task.machine = words[0];
 	subject = subject_status(ctl->local, "meshd");
 	bus_request(ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_meshd_status, &task, NULL);
-	code = session_run(ctl);
-	quorum_free(task.current);
-	return code;
+	return session_run(ctl);
 }
 
 /* --- label, rename */
@@ -311,8 +315,10 @@ static int take_labels(char *const *words, struct pairs *ret)
 int verb_machine_label(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct machine_task task = { .ctl = ctl };
+	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
+	_cleanup_(pairs_free) struct pairs labels = { NULL, 0 };
 	struct machine_set request = { .machine = NULL };
+	CLEANUP_OPTIONS(label_rows, &task.options);
 	int code = arguments_take(ctl, "machine label", label_rows, NULL, &task.options, argc, argv,
 				  1, 1 + 64, &words);
 
@@ -323,22 +329,21 @@ int verb_machine_label(struct ployzctl *ctl, int argc, char **argv)
 	if (!code)
 		code = assignment_arguments(words + 1);
 	if (!code)
-		code = take_labels(words + 1, &request.labels);
+		code = take_labels(words + 1, &labels);
 	if (!code) {
 		request.machine = words[0];
+		request.labels = labels;
 		request.region = task.options.region;
 		request.zone = task.options.zone;
 		code = send_set(&task, &request);
 	}
-	pairs_free(&request.labels);
-	config_clear(label_rows, &task.options);
 	return MAX2(code, 0);
 }
 
 int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct machine_task task = { .ctl = ctl };
+	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
 	struct machine_set request = { .machine = NULL };
 	int code =
 		arguments_take(ctl, "machine rename", NULL, NULL, NULL, argc, argv, 2, 2, &words);
@@ -491,17 +496,15 @@ static int send_state(struct machine_task *task, int life_cycle)
 		snapshot_read(task->ctl, check_successors, task);
 	else
 		ask_state(task);
-	code = session_run(task->ctl);
-	quorum_task_clear(&task->quorum);
-	member_free(task->changed);
-	return code;
+	return session_run(task->ctl);
 }
 
 static int change_state(struct ployzctl *ctl, const char *verb, int life_cycle, int argc,
 			char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct machine_task task = { .ctl = ctl };
+	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
+	CLEANUP_OPTIONS(state_rows, &task.options);
 	int code = arguments_take(ctl, verb, state_rows, NULL, &task.options, argc, argv, 1, 1,
 				  &words);
 
@@ -509,7 +512,6 @@ static int change_state(struct ployzctl *ctl, const char *verb, int life_cycle, 
 		task.machine = words[0];
 		code = send_state(&task, life_cycle);
 	}
-	config_clear(state_rows, &task.options);
 	return MAX2(code, 0);
 }
 
@@ -546,7 +548,8 @@ static int remove_machine(struct machine_task *task)
 int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct machine_task task = { .ctl = ctl };
+	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
+	CLEANUP_OPTIONS(rm_rows, &task.options);
 	int code = arguments_take(ctl, "machine rm", rm_rows, NULL, &task.options, argc, argv, 1, 1,
 				  &words);
 
@@ -554,6 +557,5 @@ int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv)
 		task.machine = words[0];
 		code = remove_machine(&task);
 	}
-	config_clear(rm_rows, &task.options);
 	return MAX2(code, 0);
 }

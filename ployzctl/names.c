@@ -89,7 +89,7 @@ static bool read_members(const struct ployzctl *ctl, const char *domain)
 		.once = true,
 	};
 	uint64_t now = boot_now_usec(), deadline = now + NAMES_USEC;
-	struct stream_follow *follow;
+	_cleanup_(stream_follow_freep) struct stream_follow *follow = NULL;
 
 	clear_members();
 	reading.ended = reading.complete = false;
@@ -99,7 +99,6 @@ static bool read_members(const struct ployzctl *ctl, const char *domain)
 	     now = boot_now_usec())
 		if (sd_event_run(ctl->loop, deadline - now) < 0)
 			break;
-	stream_follow_free(follow);
 	/* A mirror that is being rebuilt may appear empty. */
 	return reading.complete && reading.n_members > 0;
 }

@@ -10,6 +10,11 @@ struct ns_view {
 	int64_t revision; /* history: revision of the previous entry */
 };
 
+static void ns_view_clear(struct ns_view *view)
+{
+	table_clear(&view->table);
+}
+
 static json_t *head_json(const struct head *head, uint64_t sequence)
 {
 	json_t *json = codec_encode(&head_schema, head);
@@ -55,6 +60,7 @@ void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *u
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);
 
+	assert(!required.ctl);
 	required.ctl = ctl;
 	required.ns = ns;
 	required.fn = fn;
@@ -106,7 +112,7 @@ int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
 					       "SLOTS",	      "WHO",	  "AGE",
 					       "OPEN-DEPLOY", "WHY",	  NULL };
 	_cleanup_(strv_freep) char **words = NULL;
-	struct ns_view view = { .ctl = ctl };
+	_cleanup_(ns_view_clear) struct ns_view view = { .ctl = ctl };
 	int code = arguments_take(ctl, "ns ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
 
 	if (!code)
@@ -116,9 +122,7 @@ int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
 	table_init(&view.table, heading);
 	view.table.optional = "WHY,WHO,SERVICES,AGE";
 	snapshot_read(ctl, on_list, &view);
-	code = session_run(ctl);
-	table_clear(&view.table);
-	return code;
+	return session_run(ctl);
 }
 
 /* --- show */
@@ -128,7 +132,7 @@ static void show_slots(const struct snapshot *snapshot, const struct head *head,
 {
 	static const char *const heading[] = { "SERVICE", "SLOT",  "MACHINE",  "STATE",
 					       "ADDRESS", "IMAGE", "INSTANCE", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "INSTANCE,IMAGE,ADDRESS";
@@ -150,7 +154,6 @@ static void show_slots(const struct snapshot *snapshot, const struct head *head,
 		}
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void show_head(const struct head *head, uint64_t sequence)
@@ -224,7 +227,7 @@ static void on_show(const struct snapshot *snapshot, void *userdata)
 int verb_ns_show(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct ns_view view = { .ctl = ctl };
+	_cleanup_(ns_view_clear) struct ns_view view = { .ctl = ctl };
 	int code = arguments_take(ctl, "ns show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
 
 	if (!code)
@@ -244,15 +247,14 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 {
 	struct ns_view *view = userdata;
 	_cleanup_free_ char *revision = NULL, *services = NULL, *slots = NULL, *sequence = NULL;
-	void *object = NULL;
-	const struct head *head;
+	_cleanup_(head_freep) struct head *head = NULL;
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &object, NULL) < 0) {
+	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
+			NULL) < 0) {
 		session_refuse(FAILURE_INVALID, "skipping it", "cannot decode entry %llu on %s",
 			       (unsigned long long)entry->sequence, entry->subject);
 		return;
 	}
-	head = object;
 	view->exists = true;
 	/* The entries that open and close a deploy repeat the last committed revision. */
 	if (head->revision && head->revision != view->revision) {
@@ -269,7 +271,6 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 				  head->operator_, head->from, services, slots, head->deploy,
 				  head->why);
 	}
-	head_free(object);
 }
 
 static void on_history(_unused_ uint64_t sequence, void *userdata)
@@ -310,15 +311,12 @@ static int history(struct ployzctl *ctl, const char *ns)
 		.from = STREAM_FROM_ALL,
 		.once = true,
 	};
-	struct ns_view view = { .ctl = ctl, .ns = ns };
-	int code;
+	_cleanup_(ns_view_clear) struct ns_view view = { .ctl = ctl, .ns = ns };
 
 	table_init(&view.table, heading);
 	view.table.optional = "SEQUENCE,FROM,SERVICES,SLOTS,DEPLOY,WHY,WHO";
 	follow = stream_follow_new(ctl->bus, &options, &ops, &view);
-	code = session_run(ctl);
-	table_clear(&view.table);
-	return code;
+	return session_run(ctl);
 }
 
 int verb_ns_history(struct ployzctl *ctl, int argc, char **argv)
@@ -358,6 +356,7 @@ int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv)
 		.subject = SUBJECT_DEPLOY,
 		.manifest = &nothing,
 	};
+	CLEANUP_OPTIONS(rm_rows, &options);
 	int code = arguments_take(ctl, "ns rm", rm_rows, rm_shorts, &options, argc, argv, 1, 1,
 				  &words);
 
@@ -368,6 +367,5 @@ int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv)
 		options.plan_seq = -1;
 		code = deploy_task_run(&task);
 	}
-	config_clear(rm_rows, &options);
 	return MAX2(code, 0);
 }

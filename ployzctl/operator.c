@@ -19,6 +19,14 @@ struct operator_task {
 	struct table table;
 };
 
+static void operator_task_clear(struct operator_task *task)
+{
+	signature_key_free(task->private_key);
+	free(task->path);
+	stream_follow_free(task->follow);
+	table_clear(&task->table);
+}
+
 static const char *context_value(const char *value)
 {
 	return value ? value : "";
@@ -60,7 +68,6 @@ static int write_context(struct operator_task *task)
 
 	if (r == 0)
 		return EXIT_DONE;
-	free(steal(task->path)); /* it is not this program's */
 	return session_refuse(FAILURE_FAILED, "choose another path with --file",
 			      "cannot write the context of operator %s: %s", task->name,
 			      strerror(-r));
@@ -112,7 +119,7 @@ static void on_known(const struct failure *failure, const struct stream_entry *e
 		     void *userdata)
 {
 	struct operator_task *task = userdata;
-	void *record = NULL;
+	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
 	int code = EXIT_DONE;
 
 	if (failure) {
@@ -121,12 +128,11 @@ static void on_known(const struct failure *failure, const struct stream_entry *e
 	}
 	if (entry)
 		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
-			    &record, NULL);
-	if (!record || !((struct operator_record *)record)->key) {
+			    (void **)&record, NULL);
+	if (!record || !record->key) {
 		task->private_key = signature_private_key();
 		code = write_context(task);
 	}
-	operator_record_free(record);
 	if (code)
 		session_end(task->ctl, code);
 	else
@@ -147,10 +153,7 @@ static int add(struct operator_task *task)
 	else
 		stream_last(task->ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC,
 			    on_known, task, NULL);
-	code = session_run(task->ctl);
-	signature_key_free(task->private_key);
-	free(task->path);
-	return code;
+	return session_run(task->ctl);
 }
 
 static int name_argument(const char *name)
@@ -166,7 +169,8 @@ static int name_argument(const char *name)
 int verb_operator_add(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct operator_task task = { .ctl = ctl };
+	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl };
+	CLEANUP_OPTIONS(add_rows, &task.options);
 	int code = arguments_take(ctl, "operator add", add_rows, NULL, &task.options, argc, argv, 1,
 				  1, &words);
 
@@ -176,7 +180,6 @@ int verb_operator_add(struct ployzctl *ctl, int argc, char **argv)
 		task.name = words[0];
 		code = add(&task);
 	}
-	config_clear(add_rows, &task.options);
 	return MAX2(code, 0);
 }
 
@@ -233,7 +236,7 @@ int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv)
 		.once = true,
 	};
 	_cleanup_(strv_freep) char **words = NULL;
-	struct operator_task task = { .ctl = ctl };
+	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl };
 	int code = arguments_take(ctl, "operator ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
 
 	if (!code)
@@ -243,10 +246,7 @@ int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv)
 	table_init(&task.table, heading);
 	task.table.optional = "KEY,BY";
 	task.follow = stream_follow_new(ctl->bus, &options, &ops, &task);
-	code = session_run(ctl);
-	stream_follow_free(task.follow);
-	table_clear(&task.table);
-	return code;
+	return session_run(ctl);
 }
 
 /* --- rm */

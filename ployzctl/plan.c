@@ -77,14 +77,13 @@ struct plan_task {
 static void on_planned(const struct plan *plan, void *userdata)
 {
 	const struct plan_task *task = userdata;
-	struct strbuf text = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 
 	if (task->ctl->options.json) {
 		session_json(&plan_schema, plan);
 	} else {
 		tree_plan(plan, &task->source, &text);
 		fputs(text.text, stdout);
-		strbuf_clear(&text);
 	}
 	session_end(task->ctl, plan->n_refusals ? EXIT_FAILED
 			       : plan->changes	? EXIT_NO
@@ -98,9 +97,15 @@ static void on_prepared(void *userdata)
 	plan_request(task->ctl, task->manifest, NULL, on_planned, task);
 }
 
+static void plan_task_clear(struct plan_task *task)
+{
+	manifest_free(task->manifest);
+	manifest_source_clear(&task->source);
+}
+
 static int plan_file(struct ployzctl *ctl, const char *file)
 {
-	struct plan_task task = { .ctl = ctl };
+	_cleanup_(plan_task_clear) struct plan_task task = { .ctl = ctl };
 	int code = manifest_file_read(file, &task.manifest, &task.source);
 
 	if (!code)
@@ -109,8 +114,6 @@ static int plan_file(struct ployzctl *ctl, const char *file)
 		secrets_prepare(ctl, task.manifest, false, on_prepared, &task);
 		code = session_run(ctl);
 	}
-	manifest_free(task.manifest);
-	manifest_source_clear(&task.source);
 	return code;
 }
 
@@ -118,6 +121,7 @@ int verb_plan(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct plan_options options;
+	CLEANUP_OPTIONS(rows, &options);
 	int code = arguments_take(ctl, "plan", rows, shorts, &options, argc, argv, 0, 0, &words);
 
 	if (!code && !options.file)
@@ -125,6 +129,5 @@ int verb_plan(struct ployzctl *ctl, int argc, char **argv)
 				      "cannot plan: no manifest was given");
 	else if (!code)
 		code = plan_file(ctl, options.file);
-	config_clear(rows, &options);
 	return MAX2(code, 0);
 }

@@ -4,6 +4,8 @@
 
 #include <stdio.h>
 
+#include <assert.h>
+
 #include "lib/document.h"
 #include "lib/ployz.h"
 
@@ -116,6 +118,16 @@ int arguments_parse(struct global_options *global, const struct config_row *rows
 int arguments_take(struct ployzctl *ctl, const char *name, const struct config_row *rows,
 		   const struct short_option *shorts, void *config, int argc, char **argv,
 		   size_t min, size_t max, char ***ret_words);
+
+struct options_cleanup {
+	const struct config_row *rows;
+	void *config;
+};
+void options_clear(const struct options_cleanup *options);
+/* Clears the options that arguments_take has parsed when the enclosing scope ends. */
+#define CLEANUP_OPTIONS(rows, config) \
+	_cleanup_(options_clear) const struct options_cleanup options_cleanup = { rows, config }
+
 /* Checks that no key occurs twice among KEY=VALUE arguments. Returns 0, or an exit code after
  * printing an error. */
 int assignment_arguments(char *const *words);
@@ -234,6 +246,8 @@ char *programs_self(void);
 /* Returns the directory of the daemons: that of ployzctl in a build tree, otherwise the installed
  * one. The caller owns the result. */
 char *programs_directory(void);
+/* Looks up a program in $PATH. Returns its path, which the caller owns, or NULL. */
+char *programs_find(const char *name);
 /* Runs argv[0] with inherited output and waits for it. Returns its exit status, or a negative
  * errno. */
 int programs_run(char *const *argv);

@@ -195,10 +195,16 @@ static int run(struct policy_task *task)
 	return session_run(task->ctl);
 }
 
+static void policy_task_clear(struct policy_task *task)
+{
+	policy_free(task->policy);
+}
+
 int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct policy_task task = { .ctl = ctl };
+	_cleanup_(policy_task_clear) struct policy_task task = { .ctl = ctl };
+	CLEANUP_OPTIONS(policy_rows, &task.options);
 	int code = arguments_take(ctl, "ns policy", policy_rows, NULL, &task.options, argc, argv, 1,
 				  7, &words);
 
@@ -211,7 +217,5 @@ int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv)
 		task.changes = words[1] ? words + 1 : NULL;
 		code = run(&task);
 	}
-	policy_free(task.policy);
-	config_clear(policy_rows, &task.options);
 	return MAX2(code, 0);
 }

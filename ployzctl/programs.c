@@ -1,4 +1,4 @@
-/* Locates the daemons' executables and runs a program synchronously. */
+/* Locates executables and runs a program synchronously. */
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -25,6 +25,21 @@ char *programs_directory(void)
 	*slash = '\0';
 	beside = xasprintf("%s/meshd", self);
 	return access(beside, X_OK) == 0 ? xstrdup(self) : xasprintf("%s/../lib/ployz", self);
+}
+
+char *programs_find(const char *name)
+{
+	const char *path = getenv("PATH");
+	_cleanup_(strv_freep) char **directories = strv_split(
+		path ? path : "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", ":");
+
+	for (char **directory = directories; directory && *directory; directory++) {
+		_cleanup_free_ char *program = xasprintf("%s/%s", *directory, name);
+
+		if (access(program, X_OK) == 0)
+			return steal(program);
+	}
+	return NULL;
 }
 
 int programs_run(char *const *argv)

@@ -166,7 +166,7 @@ static void print_table(const struct listing *listing)
 	static const char *const heading[] = { "NAMESPACE", "SERVICE",	"SLOT",	   "MACHINE",
 					       "STATE",	    "RESTARTS", "ADDRESS", "IMAGE",
 					       "AGE",	    "INSTANCE", "REASON",  NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "INSTANCE,IMAGE,ADDRESS,AGE";
@@ -185,7 +185,6 @@ static void print_table(const struct listing *listing)
 			  reason);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void finish(struct listing *listing)
@@ -244,10 +243,19 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		    on_listed, listing, NULL);
 }
 
+static void listing_clear(struct listing *listing)
+{
+	for (size_t i = 0; i < listing->n_rows; i++) {
+		free(listing->rows[i].machine);
+		instance_free(listing->rows[i].instance);
+	}
+	free(listing->rows);
+}
+
 int verb_ps(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct listing listing = { .ctl = ctl };
+	_cleanup_(listing_clear) struct listing listing = { .ctl = ctl };
 	int code = arguments_take(ctl, "ps", NULL, NULL, NULL, argc, argv, 0, 1, &words);
 
 	if (!code && words)
@@ -258,11 +266,5 @@ int verb_ps(struct ployzctl *ctl, int argc, char **argv)
 		return MAX2(code, 0);
 	listing.ns = words ? words[0] : NULL;
 	snapshot_read(ctl, on_snapshot, &listing);
-	code = session_run(ctl);
-	for (size_t i = 0; i < listing.n_rows; i++) {
-		free(listing.rows[i].machine);
-		instance_free(listing.rows[i].instance);
-	}
-	free(listing.rows);
-	return code;
+	return session_run(ctl);
 }

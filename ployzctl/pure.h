@@ -134,6 +134,12 @@ void targets_clear(struct targets *targets);
 int targets_find(const struct targets *known, const char *name, struct targets *to,
 		 struct failure *failure);
 
+/* --- since.c */
+
+/* Converts a duration before `now_usec`, or a date or time, to CLOCK_REALTIME. A time without a
+ * zone is local time. Returns 0, or a negative errno and sets `failure`. */
+int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure);
+
 /* --- lease.c */
 
 /* Formats a lease as `field value` lines. `now_usec` is CLOCK_REALTIME. The caller owns the

@@ -90,9 +90,9 @@ char *quorum_machines_table(const struct quorum_plan *plan)
 			probe && view->rtt_usec
 				? xasprintf("%.1f ms", (double)view->rtt_usec / 1000)
 				: NULL;
-		_cleanup_free_ char *room = probe ? size_human(probe->room) : NULL;
+		_cleanup_free_ char *disk_free = probe ? size_human(probe->room) : NULL;
 
-		table_row(&table, view->name, store_role(plan, view), view->zone, rtt, room,
+		table_row(&table, view->name, store_role(plan, view), view->zone, rtt, disk_free,
 			  probe ? probe->nats_version : NULL,
 			  probe ? view->unfit : "does not answer");
 	}

@@ -146,6 +146,7 @@ static int run(struct ployzctl *ctl, const char *name, enum quorum_verb verb,
 	struct quorum_options options = { .with = NULL };
 	struct quorum_task task = { .ctl = ctl, .planned = planned, .userdata = &options };
 	size_t count = usages[verb].words;
+	CLEANUP_OPTIONS(usages[verb].rows, &options);
 	int code = arguments_take(ctl, name, usages[verb].rows, NULL, &options, argc, argv, count,
 				  count, &words);
 
@@ -156,7 +157,6 @@ static int run(struct ployzctl *ctl, const char *name, enum quorum_verb verb,
 		code = take_word(&task.request, count ? words[0] : options.from);
 	if (!code)
 		code = quorum_task_run(&task);
-	config_clear(usages[verb].rows, &options);
 	return MAX2(code, 0);
 }
 

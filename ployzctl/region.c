@@ -17,7 +17,7 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 {
 	static const char *const heading[] = { "REGION", "ROLE", "MACHINES", "BY", "AGE", NULL };
 	struct ployzctl *ctl = userdata;
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "BY,AGE";
@@ -35,7 +35,6 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 	}
 	if (!ctl->options.json)
 		table_print(&table);
-	table_clear(&table);
 	session_end(ctl, EXIT_DONE);
 }
 

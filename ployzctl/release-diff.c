@@ -80,14 +80,14 @@ static void compare_parts(struct differences *to, const char *part, json_t *from
 			  const char *summary_key)
 {
 	const json_t *value = json_object_get(from ? from : after, summary_key);
-	char *summary = value ? value_text(value) : xstrdup("");
+	_cleanup_free_ char *summary = value ? value_text(value) : xstrdup("");
 
-	if (from && after) {
-		free(summary);
+	if (from && after)
 		compare_objects(to, part, NULL, from, after);
-	} else {
-		add(to, part, NULL, from ? summary : NULL, from ? NULL : summary);
-	}
+	else if (from)
+		add(to, part, NULL, steal(summary), NULL);
+	else
+		add(to, part, NULL, NULL, steal(summary));
 }
 
 static json_t *service_json(const struct release *release, const char *name)

@@ -245,12 +245,12 @@ int verb_restore(struct ployzctl *ctl, int argc, char **argv)
 	_cleanup_(restore_clear) struct restore restore = { .ctl = ctl, .upload = id_new() };
 	_cleanup_(strv_freep) char **words = NULL;
 	struct restore_options options = { .key = NULL };
+	CLEANUP_OPTIONS(rows, &options);
 	int code = arguments_take(ctl, "restore", rows, NULL, &options, argc, argv, 1, 1, &words);
 
 	if (!code && backup_read(&restore.backup, words[0], options.key, &restore.failure) < 0)
 		code = session_report(&restore.failure);
 	else if (!code)
 		code = run(&restore, options.yes);
-	config_clear(rows, &options);
 	return MAX2(code, 0);
 }

@@ -112,9 +112,9 @@ static void on_lost(const struct failure *why, _unused_ void *userdata)
 static void decode_release(const struct stream_entry *entry, struct revision *revision)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	void *release = NULL;
+	_cleanup_(release_freep) struct release *release = NULL;
 
-	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, &release,
+	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
 			&failure) < 0) {
 		session_refuse(FAILURE_INVALID, NULL, "cannot decode entry %llu on %s: %s%s%s",
 			       (unsigned long long)entry->sequence, entry->subject,
@@ -122,10 +122,8 @@ static void decode_release(const struct stream_entry *entry, struct revision *re
 			       failure.message);
 		return;
 	}
-	if (streq(((struct release *)release)->ns, reading.ns))
-		revision->content = release;
-	else
-		release_free(release);
+	if (streq(release->ns, reading.ns))
+		revision->content = steal(release);
 }
 
 static void on_release(const struct failure *failure, const struct stream_entry *entry,
@@ -157,15 +155,15 @@ static void next_release(void)
 
 static void on_head(const struct stream_entry *entry, _unused_ void *userdata)
 {
-	void *head = NULL;
+	_cleanup_(head_freep) struct head *head = NULL;
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &head, NULL) < 0) {
+	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
+			NULL) < 0) {
 		session_refuse(FAILURE_INVALID, "skipping it", "cannot decode entry %llu on %s",
 			       (unsigned long long)entry->sequence, entry->subject);
 		return;
 	}
 	revision_list_add(&reading.list, head);
-	head_free(head);
 }
 
 static void on_heads_live(_unused_ uint64_t sequence, _unused_ void *userdata)
@@ -213,6 +211,7 @@ static void read_next(_unused_ void *userdata)
 void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
 		    revisions_fn fn, void *userdata)
 {
+	assert(!reading.ctl && count <= ARRAY_SIZE(reading.wanted));
 	reading.ctl = ctl;
 	reading.ns = ns;
 	reading.count = count;

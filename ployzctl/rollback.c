@@ -69,6 +69,7 @@ int verb_rollback(struct ployzctl *ctl, int argc, char **argv)
 					       .options = &options,
 					       .verb = "rollback",
 					       .subject = SUBJECT_ROLLBACK } };
+	CLEANUP_OPTIONS(rows, &options);
 	int code =
 		arguments_take(ctl, "rollback", rows, shorts, &options, argc, argv, 1, 1, &words);
 
@@ -79,6 +80,5 @@ int verb_rollback(struct ployzctl *ctl, int argc, char **argv)
 		rollback.ns = words[0];
 		code = run(&rollback);
 	}
-	config_clear(rows, &options);
 	return MAX2(code, 0);
 }

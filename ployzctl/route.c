@@ -130,12 +130,19 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		    on_routes, routes, &routes->scatter);
 }
 
+static void routes_clear(struct routes *routes)
+{
+	bus_scatter_cancel(routes->scatter);
+	table_clear(&routes->table);
+	strv_free(routes->errors);
+}
+
 int verb_route_ls(struct ployzctl *ctl, int argc, char **argv)
 {
 	static const char *const heading[] = { "ROUTE", "KIND",	   "SERVICE", "PORT", "READY",
 					       "STATE", "GATEWAY", "SERVERS", NULL };
 	_cleanup_(strv_freep) char **words = NULL;
-	struct routes routes = { .ctl = ctl };
+	_cleanup_(routes_clear) struct routes routes = { .ctl = ctl };
 	int code = arguments_take(ctl, "route ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
 
 	if (!code)
@@ -146,12 +153,9 @@ int verb_route_ls(struct ployzctl *ctl, int argc, char **argv)
 	routes.table.optional = "KIND,PORT,SERVERS";
 	snapshot_read(ctl, on_snapshot, &routes);
 	code = session_run(ctl);
-	bus_scatter_cancel(routes.scatter);
 	if (!ctl->options.json)
 		table_print(&routes.table);
 	for (char **error = routes.errors; error && *error; error++)
 		session_refuse(FAILURE_NOT_READY, NULL, "%s", *error);
-	table_clear(&routes.table);
-	strv_free(routes.errors);
 	return code;
 }

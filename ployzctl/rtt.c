@@ -38,14 +38,13 @@ static void add_links(struct table *table, const struct rtt_task *task, const ch
 static void print_table(const struct rtt_task *task)
 {
 	static const char *const heading[] = { "FROM", "TO", "RTT", "ENDPOINT", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "ENDPOINT";
 	for (char **from = task->machines; from && *from; from++)
 		add_links(&table, task, *from);
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void print_json(const char *machine, const struct peer_list *list)
@@ -105,10 +104,17 @@ static void free_answer(void *list)
 	peer_list_free(list);
 }
 
+static void rtt_task_clear(struct rtt_task *task)
+{
+	bus_scatter_cancel(task->scatter);
+	map_clear(&task->answers, free_answer);
+	strv_free(task->machines);
+}
+
 int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct rtt_task task = { .ctl = ctl };
+	_cleanup_(rtt_task_clear) struct rtt_task task = { .ctl = ctl };
 	int code = arguments_take(ctl, "machine rtt", NULL, NULL, NULL, argc, argv, 0, 1, &words);
 
 	if (!code)
@@ -117,9 +123,5 @@ int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv)
 		return MAX2(code, 0);
 	task.machine = words ? words[0] : NULL;
 	snapshot_read(ctl, on_snapshot, &task);
-	code = session_run(ctl);
-	bus_scatter_cancel(task.scatter);
-	map_clear(&task.answers, free_answer);
-	strv_free(task.machines);
-	return code;
+	return session_run(ctl);
 }

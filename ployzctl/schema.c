@@ -139,7 +139,7 @@ static void add_field(struct table *table, const struct codec_field *field)
 static void print_table(const struct codec_schema *schema)
 {
 	static const char *const heading[] = { "FIELD", "TYPE", "NEEDED", "NOTE", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	printf("%s\n", schema->name);
 	table_init(&table, heading);
@@ -148,7 +148,6 @@ static void print_table(const struct codec_schema *schema)
 	for (const struct codec_field *field = schema->fields; field->key; field++)
 		add_field(&table, field);
 	table_print(&table);
-	table_clear(&table);
 }
 
 static const char *const kinds[] = {
@@ -174,7 +173,7 @@ static void print_subjects(void)
 {
 	static const char *const heading[] = { "SUBJECT", "KIND",    "OBJECT", "ANSWER",
 					       "OWNER",	  "SENT BY", "NOTE",   NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "NOTE,SENT BY,OWNER,KIND,ANSWER";
@@ -186,7 +185,6 @@ static void print_subjects(void)
 			  subject->owner, subject->askers, subject->note);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static const char *nearest(const struct codec_schema *const *schemas, size_t n, const char *word)

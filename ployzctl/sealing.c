@@ -2,9 +2,8 @@
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-#define STORE_USEC                                                                    \
-	(15 * 1000000ull) /* leased repeats its write while the store elects a leader \
-			   */
+/* Long enough for an election in the store, during which leased retries its write. */
+#define STORE_USEC (15 * 1000000ull)
 
 /* --- reading; secrets are read once per session and remain valid until the program exits */
 
@@ -58,6 +57,7 @@ void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secret
 		.once = true,
 	};
 
+	assert(!reading.ctl);
 	reading.ctl = ctl;
 	reading.fn = fn;
 	reading.userdata = userdata;
@@ -175,12 +175,11 @@ static void add_request(struct sharing *sharing, const struct secret *secret, in
 				  .name = xstrdup(secret->name),
 				  .version = number,
 				  .operator_ = session_operator() };
-	struct secret_value_key key;
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
 
 	set.recipients = recipients_missing(snapshot, version, &set.n_recipients);
 	if (set.n_recipients && version_open(version, sharing->ctl->context.key, &key)) {
 		set.n_recipients = recipients_seal(set.recipients, set.n_recipients, &key);
-		secret_key_clear(&key);
 		*array_add(sharing->requests, sharing->n_requests) = set;
 		return;
 	}

@@ -6,9 +6,8 @@
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-#define STORE_USEC                                                                    \
-	(15 * 1000000ull) /* leased repeats its write while the store elects a leader \
-			   */
+/* Long enough for an election in the store, during which leased retries its write. */
+#define STORE_USEC (15 * 1000000ull)
 
 /* Splits `NS/NAME` in place; the results point into `word`. Returns 0, or an exit code after
  * printing an error. */
@@ -47,6 +46,11 @@ struct setting_secret {
 	size_t size;
 	int64_t version;
 };
+
+static void setting_secret_clear(struct setting_secret *set)
+{
+	secret_value_free(set->value, set->size);
+}
 
 size_t secret_line(const char *value, size_t size)
 {
@@ -115,7 +119,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 {
 	const struct setting_secret *set = userdata;
 	const struct secret_about about = { set->ns, set->name, set->version };
-	struct secret_value_key key;
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
 	_cleanup_free_ char *sealed = secret_seal(&about, set->value, set->size, &key);
 	_cleanup_free_ char *operator_ = session_operator();
 	struct secret_set request = { .ns = (char *)set->ns,
@@ -126,7 +130,6 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 
 	request.recipients = recipients_missing(snapshot, NULL, &request.n_recipients);
 	request.n_recipients = recipients_seal(request.recipients, request.n_recipients, &key);
-	secret_key_clear(&key);
 	if (request.n_recipients)
 		bus_ask(set->ctl->bus, SUBJECT_SECRET_SET, set->ctl->machine, &request, STORE_USEC,
 			on_set, set->ctl, NULL);
@@ -153,8 +156,9 @@ static void on_before(struct secret **secrets, size_t count, void *userdata)
 int verb_secret_set(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	struct setting_secret set = { .ctl = ctl };
+	_cleanup_(setting_secret_clear) struct setting_secret set = { .ctl = ctl };
 	struct set_options options = { 0 };
+	CLEANUP_OPTIONS(set_rows, &options);
 	int code = arguments_take(ctl, "secret set", set_rows, set_shorts, &options, argc, argv, 1,
 				  1, &words);
 
@@ -168,8 +172,6 @@ int verb_secret_set(struct ployzctl *ctl, int argc, char **argv)
 		secrets_read(ctl, set.ns, set.name, on_before, &set);
 		code = session_run(ctl);
 	}
-	secret_value_free(set.value, set.size);
-	config_clear(set_rows, &options);
 	return MAX2(code, 0);
 }
 
@@ -213,7 +215,7 @@ static void print_list(struct ployzctl *ctl, struct secret **secrets, size_t cou
 {
 	static const char *const heading[] = { "SECRET", "VERSION", "KEPT FROM", "MACHINES",
 					       "AGE",	 "BY",	    NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "KEPT FROM,BY,MACHINES";
@@ -227,7 +229,6 @@ static void print_list(struct ployzctl *ctl, struct secret **secrets, size_t cou
 	}
 	if (!ctl->options.json)
 		table_print(&table);
-	table_clear(&table);
 	session_end(ctl, EXIT_DONE);
 }
 

@@ -287,11 +287,9 @@ int session_loop(struct ployzctl *ctl)
  * namespace. */
 static int enter_network(const char *path, struct failure *failure)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	int r = fd < 0 || setns(fd, CLONE_NEWNET) < 0 ? -errno : 0;
 
-	if (fd >= 0)
-		close(fd);
 	if (r == 0)
 		return 0;
 	return failure_set(failure, FAILURE_UNREACHABLE,

@@ -197,6 +197,7 @@ static void on_info(const struct failure *failure, const json_t *info, _unused_ 
 
 void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata)
 {
+	assert(!reading.ctl);
 	reading.ctl = ctl;
 	reading.fn = fn;
 	reading.userdata = userdata;

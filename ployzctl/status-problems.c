@@ -53,7 +53,7 @@ struct problem_list *status_reported(const struct observed *observed)
 }
 
 /* Whether --machine names a machine that the cluster does not have. */
-static bool is_mistaken(const struct status *status, const char *machine)
+static bool is_unknown_machine(const struct status *status, const char *machine)
 {
 	const struct snapshot *snapshot = status->snapshot;
 
@@ -64,7 +64,7 @@ static bool is_mistaken(const struct status *status, const char *machine)
 }
 
 /* Whether no daemon of the machine answers, which means that it is down or disconnected. */
-static bool is_away(const struct status *status, const char *machine)
+static bool is_unreachable(const struct status *status, const char *machine)
 {
 	size_t asked = 0;
 
@@ -87,7 +87,7 @@ static int64_t mesh_count(const struct observed *observed, const char *key)
 
 /* Whether this machine reaches neither another machine nor the store. The cause is a network
  * failure, or the machine was removed while it was offline; the two look the same. */
-static bool is_alone(const struct status *status)
+static bool is_isolated(const struct status *status)
 {
 	bool others = false;
 
@@ -98,7 +98,7 @@ static bool is_alone(const struct status *status)
 			return false;
 		if (streq(o->machine, status->ctl->local))
 			continue;
-		if (!is_away(status, o->machine))
+		if (!is_unreachable(status, o->machine))
 			return false;
 		others = true;
 	}
@@ -148,15 +148,16 @@ char *status_store_summary(const struct status *status)
 	if (stores_report_error(status, quorum) && quorum_size(quorum) > 1)
 		return xasprintf("the store runs on %s; see its problems below", seats);
 	for (size_t i = 0; i < quorum->n_seats; i++)
-		stores += !quorum->seats[i].leaving && !is_away(status, quorum->seats[i].machine);
+		stores += !quorum->seats[i].leaving &&
+			  !is_unreachable(status, quorum->seats[i].machine);
 	/* `quorum set 3` needs three machines that answer. */
 	for (char **machine = machines; count > 2 && *machine; machine++)
-		count -= is_away(status, *machine);
+		count -= is_unreachable(status, *machine);
 	return quorum_observed_summary(quorum, count, stores);
 }
 
-static void add_away(const struct status *status, const char *machine,
-		     struct problem_list *problems)
+static void add_unreachable(const struct status *status, const char *machine,
+			    struct problem_list *problems)
 {
 	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
 	const struct snapshot *snapshot = status->snapshot;
@@ -169,7 +170,7 @@ static void add_away(const struct status *status, const char *machine,
 			"machine %s reaches no other machine: it was removed from the cluster; run "
 			"the command on a member",
 			status->ctl->local);
-	else if (is_alone(status))
+	else if (is_isolated(status))
 		problem_add(
 			problems,
 			"machine %s reaches no other machine: its links are cut, or it was removed "
@@ -209,7 +210,7 @@ static void add_away(const struct status *status, const char *machine,
 static void add_unanswered(const struct status *status, const struct observed *o,
 			   struct problem_list *problems)
 {
-	if (is_mistaken(status, o->machine))
+	if (is_unknown_machine(status, o->machine))
 		problem_add(problems,
 			    "machine %s is not a member of the cluster; pass one of the machines "
 			    "listed above to --machine",
@@ -217,8 +218,8 @@ static void add_unanswered(const struct status *status, const struct observed *o
 	else if (o->logged)
 		problem_add(problems, "%s of machine %s cannot start: %s; " NEXT_LOG("%s"),
 			    o->daemon, o->machine, o->logged, o->daemon);
-	else if (is_away(status, o->machine) && !streq(o->machine, status->ctl->local))
-		add_away(status, o->machine, problems);
+	else if (is_unreachable(status, o->machine) && !streq(o->machine, status->ctl->local))
+		add_unreachable(status, o->machine, problems);
 	else
 		problem_add(problems, "%s of machine %s unreachable: %s; " NEXT_RESTART("%s"),
 			    o->daemon, o->machine, o->error, o->daemon, o->daemon);
@@ -249,7 +250,7 @@ static void reported_problems(const struct status *status, const struct observed
 			    "upgrade Ployz on that machine",
 			    o->daemon, o->machine);
 	for (size_t i = 0; list && i < list->n_problems; i++)
-		if (!list->problems[i].peer || !is_away(status, list->problems[i].peer))
+		if (!list->problems[i].peer || !is_unreachable(status, list->problems[i].peer))
 			add_reported(o, &list->problems[i], problems);
 }
 
@@ -291,16 +292,16 @@ static void daemon_problems(const struct status *status, struct problem_list *pr
  * them is down. Unreachable machines are already listed and do not count here. */
 static void link_problems(const struct status *status, struct problem_list *problems)
 {
-	int64_t away = 0;
+	int64_t unreachable = 0;
 
 	for (size_t i = 0; i < status->n_observed; i++)
-		away += streq(status->observed[i].daemon, "meshd") &&
-			is_away(status, status->observed[i].machine);
+		unreachable += streq(status->observed[i].daemon, "meshd") &&
+			       is_unreachable(status, status->observed[i].machine);
 	for (size_t i = 0; i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];
 		int64_t all = mesh_count(o, "machines"), reachable = mesh_count(o, "reachable");
 
-		if (all > away && reachable < all - away)
+		if (all > unreachable && reachable < all - unreachable)
 			problem_add(problems,
 				    "machine %s reaches only %lld of %lld other machines; run "
 				    "`ployzctl "

@@ -10,7 +10,7 @@ static void print_members(const struct status *status)
 	static const char *const heading[] = { "  MACHINE", "LIFE-CYCLE", "REGION", "ZONE",
 					       "SUBNET",    "VERSION",	  "AGE",    NULL };
 	const struct snapshot *snapshot = status->snapshot;
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "SUBNET,AGE,ZONE,REGION";
@@ -24,7 +24,6 @@ static void print_members(const struct status *status)
 			  member->zone, member->subnet, facts ? facts->version : NULL, age);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void add_namespace(const struct status *status, const struct head *head, struct table *table)
@@ -51,7 +50,7 @@ static void print_intent(const struct status *status)
 					       "WHO",	      "AGE",	  "OPEN-DEPLOY", NULL };
 	const struct snapshot *snapshot = status->snapshot;
 	_cleanup_free_ char *applied = watermark_text(&snapshot->applied);
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	terminal_line(stdout, "INTENT (%s, read from %s)", applied,
 		      snapshot->mirror ? "this machine's local mirrors" : "the store");
@@ -62,7 +61,6 @@ static void print_intent(const struct status *status)
 		add_namespace(status, snapshot->heads[i].head, &table);
 	if (!table_is_empty(&table))
 		table_print(&table);
-	table_clear(&table);
 }
 
 /* --- store usage */
@@ -71,7 +69,7 @@ static void print_streams(const struct store_usage *usage)
 {
 	static const char *const heading[] = { "  STREAM", "BYTES",    "LIMIT",
 					       "USED",	   "MESSAGES", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	for (size_t i = 0; i < usage->n_streams; i++) {
@@ -89,7 +87,6 @@ static void print_streams(const struct store_usage *usage)
 		table_row(&table, name, bytes, limit, used, messages);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void print_seats(const struct status *status)
@@ -103,7 +100,7 @@ static void print_seats(const struct status *status)
 static void print_store(const struct status *status)
 {
 	static const char *const heading[] = { "  NAMESPACE", "BYTES", "MESSAGES", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	puts("");
 	terminal_line(stdout, "STORE (sizes reported by meshd of machine %s)",
@@ -126,7 +123,6 @@ static void print_store(const struct status *status)
 	}
 	if (!table_is_empty(&table))
 		table_print(&table);
-	table_clear(&table);
 }
 
 /* --- status */
@@ -138,7 +134,7 @@ static void print_deploys(const struct status *status)
 	const struct records *records = status->records;
 	size_t n = records ? records->count : 0;
 	size_t first = n > STATUS_DEPLOYS ? n - STATUS_DEPLOYS : 0;
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	puts("\nSTATUS (deploys as recorded by leased)");
 	table_init(&table, heading);
@@ -166,7 +162,6 @@ static void print_deploys(const struct status *status)
 		puts("  none");
 	else
 		table_print(&table);
-	table_clear(&table);
 }
 
 /* --- observation */
@@ -226,7 +221,7 @@ static void print_observation(const struct status *status)
 {
 	static const char *const heading[] = { "  MACHINE", "DAEMON", "VERSION",
 					       "OBSERVED",  "AFTER",  NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	puts("");
 	terminal_line(stdout, "OBSERVATION (requested now through machine %s)",
@@ -242,7 +237,6 @@ static void print_observation(const struct status *status)
 		table_row(&table, machine, observed->daemon, observed->version, text, took);
 	}
 	table_print(&table);
-	table_clear(&table);
 	print_leases(status);
 }
 

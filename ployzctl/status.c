@@ -47,6 +47,7 @@ static bool asks_only_daemons(const struct status *status)
 
 static void done(struct status *status)
 {
+	assert(status->pending > 0);
 	if (--status->pending)
 		return;
 	if (asks_only_daemons(status))

@@ -24,7 +24,7 @@ static void print_streams(const struct store_usage *usage)
 {
 	static const char *const heading[] = { "STREAM",   "BYTES",	    "LIMIT",	"USED",
 					       "MESSAGES", "LAST-SEQUENCE", "REPLICAS", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "LAST-SEQUENCE,MESSAGES";
@@ -45,14 +45,13 @@ static void print_streams(const struct store_usage *usage)
 		table_row(&table, stream->stream, bytes, limit, used, messages, last, replicas);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static void print_namespaces(const struct store_usage *usage)
 {
 	static const char *const heading[] = { "NAMESPACE", "BYTES", "MESSAGES",
 					       "ROUTES",    "SLOTS", NULL };
-	struct table table;
+	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	for (size_t i = 0; i < usage->n_namespaces; i++) {
@@ -65,7 +64,6 @@ static void print_namespaces(const struct store_usage *usage)
 		table_row(&table, ns->ns, bytes, messages, routes, slots);
 	}
 	table_print(&table);
-	table_clear(&table);
 }
 
 static int report_alarms(const struct store_usage *usage)
@@ -168,12 +166,12 @@ int verb_store_compact(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct store_task task = { .ctl = ctl };
+	CLEANUP_OPTIONS(compact_rows, &task.options);
 	int code = arguments_take(ctl, "store compact", compact_rows, NULL, &task.options, argc,
 				  argv, 0, 0, &words);
 
 	if (!code)
 		code = compact(&task);
-	config_clear(compact_rows, &task.options);
 	return MAX2(code, 0);
 }
 
@@ -233,11 +231,11 @@ int verb_store_accept(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct store_task task = { .ctl = ctl };
+	CLEANUP_OPTIONS(accept_rows, &task.options);
 	int code = arguments_take(ctl, "store accept", accept_rows, NULL, &task.options, argc, argv,
 				  0, 0, &words);
 
 	if (!code)
 		code = accept_store(&task);
-	config_clear(accept_rows, &task.options);
 	return MAX2(code, 0);
 }

@@ -137,7 +137,7 @@ char **tree_refusals(const struct plan *plan, const struct manifest_source *sour
 
 void tree_plan(const struct plan *plan, const struct manifest_source *source, struct strbuf *to)
 {
-	struct strbuf text = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	_cleanup_(strv_freep) char **lines = NULL, **refusals = tree_refusals(plan, source);
 
 	if (plan->revision)
@@ -157,7 +157,6 @@ void tree_plan(const struct plan *plan, const struct manifest_source *source, st
 	for (char **refusal = refusals; refusal && *refusal; refusal++)
 		strbuf_printf(&text, "  refused: %s\n", *refusal);
 	lines = strv_split(text.text, "\n");
-	strbuf_clear(&text);
 	for (char **line = lines; line && *line; line++) {
 		_cleanup_free_ char *safe = terminal_text(*line);
 

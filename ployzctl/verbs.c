@@ -71,7 +71,7 @@ const struct verb verbs[] = {
 	{ "ns rm", "NS [--yes] [--why TEXT] [-v]", "Remove all services and routes of a namespace",
 	  verb_ns_rm, VERB_WRITES },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0 },
-	{ "logs", "[-f] [--since DURATION] [--tail N] [--raw] [--deploy ID] [TARGET]...",
+	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--deploy ID] [TARGET]...",
 	  "Show the output of services: web, shop/web, or all of shop", verb_logs, VERB_LOG },
 	{ "status", "", "Show intent, status and observation, and list every problem", verb_status,
 	  0 },

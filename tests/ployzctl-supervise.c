@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/supervise.h"
+#include "ployzctl/ployzctl.h"
 #include "tests/tap.h"
 
 #define PATIENCE_USEC 15000000ull
@@ -173,7 +174,7 @@ static void add(struct run *run, const char *name, const char *script, enum supe
 	};
 	char **argv = NULL;
 
-	strv_push(&argv, supervise_program("perl"));
+	strv_push(&argv, programs_find("perl"));
 	strv_push(&argv, xstrdup("-e"));
 	strv_push(
 		&argv,
@@ -236,7 +237,7 @@ static void test_failed(void)
 						 .ready = SUPERVISE_NOTIFY,
 						 .start_once = true };
 
-		strv_push(&child.argv, supervise_program("false"));
+		strv_push(&child.argv, programs_find("false"));
 		supervise_add(run.supervise, &child);
 	}
 	supervise_start(run.supervise);
@@ -338,7 +339,7 @@ static void test_log(void)
 	run.stop_when_ready = true;
 	log = xasprintf("%s/first.log", run.directory);
 	before = xasprintf("%s.1", log);
-	strv_push(&child.argv, supervise_program("perl"));
+	strv_push(&child.argv, programs_find("perl"));
 	strv_push(&child.argv, xstrdup("-e"));
 	strv_push(&child.argv, xstrdup("print \"x\" x 1023, qq(\\n) for 1 .. 17 * 1024"));
 	supervise_add(run.supervise, &child);
@@ -365,7 +366,7 @@ static void test_environment(const char *before, const char *expected)
 	run.stop_when_ready = true;
 	if (before)
 		setenv("PLT_GIVEN", before, 1);
-	strv_push(&child.argv, supervise_program("perl"));
+	strv_push(&child.argv, programs_find("perl"));
 	strv_push(&child.argv, xstrdup("-e"));
 	strv_push(&child.argv, xstrdup("print qq(given $ENV{PLT_GIVEN}\\n)"));
 	supervise_add(run.supervise, &child);

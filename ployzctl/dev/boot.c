@@ -34,17 +34,15 @@ static const struct {
  * moves the process to the real root, and chroot() returns it afterwards. */
 static int separate_mounts(void)
 {
-	int root = open("/", O_PATH | O_CLOEXEC), here = open(".", O_PATH | O_CLOEXEC);
-	int own = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC), r = 0;
+	_cleanup_close_ int root = open("/", O_PATH | O_CLOEXEC),
+			    here = open(".", O_PATH | O_CLOEXEC);
+	_cleanup_close_ int own = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
 
 	if (root < 0 || here < 0 || own < 0 || setns(own, CLONE_NEWNS) < 0 ||
 	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 || fchdir(root) < 0 ||
 	    chroot(".") < 0 || fchdir(here) < 0)
-		r = -errno;
-	close(root);
-	close(here);
-	close(own);
-	return r;
+		return -errno;
+	return 0;
 }
 
 /* The machine's resolv.conf. With systemd-resolved, /etc/resolv.conf links to a file in /run that
@@ -63,13 +61,12 @@ static void resolvers_clear(struct resolvers *resolvers)
 
 static void read_resolvers(struct resolvers *ret)
 {
-	char *path = realpath(RESOLVERS, NULL);
+	_cleanup_free_ char *path = realpath(RESOLVERS, NULL);
 
 	if (path && str_starts(path, "/run/") &&
 	    (file_read(RESOLVERS_BEHIND, RESOLVERS_BYTES, &ret->text, NULL) == 0 ||
 	     file_read(path, RESOLVERS_BYTES, &ret->text, NULL) == 0))
 		ret->path = steal(path);
-	free(path);
 }
 
 static int write_resolvers(const struct resolvers *resolvers)
@@ -91,7 +88,8 @@ static int write_resolvers(const struct resolvers *resolvers)
  * the memory controller to the containers' cgroups. */
 static int leave_root_group(void)
 {
-	int fd, r;
+	_cleanup_close_ int fd = -1;
+	int r;
 
 	if (access(GROUPS "/cgroup.procs", F_OK) < 0)
 		return 0;
@@ -99,11 +97,7 @@ static int leave_root_group(void)
 	if (r < 0)
 		return r;
 	fd = open(GROUPS "/init/cgroup.procs", O_WRONLY | O_CLOEXEC);
-	if (fd < 0)
-		return -errno;
-	r = fd_write(fd, "0", 1);
-	close(fd);
-	return r;
+	return fd < 0 ? -errno : fd_write(fd, "0", 1);
 }
 
 static int make_machine(const char *name, const char *run)
@@ -142,7 +136,7 @@ static pid_t run_program(char **argv, const sigset_t *before)
 }
 
 /* Forwards signals and reaps all children, including orphans, until the program exits. */
-static int supervise_program_(pid_t program, const sigset_t *signals)
+static int supervise_main(pid_t program, const sigset_t *signals)
 {
 	for (;;) {
 		int signal = sigwaitinfo(signals, NULL), status;
@@ -182,5 +176,5 @@ int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
 	if (program < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot run %s: %s", argv[3],
 				      strerror(errno));
-	return supervise_program_(program, &signals);
+	return supervise_main(program, &signals);
 }

@@ -13,29 +13,20 @@
 
 int cgroup_hierarchy(void)
 {
-	int fs = fsopen("cgroup2", FSOPEN_CLOEXEC), mount = -1, r = 0;
+	_cleanup_close_ int fs = fsopen("cgroup2", FSOPEN_CLOEXEC);
+	int mount;
 
-	if (fs < 0)
+	if (fs < 0 || fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0)
 		return -errno;
-	if (fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0)
-		r = -errno;
-	else
-		mount = fsmount(fs, FSMOUNT_CLOEXEC, 0);
-	if (r == 0 && mount < 0)
-		r = -errno;
-	close(fs);
-	return r < 0 ? r : mount;
+	mount = fsmount(fs, FSMOUNT_CLOEXEC, 0);
+	return mount < 0 ? -errno : mount;
 }
 
 static int put(int group, const char *file, const char *text)
 {
-	int fd = openat(group, file, O_WRONLY | O_CLOEXEC), r;
+	_cleanup_close_ int fd = openat(group, file, O_WRONLY | O_CLOEXEC);
 
-	if (fd < 0)
-		return -errno;
-	r = fd_write(fd, text, strlen(text));
-	close(fd);
-	return r;
+	return fd < 0 ? -errno : fd_write(fd, text, strlen(text));
 }
 
 int cgroup_make(int hierarchy, const char *name)
@@ -57,25 +48,23 @@ int cgroup_freeze(int group, bool frozen)
 /* Waits until cgroup.events reports that the cgroup is empty. */
 static void await_empty(int group)
 {
-	struct pollfd events = { .fd = openat(group, "cgroup.events", O_RDONLY | O_CLOEXEC),
-				 .events = POLLPRI };
+	_cleanup_close_ int fd = openat(group, "cgroup.events", O_RDONLY | O_CLOEXEC);
+	struct pollfd events = { .fd = fd, .events = POLLPRI };
 	char text[128] = "";
 
 	while (events.fd >= 0 && pread(events.fd, text, sizeof(text) - 1, 0) > 0 &&
 	       strstr(text, "populated 1") && poll(&events, 1, EMPTY_MS) > 0)
 		;
-	if (events.fd >= 0)
-		close(events.fd);
 }
 
 /* Recursively removes the child cgroups, such as those of containers. */
 static void remove_below(int group)
 {
-	DIR *directory = fdopendir(dup(group));
+	_cleanup_(closedirp) DIR *directory = fdopendir(dup(group));
 	const struct dirent *entry;
 
 	while (directory && (entry = readdir(directory))) {
-		int below;
+		_cleanup_close_ int below = -1;
 
 		if (entry->d_type != DT_DIR || entry->d_name[0] == '.')
 			continue;
@@ -83,23 +72,19 @@ static void remove_below(int group)
 		if (below < 0)
 			continue;
 		remove_below(below);
-		close(below);
 		unlinkat(group, entry->d_name, AT_REMOVEDIR);
 	}
-	if (directory)
-		closedir(directory);
 }
 
 void cgroup_remove(int hierarchy, const char *name)
 {
-	int group = openat(hierarchy, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	_cleanup_close_ int group = openat(hierarchy, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
 	if (group < 0)
 		return;
 	put(group, "cgroup.kill", "1");
 	await_empty(group);
 	remove_below(group);
-	close(group);
 	if (unlinkat(hierarchy, name, AT_REMOVEDIR) < 0)
 		log_warning("cannot remove control group %s: %s", name, strerror(errno));
 }

@@ -165,7 +165,7 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 					   "build all of ployz with `make`, or install it",
 					   "cannot run daemon %s: %s", program, strerror(errno));
 	}
-	dev->nats_server = supervise_program("nats-server");
+	dev->nats_server = programs_find("nats-server");
 	if (!dev->nats_server)
 		return failure_set(failure, FAILURE_FAILED,
 				   "install nats-server 2.10 or newer (Debian 13's package runs on "
@@ -173,12 +173,12 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 				   "cannot find nats-server: not installed, or not in $PATH");
 	if (bus_program_check(dev->nats_server, failure) < 0)
 		return -EPROTONOSUPPORT;
-	dev->haproxy = supervise_program("haproxy");
+	dev->haproxy = programs_find("haproxy");
 	if (!dev->haproxy)
 		return failure_set(failure, FAILURE_FAILED,
 				   "run `apt-get install haproxy`" PATH_HINT,
 				   "cannot find haproxy: not installed, or not in $PATH");
-	dev->dockerd = supervise_program("dockerd");
+	dev->dockerd = programs_find("dockerd");
 	return 0;
 }
 
@@ -203,14 +203,17 @@ static int resolve(const char *address, int type, struct addrinfo **ret)
 		       : -EINVAL;
 }
 
+DEFINE_CLEANUP(struct addrinfo, freeaddrinfo);
+
 /* Binds the address briefly, to detect a port in use before anything is started. Returns the bound
  * port, or a negative errno. */
 static int try_bind(const char *address, int type)
 {
-	struct addrinfo *where = NULL;
+	_cleanup_(freeaddrinfop) struct addrinfo *where = NULL;
 	struct sockaddr_in bound = { 0 };
 	socklen_t size = sizeof(bound);
-	int fd, on = 1, r;
+	_cleanup_close_ int fd = -1;
+	int on = 1, r;
 
 	r = resolve(address, type, &where);
 	if (r < 0)
@@ -225,9 +228,6 @@ static int try_bind(const char *address, int type)
 	else if (where->ai_family == AF_INET &&
 		 getsockname(fd, (struct sockaddr *)&bound, &size) == 0)
 		r = ntohs(bound.sin_port);
-	freeaddrinfo(where);
-	if (fd >= 0)
-		close(fd);
 	return r;
 }
 
@@ -238,15 +238,12 @@ bool dev_reserve(struct dev *dev, const char *kind, const char *name)
 {
 	_cleanup_free_ char *hash = hash_hex(name, strlen(name));
 	struct sockaddr_un at = { .sun_family = AF_UNIX };
-	int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
 	snprintf(at.sun_path + 1, sizeof(at.sun_path) - 1, "ployz-dev %s %s", kind, hash);
-	if (fd < 0 || bind(fd, (const struct sockaddr *)&at, sizeof(at)) < 0) {
-		if (fd >= 0)
-			close(fd);
+	if (fd < 0 || bind(fd, (const struct sockaddr *)&at, sizeof(at)) < 0)
 		return false;
-	}
-	*array_add(dev->ports, dev->n_ports) = fd;
+	*array_add(dev->ports, dev->n_ports) = fd_steal(&fd);
 	return true;
 }
 
@@ -344,8 +341,8 @@ static int find_lab_engine(struct dev *dev, const char *name, struct failure *fa
 			failure, FAILURE_INVALID, "add --machines 1",
 			"cannot start container engine %s: it runs only inside a lab machine",
 			name);
-	dev->engine_program = podman ? supervise_program(name)
-				     : xasprintf("%s/../tool/engine-fake", dev->programs);
+	dev->engine_program =
+		podman ? programs_find(name) : xasprintf("%s/../tool/engine-fake", dev->programs);
 	if (!dev->engine_program || access(dev->engine_program, X_OK) < 0)
 		return failure_set(failure, FAILURE_FAILED,
 				   podman ? "run `apt-get install podman`"
@@ -365,7 +362,7 @@ static int find_engine(struct dev *dev, const char *wanted, const char *hint,
 	}
 	if (streq(wanted, DEV_PODMAN) || streq(wanted, DEV_FAKE))
 		return find_lab_engine(dev, wanted, failure);
-	dev->engine_program = strchr(wanted, '/') ? absolute(wanted) : supervise_program(wanted);
+	dev->engine_program = strchr(wanted, '/') ? absolute(wanted) : programs_find(wanted);
 	if (!dev->engine_program || access(dev->engine_program, X_OK) < 0)
 		return failure_set(failure, FAILURE_INVALID, hint,
 				   "cannot use container engine '%s': it is neither a program nor "

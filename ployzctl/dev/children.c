@@ -23,7 +23,7 @@ static bool may_filter(void)
 int dev_configure(struct dev *dev, struct failure *failure)
 {
 	_cleanup_free_ char *path = xasprintf(CONFIGURATION, dev->dir);
-	struct strbuf text = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	const char *dir = dev->dir;
 	int r;
 
@@ -53,7 +53,6 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	for (char **to = dev->config.forward; to && *to; to++)
 		strbuf_printf(&text, "forward = %s\n", *to);
 	r = file_write_atomic(path, text.text, text.size, 0644);
-	strbuf_clear(&text);
 	if (r < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL, "cannot write %s: %s", path,
 				   strerror(-r));
@@ -258,7 +257,7 @@ static int add_wireguard(struct dev *dev)
 	r = programs_run(ask);
 	if (r != 0)
 		return MIN2(r, 0);
-	child.argv = argv(supervise_program("wireguard-go"), xstrdup("-f"), xstrdup(DEVICE));
+	child.argv = argv(programs_find("wireguard-go"), xstrdup("-f"), xstrdup(DEVICE));
 	if (!child.argv)
 		return -ENOENT;
 	child.address = xstrdup("/run/wireguard/" DEVICE ".sock");

@@ -23,19 +23,19 @@ static const char *const rendered[] = {
 };
 
 /* dockerd and containerd create these paths regardless of their configured directories. */
-static const char *const engine_places[] = { "/run/containerd/s", "/run/containerd",
-					     "/run/docker/plugins", "/run/docker" };
+static const char *const engine_paths[] = { "/run/containerd/s", "/run/containerd",
+					    "/run/docker/plugins", "/run/docker" };
+
+DEFINE_CLEANUP(FILE, endmntent);
 
 bool dev_has_cgroups(void)
 {
-	FILE *mounts = setmntent(MOUNTS, "r");
+	_cleanup_(endmntentp) FILE *mounts = setmntent(MOUNTS, "r");
 	const struct mntent *mount;
 	bool found = false;
 
 	while (mounts && !found && (mount = getmntent(mounts)))
 		found = str_starts(mount->mnt_type, "cgroup");
-	if (mounts)
-		endmntent(mounts);
 	return found;
 }
 
@@ -49,23 +49,21 @@ static void note(struct dev *dev, char *path)
 
 void dev_cleanup_note(struct dev *dev)
 {
-	FILE *mounts = setmntent(MOUNTS, "r");
+	_cleanup_(endmntentp) FILE *mounts = setmntent(MOUNTS, "r");
 	const struct mntent *mount;
 
-	for (size_t i = 0; i < ARRAY_SIZE(engine_places); i++)
-		note(dev, xstrdup(engine_places[i]));
+	for (size_t i = 0; i < ARRAY_SIZE(engine_paths); i++)
+		note(dev, xstrdup(engine_paths[i]));
 	while (mounts && (mount = getmntent(mounts)))
 		if (streq(mount->mnt_type, "cgroup") || streq(mount->mnt_type, "cgroup2"))
 			note(dev, xasprintf("%s/docker", mount->mnt_dir));
-	if (mounts)
-		endmntent(mounts);
 }
 
 /* A dockerd that ended before it was ready leaves its data directory mounted on itself. */
 static void unmount_below(const char *directory)
 {
 	_cleanup_(strv_freep) char **found = NULL;
-	FILE *mounts = setmntent(MOUNTS, "r");
+	_cleanup_(endmntentp) FILE *mounts = setmntent(MOUNTS, "r");
 	const struct mntent *mount;
 	size_t n = strlen(directory);
 
@@ -73,8 +71,6 @@ static void unmount_below(const char *directory)
 		if (str_starts(mount->mnt_dir, directory) &&
 		    (!mount->mnt_dir[n] || mount->mnt_dir[n] == '/'))
 			strv_push(&found, xstrdup(mount->mnt_dir));
-	if (mounts)
-		endmntent(mounts);
 	/* Unmount in reverse order, because a later mount may be nested in an earlier one. */
 	for (n = strv_count(found); found && n > 0; n--)
 		if (umount2(found[n - 1], MNT_DETACH) < 0)

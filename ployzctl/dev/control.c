@@ -52,15 +52,12 @@ static int on_connection(_unused_ sd_event_source *source, int fd, _unused_ uint
 {
 	struct lab *lab = userdata;
 	sd_event_source *request = NULL;
-	int client = accept4(fd, NULL, NULL, SOCK_CLOEXEC), r;
+	_cleanup_close_ int client = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
 
-	if (client < 0)
+	if (client < 0 ||
+	    sd_event_add_io(lab->dev->loop, &request, client, EPOLLIN, on_request, lab) < 0)
 		return 0;
-	r = sd_event_add_io(lab->dev->loop, &request, client, EPOLLIN, on_request, lab);
-	if (r < 0) {
-		close(client);
-		return 0;
-	}
+	fd_steal(&client);
 	sd_event_source_set_io_fd_own(request, true);
 	sd_event_source_set_floating(request, true);
 	sd_event_source_unref(request);
@@ -100,7 +97,7 @@ static ssize_t ask(const char *directory, const char *request, char answer[PACKE
 {
 	const struct timeval timeout = { .tv_sec = ANSWER_S };
 	struct sockaddr_un address;
-	int fd = open_socket(directory, &address);
+	_cleanup_close_ int fd = open_socket(directory, &address);
 	ssize_t size = -1;
 
 	if (fd < 0)
@@ -109,10 +106,7 @@ static ssize_t ask(const char *directory, const char *request, char answer[PACKE
 	if (connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
 	    send(fd, request, strlen(request), MSG_NOSIGNAL) > 0)
 		size = recv(fd, answer, PACKET_BYTES - 1, 0);
-	if (size < 0)
-		size = -errno;
-	close(fd);
-	return size;
+	return size < 0 ? -errno : size;
 }
 
 static int request(const char *dir, const char *text)
@@ -133,8 +127,9 @@ static int request(const char *dir, const char *text)
 			FAILURE_UNREACHABLE, size == -EACCES ? "run it as root" : NULL,
 			"cannot reach the machines in %s: %s", dir, strerror((int)-size));
 	if (!streq(answer, DONE))
-		return session_refuse(FAILURE_INVALID, NULL, "cannot run `dev %s`: %s", text,
-				      answer);
+		return session_refuse(str_starts(answer, FAULTS_NO_MACHINE) ? FAILURE_NOT_FOUND
+									    : FAILURE_INVALID,
+				      NULL, "cannot run `dev %s`: %s", text, answer);
 	return EXIT_DONE;
 }
 

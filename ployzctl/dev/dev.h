@@ -2,9 +2,14 @@
 #ifndef PLOYZ_PLOYZCTL_DEV_H
 #define PLOYZ_PLOYZCTL_DEV_H
 
+#include <assert.h>
+#include <dirent.h>
+
 #include "lib/http.h"
 #include "lib/ployz.h"
 #include "ployzctl/dev/supervise.h"
+
+DEFINE_CLEANUP(DIR, closedir);
 
 #define DEV_PODMAN "podman" /* values of --engine for the machines of a lab */
 #define DEV_FAKE "fake"

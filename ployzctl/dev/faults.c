@@ -155,7 +155,7 @@ static char *read_order(const struct verb_row *row, char *const *words, struct o
 		struct lab_machine *machine = lab_find(lab, words[i]);
 
 		if (!machine)
-			return xasprintf("there is no machine %s; the machines are m1 to m%zu",
+			return xasprintf(FAULTS_NO_MACHINE " %s; the machines are m1 to m%zu",
 					 words[i], lab->n_machines);
 		*(i == 0 ? &order->a : &order->b) = machine;
 	}
@@ -177,6 +177,7 @@ void faults_arguments(const char *verb, size_t *ret_min, size_t *ret_max)
 {
 	const struct verb_row *row = find(verb);
 
+	assert(row);
 	*ret_min = row->machines_min + row->value;
 	*ret_max = row->machines_max + row->value;
 }

@@ -41,9 +41,11 @@ int lab_check(const struct dev *dev, struct failure *failure)
 				  : "the socket paths in it would be too long");
 }
 
+DEFINE_CLEANUP(struct ifaddrs, freeifaddrs);
+
 static bool has_address_in(uint32_t network)
 {
-	struct ifaddrs *list = NULL;
+	_cleanup_(freeifaddrsp) struct ifaddrs *list = NULL;
 	bool found = false;
 
 	if (getifaddrs(&list) < 0)
@@ -56,17 +58,16 @@ static bool has_address_in(uint32_t network)
 		memcpy(&in, at->ifa_addr, sizeof(in));
 		found |= (ntohl(in.sin_addr.s_addr) & 0xffffff00) == network;
 	}
-	freeifaddrs(list);
 	return found;
 }
 
 /* The machines need the uplink only to pull images, so a failure is not fatal. */
-static void open_uplink(struct lab *lab, const char *card)
+static void open_uplink(struct lab *lab, const char *interface)
 {
 	_cleanup_free_ char *address = ports_address(lab->ports, LAN_HOST);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (uplink_new(card, address, &lab->uplink, &failure) < 0)
+	if (uplink_new(interface, address, &lab->uplink, &failure) < 0)
 		dev_print(lab->dev, "%s; the machines cannot reach other networks",
 			  failure.message);
 }
@@ -74,7 +75,8 @@ static void open_uplink(struct lab *lab, const char *card)
 /* The network must be the same in every run, because the machines store each other's addresses. */
 static int open_network(struct lab *lab, struct failure *failure)
 {
-	_cleanup_free_ char *hash = hash_hex(lab->dev->dir, strlen(lab->dev->dir)), *card = NULL;
+	_cleanup_free_ char *hash = hash_hex(lab->dev->dir, strlen(lab->dev->dir)),
+			    *interface = NULL;
 	uint32_t third = (uint32_t)strtoul(hash + strlen(hash) - 2, NULL, 16);
 	uint32_t network = NETWORK | third << 8;
 	int r;
@@ -85,15 +87,15 @@ static int open_network(struct lab *lab, struct failure *failure)
 				   "machine has an address in it",
 				   third);
 	lab->ports = ports_new(lab->dev->loop, network);
-	card = xasprintf("ployz-dev%u", third);
-	r = ports_open(lab->ports, LAN_HOST, card);
+	interface = xasprintf("ployz-dev%u", third);
+	r = ports_open(lab->ports, LAN_HOST, interface);
 	if (r >= 0) {
-		open_uplink(lab, card);
+		open_uplink(lab, interface);
 		return 0;
 	}
 	return failure_set(failure, FAILURE_FAILED,
 			   r == -ENOENT ? "load the kernel's module: `modprobe tun`" : NULL,
-			   "cannot create network interface %s: %s", card, strerror(-r));
+			   "cannot create network interface %s: %s", interface, strerror(-r));
 }
 
 /* --- machines */

@@ -50,10 +50,11 @@ void cgroup_remove(int hierarchy, const char *name);
 /* --- uplink.c: the machines' access to other networks */
 
 struct uplink;
-/* Sets up NAT for the lab. `card` and `address` identify the host's interface on the lab network;
- * the nftables table is named after the interface. Returns 0, or a negative errno and sets
+/* Sets up NAT for the lab. `interface` and `address` identify the host's interface on the lab
+ * network; the nftables table is named after the interface. Returns 0, or a negative errno and sets
  * `failure`. The caller frees *ret in either case. */
-int uplink_new(const char *card, const char *address, struct uplink **ret, struct failure *failure);
+int uplink_new(const char *interface, const char *address, struct uplink **ret,
+	       struct failure *failure);
 void uplink_free(struct uplink *uplink);
 /* Turns IPv4 forwarding on or off in the current network namespace. 0 or negative errno. */
 int uplink_forward(bool on);
@@ -100,9 +101,12 @@ void control_free(struct lab *lab);
 
 /* --- faults.c */
 
+/* Prefix of the error message for a machine that does not exist. */
+#define FAULTS_NO_MACHINE "there is no machine"
+
 /* Returns the minimum and maximum number of arguments of a fault verb. */
 void faults_arguments(const char *verb, size_t *ret_min, size_t *ret_max);
-/* Executes the fault verb in words[0] with its arguments. Returns NULL, or an error message that
+/* Executes a fault verb; `words` are its name and arguments. Returns NULL, or an error message that
  * the caller owns. */
 char *faults_run(struct lab *lab, char *const *words);
 

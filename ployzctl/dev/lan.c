@@ -1,4 +1,6 @@
 /* Simulates the Ethernet switch of a lab and the faults of its links (pure). */
+#include <assert.h>
+
 #include "ployzctl/dev/lan.h"
 
 /* A locally administered MAC address, whose last byte is the port number. */
@@ -30,6 +32,7 @@ void lan_address(unsigned port, unsigned char ret[LAN_MAC_BYTES])
 
 struct lan_link *lan_link(struct lan *lan, unsigned a, unsigned b)
 {
+	assert(a != b && a < LAN_PORTS && b < LAN_PORTS);
 	return &lan->links[MIN2(a, b)][MAX2(a, b)];
 }
 

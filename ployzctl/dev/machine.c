@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define CARD "eth0"
+#define INTERFACE "eth0"
 
 /* --- the init process */
 
@@ -16,13 +16,9 @@
  * context file refers to it. */
 static int note_network(const struct lab_machine *machine, const char *path)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC), r = 0;
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 
-	if (fd < 0 || dup3(fd, machine->network, O_CLOEXEC) < 0)
-		r = -errno;
-	if (fd >= 0)
-		close(fd);
-	return r;
+	return fd < 0 || dup3(fd, machine->network, O_CLOEXEC) < 0 ? -errno : 0;
 }
 
 /* Runs inside the machine's new network namespace. */
@@ -32,7 +28,7 @@ static int prepare(struct lab_machine *machine)
 
 	ports_close(machine->lab->ports, machine->number);
 	if (r >= 0)
-		r = ports_open(machine->lab->ports, machine->number, CARD);
+		r = ports_open(machine->lab->ports, machine->number, INTERFACE);
 	if (r >= 0)
 		r = uplink_forward(true); /* containers need forwarding */
 	if (machine->group >= 0)
@@ -56,8 +52,9 @@ static pid_t clone_into(int group)
 pid_t lab_machine_fork(void *userdata)
 {
 	struct lab_machine *machine = userdata;
-	int here = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC), r;
+	_cleanup_close_ int here = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
 	pid_t pid = -1;
+	int r;
 
 	if (here < 0)
 		return -1;
@@ -74,7 +71,6 @@ pid_t lab_machine_fork(void *userdata)
 		if (setns(here, CLONE_NEWNET) < 0)
 			abort();
 	}
-	close(here);
 	if (r < 0) {
 		ports_close(machine->lab->ports, machine->number);
 		errno = -r;

@@ -139,10 +139,12 @@ static int complete(const struct ports *ports, int socket)
 	return r;
 }
 
-static int make_card(const struct ports *ports, unsigned port, const char *name, int *ret)
+static int make_interface(const struct ports *ports, unsigned port, const char *name, int *ret)
 {
 	struct ifreq request = { .ifr_flags = IFF_TAP | IFF_NO_PI };
-	int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC), socket_, r;
+	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC),
+			    socket_ = -1;
+	int r;
 
 	if (fd < 0)
 		return -errno;
@@ -154,19 +156,15 @@ static int make_card(const struct ports *ports, unsigned port, const char *name,
 		r = configure(ports, socket_, port, name);
 	if (r >= 0 && port != LAN_HOST)
 		r = complete(ports, socket_);
-	if (socket_ >= 0)
-		close(socket_);
-	if (r < 0)
-		close(fd);
-	else
-		*ret = fd;
+	if (r >= 0)
+		*ret = fd_steal(&fd);
 	return r;
 }
 
 int ports_open(struct ports *ports, unsigned number, const char *name)
 {
 	struct lan_port *port = &ports->ports[number];
-	int r = make_card(ports, number, name, &port->fd);
+	int r = make_interface(ports, number, name, &port->fd);
 
 	if (r >= 0)
 		r = sd_event_add_io(ports->loop, &port->source, port->fd, EPOLLIN, on_frames, port);

@@ -25,14 +25,10 @@ static pid_t read_pid(const char *path)
 
 static bool ends_within(pid_t pid, int ms)
 {
-	struct pollfd process = { .fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN };
-	bool ended;
+	_cleanup_close_ int fd = (int)syscall(SYS_pidfd_open, pid, 0);
+	struct pollfd process = { .fd = fd, .events = POLLIN };
 
-	if (process.fd < 0)
-		return errno == ESRCH;
-	ended = poll(&process, 1, ms) > 0;
-	close(process.fd);
-	return ended;
+	return fd < 0 ? errno == ESRCH : poll(&process, 1, ms) > 0;
 }
 
 void dev_previous_await(const char *lock)
@@ -77,7 +73,7 @@ static int end_program(const struct dev *dev, const char *name, pid_t pid, struc
 
 int dev_previous_end(const struct dev *dev, struct failure *failure)
 {
-	DIR *directory = opendir(dev->run);
+	_cleanup_(closedirp) DIR *directory = opendir(dev->run);
 	const struct dirent *entry;
 	int r = 0;
 
@@ -92,6 +88,5 @@ int dev_previous_end(const struct dev *dev, struct failure *failure)
 		if (pid)
 			r = end_program(dev, name, pid, failure);
 	}
-	closedir(directory);
 	return r;
 }

@@ -78,22 +78,21 @@ int supervise_spawn(const struct supervise_child *child, const char *notify, pid
 	_cleanup_(strv_freep) char **environment = child_environment(child, notify);
 	/* A child in another PID namespace cannot see its parent's pid. */
 	pid_t parent = child->fork ? 0 : getpid(), pid;
-	int pipes[2], r;
+	_cleanup_close_ int reader = -1, writer = -1;
+	int pipes[2];
 
 	if (pipe2(pipes, O_CLOEXEC) < 0)
 		return -errno;
+	reader = pipes[0];
+	writer = pipes[1];
 	pid = child->fork ? child->fork(child->fork_data) : fork();
 	if (pid == 0)
-		child_exec(child, pipes[1], environment, parent);
-	r = pid < 0 ? -errno : 0;
-	close(pipes[1]);
-	if (r < 0) {
-		close(pipes[0]);
-		return r;
-	}
-	fcntl(pipes[0], F_SETFL, O_NONBLOCK);
+		child_exec(child, writer, environment, parent);
+	if (pid < 0)
+		return -errno;
+	fcntl(reader, F_SETFL, O_NONBLOCK);
 	*ret_pid = pid;
-	*ret_output = pipes[0];
+	*ret_output = fd_steal(&reader);
 	return 0;
 }
 
@@ -107,7 +106,7 @@ int supervise_connect(const char *at, bool unix_socket)
 	const char *colon = strrchr(at, ':');
 	_cleanup_free_ char *host = NULL;
 	socklen_t size = sizeof(address.in);
-	int fd, r;
+	_cleanup_close_ int fd = -1;
 
 	if (unix_socket) {
 		address.un.sun_family = AF_UNIX;
@@ -128,23 +127,6 @@ int supervise_connect(const char *at, bool unix_socket)
 	if (fd < 0)
 		return -errno;
 	if (connect(fd, &address.any, size) == 0 || errno == EINPROGRESS)
-		return fd;
-	r = -errno;
-	close(fd);
-	return r;
-}
-
-char *supervise_program(const char *name)
-{
-	const char *path = getenv("PATH");
-	_cleanup_(strv_freep) char **directories = strv_split(
-		path ? path : "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", ":");
-
-	for (char **directory = directories; directory && *directory; directory++) {
-		_cleanup_free_ char *program = xasprintf("%s/%s", *directory, name);
-
-		if (access(program, X_OK) == 0)
-			return steal(program);
-	}
-	return NULL;
+		return fd_steal(&fd);
+	return -errno;
 }

@@ -2,6 +2,7 @@
  * order. */
 #include "ployzctl/dev/supervise.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
@@ -236,12 +237,10 @@ static void probe(struct child *child)
 static void write_pid(const struct child *child)
 {
 	_cleanup_free_ char *path = pid_path(child);
-	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+	_cleanup_close_ int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
 
-	if (fd < 0)
-		return;
-	dprintf(fd, "%d\n", (int)child->pid);
-	close(fd);
+	if (fd >= 0)
+		dprintf(fd, "%d\n", (int)child->pid);
 }
 
 static int on_exit_(sd_event_source *source, const siginfo_t *info, void *userdata);
@@ -448,7 +447,7 @@ static bool may_start(const struct supervise *supervise, const struct child *chi
 }
 
 /* Starts or stops every child that may start or stop now. */
-static void go_on(void *userdata)
+static void advance(void *userdata)
 {
 	struct supervise *supervise = userdata;
 	bool all = true;
@@ -502,6 +501,7 @@ void supervise_off(struct supervise *supervise, const char *name)
 {
 	struct child *child = find(supervise, name);
 
+	assert(child);
 	child->wanted_down = true;
 	if (child->pid)
 		kill(child->pid, SIGKILL);
@@ -513,6 +513,7 @@ void supervise_on(struct supervise *supervise, const char *name)
 {
 	struct child *child = find(supervise, name);
 
+	assert(child);
 	if (supervise->stopping || !child->wanted_down)
 		return;
 	child->deaths = 0;
@@ -602,7 +603,7 @@ static void on_notify(pid_t pid, const char *line, void *userdata)
 int supervise_new(sd_event *loop, const char *run, const char *log, const struct supervise_ops *ops,
 		  void *userdata, struct supervise **ret)
 {
-	struct supervise *supervise = xcalloc(1, sizeof(*supervise));
+	_cleanup_(supervise_freep) struct supervise *supervise = xcalloc(1, sizeof(*supervise));
 	int r;
 
 	supervise->loop = sd_event_ref(loop);
@@ -610,15 +611,13 @@ int supervise_new(sd_event *loop, const char *run, const char *log, const struct
 	supervise->log = xstrdup(log);
 	supervise->ops = ops;
 	supervise->userdata = userdata;
-	supervise->next = deferred_new(loop, go_on, supervise);
+	supervise->next = deferred_new(loop, advance, supervise);
 	supervise->notify_path = xasprintf("%s/notify", run);
 	r = supervise_notify_new(loop, supervise->notify_path, on_notify, supervise,
 				 &supervise->notify);
-	if (r < 0) {
-		supervise_free(supervise);
+	if (r < 0)
 		return r;
-	}
-	*ret = supervise;
+	*ret = steal(supervise);
 	return 0;
 }
 

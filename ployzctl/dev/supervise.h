@@ -108,7 +108,5 @@ int supervise_spawn(const struct supervise_child *child, const char *notify, pid
 /* Starts a non-blocking connection to an IPv4 address:port or a Unix socket path. Returns the
  * socket, or a negative errno such as -ECONNREFUSED or -ENOENT. */
 int supervise_connect(const char *address, bool unix_socket);
-/* Looks up a program in $PATH. Returns its path, which the caller owns, or NULL. */
-char *supervise_program(const char *name);
 
 #endif

@@ -20,13 +20,9 @@ struct uplink {
 /* Affects the current network namespace. Returns 0 or a negative errno. */
 int uplink_forward(bool on)
 {
-	int fd = open(FORWARD, O_WRONLY | O_CLOEXEC), r;
+	_cleanup_close_ int fd = open(FORWARD, O_WRONLY | O_CLOEXEC);
 
-	if (fd < 0)
-		return -errno;
-	r = fd_write(fd, on ? "1" : "0", 1);
-	close(fd);
-	return r;
+	return fd < 0 ? -errno : fd_write(fd, on ? "1" : "0", 1);
 }
 
 static bool is_forwarding(void)
@@ -39,16 +35,14 @@ static bool is_forwarding(void)
 /* The first lab enables forwarding and the last one disables it, unless it was already enabled. */
 static int begin_forwarding(struct uplink *uplink)
 {
-	int lock = open(FORWARD, O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int lock = open(FORWARD, O_RDONLY | O_CLOEXEC);
 
 	if (lock < 0)
 		return -errno;
-	if (flock(lock, LOCK_EX | LOCK_NB) == 0 && is_forwarding()) {
-		close(lock);
+	if (flock(lock, LOCK_EX | LOCK_NB) == 0 && is_forwarding())
 		return 0;
-	}
-	uplink->lock = lock;
-	return flock(lock, LOCK_SH) < 0 ? -errno : uplink_forward(true);
+	uplink->lock = fd_steal(&lock);
+	return flock(uplink->lock, LOCK_SH) < 0 ? -errno : uplink_forward(true);
 }
 
 static void end_forwarding(const struct uplink *uplink)
@@ -74,9 +68,10 @@ static int refuse(struct nft_ctx *nft, struct failure *failure)
 			   text);
 }
 
-int uplink_new(const char *card, const char *address, struct uplink **ret, struct failure *failure)
+int uplink_new(const char *interface, const char *address, struct uplink **ret,
+	       struct failure *failure)
 {
-	_cleanup_free_ char *rules = xasprintf(RULES, card, address, card);
+	_cleanup_free_ char *rules = xasprintf(RULES, interface, address, interface);
 	struct uplink *uplink = xcalloc(1, sizeof(*uplink));
 	int r;
 

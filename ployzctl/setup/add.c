@@ -197,11 +197,11 @@ int verb_machine_add(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(remote_clear) struct remote remote = { .ctl = ctl };
+	CLEANUP_OPTIONS(rows, &remote.options);
 	int code = arguments_take(ctl, "machine add", rows, NULL, &remote.options, argc, argv, 1,
 				  SIZE_MAX, &words);
 
 	if (!code)
 		code = add(&remote, words);
-	config_clear(rows, &remote.options);
 	return MAX2(code, 0);
 }

@@ -5,7 +5,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "ployzctl/dev/supervise.h"
 #include "ployzctl/setup/setup.h"
 
 #define FREE_MIN_BYTES (256ull << 20)
@@ -45,7 +44,7 @@ static int check_units(struct setup *setup, struct failure *failure)
 
 static int check_servers(_unused_ struct setup *setup, struct failure *failure)
 {
-	_cleanup_free_ char *haproxy = supervise_program("haproxy");
+	_cleanup_free_ char *haproxy = programs_find("haproxy");
 
 	if (!haproxy)
 		return failure_set(failure, FAILURE_REFUSED, "run `apt-get install haproxy`",
@@ -116,16 +115,13 @@ static int check_disks(_unused_ struct setup *setup, struct failure *failure)
 
 static int try_bind(const struct address *address, int type)
 {
-	int fd = socket(address->socket.ss_family, type | SOCK_CLOEXEC, 0), r = 0;
+	_cleanup_close_ int fd = socket(address->socket.ss_family, type | SOCK_CLOEXEC, 0);
 	int reuse = type == SOCK_STREAM;
 
-	if (fd < 0)
-		return -errno;
-	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse)) < 0 ||
+	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse)) < 0 ||
 	    bind(fd, (const struct sockaddr *)&address->socket, address->length) < 0)
-		r = -errno;
-	close(fd);
-	return r;
+		return -errno;
+	return 0;
 }
 
 /* An address with a host name is not checked, because only the server resolves it. */
@@ -194,6 +190,8 @@ static int check_links(struct setup *setup, struct failure *failure)
 	return 0;
 }
 
+DEFINE_CLEANUP(struct ifaddrs, freeifaddrs);
+
 static bool is_in_subnet(const struct sockaddr *address, const struct subnet *subnet)
 {
 	struct sockaddr_in in;
@@ -209,7 +207,7 @@ static int check_subnet(struct setup *setup, struct failure *failure)
 {
 	static const char hint[] = "set `subnet = 10.B.0.0/16` in " SETUP_CONFIG;
 	const char *text = setup->survey.settings.subnet;
-	struct ifaddrs *addresses;
+	_cleanup_(freeifaddrsp) struct ifaddrs *addresses = NULL;
 	struct subnet_pool pool;
 	struct subnet subnet;
 	int r = 0;
@@ -229,7 +227,6 @@ static int check_subnet(struct setup *setup, struct failure *failure)
 			r = failure_set(failure, FAILURE_REFUSED, hint,
 					"cannot use %s for containers: %s has an address in it",
 					text, i->ifa_name);
-	freeifaddrs(addresses);
 	return r;
 }
 

@@ -67,13 +67,11 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 		.machines = machines,
 		.deadline = boot_now_usec() + MIGRATION_USEC,
 	};
-	int code;
+	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, ask_status, &task);
 
 	ctl->interrupted = NULL;
 	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
-	task.timer = timer_new(ctl->loop, ask_status, &task);
+	task.timer = timer;
 	ask_status(&task);
-	code = session_run(ctl);
-	timer_free(task.timer);
-	return code;
+	return session_run(ctl);
 }

@@ -38,11 +38,11 @@ int verb_init(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
+	CLEANUP_OPTIONS(rows, &setup.options);
 	int code =
 		arguments_take(ctl, "init", rows, NULL, &setup.options, argc, argv, 1, 1, &words);
 
 	if (!code)
 		code = init(&setup, words[0]);
-	config_clear(rows, &setup.options);
 	return MAX2(code, 0);
 }

@@ -71,6 +71,7 @@ int verb_join(struct ployzctl *ctl, int argc, char **argv)
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(secret_text_freep) char *token = NULL;
 	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
+	CLEANUP_OPTIONS(rows, &setup.options);
 	int code =
 		arguments_take(ctl, "join", rows, NULL, &setup.options, argc, argv, 1, 1, &words);
 
@@ -78,6 +79,5 @@ int verb_join(struct ployzctl *ctl, int argc, char **argv)
 		token = read_token(words[0], argv);
 		code = token ? join(&setup, token) : EXIT_USAGE;
 	}
-	config_clear(rows, &setup.options);
 	return MAX2(code, 0);
 }

@@ -6,7 +6,6 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
-#include "ployzctl/dev/supervise.h"
 #include "ployzctl/setup/setup.h"
 
 #define LOCK "/run/ployz-setup.lock"
@@ -35,8 +34,8 @@ static const struct config_row rows[] = {
  * so the link count is checked. */
 static int take_lock(struct setup *setup, struct failure *failure)
 {
+	_cleanup_close_ int fd = -1;
 	struct stat st;
-	int fd;
 
 	if (geteuid() != 0)
 		return failure_set(failure, FAILURE_REFUSED, "run the command with sudo",
@@ -46,10 +45,9 @@ static int take_lock(struct setup *setup, struct failure *failure)
 		return failure_set(failure, FAILURE_FAILED, NULL, "cannot create " LOCK ": %s",
 				   strerror(errno));
 	if (flock(fd, LOCK_EX | LOCK_NB) == 0 && fstat(fd, &st) == 0 && st.st_nlink > 0) {
-		setup->lock = fd;
+		setup->lock = fd_steal(&fd);
 		return 0;
 	}
-	close(fd);
 	return failure_set(failure, FAILURE_REFUSED, "wait until it has finished",
 			   "cannot change this machine: another init, join or uninit is running");
 }
@@ -74,14 +72,9 @@ static int read_config(struct setup *setup, struct failure *failure)
  * FIFO. Returns NULL if the file is missing or damaged. */
 static json_t *read_state(const char *path)
 {
-	int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-	json_t *json;
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 
-	if (fd < 0)
-		return NULL;
-	json = json_loadfd(fd, 0, NULL);
-	close(fd);
-	return json;
+	return fd < 0 ? NULL : json_loadfd(fd, 0, NULL);
 }
 
 /* Even a damaged file shows that the machine belongs to a cluster. */
@@ -149,7 +142,7 @@ static int read_system(struct setup *setup, struct failure *failure)
 	read_membership(survey);
 	r = read_units(setup, ARGV(SETUP_TARGET, SETUP_AGENTD, SETUP_UNUSED), failure);
 	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(engine_kinds); i++) {
-		_cleanup_free_ char *program = supervise_program(engine_kinds[i].program);
+		_cleanup_free_ char *program = programs_find(engine_kinds[i].program);
 
 		if (!program)
 			continue;

@@ -91,12 +91,12 @@ int verb_uninit(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
+	CLEANUP_OPTIONS(rows, &setup.options);
 	int code =
 		arguments_take(ctl, "uninit", rows, NULL, &setup.options, argc, argv, 0, 0, &words);
 
 	setup.options.config = (char *)SETUP_CONFIG;
 	if (!code)
 		code = uninit(&setup);
-	config_clear(rows, &setup.options);
 	return MAX2(code, 0);
 }

@@ -265,6 +265,7 @@ int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(remote_clear) struct remote remote = { .ctl = ctl };
+	CLEANUP_OPTIONS(rows, &remote.options);
 	int code = arguments_take(ctl, "upgrade run", rows, NULL, &remote.options, argc, argv, 0,
 				  SIZE_MAX, &words);
 
@@ -272,6 +273,5 @@ int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv)
 		code = remote_open(&remote);
 	if (!code)
 		code = upgrade(&remote, words);
-	config_clear(rows, &remote.options);
 	return MAX2(code, 0);
 }

@@ -1,0 +1,94 @@
+/* Parses the argument of `logs --since`, which is a duration or a point in time (pure). */
+#include <ctype.h>
+#include <time.h>
+
+#include "ployzctl/ployzctl.h"
+#include "ployzctl/pure.h"
+
+#define SECOND 1000000ull
+#define DAY (86400 * SECOND)
+#define DAYS_MAX 36500
+
+/* Parses a duration that may begin with a number of days, as in "2d" or "1d12h". */
+static int age_parse(const char *text, uint64_t *ret_usec)
+{
+	size_t digits = strspn(text, "0123456789");
+	_cleanup_free_ char *number = xstrndup(text, digits);
+	uint64_t rest = 0;
+	int64_t days;
+
+	if (text[digits] != 'd')
+		return duration_parse(text, ret_usec);
+	text += digits + 1;
+	if (int_parse(number, 0, DAYS_MAX, &days) < 0 || (*text && duration_parse(text, &rest) < 0))
+		return -EINVAL;
+	*ret_usec = (uint64_t)days * DAY + rest;
+	return 0;
+}
+
+/* Parses HH:MM[:SS[.FRACTION]] and ignores the fraction. Returns the rest of `text`, or NULL. */
+static const char *clock_parse(const char *text, struct tm *tm)
+{
+	text = strptime(text, "%H:%M", tm);
+	if (!text || *text != ':')
+		return text;
+	text = strptime(text, ":%S", tm);
+	if (text && text[0] == '.' && isdigit((unsigned char)text[1]))
+		text += 1 + strspn(text + 1, "0123456789");
+	return text;
+}
+
+/* strptime accepts any day up to 31, and timegm would carry the excess into the next month. */
+static bool date_exists(struct tm tm)
+{
+	int day = tm.tm_mday;
+
+	timegm(&tm);
+	return tm.tm_mday == day;
+}
+
+/* Parses a date, a time of day, or both, with an optional zone. Returns -1 if `text` is invalid. */
+static time_t instant_parse(const char *text, time_t now)
+{
+	struct tm tm, zone = { 0 };
+
+	localtime_r(&now, &tm);
+	tm.tm_hour = tm.tm_min = tm.tm_sec = 0;
+	tm.tm_isdst = -1;
+	if (strspn(text, "0123456789") == strlen("YYYY")) {
+		text = strptime(text, "%Y-%m-%d", &tm);
+		if (!text || !date_exists(tm))
+			return -1;
+		if (*text == 'T' || *text == ' ')
+			text = clock_parse(text + 1, &tm);
+	} else {
+		text = clock_parse(text, &tm);
+	}
+	if (!text)
+		return -1;
+	if (!*text)
+		return mktime(&tm);
+	text = strptime(text, "%z", &zone);
+	return text && !*text ? timegm(&tm) - zone.tm_gmtoff : -1;
+}
+
+int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure)
+{
+	uint64_t age;
+	time_t instant;
+
+	if (age_parse(text, &age) == 0) {
+		*ret_usec = now_usec - MIN2(age, now_usec);
+		return 0;
+	}
+	instant = instant_parse(text, (time_t)(now_usec / SECOND));
+	if (instant < 0)
+		return failure_set(failure, FAILURE_INVALID,
+				   "use a value such as 10m, 2d, 14:30 or 2026-01-31T14:30:00Z",
+				   "cannot use --since '%s': not a duration or a time", text);
+	if ((uint64_t)instant * SECOND > now_usec)
+		return failure_set(failure, FAILURE_INVALID, "specify an earlier time",
+				   "cannot use --since '%s': the time is in the future", text);
+	*ret_usec = (uint64_t)instant * SECOND;
+	return 0;
+}
