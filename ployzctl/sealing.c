@@ -192,15 +192,6 @@ static void add_request(struct sharing *sharing, const struct secret *secret, in
 	codec_clear(&secret_set_schema, &set);
 }
 
-static bool is_requested(const struct sharing *sharing, const struct setting *setting)
-{
-	for (size_t i = 0; i < sharing->n_requests; i++)
-		if (streq(sharing->requests[i].name, setting->secret) &&
-		    sharing->requests[i].version == setting->version)
-			return true;
-	return false;
-}
-
 static const struct secret *find(const struct sharing *sharing, const char *name)
 {
 	for (size_t i = 0; i < sharing->n_secrets; i++)
@@ -212,14 +203,20 @@ static const struct secret *find(const struct sharing *sharing, const char *name
 static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 {
 	struct sharing *sharing = userdata;
+	_cleanup_(strv_freep) char **seen = NULL;
 
 	for (size_t i = 0; i < sharing->manifest->n_services; i++) {
 		const struct service *service = &sharing->manifest->services[i];
 
-		for (struct setting *at = NULL; (at = service_secret(service, at));)
-			if (!is_requested(sharing, at))
-				add_request(sharing, find(sharing, at->secret), at->version,
-					    snapshot);
+		for (struct setting *at = NULL; (at = service_secret(service, at));) {
+			_cleanup_free_ char *version =
+				xasprintf("%s %lld", at->secret, (long long)at->version);
+
+			if (strv_contains(seen, version))
+				continue;
+			strv_push(&seen, steal(version));
+			add_request(sharing, find(sharing, at->secret), at->version, snapshot);
+		}
 	}
 	send_next(sharing);
 }

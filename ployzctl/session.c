@@ -353,7 +353,8 @@ int session_open(struct ployzctl *ctl)
 	options.url = ctl->options.bus	 ? ctl->options.bus
 		      : ctl->context.bus ? ctl->context.bus
 					 : SESSION_BUS;
-	options.user = ctl->context.user;
+	/* `operator add` writes an empty user if its own context has none. */
+	options.user = streq(ctl->context.user, "") ? NULL : ctl->context.user;
 	options.password = ctl->context.password;
 	if (bus_open(ctl->loop, &options, &ctl->bus, &failure) < 0)
 		return session_report(&failure);

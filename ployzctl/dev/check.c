@@ -18,7 +18,7 @@
 #define LEAF_PORT 7422
 #define STORE_PORT 7423
 #define PORT_TRIES 16
-#define PATH_HINT " (Debian keeps it in /usr/sbin)"
+#define PATH_HINT " (Debian installs it in /usr/sbin)"
 #define DEFAULT_ENGINE "unix:///var/run/docker.sock"
 
 static char *absolute(const char *path)
@@ -168,8 +168,7 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 	dev->nats_server = programs_find("nats-server");
 	if (!dev->nats_server)
 		return failure_set(failure, FAILURE_FAILED,
-				   "install nats-server 2.10 or newer (Debian 13's package runs on "
-				   "Debian 12 too)" PATH_HINT,
+				   "install nats-server 2.10 or newer" PATH_HINT,
 				   "cannot find nats-server: not installed, or not in $PATH");
 	if (bus_program_check(dev->nats_server, failure) < 0)
 		return -EPROTONOSUPPORT;

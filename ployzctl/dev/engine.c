@@ -139,8 +139,7 @@ static void on_list(const struct http_answer *answer, void *userdata)
 	else
 		list = json_loadb(answer->body, answer->size, 0, NULL);
 	if (!dev->signals && json_array_size(list)) {
-		dev_print(dev, "leaving %zu containers from an earlier run with --keep",
-			  json_array_size(list));
+		dev_print(dev, "leaving the containers from an earlier run with --keep");
 		cleaned(dev);
 		return;
 	}
