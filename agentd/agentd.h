@@ -564,11 +564,13 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure);
 
 /* --- progress.c */
-/* Remembers the machine that sent `call` as the recipient of the progress of `id`. */
-void progress_set_reader(struct agentd *agentd, const char *id, const struct bus_call *call);
-/* Sends progress of a deploy or an output stream to the machine that requested it. After a restart
- * of agentd, progress is published locally until the request is repeated. */
-void progress_send(struct agentd *agentd, const char *id, struct progress *progress);
+/* Records the sender of `call` in `readers` as the recipient of the progress of `id`. */
+void progress_set_reader(struct map *readers, const char *id, const struct bus_call *call);
+/* Sends progress of a deploy to the sender of the deploy's last command. After a restart of agentd,
+ * progress is published locally until the next command arrives. */
+void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress);
+/* Sends an event of an output stream to the operator who requested the stream. */
+void progress_send_output(struct agentd *agentd, const char *stream, struct progress *progress);
 
 /* --- facts.c: the states of this machine's instances, and their writes to the store */
 struct facts;
@@ -937,7 +939,10 @@ struct agentd {
 	struct stream_follow *follow;  /* follows the member record and all policies */
 	struct projection *projection; /* follows the entries that the packet filter needs */
 	struct map policies;	       /* namespace → policy; see policies.c */
-	struct map readers;    /* deploy or stream id → machine that receives its progress */
+	struct map readers;	       /* deploy id → inbox that receives its progress */
+	/* The same for output streams. A separate map keeps unsigned commands from redirecting
+	 * them. */
+	struct map output_readers;
 	struct filter *filter; /* NULL: the packet filter is off */
 	struct records *records;
 	struct facts *facts;

@@ -531,9 +531,9 @@ static void take(struct bus_call *call, struct agentd *agentd, enum subject_id s
 	if (!(rules[subject].needs & NEEDS_NOTHING)) {
 		if (!id_valid(call, "deploy", command->deploy))
 			return;
-		progress_set_reader(agentd, command->deploy, call);
+		progress_set_reader(&agentd->readers, command->deploy, call);
 	} else if (subject == SUBJECT_AGENT_LOGS) {
-		progress_set_reader(agentd, output->stream, call);
+		progress_set_reader(&agentd->output_readers, output->stream, call);
 	}
 	commands_take(agentd->commands, call, &rules[subject]);
 }

@@ -100,7 +100,7 @@ static void finish(void *userdata)
 		progress.kind = PROGRESS_END;
 		progress.ns = xstrdup(stream->ns);
 		progress.slot = -1;
-		progress_send(stream->logs->agentd, stream->id, &progress);
+		progress_send_output(stream->logs->agentd, stream->id, &progress);
 		codec_clear(&progress_schema, &progress);
 	}
 	map_remove(&stream->logs->streams, stream->key);
@@ -147,7 +147,7 @@ static void on_line(const char *name, const char *line, size_t size, bool cut, v
 		free(progress.message);
 		progress.message = more;
 	}
-	progress_send(tail->stream->logs->agentd, tail->stream->id, &progress);
+	progress_send_output(tail->stream->logs->agentd, tail->stream->id, &progress);
 	codec_clear(&progress_schema, &progress);
 }
 

@@ -1,28 +1,39 @@
-/* Progress: sends the progress of deploys and output streams to the machine that requested it. */
+/* Progress: sends the progress of deploys and output streams to the client that requested it. */
 #include "agentd/agentd.h"
 
 #define READERS_MAX 1024 /* limit of agentd->readers */
 
-void progress_set_reader(struct agentd *agentd, const char *id, const struct bus_call *call)
+void progress_set_reader(struct map *readers, const char *id, const struct bus_call *call)
 {
-	_cleanup_free_ char *machine = id ? bus_call_machine(call) : NULL;
+	const char *inbox = bus_call_inbox(call);
 
-	if (!machine)
+	if (!id || !inbox)
 		return;
-	if (agentd->readers.count >= READERS_MAX && !map_get(&agentd->readers, id))
-		map_clear(&agentd->readers, free);
-	free(map_put(&agentd->readers, id, steal(machine)));
+	if (readers->count >= READERS_MAX && !map_get(readers, id))
+		map_clear(readers, free);
+	free(map_put(readers, id, xstrdup(inbox)));
 }
 
-void progress_send(struct agentd *agentd, const char *id, struct progress *progress)
+static void send_to(struct agentd *agentd, const char *reader, const char *id,
+		    struct progress *progress)
 {
-	const char *reader = map_get(&agentd->readers, id);
-
 	free(progress->machine);
 	progress->machine = xstrdup(agentd->config->daemon.machine);
 	free(progress->at);
 	progress->at = time_format(time_now_usec());
 	/* Progress is not durable: a subscriber that missed it polls. */
-	bus_event(agentd->daemon->bus, SUBJECT_PROGRESS,
-		  reader ? reader : agentd->config->daemon.machine, id, progress);
+	if (reader)
+		bus_event_for(agentd->daemon->bus, SUBJECT_PROGRESS, reader, id, progress);
+	else
+		bus_event(agentd->daemon->bus, SUBJECT_PROGRESS, progress->machine, id, progress);
+}
+
+void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress)
+{
+	send_to(agentd, map_get(&agentd->readers, deploy), deploy, progress);
+}
+
+void progress_send_output(struct agentd *agentd, const char *stream, struct progress *progress)
+{
+	send_to(agentd, map_get(&agentd->output_readers, stream), stream, progress);
 }

@@ -256,6 +256,13 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	struct execution *execution = userdata;
 	_cleanup_(progress_freep) struct progress *decoded = NULL;
 
+	/* ployzctl on this machine cannot open the progress of remote agents. The decrypted copy
+	 * stays on the local bus, and also arrives here. */
+	if (bus_is_sealed(message)) {
+		bus_publish(execution->leased->daemon->bus, message->subject, NULL, NULL,
+			    message->data, message->size);
+		return;
+	}
 	if (!bus_is_event(message) || codec_parse(&progress_schema, message->data, message->size,
 						  CODEC_LENIENT, (void **)&decoded, NULL) < 0)
 		return;

@@ -35,7 +35,7 @@ struct leased {
 	struct projection *projection; /* the machine view: the member records in the log */
 	struct observer *observer;     /* tracks which machines are unreachable from this one */
 	struct map members; /* set of the ids of the machines that take part in deploys */
-	/* Deploy id → remote machine from which an operator follows its progress. */
+	/* Deploy id → inbox of the operator on another machine who follows its progress. */
 	struct map readers;
 	LIST_HEAD(, execution) executions;  /* rollouts in progress */
 	LIST_HEAD(, attaching) attachings;  /* deploys whose records are being read or resolved */
@@ -142,8 +142,8 @@ void record_closings_free(struct execution *execution);
 void progress_send(struct execution *execution, struct progress *progress);
 /* Publishes the end of a deploy, with its record. */
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec);
-/* Records the sender's machine as the reader of the deploy's progress. Only the most recent remote
- * reader receives events; ployzctl on other machines falls back to polling. */
+/* Records the sender as the reader of the deploy's progress. Only the most recent remote
+ * reader receives events; an earlier one falls back to polling. */
 #define READERS_MAX 256
 void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call);
 void progress_forward(const struct execution *execution, const struct progress *progress);

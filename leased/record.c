@@ -168,13 +168,14 @@ void record_writer_free(struct record_writer *writer)
 
 void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call)
 {
-	_cleanup_free_ char *machine = bus_call_machine(call);
+	const char *inbox = bus_call_inbox(call);
+	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
 
 	if (!machine || !deploy || streq(machine, leased->machine))
 		return;
 	if (leased->readers.count >= READERS_MAX)
 		map_clear(&leased->readers, free);
-	free(map_put(&leased->readers, deploy, steal(machine)));
+	free(map_put(&leased->readers, deploy, xstrdup(inbox)));
 }
 
 void progress_forward(const struct execution *execution, const struct progress *progress)
@@ -184,7 +185,7 @@ void progress_forward(const struct execution *execution, const struct progress *
 	const char *reader = map_get(&leased->readers, deploy);
 
 	if (reader)
-		bus_event(leased->daemon->bus, SUBJECT_PROGRESS, reader, deploy, progress);
+		bus_event_for(leased->daemon->bus, SUBJECT_PROGRESS, reader, deploy, progress);
 }
 
 void progress_send(struct execution *execution, struct progress *progress)
@@ -229,7 +230,7 @@ void progress_send_end(struct leased *leased, const struct deploy *record, uint6
 		log_info("cannot publish the end of deploy %s; clients poll its record",
 			 record->deploy);
 	if (reader)
-		bus_event(leased->daemon->bus, SUBJECT_PROGRESS, reader, record->deploy, &end);
+		bus_event_for(leased->daemon->bus, SUBJECT_PROGRESS, reader, record->deploy, &end);
 }
 
 /* --- other deploys' records */

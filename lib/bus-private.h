@@ -61,6 +61,7 @@ struct bus {
 	bus_guard_fn guard;	      /* NULL: everybody may send requests to them */
 	void *guard_userdata;
 	struct signer *signer; /* NULL: this program's requests are not signed */
+	struct sealer *sealer;
 };
 
 /* Runs `call` unless something before it failed. */
@@ -73,6 +74,26 @@ struct bus {
 /* `destroy` frees the request's userdata when the request is cancelled before it was answered. */
 void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata));
 void bus_services_free(struct bus *bus);
+
+/* --- bus-seal.c */
+
+#define HEADER_SEALED "Ployz-Sealed" /* the sender's public key */
+#define HEADER_ERROR "Nats-Service-Error"
+
+/* A new key pair for a connection to the local bus of `machine`. */
+struct sealer *sealer_new(const char *machine);
+void sealer_free(struct sealer *sealer);
+/* The connection's inbox prefix, which ends with its public key; owned by the caller. An operator's
+ * signature covers the reply subject, and with it the key. */
+char *sealer_inbox(const struct sealer *sealer, const char *user);
+/* Decrypts a message for which bus_is_sealed holds, and points its data to the result, which the
+ * caller owns. NULL: it was changed, or is for another connection or subject. */
+char *sealer_open(struct sealer *sealer, struct bus_message *message);
+/* Publishes `text` for the connection that has `inbox`. If that is on another machine and has a
+ * key, the text is sealed and HEADER_ERROR is omitted. At most three `headers`; errors as
+ * bus_publish. */
+int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
+		    const struct bus_headers *headers, const char *text);
 
 /* --- bus-sign.c: the operator's side of lib/guard */
 

@@ -93,7 +93,7 @@ static void answer_too_large(const struct bus_call *call, size_t size)
 	_cleanup_free_ char *text = json_text(json);
 
 	log_error("%s", message);
-	bus_publish(call->service->bus, call->reply, NULL, NULL, text, strlen(text));
+	bus_publish_for(call->service->bus, call->reply, call->reply, NULL, text);
 }
 
 static void answer(struct bus_call *call, const char *key, json_t *value,
@@ -104,8 +104,8 @@ static void answer(struct bus_call *call, const char *key, json_t *value,
 
 	json_object_set_new(json, key, value);
 	text = json_text(json);
-	if (call->reply && bus_publish(call->service->bus, call->reply, NULL, headers, text,
-				       strlen(text)) == -EMSGSIZE)
+	if (call->reply && bus_publish_for(call->service->bus, call->reply, call->reply, headers,
+					   text) == -EMSGSIZE)
 		answer_too_large(call, strlen(text));
 	if (call->endpoint && !call->challenge) {
 		call->endpoint->requests++;
@@ -153,8 +153,7 @@ static void log_refused(const struct bus_call *call, const struct failure *failu
 void bus_call_fail(struct bus_call *call, const struct failure *failure)
 {
 	/* The Services protocol counts a reply with these headers as an error. */
-	struct bus_headers headers = { .keys = { "Nats-Service-Error", "Nats-Service-Error-Code" },
-				       .count = 2 };
+	struct bus_headers headers = { .keys = { HEADER_ERROR, HEADER_ERROR "-Code" }, .count = 2 };
 	json_t *error = json_object();
 	char number[16];
 
@@ -210,9 +209,11 @@ void *bus_call_request(struct bus_call *call)
 	return call->request;
 }
 
-char *bus_call_machine(const struct bus_call *call)
+const char *bus_call_inbox(const struct bus_call *call)
 {
-	return subject_inbox_machine(call->reply);
+	_cleanup_free_ char *machine = subject_inbox_machine(call->reply);
+
+	return machine ? call->reply : NULL;
 }
 
 enum subject_id bus_call_subject(const struct bus_call *call)
@@ -441,7 +442,7 @@ static void on_services(const struct bus_message *message, void *userdata)
 		json_object_set_new(json, "endpoints", list);
 	}
 	text = json_text(json);
-	if (bus_publish(service->bus, message->reply, NULL, NULL, text, strlen(text)) < 0)
+	if (bus_publish_for(service->bus, message->reply, message->reply, NULL, text) < 0)
 		log_debug("cannot answer %s: the bus is not connected", message->subject);
 }
 
@@ -484,4 +485,14 @@ int bus_event(struct bus *bus, enum subject_id subject, const char *a, const cha
 	_cleanup_free_ char *text = codec_print(subjects[subject].request, object);
 
 	return bus_publish(bus, name, NULL, NULL, text, strlen(text));
+}
+
+int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
+		  const void *object)
+{
+	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
+	_cleanup_free_ char *name = subject_make(subject, machine, id);
+	_cleanup_free_ char *text = codec_print(subjects[subject].request, object);
+
+	return bus_publish_for(bus, inbox, name, NULL, text);
 }

@@ -221,6 +221,7 @@ static void connection_closed(struct bus *bus)
 
 static void dispatch(struct bus *bus, struct incoming *incoming)
 {
+	_cleanup_free_ char *opened = NULL;
 	struct bus_message message;
 	struct bus_subscription *sub;
 
@@ -243,6 +244,11 @@ static void dispatch(struct bus *bus, struct incoming *incoming)
 	message.size = (size_t)natsMsg_GetDataLength(incoming->message);
 	if (!message.data)
 		message.data = "";
+	if (bus_is_sealed(&message)) {
+		opened = sealer_open(bus->sealer, &message);
+		if (!opened)
+			return;
+	}
 	sub->fn(&message, sub->userdata);
 }
 
@@ -581,7 +587,7 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 {
 	uint64_t connect_usec = options->connect_usec ? options->connect_usec : CONNECT_USEC;
 	_cleanup_(bus_freep) struct bus *bus = NULL;
-	_cleanup_free_ char *wildcard = NULL, *server = NULL, *id = id_new();
+	_cleanup_free_ char *wildcard = NULL, *server = NULL;
 	struct bus_listener listener;
 	natsOptions *native = NULL;
 	natsStatus s;
@@ -598,8 +604,8 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	bus->handoff = handoff_new();
 	bus->loop = sd_event_ref(loop);
 	bus->user = xstrdup(options->user);
-	bus->inbox = xasprintf("_INBOX.%s.%s.%s", options->user ? options->user : "anyone",
-			       server ? server : "local", id);
+	bus->sealer = sealer_new(server ? server : "local");
+	bus->inbox = sealer_inbox(bus->sealer, options->user ? options->user : "anyone");
 	s = nats_Open(-1);
 	IFOK(s, nats_SetMessageDeliveryPoolSize(1));
 	IFOK(s, natsStatistics_Create(&bus->statistics));
@@ -653,6 +659,7 @@ void bus_free(struct bus *bus)
 	handoff_retire(bus->handoff);
 	free(bus->watchers);
 	signer_free(bus->signer);
+	sealer_free(bus->sealer);
 	free(bus->inbox);
 	free(bus->user);
 	free(bus);

@@ -23,7 +23,8 @@ struct bus_options {
 };
 
 /* Answers come to `_INBOX.<user>.<machine>.<connection>.<128 random bits>`, one subject per
- * request; the machine is the name of the server, which the local bus has from it. */
+ * request; the machine is the name of the server, which the local bus has from it. The connection
+ * is a public key, to which daemons of other machines seal replies and progress. */
 
 /* Connects, waiting at most connect_usec (the one blocking call, made before the loop runs).
  * Afterwards it reconnects by itself for ever; each loss fails the pending requests. When the
@@ -77,6 +78,9 @@ static inline bool bus_is_event(const struct bus_message *message)
 {
 	return !message->reply || !*message->reply;
 }
+
+/* Whether it arrived sealed, so that no other subscriber has received it. `data` is decrypted. */
+bool bus_is_sealed(const struct bus_message *message);
 
 struct bus_headers {
 	const char *keys[4];
@@ -158,8 +162,8 @@ void bus_call_name(struct bus_call *call, const char *operator_);
 /* Calls the handler of a request that may be served. */
 void bus_call_serve(struct bus_call *call);
 enum subject_id bus_call_subject(const struct bus_call *call);
-/* The machine that the request comes from; owned by the caller. NULL: not known. */
-char *bus_call_machine(const struct bus_call *call);
+/* The request's reply subject, for bus_event_for; borrowed. NULL: it does not name a machine. */
+const char *bus_call_inbox(const struct bus_call *call);
 /* Refuses a request that is not signed over this challenge; a client that has a key signs it once
  * more. */
 void bus_call_challenge(struct bus_call *call, const char *challenge,
@@ -193,5 +197,9 @@ void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata);
 /* Publishes an event encoded with its subject's request schema. Errors as bus_publish. */
 int bus_event(struct bus *bus, enum subject_id subject, const char *a, const char *b,
 	      const void *object);
+/* The same for the sender of a request: the subject has the machine of `inbox`, and `id`. An event
+ * for another machine is sealed like a reply. */
+int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
+		  const void *object);
 
 #endif

@@ -95,6 +95,7 @@ struct meshd_config {
 struct permissions {
 	char **publish;
 	char **subscribe;
+	char **withheld; /* exceptions to `publish` */
 };
 /* The users of the local bus, NULL-terminated: one for each daemon, and the operator. */
 extern const char *const permission_users[];

@@ -253,7 +253,7 @@ void permissions_local(const char *name, const char *machine, struct permissions
 {
 	const struct user *user = user_find(name);
 
-	*ret = (struct permissions){ NULL, NULL };
+	*ret = (struct permissions){ 0 };
 	add(&ret->subscribe, xasprintf("_INBOX.%s.%s.>", name, machine));
 	if (!streq(name, USER_OPERATOR)) {
 		add_endpoints(&ret->subscribe, name, machine);
@@ -277,7 +277,7 @@ void permissions_local(const char *name, const char *machine, struct permissions
  * server there. */
 void permissions_leaf(const char *machine, struct permissions *ret)
 {
-	*ret = (struct permissions){ NULL, NULL };
+	*ret = (struct permissions){ 0 };
 	for (size_t i = 0; i < ARRAY_SIZE(users); i++) {
 		if (!streq(users[i].name, USER_OPERATOR))
 			add_endpoints(&ret->subscribe, users[i].name, machine);
@@ -301,6 +301,11 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	add(&ret->subscribe, xstrdup("$JSC.R.>"));
 	add(&ret->subscribe, xstrdup("$JS.M.>"));
 	add(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */
+	/* Messages within a machine are not sealed. Its own server keeps them off the link,
+	 * whatever subscriptions the store announces. */
+	add(&ret->withheld, xasprintf(SUBJECT_PREFIX "%s.>", machine));
+	add(&ret->withheld, subject_make(SUBJECT_PROGRESS, machine, "*"));
+	add(&ret->withheld, xasprintf("_INBOX.*.%s.>", machine));
 }
 
 /* The reader has access to the same local streams as an operator, and may use pull consumers. */
@@ -309,7 +314,7 @@ void permissions_reader(struct permissions *ret)
 	static const char *const pulling[] = { "CONSUMER.MSG.NEXT.%s.*", NULL };
 	const char *streams = user_find(USER_OPERATOR)->mirrors;
 
-	*ret = (struct permissions){ NULL, NULL };
+	*ret = (struct permissions){ 0 };
 	add(&ret->subscribe, xstrdup("_INBOX.>"));
 	add_browsing(&ret->publish, "$JS.API", streams);
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
@@ -321,7 +326,7 @@ void permissions_reader(struct permissions *ret)
 
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret)
 {
-	*ret = (struct permissions){ NULL, NULL };
+	*ret = (struct permissions){ 0 };
 	add(&ret->publish, subject_make(SUBJECT_ADMIT, machine, NULL));
 	add(&ret->subscribe, xasprintf("_INBOX." GUEST_USER ".%s.>", invite));
 }
@@ -329,7 +334,7 @@ void permissions_guest(const char *machine, const char *invite, struct permissio
 /* It signs in to the store itself, which maps its own domain's subjects, as above. */
 void permissions_admin(bool closed, struct permissions *ret)
 {
-	*ret = (struct permissions){ NULL, NULL };
+	*ret = (struct permissions){ 0 };
 	add(&ret->subscribe, xstrdup("_INBOX." USER_ADMIN ".>"));
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		add_api(&ret->publish, "$JS.API", managing, streams_rows[i].name);
@@ -345,7 +350,7 @@ void permissions_admin(bool closed, struct permissions *ret)
 
 void permissions_system(struct permissions *ret)
 {
-	*ret = (struct permissions){ NULL, NULL };
+	*ret = (struct permissions){ 0 };
 	add(&ret->subscribe, xstrdup("_INBOX." USER_SYSTEM ".>"));
 	add(&ret->publish, xstrdup(SYSTEM_JSZ));
 	add(&ret->publish, xstrdup(SYSTEM_STEP_DOWN));
@@ -356,4 +361,5 @@ void permissions_clear(struct permissions *permissions)
 {
 	strv_free(steal(permissions->publish));
 	strv_free(steal(permissions->subscribe));
+	strv_free(steal(permissions->withheld));
 }

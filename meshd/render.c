@@ -50,7 +50,14 @@ static void user(struct strbuf *out, const struct sign_in *who, const char *link
 	if (link)
 		strbuf_printf(out, "\t\t\t\tallowed_connection_types: [ \"%s\" ]\n", link);
 	strbuf_puts(out, "\t\t\t\tpermissions: {\n");
-	list(out, "publish", may->publish);
+	if (may->withheld) {
+		strbuf_puts(out, "\t\t\t\t\tpublish: {\n");
+		list(out, "allow", may->publish);
+		list(out, "deny", may->withheld);
+		strbuf_puts(out, "\t\t\t\t\t}\n");
+	} else {
+		list(out, "publish", may->publish);
+	}
 	list(out, "subscribe", may->subscribe);
 	strbuf_puts(out, "\t\t\t\t}\n\t\t\t}\n");
 }
@@ -271,7 +278,7 @@ static void leaf_users(struct strbuf *out, const struct render_store *store, boo
 	for (size_t i = 0; i < store->leaves->count; i++) {
 		const struct leaf *leaf = &store->leaves->all[i];
 		const struct sign_in who = { .key = leaf->key };
-		_cleanup_(permissions_clear) struct permissions may = { NULL, NULL };
+		_cleanup_(permissions_clear) struct permissions may = { 0 };
 
 		if (leaf->guest != guests)
 			continue;

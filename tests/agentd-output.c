@@ -61,11 +61,11 @@ static void encoding(void)
 	const char *text;
 
 	two_services();
-	caller_machine = "m2";
+	caller_inbox = "_INBOX.operator.m2.a.1";
 	logs(",'service':'db','follow':true");
-	caller_machine = NULL;
+	caller_inbox = NULL;
 	send_frame(pending("/logs"), 2, "plain\n", 6);
-	is(progress[0].reader, "m2", "output is sent to the requesting machine");
+	is(progress[0].reader, "_INBOX.operator.m2.a.1", "output is sent to the requesting client");
 	text = progress_take();
 	has_part(text, "\"stream\":\"stderr\"", "a line has its stream");
 	has_part(text, "\"slot\":3", "its slot");

@@ -76,9 +76,9 @@ size=$((${#header} + 14))
 printf 'HMSG %s %s %d %d\tNATS/1.0\t%s\t\t\n' "$admit" "$inbox" $size $size "$header" | leaf thief try >/dev/null
 ok "refused: the trace of its request becomes an entry (the guests' account)" never has_entry operator.trace
 
-start "$work/agentd" bus "$url" "agentd:$(secret agentd)" listen "ployz.v1.$machine.agentd.list" 100 600
+start "$work/agentd" bus "$url" "agentd:$(secret agentd)" listen ployz.v1.all.agentd.list 100 600
 reaches_agentd() {
-	sends "$1" "ployz.v1.$machine.agentd.list" "_INBOX.leased.$machine.a.b" "{\"from\":\"$1\"}"
+	sends "$1" ployz.v1.all.agentd.list "_INBOX.leased.$machine.a.b" "{\"from\":\"$1\"}"
 	grep -q "$1" "$work/agentd"
 }
 ok 'a member commands agentd' within 20 reaches_agentd member

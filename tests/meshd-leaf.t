@@ -87,13 +87,13 @@ start "$work/asked" as operator listen "ployz.v1.progress.$machine.*" 100 60
 for subject in 'ployz.v1.progress.>' "ployz.v1.progress.$machine.output" "ployz.v1.progress.$machine2.*" '_INBOX.>'; do
 	start "$work/2/heard.$subject" rogue listen "$subject" 100 60
 done
-# published LISTENER MACHINE: agentd of the second machine sends progress there until it has arrived.
+# published as|as_two LISTENER MACHINE: agentd of the other machine sends progress there until it has arrived.
 published() {
-	as_two agentd publish "ployz.v1.progress.$2.output" '{"kind":"line"}'
-	grep -q "progress.$2.output" "$1"
+	"$1" agentd publish "ployz.v1.progress.$3.output" '{"kind":"line"}'
+	grep -q "progress.$3.output" "$2"
 }
-ok 'the output that the first machine has asked for arrives there' within 20 published "$work/asked" "$machine"
-ok 'the second one gets what it has asked for' within 20 published "$work/2/heard.ployz.v1.progress.$machine2.*" "$machine2"
+ok 'the output that the first machine has asked for arrives there' within 20 published as_two "$work/asked" "$machine"
+ok 'the second one gets what it has asked for' within 20 published as "$work/2/heard.ployz.v1.progress.$machine2.*" "$machine2"
 status
 is "$(cat "$work"/2/heard.* | grep -v "^ployz.v1.progress.$machine2\." | cut -c1-200)" '' 'and nothing else'
 end_pid "$rogue_pid"

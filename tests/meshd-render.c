@@ -436,6 +436,9 @@ static const struct {
 	{ "leaf", false, "ployz.v1.all.placerd.probe", true },
 	{ "leaf", false, "ployz.v1.intent.namespace.shop", false },
 	{ "leaf", true, "ployz.v1.progress.mbbb.d1", true },
+	{ "leaf", true, "ployz.v1.progress.maaa.d1", false },
+	{ "leaf", true, "ployz.v1.maaa.agentd.start", false },
+	{ "leaf", true, "_INBOX.operator.maaa.c.1", false },
 	{ "leaf", false, "ployz.v1.progress.maaa.d1", true },
 	{ "leaf", false, "ployz.v1.progress.mbbb.d1", false },
 	{ "leaf", false, "_INBOX.leased.maaa.1", true },
@@ -488,8 +491,9 @@ static void test_permissions(void)
 			permissions_system(&may);
 		else
 			permissions_local(rows[i].user, "maaa", &may);
-		ok(any_fits(rows[i].publish ? may.publish : may.subscribe, rows[i].subject) ==
-			   rows[i].may,
+		ok((rows[i].publish ? any_fits(may.publish, rows[i].subject) &&
+					      !any_fits(may.withheld, rows[i].subject)
+				    : any_fits(may.subscribe, rows[i].subject)) == rows[i].may,
 		   "%s %s %s %s", rows[i].user, rows[i].may ? "may" : "may not",
 		   rows[i].publish ? "publish" : "subscribe to", rows[i].subject);
 	}

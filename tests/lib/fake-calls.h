@@ -40,7 +40,7 @@ void bus_call_drop(struct bus_call *call)
 	end_call(call, "dropped");
 }
 
-char *bus_call_machine(_unused_ const struct bus_call *call)
+const char *bus_call_inbox(_unused_ const struct bus_call *call)
 {
 	return NULL;
 }

@@ -8,6 +8,7 @@
 #   try [FIELDS]               the same for each line of the protocol; a payload follows after a tab
 #   listen SECONDS SUBJECT…    prints the subjects of received messages
 #   overhear SECONDS SUBJECT…  the same after claiming permission to receive everything
+#   record SECONDS SUBJECT…    like `overhear`, but also prints headers and payload after each subject, on the same line
 #   unsigned LINE              sends this line instead of signing in
 #   replay SUBJECT OTHER       sends the second message on SUBJECT once more, on OTHER: same headers, signature and reply;
 #                              the first one was signed without the receiver's challenge
@@ -128,14 +129,14 @@ if ($verb eq 'unsigned') {
 my $signed = sign();
 if ($signed ne 'accepted') {
 	print "$signed\n";
-} elsif ($verb eq 'listen' || $verb eq 'overhear') {
+} elsif ($verb eq 'listen' || $verb eq 'overhear' || $verb eq 'record') {
 	my $until = soon(shift @words);
 	# The first of these lines only negotiates compression.
-	send_all(qq(INFO {"import":{"allow":[">"]},"export":{"allow":[">"]}}\r\n) x 2) if $verb eq 'overhear';
+	send_all(qq(INFO {"headers":true,"import":{"allow":[">"]},"export":{"allow":[">"]}}\r\n) x 2) if $verb ne 'listen';
 	send_all(join '', map { "LS+ $_\r\n" } @words);
 	print "ready\n" if outcome() eq 'accepted';
-	while (my ($head) = next_message($until)) {
-		print +(split / /, $head)[1], "\n";
+	while (my ($head, $payload) = next_message($until)) {
+		print +(split / /, $head)[1], $verb eq 'record' ? ' ' . $payload =~ tr/ -~/ /cr : '', "\n";
 	}
 } elsif ($verb eq 'replay') {
 	my ($subject, $other) = @words;

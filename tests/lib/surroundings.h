@@ -122,11 +122,11 @@ void bus_call_drop(struct bus_call *call)
 	call_end(call);
 }
 
-static const char *caller_machine;
+static const char *caller_inbox;
 
-char *bus_call_machine(_unused_ const struct bus_call *call)
+const char *bus_call_inbox(_unused_ const struct bus_call *call)
 {
-	return xstrdup(caller_machine);
+	return caller_inbox;
 }
 
 void *bus_call_request(struct bus_call *call)
@@ -142,6 +142,12 @@ int bus_event(_unused_ struct bus *bus, enum subject_id subject, const char *a, 
 	*array_add(progress, n_progress) =
 		(struct progress_line){ xstrdup(b), json_text(json), xstrdup(a) };
 	return 0;
+}
+
+int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
+		  const void *object)
+{
+	return bus_event(bus, subject, inbox, id, object);
 }
 
 /* --- the environment */

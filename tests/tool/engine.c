@@ -5,8 +5,10 @@
  *   engine SOCKET [FILE PROGRAM]
  *
  * Containers listen on their own addresses, which must be local to the machine: `ip route add local
- * 10.101.N.0/24 dev LINK`. Every image exists. Requests that are not implemented, such as exec and
- * logs, are refused. A volume exists once a container that mounts it has been created.
+ * 10.101.N.0/24 dev LINK`. Every image exists. Requests that are not implemented, such as exec, are
+ * refused. The output of a container is the value of its variable OUTPUT; without that variable,
+ * requests for its output are refused. A volume exists once a container that mounts it has been
+ * created.
  *
  * FILE stores the networks and containers; running containers run again after a restart. PROGRAM is
  * run as `PROGRAM BRIDGE GATEWAY SUBNET` to create the link of each network, also after a
@@ -122,6 +124,28 @@ static const char *network_of(const json_t *body)
 static const json_t *labels_of(const struct container *container)
 {
 	return json_object_get(container->body, "Labels");
+}
+
+static const char *output_of(const struct container *container)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (json_object_get(container->body, "Env"), i, item)
+		if (json_is_string(item) && str_starts(json_string_value(item), "OUTPUT="))
+			return json_string_value(item) + strlen("OUTPUT=");
+	return NULL;
+}
+
+/* One line of standard output, in a frame of Docker's multiplexed stream. */
+static void send_output(struct connection *c, const char *line)
+{
+	const uint32_t head[] = { htonl(1u << 24), htonl((uint32_t)strlen(line) + 1) };
+
+	strbuf_printf(&c->out, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n",
+		      sizeof(head) + strlen(line) + 1);
+	strbuf_add(&c->out, (const char *)head, sizeof(head));
+	strbuf_printf(&c->out, "%s\n", line);
 }
 
 /* Whether the labels contain every KEY=VALUE of the filters. */
@@ -485,6 +509,8 @@ static void containers(struct connection *c, const struct request *request, cons
 		stop(c, container, false);
 	else if (post && streq(verb, "update"))
 		update(c, container, request->body);
+	else if (get && streq(verb, "logs") && output_of(container))
+		send_output(c, output_of(container));
 	else if (streq(request->method, "DELETE") && !*verb)
 		stop(c, container, true);
 	else

@@ -67,7 +67,8 @@ static void add_requests(const char *subject, const char *machine, const char *a
 {
 	bool own = streq(machine, matrix.machine) || streq(machine, "all");
 
-	add(true, xstrdup(subject), is_user(askers));
+	add(true, xstrdup(subject),
+	    is_user(askers) && !(matrix.leaf && streq(machine, matrix.machine)));
 	add(false, xstrdup(subject), own && is_user(owner));
 }
 
@@ -78,7 +79,8 @@ static void add_event(enum subject_id id, const char *subject, bool own)
 	bool progress = id == SUBJECT_PROGRESS;
 
 	add(true, xstrdup(subject),
-	    progress ? is_user("leased agentd") : !matrix.leaf && is_user("meshd"));
+	    progress ? is_user("leased agentd") && !(matrix.leaf && own)
+		     : !matrix.leaf && is_user("meshd"));
 	add(false, xstrdup(subject),
 	    own && is_user(progress ? "leased operator" : "meshd leased routed dnsd operator"));
 }

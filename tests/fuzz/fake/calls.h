@@ -83,7 +83,7 @@ void bus_call_drop(struct bus_call *call)
 	call_end(call);
 }
 
-char *bus_call_machine(_unused_ const struct bus_call *call)
+const char *bus_call_inbox(_unused_ const struct bus_call *call)
 {
 	return NULL;
 }
@@ -98,6 +98,12 @@ int bus_event(_unused_ struct bus *bus, enum subject_id subject, _unused_ const 
 {
 	holds_readable(subjects[subject].request, object);
 	return 0;
+}
+
+int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
+		  const void *object)
+{
+	return bus_event(bus, subject, inbox, id, object);
 }
 
 /* Calls the endpoint of this subject; a request that its schema refuses does not reach the daemon.

@@ -1,0 +1,139 @@
+/* Sealing: replies and progress for another machine are encrypted to the connection that has sent
+ * the request, because nats-server 2.10 lets a member's leaf link subscribe to every subject. */
+#include <sodium.h>
+
+#include "lib/bus-private.h"
+#include "lib/map.h"
+#include "lib/str.h"
+
+#define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
+#define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
+#define OVERHEAD_BYTES (NONCE_BYTES + crypto_aead_xchacha20poly1305_ietf_ABYTES)
+#define SHARED_MAX 256 /* cached keys; each run of ployzctl is another peer */
+
+struct sealer {
+	char *machine;
+	char public_key[sodium_base64_ENCODED_LEN(crypto_box_PUBLICKEYBYTES, KEY_VARIANT)];
+	unsigned char private_key[crypto_box_SECRETKEYBYTES];
+	struct map shared; /* a peer's public key → crypto_box_BEFORENMBYTES bytes */
+};
+
+struct sealer *sealer_new(const char *machine)
+{
+	struct sealer *sealer = xcalloc(1, sizeof(*sealer));
+	unsigned char key[crypto_box_PUBLICKEYBYTES];
+
+	if (sodium_init() < 0)
+		abort();
+	sealer->machine = xstrdup(machine);
+	crypto_box_keypair(key, sealer->private_key);
+	sodium_bin2base64(sealer->public_key, sizeof(sealer->public_key), key, sizeof(key),
+			  KEY_VARIANT);
+	return sealer;
+}
+
+static void shared_free(void *key)
+{
+	sodium_memzero(key, crypto_box_BEFORENMBYTES);
+	free(key);
+}
+
+void sealer_free(struct sealer *sealer)
+{
+	if (!sealer)
+		return;
+	map_clear(&sealer->shared, shared_free);
+	sodium_memzero(sealer->private_key, sizeof(sealer->private_key));
+	free(sealer->machine);
+	free(sealer);
+}
+
+char *sealer_inbox(const struct sealer *sealer, const char *user)
+{
+	return xasprintf("_INBOX.%s.%s.%s", user, sealer->machine, sealer->public_key);
+}
+
+/* Valid until the next call. NULL: `peer` is not a public key. */
+static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
+{
+	unsigned char key[crypto_box_PUBLICKEYBYTES], *shared = map_get(&sealer->shared, peer);
+	size_t size;
+
+	if (shared)
+		return shared;
+	if (sodium_base642bin(key, sizeof(key), peer, strlen(peer), NULL, &size, NULL,
+			      KEY_VARIANT) < 0 ||
+	    size != sizeof(key))
+		return NULL;
+	shared = xmalloc(crypto_box_BEFORENMBYTES);
+	if (crypto_box_beforenm(shared, key, sealer->private_key) < 0) {
+		free(shared);
+		return NULL;
+	}
+	if (sealer->shared.count >= SHARED_MAX)
+		map_clear(&sealer->shared, shared_free);
+	map_put(&sealer->shared, peer, shared);
+	return shared;
+}
+
+/* NULL: the inbox is on this machine, or has no key, like that of a standard client or a guest. */
+static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox)
+{
+	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
+	_cleanup_(strv_freep) char **words = NULL;
+
+	if (!sealer || !machine || streq(machine, sealer->machine))
+		return NULL;
+	words = strv_split(inbox, ".");
+	return shared_key(sealer, words[3]);
+}
+
+int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
+		    const struct bus_headers *headers, const char *text)
+{
+	const unsigned char *key = inbox_key(bus->sealer, inbox);
+	struct bus_headers visible = { .keys = { HEADER_SEALED }, .count = 1 };
+	_cleanup_free_ unsigned char *sealed = NULL;
+	size_t size = strlen(text);
+
+	if (!key)
+		return bus_publish(bus, subject, NULL, headers, text, size);
+	visible.values[0] = bus->sealer->public_key;
+	for (size_t i = 0; headers && i < headers->count; i++)
+		if (!streq(headers->keys[i], HEADER_ERROR)) {
+			visible.keys[visible.count] = headers->keys[i];
+			visible.values[visible.count++] = headers->values[i];
+		}
+	sealed = xmalloc(size + OVERHEAD_BYTES);
+	randombytes_buf(sealed, NONCE_BYTES);
+	/* The subject is authenticated, so a recorded message is not accepted as another reply. */
+	crypto_aead_xchacha20poly1305_ietf_encrypt(
+		sealed + NONCE_BYTES, NULL, (const unsigned char *)text, size,
+		(const unsigned char *)subject, strlen(subject), NULL, sealed, key);
+	return bus_publish(bus, subject, NULL, &visible, sealed, size + OVERHEAD_BYTES);
+}
+
+bool bus_is_sealed(const struct bus_message *message)
+{
+	/* An entry of a stream has a reply subject, and whatever headers its writer gave it. */
+	return bus_is_event(message) && bus_header(message, HEADER_SEALED);
+}
+
+char *sealer_open(struct sealer *sealer, struct bus_message *message)
+{
+	const unsigned char *key = shared_key(sealer, bus_header(message, HEADER_SEALED));
+	const unsigned char *sealed = (const unsigned char *)message->data;
+	_cleanup_free_ char *text = NULL;
+
+	if (!key || message->size < OVERHEAD_BYTES)
+		return NULL;
+	text = xcalloc(message->size - OVERHEAD_BYTES + 1, 1);
+	if (crypto_aead_xchacha20poly1305_ietf_decrypt(
+		    (unsigned char *)text, NULL, NULL, sealed + NONCE_BYTES,
+		    message->size - NONCE_BYTES, (const unsigned char *)message->subject,
+		    strlen(message->subject), sealed, key) < 0)
+		return NULL;
+	message->data = text;
+	message->size -= OVERHEAD_BYTES;
+	return steal(text);
+}

@@ -1,0 +1,111 @@
+#!/bin/sh
+# An attacker has the credentials of m2, and records everything that the store passes to a leaf link that ignores its
+# permissions. An operator on m1 deploys and reads logs meanwhile, through the daemons of m1 and of m3.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+version=${NATS_VERSION-2.10.27}
+command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+[ -x "$BUILD/nats/$version/nats-server" ] || skip_all "tests/setup/nats-servers $BUILD/nats fetches nats-server $version"
+apart "$0"
+PATH=$BUILD/nats/$version:$PATH
+
+lab=$work/lab
+start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine fake
+within 120 grep -q '^ready in' "$work/lab.log" || bail "the machines are not ready: $(tail -n 30 "$work/lab.log")"
+
+on() { # on MACHINE COMMAND…
+	on_pid=$(pgrep -of "dev boot $1 $lab/")
+	shift
+	nsenter -t "$on_pid" -n -m --wd="$PWD" "$@"
+}
+id_of() {
+	cat "$lab/$1/etc/credentials/machine"
+}
+bus_of() { # bus_of MACHINE USER COMMAND…
+	bus_machine=$1 bus_user=$2
+	shift 2
+	on "$bus_machine" bus nats://127.0.0.1:4222 \
+		"$bus_user:$(sed -n 's/^password = //p' "$lab/$bus_machine/etc/credentials/$bus_user.conf")" "$@"
+}
+ctl() {
+	ployzctl --dir "$lab/m1" "$@"
+}
+m1=$(id_of m1) m2=$(id_of m2) m3=$(id_of m3)
+store=$(on m1 ip -6 -o addr show dev ployz-mesh scope global | awk '{ sub("/.*", "", $4); print $4; exit }')
+
+start "$work/recorded" on m2 perl tests/lib/leaf.pl "$store" 7422 "$lab/m2/etc/credentials/bus.seed" \
+	record 600 '_INBOX.>' '_INBOX.operator.>' '_INBOX.leased.*.*.*' 'ployz.v1.>' 'ployz.v1.progress.*.*' \
+	'ployz.v1.*.leased.deploy'
+within 20 grep -q '^ready' "$work/recorded" || bail "no subscription: $(cat "$work/recorded")"
+# has_recorded REGEX
+has_recorded() {
+	grep -Eq "$1" "$work/recorded"
+}
+# Sends a message for m2 from this machine. Once it is recorded, so is everything that the machine has sent before.
+marks() {
+	bus_of "$1" agentd publish "ployz.v1.progress.$m2.$2" '{}'
+	has_recorded "^ployz\.v1\.progress\.$m2\.$2 "
+}
+ok 'the attacker records messages for its own machine' within 20 marks m1 begin1
+within 20 marks m3 begin3
+
+# --- the operator gets everything
+
+for leader in m1 m3; do
+	printf 'namespace: %s\nservices: {web: {image: x, ready: {running: 100ms}, replicas: 3, env: {OUTPUT: private-line}}}\n' \
+		"shop-$leader" >"$work/shop.yaml"
+	run ctl --machine "$leader" deploy -f "$work/shop.yaml"
+	exits 0 "a deploy by leased of $leader" || diag "$out$err"
+	is "$(printf '%s\n' "$out$err" | grep -E 'web/[0-9].* ready' | grep -o ' m[123]\b' | sort -u | xargs)" 'm1 m2 m3' \
+		'the operator gets the progress of every machine' || diag "$out$err"
+done
+run ctl logs shop-m1
+is "$(printf '%s\n' "$out" | grep -c private-line)" 3 'and the output of every container' || diag "$out$err"
+run ctl --machine m3 deploy cancel private-name
+like "$err" 'private-name' 'and the error of another machine'
+
+# --- an unsigned command names the id of the operator's stream as its deploy
+
+# The engine is stopped, so that the output follows the command.
+engine=$(pgrep -f "/engine $lab/m3/")
+kill -STOP "$engine"
+BUS_LISTENING=$work/listening start "$work/id" bus_of m3 agentd listen "ployz.v1.$m3.agentd.logs" 1 60
+within 20 test -e "$work/listening" || bail "no subscription: $(cat "$work/id")"
+start "$work/followed" ctl logs --follow shop-m3
+within 20 grep -q '"stream"' "$work/id" || bail "no request: $(cat "$work/id" "$work/followed")"
+stream=$(sed -n 's/.*"stream":"\([^"]*\)".*/\1/p' "$work/id")
+# The second request is answered after the first one was accepted, because both read the operator's record.
+BUS_SIGN=$lab/m1/etc/credentials/operator.conf bus_of m1 operator request "ployz.v1.$m3.agentd.logs" \
+	'{"stream":"other","namespace":"none"}' >/dev/null
+run bus_of m2 leased request "ployz.v1.$m3.agentd.unlock" \
+	"{\"namespace\":\"none\",\"epoch\":1,\"deploy\":\"$stream\",\"generation\":1,\"opened\":1}"
+like "$out" '^\{"(ok|error)"' 'agentd answers the command'
+kill -CONT "$engine"
+ok 'the operator gets the output of that machine' within 8 grep -q 'private-line' "$work/followed"
+
+# --- the attacker gets none of it
+
+ok 'the recording is complete' within 20 eval 'marks m1 end1 && marks m3 end3'
+others="($m1|$m3)"
+# absent WHAT PROTECTION REGEX
+absent() {
+	is "$(grep -E "$3" "$work/recorded" | head -n 3 | cut -c 1-300)" '' "refused: it reads $1 ($2)"
+}
+case $version in
+2.10.*)
+	ok 'as ployz(8) says: it reads requests between other machines' has_recorded "^ployz\.v1\.$m3\.leased\.deploy .*shop-m3"
+	ok 'it receives replies to others' has_recorded "^_INBOX\.operator\.$m1\..* Ployz-Sealed: "
+	ok 'and their progress' has_recorded "^ployz\.v1\.progress\.$m1\..* Ployz-Sealed: "
+	;;
+esac
+absent 'replies of daemons to other machines' sealing "^_INBOX\.[a-z]+\.$others\..* \{\"(ok|error|type)\":(\{\"[^c]|\{\"code\":\"|\{\}|\"io.nats.micro)"
+absent 'errors of daemons in headers' sealing "^_INBOX\.[a-z]+\.$others\..*Nats-Service-Error: "
+absent 'progress for other machines' sealing "^ployz\.v1\.progress\.$others\..*\"kind\""
+absent 'output of containers for other machines' sealing "^ployz\.v1\.progress\.$others\..*private-line"
+absent 'requests within another machine' 'they stay on the local bus' "^ployz\.v1\.$m1\.leased\."
+absent "an operator's stream of output, which a command has redirected" 'only signed requests name its reader' \
+	"^ployz\.v1\.progress\.$m2\.$stream "
+done_testing
