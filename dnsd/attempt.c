@@ -111,7 +111,7 @@ int attempt_udp(struct dnsd *dnsd, struct forward_query *query, size_t upstream)
 	return r;
 }
 
-/* ---- TCP ---- */
+/* --- TCP */
 
 static void stream_free(struct tcp_attempt *stream)
 {

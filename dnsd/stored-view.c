@@ -1,5 +1,5 @@
 /* View (pure): the last decodable entry of each subject as the store has it, and the file that
- * keeps them across a restart:
+ * keeps them across a restart. The file has this format:
  *
  *   ployz-dnsd-view 1 GENERATION INTENT FACTS COUNT
  *   SEEN

@@ -8,7 +8,7 @@
 static void ask_next(struct dnsd *dnsd, struct forward_query *query);
 static void end_probe(struct dnsd *dnsd, struct forward_query *query);
 
-/* ---- answers ---- */
+/* --- answers */
 
 static void close_query(struct dnsd *dnsd, struct forward_query *query)
 {
@@ -140,7 +140,7 @@ static void on_failed(struct dnsd *dnsd, struct forward_query *query, size_t ups
 		ask_next(dnsd, query);
 }
 
-/* ---- questions ---- */
+/* --- questions */
 
 static void arm(struct dnsd *dnsd)
 {
@@ -197,7 +197,7 @@ static uint16_t free_id(const struct dnsd *dnsd)
 	return id;
 }
 
-/* ---- probes ---- */
+/* --- probes */
 
 static void set_loops(struct dnsd *dnsd, size_t at, bool loops)
 {
@@ -263,7 +263,7 @@ static void expire_probe(struct dnsd *dnsd, struct forward_query *query)
 	end_probe(dnsd, query);
 }
 
-/* ---- steps ---- */
+/* --- steps */
 
 static void step(struct dnsd *dnsd, struct forward_query *query, uint64_t now)
 {
@@ -381,7 +381,7 @@ bool upstream_query(struct dnsd *dnsd, const struct client *client, struct share
 	return false;
 }
 
-/* ---- configuration ---- */
+/* --- configuration */
 
 static size_t from_resolv_conf(struct dnsd *dnsd, struct address **ret)
 {

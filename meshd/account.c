@@ -11,14 +11,14 @@ struct tally {
 	size_t n_sequences;
 };
 /* The values of one namespace's head. */
-struct holding {
+struct head_summary {
 	int64_t routes, slots;
 	int64_t release; /* sequence in PLOYZ_MANIFESTS; 0: none */
 };
 struct account {
-	struct map tallies;  /* subject → struct tally */
-	struct map holdings; /* namespace → struct holding */
-	struct map claims;   /* subject of a route claim → namespace, char * */
+	struct map tallies;   /* subject → struct tally */
+	struct map summaries; /* namespace → struct head_summary */
+	struct map claims;    /* subject of a route claim → namespace, char * */
 };
 
 struct account *account_new(void)
@@ -39,7 +39,7 @@ void account_free(struct account *account)
 	if (!account)
 		return;
 	map_clear(&account->tallies, tally_free);
-	map_clear(&account->holdings, free);
+	map_clear(&account->summaries, free);
 	map_clear(&account->claims, free);
 	free(account);
 }
@@ -60,13 +60,13 @@ void account_entry(struct account *account, const char *subject, int64_t sequenc
 
 void account_head(struct account *account, const struct head *head)
 {
-	struct holding *holding = xcalloc(1, sizeof(*holding));
+	struct head_summary *summary = xcalloc(1, sizeof(*summary));
 
-	holding->routes = (int64_t)head->n_routes;
+	summary->routes = (int64_t)head->n_routes;
 	for (size_t i = 0; i < head->n_services; i++)
-		holding->slots += (int64_t)head->services[i].n_slots;
-	holding->release = head->release;
-	free(map_put(&account->holdings, head->ns, holding));
+		summary->slots += (int64_t)head->services[i].n_slots;
+	summary->release = head->release;
+	free(map_put(&account->summaries, head->ns, summary));
 }
 
 void account_claim(struct account *account, const char *subject, const char *ns)
@@ -134,12 +134,12 @@ void account_usage(const struct account *account, struct store_usage *usage)
 		row->bytes += tally->bytes;
 		row->messages += tally->messages;
 	}
-	for (struct map_item *i = NULL; (i = map_next(&account->holdings, i));) {
+	for (struct map_item *i = NULL; (i = map_next(&account->summaries, i));) {
 		struct namespace_usage *row = find_or_add(usage, &index, i->key);
-		const struct holding *holding = i->value;
+		const struct head_summary *summary = i->value;
 
-		row->routes = holding->routes;
-		row->slots = holding->slots;
+		row->routes = summary->routes;
+		row->slots = summary->slots;
 	}
 	map_clear(&index, NULL);
 	if (usage->n_namespaces)
@@ -150,14 +150,14 @@ int64_t account_manifests_kept(const struct account *account)
 {
 	int64_t kept = 1;
 
-	for (struct map_item *i = NULL; (i = map_next(&account->holdings, i));) {
+	for (struct map_item *i = NULL; (i = map_next(&account->summaries, i));) {
 		_cleanup_free_ char *subject = subject_make(SUBJECT_MANIFEST, i->key, NULL);
 		const struct tally *tally = map_get(&account->tallies, subject);
-		const struct holding *holding = i->value;
+		const struct head_summary *summary = i->value;
 		int64_t from_release = 0;
 
-		for (size_t n = 0; tally && holding->release && n < tally->n_sequences; n++)
-			from_release += tally->sequences[n] >= holding->release;
+		for (size_t n = 0; tally && summary->release && n < tally->n_sequences; n++)
+			from_release += tally->sequences[n] >= summary->release;
 		kept = MAX2(kept, from_release);
 	}
 	return kept;

@@ -287,7 +287,7 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 		add(&ret->publish, xasprintf("_INBOX.%s.%s", users[i].name,
 					     streq(users[i].name, USER_OPERATOR) ? ">" : "*.*.*"));
 	}
-	/* nats-server tells the leaf of a stream's subscription only if it finds a permitted
+	/* nats-server sends a stream's subscription to the leaf only if it finds a permitted
 	 * subject below it, and it does not find one that ends with two wildcards. */
 	add(&ret->publish, subject_to_store(STATUS_ALL));
 	add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));

@@ -20,7 +20,7 @@ static void build_clear(struct build *build)
 	map_clear(&build->backends, NULL);
 }
 
-/* ---- servers ---- */
+/* --- servers */
 
 static int64_t port_of(const struct instance *fact, const struct port *wanted)
 {
@@ -113,7 +113,7 @@ static const char *backend_for(struct build *build, const struct head *head,
 	return backend->owner;
 }
 
-/* ---- routes ---- */
+/* --- routes */
 
 /* Refuses a malformed route, or one whose key does not match its host, path or port. Claims protect
  * the key, but traffic is routed by the other fields. */
@@ -248,7 +248,7 @@ static void find_alone(struct table *table)
 	}
 }
 
-/* ---- held items, needed facts, ended instances ---- */
+/* --- held items, needed facts, ended instances */
 
 /* Adds the namespaces that hold or need the claim with this token. */
 static void add_claimants(const struct build *build, const char *token, struct table_held *held)

@@ -28,7 +28,7 @@ enum confirmation_answer confirmation_decide(const struct table *table,
 	return applied && reached(applied, &wanted) ? CONFIRMATION_APPLIED : CONFIRMATION_WAIT;
 }
 
-/* ---- applied ---- */
+/* --- applied */
 
 static const struct watermark *applied_watermark(const struct routed *routed)
 {
@@ -126,7 +126,7 @@ void confirmation_answer_applied(struct routed *routed)
 	waiters_answer(&routed->applied_waiters, answer_or_expire, routed);
 }
 
-/* ---- drained ---- */
+/* --- drained */
 
 static int64_t connections_in(const struct actual *actual, char *const *instances)
 {

@@ -43,7 +43,7 @@ static bool is_reloading(const struct routed *routed)
 	       routed->state == SYNC_RELOAD_READING;
 }
 
-/* ---- confirmation ---- */
+/* --- confirmation */
 
 static bool is_saved(const struct routed *routed)
 {
@@ -76,7 +76,7 @@ void sync_confirm(struct routed *routed)
 	confirmation_answer_applied(routed);
 }
 
-/* ---- errors ---- */
+/* --- errors */
 
 /* HAProxy does not answer or has refused a command. Takes ownership of `why`. */
 static enum sync_state proxy_failed(struct routed *routed, char *why)
@@ -110,7 +110,7 @@ static void proxy_answered(struct routed *routed)
 	free(steal(routed->proxy_error));
 }
 
-/* ---- the end of a cycle ---- */
+/* --- the end of a cycle */
 
 static enum sync_state end_cycle(struct routed *routed)
 {
@@ -157,7 +157,7 @@ static enum sync_state table_reached(struct routed *routed)
 					     : end_cycle(routed);
 }
 
-/* ---- reload ---- */
+/* --- reload */
 
 /* Joins the lines of a reply with spaces; the caller owns the result. */
 static char *one_line(const char *reply)
@@ -214,7 +214,7 @@ static enum sync_state request_reload(struct routed *routed)
 	return ask_master(routed, SYNC_RELOAD_REQUESTED, "reload");
 }
 
-/* ---- writing ---- */
+/* --- writing */
 
 /* Whether the reply reports success. `del server` fails while the server has idle connections; this
  * is not an error, because the next poll retries it. */
@@ -316,7 +316,7 @@ static enum sync_state write_diff(struct routed *routed)
 	return table_reached(routed);
 }
 
-/* ---- reading ---- */
+/* --- reading */
 
 static enum sync_state read_proxy(struct routed *routed)
 {
@@ -404,7 +404,7 @@ static enum sync_state after_reload_check(struct routed *routed)
 					     "configuration; its log has the reason"));
 }
 
-/* ---- changes ---- */
+/* --- changes */
 
 /* Errors are not reported here: the cycle that follows sends the failed commands again. */
 static enum sync_state after_push(struct routed *routed)
@@ -463,7 +463,7 @@ static enum sync_state poll_proxy(struct routed *routed)
 	return push_change(routed);
 }
 
-/* ---- the state machine ---- */
+/* --- the state machine */
 
 /* The event is not lost: end_cycle checks `changed` and the `drained` requests. */
 static enum sync_state nop(struct routed *routed)
