@@ -443,6 +443,147 @@ static void image_problems(void)
 	world_end();
 }
 
+static void long_requests(void)
+{
+	world_with_deploy(&d1);
+	fake_url_max = strlen("http://engine" ENGINE_API "/containers/json?all=1");
+	ask(SUBJECT_AGENT_LIST, "{'images':['a-very-long-name','another-long-name']}");
+	has_part(answer.text, "\"engine\":true",
+		 "requests that cannot be sent are answered, and the engine stays reachable");
+	is_int((long long)count(log_lines, "its path is too long"), 2, "each is logged");
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'a-very-long-name','pull':'always'}", command(&d1));
+	has_part(progress_take(), "the request to the engine is too long", "so is a streamed one");
+	world_end();
+}
+
+static void unreadable_facts(void)
+{
+	static const struct {
+		enum failure_code code;
+		const char *line;
+	} rows[] = {
+		{ FAILURE_NOT_FOUND, "PLOYZ_FACTS does not exist; waiting" },
+		{ FAILURE_NO_QUORUM, "cannot read this machine's facts from PLOYZ_FACTS: why" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		const struct failure failure = { .code = rows[i].code, .message = (char *)"why" };
+		const struct stream_follow *follow;
+
+		world_begin();
+		agentd_kill();
+		store_put(STREAM_FACTS, "ployz.v1.facts." MACHINE ".shop", "{\"instances\":7}");
+		ok(agentd_new(&daemon_, &config_, &agentd) == 0 && agentd_start(agentd) == 0,
+		   "agentd starts");
+		for (follow = store.follows; !streq(follow->stream, STREAM_FACTS);)
+			follow = follow->next;
+		follow->ops->lost(&failure, follow->userdata);
+		follow->ops->lost(&failure, follow->userdata);
+		is_int((long long)count(log_lines, rows[i].line), 1, rows[i].line);
+		has_part(problems_after(0), "facts have not been read yet", "  is a problem");
+		pass(SECOND);
+		lacks_part(problems_after(0), "facts", "  until they are read");
+		has_part(log_lines, "the next change replaces it", "  an invalid entry is logged");
+		world_end();
+	}
+}
+
+static void failed_probes(void)
+{
+	static const struct {
+		const char *probe, *hold, *refuse, *reason;
+	} rows[] = {
+		{ "'http':{'port':'http','path':'/slow'}", "/slow", NULL, "no answer within 1" },
+		{ "'exec':['x']", NULL, "/exec/e1/start", "the engine could not run the command" },
+		{ "'exec':['x']", NULL, "/exec/e1/json", "probes: no\"" },
+		{ "'exec':['x']", NULL, WEB "/exec", "probes: no\"" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *more = xasprintf(
+			PUBLISH ",'ready':{%s,'interval':'1s','timeout':'1s','retries':2}",
+			rows[i].probe);
+
+		engine.hold = rows[i].hold;
+		engine.refuse = rows[i].refuse;
+		world_with_web(more);
+		pass(5 * SECOND);
+		has_reason(rows[i].reason, rows[i].reason);
+		world_end();
+	}
+	world_with_web("'ready':{'exec':['x'],'interval':'1s'}");
+	engine.away = true;
+	pass(20 * SECOND);
+	is_state(WEB, "ready", "a command is not run while the engine is unreachable");
+	engine.away = false;
+	engine.exec_code = 1;
+	pass(10 * SECOND);
+	is_state(WEB, "unready", "but again afterwards");
+	world_end();
+}
+
+/* The previous agentd process exited while the engine created a command's container. */
+static void command_after_restart(void)
+{
+	for (int started = 0; started <= 1; started++) {
+		struct late late;
+
+		world_with_deploy(&d1);
+		engine.hold = "/containers/create";
+		ask_run("");
+		late = engine_held_creation();
+		agentd_restart();
+		engine.hold = NULL;
+		engine_late(&late);
+		if (started)
+			container_start(engine_find(RUN));
+		ask_run("");
+		is(engine_state(RUN), "running", "a repeated request adopts the container");
+		is_asked("/start", !started, "  which is started once");
+		engine_die(RUN, 0);
+		settle();
+		ask_run("");
+		has_part(answer.text, "\"done\"", "  and its result is reported");
+		world_end();
+	}
+}
+
+static void full_network(void)
+{
+	struct agent_run order = { .command.ns = (char *)"shop",
+				   .service = &(struct service){ 0 } };
+
+	world_with_deploy(&d1);
+	for (int host = 2; host <= 254; host++) {
+		_cleanup_free_ char *address = xasprintf("10.101.1.%d", host);
+
+		map_put(&agentd->network.commands, address, &order);
+	}
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(SECOND);
+	has_reason(network_full, "an instance fails without a free address");
+	ask_run("");
+	ask_run("");
+	has_part(answer.text, network_full, "so does a pre_deploy command");
+	is_asked("/containers/create", 0, "no container is created");
+	world_end();
+}
+
+static void abandoned_pull(void)
+{
+	struct deploy_of d2 = { "d2", 6, 0 };
+
+	world_with_deploy(&d1);
+	engine.hold = "/images/create";
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'x','pull':'always'}", command(&d1));
+	images_forget(agentd->images, "blog");
+	ok(pending("/images/create"), "another namespace does not affect a pull");
+	open_deploy(&d2, NULL, "");
+	take_lock(&d2);
+	ok(!pending("/images/create"), "the namespace's next deploy cancels it");
+	world_end();
+}
+
 static void reserve(const struct deploy_of *deploy, const char *ns, const char *what)
 {
 	ask(SUBJECT_AGENT_LOCK,
@@ -500,6 +641,12 @@ int main(void)
 	engine_problems();
 	podman_limits();
 	image_problems();
+	long_requests();
+	unreadable_facts();
+	failed_probes();
+	command_after_restart();
+	full_network();
+	abandoned_pull();
 	locks();
 	return tap_done();
 }

@@ -213,6 +213,51 @@ static void removed_tables(void)
 	world_end();
 }
 
+/* Only its owner may change a table with the flag `owner`. */
+static void locked_tables(void)
+{
+	struct nft_ctx *owner;
+
+	begin();
+	owner = nft_ctx_new(NFT_CTX_DEFAULT);
+	nft("delete table inet ployz0");
+	ok(nft_run_cmd_from_buffer(owner, "table inet ployz0 { flags owner; }") == 0,
+	   "another process owns the table");
+	filter_touch(agentd->filter);
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(5 * SECOND);
+	is(engine_state(WEB), "created", "no container starts without the tables");
+	is_int((long long)count(log_lines,
+				"cannot change the packet filter's tables ployz0: Could not"),
+	       1, "the error is logged once");
+	has_part(problems_after(0), "cannot change the packet filter's tables", "it is a problem");
+	ask_start(&d1, "web", 1, RUNNING);
+	is_answer("NOT_READY", "further starts are refused");
+	nft_ctx_free(owner);
+	pass(5 * SECOND);
+	is_state(WEB, "ready", "agentd retries, and starts the container");
+	lacks_part(problems_after(0), "packet filter", "the problem has ended");
+	world_end();
+}
+
+/* The peer of a real container's port is in another network namespace. */
+static void port_of_namespace(void)
+{
+	int other = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+	_cleanup_free_ char *add = xasprintf("link add port0 type veth peer name peer0 address " MAC
+					     " netns /proc/%d/fd/%d",
+					     getpid(), other);
+
+	begin();
+	start_web(RUNNING);
+	ip(add);
+	ip("link set port0 master ployz0");
+	has_part(nft("list map bridge ployz0 links"), "\"port0\" . " MAC,
+		 "the MAC address is read from the peer's namespace");
+	world_end();
+	close(other);
+}
+
 /* After a reboot the store is unreachable, and the kernel has no tables. */
 static void reboot(void)
 {
@@ -380,6 +425,10 @@ static void mesh(void)
 	begin();
 	is_int(agentd->network.mtu, MESH_MTU_DEFAULT,
 	       "the default MTU applies without the mesh device");
+	start_web(RUNNING "," PORT
+			  ",'publish':[{'port':'http','host_port':8080,'address':'0.0.0.0'}]");
+	has_part(nft("list set inet ployz0 open-ports"), "tcp . 8080",
+		 "other machines may connect to a published port");
 	engine.hold = "/networks/";
 	ip("link add mesh0 mtu 1300 type veth peer name peer0");
 	ok(is_on(FORWARDING("mesh0")), "agentd enables forwarding on the mesh device");
@@ -506,6 +555,8 @@ int main(void)
 	config_.isolation = (char *)FILTER_CLOSED;
 	ports();
 	removed_tables();
+	locked_tables();
+	port_of_namespace();
 	reboot();
 	published_ports();
 	configured_ports();

@@ -116,6 +116,37 @@ static void renewal(void)
 	world_end();
 }
 
+static void throttling(void)
+{
+	const uint64_t pause_usec = 1000 * (LOGS_TIME_DIVISOR - 1);
+	struct http_request *web, *db;
+
+	two_services();
+	logs(",'follow':true");
+	web = pending(WEB "/logs");
+	db = pending("shop.db.3.d1/logs");
+	event_usec = 1000;
+	send_frame(web, 1, "a\n", 2);
+	send_frame(web, 1, "b\n", 2);
+	ok(web->paused, "a container's output pauses after it has used agentd's time");
+	pass(pause_usec - 1);
+	is_int((long long)n_progress, 1, "for a multiple of that time");
+	event_usec = 0;
+	pass(1);
+	is_int((long long)n_progress, 2, "then it continues");
+	event_usec = 1000;
+	send_frame(web, 1, "c\n", 2);
+	send_frame(web, 1, "d\n", 2);
+	send_frame(db, 1, "e\n", 2);
+	send_frame(db, 1, "f\n", 2);
+	event_usec = 0;
+	pass(1000 * (2 * LOGS_TIME_DIVISOR - 1) - 1);
+	ok(db->paused && !web->paused, "the pause grows with the number of paused containers");
+	pass(1);
+	ok(!db->paused, "and ends too");
+	world_end();
+}
+
 static void ask_run(void)
 {
 	ask(SUBJECT_AGENT_RUN,
@@ -214,6 +245,7 @@ int main(void)
 	selection();
 	encoding();
 	renewal();
+	throttling();
 	saved();
 	rate_limit();
 	return tap_done();

@@ -134,11 +134,14 @@ void *bus_call_request(struct bus_call *call)
 	return call->request;
 }
 
+static uint64_t event_usec; /* time that publishing one event takes */
+
 int bus_event(_unused_ struct bus *bus, enum subject_id subject, const char *a, const char *b,
 	      const void *object)
 {
 	_cleanup_json_ json_t *json = codec_encode(subjects[subject].request, object);
 
+	fake_now += event_usec;
 	*array_add(progress, n_progress) =
 		(struct progress_line){ xstrdup(b), json_text(json), xstrdup(a) };
 	return 0;
