@@ -382,6 +382,20 @@ static void reserved_ports(void)
 	end_world(&world);
 }
 
+/* A first deploy that was opened and aborted leaves such a head. */
+static void never_committed(void)
+{
+	struct world world = { .n_machines = 0 };
+
+	make_world(&world, "m1");
+	commit(&world, NS "{}}", NULL);
+	world.head->revision = 0;
+	free(steal(world.head->hash));
+	is_planned(&world, NULL, NS "{}}", "no changes\n",
+		   "an empty manifest changes nothing in a namespace without a commit");
+	end_world(&world);
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(details); i++)
@@ -389,5 +403,6 @@ int main(void)
 	try_rows(rows, ARRAY_SIZE(rows));
 	own_image();
 	reserved_ports();
+	never_committed();
 	return tap_done();
 }
