@@ -251,7 +251,6 @@ void agentd_free(struct agentd *agentd)
 	queries_free(agentd->queries);
 	abort_free(agentd->aborts);
 	map_clear(&agentd->readers, free);
-	map_clear(&agentd->output_readers, free);
 	heads_free(agentd->heads);
 	map_clear(&agentd->controls, control_free_value);
 	runs_free(agentd->runs);

@@ -564,13 +564,14 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure);
 
 /* --- progress.c */
-/* Records the sender of `call` in `readers` as the recipient of the progress of `id`. */
-void progress_set_reader(struct map *readers, const char *id, const struct bus_call *call);
+/* Records the sender of `call` as the recipient of the progress of `deploy`. */
+void progress_set_reader(struct agentd *agentd, const char *deploy, const struct bus_call *call);
 /* Sends progress of a deploy to the sender of the deploy's last command. After a restart of agentd,
  * progress is published locally until the next command arrives. */
 void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress);
-/* Sends an event of an output stream to the operator who requested the stream. */
-void progress_send_output(struct agentd *agentd, const char *stream, struct progress *progress);
+/* Sends progress of a deploy or an output stream to the inbox `reader`; NULL: to this machine. */
+void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
+		      struct progress *progress);
 
 /* --- facts.c: the states of this machine's instances, and their writes to the store */
 struct facts;
@@ -762,9 +763,9 @@ void kept_each(const char *state, const char *ns, const char *deploy,
 struct logs;
 struct logs *logs_new(struct agentd *agentd);
 void logs_free(struct logs *logs);
-/* Starts, renews or stops an output stream. Returns the number of its instances, or -EBUSY if the
- * namespace already has LOGS_STREAMS_MAX streams. */
-int64_t logs_serve(struct logs *logs, const struct agent_logs *request);
+/* Starts, renews or stops a stream of output to the inbox `reader`. Returns the number of its
+ * instances, or -EBUSY if the namespace already has LOGS_STREAMS_MAX streams. */
+int64_t logs_serve(struct logs *logs, const struct agent_logs *request, const char *reader);
 
 /* --- policies.c: the resource policies, in a map keyed by namespace */
 void policies_clear(struct map *policies);
@@ -940,10 +941,7 @@ struct agentd {
 	struct projection *projection; /* follows the entries that the packet filter needs */
 	struct map policies;	       /* namespace → policy; see policies.c */
 	struct map readers;	       /* deploy id → inbox that receives its progress */
-	/* The same for output streams. A separate map keeps unsigned commands from redirecting
-	 * them. */
-	struct map output_readers;
-	struct filter *filter; /* NULL: the packet filter is off */
+	struct filter *filter;	       /* NULL: the packet filter is off */
 	struct records *records;
 	struct facts *facts;
 	struct heads *heads;

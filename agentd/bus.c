@@ -448,7 +448,7 @@ static void execute_logs(struct bus_call *call, void *object, void *userdata)
 
 	if (!request->deploy && !engine_available(call, agentd))
 		return;
-	answer.instances = logs_serve(agentd->logs, request);
+	answer.instances = logs_serve(agentd->logs, request, bus_call_inbox(call));
 	if (answer.instances < 0)
 		bus_call_failf(call, FAILURE_REFUSED, "stop another `ployzctl logs` command",
 			       "cannot show the output of namespace %s on machine %s: %d output "
@@ -526,14 +526,11 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 static void take(struct bus_call *call, struct agentd *agentd, enum subject_id subject)
 {
 	const struct agent_command *command = bus_call_request(call);
-	const struct agent_logs *output = bus_call_request(call);
 
 	if (!(rules[subject].needs & NEEDS_NOTHING)) {
 		if (!id_valid(call, "deploy", command->deploy))
 			return;
-		progress_set_reader(&agentd->readers, command->deploy, call);
-	} else if (subject == SUBJECT_AGENT_LOGS) {
-		progress_set_reader(&agentd->output_readers, output->stream, call);
+		progress_set_reader(agentd, command->deploy, call);
 	}
 	commands_take(agentd->commands, call, &rules[subject]);
 }

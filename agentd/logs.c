@@ -10,6 +10,7 @@ struct log_stream {
 	struct logs *logs;
 	char *key; /* key in logs->streams */
 	char *id;
+	char *reader; /* inbox of the last request, or NULL */
 	char *ns, *service, *instance;
 	char *deploy; /* the failed deploy whose output is sent; NULL: existing containers */
 	bool follow;
@@ -36,8 +37,8 @@ struct log_tail {
 
 struct logs {
 	struct agentd *agentd;
-	/* <namespace>/<id> → struct log_stream. The client chooses the id, so the namespace in the
-	 * key keeps it from stopping another namespace's stream. */
+	/* <namespace>/<id> → struct log_stream. The client chooses the id; the namespace in the key
+	 * keeps it from ending or redirecting a stream that is outside its scope. */
 	struct map streams;
 	size_t paused; /* number of paused tails */
 };
@@ -74,6 +75,7 @@ static void stream_free(void *p)
 	deferred_free(stream->finish);
 	free(stream->key);
 	free(stream->id);
+	free(stream->reader);
 	free(stream->ns);
 	free(stream->service);
 	free(stream->instance);
@@ -100,7 +102,7 @@ static void finish(void *userdata)
 		progress.kind = PROGRESS_END;
 		progress.ns = xstrdup(stream->ns);
 		progress.slot = -1;
-		progress_send_output(stream->logs->agentd, stream->id, &progress);
+		progress_send_to(stream->logs->agentd, stream->reader, stream->id, &progress);
 		codec_clear(&progress_schema, &progress);
 	}
 	map_remove(&stream->logs->streams, stream->key);
@@ -147,7 +149,8 @@ static void on_line(const char *name, const char *line, size_t size, bool cut, v
 		free(progress.message);
 		progress.message = more;
 	}
-	progress_send_output(tail->stream->logs->agentd, tail->stream->id, &progress);
+	progress_send_to(tail->stream->logs->agentd, tail->stream->reader, tail->stream->id,
+			 &progress);
 	codec_clear(&progress_schema, &progress);
 }
 
@@ -338,7 +341,7 @@ static size_t count_of(const struct logs *logs, const char *ns)
 	return count;
 }
 
-int64_t logs_serve(struct logs *logs, const struct agent_logs *request)
+int64_t logs_serve(struct logs *logs, const struct agent_logs *request, const char *reader)
 {
 	_cleanup_free_ char *key = xasprintf("%s/%s", request->ns, request->stream);
 	struct log_stream *stream = map_get(&logs->streams, key);
@@ -354,6 +357,8 @@ int64_t logs_serve(struct logs *logs, const struct agent_logs *request)
 		stream = stream_new(logs, key, request);
 	else if (stream->follow)
 		follow_again(stream);
+	free(stream->reader);
+	stream->reader = xstrdup(reader);
 	timer_arm(stream->term, LOGS_TERM_USEC);
 	if (stream->deploy)
 		kept_each(logs->agentd->config->daemon.state, stream->ns, stream->deploy, add_kept,

@@ -3,19 +3,19 @@
 
 #define READERS_MAX 1024 /* limit of agentd->readers */
 
-void progress_set_reader(struct map *readers, const char *id, const struct bus_call *call)
+void progress_set_reader(struct agentd *agentd, const char *deploy, const struct bus_call *call)
 {
 	const char *inbox = bus_call_inbox(call);
 
-	if (!id || !inbox)
+	if (!inbox)
 		return;
-	if (readers->count >= READERS_MAX && !map_get(readers, id))
-		map_clear(readers, free);
-	free(map_put(readers, id, xstrdup(inbox)));
+	if (agentd->readers.count >= READERS_MAX && !map_get(&agentd->readers, deploy))
+		map_clear(&agentd->readers, free);
+	free(map_put(&agentd->readers, deploy, xstrdup(inbox)));
 }
 
-static void send_to(struct agentd *agentd, const char *reader, const char *id,
-		    struct progress *progress)
+void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
+		      struct progress *progress)
 {
 	free(progress->machine);
 	progress->machine = xstrdup(agentd->config->daemon.machine);
@@ -30,10 +30,5 @@ static void send_to(struct agentd *agentd, const char *reader, const char *id,
 
 void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress)
 {
-	send_to(agentd, map_get(&agentd->readers, deploy), deploy, progress);
-}
-
-void progress_send_output(struct agentd *agentd, const char *stream, struct progress *progress)
-{
-	send_to(agentd, map_get(&agentd->output_readers, stream), stream, progress);
+	progress_send_to(agentd, map_get(&agentd->readers, deploy), deploy, progress);
 }

@@ -81,6 +81,20 @@ static void encoding(void)
 	world_end();
 }
 
+static void same_id(void)
+{
+	two_services();
+	caller_inbox = "_INBOX.operator.m2.a.1";
+	logs(",'service':'db','follow':true");
+	caller_inbox = "_INBOX.operator.m3.b.1";
+	ask(SUBJECT_AGENT_LOGS, "{'stream':'s','namespace':'other','follow':true}");
+	caller_inbox = NULL;
+	send_frame(pending("/logs"), 1, "private\n", 8);
+	is(progress[0].reader, "_INBOX.operator.m2.a.1",
+	   "a request for another namespace does not redirect a stream with the same id");
+	world_end();
+}
+
 static void renewal(void)
 {
 	two_services();
@@ -244,6 +258,7 @@ int main(void)
 {
 	selection();
 	encoding();
+	same_id();
 	renewal();
 	throttling();
 	saved();
