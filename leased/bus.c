@@ -50,6 +50,7 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 		bus_call_fail(call, &failure);
 		return;
 	}
+	readers_add(leased, request->deploy, request_namespace(request), call);
 	if (record) {
 		answer_record(call, record, request_namespace(request));
 		return;
@@ -58,7 +59,6 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 		free(request->verb);
 		request->verb = xstrdup(verb);
 	}
-	progress_reader(leased, request->deploy, call);
 	attach_or_execute(leased, call, request);
 }
 
@@ -88,11 +88,11 @@ static void on_attach(struct bus_call *call, void *request, void *userdata)
 	struct leased *leased = userdata;
 	const struct deploy *record = execution_record(leased, ref->deploy);
 
+	readers_add(leased, ref->deploy, ref->ns, call);
 	if (record && record->phase != DEPLOY_UNKNOWN) {
 		answer_record(call, record, ref->ns);
 		return;
 	}
-	progress_reader(leased, ref->deploy, call);
 	attach_serve(leased, call, ref);
 }
 

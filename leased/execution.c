@@ -256,8 +256,9 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	struct execution *execution = userdata;
 	_cleanup_(progress_freep) struct progress *decoded = NULL;
 
-	/* ployzctl on this machine cannot open the progress of remote agents. The decrypted copy
-	 * stays on the local bus, and also arrives here. */
+	/* Remote agents seal their progress to leased, so a local ployzctl cannot read it. Publish
+	 * a decrypted copy, which stays on the local bus and is handled below when it comes back.
+	 */
 	if (bus_is_sealed(message)) {
 		bus_publish(execution->leased->daemon->bus, message->subject, NULL, NULL,
 			    message->data, message->size);
@@ -266,7 +267,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	if (!bus_is_event(message) || codec_parse(&progress_schema, message->data, message->size,
 						  CODEC_LENIENT, (void **)&decoded, NULL) < 0)
 		return;
-	progress_forward(execution, decoded);
+	readers_send(execution->leased, execution->rollout->record, decoded);
 	rollout_on_progress(execution->rollout, decoded);
 }
 

@@ -51,7 +51,7 @@ void leased_free(struct leased *leased)
 	observer_free(leased->observer);
 	projection_free(leased->projection);
 	map_clear(&leased->members, NULL);
-	map_clear(&leased->readers, free);
+	readers_remove(leased, NULL);
 	free(leased->incarnation);
 	free(leased);
 }

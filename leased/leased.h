@@ -34,9 +34,9 @@ struct leased {
 	struct lease_watch *watch;     /* watches the lease bucket */
 	struct projection *projection; /* the machine view: the member records in the log */
 	struct observer *observer;     /* tracks which machines are unreachable from this one */
-	struct map members; /* set of the ids of the machines that take part in deploys */
-	/* Deploy id → inbox of the operator on another machine who follows its progress. */
-	struct map readers;
+	struct map members;	/* set of the ids of the machines that take part in deploys */
+	struct reader *readers; /* clients on other machines that follow deploys, oldest first */
+	size_t n_readers;
 	LIST_HEAD(, execution) executions;  /* rollouts in progress */
 	LIST_HEAD(, attaching) attachings;  /* deploys whose records are being read or resolved */
 	LIST_HEAD(, breaking) breakings;    /* leases that are being broken */
@@ -142,11 +142,17 @@ void record_closings_free(struct execution *execution);
 void progress_send(struct execution *execution, struct progress *progress);
 /* Publishes the end of a deploy, with its record. */
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec);
-/* Records the sender as the reader of the deploy's progress. Only the most recent remote
- * reader receives events; an earlier one falls back to polling. */
-#define READERS_MAX 256
-void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call);
-void progress_forward(const struct execution *execution, const struct progress *progress);
+
+/* --- readers.c: forwards progress to clients on other machines */
+/* Adds the sender of `call`, if it is on another machine, as a reader of the deploy. `ns` is the
+ * namespace for which the request was authorised; NULL: every namespace. */
+void readers_add(struct leased *leased, const char *deploy, const char *ns,
+		 const struct bus_call *call);
+/* Sends an event to each reader of the deploy that `record` describes. */
+void readers_send(const struct leased *leased, const struct deploy *record,
+		  const struct progress *progress);
+/* Removes the readers of a deploy; NULL: of all deploys. */
+void readers_remove(struct leased *leased, const char *deploy);
 
 /* --- attach.c: reports the record of any deploy, and resolves unknown outcomes */
 void attach_serve(struct leased *leased, struct bus_call *call, const struct deploy_ref *ref);

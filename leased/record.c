@@ -164,29 +164,7 @@ void record_writer_free(struct record_writer *writer)
 	free(writer);
 }
 
-/* --- progress: all events arrive on this machine and are forwarded to the operator's machine */
-
-void progress_reader(struct leased *leased, const char *deploy, const struct bus_call *call)
-{
-	const char *inbox = bus_call_inbox(call);
-	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
-
-	if (!machine || !deploy || streq(machine, leased->machine))
-		return;
-	if (leased->readers.count >= READERS_MAX)
-		map_clear(&leased->readers, free);
-	free(map_put(&leased->readers, deploy, xstrdup(inbox)));
-}
-
-void progress_forward(const struct execution *execution, const struct progress *progress)
-{
-	const struct leased *leased = execution->leased;
-	const char *deploy = execution->rollout->request->deploy;
-	const char *reader = map_get(&leased->readers, deploy);
-
-	if (reader)
-		bus_event_for(leased->daemon->bus, SUBJECT_PROGRESS, reader, deploy, progress);
-}
+/* --- progress: events are published locally, and forwarded when they arrive in execution.c */
 
 void progress_send(struct execution *execution, struct progress *progress)
 {
@@ -223,14 +201,13 @@ void progress_send_end(struct leased *leased, const struct deploy *record, uint6
 		.record = (struct deploy *)record,
 		.elapsed_ms = (int64_t)(elapsed_usec / 1000),
 	};
-	_cleanup_free_ char *reader = map_remove(&leased->readers, record->deploy);
 
 	if (bus_event(leased->daemon->bus, SUBJECT_PROGRESS, leased->machine, record->deploy,
 		      &end) < 0)
 		log_info("cannot publish the end of deploy %s; clients poll its record",
 			 record->deploy);
-	if (reader)
-		bus_event_for(leased->daemon->bus, SUBJECT_PROGRESS, reader, record->deploy, &end);
+	readers_send(leased, record, &end);
+	readers_remove(leased, record->deploy);
 }
 
 /* --- other deploys' records */

@@ -1,0 +1,69 @@
+/* Forwards the progress of deploys to the clients on other machines that follow them. Each client
+ * has its own key, so each needs its own copy of an event. */
+#include "leased/leased.h"
+
+/* When this limit is reached, the oldest reader is removed. A client that no longer receives
+ * progress polls the deploy, which adds it again. */
+#define READERS_MAX 256
+
+struct reader {
+	char *deploy;
+	char *ns; /* the namespace for which it is authorised; NULL: every namespace */
+	char *inbox;
+};
+
+static void remove_at(struct leased *leased, size_t index)
+{
+	struct reader *reader = &leased->readers[index];
+
+	free(reader->deploy);
+	free(reader->ns);
+	free(reader->inbox);
+	memmove(reader, reader + 1, (--leased->n_readers - index) * sizeof(*reader));
+	if (!leased->n_readers)
+		free(steal(leased->readers));
+}
+
+/* The inboxes of one connection differ only in their last token. */
+static bool is_same_connection(const char *a, const char *b)
+{
+	return strncmp(a, b, (size_t)(strrchr(a, '.') + 1 - a)) == 0;
+}
+
+void readers_add(struct leased *leased, const char *deploy, const char *ns,
+		 const struct bus_call *call)
+{
+	const char *inbox = bus_call_inbox(call);
+	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
+
+	if (!machine || !deploy || streq(machine, leased->machine))
+		return;
+	for (size_t i = leased->n_readers; i-- > 0;)
+		if (streq(leased->readers[i].deploy, deploy) &&
+		    is_same_connection(leased->readers[i].inbox, inbox))
+			remove_at(leased, i);
+	if (leased->n_readers == READERS_MAX)
+		remove_at(leased, 0);
+	*array_add(leased->readers, leased->n_readers) =
+		(struct reader){ xstrdup(deploy), xstrdup(ns), xstrdup(inbox) };
+}
+
+void readers_send(const struct leased *leased, const struct deploy *record,
+		  const struct progress *progress)
+{
+	for (size_t i = 0; i < leased->n_readers; i++) {
+		const struct reader *reader = &leased->readers[i];
+
+		if (streq(reader->deploy, record->deploy) &&
+		    (!reader->ns || streq(reader->ns, record->ns)))
+			bus_event_for(leased->daemon->bus, SUBJECT_PROGRESS, reader->inbox,
+				      record->deploy, progress);
+	}
+}
+
+void readers_remove(struct leased *leased, const char *deploy)
+{
+	for (size_t i = leased->n_readers; i-- > 0;)
+		if (!deploy || streq(leased->readers[i].deploy, deploy))
+			remove_at(leased, i);
+}
