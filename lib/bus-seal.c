@@ -1,4 +1,4 @@
-/* Sealing: replies and progress for another machine are encrypted to the connection that has sent
+/* Sealing: replies and progress for another machine are encrypted to the connection that sent
  * the request, because nats-server 2.10 lets a member's leaf link subscribe to every subject. */
 #include <sodium.h>
 
@@ -9,7 +9,8 @@
 #define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define OVERHEAD_BYTES (NONCE_BYTES + crypto_aead_xchacha20poly1305_ietf_ABYTES)
-#define SHARED_MAX 256 /* cached keys; each run of ployzctl is another peer */
+/* Cached keys. During a deploy, leased receives replies from three daemons of each machine. */
+#define SHARED_MAX 1024
 
 struct sealer {
 	char *machine;
@@ -100,7 +101,7 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		return bus_publish(bus, subject, NULL, headers, text, size);
 	visible.values[0] = bus->sealer->public_key;
 	for (size_t i = 0; headers && i < headers->count; i++)
-		if (!streq(headers->keys[i], HEADER_ERROR)) {
+		if (!str_starts(headers->keys[i], HEADER_ERROR)) {
 			visible.keys[visible.count] = headers->keys[i];
 			visible.values[visible.count++] = headers->values[i];
 		}
@@ -115,7 +116,7 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 
 bool bus_is_sealed(const struct bus_message *message)
 {
-	/* An entry of a stream has a reply subject, and whatever headers its writer gave it. */
+	/* The writer of a stream entry can set any header, but entries have a reply subject. */
 	return bus_is_event(message) && bus_header(message, HEADER_SEALED);
 }
 

@@ -35,9 +35,10 @@ static bool opens(struct sealer *sealer, const char *subject, size_t size)
 
 static void test_sealed(void)
 {
-	const struct bus_headers headers = { .keys = { HEADER_ERROR, HEADER_CHALLENGE },
-					     .values = { "private", "c1" },
-					     .count = 2 };
+	const struct bus_headers headers = { .keys = { HEADER_ERROR, HEADER_ERROR "-Code",
+						       HEADER_CHALLENGE },
+					     .values = { "private", "1", "c1" },
+					     .count = 3 };
 	struct sealer *reader = sealer_new("m2"), *other = sealer_new("m2");
 	_cleanup_free_ char *inbox = sealer_inbox(reader, "operator");
 	size_t accepted = 0;
@@ -45,7 +46,7 @@ static void test_sealed(void)
 	send_to(inbox, &headers);
 	ok(!memmem(sent, sent_size, "private", 7), "a message for another machine is encrypted");
 	ok(streq(fake_last.keys[1], HEADER_CHALLENGE) && !fake_last.keys[2],
-	   "it keeps the challenge header, and omits the error header");
+	   "it keeps the challenge header, and omits the error headers");
 	ok(opens(reader, SUBJECT_OF_TEST, sent_size), "the requesting connection opens it");
 	ok(!opens(other, SUBJECT_OF_TEST, sent_size), "another connection does not");
 	ok(!opens(reader, "ployz.v1.progress.m2.d2", sent_size), "it is bound to its subject");
@@ -66,7 +67,7 @@ static void test_many_peers(void)
 {
 	size_t opened = 0;
 
-	for (size_t i = 0; i < 600; i++) {
+	for (size_t i = 0; i < 1100; i++) {
 		struct sealer *reader = sealer_new("m2");
 		_cleanup_free_ char *inbox = sealer_inbox(reader, "operator");
 
@@ -74,7 +75,7 @@ static void test_many_peers(void)
 		opened += opens(reader, SUBJECT_OF_TEST, sent_size);
 		sealer_free(reader);
 	}
-	ok(opened == 600, "more peers than cached keys");
+	ok(opened == 1100, "more peers than cached keys");
 }
 
 static void test_plain(void)
