@@ -34,7 +34,7 @@ agentd_begin 2
 ok 'an unused network with another MTU is replaced' grep -q 'network ployz, which had mtu 1500 instead of 1420' \
 	"$work/2/agentd.log"
 
-diag "$(sed -n 's/.*\(container engine .*\) at .*/\1/p' "$work/1/agentd.log")"
+diag "$(sed -n 's/.*\(container engine .*\) reachable at .*/\1/p' "$work/1/agentd.log")"
 
 container 1 shop web
 container 2 shop db

@@ -239,7 +239,7 @@ while read -r code text arguments; do
 	exits "$code" "refused: $arguments"
 	like "$err" "$(printf '%s' "$text" | tr _ ' ')" 'with the reason'
 done <<'END'
-2 there_is_no_machine_m4;_the_machines_are_m1_to_m3 cut m4
+1 there_is_no_machine_m4;_the_machines_are_m1_to_m3 cut m4
 2 m1_has_no_link_to_itself cut m1 m1
 2 '101'_is_not_a_percentage loss m1 101
 2 'soon'_is_not_a_duration delay m1 m2 soon
