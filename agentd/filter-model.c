@@ -1,6 +1,7 @@
 /* Filter model: collects the input for the packet filter's tables: local instances and pre_deploy
  * commands, other machines' containers, the committed heads, and the configuration. */
 #include "agentd/agentd.h"
+#include "lib/address.h"
 
 #define RESOLVER_PORT 53
 
@@ -133,10 +134,10 @@ static void add_configured(const struct agentd_config *config, struct gathered *
 	add_port(all, false, RESOLVER_PORT);
 	add_port(all, true, RESOLVER_PORT);
 	for (char **at = config->gateway_http; at && *at; at++) {
-		const char *colon = strrchr(*at, ':');
+		_cleanup_free_ char *host = NULL;
 
-		if (colon && !str_starts(*at, "127.") &&
-		    int_parse(colon + 1, 1, UINT16_MAX, &port) == 0)
+		if (address_split(*at, ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
+		    !str_starts(host, "127."))
 			add_port(all, false, port);
 	}
 	for (char **at = config->machine_port; at && *at; at++) {

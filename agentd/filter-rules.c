@@ -10,6 +10,7 @@
  * Both tables look up the source address in a hash table and jump to the chain of its namespace, so
  * the cost does not grow with the number of namespaces. */
 #include "agentd/agentd.h"
+#include "lib/address.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -480,10 +481,9 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 
 static char *network_of(const char *address)
 {
-	unsigned char bytes[4] = { 0 };
+	_cleanup_free_ char *network = ipv4_format(ipv4_parse(address) & ~0xffu);
 
-	inet_pton(AF_INET, address, bytes);
-	return xasprintf("%u.%u.%u.0/%d", bytes[0], bytes[1], bytes[2], 8 * NETWORK_BYTES);
+	return xasprintf("%s/%d", network, 8 * NETWORK_BYTES);
 }
 
 char *filter_rules(const struct filter_model *model)

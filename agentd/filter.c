@@ -1,6 +1,7 @@
 /* Filter: keeps the packet filter's tables in the kernel consistent with the log and this machine's
  * containers. The tables remain when agentd exits. */
 #include "agentd/agentd.h"
+#include "lib/address.h"
 
 #include <nftables/libnftables.h>
 #include <stdio.h>
@@ -261,13 +262,11 @@ static void follow_events(struct filter *filter)
 {
 	static const struct filter_events_ops ops = { on_refused, on_removed, on_forward };
 	const struct agentd *agentd = filter->agentd;
-	unsigned third = 0;
 	int r;
 
 	if (filter->events || !agentd->network.address)
 		return;
-	sscanf(agentd->network.address, "%*u.%*u.%u", &third);
-	filter->group = GROUP_BASE + third;
+	filter->group = GROUP_BASE + (ipv4_parse(agentd->network.address) >> 8 & 0xff);
 	r = filter_events_new(agentd->daemon->loop, agentd->config->bridge, &filter->group, &ops,
 			      filter, &filter->events);
 	if (r < 0) {

@@ -5,20 +5,15 @@
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 
+#include "lib/address.h"
+
 char *network_bridge_address(const char *subnet)
 {
-	struct in_addr address;
-	char text[INET_ADDRSTRLEN];
-	const char *slash = strchr(subnet, '/');
-	_cleanup_free_ char *base = NULL;
+	struct prefix prefix;
 
-	if (!streq(slash, "/24"))
+	if (prefix_parse(subnet, &prefix) < 0 || prefix.family != AF_INET || prefix.bits != 24)
 		return NULL;
-	base = xstrndup(subnet, (size_t)(slash - subnet));
-	if (inet_pton(AF_INET, base, &address) != 1 || (ntohl(address.s_addr) & 0xff))
-		return NULL;
-	address.s_addr = htonl(ntohl(address.s_addr) + 1);
-	return xstrdup(inet_ntop(AF_INET, &address, text, sizeof(text)));
+	return ipv4_format(prefix_ipv4(&prefix) + 1);
 }
 
 static void on_retry(void *userdata)

@@ -1,8 +1,9 @@
 /* Zone (pure): builds the tables that answer queries from the heads, members and facts. */
 #include "dnsd/dnsd.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
+
+#include "lib/address.h"
 
 static size_t bucket_of(uint32_t address)
 {
@@ -79,13 +80,6 @@ void zone_free(struct zone *zone)
 		free(zone->machines[i].id);
 	free(zone->machines);
 	free(zone);
-}
-
-static uint32_t ipv4(const char *text)
-{
-	struct in_addr address;
-
-	return text && inet_pton(AF_INET, text, &address) == 1 ? ntohl(address.s_addr) : 0;
 }
 
 /* Marks every namespace with facts from this machine for rebuilding. */
@@ -223,7 +217,7 @@ static void slot_take_fact(struct zone_slot *slot, const struct instance *fact)
 {
 	/* A restarted container may have a different address from the committed one. */
 	if (fact->address)
-		slot->address = ipv4(fact->address);
+		slot->address = ipv4_parse(fact->address);
 	slot->state = fact->state;
 	slot->ready = instance_is_routable((enum instance_state)fact->state) && slot->address;
 	slot->running = slot->ready || (slot->address && (fact->state == INSTANCE_STARTING ||
@@ -251,7 +245,7 @@ static void build_service(struct zone_namespace *ns, const struct head_service *
 
 		slot_set(slot, from->slots[i].slot, from->slots[i].instance,
 			 from->slots[i].machine);
-		slot->address = ipv4(from->slots[i].address);
+		slot->address = ipv4_parse(from->slots[i].address);
 	}
 	service_set_ports(service, from->ports, from->n_ports);
 	/* If an invalid head repeats a name, the last service is used. */
@@ -282,7 +276,7 @@ static void build_candidate(struct zone_namespace *ns, const char *machine,
 static void build_host(struct zone *zone, struct zone_namespace *ns, const struct instance *fact,
 		       enum zone_role role)
 {
-	uint32_t address = ipv4(fact->address);
+	uint32_t address = ipv4_parse(fact->address);
 	struct zone_host *host;
 
 	if (!address || fact->state == INSTANCE_GONE || fact->state == INSTANCE_FAILED ||
@@ -312,7 +306,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 			const struct instance *fact = &facts->instances[i];
 			struct zone_slot *slot = map_get(named, fact->id);
 			enum zone_role role = ZONE_OTHER;
-			uint32_t address = ipv4(fact->address);
+			uint32_t address = ipv4_parse(fact->address);
 
 			/* Ignore addresses outside the machine's own container range. */
 			if (machine && address && !subnet_has_container(&machine->subnet, address))

@@ -1,14 +1,15 @@
-/* Addresses (pure): IPv4 or IPv6 address and port, and their text. */
+/* Parses, formats and compares socket addresses and network prefixes. */
 #include "lib/address.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <net/if.h>
 #include <netdb.h>
+#include <unistd.h>
 
 #include "lib/str.h"
 
-/* Also with a scope, which is the name or number of an interface: `fe80::1%eth0`. */
+/* Accepts a scope, which is the name or index of an interface: `fe80::1%eth0`. */
 static bool parse_ipv6(char *host, struct sockaddr_in6 *ret)
 {
 	char *scope = strchr(host, '%');
@@ -26,40 +27,77 @@ static bool parse_ipv6(char *host, struct sockaddr_in6 *ret)
 	return !scope || ret->sin6_scope_id;
 }
 
-int address_parse(const char *text, uint16_t port, struct address *ret)
+int address_split(const char *text, int default_port, char **ret_host, int64_t *ret_port)
 {
-	_cleanup_free_ char *copy = xstrdup(text);
+	const char *end = strrchr(text, ':'), *rest = end;
+	int64_t port = default_port;
+
+	if (*text == '[') {
+		end = strchr(++text, ']');
+		if (!end || end == text || (end[1] && end[1] != ':'))
+			return -EINVAL;
+		rest = end + 1;
+	} else if (!end || (default_port != ADDRESS_PORT_REQUIRED && end != strchr(text, ':'))) {
+		rest = end = strchr(text, '\0');
+	}
+	if (*rest ? int_parse(rest + 1, 1, UINT16_MAX, &port) < 0 : port == ADDRESS_PORT_REQUIRED)
+		return -EINVAL;
+	*ret_host = xstrndup(text, (size_t)(end - text));
+	*ret_port = port;
+	return 0;
+}
+
+static int parse(const char *text, int default_port, bool wildcard, struct address *ret)
+{
 	struct sockaddr_in *v4 = (struct sockaddr_in *)&ret->socket;
 	struct sockaddr_in6 *v6 = (struct sockaddr_in6 *)&ret->socket;
-	char *host = copy, *colon = strrchr(copy, ':'), *service = NULL;
-	int64_t number = port;
+	_cleanup_free_ char *host = NULL;
+	int64_t port;
 
-	if (*copy == '[') {
-		char *end = strchr(copy, ']');
-
-		if (!end || (end[1] && end[1] != ':'))
-			return -EINVAL;
-		host++;
-		*end = '\0';
-		service = end[1] ? end + 2 : NULL;
-	} else if (colon && strchr(copy, ':') == colon) {
-		*colon = '\0';
-		service = colon + 1;
-	}
-	if (service && int_parse(service, 1, 65535, &number) < 0)
+	if (!*text || address_split(text, default_port, &host, &port) < 0)
 		return -EINVAL;
 	memset(ret, 0, sizeof(*ret));
-	if (inet_pton(AF_INET, host, &v4->sin_addr) == 1) {
+	if ((wildcard && (!*host || streq(host, "*"))) ||
+	    inet_pton(AF_INET, host, &v4->sin_addr) == 1) {
 		v4->sin_family = AF_INET;
-		v4->sin_port = htons((uint16_t)number);
+		v4->sin_port = htons((uint16_t)port);
 		ret->length = sizeof(*v4);
 	} else if (parse_ipv6(host, v6)) {
-		v6->sin6_port = htons((uint16_t)number);
+		v6->sin6_port = htons((uint16_t)port);
 		ret->length = sizeof(*v6);
 	} else {
 		return -EINVAL;
 	}
 	return 0;
+}
+
+int address_parse(const char *text, int default_port, struct address *ret)
+{
+	return parse(text, default_port, false, ret);
+}
+
+int address_parse_listen(const char *text, int default_port, struct address *ret)
+{
+	return parse(text, default_port, true, ret);
+}
+
+int address_try_bind(const struct address *address, int type)
+{
+	int fd = socket(address->socket.ss_family, type | SOCK_CLOEXEC, 0), r;
+	int stream = type == SOCK_STREAM;
+	struct sockaddr_in6 bound = { 0 }; /* the port has the same offset in both families */
+	socklen_t size = sizeof(bound);
+
+	if (fd < 0)
+		return -errno;
+	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &stream, sizeof(stream)) < 0 ||
+	    bind(fd, (const struct sockaddr *)&address->socket, address->length) < 0 ||
+	    (stream && listen(fd, 1) < 0) || getsockname(fd, (struct sockaddr *)&bound, &size) < 0)
+		r = -errno;
+	else
+		r = ntohs(bound.sin6_port);
+	close(fd);
+	return r;
 }
 
 char *address_format(const struct address *address)
@@ -109,4 +147,95 @@ bool address_is_wildcard(const struct address *address)
 	if (address_ipv4(address, &ipv4))
 		return ipv4 == 0;
 	return address->socket.ss_family == AF_INET6 && IN6_IS_ADDR_UNSPECIFIED(&v6->sin6_addr);
+}
+
+/* --- addresses without a port */
+
+int ip_family(const char *text)
+{
+	struct prefix prefix;
+
+	return text && !strchr(text, '/') && prefix_parse(text, &prefix) == 0 ? prefix.family
+									      : AF_UNSPEC;
+}
+
+uint32_t ipv4_parse(const char *text)
+{
+	struct in_addr in;
+
+	return text && inet_pton(AF_INET, text, &in) == 1 ? ntohl(in.s_addr) : 0;
+}
+
+char *ipv4_format(uint32_t address)
+{
+	return xasprintf("%u.%u.%u.%u", address >> 24, address >> 16 & 255, address >> 8 & 255,
+			 address & 255);
+}
+
+/* --- prefixes */
+
+size_t prefix_address_bytes(int family)
+{
+	return family == AF_INET    ? sizeof(struct in_addr)
+	       : family == AF_INET6 ? sizeof(struct in6_addr)
+				    : 0;
+}
+
+int prefix_set(struct prefix *prefix, int family, const void *address, size_t size, int bits)
+{
+	size_t bytes = prefix_address_bytes(family);
+
+	if (!bytes || size != bytes || bits < 0 || (size_t)bits > bytes * 8)
+		return -EINVAL;
+	*prefix = (struct prefix){ .family = family, .bits = bits };
+	memcpy(prefix->bytes, address, bytes);
+	for (size_t i = 0; i < bytes; i++) {
+		int kept = MIN2(MAX2(bits - (int)i * 8, 0), 8);
+
+		prefix->bytes[i] &= (unsigned char)(0xff00 >> kept);
+	}
+	return 0;
+}
+
+int prefix_parse_masked(const char *text, struct prefix *ret)
+{
+	const char *slash = strchrnul(text, '/');
+	_cleanup_free_ char *host = xstrndup(text, (size_t)(slash - text));
+	unsigned char address[sizeof(struct in6_addr)];
+	int family = strchr(host, ':') ? AF_INET6 : AF_INET;
+	size_t bytes = prefix_address_bytes(family);
+	int64_t bits = (int64_t)bytes * 8;
+
+	if ((*slash && int_parse(slash + 1, 0, bits, &bits) < 0) ||
+	    inet_pton(family, host, address) != 1 ||
+	    prefix_set(ret, family, address, bytes, (int)bits) < 0)
+		return -EINVAL;
+	return memcmp(ret->bytes, address, bytes) != 0;
+}
+
+int prefix_parse(const char *text, struct prefix *ret)
+{
+	return prefix_parse_masked(text, ret) == 0 ? 0 : -EINVAL;
+}
+
+uint32_t prefix_ipv4(const struct prefix *prefix)
+{
+	uint32_t address;
+
+	memcpy(&address, prefix->bytes, sizeof(address));
+	return ntohl(address);
+}
+
+char *prefix_text(const struct prefix *prefix)
+{
+	char host[INET6_ADDRSTRLEN];
+
+	return xasprintf("%s/%d", inet_ntop(prefix->family, prefix->bytes, host, sizeof(host)),
+			 prefix->bits);
+}
+
+bool prefix_equal(const struct prefix *a, const struct prefix *b)
+{
+	return a->family == b->family && a->bits == b->bits &&
+	       memcmp(a->bytes, b->bytes, sizeof(a->bytes)) == 0;
 }

@@ -45,14 +45,14 @@ int bus_listener_parse(const char *line, unsigned port, uid_t *ret_uid)
 
 void bus_listener_init(struct bus_listener *listener, const char *url, const char *service)
 {
-	_cleanup_free_ char *host = NULL, *port = NULL;
+	_cleanup_free_ char *host = NULL;
 	const struct passwd *server = getpwnam(service);
 	int64_t number;
 
 	*listener = (struct bus_listener){ .trusted = { geteuid(), geteuid() } };
 	if (server)
 		listener->trusted[1] = server->pw_uid;
-	if (bus_url_split(url, &host, &port) < 0 || int_parse(port, 1, 65535, &number) < 0)
+	if (bus_url_split(url, &host, &number) < 0)
 		return;
 	/* root may use the server of any user's `ployzctl dev`. */
 	if (geteuid() == 0 && number >= RESERVED_PORTS)

@@ -35,8 +35,8 @@ char *bus_listener_refusal(const char *url, uid_t stranger);
  * server listens, or when the connection was closed. `userdata` is the struct bus_listener. */
 int64_t bus_listener_await(struct __natsConnection *native, int attempts, void *userdata);
 
-/* nats://user:password@host:port → host, port; both owned by the caller. 0 or -EINVAL. */
-int bus_url_split(const char *url, char **ret_host, char **ret_port);
+/* Gets the host, which the caller frees, and the port of a NATS URL. Returns 0 or -EINVAL. */
+int bus_url_split(const char *url, char **ret_host, int64_t *ret_port);
 
 struct bus {
 	struct bus_listener listener;

@@ -7,35 +7,26 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "lib/address.h"
 #include "lib/bus-private.h"
 #include "lib/str.h"
 
-#define NATS_PORT "4222"
+#define NATS_PORT 4222
 #define OLDEST_MAJOR 2
 #define OLDEST_MINOR 10 /* sync_interval: always */
 #define INFO_MAX 4096
 
-int bus_url_split(const char *url, char **ret_host, char **ret_port)
+int bus_url_split(const char *url, char **ret_host, int64_t *ret_port)
 {
-	const char *start = strstr(url, "://"), *at, *end, *colon;
+	const char *start = strstr(url, "://"), *at;
+	_cleanup_free_ char *authority = NULL;
 
 	start = start ? start + 3 : url;
 	at = strchr(start, '@');
 	if (at)
 		start = at + 1;
-	end = start + strcspn(start, "/,");
-	if (*start == '[') { /* IPv6 */
-		colon = memchr(start, ']', (size_t)(end - start));
-		if (!colon)
-			return -EINVAL;
-		*ret_host = xstrndup(start + 1, (size_t)(colon - start - 1));
-		colon = colon[1] == ':' ? colon + 1 : NULL;
-	} else {
-		colon = memchr(start, ':', (size_t)(end - start));
-		*ret_host = xstrndup(start, (size_t)((colon ? colon : end) - start));
-	}
-	*ret_port = colon ? xstrndup(colon + 1, (size_t)(end - colon - 1)) : xstrdup(NATS_PORT);
-	return 0;
+	authority = xstrndup(start, strcspn(start, "/,"));
+	return address_split(authority, NATS_PORT, ret_host, ret_port);
 }
 
 /* The connection may still be pending: reading reports its failure. */
@@ -92,11 +83,13 @@ int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char 
 	const char *version, *name;
 	struct addrinfo *addresses;
 	char line[INFO_MAX];
+	int64_t number;
 	int fd, r;
 
-	r = bus_url_split(url, &host, &port);
+	r = bus_url_split(url, &host, &number);
 	if (r < 0)
 		return r;
+	port = xasprintf("%d", (int)number);
 	if (getaddrinfo(host, port, &hints, &addresses) != 0)
 		return -EADDRNOTAVAIL;
 	fd = open_socket(addresses);

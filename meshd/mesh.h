@@ -32,21 +32,6 @@ char *wireguard_key_text(const struct wireguard_key *key);
 int wireguard_key_parse(const char *text, struct wireguard_key *ret);
 void wireguard_key_clear(struct wireguard_key *key);
 
-/* An IP network prefix. */
-struct prefix {
-	int family; /* AF_INET, AF_INET6 */
-	int bits;
-	unsigned char bytes[sizeof(struct in6_addr)]; /* network order, 0 beyond `bits` */
-};
-/* Parses `10.101.7.0/24` or `fd00::1`. Returns 0, or -EINVAL if the text is invalid or has host
- * bits set. */
-int prefix_parse(const char *text, struct prefix *ret);
-/* The caller owns the result. */
-char *prefix_text(const struct prefix *prefix);
-bool prefix_equal(const struct prefix *a, const struct prefix *b);
-size_t prefix_address_bytes(int family);
-/* Builds a prefix from an address and a length, clearing the host bits. Returns 0 or -EINVAL. */
-int prefix_set(struct prefix *prefix, int family, const void *address, size_t size, int bits);
 /* The overlay address that belongs to a public key: `fd` and its first 15 bytes. */
 void overlay_of(const struct wireguard_key *public_key, struct prefix *ret);
 /* Returns the overlay address without a prefix length (`fd12:…`); the caller owns it. */

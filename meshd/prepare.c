@@ -9,13 +9,15 @@
 
 #define RENDERED_MAX (1u << 20) /* a longer file is rewritten without being compared */
 
-/* Clients sign in on loopback only. */
-static bool is_loopback(const char *address)
+/* Clients may connect on the loopback interface only. */
+static bool is_loopback(const char *text)
 {
-	if (!str_starts(address, "127.") && !str_starts(address, "[::1]:") &&
-	    !str_starts(address, "localhost:"))
-		return false;
-	return strchr(address, ':') && !strpbrk(address, "@,/");
+	_cleanup_free_ char *host = NULL;
+	int64_t port;
+
+	return address_split(text, ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
+	       (ipv4_parse(host) >> 24 == IN_LOOPBACKNET || str_starts(text, "[::1]") ||
+		streq(host, "localhost"));
 }
 
 /* `nats://127.0.0.1:422` → `127.0.0.1:422`, borrowed; NULL: not on loopback. */

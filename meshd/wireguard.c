@@ -57,63 +57,6 @@ void wireguard_key_clear(struct wireguard_key *key)
 	sodium_memzero(key, sizeof(*key));
 }
 
-size_t prefix_address_bytes(int family)
-{
-	return family == AF_INET    ? sizeof(struct in_addr)
-	       : family == AF_INET6 ? sizeof(struct in6_addr)
-				    : 0;
-}
-
-int prefix_set(struct prefix *prefix, int family, const void *address, size_t size, int bits)
-{
-	size_t bytes = prefix_address_bytes(family);
-
-	if (!bytes || size != bytes || bits < 0 || (size_t)bits > bytes * 8)
-		return -EINVAL;
-	*prefix = (struct prefix){ .family = family, .bits = bits };
-	memcpy(prefix->bytes, address, bytes);
-	for (size_t i = 0; i < bytes; i++) {
-		int kept = MIN2(MAX2(bits - (int)i * 8, 0), 8);
-
-		prefix->bytes[i] &= (unsigned char)(0xff00 >> kept);
-	}
-	return 0;
-}
-
-int prefix_parse(const char *text, struct prefix *ret)
-{
-	_cleanup_free_ char *host = xstrdup(text);
-	char *slash = strchr(host, '/');
-	unsigned char address[sizeof(struct in6_addr)];
-	int family = strchr(host, ':') ? AF_INET6 : AF_INET;
-	size_t bytes = prefix_address_bytes(family);
-	int64_t bits = (int64_t)bytes * 8;
-
-	if (slash)
-		*slash = '\0';
-	if ((slash && int_parse(slash + 1, 0, bits, &bits) < 0) ||
-	    inet_pton(family, host, address) != 1)
-		return -EINVAL;
-	if (prefix_set(ret, family, address, bytes, (int)bits) < 0 ||
-	    memcmp(ret->bytes, address, bytes) != 0)
-		return -EINVAL;
-	return 0;
-}
-
-char *prefix_text(const struct prefix *prefix)
-{
-	char host[INET6_ADDRSTRLEN];
-
-	return xasprintf("%s/%d", inet_ntop(prefix->family, prefix->bytes, host, sizeof(host)),
-			 prefix->bits);
-}
-
-bool prefix_equal(const struct prefix *a, const struct prefix *b)
-{
-	return a->family == b->family && a->bits == b->bits &&
-	       memcmp(a->bytes, b->bytes, sizeof(a->bytes)) == 0;
-}
-
 void overlay_of(const struct wireguard_key *public_key, struct prefix *ret)
 {
 	*ret = (struct prefix){ .family = AF_INET6, .bits = 128, .bytes = { 0xfd } };

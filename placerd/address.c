@@ -1,5 +1,6 @@
 /* Address (pure): decides whether two listen addresses conflict. */
 #include "placerd/placerd.h"
+#include "lib/address.h"
 
 static bool is_any(const char *address)
 {
@@ -37,12 +38,11 @@ bool addresses_overlap(const char *a, const char *b)
 bool gateway_has_port(const struct probe *probe, int64_t port, const char *address)
 {
 	for (char **bind = probe->gateway_http; bind && *bind; bind++) {
-		const char *colon = strrchr(*bind, ':');
-		_cleanup_free_ char *at = colon ? xstrndup(*bind, (size_t)(colon - *bind)) : NULL;
+		_cleanup_free_ char *at = NULL;
 		int64_t number;
 
-		if (colon && int_parse(colon + 1, 1, 65535, &number) == 0 && number == port &&
-		    addresses_overlap(at, address))
+		if (address_split(*bind, ADDRESS_PORT_REQUIRED, &at, &number) == 0 &&
+		    number == port && addresses_overlap(at, address))
 			return true;
 	}
 	return false;

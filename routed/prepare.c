@@ -8,6 +8,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "lib/address.h"
+
 /* More than the streams can hold for one gateway. */
 #define SAVED_MAX_BYTES (256u * 1024 * 1024)
 
@@ -134,31 +136,16 @@ int prepare_save(struct routed *routed)
 	return 0;
 }
 
-/* 0, or the negative errno of bind or listen. */
-static int try_listen(const char *text, int64_t port)
+/* Returns 0, or a negative errno if HAProxy could not listen at this address either. HAProxy may
+ * accept other forms of addresses, and may have privileges that this process lacks. */
+static int try_listen(const char *host, int64_t port)
 {
-	/* An IPv6 address is enclosed in brackets. */
-	_cleanup_free_ char *address =
-		*text == '[' ? xstrndup(text + 1, strcspn(text + 1, "]")) : xstrdup(text);
-	struct sockaddr_in6 in6 = { .sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port) };
-	struct sockaddr_in in = { .sin_family = AF_INET, .sin_port = htons((uint16_t)port) };
-	bool six = strchr(address, ':') != NULL;
-	int fd, r = 0, on = 1;
+	struct address address;
+	int r = address_parse_listen(host, (int)port, &address) < 0
+			? 0
+			: address_try_bind(&address, SOCK_STREAM);
 
-	if (six ? inet_pton(AF_INET6, address, &in6.sin6_addr) != 1
-		: !streq(address, "*") && inet_pton(AF_INET, address, &in.sin_addr) != 1)
-		return 0; /* HAProxy may accept this form */
-	fd = socket(six ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (fd < 0)
-		return 0;
-	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-	if (bind(fd, six ? (struct sockaddr *)&in6 : (struct sockaddr *)&in,
-		 six ? sizeof(in6) : sizeof(in)) < 0 ||
-	    listen(fd, 1) < 0)
-		r = -errno;
-	close(fd);
-	/* HAProxy may have privileges that this process lacks. */
-	return r == -EACCES || r == -EPERM ? 0 : r;
+	return r == -EADDRINUSE || r == -EADDRNOTAVAIL || r == -EINVAL ? r : 0;
 }
 
 static void drop_backend(struct table *table, const char *owner)

@@ -1,18 +1,15 @@
 /* Render (pure): generates haproxy.cfg and its map from a table. */
 #include "routed/routed.h"
+#include "lib/address.h"
 
 /* A client network may have this many times the connections of a single client. */
 #define NETWORK_CLIENTS 2
 
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
 {
-	const char *colon = strrchr(bind, ':');
-
-	if (!colon || colon == bind || strpbrk(bind, " \t\"'\\#,") ||
-	    int_parse(colon + 1, 1, 65535, ret_port) < 0)
+	if (strrchr(bind, ':') == bind || strpbrk(bind, " \t\"'\\#,"))
 		return -EINVAL;
-	*ret_address = xstrndup(bind, (size_t)(colon - bind));
-	return 0;
+	return address_split(bind, ADDRESS_PORT_REQUIRED, ret_address, ret_port);
 }
 
 /* If HAProxy runs as a separate user, the service manager creates the sockets and makes routed

@@ -271,7 +271,7 @@ struct render {
 /* The caller owns the returned strings. */
 char *render_config(const struct table *table, const struct render *render);
 char *render_map(const struct table *table);
-/* Splits `ADDRESS:PORT` at the last colon; the address may be `*`. Returns 0 or -EINVAL. */
+/* Like address_split(), but refuses text that is unsafe in HAProxy's configuration. */
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port);
 
 /* --- rules.c */

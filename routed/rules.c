@@ -5,7 +5,7 @@
  * has no unusual headers. Each additional rule adds about one percent to the cost of a request. */
 #include "routed/routed.h"
 
-#include <arpa/inet.h>
+#include "lib/address.h"
 
 /* No rule uses a regular expression: HAProxy compiles those to machine code, and the gateway's unit
  * forbids memory that is both writable and executable. */
@@ -34,15 +34,9 @@ static const char *const hop[] = {
 
 bool rules_network_valid(const char *network)
 {
-	const char *slash = strchr(network, '/');
-	_cleanup_free_ char *address =
-		slash ? xstrndup(network, (size_t)(slash - network)) : xstrdup(network);
-	struct in6_addr parsed;
-	int64_t length;
-	bool four = inet_pton(AF_INET, address, &parsed) == 1;
+	struct prefix prefix;
 
-	return (four || inet_pton(AF_INET6, address, &parsed) == 1) &&
-	       (!slash || int_parse(slash + 1, 0, four ? 32 : 128, &length) == 0);
+	return prefix_parse_masked(network, &prefix) >= 0;
 }
 
 static void rule(struct strbuf *out, const char *text)

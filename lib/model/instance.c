@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 
+#include "lib/address.h"
 #include "lib/str.h"
 
 /* Three names, the number of a slot and three dots; a file's name may have 255. */
@@ -84,9 +85,7 @@ bool instance_id_valid(const char *id)
 
 bool instance_address_valid(const char *address)
 {
-	struct in_addr in;
-
-	return address && inet_pton(AF_INET, address, &in) == 1;
+	return ip_family(address) == AF_INET;
 }
 
 const struct instance *instances_find(const struct instances *instances, const char *id)

@@ -5,6 +5,7 @@
 #include <sodium.h>
 #include <stdio.h>
 
+#include "lib/address.h"
 #include "lib/str.h"
 
 const char *const life_cycle_names[] = {
@@ -176,18 +177,13 @@ char *overlay_of_key(const char *public_key)
 
 int subnet_parse(const char *text, struct subnet *ret)
 {
-	_cleanup_free_ char *network = xstrdup(text);
-	char *slash = strchr(network, '/');
-	struct in_addr address;
-	int64_t bits = 24;
+	_cleanup_free_ char *network = xasprintf("%s%s", text, strchr(text, '/') ? "" : "/24");
+	struct prefix prefix;
 
-	if (slash)
-		*slash = '\0';
-	if ((slash && int_parse(slash + 1, 8, 30, &bits) < 0) ||
-	    inet_pton(AF_INET, network, &address) != 1 || !address.s_addr)
+	if (prefix_parse_masked(network, &prefix) < 0 || prefix.family != AF_INET ||
+	    prefix.bits < 8 || prefix.bits > 30 || !prefix_ipv4(&prefix))
 		return -EBADMSG;
-	ret->mask = UINT32_MAX << (32 - bits);
-	ret->network = ntohl(address.s_addr) & ret->mask;
+	*ret = (struct subnet){ prefix_ipv4(&prefix), UINT32_MAX << (32 - prefix.bits) };
 	return 0;
 }
 
@@ -200,26 +196,23 @@ bool subnet_has_container(const struct subnet *subnet, uint32_t address)
 bool member_has_container(const struct member *member, const char *address)
 {
 	struct subnet subnet = { 0, 0 };
-	struct in_addr in;
 
 	if (member && member->subnet)
 		subnet_parse(member->subnet, &subnet);
-	return address && inet_pton(AF_INET, address, &in) == 1 &&
-	       subnet_has_container(&subnet, ntohl(in.s_addr));
+	return ip_family(address) == AF_INET && subnet_has_container(&subnet, ipv4_parse(address));
 }
 
 int subnet_pool_parse(const char *text, struct subnet_pool *ret)
 {
 	_cleanup_free_ char *canonical = NULL;
-	int base = -1, third = -1, bits = 0;
+	struct prefix prefix;
 
-	if (!text || sscanf(text, "10.%3d.%3d.0/%2d", &base, &third, &bits) != 3 || base < 0 ||
-	    base > 255 || third < 0 || third > 255 || (bits != 24 && (bits != 16 || third != 0)))
+	if (!text || prefix_parse(text, &prefix) < 0 || prefix.family != AF_INET ||
+	    prefix.bytes[0] != 10 || (prefix.bits != 16 && prefix.bits != 24))
 		return -EINVAL;
-	/* Only the canonical form is accepted: no leading zeros, nothing after it. */
-	canonical = xasprintf("10.%d.%d.0/%d", base, third, bits);
+	canonical = prefix_text(&prefix);
 	if (!streq(canonical, text))
 		return -EINVAL;
-	*ret = (struct subnet_pool){ .base = base, .third = bits == 24 ? third : -1 };
+	*ret = (struct subnet_pool){ prefix.bytes[1], prefix.bits == 24 ? prefix.bytes[2] : -1 };
 	return 0;
 }

@@ -1,9 +1,9 @@
 /* Policy (pure): the quota of a namespace and the ports that it may use. */
 #include "lib/model/policy.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 
+#include "lib/address.h"
 #include "lib/model/privileges.h"
 #include "lib/str.h"
 
@@ -22,41 +22,27 @@ struct port_rule {
 	int64_t first, last;
 };
 
-static bool address_valid(const char *address)
+static void rule_clear(struct port_rule *rule)
 {
-	unsigned char bytes[sizeof(struct in6_addr)];
-
-	return inet_pton(AF_INET, address, bytes) == 1 || inet_pton(AF_INET6, address, bytes) == 1;
+	free(rule->address);
 }
 
-/* `10.0.0.1` or `[::1]`, without its brackets; NULL: not an address. Owned by the caller. */
-static char *address_of(const char *text, size_t length)
+/* Parses [ADDRESS:]PORT[-PORT] into a zeroed rule, which the caller clears. Returns 0 or -EINVAL.
+ */
+static int rule_parse(const char *text, struct port_rule *rule)
 {
-	bool brackets = length > 2 && text[0] == '[' && text[length - 1] == ']';
-	_cleanup_free_ char *address =
-		brackets ? xstrndup(text + 1, length - 2) : xstrndup(text, length);
+	const char *dash = strchrnul(text, '-');
+	_cleanup_free_ char *first = xstrndup(text, (size_t)(dash - text));
 
-	if (!address_valid(address) || brackets != !!strchr(address, ':'))
-		return NULL;
-	return steal(address);
-}
-
-/* 0 and a rule whose address the caller frees, or -EINVAL. */
-static int rule_parse(const char *text, struct port_rule *ret)
-{
-	const char *colon = strrchr(text, ':'), *numbers = colon ? colon + 1 : text;
-	const char *dash = strchr(numbers, '-');
-	_cleanup_free_ char *first =
-		xstrndup(numbers, dash ? (size_t)(dash - numbers) : strlen(numbers));
-	_cleanup_free_ char *address = colon ? address_of(text, (size_t)(colon - text)) : NULL;
-	struct port_rule rule;
-
-	if ((colon && !address) || int_parse(first, 1, PORT_MAX, &rule.first) < 0 ||
-	    int_parse(dash ? dash + 1 : first, rule.first, PORT_MAX, &rule.last) < 0)
+	if (!strchr(first, ':')) {
+		if (int_parse(first, 1, PORT_MAX, &rule->first) < 0)
+			return -EINVAL;
+	} else if (address_split(first, ADDRESS_PORT_REQUIRED, &rule->address, &rule->first) < 0 ||
+		   ip_family(rule->address) != (*first == '[' ? AF_INET6 : AF_INET)) {
 		return -EINVAL;
-	rule.address = steal(address);
-	*ret = rule;
-	return 0;
+	}
+	rule->last = rule->first;
+	return *dash && int_parse(dash + 1, rule->first, PORT_MAX, &rule->last) < 0 ? -EINVAL : 0;
 }
 
 static int check_ports(const void *object, struct failure *failure)
@@ -70,13 +56,12 @@ static int check_ports(const void *object, struct failure *failure)
 	if (count == 1 && streq(policy->ports[0], PORTS_NONE))
 		return 0;
 	for (size_t i = 0; i < count; i++) {
-		struct port_rule rule;
+		_cleanup_(rule_clear) struct port_rule rule = { 0 };
 
 		if (rule_parse(policy->ports[i], &rule) < 0)
 			return failure_set(
 				failure, FAILURE_INVALID, "write 443, 8000-8999 or 10.0.0.1:443",
 				"ports: '%.80s' is not a range of ports", policy->ports[i]);
-		free(rule.address);
 	}
 	return 0;
 }
@@ -212,14 +197,13 @@ static bool port_named(const struct policy *policy, const char *address, int64_t
 	bool named = false;
 
 	for (char **text = policy->ports; *text && !named; text++) {
-		struct port_rule rule;
+		_cleanup_(rule_clear) struct port_rule rule = { 0 };
 
 		if (rule_parse(*text, &rule) < 0)
 			continue;
 		named = port >= rule.first && port <= rule.last &&
 			(!alone || rule.first == rule.last) &&
 			(!rule.address || streq(rule.address, address));
-		free(rule.address);
 	}
 	return named;
 }

@@ -1,6 +1,5 @@
 /* Preconditions of `ployzctl dev`, checked before it starts anything. */
 #include <fcntl.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <sys/file.h>
@@ -11,6 +10,7 @@
 
 #include "ployzctl/dev/lab.h"
 #include "ployzctl/ployzctl.h"
+#include "lib/address.h"
 
 /* A Unix socket path is limited to 107 bytes, and HAProxy appends a suffix while it binds. */
 #define RUN_MAX 70
@@ -181,53 +181,14 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 	return 0;
 }
 
-static int resolve(const char *address, int type, struct addrinfo **ret)
+/* Returns the port that could be bound, or a negative errno. */
+static int try_bind(const char *text, int default_port, int type)
 {
-	const char *colon = strrchr(address, ':');
-	struct addrinfo hints = { .ai_socktype = type,
-				  .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV | AI_PASSIVE };
-	_cleanup_free_ char *host = NULL;
-	size_t n;
+	struct address address;
 
-	if (!colon || !colon[1])
-		return -EINVAL;
-	host = xstrndup(address, (size_t)(colon - address));
-	n = strlen(host);
-	if (host[0] == '[' && n > 1 && host[n - 1] == ']') {
-		host[n - 1] = '\0';
-		memmove(host, host + 1, n - 1);
-	}
-	return getaddrinfo(streq(host, "*") || !*host ? NULL : host, colon + 1, &hints, ret) == 0
-		       ? 0
-		       : -EINVAL;
-}
-
-DEFINE_CLEANUP(struct addrinfo, freeaddrinfo);
-
-/* Binds the address briefly, to detect a port in use before anything is started. Returns the bound
- * port, or a negative errno. */
-static int try_bind(const char *address, int type)
-{
-	_cleanup_(freeaddrinfop) struct addrinfo *where = NULL;
-	struct sockaddr_in bound = { 0 };
-	socklen_t size = sizeof(bound);
-	_cleanup_close_ int fd = -1;
-	int on = 1, r;
-
-	r = resolve(address, type, &where);
-	if (r < 0)
-		return r;
-	fd = socket(where->ai_family, type | SOCK_CLOEXEC, 0);
-	if (fd < 0 ||
-	    (type == SOCK_STREAM &&
-	     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0) ||
-	    bind(fd, where->ai_addr, where->ai_addrlen) < 0 ||
-	    (type == SOCK_STREAM && listen(fd, 1) < 0))
-		r = -errno;
-	else if (where->ai_family == AF_INET &&
-		 getsockname(fd, (struct sockaddr *)&bound, &size) == 0)
-		r = ntohs(bound.sin_port);
-	return r;
+	return address_parse_listen(text, default_port, &address) < 0
+		       ? -EINVAL
+		       : address_try_bind(&address, type);
 }
 
 /* Two `dev` processes that start simultaneously would find the same port free, so each reserves the
@@ -252,7 +213,7 @@ static int check_port(struct dev *dev, const char *address, int type, const char
 	_cleanup_free_ char *hint = xasprintf(
 		"stop the program that listens there, or choose another address with %s", option);
 	_cleanup_free_ char *option_hint = xasprintf("use %s", option);
-	int r = try_bind(address, type);
+	int r = try_bind(address, ADDRESS_PORT_REQUIRED, type);
 
 	if (r >= 0 && !dev_reserve(dev, type == SOCK_DGRAM ? "udp" : "tcp", address))
 		r = -EADDRINUSE;
@@ -290,7 +251,7 @@ static int choose_port(struct dev *dev, int64_t *port, int usual, const char *op
 		if (r >= 0)
 			*port = tried;
 		else
-			tried = try_bind("127.0.0.1:0", SOCK_STREAM);
+			tried = try_bind("127.0.0.1", 0, SOCK_STREAM);
 	}
 	if (r >= 0)
 		failure_clear(failure);

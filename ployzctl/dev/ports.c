@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/lan.h"
+#include "lib/address.h"
 
 /* Maximum number of frames read from one port per wake-up, so that no port starves the others. */
 #define FRAMES_PER_WAKE 64
@@ -195,10 +196,7 @@ struct lan *ports_lan(struct ports *ports)
 
 char *ports_address(const struct ports *ports, unsigned port)
 {
-	uint32_t address = ports->network + host_part(port);
-
-	return xasprintf("%u.%u.%u.%u", address >> 24, address >> 16 & 255, address >> 8 & 255,
-			 address & 255);
+	return ipv4_format(ports->network + host_part(port));
 }
 
 struct ports *ports_new(sd_event *loop, uint32_t network)

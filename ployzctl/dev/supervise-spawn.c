@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/supervise.h"
+#include "lib/address.h"
 
 static bool put(int fd, int at)
 {
@@ -98,35 +99,23 @@ int supervise_spawn(const struct supervise_child *child, const char *notify, pid
 
 int supervise_connect(const char *at, bool unix_socket)
 {
-	union {
-		struct sockaddr any;
-		struct sockaddr_in in;
-		struct sockaddr_un un;
-	} address = { .any = { 0 } };
-	const char *colon = strrchr(at, ':');
-	_cleanup_free_ char *host = NULL;
-	socklen_t size = sizeof(address.in);
+	struct address address = { .length = sizeof(struct sockaddr_un) };
+	struct sockaddr_un *un = (struct sockaddr_un *)&address.socket;
 	_cleanup_close_ int fd = -1;
 
 	if (unix_socket) {
-		address.un.sun_family = AF_UNIX;
-		if (strlen(at) >= sizeof(address.un.sun_path))
+		un->sun_family = AF_UNIX;
+		if (strlen(at) >= sizeof(un->sun_path))
 			return -ENAMETOOLONG;
-		memcpy(address.un.sun_path, at, strlen(at) + 1);
-		size = sizeof(address.un);
-	} else {
-		if (!colon)
-			return -EINVAL;
-		host = xstrndup(at, (size_t)(colon - at));
-		address.in.sin_family = AF_INET;
-		address.in.sin_port = htons((uint16_t)atoi(colon + 1));
-		if (inet_pton(AF_INET, host, &address.in.sin_addr) != 1)
-			return -EINVAL;
+		memcpy(un->sun_path, at, strlen(at) + 1);
+	} else if (address_parse(at, ADDRESS_PORT_REQUIRED, &address) < 0) {
+		return -EINVAL;
 	}
-	fd = socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	fd = socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return -errno;
-	if (connect(fd, &address.any, size) == 0 || errno == EINPROGRESS)
+	if (connect(fd, (struct sockaddr *)&address.socket, address.length) == 0 ||
+	    errno == EINPROGRESS)
 		return fd_steal(&fd);
 	return -errno;
 }

@@ -113,17 +113,6 @@ static int check_disks(_unused_ struct setup *setup, struct failure *failure)
 
 /* --- the network */
 
-static int try_bind(const struct address *address, int type)
-{
-	_cleanup_close_ int fd = socket(address->socket.ss_family, type | SOCK_CLOEXEC, 0);
-	int reuse = type == SOCK_STREAM;
-
-	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse)) < 0 ||
-	    bind(fd, (const struct sockaddr *)&address->socket, address->length) < 0)
-		return -errno;
-	return 0;
-}
-
 /* An address with a host name is not checked, because only the server resolves it. */
 static int check_port(const char *text, int type, const char *user, const char *alternative,
 		      struct failure *failure)
@@ -131,7 +120,9 @@ static int check_port(const char *text, int type, const char *user, const char *
 	const char *port = strrchr(text, ':');
 	_cleanup_free_ char *hint = NULL;
 	struct address address;
-	int r = port && listen_parse(text, &address) >= 0 ? try_bind(&address, type) : 0;
+	int r = port && address_parse_listen(text, 0, &address) >= 0
+			? address_try_bind(&address, type)
+			: 0;
 
 	if (r >= 0)
 		return 0;

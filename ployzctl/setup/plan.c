@@ -31,23 +31,6 @@ void steps_clear(struct steps *steps)
 
 /* --- options and settings */
 
-/* If `text` has a wildcard address, as in "*", "*:80" or ":80", returns the text after the address.
- * Otherwise returns NULL. */
-static const char *after_wildcard(const char *text)
-{
-	if (streq(text, "*") || str_starts(text, "*:"))
-		return text + 1;
-	return strrchr(text, ':') == text ? text : NULL;
-}
-
-int listen_parse(const char *text, struct address *ret)
-{
-	const char *port = after_wildcard(text);
-	_cleanup_free_ char *numeric = port ? xasprintf("0.0.0.0%s", port) : xstrdup(text);
-
-	return address_parse(numeric, HTTP_PORT, ret);
-}
-
 /* Converts --gateway to a value for `gateway-http`, which the caller owns. Returns NULL if the
  * option is invalid. */
 static char *gateway_value(const char *option)
@@ -55,10 +38,12 @@ static char *gateway_value(const char *option)
 	_cleanup_free_ char *text = NULL;
 	struct address address;
 
-	if (listen_parse(option, &address) < 0)
+	if (address_parse_listen(option, HTTP_PORT, &address) < 0)
 		return NULL;
 	text = address_format(&address);
-	return after_wildcard(option) ? xasprintf("*%s", strrchr(text, ':')) : steal(text);
+	return address.socket.ss_family == AF_INET && strchr("*:", *option)
+		       ? xasprintf("*%s", strrchr(text, ':'))
+		       : steal(text);
 }
 
 int plan_check_options(const struct setup_options *options, struct failure *failure)
@@ -71,7 +56,7 @@ int plan_check_options(const struct setup_options *options, struct failure *fail
 	    (!str_starts(engine, "unix:///") || strpbrk(engine, "# \t\r\n")))
 		return failure_set(failure, FAILURE_INVALID, "use docker, podman or unix:///PATH",
 				   "cannot use --engine '%s': not a container engine", engine);
-	if (options->gateway && listen_parse(options->gateway, &address) < 0)
+	if (options->gateway && address_parse_listen(options->gateway, HTTP_PORT, &address) < 0)
 		return failure_set(failure, FAILURE_INVALID,
 				   "use a value such as 192.0.2.1, 192.0.2.1:8080 or :8080",
 				   "cannot use --gateway '%s': not an address", options->gateway);

@@ -117,8 +117,6 @@ struct setup {
 extern const struct engine_kind engine_kinds[2];
 /* Finds an engine by name or URL. Returns NULL for an engine that the operator manages. */
 const struct engine_kind *engine_kind_find(const char *word);
-/* Parses ADDRESS:PORT, where `*` means every IPv4 address. Returns 0 or -EINVAL. */
-int listen_parse(const char *text, struct address *ret);
 /* Validates the options that can be checked without looking at the machine. */
 int plan_check_options(const struct setup_options *options, struct failure *failure);
 /* Applies the options to survey.settings and fills `changes`. Refuses to replace a value. */
