@@ -121,7 +121,7 @@ enum phase_result rollout_rpc_error(struct rollout *r, const struct rpc *rpc)
 
 bool rollout_may_retry(struct rollout *r, const struct failure *failure)
 {
-	if (!failure_is_undecided(failure))
+	if (!failure_is_transient(failure))
 		return false;
 	if (r->now_usec - r->phase_usec > RETRY_LIMIT_USEC)
 		return false;

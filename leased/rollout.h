@@ -437,10 +437,6 @@ bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool again);
 bool rpc_await(struct rpc *rpc);
 /* A request that gets no answer stays VERDICT_PENDING until `limit_usec` has passed without one. */
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec);
-bool failure_is_no_answer(const struct failure *failure);
-/* Whether the request was not answered, or failed because the store could not be read. The store
- * may be electing a leader; nothing was executed. */
-bool failure_is_undecided(const struct failure *failure);
 
 /* --- store.c: reads and writes of the model */
 void read_done(struct store_read *read, const struct failure *failure);

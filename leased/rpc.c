@@ -3,16 +3,6 @@
  * A reply only changes the model and schedules the dispatcher. */
 #include "leased/rollout.h"
 
-bool failure_is_no_answer(const struct failure *failure)
-{
-	return failure->code == FAILURE_UNREACHABLE || failure->code == FAILURE_TIMEOUT;
-}
-
-bool failure_is_undecided(const struct failure *failure)
-{
-	return failure_is_no_answer(failure) || failure->code == FAILURE_NO_QUORUM;
-}
-
 static void forget(struct rpc *rpc)
 {
 	if (rpc->state == RPC_WAITING)
@@ -57,7 +47,7 @@ void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer)
 	rpc->state = failure ? RPC_FAILED : RPC_ANSWERED;
 	if (failure)
 		failure_copy(&rpc->failure, failure);
-	if (!failure || !failure_is_undecided(failure))
+	if (!failure || !failure_is_transient(failure))
 		rpc->answered_usec = MAX2(rpc->sent_usec, rollout->now_usec);
 	rollout->ops->schedule(rollout);
 }
@@ -91,7 +81,7 @@ enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t 
 		return VERDICT_ANSWER;
 	if (rpc->state != RPC_FAILED)
 		return VERDICT_PENDING;
-	if (failure_is_undecided(&rpc->failure) && now_usec - rpc->answered_usec < limit_usec)
+	if (failure_is_transient(&rpc->failure) && now_usec - rpc->answered_usec < limit_usec)
 		return VERDICT_PENDING;
 	return VERDICT_ERROR;
 }

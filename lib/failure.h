@@ -89,4 +89,16 @@ static inline bool failure_is_set(const struct failure *f)
 	return f->code != FAILURE_NONE;
 }
 
+/* Returns true if the peer did not answer. */
+static inline bool failure_is_no_answer(const struct failure *f)
+{
+	return f->code == FAILURE_UNREACHABLE || f->code == FAILURE_TIMEOUT;
+}
+
+/* Returns true if a retry may succeed: the peer did not answer, or the store has no leader. */
+static inline bool failure_is_transient(const struct failure *f)
+{
+	return failure_is_no_answer(f) || f->code == FAILURE_NO_QUORUM;
+}
+
 #endif

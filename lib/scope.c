@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "lib/model/privileges.h"
 #include "lib/str.h"
 
 /* Operators may not send a request that has no row. */

@@ -5,8 +5,6 @@
 #include "lib/model/operator.h"
 #include "lib/subjects.h"
 
-#define SYSTEM_NAMESPACE "system"
-
 enum scope {
 	SCOPE_NOBODY,	 /* not for operators: daemons only */
 	SCOPE_ANY,	 /* every operator */

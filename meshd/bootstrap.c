@@ -17,12 +17,6 @@ static void set_step(struct meshd *meshd, enum bootstrap_step step)
 
 /* --- steps that failed and are retried */
 
-static bool is_unreachable(const struct failure *failure)
-{
-	return failure->code == FAILURE_NO_QUORUM || failure->code == FAILURE_UNREACHABLE ||
-	       failure->code == FAILURE_TIMEOUT;
-}
-
 static void pause_then_poll(struct meshd *meshd)
 {
 	timer_arm(meshd->timer, meshd->retry_usec);
@@ -38,7 +32,7 @@ static void report_failing(struct meshd *meshd, struct failing *failing, const c
 
 	if (!failing->since)
 		failing->since = now;
-	unanswered = is_unreachable(failure) ? now - failing->since : UINT64_MAX;
+	unanswered = failure_is_transient(failure) ? now - failing->since : UINT64_MAX;
 	if (unanswered >= (meshd->creating ? STORE_CREATE_USEC : STORE_UNREACHABLE_USEC))
 		meshd->settled = true;
 	if (failure_is_set(&failing->reported) || unanswered < STORE_UNREACHABLE_USEC)

@@ -364,10 +364,10 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 	join->asking = NULL;
 	if (!failure)
 		join->admitted = codec_copy(&admitted_schema, answer);
-	else if (failure->code == FAILURE_TIMEOUT || failure->code == FAILURE_NO_QUORUM)
-		join->asked = true;
-	else if (failure->code != FAILURE_UNREACHABLE)
+	else if (!failure_is_transient(failure))
 		failure_copy(&join->failure, failure);
+	else if (failure->code != FAILURE_UNREACHABLE)
+		join->asked = true;
 	timer_arm(join->timer, failure ? JOIN_POLL_USEC : 0);
 }
 
