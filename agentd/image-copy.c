@@ -130,10 +130,10 @@ static void on_offer(const struct failure *failure, void *answer, void *userdata
 	copy->offer_request = NULL;
 	if (failure) {
 		broken(copy, failure->message);
-	} else if (streq(offered->state, "failed")) {
+	} else if (offered->state == OFFERED_FAILED) {
 		finish(copy, offered->reason ? offered->reason
 					     : "the source machine cannot export the image");
-	} else if (!streq(offered->state, "ready") || !offered->address || !offered->token) {
+	} else if (offered->state != OFFERED_READY || !offered->address || !offered->token) {
 		timer_arm(copy->stall, COPY_STALL_USEC);
 		timer_arm(copy->retry, COPY_POLL_USEC);
 	} else {

@@ -203,8 +203,7 @@ static void on_exported(const struct http_answer *answer, void *userdata)
 				       answer->status));
 	if (!e->error)
 		list_contents(e);
-	free(e->offered.state);
-	e->offered.state = xstrdup(e->error ? "failed" : "ready");
+	e->offered.state = e->error ? OFFERED_FAILED : OFFERED_READY;
 	e->offered.reason = xstrdup(e->error);
 	if (e->error)
 		log_warning("cannot export image %s: %s", e->id, e->error);
@@ -236,7 +235,7 @@ static struct export *export_new(struct exports *exports, const char *id)
 	e->reader.ops = &ops;
 	e->reader.userdata = e;
 	codec_init(&image_offered_schema, &e->offered);
-	e->offered.state = xstrdup("exporting");
+	e->offered.state = OFFERED_EXPORTING;
 	r = directory_make(e->directory, 0700);
 	if (r < 0)
 		set_error(e, xasprintf("cannot create %s: %s", e->directory, strerror(-r)));
@@ -477,11 +476,11 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 	e->used = boot_now_usec();
 	timer_arm_within(exports->tidy, TIDY_USEC);
 	codec_copy_into(&image_offered_schema, ret, &e->offered);
-	if (streq(ret->state, "failed")) {
+	if (ret->state == OFFERED_FAILED) {
 		map_remove(&exports->all, id);
 		export_free(e);
 	}
-	if (!streq(ret->state, "ready"))
+	if (ret->state != OFFERED_READY)
 		return;
 	r = ensure_listener(exports);
 	if (r == 0) {
@@ -489,8 +488,7 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 		ret->token = permit_new(exports, id);
 		return;
 	}
-	free(ret->state);
-	ret->state = xstrdup("failed");
+	ret->state = OFFERED_FAILED;
 	ret->reason = xasprintf("cannot listen on %s: %s", host ? host : "loopback", strerror(-r));
 }
 

@@ -14,7 +14,7 @@ struct image_job {
 	char *wanted;	/* required image id, or NULL */
 	char *registry; /* the same as NAME@DIGEST, or NULL */
 	char *from;	/* machine that has it, or NULL */
-	char *state;	/* pulling, ready, failed */
+	enum prepared_state state;
 	char *digest, *reference, *reason;
 	const char *fetched; /* what is pulled: the name, or the reference */
 	struct engine_request *request;
@@ -124,7 +124,6 @@ static void job_free(void *p)
 	free(job->wanted);
 	free(job->registry);
 	free(job->from);
-	free(job->state);
 	free(job->digest);
 	free(job->reference);
 	free(job->reason);
@@ -172,7 +171,7 @@ static void report(struct image_job *job, const char *message)
 	progress.kind = PROGRESS_PULL;
 	progress.ns = xstrdup(job->ns);
 	progress.slot = -1;
-	progress.state = xstrdup(job->state);
+	progress.state = xstrdup(prepared_state_names[job->state]);
 	progress.message = xstrdup(message);
 	sum(job, &progress.done_bytes, &progress.total_bytes);
 	progress_send(job->images->agentd, job->deploy, &progress);
@@ -181,8 +180,7 @@ static void report(struct image_job *job, const char *message)
 
 static void fail(struct image_job *job, char *reason)
 {
-	free(job->state);
-	job->state = xstrdup("failed");
+	job->state = PREPARED_FAILED;
 	job->reason = reason;
 	log_warning("%s", reason);
 	/* The deploy asks for the result when it gets this. */
@@ -220,8 +218,7 @@ static void ready(struct image_job *job, const json_t *image)
 {
 	job->digest = xstrdup(json_string_value(json_object_get(image, "Id")));
 	job->reference = images_reference(image, job->image);
-	free(job->state);
-	job->state = xstrdup("ready");
+	job->state = PREPARED_READY;
 	report(job, NULL);
 }
 
@@ -233,8 +230,7 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 
 	job->request = NULL;
 	if (engine_ok(answer)) {
-		free(job->state);
-		job->state = xstrdup("ready");
+		job->state = PREPARED_READY;
 		report(job, NULL);
 	} else {
 		fail(job, xasprintf("cannot tag image %s as %s: %s", job->digest, job->image,
@@ -476,7 +472,7 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 
 static void start(struct image_job *job)
 {
-	job->state = xstrdup("pulling");
+	job->state = PREPARED_PULLING;
 	if (job->pull == PULL_ALWAYS && !job->wanted)
 		pull(job, job->image);
 	else
@@ -486,7 +482,7 @@ static void start(struct image_job *job)
 static void answer_job(const struct image_job *job, struct agent_prepared *ret)
 {
 	codec_init(&agent_prepared_schema, ret);
-	ret->state = xstrdup(job->state);
+	ret->state = job->state;
 	ret->digest = xstrdup(job->digest);
 	ret->reference = xstrdup(job->reference);
 	ret->reason = xstrdup(job->reason);
@@ -532,7 +528,7 @@ void images_copy(struct images *images, const struct image_copy *order, struct a
 	}
 	answer_job(job, ret);
 	/* A later request starts a new job. */
-	if (!streq(job->state, "pulling")) {
+	if (job->state != PREPARED_PULLING) {
 		map_remove(&images->jobs, key);
 		job_free(job);
 	}

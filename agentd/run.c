@@ -11,10 +11,10 @@
 struct run {
 	struct runs *runs;
 	struct agent_run *order;
-	char *name;	   /* container name, which is also the instance id */
-	char *container;   /* container id */
-	char *address;	   /* the container's address; NULL after the command has ended */
-	const char *state; /* running, done, failed */
+	char *name;	 /* container name, which is also the instance id */
+	char *container; /* container id */
+	char *address;	 /* the container's address; NULL after the command has ended */
+	enum ran_state state;
 	int64_t exit_code;
 	char *reason;
 	bool record_wanted; /* creation waits until the name is recorded on disk */
@@ -185,13 +185,13 @@ static void remove_container(const struct runs *runs, const char *name, const ch
 	removal->runs = runs;
 	removal->name = xstrdup(name);
 	removal->container = xstrdup(container);
-	if (run && run->started && streq(run->state, "failed"))
+	if (run && run->started && run->state == RAN_FAILED)
 		kept_ask(runs->agentd->engine, container, on_output_read, removal, NULL);
 	else
 		ask_delete(removal);
 }
 
-static void end(struct run *run, const char *state, int64_t exit_code, char *reason)
+static void end(struct run *run, enum ran_state state, int64_t exit_code, char *reason)
 {
 	struct agentd *agentd = run->runs->agentd;
 
@@ -212,7 +212,7 @@ static void end(struct run *run, const char *state, int64_t exit_code, char *rea
 		forget(run->runs, run->name);
 	files_remove(agentd, run->name);
 	log_info("pre_deploy of %s/%s: %s%s%s", run->order->command.ns, run->order->service->name,
-		 state, reason ? ": " : "", reason ? reason : "");
+		 ran_state_names[state], reason ? ": " : "", reason ? reason : "");
 }
 
 static void end_with(struct run *run, int64_t code, bool oom)
@@ -221,19 +221,19 @@ static void end_with(struct run *run, int64_t code, bool oom)
 	const char *last = run_output_last(run->output);
 
 	if (run->cancelled) {
-		end(run, "failed", code, xstrdup(CANCELLED));
+		end(run, RAN_FAILED, code, xstrdup(CANCELLED));
 	} else if (run->timed_out) {
 		_cleanup_free_ char *limit = duration_human(pre_deploy->timeout);
 
-		end(run, "failed", code, xasprintf("it did not end within %s", limit));
+		end(run, RAN_FAILED, code, xasprintf("it did not end within %s", limit));
 	} else if (code == 0) {
-		end(run, "done", 0, NULL);
+		end(run, RAN_DONE, 0, NULL);
 	} else {
 		_cleanup_free_ char *ended =
 			container_exit_text(pre_deploy->command[0], code, oom,
 					    run->runs->agentd->engine->podman, run->order->service);
 
-		end(run, "failed", code,
+		end(run, RAN_FAILED, code,
 		    xasprintf("%s%s%s", ended, last ? "; its last line: " : "", last ? last : ""));
 	}
 }
@@ -245,13 +245,14 @@ static void on_exit_code(const struct engine_answer *answer, void *userdata)
 
 	run->request = NULL;
 	if (!engine_ok(answer)) {
-		end(run, "failed", -1,
+		end(run, RAN_FAILED, -1,
 		    xasprintf("cannot read the command's exit code: %s", answer->message));
 		return;
 	}
 	container_read(answer->json, "", &seen);
 	if (seen.exit_code < 0)
-		end(run, "failed", -1, xstrdup("the engine reports no exit code for the command"));
+		end(run, RAN_FAILED, -1,
+		    xstrdup("the engine reports no exit code for the command"));
 	else
 		end_with(run, seen.exit_code, seen.oom);
 }
@@ -278,7 +279,7 @@ static void on_waited(const struct engine_answer *answer, void *userdata)
 
 	run->request = NULL;
 	if (answer->error < 0) {
-		end(run, "failed", -1,
+		end(run, RAN_FAILED, -1,
 		    xasprintf("cannot wait for the command: %s", answer->message));
 		return;
 	}
@@ -348,7 +349,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 	if (engine_ok(answer))
 		follow(run);
 	else
-		end(run, "failed", -1,
+		end(run, RAN_FAILED, -1,
 		    xasprintf("the engine cannot start the container: %s", answer->message));
 }
 
@@ -358,13 +359,13 @@ static void start(struct run *run)
 	struct filter *filter = run->runs->agentd->filter;
 
 	if (run->cancelled) {
-		end(run, "failed", -1, xstrdup(CANCELLED));
+		end(run, RAN_FAILED, -1, xstrdup(CANCELLED));
 		return;
 	}
 	if (!filter_ensure(filter)) {
 		const char *problem = filter_problem(filter);
 
-		end(run, "failed", -1,
+		end(run, RAN_FAILED, -1,
 		    xstrdup(problem ? problem : "the packet filter is not ready yet"));
 		return;
 	}
@@ -382,13 +383,13 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 
 	run->request = NULL;
 	if (!engine_ok(answer)) {
-		end(run, "failed", -1,
+		end(run, RAN_FAILED, -1,
 		    xasprintf("the engine cannot inspect its container: %s", answer->message));
 		return;
 	}
 	container_read(answer->json, agentd->config->network, &seen);
 	if (!records_owner(agentd->records, &seen, agentd->config->daemon.machine)) {
-		end(run, "failed", -1,
+		end(run, RAN_FAILED, -1,
 		    xasprintf("a container that agentd did not create is already named %s; remove "
 			      "or rename it, then deploy again",
 			      run->name));
@@ -416,7 +417,7 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	if (engine_name_taken(answer)) {
 		inspect(run, run->name, on_found);
 	} else if (!engine_ok(answer) || !id) {
-		end(run, "failed", -1,
+		end(run, RAN_FAILED, -1,
 		    xasprintf("the engine cannot create the container: %s", answer->message));
 	} else {
 		run->container = xstrdup(id);
@@ -434,13 +435,13 @@ static void create(struct run *run)
 	_cleanup_json_ json_t *body = NULL;
 
 	if (run->cancelled) {
-		end(run, "failed", -1, xstrdup(CANCELLED));
+		end(run, RAN_FAILED, -1, xstrdup(CANCELLED));
 		return;
 	}
 	if (!run->address && !run->order->service->host_network) {
 		run->address = network_assign_address(&agentd->network);
 		if (!run->address) {
-			end(run, "failed", -1, xstrdup(network_full));
+			end(run, RAN_FAILED, -1, xstrdup(network_full));
 			return;
 		}
 		map_put(&agentd->network.commands, run->address, run->order);
@@ -449,7 +450,7 @@ static void create(struct run *run)
 	creation.address = run->address;
 	body = creation_body(agentd, &creation, &failure);
 	if (!body) {
-		end(run, "failed", -1, xstrdup(failure.message));
+		end(run, RAN_FAILED, -1, xstrdup(failure.message));
 		return;
 	}
 	/* Podman also applies this timeout to a forced removal. */
@@ -466,7 +467,7 @@ static void on_volumes(enum volume_verdict verdict, const char *reason, void *us
 	if (verdict == VOLUMES_THERE)
 		create(run);
 	else
-		end(run, "failed", -1, xstrdup(reason));
+		end(run, RAN_FAILED, -1, xstrdup(reason));
 }
 
 static void begin(struct run *run)
@@ -491,7 +492,7 @@ void runs_saved(struct runs *runs, int error)
 			continue;
 		run->record_wanted = false;
 		if (error < 0)
-			end(run, "failed", -1,
+			end(run, RAN_FAILED, -1,
 			    xasprintf("cannot record the container's name: %s", strerror(-error)));
 		else
 			begin(run);
@@ -506,7 +507,7 @@ void runs_order(struct runs *runs, const struct agent_run *order, struct agent_r
 
 	codec_init(&agent_ran_schema, ret);
 	if (!run && outcome) {
-		ret->state = xstrdup(*outcome ? "failed" : "done");
+		ret->state = *outcome ? RAN_FAILED : RAN_DONE;
 		ret->exit_code = *outcome ? -1 : 0;
 		ret->reason = *outcome ? xstrdup(outcome) : NULL;
 		return;
@@ -516,14 +517,14 @@ void runs_order(struct runs *runs, const struct agent_run *order, struct agent_r
 		run->runs = runs;
 		run->order = codec_copy(&agent_run_schema, order);
 		run->name = xstrdup(name);
-		run->state = "running";
+		run->state = RAN_RUNNING;
 		run->exit_code = -1;
 		run->limit = timer_new(runs->agentd->daemon->loop, on_limit, run);
 		map_put(&runs->map, name, run);
 		publish(run, NULL);
 		begin(run);
 	}
-	ret->state = xstrdup(run->state);
+	ret->state = run->state;
 	ret->exit_code = run->exit_code;
 	ret->reason = xstrdup(run->reason);
 }
@@ -533,7 +534,7 @@ void runs_order(struct runs *runs, const struct agent_run *order, struct agent_r
 /* The container is removed after its process has exited or its creation has completed. */
 static void cancel(struct run *run)
 {
-	if (run->cancelled || !streq(run->state, "running"))
+	if (run->cancelled || run->state != RAN_RUNNING)
 		return;
 	run->cancelled = true;
 	if (run->started && !run->ended)
@@ -545,7 +546,7 @@ void runs_remove(struct runs *runs, const char *name)
 	struct run *run = map_get(&runs->map, name);
 	const struct instance *fact = fact_of(runs, name);
 
-	if (run && streq(run->state, "running"))
+	if (run && run->state == RAN_RUNNING)
 		cancel(run);
 	else if (fact && fact->container)
 		remove_container(runs, name, fact->container);
@@ -609,7 +610,7 @@ void runs_sweep(struct runs *runs, const char *ns, const char *deploy)
 		if (!streq(run->order->command.ns, ns) || streq(run->order->command.deploy, deploy))
 			continue;
 		/* The engine may be creating the container, and only its answer has the id. */
-		if (!run->container && streq(run->state, "running")) {
+		if (!run->container && run->state == RAN_RUNNING) {
 			cancel(run);
 			continue;
 		}
@@ -652,7 +653,7 @@ static void find_lost(struct instance *fact, void *userdata)
 	struct lost *lost = userdata;
 	const struct run *run = map_get(&lost->runs->map, fact->id);
 
-	if (fact->slot == INSTANCE_RUN_SLOT && !(run && streq(run->state, "running")) &&
+	if (fact->slot == INSTANCE_RUN_SLOT && !(run && run->state == RAN_RUNNING) &&
 	    !map_get(lost->containers, fact->id))
 		strv_push(lost->names, xstrdup(fact->id));
 }

@@ -126,7 +126,7 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 	const struct agent_prepared *prepared = c->rpc.answer;
 	const char *pinned = pin_of(c);
 
-	if (streq(prepared->state, "failed"))
+	if (prepared->state == PREPARED_FAILED)
 		return rollout_failf(r, FAILURE_FAILED,
 				     "check the image's name, and that its registry is reachable "
 				     "from that machine",
@@ -134,7 +134,7 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 				     c->slot->machine,
 				     prepared->reason ? prepared->reason
 						      : "its image is not available");
-	if (!streq(prepared->state, "ready"))
+	if (prepared->state != PREPARED_READY)
 		return PHASE_WAIT;
 	if (pinned && !streq(prepared->digest, pinned))
 		return rollout_failf(r, FAILURE_FAILED,

@@ -79,12 +79,12 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	const struct agent_ran *ran = run->rpc.answer;
 	const char *service = run->where->service->name;
 
-	if (streq(ran->state, "failed"))
+	if (ran->state == RAN_FAILED)
 		return rollout_failf(r, FAILURE_FAILED,
 				     "correct the command or the image, then deploy again",
 				     "cannot deploy service %s: its pre_deploy command failed: %s",
 				     service, ran->reason ? ran->reason : "no reason given");
-	if (!streq(ran->state, "done"))
+	if (ran->state != RAN_DONE)
 		return PHASE_WAIT;
 	rollout_note(r, "pre_deploy of service %s has succeeded", service);
 	run->state = RUN_DONE;

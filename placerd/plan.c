@@ -130,7 +130,7 @@ static void find_changes(struct planning *planning)
 	plan->changes |= plan->n_refusals > 0 || manifest_missing(input) ||
 			 slots_change(planning) || volumes_change(planning);
 	for (size_t i = 0; i < plan->n_routes; i++)
-		plan->changes |= !streq(plan->routes[i].action, "keep");
+		plan->changes |= plan->routes[i].action != ROUTE_KEEP;
 	plan->removes_all = committed && input->head->n_services && !input->manifest->n_services;
 	if (plan->removes_all)
 		plan_warn(planning, "this removes everything in namespace %s", plan->ns);

@@ -190,12 +190,13 @@ static bool same_route(const struct head_route *a, const struct head_route *b)
 	return streq(a->service, b->service) && streq(a->port, b->port) && a->strip == b->strip;
 }
 
-static void add_row(struct plan *plan, const char *key, const char *service, const char *action)
+static void add_row(struct plan *plan, const char *key, const char *service,
+		    enum route_action action)
 {
 	*array_add(plan->routes, plan->n_routes) = (struct plan_route){
 		.key = xstrdup(key),
 		.service = xstrdup(service),
-		.action = xstrdup(action),
+		.action = action,
 	};
 }
 
@@ -208,11 +209,11 @@ void routes_plan(struct planning *planning)
 		const struct head_route *was = committed_route(planning, route->key);
 
 		add_row(planning->plan, route->key, route->service,
-			!was			 ? "add"
-			: same_route(was, route) ? "keep"
-						 : "change");
+			!was			 ? ROUTE_ADD
+			: same_route(was, route) ? ROUTE_KEEP
+						 : ROUTE_CHANGE);
 	}
 	for (size_t i = 0; head && i < head->n_routes; i++)
 		if (!head_route(wanted, head->routes[i].key))
-			add_row(planning->plan, head->routes[i].key, NULL, "remove");
+			add_row(planning->plan, head->routes[i].key, NULL, ROUTE_REMOVE);
 }

@@ -80,7 +80,7 @@ static void on_copying(const struct failure *failure, void *object, void *userda
 	const struct agent_prepared *answer = object;
 	struct copying *c = userdata;
 
-	if (failure || streq(answer->state, "failed")) {
+	if (failure || answer->state == PREPARED_FAILED) {
 		c->push->code = session_refuse(
 			failure ? (enum failure_code)failure->code : FAILURE_NOT_READY,
 			failure && failure->hint ? failure->hint : "fix the cause and retry",
@@ -89,7 +89,7 @@ static void on_copying(const struct failure *failure, void *object, void *userda
 			: answer->reason ? answer->reason
 					 : "no reason given");
 		end_one(c->push);
-	} else if (streq(answer->state, "ready")) {
+	} else if (answer->state == PREPARED_READY) {
 		show_end(c, answer);
 		end_one(c->push);
 	} else {

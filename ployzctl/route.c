@@ -10,14 +10,14 @@ size_t route_ready(const struct route_view *route)
 	size_t n = 0;
 
 	for (size_t i = 0; i < route->n_servers; i++)
-		n += streq(route->servers[i].state, "ready");
+		n += route->servers[i].state == ROUTE_SERVER_READY;
 	return n;
 }
 
-static bool has_state(const struct route_view *route, const char *state)
+static bool has_state(const struct route_view *route, int state)
 {
 	for (size_t i = 0; i < route->n_servers; i++)
-		if (streq(route->servers[i].state, state))
+		if (route->servers[i].state == state)
 			return true;
 	return false;
 }
@@ -28,9 +28,9 @@ const char *route_state(const struct route_view *route)
 		return "error";
 	if (route_ready(route))
 		return "served";
-	if (has_state(route, "held"))
+	if (has_state(route, ROUTE_SERVER_HELD))
 		return "held";
-	return has_state(route, "unreachable") ? "unreachable" : "no server";
+	return has_state(route, ROUTE_SERVER_UNREACHABLE) ? "unreachable" : "no server";
 }
 
 struct routes {
@@ -50,11 +50,11 @@ static char *servers_text(const struct route_view *route)
 
 		strbuf_printf(&text, "%s%s", i ? ", " : "",
 			      server->address ? server->address : server->instance);
-		if (streq(server->state, "unreachable"))
+		if (server->state == ROUTE_SERVER_UNREACHABLE)
 			strbuf_printf(&text, " (left out: machine %s does not answer)",
 				      server->machine);
-		else if (!streq(server->state, "ready"))
-			strbuf_printf(&text, " (%s)", server->state ? server->state : "?");
+		else if (server->state != ROUTE_SERVER_READY)
+			strbuf_printf(&text, " (%s)", route_server_state_names[server->state]);
 	}
 	if (route->n_servers > SERVERS_SHOWN)
 		strbuf_printf(&text, ", and %zu more", route->n_servers - SERVERS_SHOWN);

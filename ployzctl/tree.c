@@ -47,17 +47,17 @@ static void slots(const struct plan *plan, struct strbuf *to)
 
 static void routes(const struct plan *plan, struct strbuf *to)
 {
+	static const char *const route_signs[] = {
+		[ROUTE_ADD] = "+", [ROUTE_KEEP] = "=", [ROUTE_CHANGE] = "~", [ROUTE_REMOVE] = "-"
+	};
+
 	if (plan->n_routes)
 		strbuf_puts(to, "  routes\n");
 	for (size_t i = 0; i < plan->n_routes; i++) {
 		const struct plan_route *route = &plan->routes[i];
-		const char *sign = streq(route->action, "add")	    ? "+"
-				   : streq(route->action, "remove") ? "-"
-				   : streq(route->action, "change") ? "~"
-								    : "=";
 
-		strbuf_printf(to, "    %s %s%s%s\n", sign, route->key, route->service ? " to " : "",
-			      route->service ? route->service : "");
+		strbuf_printf(to, "    %s %s%s%s\n", route_signs[route->action], route->key,
+			      route->service ? " to " : "", route->service ? route->service : "");
 	}
 }
 

@@ -13,11 +13,18 @@ static void on_drained(struct bus_call *call, _unused_ void *request, void *user
 		sync_poll(userdata);
 }
 
-static const char *state_name(const struct table_server *server)
+static enum route_server_state view_state(const struct table_server *server)
 {
+	static const enum route_server_state states[] = {
+		[SERVER_DOWN] = ROUTE_SERVER_DOWN,
+		[SERVER_DRAIN] = ROUTE_SERVER_DRAIN,
+		[SERVER_HELD] = ROUTE_SERVER_HELD,
+		[SERVER_READY] = ROUTE_SERVER_READY,
+	};
+
 	if (server_is_ready(server) && server->left_out)
-		return server->unreached ? "unreachable" : "returned";
-	return server_state_names[server->address ? server->state : SERVER_DOWN];
+		return server->unreached ? ROUTE_SERVER_UNREACHABLE : ROUTE_SERVER_RETURNED;
+	return states[server->address ? server->state : SERVER_DOWN];
 }
 
 static void view_server(const struct routed *routed, const char *backend,
@@ -30,7 +37,7 @@ static void view_server(const struct routed *routed, const char *backend,
 	view->machine = xstrdup(server->machine);
 	if (server->address)
 		view->address = xasprintf("%s:%lld", server->address, (long long)server->port);
-	view->state = xstrdup(state_name(server));
+	view->state = view_state(server);
 	view->connections = actual ? actual->connections : 0;
 }
 

@@ -269,7 +269,9 @@ static void try_routes(void)
 		struct route_view view = { .servers = servers, .error = (char *)routes[i].error };
 
 		for (; routes[i].states[view.n_servers]; view.n_servers++)
-			servers[view.n_servers].state = (char *)routes[i].states[view.n_servers];
+			while (!streq(route_server_state_names[servers[view.n_servers].state],
+				      routes[i].states[view.n_servers]))
+				servers[view.n_servers].state++;
 		is(route_state(&view), routes[i].expected, routes[i].expected);
 		is_int((long long)route_ready(&view), (long long)routes[i].ready,
 		       "servers that are ready");

@@ -85,8 +85,8 @@ static void test_plans(void)
 		  .why = (char *)"2 replicas" },
 	};
 	struct plan_route routes[] = {
-		{ .key = (char *)"a.test/", .service = (char *)"web", .action = (char *)"add" },
-		{ .key = (char *)"b.test/", .action = (char *)"remove" },
+		{ .key = (char *)"a.test/", .service = (char *)"web", .action = ROUTE_ADD },
+		{ .key = (char *)"b.test/", .action = ROUTE_REMOVE },
 	};
 	struct plan_volume volumes[] = {
 		{ .name = (char *)"data", .machine = (char *)"m1" },

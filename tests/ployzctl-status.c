@@ -54,7 +54,7 @@ static void build(const char *leased, const char *routed)
 				      .n_members = 1,
 				      .instances = &facts,
 				      .n_instances = 1 };
-	server = (struct route_server){ .instance = (char *)"i1", .state = (char *)"ready" };
+	server = (struct route_server){ .instance = (char *)"i1", .state = ROUTE_SERVER_READY };
 	view = (struct route_view){ .key = (char *)"a.test/",
 				    .ns = (char *)"shop",
 				    .service = (char *)"web",
@@ -223,11 +223,11 @@ static void route_missing_not_applied(void)
 }
 static void route_down(void)
 {
-	server.state = (char *)"down";
+	server.state = ROUTE_SERVER_DOWN;
 }
 static void route_down_not_applied(void)
 {
-	server.state = (char *)"down";
+	server.state = ROUTE_SERVER_DOWN;
 	routes.applied.facts = 4;
 }
 static void route_without_slots(void)

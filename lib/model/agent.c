@@ -1,19 +1,8 @@
 #include "lib/model/agent.h"
 
-#include <errno.h>
-
-static const char *const prepared_states[] = { "pulling", "ready", "failed", NULL };
-static const char *const ran_states[] = { "running", "done", "failed", NULL };
-
-static int one_of(const char *const *names, const char *value, struct failure *failure)
-{
-	for (; *names; names++)
-		if (strcmp(*names, value) == 0)
-			return 0;
-	failure_set(failure, FAILURE_INVALID, NULL, "'%s' is not a state of this object", value);
-	failure_prefix(failure, "state");
-	return -EINVAL;
-}
+const char *const prepared_state_names[] = { "pulling", "ready", "failed", NULL };
+const char *const ran_state_names[] = { "running", "done", "failed", NULL };
+static const char *const offered_state_names[] = { "exporting", "ready", "failed", NULL };
 
 /* The five fields at the beginning of every command. */
 #define COMMAND_FIELDS(type)                                                                    \
@@ -51,13 +40,9 @@ static const struct codec_field agent_prepare_fields[] = {
 };
 const struct codec_schema agent_prepare_schema = SCHEMA(agent_prepare);
 
-static int prepared_check(const void *object, struct failure *failure)
-{
-	return one_of(prepared_states, ((const struct agent_prepared *)object)->state, failure);
-}
 static const struct codec_field agent_prepared_fields[] = {
-	FIELD(struct agent_prepared, state, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "pulling, ready, failed"),
+	FIELD(struct agent_prepared, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = prepared_state_names),
 	FIELD(struct agent_prepared, digest, CODEC_STRING, .note = "the image's id"),
 	FIELD(struct agent_prepared, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct agent_prepared, reason, CODEC_STRING),
@@ -65,7 +50,7 @@ static const struct codec_field agent_prepared_fields[] = {
 	FIELD(struct agent_prepared, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD_END,
 };
-const struct codec_schema agent_prepared_schema = SCHEMA(agent_prepared, .check = prepared_check);
+const struct codec_schema agent_prepared_schema = SCHEMA(agent_prepared);
 
 #define IMAGE_BYTES_MAX (1ll << 40)
 
@@ -99,15 +84,9 @@ static const struct codec_schema image_blob_schema = {
 	.fields = image_blob_fields,
 };
 
-static int offered_check(const void *object, struct failure *failure)
-{
-	static const char *const states[] = { "exporting", "ready", "failed", NULL };
-
-	return one_of(states, ((const struct image_offered *)object)->state, failure);
-}
 static const struct codec_field image_offered_fields[] = {
-	FIELD(struct image_offered, state, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "exporting, ready, failed"),
+	FIELD(struct image_offered, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = offered_state_names),
 	FIELD(struct image_offered, reason, CODEC_STRING),
 	FIELD(struct image_offered, address, CODEC_STRING, .note = "address:port to connect to"),
 	FIELD(struct image_offered, token, CODEC_STRING, .note = "for one connection"),
@@ -115,7 +94,7 @@ static const struct codec_field image_offered_fields[] = {
 		   .note = "the configuration, then the layers from the lowest one"),
 	FIELD_END,
 };
-const struct codec_schema image_offered_schema = SCHEMA(image_offered, .check = offered_check);
+const struct codec_schema image_offered_schema = SCHEMA(image_offered);
 
 static const struct codec_field agent_start_fields[] = {
 	COMMAND_FIELDS(struct agent_start),
@@ -164,19 +143,15 @@ static const struct codec_field agent_run_fields[] = {
 };
 const struct codec_schema agent_run_schema = SCHEMA(agent_run);
 
-static int ran_check(const void *object, struct failure *failure)
-{
-	return one_of(ran_states, ((const struct agent_ran *)object)->state, failure);
-}
 static const struct codec_field agent_ran_fields[] = {
-	FIELD(struct agent_ran, state, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "running, done, failed"),
+	FIELD(struct agent_ran, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = ran_state_names),
 	FIELD(struct agent_ran, exit_code, CODEC_INT, .min = -1, .max = 255, .initial = -1,
 	      .note = "-1: none"),
 	FIELD(struct agent_ran, reason, CODEC_STRING),
 	FIELD_END,
 };
-const struct codec_schema agent_ran_schema = SCHEMA(agent_ran, .check = ran_check);
+const struct codec_schema agent_ran_schema = SCHEMA(agent_ran);
 
 static const struct codec_field agent_list_fields[] = {
 	FIELD_KEY(struct agent_list, command.ns, "namespace", CODEC_NAME, .note = "absent: all"),

@@ -40,8 +40,10 @@ struct agent_prepare { /* agentd.prepare: fetches the image; a repeated request 
 	char *reference; /* the same in a registry, as NAME@DIGEST, or NULL */
 	char *from;	 /* a machine that has this image, or NULL */
 };
+enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
+extern const char *const prepared_state_names[];
 struct agent_prepared {
-	char *state; /* pulling, ready, failed */
+	int state; /* enum prepared_state */
 	char *digest;
 	char *reference; /* NAME@DIGEST in a registry, or NULL */
 	char *reason;
@@ -64,8 +66,9 @@ struct image_blob { /* one content: the image's configuration, or the archive of
 	char *digest;
 	int64_t size; /* bytes */
 };
+enum offered_state { OFFERED_EXPORTING, OFFERED_READY, OFFERED_FAILED };
 struct image_offered {
-	char *state;		  /* exporting, ready, failed */
+	int state;		  /* enum offered_state */
 	char *reason;		  /* of failed */
 	char *address;		  /* address:port to connect to */
 	char *token;		  /* for one connection, within 30 s */
@@ -108,8 +111,10 @@ struct agent_run { /* agentd.run: runs a pre_deploy command in its own container
 	size_t n_secrets;
 	char *digest;
 };
+enum ran_state { RAN_RUNNING, RAN_DONE, RAN_FAILED };
+extern const char *const ran_state_names[];
 struct agent_ran {
-	char *state; /* running, done, failed */
+	int state; /* enum ran_state */
 	int64_t exit_code;
 	char *reason;
 };

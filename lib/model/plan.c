@@ -139,13 +139,14 @@ static const struct codec_schema plan_participant_schema = {
 	.fields = plan_participant_fields,
 };
 
+const char *const route_action_names[] = { "add", "keep", "change", "remove", NULL };
 static const struct codec_field plan_route_fields[] = {
 	FIELD(struct plan_route, key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "host/path or tcp/port"),
 	FIELD(struct plan_route, service, CODEC_NAME,
 	      .note = "service that gets the route; absent: the route is removed"),
-	FIELD(struct plan_route, action, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "add, keep, change, remove"),
+	FIELD(struct plan_route, action, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = route_action_names),
 	FIELD_END,
 };
 static const struct codec_schema plan_route_schema = {

@@ -98,10 +98,12 @@ struct plan_participant {
 	char *machine;
 	char **fetches; /* images that it lacks; NULL: ready to start containers */
 };
+enum route_action { ROUTE_ADD, ROUTE_KEEP, ROUTE_CHANGE, ROUTE_REMOVE };
+extern const char *const route_action_names[];
 struct plan_route {
 	char *key;     /* shop.example/ or tcp/5432 */
 	char *service; /* service that gets the route; NULL: the route is removed */
-	char *action;  /* add, keep, change, remove */
+	int action;    /* enum route_action */
 };
 struct plan {
 	char *ns;

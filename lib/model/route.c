@@ -198,12 +198,13 @@ static const struct codec_field drained_fields[] = {
 };
 const struct codec_schema drained_schema = SCHEMA(drained);
 
+const char *const route_server_state_names[] = { "down",	"drain",    "held", "ready",
+						 "unreachable", "returned", NULL };
 static const struct codec_field route_server_fields[] = {
 	FIELD(struct route_server, instance, CODEC_STRING),
 	FIELD(struct route_server, machine, CODEC_STRING),
 	FIELD(struct route_server, address, CODEC_STRING, .note = "ip:port"),
-	FIELD(struct route_server, state, CODEC_STRING,
-	      .note = "ready, held, drain, down, unreachable, returned"),
+	FIELD(struct route_server, state, CODEC_ENUM, .names = route_server_state_names),
 	FIELD(struct route_server, connections, CODEC_INT),
 	FIELD_END,
 };

@@ -98,11 +98,21 @@ struct drained_request { /* routed.drained: answered once no connection is left,
 struct drained {
 	int64_t connections; /* connections that are left */
 };
+enum route_server_state {
+	ROUTE_SERVER_DOWN,
+	ROUTE_SERVER_DRAIN,
+	ROUTE_SERVER_HELD,
+	ROUTE_SERVER_READY,
+	ROUTE_SERVER_UNREACHABLE, /* ready, but excluded because its machine is unreachable */
+	ROUTE_SERVER_RETURNED, /* ready, but excluded because its machine was unreachable recently
+				*/
+};
+extern const char *const route_server_state_names[];
 struct route_server {
 	char *instance;
 	char *machine;
 	char *address; /* ip:port */
-	char *state;   /* ready, held, drain, down */
+	int state;     /* enum route_server_state */
 	int64_t connections;
 };
 struct route_view {

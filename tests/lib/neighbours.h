@@ -142,12 +142,12 @@ static void on_probe(struct bus_call *call, void *request, void *userdata)
 static void on_run(struct bus_call *call, void *request, void *userdata)
 {
 	const struct agent_run *run = request;
-	struct agent_ran ran = { .state = (char *)"done" };
+	struct agent_ran ran = { .state = RAN_DONE };
 
 	if (fenced(userdata, call, run->command.ns, run->command.epoch))
 		return;
 	if (str_starts(run->service->image, "prefail:"))
-		ran = (struct agent_ran){ .state = (char *)"failed",
+		ran = (struct agent_ran){ .state = RAN_FAILED,
 					  .exit_code = 1,
 					  .reason = (char *)"it exited with code 1" };
 	bus_call_ok(call, &ran);
@@ -166,13 +166,13 @@ static void on_prepare(struct bus_call *call, void *request, void *userdata)
 	_cleanup_free_ char *digest = str_starts(prepare->image, "sha256:")
 					      ? xstrdup(prepare->image)
 					      : xasprintf("sha256:%s", prepare->image);
-	struct agent_prepared prepared = { .state = (char *)"ready", .digest = digest };
+	struct agent_prepared prepared = { .state = PREPARED_READY, .digest = digest };
 
 	if (fenced(n, call, prepare->command.ns, prepare->command.epoch))
 		return;
 	if (str_starts(prepare->image, "absent:"))
 		prepared = (struct agent_prepared){
-			.state = (char *)"failed",
+			.state = PREPARED_FAILED,
 			.reason = (char *)"cannot fetch image absent:1: no such image",
 		};
 	bus_call_ok(call, &prepared);

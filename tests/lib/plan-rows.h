@@ -22,8 +22,8 @@ static char *plan_text(const struct plan *plan)
 			      s->why);
 	}
 	for (size_t i = 0; i < plan->n_routes; i++)
-		strbuf_printf(&b, "route %s %s%s%s\n", plan->routes[i].action, plan->routes[i].key,
-			      plan->routes[i].service ? " " : "",
+		strbuf_printf(&b, "route %s %s%s%s\n", route_action_names[plan->routes[i].action],
+			      plan->routes[i].key, plan->routes[i].service ? " " : "",
 			      plan->routes[i].service ? plan->routes[i].service : "");
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		strbuf_printf(&b, "volume %s %s%s%s\n", plan->volumes[i].name,

@@ -338,7 +338,7 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 		return codec_new(&empty_schema);
 	case SUBJECT_AGENT_PREPARE:
 		prepared = codec_new(&agent_prepared_schema);
-		prepared->state = xstrdup("ready");
+		prepared->state = PREPARED_READY;
 		prepared->digest = xstrdup(((const struct agent_prepare *)request)->image);
 		return prepared;
 	case SUBJECT_AGENT_START:
