@@ -230,7 +230,7 @@ static void finish(struct execution *execution)
 
 static bool is_finished(const struct execution *execution)
 {
-	return execution->reported && !execution->closings;
+	return execution->reported && LIST_EMPTY(&execution->closings);
 }
 
 static void on_poll(void *userdata)

@@ -109,8 +109,8 @@ struct execution {
 	struct timer *tick;
 	struct deferred *poll;
 	struct record_writer *writer;
-	bool reported;			 /* the end was reported */
-	struct record_closing *closings; /* other deploys' records that are being closed */
+	bool reported;			      /* the end was reported */
+	LIST_HEAD(, record_closing) closings; /* other deploys' records that are being closed */
 	/* May be NULL; called before the execution is freed. */
 	void (*done)(struct execution *execution);
 };

@@ -214,7 +214,7 @@ void progress_send_end(struct leased *leased, const struct deploy *record, uint6
 
 struct record_closing {
 	struct execution *execution;
-	struct record_closing *next;
+	LIST_ENTRY(record_closing) link;
 	char *deploy, *note;
 	enum deploy_phase phase;
 	struct bus_request *request;
@@ -222,26 +222,17 @@ struct record_closing {
 
 static void closing_free(struct record_closing *closing)
 {
+	LIST_REMOVE(closing, link);
 	bus_request_cancel(closing->request);
 	free(closing->deploy);
 	free(closing->note);
 	free(closing);
 }
 
-static void closing_done(struct record_closing *closing)
-{
-	struct record_closing **link = &closing->execution->closings;
-
-	while (*link != closing)
-		link = &(*link)->next;
-	*link = closing->next;
-	closing_free(closing);
-}
-
 void record_closings_free(struct execution *execution)
 {
-	while (execution->closings)
-		closing_done(execution->closings);
+	while (!LIST_EMPTY(&execution->closings))
+		closing_free(LIST_FIRST(&execution->closings));
 }
 
 static void on_closed(enum stream_outcome outcome, _unused_ uint64_t sequence,
@@ -253,7 +244,7 @@ static void on_closed(enum stream_outcome outcome, _unused_ uint64_t sequence,
 	if (outcome != STREAM_DONE)
 		log_info("cannot close the record of deploy %s: %s", closing->deploy,
 			 failure->message);
-	closing_done(closing);
+	closing_free(closing);
 }
 
 static void change(struct record_closing *closing, struct deploy *record)
@@ -290,7 +281,7 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	if (failure || !entry ||
 	    codec_parse(&deploy_schema, entry->data, entry->size, CODEC_LENIENT, &decoded, NULL) <
 		    0) {
-		closing_done(closing);
+		closing_free(closing);
 		return;
 	}
 	record = decoded;
@@ -303,7 +294,7 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 		record->left = left;
 		record->n_left = n_left;
 	} else {
-		closing_done(closing);
+		closing_free(closing);
 	}
 }
 
@@ -318,8 +309,7 @@ void record_close(struct execution *execution, const char *deploy, enum deploy_p
 	closing->deploy = xstrdup(deploy);
 	closing->note = xstrdup(note);
 	closing->phase = phase;
-	closing->next = execution->closings;
-	execution->closings = closing;
+	LIST_INSERT_HEAD(&execution->closings, closing, link);
 	stream_last(execution->leased->daemon->bus, STORE_DOMAIN, STREAM_STATUS, subject,
 		    CAS_STORE_USEC, on_record, closing, &closing->request);
 }

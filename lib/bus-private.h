@@ -2,6 +2,7 @@
 #ifndef PLOYZ_BUS_PRIVATE_H
 #define PLOYZ_BUS_PRIVATE_H
 
+#include <sys/queue.h>
 #include <sys/types.h>
 
 #include "lib/bus.h"
@@ -49,16 +50,18 @@ struct bus {
 	char *inbox;		 /* private prefix of this connection */
 	uint64_t next_request;
 	uint64_t next_subscription;
-	struct bus_request *requests[64]; /* pending, by the first character of their token */
-	struct bus_subscription *subscriptions;
-	struct bus_subscription *retired;    /* freed; nats.c's reading thread may still use them */
+	LIST_HEAD(bus_requests, bus_request)
+	requests[64]; /* pending, by the first character of their token */
+	LIST_HEAD(, bus_subscription) subscriptions;
+	LIST_HEAD(, bus_subscription)
+	retired;			     /* freed; nats.c's reading thread may still use them */
 	struct __natsStatistics *statistics; /* buffer for the connection's counters */
 	struct bus_watcher *watchers;	     /* fn NULL: unused */
 	size_t n_watchers;
 	bus_status_fn problems; /* or NULL */
 	void *problems_userdata;
-	struct bus_service *services; /* of bus_serve */
-	bus_guard_fn guard;	      /* NULL: everybody may send requests to them */
+	LIST_HEAD(, bus_service) services; /* of bus_serve */
+	bus_guard_fn guard;		   /* NULL: everybody may send requests to them */
 	void *guard_userdata;
 	struct signer *signer; /* NULL: this program's requests are not signed */
 	struct sealer *sealer;

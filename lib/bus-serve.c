@@ -24,21 +24,21 @@ struct endpoint {
 
 /* What one bus_serve registered. It lists its open calls, which are freed with the bus. */
 struct bus_service {
-	struct bus_service *next;
+	LIST_ENTRY(bus_service) link;
 	struct bus *bus;
 	char *daemon, *machine, *id, *started;
 	struct endpoint *endpoints;
 	size_t n_endpoints;
 	bus_status_fn status;
 	void *userdata;
-	struct bus_call *calls;
+	LIST_HEAD(, bus_call) calls;
 	uint64_t refused_usec; /* boot time of the last log line about a reply subject */
 	uint64_t refused;      /* since that line */
 };
 
 struct bus_call {
 	struct bus_service *service;
-	struct bus_call *next, **link;
+	LIST_ENTRY(bus_call) link;
 	struct endpoint *endpoint;
 	char *reply;
 	void *request;	       /* decoded */
@@ -49,9 +49,7 @@ struct bus_call {
 
 static void call_free(struct bus_call *call)
 {
-	*call->link = call->next;
-	if (call->next)
-		call->next->link = call->link;
+	LIST_REMOVE(call, link);
 	if (call->endpoint)
 		codec_destroy(subjects[call->endpoint->row.subject].request, call->request);
 	free(call->reply);
@@ -61,10 +59,10 @@ static void call_free(struct bus_call *call)
 
 void bus_services_free(struct bus *bus)
 {
-	for (struct bus_service *service = bus->services, *next; service; service = next) {
-		next = service->next;
-		while (service->calls)
-			call_free(service->calls);
+	for (struct bus_service *service; (service = LIST_FIRST(&bus->services));) {
+		LIST_REMOVE(service, link);
+		while (!LIST_EMPTY(&service->calls))
+			call_free(LIST_FIRST(&service->calls));
 		for (size_t i = 0; i < service->n_endpoints; i++) {
 			free(service->endpoints[i].subject);
 			free(service->endpoints[i].last_error);
@@ -76,7 +74,6 @@ void bus_services_free(struct bus *bus)
 		free(service->started);
 		free(service);
 	}
-	bus->services = NULL;
 }
 
 /* Replaces an answer that is larger than the payload limit: without a reply the client would wait
@@ -246,11 +243,7 @@ static struct bus_call *call_new(struct bus_service *service, struct endpoint *e
 	call->endpoint = endpoint;
 	call->reply = xstrdup(reply);
 	call->since = boot_now_usec();
-	call->next = service->calls;
-	call->link = &service->calls;
-	if (call->next)
-		call->next->link = &call->next;
-	service->calls = call;
+	LIST_INSERT_HEAD(&service->calls, call, link);
 	return call;
 }
 
@@ -468,8 +461,7 @@ int bus_serve(struct bus *bus, const char *daemon, const char *machine,
 		service->endpoints[i].row = endpoints[i];
 		service->endpoints[i].subject = subject_make(endpoints[i].subject, machine, NULL);
 	}
-	service->next = bus->services;
-	bus->services = service;
+	LIST_INSERT_HEAD(&bus->services, service, link);
 	r = bus_subscribe(bus, own, on_request, service, NULL);
 	if (r >= 0)
 		r = bus_subscribe(bus, all, on_request, service, NULL);

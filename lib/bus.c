@@ -32,7 +32,7 @@ struct closure {
 
 struct bus_subscription {
 	struct bus *bus;
-	struct bus_subscription *next;
+	LIST_ENTRY(bus_subscription) link;
 	uint64_t id;
 	uint64_t read; /* messages that the connection had read when it was freed */
 	natsSubscription *native;
@@ -42,7 +42,7 @@ struct bus_subscription {
 
 struct bus_request {
 	struct bus *bus;
-	struct bus_request *next, **link;
+	LIST_ENTRY(bus_request) link;
 	char token[TOKEN_LENGTH + 1]; /* last token of its reply subject */
 	uint64_t number;	      /* in the order of sending */
 	int error; /* reported when the timer expires: -ETIMEDOUT, or why it was not sent */
@@ -95,13 +95,6 @@ static void on_native_error(_unused_ natsConnection *nc, _unused_ natsSubscripti
 		    text ? text : "");
 }
 
-static void request_unlink(struct bus_request *request)
-{
-	*request->link = request->next;
-	if (request->next)
-		request->next->link = request->link;
-}
-
 static void request_finish(struct bus_request *request, int error, const struct bus_message *reply)
 {
 	bus_reply_fn fn = request->fn;
@@ -116,7 +109,7 @@ void bus_request_cancel(struct bus_request *request)
 {
 	if (!request)
 		return;
-	request_unlink(request);
+	LIST_REMOVE(request, link);
 	timer_free(request->timer);
 	signed_message_free(request->signed_);
 	if (request->destroy)
@@ -146,7 +139,7 @@ static void token_make(char token[static TOKEN_LENGTH + 1])
 }
 
 /* The list of pending requests that a token belongs to. */
-static struct bus_request **requests_of(struct bus *bus, const char *token)
+static struct bus_requests *requests_of(struct bus *bus, const char *token)
 {
 	return &bus->requests[(unsigned char)token[0] % ARRAY_SIZE(bus->requests)];
 }
@@ -154,10 +147,11 @@ static struct bus_request **requests_of(struct bus *bus, const char *token)
 static void on_reply(const struct bus_message *message, void *userdata)
 {
 	const char *token = strrchr(message->subject, '.');
+	struct bus_request *r;
 
 	if (!token++)
 		return;
-	for (struct bus_request *r = *requests_of(userdata, token); r; r = r->next)
+	LIST_FOREACH (r, requests_of(userdata, token), link)
 		if (streq(r->token, token)) {
 			if (natsMsg_IsNoResponders(message->native))
 				request_finish(r, -EHOSTUNREACH, NULL);
@@ -174,14 +168,14 @@ static void fail_pending(struct bus *bus)
 	uint64_t newest = bus->next_request;
 
 	for (size_t i = 0; i < ARRAY_SIZE(bus->requests); i++) {
-		struct bus_request *r = bus->requests[i];
+		struct bus_request *r = LIST_FIRST(&bus->requests[i]);
 
 		while (r) {
 			if (r->number < newest) {
 				request_finish(r, -ENOTCONN, NULL);
-				r = bus->requests[i];
+				r = LIST_FIRST(&bus->requests[i]);
 			} else {
-				r = r->next;
+				r = LIST_NEXT(r, link);
 			}
 		}
 	}
@@ -233,8 +227,9 @@ static void dispatch(struct bus *bus, struct incoming *incoming)
 		connection_changed(bus, incoming->kind == INCOMING_BACK);
 		return;
 	}
-	for (sub = bus->subscriptions; sub && sub->id != incoming->subscription; sub = sub->next)
-		;
+	LIST_FOREACH (sub, &bus->subscriptions, link)
+		if (sub->id == incoming->subscription)
+			break;
 	if (!sub)
 		return;
 	message.native = incoming->message;
@@ -274,18 +269,16 @@ static void subscription_destroy(struct bus_subscription *subscription)
  * subscription any more. */
 static void destroy_retired(struct bus *bus)
 {
-	struct bus_subscription **at = &bus->retired, *sub;
 	uint64_t now;
 
-	if (!bus->retired || !bus->connected)
+	if (LIST_EMPTY(&bus->retired) || !bus->connected)
 		return;
 	now = messages_read(bus);
-	while ((sub = *at)) {
+	for (struct bus_subscription *sub = LIST_FIRST(&bus->retired), *next; sub; sub = next) {
+		next = LIST_NEXT(sub, link);
 		if (sub->read < now) {
-			*at = sub->next;
+			LIST_REMOVE(sub, link);
 			subscription_destroy(sub);
-		} else {
-			at = &sub->next;
 		}
 	}
 }
@@ -340,8 +333,7 @@ int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void 
 	natsSubscription_SetOnCompleteCB(sub->native, on_native_complete, closure);
 	/* A consumer with flow control has at most 32 MiB under way. */
 	natsSubscription_SetPendingLimits(sub->native, 4 * HANDOFF_MAX, 2 * HANDOFF_MAX_BYTES);
-	sub->next = bus->subscriptions;
-	bus->subscriptions = sub;
+	LIST_INSERT_HEAD(&bus->subscriptions, sub, link);
 	if (ret)
 		*ret = sub;
 	return 0;
@@ -349,19 +341,15 @@ int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void 
 
 void bus_subscription_free(struct bus_subscription *subscription)
 {
-	struct bus_subscription **at;
 	struct bus *bus;
 
 	if (!subscription)
 		return;
 	bus = subscription->bus;
-	for (at = &bus->subscriptions; *at != subscription; at = &(*at)->next)
-		;
-	*at = subscription->next;
+	LIST_REMOVE(subscription, link);
 	natsSubscription_Unsubscribe(subscription->native);
 	subscription->read = messages_read(bus);
-	subscription->next = bus->retired;
-	bus->retired = subscription;
+	LIST_INSERT_HEAD(&bus->retired, subscription, link);
 }
 
 int bus_publish(struct bus *bus, const char *subject, const char *reply,
@@ -401,7 +389,7 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 		 const void *data, size_t size, uint64_t timeout_usec, bus_reply_fn fn,
 		 void *userdata, struct bus_request **ret)
 {
-	struct bus_request *request = xcalloc(1, sizeof(*request)), **head;
+	struct bus_request *request = xcalloc(1, sizeof(*request));
 	_cleanup_free_ char *reply = NULL;
 	int r;
 
@@ -411,12 +399,7 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 	request->fn = fn;
 	request->userdata = userdata;
 	request->timer = timer_new(bus->loop, on_request_timer, request);
-	head = requests_of(bus, request->token);
-	request->next = *head;
-	if (request->next)
-		request->next->link = &request->next;
-	request->link = head;
-	*head = request;
+	LIST_INSERT_HEAD(requests_of(bus, request->token), request, link);
 	reply = xasprintf("%s.%s", bus->inbox, request->token);
 	if (!headers)
 		request->signed_ = signed_message_new(bus, subject, reply, data, size);
@@ -640,16 +623,16 @@ void bus_free(struct bus *bus)
 	bus_services_free(bus);
 	handoff_close(bus->handoff);
 	for (size_t i = 0; i < ARRAY_SIZE(bus->requests); i++)
-		while (bus->requests[i])
-			bus_request_cancel(bus->requests[i]);
-	while (bus->subscriptions)
-		bus_subscription_free(bus->subscriptions);
+		while (!LIST_EMPTY(&bus->requests[i]))
+			bus_request_cancel(LIST_FIRST(&bus->requests[i]));
+	while (!LIST_EMPTY(&bus->subscriptions))
+		bus_subscription_free(LIST_FIRST(&bus->subscriptions));
 	if (bus->connected)
 		natsConnection_FlushTimeout(bus->native, 500);
 	/* Waits for the reading thread: afterwards it uses nothing of this bus. */
 	natsConnection_Close(bus->native);
-	while ((sub = bus->retired)) {
-		bus->retired = sub->next;
+	while ((sub = LIST_FIRST(&bus->retired))) {
+		LIST_REMOVE(sub, link);
 		subscription_destroy(sub);
 	}
 	natsConnection_Destroy(bus->native);

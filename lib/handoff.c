@@ -1,6 +1,7 @@
 /* Hand-off: a bounded queue with an eventfd that wakes the loop. */
 #include "lib/handoff.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -13,14 +14,14 @@ struct handoff {
 	atomic_int references;
 	pthread_mutex_t lock;
 	pthread_cond_t room;
-	struct incoming *first, **last;
+	STAILQ_HEAD(, incoming) queue;
 	size_t count, bytes;
 	bool closed;
-	int event;		 /* eventfd that wakes the loop */
-	struct handoff *retired; /* next in the list of retired hand-offs */
+	int event;		   /* eventfd that wakes the loop */
+	SLIST_ENTRY(handoff) link; /* in the list of retired hand-offs */
 };
 
-static struct handoff *retired;
+static SLIST_HEAD(, handoff) retired;
 
 struct handoff *handoff_new(void)
 {
@@ -29,7 +30,7 @@ struct handoff *handoff_new(void)
 	atomic_init(&h->references, 1);
 	pthread_mutex_init(&h->lock, NULL);
 	pthread_cond_init(&h->room, NULL);
-	h->last = &h->first;
+	STAILQ_INIT(&h->queue);
 	h->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	return h;
 }
@@ -55,8 +56,8 @@ void handoff_unref(struct handoff *h)
 {
 	if (atomic_fetch_sub(&h->references, 1) > 1)
 		return;
-	for (struct incoming *i = h->first, *next; i; i = next) {
-		next = i->next;
+	for (struct incoming *i; (i = STAILQ_FIRST(&h->queue));) {
+		STAILQ_REMOVE_HEAD(&h->queue, link);
 		incoming_free(i);
 	}
 	close(h->event);
@@ -83,9 +84,8 @@ void handoff_put(struct handoff *h, enum incoming_kind kind, uint64_t subscripti
 		incoming_free(incoming);
 		return;
 	}
-	wake = !h->first;
-	*h->last = incoming;
-	h->last = &incoming->next;
+	wake = STAILQ_EMPTY(&h->queue);
+	STAILQ_INSERT_TAIL(&h->queue, incoming, link);
 	h->count++;
 	h->bytes += size_of(incoming);
 	pthread_mutex_unlock(&h->lock);
@@ -99,16 +99,15 @@ struct incoming *handoff_take(struct handoff *h, bool *ret_more)
 	struct incoming *taken;
 
 	pthread_mutex_lock(&h->lock);
-	taken = h->first;
+	taken = STAILQ_FIRST(&h->queue);
 	if (taken) {
-		h->first = taken->next;
-		if (!h->first)
-			h->last = &h->first;
+		assert(h->count > 0 && h->bytes >= size_of(taken));
+		STAILQ_REMOVE_HEAD(&h->queue, link);
 		h->count--;
 		h->bytes -= size_of(taken);
 		pthread_cond_signal(&h->room);
 	}
-	*ret_more = h->first != NULL;
+	*ret_more = !STAILQ_EMPTY(&h->queue);
 	pthread_mutex_unlock(&h->lock);
 	return taken;
 }
@@ -128,6 +127,5 @@ void handoff_close(struct handoff *h)
 
 void handoff_retire(struct handoff *h)
 {
-	h->retired = retired;
-	retired = h;
+	SLIST_INSERT_HEAD(&retired, h, link);
 }

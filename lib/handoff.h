@@ -3,6 +3,7 @@
 #define PLOYZ_HANDOFF_H
 
 #include <nats/nats.h>
+#include <sys/queue.h>
 
 #include "lib/mem.h"
 
@@ -18,7 +19,7 @@ enum incoming_kind {
 };
 
 struct incoming {
-	struct incoming *next;
+	STAILQ_ENTRY(incoming) link;
 	enum incoming_kind kind;
 	uint64_t subscription; /* id; the subscription may be freed before the loop looks it up */
 	natsMsg *message;

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <sys/epoll.h>
+#include <sys/queue.h>
 #include <unistd.h>
 
 #include "lib/curl.h"
@@ -18,12 +19,12 @@ struct http {
 	struct timer *timer;	/* the timeout that curl requests */
 	struct deferred *later; /* runs work that is not allowed inside curl's callbacks */
 	unsigned inside; /* nesting depth of curl callbacks, during which curl rejects calls */
-	struct http_request *requests;
+	LIST_HEAD(, http_request) requests;
 };
 
 struct http_request {
 	struct http *http;
-	struct http_request *next, **link;
+	LIST_ENTRY(http_request) link;
 	CURL *easy;
 	struct curl_slist *headers;
 	struct timer *idle;
@@ -45,9 +46,7 @@ struct http_request {
 
 static void request_free(struct http_request *request)
 {
-	*request->link = request->next;
-	if (request->next)
-		request->next->link = request->link;
+	LIST_REMOVE(request, link);
 	if (request->added)
 		curl.multi_remove_handle(request->http->multi, request->easy);
 	curl.easy_cleanup(request->easy);
@@ -191,10 +190,10 @@ static int watch_timer(_unused_ CURLM *multi, long ms, void *userdata)
 static void do_later(void *userdata)
 {
 	struct http *http = userdata;
-	struct http_request *request = http->requests;
+	struct http_request *request = LIST_FIRST(&http->requests);
 
 	while (request) {
-		struct http_request *next = request->next;
+		struct http_request *next = LIST_NEXT(request, link);
 
 		if (request->cancelled) {
 			request_free(request);
@@ -202,7 +201,7 @@ static void do_later(void *userdata)
 			/* The callback may free other requests, so the scan restarts from the
 			 * beginning. */
 			request_end(request, CURLE_WRITE_ERROR);
-			next = http->requests;
+			next = LIST_FIRST(&http->requests);
 		} else if (!request->added) {
 			request->added = true;
 			if (curl.multi_add_handle(http->multi, request->easy) != CURLM_OK)
@@ -243,8 +242,8 @@ void http_free(struct http *http)
 {
 	if (!http)
 		return;
-	while (http->requests)
-		request_free(http->requests);
+	while (!LIST_EMPTY(&http->requests))
+		request_free(LIST_FIRST(&http->requests));
 	curl.multi_cleanup(http->multi);
 	timer_free(http->timer);
 	deferred_free(http->later);
@@ -378,11 +377,7 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 	request->easy = curl.easy_init();
 	if (!request->easy)
 		mem_exhausted();
-	request->next = http->requests;
-	request->link = &http->requests;
-	if (request->next)
-		request->next->link = &request->next;
-	http->requests = request;
+	LIST_INSERT_HEAD(&http->requests, request, link);
 	if (options->idle_usec) {
 		request->idle_usec = options->idle_usec;
 		request->idle = timer_new(http->loop, on_idle, request);
