@@ -111,7 +111,6 @@
 /* Pause between the output of two containers, so that other work can run. */
 #define KEPT_SEND_USEC 10000ull
 
-DEFINE_CLEANUP(DIR, closedir);
 /* Cleanup function for a map that does not own its values. */
 static inline void map_clear_keys(struct map *map)
 {

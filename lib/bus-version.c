@@ -1,20 +1,31 @@
-/* Version of a nats-server, from the INFO line that it sends to each client. */
+/* Checks the version of a running nats-server or of the installed program. */
 #include <errno.h>
+#include <fcntl.h>
 #include <jansson.h>
 #include <netdb.h>
 #include <poll.h>
+#include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "lib/address.h"
 #include "lib/bus-private.h"
+#include "lib/file.h"
 #include "lib/str.h"
 
 #define NATS_PORT 4222
 #define OLDEST_MAJOR 2
 #define OLDEST_MINOR 10 /* sync_interval: always */
 #define INFO_MAX 4096
+#define PROGRAM_USEC 5000000ull /* time limit for `nats-server --version` */
+#define INSTALL_HINT                                                                           \
+	"install nats-server 2.10 or newer (Debian 13's package runs on Debian 12 too; `make " \
+	"demo` installs it)"
 
 int bus_url_split(const char *url, char **ret_host, int64_t *ret_port)
 {
@@ -50,6 +61,8 @@ static int wait_readable(int fd, uint64_t deadline)
 	uint64_t now = boot_now_usec();
 	int r = now < deadline ? poll(&p, 1, (int)((deadline - now) / 1000) + 1) : 0;
 
+	if (r < 0 && errno == EINTR)
+		return wait_readable(fd, deadline);
 	return r > 0 ? 0 : r == 0 ? -ETIMEDOUT : -errno;
 }
 
@@ -114,11 +127,79 @@ int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char 
 	return 0;
 }
 
-bool bus_version_suits(const char *version)
+int bus_version_check(const char *server, const char *version, enum failure_code code,
+		      struct failure *failure)
 {
 	int major, minor;
 
-	if (sscanf(version, "%d.%d", &major, &minor) != 2)
-		return false;
-	return major > OLDEST_MAJOR || (major == OLDEST_MAJOR && minor >= OLDEST_MINOR);
+	if (sscanf(version, "%d.%d", &major, &minor) == 2 &&
+	    (major > OLDEST_MAJOR || (major == OLDEST_MAJOR && minor >= OLDEST_MINOR)))
+		return 0;
+	failure_set(failure, code, INSTALL_HINT,
+		    "cannot use %s: version %s is too old and may lose acknowledged writes", server,
+		    version);
+	return -EPROTONOSUPPORT;
+}
+
+static int spawn(const char *program, int output, pid_t *ret)
+{
+	char *argv[] = { (char *)program, (char *)"--version", NULL };
+	posix_spawn_file_actions_t actions;
+	posix_spawnattr_t attributes;
+	sigset_t none;
+	int r;
+
+	sigemptyset(&none);
+	posix_spawnattr_init(&attributes);
+	posix_spawnattr_setsigmask(&attributes, &none);
+	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+	posix_spawn_file_actions_init(&actions);
+	posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+	posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
+	posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
+	r = posix_spawnp(ret, program, &actions, &attributes, argv, environ);
+	posix_spawn_file_actions_destroy(&actions);
+	posix_spawnattr_destroy(&attributes);
+	return -r;
+}
+
+/* Runs `program --version` and stores the beginning of its output in the zeroed `text`. Returns the
+ * wait status or a negative errno. */
+static int run_program(const char *program, char *text, size_t size)
+{
+	_cleanup_close_ int output = memfd_create("version", MFD_CLOEXEC), process = -1;
+	pid_t pid = 0;
+	int status = 0, r = output < 0 ? -errno : spawn(program, output, &pid);
+
+	if (r < 0)
+		return r;
+	process = (int)syscall(SYS_pidfd_open, pid, 0);
+	r = process < 0 ? -errno : wait_readable(process, boot_now_usec() + PROGRAM_USEC);
+	if (r < 0)
+		kill(pid, SIGKILL);
+	waitpid(pid, &status, 0);
+	if (r < 0)
+		return r;
+	return pread(output, text, size - 1, 0) < 0 ? -errno : status;
+}
+
+int bus_program_check(const char *program, struct failure *failure)
+{
+	char text[INFO_MAX] = "", version[64] = "unknown";
+	int r = run_program(program, text, sizeof(text));
+	const char *found = strstr(text, ": v"); /* as in `nats-server: v2.10.27` */
+
+	if (r > 0 || r == -ETIMEDOUT)
+		return failure_set(failure, FAILURE_FAILED, INSTALL_HINT,
+				   "cannot use %s: `--version` %s", program,
+				   r > 0 ? "fails" : "does not exit");
+	if (r == -ENOENT)
+		failure_set(failure, FAILURE_FAILED, INSTALL_HINT,
+			    "cannot run %s: it is not installed", program);
+	else if (r < 0)
+		failure_set(failure, FAILURE_FAILED, INSTALL_HINT, "cannot run %s: %s", program,
+			    strerror(-r));
+	else if (found)
+		sscanf(found, ": v%63s", version);
+	return r < 0 ? r : bus_version_check(program, version, FAILURE_FAILED, failure);
 }

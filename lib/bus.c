@@ -526,6 +526,7 @@ static int check_server(const struct bus_options *options, uint64_t connect_usec
 			struct failure *failure)
 {
 	_cleanup_free_ char *version = NULL, *hint = start_hint(options);
+	_cleanup_free_ char *server = xasprintf("nats-server at %s", options->url);
 	int r;
 
 	r = bus_server_version(options->url, connect_usec, &version, ret_server);
@@ -540,15 +541,7 @@ static int check_server(const struct bus_options *options, uint64_t connect_usec
 			    "cannot connect to the bus at %s: %s", options->url, strerror(-r));
 		return r;
 	}
-	if (!bus_version_suits(version)) {
-		failure_set(failure, FAILURE_INVALID,
-			    "install nats-server 2.10 or newer (Debian 13 has it)",
-			    "cannot use nats-server %s at %s: it is too old and may lose "
-			    "acknowledged writes",
-			    version, options->url);
-		return -EPROTONOSUPPORT;
-	}
-	return 0;
+	return bus_version_check(server, version, FAILURE_INVALID, failure);
 }
 
 /* Before anything is sent. */

@@ -38,11 +38,12 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
  * and *ret_name (the server's name, NULL if it cannot be a token of a subject; may be NULL) owned
  * by the caller, or a negative errno. */
 int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char **ret_name);
-/* Whether the project runs on this version of nats-server (`2.10.27`). */
-bool bus_version_suits(const char *version);
-/* Whether the nats-server `program` is installed and of a version that the project runs on: runs it
- * for its version, at most 5 s. SIGCHLD is blocked afterwards. 0, or a negative errno with
- * `failure`. */
+/* Returns 0 if `version` (such as `2.10.27`) is supported. Otherwise returns -EPROTONOSUPPORT and
+ * sets a failure with `code` that names `server`. */
+int bus_version_check(const char *server, const char *version, enum failure_code code,
+		      struct failure *failure);
+/* Checks that the nats-server `program` is installed and has a supported version. Blocks for at
+ * most 5 s. Returns 0, or a negative errno with `failure` set. */
 int bus_program_check(const char *program, struct failure *failure);
 void bus_free(struct bus *bus);
 DEFINE_CLEANUP(struct bus, bus_free);

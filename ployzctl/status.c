@@ -238,15 +238,6 @@ static void status_clear(struct status *status)
 	timer_free(status->gather);
 }
 
-static void block_sigchld(void)
-{
-	sigset_t set;
-
-	sigemptyset(&set);
-	sigaddset(&set, SIGCHLD);
-	sigprocmask(SIG_BLOCK, &set, NULL);
-}
-
 static int gather(struct status *status, const char *verb, int argc, char **argv)
 {
 	struct ployzctl *ctl = status->ctl;

@@ -2,10 +2,10 @@
  * incorrectly or never. */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <systemd/sd-event.h>
 #include <unistd.h>
 
 #include "lib/bus.h"
@@ -17,15 +17,14 @@ static char directory[] = "/tmp/plt-bus-program.XXXXXX";
 static char *program;
 
 /* Shortens the timeout of the check. */
-static uint64_t limit_usec;
-static uint64_t sooner_usec = 10000000;
+static int limit_ms, sooner_ms = 10000;
 
-int sd_event_add_time_relative(sd_event *e, sd_event_source **ret, clockid_t clock, uint64_t usec,
-			       uint64_t accuracy, sd_event_time_handler_t fn, void *userdata)
+int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
 {
-	limit_usec = usec;
-	return sd_event_add_time(e, ret, clock, boot_now_usec() + sooner_usec, accuracy, fn,
-				 userdata);
+	const struct timespec sooner = { sooner_ms / 1000, sooner_ms % 1000 * 1000000L };
+
+	limit_ms = timeout_ms;
+	return ppoll(fds, count, &sooner, NULL);
 }
 
 static const struct {
@@ -84,7 +83,7 @@ static void test_programs(void)
 				   : r == 0 && !message,
 		   "a program %s: %s", rows[i].what, message ? message : "can be used");
 	}
-	is_int((long long)limit_usec, 5000000, "it has 5 s");
+	ok(limit_ms > 4000 && limit_ms <= 5001, "it has 5 s");
 	write_program("", 0600);
 	r = check(program, &message);
 	ok(r == -EACCES && strstr(message, strerror(EACCES)), "one that cannot be run: %s",
@@ -93,7 +92,7 @@ static void test_programs(void)
 	ok(r == -ENOENT && strstr(message, "not installed"), "one that is not there: %s", message);
 
 	write_program("exec sleep 60", 0700);
-	sooner_usec = 50000;
+	sooner_ms = 50;
 	files = files_open();
 	began = boot_now_usec();
 	r = check(program, &message);

@@ -657,8 +657,9 @@ static void test_versions(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		ok(bus_version_suits(rows[i].version) == rows[i].suits, "nats-server %s",
-		   rows[i].version);
+		ok((bus_version_check("s", rows[i].version, FAILURE_INVALID, NULL) == 0) ==
+			   rows[i].suits,
+		   "nats-server %s", rows[i].version);
 }
 
 static void test_server_version(void)

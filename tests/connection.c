@@ -614,7 +614,7 @@ static void test_open(void)
 		const char *greeting, *message;
 		int r;
 	} servers[] = {
-		{ "INFO {\"version\":\"2.9.25\"}\r\n", "cannot use nats-server 2.9.25",
+		{ "INFO {\"version\":\"2.9.25\"}\r\n", "version 2.9.25 is too old",
 		  -EPROTONOSUPPORT },
 		{ "INFO {\"version\":\"2.10.27\"}\r\n", "cannot connect to the bus",
 		  -ECONNREFUSED },

@@ -55,7 +55,7 @@ for daemon in meshd leased agentd; do
 		--credentials "$work/old-etc" --state "$work/old-$daemon" --run "$work/old-run"
 	exits 1 "$daemon does not run on it"
 	is "$(printf '%s\n' "$err" | grep -c .)" 1 'in one sentence'
-	like "$err" "nats-server $too_old .* is too old.*install nats-server 2\.10 or newer" 'with its cure'
+	like "$err" "nats-server at .*: version $too_old is too old.*install nats-server 2\.10 or newer" 'with its cure'
 done
 end_pid "$old_pid"
 PATH=$plain_path
