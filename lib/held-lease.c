@@ -14,15 +14,14 @@ struct held_lease {
 	void *userdata;
 	enum held_state state;
 	struct failure failure;
-	struct lease *lease;	/* the value that this process writes; epoch and nonce change */
-	struct lease *previous; /* the value that was taken over, or NULL */
-	uint64_t revision;	/* revision of the last acknowledged write */
-	uint64_t sent_usec;	/* boot-time clock: when that write was first sent */
-	uint64_t sending_usec;	/* when the pending write was first sent */
-	uint64_t give_up_usec;	/* deadline for taking the lease */
-	uint64_t sweep_usec; /* how long to wait for a sweep that holds the lease; 0: none seen */
-	int64_t raise_above; /* 0: no higher epoch is wanted; epochs begin with 1 */
-	bool releasing;	     /* release when the pending write has ended */
+	struct lease *lease;   /* the value that this process writes; epoch and nonce change */
+	uint64_t revision;     /* revision of the last acknowledged write */
+	uint64_t sent_usec;    /* boot-time clock: when that write was first sent */
+	uint64_t sending_usec; /* when the pending write was first sent */
+	uint64_t give_up_usec; /* deadline for taking the lease */
+	uint64_t sweep_usec;   /* how long to wait for a sweep that holds the lease; 0: none seen */
+	int64_t raise_above;   /* 0: no higher epoch is wanted; epochs begin with 1 */
+	bool releasing;	       /* release when the pending write has ended */
 	enum write writing;
 	struct cas *write;
 	struct bus_request *reading;
@@ -251,11 +250,7 @@ static void decide(struct held_lease *held, struct lease *lease, uint64_t revisi
 	}
 	held->lease->epoch = (lease ? lease->epoch : 0) + 1;
 	held->revision = revision;
-	lease_free(steal(held->previous));
-	if (decision == LEASE_TAKE_FREE)
-		lease_free(lease);
-	else
-		held->previous = lease;
+	lease_free(lease);
 	write_lease(held, WRITE_TAKE, held->give_up_usec);
 }
 
@@ -359,11 +354,6 @@ const struct lease *held_lease_get(const struct held_lease *held)
 	return held->lease;
 }
 
-const struct lease *held_lease_previous(const struct held_lease *held)
-{
-	return held->previous;
-}
-
 uint64_t held_lease_deadline(const struct held_lease *held)
 {
 	if (held->state != HELD_HELD && held->state != HELD_RAISING)
@@ -424,7 +414,6 @@ void held_lease_free(struct held_lease *held)
 	timer_free(held->next);
 	timer_free(held->deadline);
 	lease_free(held->lease);
-	lease_free(held->previous);
 	failure_clear(&held->failure);
 	free(held);
 }

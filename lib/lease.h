@@ -74,9 +74,6 @@ enum held_state held_lease_state(const struct held_lease *held);
 const struct failure *held_lease_failure(const struct held_lease *held);
 /* The value of the held lease; borrowed. */
 const struct lease *held_lease_get(const struct held_lease *held);
-/* Returns the value that was taken over (borrowed), or NULL if the lease was free. It belonged to
- * an earlier incarnation, an ended deploy or a holder that stopped renewing it. */
-const struct lease *held_lease_previous(const struct held_lease *held);
 /* The time (boot-time clock) until which the holder may act, counted from the first attempt of its
  * last acknowledged write; 0 unless it is held. */
 uint64_t held_lease_deadline(const struct held_lease *held);

@@ -11,7 +11,6 @@
 #include "lib/stream-private.h"
 
 #define APPEND_USEC 5000000ull
-#define MANAGE_USEC 10000000ull /* creating a stream syncs its directory */
 
 /* A request to JetStream's API or to a stream's subject, and its callback. */
 struct js_call {
@@ -349,71 +348,4 @@ void stream_info_subjects(struct bus *bus, const char *domain, const char *strea
 {
 	info_get(bus, domain, stream, "{\"subjects_filter\":\">\"}", timeout_usec, fn, userdata,
 		 ret);
-}
-
-/* State of stream_ensure(), which creates the stream or, if it exists with another configuration,
- * updates it. */
-struct ensure {
-	struct bus *bus;
-	char *domain;
-	json_t *config;
-	bool updating;
-	stream_done_fn fn;
-	void *userdata;
-};
-
-static void ensure_free(void *p)
-{
-	struct ensure *ensure = p;
-
-	free(ensure->domain);
-	json_decref(ensure->config);
-	free(ensure);
-}
-
-static void ensure_send(struct ensure *ensure);
-
-static void on_ensured(int error, const struct bus_message *reply, void *userdata)
-{
-	struct ensure *ensure = userdata;
-	const char *name = json_string_value(json_object_get(ensure->config, "name"));
-	struct failure failure = FAILURE_INIT;
-	_cleanup_json_ json_t *json = NULL;
-	int code = stream_answer(error, reply, name, &json, &failure);
-
-	if (code == JS_ERR_STREAM_NAME_IN_USE && !ensure->updating) {
-		ensure->updating = true;
-		failure_clear(&failure);
-		ensure_send(ensure);
-		return;
-	}
-	ensure->fn(failure_is_set(&failure) ? &failure : NULL, ensure->userdata);
-	failure_clear(&failure);
-	ensure_free(ensure);
-}
-
-static void ensure_send(struct ensure *ensure)
-{
-	const char *name = json_string_value(json_object_get(ensure->config, "name"));
-	_cleanup_free_ char *api = stream_api(
-		ensure->domain, ensure->updating ? "STREAM.UPDATE" : "STREAM.CREATE", name, NULL);
-	_cleanup_free_ char *text = json_text(ensure->config);
-	struct bus_request *handle;
-
-	bus_request(ensure->bus, api, NULL, text, strlen(text), MANAGE_USEC, on_ensured, ensure,
-		    &handle);
-	bus_request_own(handle, ensure_free);
-}
-
-void stream_ensure(struct bus *bus, const char *domain, const json_t *config, stream_done_fn fn,
-		   void *userdata)
-{
-	struct ensure *ensure = xcalloc(1, sizeof(*ensure));
-
-	ensure->bus = bus;
-	ensure->domain = xstrdup(domain);
-	ensure->config = json_incref((json_t *)config);
-	ensure->fn = fn;
-	ensure->userdata = userdata;
-	ensure_send(ensure);
 }

@@ -13,7 +13,6 @@
 #define JS_ERR_STREAM_OFFLINE 10118
 #define JS_ERR_NO_MESSAGE 10037
 #define JS_ERR_STREAM_NOT_FOUND 10059
-#define JS_ERR_STREAM_NAME_IN_USE 10058
 #define JS_ERR_CONSUMER_NOT_FOUND 10014
 #define JS_ERR_STORE_FAILED 10077
 #define JS_ERR_ENTRY_TOO_LARGE 10054
@@ -67,12 +66,9 @@ void stream_next(struct bus *bus, const char *domain, const char *stream, const 
 void stream_at(struct bus *bus, const char *domain, const char *stream, uint64_t sequence,
 	       uint64_t timeout_usec, stream_entry_fn fn, void *userdata, struct bus_request **ret);
 
-/* Creates the stream of this configuration (JetStream's StreamConfig) or updates it. */
 typedef void (*stream_done_fn)(const struct failure *failure, void *userdata);
-void stream_ensure(struct bus *bus, const char *domain, const json_t *config, stream_done_fn fn,
-		   void *userdata);
 /* One request that changes a stream: `config` is its whole StreamConfig (NULL for STREAM_DELETE).
- * Unlike stream_ensure, STREAM_CREATE never changes a stream that exists with another
+ * STREAM_CREATE never changes a stream that exists with another
  * configuration: JetStream refuses it. *ret (may be NULL) can be used to cancel the request. */
 enum stream_verb { STREAM_CREATE, STREAM_UPDATE, STREAM_DELETE };
 void stream_manage(struct bus *bus, const char *domain, enum stream_verb verb, const char *stream,

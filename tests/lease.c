@@ -84,8 +84,7 @@ static void test_take(void)
 	is_int(held_lease_get(held)->epoch, 1, "which the holder knows");
 	ok(held_lease_deadline(held) == boot_now_usec() + S(27),
 	   "for the term less the margin, from when it was sent");
-	ok(!held_lease_previous(held) && !failure_is_set(held_lease_failure(held)),
-	   "from nobody, without a failure");
+	ok(!failure_is_set(held_lease_failure(held)), "without a failure");
 	is_int((long long)seen_changes, 1, "the watch sees it");
 	ok(is_state(HELD_HELD), "and the holder recognises its own value");
 	end();
@@ -95,8 +94,7 @@ static void test_take(void)
 	store_run();
 	take();
 	store_run();
-	ok(stored_is(LEASE_HELD, 8, "d1") && !held_lease_previous(held),
-	   "a free lease is taken with the next epoch");
+	ok(stored_is(LEASE_HELD, 8, "d1"), "a free lease is taken with the next epoch");
 	end();
 
 	begin();
@@ -128,8 +126,6 @@ static void test_take(void)
 	take();
 	store_run();
 	ok(is_state(HELD_HELD) && stored_is(LEASE_HELD, 8, "d1"), "after the term it is taken");
-	ok(held_lease_previous(held) && streq(held_lease_previous(held)->deploy, "d0"),
-	   "from a holder that is known");
 	end();
 
 	begin();
@@ -137,7 +133,8 @@ static void test_take(void)
 	store_run();
 	take();
 	store_run();
-	ok(is_state(HELD_HELD) && held_lease_previous(held), "of an earlier incarnation: at once");
+	ok(is_state(HELD_HELD) && stored_is(LEASE_HELD, 8, "d1"),
+	   "of an earlier incarnation: at once");
 	end();
 
 	begin();
@@ -253,9 +250,7 @@ static void test_take_trouble(void)
 	store_answer(store_oldest());
 	put(LEASE_HELD, "m1", "before", 4, "d2");
 	store_pass(S(0.25));
-	ok(is_state(HELD_HELD) && streq(held_lease_previous(held)->deploy, "d2") &&
-		   stored_is(LEASE_HELD, 5, "d1"),
-	   "or it is taken over from there");
+	ok(is_state(HELD_HELD) && stored_is(LEASE_HELD, 5, "d1"), "or it is taken over from there");
 	end();
 
 	/* The answer of the write is lost. */

@@ -298,34 +298,17 @@ static void test_managing(void)
 	struct bus_request *request = NULL;
 
 	begin();
-	stream_ensure(&fake_bus, "ployz", config, on_done, NULL);
-	ok(fake_requests &&
-		   streq(fake_requests->subject, "$JS.ployz.API.STREAM.CREATE.PLOYZ_INTENT"),
-	   "a stream is created");
-	answer("{}");
-	ok(calls == 1 && !message, "and that is told");
-	stream_ensure(&fake_bus, "ployz", config, on_done, NULL);
-	answer("{\"error\":{\"err_code\":10058}}");
-	ok(calls == 1 &&
-		   streq(fake_requests->subject, "$JS.ployz.API.STREAM.UPDATE.PLOYZ_INTENT") &&
-		   streq(fake_requests->data, "{\"name\":\"PLOYZ_INTENT\"}"),
-	   "one whose name is in use is updated");
-	answer("{\"error\":{\"err_code\":10058}}");
-	ok(calls == 2 && code == FAILURE_REFUSED && !fake_requests, "once");
-	stream_ensure(&fake_bus, "ployz", config, on_done, NULL);
+	stream_manage(&fake_bus, "ployz", STREAM_CREATE, "PLOYZ_INTENT", config, on_done, NULL,
+		      NULL);
 	answer("{\"error\":{\"err_code\":10052,\"description\":\"no\"}}");
-	ok(calls == 3 && code == FAILURE_REFUSED && strstr(message, "no (JetStream error 10052)"),
-	   "a refusal is told");
-	stream_ensure(&fake_bus, "ployz", config, on_done, NULL);
+	ok(calls == 1 && code == FAILURE_REFUSED && strstr(message, "no (JetStream error 10052)"),
+	   "a refusal is reported");
+	stream_manage(&fake_bus, "ployz", STREAM_CREATE, "PLOYZ_INTENT", config, on_done, NULL,
+		      NULL);
 	while (fake_tick())
 		;
-	ok(calls == 4 && code == FAILURE_NO_QUORUM && fake_now == S(10), "and silence, after 10 s");
-	end();
-
-	begin();
-	stream_ensure(&fake_bus, "ployz", config, on_done, NULL);
-	bus_request_cancel(fake_requests);
-	ok(calls == 0, "one that is cancelled is not called");
+	ok(calls == 2 && code == FAILURE_NO_QUORUM && fake_now == S(10),
+	   "and a timeout, after 10 s");
 	end();
 	json_decref(config);
 

@@ -24,21 +24,6 @@ char *route_key_tcp(int64_t listen)
 	return xasprintf("tcp/%lld", (long long)listen);
 }
 
-char **route_keys(const struct service *service)
-{
-	char **keys = NULL;
-
-	for (size_t i = 0; i < service->n_routes; i++) {
-		const struct route_spec *route = &service->routes[i];
-
-		for (char **host = route->http ? route->http->hosts : NULL; host && *host; host++)
-			strv_push(&keys, route_key_http(*host, route->http->path));
-		if (route->tcp)
-			strv_push(&keys, route_key_tcp(route->tcp->listen));
-	}
-	return keys;
-}
-
 char *route_token(const char *key)
 {
 	static const char hex[] = "0123456789ABCDEF";

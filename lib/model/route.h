@@ -9,8 +9,6 @@
  * caller. */
 char *route_key_http(const char *host, const char *path);
 char *route_key_tcp(int64_t listen);
-/* Every key of a service's routes; owned by the caller. */
-char **route_keys(const struct service *service);
 
 /* The key as one token of a subject: what is not a letter, a digit, `-` or `_` becomes %XX; and
  * back (NULL when it is not such a token). Both are owned by the caller. */

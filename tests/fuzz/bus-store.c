@@ -101,7 +101,8 @@ static void ask(uint8_t which)
 		stream_last(&fake_bus, STORE_DOMAIN, "S", "a", 1000, on_entry_read, NULL, NULL);
 		break;
 	case 3:
-		stream_ensure(&fake_bus, STORE_DOMAIN, config, on_done, NULL);
+		stream_manage(&fake_bus, STORE_DOMAIN, STREAM_CREATE, "S", config, on_done, NULL,
+			      NULL);
 		break;
 	case 4:
 		stream_info(&fake_bus, "m1", "S", 1000, on_info, NULL, NULL);

@@ -208,6 +208,49 @@ static void verb_last(struct tool *tool)
 		    tool, NULL);
 }
 
+struct ensure {
+	struct bus *bus;
+	const char *domain;
+	json_t *config;
+	enum stream_verb verb;
+	stream_done_fn fn;
+	void *userdata;
+};
+
+static void on_ensured(const struct failure *failure, void *userdata);
+
+static void ensure_send(struct ensure *e)
+{
+	stream_manage(e->bus, e->domain, e->verb,
+		      json_string_value(json_object_get(e->config, "name")), e->config, on_ensured,
+		      e, NULL);
+}
+
+static void on_ensured(const struct failure *failure, void *userdata)
+{
+	struct ensure *e = userdata;
+
+	/* JetStream's error 10058: the name is in use with another configuration. */
+	if (failure && e->verb == STREAM_CREATE && strstr(failure->message, "error 10058")) {
+		e->verb = STREAM_UPDATE;
+		ensure_send(e);
+		return;
+	}
+	e->fn(failure, e->userdata);
+	json_decref(e->config);
+	free(e);
+}
+
+/* Creates a stream, or updates it if it exists. */
+static void stream_ensure(struct bus *bus, const char *domain, json_t *config, stream_done_fn fn,
+			  void *userdata)
+{
+	struct ensure *e = xmalloc(sizeof(*e));
+
+	*e = (struct ensure){ bus, domain, json_incref(config), STREAM_CREATE, fn, userdata };
+	ensure_send(e);
+}
+
 static void on_stream(const struct failure *failure, void *userdata)
 {
 	if (failure)
