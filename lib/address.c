@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <net/if.h>
 #include <netdb.h>
-#include <unistd.h>
 
+#include "lib/file.h"
 #include "lib/str.h"
 
 /* Accepts a scope, which is the name or index of an interface: `fe80::1%eth0`. */
@@ -83,21 +83,16 @@ int address_parse_listen(const char *text, int default_port, struct address *ret
 
 int address_try_bind(const struct address *address, int type)
 {
-	int fd = socket(address->socket.ss_family, type | SOCK_CLOEXEC, 0), r;
+	_cleanup_close_ int fd = socket(address->socket.ss_family, type | SOCK_CLOEXEC, 0);
 	int stream = type == SOCK_STREAM;
 	struct sockaddr_in6 bound = { 0 }; /* the port has the same offset in both families */
 	socklen_t size = sizeof(bound);
 
-	if (fd < 0)
-		return -errno;
-	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &stream, sizeof(stream)) < 0 ||
+	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &stream, sizeof(stream)) < 0 ||
 	    bind(fd, (const struct sockaddr *)&address->socket, address->length) < 0 ||
 	    (stream && listen(fd, 1) < 0) || getsockname(fd, (struct sockaddr *)&bound, &size) < 0)
-		r = -errno;
-	else
-		r = ntohs(bound.sin6_port);
-	close(fd);
-	return r;
+		return -errno;
+	return ntohs(bound.sin6_port);
 }
 
 char *address_format(const struct address *address)

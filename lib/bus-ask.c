@@ -99,7 +99,7 @@ static int answer_decode(enum subject_id subject, const struct bus_message *repl
 static void on_answer(int error, const struct bus_message *reply, void *userdata)
 {
 	struct ask *ask = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	void *answer = NULL;
 
 	if (error < 0)
@@ -108,7 +108,6 @@ static void on_answer(int error, const struct bus_message *reply, void *userdata
 		answer_decode(ask->subject, reply, &answer, &failure);
 	ask->fn(failure_is_set(&failure) ? &failure : NULL, answer, ask->userdata);
 	codec_destroy(subjects[ask->subject].reply, answer);
-	failure_clear(&failure);
 	ask_free(ask);
 }
 

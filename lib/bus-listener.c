@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "lib/bus-private.h"
+#include "lib/file.h"
 #include "lib/log.h"
 #include "lib/str.h"
 
@@ -66,8 +67,8 @@ static enum bus_listens find_in(const struct bus_listener *listener, const char 
 				uid_t *ret_stranger)
 {
 	enum bus_listens found = BUS_LISTENS_NONE;
-	FILE *file = fopen(table, "re");
-	char *line = NULL;
+	_cleanup_(fclosep) FILE *file = fopen(table, "re");
+	_cleanup_free_ char *line = NULL;
 	size_t room = 0;
 	int r = 0;
 
@@ -84,9 +85,6 @@ static enum bus_listens find_in(const struct bus_listener *listener, const char 
 		found = BUS_LISTENS_STRANGER;
 		*ret_stranger = uid;
 	}
-	free(line);
-	if (file)
-		fclose(file);
 	return found;
 }
 

@@ -180,14 +180,13 @@ void bus_call_fail(struct bus_call *call, const struct failure *failure)
 void bus_call_failf(struct bus_call *call, enum failure_code code, const char *hint,
 		    const char *format, ...)
 {
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	va_list args;
 
 	va_start(args, format);
 	failure_vset(&failure, code, hint, format, args);
 	va_end(args);
 	bus_call_fail(call, &failure);
-	failure_clear(&failure);
 }
 
 void bus_call_challenge(struct bus_call *call, const char *challenge, const struct failure *failure)
@@ -249,7 +248,7 @@ static struct bus_call *call_new(struct bus_service *service, struct endpoint *e
 
 static void refuse_unknown(struct bus_service *service, const char *word, struct bus_call *call)
 {
-	struct strbuf known = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf known = STRBUF_INIT;
 
 	for (size_t i = 0; i < service->n_endpoints; i++)
 		strbuf_printf(&known, "%s, ", subject_verb(service->endpoints[i].row.subject));
@@ -257,7 +256,6 @@ static void refuse_unknown(struct bus_service *service, const char *word, struct
 	bus_call_failf(call, FAILURE_INVALID,
 		       "check that all programs of this cluster have the same version",
 		       "%s has no verb '%s' (it has %s)", service->daemon, word, known.text);
-	strbuf_clear(&known);
 }
 
 /* Who may send this request has an inbox that this daemon may answer to. A message with another
@@ -329,7 +327,7 @@ static void on_request(const struct bus_message *message, void *userdata)
 	struct bus_service *service = userdata;
 	/* NULL: what a consumer delivers has the subject of its entry. */
 	const char *word = subject_verb_in(message->subject);
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct endpoint *endpoint = NULL;
 	struct bus_call *call;
 
@@ -365,7 +363,6 @@ static void on_request(const struct bus_message *message, void *userdata)
 				: "check that all programs of this cluster have the same version",
 			"cannot decode request %s: %s %s", word,
 			failure.path ? failure.path : "the request", failure.message);
-		failure_clear(&failure);
 		return;
 	}
 	if (service->bus->guard)

@@ -27,6 +27,8 @@
 	"install nats-server 2.10 or newer (Debian 13's package runs on Debian 12 too; `make " \
 	"demo` installs it)"
 
+DEFINE_CLEANUP(struct addrinfo, freeaddrinfo);
+
 int bus_url_split(const char *url, char **ret_host, int64_t *ret_port)
 {
 	const char *start = strstr(url, "://"), *at;
@@ -43,16 +45,14 @@ int bus_url_split(const char *url, char **ret_host, int64_t *ret_port)
 /* The connection may still be pending: reading reports its failure. */
 static int open_socket(const struct addrinfo *address)
 {
-	int fd = socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), r;
+	_cleanup_close_ int fd =
+		socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 
 	if (fd < 0)
 		return -errno;
-	if (connect(fd, address->ai_addr, address->ai_addrlen) < 0 && errno != EINPROGRESS) {
-		r = -errno;
-		close(fd);
-		return r;
-	}
-	return fd;
+	if (connect(fd, address->ai_addr, address->ai_addrlen) < 0 && errno != EINPROGRESS)
+		return -errno;
+	return fd_steal(&fd);
 }
 
 static int wait_readable(int fd, uint64_t deadline)
@@ -94,10 +94,11 @@ int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char 
 	uint64_t deadline = boot_now_usec() + timeout_usec;
 	_cleanup_(json_decrefp) json_t *info = NULL;
 	const char *version, *name;
-	struct addrinfo *addresses;
+	_cleanup_(freeaddrinfop) struct addrinfo *addresses = NULL;
 	char line[INFO_MAX];
 	int64_t number;
-	int fd, r;
+	_cleanup_close_ int fd = -1;
+	int r;
 
 	r = bus_url_split(url, &host, &number);
 	if (r < 0)
@@ -106,11 +107,9 @@ int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char 
 	if (getaddrinfo(host, port, &hints, &addresses) != 0)
 		return -EADDRNOTAVAIL;
 	fd = open_socket(addresses);
-	freeaddrinfo(addresses);
 	if (fd < 0)
 		return fd;
 	r = read_line(fd, deadline, line, sizeof(line));
-	close(fd);
 	if (r < 0)
 		return r;
 	if (!str_starts(line, "INFO "))

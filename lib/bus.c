@@ -30,6 +30,8 @@ struct closure {
 	uint64_t subscription;
 };
 
+DEFINE_CLEANUP(natsMsg, natsMsg_Destroy);
+
 struct bus_subscription {
 	struct bus *bus;
 	LIST_ENTRY(bus_subscription) link;
@@ -356,7 +358,7 @@ int bus_publish(struct bus *bus, const char *subject, const char *reply,
 		const struct bus_headers *headers, const void *data, size_t size)
 {
 	int r = subject_check(subject);
-	natsMsg *message = NULL;
+	_cleanup_(natsMsg_Destroyp) natsMsg *message = NULL;
 	natsStatus s;
 
 	if (r == 0 && reply)
@@ -372,7 +374,6 @@ int bus_publish(struct bus *bus, const char *subject, const char *reply,
 		s = natsMsgHeader_Set(message, headers->keys[i], headers->values[i]);
 	if (s == NATS_OK)
 		s = natsConnection_PublishMsg(bus->native, message);
-	natsMsg_Destroy(message);
 	switch (s) {
 	case NATS_OK:
 		return 0;

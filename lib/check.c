@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "lib/bus-private.h"
+#include "lib/file.h"
 #include "lib/str.h"
 
 /* A disk is full, or nearly full, if its free space is below both the size and the percentage. */
@@ -82,7 +83,7 @@ static void add_inaccessible(struct problem_list *list, const char *verb, const 
 void check_directory(struct problem_list *list, const char *path)
 {
 	const struct dirent *entry;
-	DIR *directory;
+	_cleanup_(closedirp) DIR *directory = NULL;
 
 	if (access(path, R_OK | W_OK | X_OK) < 0) {
 		add_inaccessible(list, "write to", path, errno);
@@ -100,7 +101,6 @@ void check_directory(struct problem_list *list, const char *path)
 		if (access(file, R_OK) < 0 && errno != ENOENT)
 			add_inaccessible(list, "read", file, errno);
 	}
-	closedir(directory);
 }
 
 /* Describes the disk's problem, or returns NULL if it has enough free space. */
@@ -168,7 +168,7 @@ static void add_inotify(struct problem_list *list, const char *limit)
 
 void check_inotify(struct problem_list *list, const char *path)
 {
-	int fd = inotify_init1(IN_CLOEXEC);
+	_cleanup_close_ int fd = inotify_init1(IN_CLOEXEC);
 
 	if (fd < 0) {
 		if (errno == EMFILE && has_free_descriptor())
@@ -177,7 +177,6 @@ void check_inotify(struct problem_list *list, const char *path)
 	}
 	if (path && inotify_add_watch(fd, path, IN_DELETE_SELF) < 0 && errno == ENOSPC)
 		add_inotify(list, "watches");
-	close(fd);
 }
 
 /* --- ports */
@@ -185,7 +184,7 @@ void check_inotify(struct problem_list *list, const char *path)
 static bool find_listener(const char *table, unsigned port, uid_t *ret_uid)
 {
 	_cleanup_free_ char *line = NULL;
-	FILE *file = fopen(table, "re");
+	_cleanup_(fclosep) FILE *file = fopen(table, "re");
 	size_t room = 0;
 	int r = 0;
 
@@ -193,7 +192,6 @@ static bool find_listener(const char *table, unsigned port, uid_t *ret_uid)
 		return false;
 	while (r == 0 && getline(&line, &room, file) > 0)
 		r = bus_listener_parse(line, port, ret_uid);
-	fclose(file);
 	return r > 0;
 }
 

@@ -121,8 +121,8 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 	       int argc, char **argv, struct daemon **ret)
 {
 	struct daemon_config *common = config;
-	struct failure failure = FAILURE_INIT;
-	struct daemon *daemon;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(daemon_freep) struct daemon *daemon = NULL;
 	int r;
 
 	heap_set_up();
@@ -131,7 +131,6 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 	r = configure(rows, config, argc, argv, &failure);
 	if (r < 0) {
 		log_failure(&failure);
-		failure_clear(&failure);
 		return r;
 	}
 	log_set_level((int)common->log_level);
@@ -153,12 +152,10 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 	daemon->config = common;
 	daemon->lock = -1;
 	r = loop_new_signals(&daemon->loop, on_signal, daemon);
-	if (r < 0) {
-		daemon_free(daemon);
+	if (r < 0)
 		return log_errno(LOG_ERR, r, "cannot create the event loop");
-	}
 	daemon->health = health_new(daemon, rows);
-	*ret = daemon;
+	*ret = steal(daemon);
 	return 1;
 }
 
@@ -195,7 +192,7 @@ struct connecting {
 static void try_connect(void *userdata)
 {
 	struct connecting *c = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r = bus_open(c->daemon->loop, &c->options, &c->daemon->bus, &failure);
 
 	health_set_bus(c->daemon->health, r < 0 ? &failure : NULL);
@@ -213,7 +210,6 @@ static void try_connect(void *userdata)
 		}
 		timer_arm(c->timer, CONNECT_EVERY_USEC);
 	}
-	failure_clear(&failure);
 }
 
 /* STATUS= is sent first, so that the supervisor already has the problems when it sees READY=1. */
@@ -273,7 +269,7 @@ int daemon_open_bus(struct daemon *daemon)
 	_cleanup_free_ char *path =
 		xasprintf("%s/%s.conf", daemon->config->credentials, daemon->name);
 	_cleanup_(credentials_clear) struct credentials credentials = { NULL, NULL };
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct bus_options options = { .url = daemon->config->bus, .name = daemon->name };
 	int r;
 
@@ -290,7 +286,6 @@ int daemon_open_bus(struct daemon *daemon)
 	r = config_read(credentials_rows, &credentials, path, true, &failure);
 	if (r < 0 && r != -ENOENT) {
 		log_error("%s", failure.message);
-		failure_clear(&failure);
 		return r;
 	}
 	daemon->signed_in = credentials.user != NULL;

@@ -141,13 +141,12 @@ int directory_make(const char *path, unsigned mode)
 
 void directory_remove(const char *path)
 {
-	DIR *entries = opendir(path);
+	_cleanup_(closedirp) DIR *entries = opendir(path);
 	const struct dirent *entry;
 
 	if (!entries)
 		return;
 	while ((entry = readdir(entries)))
 		unlinkat(dirfd(entries), entry->d_name, 0);
-	closedir(entries);
 	rmdir(path);
 }

@@ -2,7 +2,9 @@
 #ifndef PLOYZ_FILE_H
 #define PLOYZ_FILE_H
 
+#include <dirent.h>
 #include <errno.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "lib/mem.h"
@@ -18,6 +20,8 @@ static inline void closep(const int *fd)
 }
 
 #define _cleanup_close_ _cleanup_(closep)
+DEFINE_CLEANUP(FILE, fclose);
+DEFINE_CLEANUP(DIR, closedir);
 
 /* Returns a descriptor and sets the variable to -1, to transfer its ownership. */
 static inline int fd_steal(int *fd)

@@ -83,7 +83,7 @@ static void write_free(struct lease_breaking *breaking)
 static void on_head(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct lease_breaking *breaking = userdata;
-	void *decoded = NULL;
+	_cleanup_(head_freep) struct head *head = NULL;
 
 	breaking->reading = NULL;
 	if (failure) {
@@ -91,13 +91,9 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		return;
 	}
 	/* A head that cannot be decoded stops the next deploy, regardless of the lease's epoch. */
-	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &decoded,
-				 NULL) == 0) {
-		const struct head *head = decoded;
-
+	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
+				 (void **)&head, NULL) == 0)
 		breaking->lease->epoch = MAX2(head->epoch, head->open ? head->open->epoch : 0) + 1;
-	}
-	head_free(decoded);
 	write_free(breaking);
 }
 

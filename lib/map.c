@@ -1,6 +1,7 @@
 /* Map: open addressing over an array of items in the order of insertion. */
 #include "lib/map.h"
 
+#include <assert.h>
 #include <sodium.h>
 
 static unsigned char secret[crypto_shorthash_KEYBYTES];
@@ -25,6 +26,7 @@ static size_t hash(const char *key)
 /* The slot that holds the key, or the empty one where it would go. */
 static size_t *probe(const struct map *map, const char *key)
 {
+	assert(map->n_items < map->n_slots); /* an empty slot ends the loop */
 	for (size_t i = hash(key);; i++) {
 		size_t *slot = &map->slots[i & (map->n_slots - 1)];
 		const struct map_item *item = *slot ? &map->items[*slot - 1] : NULL;
@@ -42,6 +44,7 @@ static void rebuild(struct map *map)
 	for (size_t i = 0; i < map->n_items; i++)
 		if (map->items[i].key)
 			map->items[kept++] = map->items[i];
+	assert(kept == map->count);
 	map->n_items = kept;
 	map->n_slots = 16;
 	while (map->n_slots < 4 * (kept + 1))

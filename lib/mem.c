@@ -1,6 +1,7 @@
 /* Memory: allocation that never fails. */
 #include "lib/mem.h"
 
+#include <assert.h>
 #include <malloc.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -102,6 +103,7 @@ void *array_grow(void *array, size_t count, size_t element_size)
 {
 	size_t capacity;
 
+	assert(array || count == 0);
 	/* The array is full exactly when its count is zero or a power of two. */
 	if (count & (count - 1))
 		return array;

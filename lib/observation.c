@@ -178,20 +178,18 @@ void observer_poll(struct observer *observer)
 static void on_report(const struct bus_message *message, void *userdata)
 {
 	struct observer *observer = userdata;
-	struct failure failure = FAILURE_INIT;
-	void *report = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(reachability_freep) struct reachability *report = NULL;
 
 	if (!bus_is_event(message))
 		return;
-	if (codec_parse(&reachability_schema, message->data, message->size, CODEC_LENIENT, &report,
-			&failure) < 0) {
+	if (codec_parse(&reachability_schema, message->data, message->size, CODEC_LENIENT,
+			(void **)&report, &failure) < 0) {
 		log_warning("cannot decode the event on %s: %s; using the last one",
 			    message->subject, failure.message);
-		failure_clear(&failure);
 		return;
 	}
 	observation_take(&observer->observation, observer->machine, report, boot_now_usec());
-	reachability_free(report);
 	observer_poll(observer);
 }
 

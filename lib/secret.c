@@ -98,7 +98,7 @@ int secret_open(const struct secret_about *about, const char *sealed,
 	_cleanup_free_ char *data = associated_data(about);
 	_cleanup_free_ unsigned char *bytes = xmalloc(SEALED_MAX);
 	unsigned long long length;
-	unsigned char *value;
+	_cleanup_free_ unsigned char *value = NULL;
 	size_t size;
 
 	crypto_prepare();
@@ -107,11 +107,9 @@ int secret_open(const struct secret_about *about, const char *sealed,
 	value = xcalloc(1, size);
 	if (crypto_aead_xchacha20poly1305_ietf_decrypt(
 		    value, &length, NULL, bytes + NONCE_BYTES, size - NONCE_BYTES,
-		    (const unsigned char *)data, strlen(data), bytes, key->bytes) < 0) {
-		free(value);
+		    (const unsigned char *)data, strlen(data), bytes, key->bytes) < 0)
 		return -EBADMSG;
-	}
-	*ret_value = (char *)value;
+	*ret_value = (char *)steal(value);
 	*ret_size = length;
 	return 0;
 }

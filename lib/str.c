@@ -336,14 +336,13 @@ char *hex_text(const void *bytes, size_t size)
 
 char *hex_random(size_t size)
 {
-	unsigned char *bytes = xmalloc(size);
+	_cleanup_free_ unsigned char *bytes = xmalloc(size);
 	char *text;
 
 	crypto_prepare();
 	randombytes_buf(bytes, size);
 	text = hex_text(bytes, size);
 	sodium_memzero(bytes, size);
-	free(bytes);
 	return text;
 }
 

@@ -49,20 +49,17 @@ static const char *health_error(const json_t *data)
 
 static void on_health(int error, const struct bus_message *reply, void *userdata)
 {
-	struct health_call *call = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_free_ struct health_call *call = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *json = NULL;
 
 	stream_answer(error, reply, "its health", &json, &failure);
 	if (failure_is_set(&failure)) {
 		call->fn(&failure, NULL, NULL, call->userdata);
-		failure_clear(&failure);
-		free(call);
 		return;
 	}
 	call->fn(NULL, json_string_value(json_object_get(json_object_get(json, "server"), "name")),
 		 health_error(json_object_get(json, "data")), call->userdata);
-	free(call);
 }
 
 void stream_health_of(struct bus *bus, const char *domain, const char *server,

@@ -27,12 +27,11 @@ static void manage_call_free(void *p)
 static void on_managed(int error, const struct bus_message *reply, void *userdata)
 {
 	struct manage_call *call = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *json = NULL;
 
 	stream_answer(error, reply, call->stream, &json, &failure);
 	call->fn(failure_is_set(&failure) ? &failure : NULL, call->userdata);
-	failure_clear(&failure);
 	manage_call_free(call);
 }
 

@@ -158,7 +158,7 @@ static bool was_sent(int error)
 static void on_appended(int error, const struct bus_message *reply, void *userdata)
 {
 	struct js_call *call = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *json = NULL;
 	enum stream_outcome outcome = STREAM_DONE;
 	int code = stream_answer(error, reply, call->what, &json, &failure);
@@ -180,7 +180,6 @@ static void on_appended(int error, const struct bus_message *reply, void *userda
 	}
 	call->fn.append(outcome, sequence, outcome == STREAM_DONE ? NULL : &failure,
 			call->userdata);
-	failure_clear(&failure);
 	js_call_free(call);
 }
 
@@ -234,7 +233,7 @@ static int entry_decode(const json_t *message, struct stream_entry *entry, char 
 static void on_message(int error, const struct bus_message *reply, void *userdata)
 {
 	struct js_call *call = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *json = NULL;
 	struct stream_entry entry = { 0 };
 	_cleanup_free_ char *data = NULL;
@@ -248,7 +247,6 @@ static void on_message(int error, const struct bus_message *reply, void *userdat
 			    "cannot decode the store's answer for %s", call->what);
 	call->fn.entry(failure_is_set(&failure) ? &failure : NULL, data ? &entry : NULL,
 		       call->userdata);
-	failure_clear(&failure);
 	js_call_free(call);
 }
 
@@ -309,7 +307,7 @@ bool stream_is_leaderless(const json_t *info)
 static void on_info(int error, const struct bus_message *reply, void *userdata)
 {
 	struct js_call *call = userdata;
-	struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *json = NULL;
 
 	stream_answer(error, reply, call->what, &json, &failure);
@@ -317,7 +315,6 @@ static void on_info(int error, const struct bus_message *reply, void *userdata)
 		leader_failure(call->what, &failure);
 	call->fn.info(failure_is_set(&failure) ? &failure : NULL,
 		      failure_is_set(&failure) ? NULL : json, call->userdata);
-	failure_clear(&failure);
 	js_call_free(call);
 }
 

@@ -246,9 +246,6 @@ static int gather(struct status *status, const char *verb, int argc, char **argv
 
 	if (code)
 		return MAX2(code, 0);
-	/* status_check_local starts a child, whose SIGCHLD must not be delivered to a bus
-	 * thread. */
-	block_sigchld();
 	code = session_open(ctl);
 	status_check_local(ctl, &status->local);
 	if (code) {

@@ -100,7 +100,7 @@ static const struct owned *next_of(const struct route_owners *owners, const stru
 struct route_owners *route_owners_new(const struct route_known *known)
 {
 	struct route_owners *owners = xcalloc(1, sizeof(*owners));
-	struct map heads = MAP_INIT, claimed = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map heads = MAP_INIT, claimed = MAP_INIT;
 
 	for (size_t i = 0; i < known->n_heads; i++)
 		map_put(&heads, known->heads[i]->ns, (void *)known->heads[i]);
@@ -124,8 +124,6 @@ struct route_owners *route_owners_new(const struct route_known *known)
 				add(owners, &(struct owned){ head->ns, head->routes[j].key, head,
 							     NULL, 0, 0 });
 		}
-	map_clear(&heads, NULL);
-	map_clear(&claimed, NULL);
 	return owners;
 }
 

@@ -49,7 +49,7 @@ static int hex_value(char c)
 
 char *route_token_decode(const char *token)
 {
-	struct strbuf key = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf key = STRBUF_INIT;
 
 	for (const char *p = token; *p; p++) {
 		int high, low;
@@ -61,15 +61,11 @@ char *route_token_decode(const char *token)
 		}
 		high = hex_value(p[1]);
 		low = high < 0 ? -1 : hex_value(p[2]);
-		if (low < 0) {
-			strbuf_clear(&key);
+		if (low < 0)
 			return NULL;
-		}
 		c = (char)(high << 4 | low);
-		if (!c) {
-			strbuf_clear(&key);
+		if (!c)
 			return NULL;
-		}
 		strbuf_add(&key, &c, 1);
 		p += 2;
 	}

@@ -9,8 +9,6 @@
 #include "lib/ployz.h"
 #include "ployzctl/dev/supervise.h"
 
-DEFINE_CLEANUP(DIR, closedir);
-
 #define DEV_PODMAN "podman" /* values of --engine for the machines of a lab */
 #define DEV_FAKE "fake"
 #define DEV_DIR "/var/lib/ployz-dev"	   /* default directory for root */
