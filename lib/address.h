@@ -35,8 +35,8 @@ bool address_ipv4(const struct address *address, uint32_t *ret);
 bool address_is_loopback(const struct address *address);
 bool address_is_wildcard(const struct address *address);
 
-/* Returns AF_INET or AF_INET6 for an IP address without a port, otherwise AF_UNSPEC. Accepts NULL.
- */
+/* Returns AF_INET or AF_INET6 for an IP address without a port, otherwise AF_UNSPEC. Accepts
+ * NULL. */
 int ip_family(const char *text);
 /* Returns an IPv4 address in host byte order, or 0 if `text` is NULL or invalid. */
 uint32_t ipv4_parse(const char *text);

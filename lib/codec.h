@@ -132,8 +132,8 @@ enum codec_mode {
 /* --- codec.c */
 
 /* Decodes `json` into the uninitialised `object`, stopping at the first error. A NULL `json` is an
- * error. Returns 0, or -EINVAL with `object` zeroed and the path of the invalid field in `failure`.
- */
+ * error. Returns 0, or -EINVAL with `object` zeroed and the path of the invalid field in
+ * `failure`. */
 int codec_decode(const struct codec_schema *schema, const json_t *json, enum codec_mode mode,
 		 void *object, struct failure *failure);
 /* Like codec_decode(), but allocates the object. The caller frees it with codec_destroy(). */

@@ -1,4 +1,4 @@
-/* Documents: JSON and YAML text, with the position of every value. */
+/* Parses JSON and YAML text, and maps values back to their line and column. */
 #include "lib/document.h"
 
 #include <errno.h>
@@ -7,8 +7,8 @@
 
 #include "lib/str.h"
 
-/* A tree parallel to the value's: paths as text would need memory that grows with the square of the
- * input. */
+/* Positions form a tree with the same shape as the value. An index by path would need memory
+ * quadratic in the size of the input. */
 struct position {
 	int line, column;
 	struct position *children; /* in the order of the value's members or items */
@@ -41,7 +41,7 @@ const json_t *document_root(const struct document *document)
 	return document->root;
 }
 
-/* The length of `key` where the path begins with it as a whole part. */
+/* Returns the length of `key` if it is the complete first component of `path`, otherwise 0. */
 static size_t part_length(const char *path, const char *key)
 {
 	size_t n = strlen(key);
@@ -52,8 +52,8 @@ static size_t part_length(const char *path, const char *key)
 }
 
 /* Consumes the first component of *path. For an object, *ret_key is set to a key that may not
- * exist; the caller frees it. For a list, *ret_index is set. Returns false if *path is malformed.
- */
+ * exist; the caller frees it. For a list, *ret_index is set. Returns false if *path is
+ * malformed. */
 static bool path_step(const json_t *json, const char **path, char **ret_key, size_t *ret_index)
 {
 	const char *p = *path, *key, *found = NULL;
@@ -71,7 +71,7 @@ static bool path_step(const json_t *json, const char **path, char **ret_key, siz
 	} else {
 		if (*p == '.')
 			p++;
-		/* Keys of maps may contain dots: the longest key that matches counts. */
+		/* Keys may contain dots, so the longest matching key is chosen. */
 		json_object_foreach ((json_t *)json, key, value)
 			if (part_length(p, key) > longest) {
 				longest = part_length(p, key);
@@ -176,7 +176,7 @@ static void scan_byte(struct scan *s)
 		s->line++;
 		s->column = 1;
 	} else if (((unsigned char)*s->at & 0xc0) != 0x80) {
-		s->column++; /* the first byte of a character counts */
+		s->column++; /* columns count UTF-8 characters, not bytes */
 	}
 	s->at++;
 }
@@ -205,7 +205,7 @@ static void scan_scalar(struct scan *s)
 		scan_byte(s);
 }
 
-/* False: nested too deep. */
+/* Returns false if the value is nested too deeply. */
 static bool scan_value(struct scan *s, const json_t *json, struct position *position, int depth)
 {
 	size_t n = json_is_object(json) ? json_object_size(json) : json_array_size(json);
@@ -268,7 +268,7 @@ static int refuse(struct reader *r, yaml_mark_t mark, const char *what)
 			   mark.line + 1, mark.column + 1, what);
 }
 
-/* The caller deletes the event, also after an error. */
+/* The caller deletes the event, even after an error. */
 static int next_event(struct reader *r, yaml_event_t *event)
 {
 	yaml_mark_t mark;
@@ -280,7 +280,7 @@ static int next_event(struct reader *r, yaml_event_t *event)
 		mem_exhausted();
 	mark = r->yaml.error == YAML_READER_ERROR ? r->yaml.mark : r->yaml.problem_mark;
 	if (r->yaml.error == YAML_SCANNER_ERROR && *r->yaml.buffer.pointer == '\t')
-		return refuse(r, mark, "a tab cannot indent YAML: use spaces");
+		return refuse(r, mark, "tabs are not allowed for indentation; use spaces");
 	return refuse(r, mark, r->yaml.problem ? r->yaml.problem : "not valid YAML");
 }
 
@@ -292,7 +292,7 @@ static bool is_one_of(const char *s, const char *const *words)
 	return false;
 }
 
-/* Value of a plain scalar of digits: [-+]?[0-9]+, 0o7, 0xf. False: it is none. */
+/* Parses a plain scalar such as -12, 0o7 or 0xf. Returns false if it is not an integer. */
 static bool plain_integer(const char *s, json_t **ret, bool *ret_too_large)
 {
 	const char *digits = s[0] == '-' || s[0] == '+' ? s + 1 : s;
@@ -338,7 +338,8 @@ static bool is_real(const char *s)
 	return *s == '\0';
 }
 
-/* YAML 1.2's core schema. NULL: a number that this program cannot represent. */
+/* Resolves a plain scalar by the core schema of YAML 1.2. Returns NULL for a number that cannot be
+ * represented. */
 static json_t *plain_value(const char *s)
 {
 	static const char *const nulls[] = { "", "~", "null", "Null", "NULL", NULL };
@@ -375,11 +376,12 @@ static int read_scalar(struct reader *r, const yaml_event_t *event, json_t **ret
 		       : json_stringn(text, length);
 	if (!*ret)
 		return refuse(r, event->start_mark,
-			      "a number out of range: put it in quotes if it is text");
+			      "the number is out of range; put it in quotes if it is text");
 	return 0;
 }
 
-/* Anchors, aliases and tags are refused: a short text would expand to a large one. */
+/* Refuses anchors, aliases and tags. Aliases would let a short text expand to a very large
+ * value. */
 static int refuse_extras(struct reader *r, const yaml_event_t *event)
 {
 	const yaml_char_t *anchor = NULL, *tag = NULL;
@@ -387,7 +389,7 @@ static int refuse_extras(struct reader *r, const yaml_event_t *event)
 	switch (event->type) {
 	case YAML_ALIAS_EVENT:
 		return refuse(r, event->start_mark,
-			      "aliases (*name) are refused: write the value out");
+			      "aliases (*name) are not supported; repeat the value instead");
 	case YAML_SCALAR_EVENT:
 		anchor = event->data.scalar.anchor;
 		tag = event->data.scalar.tag;
@@ -405,9 +407,9 @@ static int refuse_extras(struct reader *r, const yaml_event_t *event)
 	}
 	if (anchor)
 		return refuse(r, event->start_mark,
-			      "anchors (&name) are refused: write the value out");
+			      "anchors (&name) are not supported; repeat the value instead");
 	if (tag)
-		return refuse(r, event->start_mark, "tags (!name) are refused");
+		return refuse(r, event->start_mark, "tags (!name) are not supported");
 	return 0;
 }
 
@@ -444,13 +446,13 @@ static int check_key(struct reader *r, const yaml_event_t *event, json_t *object
 	if (e < 0)
 		return e;
 	if (event->type != YAML_SCALAR_EVENT)
-		return refuse(r, event->start_mark, "a key must be plain text");
+		return refuse(r, event->start_mark, "a key must be a string");
 	key = (const char *)event->data.scalar.value;
 	if (strlen(key) != event->data.scalar.length)
 		return refuse(r, event->start_mark, "a key contains a zero byte");
 	if (streq(key, "<<") && event->data.scalar.plain_implicit)
 		return refuse(r, event->start_mark,
-			      "merge keys (<<) are refused: write the keys out");
+			      "merge keys (<<) are not supported; repeat the keys instead");
 	if (!json_object_get(object, key))
 		return 0;
 	what = xasprintf("the key '%s' occurs twice", key);
@@ -504,7 +506,7 @@ static int read_value(struct reader *r, const yaml_event_t *event, struct positi
 	return e;
 }
 
-/* Reads events up to the end of one document: *ret stays NULL where there is none. */
+/* Reads the whole event stream, which must contain exactly one document. */
 static int yaml_events(struct reader *r, struct document *document)
 {
 	for (;;) {

@@ -1,4 +1,4 @@
-/* Document: JSON or YAML text as one JSON value, with the line and column of everything in it. */
+/* Parses JSON or YAML text into a JSON value and records the position of each nested value. */
 #ifndef PLOYZ_DOCUMENT_H
 #define PLOYZ_DOCUMENT_H
 
@@ -8,10 +8,10 @@
 
 struct document;
 
-/* Reads text: JSON where `name` ends in .json or its first byte that is not blank is `{`, otherwise
- * YAML. YAML is limited to what JSON can express: one document, the core schema, no anchors,
- * aliases, tags or merge keys. Repeated keys are refused in both. 0, or a negative errno with the
- * message of `failure` beginning `name:line:column: `. */
+/* Parses the text as JSON if `name` ends in .json or the first non-blank byte is `{`, and as YAML
+ * otherwise. YAML is limited to what JSON can express: one document, the core schema, and no
+ * anchors, aliases, tags or merge keys. Duplicate keys are refused in both formats. Returns 0, or a
+ * negative errno with a message in `failure` that begins with `name:line:column: `. */
 int document_parse(const char *name, const char *text, size_t size, struct document **ret,
 		   struct failure *failure);
 void document_free(struct document *document);

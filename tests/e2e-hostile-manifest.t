@@ -71,9 +71,9 @@ ports='ports: {a: {port: 80}}'
 free=$(free_port) other=$(free_port)
 for port in 22 80 443 1023 4222 6222 7422 7423 51820; do
 	permitted="s/(host_port|listen): $port/\\1: $free/"
-	hostile "host port $port" 'port policy' "port $port is not permitted to namespace evil" "$ports" \
+	hostile "host port $port" 'port policy' "port $port is not permitted in namespace evil" "$ports" \
 		"publish: [{port: a, host_port: $port}]"
-	hostile "tcp route on port $port" 'port policy' "port $port is not permitted to namespace evil" "$ports" \
+	hostile "tcp route on port $port" 'port policy' "port $port is not permitted in namespace evil" "$ports" \
 		"routes: [{tcp: {port: a, listen: $port}}]"
 done
 permitted="s/host_port: 25/host_port: $free/"
@@ -87,7 +87,7 @@ hostile 'a port that the policy does not name' 'port policy' "port $other is not
 	"publish: [{port: a, host_port: $other}]"
 run ctl ns policy evil ports=80-10
 exits 2 'a policy with an empty range'
-like "$err" "'80-10' is not a range" 'is invalid'
+like "$err" "'80-10' is not a port range" 'is invalid'
 run ctl ns policy evil ports=
 exits 0 'the ports are the default ones again'
 

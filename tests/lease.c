@@ -63,7 +63,7 @@ static void test_refusal(void)
 	   "free in at most 20 s",
 	   "a refusal names holder, reason, since when, and when it is free");
 	is(failure.hint,
-	   "wait for it (`ployzctl deploy attach abc`), or `ployzctl lease break shop`",
+	   "wait for it (`ployzctl deploy attach abc`), or run `ployzctl lease break shop`",
 	   "and the next step");
 	is_int(failure_exit((enum failure_code)failure.code), EXIT_LEASE_HELD, "exit 4");
 	lease_refusal(&lease, S(40), since - S(5), &failure);

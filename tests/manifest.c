@@ -128,7 +128,7 @@ static const struct row rows[] = {
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/*'}}]", "; write /" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/a%2Fb%20c'}}]", NULL },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/a%2fb'}}]",
-	  "'/a%2fb' has another percent-encoding than normalized requests; write /a%2Fb" },
+	  "'/a%2fb' does not use normalized percent-encoding; write /a%2Fb" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/%61%2D%5f%7e%5A'}}]",
 	  "; write /a-_~Z" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/a/%2e%2E/b'}}]", "; write /b" },
@@ -234,7 +234,7 @@ static const struct row rows[] = {
 	{ "resources: {memory: 1024}", NULL },
 	{ "resources: {memory: 64X}", "must be a size" },
 	{ "resources: {cpus: -1}", "must be between" },
-	{ "resources: {cpus: .inf}", "a number out of range" },
+	{ "resources: {cpus: .inf}", "the number is out of range" },
 	{ "user: '1000:1000'\ncap_add: [KILL]\nhostname: h\nstop_signal: INT\nlabels: {a.b/c: "
 	  "d}",
 	  NULL },

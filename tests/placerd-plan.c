@@ -276,7 +276,7 @@ static void policies(void)
 		{ "{'namespace':'shop','memory':'1G'}", WEB(",'resources':{'memory':'2G'}"),
 		  "would have 2.0 GiB of memory" },
 		{ "{'namespace':'shop','ports':['none']}", WEB(PORTS PUBLISH),
-		  "port 8080 is not permitted to namespace shop, which may use none" },
+		  "port 8080 is not permitted in namespace shop, which may use none" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(plans); i++) {

@@ -218,7 +218,7 @@ static void try_policies(void)
 		{ "ports=443,8000-8999", NULL, "ports      443, 8000-8999\n" },
 		{ "ports=", NULL, "ports      1024 and above, except those reserved for Ployz\n" },
 		{ "instances=few", "must be a whole number", NULL },
-		{ "ports=443;80", "is not a range of ports", NULL },
+		{ "ports=443;80", "is not a port range", NULL },
 		{ "disk=3", "this field does not exist", NULL },
 		{ "instances", "this field does not exist", NULL },
 		{ "namespace=other", "this field does not exist", NULL },

@@ -59,7 +59,7 @@ static const struct {
 	{ "shop", "", LISTEN("443"), "port 443 is not permitted" },
 	{ "shop", "\"ports\":[\"443\"]", LISTEN("443"), NULL },
 	{ "shop", "\"ports\":[\"443\"]", LISTEN("8080"),
-	  "port 8080 is not permitted to namespace shop, which may use 443" },
+	  "port 8080 is not permitted in namespace shop, which may use 443" },
 	{ "shop", "\"ports\":[\"1-5\",\"400-443\"]", PUBLISH("443", AT("10.0.0.1")), NULL },
 	{ "shop", "\"ports\":[\"10.0.0.1:443\"]", PUBLISH("443", AT("10.0.0.1")), NULL },
 	{ "shop", "\"ports\":[\"10.0.0.1:443\"]", PUBLISH("443", AT("10.0.0.2")), "not permitted" },

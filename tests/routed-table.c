@@ -158,7 +158,8 @@ static void test_foreign(void)
 	}
 }
 
-#define NO_PATH " is not a path: it begins with / and has no blanks, quotes, ?, #, ; or |"
+#define NO_PATH \
+	" is not a path: it must begin with / and must not contain spaces, quotes, ?, #, ; or |"
 
 /* Each of these routes is in one head with a valid route, which must always be served. */
 static void test_unserved(void)

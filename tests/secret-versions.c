@@ -43,7 +43,7 @@ static const struct {
 	{ "refused: a version that another operator has stored meanwhile (numbers in order)",
 	  SECRET("1", VERSION("1", RECIPIENT("m1", "a"))),
 	  SET("1,\"sealed\":\"s1\",\"recipients\":[" RECIPIENT("m1", "b") "]"),
-	  "the secret has changed meanwhile" },
+	  "the secret has changed, and its next version" },
 	{ "refused: a number that was used before a removal (numbers in order)",
 	  "{\"namespace\":\"shop\",\"name\":\"db\",\"last\":4}",
 	  SET("1,\"sealed\":\"s1\",\"recipients\":[" RECIPIENT("m1", "b") "]"),

@@ -1,23 +1,25 @@
+/* Schemas of the requests to agentd and of its answers. */
 #include "lib/model/agent.h"
 
 const char *const prepared_state_names[] = { "pulling", "ready", "failed", NULL };
 const char *const ran_state_names[] = { "running", "done", "failed", NULL };
 static const char *const offered_state_names[] = { "exporting", "ready", "failed", NULL };
 
-/* The five fields at the beginning of every command. */
+/* The rows for struct agent_command, with which every command begins. */
 #define COMMAND_FIELDS(type)                                                                    \
 	FIELD_KEY(type, command.ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),          \
 		FIELD_KEY(type, command.epoch, "epoch", CODEC_INT, .flags = CODEC_REQUIRED,     \
 			  .max = EPOCH_MAX),                                                    \
 		FIELD_KEY(type, command.deploy, "deploy", CODEC_NAME, .flags = CODEC_REQUIRED), \
 		FIELD_KEY(type, command.generation, "generation", CODEC_INT,                    \
-			  .flags = CODEC_REQUIRED, .max = EPOCH_MAX, .note = "of the store"),   \
+			  .flags = CODEC_REQUIRED, .max = EPOCH_MAX,                            \
+			  .note = "generation of the store"),                                   \
 		FIELD_KEY(type, command.opened, "opened", CODEC_INT, .flags = CODEC_REQUIRED,   \
 			  .note = "sequence of the opening entry")
 static const struct codec_field agent_lock_fields[] = {
 	COMMAND_FIELDS(struct agent_lock),
 	FIELD(struct agent_lock, holder, CODEC_STRING,
-	      .note = "machine of the leased that holds the lease"),
+	      .note = "machine whose leased holds the lease"),
 	FIELD(struct agent_lock, reserve, CODEC_STRUCT, .schema = &reservation_schema),
 	FIELD_END,
 };
@@ -43,7 +45,7 @@ const struct codec_schema agent_prepare_schema = SCHEMA(agent_prepare);
 static const struct codec_field agent_prepared_fields[] = {
 	FIELD(struct agent_prepared, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = prepared_state_names),
-	FIELD(struct agent_prepared, digest, CODEC_STRING, .note = "the image's id"),
+	FIELD(struct agent_prepared, digest, CODEC_STRING, .note = "image id"),
 	FIELD(struct agent_prepared, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct agent_prepared, reason, CODEC_STRING),
 	FIELD(struct agent_prepared, done_bytes, CODEC_INT, .flags = CODEC_OMIT),
@@ -57,17 +59,16 @@ const struct codec_schema agent_prepared_schema = SCHEMA(agent_prepared);
 static const struct codec_field image_copy_fields[] = {
 	FIELD(struct image_copy, image, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "name to give the image"),
-	FIELD(struct image_copy, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "the image's id"),
+	FIELD(struct image_copy, digest, CODEC_STRING, .flags = CODEC_REQUIRED, .note = "image id"),
 	FIELD(struct image_copy, from, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a machine that has it"),
+	      .note = "machine that has the image"),
 	FIELD_END,
 };
 const struct codec_schema image_copy_schema = SCHEMA(image_copy);
 
 static const struct codec_field image_offer_fields[] = {
 	FIELD(struct image_offer, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "the image's id"),
+	      .note = "image id"),
 	FIELD_END,
 };
 const struct codec_schema image_offer_schema = SCHEMA(image_offer);
@@ -89,9 +90,9 @@ static const struct codec_field image_offered_fields[] = {
 	      .names = offered_state_names),
 	FIELD(struct image_offered, reason, CODEC_STRING),
 	FIELD(struct image_offered, address, CODEC_STRING, .note = "address:port to connect to"),
-	FIELD(struct image_offered, token, CODEC_STRING, .note = "for one connection"),
+	FIELD(struct image_offered, token, CODEC_STRING, .note = "valid for one connection"),
 	FIELD_LIST(struct image_offered, blobs, n_blobs, CODEC_LIST, &image_blob_schema,
-		   .note = "the configuration, then the layers from the lowest one"),
+		   .note = "the configuration, then the layers from bottom to top"),
 	FIELD_END,
 };
 const struct codec_schema image_offered_schema = SCHEMA(image_offered);
@@ -104,10 +105,10 @@ static const struct codec_field agent_start_fields[] = {
 	      .schema = &service_schema),
 	FIELD_LIST(struct agent_start, volumes, n_volumes, CODEC_MAP, &volume_schema),
 	FIELD(struct agent_start, new_volumes, CODEC_STRV,
-	      .note = "that may be created; the others must exist"),
+	      .note = "volumes that may be created; the others must exist"),
 	FIELD_LIST(struct agent_start, secrets, n_secrets, CODEC_LIST, &sealed_schema),
 	FIELD(struct agent_start, digest, CODEC_STRING,
-	      .note = "the image's id; absent: by its name"),
+	      .note = "image id; absent: the image is selected by name"),
 	FIELD_END,
 };
 const struct codec_schema agent_start_schema = SCHEMA(agent_start);
@@ -116,7 +117,7 @@ static const struct codec_field agent_instance_fields[] = {
 	FIELD(struct agent_instance, instance, CODEC_POINTER, .schema = &instance_schema,
 	      .note = "absent: there is no such container"),
 	FIELD(struct agent_instance, sequence, CODEC_INT,
-	      .note = "of the entry in PLOYZ_FACTS that holds this state"),
+	      .note = "sequence of the entry in PLOYZ_FACTS that records this state"),
 	FIELD_END,
 };
 const struct codec_schema agent_instance_schema = SCHEMA(agent_instance);
@@ -125,7 +126,7 @@ static const struct codec_field agent_ref_fields[] = {
 	COMMAND_FIELDS(struct agent_ref),
 	FIELD(struct agent_ref, instance, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct agent_ref, grace_ms, CODEC_INT, .min = -1, .max = INT32_MAX, .initial = -1,
-	      .note = "-1: the service's own"),
+	      .note = "time between SIGTERM and SIGKILL; -1: the service's stop_grace"),
 	FIELD_END,
 };
 const struct codec_schema agent_ref_schema = SCHEMA(agent_ref);
@@ -136,7 +137,7 @@ static const struct codec_field agent_run_fields[] = {
 	      .schema = &service_schema),
 	FIELD_LIST(struct agent_run, volumes, n_volumes, CODEC_MAP, &volume_schema),
 	FIELD(struct agent_run, new_volumes, CODEC_STRV,
-	      .note = "that may be created; the others must exist"),
+	      .note = "volumes that may be created; the others must exist"),
 	FIELD_LIST(struct agent_run, secrets, n_secrets, CODEC_LIST, &sealed_schema),
 	FIELD(struct agent_run, digest, CODEC_STRING),
 	FIELD_END,
@@ -155,7 +156,8 @@ const struct codec_schema agent_ran_schema = SCHEMA(agent_ran);
 
 static const struct codec_field agent_list_fields[] = {
 	FIELD_KEY(struct agent_list, command.ns, "namespace", CODEC_NAME, .note = "absent: all"),
-	FIELD(struct agent_list, images, CODEC_STRV, .note = "whose ids the answer should contain"),
+	FIELD(struct agent_list, images, CODEC_STRV,
+	      .note = "images whose ids the answer should contain"),
 	FIELD_END,
 };
 const struct codec_schema agent_list_schema = SCHEMA(agent_list);
@@ -165,7 +167,7 @@ static const struct codec_field agent_command_fields[] = {
 	FIELD(struct agent_command, epoch, CODEC_INT, .flags = CODEC_REQUIRED, .max = EPOCH_MAX),
 	FIELD(struct agent_command, deploy, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct agent_command, generation, CODEC_INT, .flags = CODEC_REQUIRED,
-	      .max = EPOCH_MAX, .note = "of the store"),
+	      .max = EPOCH_MAX, .note = "generation of the store"),
 	FIELD(struct agent_command, opened, CODEC_INT, .flags = CODEC_REQUIRED,
 	      .note = "sequence of the opening entry"),
 	FIELD_END,
@@ -193,8 +195,8 @@ const struct codec_schema agent_locked_schema = SCHEMA(agent_locked);
 
 static const struct codec_field agent_listed_fields[] = {
 	FIELD(struct agent_listed, epoch, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "highest that is stored for the namespace"),
-	FIELD(struct agent_listed, engine, CODEC_BOOL, .note = "it answers"),
+	      .note = "highest epoch stored for the namespace"),
+	FIELD(struct agent_listed, engine, CODEC_BOOL, .note = "whether the engine is reachable"),
 	FIELD(struct agent_listed, engine_version, CODEC_STRING),
 	FIELD(struct agent_listed, engine_error, CODEC_STRING),
 	FIELD(struct agent_listed, arch, CODEC_STRING),
@@ -215,7 +217,7 @@ static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, service, CODEC_NAME),
 	FIELD(struct agent_logs, instance, CODEC_STRING),
 	FIELD(struct agent_logs, deploy, CODEC_NAME,
-	      .note = "the output that was kept of this failed deploy"),
+	      .note = "failed deploy whose saved output is requested"),
 	FIELD(struct agent_logs, follow, CODEC_BOOL),
 	FIELD(struct agent_logs, tail, CODEC_INT, .min = -1, .max = INT32_MAX, .initial = -1,
 	      .note = "-1: all"),

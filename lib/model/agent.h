@@ -1,4 +1,4 @@
-/* Agent: requests to agentd and its answers. */
+/* Requests to agentd, and its answers. */
 #ifndef PLOYZ_MODEL_AGENT_H
 #define PLOYZ_MODEL_AGENT_H
 
@@ -8,36 +8,36 @@
 #define ENGINE_API "/v1.41" /* the version of Docker's API that agentd uses */
 #define ENGINE_DEFAULT "unix:///var/run/docker.sock"
 
-/* Every command begins with these five fields (COMMAND_FIELDS). agentd accepts a command only if
- * the namespace's head, read at `opened` or later, shows this generation, epoch and deploy: those
- * of the open deploy or, once that is closed, of the entry's writer. Otherwise it answers FENCED.
- */
+/* Every command begins with these five fields (COMMAND_FIELDS). agentd reads the namespace's head
+ * at sequence `opened` or later. It accepts the command only if generation, epoch and deploy match
+ * the head's open deploy or, if no deploy is open, the head's writer. Otherwise it answers
+ * FENCED. */
 struct agent_command {
 	char *ns;
 	int64_t epoch;
 	char *deploy;
-	int64_t generation; /* of the store */
+	int64_t generation; /* generation of the store */
 	int64_t opened;	    /* sequence of the opening entry in PLOYZ_INTENT */
 };
-struct agent_lock { /* agentd.lock: also renews; a higher epoch supersedes */
+struct agent_lock { /* agentd.lock: takes or renews the lock; a higher epoch supersedes it */
 	struct agent_command command;
-	char *holder; /* machine of the leased that holds the lease */
+	char *holder; /* machine whose leased holds the lease */
 	struct reservation reserve;
 };
-struct agent_locked {		    /* answer of lock */
-	struct instance *instances; /* the namespace's instances on this machine, as they are now */
+struct agent_locked {		    /* answer to agentd.lock */
+	struct instance *instances; /* current instances of the namespace on this machine */
 	size_t n_instances;
 };
 struct agent_unlock {
 	struct agent_command command;
 };
-struct agent_prepare { /* agentd.prepare: fetches the image; a repeated request returns the progress
-			*/
+/* agentd.prepare: fetches the image; a repeated request returns the progress. */
+struct agent_prepare {
 	struct agent_command command;
 	char *image;
 	int pull;
 	char *digest;	 /* required image id; NULL: any */
-	char *reference; /* the same in a registry, as NAME@DIGEST, or NULL */
+	char *reference; /* the image's NAME@DIGEST in a registry, or NULL */
 	char *from;	 /* a machine that has this image, or NULL */
 };
 enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
@@ -50,58 +50,61 @@ struct agent_prepared {
 	int64_t done_bytes;
 	int64_t total_bytes;
 };
-/* agentd.image.copy: copies an image from another machine, unless it is there; a repeated request
- * returns the progress, as an agent_prepared. */
+/* agentd.image.copy: copies an image from another machine unless it is already present. A repeated
+ * request returns the progress as an agent_prepared. */
 struct image_copy {
 	char *image;  /* name to give the image */
-	char *digest; /* the image's id */
-	char *from;   /* machine that has it */
+	char *digest; /* image id */
+	char *from;   /* machine that has the image */
 };
-/* agentd.image.offer: exports an image for another machine, which repeats the request until the
- * export is ready, and again after each connection that broke. */
+/* agentd.image.offer: exports an image for another machine. That machine repeats the request until
+ * the export is ready, and after each broken connection. */
 struct image_offer {
-	char *digest; /* the image's id */
+	char *digest; /* image id */
 };
-struct image_blob { /* one content: the image's configuration, or the archive of a layer */
+struct image_blob { /* the configuration of an image, or the archive of one layer */
 	char *digest;
 	int64_t size; /* bytes */
 };
 enum offered_state { OFFERED_EXPORTING, OFFERED_READY, OFFERED_FAILED };
 struct image_offered {
 	int state;		  /* enum offered_state */
-	char *reason;		  /* of failed */
+	char *reason;		  /* set if the export failed */
 	char *address;		  /* address:port to connect to */
-	char *token;		  /* for one connection, within 30 s */
-	struct image_blob *blobs; /* the configuration, then the layers from the lowest one */
+	char *token;		  /* valid for one connection within 30 s */
+	struct image_blob *blobs; /* the configuration, then the layers from bottom to top */
 	size_t n_blobs;
 };
-struct agent_start { /* agentd.start: a repeated request returns the instance and makes no second
-			container */
+/* agentd.start: a repeated request returns the instance and does not create a second container. */
+struct agent_start {
 	struct agent_command command;
 	char *instance;
 	int64_t slot;
 	struct service *service;
 	struct volume *volumes; /* the volumes that the service mounts */
 	size_t n_volumes;
-	char **new_volumes; /* the volumes among them that the plan creates; the others must exist
-			     */
-	struct sealed *secrets; /* those that the service names, each with the value key for this
-				   machine */
+	/* The subset of `volumes` that the plan creates; the others must exist. */
+	char **new_volumes;
+	/* The secrets that the service uses, each with its value key sealed to this machine. */
+	struct sealed *secrets;
 	size_t n_secrets;
 	char *digest;
 };
-struct agent_instance {		   /* answer of start, drain, stop, resume, remove */
-	struct instance *instance; /* NULL: there is no such container (any more) */
-	int64_t sequence; /* of the entry in PLOYZ_FACTS that holds this state; 0: not published yet
-			   */
+struct agent_instance {		   /* answer to start, drain, stop, resume and remove */
+	struct instance *instance; /* NULL if the container does not exist */
+	/* Sequence of the entry in PLOYZ_FACTS that records this state; 0 if it is not published
+	 * yet. */
+	int64_t sequence;
 };
-struct agent_ref { /* drain, stop, resume, remove */
+struct agent_ref { /* request for drain, stop, resume and remove */
 	struct agent_command command;
 	char *instance;
-	int64_t grace_ms; /* stop: TERM, then KILL after this; -1: the service's own */
+	/* For stop: time between SIGTERM and SIGKILL; -1: the service's stop_grace. */
+	int64_t grace_ms;
 };
-struct agent_run { /* agentd.run: runs a pre_deploy command in its own container; a repeated request
-		      returns its state */
+/* agentd.run: runs a pre_deploy command in its own container; a repeated request returns its
+ * state. */
+struct agent_run {
 	struct agent_command command;
 	struct service *service; /* the service whose pre_deploy runs */
 	struct volume *volumes;
@@ -118,31 +121,33 @@ struct agent_ran {
 	int64_t exit_code;
 	char *reason;
 };
-/* agentd.list: changes nothing. (agentd.fence has an agent_command alone: agentd stores its epoch
- * before it answers.) */
+/* agentd.list is read-only. agentd.fence takes only an agent_command and stores its epoch before it
+ * answers. */
 struct agent_list {
 	struct agent_command command; /* only `ns` is sent; NULL: all namespaces */
 	char **images;		      /* images whose digests the answer should contain */
 };
-/* agentd.probe: the last query before the commit. Each instance is inspected now. */
+/* agentd.probe: the last query before the commit. agentd inspects each instance again. */
 struct agent_probe {
 	struct agent_command command;
 	char **instances;
 };
 struct agent_probed {
-	struct agent_instance *instances; /* in the order of the request; `instance` NULL: none */
+	struct agent_instance
+		*instances; /* in request order; `instance` is NULL if it does not exist */
 	size_t n_instances;
 };
 struct agent_listed {
-	int64_t epoch; /* highest epoch that agentd has stored for the namespace; if it is above the
-			  command's, the command fenced nothing */
+	/* Highest epoch that agentd has stored for the namespace; if it exceeds the epoch of the
+	 * command, the command had no effect. */
+	int64_t epoch;
 	bool engine;
 	char *engine_version;
 	char *engine_error;
 	char *arch;
 	uint64_t disk;
 	uint64_t disk_free;
-	struct instance *instances; /* as inspected, including candidates and stopped ones */
+	struct instance *instances; /* as inspected, including candidates and stopped instances */
 	size_t n_instances;
 	struct reservation *reservations;
 	size_t n_reservations;
@@ -151,16 +156,18 @@ struct agent_listed {
 	struct image_seen *images;
 	size_t n_images;
 };
-struct agent_logs {   /* agentd.logs: lines are published as PROGRESS_LINE on progress.<stream> */
-	char *stream; /* id chosen by the client, which subscribes to it; a repeated request extends
-			 the stream by 30 s */
+struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on progress.<stream> */
+	/* Id that the client chooses and subscribes to; a repeated request extends the stream by 30
+	 * s. */
+	char *stream;
 	char *ns;
-	char *service;	/* NULL: all of the namespace */
-	char *instance; /* NULL: all of the service */
-	char *deploy;	/* the output that was kept of this failed deploy; NULL: of containers */
+	char *service;	/* NULL: all services of the namespace */
+	char *instance; /* NULL: all instances of the service */
+	/* Failed deploy whose saved output is requested; NULL: the output of containers. */
+	char *deploy;
 	bool follow;
-	int64_t tail;	  /* lines of each; -1: all */
-	int64_t since_ms; /* ago; -1: from the beginning */
+	int64_t tail;	  /* number of lines per instance; -1: all */
+	int64_t since_ms; /* maximum age of the lines; -1: no limit */
 	bool stop;	  /* ends the stream */
 };
 struct agent_streaming {

@@ -1,12 +1,13 @@
-/* Backup: snapshots of the store's streams, as they are fetched from meshd and uploaded to it. */
+/* Snapshots of the store's streams, and the requests that download them from meshd and upload them
+ * to it. */
 #include "lib/model/backup.h"
 
 #include <sodium.h>
 
 #include "lib/str.h"
 
-#define SAVED_MAX_BYTES (1536ll << 20) /* all that a store may hold */
-/* Leaves room for the generations after a restore. */
+#define SAVED_MAX_BYTES (1536ll << 20) /* maximum size of a store */
+/* The limit leaves room for further generations after a restore. */
 #define GENERATION_MAX (EPOCH_MAX / 2)
 
 static const struct codec_field save_request_fields[] = {
@@ -65,7 +66,8 @@ static const struct codec_field upload_request_fields[] = {
 	      .max = NAME_LENGTH_MAX, .note = "a stream, or " UPLOAD_RECORDS),
 	FIELD(struct upload_request, offset, CODEC_INT, .max = SAVED_MAX_BYTES),
 	FIELD(struct upload_request, data, CODEC_STRING, .note = "base64"),
-	FIELD(struct upload_request, state, CODEC_JSON, .note = "completes the part"),
+	FIELD(struct upload_request, state, CODEC_JSON,
+	      .note = "stream state; if present, the part is complete"),
 	FIELD_KEY(struct upload_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD_END,

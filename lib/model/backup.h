@@ -1,21 +1,22 @@
-/* Backup: snapshots of the store's streams, as they are fetched from meshd and uploaded to it. */
+/* Snapshots of the store's streams, and the requests that download them from meshd and upload them
+ * to it. */
 #ifndef PLOYZ_MODEL_BACKUP_H
 #define PLOYZ_MODEL_BACKUP_H
 
 #include "lib/codec.h"
 
-/* As base64, a chunk fits into an operator's request. */
+/* Small enough for a base64-encoded chunk to fit into an operator's request. */
 #define SAVED_CHUNK_BYTES (320u * 1024)
 
 struct save_request { /* meshd.backup.save */
 	char *stream;
-	bool mirror; /* of this machine; otherwise the store's stream */
+	bool mirror; /* save this machine's mirror instead of the store's stream */
 };
 struct saved_stream {
-	char *machine; /* that keeps it */
+	char *machine; /* machine that holds the snapshot */
 	char *id;
 	int64_t size;  /* bytes */
-	json_t *state; /* StreamState */
+	json_t *state; /* JetStream's StreamState */
 };
 struct read_request { /* meshd.backup.read */
 	char *id;
@@ -28,11 +29,12 @@ DEFINE_MODEL(save_request);
 DEFINE_MODEL(saved_stream);
 DEFINE_MODEL(read_request);
 DEFINE_MODEL(saved_chunk);
-/* A number of the StreamState; 0 if `saved` is NULL. */
+/* Returns a numeric field of the StreamState, or 0 if `saved` is NULL. */
 int64_t saved_number(const struct saved_stream *saved, const char *key);
-/* The `data` of a chunk; owned by the caller. */
+/* Encodes bytes as the `data` of a chunk. The caller frees the result. */
 char *saved_encode(const void *bytes, size_t size);
-/* Its bytes, owned by the caller. NULL: the text is empty or not base64. */
+/* Decodes the `data` of a chunk. The caller frees the result. Returns NULL if the text is empty or
+ * not base64. */
 void *saved_decode(const char *data, size_t *ret_size);
 
 struct backup_origin { /* meshd.backup.origin */
@@ -42,7 +44,7 @@ struct backup_origin { /* meshd.backup.origin */
 	char *machine; /* name */
 	char *version;
 	char *since;	     /* RFC 3339 */
-	char *configuration; /* the machine's ployz.conf; NULL: it has none */
+	char *configuration; /* text of the machine's ployz.conf, or NULL */
 };
 DEFINE_MODEL(backup_origin);
 
@@ -56,11 +58,11 @@ DEFINE_MODEL(backup_record);
 /* The part of an upload that is appended to the restored streams: one backup_record per line. */
 #define UPLOAD_RECORDS "records"
 struct upload_request { /* meshd.backup.upload */
-	char *upload;	/* random id of all parts */
+	char *upload;	/* random id shared by all parts */
 	char *part;	/* a stream, or UPLOAD_RECORDS */
 	int64_t offset;
 	char *data;    /* base64; may be NULL */
-	json_t *state; /* completes the part: its StreamState, or {} */
+	json_t *state; /* the part's StreamState or {}; set only in its last request */
 	char *operator_;
 };
 DEFINE_MODEL(upload_request);

@@ -1,4 +1,4 @@
-/* Deploy: its life-cycle record (status), its progress (not durable), its requests. */
+/* The stored record of a deploy, its transient progress events, and its requests. */
 #ifndef PLOYZ_MODEL_DEPLOY_H
 #define PLOYZ_MODEL_DEPLOY_H
 
@@ -32,7 +32,7 @@ struct phase_change {
 	int phase;
 	char *at; /* RFC 3339 */
 	char *machine;
-	int64_t elapsed_ms; /* since the deploy began, on its leased's boot-time clock */
+	int64_t elapsed_ms; /* time since the deploy began, by leased's boot-time clock */
 	char *note;
 };
 
@@ -51,7 +51,7 @@ struct deploy {
 	char *operator_;
 	char *from;
 	char *why;
-	char *machine; /* machine whose leased executes it */
+	char *machine; /* machine whose leased executes the deploy */
 	int64_t epoch;
 	int phase;
 	int64_t revision;  /* revision that the deploy committed; 0: none */
@@ -60,22 +60,24 @@ struct deploy {
 	int64_t opened;	   /* sequence of the opening entry in the log; 0: none */
 	struct left *left; /* in cleanup_pending: instances that are not removed yet */
 	size_t n_left;
-	char **supersedes; /* earlier deploys whose pending clean-up passes to this one with its
-			      commit */
-	char **unserved;   /* routes of this deploy that a gateway cannot serve, with the reason */
-	char **aborted;	   /* services that it started before it failed; their output is kept */
+	/* Earlier deploys whose pending clean-up this deploy takes over at its commit. */
+	char **supersedes;
+	char **unserved; /* routes of this deploy that a gateway cannot serve, with the reason */
+	/* Services that the deploy started before it failed; their output is kept. */
+	char **aborted;
 	struct phase_change *phases;
 	size_t n_phases;
 	struct error *failure;
-	char *at; /* of this record */
+	char *at; /* when this record was written */
 };
 DEFINE_MODEL(deploy);
 
 /* leased.deploy, leased.rollback, leased.sweep */
 struct deploy_request {
-	char *deploy; /* id chosen by the client: a repeated request with it starts no second deploy
-		       */
-	char *ns;     /* set for rollback and sweep; otherwise the manifest has it */
+	/* Id chosen by the client; repeating a request with the same id does not start a second
+	 * deploy. */
+	char *deploy;
+	char *ns; /* set for rollback and sweep; a deploy uses the namespace of its manifest */
 	struct manifest *manifest; /* deploy only */
 	char *verb;		   /* deploy, remove, rollback, sweep */
 	char *operator_;
@@ -83,7 +85,7 @@ struct deploy_request {
 	char *why;
 	bool yes;	  /* permit a plan that removes everything */
 	int64_t plan_seq; /* committed sequence that the approved plan was made from; -1: any */
-	int64_t to;	  /* rollback: the revision; 0: the one before the current one */
+	int64_t to;	  /* revision to roll back to; 0: the previous revision */
 };
 DEFINE_MODEL(deploy_request);
 struct deploy_accepted {
@@ -94,7 +96,7 @@ DEFINE_MODEL(deploy_accepted);
 struct deploy_ref { /* leased.attach, leased.cancel */
 	char *deploy;
 	char *operator_; /* cancel: the operator's name */
-	char *ns; /* NULL: the answering leased searches its own rollouts and the status stream */
+	char *ns;	 /* if NULL, leased searches its own rollouts and the status stream */
 };
 DEFINE_MODEL(deploy_ref);
 
@@ -105,7 +107,7 @@ enum progress_kind {
 	PROGRESS_NOTE,	/* a message for the operator */
 	PROGRESS_PLAN,	/* `plan` is the plan to execute */
 	PROGRESS_LINE,	/* a line of output: pre_deploy, logs */
-	PROGRESS_END,	/* the last one: `record` is the outcome */
+	PROGRESS_END,	/* the final event; `record` is the outcome */
 };
 extern const char *const progress_kind_names[];
 
@@ -119,9 +121,9 @@ struct progress {
 	int64_t slot; /* -1: none */
 	char *instance;
 	int phase;   /* enum deploy_phase */
-	char *state; /* of instance_state_names, or NULL */
+	char *state; /* name of an instance state or pull state, or NULL */
 	char *message;
-	char *stream;	    /* stdout or stderr, of a line */
+	char *stream;	    /* source of a line of output: stdout or stderr */
 	char *bytes;	    /* base64 of a line that `message` cannot hold exactly, or NULL */
 	int64_t done_bytes; /* bytes pulled */
 	int64_t total_bytes;

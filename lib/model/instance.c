@@ -1,11 +1,10 @@
+/* Schemas and identifiers of instances. */
 #include "lib/model/instance.h"
-
-#include <arpa/inet.h>
 
 #include "lib/address.h"
 #include "lib/str.h"
 
-/* Three names, the number of a slot and three dots; a file's name may have 255. */
+/* Three names, a slot number and three dots. This is below the 255-byte limit for file names. */
 #define INSTANCE_ID_MAX (3 * NAME_LENGTH_MAX + 20 + 3)
 
 const char *const instance_state_names[] = {
@@ -25,27 +24,30 @@ static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, id, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the container's name"),
 	FIELD(struct instance, container, CODEC_STRING,
-	      .note = "the engine's own id of the container"),
+	      .note = "container id assigned by the engine"),
 	FIELD_KEY(struct instance, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct instance, service, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct instance, slot, CODEC_INT, .min = INSTANCE_RUN_SLOT, .max = INT64_MAX,
 	      .note = "number of the replica, from 0; -1: a pre_deploy container"),
-	FIELD(struct instance, deploy, CODEC_STRING, .note = "the deploy that started it"),
+	FIELD(struct instance, deploy, CODEC_STRING, .note = "deploy that started the instance"),
 	FIELD(struct instance, epoch, CODEC_INT, .max = EPOCH_MAX),
 	FIELD(struct instance, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = instance_state_names),
-	FIELD(struct instance, address, CODEC_STRING, .note = "IPv4 on the bridge"),
+	FIELD(struct instance, address, CODEC_STRING, .note = "IPv4 address on the bridge"),
 	FIELD_LIST(struct instance, ports, n_ports, CODEC_MAP, &port_schema),
-	FIELD(struct instance, image, CODEC_STRING, .note = "as the manifest named it"),
-	FIELD(struct instance, digest, CODEC_STRING, .note = "id of the image that runs"),
-	FIELD(struct instance, hash, CODEC_STRING, .note = "hash of the service it was made from"),
-	FIELD(struct instance, reason, CODEC_STRING, .note = "of unready, failed, gone"),
+	FIELD(struct instance, image, CODEC_STRING, .note = "image name from the manifest"),
+	FIELD(struct instance, digest, CODEC_STRING, .note = "id of the running image"),
+	FIELD(struct instance, hash, CODEC_STRING,
+	      .note = "hash of the service definition that the instance was created from"),
+	FIELD(struct instance, reason, CODEC_STRING,
+	      .note = "why the instance is unready, failed or gone"),
 	FIELD(struct instance, exit_code, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = 255,
 	      .initial = -1, .note = "-1: none"),
 	FIELD(struct instance, restarts, CODEC_INT, .flags = CODEC_OMIT),
-	FIELD(struct instance, ended, CODEC_STRING, .note = "how its process last ended"),
+	FIELD(struct instance, ended, CODEC_STRING,
+	      .note = "how the container's process last exited"),
 	FIELD(struct instance, started, CODEC_STRING,
-	      .note = "when its process was started, as the engine writes it"),
+	      .note = "start time of the process, in the engine's format"),
 	FIELD(struct instance, since, CODEC_STRING, .note = "when the state last changed"),
 	FIELD_END,
 };
@@ -59,7 +61,7 @@ static const struct codec_field instances_fields[] = {
 	FIELD(struct instances, machine, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct instances, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD_LIST(struct instances, instances, n_instances, CODEC_LIST, &instance_schema),
-	FIELD(struct instances, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct instances, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema instances_schema = {
@@ -70,7 +72,7 @@ const struct codec_schema instances_schema = {
 
 char *instance_id(const char *ns, const char *service, int64_t slot, const char *deploy)
 {
-	/* No part has a dot: no two instances share an id. */
+	/* No component contains a dot, so different instances have different ids. */
 	return xasprintf("%s.%s.%lld.%s", ns, service, (long long)slot, deploy ? deploy : "");
 }
 

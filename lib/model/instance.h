@@ -1,4 +1,4 @@
-/* Instances: the facts that each machine writes about its own containers. */
+/* The facts that each machine records about its own containers. */
 #ifndef PLOYZ_MODEL_INSTANCE_H
 #define PLOYZ_MODEL_INSTANCE_H
 
@@ -11,40 +11,40 @@ enum instance_state {
 	INSTANCE_READY,
 	INSTANCE_UNREADY,
 	INSTANCE_DRAINING,
-	INSTANCE_STOPPED, /* stopped and kept by its deploy until the deploy has committed or failed
-			   */
+	INSTANCE_STOPPED, /* stopped, and kept until its deploy commits or fails */
 	INSTANCE_GONE,
 	INSTANCE_FAILED,
 };
 extern const char *const instance_state_names[];
-/* The word that operators see for a state. `pulling` is `creating`: the image is already present.
- */
+/* Returns the name of a state as shown to operators. `pulling` is shown as `creating`, because the
+ * image is already present by then. */
 const char *instance_state_label(int state);
 
-/* The slot of a pre_deploy container in the facts, by which the resolver finds the deploy of its
- * address. It is never committed and gets no traffic. */
+/* The slot number of a pre_deploy container. Its fact lets the resolver map the container's address
+ * to its deploy. The container is never committed and receives no traffic. */
 #define INSTANCE_RUN_SLOT (-1)
 
 struct instance {
 	char *id;	 /* container name: <ns>.<service>.<slot>.<deploy> */
-	char *container; /* the engine's own id of the container; NULL: not made yet */
+	char *container; /* container id assigned by the engine; NULL until it is created */
 	char *ns;
 	char *service;
 	int64_t slot;
-	char *deploy; /* the deploy that started it */
+	char *deploy; /* deploy that started the instance */
 	int64_t epoch;
 	int state;
-	char *address; /* IPv4 on ployz0, or NULL while there is none */
+	char *address; /* IPv4 address on ployz0, or NULL */
 	struct port *ports;
 	size_t n_ports;
-	char *image;	   /* as the manifest named it */
-	char *digest;	   /* id of the image that runs */
-	char *hash;	   /* service_hash of the service it was made from */
-	char *reason;	   /* of unready, failed, gone */
+	char *image;	   /* image name from the manifest */
+	char *digest;	   /* id of the running image */
+	char *hash;	   /* service_hash() of the service at creation */
+	char *reason;	   /* why the instance is unready, failed or gone */
 	int64_t exit_code; /* -1: none */
 	int64_t restarts;
-	char *ended;   /* how its process last ended; it outlasts a restart; NULL: it never has */
-	char *started; /* when its process was started, as the engine writes it */
+	/* How the process last exited, kept across restarts; NULL if it never exited. */
+	char *ended;
+	char *started; /* start time of the process, in the engine's format */
 	char *since;   /* when the state last changed; RFC 3339 */
 };
 DEFINE_MODEL(instance);
@@ -55,12 +55,11 @@ struct instances {
 	char *ns;
 	struct instance *instances;
 	size_t n_instances;
-	char *nonce; /* of this write */
+	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(instances);
 
-/* The id of an instance, the same for each repetition of a deploy's request; owned by the
- * caller. */
+/* Returns the id of an instance, which the caller frees. A repeated request yields the same id. */
 char *instance_id(const char *ns, const char *service, int64_t slot, const char *deploy);
 /* Whether the text is a valid instance id: ids become parts of paths, subjects and the gateway's
  * configuration. */

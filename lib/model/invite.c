@@ -1,3 +1,4 @@
+/* Schemas of invites and admissions, and the signature of an admission request. */
 #include "lib/model/invite.h"
 
 #include "lib/nkey.h"
@@ -20,10 +21,11 @@ static const struct codec_field invite_fields[] = {
 	FIELD(struct invite, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = invite_state_names),
 	FIELD(struct invite, machine, CODEC_STRING, .note = "machine that used the invite"),
-	FIELD(struct invite, public_key, CODEC_STRING, .note = "of that machine in the mesh"),
+	FIELD(struct invite, public_key, CODEC_STRING,
+	      .note = "WireGuard public key of that machine"),
 	FIELD_KEY(struct invite, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
 	FIELD(struct invite, since, CODEC_STRING),
-	FIELD(struct invite, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct invite, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema invite_schema = {
@@ -54,15 +56,16 @@ static int check_invite_request(const void *object, struct failure *failure)
 
 static const struct codec_field invite_request_fields[] = {
 	FIELD(struct invite_request, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = MESH_KEY_LENGTH, .note = "of the guest in the mesh, base64"),
+	      .max = MESH_KEY_LENGTH, .note = "WireGuard public key of the guest, base64"),
 	FIELD(struct invite_request, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = NKEY_LENGTH, .note = "public nkey of the guest"),
 	FIELD(struct invite_request, lifetime, CODEC_DURATION, .min = INVITE_MIN_USEC,
 	      .max = INVITE_MAX_USEC, .initial = 10 * MINUTE_USEC,
 	      .note = "1m to 24h, 10m when absent"),
 	FIELD(struct invite_request, keep_store, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "the join does not migrate a single store to three"),
-	FIELD(struct invite_request, region, CODEC_NAME, .note = "absent: the issuer's"),
+	      .note = "do not grow a single store to three after the join"),
+	FIELD(struct invite_request, region, CODEC_NAME,
+	      .note = "region of the new machine; absent: the issuer's region"),
 	FIELD_KEY(struct invite_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD_END,
@@ -76,10 +79,11 @@ const struct codec_schema invite_request_schema = {
 
 static const struct codec_field invited_fields[] = {
 	FIELD(struct invited, invite, CODEC_NAME, .flags = CODEC_REQUIRED),
-	FIELD(struct invited, public_key, CODEC_STRING, .note = "of the issuer in the mesh"),
+	FIELD(struct invited, public_key, CODEC_STRING,
+	      .note = "WireGuard public key of the issuer"),
 	FIELD(struct invited, endpoints, CODEC_STRV,
-	      .note = "address:port where WireGuard reaches it"),
-	FIELD(struct invited, fingerprint, CODEC_STRING, .note = "of the cluster"),
+	      .note = "WireGuard endpoints of the issuer, as address:port"),
+	FIELD(struct invited, fingerprint, CODEC_STRING, .note = "fingerprint of the cluster"),
 	FIELD_END,
 };
 const struct codec_schema invited_schema = {
@@ -98,17 +102,18 @@ static int check_admit_request(const void *object, struct failure *failure)
 static const struct codec_field admit_request_fields[] = {
 	FIELD(struct admit_request, invite, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct admit_request, fingerprint, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "of the cluster that the token names"),
+	      .note = "cluster fingerprint from the token"),
 	FIELD(struct admit_request, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "its new id"),
+	      .note = "id of the new machine"),
 	FIELD(struct admit_request, name, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "requested name"),
 	FIELD(struct admit_request, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = MESH_KEY_LENGTH, .note = "its own WireGuard key, base64"),
+	      .max = MESH_KEY_LENGTH, .note = "WireGuard public key of the new machine, base64"),
 	FIELD(struct admit_request, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = NKEY_LENGTH, .note = "public nkey of its local bus for the store"),
+	      .max = NKEY_LENGTH,
+	      .note = "public nkey with which the new machine's bus authenticates to the store"),
 	FIELD(struct admit_request, signature, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = 2 * SIGNATURE_KEY_LENGTH, .note = "made with the guest's nkey, hex"),
+	      .max = 2 * SIGNATURE_KEY_LENGTH, .note = "signature by the guest's nkey, hex"),
 	FIELD_END,
 };
 const struct codec_schema admit_request_schema = {
@@ -122,14 +127,16 @@ static const struct codec_field admitted_fields[] = {
 	FIELD(struct admitted, member, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &member_schema),
 	FIELD(struct admitted, cluster, CODEC_STRING),
-	FIELD(struct admitted, store, CODEC_STRING, .flags = CODEC_REQUIRED, .note = "its id"),
+	FIELD(struct admitted, store, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "id of the store"),
 	FIELD(struct admitted, generation, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1,
-	      .max = EPOCH_MAX, .note = "of the store"),
+	      .max = EPOCH_MAX, .note = "generation of the store"),
 	FIELD_LIST(struct admitted, members, n_members, CODEC_LIST, &member_schema,
 		   .note = "the other machines"),
 	FIELD_LIST(struct admitted, facts, n_facts, CODEC_LIST, &machine_facts_schema,
-		   .note = "of the other machines"),
-	FIELD(struct admitted, proof, CODEC_STRING, .note = "that the issuer has answered, hex"),
+		   .note = "facts of the other machines"),
+	FIELD(struct admitted, proof, CODEC_STRING,
+	      .note = "proof that the answer comes from the issuer, hex"),
 	FIELD_END,
 };
 const struct codec_schema admitted_schema = {

@@ -1,4 +1,4 @@
-/* Invites: how a new machine is admitted. One invite admits one machine. */
+/* Invites, each of which admits one new machine to the cluster. */
 #ifndef PLOYZ_MODEL_INVITE_H
 #define PLOYZ_MODEL_INVITE_H
 
@@ -17,43 +17,45 @@ struct invite {
 	char *issuer; /* the issuing machine; no other accepts the invite */
 	int state;
 	char *machine;	  /* the machine that used the invite */
-	char *public_key; /* of that machine in the mesh */
+	char *public_key; /* WireGuard public key of that machine */
 	char *operator_;
 	char *since;
-	char *nonce; /* of this write */
+	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(invite);
 
-/* The guest is the new machine until it is admitted. Its private keys are in the token alone. */
+/* A new machine is called the guest until it is admitted. Only the token contains the guest's
+ * private keys. */
 struct invite_request {	  /* meshd.invite */
-	char *public_key; /* of the guest in the mesh, base64 */
-	char *bus_key; /* with which it signs in at the store and signs its request: lib/nkey.h */
+	char *public_key; /* WireGuard public key of the guest, base64 */
+	/* Public nkey with which the guest authenticates to the store and signs its request. */
+	char *bus_key;
 	uint64_t lifetime; /* µs */
-	char *region;	   /* of the new machine; NULL: the issuer's */
-	bool keep_store;   /* one store does not become three when the machine has joined */
+	char *region;	   /* region of the new machine; NULL: the issuer's region */
+	bool keep_store;   /* do not grow a single store to three after the join */
 	char *operator_;
 };
-struct invited { /* what the token needs besides the guest's secret */
+struct invited { /* the contents of the token, except for the guest's secret */
 	char *invite;
-	char *public_key; /* of the issuer in the mesh */
+	char *public_key; /* WireGuard public key of the issuer */
 	char **endpoints;
-	char *fingerprint; /* of the cluster */
+	char *fingerprint; /* fingerprint of the cluster */
 };
 struct admit_request { /* meshd.admit */
 	char *invite;
-	char *fingerprint; /* of the cluster that the token names */
-	char *machine;	   /* its new id */
+	char *fingerprint; /* cluster fingerprint from the token */
+	char *machine;	   /* id of the new machine */
 	char *name;	   /* requested name */
-	char *public_key;  /* its own WireGuard key, base64 */
-	char *bus_key;	   /* its own public nkey */
-	char *signature;   /* of admit_text, with the guest's ed25519 key */
+	char *public_key;  /* WireGuard public key of the new machine, base64 */
+	char *bus_key;	   /* public nkey of the new machine */
+	char *signature;   /* signature of admit_text() by the guest's ed25519 key */
 };
 struct admitted {
 	struct member *member;
 	char *cluster;
 	char *store; /* id */
 	int64_t generation;
-	/* The other machines: with these the new one reaches the store. */
+	/* The other machines, which the new machine needs in order to reach the store. */
 	struct member *members;
 	size_t n_members;
 	struct machine_facts *facts;

@@ -1,3 +1,4 @@
+/* Schemas of leases, and the decision whether a lease can be taken. */
 #include "lib/model/lease.h"
 
 #include "lib/str.h"
@@ -10,7 +11,7 @@ static int lease_check(const void *object, struct failure *failure)
 
 	if (name_valid(ns) || streq(ns, LEASE_CLUSTER))
 		return 0;
-	return failure_set(failure, FAILURE_INVALID, NULL, "its namespace is not a valid name");
+	return failure_set(failure, FAILURE_INVALID, NULL, "has an invalid namespace name");
 }
 
 static const struct codec_field lease_fields[] = {
@@ -18,15 +19,15 @@ static const struct codec_field lease_fields[] = {
 		  .note = "`" LEASE_CLUSTER "`: the lease for changes of the quorum"),
 	FIELD(struct lease, state, CODEC_ENUM, .flags = CODEC_REQUIRED, .names = lease_state_names),
 	FIELD(struct lease, epoch, CODEC_INT, .flags = CODEC_REQUIRED, .max = EPOCH_MAX,
-	      .note = "raised by one with each change of holder"),
-	FIELD(struct lease, machine, CODEC_STRING, .note = "the holder's"),
+	      .note = "incremented at each change of holder"),
+	FIELD(struct lease, machine, CODEC_STRING, .note = "machine of the holder"),
 	FIELD(struct lease, incarnation, CODEC_STRING,
-	      .note = "of the holder: a new one at each start of its daemon"),
+	      .note = "identifies the holder's process; changes at each start of the daemon"),
 	FIELD_KEY(struct lease, operator_, "operator", CODEC_STRING),
 	FIELD(struct lease, deploy, CODEC_STRING),
 	FIELD(struct lease, verb, CODEC_STRING),
 	FIELD(struct lease, since, CODEC_STRING),
-	FIELD(struct lease, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct lease, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema lease_schema = SCHEMA(lease, .check = lease_check);
@@ -36,11 +37,11 @@ static const struct codec_field lease_view_fields[] = {
 	      .schema = &lease_schema),
 	FIELD(struct lease_view, revision, CODEC_INT),
 	FIELD(struct lease_view, quiet_ms, CODEC_INT, .min = -1, .max = INT64_MAX,
-	      .note = "since the revision last changed, as this leased observed"),
+	      .note = "time since this leased saw the revision change"),
 	FIELD(struct lease_view, free_in_ms, CODEC_INT,
-	      .note = "at most, until it may be taken over"),
+	      .note = "maximum time until the lease can be taken over"),
 	FIELD(struct lease_view, error, CODEC_STRING,
-	      .note = "why the value cannot be decoded; only the lease's namespace is known then"),
+	      .note = "why the value cannot be decoded; if set, the lease has only its namespace"),
 	FIELD_END,
 };
 const struct codec_schema lease_view_schema = {
@@ -62,7 +63,7 @@ const struct codec_schema lease_list_schema = {
 static const struct codec_field lease_ref_fields[] = {
 	FIELD_KEY(struct lease_ref, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct lease_ref, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR,
-		  .note = "who breaks it"),
+		  .note = "operator who breaks the lease"),
 	FIELD(struct lease_ref, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD_END,
 };
@@ -105,8 +106,9 @@ void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_
 			    lease->machine ? lease->machine : "unknown", age);
 		return;
 	}
-	hint = xasprintf("wait for it (`ployzctl deploy attach %s`), or `ployzctl lease break %s`",
-			 lease->deploy ? lease->deploy : "ID", lease->ns);
+	hint = xasprintf(
+		"wait for it (`ployzctl deploy attach %s`), or run `ployzctl lease break %s`",
+		lease->deploy ? lease->deploy : "ID", lease->ns);
 	failure_set(failure, FAILURE_LEASE_HELD, hint,
 		    "cannot take the lease of namespace %s: %s holds it for %s %s on machine %s "
 		    "since %s (%s ago); if that leased has ended, the lease is free in at most %s",

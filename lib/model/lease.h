@@ -1,4 +1,4 @@
-/* Lease: the permission to change a namespace. */
+/* Leases, which grant the exclusive right to change a namespace. */
 #ifndef PLOYZ_MODEL_LEASE_H
 #define PLOYZ_MODEL_LEASE_H
 
@@ -17,27 +17,24 @@ extern const char *const lease_state_names[];
 struct lease {
 	char *ns;
 	int state;
-	int64_t epoch; /* raised by one with each change of holder; kept through renewals and free
-			*/
-	char *machine; /* machine of the holder; the incarnation is new at each start of the daemon
-			*/
-	char *incarnation;
+	int64_t epoch; /* incremented at each change of holder, but not by a renewal or release */
+	char *machine; /* machine of the holder */
+	char *incarnation; /* changes at each start of the holder's daemon */
 	char *operator_;
 	char *deploy;
 	char *verb;
-	char *since; /* RFC 3339; for people */
-	char *nonce; /* of this write */
+	char *since; /* RFC 3339; for display only */
+	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(lease);
 
-/* Answer of leased.lease.show, and an item of leased.lease.list's. */
+/* The answer to leased.lease.show, and an item in the answer to leased.lease.list. */
 struct lease_view {
 	struct lease lease;
 	int64_t revision;
-	int64_t quiet_ms;   /* since the revision last changed, as this leased observed; -1: unknown
-			     */
-	int64_t free_in_ms; /* at most, until it may be taken over; 0: now */
-	char *error; /* why the value cannot be decoded: `lease` has only the namespace; or NULL */
+	int64_t quiet_ms;   /* time since this leased saw the revision change; -1: unknown */
+	int64_t free_in_ms; /* maximum time until the lease can be taken over */
+	char *error;	    /* decoding error, or NULL; if set, `lease` has only its namespace */
 };
 DEFINE_MODEL(lease_view);
 struct lease_list {
@@ -47,7 +44,7 @@ struct lease_list {
 DEFINE_MODEL(lease_list);
 struct lease_ref { /* lease.show, lease.break */
 	char *ns;
-	char *operator_; /* break: who */
+	char *operator_; /* operator who breaks the lease */
 	char *why;
 };
 DEFINE_MODEL(lease_ref);
@@ -59,11 +56,12 @@ enum lease_decision {
 	LEASE_TAKE_EXPIRED, /* its holder has not renewed it for a whole term */
 	LEASE_REFUSE,
 };
-/* `lease` NULL: there is no value yet. `quiet_usec`: time without a change that this watcher saw.
- */
+/* `lease` is NULL if the key has no value yet. `quiet_usec` is how long the caller has observed no
+ * change of the value. */
 enum lease_decision lease_decide(const struct lease *lease, const char *machine,
 				 const char *incarnation, uint64_t quiet_usec);
-/* The refusal's message: holder, reason, since when, and when it is free at the latest (pure). */
+/* Sets a failure that describes the holder, its operation, and the latest time at which the lease
+ * becomes free. */
 void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_realtime_usec,
 		   struct failure *failure);
 

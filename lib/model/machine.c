@@ -1,9 +1,9 @@
+/* Schemas of members, machine facts and regions, and the parsing of container subnets. */
 #include "lib/model/machine.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <sodium.h>
-#include <stdio.h>
 
 #include "lib/address.h"
 #include "lib/str.h"
@@ -24,21 +24,22 @@ const char *const region_role_names[] = {
 static const struct codec_field member_fields[] = {
 	FIELD(struct member, id, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct member, name, CODEC_STRING),
-	FIELD(struct member, public_key, CODEC_STRING, .note = "WireGuard's, base64"),
+	FIELD(struct member, public_key, CODEC_STRING, .note = "WireGuard public key, base64"),
 	FIELD(struct member, overlay, CODEC_STRING, .note = "IPv6 address in the mesh"),
 	FIELD(struct member, bus_key, CODEC_STRING,
-	      .note = "public nkey of its local bus for the store"),
+	      .note = "public nkey with which the machine's bus authenticates to the store"),
 	FIELD(struct member, subnet, CODEC_STRING, .note = "the containers' IPv4 network"),
 	FIELD(struct member, region, CODEC_STRING),
 	FIELD(struct member, zone, CODEC_STRING),
 	FIELD(struct member, labels, CODEC_PAIRS),
 	FIELD(struct member, life_cycle, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = life_cycle_names),
-	FIELD(struct member, seat, CODEC_BOOL, .flags = CODEC_OMIT, .note = "it has a store seat"),
+	FIELD(struct member, seat, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machine has a seat in the quorum"),
 	FIELD(struct member, since, CODEC_STRING),
-	FIELD(struct member, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct member, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_KEY(struct member, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR,
-		  .note = "who made this entry; absent: the machine itself"),
+		  .note = "operator who wrote this entry; absent: the machine itself"),
 	FIELD(struct member, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD_END,
 };
@@ -51,19 +52,20 @@ const struct codec_schema member_schema = {
 static const struct codec_field machine_facts_fields[] = {
 	FIELD(struct machine_facts, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct machine_facts, endpoints, CODEC_STRV,
-	      .note = "address:port where WireGuard is reached"),
+	      .note = "WireGuard endpoints, as address:port"),
 	FIELD(struct machine_facts, version, CODEC_STRING),
-	FIELD(struct machine_facts, arch, CODEC_STRING, .note = "as the engine names it"),
+	FIELD(struct machine_facts, arch, CODEC_STRING,
+	      .note = "architecture in the engine's notation"),
 	FIELD(struct machine_facts, cpus, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct machine_facts, memory, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct machine_facts, agentd_key, CODEC_STRING,
-	      .note = "public; secrets are sealed to it"),
+	      .note = "public key of agentd, to which secrets are sealed"),
 	FIELD(struct machine_facts, operator_key, CODEC_STRING,
-	      .note = "the same of the operators who work on it"),
+	      .note = "public key to which secrets are sealed for the machine's operators"),
 	FIELD(struct machine_facts, generation, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
-	      .note = "highest store generation that it has seen"),
+	      .note = "highest store generation that the machine has seen"),
 	FIELD(struct machine_facts, since, CODEC_STRING),
-	FIELD(struct machine_facts, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct machine_facts, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema machine_facts_schema = {
@@ -77,7 +79,7 @@ static const struct codec_field region_fields[] = {
 	FIELD(struct region, role, CODEC_ENUM, .flags = CODEC_REQUIRED, .names = region_role_names),
 	FIELD(struct region, since, CODEC_STRING),
 	FIELD(struct region, who, CODEC_STRING),
-	FIELD(struct region, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct region, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD(struct region, removed, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
@@ -90,7 +92,7 @@ const struct codec_schema region_schema = {
 static const struct codec_field machine_claim_fields[] = {
 	FIELD(struct machine_claim, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct machine_claim, since, CODEC_STRING),
-	FIELD(struct machine_claim, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct machine_claim, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema machine_claim_schema = {
@@ -102,7 +104,7 @@ const struct codec_schema machine_claim_schema = {
 static const struct codec_field machine_set_fields[] = {
 	FIELD(struct machine_set, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "id or name"),
-	FIELD(struct machine_set, name, CODEC_NAME, .note = "the new one"),
+	FIELD(struct machine_set, name, CODEC_NAME, .note = "new name"),
 	FIELD(struct machine_set, region, CODEC_NAME),
 	FIELD(struct machine_set, zone, CODEC_STRING, .max = NAME_LENGTH_MAX, .note = "`-`: none"),
 	FIELD(struct machine_set, labels, CODEC_PAIRS, .note = "an empty value removes the label"),
@@ -123,7 +125,7 @@ static const struct codec_field machine_state_fields[] = {
 	FIELD(struct machine_state, life_cycle, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = life_cycle_names),
 	FIELD(struct machine_state, force, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "remove it with its instances and volumes"),
+	      .note = "remove the machine even if it has instances or volumes"),
 	FIELD(struct machine_state, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD_KEY(struct machine_state, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),

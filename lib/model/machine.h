@@ -1,4 +1,5 @@
-/* Members, regions and subnets: intent. What a machine reports about itself: facts. */
+/* The intent records of members, regions and subnets, and the facts that a machine reports about
+ * itself. */
 #ifndef PLOYZ_MODEL_MACHINE_H
 #define PLOYZ_MODEL_MACHINE_H
 
@@ -20,18 +21,19 @@ extern const char *const region_role_names[];
 struct member {
 	char *id;
 	char *name;
-	char *public_key; /* WireGuard's, base64; NULL while there is no mesh */
+	char *public_key; /* WireGuard public key, base64; NULL without a mesh */
 	char *overlay;	  /* IPv6 address in the mesh, or NULL */
-	char *bus_key;	  /* with which its local bus signs in at the store: lib/nkey.h; or NULL */
-	char *subnet;	  /* containers' IPv4 network: 10.101.N.0/24 */
+	/* Public nkey with which the local bus authenticates to the store, or NULL. */
+	char *bus_key;
+	char *subnet; /* containers' IPv4 network: 10.101.N.0/24 */
 	char *region;
 	char *zone;
 	struct pairs labels;
 	int life_cycle;
-	bool seat;	 /* it has a store seat */
+	bool seat;	 /* the machine has a seat in the quorum */
 	char *since;	 /* RFC 3339 */
-	char *nonce;	 /* of this write */
-	char *operator_; /* who made this entry; NULL: the machine itself */
+	char *nonce;	 /* identifies this write */
+	char *operator_; /* operator who wrote this entry; NULL: the machine itself */
 	char *why;
 };
 DEFINE_MODEL(member);
@@ -39,16 +41,17 @@ DEFINE_MODEL(member);
 /* ployz.v1.facts.<machine>: what a machine reports about itself. */
 struct machine_facts {
 	char *machine;
-	char **endpoints; /* address:port where WireGuard is reached */
+	char **endpoints; /* WireGuard endpoints, as address:port */
 	char *version;
-	char *arch;	    /* as the engine names it: x86_64 */
-	int64_t cpus;	    /* total */
-	uint64_t memory;    /* total, bytes */
-	char *agentd_key;   /* public keys that secrets are sealed to: this machine's agentd … */
-	char *operator_key; /* … and the operators who work on it */
+	char *arch;	  /* in the engine's notation, such as x86_64 */
+	int64_t cpus;	  /* total */
+	uint64_t memory;  /* total, bytes */
+	char *agentd_key; /* public key to which secrets are sealed for this machine's agentd */
+	/* Public key to which secrets are sealed for this machine's operators. */
+	char *operator_key;
 	int64_t generation; /* highest store generation that the machine has seen */
 	char *since;	    /* RFC 3339 */
-	char *nonce;	    /* of this write */
+	char *nonce;	    /* identifies this write */
 };
 DEFINE_MODEL(machine_facts);
 
@@ -58,8 +61,8 @@ struct region {
 	int role;
 	char *since;
 	char *who;
-	char *nonce;  /* of this write */
-	bool removed; /* entries are never deleted */
+	char *nonce;  /* identifies this write */
+	bool removed; /* marks a removed region, because entries are never deleted */
 };
 DEFINE_MODEL(region);
 
@@ -67,12 +70,12 @@ DEFINE_MODEL(region);
 struct machine_claim {
 	char *machine;
 	char *since;
-	char *nonce; /* of this write */
+	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(machine_claim);
 
 /* Requests to meshd; `machine` is an id or a name. */
-struct machine_set { /* meshd.machine.set: what is NULL or absent stays */
+struct machine_set { /* meshd.machine.set: NULL fields are left unchanged */
 	char *machine;
 	char *name;
 	char *region;
@@ -84,7 +87,7 @@ struct machine_set { /* meshd.machine.set: what is NULL or absent stays */
 struct machine_state { /* meshd.machine.state */
 	char *machine;
 	int life_cycle;
-	bool force; /* removed: also with instances and volumes */
+	bool force; /* remove the machine even if it has instances or volumes */
 	char *why;
 	char *operator_;
 };
@@ -102,44 +105,46 @@ DEFINE_MODEL(machine_state);
 DEFINE_MODEL(region_set);
 DEFINE_MODEL(region_ref);
 
-/* Whether agentd, routed and dnsd of a member take part in deploys, because they may have
- * containers or traffic. True in every state but joining and removed: the gateway of a standby
- * machine serves, too. */
+/* Whether the member's agentd, routed and dnsd take part in deploys. They do unless the member is
+ * joining or removed; even the gateway of a standby machine serves traffic. */
 static inline bool member_takes_part(const struct member *member)
 {
 	return member->life_cycle != MACHINE_JOINING && member->life_cycle != MACHINE_REMOVED;
 }
 
-#define MESH_KEY_LENGTH 44 /* characters of a key in the mesh: 32 bytes as base64 */
-/* The overlay address that belongs to a public key: `fd` and the key's first 15 bytes; owned by the
- * caller. NULL: the key is invalid. */
+#define MESH_KEY_LENGTH 44 /* length of a WireGuard key: 32 bytes in base64 */
+/* Derives the overlay address from a public key: the byte 0xfd followed by the first 15 bytes of
+ * the key. The caller frees the result. Returns NULL if the key is invalid. */
 char *overlay_of_key(const char *public_key);
 
-/* What people call it; borrowed. */
+/* Returns the member's name, or its id if it has no name. The result is borrowed. */
 static inline const char *member_name(const struct member *member)
 {
 	return member->name ? member->name : member->id;
 }
 
-/* Where a machine's containers are. */
+/* The IPv4 network of a machine's containers. */
 struct subnet {
 	uint32_t network, mask; /* host order; mask 0: not known */
 };
 
-/* From a network such as 10.101.7.0/24. 0 or -EBADMSG. */
+/* Parses a network such as 10.101.7.0/24. Returns 0 or -EBADMSG. */
 int subnet_parse(const char *text, struct subnet *ret);
-/* Whether a container of the machine can have this address (host order). It is not that of the
- * machine itself, which is the first one. */
+/* Whether a container in the subnet can have this address (host byte order). The first address is
+ * excluded, because it belongs to the machine. */
 bool subnet_has_container(const struct subnet *subnet, uint32_t address);
-/* The same for what a machine reports about itself; `member` may be NULL. */
+/* Like subnet_has_container(), for a member's subnet and an address as text. `member` may be
+ * NULL. */
 bool member_has_container(const struct member *member, const char *address);
 
-/* Where the containers' /24 may come from: 10.<base>.<third>.0/24, third -1: any. */
+/* The pool from which container subnets are allocated: 10.<base>.<third>.0/24. A `third` of -1
+ * allows any third octet. */
 struct subnet_pool {
 	int base;
 	int third;
 };
-/* `10.101.0.0/16` or `10.101.7.0/24`. 0 or -EINVAL. */
+/* Parses a pool in canonical form, such as `10.101.0.0/16` or `10.101.7.0/24`. Returns 0 or
+ * -EINVAL. */
 int subnet_pool_parse(const char *text, struct subnet_pool *ret);
 
 #endif

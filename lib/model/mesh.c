@@ -1,10 +1,11 @@
+/* Schemas of reachability reports and peer lists. */
 #include "lib/model/mesh.h"
 
 static const struct codec_field reachable_machine_fields[] = {
 	FIELD(struct reachable_machine, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct reachable_machine, reachable, CODEC_BOOL),
 	FIELD(struct reachable_machine, rtt_usec, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "microseconds; of the last echo"),
+	      .note = "round-trip time of the last echo, in microseconds"),
 	FIELD_END,
 };
 static const struct codec_schema reachable_machine_schema = {
@@ -15,7 +16,7 @@ static const struct codec_schema reachable_machine_schema = {
 
 static const struct codec_field reachability_fields[] = {
 	FIELD_LIST(struct reachability, machines, n_machines, CODEC_LIST, &reachable_machine_schema,
-		   .note = "of the mesh, without the observer"),
+		   .note = "all machines in the mesh except the observer"),
 	FIELD_END,
 };
 const struct codec_schema reachability_schema = {
@@ -39,13 +40,14 @@ static const struct codec_field peer_view_fields[] = {
 	FIELD(struct peer_view, name, CODEC_STRING),
 	FIELD(struct peer_view, overlay, CODEC_STRING, .note = "IPv6 address in the mesh"),
 	FIELD(struct peer_view, endpoint, CODEC_STRING,
-	      .note = "address:port where WireGuard reaches it now"),
-	FIELD(struct peer_view, handshake, CODEC_STRING, .note = "the last one; absent: none yet"),
+	      .note = "current WireGuard endpoint, as address:port"),
+	FIELD(struct peer_view, handshake, CODEC_STRING,
+	      .note = "time of the last handshake; absent: none yet"),
 	FIELD(struct peer_view, reachable, CODEC_BOOL),
 	FIELD(struct peer_view, rtt_usec, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "microseconds; of the last echo"),
+	      .note = "round-trip time of the last echo, in microseconds"),
 	FIELD(struct peer_view, silent_usec, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "microseconds since its last answer; absent: it is reachable"),
+	      .note = "microseconds since the peer last answered; absent: it is reachable"),
 	FIELD(struct peer_view, received, CODEC_SIZE),
 	FIELD(struct peer_view, sent, CODEC_SIZE),
 	FIELD_END,

@@ -1,4 +1,4 @@
-/* Mesh: what a machine observes of the other machines. Never stored. */
+/* A machine's observations of the other machines in the mesh, which are never stored. */
 #ifndef PLOYZ_MODEL_MESH_H
 #define PLOYZ_MODEL_MESH_H
 
@@ -7,16 +7,16 @@
 struct reachable_machine {
 	char *machine;
 	bool reachable;
-	int64_t rtt_usec; /* of the last echo; 0: none yet */
+	int64_t rtt_usec; /* round-trip time of the last echo; 0: none yet */
 };
-/* ployz.v1.<machine>.meshd.reach: every machine of the mesh but the observer. */
+/* ployz.v1.<machine>.meshd.reach: all machines in the mesh except the observer. */
 struct reachability {
 	struct reachable_machine *machines;
 	size_t n_machines;
 };
 DEFINE_MODEL(reachability);
 
-/* meshd.peers: one machine, or all. */
+/* meshd.peers: requests the state of one peer or of all peers. */
 struct peers_request {
 	char *machine; /* NULL: all */
 };
@@ -25,11 +25,11 @@ struct peer_view {
 	char *machine;
 	char *name;
 	char *overlay;
-	char *endpoint;	 /* address:port where WireGuard reaches it now, or NULL */
+	char *endpoint;	 /* current WireGuard endpoint as address:port, or NULL */
 	char *handshake; /* RFC 3339; NULL: none yet */
 	bool reachable;
 	int64_t rtt_usec;
-	int64_t silent_usec;	 /* since its last answer; 0: it is reachable */
+	int64_t silent_usec;	 /* time since the peer last answered; 0 if it is reachable */
 	uint64_t received, sent; /* bytes */
 };
 struct peer_list {

@@ -1,3 +1,4 @@
+/* Schemas of operator records. */
 #include "lib/model/operator.h"
 
 #include "lib/signature.h"
@@ -27,15 +28,15 @@ static const struct codec_field operator_record_fields[] = {
 	FIELD(struct operator_record, key, CODEC_STRING, .max = SIGNATURE_KEY_LENGTH,
 	      .note = "ed25519 public key, hex; absent: the operator was removed"),
 	FIELD(struct operator_record, namespaces, CODEC_STRV,
-	      .note = "`*`: every one but `system`"),
+	      .note = "`*`: all namespaces except `system`"),
 	FIELD(struct operator_record, system, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "namespace `system`"),
+	      .note = "may change namespace `system`"),
 	FIELD(struct operator_record, cluster, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "verbs that concern the whole cluster, and operators"),
+	      .note = "may use cluster-wide verbs and manage operators"),
 	FIELD_KEY(struct operator_record, operator_, "operator", CODEC_STRING,
-		  .max = TEXT_MAX_OPERATOR, .note = "who made this entry"),
+		  .max = TEXT_MAX_OPERATOR, .note = "the operator who wrote this entry"),
 	FIELD(struct operator_record, since, CODEC_STRING),
-	FIELD(struct operator_record, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct operator_record, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema operator_record_schema = {

@@ -1,3 +1,4 @@
+/* Schemas of machine probes and deploy plans. */
 #include "lib/model/plan.h"
 
 const char *const slot_action_names[] = {
@@ -11,7 +12,8 @@ const char *const slot_action_names[] = {
 static const struct codec_field host_port_fields[] = {
 	FIELD(struct host_port, port, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1, .max = 65535),
 	FIELD(struct host_port, protocol, CODEC_ENUM, .names = protocol_names),
-	FIELD(struct host_port, owner, CODEC_STRING, .note = "namespace/service; absent: not ours"),
+	FIELD(struct host_port, owner, CODEC_STRING,
+	      .note = "namespace/service; absent: a program outside Ployz"),
 	FIELD(struct host_port, address, CODEC_STRING, .note = "absent: not known"),
 	FIELD_END,
 };
@@ -53,23 +55,24 @@ const struct codec_schema reservation_schema = {
 static const struct codec_field probe_fields[] = {
 	FIELD(struct probe, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct probe, cores, CODEC_INT),
-	FIELD(struct probe, load, CODEC_REAL, .note = "of the last minute"),
+	FIELD(struct probe, load, CODEC_REAL, .note = "1-minute load average"),
 	FIELD(struct probe, memory, CODEC_SIZE),
 	FIELD(struct probe, memory_free, CODEC_SIZE, .note = "available without swapping"),
-	FIELD(struct probe, disk, CODEC_SIZE, .flags = CODEC_OMIT, .note = "of the engine's root"),
+	FIELD(struct probe, disk, CODEC_SIZE, .flags = CODEC_OMIT,
+	      .note = "size of the file system of the engine's data directory"),
 	FIELD(struct probe, disk_free, CODEC_SIZE, .flags = CODEC_OMIT),
-	FIELD(struct probe, engine, CODEC_BOOL, .note = "it answers"),
+	FIELD(struct probe, engine, CODEC_BOOL, .note = "whether the engine is reachable"),
 	FIELD(struct probe, engine_version, CODEC_STRING),
-	FIELD(struct probe, engine_error, CODEC_STRING, .note = "why it does not answer"),
+	FIELD(struct probe, engine_error, CODEC_STRING, .note = "why the engine is unreachable"),
 	FIELD(struct probe, arch, CODEC_STRING),
 	FIELD_LIST(struct probe, instances, n_instances, CODEC_LIST, &instance_schema),
 	FIELD_LIST(struct probe, reservations, n_reservations, CODEC_LIST, &reservation_schema),
 	FIELD_LIST(struct probe, host_ports, n_host_ports, CODEC_LIST, &host_port_schema),
 	FIELD_LIST(struct probe, images, n_images, CODEC_LIST, &image_seen_schema),
 	FIELD(struct probe, gateway_http, CODEC_STRV,
-	      .note = "address:port where the gateway takes HTTP"),
+	      .note = "address:port on which the gateway listens for HTTP"),
 	FIELD(struct probe, gateway_address, CODEC_STRING,
-	      .note = "where the gateway listens for tcp routes"),
+	      .note = "address on which the gateway listens for tcp routes"),
 	FIELD_END,
 };
 const struct codec_schema probe_schema = {
@@ -96,13 +99,15 @@ static const struct codec_field plan_slot_fields[] = {
 	      .names = slot_action_names),
 	FIELD(struct plan_slot, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct plan_slot, from, CODEC_NAME,
-	      .note = "machine of the old instance, if it is another"),
+	      .note = "machine of the old instance, if different"),
 	FIELD(struct plan_slot, instance, CODEC_STRING, .note = "the kept instance"),
 	FIELD(struct plan_slot, old, CODEC_STRING, .note = "the instance that is removed"),
-	FIELD(struct plan_slot, digest, CODEC_STRING, .note = "absent: known once it is pulled"),
+	FIELD(struct plan_slot, digest, CODEC_STRING,
+	      .note = "image id; absent: unknown until the image is pulled"),
 	FIELD(struct plan_slot, update, CODEC_ENUM, .flags = CODEC_OMIT,
-	      .names = update_order_names, .note = "of a replace"),
-	FIELD(struct plan_slot, why, CODEC_STRING, .note = "why this action and this machine"),
+	      .names = update_order_names, .note = "update order of a replacement"),
+	FIELD(struct plan_slot, why, CODEC_STRING,
+	      .note = "reason for the action and the choice of machine"),
 	FIELD(struct plan_slot, why_update, CODEC_STRING),
 	FIELD_END,
 };
@@ -114,11 +119,10 @@ static const struct codec_schema plan_slot_schema = {
 
 static const struct codec_field plan_image_fields[] = {
 	FIELD(struct plan_image, service, CODEC_NAME, .flags = CODEC_REQUIRED),
-	FIELD(struct plan_image, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "the image's id"),
+	FIELD(struct plan_image, digest, CODEC_STRING, .flags = CODEC_REQUIRED, .note = "image id"),
 	FIELD(struct plan_image, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct plan_image, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a machine that has it"),
+	      .note = "machine that has the image"),
 	FIELD_END,
 };
 static const struct codec_schema plan_image_schema = {
@@ -130,7 +134,7 @@ static const struct codec_schema plan_image_schema = {
 static const struct codec_field plan_participant_fields[] = {
 	FIELD(struct plan_participant, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct plan_participant, fetches, CODEC_STRV,
-	      .note = "images that it lacks; absent: it is ready"),
+	      .note = "images that the machine must fetch; absent: none"),
 	FIELD_END,
 };
 static const struct codec_schema plan_participant_schema = {
@@ -164,7 +168,7 @@ static const struct codec_field plan_volume_fields[] = {
 	      .names = volume_driver_names),
 	FIELD(struct plan_volume, generation, CODEC_INT, .min = 1, .max = INT64_MAX, .initial = 1),
 	FIELD_KEY(struct plan_volume, new_, "new", CODEC_BOOL, .flags = CODEC_OMIT,
-		  .note = "the volume is created there"),
+		  .note = "the deploy creates the volume on this machine"),
 	FIELD_END,
 };
 static const struct codec_schema plan_volume_schema = {
@@ -187,25 +191,27 @@ static const struct codec_schema plan_refusal_schema = {
 
 static const struct codec_field plan_fields[] = {
 	FIELD_KEY(struct plan, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
-	FIELD(struct plan, sequence, CODEC_INT, .note = "committed sequence it was made from"),
+	FIELD(struct plan, sequence, CODEC_INT,
+	      .note = "committed sequence on which the plan is based"),
 	FIELD(struct plan, head, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "sequence of the namespace's last entry"),
 	FIELD(struct plan, revision, CODEC_INT),
-	FIELD(struct plan, changes, CODEC_BOOL, .note = "false: nothing would be done"),
-	FIELD(struct plan, removes_all, CODEC_BOOL, .flags = CODEC_OMIT, .note = "needs `yes`"),
+	FIELD(struct plan, changes, CODEC_BOOL, .note = "false if the plan changes nothing"),
+	FIELD(struct plan, removes_all, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the plan removes everything and requires `yes`"),
 	FIELD_LIST(struct plan, slots, n_slots, CODEC_LIST, &plan_slot_schema),
 	FIELD_LIST(struct plan, images, n_images, CODEC_LIST, &plan_image_schema,
-		   .note = "the one that all instances of a service run, if a machine has it"),
+		   .note = "image of each service, if a machine already has it"),
 	FIELD_LIST(struct plan, participants, n_participants, CODEC_LIST, &plan_participant_schema,
 		   .note = "the machines that the deploy needs"),
 	FIELD_LIST(struct plan, volumes, n_volumes, CODEC_LIST, &plan_volume_schema),
 	FIELD_LIST(struct plan, routes, n_routes, CODEC_LIST, &plan_route_schema),
 	FIELD(struct plan, warnings, CODEC_STRV),
 	FIELD_LIST(struct plan, refusals, n_refusals, CODEC_LIST, &plan_refusal_schema,
-		   .note = "if there is one, the plan cannot be executed"),
+		   .note = "any refusal prevents the execution of the plan"),
 	FIELD(struct plan, unreachable, CODEC_STRV,
 	      .note = "machines that did not answer the probe"),
-	FIELD(struct plan, hash, CODEC_STRING, .note = "of the manifest"),
+	FIELD(struct plan, hash, CODEC_STRING, .note = "hash of the manifest"),
 	FIELD_END,
 };
 const struct codec_schema plan_schema = { .name = "plan",
@@ -216,11 +222,11 @@ static const struct codec_field plan_request_fields[] = {
 	FIELD(struct plan_request, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &manifest_schema),
 	FIELD(struct plan_request, deploy, CODEC_NAME,
-	      .note = "the asking deploy; absent: a preview"),
+	      .note = "requesting deploy; absent: a preview"),
 	FIELD(struct plan_request, head, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,
-	      .note = "the namespace's last entry must be at least this one"),
+	      .note = "minimum sequence of the namespace's last entry"),
 	FIELD(struct plan_request, digests, CODEC_PAIRS,
-	      .note = "rollback: service to the image id that it has to run"),
+	      .note = "for a rollback: image id that each service must run"),
 	FIELD_END,
 };
 const struct codec_schema plan_request_schema = {

@@ -1,11 +1,11 @@
-/* Plan and probe: the input of placement and its decisions, with the reason for each slot. */
+/* Probes, which are the input of placement, and plans, which are its result. */
 #ifndef PLOYZ_MODEL_PLAN_H
 #define PLOYZ_MODEL_PLAN_H
 
 #include "lib/model/instance.h"
 #include "lib/model/machine.h"
 
-/* Answer of placerd.probe: the present state of one machine. Never stored. */
+/* Resources that a deploy has reserved on a machine while it holds the lock there. */
 struct reservation {
 	char *ns;
 	int64_t epoch;
@@ -15,36 +15,37 @@ struct reservation {
 	struct host_port *host_ports;
 	size_t n_host_ports;
 	char **volumes; /* <ns>/<volume> */
-	char **routes;	/* host and path, or tcp/<port>: route_key of lib/model/route.h */
+	char **routes;	/* route keys: host and path, or tcp/<port> */
 };
 struct host_port {
 	int64_t port;
 	int protocol;
-	char *owner;   /* <ns>/<service>, or NULL: something outside ployz listens there */
-	char *address; /* local address of the socket; NULL: unknown, maybe all */
+	char *owner;   /* <ns>/<service>; NULL if a program outside Ployz listens there */
+	char *address; /* local address of the socket; NULL if unknown (may be the wildcard) */
 };
+/* The answer to placerd.probe: the current state of one machine. It is never stored. */
 struct probe {
 	char *machine;
 	int64_t cores;
 	double load;	      /* 1-minute load average */
 	uint64_t memory;      /* bytes */
 	uint64_t memory_free; /* bytes available (MemAvailable) */
-	uint64_t disk;	      /* bytes, of the engine's root */
+	uint64_t disk;	      /* size in bytes of the file system of the engine's data directory */
 	uint64_t disk_free;
 	bool engine; /* reachable */
 	char *engine_version;
-	char *engine_error; /* why it is not reachable */
+	char *engine_error; /* why the engine is unreachable */
 	char *arch;
-	struct instance *instances; /* containers with our labels, as they are now */
+	struct instance *instances; /* current containers that have Ployz labels */
 	size_t n_instances;
-	struct reservation *reservations; /* reservations of the present locks */
+	struct reservation *reservations; /* reservations of the current locks */
 	size_t n_reservations;
 	struct host_port *host_ports; /* ports taken on the machine */
 	size_t n_host_ports;
-	struct image_seen *images; /* of the requested images */
+	struct image_seen *images; /* one for each requested image */
 	size_t n_images;
-	char **gateway_http;   /* ADDRESS:PORT where the machine's gateway takes HTTP */
-	char *gateway_address; /* where it listens for tcp routes; `*`: on all addresses */
+	char **gateway_http;   /* ADDRESS:PORT on which the gateway listens for HTTP */
+	char *gateway_address; /* listening address for tcp routes; `*`: all addresses */
 };
 struct image_seen {
 	char *image;
@@ -67,14 +68,13 @@ struct plan_slot {
 	char *service;
 	int64_t slot;
 	int action;
-	char *machine;	/* machine of the new instance (remove: of the present one) */
-	char *from;	/* replace: the machine of the old instance, when another */
-	char *instance; /* keep: the kept instance; start, replace: NULL until the deploy names it
-			 */
+	char *machine;	/* machine of the new instance, or of the instance to remove */
+	char *from;	/* replace: machine of the old instance, if different */
+	char *instance; /* keep: the kept instance; otherwise NULL until the deploy assigns an id */
 	char *old;	/* replace, remove: the instance that is removed */
-	char *digest;	/* image; NULL: known once it is pulled */
-	int update;	/* enum update_order, of a replace */
-	char *why;	/* as text: why this action and this machine */
+	char *digest;	/* image id; NULL if it is unknown until the image is pulled */
+	int update;	/* enum update_order; only for a replacement */
+	char *why;	/* reason for the action and the choice of machine */
 	char *why_update;
 };
 /* The location of a volume that the manifest's services mount; it may be new. */
@@ -83,20 +83,20 @@ struct plan_volume {
 	char *machine;
 	int mode;	    /* enum volume_mode */
 	int driver;	    /* enum volume_driver */
-	int64_t generation; /* as recorded; of a new one: 1 */
-	bool new_;	    /* wire: `new`: the head has no row of it there; it is created */
+	int64_t generation; /* as recorded in the head; 1 for a new volume */
+	bool new_;	    /* `new` on the wire: the deploy creates the volume on this machine */
 };
 /* The image that all instances of a service run. */
 struct plan_image {
 	char *service;
-	char *digest;	 /* the image's id */
+	char *digest;	 /* image id */
 	char *reference; /* NAME@DIGEST in a registry, or NULL */
 	char *machine;	 /* a machine that has the image */
 };
 /* A machine that the deploy needs. */
 struct plan_participant {
 	char *machine;
-	char **fetches; /* images that it lacks; NULL: ready to start containers */
+	char **fetches; /* images that the machine must fetch, or NULL */
 };
 enum route_action { ROUTE_ADD, ROUTE_KEEP, ROUTE_CHANGE, ROUTE_REMOVE };
 extern const char *const route_action_names[];
@@ -107,24 +107,24 @@ struct plan_route {
 };
 struct plan {
 	char *ns;
-	int64_t sequence; /* committed sequence it was made from (0: nothing committed) */
-	int64_t head;	  /* sequence of the namespace's last entry when it was made; 0: none */
-	int64_t revision; /* of the state it was made from */
+	int64_t sequence; /* committed sequence on which the plan is based; 0: none */
+	int64_t head;	  /* sequence of the namespace's last entry at planning time; 0: none */
+	int64_t revision; /* revision on which the plan is based */
 	bool changes;
-	bool removes_all; /* needs `yes` */
+	bool removes_all; /* the plan removes everything and requires `yes` */
 	struct plan_slot
 		*slots; /* services in the manifest's order, slots by number, removals last */
 	size_t n_slots;
 	struct plan_volume *volumes;
 	size_t n_volumes;
-	struct plan_image *images; /* those that a machine has */
+	struct plan_image *images; /* only images that a machine already has */
 	size_t n_images;
 	struct plan_participant *participants; /* sorted by machine */
 	size_t n_participants;
 	struct plan_route *routes;
 	size_t n_routes;
 	char **warnings;
-	struct plan_refusal *refusals; /* if there is one, the plan cannot be executed */
+	struct plan_refusal *refusals; /* any refusal prevents the execution of the plan */
 	size_t n_refusals;
 	char **unreachable; /* machines that did not answer the probe */
 	char *hash;	    /* manifest_hash */
@@ -137,10 +137,10 @@ struct plan_refusal {
 DEFINE_MODEL(plan);
 struct plan_request {
 	struct manifest *manifest;
-	char *deploy; /* deploy whose own reservations and candidates do not count; NULL for a
-			 preview */
-	int64_t head; /* the namespace's last entry must be at least this one; 0: any */
-	struct pairs digests; /* rollback: service → image id that it has to run */
+	/* Deploy whose own reservations and candidates do not count; NULL for a preview. */
+	char *deploy;
+	int64_t head;	      /* the namespace's last entry must be at least this one; 0: any */
+	struct pairs digests; /* for a rollback: image id that each service must run */
 };
 DEFINE_MODEL(plan_request);
 

@@ -1,4 +1,4 @@
-/* Policy (pure): the quota of a namespace and the ports that it may use. */
+/* Checks the quota of a namespace and the ports that it may use (pure). */
 #include "lib/model/policy.h"
 
 #include <errno.h>
@@ -12,9 +12,9 @@
 #define PORTS_COUNT_MAX 64
 #define PORTS_NONE "none"
 
-/* Ports of the local bus, of the store's leaf links and of its administrator, as installed and in
- * `ployzctl dev`; then the stores' routes and WireGuard. A container that took one while its
- * program is down would be connected to in its place. */
+/* The ports of the local bus and of the store's leaf and administrator listeners (as installed and
+ * in `ployzctl dev`), of the store's routes, and of WireGuard. A container that bound such a port
+ * while its daemon was down would receive the daemon's connections. */
 static const int64_t system_ports[] = { 422, 423, 424, 4222, 7421, 7422, 7423, 6222, 51820 };
 
 struct port_rule {
@@ -27,8 +27,7 @@ static void rule_clear(struct port_rule *rule)
 	free(rule->address);
 }
 
-/* Parses [ADDRESS:]PORT[-PORT] into a zeroed rule, which the caller clears. Returns 0 or -EINVAL.
- */
+/* Parses [ADDRESS:]PORT[-PORT] into a zeroed rule that the caller clears. */
 static int rule_parse(const char *text, struct port_rule *rule)
 {
 	const char *dash = strchrnul(text, '-');
@@ -59,9 +58,9 @@ static int check_ports(const void *object, struct failure *failure)
 		_cleanup_(rule_clear) struct port_rule rule = { 0 };
 
 		if (rule_parse(policy->ports[i], &rule) < 0)
-			return failure_set(
-				failure, FAILURE_INVALID, "write 443, 8000-8999 or 10.0.0.1:443",
-				"ports: '%.80s' is not a range of ports", policy->ports[i]);
+			return failure_set(failure, FAILURE_INVALID,
+					   "write 443, 8000-8999 or 10.0.0.1:443",
+					   "ports: '%.80s' is not a port range", policy->ports[i]);
 	}
 	return 0;
 }
@@ -70,18 +69,19 @@ static const struct codec_field policy_fields[] = {
 	FIELD_KEY(struct policy, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct policy, instances, CODEC_INT, .flags = CODEC_OMIT, .note = "0: no limit"),
 	FIELD(struct policy, memory, CODEC_SIZE, .flags = CODEC_OMIT,
-	      .note = "that all instances request; 0: no limit"),
+	      .note = "total memory that instances may request; 0: no limit"),
 	FIELD(struct policy, cpus, CODEC_REAL, .flags = CODEC_OMIT, .min = 0, .max = 1000000,
-	      .note = "the same"),
-	FIELD(struct policy, log, CODEC_SIZE, .flags = CODEC_OMIT, .note = "the same"),
+	      .note = "total CPUs that instances may request; 0: no limit"),
+	FIELD(struct policy, log, CODEC_SIZE, .flags = CODEC_OMIT,
+	      .note = "total log size that instances may request; 0: no limit"),
 	FIELD(struct policy, secrets, CODEC_SIZE, .flags = CODEC_OMIT,
-	      .note = "that the store keeps of its secrets; 0: 32 MiB"),
+	      .note = "total size of the stored secrets; 0: 32 MiB"),
 	FIELD(struct policy, ports, CODEC_STRV,
 	      .note = "[ADDRESS:]PORT[-PORT], or none; absent: the default ports"),
 	FIELD_KEY(struct policy, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
 	FIELD(struct policy, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD(struct policy, at, CODEC_STRING),
-	FIELD(struct policy, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct policy, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema policy_schema = {
@@ -95,7 +95,7 @@ static const struct codec_field policy_change_fields[] = {
 	FIELD(struct policy_change, policy, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &policy_schema),
 	FIELD(struct policy_change, sequence, CODEC_INT,
-	      .note = "of the entry that it replaces; 0: there is none"),
+	      .note = "sequence of the entry to replace; 0: none"),
 	FIELD_END,
 };
 const struct codec_schema policy_change_schema = {
@@ -105,7 +105,7 @@ const struct codec_schema policy_change_schema = {
 };
 
 static const struct codec_field policy_changed_fields[] = {
-	FIELD(struct policy_changed, sequence, CODEC_INT, .note = "of the new entry"),
+	FIELD(struct policy_changed, sequence, CODEC_INT, .note = "sequence of the new entry"),
 	FIELD_END,
 };
 const struct codec_schema policy_changed_schema = {
@@ -126,7 +126,7 @@ void policy_use_add(struct policy_use *use, const struct service *service)
 	use->log += MIN2(resources->log, UINT64_MAX - use->log);
 }
 
-/* `setting`: what raises the quota, as in `memory=SIZE`. */
+/* `setting` is the argument that raises the quota, such as `memory=SIZE`. */
 static int exceeds(const struct policy *policy, const char *setting, const char *what, char *wanted,
 		   char *limit, struct failure *failure)
 {
@@ -151,7 +151,7 @@ int policy_fits(const struct policy *policy, const struct policy_use *use, struc
 	if (policy->memory && use->memory > policy->memory)
 		return exceeds(policy, "memory=SIZE", " of memory", size_human(use->memory),
 			       size_human(policy->memory), failure);
-	/* Sums of tenths are not exact. */
+	/* Allows for rounding errors in sums of decimal fractions. */
 	if (policy->cpus > 0 && use->cpus > policy->cpus + 1e-6)
 		return exceeds(policy, "cpus=N", " CPUs", xasprintf("%.4g", use->cpus),
 			       xasprintf("%.4g", policy->cpus), failure);
@@ -190,8 +190,8 @@ static bool port_reserved(int64_t port)
 	return false;
 }
 
-/* Whether a rule of the policy has this port; `alone`: in a rule for this port only. `address`
- * NULL: the machine's own default, which only a rule for any address covers. */
+/* Whether a rule of the policy covers this port. With `alone`, only single-port rules count. A NULL
+ * `address` is the machine's default address, which only rules without an address cover. */
 static bool port_named(const struct policy *policy, const char *address, int64_t port, bool alone)
 {
 	bool named = false;
@@ -244,11 +244,11 @@ static void check_port(const struct policy_checking *c, char *path, const char *
 	ports = policy_ports(c->policy);
 	if (c->policy && c->policy->ports && port_named(c->policy, address, port, false))
 		message = xasprintf("port %lld is reserved for Ployz: the policy of namespace %s "
-				    "must name it alone, not in a range",
+				    "must list it by itself, not in a range",
 				    (long long)port, c->ns);
 	else
 		message = xasprintf(
-			"port %s%s%lld is not permitted to namespace %s, which may use %s",
+			"port %s%s%lld is not permitted in namespace %s, which may use %s",
 			address ? address : "", address ? " " : "", (long long)port, c->ns, ports);
 	c->report(owned, message, c->userdata);
 }

@@ -1,32 +1,31 @@
-/* Policy: what one namespace may use of the cluster: a quota, host ports and ports of tcp routes.
- * placerd checks each plan with it, agentd each instance that it starts. */
+/* The policy of a namespace: its quota, and the host ports and tcp route ports that it may use.
+ * placerd checks each plan against it, and agentd checks each instance that it starts. */
 #ifndef PLOYZ_MODEL_POLICY_H
 #define PLOYZ_MODEL_POLICY_H
 
 #include "lib/model/manifest-check.h"
 
-/* Bytes of the entries of a namespace's secrets that the store keeps, unless its policy has a
- * quota: an eighth of PLOYZ_SECRETS. */
+/* Default quota for the stored secrets of a namespace, in bytes: one eighth of PLOYZ_SECRETS. */
 #define POLICY_SECRETS (32ull << 20)
 
-/* ployz.v1.intent.policy.<ns>. A namespace without an entry has the default ports, and no quota but
- * that of secrets. */
+/* ployz.v1.intent.policy.<ns>. A namespace without an entry may use the default ports, and only its
+ * secrets have a quota. */
 struct policy {
 	char *ns;
-	int64_t instances; /* 0: no limit; the same of the next three */
+	int64_t instances; /* 0 means no limit, here and in the next three fields */
 	uint64_t memory;   /* bytes */
 	double cpus;
 	uint64_t log;	  /* bytes */
 	uint64_t secrets; /* bytes in the store; 0: POLICY_SECRETS */
 	char **ports;	  /* `[ADDRESS:]PORT[-PORT]`, or `none` alone; NULL: the default ports */
-	char *operator_;  /* wire: `operator`: who set it */
+	char *operator_;  /* operator who set the policy; `operator` on the wire */
 	char *why;
 	char *at;    /* RFC 3339 */
-	char *nonce; /* of this write */
+	char *nonce; /* identifies this write */
 };
 struct policy_change { /* leased.policy.set */
 	struct policy *policy;
-	int64_t sequence; /* of the entry that it replaces; 0: there is none */
+	int64_t sequence; /* sequence of the entry to replace; 0: none */
 };
 struct policy_changed {
 	int64_t sequence;
@@ -35,10 +34,11 @@ DEFINE_MODEL(policy);
 DEFINE_MODEL(policy_change);
 DEFINE_MODEL(policy_changed);
 
-/* The ports that it permits, as text; `policy` NULL: the defaults. Owned by the caller. */
+/* Describes the permitted ports, or the default ports if `policy` is NULL. The caller frees the
+ * result. */
 char *policy_ports(const struct policy *policy);
 
-/* What some instances of a namespace request together. */
+/* The total resources that a set of instances requests. */
 struct policy_use {
 	int64_t instances;
 	uint64_t memory; /* bytes */
@@ -46,14 +46,15 @@ struct policy_use {
 	uint64_t log; /* bytes */
 };
 void policy_use_add(struct policy_use *use, const struct service *service);
-/* Whether this is within the quota (`policy` NULL: there is none): 0, or -EDQUOT with `failure`. */
+/* Checks `use` against the quota; a NULL `policy` has no quota. Returns 0, or -EDQUOT with
+ * `failure` set. */
 int policy_fits(const struct policy *policy, const struct policy_use *use, struct failure *failure);
-/* The same for the bytes that its secrets would have in the store. */
+/* Like policy_fits(), for the total size of the namespace's stored secrets. */
 int policy_fits_secrets(const struct policy *policy, const char *ns, uint64_t bytes,
 			struct failure *failure);
-/* Reports each published port and tcp route that the namespace may not have, and each request that
- * its quota needs and the service lacks. `policy` NULL: the defaults. Paths are relative to the
- * service. */
+/* Reports each published port and tcp route that the namespace may not use, and each resource
+ * request that the quota requires but the service omits. A NULL `policy` is the default policy.
+ * Paths are relative to the service. */
 void policy_check(const struct policy *policy, const char *ns, const struct service *service,
 		  manifest_report *report, void *userdata);
 

@@ -1,4 +1,4 @@
-/* Privileges (pure): what a service may take of its machine, by namespace. */
+/* Checks which privileges on its machine a service may have, depending on its namespace (pure). */
 #include "lib/model/privileges.h"
 
 #include <strings.h>
@@ -7,16 +7,16 @@
 
 #define CAPABILITY_PREFIX "CAP_"
 
-/* Docker's default set without NET_RAW: a container has these without naming them. MKNOD makes no
- * device usable, because the engine's device rules permit none. */
+/* Docker's default capabilities, except NET_RAW. MKNOD does not give access to devices, because the
+ * engine's device rules deny it. */
 static const char *const capabilities[] = {
 	"AUDIT_WRITE", "CHOWN",	  "DAC_OVERRIDE", "FOWNER",  "FSETID", "KILL",
 	"MKNOD",       "SETFCAP", "SETGID",	  "SETPCAP", "SETUID", "NET_BIND_SERVICE",
 	"SYS_CHROOT",
 };
 
-/* Each belongs to the container's own network or IPC namespace, and none reserves memory that its
- * limit does not count. */
+/* These settings affect only the container's own network or IPC namespace, and none allocates
+ * memory outside the container's limit. */
 static const char *const sysctls[] = {
 	"kernel.shm_rmid_forced",
 	"net.core.somaxconn",
@@ -73,7 +73,7 @@ static bool sysctl_permitted(const char *name)
 	return false;
 }
 
-/* The next segment of a path that is not empty and not `.`; NULL: there is none. */
+/* Returns the next path segment that is neither empty nor `.`, or NULL at the end. */
 static const char *segment(const char **path, size_t *ret_length)
 {
 	const char *begin;
@@ -92,8 +92,8 @@ static bool segment_is(const char *begin, size_t length, const char *name)
 	return begin && length == strlen(name) && strncmp(begin, name, length) == 0;
 }
 
-/* The kernel's interfaces: the engine hides parts of them, and a mount there would take away what
- * hides them. /dev/shm is the container's own memory. */
+/* The engine masks parts of /proc, /sys and /dev, and a mount there could remove the masking.
+ * /dev/shm is permitted because it is private to the container. */
 static bool target_permitted(const char *path)
 {
 	size_t first_length, second_length;

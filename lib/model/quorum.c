@@ -1,4 +1,4 @@
-/* Quorum: the machines that run the store, and the requests that change them. */
+/* The quorum, which is the set of machines that run the store, and the requests that change it. */
 #include "lib/model/quorum.h"
 
 #include "lib/model/machine.h"
@@ -23,8 +23,9 @@ const char *const quorum_method_names[] = {
 
 static const struct codec_field seat_fields[] = {
 	FIELD(struct seat, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
-	FIELD(struct seat, id, CODEC_NAME, .note = "names its server and directory"),
-	FIELD(struct seat, public_key, CODEC_STRING, .note = "WireGuard's, base64"),
+	FIELD(struct seat, id, CODEC_NAME,
+	      .note = "used in the names of the seat's server and directory"),
+	FIELD(struct seat, public_key, CODEC_STRING, .note = "WireGuard public key, base64"),
 	FIELD(struct seat, endpoints, CODEC_STRV),
 	FIELD(struct seat, leaving, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
@@ -36,7 +37,7 @@ static int quorum_check(const void *object, struct failure *failure)
 	const struct quorum *quorum = object;
 
 	if (quorum->n_seats > (size_t)2 * QUORUM_MAX)
-		return failure_set(failure, FAILURE_INVALID, NULL, "it has more than %d seats",
+		return failure_set(failure, FAILURE_INVALID, NULL, "has more than %d seats",
 				   2 * QUORUM_MAX);
 	for (size_t i = 0; i < quorum->n_seats; i++) {
 		const struct seat *seat = &quorum->seats[i];
@@ -55,14 +56,16 @@ static int quorum_check(const void *object, struct failure *failure)
 static const struct codec_field quorum_fields[] = {
 	FIELD(struct quorum, store, CODEC_STRING, .note = "id of the store"),
 	FIELD(struct quorum, generation, CODEC_INT, .max = EPOCH_MAX,
-	      .note = "created by the last migration"),
+	      .note = "store generation that the last migration created"),
 	FIELD(struct quorum, revision, CODEC_INT, .max = EPOCH_MAX),
 	FIELD(struct quorum, cluster, CODEC_NAME, .note = "id of that migration"),
 	FIELD_LIST(struct quorum, seats, n_seats, CODEC_LIST, &seat_schema),
 	FIELD(struct quorum, unfinished, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "seats are being added or removed"),
-	FIELD(struct quorum, password, CODEC_NAME, .note = "of the routes; never on the bus"),
-	FIELD_KEY(struct quorum, operator_, "operator", CODEC_NAME, .note = "who has signed it"),
+	FIELD(struct quorum, password, CODEC_NAME,
+	      .note = "password for the routes between the servers; never sent on the bus"),
+	FIELD_KEY(struct quorum, operator_, "operator", CODEC_NAME,
+		  .note = "operator who signed the quorum"),
 	FIELD(struct quorum, signature, CODEC_STRING),
 	FIELD_END,
 };
@@ -95,7 +98,7 @@ static const struct codec_field mirror_view_fields[] = {
 	FIELD(struct mirror_view, stream, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct mirror_view, generation, CODEC_INT, .max = EPOCH_MAX),
 	FIELD(struct mirror_view, sequence, CODEC_INT),
-	FIELD(struct mirror_view, time_usec, CODEC_INT, .note = "of the last entry"),
+	FIELD(struct mirror_view, time_usec, CODEC_INT, .note = "time of the last entry"),
 	FIELD_END,
 };
 static const struct codec_schema mirror_view_schema = SCHEMA(mirror_view);
@@ -114,12 +117,12 @@ static const struct codec_field store_probe_fields[] = {
 	      .max = NAME_LENGTH_MAX),
 	FIELD(struct store_probe, room, CODEC_SIZE, .note = "disk space available to a store"),
 	FIELD(struct store_probe, generation, CODEC_INT, .max = EPOCH_MAX,
-	      .note = "the highest known to the machine"),
-	FIELD(struct store_probe, usable, CODEC_BOOL, .note = "it can use the store"),
+	      .note = "highest store generation known to the machine"),
+	FIELD(struct store_probe, usable, CODEC_BOOL, .note = "the machine can use the store"),
 	FIELD(struct store_probe, damaged, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the store has lost entries"),
 	FIELD(struct store_probe, silent_usec, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "since the store's last answer"),
+	      .note = "time since the store last answered"),
 	FIELD_LIST(struct store_probe, mirrors, n_mirrors, CODEC_LIST, &mirror_view_schema),
 	FIELD_LIST(struct store_probe, recent, n_recent, CODEC_LIST, &entry_name_schema),
 	FIELD_END,
@@ -133,21 +136,23 @@ static const struct codec_field probed_machine_fields[] = {
 	FIELD(struct probed_machine, life_cycle, CODEC_ENUM, .names = life_cycle_names),
 	FIELD(struct probed_machine, rtt_usec, CODEC_INT),
 	FIELD(struct probed_machine, probe, CODEC_POINTER, .schema = &store_probe_schema,
-	      .note = "absent: it does not answer"),
-	FIELD(struct probed_machine, unfit, CODEC_STRING, .note = "why it cannot get a seat"),
+	      .note = "absent if the machine does not answer"),
+	FIELD(struct probed_machine, unfit, CODEC_STRING,
+	      .note = "why the machine cannot get a seat"),
 	FIELD_END,
 };
 static const struct codec_schema probed_machine_schema = SCHEMA(probed_machine);
 
 static const struct codec_field quorum_request_fields[] = {
 	FIELD(struct quorum_request, verb, CODEC_ENUM, .names = quorum_verb_names),
-	FIELD(struct quorum_request, count, CODEC_INT, .flags = CODEC_OMIT, .note = "of stores"),
+	FIELD(struct quorum_request, count, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "number of stores"),
 	FIELD(struct quorum_request, machine, CODEC_NAME, .note = "id or name"),
 	FIELD(struct quorum_request, with, CODEC_STRV,
 	      .note = "the only machines that may get a seat"),
 	FIELD(struct quorum_request, force, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_request, backup, CODEC_POINTER, .schema = &backup_ref_schema,
-	      .note = "used instead of the mirrors"),
+	      .note = "backup to use instead of the mirrors"),
 	FIELD_END,
 };
 const struct codec_schema quorum_request_schema = SCHEMA(quorum_request);
@@ -158,14 +163,14 @@ static const struct codec_field quorum_order_fields[] = {
 	      .names = quorum_method_names),
 	FIELD(struct quorum_order, coordinator, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct quorum_order, revision, CODEC_INT,
-	      .note = "of the quorum that the plan is based on"),
+	      .note = "revision of the quorum on which the plan is based"),
 	FIELD(struct quorum_order, next, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &quorum_schema),
-	FIELD(struct quorum_order, machine, CODEC_NAME, .note = "that steps down"),
+	FIELD(struct quorum_order, machine, CODEC_NAME, .note = "machine that steps down"),
 	FIELD(struct quorum_order, sources, CODEC_PAIRS,
 	      .note = "for each stream, the machine whose mirror is used"),
 	FIELD(struct quorum_order, backup, CODEC_POINTER, .schema = &backup_ref_schema,
-	      .note = "used instead of the mirrors"),
+	      .note = "backup to use instead of the mirrors"),
 	FIELD_KEY(struct quorum_order, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD_END,
@@ -178,7 +183,7 @@ static const struct codec_field quorum_change_fields[] = {
 	FIELD(struct quorum_change, coordinator, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct quorum_change, operator_, "operator", CODEC_STRING),
 	FIELD(struct quorum_change, since, CODEC_STRING),
-	FIELD(struct quorum_change, steps, CODEC_STRV, .note = "that have begun"),
+	FIELD(struct quorum_change, steps, CODEC_STRV, .note = "steps that have begun"),
 	FIELD(struct quorum_change, ended, CODEC_BOOL),
 	FIELD(struct quorum_change, error, CODEC_STRING),
 	FIELD(struct quorum_change, hint, CODEC_STRING),
@@ -198,7 +203,7 @@ static const struct codec_field change_ref_fields[] = {
 const struct codec_schema change_ref_schema = SCHEMA(change_ref);
 
 static const struct codec_field quorum_plan_fields[] = {
-	FIELD(struct quorum_plan, cluster, CODEC_STRING, .note = "its name"),
+	FIELD(struct quorum_plan, cluster, CODEC_STRING, .note = "name of the cluster"),
 	FIELD(struct quorum_plan, store, CODEC_STRING, .note = "id of the store"),
 	FIELD(struct quorum_plan, current, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &quorum_schema),

@@ -1,3 +1,4 @@
+/* The schema and the hash of a release. */
 #include "lib/model/release.h"
 
 #include "lib/str.h"
@@ -5,15 +6,16 @@
 static const struct codec_field release_fields[] = {
 	FIELD_KEY(struct release, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct release, revision, CODEC_INT,
-	      .note = "revision that its deploy was to commit"),
-	FIELD(struct release, number, CODEC_INT, .note = "of this entry in the namespace, from 1"),
+	      .note = "revision that the deploy intended to commit"),
+	FIELD(struct release, number, CODEC_INT,
+	      .note = "number of this release in the namespace, from 1"),
 	FIELD(struct release, deploy, CODEC_STRING),
-	FIELD(struct release, hash, CODEC_STRING, .note = "of manifest and digests"),
+	FIELD(struct release, hash, CODEC_STRING, .note = "hash of the manifest and the digests"),
 	FIELD(struct release, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &manifest_schema),
-	FIELD(struct release, digests, CODEC_PAIRS, .note = "service to image id"),
+	FIELD(struct release, digests, CODEC_PAIRS, .note = "image id of each service"),
 	FIELD(struct release, at, CODEC_STRING),
-	FIELD(struct release, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct release, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
 const struct codec_schema release_schema = {

@@ -1,4 +1,5 @@
-/* Release: the manifest of one revision with the image ids that its image names resolved to. */
+/* A release is the manifest of one revision, with the ids to which its image names were
+ * resolved. */
 #ifndef PLOYZ_MODEL_RELEASE_H
 #define PLOYZ_MODEL_RELEASE_H
 
@@ -7,14 +8,14 @@
 /* ployz.v1.manifest.<ns>: written before the commit whose head refers to it. */
 struct release {
 	char *ns;
-	int64_t revision; /* revision that its deploy was to commit */
+	int64_t revision; /* revision that the deploy intended to commit */
 	int64_t number;	  /* number of this entry in the namespace, from 1 */
 	char *deploy;
 	char *hash; /* release_hash */
 	struct manifest *manifest;
 	struct pairs digests; /* service → image id */
 	char *at;	      /* RFC 3339 */
-	char *nonce;	      /* of this write */
+	char *nonce;	      /* identifies this write */
 };
 DEFINE_MODEL(release);
 

@@ -1,5 +1,4 @@
-/* Route owner (pure): decides from the claims and heads of all namespaces which one may have a
- * route. */
+/* Decides from the claims and heads of all namespaces which namespace may have a route (pure). */
 #include <ctype.h>
 #include <strings.h>
 
@@ -7,17 +6,17 @@
 #include "lib/model/route.h"
 #include "lib/str.h"
 
-/* A key that a namespace owns: by a valid claim, or by a route of its head for which no namespace
- * has a valid claim. */
+/* A key that a namespace owns, either through a valid claim or through a route in its head that no
+ * namespace has validly claimed. */
 struct owned {
 	const char *ns;
 	const char *key;
-	const struct head *head;	 /* of the namespace; NULL: it cannot be decoded */
+	const struct head *head;	 /* the namespace's head; NULL if it cannot be decoded */
 	const struct route_claim *claim; /* NULL: there is none */
-	uint64_t sequence;		 /* of the claim */
-	size_t next; /* 1 + index of the next one with the same host or port; 0: none */
+	uint64_t sequence;		 /* sequence of the claim */
+	size_t next; /* 1 + index of the next key with the same host or port; 0: none */
 };
-/* The keys with one host or port, in the order in which they were added. */
+/* The keys that share a host or port, in insertion order. */
 struct chain {
 	size_t first, last; /* 1 + index */
 };
@@ -56,7 +55,7 @@ static bool same_key(const char *a, const char *b)
 	return length == host_length(b) && strncasecmp(a, b, length) == 0;
 }
 
-/* The key of its chain; owned by the caller. */
+/* Returns the key under which the chain of `key` is stored. The caller frees it. */
 static char *chain_key(const char *key)
 {
 	size_t length = host_length(key);
@@ -136,8 +135,8 @@ void route_owners_free(struct route_owners *owners)
 	free(owners);
 }
 
-/* Whether `head` lets `ns` claim below `host`. `wildcard`: `host` itself is below a wildcard of
- * `head`. */
+/* Whether `head` grants `host` to `ns`. With `wildcard`, a grant of a wildcard that covers `host`
+ * counts too. */
 static bool grants(const struct head *head, const char *host, const char *ns, bool wildcard)
 {
 	for (size_t i = 0; head && i < head->n_grants; i++) {
@@ -151,17 +150,17 @@ static bool grants(const struct head *head, const char *host, const char *ns, bo
 	return false;
 }
 
-/* One wanted route while it is compared with the keys of other namespaces. */
+/* The state of comparing one requested route with the keys of other namespaces. */
 struct search {
 	const struct head *wanted;
 	const struct head_route *route;
-	const struct owned *own_host;	/* own claim on the route's host, or NULL */
-	const struct owned *other_host; /* another namespace's claim on it, or NULL */
+	const struct owned *own_host;	/* this namespace's claim on the route's host, or NULL */
+	const struct owned *other_host; /* another namespace's claim on that host, or NULL */
 };
 /* Whether another namespace's key excludes the route. */
 typedef bool (*excludes_fn)(const struct search *search, const struct owned *owned);
 
-/* Of two claims under different keys the lower sequence was first. */
+/* Between claims with different keys, the lower sequence wins. */
 static bool own_is_first(const struct search *search, const struct owned *owned)
 {
 	return search->own_host && search->own_host->claim &&
@@ -179,7 +178,7 @@ static bool by_host(const struct search *search, const struct owned *owned)
 
 	if (own_is_first(search, owned))
 		return false;
-	/* A path that an earlier owner of the host granted; this one grants it too. */
+	/* The other namespace owns only a path, and the requesting namespace grants it the host. */
 	if (!is_whole_host(owned->key) && grants(search->wanted, host, owned->ns, false))
 		return false;
 	return !grants(owned->head, host, search->wanted->ns, false);
@@ -189,7 +188,7 @@ static bool by_wildcard(const struct search *search, const struct owned *owned)
 {
 	const char *host = search->route->host;
 
-	/* The owner of the exact host decides, not that of a wildcard. */
+	/* The owner of the exact host takes precedence over the owner of a wildcard. */
 	if (search->other_host || own_is_first(search, owned))
 		return false;
 	return !grants(owned->head, host, search->wanted->ns, true);
@@ -227,7 +226,8 @@ static const struct owned *excluding(const struct route_owners *owners, const st
 	return owned;
 }
 
-/* The same for the wildcards above the route's host; of several, the first that was added. */
+/* Like excluding(), for the wildcards that cover the route's host. Returns the match that was added
+ * first. */
 static const struct owned *excluding_above(const struct route_owners *owners,
 					   const struct search *search, excludes_fn by)
 {

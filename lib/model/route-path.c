@@ -1,5 +1,5 @@
-/* Route path: checks and corrects paths. The gateway compares the paths of routes byte by byte with
- * the normalized ones of requests. */
+/* Validates route paths and suggests corrections. The gateway compares route paths byte by byte
+ * with normalized request paths. */
 #include "lib/model/route-path.h"
 
 #include <ctype.h>
@@ -28,8 +28,8 @@ static int encoded_byte(const char *p)
 		       : -1;
 }
 
-/* The path with the one form that RFC 3986, 6.2.2 leaves of each encoding: letters, digits and -._~
- * are never encoded, everything else in capitals. A % that begins no encoding is encoded itself. */
+/* Normalizes percent-encoding as in RFC 3986, 6.2.2: letters, digits and -._~ are decoded, and
+ * other escapes use upper-case digits. A % that does not begin an escape is encoded as %25. */
 static char *simple_encoding(const char *path)
 {
 	struct strbuf simple = STRBUF_INIT;
@@ -51,7 +51,8 @@ static char *simple_encoding(const char *path)
 	return strbuf_steal(&simple);
 }
 
-/* The path without empty segments, with `.` and `..` resolved and without what follows a `*`. */
+/* Removes empty segments, resolves `.` and `..`, and truncates the path before the first segment
+ * with a `*`. */
 static char *simple_path(const char *path)
 {
 	_cleanup_free_ char *decoded = simple_encoding(path);
@@ -93,8 +94,8 @@ char *route_path_error(const char *path)
 	_cleanup_free_ char *simple = NULL, *decoded = NULL;
 
 	if (!route_path_valid(path, ""))
-		return xasprintf("'%s' is not a path: it begins with / and has no blanks, quotes, "
-				 "?, #, ; or |",
+		return xasprintf("'%s' is not a path: it must begin with / and must not contain "
+				 "spaces, quotes, ?, #, ; or |",
 				 path);
 	simple = simple_path(path);
 	if (strchr(path, '*'))
@@ -107,7 +108,7 @@ char *route_path_error(const char *path)
 				 simple);
 	decoded = simple_encoding(path);
 	if (!streq(decoded, path))
-		return xasprintf("'%s' has another percent-encoding than normalized requests; "
+		return xasprintf("'%s' does not use normalized percent-encoding; "
 				 "write %s",
 				 path, simple);
 	return NULL;

@@ -1,3 +1,4 @@
+/* Route keys and claims, and the schemas of the requests to routed and dnsd. */
 #include "lib/model/route.h"
 
 #include <ctype.h>
@@ -5,7 +6,7 @@
 
 #include "lib/str.h"
 
-/* Host names are case-insensitive, and a slash at the end of a path does not make another route. */
+/* Host names are case-insensitive, and a trailing slash in the path is ignored. */
 char *route_key_http(const char *host, const char *path)
 {
 	size_t length = path ? strlen(path) : 0;
@@ -119,7 +120,7 @@ char **route_claim_keys(const struct head *head)
 		if (route->host) {
 			_cleanup_free_ char *whole = route_key_http(route->host, NULL);
 
-			/* The host alone, in lower case: the key of `/` without its slash. */
+			/* Removing the slash from the key of `/` leaves the host in lower case. */
 			push_new(&keys, xstrndup(whole, strlen(whole) - 1));
 			if (streq(whole, route->key))
 				continue;
@@ -135,18 +136,19 @@ static const struct codec_field route_claim_fields[] = {
 	FIELD_KEY(struct route_claim, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct route_claim, deploy, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct route_claim, epoch, CODEC_INT, .flags = CODEC_REQUIRED, .max = EPOCH_MAX),
-	FIELD(struct route_claim, generation, CODEC_INT, .max = EPOCH_MAX, .note = "of the store"),
+	FIELD(struct route_claim, generation, CODEC_INT, .max = EPOCH_MAX,
+	      .note = "generation of the store"),
 	FIELD(struct route_claim, at, CODEC_STRING),
-	FIELD(struct route_claim, nonce, CODEC_STRING, .note = "of this write"),
+	FIELD(struct route_claim, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD(struct route_claim, writes, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
-	      .note = "entries of this key so far, with this one"),
+	      .note = "number of entries for this key, including this one"),
 	FIELD_END,
 };
 const struct codec_schema route_claim_schema = SCHEMA(route_claim);
 
 static const struct codec_field applied_request_fields[] = {
 	FIELD_KEY(struct applied_request, ns, "namespace", CODEC_NAME,
-		  .note = "whose entries must be applied; absent: all"),
+		  .note = "namespace whose entries must be applied; absent: all"),
 	FIELD(struct applied_request, wanted, CODEC_STRUCT, .schema = &watermark_schema),
 	FIELD_END,
 };
@@ -154,7 +156,8 @@ const struct codec_schema applied_request_schema = SCHEMA(applied_request);
 
 static const struct codec_field applied_fields[] = {
 	FIELD(struct applied, applied, CODEC_STRUCT, .schema = &watermark_schema),
-	FIELD(struct applied, stale_since, CODEC_STRING, .note = "absent: live"),
+	FIELD(struct applied, stale_since, CODEC_STRING,
+	      .note = "since when the state is stale; absent: it is current"),
 	FIELD(struct applied, held, CODEC_STRING,
 	      .note = "the item of the namespace that is held back, and why"),
 	FIELD(struct applied, unserved, CODEC_STRV,
@@ -166,15 +169,15 @@ const struct codec_schema applied_schema = SCHEMA(applied);
 static const struct codec_field drained_request_fields[] = {
 	FIELD(struct drained_request, instances, CODEC_STRV, .flags = CODEC_REQUIRED),
 	FIELD(struct drained_request, wanted, CODEC_STRUCT, .schema = &watermark_schema,
-	      .note = "counted once the proxy has applied this"),
-	FIELD(struct drained_request, wait_ms, CODEC_INT, .note = "longest time until the answer"),
+	      .note = "connections are counted after the proxy has applied this watermark"),
+	FIELD(struct drained_request, wait_ms, CODEC_INT,
+	      .note = "maximum time to wait before answering"),
 	FIELD_END,
 };
 const struct codec_schema drained_request_schema = SCHEMA(drained_request);
 
 static const struct codec_field drained_fields[] = {
-	FIELD(struct drained, connections, CODEC_INT,
-	      .note = "number of connections that are left"),
+	FIELD(struct drained, connections, CODEC_INT, .note = "number of remaining connections"),
 	FIELD_END,
 };
 const struct codec_schema drained_schema = SCHEMA(drained);
@@ -199,16 +202,17 @@ static const struct codec_field route_view_fields[] = {
 	FIELD(struct route_view, port, CODEC_STRING),
 	FIELD(struct route_view, strip, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_LIST(struct route_view, servers, n_servers, CODEC_LIST, &route_server_schema),
-	FIELD(struct route_view, error, CODEC_STRING, .note = "why it is not served"),
+	FIELD(struct route_view, error, CODEC_STRING, .note = "why the route is not served"),
 	FIELD_END,
 };
 static const struct codec_schema route_view_schema = SCHEMA(route_view);
 
 static const struct codec_field route_list_fields[] = {
 	FIELD(struct route_list, applied, CODEC_STRUCT, .schema = &watermark_schema),
-	FIELD(struct route_list, stale_since, CODEC_STRING, .note = "absent: live"),
+	FIELD(struct route_list, stale_since, CODEC_STRING,
+	      .note = "since when the state is stale; absent: it is current"),
 	FIELD(struct route_list, proxy_error, CODEC_STRING,
-	      .note = "why HAProxy serves no route now; absent: it answers"),
+	      .note = "why HAProxy serves no routes; absent: HAProxy is responding"),
 	FIELD_LIST(struct route_list, routes, n_routes, CODEC_LIST, &route_view_schema),
 	FIELD_END,
 };
@@ -217,7 +221,8 @@ const struct codec_schema route_list_schema = SCHEMA(route_list);
 static const struct codec_field resolve_request_fields[] = {
 	FIELD(struct resolve_request, name, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct resolve_request, type, CODEC_STRING, .text = "A", .note = "A, AAAA, SRV, TXT"),
-	FIELD_KEY(struct resolve_request, ns, "namespace", CODEC_STRING, .note = "of the caller"),
+	FIELD_KEY(struct resolve_request, ns, "namespace", CODEC_STRING,
+		  .note = "namespace of the caller"),
 	FIELD_END,
 };
 const struct codec_schema resolve_request_schema = SCHEMA(resolve_request);
@@ -237,7 +242,8 @@ static const struct codec_field resolved_fields[] = {
 	FIELD(struct resolved, why, CODEC_STRING),
 	FIELD_LIST(struct resolved, records, n_records, CODEC_LIST, &resolve_record_schema),
 	FIELD(struct resolved, applied, CODEC_STRUCT, .schema = &watermark_schema),
-	FIELD(struct resolved, stale_since, CODEC_STRING, .note = "absent: live"),
+	FIELD(struct resolved, stale_since, CODEC_STRING,
+	      .note = "since when the state is stale; absent: it is current"),
 	FIELD_END,
 };
 const struct codec_schema resolved_schema = SCHEMA(resolved);

@@ -1,4 +1,4 @@
-/* Routes: keys, claims, and the requests to gateway and resolver with their answers. */
+/* Route keys and claims, and the requests to the gateway and the resolver with their answers. */
 #ifndef PLOYZ_MODEL_ROUTE_H
 #define PLOYZ_MODEL_ROUTE_H
 
@@ -10,67 +10,70 @@
 char *route_key_http(const char *host, const char *path);
 char *route_key_tcp(int64_t listen);
 
-/* The key as one token of a subject: what is not a letter, a digit, `-` or `_` becomes %XX; and
- * back (NULL when it is not such a token). Both are owned by the caller. */
+/* Encodes a key as a single subject token: bytes other than letters, digits, `-` and `_` become
+ * %XX. The caller frees the result. */
 char *route_token(const char *key);
-/* Longest route token: the subject of the route's claim contains it. */
+/* Maximum length of a route token, which becomes part of the subject of the route's claim. */
 #define ROUTE_TOKEN_MAX 1024
+/* Reverses route_token(). Returns NULL for an invalid token; the caller frees the result. */
 char *route_token_decode(const char *token);
 
-/* ployz.v1.intent.route.<key>: which namespace has a host, a path of it or a tcp port. The key of a
- * claim on a host is the host alone. */
+/* ployz.v1.intent.route.<key>: records which namespace owns a host, a path on a host, or a tcp
+ * port. The key of a claim on a whole host is the host name. */
 struct route_claim {
 	char *key;
 	char *ns;
 	char *deploy;
 	int64_t epoch;
-	int64_t generation; /* of the store */
+	int64_t generation; /* generation of the store */
 	char *at;	    /* RFC 3339 */
-	char *nonce;	    /* of this write */
-	int64_t writes;	    /* entries of this key so far, with this one */
+	char *nonce;	    /* identifies this write */
+	int64_t writes;	    /* number of entries for this key, including this one */
 };
 DEFINE_MODEL(route_claim);
-/* Whether the claim is valid: the claimant's `head` (NULL: it has none) contains the route (for a
- * host: any route on it), or its open deploy is the claimant. */
+/* Whether the claim is valid. That is the case if the claimant's `head` (which may be NULL)
+ * contains the route or, for a claim on a host, any route on that host, or if the head's open
+ * deploy made the claim. */
 bool route_claim_valid(const struct route_claim *claim, const struct head *head);
 /* Whether `host` (maybe a wildcard `*.example`) covers `other`. */
 bool route_host_covers(const char *host, const char *other);
-/* The keys that a head's routes must claim, each once: for http the host and, below `/`, host and
- * path; for tcp the port. Owned by the caller. */
+/* Returns the distinct keys that a head's routes must claim. An http route needs its host and,
+ * unless its path is `/`, its host and path; a tcp route needs its port. The caller frees the
+ * result. */
 char **route_claim_keys(const struct head *head);
 
-/* --- route-owner.c: who owns hosts and ports. A host belongs to one namespace. */
+/* --- route-owner.c: ownership of hosts and ports; each host belongs to one namespace */
 struct route_claimed {
 	const struct route_claim *claim;
-	uint64_t sequence; /* of the claim's entry */
+	uint64_t sequence; /* sequence of the claim's entry */
 };
-/* All claims and all heads, those of the asking namespace too. Borrowed. */
+/* All claims and heads, including those of the requesting namespace. All pointers are borrowed. */
 struct route_known {
 	const struct route_claimed *claims;
 	size_t n_claims;
 	const struct head *const *heads;
 	size_t n_heads;
-	char *const *unreadable; /* namespaces whose head cannot be decoded: their claims count */
+	char *const
+		*unreadable; /* namespaces with an undecodable head; their claims count as valid */
 };
-/* Makes the table of owners. The objects that `known` refers to must exist as long as the result.
- */
+/* A table of owners. The objects that `known` refers to must outlive it. */
 struct route_owners;
 struct route_owners *route_owners_new(const struct route_known *known);
 void route_owners_free(struct route_owners *owners);
 DEFINE_CLEANUP(struct route_owners, route_owners_free);
 struct route_conflict {
-	char *key;    /* of the wanted route */
-	char *ns;     /* of the owner */
+	char *key;    /* key of the requested route */
+	char *ns;     /* namespace of the owner */
 	char *reason; /* `host a.example belongs to namespace blog, which …` */
 };
-/* Whether `wanted` (its ns, routes and grants are used) may not have this route, because another
- * namespace owns the key, the host or a wildcard above the host and does not grant it. Of two
- * claims under different keys the lower sequence was first. The function is used before a deploy
- * claims, without its claims, and afterwards, with them. `ret` (may be NULL) is filled on a
- * conflict; the caller clears it. */
+/* Returns true if `wanted` may not have this route because another namespace owns the key, the host
+ * or a wildcard covering the host, and has not granted it. Only the namespace, routes and grants of
+ * `wanted` are used. Between claims with different keys, the lower sequence wins. A deploy calls
+ * this function both before and after it writes its claims. On a conflict, the optional `ret` is
+ * filled in and the caller must clear it. */
 bool route_conflict_of(const struct route_owners *owners, const struct head *wanted,
 		       const struct head_route *route, struct route_conflict *ret);
-/* The same for the first route of `wanted` that has a conflict. */
+/* Like route_conflict_of(), for the first conflicting route of `wanted`. */
 bool route_conflict(const struct route_owners *owners, const struct head *wanted,
 		    struct route_conflict *ret);
 void route_conflict_clear(struct route_conflict *conflict);
@@ -79,12 +82,12 @@ void route_conflict_clear(struct route_conflict *conflict);
 char **route_claims_needed(const struct route_owners *owners, const struct head *wanted);
 
 struct applied_request { /* routed.applied, dnsd.applied: answered once the entries are applied */
-	char *ns;	 /* whose entries must be applied; NULL: all */
+	char *ns;	 /* namespace whose entries must be applied; NULL: all */
 	struct watermark wanted;
 };
 struct applied {
 	struct watermark applied;
-	char *stale_since; /* NULL: live */
+	char *stale_since; /* since when the state is stale; NULL if it is current */
 	char *held;	   /* the item of the namespace that is held back, and why; NULL: none */
 	char **unserved; /* routed: routes of the namespace that it cannot serve, with the reason */
 };
@@ -94,16 +97,15 @@ struct drained_request { /* routed.drained: answered once no connection is left,
 	int64_t wait_ms;
 };
 struct drained {
-	int64_t connections; /* connections that are left */
+	int64_t connections; /* number of remaining connections */
 };
 enum route_server_state {
 	ROUTE_SERVER_DOWN,
 	ROUTE_SERVER_DRAIN,
 	ROUTE_SERVER_HELD,
 	ROUTE_SERVER_READY,
-	ROUTE_SERVER_UNREACHABLE, /* ready, but excluded because its machine is unreachable */
-	ROUTE_SERVER_RETURNED, /* ready, but excluded because its machine was unreachable recently
-				*/
+	ROUTE_SERVER_UNREACHABLE, /* ready, but its machine is unreachable */
+	ROUTE_SERVER_RETURNED,	  /* ready, but its machine was recently unreachable */
 };
 extern const char *const route_server_state_names[];
 struct route_server {
@@ -122,7 +124,7 @@ struct route_view {
 	bool strip;
 	struct route_server *servers;
 	size_t n_servers;
-	char *error; /* why this one is not served, or NULL */
+	char *error; /* why the route is not served, or NULL */
 };
 struct route_list {
 	struct watermark applied;
@@ -143,8 +145,9 @@ struct resolve_record {
 	char *data;
 };
 struct resolved {
-	char *status; /* NOERROR, NXDOMAIN, SERVFAIL, REFUSED, FORWARDED: not a name of the zone */
-	char *why;    /* the reason as text */
+	/* NOERROR, NXDOMAIN, SERVFAIL, REFUSED, or FORWARDED for a name outside the zone. */
+	char *status;
+	char *why; /* the reason as text */
 	struct resolve_record *records;
 	size_t n_records;
 	struct watermark applied;

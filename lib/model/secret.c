@@ -1,3 +1,4 @@
+/* Schemas of stored secrets, and the changes that add versions and recipients. */
 #include "lib/model/secret.h"
 
 #include "lib/str.h"
@@ -17,7 +18,7 @@ static const struct codec_field recipient_fields[] = {
 	FIELD(struct recipient, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "X25519, base64"),
 	FIELD(struct recipient, key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "the value key, sealed to it, base64"),
+	      .note = "value key sealed to the public key, base64"),
 	FIELD_END,
 };
 const struct codec_schema recipient_schema = SCHEMA(recipient);
@@ -35,9 +36,9 @@ const struct codec_schema secret_version_schema = SCHEMA(secret_version);
 
 static const struct codec_field secret_fields[] = {
 	NAMES(struct secret),
-	FIELD(struct secret, last, CODEC_INT, .note = "highest version that there was"),
+	FIELD(struct secret, last, CODEC_INT, .note = "highest version ever assigned"),
 	FIELD_LIST(struct secret, versions, n_versions, CODEC_LIST, &secret_version_schema,
-		   .note = "absent: removed"),
+		   .note = "absent if the secret was removed"),
 	FIELD(struct secret, nonce, CODEC_STRING),
 	FIELD_END,
 };
@@ -63,8 +64,9 @@ const struct codec_schema secret_ref_schema = SCHEMA(secret_ref);
 
 static const struct codec_field secret_stored_fields[] = {
 	NAMES(struct secret_stored),
-	FIELD(struct secret_stored, version, CODEC_INT, .note = "the last one; 0: removed"),
-	FIELD(struct secret_stored, sequence, CODEC_INT, .note = "in PLOYZ_SECRETS"),
+	FIELD(struct secret_stored, version, CODEC_INT,
+	      .note = "latest version; 0 if the secret was removed"),
+	FIELD(struct secret_stored, sequence, CODEC_INT, .note = "sequence in PLOYZ_SECRETS"),
 	FIELD_END,
 };
 const struct codec_schema secret_stored_schema = SCHEMA(secret_stored);
@@ -125,8 +127,7 @@ int secret_choose(struct manifest *manifest, const char *name, const struct secr
 				at->version = last->version;
 			if (!secret_version(secret, at->version))
 				return failure_set(failure, FAILURE_REFUSED,
-						   "`ployzctl secret ls` lists the versions that "
-						   "are kept",
+						   "`ployzctl secret ls` lists the stored versions",
 						   "cannot deploy service %s: version %lld of "
 						   "secret %s/%s does not exist",
 						   service->name, (long long)at->version,
@@ -136,7 +137,7 @@ int secret_choose(struct manifest *manifest, const char *name, const struct secr
 	return 0;
 }
 
-/* A recipient whose key was replaced is replaced too. */
+/* Replaces an existing recipient of the same name, whose key may have changed. */
 static void add_recipient(struct secret_version *version, const struct recipient *recipient)
 {
 	struct recipient *at = (struct recipient *)secret_recipient(version, recipient->to);
@@ -182,11 +183,12 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 {
 	struct secret_version *version;
 
-	/* The value is sealed for this version: another one cannot be given to it here. */
+	/* The version number is bound into the sealed value, so the value cannot be stored under
+	 * another number. */
 	if (set->version != secret->last + 1)
 		return failure_set(failure, FAILURE_STALE, "repeat the command",
 				   "cannot store version %lld of secret %s/%s: the secret has "
-				   "changed meanwhile, its next version is %lld",
+				   "changed, and its next version is %lld",
 				   (long long)set->version, set->ns, set->name,
 				   (long long)secret->last + 1);
 	if (secret->n_versions == SECRET_VERSIONS_MAX)
@@ -212,7 +214,8 @@ struct secret *secret_change(const struct secret *before, const struct secret_se
 		return NULL;
 	version = (struct secret_version *)secret_version(secret, set->version);
 	if (!version || !set->version) {
-		failure_set(failure, FAILURE_NOT_FOUND, "`ployzctl secret ls` lists what is kept",
+		failure_set(failure, FAILURE_NOT_FOUND,
+			    "`ployzctl secret ls` lists the stored versions",
 			    "cannot add recipients to version %lld of secret %s/%s: it does not "
 			    "exist",
 			    (long long)set->version, set->ns, set->name);

@@ -1,22 +1,22 @@
-/* Secrets as the store keeps them: every kept version of one secret in one entry, sealed. */
+/* Stored secrets: one entry holds all retained versions of a secret in sealed form. */
 #ifndef PLOYZ_MODEL_SECRET_H
 #define PLOYZ_MODEL_SECRET_H
 
 #include "lib/model/manifest.h"
 #include "lib/secret.h"
 
-#define SECRET_VERSIONS_MAX 16		   /* later ones replace the oldest */
-#define SECRET_ENTRY_MAX (4 * 1024 * 1024) /* bytes; the bus carries 8 MB */
+#define SECRET_VERSIONS_MAX 16		   /* further versions replace the oldest */
+#define SECRET_ENTRY_MAX (4 * 1024 * 1024) /* bytes; the payload limit of the bus is 8 MB */
 
-/* A key that opens a version. */
+/* A recipient that can decrypt a version. */
 struct recipient {
 	char *to;	  /* a machine's id, or `operator.<machine>`; see recipient_operator */
-	char *public_key; /* of that time */
-	char *key;	  /* the value key, sealed to it */
+	char *public_key; /* the recipient's key at the time of sealing */
+	char *key;	  /* value key sealed to `public_key` */
 };
 struct secret_version {
-	int64_t version; /* from 1, never used again */
-	char *sealed;	 /* the value */
+	int64_t version; /* starts at 1; never reused */
+	char *sealed;	 /* the encrypted value */
 	struct recipient *recipients;
 	size_t n_recipients;
 	char *operator_;
@@ -26,16 +26,16 @@ struct secret_version {
 struct secret {
 	char *ns;
 	char *name;
-	int64_t last;			 /* highest version that there was */
-	struct secret_version *versions; /* the oldest first; none: it was removed */
+	int64_t last;			 /* highest version ever assigned */
+	struct secret_version *versions; /* oldest first; empty if the secret was removed */
 	size_t n_versions;
-	char *nonce; /* of this write */
+	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(recipient);
 DEFINE_MODEL(secret_version);
 DEFINE_MODEL(secret);
 
-/* leased.secret.set: a new version, or more recipients of one that exists. */
+/* leased.secret.set: adds a version, or adds recipients to an existing version. */
 struct secret_set {
 	char *ns;
 	char *name;
@@ -54,14 +54,14 @@ struct secret_ref {
 struct secret_stored {
 	char *ns;
 	char *name;
-	int64_t version; /* the last one; 0: removed */
+	int64_t version; /* latest version; 0 if the secret was removed */
 	int64_t sequence;
 };
 DEFINE_MODEL(secret_set);
 DEFINE_MODEL(secret_ref);
 DEFINE_MODEL(secret_stored);
 
-/* A sealed value with the value key for one machine: what agentd gets. */
+/* A sealed value and its value key for one machine, as sent to agentd. */
 struct sealed {
 	char *name;
 	int64_t version;
@@ -70,21 +70,21 @@ struct sealed {
 };
 DEFINE_MODEL(sealed);
 
-/* The recipient of an operator who works on this machine; owned by the caller. */
+/* Returns the recipient name for the operators of `machine`. The caller frees it. */
 char *recipient_operator(const char *machine);
-/* Borrowed; `version` 0: the last one. NULL: there is none. */
+/* Returns a borrowed version, or NULL if it does not exist. Version 0 selects the latest. */
 const struct secret_version *secret_version(const struct secret *secret, int64_t version);
 const struct recipient *secret_recipient(const struct secret_version *version, const char *to);
-/* Chooses the last version of a secret wherever the manifest names the secret without one, and
- * checks the versions that it names. `secret` NULL: the store has none of this name. 0, or a
- * negative errno with `failure`. */
+/* Sets the latest version wherever the manifest refers to the secret without a version, and checks
+ * that explicit versions exist. `secret` is NULL if the store has no secret of this name. Returns
+ * 0, or a negative errno with `failure` set. */
 int secret_choose(struct manifest *manifest, const char *name, const struct secret *secret,
 		  struct failure *failure);
-/* The next entry after `before` (NULL: there is none) with the change; owned by the caller. NULL
- * with `failure`: the request does not fit what is stored. */
+/* Applies `set` to `before`, which may be NULL, and returns a new entry that the caller frees.
+ * Returns NULL with `failure` set if the request conflicts with the stored entry. */
 struct secret *secret_change(const struct secret *before, const struct secret_set *set,
 			     const char *now, const char *nonce, struct failure *failure);
-/* The same without any version. */
+/* Like secret_change(), but removes all versions. */
 struct secret *secret_remove(const struct secret *before, const struct secret_ref *ref,
 			     const char *nonce, struct failure *failure);
 

@@ -1,3 +1,4 @@
+/* Decodes and encodes the environment variables and files of a service. */
 #include "lib/model/setting.h"
 
 #include <errno.h>

@@ -1,3 +1,4 @@
+/* Schemas of the requests that inspect and maintain the store. */
 #include "lib/model/store.h"
 
 static const struct codec_field stream_usage_fields[] = {
@@ -8,15 +9,15 @@ static const struct codec_field stream_usage_fields[] = {
 	FIELD(struct stream_usage, last_sequence, CODEC_INT),
 	FIELD(struct stream_usage, replicas, CODEC_INT),
 	FIELD(struct stream_usage, alarm, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "80 % of its limit or more"),
+	      .note = "the stream has reached 80 % of its limit"),
 	FIELD_END,
 };
 static const struct codec_schema stream_usage_schema = SCHEMA(stream_usage);
 
 static const struct codec_field namespace_usage_fields[] = {
 	FIELD_KEY(struct namespace_usage, ns, "namespace", CODEC_STRING, .flags = CODEC_REQUIRED),
-	FIELD(struct namespace_usage, bytes, CODEC_SIZE, .note = "of all streams"),
-	FIELD(struct namespace_usage, messages, CODEC_INT, .note = "of all streams"),
+	FIELD(struct namespace_usage, bytes, CODEC_SIZE, .note = "total over all streams"),
+	FIELD(struct namespace_usage, messages, CODEC_INT, .note = "total over all streams"),
 	FIELD(struct namespace_usage, routes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct namespace_usage, slots, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD_END,
@@ -34,7 +35,7 @@ const struct codec_schema store_usage_schema = SCHEMA(store_usage);
 
 static const struct codec_field store_compact_request_fields[] = {
 	FIELD(struct store_compact_request, keep, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1,
-	      .max = 256, .note = "entries per subject that stay"),
+	      .max = 256, .note = "number of entries to keep per subject"),
 	FIELD_KEY(struct store_compact_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD_END,
@@ -55,13 +56,13 @@ static const struct codec_field store_accept_request_fields[] = {
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD(struct store_accept_request, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD(struct store_accept_request, force, CODEC_BOOL,
-	      .note = "also a store in which meshd sees no error"),
+	      .note = "accept the store even if meshd detects no error in it"),
 	FIELD_END,
 };
 const struct codec_schema store_accept_request_schema = SCHEMA(store_accept_request);
 
 static const struct codec_field store_accepted_fields[] = {
-	FIELD(struct store_accepted, generation, CODEC_INT, .note = "the new one"),
+	FIELD(struct store_accepted, generation, CODEC_INT, .note = "new generation"),
 	FIELD_END,
 };
 const struct codec_schema store_accepted_schema = SCHEMA(store_accepted);

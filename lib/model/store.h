@@ -1,4 +1,4 @@
-/* Store: requests to meshd about the streams and its answers. */
+/* Requests to meshd that inspect and maintain the store's streams, and their answers. */
 #ifndef PLOYZ_MODEL_STORE_H
 #define PLOYZ_MODEL_STORE_H
 
@@ -9,12 +9,12 @@ struct stream_usage {
 	uint64_t bytes, max_bytes;
 	int64_t messages, last_sequence;
 	int64_t replicas;
-	bool alarm; /* 80 % of its limit or more */
+	bool alarm; /* the stream has reached 80 % of its limit */
 };
 struct namespace_usage {
 	char *ns;
-	uint64_t bytes;	  /* of all streams */
-	int64_t messages; /* the same */
+	uint64_t bytes;	  /* total over all streams */
+	int64_t messages; /* total over all streams */
 	int64_t routes, slots;
 };
 struct store_usage { /* meshd.store.usage */
@@ -27,7 +27,7 @@ struct store_usage { /* meshd.store.usage */
 DEFINE_MODEL(store_usage);
 
 struct store_compact_request { /* meshd.store.compact */
-	int64_t keep;	       /* entries per subject that stay, 1 to the stream's own limit */
+	int64_t keep;	       /* entries to keep per subject, from 1 to the stream's limit */
 	char *operator_;
 };
 struct store_compacted {
@@ -37,14 +37,14 @@ struct store_compacted {
 DEFINE_MODEL(store_compact_request);
 DEFINE_MODEL(store_compacted);
 
-struct store_accept_request { /* meshd.store.accept: readers drop the entries that the store lacks
-			       */
+/* meshd.store.accept: makes readers discard the entries that the store has lost. */
+struct store_accept_request {
 	char *operator_;
 	char *why;
-	bool force; /* also a store in which meshd sees no error */
+	bool force; /* accept the store even if meshd detects no error in it */
 };
 struct store_accepted {
-	int64_t generation; /* the new one */
+	int64_t generation; /* new generation */
 };
 DEFINE_MODEL(store_accept_request);
 DEFINE_MODEL(store_accepted);

@@ -1,9 +1,11 @@
+/* The schema of a watermark, and the comparison of watermarks. */
 #include "lib/model/watermark.h"
 
 #include "lib/str.h"
 
 static const struct codec_field watermark_fields[] = {
-	FIELD(struct watermark, generation, CODEC_INT, .max = EPOCH_MAX, .note = "of the store"),
+	FIELD(struct watermark, generation, CODEC_INT, .max = EPOCH_MAX,
+	      .note = "generation of the store"),
 	FIELD(struct watermark, intent, CODEC_INT, .note = "last sequence of PLOYZ_INTENT"),
 	FIELD(struct watermark, facts, CODEC_INT, .note = "last sequence of PLOYZ_FACTS"),
 	FIELD_END,

@@ -1,22 +1,22 @@
-/* Watermark: the sequences up to which a reader has applied the store. */
+/* A watermark holds the sequences up to which a reader has applied the store's streams. */
 #ifndef PLOYZ_MODEL_WATERMARK_H
 #define PLOYZ_MODEL_WATERMARK_H
 
 #include "lib/codec.h"
 
 struct watermark {
-	int64_t generation; /* of the store; sequences of two generations are not compared */
+	int64_t generation; /* store generation; sequences are comparable only within one */
 	int64_t intent;	    /* last sequence of PLOYZ_INTENT */
 	int64_t facts;	    /* last sequence of PLOYZ_FACTS */
 };
 DEFINE_MODEL(watermark);
 
-/* Whether `applied` has reached every sequence of `wanted`. Always false between two generations.
- */
+/* Whether `applied` has reached every sequence of `wanted`. The result is false if their
+ * generations differ. */
 bool watermark_reached(const struct watermark *applied, const struct watermark *wanted);
 /* Raises each sequence of `to` to that of `from` and sets its generation. */
 void watermark_raise(struct watermark *to, const struct watermark *from);
-/* `generation 1, intent 4711, facts 12`; owned by the caller. */
+/* Returns text such as `generation 1, intent 4711, facts 12`. The caller frees it. */
 char *watermark_text(const struct watermark *watermark);
 
 #endif
