@@ -83,7 +83,11 @@ for by in +3600 -3600; do
 	hand=$!
 	at_end "end_pid $hand"
 	ok "$by s: a deploy is under way" within 20 candidates_start
+	# HAProxy 2.6 may time out the requests that are in progress at the step; see routed(8).
+	load_end
+	load_was_clean 'traffic before the step'
 	step "$by"
+	load_start clock.test /
 	differs=$(($(hour) - $(date -u +%s) - by))
 	ok 'the clock is another' test "$differs" -ge -2 -a "$differs" -le 2
 	is "$(containers clock | grep -c -F "$before")" 2 'the containers are there'
@@ -110,7 +114,7 @@ for by in +3600 -3600; do
 	deploy "again$by"
 	exits 0 'a deploy after that'
 	load_end
-	load_was_clean 'traffic went on'
+	load_was_clean 'traffic after the step'
 	ok 'the clock is the only problem' within 20 only_the_clock
 	[ "${FAULTS-}" = whole ] || break
 done
