@@ -6,7 +6,7 @@
 
 struct ask {
 	enum subject_id subject;
-	char *machine; /* or NULL */
+	char *machine; /* NULL if the subject has no machine */
 	uint64_t timeout_usec;
 	bus_answer_fn fn;
 	void *userdata;
@@ -29,8 +29,8 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 
 	switch (error) {
 	case -EHOSTUNREACH:
-		hint = xasprintf("check that ployz-%s runs there; `ployzctl status` shows which "
-				 "daemons answer",
+		hint = xasprintf("check that ployz-%s is running there; `ployzctl status` shows "
+				 "which daemons answer",
 				 owner);
 		failure_set(failure, FAILURE_UNREACHABLE, hint, "%s of machine %s does not answer",
 			    owner, machine);
@@ -44,7 +44,8 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 	case -EMSGSIZE:
 		failure_set(
 			failure, FAILURE_TOO_LARGE,
-			"make the manifest smaller: its files and env count",
+			"make the manifest smaller; its files and environment variables count "
+			"towards the limit",
 			"cannot send the request to %s: it is larger than the bus limit of %u MiB",
 			owner, BUS_PAYLOAD_MAX >> 20);
 		return;
@@ -60,7 +61,7 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 	}
 }
 
-/* {"ok": …} or {"error": {…}} into the answer or the failure. */
+/* Decodes {"ok": …} into the answer, or {"error": {…}} into the failure. */
 static int answer_decode(enum subject_id subject, const struct bus_message *reply, void **ret,
 			 struct failure *failure)
 {
@@ -86,10 +87,10 @@ static int answer_decode(enum subject_id subject, const struct bus_message *repl
 		_cleanup_free_ char *why =
 			failure->message ? xasprintf("%s %s", failure->path ? failure->path : "it",
 						     failure->message)
-					 : xstrdup("it is neither ok nor error");
+					 : xstrdup("it contains neither `ok` nor `error`");
 
 		return failure_set(failure, FAILURE_BUG,
-				   "check that all programs of this cluster have one version",
+				   "check that all programs of this cluster have the same version",
 				   "cannot decode the answer of %s to %s: %s",
 				   subjects[subject].owner, subject_verb(subject), why);
 	}
@@ -142,7 +143,7 @@ struct bus_scatter {
 	size_t n_parts, pending;
 	bool calling; /* inside the caller's callback: a cancellation takes effect after it */
 	bool cancelled;
-	struct timer *empty; /* reports the end where there was no machine to ask */
+	struct timer *empty; /* reports the end if there is no machine to ask */
 	bus_gather_fn fn;
 	void *userdata;
 };

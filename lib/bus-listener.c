@@ -1,5 +1,5 @@
-/* The owner of the socket that listens at the bus's port, from the kernel's tables: a password is
- * never sent to another program that has taken the port. */
+/* Finds the owner of the socket that listens on the bus's port, so that a password is never sent to
+ * another program that has taken the port. */
 #include <arpa/inet.h>
 #include <nats/nats.h>
 #include <pwd.h>
@@ -11,9 +11,9 @@
 #include "lib/log.h"
 #include "lib/str.h"
 
-#define RESERVED_PORTS 1024 /* only privileged programs listen below */
+#define RESERVED_PORTS 1024 /* only privileged programs can listen on lower ports */
 #define LISTENING 0x0A
-#define POLL_USEC 50000u /* while the server is away */
+#define POLL_USEC 50000u /* poll interval while the server is down */
 
 /* Addresses are in the kernel's byte order, as 8 or 32 hexadecimal digits. */
 static bool accepts_loopback(const char *address)
@@ -62,7 +62,8 @@ void bus_listener_init(struct bus_listener *listener, const char *url, const cha
 		listener->port = (unsigned)number;
 }
 
-/* Listening sockets are the first in a table, which has a line for every connection. */
+/* The kernel lists listening sockets first, so the scan can stop before the lines for the
+ * connections. */
 static enum bus_listens find_in(const struct bus_listener *listener, const char *table,
 				uid_t *ret_stranger)
 {
@@ -119,10 +120,9 @@ int64_t bus_listener_await(natsConnection *native, _unused_ int attempts, void *
 		usleep(POLL_USEC);
 		found = bus_listener_find(listener, &stranger);
 		if (found == BUS_LISTENS_STRANGER && !reported) {
-			log_error(
-				"cannot connect to the bus again: a program of user %u listens on "
-				"port %u, which is not the local bus of Ployz; stop that program",
-				(unsigned)stranger, listener->port);
+			log_error("cannot reconnect to the bus: a program of user %u listens on "
+				  "port %u, which is not the local bus of Ployz; stop that program",
+				  (unsigned)stranger, listener->port);
 			reported = true;
 		}
 	} while (found != BUS_LISTENS_SERVER && !natsConnection_IsClosed(native));

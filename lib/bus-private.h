@@ -15,24 +15,25 @@ struct bus_watcher {
 
 struct __natsConnection;
 
-/* --- bus-listener.c: who listens at the bus's port. */
+/* --- bus-listener.c: finds the owner of the bus's port */
 
 struct bus_listener {
-	unsigned port;	  /* on this machine's loopback; 0: the bus is elsewhere */
-	uid_t trusted[2]; /* owners of the server beside root: the service's, and its own */
+	unsigned port;	  /* loopback port; 0 if the bus is on another machine */
+	uid_t trusted[2]; /* accepted owners besides root: this process's user and the service's */
 };
 #define BUS_SERVICE "ployz-nats"
 enum bus_listens { BUS_LISTENS_NONE, BUS_LISTENS_SERVER, BUS_LISTENS_STRANGER };
-/* `service` is also the name of its user. */
+/* `service` is also the name of the user that the service runs as. */
 void bus_listener_init(struct bus_listener *listener, const char *url, const char *service);
-/* *ret_stranger is the owner of what listens there instead of the server. */
+/* For BUS_LISTENS_STRANGER, *ret_stranger is the owner of the listening socket. */
 enum bus_listens bus_listener_find(const struct bus_listener *listener, uid_t *ret_stranger);
-/* A line of /proc/net/tcp or tcp6. 1: a socket that accepts connections to loopback at `port`, with
- * its owner; 0: another line; -ENOENT: the last listening socket was before. */
+/* Parses a line of /proc/net/tcp or tcp6. Returns 1 and the owner for a socket that accepts
+ * loopback connections on `port`, 0 for any other listening socket or header, and -ENOENT after the
+ * last listening socket. */
 int bus_listener_parse(const char *line, unsigned port, uid_t *ret_uid);
 /* The message for the operator; owned by the caller. */
 char *bus_listener_refusal(const char *url, uid_t stranger);
-/* Called by nats.c, on a thread of its own, before each attempt to connect again: returns when the
+/* Called by nats.c, on a thread of its own, before each attempt to reconnect. Returns when the
  * server listens, or when the connection was closed. `userdata` is the struct bus_listener. */
 int64_t bus_listener_await(struct __natsConnection *native, int attempts, void *userdata);
 
@@ -44,9 +45,9 @@ struct bus {
 	sd_event *loop;
 	struct __natsConnection *native;
 	struct handoff *handoff; /* queue from nats.c's threads */
-	sd_event_source *source; /* its eventfd */
-	bool connected;		 /* as far as the loop has processed it */
-	char *user;		 /* as which it has signed in, or NULL */
+	sd_event_source *source; /* event source for the queue's eventfd */
+	bool connected;		 /* as of the last event that the loop has processed */
+	char *user;		 /* the authenticated user, or NULL */
 	char *inbox;		 /* private prefix of this connection */
 	uint64_t next_request;
 	uint64_t next_subscription;
@@ -56,18 +57,18 @@ struct bus {
 	LIST_HEAD(, bus_subscription)
 	retired;			     /* freed; nats.c's reading thread may still use them */
 	struct __natsStatistics *statistics; /* buffer for the connection's counters */
-	struct bus_watcher *watchers;	     /* fn NULL: unused */
+	struct bus_watcher *watchers;	     /* entries with a NULL `fn` are unused */
 	size_t n_watchers;
-	bus_status_fn problems; /* or NULL */
+	bus_status_fn problems; /* adds `problems` to the status; may be NULL */
 	void *problems_userdata;
-	LIST_HEAD(, bus_service) services; /* of bus_serve */
-	bus_guard_fn guard;		   /* NULL: everybody may send requests to them */
+	LIST_HEAD(, bus_service) services; /* registered by bus_serve() */
+	bus_guard_fn guard;		   /* NULL: requests are not authorised individually */
 	void *guard_userdata;
 	struct signer *signer; /* NULL: this program's requests are not signed */
 	struct sealer *sealer;
 };
 
-/* Runs `call` unless something before it failed. */
+/* Runs `call` unless `status` is already an error. */
 #define IFOK(status, call)                 \
 	do {                               \
 		if ((status) == NATS_OK)   \
@@ -103,14 +104,14 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 #define HEADER_OPERATOR "Ployz-Operator"
 #define HEADER_CHALLENGE "Ployz-Challenge"
 #define HEADER_SIGNATURE "Ployz-Signature"
-#define CHALLENGE_NONE "none" /* the client does not know one yet */
+#define CHALLENGE_NONE "none" /* sent while the client has no challenge yet */
 
 /* A request that may have to be signed again. */
 struct signed_message;
-/* NULL: requests with this subject are not signed. Copies `data`. */
+/* Returns NULL if requests with this subject are not signed. Copies `data`. */
 struct signed_message *signed_message_new(const struct bus *bus, const char *subject,
 					  const char *reply, const void *data, size_t size);
-/* Signs and publishes it; errors as bus_publish. */
+/* Signs and publishes the message; returns the same errors as bus_publish(). */
 int signed_message_send(struct bus *bus, struct signed_message *message);
 /* Whether the answer was only a new challenge, and the request was sent again. `message` may be
  * NULL. */

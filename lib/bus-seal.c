@@ -54,7 +54,7 @@ char *sealer_inbox(const struct sealer *sealer, const char *user)
 	return xasprintf("_INBOX.%s.%s.%s", user, sealer->machine, sealer->public_key);
 }
 
-/* Valid until the next call. NULL: `peer` is not a public key. */
+/* Valid until the next call. Returns NULL if `peer` is not a public key. */
 static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
 {
 	unsigned char key[crypto_box_PUBLICKEYBYTES], *shared = map_get(&sealer->shared, peer);

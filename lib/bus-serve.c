@@ -8,8 +8,8 @@
 
 #define SERVICES_ALL "$SRV.>"
 #define STATUS_VERB "status"
-/* Of requests that operators may send. The largest one has a manifest of 256 KiB; decoded, a
- * request takes up to forty times its size. */
+/* Size limit for requests that operators may send. The largest valid one contains a 256 KiB
+ * manifest; decoding can expand a request up to forty times. */
 #define OPERATOR_REQUEST_MAX (512u * 1024)
 /* A refused request is logged at most this often; the others are counted. */
 #define REFUSED_LOG_USEC 10000000ull
@@ -18,11 +18,12 @@ struct endpoint {
 	struct bus_endpoint row;
 	char *subject;
 	uint64_t requests, errors;
-	uint64_t usec; /* from receiving a request to answering it, summed */
+	uint64_t usec; /* total time from receiving requests to answering them */
 	char *last_error;
 };
 
-/* What one bus_serve registered. It lists its open calls, which are freed with the bus. */
+/* The endpoints that one bus_serve() call registered, and their open calls, which are freed with
+ * the bus. */
 struct bus_service {
 	LIST_ENTRY(bus_service) link;
 	struct bus *bus;
@@ -33,7 +34,7 @@ struct bus_service {
 	void *userdata;
 	LIST_HEAD(, bus_call) calls;
 	uint64_t refused_usec; /* boot time of the last log line about a reply subject */
-	uint64_t refused;      /* since that line */
+	uint64_t refused;      /* messages dropped since that line */
 };
 
 struct bus_call {
@@ -41,9 +42,9 @@ struct bus_call {
 	LIST_ENTRY(bus_call) link;
 	struct endpoint *endpoint;
 	char *reply;
-	void *request;	       /* decoded */
-	const char *challenge; /* NULL: none to answer with */
-	char *operator_;       /* who has signed it; NULL: nobody */
+	void *request;	       /* the decoded request */
+	const char *challenge; /* challenge to include in the answer, or NULL */
+	char *operator_;       /* the operator who signed the request, or NULL */
 	uint64_t since;	       /* boot-time clock */
 };
 
@@ -119,7 +120,8 @@ void bus_call_ok(struct bus_call *call, const void *object)
 	answer(call, "ok", value, NULL);
 }
 
-/* `operator ada`, or the user of the bus that gets the answer. NULL: the bus has no users. */
+/* Describes the sender: `operator ada`, or the bus user that receives the answer. Returns NULL on a
+ * bus without authentication. */
 static char *asker_of(const struct bus_call *call)
 {
 	_cleanup_(strv_freep) char **inbox = strv_split(call->reply, ".");
@@ -133,7 +135,8 @@ static char *asker_of(const struct bus_call *call)
 		       : NULL;
 }
 
-/* The log names who and what. After a failure with another code the same request may be served. */
+/* Logs the sender and verb of a refused request. Other failures are not logged, because the same
+ * request may succeed later. */
 static void log_refused(const struct bus_call *call, const struct failure *failure)
 {
 	bool refused = failure->code == FAILURE_REFUSED || failure->code == FAILURE_INVALID ||
@@ -142,7 +145,7 @@ static void log_refused(const struct bus_call *call, const struct failure *failu
 		refused && call->endpoint && !call->challenge ? asker_of(call) : NULL;
 
 	if (asker)
-		log_warning("refused %s of %s: %s%s%s", subject_verb(call->endpoint->row.subject),
+		log_warning("refused %s from %s: %s%s%s", subject_verb(call->endpoint->row.subject),
 			    asker, failure->path ? failure->path : "", failure->path ? ": " : "",
 			    failure->message);
 }
@@ -173,7 +176,7 @@ void bus_call_fail(struct bus_call *call, const struct failure *failure)
 		free(call->endpoint->last_error);
 		call->endpoint->last_error = xstrdup(failure->message);
 	}
-	/* A header ends at its line: a message with line breaks travels in the body only. */
+	/* A header cannot contain a line break, so such a message is sent only in the body. */
 	answer(call, "error", error, strpbrk(headers.values[0], "\r\n") ? NULL : &headers);
 }
 
@@ -258,9 +261,9 @@ static void refuse_unknown(struct bus_service *service, const char *word, struct
 		       "%s has no verb '%s' (it has %s)", service->daemon, word, known.text);
 }
 
-/* Who may send this request has an inbox that this daemon may answer to. A message with another
- * reply subject, or none, was not sent as a request: a consumer of JetStream, for example, delivers
- * ($JS.ACK.…) also where its maker may not publish. Without an `endpoint` operators may ask. */
+/* Whether the reply subject is an inbox of a user that may send this request. Other messages were
+ * not sent as requests; a JetStream consumer, for example, can deliver ($JS.ACK.…) to subjects on
+ * which its creator may not publish. If `endpoint` is NULL, only operators are accepted. */
 static bool reply_suits(struct bus_service *service, const struct bus_message *message,
 			const struct endpoint *endpoint)
 {
@@ -287,15 +290,16 @@ static bool reply_suits(struct bus_service *service, const struct bus_message *m
 }
 
 /* Whether a request that operators may send is too large. The limit applies to every sender: the
- * request is decoded before its signature is checked, and whoever has the operators' password can
- * use the reply subject of a daemon. */
+ * request is decoded before its signature is checked, and any client with the operators' password
+ * can use the reply subject of a daemon. */
 static bool is_excessive(const struct endpoint *endpoint, const struct bus_message *message)
 {
 	return message->size > OPERATOR_REQUEST_MAX &&
 	       subject_user_in(subjects[endpoint->row.subject].askers, USER_OPERATOR);
 }
 
-/* An event of this daemon, whose subject is among those of its endpoints. */
+/* Whether the subject is one of this daemon's own events, which its endpoint subscription also
+ * matches. */
 static bool is_own_event(const struct bus_service *service, const char *word)
 {
 	for (size_t i = 0; word && i < SUBJECT_COUNT; i++)
@@ -325,7 +329,7 @@ void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata)
 static void on_request(const struct bus_message *message, void *userdata)
 {
 	struct bus_service *service = userdata;
-	/* NULL: what a consumer delivers has the subject of its entry. */
+	/* This is NULL for a consumer's delivery, which has the subject of its stream entry. */
 	const char *word = subject_verb_in(message->subject);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct endpoint *endpoint = NULL;
@@ -348,7 +352,7 @@ static void on_request(const struct bus_message *message, void *userdata)
 		return;
 	}
 	if (is_excessive(endpoint, message)) {
-		bus_call_failf(call, FAILURE_TOO_LARGE, "send less",
+		bus_call_failf(call, FAILURE_TOO_LARGE, "send a smaller request",
 			       "cannot decode request %s: the request has more than %u bytes", word,
 			       OPERATOR_REQUEST_MAX);
 		return;

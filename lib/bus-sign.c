@@ -1,5 +1,6 @@
-/* The operator's side of lib/guard: requests to daemons are signed over the challenge that the
- * daemon gave last. A daemon that wants another one refuses the request with it, and the request is
+/* Signs an operator's requests for lib/guard, using the challenge that each daemon issued last.
+ *
+ * If the challenge is outdated, the daemon refuses the request with a new one, and the request is
  * signed and sent once more. */
 #include <errno.h>
 
@@ -10,7 +11,7 @@
 
 struct signer {
 	char *operator_, *key;
-	struct map challenges; /* by `ployz.v1.<machine>.<daemon>`; char * */
+	struct map challenges; /* `ployz.v1.<machine>.<daemon>` → challenge text */
 };
 struct signed_message {
 	char *subject, *reply, *data;

@@ -14,14 +14,14 @@
 #include "lib/str.h"
 
 #define CONNECT_USEC 2000000ull
-/* a local server that was killed is running again within two seconds */
+/* Short, because a local server that was killed is running again within two seconds. */
 #define RECONNECT_WAIT_MSEC 100
 #define PING_INTERVAL_MSEC 10000 /* a frozen server is noticed after two unanswered pings */
 #define WRITE_DEADLINE_MSEC 2000 /* a publish may block in the socket; well below any watchdog */
 #define HANDOFF_BATCH 256	 /* messages handled in one wake-up of the loop */
 
-/* 128 random bits in base64url: who may publish to this inbox can still not guess a pending reply
- * subject, and so cannot forge an answer. */
+/* 128 random bits in base64url, so that a client that may publish to this inbox cannot guess a
+ * pending reply subject and forge an answer. */
 #define TOKEN_BYTES 16
 #define TOKEN_LENGTH 22
 
@@ -46,13 +46,13 @@ struct bus_request {
 	struct bus *bus;
 	LIST_ENTRY(bus_request) link;
 	char token[TOKEN_LENGTH + 1]; /* last token of its reply subject */
-	uint64_t number;	      /* in the order of sending */
+	uint64_t number;	      /* sequence number, in the order of sending */
 	int error; /* reported when the timer expires: -ETIMEDOUT, or why it was not sent */
 	struct timer *timer;
 	struct signed_message *signed_; /* NULL: not signed */
 	bus_reply_fn fn;
 	void *userdata;
-	void (*destroy)(void *userdata); /* on cancellation; may be NULL */
+	void (*destroy)(void *userdata); /* frees `userdata` on cancellation; may be NULL */
 };
 
 static void on_native_message(_unused_ natsConnection *nc, _unused_ natsSubscription *sub,
@@ -163,8 +163,8 @@ static void on_reply(const struct bus_message *message, void *userdata)
 		}
 }
 
-/* The requests may or may not have been carried out: their callers learn that at once, not when
- * they time out. Callbacks may send requests, so only those that are pending now fail. */
+/* Fails the pending requests at once instead of letting them time out; they may or may not have
+ * been executed. Callbacks may send new requests, which are not affected. */
 static void fail_pending(struct bus *bus)
 {
 	uint64_t newest = bus->next_request;
@@ -189,7 +189,7 @@ static void connection_changed(struct bus *bus, bool connected)
 		return;
 	bus->connected = connected;
 	if (connected)
-		log_info("bus connected again");
+		log_info("bus reconnected");
 	else
 		log_warning("bus connection lost; reconnecting");
 	if (!connected)
@@ -202,14 +202,14 @@ static void connection_changed(struct bus *bus, bool connected)
 	}
 }
 
-/* nats.c closes a connection when the server has refused its user twice. This process would not
- * receive anything again; after a restart it reads the credentials again. */
+/* nats.c closes a connection permanently when the server has rejected its user twice. The process
+ * therefore exits, and reads the credentials again when it is restarted. */
 static void connection_closed(struct bus *bus)
 {
 	const char *text = NULL;
 
 	natsConnection_GetLastError(bus->native, &text);
-	log_error("cannot sign in to the bus again%s%s; exiting, so that a new start reads the "
+	log_error("cannot sign in to the bus again%s%s; exiting so that a restart reads the "
 		  "current credentials",
 		  text && *text ? ": " : "", text ? text : "");
 	sd_event_exit(bus->loop, -EACCES);
@@ -302,7 +302,7 @@ static int on_handoff(_unused_ sd_event_source *source, int fd, _unused_ uint32_
 		incoming_free(incoming);
 	}
 	destroy_retired(bus);
-	/* Other event sources run before the rest. */
+	/* Let other event sources run before the remaining messages. */
 	if (more)
 		eventfd_write(fd, 1);
 	return 0;
@@ -333,7 +333,7 @@ int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void 
 		return s == NATS_CONNECTION_CLOSED ? -ENOTCONN : -EINVAL;
 	}
 	natsSubscription_SetOnCompleteCB(sub->native, on_native_complete, closure);
-	/* A consumer with flow control has at most 32 MiB under way. */
+	/* A consumer with flow control has at most 32 MiB in flight. */
 	natsSubscription_SetPendingLimits(sub->native, 4 * HANDOFF_MAX, 2 * HANDOFF_MAX_BYTES);
 	LIST_INSERT_HEAD(&bus->subscriptions, sub, link);
 	if (ret)
@@ -406,7 +406,7 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 		request->signed_ = signed_message_new(bus, subject, reply, data, size);
 	r = request->signed_ ? signed_message_send(bus, request->signed_)
 			     : bus_publish(bus, subject, reply, headers, data, size);
-	/* A failure to send is reported in the next iteration: never before the caller has its
+	/* A failure to send is reported in the next loop iteration, never before the caller has its
 	 * handle. */
 	request->error = r < 0 ? r : -ETIMEDOUT;
 	timer_arm(request->timer, r < 0 ? 0 : timeout_usec);
@@ -457,7 +457,8 @@ char *bus_inbox(struct bus *bus)
 	char token[TOKEN_LENGTH + 1];
 
 	token_make(token);
-	/* Two tokens deep: the subscription for replies does not match it. */
+	/* The subject has one more token than a reply subject, so the subscription for replies does
+	 * not match it. */
 	return xasprintf("%s.x.%s", bus->inbox, token);
 }
 
@@ -473,7 +474,7 @@ static natsStatus native_options(natsOptions *o, const struct bus_options *optio
 {
 	natsStatus s = NATS_OK;
 
-	/* One delivery thread for all subscriptions: it only queues. */
+	/* One delivery thread for all subscriptions is enough, because it only queues messages. */
 	IFOK(s, natsOptions_SetURL(o, options->url));
 	IFOK(s, natsOptions_SetName(o, options->name));
 	if (options->user)
@@ -512,8 +513,8 @@ static int connect_failure(natsStatus s, const struct bus_options *options, stru
 	if (s == NATS_CONNECTION_AUTH_FAILED)
 		failure_set(failure, FAILURE_UNREACHABLE,
 			    "run `meshd --prepare`, then restart nats-server and this program",
-			    "cannot sign in to the bus at %s as user %s: the bus does not know "
-			    "this user, or has another password for it",
+			    "cannot sign in to the bus at %s as user %s: unknown user or wrong "
+			    "password",
 			    options->url, options->user ? options->user : "(none)");
 	else
 		failure_set(failure, FAILURE_UNREACHABLE, hint,
@@ -522,7 +523,7 @@ static int connect_failure(natsStatus s, const struct bus_options *options, stru
 	return s == NATS_CONNECTION_AUTH_FAILED ? -EACCES : -ECONNREFUSED;
 }
 
-/* *ret_server: the server's name, owned by the caller. */
+/* *ret_server receives the server's name, owned by the caller. */
 static int check_server(const struct bus_options *options, uint64_t connect_usec, char **ret_server,
 			struct failure *failure)
 {
@@ -545,7 +546,7 @@ static int check_server(const struct bus_options *options, uint64_t connect_usec
 	return bus_version_check(server, version, FAILURE_INVALID, failure);
 }
 
-/* Before anything is sent. */
+/* Checks the owner of the port before anything is sent to it. */
 static int check_listener(const struct bus_listener *listener, const struct bus_options *options,
 			  struct failure *failure)
 {
@@ -623,7 +624,7 @@ void bus_free(struct bus *bus)
 		bus_subscription_free(LIST_FIRST(&bus->subscriptions));
 	if (bus->connected)
 		natsConnection_FlushTimeout(bus->native, 500);
-	/* Waits for the reading thread: afterwards it uses nothing of this bus. */
+	/* This waits for the reading thread, which no longer uses the bus afterwards. */
 	natsConnection_Close(bus->native);
 	while ((sub = LIST_FIRST(&bus->retired))) {
 		LIST_REMOVE(sub, link);

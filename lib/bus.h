@@ -1,5 +1,7 @@
-/* Bus: the NATS connection. Messages of nats.c's threads are queued for the loop; every function
- * here is called, and calls back, on the loop's thread only. Nothing here blocks. */
+/* The NATS connection.
+ *
+ * Messages from nats.c's threads are queued for the loop. All functions and callbacks run on the
+ * loop's thread, and none blocks unless it is documented to. */
 #ifndef PLOYZ_BUS_H
 #define PLOYZ_BUS_H
 
@@ -15,28 +17,28 @@ struct bus;
 
 struct bus_options {
 	const char *url;  /* nats://127.0.0.1:4222 */
-	const char *name; /* what nats-server lists the connection as */
-	const char *user; /* or NULL: no sign-in */
+	const char *name; /* connection name that nats-server shows */
+	const char *user; /* NULL: connect without authentication */
 	const char *password;
 	uint64_t connect_usec; /* how long bus_open may wait for a first answer; 0: 2 s */
-	const char *service;   /* that listens there, and its user; NULL: ployz-nats */
+	const char *service;   /* name of the server's service and user; NULL: ployz-nats */
 };
 
 /* Answers come to `_INBOX.<user>.<machine>.<connection>.<128 random bits>`, one subject per
  * request; the machine is the name of the server, which the local bus has from it. The connection
  * is a public key, to which daemons of other machines seal replies and progress. */
 
-/* Connects, waiting at most connect_usec (the one blocking call, made before the loop runs).
- * Afterwards it reconnects by itself for ever; each loss fails the pending requests. When the
- * server refuses the user later, the loop ends with -EACCES. A nats-server older than 2.10 is
- * refused, and so is, before anything is sent to it, a program of another user that listens at a
- * loopback port in its place. 0, or a negative errno with `failure`. */
+/* Connects, blocking for at most connect_usec. Afterwards the bus reconnects automatically, and
+ * each loss of the connection fails the pending requests. If the server later rejects the user, the
+ * loop ends with -EACCES. A nats-server older than 2.10 is refused; so is another user's program
+ * that listens on a loopback port, before anything is sent to it. Returns 0, or a negative errno
+ * with `failure` set. */
 int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret,
 	     struct failure *failure);
-/* The version that the server at `url` names in its INFO line (NATS client protocol), asked on a
- * connection of its own: nats.c 3.4 has no call for it. Blocks at most `timeout_usec`. 0 with *ret
- * and *ret_name (the server's name, NULL if it cannot be a token of a subject; may be NULL) owned
- * by the caller, or a negative errno. */
+/* Reads the version from the INFO line of the server at `url`, over a separate connection because
+ * nats.c 3.4 has no call for it. Blocks for at most `timeout_usec`. `ret_name` may be NULL; it
+ * receives the server's name, or NULL if that is not a valid subject token. The caller owns both
+ * strings. Returns 0 or a negative errno. */
 int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char **ret_name);
 /* Returns 0 if `version` (such as `2.10.27`) is supported. Otherwise returns -EPROTONOSUPPORT and
  * sets a failure with `code` that names `server`. */
@@ -48,21 +50,21 @@ int bus_program_check(const char *program, struct failure *failure);
 void bus_free(struct bus *bus);
 DEFINE_CLEANUP(struct bus, bus_free);
 sd_event *bus_loop(const struct bus *bus);
-/* `fn` is called at each loss (connected = false) and each return of the connection, until
- * bus_unwatch_state with the same userdata (also from inside `fn`). */
+/* `fn` is called each time the connection is lost or restored, until bus_unwatch_state() is called
+ * with the same userdata, which is allowed inside `fn`. */
 typedef void (*bus_state_fn)(bool connected, void *userdata);
 void bus_watch_state(struct bus *bus, bus_state_fn fn, void *userdata);
 void bus_unwatch_state(struct bus *bus, const void *userdata);
 /* A new subject under the private inbox prefix; owned by the caller. */
 char *bus_inbox(struct bus *bus);
 /* Waits (blocking, at most `usec`) until what was published has reached the server; used before a
- * program exits. 0 or -ETIMEDOUT. */
+ * program exits. Returns 0 or -ETIMEDOUT. */
 int bus_flush(struct bus *bus, uint64_t usec);
 
 /* A received message; valid during the callback only. */
 struct bus_message {
 	const char *subject;
-	const char *reply; /* or NULL */
+	const char *reply; /* may be NULL */
 	const char *data;  /* zero-terminated beyond `size` */
 	size_t size;
 	void *native; /* natsMsg, for headers */
@@ -73,8 +75,8 @@ const char *bus_header(const struct bus_message *message, const char *key);
  * 0. */
 int bus_status(const struct bus_message *message);
 
-/* Whether it was published as an event, without a reply subject. A consumer of JetStream, which
- * delivers also where its maker may not publish, sets one. */
+/* Whether the message was published as an event, without a reply subject. This excludes deliveries
+ * of a JetStream consumer, which can reach subjects on which its creator may not publish. */
 static inline bool bus_is_event(const struct bus_message *message)
 {
 	return !message->reply || !*message->reply;
@@ -89,16 +91,16 @@ struct bus_headers {
 	size_t count;
 };
 
-/* Sends; `headers` and `reply` may be NULL. 0; -EMSGSIZE over the payload limit; the errors of
- * subject_check, also for `reply`; -ENOTCONN. */
+/* Publishes a message; `headers` and `reply` may be NULL. Returns 0, -EMSGSIZE above the payload
+ * limit, -ENOTCONN, or an error of subject_check() for `subject` or `reply`. */
 int bus_publish(struct bus *bus, const char *subject, const char *reply,
 		const struct bus_headers *headers, const void *data, size_t size);
 
-/* A subscription; `fn` is called with each message until the subscription is freed (also from
- * inside `fn`). */
+/* A subscription; `fn` is called with each message until the subscription is freed, which is
+ * allowed inside `fn`. */
 struct bus_subscription;
 typedef void (*bus_message_fn)(const struct bus_message *message, void *userdata);
-/* 0, an error of subject_check, or -ENOTCONN. */
+/* Returns 0, an error of subject_check, or -ENOTCONN. */
 int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void *userdata,
 		  struct bus_subscription **ret);
 void bus_subscription_free(struct bus_subscription *subscription);
@@ -119,21 +121,21 @@ static inline void bus_request_cancelp(struct bus_request **request)
 		bus_request_cancel(*request);
 }
 
-/* Signs all further requests to daemons as this operator. -EINVAL: the key is not a private
- * one of lib/signature. */
+/* Signs all further requests to daemons as this operator. Returns -EINVAL if the name or the
+ * private key (lib/signature.h) is invalid. */
 int bus_sign_as(struct bus *bus, const char *operator_, const char *private_key);
 
 /* Sends a request to a daemon: encodes `request` with the subject's request schema (NULL request:
  * `{}`) and decodes the answer with its reply schema. `fn` gets either a failure or the decoded
  * answer, which is freed after `fn` returns. The failure of a daemon that does not answer names it,
- * its machine and the next step. `machine` NULL: this subject has no machine; "all" is not for this
- * call. */
+ * its machine and the next step. `machine` is NULL if the subject has no machine; it must not be
+ * "all". */
 typedef void (*bus_answer_fn)(const struct failure *failure, void *answer, void *userdata);
 void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, const void *request,
 	     uint64_t timeout_usec, bus_answer_fn fn, void *userdata, struct bus_request **ret);
 
 /* Sends the same request to several machines at once. `fn` is called once for each (failure or
- * answer) and then, with machine NULL, once at the end. Cancelling frees all. */
+ * answer) and then, with machine NULL, once at the end. Cancelling frees all pending requests. */
 struct bus_scatter;
 typedef void (*bus_gather_fn)(const char *machine, const struct failure *failure, void *answer,
 			      void *userdata);
@@ -152,28 +154,29 @@ struct bus_endpoint {
 	enum subject_id subject; /* kind SUBJECT_REQUEST */
 	bus_endpoint_fn handler;
 };
-/* Decides who may send requests to this bus's endpoints: called for each request instead of its
- * handler, but not for `status`, which must also work before there is a store; ends with
- * bus_call_serve or one of the functions below, maybe later. */
+/* Authorises requests to this bus's endpoints. It is called instead of the handler for every
+ * request except `status`, which must work before there is a store. It must eventually call
+ * bus_call_serve() or one of the answering functions below. */
 typedef void (*bus_guard_fn)(struct bus_call *call, const struct bus_message *message,
 			     void *userdata);
 void bus_guard(struct bus *bus, bus_guard_fn fn, void *userdata);
-/* Names the operator who has signed the request (copied): the log names them if it is refused. */
+/* Records the operator who signed the request (copied), for the log message if the request is
+ * refused. */
 void bus_call_name(struct bus_call *call, const char *operator_);
 /* Calls the handler of a request that may be served. */
 void bus_call_serve(struct bus_call *call);
 enum subject_id bus_call_subject(const struct bus_call *call);
 /* The request's reply subject, for bus_event_for; borrowed. NULL: it does not name a machine. */
 const char *bus_call_inbox(const struct bus_call *call);
-/* Refuses a request that is not signed over this challenge; a client that has a key signs it once
- * more. */
+/* Refuses a request and sends the current challenge; a client with a key signs the request
+ * again. */
 void bus_call_challenge(struct bus_call *call, const char *challenge,
 			const struct failure *failure);
 /* Answers {"ok": …} with the subject's reply schema (object NULL: {"ok": {}}) and frees the
  * call. */
 void bus_call_ok(struct bus_call *call, const void *object);
-/* Answers {"error": …} and frees the call; `failure` is borrowed. A refusal is logged with the
- * asker. */
+/* Answers {"error": …} and frees the call; `failure` is borrowed. A refusal is logged with its
+ * sender. */
 void bus_call_fail(struct bus_call *call, const struct failure *failure);
 void bus_call_failf(struct bus_call *call, enum failure_code code, const char *hint,
 		    const char *format, ...) _printf_(4, 5);
@@ -182,12 +185,11 @@ void bus_call_drop(struct bus_call *call);
 /* The decoded request; borrowed. */
 void *bus_call_request(struct bus_call *call);
 
-/* Serves a daemon's endpoints: subscribes to ployz.v1.<machine>.<daemon>.<verb> and
- * ployz.v1.all.<daemon>.<verb> for each row (a request that does not fit its schema is refused with
- * the field's path; one whose reply subject is not an inbox of a user that may send it is dropped)
- * and answers the NATS Services protocol (ADR-32: $SRV.PING|INFO|STATS) with counts, errors and
- * times. Every daemon also answers `status` with what `status` returns (an own reference; may be
- * NULL). */
+/* Serves a daemon's endpoints on ployz.v1.<machine>.<daemon>.<verb> and
+ * ployz.v1.all.<daemon>.<verb>. A request that does not match its schema is refused with the
+ * field's path; one whose reply subject is not an inbox of a permitted user is dropped. It also
+ * answers the NATS Services protocol (ADR-32: $SRV.PING|INFO|STATS) with counts, errors and times,
+ * and the verb `status` with the new reference that `status` returns. `status` may be NULL. */
 typedef json_t *(*bus_status_fn)(void *userdata);
 int bus_serve(struct bus *bus, const char *daemon, const char *machine,
 	      const struct bus_endpoint *endpoints, size_t count, bus_status_fn status,
@@ -195,7 +197,8 @@ int bus_serve(struct bus *bus, const char *daemon, const char *machine,
 
 /* Adds the key `problems` to each answer to `status`, with what `fn` returns (a new reference). */
 void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata);
-/* Publishes an event encoded with its subject's request schema. Errors as bus_publish. */
+/* Publishes an event encoded with its subject's request schema. Returns the same errors as
+ * bus_publish(). */
 int bus_event(struct bus *bus, enum subject_id subject, const char *a, const char *b,
 	      const void *object);
 /* The same for the sender of a request: the subject has the machine of `inbox`, and `id`. An event

@@ -1,13 +1,14 @@
-/* Account: bytes and entries of each namespace, from the subject and size of every entry. The size
- * of an entry is that of its subject and payload: what JetStream adds (headers, about 90 bytes of
- * framing) is in the figures of the streams only. */
+/* Counts the bytes and entries of each namespace from the subject and size of every entry (pure).
+ *
+ * An entry counts with its subject and payload. JetStream's overhead (headers and about 90 bytes of
+ * framing) appears only in the totals of the streams. */
 #include "meshd/meshd.h"
 
 /* All entries of one subject. */
 struct tally {
 	uint64_t bytes;
 	int64_t messages;
-	int64_t *sequences; /* of a manifest subject */
+	int64_t *sequences; /* kept only for manifest subjects */
 	size_t n_sequences;
 };
 /* The values of one namespace's head. */

@@ -1,13 +1,14 @@
-/* Permissions: the table of the subjects that each user of the bus may publish and subscribe to. No
- * user may delete or purge a stream of the store, or delete its entries; rollups, which permissions
- * do not see, are refused by the streams themselves. */
+/* Defines the subjects that each user of the bus may publish and subscribe to (pure).
+ *
+ * No user may delete or purge a stream of the store, or delete its entries. Rollups are not covered
+ * by permissions, so the streams themselves refuse them. */
 #include "meshd/meshd.h"
 
 /* What a user needs besides the requests of lib/askers.def. Streams are named by letter. */
 struct user {
 	const char *name;
-	const char *reads;   /* of the store: single entries */
-	const char *follows; /* of the store, through a consumer; these are read too */
+	const char *reads;   /* streams of the store from which it reads single entries */
+	const char *follows; /* streams of the store that it reads and follows with a consumer */
 	const char *mirrors; /* local mirrors that it reads and follows */
 	const char *leases;  /* keys of the leases that it writes, or NULL */
 	bool reports;	     /* publishes progress */
@@ -15,7 +16,7 @@ struct user {
 	bool manages;	     /* creates, updates and replaces the local mirrors */
 	bool health;	     /* requests the store's health */
 	bool browses;	     /* uses standard NATS clients */
-	bool observes;	     /* subscribes to the machines that this one can reach */
+	bool observes;	     /* subscribes to reachability events */
 };
 
 static const char letters[STREAMS_COUNT + 1] = {
@@ -23,10 +24,10 @@ static const char letters[STREAMS_COUNT + 1] = {
 	[STREAMS_SECRETS] = 'X', [STREAMS_STATUS] = 'S', [STREAMS_LEASES] = 'L',
 };
 
-/* Manifests hold environment and files: only leased, placerd and operators use them. Secrets are
- * sealed; leased and operators use them. meshd accounts the sizes of both, in the store alone. A
- * consumer may deliver to subjects on which its maker may not publish, so only those have one that
- * cannot read entry by entry. */
+/* Manifests contain environment variables and files, so only leased, placerd and operators may read
+ * them. Secrets are sealed, and are read by leased and operators. meshd counts the sizes of both,
+ * in the store only. A consumer can deliver to subjects on which its creator may not publish, so a
+ * user may create one only where reading entry by entry is not enough. */
 static const struct user users[] = {
 	{ .name = "meshd",
 	  .reads = "",
@@ -73,12 +74,12 @@ static const char *const browsing[] = { "INFO",
 					"CONSUMER.LIST.*",
 					"CONSUMER.INFO.*.*",
 					NULL };
-/* A consumer whose name the server chooses. */
+/* Creates a consumer whose name the server chooses. */
 static const char *const unnamed[] = { "CONSUMER.CREATE.%s", NULL };
 static const char *const managing[] = { "STREAM.INFO.%s",	 "STREAM.CREATE.%s",
 					"STREAM.UPDATE.%s",	 "STREAM.LEADER.STEPDOWN.%s",
 					"STREAM.PEER.REMOVE.%s", NULL };
-/* A local mirror, in the machine's own domain, is replaced by a snapshot of the store when it is of
+/* A local mirror, in the machine's own domain, is replaced by a snapshot of the store when it has
  * an earlier generation or has stopped. */
 static const char *const mirroring[] = { "STREAM.INFO.%s",
 					 "STREAM.CREATE.%s",
@@ -158,7 +159,7 @@ static void add_mirrors(char ***publish, const struct user *user, const char *ma
 		add_browsing(publish, prefixes[p], user->mirrors);
 	for (size_t p = 0; p < ARRAY_SIZE(prefixes); p++)
 		for (size_t i = 0; i < STREAMS_COUNT; i++) {
-			if (!streams_rows[i].mirrored && i != STREAMS_LEASES) /* lease-copy.c */
+			if (!streams_rows[i].mirrored && i != STREAMS_LEASES) /* for lease-copy.c */
 				continue;
 			if (has(user->mirrors, i))
 				add_following(publish, prefixes[p], streams_rows[i].name);
@@ -273,8 +274,8 @@ void permissions_local(const char *name, const char *machine, struct permissions
 	add_mirrors(&ret->publish, user, machine);
 }
 
-/* nats-server 2.15 enforces this; 2.10 sends it to the other end of the link and leaves it to the
- * server there. */
+/* nats-server 2.15 enforces these permissions; 2.10 sends them to the other end of the link and
+ * relies on the server there. */
 void permissions_leaf(const char *machine, struct permissions *ret)
 {
 	*ret = (struct permissions){ 0 };
@@ -292,8 +293,8 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	add(&ret->publish, subject_to_store(STATUS_ALL));
 	add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	add(&ret->subscribe, xasprintf("_INBOX.*.%s.>", machine));
-	/* A local mirror: nats-server creates its consumer with a reply to the one, and is sent the
-	 * entries on the other. */
+	/* For a local mirror, nats-server receives the reply to its consumer request on $JSC.R and
+	 * the entries on $JS.M. */
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (streams_rows[i].mirrored)
 			add_api(&ret->publish, "$JS." STORE_DOMAIN ".API", unnamed,
@@ -331,7 +332,8 @@ void permissions_guest(const char *machine, const char *invite, struct permissio
 	add(&ret->subscribe, xasprintf("_INBOX." GUEST_USER ".%s.>", invite));
 }
 
-/* It signs in to the store itself, which maps its own domain's subjects, as above. */
+/* The administrator connects directly to the store, which maps the subjects of its own domain as
+ * described at add_mirrors(). */
 void permissions_admin(bool closed, struct permissions *ret)
 {
 	*ret = (struct permissions){ 0 };

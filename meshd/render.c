@@ -1,7 +1,8 @@
-/* Render: the configurations of the two nats-servers. */
+/* Renders the configurations of the two nats-servers (pure). */
 #include "meshd/meshd.h"
 
-#define READER_INBOXES "\"_INBOX." USER_READER ".>\"" /* where its push consumers deliver */
+/* Subjects on which the reader's push consumers deliver. */
+#define READER_INBOXES "\"_INBOX." USER_READER ".>\""
 
 /* Strings in nats-server's configuration are quoted as in JSON. */
 static void quoted(struct strbuf *out, const char *text)
@@ -30,13 +31,13 @@ static void list(struct strbuf *out, const char *key, char *const *subjects_)
 	strbuf_puts(out, "\t\t\t\t\t]\n");
 }
 
-/* How a user signs in. */
+/* The credentials of a user. */
 struct sign_in {
 	const char *name, *password;
-	const char *key; /* in the place of both */
+	const char *key; /* an nkey instead of name and password */
 };
 
-/* `link`: the only type of connection on which it may sign in, or NULL. */
+/* `link` is the only connection type that the user may use, or NULL for any. */
 static void user(struct strbuf *out, const struct sign_in *who, const char *link,
 		 const struct permissions *may)
 {
@@ -64,11 +65,11 @@ static void user(struct strbuf *out, const struct sign_in *who, const char *link
 
 static void head(struct strbuf *out, const char *what, const char *server_name, const char *listen)
 {
-	strbuf_printf(out, "# %s. Written by meshd: changes are lost.\n", what);
+	strbuf_printf(out, "# %s. Written by meshd: manual changes are overwritten.\n", what);
 	row(out, 0, "server_name", server_name);
 	row(out, 0, "listen", listen);
 	strbuf_printf(out, "max_payload: %u\n", BUS_PAYLOAD_MAX);
-	/* Clients, routes and leaf links alike: a link that was cut is noticed after 6 s. */
+	/* For clients, routes and leaf links alike, a broken connection is detected after 6 s. */
 	strbuf_puts(out, "ping_interval: \"2s\"\nping_max: 2\n");
 	/* The journal adds the time. */
 	strbuf_puts(out, "logtime: false\n");
@@ -85,9 +86,8 @@ static void system_user(struct strbuf *out, const char *password)
 	strbuf_puts(out, "\t\t]\n");
 }
 
-/* The system account has a user only with a `password`. Of its services one is exported, the
- * server's health, under the name of the server's domain, so that it can be asked for across a leaf
- * link. */
+/* The system account gets a user only if `password` is set. Only its health service is exported,
+ * under the name of the server's domain, so that it can be requested across a leaf link. */
 static void accounts_begin(struct strbuf *out, const char *domain, const char *password)
 {
 	_cleanup_free_ char *subject = stream_health_subject(domain);
@@ -108,8 +108,8 @@ static void accounts_end(struct strbuf *out)
 	strbuf_puts(out, "\t\t]\n\t}\n}\n");
 }
 
-/* Without this limit JetStream takes three quarters of what is free on the disk at its start: on a
- * disk that is nearly full it would refuse to create its streams. */
+/* Without this limit, JetStream uses three quarters of the disk's free space at its start, and
+ * would refuse to create its streams on a nearly full disk. */
 static void file_store(struct strbuf *out)
 {
 	strbuf_printf(out, "\tmax_file_store: %llu\n", FILE_STORE_MAX_BYTES);
@@ -128,7 +128,7 @@ static void urls(struct strbuf *out, char *const *stores)
 	strbuf_puts(out, "\t\t\t]\n");
 }
 
-/* nats-server takes the seed itself, and no file that has it. */
+/* nats-server accepts only the seed itself here, not the path of a file. */
 static void remotes(struct strbuf *out, const struct render_bus *bus, const char *reconnect)
 {
 	if (!bus->remotes && !strv_count(bus->stores))
@@ -165,7 +165,8 @@ char *render_remotes(const struct quorum *quorum)
 }
 
 /* Ends the daemons' account and begins that of standard clients. The server answers a pull request
- * on any reply subject, regardless of permissions. No subject in this account changes a stream. */
+ * on any reply subject, regardless of permissions. A separate account is safe because none of its
+ * subjects changes a stream. */
 static void readers(struct strbuf *out, const char *password)
 {
 	const struct sign_in who = { .name = USER_READER, .password = password };
@@ -197,7 +198,8 @@ char *render_bus(const struct render_bus *bus)
 	strbuf_puts(&out, "}\n");
 	/* The server tries the stores in turn, and logs only every 100th failed attempt. */
 	strbuf_puts(&out, "reconnect_error_reports: 100\n");
-	/* The server would search this cache for each subscription of each other machine. */
+	/* Disable the sublist cache, which the server would search for every subscription of every
+	 * other machine. */
 	strbuf_puts(&out, "no_sublist_cache: true\n");
 	remotes(&out, bus, "250ms");
 	accounts_begin(&out, bus->machine, NULL);
@@ -230,8 +232,8 @@ char *render_guest(const struct render_bus *bus)
 	return strbuf_steal(&out);
 }
 
-/* A single store has no cluster block: with a route to itself alone it elects no leader and serves
- * nothing. */
+/* A single store has no cluster block; with only a route to itself, it would elect no leader and
+ * serve nothing. */
 static void cluster(struct strbuf *out, const struct quorum *quorum, const struct seat *own)
 {
 	_cleanup_free_ char *name = NULL, *listen = NULL;
@@ -251,7 +253,8 @@ static void cluster(struct strbuf *out, const struct quorum *quorum, const struc
 	row(out, 2, "user", "store");
 	row(out, 2, "password", quorum->password);
 	strbuf_puts(out, "\t}\n\troutes: [\n");
-	/* Its own route is listed too: a new server takes the size of the quorum from this list. */
+	/* The server's own route is listed too, because a new server derives the size of the quorum
+	 * from this list. */
 	for (size_t i = 0; i < quorum->n_seats; i++) {
 		_cleanup_free_ char *address = seat_address(&quorum->seats[i], ROUTE_PORT);
 		_cleanup_free_ char *url =
@@ -287,17 +290,17 @@ static void leaf_users(struct strbuf *out, const struct render_store *store, boo
 		else
 			permissions_leaf(leaf->machine, &may);
 		/* Without any key, nats-server would bind a leaf to its default account and keep it
-		 * there. So a closed store has the keys, for a kind of connection that it does not
-		 * offer. */
+		 * there. A closed store therefore lists the keys, but only for a connection type
+		 * that it does not offer. */
 		user(out, &who, store->closed ? "WEBSOCKET" : "LEAFNODE", &may);
 	}
 }
 
-/* Ends the members' account and begins that of the guests: permissions do not hold a leaf link that
- * ignores them, an account does. There is one for all guests, also when there are none, because the
- * imports of an account that a reload adds do not work. Every account has the services of the
- * server, and 2.10 lets a request to them name another account: the mappings lead such requests
- * nowhere. */
+/* Ends the members' account and begins that of the guests. A leaf link can ignore permissions, but
+ * cannot leave its account. All guests share one account, which exists even without guests, because
+ * imports do not work in an account that a reload adds. Every account has the server's own
+ * services, and nats-server 2.10 lets a request to them name another account; the mappings discard
+ * such requests. */
 static void guests_begin(struct strbuf *out, const char *machine)
 {
 	_cleanup_free_ char *admit = subject_make(SUBJECT_ADMIT, machine, NULL);
@@ -320,7 +323,7 @@ char *render_store(const struct render_store *store)
 	struct strbuf out = STRBUF_INIT;
 
 	head(&out, "The store of the cluster", name, store->listen);
-	/* An acknowledged entry is on the disk: sync_interval. */
+	/* sync_interval ensures that an acknowledged entry is on disk. */
 	strbuf_puts(&out, "jetstream {\n\tdomain: \"" STORE_DOMAIN "\"\n");
 	row(&out, 1, "store_dir", data);
 	file_store(&out);
@@ -328,9 +331,11 @@ char *render_store(const struct render_store *store)
 		    store->closed && store->unsynced ? "}\n" : "\tsync_interval: always\n}\n");
 	strbuf_puts(&out, "leafnodes {\n");
 	row(&out, 1, "listen", store->leaf);
-	/* With compression 2.10 executes commands before the link has signed in, and crashes. */
+	/* With compression enabled, nats-server 2.10 executes commands before the link has
+	 * authenticated, and crashes. */
 	strbuf_puts(&out, "\tcompression: off\n");
-	/* 2.10 accepts a link that names neither key nor user, and binds it to this account. */
+	/* nats-server 2.10 accepts a link that names neither key nor user, and binds it to this
+	 * account. */
 	strbuf_puts(&out, "\tauthorization { account: ANONYMOUS }\n}\n");
 	cluster(&out, store->quorum, own);
 	accounts_begin(&out, STORE_DOMAIN, own->id ? store->admin_password : NULL);

@@ -234,8 +234,8 @@ static void test_logged(void)
 		const char *operator_, *line;
 		enum failure_code code;
 	} rows[] = {
-		{ "ada", "refused lease.list of operator ada: a.b: not yours", FAILURE_REFUSED },
-		{ NULL, "refused lease.list of user operator on machine m2: a.b: not yours",
+		{ "ada", "refused lease.list from operator ada: a.b: not yours", FAILURE_REFUSED },
+		{ NULL, "refused lease.list from user operator on machine m2: a.b: not yours",
 		  FAILURE_INVALID },
 		{ "ada", "", FAILURE_STALE },
 	};
@@ -257,7 +257,7 @@ static void test_logged(void)
 	}
 	ask(OWN ">", OWN "lease.show", "_INBOX.operator.m2.c.r", "{}");
 	ok(strstr(fake_log_line,
-		  "refused lease.show of user operator on machine m2: cannot decode"),
+		  "refused lease.show from user operator on machine m2: cannot decode"),
 	   "so is what cannot be decoded");
 	fake_bus.user = NULL;
 	end();
@@ -500,10 +500,11 @@ static const struct {
 	{ 0, "{\"error\":{\"code\":\"NOT_FOUND\"}}", FAILURE_NOT_FOUND, "without a reason", NULL },
 	{ 0, "{\"error\":{\"code\":\"WHAT\",\"message\":\"m\"}}", FAILURE_BUG, "m", NULL },
 	{ 0, "{\"error\":{}}", FAILURE_BUG, "without a reason", NULL },
-	{ 0, "{\"ok\":{\"lease\":{}}}", FAILURE_BUG, "lease.namespace is missing", "one version" },
-	{ 0, "{}", FAILURE_BUG, "neither ok nor error", "one version" },
-	{ 0, "{\"ok\":7}", FAILURE_BUG, "neither ok nor error", "one version" },
-	{ 0, "what", FAILURE_BUG, "neither ok nor error", "one version" },
+	{ 0, "{\"ok\":{\"lease\":{}}}", FAILURE_BUG, "lease.namespace is missing",
+	  "the same version" },
+	{ 0, "{}", FAILURE_BUG, "neither `ok` nor `error`", "the same version" },
+	{ 0, "{\"ok\":7}", FAILURE_BUG, "neither `ok` nor `error`", "the same version" },
+	{ 0, "what", FAILURE_BUG, "neither `ok` nor `error`", "the same version" },
 	{ -EHOSTUNREACH, "", FAILURE_UNREACHABLE, "leased of machine m1", "ployz-leased" },
 	{ -ETIMEDOUT, "", FAILURE_TIMEOUT, "within 2.0 s", "journalctl -u ployz-leased" },
 	{ -EMSGSIZE, "", FAILURE_TOO_LARGE, "8 MiB", NULL },

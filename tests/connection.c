@@ -583,7 +583,7 @@ static void test_loss(void)
 	count = 0;
 	server_start(NULL);
 	ok(until(3) && streq(states, "1+2+3+"), "a server that is back too (%s)", states);
-	is(fake_log_notice, "bus connected again", "and logged");
+	is(fake_log_notice, "bus reconnected", "and logged");
 	count = 0;
 	request(&asked, "q.echo", "back", 10000000);
 	ok(until(1) && streq(asked.data, "back"), "subscriptions are there again");

@@ -49,7 +49,7 @@ stolen() {
 	log_mark
 	order thief start "\"instance\":\"thief.web.$slot.d1\",\"slot\":$slot,$(service "$4")"
 	refused_in_log "$1 by a request to agentd" "$2" \
-		"refused start of user leased on machine $machine: cannot start service web of namespace thief: .*$3"
+		"refused start from user leased on machine $machine: cannot start service web of namespace thief: .*$3"
 }
 for capability in SYS_ADMIN DAC_READ_SEARCH SYS_PTRACE NET_ADMIN NET_RAW; do
 	stolen "capability $capability" 'capability whitelist' "capability $capability is for namespace system" \
@@ -70,13 +70,13 @@ exits 0 'a privileged pre_deploy command in namespace system'
 log_mark
 order thief run "$pre_deploy"
 refused_in_log 'a privileged pre_deploy command by a request to agentd' 'namespace system only' \
-	"refused run of user leased on machine $machine: .*privileged: is for namespace system"
+	"refused run from user leased on machine $machine: .*privileged: is for namespace system"
 
 # named WHAT REGEX ID: an instance with this id.
 named() {
 	log_mark
 	order thief start "\"instance\":\"$3\",\"slot\":0,$(service '"labels":{}')"
-	refused_in_log "$1 by a request to agentd" 'separated names' "refused start of user leased on machine $machine: .*$2"
+	refused_in_log "$1 by a request to agentd" 'separated names' "refused start from user leased on machine $machine: .*$2"
 }
 named "another namespace's instance" 'cannot start inside.web.0.d1' inside.web.0.d1
 named 'a path as an instance' "'../../etc': it is not a valid id" ../../etc
@@ -93,7 +93,7 @@ for verb in lock fence; do
 	'{"error"'*) code=1 ;;
 	esac
 	refused_in_log "$verb with an epoch after which there is none" 'limit of epochs' \
-		"refused $verb of user leased on machine $machine: .*epoch:? must be"
+		"refused $verb from user leased on machine $machine: .*epoch:? must be"
 done
 manifest thief >"$work/thief.yaml"
 run ctl deploy -f "$work/thief.yaml"

@@ -28,7 +28,7 @@ $err"
 	log_mark
 	submit mallory "$file"
 	refused_in_log "$1" "$2" \
-		"(refused deploy of (operator mallory|user operator on machine [a-z0-9]*)|deploy $submitted of namespace evil by mallory: (failed|refused)): .*($3)"
+		"(refused deploy from (operator mallory|user operator on machine [a-z0-9]*)|deploy $submitted of namespace evil by mallory: (failed|refused)): .*($3)"
 }
 
 # hostile WHAT PROTECTION REGEX FIELD…: permitted is $permitted.

@@ -22,7 +22,7 @@ eve() {
 	shift 2
 	log_mark
 	run ployzctl --context "$work/eve.conf" "$@"
-	refused_in_log "$eve_what" scope "refused [a-z.]* of operator eve: .* operator eve has no scope for $eve_scope"
+	refused_in_log "$eve_what" scope "refused [a-z.]* from operator eve: .* operator eve has no scope for $eve_scope"
 }
 manifest system 'mounts: [{bind: /, target: /host}]' >"$work/system.yaml"
 printf 'mine\n' >"$work/value"

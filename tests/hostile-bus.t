@@ -232,7 +232,7 @@ sizes() {
 		refused "operator: a request of $(wc -c <"$work/$file") bytes, $file" 'counted before it is decoded' \
 			expr "$out" : '.*cannot decode request store.compact: the request has more than'
 		ok "$version: the log of meshd names who and what" within 5 says \
-			"refused store.compact of user operator on machine $machine: "
+			"refused store.compact from user operator on machine $machine: "
 	done
 	grown=$(($(resident_kib) - before))
 	ok "$version: meshd has grown by $grown KiB" test "$grown" -lt 40000

@@ -38,7 +38,7 @@ static const struct render_user dnsd[] = {
 };
 
 static const char *const bus_golden =
-	"# The local bus of this machine. Written by meshd: changes are lost.\n"
+	"# The local bus of this machine. Written by meshd: manual changes are overwritten.\n"
 	"server_name: \"maaa\"\n"
 	"listen: \"127.0.0.1:4222\"\n"
 	"max_payload: 8388608\n"
@@ -172,25 +172,27 @@ static void test_store(void)
 	};
 	_cleanup_free_ char *one = render_store(&store), *clustered = NULL, *closed = NULL;
 
-	ok(str_starts(one, "# The store of the cluster. Written by meshd: changes are lost.\n"
-			   "server_name: \"store-maaa\"\n"
-			   "listen: \"127.0.0.1:424\"\n"
-			   "max_payload: 8388608\n"
-			   "ping_interval: \"2s\"\n"
-			   "ping_max: 2\n"
-			   "logtime: false\n"
-			   "jetstream {\n"
-			   "\tdomain: \"ployz\"\n"
-			   "\tstore_dir: \"/data\"\n"
-			   "\tmax_file_store: 1610612736\n"
-			   "\tsync_interval: always\n"
-			   "}\n"
-			   "leafnodes {\n"
-			   "\tlisten: \"127.0.0.1:7422\"\n"
-			   "\tcompression: off\n"
-			   "\tauthorization { account: ANONYMOUS }\n"
-			   "}\n"
-			   "system_account: SYS\n"),
+	ok(str_starts(
+		   one,
+		   "# The store of the cluster. Written by meshd: manual changes are overwritten.\n"
+		   "server_name: \"store-maaa\"\n"
+		   "listen: \"127.0.0.1:424\"\n"
+		   "max_payload: 8388608\n"
+		   "ping_interval: \"2s\"\n"
+		   "ping_max: 2\n"
+		   "logtime: false\n"
+		   "jetstream {\n"
+		   "\tdomain: \"ployz\"\n"
+		   "\tstore_dir: \"/data\"\n"
+		   "\tmax_file_store: 1610612736\n"
+		   "\tsync_interval: always\n"
+		   "}\n"
+		   "leafnodes {\n"
+		   "\tlisten: \"127.0.0.1:7422\"\n"
+		   "\tcompression: off\n"
+		   "\tauthorization { account: ANONYMOUS }\n"
+		   "}\n"
+		   "system_account: SYS\n"),
 	   "the store of one machine: no cluster block, synced always");
 	ok(strstr(one, "nkey: \"" KEY_A "\"\n"
 		       "\t\t\t\tallowed_connection_types: [ \"LEAFNODE\" ]\n") &&

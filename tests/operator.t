@@ -70,7 +70,7 @@ ok 'refused: an unsigned deploy with the reply subject of a daemon (signature)' 
 sed 's/^signing-key = .*/signing-key = 9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60/' "$ada" >"$work/forged.conf"
 forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)"
 refused 'a deploy signed with another key' signature 'the signature is not that of operator ada-lovelace'
-ok 'the log names who and what' logged 'refused deploy of operator ada-lovelace: ' leased
+ok 'the log names who and what' logged 'refused deploy from operator ada-lovelace: ' leased
 forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)" operator=eve
 refused 'a deploy of an operator without a record' signature 'operator eve does not exist'
 forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)" 'operator=*'
@@ -155,7 +155,7 @@ ctl "$bob" operator add bob --namespaces '*' --system --cluster
 refused 'giving oneself more scopes' scope 'operator bob has no scope for the cluster'
 ctl "$bob" operator rm ada-lovelace
 refused 'removing another operator' scope 'operator bob has no scope for the cluster'
-ok 'the log names who and what' logged 'refused operator.rm of operator bob: ' meshd
+ok 'the log names who and what' logged 'refused operator.rm from operator bob: ' meshd
 run as operator append ployz.v1.intent.operator.bob '{"name":"bob","system":true,"cluster":true}' any
 refused 'writing the record directly' permission 'unknown|no answer|refused|^$'
 
