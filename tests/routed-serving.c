@@ -128,7 +128,8 @@ static char *routes_text(const struct route_list *list)
 		for (size_t j = 0; j < route->n_servers; j++)
 			strbuf_printf(&text, " <%s of %s at %s %s %lld>",
 				      route->servers[j].instance, route->servers[j].machine,
-				      route->servers[j].address, route->servers[j].state,
+				      route->servers[j].address,
+				      route_server_state_names[route->servers[j].state],
 				      (long long)route->servers[j].connections);
 		strbuf_puts(&text, "]");
 	}
