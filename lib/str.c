@@ -82,21 +82,59 @@ static int digits(const char **p, uint64_t *ret)
 	return 0;
 }
 
-int duration_parse(const char *s, uint64_t *ret_usec)
+/* A decimal number without a sign or an exponent. */
+struct decimal {
+	uint64_t whole;
+	uint64_t millionths;
+};
+
+/* Reads a number with at most six decimal places and advances *p past it. */
+static bool read_decimal(const char **p, struct decimal *ret)
+{
+	*ret = (struct decimal){ 0, 0 };
+	if (digits(p, &ret->whole) < 0)
+		return false;
+	if (**p != '.')
+		return true;
+	if (!isdigit((unsigned char)*++*p))
+		return false;
+	for (uint64_t weight = 100000; weight && isdigit((unsigned char)**p); weight /= 10)
+		ret->millionths += weight * (uint64_t)(*(*p)++ - '0');
+	return true;
+}
+
+/* Adds `number` times `unit`, rounded down, to *sum. Returns false if the sum exceeds INT64_MAX.
+ * `unit` is at most 2^40, so the product with the fraction cannot overflow. */
+static bool add_scaled(uint64_t *sum, struct decimal number, uint64_t unit)
 {
 	uint64_t value;
 
-	if (digits(&s, &value) < 0)
-		return -EINVAL;
-	for (size_t i = 0; i < ARRAY_SIZE(duration_units); i++)
-		if (streq(s, duration_units[i].suffix)) {
-			/* The limit of INT64_MAX leaves room for additions. */
-			if (__builtin_mul_overflow(value, duration_units[i].usec, &value) ||
-			    value > INT64_MAX)
-				return -EINVAL;
-			*ret_usec = value;
+	return !__builtin_mul_overflow(number.whole, unit, &value) &&
+	       !__builtin_add_overflow(value, number.millionths * unit / 1000000, &value) &&
+	       !__builtin_add_overflow(*sum, value, sum) && *sum <= INT64_MAX;
+}
+
+int duration_parse(const char *s, uint64_t *ret_usec)
+{
+	uint64_t usec = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(duration_units); i++) {
+		const char *suffix = duration_units[i].suffix, *p = s;
+		struct decimal number;
+
+		if (!read_decimal(&p, &number))
+			return -EINVAL;
+		if (!str_starts(p, suffix) || isalpha((unsigned char)p[strlen(suffix)]))
+			continue;
+		/* duration_format() cannot write fractions of a millisecond. */
+		if (!add_scaled(&usec, number, duration_units[i].usec) || usec % 1000)
+			return -EINVAL;
+		s = p + strlen(suffix);
+		if (!*s) {
+			*ret_usec = usec;
 			return 0;
 		}
+	}
 	return -EINVAL;
 }
 
@@ -130,21 +168,21 @@ static const char size_suffixes[] = "KMGT";
 
 int size_parse(const char *s, uint64_t *ret_bytes)
 {
+	uint64_t unit = 1, bytes = 0;
+	struct decimal number;
 	const char *suffix;
-	uint64_t value;
 
-	if (digits(&s, &value) < 0)
+	if (!read_decimal(&s, &number))
 		return -EINVAL;
-	if (*s) {
-		suffix = strchr(size_suffixes, *s);
-		if (!suffix || s[1] ||
-		    __builtin_mul_overflow(value, 1ull << (10 * (suffix - size_suffixes + 1)),
-					   &value))
-			return -EINVAL;
+	suffix = *s ? strchr(size_suffixes, toupper((unsigned char)*s)) : NULL;
+	if (suffix) {
+		unit <<= 10 * (suffix - size_suffixes + 1);
+		s += s[1] == 'i' ? 2 : 1;
 	}
-	if (value > INT64_MAX)
+	s += *s == 'b' || *s == 'B';
+	if (*s || (!suffix && number.millionths) || !add_scaled(&bytes, number, unit))
 		return -EINVAL;
-	*ret_bytes = value;
+	*ret_bytes = bytes;
 	return 0;
 }
 

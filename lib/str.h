@@ -22,15 +22,16 @@ bool name_valid(const char *s);
  * `*` stands for one label. */
 bool hostname_valid(const char *s);
 
-/* Parses a duration such as `500ms`, `10s`, `5m` or `1h` into microseconds. Returns 0 or
- * -EINVAL. */
+/* Converts `500ms`, `1.5s` or `1h30m` to microseconds. Units are in descending order, and the
+ * result is a whole number of milliseconds. Returns 0 or -EINVAL. */
 int duration_parse(const char *s, uint64_t *ret_usec);
 /* duration_format() returns the shortest text that duration_parse() reads back to the same value;
  * duration_human() rounds for display (`1.2 s`, `3 min`). The caller owns the result. */
 char *duration_format(uint64_t usec);
 char *duration_human(uint64_t usec);
-/* Parses a size such as `512`, `64M` or `2G` (binary units K, M, G, T) into bytes. Returns 0, or
- * -EINVAL if it is invalid or too large. */
+/* Converts `512`, `64M`, `512Mi` or `1.5gb` to bytes, rounded down. K, M, G and T are powers of
+ * 1024 in every spelling. Returns 0, or -EINVAL if the text is invalid or the size exceeds
+ * INT64_MAX. */
 int size_parse(const char *s, uint64_t *ret_bytes);
 /* The shortest text that size_parse reads back to the same value; the human form rounds. */
 char *size_format(uint64_t bytes);

@@ -42,7 +42,7 @@ static const struct {
 	{ "--level", "--level needs a value: N", NULL },
 	{ "--nmae x", "--nmae is not a known option (did you mean --name?)", NULL },
 	{ "--wait 5", "wait must be a duration such as 500ms, 10s or 5m, not '5'", NULL },
-	{ "--room 5MB", "room must be a size such as 64M or 2G, not '5MB'", NULL },
+	{ "--room 5MX", "room must be a size such as 64M or 2G, not '5MX'", NULL },
 	{ "--on=maybe", "on must be yes or no, not 'maybe'", NULL },
 };
 
