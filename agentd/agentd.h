@@ -218,6 +218,9 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 		   http_body_fn on_body, http_done_fn done, void *userdata,
 		   struct engine_request **ret);
 void engine_resume(struct engine_request *request);
+/* Sends a request with the method, headers, body, timeouts and callbacks of `options`. */
+void engine_http(struct engine *engine, const char *path, const struct http_options *options,
+		 struct engine_request **ret);
 /* POSTs the first `size` bytes of a tar archive. The caller owns `file` and keeps it open. */
 void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
 		   engine_fn fn, void *userdata, struct engine_request **ret);
@@ -231,7 +234,20 @@ void engine_ping(struct engine *engine);
 json_t *engine_status(const struct engine *engine);
 
 /* --- container.c (pure): builds the engine's container configuration for a service */
+/* The volumes of a command to start an instance or to run pre_deploy; all are borrowed. */
+struct volume_set {
+	const struct volume *items;
+	size_t count;
+	char *const *created; /* the names of those that the deploy creates */
+};
+#define VOLUME_SET(order) \
+	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes })
+/* Returns NULL if `name` is NULL or unknown. */
+const struct volume *volume_set_get(const struct volume_set *volumes, const char *name);
+/* Whether container_config() needs the description of the image for this service. */
+bool container_needs_image(const struct service *service);
 struct container_context {
+	const json_t *image; /* the engine's description; see container_needs_image() */
 	const char *machine;
 	const char *network;
 	const char *bridge_address; /* address of the resolver */
@@ -403,6 +419,9 @@ void prober_free(struct prober *prober);
 /* --- conflicts.c (pure): whether two services need the same exclusive host port or volume */
 bool services_conflict(const char *ns_a, const struct service *a, const char *ns_b,
 		       const struct service *b);
+/* Removes the volumes that are not exclusive from the service's mounts. services_conflict() treats
+ * all remaining volumes as exclusive. */
+void conflicts_drop_shared(struct service *service, const struct volume_set *volumes);
 
 /* --- volumes.c: whether the volumes that a service mounts exist */
 enum volume_verdict {
@@ -421,6 +440,32 @@ struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
 void volume_check_free(struct volume_check *check);
 /* Returns the manifest names of the volumes that must exist (pure); owned by the caller. */
 char **volumes_required(const struct service *service, char *const *created);
+
+/* --- user.c (pure): chooses the owner and mode of a volume */
+struct file_access {
+	int64_t uid, gid;
+	int64_t mode; /* not used for a user */
+};
+/* Resolves `USER[:GROUP]` with the contents of the image's /etc/passwd and /etc/group, either of
+ * which may be NULL. Returns 0 or -ENOENT. */
+int user_resolve(const char *user, const char *passwd, const char *group, struct file_access *ret);
+/* Returns the owner and mode that the top directory of a volume should have. `user` is the
+ * container's user if the volume is new, otherwise NULL. */
+struct file_access user_volume(const struct volume *volume, const struct file_access *user,
+			       struct file_access current);
+
+/* --- ownership.c: sets the owner and mode of volumes */
+/* `error` is 0, -EAGAIN if the engine is unreachable, or -EIO. `reason` is borrowed. */
+typedef void (*ownership_fn)(int error, const char *reason, void *userdata);
+struct ownership;
+/* Begins to set the owner and mode of the volumes of a created container; returns NULL if there is
+ * nothing to set. The pending request is stored in *request, where the caller cancels it before
+ * ownership_free(). `service` and the volumes are borrowed. `fn` is called once, never before this
+ * function returns, and may free the result. */
+struct ownership *ownership_new(struct engine *engine, const char *container,
+				const struct service *service, const struct volume_set *volumes,
+				struct engine_request **request, ownership_fn fn, void *userdata);
+void ownership_free(struct ownership *ownership);
 
 /* --- control.c: instance control */
 enum want { WANT_RUN, WANT_STOP, WANT_REMOVE };
@@ -447,6 +492,8 @@ struct control {
 	char *verdict_reason;		/* reason for `verdict` */
 	struct engine_request *request; /* the pending engine request; at most one */
 	struct volume_check *volumes;
+	struct ownership *ownership;
+	bool volumes_owned;	       /* the owner and mode of its volumes are set */
 	struct engine_request *policy; /* pending update of the restart policy */
 	bool engine_restarts;	       /* the container has a restart policy */
 	struct timer *restart;	       /* delay before agentd restarts the container itself */
@@ -537,6 +584,11 @@ int secrets_open_again(const struct agentd *agentd, const char *instance,
 		       const struct service *service, struct failure *failure);
 /* Removes the secret files. A running container keeps the files that it has mounted. */
 void secrets_close(const struct agentd *agentd, const char *instance);
+/* Opens the registry credentials of the request, if it has any. *ret_header becomes the HTTP header
+ * that passes them to the engine; the caller frees it with secret_text_free(). Returns 0, or a
+ * negative errno with `failure`. */
+int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *order,
+		       char **ret_header, struct failure *failure);
 
 /* --- files.c: a service's small files */
 char *files_directory(const struct agentd *agentd, const char *instance);
@@ -556,6 +608,7 @@ struct creation {
 	const char *address; /* the container's address; NULL: it uses the host network */
 	const struct agent_start *start; /* set for an instance; otherwise `run` is set */
 	const struct agent_run *run;
+	const json_t *image; /* see container_needs_image() */
 };
 /* Writes the container's files, decrypts its secrets, and returns the body of /containers/create,
  * owned by the caller. On error, returns NULL and sets `failure`. */
@@ -679,6 +732,14 @@ int tar_feed(struct tar_reader *reader, const void *data, size_t size);
 /* Builds the header of a regular file. `size` must be below TAR_SIZE_MAX, and `name` shorter than
  * 100 bytes. */
 void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
+/* Writes a header that sets the owner and mode of the directory in which it is extracted. */
+void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK]);
+/* Reads the owner and mode of the directory with which an archive begins. Returns 0, -EAGAIN if
+ * more data is needed, or -EINVAL. */
+int tar_read_directory(const void *data, size_t size, struct file_access *ret);
+/* Returns the content of the regular file with which an archive begins, or NULL. The caller frees
+ * it. */
+char *tar_text(const void *data, size_t size);
 /* `size` rounded up to whole blocks. */
 uint64_t tar_padded(uint64_t size);
 

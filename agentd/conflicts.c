@@ -1,28 +1,28 @@
 /* Conflicts (pure): detects whether two services need the same exclusive host port or volume. */
 #include "agentd/agentd.h"
 
-static int protocol_of(const struct service *service, const struct publish *publish)
-{
-	const struct port *port = service_port(service, publish->port);
-
-	return port ? port->protocol : PROTOCOL_TCP;
-}
-
 static bool shares_host_port(const struct service *a, const struct service *b)
 {
-	for (size_t i = 0; i < a->n_publish; i++)
-		for (size_t j = 0; j < b->n_publish; j++)
-			if (a->publish[i].host_port == b->publish[j].host_port &&
-			    protocol_of(a, &a->publish[i]) == protocol_of(b, &b->publish[j]))
+	for (size_t i = 0; i < a->n_publish; i++) {
+		const struct host_port x = host_port_of(a, &a->publish[i]);
+
+		for (size_t j = 0; j < b->n_publish; j++) {
+			const struct host_port y = host_port_of(b, &b->publish[j]);
+
+			if (host_ports_overlap(&x, &y))
 				return true;
+		}
+	}
 	return false;
 }
 
+/* An exclusive volume has one writer, but any number of readers. */
 static bool shares_volume(const struct service *a, const struct service *b)
 {
 	for (size_t i = 0; i < a->n_mounts; i++)
 		for (size_t j = 0; a->mounts[i].volume && j < b->n_mounts; j++)
-			if (streq(a->mounts[i].volume, b->mounts[j].volume))
+			if (streq(a->mounts[i].volume, b->mounts[j].volume) &&
+			    !a->mounts[i].readonly && !b->mounts[j].readonly)
 				return true;
 	return false;
 }
@@ -47,4 +47,14 @@ bool services_conflict(const char *ns_a, const struct service *a, const char *ns
 		return false;
 	return shares_host_port(a, b) || shares_network_port(a, b) ||
 	       (streq(ns_a, ns_b) && shares_volume(a, b));
+}
+
+void conflicts_drop_shared(struct service *service, const struct volume_set *volumes)
+{
+	for (size_t i = 0; i < service->n_mounts; i++) {
+		const struct volume *volume = volume_set_get(volumes, service->mounts[i].volume);
+
+		if (volume && volume->mode != VOLUME_EXCLUSIVE)
+			free(steal(service->mounts[i].volume));
+	}
 }

@@ -2,6 +2,8 @@
  * image or another program, so only records.c can determine whether agentd created it. */
 #include "agentd/agentd.h"
 
+#include "lib/address.h"
+
 #define LABEL "ployz."
 #define NEVER "0001-"	     /* the start time of a container that was never started */
 #define EXIT_INTERRUPTED 255 /* as Docker reports it after a power failure */
@@ -92,7 +94,7 @@ static void add_host_port(struct container_seen *seen, int64_t number, bool udp,
 
 	if (number <= 0 || number > 65535)
 		return;
-	if (!instance_address_valid(address) || streq(address, "0.0.0.0"))
+	if (address_is_any(address) || ip_family(address) == AF_UNSPEC)
 		address = NULL;
 	for (size_t i = 0; i < seen->n_host_ports; i++) {
 		port = &seen->host_ports[i];

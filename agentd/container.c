@@ -17,6 +17,14 @@ char *container_volume(const char *ns, const char *volume)
 	return xasprintf("ployz.%s.%s", ns, volume);
 }
 
+const struct volume *volume_set_get(const struct volume_set *volumes, const char *name)
+{
+	for (size_t i = 0; name && i < volumes->count; i++)
+		if (streq(volumes->items[i].name, name))
+			return &volumes->items[i];
+	return NULL;
+}
+
 char *container_run_name(const struct agent_run *order)
 {
 	return instance_id(order->command.ns, order->service->name, INSTANCE_RUN_SLOT,
@@ -34,8 +42,9 @@ static json_t *strings(char *const *v)
 
 /* Only the fields that a restarted agentd needs of a running instance, without files and secrets.
  */
-static char *spec_text(const struct service *service)
+static char *spec_text(const struct service *service, const struct volume_set *volumes)
 {
+	_cleanup_(service_freep) struct service *copy = NULL;
 	struct service spec;
 
 	codec_init(&service_schema, &spec);
@@ -52,7 +61,9 @@ static char *spec_text(const struct service *service)
 	spec.n_mounts = service->n_mounts;
 	spec.resources = service->resources;
 	spec.host_network = service->host_network;
-	return codec_print(&service_schema, &spec);
+	copy = codec_copy(&service_schema, &spec);
+	conflicts_drop_shared(copy, volumes);
+	return codec_print(&service_schema, copy);
 }
 
 static void label(json_t *labels, const char *key, char *value)
@@ -82,7 +93,6 @@ static json_t *labels_of(const struct service *service, const struct agent_comma
 	label(labels, "epoch", xasprintf("%lld", (long long)command->epoch));
 	label(labels, "hash", service_hash(service, digest));
 	label(labels, "machine", xstrdup(context->machine));
-	label(labels, "spec", spec_text(service));
 	label(labels, "address", xstrdup(context->address));
 	return labels;
 }
@@ -154,19 +164,43 @@ static void set_ports(const struct service *service, const struct container_cont
 	}
 }
 
-static int add_tmpfs(const struct mount *mount, json_t *tmpfs, struct failure *failure)
+static int add_tmpfs(const struct service *service, const struct mount *mount,
+		     const struct container_context *context, json_t *tmpfs,
+		     struct failure *failure)
 {
-	_cleanup_free_ char *options = NULL;
-	uint64_t bytes;
+	_cleanup_(strbuf_clear) struct strbuf options = STRBUF_INIT;
+	uint64_t bytes = 0;
+	int64_t uid, gid;
 
-	if (size_parse(mount->tmpfs, &bytes) < 0)
-		return failure_set(failure, FAILURE_INVALID, "write a size such as 64M",
-				   "cannot mount a tmpfs at %s: '%s' is not a size", mount->target,
-				   mount->tmpfs);
-	options =
-		xasprintf("%s,size=%llu", mount->readonly ? "ro" : "rw", (unsigned long long)bytes);
-	json_object_set_new(tmpfs, mount->target, json_string(options));
+	/* Podman has no options for the ids, only `U` for those of the container's user. */
+	if (mount->owner && context->podman && !streq(mount->owner, service->user))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "use the same uid:gid for both, or omit `owner`",
+				   "cannot mount a tmpfs at %s: Podman supports only an `owner` "
+				   "that equals the service's `user`",
+				   mount->target);
+	/* container_permit() has checked the size and the owner. */
+	size_parse(mount->tmpfs, &bytes);
+	strbuf_printf(&options, "%s,size=%" PRIu64 ",%s", mount->readonly ? "ro" : "rw", bytes,
+		      mount->exec ? "exec" : "noexec");
+	if (mount->perm)
+		strbuf_printf(&options, ",mode=%s", mount->perm);
+	if (mount->owner && context->podman)
+		strbuf_puts(&options, ",U");
+	else if (mount->owner && owner_parse(mount->owner, &uid, &gid) == 0)
+		strbuf_printf(&options, ",uid=%" PRId64 ",gid=%" PRId64, uid, gid);
+	json_object_set_new(tmpfs, mount->target, json_string(options.text));
 	return 0;
+}
+
+/* Whenever Docker creates a container with an empty volume, it copies the content, owner and mode
+ * of the image's directory to the volume. This must not undo the work of ownership.c. */
+static bool may_copy(const struct volume_set *volumes, const struct mount *mount)
+{
+	const struct volume *volume = volume_set_get(volumes, mount->volume);
+
+	return strv_contains(volumes->created, mount->volume) &&
+	       !(mount->readonly && (volume->owner || volume->perm));
 }
 
 static void add_file(json_t *mounts, const char *source, const char *target)
@@ -189,8 +223,8 @@ static void add_resolver(const struct service *service, const char *source, json
 }
 
 static int set_mounts(const struct service *service, const char *ns,
-		      const struct container_context *context, json_t *host,
-		      struct failure *failure)
+		      const struct volume_set *volumes, const struct container_context *context,
+		      json_t *host, struct failure *failure)
 {
 	json_t *mounts = json_array(), *tmpfs = json_object();
 
@@ -201,7 +235,7 @@ static int set_mounts(const struct service *service, const char *ns,
 		_cleanup_free_ char *name = NULL;
 
 		if (mount->tmpfs) {
-			if (add_tmpfs(mount, tmpfs, failure) < 0)
+			if (add_tmpfs(service, mount, context, tmpfs, failure) < 0)
 				return -EINVAL;
 			continue;
 		}
@@ -210,6 +244,9 @@ static int set_mounts(const struct service *service, const char *ns,
 							mount->volume ? "volume" : "bind", "Source",
 							name, "Target", mount->target, "ReadOnly",
 							mount->readonly));
+		if (mount->volume && !may_copy(volumes, mount))
+			json_object_set_new(json_array_get(mounts, json_array_size(mounts) - 1),
+					    "VolumeOptions", json_pack("{s:b}", "NoCopy", 1));
 	}
 	for (size_t i = 0; i < service->files.count; i++) {
 		_cleanup_free_ char *path = xasprintf(
@@ -222,24 +259,33 @@ static int set_mounts(const struct service *service, const char *ns,
 	return 0;
 }
 
-static json_t *ulimit(const char *name, uint64_t value)
+static void add_ulimit(json_t *list, const char *name, int64_t soft, int64_t hard)
 {
-	return json_pack("{s:s, s:I, s:I}", "Name", name, "Soft", (json_int_t)value, "Hard",
-			 (json_int_t)value);
+	json_array_append_new(list, json_pack("{s:s, s:I, s:I}", "Name", name, "Soft",
+					      (json_int_t)soft, "Hard", (json_int_t)hard));
 }
 
-/* Podman's own defaults may be more than the machine permits: request what it permits. */
+/* Podman's default limits may exceed those of the machine, so the machine's are requested. */
 static json_t *ulimits_of(const struct resources *resources,
 			  const struct container_context *context)
 {
-	uint64_t open_files = (uint64_t)resources->open_files;
+	struct ulimit nofile = { .soft = resources->open_files, .hard = resources->open_files };
+	int64_t most = context->nofile ? (int64_t)context->nofile : INT64_MAX;
+	bool needs_nproc = context->podman;
 	json_t *list = json_array();
 
-	if (context->nofile)
-		open_files = MIN2(open_files, context->nofile);
-	json_array_append_new(list, ulimit("nofile", open_files));
-	if (context->podman)
-		json_array_append_new(list, ulimit("nproc", context->nproc));
+	for (size_t i = 0; i < resources->ulimits.count; i++) {
+		const struct ulimit *limit = &resources->ulimits.items[i];
+
+		needs_nproc &= !streq(limit->name, "nproc");
+		if (streq(limit->name, "nofile"))
+			nofile = *limit;
+		else
+			add_ulimit(list, limit->name, limit->soft, limit->hard);
+	}
+	add_ulimit(list, "nofile", MIN2(nofile.soft, most), MIN2(nofile.hard, most));
+	if (needs_nproc)
+		add_ulimit(list, "nproc", (int64_t)context->nproc, (int64_t)context->nproc);
 	return list;
 }
 
@@ -259,6 +305,8 @@ static void set_limits(const struct service *service, const struct container_con
 		json_object_set_new(host, "Memory", json_integer((json_int_t)memory));
 	if (context->limits_pids || resources->pids != RESOURCES_PIDS)
 		json_object_set_new(host, "PidsLimit", json_integer((json_int_t)resources->pids));
+	if (resources->shm_size)
+		json_object_set_new(host, "ShmSize", json_integer((json_int_t)resources->shm_size));
 	json_object_set_new(host, "Ulimits", ulimits_of(resources, context));
 	json_object_set_new(host, "OomScoreAdj", json_integer(OOM_SCORE));
 }
@@ -350,10 +398,11 @@ int container_permit(const char *ns, const struct service *service, const struct
 }
 
 /* What an instance and a pre_deploy command have in common. */
-static int common(const struct service *service, const char *ns,
+static int common(const struct service *service, const char *ns, const struct volume_set *volumes,
 		  const struct container_context *context, json_t *body, json_t *host,
 		  struct failure *failure)
 {
+	label(json_object_get(body, "Labels"), "spec", spec_text(service, volumes));
 	json_object_set_new(body, "Env", env_of(&service->env, context->opened));
 	/* agentd probes; the image's own health check would only load the machine. */
 	json_object_set_new(body, "Healthcheck", json_pack("{s:[s]}", "Test", "NONE"));
@@ -369,7 +418,7 @@ static int common(const struct service *service, const char *ns,
 	set_privileges(service, host);
 	set_network(service, ns, context, body, host);
 	set_limits(service, context, host);
-	return set_mounts(service, ns, context, host, failure);
+	return set_mounts(service, ns, volumes, context, host, failure);
 }
 
 /* The engine's volumes are plain directories: other options are refused. */
@@ -390,12 +439,6 @@ static int volumes_check(const struct volume *volumes, size_t count, struct fail
 			return failure_set(
 				failure, FAILURE_REFUSED, hint,
 				"cannot create volume %s: plain directories have no quota",
-				volume->name);
-		if (volume->owner || volume->perm)
-			return failure_set(
-				failure, FAILURE_REFUSED, hint,
-				"cannot create volume %s: its owner and mode are those of "
-				"the image's directory",
 				volume->name);
 	}
 	return 0;
@@ -425,6 +468,45 @@ static void set_no_restart(json_t *host)
 	json_object_set_new(host, "RestartPolicy", json_pack("{s:s}", "Name", "no"));
 }
 
+static bool is_cleared(char *const *list)
+{
+	return list && !*list;
+}
+
+bool container_needs_image(const struct service *service)
+{
+	return (is_cleared(service->entrypoint) && !service->command) ||
+	       (is_cleared(service->command) && !service->entrypoint);
+}
+
+/* The engines replace an empty list with the image's value, each in other cases. Both use a
+ * non-empty entrypoint as the whole command line. */
+static int set_command(const struct service *service, const json_t *image, json_t *body,
+		       struct failure *failure)
+{
+	bool no_entrypoint = is_cleared(service->entrypoint);
+	char *const *own = no_entrypoint ? service->command : service->entrypoint;
+	json_t *of_image = json_object_get(json_object_get(image, "Config"),
+					   no_entrypoint ? "Cmd" : "Entrypoint");
+
+	if (!no_entrypoint && !is_cleared(service->command)) {
+		if (service->command)
+			json_object_set_new(body, "Cmd", strings(service->command));
+		if (service->entrypoint)
+			json_object_set_new(body, "Entrypoint", strings(service->entrypoint));
+		return 0;
+	}
+	if (!own && !json_array_size(of_image))
+		return failure_set(
+			failure, FAILURE_INVALID, "set `command` in the manifest",
+			"cannot start service %s: its %s is empty, and the image has no %s",
+			service->name, no_entrypoint ? "entrypoint" : "command",
+			no_entrypoint ? "command" : "entrypoint");
+	json_object_set_new(body, "Entrypoint", own ? strings(own) : json_incref(of_image));
+	json_object_set_new(body, "Cmd", json_array());
+	return 0;
+}
+
 int container_config(const struct agent_start *order, const struct container_context *context,
 		     json_t **ret, struct failure *failure)
 {
@@ -440,13 +522,12 @@ int container_config(const struct agent_start *order, const struct container_con
 	labels = json_object_get(body, "Labels");
 	label(labels, "instance", xstrdup(order->instance));
 	label(labels, "slot", xasprintf("%lld", (long long)order->slot));
-	if (service->command)
-		json_object_set_new(body, "Cmd", strings(service->command));
-	if (service->entrypoint)
-		json_object_set_new(body, "Entrypoint", strings(service->entrypoint));
+	r = set_command(service, context->image, body, failure);
+	if (r < 0)
+		return r;
 	set_no_restart(host);
 	set_log(service, context, host);
-	r = common(service, order->command.ns, context, body, host, failure);
+	r = common(service, order->command.ns, VOLUME_SET(order), context, body, host, failure);
 	if (r < 0)
 		return r;
 	if (!service->host_network)
@@ -474,7 +555,7 @@ int container_run_config(const struct agent_run *order, const struct container_c
 	json_object_set_new(body, "Cmd", json_array());
 	set_no_restart(host);
 	set_log(service, context, host);
-	r = common(service, order->command.ns, context, body, host, failure);
+	r = common(service, order->command.ns, VOLUME_SET(order), context, body, host, failure);
 	if (r < 0)
 		return r;
 	*ret = steal(body);

@@ -120,6 +120,36 @@ static bool is_blocked(const struct control *control)
 	return false;
 }
 
+static void on_ownership(int error, const char *reason, void *userdata)
+{
+	struct control *control = userdata;
+
+	ownership_free(steal(control->ownership));
+	control->volumes_owned = error == 0;
+	if (error == -EAGAIN)
+		return;
+	if (error < 0) {
+		control->start_wanted = false;
+		if (!control_event(control, EVENT_REFUSED, reason))
+			return;
+	}
+	control_next(control);
+}
+
+/* Returns true if the first start has to wait for the owner and mode of the volumes. */
+static bool begin_ownership(struct control *control)
+{
+	const struct agent_start *order = control->order;
+
+	if (!order || control->volumes_owned)
+		return false;
+	ownership_free(control->ownership);
+	control->ownership =
+		ownership_new(control->agentd->engine, control->container, order->service,
+			      VOLUME_SET(order), &control->request, on_ownership, control);
+	return control->ownership;
+}
+
 void control_start(struct control *control)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -136,6 +166,8 @@ void control_start(struct control *control)
 		control_event(control, EVENT_REFUSED, failure.message);
 		return;
 	}
+	if (begin_ownership(control))
+		return;
 	/* Clear the state of the previous run. */
 	free(steal(control->started_at));
 	control->ending = control->ended = control->oom = control->killed = false;
@@ -279,10 +311,12 @@ static bool assign_address(struct control *control)
 	return fact->address != NULL;
 }
 
-static void ask_create(struct control *control)
+static void ask_create(struct control *control, const json_t *image)
 {
 	struct agentd *agentd = control->agentd;
-	struct creation creation = { .name = control->fact->id, .start = control->order };
+	struct creation creation = { .name = control->fact->id,
+				     .start = control->order,
+				     .image = image };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *path = xasprintf("/containers/create?name=%s", control->fact->id);
 	_cleanup_json_ json_t *body = NULL;
@@ -303,6 +337,36 @@ static void ask_create(struct control *control)
 	control->unsaved = order_save(agentd, control->order);
 }
 
+static void on_image(const struct engine_answer *answer, void *userdata)
+{
+	struct control *control = userdata;
+
+	control->request = NULL;
+	if (answer->error < 0)
+		return;
+	if (control->want != WANT_RUN)
+		control_next(control);
+	else if (!engine_ok(answer))
+		refuse(control, "cannot inspect its image", answer->message);
+	else
+		ask_create(control, answer->json);
+}
+
+static void begin_create(struct control *control)
+{
+	const struct agent_start *order = control->order;
+	_cleanup_free_ char *image = NULL, *path = NULL;
+
+	if (!container_needs_image(order->service)) {
+		ask_create(control, NULL);
+		return;
+	}
+	image = http_escape(order->digest ? order->digest : order->service->image, "/:@");
+	path = xasprintf("/images/%s/json", image);
+	engine_ask(control->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_image, control,
+		   &control->request);
+}
+
 static void on_volumes(enum volume_verdict verdict, const char *reason, void *userdata)
 {
 	struct control *control = userdata;
@@ -311,7 +375,7 @@ static void on_volumes(enum volume_verdict verdict, const char *reason, void *us
 	if (control->want != WANT_RUN)
 		control_next(control);
 	else if (verdict == VOLUMES_THERE)
-		ask_create(control);
+		begin_create(control);
 	else if (verdict == VOLUMES_MISSING)
 		control_event(control, EVENT_REFUSED, reason);
 }
@@ -337,7 +401,7 @@ void control_create(struct control *control)
 		volume_check_new(agentd, control->order->command.ns, control->order->service,
 				 control->order->new_volumes, on_volumes, control);
 	if (!control->volumes)
-		ask_create(control);
+		begin_create(control);
 }
 
 static int64_t grace_s(const struct control *control)

@@ -34,6 +34,7 @@ void control_free(struct control *control)
 	engine_cancel(control->request);
 	engine_cancel(control->policy);
 	volume_check_free(control->volumes);
+	ownership_free(control->ownership);
 	prober_free(control->prober);
 	timer_free(control->restart);
 	service_free(control->service);
@@ -522,6 +523,7 @@ void control_order(struct control *control, const struct agent_start *order)
 		control->order = codec_copy(&agent_start_schema, order);
 		if (!control->service)
 			control_set_service(control, order->service);
+		conflicts_drop_shared(control->service, VOLUME_SET(order));
 	}
 	if (!control->request)
 		control_event(control, EVENT_ORDERED, NULL);

@@ -19,6 +19,7 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 	int r;
 
 	container_context_fill(agentd, &context);
+	context.image = what->image;
 	context.files = files;
 	context.address = what->address;
 	context.secrets = secrets;

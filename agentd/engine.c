@@ -178,8 +178,10 @@ static void start_request(struct engine_request *request, const char *method, co
 	options->socket = engine->socket;
 	options->method = method;
 	options->url = url;
-	options->body = text;
-	options->size = text ? strlen(text) : 0;
+	if (text) {
+		options->body = text;
+		options->size = strlen(text);
+	}
 	options->userdata = request;
 	if (http_start(engine->agentd->http, options, &request->http) == 0)
 		return;
@@ -226,6 +228,23 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 	request->done = done;
 	request->userdata = userdata;
 	start_request(request, method, path, body, &options);
+	*ret = request;
+}
+
+void engine_http(struct engine *engine, const char *path, const struct http_options *options,
+		 struct engine_request **ret)
+{
+	struct engine_request *request = xcalloc(1, sizeof(*request));
+	struct http_options own = *options;
+
+	request->engine = engine;
+	request->on_body = options->on_body;
+	request->done = options->done;
+	request->userdata = options->userdata;
+	own.fresh = true;
+	own.on_body = options->on_body ? on_stream_body : NULL;
+	own.done = on_stream_end;
+	start_request(request, options->method, path, NULL, &own);
 	*ret = request;
 }
 

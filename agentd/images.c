@@ -11,9 +11,11 @@ struct image_job {
 	char *ns, *deploy; /* NULL: an operator has asked for it */
 	char *image;
 	int pull;
-	char *wanted;	/* required image id, or NULL */
-	char *registry; /* the same as NAME@DIGEST, or NULL */
-	char *from;	/* machine that has it, or NULL */
+	char *wanted;	  /* required image id, or NULL */
+	char *registry;	  /* the same as NAME@DIGEST, or NULL */
+	char *from;	  /* machine that has it, or NULL */
+	char *login_name; /* name of the secret with registry credentials, or NULL */
+	char *login;	  /* the HTTP header with these credentials; wiped when freed */
 	enum prepared_state state;
 	char *digest, *reference, *reason;
 	const char *fetched; /* what is pulled: the name, or the reference */
@@ -124,6 +126,8 @@ static void job_free(void *p)
 	free(job->wanted);
 	free(job->registry);
 	free(job->from);
+	free(job->login_name);
+	secret_text_free(job->login);
 	free(job->digest);
 	free(job->reference);
 	free(job->reason);
@@ -410,6 +414,14 @@ static void pull(struct image_job *job, const char *what)
 	_cleanup_free_ char *repository = NULL, *tag = NULL, *from = NULL, *escaped = NULL,
 			    *path = NULL;
 	_cleanup_free_ char *message = xasprintf("fetching %s", job->image);
+	/* A reference may name another registry, which must not get the credentials. */
+	_cleanup_free_ char *secret = registry_secret_of_image(what);
+	const char *const headers[] = { streq(secret, job->login_name) ? job->login : NULL, NULL };
+	const struct http_options options = { .method = "POST",
+					      .headers = headers,
+					      .on_body = on_pull,
+					      .done = on_pulled,
+					      .userdata = job };
 
 	assert(!job->idle);
 	job->idle = timer_new(job->images->agentd->daemon->loop, on_pull_idle, job);
@@ -420,8 +432,7 @@ static void pull(struct image_job *job, const char *what)
 	escaped = http_escape(tag, NULL);
 	path = xasprintf("/images/create?fromImage=%s&tag=%s", from, escaped);
 	report(job, message);
-	engine_stream(job->images->agentd->engine, "POST", path, NULL, on_pull, on_pulled, job,
-		      &job->pulling);
+	engine_http(job->images->agentd->engine, path, &options, &job->pulling);
 }
 
 /* --- what is there already */
@@ -494,6 +505,7 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 {
 	_cleanup_free_ char *key = xasprintf("%s/%s/%d/%s", order->command.ns,
 					     order->command.deploy, order->pull, order->image);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct image_job *job = map_get(&images->jobs, key);
 
 	if (!job) {
@@ -506,8 +518,12 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 		job->wanted = xstrdup(order->digest);
 		job->registry = xstrdup(order->reference);
 		job->from = xstrdup(order->from);
+		job->login_name = xstrdup(order->login ? order->login->name : NULL);
 		map_put(&images->jobs, key, job);
-		start(job);
+		if (secrets_open_login(images->agentd, order, &job->login, &failure) < 0)
+			fail(job, steal(failure.message));
+		else
+			start(job);
 	}
 	answer_job(job, ret);
 }

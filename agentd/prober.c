@@ -163,8 +163,11 @@ static void try_http(struct prober *prober)
 	_cleanup_free_ char *path = http_escape(prober->ready.http->path, "/%?&=+,;:@!$'()*");
 	_cleanup_free_ char *url = xasprintf(
 		"http://%s:%d%s", prober->address ? prober->address : "", port_of(prober), path);
+	const char *host = prober->ready.http->host;
+	_cleanup_free_ char *header = host ? xasprintf("Host: %s", host) : NULL;
 	const struct http_options options = {
 		.url = url,
+		.headers = (const char *const[]){ header, NULL },
 		.max = PROBE_ANSWER_MAX,
 		.fresh = true,
 		.timeout_usec = prober->ready.timeout,

@@ -12,14 +12,12 @@ static bool shares(char *const *a, char *const *b, const char **ret)
 	return false;
 }
 
-static const struct host_port *port_in(const struct reservation *reserve, int64_t number,
-				       int protocol)
+static bool port_in(const struct reservation *reserve, const struct host_port *port)
 {
 	for (size_t i = 0; i < reserve->n_host_ports; i++)
-		if (reserve->host_ports[i].port == number &&
-		    reserve->host_ports[i].protocol == protocol)
-			return &reserve->host_ports[i];
-	return NULL;
+		if (host_ports_overlap(&reserve->host_ports[i], port))
+			return true;
+	return false;
 }
 
 static int port_taken(int64_t port, const char *by, struct failure *failure)
@@ -37,8 +35,7 @@ static int conflict(const struct reservation *want, const struct lock *other,
 	const char *what;
 
 	for (size_t i = 0; i < want->n_host_ports; i++)
-		if (port_in(&other->reserve, want->host_ports[i].port,
-			    want->host_ports[i].protocol))
+		if (port_in(&other->reserve, &want->host_ports[i]))
 			return port_taken(want->host_ports[i].port, by, failure);
 	if (shares(want->volumes, other->reserve.volumes, &what))
 		return failure_set(failure, FAILURE_REFUSED,
@@ -56,14 +53,14 @@ static int published(const struct reservation *want, const struct instance_use *
 		     struct failure *failure)
 {
 	for (size_t i = 0; use->published && i < use->published->n_publish; i++) {
-		const struct publish *publish = &use->published->publish[i];
-		const struct port *port = service_port(use->published, publish->port);
+		const struct host_port port =
+			host_port_of(use->published, &use->published->publish[i]);
 
-		if (port_in(want, publish->host_port, port ? port->protocol : PROTOCOL_TCP)) {
+		if (port_in(want, &port)) {
 			_cleanup_free_ char *by =
 				xasprintf("service %s of namespace %s", use->service, use->ns);
 
-			return port_taken(publish->host_port, by, failure);
+			return port_taken(port.port, by, failure);
 		}
 	}
 	return 0;
@@ -140,8 +137,7 @@ static bool is_held(const struct locks *locks, const struct agent_lock *want, ui
 	    more->cpus > lock->reserve.cpus)
 		return false;
 	for (size_t i = 0; i < more->n_host_ports; i++)
-		if (!port_in(&lock->reserve, more->host_ports[i].port,
-			     more->host_ports[i].protocol))
+		if (!port_in(&lock->reserve, &more->host_ports[i]))
 			return false;
 	return contains(lock->reserve.volumes, more->volumes) &&
 	       contains(lock->reserve.routes, more->routes);

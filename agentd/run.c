@@ -19,6 +19,7 @@ struct run {
 	char *reason;
 	bool record_wanted; /* creation waits until the name is recorded on disk */
 	struct volume_check *volumes;
+	struct ownership *ownership; /* kept after it has finished */
 	struct engine_request *request;
 	struct run_output *output;
 	struct timer *limit;
@@ -57,6 +58,7 @@ static void run_free(void *p)
 	engine_cancel(run->request);
 	run_output_free(run->output);
 	volume_check_free(run->volumes);
+	ownership_free(run->ownership);
 	timer_free(run->limit);
 	agent_run_free(run->order);
 	free(run->name);
@@ -353,6 +355,18 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 		    xasprintf("the engine cannot start the container: %s", answer->message));
 }
 
+static void start(struct run *run);
+
+static void on_ownership(int error, const char *reason, void *userdata)
+{
+	struct run *run = userdata;
+
+	if (error < 0)
+		end(run, RAN_FAILED, -1, xstrdup(reason));
+	else
+		start(run);
+}
+
 static void start(struct run *run)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", run->container);
@@ -368,6 +382,13 @@ static void start(struct run *run)
 		end(run, RAN_FAILED, -1,
 		    xstrdup(problem ? problem : "the packet filter is not ready yet"));
 		return;
+	}
+	if (!run->ownership) {
+		run->ownership = ownership_new(run->runs->agentd->engine, run->container,
+					       run->order->service, VOLUME_SET(run->order),
+					       &run->request, on_ownership, run);
+		if (run->ownership)
+			return;
 	}
 	engine_ask(run->runs->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_started, run,
 		   &run->request);

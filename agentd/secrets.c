@@ -4,9 +4,12 @@
 
 #include <errno.h>
 #include <linux/magic.h>
+#include <sodium.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+
+#include "lib/model/privileges.h"
 
 char *secrets_key(const struct agentd_config *config)
 {
@@ -192,4 +195,61 @@ void secrets_close(const struct agentd *agentd, const char *instance)
 	_cleanup_free_ char *directory = secrets_directory(agentd, instance);
 
 	directory_remove(directory);
+}
+
+/* `login` is `USER:PASSWORD`. Returns NULL if it has another form. */
+static char *login_header(const char *host, const char *login)
+{
+	static const char name[] = "X-Registry-Auth: ";
+	const char *colon = strchr(login, ':');
+	_cleanup_(secret_text_freep) char *text = NULL;
+	_cleanup_json_ json_t *json = NULL;
+	char *header;
+	size_t size;
+
+	if (str_starts(login, REGISTRY_TOKEN_USER ":"))
+		json = json_pack("{s:s, s:s}", "serveraddress", host, "identitytoken", colon + 1);
+	else if (colon)
+		json = json_pack("{s:s, s:s%, s:s}", "serveraddress", host, "username", login,
+				 (size_t)(colon - login), "password", colon + 1);
+	if (!json)
+		return NULL;
+	text = json_text(json);
+	size = sodium_base64_encoded_len(strlen(text), sodium_base64_VARIANT_URLSAFE);
+	header = xmalloc(strlen(name) + size);
+	sodium_bin2base64(stpcpy(header, name), size, (const unsigned char *)text, strlen(text),
+			  sodium_base64_VARIANT_URLSAFE);
+	return header;
+}
+
+int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *order,
+		       char **ret_header, struct failure *failure)
+{
+	const struct sealed *login = order->login;
+	const struct sealed_list from = { order->login_ns, login, 1 };
+	char *value = NULL;
+	size_t size = 0;
+	int r;
+
+	if (!login)
+		return 0;
+	if (!registry_host(login->name) ||
+	    (!streq(from.ns, order->command.ns) && !streq(from.ns, SYSTEM_NAMESPACE)))
+		return failure_set(
+			failure, FAILURE_REFUSED, NULL,
+			"cannot use secret %s: it is not a registry secret of namespace %s "
+			"or " SYSTEM_NAMESPACE,
+			login->name, order->command.ns);
+	r = open_value(agentd, &from,
+		       &(struct setting){ .secret = login->name, .version = login->version },
+		       &value, &size, failure);
+	if (r < 0)
+		return r;
+	*ret_header = login_header(registry_host(login->name), value);
+	secret_value_free(value, size);
+	return *ret_header ? 0
+			   : failure_set(failure, FAILURE_INVALID,
+					 "run `ployzctl registry login` again",
+					 "cannot use secret %s/%s: its value is not USER:PASSWORD",
+					 from.ns, login->name);
 }

@@ -7,6 +7,8 @@
 /* Field offsets in the POSIX.1-1988 ustar header. */
 #define NAME 0
 #define MODE 100
+#define UID 108
+#define GID 116
 #define SIZE 124
 #define CHECKSUM 148
 #define TYPE 156
@@ -57,6 +59,98 @@ void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK])
 	snprintf(text + CHECKSUM, 8, "%06o", checksum((unsigned char *)text));
 	text[CHECKSUM + 7] = ' ';
 	memcpy(ret, text, TAR_BLOCK);
+}
+
+/* Ids that need more than seven octal digits are written in GNU's base-256 form. */
+static void put_id(char *field, int64_t id)
+{
+	if (id <= 07777777) {
+		snprintf(field, 8, "%07o", (unsigned)id & 07777777);
+		return;
+	}
+	for (int i = 7; i > 0; i--, id >>= 8)
+		field[i] = (char)(id & 0xff);
+	field[0] = (char)0x80;
+}
+
+/* Docker skips an entry named `.`, but not `/`. */
+void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK])
+{
+	char *text = (char *)ret;
+
+	tar_header("/", 0, ret);
+	put_id(text + MODE, access->mode);
+	put_id(text + UID, access->uid);
+	put_id(text + GID, access->gid);
+	text[TYPE] = '5';
+	snprintf(text + CHECKSUM, 8, "%06o", checksum(ret));
+}
+
+/* `records` is the content of an extended header, whose values override those of `field`. */
+static int64_t get_id(const unsigned char *field, const char *records, const char *key)
+{
+	const char *record = records ? strstr(records, key) : NULL;
+	int64_t id = 0;
+
+	if (record)
+		return strtoll(record + strlen(key), NULL, 10);
+	if (field[0] != 0x80)
+		return octal(field, 8);
+	for (int i = 1; i < 8; i++)
+		id = id << 8 | field[i];
+	return id;
+}
+
+/* Finds the header of the first member, after any extended header, whose records the caller
+ * frees. Returns 0, -EAGAIN if more data is needed, or -EINVAL. */
+static int first_member(const void *data, size_t size, const unsigned char **ret,
+			char **ret_records)
+{
+	const unsigned char *header = data;
+	int64_t length;
+
+	if (size < TAR_BLOCK)
+		return -EAGAIN;
+	length = octal(header + SIZE, NUMBER_SIZE);
+	if (header[TYPE] == 'x' && length >= 0) {
+		if (size < 2 * TAR_BLOCK + tar_padded((uint64_t)length))
+			return -EAGAIN;
+		*ret_records = str_valid(header + TAR_BLOCK, (size_t)length);
+		header += TAR_BLOCK + tar_padded((uint64_t)length);
+	}
+	*ret = header;
+	return octal(header + CHECKSUM, 8) == checksum(header) ? 0 : -EINVAL;
+}
+
+int tar_read_directory(const void *data, size_t size, struct file_access *ret)
+{
+	_cleanup_free_ char *records = NULL;
+	const unsigned char *header;
+	int r = first_member(data, size, &header, &records);
+
+	if (r < 0)
+		return r;
+	*ret = (struct file_access){ .uid = get_id(header + UID, records, " uid="),
+				     .gid = get_id(header + GID, records, " gid="),
+				     .mode = octal(header + MODE, 8) };
+	if (header[TYPE] != '5' || ret->uid < 0 || ret->gid < 0 || ret->mode < 0)
+		return -EINVAL;
+	ret->mode &= 07777;
+	return 0;
+}
+
+char *tar_text(const void *data, size_t size)
+{
+	_cleanup_free_ char *records = NULL;
+	const unsigned char *header;
+	int64_t length;
+
+	if (first_member(data, size, &header, &records) < 0 || header[TYPE] != '0')
+		return NULL;
+	length = octal(header + SIZE, NUMBER_SIZE);
+	if (length < 0 || length > (const unsigned char *)data + size - header - TAR_BLOCK)
+		return NULL;
+	return xmemdup(header + TAR_BLOCK, (size_t)length);
 }
 
 static int take_header(struct tar_reader *reader)

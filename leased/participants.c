@@ -5,11 +5,10 @@ static void reserve_ports(const struct rollout *r, const struct service *service
 			  struct reservation *reserve)
 {
 	for (size_t i = 0; i < service->n_publish; i++) {
-		const struct port *port = service_port(service, service->publish[i].port);
 		struct host_port *taken = array_add(reserve->host_ports, reserve->n_host_ports);
 
-		taken->port = service->publish[i].host_port;
-		taken->protocol = port ? port->protocol : PROTOCOL_TCP;
+		*taken = host_port_of(service, &service->publish[i]);
+		taken->address = xstrdup(taken->address);
 		taken->owner = xasprintf("%s/%s", r->ns, service->name);
 	}
 }

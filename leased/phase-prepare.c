@@ -77,6 +77,36 @@ static bool find_source(const struct rollout *r, const struct candidate *c, stru
 	return true;
 }
 
+/* Adds the registry credentials to the request, if there are any for the candidate's machine.
+ * `login` provides the memory and borrows its strings from the rollout. */
+static void add_login(const struct rollout *r, const struct candidate *c, struct sealed *login,
+		      struct agent_prepare *prepare)
+{
+	const struct secret *secret = logins_get(r, c->service);
+	const struct secret_version *last = secret ? secret_version(secret, 0) : NULL;
+	const struct recipient *recipient = last ? secret_recipient(last, c->slot->machine) : NULL;
+
+	if (!recipient)
+		return;
+	*login = (struct sealed){ secret->name, last->version, last->sealed, recipient->key };
+	prepare->login = login;
+	prepare->login_ns = secret->ns;
+}
+
+static const char *pull_hint(const struct rollout *r, const struct candidate *c)
+{
+	const struct secret *secret = logins_get(r, c->service);
+
+	if (!secret)
+		return "check the image's name, and that its registry is reachable from that "
+		       "machine; for a private image, run `ployzctl registry login`";
+	if (!secret_recipient(secret_version(secret, 0), c->slot->machine))
+		return "the registry credentials are not sealed to that machine; run `ployzctl "
+		       "registry login` again";
+	return "check the image's name and the credentials that `ployzctl registry ls` lists, and "
+	       "that the registry is reachable from that machine";
+}
+
 static void ask(struct rollout *r, struct candidate *c, const struct source *source)
 {
 	const char *pinned = pin_of(c);
@@ -90,7 +120,9 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 		.reference = (char *)source->reference,
 		.from = streq(source->machine, c->slot->machine) ? NULL : (char *)source->machine,
 	};
+	struct sealed login;
 
+	add_login(r, c, &login, &prepare);
 	rollout_command(r, &prepare.command);
 	c->again = false;
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_PREPARE, c->slot->machine, &prepare, AGENT_USEC);
@@ -127,9 +159,7 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 	const char *pinned = pin_of(c);
 
 	if (prepared->state == PREPARED_FAILED)
-		return rollout_failf(r, FAILURE_FAILED,
-				     "check the image's name, and that its registry is reachable "
-				     "from that machine",
+		return rollout_failf(r, FAILURE_FAILED, pull_hint(r, c),
 				     "cannot start service %s on machine %s: %s", c->service->name,
 				     c->slot->machine,
 				     prepared->reason ? prepared->reason
@@ -183,11 +213,12 @@ enum phase_result phase_prepare_start(struct rollout *r)
 
 enum phase_result phase_prepare_poll(struct rollout *r)
 {
+	enum phase_result result = logins_read(r);
 	bool all = true;
 
+	if (result != PHASE_DONE)
+		return result;
 	for (size_t i = 0; i < r->n_candidates; i++) {
-		enum phase_result result;
-
 		if (r->candidates[i]->prepared || !is_first_of_image(r, i))
 			continue;
 		result = poll_one(r, r->candidates[i]);

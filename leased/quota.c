@@ -123,7 +123,7 @@ struct quota *quota_check(struct bus *bus, const struct secret *next, size_t siz
 
 	quota->bus = bus;
 	quota->ns = xstrdup(next->ns);
-	quota->subject = subject_make(SUBJECT_SECRET, next->ns, next->name);
+	quota->subject = secret_subject(next->ns, next->name);
 	quota->filter = subject_make(SUBJECT_SECRET, next->ns, "*");
 	quota->size = size;
 	quota->fn = fn;

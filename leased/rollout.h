@@ -532,6 +532,13 @@ struct sealed *secrets_of(const struct rollout *rollout, const struct service *s
  * secrets. Returns PHASE_DONE or PHASE_FAILED. */
 enum phase_result secrets_check(struct rollout *rollout);
 
+/* --- logins.c */
+/* Reads the credentials for each registry that the plan pulls from. Call it again while it returns
+ * PHASE_WAIT. */
+enum phase_result logins_read(struct rollout *rollout);
+/* Returns the borrowed secret for the registry of the service's image, or NULL if there is none. */
+const struct secret *logins_get(const struct rollout *rollout, const struct service *service);
+
 /* --- reaching.c: finds machines that are unreachable from the holder and the cleaning targets */
 struct reaching;
 struct reaching *reaching_new(struct rollout *rollout);

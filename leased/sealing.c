@@ -167,7 +167,7 @@ static void sealing_new(struct leased *leased, struct bus_call *call, const char
 	sealing->call = call;
 	sealing->change = change;
 	sealing->ns = xstrdup(ns);
-	sealing->subject = subject_make(SUBJECT_SECRET, ns, name);
+	sealing->subject = secret_subject(ns, name);
 	sealing->deadline_usec = boot_now_usec() + WRITE_USEC;
 	LIST_INSERT_HEAD(&leased->sealings, sealing, entry);
 	begin_oldest(leased, ns);

@@ -234,3 +234,38 @@ bool prefix_equal(const struct prefix *a, const struct prefix *b)
 	return a->family == b->family && a->bits == b->bits &&
 	       memcmp(a->bytes, b->bytes, sizeof(a->bytes)) == 0;
 }
+
+/* --- listening addresses */
+
+bool address_is_any(const char *address)
+{
+	static const char *const names[] = { "", "*", "0.0.0.0", "::", "[::]" };
+
+	if (!address)
+		return true;
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (streq(address, names[i]))
+			return true;
+	return false;
+}
+
+/* Skips the brackets of an IPv6 address and returns the length of the text between them. */
+static size_t bare(const char **address)
+{
+	size_t length = strlen(*address);
+
+	if (length < 2 || (*address)[0] != '[' || (*address)[length - 1] != ']')
+		return length;
+	(*address)++;
+	return length - 2;
+}
+
+bool addresses_overlap(const char *a, const char *b)
+{
+	size_t length;
+
+	if (address_is_any(a) || address_is_any(b))
+		return true;
+	length = bare(&a);
+	return length == bare(&b) && strncmp(a, b, length) == 0;
+}

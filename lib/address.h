@@ -35,6 +35,12 @@ bool address_ipv4(const struct address *address, uint32_t *ret);
 bool address_is_loopback(const struct address *address);
 bool address_is_wildcard(const struct address *address);
 
+/* These take the text of a listening address without a port. NULL, `*`, `0.0.0.0` and `::` stand
+ * for all addresses. */
+bool address_is_any(const char *address);
+/* Whether sockets on these addresses conflict if they have the same port. */
+bool addresses_overlap(const char *a, const char *b);
+
 /* Returns AF_INET or AF_INET6 for an IP address without a port, otherwise AF_UNSPEC. Accepts
  * NULL. */
 int ip_family(const char *text);

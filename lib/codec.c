@@ -241,7 +241,7 @@ static int decode_strv(const struct codec_field *field, const struct codec_value
 
 	if (!json_is_array(value->json))
 		return wrong_type(value, "a list of strings");
-	if (count == 0)
+	if (count == 0 && !(field->flags & CODEC_KEEP_EMPTY))
 		return field->flags & CODEC_REQUIRED
 			       ? codec_refuse(value, NULL, "must not be empty")
 			       : 0;
@@ -270,9 +270,16 @@ static int add_item(const struct codec_value *value, void *at)
 {
 	const struct items *items = at;
 	void *item = items->array + (*items->count)++ * items->schema->size;
-	int r = value->key && !name_valid(value->key) ? invalid_name(value, value->key)
-						      : decode_object(items->schema, value, item);
+	/* In YAML, a key without a value (`data:`) is null. It stands for an empty object. */
+	_cleanup_json_ json_t *empty =
+		value->key && json_is_null(value->json) ? json_object() : NULL;
+	struct codec_value object = *value;
+	int r;
 
+	if (empty)
+		object.json = empty;
+	r = value->key && !name_valid(value->key) ? invalid_name(value, value->key)
+						  : decode_object(items->schema, &object, item);
 	if (r < 0) {
 		codec_clear(items->schema, item);
 		codec_init(items->schema, item);

@@ -33,6 +33,8 @@ enum codec_flag {
 	/* The encoder omits the field if it has its default. NULL pointers, and empty lists and
 	   maps that are not required, are omitted even without this flag. */
 	CODEC_OMIT = 1 << 1,
+	/* CODEC_STRV: an empty list decodes to an empty vector instead of NULL, and is encoded. */
+	CODEC_KEEP_EMPTY = 1 << 2,
 };
 
 struct pair {
@@ -107,22 +109,30 @@ struct codec_schema {
 
 /* Macros that define rows, such as FIELD(struct port, port, CODEC_INT, .min = 1, .max = 65535). The
  * JSON key is the name of the member, except with FIELD_KEY. */
-#define FIELD(type_, member, codec, ...) \
-	{ .key = #member, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
-#define FIELD_KEY(type_, member, key_, codec, ...) \
-	{ .key = key_, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
-#define FIELD_LIST(type_, member, count_, codec, schema_, ...) \
-	{ .key = #member,                                      \
-	  .type = codec,                                       \
-	  .offset = offsetof(type_, member),                   \
-	  .count_offset = offsetof(type_, count_),             \
-	  .schema = schema_,                                   \
-	  __VA_ARGS__ }
-#define FIELD_END { .key = NULL }
+#define FIELD(type_, member, codec, ...)                                                      \
+	{                                                                                     \
+		.key = #member, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ \
+	}
+#define FIELD_KEY(type_, member, key_, codec, ...)                                         \
+	{                                                                                  \
+		.key = key_, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ \
+	}
+#define FIELD_LIST(type_, member, count_, codec, schema_, ...)                          \
+	{                                                                               \
+		.key = #member, .type = codec, .offset = offsetof(type_, member),       \
+		.count_offset = offsetof(type_, count_), .schema = schema_, __VA_ARGS__ \
+	}
+#define FIELD_END           \
+	{                   \
+		.key = NULL \
+	}
 
 /* Defines the schema of struct NAME from the rows NAME_fields and any further initialisers. */
-#define SCHEMA(name_, ...) \
-	{ .name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, __VA_ARGS__ }
+#define SCHEMA(name_, ...)                                                              \
+	{                                                                               \
+		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, \
+		__VA_ARGS__                                                             \
+	}
 
 enum codec_mode {
 	CODEC_LENIENT, /* ignores unknown keys; used on the bus */

@@ -11,6 +11,7 @@
  * quadratic in the size of the input. */
 struct position {
 	int line, column;
+	char *literal;		   /* the source text of a number or boolean; otherwise NULL */
 	struct position *children; /* in the order of the value's members or items */
 	size_t n_children;
 };
@@ -25,6 +26,7 @@ static void position_clear(struct position *position)
 	for (size_t i = 0; i < position->n_children; i++)
 		position_clear(&position->children[i]);
 	free(position->children);
+	free(position->literal);
 }
 
 void document_free(struct document *document)
@@ -155,6 +157,34 @@ void document_locate(const struct document *document, const struct codec_value *
 	*ret_column = position->column;
 }
 
+static void quote_members(json_t *object, const struct position *position, const char *const *keys)
+{
+	void *member = json_object_iter(object);
+
+	for (size_t i = 0; member; i++, member = json_object_iter_next(object, member)) {
+		const struct position *child = &position->children[i];
+
+		if (!streq(*keys, "*") && !streq(*keys, json_object_iter_key(member)))
+			continue;
+		if (keys[1])
+			quote_members(json_object_iter_value(member), child, keys + 1);
+		else if (child->literal)
+			json_object_iter_set_new(object, member, json_string(child->literal));
+	}
+}
+
+void document_quote(struct document *document, const char *const *keys)
+{
+	quote_members(document->root, &document->position, keys);
+}
+
+static void keep_literal(struct position *position, const json_t *json, const char *text,
+			 size_t size)
+{
+	if (json_is_number(json) || json_is_boolean(json))
+		position->literal = xstrndup(text, size);
+}
+
 static struct position *position_add(struct position *parent, int line, int column)
 {
 	struct position *child = array_add(parent->children, parent->n_children);
@@ -213,7 +243,10 @@ static bool scan_value(struct scan *s, const json_t *json, struct position *posi
 
 	scan_to_token(s);
 	if (!json_is_object(json) && !json_is_array(json)) {
+		const char *begin = s->at;
+
 		scan_scalar(s);
+		keep_literal(position, json, begin, (size_t)(s->at - begin));
 		return true;
 	}
 	if (depth >= DOCUMENT_MAX_DEPTH)
@@ -494,8 +527,12 @@ static int read_value(struct reader *r, const yaml_event_t *event, struct positi
 
 	if (e < 0)
 		return e;
-	if (event->type == YAML_SCALAR_EVENT)
-		return read_scalar(r, event, ret);
+	if (event->type == YAML_SCALAR_EVENT) {
+		e = read_scalar(r, event, ret);
+		keep_literal(position, *ret, (const char *)event->data.scalar.value,
+			     event->data.scalar.length);
+		return e;
+	}
 	if (depth >= DOCUMENT_MAX_DEPTH)
 		return refuse(r, event->start_mark, "nested too deeply");
 	value = event->type == YAML_MAPPING_START_EVENT ? json_object() : json_array();

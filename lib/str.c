@@ -55,6 +55,17 @@ bool hostname_valid(const char *s)
 	}
 }
 
+bool authority_valid(const char *s)
+{
+	size_t length = strcspn(s, ":");
+	_cleanup_free_ char *host = xstrndup(s, length);
+	int64_t port;
+
+	return hostname_valid(host) && host[0] != '*' &&
+	       (!s[length] ||
+		(s[length + 1] != '0' && int_parse(s + length + 1, 1, 65535, &port) == 0));
+}
+
 /* Ordered from the largest: the first that divides a value gives its shortest exact text. */
 static const struct {
 	const char *suffix;

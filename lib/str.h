@@ -21,6 +21,8 @@ bool name_valid(const char *s);
 /* Whether `s` is a host name: labels of [a-z0-9-] joined by dots, at most 253 bytes; a first label
  * `*` stands for one label. */
 bool hostname_valid(const char *s);
+/* Whether `s` is `HOST` or `HOST:PORT`, where HOST is a host name without a wildcard. */
+bool authority_valid(const char *s);
 
 /* Converts `500ms`, `1.5s` or `1h30m` to microseconds. Units are in descending order, and the
  * result is a whole number of milliseconds. Returns 0 or -EINVAL. */
@@ -95,7 +97,10 @@ struct strbuf {
 	size_t room;
 	bool secret; /* wipe the memory when it is freed or reallocated */
 };
-#define STRBUF_INIT { NULL, 0, 0, false }
+#define STRBUF_INIT               \
+	{                         \
+		NULL, 0, 0, false \
+	}
 void strbuf_add(struct strbuf *b, const void *data, size_t size);
 void strbuf_puts(struct strbuf *b, const char *s);
 void strbuf_printf(struct strbuf *b, const char *format, ...) _printf_(2, 3);

@@ -1,6 +1,8 @@
 /* Filter (pure): decides whether a machine is eligible for a service, and explains why not. */
 #include "placerd/placerd.h"
 
+#include "lib/address.h"
+
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
 
 static char *by_life_cycle(_unused_ const struct placing *placing, const struct host *host)
@@ -137,7 +139,7 @@ static char *gateway_port(const struct planning *planning, const struct host *ho
 }
 
 static char *port_owner(const struct placing *placing, const struct host *host,
-			const struct publish *publish, int protocol)
+			const struct publish *publish, const struct host_port *wanted)
 {
 	const struct planning *planning = placing->planning;
 	_cleanup_free_ char *self =
@@ -145,8 +147,7 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 	const struct probe *probe = host->view->probe;
 
 	for (size_t i = 0; i < host->n_claims; i++)
-		if (host->claims[i].port == publish->host_port &&
-		    host->claims[i].protocol == protocol)
+		if (host_ports_overlap(&host->claims[i], wanted))
 			return xstrdup(host->claims[i].owner);
 	for (size_t i = 0; i < probe->n_host_ports; i++) {
 		const struct host_port *taken = &probe->host_ports[i];
@@ -154,11 +155,10 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 		/* Ports of the service's own instances are free when the replacement starts,
 		 * because a published port forces stop-first. Instances that are kept have a claim,
 		 * which was checked above. */
-		if (taken->port == publish->host_port && taken->protocol == protocol &&
-		    !streq(taken->owner, self) && taken->owner)
+		if (host_ports_overlap(taken, wanted) && !streq(taken->owner, self) && taken->owner)
 			return xstrdup(taken->owner);
 	}
-	if (protocol == PROTOCOL_TCP) {
+	if (wanted->protocol == PROTOCOL_TCP) {
 		char *gateway = gateway_port(planning, host, publish);
 
 		if (gateway)
@@ -167,8 +167,7 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 	for (size_t i = 0; i < probe->n_host_ports; i++) {
 		const struct host_port *taken = &probe->host_ports[i];
 
-		if (taken->port == publish->host_port && taken->protocol == protocol &&
-		    !taken->owner && addresses_overlap(taken->address, publish->address))
+		if (!taken->owner && host_ports_overlap(taken, wanted))
 			return xstrdup("a program outside the cluster");
 	}
 	return NULL;
@@ -179,15 +178,14 @@ static char *by_port(const struct placing *placing, const struct host *host)
 	const struct service *service = placing->service;
 
 	for (size_t i = 0; i < service->n_publish; i++) {
-		const struct port *port = service_port(service, service->publish[i].port);
-		int protocol = port ? port->protocol : PROTOCOL_TCP;
+		const struct host_port wanted = host_port_of(service, &service->publish[i]);
 		_cleanup_free_ char *owner =
-			port_owner(placing, host, &service->publish[i], protocol);
+			port_owner(placing, host, &service->publish[i], &wanted);
 
 		if (owner)
 			return xasprintf("host port %lld/%s is taken by %s",
 					 (long long)service->publish[i].host_port,
-					 protocol_names[protocol], owner);
+					 protocol_names[wanted.protocol], owner);
 	}
 	return NULL;
 }

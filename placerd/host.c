@@ -37,20 +37,17 @@ const struct instance *host_instance(const struct host *host, const char *id)
 	return NULL;
 }
 
-static void add_claim(struct host *host, int64_t port, int protocol, char *owner)
+static void add_claim(struct host *host, struct host_port port, char *owner)
 {
-	*array_add(host->claims, host->n_claims) =
-		(struct port_claim){ .port = port, .protocol = protocol, .owner = owner };
+	port.owner = owner;
+	*array_add(host->claims, host->n_claims) = port;
 }
 
 void host_claim(struct host *host, const char *ns, const struct service *service)
 {
-	for (size_t i = 0; i < service->n_publish; i++) {
-		const struct port *port = service_port(service, service->publish[i].port);
-
-		add_claim(host, service->publish[i].host_port, port ? port->protocol : PROTOCOL_TCP,
+	for (size_t i = 0; i < service->n_publish; i++)
+		add_claim(host, host_port_of(service, &service->publish[i]),
 			  xasprintf("%s/%s", ns, service->name));
-	}
 }
 
 static void reserve(struct host *host, uint64_t memory, double cpus)
@@ -124,7 +121,7 @@ static void take_reservations(struct planning *planning, struct host *host)
 		for (size_t j = 0; j < reservation->n_host_ports; j++) {
 			const struct host_port *port = &reservation->host_ports[j];
 
-			add_claim(host, port->port, port->protocol,
+			add_claim(host, *port,
 				  port->owner ? xstrdup(port->owner)
 					      : xasprintf("%s/…", reservation->ns));
 		}

@@ -157,12 +157,6 @@ struct plan_input {
 	const char *self;   /* the planning machine, whose image is preferred; or NULL */
 };
 
-/* A host port that a slot of this plan takes, or that a removed slot holds until the commit. */
-struct port_claim {
-	int64_t port;
-	int protocol;
-	char *owner; /* namespace/service */
-};
 /* A machine and its remaining capacity while the plan is being made. */
 struct host {
 	const struct machine_view *view;
@@ -173,7 +167,9 @@ struct host {
 	size_t zone;	   /* index of the first host of the same zone */
 	size_t on_machine; /* slots of the current service on this machine */
 	size_t in_zone;	   /* slots of that service in the zone; set on the zone's first host */
-	struct port_claim *claims;
+	/* Host ports of planned slots, and of removed slots until the commit. Each owns its `owner`
+	 * but borrows its `address`. */
+	struct host_port *claims;
 	size_t n_claims;
 };
 /* A port on which every gateway listens for a tcp route. Borrowed. */
@@ -255,9 +251,6 @@ void participants_plan(struct planning *planning);
 
 /* --- address.c */
 
-/* Whether listening on the same port at both addresses would conflict. NULL, `*`, `0.0.0.0` and
- * `::` mean all addresses. */
-bool addresses_overlap(const char *a, const char *b);
 /* Whether the machine's gateway listens for HTTP on this port and address (NULL: any address). */
 bool gateway_has_port(const struct probe *probe, int64_t port, const char *address);
 

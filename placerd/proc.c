@@ -55,7 +55,7 @@ static void add_port(struct probe *probe, int64_t port, enum protocol protocol, 
 
 		/* The listening socket of a container's published port is not listed again. */
 		if (known->port == port && known->protocol == (int)protocol &&
-		    (known->owner || streq(known->address, address)))
+		    ((known->owner && !known->address) || streq(known->address, address)))
 			return;
 	}
 	*array_add(probe->host_ports, probe->n_host_ports) = (struct host_port){

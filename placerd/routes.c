@@ -1,6 +1,8 @@
 /* Routes (pure): refuses conflicting routes and lists the changes to the committed routes. */
 #include "placerd/placerd.h"
 
+#include "lib/address.h"
+
 static void add_listens(struct planning *planning, const struct head *head)
 {
 	for (size_t i = 0; i < head->n_routes; i++)

@@ -42,7 +42,7 @@ char *volume_elsewhere(const struct placing *placing, const char *machine)
 		const struct head_volume *record;
 		const struct plan_volume *row;
 
-		if (!volume || volume->mode != VOLUME_EXCLUSIVE)
+		if (!volume || volume->mode == VOLUME_SHARED)
 			continue;
 		row = planned(planning, volume->name, NULL);
 		if (row && !streq(row->machine, machine))
@@ -159,21 +159,11 @@ static void check_driver(struct planning *planning, const struct volume *volume)
 			    volume->name, record->machine, volume_driver_names[record->driver]);
 }
 
-/* agentd does not start an instance whose volume has one of these fields. */
-static void check_directory(struct planning *planning, const struct volume *volume)
+static void check_quota(struct planning *planning, const struct volume *volume)
 {
-	static const char *const hint = "omit it, and set the owner and mode of the directory in "
-					"the image: a new volume takes them over";
-
 	if (volume->quota)
 		plan_refuse(planning, xasprintf("volumes.%s.quota", volume->name), "omit `quota`",
 			    "a volume that is a plain directory cannot have a quota");
-	if (volume->owner)
-		plan_refuse(planning, xasprintf("volumes.%s.owner", volume->name), hint,
-			    "a volume that is a plain directory cannot be given an owner");
-	if (volume->perm)
-		plan_refuse(planning, xasprintf("volumes.%s.perm", volume->name), hint,
-			    "a volume that is a plain directory cannot be given a mode");
 }
 
 /* An exclusive volume has one writer: neither several instances of a service, nor two services. */
@@ -194,16 +184,17 @@ static void check_writers(struct planning *planning, const struct volume *volume
 			if (service->replicas > 1 || service->replicas == REPLICAS_GLOBAL)
 				plan_refuse(planning,
 					    xasprintf("services.%s.replicas", service->name),
-					    "set replicas: 1, or make the volume's mode shared "
-					    "(one on each machine)",
+					    "set `replicas: 1`, or set the volume's mode to "
+					    "colocated (all instances on one machine) or shared (a "
+					    "separate volume on each machine)",
 					    "volume %s is exclusive and has one writer, but "
 					    "service %s would have several instances",
 					    volume->name, service->name);
 			else if (writer && !streq(writer, service->name))
 				plan_refuse(planning,
 					    xasprintf("services.%s.mounts[%zu]", service->name, j),
-					    "mount it read-only in one of them, or make the "
-					    "volume's mode shared",
+					    "mount it read-only in one of them, or set the "
+					    "volume's mode to colocated",
 					    "volume %s is exclusive and has one writer, which is "
 					    "already service %s",
 					    volume->name, writer);
@@ -219,7 +210,7 @@ void volumes_check(struct planning *planning)
 
 	for (size_t i = 0; i < manifest->n_volumes; i++) {
 		check_driver(planning, &manifest->volumes[i]);
-		check_directory(planning, &manifest->volumes[i]);
+		check_quota(planning, &manifest->volumes[i]);
 		check_writers(planning, &manifest->volumes[i]);
 	}
 	for (size_t i = 0; before && i < before->n_volumes; i++) {

@@ -68,7 +68,7 @@ static void config(void)
 		"\"Source\":\"/state/files/x/0\"",
 		"\"Source\":\"/state/files/x/resolv.conf\",\"Target\":\"/etc/resolv.conf\"",
 		"\"HostIp\":\"127.0.0.1\",\"HostPort\":\"8080\"",
-		"\"Tmpfs\":{\"/tmp\":\"rw,size=1048576\"}",
+		"\"Tmpfs\":{\"/tmp\":\"rw,size=1048576,noexec\"}",
 		"\"NetworkMode\":\"ployz\"",
 		"\"CapDrop\":[\"NET_RAW\"]",
 		"\"SecurityOpt\":[\"no-new-privileges\"]",
@@ -193,6 +193,97 @@ static void capabilities(void)
 		has(text, rows[i].words);
 		has(text, "\"SecurityOpt\":[\"no-new-privileges\"]");
 		agent_start_free(order);
+	}
+}
+
+/* Returns the body, or the error message, with ' for ". `service` and `volumes` also use '. */
+static char *body_of(const char *service, const char *volumes, bool podman, const char *created)
+{
+	_cleanup_json_ json_t *image =
+		json_pack("{s:{s:[s], s:n}}", "Config", "Cmd", "serve", "Entrypoint");
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *a = xstrdup(service), *b = xstrdup(volumes);
+	_cleanup_(agent_start_freep) struct agent_start *order = NULL;
+	_cleanup_json_ json_t *body = NULL;
+	struct container_context own = context;
+	char *text;
+
+	for (char *p; (p = strchr(a, '\'')) || (p = strchr(b, '\''));)
+		*p = '"';
+	order = order_of("shop", a, b);
+	if (created)
+		strv_push(&order->new_volumes, xstrdup(created));
+	own.podman = podman;
+	own.nproc = 500;
+	own.nofile = 100000;
+	own.image = container_needs_image(order->service) ? image : NULL;
+	if (container_config(order, &own, &body, &failure) < 0)
+		return xstrdup(failure.message);
+	text = json_text(body);
+	for (char *p = text; (p = strchr(p, '"'));)
+		*p = '\'';
+	return text;
+}
+
+#define TMPFS "'mounts':[{'tmpfs':'1K','target':'/t','owner':'1:2','perm':'700','exec':true}]"
+
+static void settings(void)
+{
+	static const struct {
+		const char *service;
+		bool podman;
+		const char *part;
+	} rows[] = {
+		{ "'entrypoint':[]", false, "'Entrypoint':['serve'],'Cmd':[]" },
+		{ "'entrypoint':[],'command':['a','b']", false, "'Entrypoint':['a','b'],'Cmd':[]" },
+		{ "'entrypoint':['a'],'command':[]", false, "'Entrypoint':['a'],'Cmd':[]" },
+		{ "'entrypoint':['a'],'command':['b']", false, "'Cmd':['b'],'Entrypoint':['a']" },
+		{ "'command':[]", false, "its command is empty, and the image has no entrypoint" },
+		{ "'resources':{'shm_size':'1K'}", false, "'ShmSize':1024" },
+		{ "'resources':{'ulimits':{'memlock':-1}}", true,
+		  "[{'Name':'memlock','Soft':-1,'Hard':-1},{'Name':'nofile','Soft':65536,'Hard':"
+		  "65536},{'Name':'nproc','Soft':500,'Hard':500}]" },
+		{ "'resources':{'ulimits':{'nproc':9,'nofile':{'soft':99,'hard':200000}}}", true,
+		  "[{'Name':'nproc','Soft':9,'Hard':9},{'Name':'nofile','Soft':99,'Hard':100000}"
+		  "]" },
+		{ TMPFS, false, "'/t':'rw,size=1024,exec,mode=700,uid=1,gid=2'" },
+		{ TMPFS ",'user':'1:2'", true, "'/t':'rw,size=1024,exec,mode=700,U'" },
+		{ TMPFS, true, "Podman supports only an `owner` that equals" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *text = body_of(rows[i].service, "", rows[i].podman, NULL);
+
+		has(text, rows[i].part);
+	}
+}
+
+#define MOUNT(more) "'mounts':[{'volume':'data','target':'/d'" more "}]"
+
+static void volume_copies(void)
+{
+	static const struct {
+		const char *name, *service, *volumes, *created;
+		bool copies, exclusive;
+	} rows[] = {
+		{ "a new volume", MOUNT(""), "'data':{'owner':'1:2'}", "data", true, true },
+		{ "an existing volume", MOUNT(""), "'data':{'mode':'colocated'}", NULL, false,
+		  false },
+		{ "a new read-only volume", MOUNT(",'readonly':true"), "'data':{'mode':'shared'}",
+		  "data", true, false },
+		{ "a new read-only volume with a mode", MOUNT(",'readonly':true"),
+		  "'data':{'perm':'700'}", "data", false, true },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *text =
+			body_of(rows[i].service, rows[i].volumes, false, rows[i].created);
+
+		ok(!strstr(text, "'NoCopy':true") == rows[i].copies, "%s gets %s from the image",
+		   rows[i].name, rows[i].copies ? "its content" : "nothing");
+		ok(!strstr(text, "\\'volume\\':") != rows[i].exclusive,
+		   "  the container's label %s it as exclusive",
+		   rows[i].exclusive ? "lists" : "does not list");
 	}
 }
 
@@ -479,6 +570,8 @@ int main(void)
 	config();
 	refusals();
 	capabilities();
+	settings();
+	volume_copies();
 	strange();
 	labels();
 	pre_deploy();

@@ -109,7 +109,7 @@ hostile "another namespace's secret by its whole name" 'names of secrets' 'secre
 hostile "another namespace's secret by its own name" 'secrets of a namespace' 'secret evil/db does not exist' \
 	'env: {PASSWORD: {secret: db}}'
 manifest evil | sed "s,$image:v1,../containers/$(containers shop)," >"$file"
-attempt "another namespace's container as an image" 'names of images' 'is not the name of an image' \
+attempt "another namespace's container as an image" 'names of images' 'is not a valid image name' \
 	"s,image: .*,image: $image:v1,"
 
 # --- quotas

@@ -6,8 +6,6 @@
 #define POLICY "ployz.v1.intent.policy.shop"
 #define SET "{'namespace':'shop','name':'db','version':%d,'sealed':'x'}"
 
-static struct store_stream *secrets;
-
 /* Of two namespaces, each entry with 1000 bytes. */
 static void secrets_begin(void)
 {
@@ -15,7 +13,6 @@ static void secrets_begin(void)
 
 	memset(data, 'x', 1000);
 	data[1000] = '\0';
-	secrets = store_stream("ployz", STREAM_SECRETS, 16, 1);
 	for (int i = 0; i < ENTRIES; i++) {
 		_cleanup_free_ char *subject =
 			xasprintf("ployz.v1.secret.sealed.%s.s%d", i % 2 ? "shop" : "blog", i);

@@ -10,6 +10,14 @@
 #define SECRET(version)                                                                     \
 	"{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"w:2\",\"env\":{\"P\":{" \
 	"\"secret\":\"db\"" version "}}}}}"
+#define PRIVATE "{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"r.test:5000/w\"}}}"
+#define LOGIN(ns)                                                                                  \
+	"{\"namespace\":\"" ns                                                                     \
+	"\",\"name\":\"registry.r.test:5000\",\"last\":1,\"versions\":[{\"version\":1,\"sealed\":" \
+	"\"x\",\"recipients\":[{\"to\":\"m1\",\"public_key\":\"p\",\"key\":\"k\"}]}]}"
+#define PREPARE                                                                                \
+	"{\"namespace\":\"shop\",\"epoch\":3,\"deploy\":\"d2\",\"generation\":1,\"opened\":5," \
+	"\"image\":\"r.test:5000/w\",\"pull\":\"missing\""
 #define PLANNED(machine)                                                                           \
 	"{\"namespace\":\"shop\",\"head\":0,\"changes\":true,\"slots\":[" ROW("web", "0", "start", \
 									      machine, "") "]}"
@@ -59,6 +67,41 @@ static const struct script_row rows[] = {
 	  "read! NO_QUORUM\n"
 	  "tick 1\n"
 	  "> read last" },
+	{ "the namespace's registry credentials are sent with the pull",
+	  { .manifest = PRIVATE, .plan = PLANNED("m1"), .logins = true },
+	  "enter prepare\n"
+	  "> read last PLOYZ_SECRETS ployz.v1.secret.sealed.shop.registry_r_test:5000\n"
+	  "read 9 " LOGIN("shop") "\n"
+	  "> m1 agentd.prepare " PREPARE ",\"login\":{\"name\":\"registry.r.test:5000\",\"version\":1,\"value\":\"x\",\"key\":\"k\"},\"login_namespace\":\"shop\"}" },
+	{ "after a logout, those of namespace system are used",
+	  { .manifest = PRIVATE, .plan = PLANNED("m1"), .logins = true },
+	  "enter prepare\n"
+	  "> read last\n"
+	  "read 9 {\"namespace\":\"shop\",\"name\":\"registry.r.test:5000\",\"last\":1}\n"
+	  "> read last PLOYZ_SECRETS ployz.v1.secret.sealed.system.registry_r_test:5000\n"
+	  "read! NO_QUORUM\n"
+	  "tick 1\n"
+	  "> read last PLOYZ_SECRETS ployz.v1.secret.sealed.system.\n"
+	  "read 10 " LOGIN("system") "\n"
+	  "> m1 agentd.prepare " PREPARE ",\"login\":{\"name\":\"registry.r.test:5000\",\"version\":1,\"value\":\"x\",\"key\":\"k\"},\"login_namespace\":\"system\"}" },
+	{ "without credentials, the pull is anonymous",
+	  { .manifest = PRIVATE, .plan = PLANNED("m1"), .logins = true },
+	  "enter prepare\n"
+	  "> read last\n"
+	  "read\n"
+	  "> read last\n"
+	  "read\n"
+	  "> m1 agentd.prepare " PREPARE "}" },
+	{ "also on a machine that cannot open them",
+	  { .manifest = PRIVATE, .plan = PLANNED("m2"), .logins = true },
+	  "enter prepare\n"
+	  "> read last\n"
+	  "read 9 " LOGIN("shop") "\n"
+	  "> m2 agentd.prepare " PREPARE "}" },
+	{ "no credentials are read for an image that the machine has",
+	  { .manifest = PRIVATE, .plan = PLAN(ROW("web", "0", "start", "m1", ",\"digest\":\"sha256:1\"")), .logins = true },
+	  "enter prepare\n"
+	  "> m1 agentd.prepare" },
 	{ "a manifest without secrets reads none",
 	  { .manifest = WEB },
 	  "enter secrets\n"

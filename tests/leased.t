@@ -154,7 +154,7 @@ ok 'a deploy with a head that is too large' within 30 ended m1 huge failed
 like "$(record m1 huge)" 'cannot deploy namespace large: its head would have [0-9]+ bytes, the limit is 771072' 'is refused with size and limit'
 is "$(head_of large 2>/dev/null)" '' 'before it is opened'
 ask m1 deploy "{\"deploy\":\"many\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"a\":{\"image\":\"x\",\"replicas\":1000},\"b\":{\"image\":\"x\",\"replicas\":1000},\"c\":{\"image\":\"x\"}}}}" >"$work/out"
-like "$(cat "$work/out")" '2001 slots, the limit of a namespace is 2000' 'more slots than a namespace may have are refused over the bus too'
+like "$(cat "$work/out")" '2001 slots exceed the limit of 2000 per namespace' 'more slots than a namespace may have are refused over the bus too'
 
 swept=$(head_of later)
 ask m1 sweep '{"deploy":"broom","namespace":"later"}' >"$work/out"

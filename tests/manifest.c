@@ -14,6 +14,8 @@ struct row {
 /* 62 letters */
 #define LONG_PORT "pppppppppppppppppppppppppppppppppppppppppppppppppppppppppppppp"
 
+#define AT(address) "{port: http, host_port: 80, address: '" address "'}"
+
 static const struct row rows[] = {
 	/* the document */
 	{ "namespace: a\nservices: {}", NULL },
@@ -29,20 +31,20 @@ static const struct row rows[] = {
 	{ "namespace: a\nservices: {We: {image: x}}", "'We' is not a valid name" },
 	{ "namespace: a\nservices: {w: {image: x, ports: {" LONG_PORT ": {port: 1}}}}", NULL },
 	{ "namespace: a\nservices: {w: {image: x, ports: {" LONG_PORT "p: {port: 1}}}}",
-	  "a port's name has at most 62 characters" },
+	  "a port name must have at most 62 characters" },
 	{ "namespace: a\nservices: {w: 5}", "services.w: must be an object" },
 	{ "namespace: a\nservices: {w: {}}", "2:12: services.w.image: is missing" },
 	{ "namespace: a\nnamespace: b", "2:1: the key 'namespace' occurs twice" },
 	{ "namespace: a\nservices: {w: {image: x, replicas: 1000, ports: {a: {port: 1}, b: {port: "
 	  "2}, c: {port: 3}, d: {port: 4}, e: {port: 5}, f: {port: 6}, g: {port: 7}, h: {port: 8}, "
 	  "i: {port: 9}, j: {port: 10}, k: {port: 11}}}}",
-	  "11000 ports in all slots together, the limit of a namespace is 10000" },
+	  "11000 ports across all slots exceed the limit of 10000" },
 	/* image, replicas */
 	{ "image: ''", "image: must not be empty" },
-	{ "image: 'a b'", "not the name of an image" },
-	{ "image: '../containers/other'", "not the name of an image" },
-	{ "image: 'a/../../containers/other'", "not the name of an image" },
-	{ "image: 'dir:/srv/image'", "not the name of an image" },
+	{ "image: 'a b'", "not a valid image name" },
+	{ "image: '../containers/other'", "not a valid image name" },
+	{ "image: 'a/../../containers/other'", "not a valid image name" },
+	{ "image: 'dir:/srv/image'", "not a valid image name" },
 	{ "image: 'r.example:5000/a/B_b.c:V1.2-x@sha256:00'", NULL },
 	{ "image: 5", "put it in quotes" },
 	{ "image: [x]", "not a list" },
@@ -65,8 +67,12 @@ static const struct row rows[] = {
 	{ "entrypoint: [x]", NULL },
 	{ "entrypoint: x", "must be a list of strings" },
 	{ "env: {A: '1', B: ''}", NULL },
-	{ "env: {A: 1}", "env.A: must be a string, not a number (put it in quotes)" },
-	{ "env: {A: true}", "env.A: must be a string" },
+	{ "entrypoint: []", NULL },
+	{ "command: []", NULL },
+	{ "entrypoint: []\ncommand: []", "command: must not be empty if entrypoint is empty" },
+	{ "env: {A: 1, B: true}", NULL },
+	{ "env: {A: [1]}", "env.A: must be a string, not a list" },
+	{ "env: {A: }", "env.A: must be a string, not null" },
 	{ "env: {'A=B': x}", "contain =" },
 	{ "env: [A]", "env: must be a map" },
 	{ "env: {A: {secret: db}}", NULL },
@@ -103,7 +109,17 @@ static const struct row rows[] = {
 	  "there is no port 'htp' (did you mean 'http'?)" },
 	{ "publish: [{port: http, host_port: 53}, {port: dns, host_port: 53}]", NULL },
 	{ "publish: [{port: http, host_port: 80}, {port: http, host_port: 80}]",
-	  "taken already by services.web" },
+	  "already used by services.web" },
+	{ "publish: [" AT("10.0.0.1") ", " AT("10.0.0.2") "]", NULL },
+	{ "publish: [" AT("10.0.0.1") ", " AT("10.0.0.1") "]",
+	  "publish[1].host_port: this host port is" },
+	{ "publish: [" AT("10.0.0.1") ", {port: http, host_port: 80}]",
+	  "publish[1].host_port: this host port is already used by services.web.publish[0]" },
+	{ "publish: [{port: http, host_port: 80}, " AT("10.0.0.1") "]",
+	  "publish[1].host_port: this host port is" },
+	{ "publish: [" AT("10.0.0.1") ", " AT("0.0.0.0") "]",
+	  "publish[1].host_port: this host port is" },
+	{ "publish: [" AT("::") ", " AT("::1") "]", "publish[1].host_port: this host port is" },
 	/* routes */
 	{ "routes: [{http: {port: http, hosts: [a.example]}}]", NULL },
 	{ "routes: [{http: {port: http, hosts: ['*.example'], path: /api, strip: true}}]", NULL },
@@ -142,22 +158,22 @@ static const struct row rows[] = {
 	  NULL },
 	{ "routes: [{http: {port: http, hosts: [a.example], strip: true, path: "
 	  "/1/2/3/4/5/6/7/8/9}}]",
-	  "routes[0].http.strip: strip removes at most 8 segments, '/1/2/3/4/5/6/7/8/9' has 9" },
+	  "routes[0].http.strip: can remove at most 8 segments, but '/1/2/3/4/5/6/7/8/9' has 9" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: /1/2/3/4/5/6/7/8/9}}]", NULL },
 	{ "routes: [{http: {port: http, hosts: [a.example], strip: yes}}]",
 	  "must be true or false" },
 	{ "routes: [{http: {port: http, hosts: [a_b]}}]", "hosts[0]: 'a_b' is not a host name" },
 	{ "routes: [{http: {port: http, hosts: [tcp]}}]",
-	  "hosts[0]: the host name 'tcp' stands for" },
+	  "hosts[0]: the host name 'tcp' is reserved" },
 	{ "routes: [{http: {port: http, hosts: []}}]", "hosts: must not be empty" },
 	{ "routes: [{http: {port: http}}]", "routes[0].http.hosts: is missing" },
 	{ "routes: [{http: {hosts: [a]}}]", "routes[0].http.port: is missing" },
 	{ "routes: [{http: {port: dns, hosts: [a]}}]", "not a tcp port" },
 	{ "routes: [{http: {port: zz, hosts: [a]}}]", "there is no port 'zz'" },
-	{ "routes: [{http: {port: http, hosts: [a, a]}}]", "a/ is taken already" },
+	{ "routes: [{http: {port: http, hosts: [a, a]}}]", "a/ is already used" },
 	{ "routes: [{http: {port: http, hosts: [a], path: /x}}, {http: {port: http, hosts: [a], "
 	  "path: /x/}}]",
-	  "taken" },
+	  "already used" },
 	{ "routes: [{http: {port: http, hosts: [a], path: /x}}, {http: {port: http, hosts: [a], "
 	  "path: /y}}]",
 	  NULL },
@@ -165,7 +181,7 @@ static const struct row rows[] = {
 	{ "routes: [{tcp: {port: http, listen: 0}}]", "must be between 1 and 65535" },
 	{ "routes: [{tcp: {port: http, listen: 70000}}]", "must be between 1 and 65535" },
 	{ "routes: [{tcp: {port: http, listen: 1}}, {tcp: {port: http, listen: 1}}]",
-	  "tcp/1 is taken already" },
+	  "tcp/1 is already used" },
 	{ "routes: [{}]", "exactly one of http, tcp" },
 	{ "routes: [{tcp: {port: http, listen: 1}, http: {port: http, hosts: [a]}}]",
 	  "exactly one of http, tcp" },
@@ -183,6 +199,9 @@ static const struct row rows[] = {
 	{ "ready: {http: {port: http, status: true}}", "must be an HTTP status" },
 	{ "ready: {http: {port: http, path: h}}", "not a path" },
 	{ "ready: {http: {port: http, path: '/h?deep=1'}}", NULL },
+	{ "ready: {http: {port: http, host: 'a.test:8080', path: '/h?a=1&b[]=2'}}", NULL },
+	{ "ready: {http: {port: http, host: \"a\\r\\nX: y\"}}", "is not a host name" },
+	{ "ready: {http: {port: http, host: '*.test'}}", "is not a host name" },
 	{ "ready: {http: {port: http, path: '/h#x'}}", "not a path" },
 	{ "ready: {http: {port: http, path: '/h x'}}", "not a path" },
 	{ "ready: {http: {port: nope}}", "there is no port 'nope'" },
@@ -228,7 +247,46 @@ static const struct row rows[] = {
 	{ "mounts: [{volume: data, tmpfs: 1M, target: /x}]", "exactly one of" },
 	{ "mounts: [{volume: data, target: x}]", "not an absolute path" },
 	{ "mounts: [{volume: data}]", "mounts[0].target: is missing" },
-	{ "mounts: [{volume: data, target: /x}, {tmpfs: 1M, target: /x}]", "mounted already" },
+	{ "mounts: [{volume: data, target: /x}, {tmpfs: 1M, target: /x}]",
+	  "mounts[1].target: '/x' is already the target of mounts[0]" },
+	{ "mounts: [{volume: data, target: /x/}, {tmpfs: 1M, target: /x}]",
+	  "mounts[1].target: '/x' is already" },
+	{ "mounts: [{volume: data, target: /x/y}, {tmpfs: 1M, target: //x/./y}]",
+	  "'//x/./y' is already" },
+	{ "mounts: [{volume: data, target: /x}, {tmpfs: 1M, target: /x/y}, {tmpfs: 1M, target: "
+	  "/x-}]",
+	  NULL },
+	{ "mounts: [{volume: data, target: /./}]", "not an absolute path" },
+	{ "mounts: [{volume: data, target: /x/}]\nfiles: {/x: a}",
+	  "files./x: '/x' is already the target of mounts[0]" },
+	{ "mounts: [{volume: data, target: /x}]\nfiles: {/x/a: a}", NULL },
+	{ "mounts: [{volume: data, target: /x/y}]\nfiles: {/x: a, /x.y: b}",
+	  "mounts[0].target: '/x/y' is below the file '/x'" },
+	{ "files: {/x: a, //x: b}", "'//x' is the same path as the file '/x'" },
+	{ "files: {/x/y: a, /x: b}", "'/x/y' is below the file '/x'" },
+	{ "files: {/x: a, /xy: b}", NULL },
+	{ "mounts: [{tmpfs: 0.5Gi, target: /x, owner: '1:2', perm: '1777', exec: true}]", NULL },
+	{ "mounts: [{tmpfs: 1M, target: /x, owner: '1:2,suid'}]",
+	  "mounts[0].owner: must be uid:gid" },
+	{ "mounts: [{tmpfs: 1M, target: /x, perm: '7,dev'}]",
+	  "mounts[0].perm: must be an octal mode" },
+	{ "mounts: [{volume: data, target: /x, owner: '1:2'}]", "only a tmpfs can have" },
+	{ "mounts: [{volume: data, target: /x, exec: true}]", "only a tmpfs can have" },
+	{ "resources: {shm_size: 1.5G, memory: 512Mi}\nstop_grace: 1m30s", NULL },
+	{ "resources: {ulimits: {memlock: -1, nofile: {soft: 16, hard: 1048576}, core: {soft: 0, "
+	  "hard: -1}}}",
+	  NULL },
+	{ "resources: {ulimits: {files: 1}}", "ulimits.files: unknown limit; use one of core, " },
+	{ "resources: {ulimits: {core: {soft: 2, hard: 1}}}", "the soft limit must not exceed" },
+	{ "resources: {ulimits: {core: {soft: -1, hard: 1}}}", "the soft limit must not exceed" },
+	{ "resources: {ulimits: {core: {soft: 1}}}", "core.hard: is missing" },
+	{ "resources: {ulimits: {core: -2}}", "-1 for unlimited" },
+	{ "resources: {ulimits: {core: many}}", "must be a whole number" },
+	{ "resources: {ulimits: {nofile: -1}}", "must be between 16 and 1048576" },
+	{ "resources: {ulimits: {nofile: 1048577}}", "must be between 16 and 1048576" },
+	{ "resources: {ulimits: {rtprio: 99}}", "limit rtprio is for namespace system only" },
+	{ "resources: {ulimits: {nice: 40}}", "limit nice is for namespace system only" },
+	{ "resources: {ulimits: [core]}", "ulimits: must be a map" },
 	/* the rest */
 	{ "resources: {cpus: 0.5, memory: 64M}", NULL },
 	{ "resources: {memory: 1024}", NULL },
@@ -240,7 +298,7 @@ static const struct row rows[] = {
 	  NULL },
 	{ "user: 1000", "put it in quotes" },
 	{ "hostname: 'a b'", "not a host name" },
-	{ "labels: {a.b: 5}", "labels.a.b: must be a string" },
+	{ "labels: {a.b: [5]}", "labels.a.b: must be a string" },
 	/* privileges */
 	{ "privileged: true", "4:5: services.web.privileged: is for namespace system only" },
 	{ "host_network: true", "services.web.host_network: is for namespace system only" },
@@ -293,7 +351,7 @@ static const struct row rows[] = {
 	{ "namespace: a\nservices: {}\ngrants: {shop.test: b}", "must be a list of namespaces" },
 	{ "namespace: a\nservices: {}\ngrants: {shop.test: []}", "must be a list of namespaces" },
 	{ "namespace: a\nservices: {}\ngrants: {shop.test: [B]}", "'B' is not the name" },
-	{ "namespace: a\nservices: {}\ngrants: [shop.test]", "must be an object" },
+	{ "namespace: a\nservices: {}\ngrants: [shop.test]", "must be a map" },
 	/* reachable_from */
 	{ "reachable_from: [b, c]", NULL },
 	{ "reachable_from: []", NULL },
@@ -310,17 +368,22 @@ static const struct row rows[] = {
 	  NULL },
 	{ "namespace: a\nservices:\n  a: {image: x, depends_on: [b]}\n  b: {image: x, depends_on: "
 	  "[c]}\n  c: {image: x, depends_on: [b]}",
-	  "services.a.depends_on: is part of a cycle" },
+	  "services.a.depends_on: leads to a dependency cycle" },
 	{ "depends_on: [nope]", "there is no service 'nope'" },
 	{ "namespace: a\nservices:\n  a: {image: x, depends_on: [b]}\n  b: {image: x, depends_on: "
 	  "[a]}",
-	  "part of a cycle" },
+	  "leads to a dependency cycle" },
 	{ "namespace: system\nservices:\n  a: {image: x, privileged: true, host_network: true,\n"
 	  "      mounts: [{bind: /etc, target: /x}]}",
 	  NULL },
 	{ "namespace: a\nservices: {}\nvolumes: {v: {mode: shared, driver: zfs, quota: 2G, owner: "
 	  "'1:2', perm: '0750'}}",
 	  NULL },
+	{ "namespace: a\nservices: {w: {image: x, mounts: [{volume: d, target: /d}]}}\nvolumes: "
+	  "{d: }",
+	  NULL },
+	{ "namespace: a\nservices:\n  w:", "3:3: services.w.image: is missing" },
+	{ "namespace: a\nservices: {}\nvolumes: {v: {mode: colocated}}", NULL },
 	{ "namespace: a\nservices: {}\nvolumes: {v: {owner: root}}",
 	  "volumes.v.owner: must be uid:gid" },
 	{ "namespace: a\nservices: {}\nvolumes: {v: {perm: '999'}}", "must be an octal mode" },
@@ -493,7 +556,7 @@ static void test_long_path(void)
 			is(errors ? errors[0] : NULL,
 			   "m:7:42: services.web.routes[0].http.path: host and path have 1025 "
 			   "bytes "
-			   "with %-encoding, the limit is 1024",
+			   "when percent-encoded, but the limit is 1024",
 			   "a path that is too long for a claim");
 		else
 			ok(r == 0 && !errors, "one that is just short enough");
@@ -551,14 +614,15 @@ static void test_lists(void)
 	static const struct {
 		const char *before, *item, *after, *error; /* item: # is its number */
 	} lists[] = {
-		{ "services: {}\nvolumes: {", "v#: {}", "}", "volumes: 257 volumes, the limit" },
+		{ "services: {}\nvolumes: {", "v#: {}", "}",
+		  "volumes: 257 volumes exceed the limit" },
 		{ "services: {w: {image: x, ports: {", "p#: {port: #}", "}}}",
-		  "services.w.ports: 257 ports, the limit" },
+		  "services.w.ports: 257 ports exceed the limit" },
 		{ "services: {w: {image: x, ports: {h: {port: 1}}, publish: [",
 		  "{host_port: #, port: h}", "]}}",
-		  "services.w.publish: 257 published ports, the limit" },
+		  "services.w.publish: 257 published ports exceed the limit" },
 		{ "services: {w: {image: x, mounts: [", "{tmpfs: 1M, target: /#}", "]}}",
-		  "services.w.mounts: 257 mounts, the limit" },
+		  "services.w.mounts: 257 mounts exceed the limit" },
 	};
 
 	for (size_t i = 0; i < 2 * ARRAY_SIZE(lists); i++) {
@@ -609,6 +673,40 @@ static void test_defaults(void)
 	   "look-ups of nothing");
 }
 
+static void test_literals(void)
+{
+	static const char *const texts[] = {
+		"namespace: a\nservices: {w: {image: x, env: {A: 1.10, B: 007, C: True}, labels: "
+		"{l: 1e3}, sysctls: {net.core.somaxconn: 1024}}}",
+		"{\"namespace\":\"a\",\"services\":{\"w\":{\"image\":\"x\",\"env\":{\"A\":1.10,"
+		"\"B\":\"007\",\"C\":true},\"labels\":{\"l\": 1e3 "
+		"},\"sysctls\":{\"net.core.somaxconn\":1024}}}}",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		_cleanup_(manifest_freep) struct manifest *m = good(texts[i]);
+		const struct service *w = &m->services[0];
+
+		is(settings_get(&w->env, "A")->text, "1.10", "a number in env keeps its spelling");
+		is(settings_get(&w->env, "B")->text, "007", "and its leading zeros");
+		is(settings_get(&w->env, "C")->text, i ? "true" : "True", "so does a boolean");
+		is(pairs_get(&w->labels, "l"), "1e3", "and a number in labels");
+		is(pairs_get(&w->sysctls, "net.core.somaxconn"), "1024", "and in sysctls");
+	}
+}
+
+static void test_invalid_volume(void)
+{
+	static const char text[] = "namespace: a\nservices: {w: {image: x, mounts: [{volume: d, "
+				   "target: /d}]}}\nvolumes: {d: 5}";
+	_cleanup_(strv_freep) char **errors = NULL;
+	struct manifest *manifest = NULL;
+
+	manifest_parse("m", text, strlen(text), &manifest, &errors);
+	is_int((long long)strv_count(errors), 1,
+	       "an invalid volume is not also reported as unknown");
+}
+
 static void test_update(void)
 {
 	_cleanup_(manifest_freep) struct manifest *m =
@@ -646,6 +744,10 @@ static const struct {
 	{ "ready: {http: {port: h}}", true },
 	{ "env: {A: b}", true },
 	{ "command: [x]", true },
+	{ "command: []", true },
+	{ "entrypoint: []", true },
+	{ "resources: {shm_size: 1M}", true },
+	{ "resources: {ulimits: {core: 0}}", true },
 	{ "files: {/a: b}", true },
 	{ "user: x", true },
 	{ "resources: {memory: 1M}", true },
@@ -708,6 +810,8 @@ int main(void)
 	test_lists();
 	test_long_path();
 	test_defaults();
+	test_literals();
+	test_invalid_volume();
 	test_update();
 	test_hashes();
 	test_examples();

@@ -2,6 +2,8 @@
 #include "placerd/placerd.h"
 #include "tests/lib/plan-rows.h"
 
+#define PUBLISH_AT(address) ",'publish':[{'port':'http','host_port':8080,'address':'" address "'}]"
+
 static const struct row rows[] = {
 	{ "a new service on one machine", "m1", NULL, NULL, WEB(""),
 	  "start web.0 m1: new service; the only machine\n", NULL, NULL },
@@ -141,6 +143,17 @@ static const struct row rows[] = {
 	{ "a host port of its own: stop first", "m1 port=8080:shop/web", WEB(PORTS PUBLISH),
 	  "web.0@m1=ready", WEB(PORTS PUBLISH ",'command':['x']"),
 	  "replace web.0 m1 stop-first: changed: command\n", NULL, NULL },
+	{ "one host port on two addresses", "m1", NULL, NULL,
+	  NS "{'a':{'image':'web:1'" PORTS PUBLISH_AT(
+		  "10.0.0.1") "},'b':{'image':'web:1'" PORTS PUBLISH_AT("10.0.0.2") "}}}",
+	  "start a.0 m1: new service; the only machine\nstart b.0 m1: new service; the only "
+	  "machine\n",
+	  NULL, NULL },
+	{ "one address of a host port that is taken on all", "m1 port=8080:blog/web", NULL, NULL,
+	  WEB(PORTS PUBLISH_AT("10.0.0.1")),
+	  "refused services.web.publish: no machine can take slot 0 of service web: m1: host port "
+	  "8080/tcp is taken by blog/web\n",
+	  NULL, NULL },
 	{ "one host port a machine", "m1", NULL, NULL, WEB(PORTS PUBLISH ",'replicas':2"),
 	  "start web.0 m1: new service; the only machine\n"
 	  "refused services.web.publish: no machine can take slot 1 of service web: m1: host port "

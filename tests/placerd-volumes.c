@@ -9,6 +9,11 @@
 	NS "{'db':{'image':'web:1','mounts':[{'volume':'data','target':'/data'}]" more \
 	   "}},'volumes':{'data':{'mode':'shared'}}}"
 
+#define MOUNT "'mounts':[{'volume':'data','target':'/data'}]"
+#define COLOCATED                                                                      \
+	NS "{'a':{'image':'web:1'," MOUNT "},'b':{'image':'web:1','replicas':2," MOUNT \
+	   "}},'volumes':{'data':{'mode':'colocated'}}}"
+
 static const struct row rows[] = {
 	{ ROW("a slot stays where its volume is", "m1; m2", DB, "db.0@m2=ready", DB2,
 	      "replace db.0 m2 stop-first: changed: image web:1 → web:2\nvolume data m2\n") },
@@ -136,12 +141,22 @@ static const struct row rows[] = {
 	      "refused volumes.a.driver: no machine offers the volume driver zfs\n"
 	      "refused volumes.b.quota: a volume that is a plain directory cannot have a quota\n"
 	      "refused volumes.c.driver: no machine offers the volume driver btrfs\n") },
-	{ ROW("an owner and a mode, which agentd would refuse", "m1", NULL, NULL,
-	      NS "{},'volumes':{'a':{'owner':'33:33'},'b':{'driver':'dir','perm':'0750'}}}",
-	      "refused volumes.a.owner: a volume that is a plain directory cannot be given an "
-	      "owner\n"
-	      "refused volumes.b.perm: a volume that is a plain directory cannot be given a "
-	      "mode\n") },
+	{ ROW("an owner and a mode are accepted", "m1", NULL, NULL,
+	      NS "{'db':{'image':'web:1'," MOUNT
+		 "}},'volumes':{'data':{'owner':'33:33','perm':'0750'}}}",
+	      "start db.0 m1: new service; the only machine; new volume data\nvolume data m1 "
+	      "new\n") },
+	{ ROW("colocated: all writers follow the volume", "m1; m2; volume data=m2", NS "{}}", NULL,
+	      COLOCATED,
+	      "start a.0 m2: new service; the only machine that can take it\n"
+	      "start b.0 m2: new service; the only machine that can take it\n"
+	      "start b.1 m2: new service; the only machine that can take it\nvolume data m2\n") },
+	{ ROW("colocated: a new volume is created once", "m1; m2", NULL, NULL, COLOCATED,
+	      "start a.0 m1: new service; best of 2 eligible machines: it has the lowest id among "
+	      "equally suitable machines; new volume data\n"
+	      "start b.0 m1: new service; the only machine that can take it\n"
+	      "start b.1 m1: new service; the only machine that can take it\nvolume data m1 "
+	      "new\n") },
 	{ ROW("one writer: several instances", "m1", NULL, NULL,
 	      NS "{'db':{'image':'web:1','replicas':2" DATA,
 	      "start db.0 m1: new service; the only machine; new volume data\n"

@@ -38,6 +38,10 @@ static const struct codec_field agent_prepare_fields[] = {
 	FIELD(struct agent_prepare, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct agent_prepare, from, CODEC_NAME,
 	      .note = "machine from which the image can be copied"),
+	FIELD(struct agent_prepare, login, CODEC_POINTER, .schema = &sealed_schema,
+	      .note = "credentials for the registry"),
+	FIELD_KEY(struct agent_prepare, login_ns, "login_namespace", CODEC_NAME,
+		  .note = "namespace of the secret in login"),
 	FIELD_END,
 };
 const struct codec_schema agent_prepare_schema = SCHEMA(agent_prepare);

@@ -36,9 +36,11 @@ struct agent_prepare {
 	struct agent_command command;
 	char *image;
 	int pull;
-	char *digest;	 /* required image id; NULL: any */
-	char *reference; /* the image's NAME@DIGEST in a registry, or NULL */
-	char *from;	 /* a machine that has this image, or NULL */
+	char *digest;	      /* required image id; NULL: any */
+	char *reference;      /* the image's NAME@DIGEST in a registry, or NULL */
+	char *from;	      /* a machine that has this image, or NULL */
+	struct sealed *login; /* credentials for the registry, or NULL */
+	char *login_ns;	      /* the namespace of `login`: that of the command, or system */
 };
 enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
 extern const char *const prepared_state_names[];

@@ -1,11 +1,10 @@
-/* Manifest check (pure): the rules that schema rows cannot express: references, claims, limits.
- * leased and placerd check what any client sends while their other work waits: every list that is
- * compared with itself has a limit. */
+/* Validates the references, uniqueness rules and limits of a manifest (pure). */
 #include "lib/model/manifest-check.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
 
+#include "lib/address.h"
 #include "lib/map.h"
 #include "lib/model/privileges.h"
 #include "lib/model/route-path.h"
@@ -14,9 +13,9 @@
 
 #define SERVICES_MAX 1000
 #define SLOT_PORTS_MAX 10000
-#define ERRORS_MAX 100 /* later ones are not reported */
-#define OWN_LABELS "ployz."
-#define IMAGE_MAX 512 /* more than registry, repository, tag and digest may have */
+#define ERRORS_MAX 100 /* further errors are not reported */
+#define RESERVED_LABELS "ployz."
+#define IMAGE_MAX 512 /* longer than any valid image reference */
 #define IMAGE_BYTES                                                      \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789" \
 	"._-/:@+"
@@ -30,7 +29,7 @@ struct check {
 	struct map services; /* name → service */
 };
 
-static void _printf_(3, 4) say(struct check *c, char *path, const char *format, ...)
+static void _printf_(3, 4) refuse(struct check *c, char *path, const char *format, ...)
 {
 	_cleanup_free_ char *owned = path, *message = NULL;
 	va_list args;
@@ -44,18 +43,19 @@ static void _printf_(3, 4) say(struct check *c, char *path, const char *format, 
 	c->report(owned, message, c->userdata);
 }
 
-/* Paths are made only for errors; say() takes ownership. */
+/* These allocate the path of a field in a service. refuse() takes ownership of it. */
 #define AT(s, format, ...) xasprintf("services.%s." format, (s)->name, __VA_ARGS__)
 #define AT_KEY(s, key) xasprintf("services.%s." key, (s)->name)
 
-/* Refuses the second use of a key in one manifest and names the first. */
+/* Records a use of `key`, or reports an error that names the earlier use. Takes ownership of `key`
+ * and `path`. */
 static void claim(struct check *c, char *key, char *path, const char *what)
 {
 	_cleanup_free_ char *owned_key = key, *owned_path = path;
 	const char *owner = map_get(&c->owners, key);
 
 	if (owner)
-		say(c, xstrdup(path), "%s is taken already by %s", what, owner);
+		refuse(c, xstrdup(path), "%s is already used by %s", what, owner);
 	else
 		map_put(&c->owners, key, steal(owned_path));
 }
@@ -72,27 +72,49 @@ static const char *nearest_port(const struct service *s, const char *name)
 	return nearest;
 }
 
-/* NULL after the error of the reference was reported. */
-static const struct port *refer(struct check *c, const struct service *s, const char *name,
-				int protocol, char *path)
+/* Resolves a port name, and reports an unknown name or a wrong protocol (-1 accepts both). Returns
+ * NULL if the name is unknown. Takes ownership of `path`. */
+static const struct port *resolve_port(struct check *c, const struct service *s, const char *name,
+				       int protocol, char *path)
 {
 	const struct port *port = service_port(s, name);
 	const char *nearest = port || c->n_errors >= ERRORS_MAX ? NULL : nearest_port(s, name);
 
 	if (!port && nearest)
-		say(c, path, "there is no port '%s' (did you mean '%s'?)", name, nearest);
+		refuse(c, path, "there is no port '%s' (did you mean '%s'?)", name, nearest);
 	else if (!port)
-		say(c, path, "there is no port '%s' in the service's ports", name);
+		refuse(c, path, "there is no port '%s' in the service's ports", name);
 	else if (protocol >= 0 && port->protocol != protocol)
-		say(c, path, "port '%s' is not a %s port", name, protocol_names[protocol]);
+		refuse(c, path, "port '%s' is not a %s port", name, protocol_names[protocol]);
 	else
 		free(path);
 	return port;
 }
 
+/* Returns the path without empty and `.` segments, and with a trailing slash. The caller frees it.
+ */
+static char *normalize(const char *path)
+{
+	struct strbuf normal = STRBUF_INIT;
+
+	strbuf_puts(&normal, "/");
+	while (*(path += strspn(path, "/"))) {
+		size_t length = strcspn(path, "/");
+
+		if (length != 1 || *path != '.') {
+			strbuf_add(&normal, path, length);
+			strbuf_puts(&normal, "/");
+		}
+		path += length;
+	}
+	return strbuf_steal(&normal);
+}
+
 static bool file_path_valid(const char *path)
 {
-	if (path[0] != '/' || !path[1])
+	_cleanup_free_ char *normal = normalize(path);
+
+	if (path[0] != '/' || !normal[1])
 		return false;
 	for (const char *p = path; *p; p++)
 		if (iscntrl((unsigned char)*p) || *p == ':')
@@ -110,9 +132,9 @@ static bool check_key(struct check *c, const struct service *s, size_t i, const 
 
 	if (strlen(token) <= ROUTE_TOKEN_MAX)
 		return true;
-	say(c, AT(s, "routes[%zu].http.path", i),
-	    "host and path have %zu bytes with %%-encoding, the limit is %d", strlen(token),
-	    ROUTE_TOKEN_MAX);
+	refuse(c, AT(s, "routes[%zu].http.path", i),
+	       "host and path have %zu bytes when percent-encoded, but the limit is %d",
+	       strlen(token), ROUTE_TOKEN_MAX);
 	return false;
 }
 
@@ -122,23 +144,24 @@ static void check_http_route(struct check *c, const struct service *s, size_t i)
 	_cleanup_free_ char *error = route_path_error(http->path);
 	int segments = route_path_segments(http->path);
 
-	refer(c, s, http->port, PROTOCOL_TCP, AT(s, "routes[%zu].http.port", i));
+	resolve_port(c, s, http->port, PROTOCOL_TCP, AT(s, "routes[%zu].http.port", i));
 	if (error)
-		say(c, AT(s, "routes[%zu].http.path", i), "%s", error);
+		refuse(c, AT(s, "routes[%zu].http.path", i), "%s", error);
 	if (http->strip && segments > MANIFEST_MAX_STRIP)
-		say(c, AT(s, "routes[%zu].http.strip", i),
-		    "strip removes at most %d segments, '%s' has %d; write a shorter path or no "
-		    "strip",
-		    MANIFEST_MAX_STRIP, http->path, segments);
+		refuse(c, AT(s, "routes[%zu].http.strip", i),
+		       "can remove at most %d segments, but '%s' has %d; shorten the path or omit "
+		       "`strip`",
+		       MANIFEST_MAX_STRIP, http->path, segments);
 	for (size_t j = 0; http->hosts[j]; j++) {
 		_cleanup_free_ char *what = route_key_http(http->hosts[j], http->path);
 
 		if (!hostname_valid(http->hosts[j]))
-			say(c, AT(s, "routes[%zu].http.hosts[%zu]", i, j),
-			    "'%s' is not a host name (a-z, 0-9, - and dots)", http->hosts[j]);
+			refuse(c, AT(s, "routes[%zu].http.hosts[%zu]", i, j),
+			       "'%s' is not a host name (a-z, 0-9, - and dots)", http->hosts[j]);
 		else if (streq(http->hosts[j], "tcp"))
-			say(c, AT(s, "routes[%zu].http.hosts[%zu]", i, j),
-			    "the host name 'tcp' stands for tcp routes; choose another one");
+			refuse(c, AT(s, "routes[%zu].http.hosts[%zu]", i, j),
+			       "the host name 'tcp' is reserved for TCP routes; choose another "
+			       "one");
 		else if (check_key(c, s, i, what))
 			claim(c, xstrdup(what), AT(s, "routes[%zu].http.hosts[%zu]", i, j), what);
 	}
@@ -150,19 +173,20 @@ static void check_routes(struct check *c, const struct service *s)
 		const struct tcp_route *tcp = s->routes[i].tcp;
 
 		if (!s->routes[i].http == !tcp)
-			say(c, AT(s, "routes[%zu]", i), "must have exactly one of http, tcp");
+			refuse(c, AT(s, "routes[%zu]", i), "must have exactly one of http, tcp");
 		else if (tcp) {
 			_cleanup_free_ char *what = route_key_tcp(tcp->listen);
 
-			refer(c, s, tcp->port, PROTOCOL_TCP, AT(s, "routes[%zu].tcp.port", i));
+			resolve_port(c, s, tcp->port, PROTOCOL_TCP,
+				     AT(s, "routes[%zu].tcp.port", i));
 			claim(c, xstrdup(what), AT(s, "routes[%zu].tcp.listen", i), what);
 		} else
 			check_http_route(c, s, i);
 	}
 }
 
-/* Only in the one form in which it is compared with the addresses of other ports: `::0` and
- * `::ffff:0.0.0.0` are every address too. */
+/* Accepts only the canonical form, because addresses are compared as text. For example, `::0` and
+ * `::ffff:0.0.0.0` would not be recognized as wildcards. */
 static bool address_valid(const char *address)
 {
 	char text[INET6_ADDRSTRLEN];
@@ -175,20 +199,39 @@ static bool address_valid(const char *address)
 	       streq(inet_ntop(AF_INET6, &in6, text, sizeof(text)), address);
 }
 
+/* A port on all addresses conflicts with every other use of its number. The key without an address
+ * records the first of these uses, and the key with `*` the use on all addresses. */
+static void claim_host_port(struct check *c, const struct publish *p, const char *protocol,
+			    char *path)
+{
+	bool all = address_is_any(p->address);
+	_cleanup_free_ char *owned = path;
+	_cleanup_free_ char *first =
+		xasprintf("publish %s %lld", protocol, (long long)p->host_port);
+	_cleanup_free_ char *any = xasprintf("%s *", first);
+	const char *owner = map_get(&c->owners, all ? first : any);
+
+	if (owner) {
+		refuse(c, steal(owned), "this host port is already used by %s", owner);
+		return;
+	}
+	if (!map_get(&c->owners, first))
+		map_put(&c->owners, first, xstrdup(path));
+	claim(c, xasprintf("%s %s", first, all ? "*" : p->address), steal(owned), "this host port");
+}
+
 static void check_publish(struct check *c, const struct service *s)
 {
 	for (size_t i = 0; i < s->n_publish; i++) {
 		const struct publish *p = &s->publish[i];
-		const struct port *port = refer(c, s, p->port, -1, AT(s, "publish[%zu].port", i));
+		const struct port *port =
+			resolve_port(c, s, p->port, -1, AT(s, "publish[%zu].port", i));
 		const char *protocol = protocol_names[port ? port->protocol : PROTOCOL_TCP];
 
 		if (p->address && !address_valid(p->address))
-			say(c, AT(s, "publish[%zu].address", i),
-			    "'%s' is not an IP address in its usual form", p->address);
-		claim(c,
-		      xasprintf("publish %s %s %lld", p->address ? p->address : "", protocol,
-				(long long)p->host_port),
-		      AT(s, "publish[%zu].host_port", i), "this host port");
+			refuse(c, AT(s, "publish[%zu].address", i),
+			       "'%s' is not an IP address in canonical form", p->address);
+		claim_host_port(c, p, protocol, AT(s, "publish[%zu].host_port", i));
 	}
 }
 
@@ -199,15 +242,32 @@ static void check_ready(struct check *c, const struct service *s)
 	if (!ready)
 		return;
 	if (!!ready->http + !!ready->tcp + !!ready->exec + !!ready->running > 1)
-		say(c, AT_KEY(s, "ready"), "must have at most one of http, tcp, exec, running");
+		refuse(c, AT_KEY(s, "ready"), "must have at most one of http, tcp, exec, running");
 	if (ready->http) {
-		refer(c, s, ready->http->port, PROTOCOL_TCP, AT_KEY(s, "ready.http.port"));
+		resolve_port(c, s, ready->http->port, PROTOCOL_TCP, AT_KEY(s, "ready.http.port"));
 		if (!route_path_valid(ready->http->path, "?"))
-			say(c, AT_KEY(s, "ready.http.path"), "'%s' is not a path",
-			    ready->http->path);
+			refuse(c, AT_KEY(s, "ready.http.path"), "'%s' is not a path",
+			       ready->http->path);
+		if (ready->http->host && !authority_valid(ready->http->host))
+			refuse(c, AT_KEY(s, "ready.http.host"),
+			       "'%s' is not a host name with an optional port", ready->http->host);
 	}
 	if (ready->tcp)
-		refer(c, s, ready->tcp->port, PROTOCOL_TCP, AT_KEY(s, "ready.tcp.port"));
+		resolve_port(c, s, ready->tcp->port, PROTOCOL_TCP, AT_KEY(s, "ready.tcp.port"));
+}
+
+/* Takes ownership of `path`, the path of the object that has both fields. */
+static void check_access(struct check *c, char *path, const char *owner, const char *perm)
+{
+	_cleanup_free_ char *parent = path;
+	int64_t uid, gid;
+
+	if (owner && owner_parse(owner, &uid, &gid) < 0)
+		refuse(c, xasprintf("%s.owner", parent),
+		       "must be uid:gid with numeric ids, not '%s'", owner);
+	if (perm && (strlen(perm) < 3 || strlen(perm) > 4 || perm[strspn(perm, "01234567")]))
+		refuse(c, xasprintf("%s.perm", parent),
+		       "must be an octal mode such as \"0750\", not '%s'", perm);
 }
 
 static void check_mount(struct check *c, const struct service *s, size_t i)
@@ -216,28 +276,85 @@ static void check_mount(struct check *c, const struct service *s, size_t i)
 	uint64_t bytes;
 
 	if (!!m->volume + !!m->tmpfs + !!m->bind != 1)
-		say(c, AT(s, "mounts[%zu]", i), "must have exactly one of volume, tmpfs, bind");
+		refuse(c, AT(s, "mounts[%zu]", i), "must have exactly one of volume, tmpfs, bind");
 	if (m->volume && !manifest_volume(c->manifest, m->volume))
-		say(c, AT(s, "mounts[%zu].volume", i),
-		    "there is no volume '%s' in the manifest's volumes", m->volume);
+		refuse(c, AT(s, "mounts[%zu].volume", i),
+		       "there is no volume '%s' in the manifest's volumes", m->volume);
 	if (m->tmpfs && (size_parse(m->tmpfs, &bytes) < 0 || !bytes))
-		say(c, AT(s, "mounts[%zu].tmpfs", i), "must be a size such as 64M, not '%s'",
-		    m->tmpfs);
+		refuse(c, AT(s, "mounts[%zu].tmpfs", i), "must be a size such as 64M, not '%s'",
+		       m->tmpfs);
 	if (m->bind && !file_path_valid(m->bind) && !streq(m->bind, "/"))
-		say(c, AT(s, "mounts[%zu].bind", i), "'%s' is not an absolute path", m->bind);
+		refuse(c, AT(s, "mounts[%zu].bind", i), "'%s' is not an absolute path", m->bind);
 	if (!file_path_valid(m->target))
-		say(c, AT(s, "mounts[%zu].target", i),
-		    "'%s' is not an absolute path in the container", m->target);
-	for (size_t j = 0; j < i; j++)
-		if (streq(m->target, s->mounts[j].target)) {
-			say(c, AT(s, "mounts[%zu].target", i), "'%s' is mounted already",
-			    m->target);
-			break;
-		}
+		refuse(c, AT(s, "mounts[%zu].target", i),
+		       "'%s' is not an absolute path in the container", m->target);
+	if (m->tmpfs)
+		check_access(c, AT(s, "mounts[%zu]", i), m->owner, m->perm);
+	else if (m->owner || m->perm || m->exec)
+		refuse(c, AT(s, "mounts[%zu]", i),
+		       "only a tmpfs can have owner, perm or exec; for a volume, set owner and "
+		       "perm under `volumes`");
 }
 
-/* The engine is asked about an image by a path that has its name, which must not lead to another
- * one: `../containers/other`. */
+/* A path in the container at which a mount or a file appears. */
+struct target {
+	char *path;   /* normalized, with a trailing slash */
+	size_t index; /* mounts come first, then files */
+};
+
+static int compare_targets(const void *a, const void *b)
+{
+	const struct target *x = a, *y = b;
+	int order = strcmp(x->path, y->path);
+
+	return order ? order : (x->index > y->index) - (x->index < y->index);
+}
+
+static const char *target_text(const struct service *s, size_t index)
+{
+	return index < s->n_mounts ? s->mounts[index].target
+				   : s->files.items[index - s->n_mounts].key;
+}
+
+static void check_target(struct check *c, const struct service *s, const struct target *before,
+			 const struct target *target)
+{
+	const char *text = target_text(s, target->index), *other = target_text(s, before->index);
+	bool same = streq(target->path, before->path);
+	char *path;
+
+	if (!same && (before->index < s->n_mounts || !str_starts(target->path, before->path)))
+		return;
+	path = target->index < s->n_mounts ? AT(s, "mounts[%zu].target", target->index)
+					   : AT(s, "files.%s", text);
+	if (!same)
+		refuse(c, path, "'%s' is below the file '%s'", text, other);
+	else if (before->index < s->n_mounts)
+		refuse(c, path, "'%s' is already the target of mounts[%zu]", text, before->index);
+	else
+		refuse(c, path, "'%s' is the same path as the file '%s'", text, other);
+}
+
+/* Sorting puts equal paths next to each other, and each path directly before those below it. */
+static void check_targets(struct check *c, const struct service *s)
+{
+	_cleanup_free_ struct target *targets = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < s->n_mounts + s->files.count; i++)
+		if (target_text(s, i) && file_path_valid(target_text(s, i)))
+			*array_add(targets, count) =
+				(struct target){ normalize(target_text(s, i)), i };
+	if (count)
+		qsort(targets, count, sizeof(*targets), compare_targets);
+	for (size_t i = 1; i < count; i++)
+		check_target(c, s, &targets[i - 1], &targets[i]);
+	for (size_t i = 0; i < count; i++)
+		free(targets[i].path);
+}
+
+/* The image name becomes part of a URL path in the engine's API, so a name such as
+ * `../containers/other` must be refused. */
 static bool image_valid(const char *image)
 {
 	static const char *const excluded[] = { "/.", "//", ":/" };
@@ -253,22 +370,24 @@ static void check_texts(struct check *c, const struct service *s)
 {
 	for (size_t i = 0; i < s->env.count; i++)
 		if (!*s->env.items[i].key || strchr(s->env.items[i].key, '='))
-			say(c, AT(s, "env.%s", s->env.items[i].key),
-			    "a variable's name must not be empty or contain =");
+			refuse(c, AT(s, "env.%s", s->env.items[i].key),
+			       "a variable's name must not be empty or contain =");
 	for (size_t i = 0; i < s->files.count; i++)
 		if (!file_path_valid(s->files.items[i].key))
-			say(c, AT(s, "files.%s", s->files.items[i].key),
-			    "not an absolute path in the container");
+			refuse(c, AT(s, "files.%s", s->files.items[i].key),
+			       "is not an absolute path in the container");
 	if (s->hostname &&
 	    (!hostname_valid(s->hostname) || s->hostname[0] == '*' || strlen(s->hostname) > 63))
-		say(c, AT_KEY(s, "hostname"), "'%s' is not a host name", s->hostname);
+		refuse(c, AT_KEY(s, "hostname"), "'%s' is not a host name", s->hostname);
 	/* agentd recognises its containers by these labels. */
 	for (size_t i = 0; i < s->labels.count; i++)
-		if (str_starts(s->labels.items[i].key, OWN_LABELS))
-			say(c, AT(s, "labels.%s", s->labels.items[i].key),
-			    "labels that begin with " OWN_LABELS " are reserved");
+		if (str_starts(s->labels.items[i].key, RESERVED_LABELS))
+			refuse(c, AT(s, "labels.%s", s->labels.items[i].key),
+			       "labels that begin with " RESERVED_LABELS " are reserved");
+	if (s->entrypoint && !*s->entrypoint && s->command && !*s->command)
+		refuse(c, AT_KEY(s, "command"), "must not be empty if entrypoint is empty");
 	if (!image_valid(s->image))
-		say(c, AT_KEY(s, "image"), "'%.80s' is not the name of an image", s->image);
+		refuse(c, AT_KEY(s, "image"), "'%.80s' is not a valid image name", s->image);
 }
 
 struct checked_service {
@@ -280,7 +399,7 @@ static void on_privilege(const char *path, const char *message, void *userdata)
 {
 	const struct checked_service *checked = userdata;
 
-	say(checked->check, AT(checked->service, "%s", path), "%s", message);
+	refuse(checked->check, AT(checked->service, "%s", path), "%s", message);
 }
 
 static void check_privileges(struct check *c, const struct service *s)
@@ -290,18 +409,18 @@ static void check_privileges(struct check *c, const struct service *s)
 	privileges_check(c->manifest->ns, s, on_privilege, &checked);
 }
 
-static void check_numbers(struct check *c, const struct service *s)
+static void check_ports(struct check *c, const struct service *s)
 {
 	for (size_t i = 0; i < s->n_ports; i++) {
 		/* dnsd answers SRV queries for `_NAME._tcp`, and a label has at most 63 bytes. */
 		if (strlen(s->ports[i].name) == NAME_LENGTH_MAX)
-			say(c, AT(s, "ports.%s", s->ports[i].name),
-			    "a port's name has at most %d characters", NAME_LENGTH_MAX - 1);
+			refuse(c, AT(s, "ports.%s", s->ports[i].name),
+			       "a port name must have at most %d characters", NAME_LENGTH_MAX - 1);
 		for (size_t j = 0; j < i; j++)
 			if (s->ports[i].port == s->ports[j].port &&
 			    s->ports[i].protocol == s->ports[j].protocol)
-				say(c, AT(s, "ports.%s", s->ports[i].name),
-				    "is the same port as '%s'", s->ports[j].name);
+				refuse(c, AT(s, "ports.%s", s->ports[i].name),
+				       "is the same port as '%s'", s->ports[j].name);
 	}
 }
 
@@ -311,63 +430,48 @@ static void check_depends(struct check *c, const struct service *s)
 		const char *name = s->depends_on[i];
 
 		if (streq(name, s->name))
-			say(c, AT(s, "depends_on[%zu]", i), "a service cannot depend on itself");
+			refuse(c, AT(s, "depends_on[%zu]", i), "a service cannot depend on itself");
 		else if (!map_get(&c->services, name))
-			say(c, AT(s, "depends_on[%zu]", i), "there is no service '%s'", name);
+			refuse(c, AT(s, "depends_on[%zu]", i), "there is no service '%s'", name);
 	}
 }
 
-enum visit { VISIT_NEW, VISIT_UNDER_WAY, VISIT_ENDS, VISIT_CIRCLES };
+enum visit { VISIT_NEW, VISIT_ACTIVE, VISIT_ACYCLIC, VISIT_CYCLIC };
 
-/* Whether following the service's dependencies leads to a cycle; `visits` has the result of each
- * service that was followed. At most SERVICES_MAX calls are nested. */
-static bool leads_to_circle(const struct check *c, const struct service *s, enum visit *visits)
+/* Returns true if the dependencies of the service lead to a cycle. `visits` caches the result for
+ * each service. The recursion depth is at most SERVICES_MAX. */
+static bool leads_to_cycle(const struct check *c, const struct service *s, enum visit *visits)
 {
 	enum visit *visit = &visits[s - c->manifest->services];
-	bool circles = *visit == VISIT_UNDER_WAY || *visit == VISIT_CIRCLES;
+	bool cyclic = *visit == VISIT_ACTIVE || *visit == VISIT_CYCLIC;
 
 	if (*visit != VISIT_NEW)
-		return circles;
-	*visit = VISIT_UNDER_WAY;
+		return cyclic;
+	*visit = VISIT_ACTIVE;
 	for (char **d = s->depends_on; d && *d; d++) {
 		const struct service *other = map_get(&c->services, *d);
 
 		if (other && other != s)
-			circles |= leads_to_circle(c, other, visits);
+			cyclic |= leads_to_cycle(c, other, visits);
 	}
-	*visit = circles ? VISIT_CIRCLES : VISIT_ENDS;
-	return circles;
+	*visit = cyclic ? VISIT_CYCLIC : VISIT_ACYCLIC;
+	return cyclic;
 }
 
-static void check_circles(struct check *c)
+static void check_cycles(struct check *c)
 {
 	const struct manifest *m = c->manifest;
 	_cleanup_free_ enum visit *visits = xcalloc(m->n_services, sizeof(*visits));
 
 	for (size_t i = 0; i < m->n_services; i++)
-		if (leads_to_circle(c, &m->services[i], visits))
-			say(c, AT_KEY(&m->services[i], "depends_on"), "is part of a cycle");
-}
-
-static bool owner_valid(const char *owner)
-{
-	const char *colon = strchr(owner, ':');
-	_cleanup_free_ char *uid = xstrndup(owner, colon ? (size_t)(colon - owner) : 0);
-	int64_t id;
-
-	return colon && int_parse(uid, 0, UINT32_MAX - 1, &id) == 0 &&
-	       int_parse(colon + 1, 0, UINT32_MAX - 1, &id) == 0;
+		if (leads_to_cycle(c, &m->services[i], visits))
+			refuse(c, AT_KEY(&m->services[i], "depends_on"),
+			       "leads to a dependency cycle");
 }
 
 static void check_volume(struct check *c, const struct volume *v)
 {
-	if (v->owner && !owner_valid(v->owner))
-		say(c, xasprintf("volumes.%s.owner", v->name),
-		    "must be uid:gid in numbers, not '%s'", v->owner);
-	if (v->perm &&
-	    (strlen(v->perm) < 3 || strlen(v->perm) > 4 || v->perm[strspn(v->perm, "01234567")]))
-		say(c, xasprintf("volumes.%s.perm", v->name),
-		    "must be an octal mode such as \"0750\", not '%s'", v->perm);
+	check_access(c, xasprintf("volumes.%s", v->name), v->owner, v->perm);
 }
 
 static void check_grants(struct check *c)
@@ -376,11 +480,11 @@ static void check_grants(struct check *c)
 		const char *host = c->manifest->grants.items[i].host;
 
 		if (!hostname_valid(host))
-			say(c, xasprintf("grants.%s", host), "'%s' is not a host name", host);
+			refuse(c, xasprintf("grants.%s", host), "'%s' is not a host name", host);
 	}
 }
 
-/* A deploy reads each of them from the store. */
+/* The number of secrets is limited because a deploy reads each one from the store. */
 static void check_secrets(struct check *c)
 {
 	struct map names = MAP_INIT;
@@ -392,13 +496,13 @@ static void check_secrets(struct check *c)
 			map_put(&names, at->secret, at);
 	}
 	if (names.count > MANIFEST_MAX_SECRETS)
-		say(c, xstrdup("services"), "%zu secrets, the limit of a namespace is %d",
-		    names.count, MANIFEST_MAX_SECRETS);
+		refuse(c, xstrdup("services"), "%zu secrets exceed the limit of %d per namespace",
+		       names.count, MANIFEST_MAX_SECRETS);
 	map_clear(&names, NULL);
 }
 
-/* A global service has a slot on each machine and is counted as one. Each instance's ports are in
- * its fact: without a limit, those of a few namespaces fill PLOYZ_FACTS for all. */
+/* A global service counts as one slot. The total number of ports is limited because each instance's
+ * fact lists its ports, so a few namespaces could otherwise fill PLOYZ_FACTS. */
 static void check_slots(struct check *c)
 {
 	int64_t slots = 0, ports = 0;
@@ -411,15 +515,15 @@ static void check_slots(struct check *c)
 		ports += own * (int64_t)s->n_ports;
 	}
 	if (slots > MANIFEST_MAX_SLOTS)
-		say(c, xstrdup("services"), "%lld slots, the limit of a namespace is %d",
-		    (long long)slots, MANIFEST_MAX_SLOTS);
+		refuse(c, xstrdup("services"), "%lld slots exceed the limit of %d per namespace",
+		       (long long)slots, MANIFEST_MAX_SLOTS);
 	else if (ports > SLOT_PORTS_MAX)
-		say(c, xstrdup("services"),
-		    "%lld ports in all slots together, the limit of a namespace is %d",
-		    (long long)ports, SLOT_PORTS_MAX);
+		refuse(c, xstrdup("services"),
+		       "%lld ports across all slots exceed the limit of %d per namespace",
+		       (long long)ports, SLOT_PORTS_MAX);
 }
 
-/* Each host is a route of its own. */
+/* Each host counts as one route. */
 static size_t count_routes(const struct service *s)
 {
 	size_t count = 0;
@@ -429,49 +533,52 @@ static size_t count_routes(const struct service *s)
 	return count;
 }
 
-/* Limits of the lists that later checks, the planner and the facts of each instance go through.
- * False after an error was reported. */
+/* Checks the list lengths first, because some later checks take quadratic time and block leased and
+ * placerd while they run. Returns false after reporting an error. */
 static bool check_lists(struct check *c)
 {
 	const struct manifest *m = c->manifest;
 	size_t routes = 0;
 
 	if (m->n_services > SERVICES_MAX)
-		say(c, xstrdup("services"), "more than %d services", SERVICES_MAX);
+		refuse(c, xstrdup("services"), "must have at most %d services", SERVICES_MAX);
 	if (m->n_volumes > MANIFEST_MAX_LIST)
-		say(c, xstrdup("volumes"), "%zu volumes, the limit of a namespace is %d",
-		    m->n_volumes, MANIFEST_MAX_LIST);
+		refuse(c, xstrdup("volumes"), "%zu volumes exceed the limit of %d per namespace",
+		       m->n_volumes, MANIFEST_MAX_LIST);
 	for (size_t i = 0; i < m->n_services; i++) {
 		const struct service *s = &m->services[i];
 
 		routes += count_routes(s);
 		if (s->n_ports > MANIFEST_MAX_LIST)
-			say(c, AT_KEY(s, "ports"), "%zu ports, the limit of a service is %d",
-			    s->n_ports, MANIFEST_MAX_LIST);
+			refuse(c, AT_KEY(s, "ports"),
+			       "%zu ports exceed the limit of %d per service", s->n_ports,
+			       MANIFEST_MAX_LIST);
 		if (s->n_publish > MANIFEST_MAX_LIST)
-			say(c, AT_KEY(s, "publish"),
-			    "%zu published ports, the limit of a service is %d", s->n_publish,
-			    MANIFEST_MAX_LIST);
+			refuse(c, AT_KEY(s, "publish"),
+			       "%zu published ports exceed the limit of %d per service",
+			       s->n_publish, MANIFEST_MAX_LIST);
 		if (s->n_mounts > MANIFEST_MAX_LIST)
-			say(c, AT_KEY(s, "mounts"), "%zu mounts, the limit of a service is %d",
-			    s->n_mounts, MANIFEST_MAX_LIST);
+			refuse(c, AT_KEY(s, "mounts"),
+			       "%zu mounts exceed the limit of %d per service", s->n_mounts,
+			       MANIFEST_MAX_LIST);
 	}
 	if (routes > MANIFEST_MAX_ROUTES)
-		say(c, xstrdup("services"), "%zu routes, the limit of a namespace is %d", routes,
-		    MANIFEST_MAX_ROUTES);
+		refuse(c, xstrdup("services"), "%zu routes exceed the limit of %d per namespace",
+		       routes, MANIFEST_MAX_ROUTES);
 	return c->n_errors == 0;
 }
 
-/* All rules of a service but those between services. */
+/* Checks all rules that do not involve other services. */
 static void check_service(struct check *c, const struct service *s)
 {
 	check_texts(c, s);
-	check_numbers(c, s);
+	check_ports(c, s);
 	check_publish(c, s);
 	check_routes(c, s);
 	check_ready(c, s);
 	for (size_t i = 0; i < s->n_mounts; i++)
 		check_mount(c, s, i);
+	check_targets(c, s);
 	check_privileges(c, s);
 }
 
@@ -490,7 +597,7 @@ void manifest_check(const struct manifest *manifest, manifest_report *report, vo
 		check_service(&c, &manifest->services[i]);
 		check_depends(&c, &manifest->services[i]);
 	}
-	check_circles(&c);
+	check_cycles(&c);
 	check_grants(&c);
 	check_slots(&c);
 	check_secrets(&c);

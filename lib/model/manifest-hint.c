@@ -1,4 +1,4 @@
-/* Hints for the errors of a manifest, as tables of paths. */
+/* Maps the paths of manifest errors to suggested corrections. */
 #include "lib/model/manifest-hint.h"
 
 #include <regex.h>
@@ -7,7 +7,7 @@
 #include "lib/str.h"
 
 #define UNKNOWN_KEY "unknown key"
-#define COMMAND_MAX 200 /* bytes of a command that a hint repeats */
+#define COMMAND_MAX 200 /* longest command, in bytes, that a hint quotes */
 
 /* Paths are extended regular expressions in which a slash separates the keys. */
 #define NAME "[^/]+"
@@ -33,7 +33,7 @@ struct hint {
 	const char *text;
 };
 
-/* Keys that a manifest does not have. */
+/* Hints for unknown keys. */
 static const struct hint keys[] = {
 	{ "version", "remove it: a manifest has no version" },
 	{ "name", "`name` is called `namespace` here" },
@@ -61,7 +61,9 @@ static const struct hint keys[] = {
 	{ SERVICE "scale", "`scale` is called `replicas` here" },
 	{ SERVICE "(cpus|cpu_.*|mem_.*|memory|resources/limits|resources/reservations)",
 	  "write " RESOURCES },
-	{ SERVICE "(pids_limit|ulimits)", "write `resources: {pids: 512, open_files: 4096}`" },
+	{ SERVICE "pids_limit", "write `resources: {pids: 512}`" },
+	{ SERVICE "ulimits", "write `resources: {ulimits: {nofile: 4096}}`" },
+	{ SERVICE "shm_size", "write `resources: {shm_size: 256M}`" },
 	{ SERVICE "logging",
 	  "`ployzctl logs` shows the output; to limit it, write `resources: {log: 10M}`" },
 	{ SERVICE "(platform|placement/constraints)", "to choose machines, write " PLACEMENT },
@@ -75,12 +77,12 @@ static const struct hint keys[] = {
 	  "set it in the image, or write `command: [/bin/sh, -c, \"cd /app && exec ./app\"]`" },
 	{ SERVICE "(dns|dns_.*|extra_hosts)",
 	  "remove it: containers use the resolver of their machine, see dnsd(8)" },
-	{ SERVICE "(tty|stdin_open|init|read_only|devices|security_opt|shm_size|pid|ipc|group_add)",
+	{ SERVICE "(tty|stdin_open|init|read_only|devices|security_opt|pid|ipc|group_add)",
 	  "remove it: a manifest has no such setting" },
 	{ NULL, NULL },
 };
 
-/* Values that are missing or have another shape. */
+/* Hints for values that are missing or have the wrong type. */
 static const struct hint shapes[] = {
 	{ "namespace", "write `namespace: shop`" },
 	{ "services(/" NAME ")?", "write `services: {web: {image: app:1}}`" },
@@ -142,17 +144,15 @@ static char *hint_of(const struct hint *hints, const char *path)
 	return xstrdup(hints->text);
 }
 
-/* The value itself in the wanted shape, or NULL. */
+/* Returns the value converted to the expected type, or NULL if there is no conversion. */
 static json_t *reshaped(const json_t *value, const char *path)
 {
 	const char *text =
 		json_string_length(value) > COMMAND_MAX ? "..." : json_string_value(value);
 
-	if (json_is_boolean(value) && matches(SERVICE "(env|labels|sysctls)/.*", path))
-		return json_string(json_is_true(value) ? "true" : "false");
 	if (text && matches(SERVICE "(command|ready/exec|pre_deploy/command)", path))
 		return json_pack("[sss]", "/bin/sh", "-c", text);
-	/* A shell would not pass the command on to an entrypoint that is a single program. */
+	/* A single program is not wrapped in a shell, which would not pass `command` on to it. */
 	if (text && matches(SERVICE "entrypoint", path))
 		return strchr(text, ' ') ? json_pack("[sss]", "/bin/sh", "-c", text)
 					 : json_pack("[s]", text);

@@ -1,3 +1,4 @@
+/* Parses manifests and collects their errors with line and column. */
 #include "lib/model/manifest.h"
 
 #include <errno.h>
@@ -8,6 +9,9 @@
 #include "lib/str.h"
 
 #define ERRORS_MAX 100 /* further errors are not reported */
+
+/* The maps of a service whose values need no quotes, as in a Compose file. */
+static const char *const text_maps[] = { "env", "labels", "sysctls" };
 
 static void first_rule(const char *path, const char *message, void *userdata)
 {
@@ -51,7 +55,8 @@ int manifest_recheck(const struct manifest *manifest, struct failure *failure)
 
 	if (strlen(text) > MANIFEST_MAX_BYTES)
 		return failure_set(failure, FAILURE_TOO_LARGE,
-				   "make it smaller: its files and env count",
+				   "shorten it, for example by moving large `files` or `env` "
+				   "values into the image",
 				   "cannot accept the manifest of namespace %s: it has %zu bytes, "
 				   "the limit is %d",
 				   manifest->ns, strlen(text), MANIFEST_MAX_BYTES);
@@ -135,6 +140,9 @@ int manifest_parse(const char *name, const char *text, size_t size, struct manif
 		strv_push(ret_errors, steal(failure.message));
 		return r;
 	}
+	for (size_t i = 0; i < ARRAY_SIZE(text_maps); i++)
+		document_quote(document,
+			       (const char *const[]){ "services", "*", text_maps[i], "*", NULL });
 	c.document = document;
 	manifest = xmalloc(sizeof(*manifest));
 	if (codec_decode_all(&manifest_schema, document_root(document), ERRORS_MAX, on_decode_error,

@@ -1,3 +1,4 @@
+/* Defines the schemas of a manifest, with lookups, defaults and hashes. */
 #include "lib/model/manifest.h"
 
 #include <errno.h>
@@ -16,7 +17,7 @@ const char *const update_order_names[] = { "default", "start-first", "stop-first
 const char *const restart_policy_names[] = { "unless-stopped", "always", "on-failure", "no", NULL };
 const char *const pull_policy_names[] = { "missing", "always", "never", NULL };
 const char *const spread_names[] = { "zone", "machine", NULL };
-const char *const volume_mode_names[] = { "exclusive", "shared", NULL };
+const char *const volume_mode_names[] = { "exclusive", "shared", "colocated", NULL };
 const char *const volume_driver_names[] = { "auto", "btrfs", "zfs", "dir", NULL };
 
 static int replicas_decode(const struct codec_value *value, void *at)
@@ -55,7 +56,7 @@ static const struct codec_custom replicas_custom = {
 	.set_default = replicas_default,
 };
 
-/* `200` is one status, `200-399` a range. */
+/* Accepts a single status (`200`) or a range (`200-399`). */
 static int status_decode(const struct codec_value *value, void *at)
 {
 	const json_t *json = value->json;
@@ -124,7 +125,7 @@ static int namespaces_decode(const struct codec_value *value, char ***namespaces
 	return codec_each(value, add_namespace, namespaces);
 }
 
-/* Wire form: a list of namespaces, or `all`. */
+/* Accepts a list of namespaces or the string `all`. */
 static int reach_decode(const struct codec_value *value, void *at)
 {
 	struct reach *reach = at;
@@ -178,36 +179,39 @@ void reach_copy(void *to, const void *from)
 #define PORT_NUMBER .flags = CODEC_REQUIRED, .min = 1, .max = 65535
 
 static const struct codec_field port_fields[] = {
-	FIELD(struct port, port, CODEC_INT, PORT_NUMBER, .note = "number in the container"),
+	FIELD(struct port, port, CODEC_INT, PORT_NUMBER, .note = "port number in the container"),
 	FIELD(struct port, protocol, CODEC_ENUM, .flags = CODEC_OMIT, .names = protocol_names),
 	FIELD_END,
 };
 const struct codec_schema port_schema = SCHEMA(port, .keyed = true);
 
 static const struct codec_field publish_fields[] = {
-	FIELD(struct publish, port, CODEC_NAME, .flags = CODEC_REQUIRED, .note = "a name of ports"),
-	FIELD(struct publish, host_port, CODEC_INT, PORT_NUMBER, .note = "number on the machine"),
-	FIELD(struct publish, address, CODEC_STRING, .note = "of the machine; absent: its default"),
+	FIELD(struct publish, port, CODEC_NAME, .flags = CODEC_REQUIRED, .note = "a key of ports"),
+	FIELD(struct publish, host_port, CODEC_INT, PORT_NUMBER,
+	      .note = "port number on the machine"),
+	FIELD(struct publish, address, CODEC_STRING,
+	      .note = "an IP address of the machine; absent: the default of agentd"),
 	FIELD_END,
 };
 static const struct codec_schema publish_schema = SCHEMA(publish);
 
 static const struct codec_field http_route_fields[] = {
 	FIELD(struct http_route, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a name of ports"),
+	      .note = "a key of ports"),
 	FIELD(struct http_route, hosts, CODEC_STRV, .flags = CODEC_REQUIRED),
 	FIELD(struct http_route, path, CODEC_STRING, .text = "/",
 	      .note = "/api matches /api and /api/..."),
 	FIELD(struct http_route, strip, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "removes the path"),
+	      .note = "remove the matched prefix from requests"),
 	FIELD_END,
 };
 static const struct codec_schema http_route_schema = SCHEMA(http_route);
 
 static const struct codec_field tcp_route_fields[] = {
 	FIELD(struct tcp_route, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a name of ports"),
-	FIELD(struct tcp_route, listen, CODEC_INT, PORT_NUMBER, .note = "number on the gateway"),
+	      .note = "a key of ports"),
+	FIELD(struct tcp_route, listen, CODEC_INT, PORT_NUMBER,
+	      .note = "port number on the gateway"),
 	FIELD_END,
 };
 static const struct codec_schema tcp_route_schema = SCHEMA(tcp_route);
@@ -221,16 +225,18 @@ static const struct codec_schema route_spec_schema = SCHEMA(route_spec);
 
 static const struct codec_field ready_http_fields[] = {
 	FIELD(struct ready_http, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a name of ports"),
+	      .note = "a key of ports"),
 	FIELD(struct ready_http, path, CODEC_STRING, .text = "/"),
-	FIELD(struct ready_http, status, CODEC_CUSTOM, .custom = &status_custom, .note = "200-399"),
+	FIELD(struct ready_http, host, CODEC_STRING, .note = "the Host header"),
+	FIELD(struct ready_http, status, CODEC_CUSTOM, .custom = &status_custom,
+	      .note = "default 200-399"),
 	FIELD_END,
 };
 static const struct codec_schema ready_http_schema = SCHEMA(ready_http);
 
 static const struct codec_field ready_tcp_fields[] = {
 	FIELD(struct ready_tcp, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a name of ports"),
+	      .note = "a key of ports"),
 	FIELD_END,
 };
 static const struct codec_schema ready_tcp_schema = SCHEMA(ready_tcp);
@@ -238,9 +244,9 @@ static const struct codec_schema ready_tcp_schema = SCHEMA(ready_tcp);
 static const struct codec_field ready_fields[] = {
 	FIELD(struct ready, http, CODEC_POINTER, .schema = &ready_http_schema),
 	FIELD(struct ready, tcp, CODEC_POINTER, .schema = &ready_tcp_schema),
-	FIELD(struct ready, exec, CODEC_STRV, .note = "exits 0"),
+	FIELD(struct ready, exec, CODEC_STRV, .note = "a command that must exit with status 0"),
 	FIELD(struct ready, running, CODEC_DURATION, .flags = CODEC_OMIT, .min = 0, .max = HOUR,
-	      .note = "runs for this long without ending"),
+	      .note = "minimum uptime of the process"),
 	FIELD(struct ready, interval, CODEC_DURATION, .min = 100 * MSEC, .max = HOUR,
 	      .initial = SECOND),
 	FIELD(struct ready, timeout, CODEC_DURATION, .min = 10 * MSEC, .max = HOUR,
@@ -252,12 +258,15 @@ static const struct codec_field ready_fields[] = {
 static const struct codec_schema ready_schema = SCHEMA(ready);
 
 static const struct codec_field mount_fields[] = {
-	FIELD(struct mount, volume, CODEC_NAME, .note = "a name of the manifest's volumes"),
-	FIELD(struct mount, tmpfs, CODEC_STRING, .note = "its size"),
+	FIELD(struct mount, volume, CODEC_NAME, .note = "a key of the manifest's volumes"),
+	FIELD(struct mount, tmpfs, CODEC_STRING, .note = "size of the tmpfs"),
 	FIELD(struct mount, bind, CODEC_STRING,
-	      .note = "a path of the machine; namespace system only"),
+	      .note = "a path on the machine; namespace system only"),
 	FIELD(struct mount, target, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct mount, readonly, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct mount, owner, CODEC_STRING, .note = "uid:gid; tmpfs only"),
+	FIELD(struct mount, perm, CODEC_STRING, .note = "octal; tmpfs only"),
+	FIELD(struct mount, exec, CODEC_BOOL, .flags = CODEC_OMIT, .note = "tmpfs only"),
 	FIELD_END,
 };
 static const struct codec_schema mount_schema = SCHEMA(mount);
@@ -266,12 +275,17 @@ static const struct codec_field resources_fields[] = {
 	FIELD(struct resources, cpus, CODEC_REAL, .flags = CODEC_OMIT, .min = 0, .max = 4096),
 	FIELD(struct resources, memory, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct resources, pids, CODEC_INT, .flags = CODEC_OMIT, .min = 1, .max = 32768,
-	      .initial = RESOURCES_PIDS, .note = "processes and threads"),
-	FIELD(struct resources, open_files, CODEC_INT, .flags = CODEC_OMIT, .min = 16,
-	      .max = 1048576, .initial = RESOURCES_OPEN_FILES, .note = "of each process"),
+	      .initial = RESOURCES_PIDS, .note = "limit on processes and threads"),
+	FIELD(struct resources, open_files, CODEC_INT, .flags = CODEC_OMIT,
+	      .min = ULIMIT_NOFILE_MIN, .max = ULIMIT_NOFILE_MAX, .initial = RESOURCES_OPEN_FILES,
+	      .note = "limit per process"),
 	FIELD(struct resources, log, CODEC_SIZE, .flags = CODEC_OMIT, .min = 65536,
 	      .max = 64ll * 1024 * 1024 * 1024, .initial = RESOURCES_LOG,
-	      .note = "output that is kept"),
+	      .note = "amount of output to keep"),
+	FIELD(struct resources, shm_size, CODEC_SIZE, .flags = CODEC_OMIT,
+	      .note = "size of /dev/shm"),
+	FIELD(struct resources, ulimits, CODEC_CUSTOM, .custom = &ulimits_custom,
+	      .schema = &ulimit_schema),
 	FIELD_END,
 };
 static const struct codec_schema resources_schema = SCHEMA(resources);
@@ -298,12 +312,14 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, image, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "digest or tag"),
 	FIELD(struct service, replicas, CODEC_CUSTOM, .custom = &replicas_custom),
-	FIELD(struct service, command, CODEC_STRV),
-	FIELD(struct service, entrypoint, CODEC_STRV),
+	FIELD(struct service, command, CODEC_STRV, .flags = CODEC_KEEP_EMPTY,
+	      .note = "an empty list clears the image's value"),
+	FIELD(struct service, entrypoint, CODEC_STRV, .flags = CODEC_KEEP_EMPTY,
+	      .note = "an empty list clears the image's value"),
 	FIELD(struct service, env, CODEC_CUSTOM, .custom = &env_custom,
 	      .schema = &env_value_schema),
 	FIELD(struct service, files, CODEC_CUSTOM, .custom = &files_custom,
-	      .schema = &file_value_schema, .note = "by path, mounted read-only"),
+	      .schema = &file_value_schema, .note = "keyed by path; mounted read-only"),
 	FIELD_LIST(struct service, ports, n_ports, CODEC_MAP, &port_schema),
 	FIELD_LIST(struct service, publish, n_publish, CODEC_LIST, &publish_schema),
 	FIELD_LIST(struct service, routes, n_routes, CODEC_LIST, &route_spec_schema),
@@ -330,7 +346,7 @@ static const struct codec_field service_fields[] = {
 	      .schema = &placement_schema),
 	FIELD(struct service, depends_on, CODEC_STRV),
 	FIELD(struct service, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
-	      .note = "whose containers may connect besides its own namespace's"),
+	      .note = "other namespaces whose containers may connect"),
 	FIELD(struct service, pre_deploy, CODEC_POINTER, .schema = &pre_deploy_schema),
 	FIELD_END,
 };
@@ -358,11 +374,11 @@ static int add_grant(const struct codec_value *value, void *at)
 	return namespaces_decode(value, &grant->namespaces);
 }
 
-/* Wire form: an object from host to list of namespaces. */
+/* Accepts an object that maps each host to a list of namespaces. */
 static int grants_decode(const struct codec_value *value, void *at)
 {
 	if (!json_is_object(value->json))
-		return codec_refuse(value, NULL, "must be an object: host to list of namespaces");
+		return codec_refuse(value, NULL, "must be a map from hosts to lists of namespaces");
 	return codec_each(value, add_grant, at);
 }
 
@@ -427,7 +443,7 @@ static const struct codec_field manifest_fields[] = {
 	FIELD(struct manifest, grants, CODEC_CUSTOM, .custom = &grants_custom,
 	      .note = "namespaces that may claim paths below a host, or hosts below a wildcard"),
 	FIELD(struct manifest, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
-	      .note = "of services that do not have their own"),
+	      .note = "the default for all services"),
 	FIELD_END,
 };
 const struct codec_schema manifest_schema = SCHEMA(manifest);
@@ -454,6 +470,17 @@ const struct port *service_port(const struct service *service, const char *name)
 		if (streq(service->ports[i].name, name))
 			return &service->ports[i];
 	return NULL;
+}
+
+int owner_parse(const char *owner, int64_t *ret_uid, int64_t *ret_gid)
+{
+	size_t length = strcspn(owner, ":");
+	_cleanup_free_ char *uid = xstrndup(owner, length);
+
+	return owner[length] && int_parse(uid, 0, UINT32_MAX - 1, ret_uid) == 0 &&
+			       int_parse(owner + length + 1, 0, UINT32_MAX - 1, ret_gid) == 0
+		       ? 0
+		       : -EINVAL;
 }
 
 const struct reach *manifest_reach(const struct manifest *manifest, const struct service *service)
@@ -506,7 +533,7 @@ enum update_order service_update(const struct manifest *manifest, const struct s
 	const char *why = NULL;
 
 	if (service->update == UPDATE_STOP_FIRST)
-		why = "the manifest says stop-first";
+		why = "the manifest specifies stop-first";
 	else if (service->n_publish)
 		why = "a published host port can be held by one instance only";
 	else if (service->host_network && service->n_ports)
@@ -518,9 +545,10 @@ enum update_order service_update(const struct manifest *manifest, const struct s
 			why = "an exclusive volume can be held by one instance only";
 	}
 	if (ret_why)
-		*ret_why = why					   ? why
-			   : service->update == UPDATE_START_FIRST ? "the manifest says start-first"
-								   : "nothing requires stop-first";
+		*ret_why = why ? why
+			   : service->update == UPDATE_START_FIRST
+				   ? "the manifest specifies start-first"
+				   : "nothing requires stop-first";
 	return why ? UPDATE_STOP_FIRST : UPDATE_START_FIRST;
 }
 
@@ -546,7 +574,8 @@ char *service_hash(const struct service *service, const char *digest)
 		json_object_del(json, not_the_container[i]);
 	if (digest)
 		json_object_set_new_nocheck(json, "image", json_string_nocheck(digest));
-	/* Sorting the keys loses the order of the ports: the first one is encoded. */
+	/* The default probe depends on the order of the ports, which sorting the keys discards. The
+	 * hash therefore includes the resolved probe. */
 	service_ready(service, &ready);
 	probe = codec_encode(&ready_schema, &ready);
 	for (size_t i = 0; i < ARRAY_SIZE(schedule); i++)

@@ -3,16 +3,17 @@
 #define PLOYZ_MODEL_MANIFEST_H
 
 #include "lib/model/setting.h"
+#include "lib/model/ulimit.h"
 
 #define MANIFEST_MAX_BYTES (256 * 1024)
-#define MANIFEST_MAX_ROUTES 256 /* keys: each host counts */
+#define MANIFEST_MAX_ROUTES 256 /* each host of an HTTP route counts as one */
 #define MANIFEST_MAX_SLOTS 2000
-/* Volumes; ports, published ports, mounts of one service; namespaces of one `reachable_from` or
- * grant. */
+/* The limit for the volumes of a manifest, for the ports, published ports and mounts of a service,
+ * and for each list of namespaces. */
 #define MANIFEST_MAX_LIST 256
-#define MANIFEST_MAX_STRIP 8		    /* segments of a path that `strip` removes */
-#define MANIFEST_MAX_SECRETS 64		    /* different ones: a deploy reads each */
-#define READY_RUNNING_USEC (2 * 1000000ull) /* default of `ready: {running}` */
+#define MANIFEST_MAX_STRIP 8		    /* path segments that `strip` can remove */
+#define MANIFEST_MAX_SECRETS 64		    /* distinct secrets; a deploy reads each */
+#define READY_RUNNING_USEC (2 * 1000000ull) /* default probe if there is no TCP port */
 #define REPLICAS_GLOBAL (-1)		    /* one slot on every eligible machine */
 
 enum protocol { PROTOCOL_TCP, PROTOCOL_UDP };
@@ -25,33 +26,34 @@ struct port {
 };
 
 struct publish {
-	char *port; /* a name of `ports` */
+	char *port; /* a key of `ports` */
 	int64_t host_port;
-	char *address; /* NULL: the machine's own default */
+	char *address; /* NULL: agentd's default address */
 };
 
 struct http_route {
-	char *port;   /* a name of `ports` */
+	char *port;   /* a key of `ports` */
 	char **hosts; /* at least one */
-	char *path;   /* `/` at least; `/api` matches /api and /api/… */
+	char *path;   /* a prefix: `/api` matches /api and /api/… */
 	bool strip;
 };
 struct tcp_route {
 	char *port;
 	int64_t listen;
 };
-struct route_spec { /* exactly one is set */
+struct route_spec { /* exactly one member is set */
 	struct http_route *http;
 	struct tcp_route *tcp;
 };
 
 struct status_range {
-	int64_t first, last; /* HTTP statuses, both included */
+	int64_t first, last; /* HTTP status codes, inclusive */
 };
 struct ready_http {
 	char *port;
 	char *path;
-	struct status_range status; /* 200–399 */
+	char *host; /* the Host header; NULL: the address and port of the container */
+	struct status_range status; /* default: 200–399 */
 };
 struct ready_tcp {
 	char *port;
@@ -60,11 +62,11 @@ struct ready { /* at most one of http, tcp, exec, running is set */
 	struct ready_http *http;
 	struct ready_tcp *tcp;
 	char **exec;
-	uint64_t running;  /* µs that the process must run without ending; 0: not used */
-	uint64_t interval; /* µs */
-	uint64_t timeout;  /* µs */
-	int64_t retries; /* consecutive failures after start_period until the instance has failed */
-	uint64_t start_period; /* µs; failures before it do not count */
+	uint64_t running;      /* minimum uptime of the process in µs; 0: not used */
+	uint64_t interval;     /* µs */
+	uint64_t timeout;      /* µs */
+	int64_t retries;       /* consecutive failed probes after which the instance fails */
+	uint64_t start_period; /* µs; failed probes in this period do not count */
 };
 
 enum update_order { UPDATE_DEFAULT, UPDATE_START_FIRST, UPDATE_STOP_FIRST };
@@ -75,22 +77,27 @@ extern const char *const restart_policy_names[];
 extern const char *const pull_policy_names[];
 
 struct mount {
-	char *volume; /* a name of the manifest's volumes, or NULL */
+	char *volume; /* a key of the manifest's `volumes`, or NULL */
 	char *tmpfs;  /* size (`64M`), or NULL */
 	char *bind;   /* host path: namespace `system` only */
 	char *target;
 	bool readonly;
+	char *owner; /* tmpfs only: uid:gid, or NULL */
+	char *perm;  /* tmpfs only: octal, or NULL */
+	bool exec;   /* tmpfs only: programs on it can be executed */
 };
-/* Limits of each container. The defaults keep one container from using up its machine. */
+/* Limits for each container. The defaults prevent one container from exhausting its machine. */
 #define RESOURCES_PIDS 4096
 #define RESOURCES_OPEN_FILES 65536
 #define RESOURCES_LOG (32ll * 1024 * 1024)
 struct resources {
-	double cpus;	    /* 0: no limit */
-	uint64_t memory;    /* bytes; 0: not requested, and half of the machine's as limit */
-	int64_t pids;	    /* processes and threads */
-	int64_t open_files; /* of each process */
-	uint64_t log;	    /* bytes of output that are kept */
+	double cpus;		/* 0: no limit */
+	uint64_t memory;	/* bytes; 0: no reservation, limit is half the machine's memory */
+	int64_t pids;		/* limit on processes and threads */
+	int64_t open_files;	/* limit per process */
+	uint64_t log;		/* bytes of output to keep */
+	uint64_t shm_size;	/* bytes of /dev/shm; 0: the engine's default */
+	struct ulimits ulimits; /* `nofile` overrides open_files */
 };
 enum spread { SPREAD_ZONE, SPREAD_MACHINE };
 extern const char *const spread_names[];
@@ -106,16 +113,16 @@ struct pre_deploy {
 
 /* The namespaces whose containers may connect, besides the service's own. */
 struct reach {
-	bool set; /* the manifest has it; otherwise that of the level above applies */
+	bool set; /* given in the manifest; otherwise the default applies */
 	bool all;
 	char **namespaces;
 };
 
 struct service {
-	char *name; /* the key in the manifest; the first member */
+	char *name; /* its key in the manifest; must be the first member */
 	char *image;
-	int64_t replicas; /* or REPLICAS_GLOBAL */
-	char **command, **entrypoint;
+	int64_t replicas;	      /* or REPLICAS_GLOBAL */
+	char **command, **entrypoint; /* NULL: use the image's; an empty list clears it */
 	struct settings env, files;
 	struct port *ports;
 	size_t n_ports;
@@ -123,8 +130,7 @@ struct service {
 	size_t n_publish;
 	struct route_spec *routes;
 	size_t n_routes;
-	struct ready *ready; /* NULL: tcp on the first port, if there is one, otherwise running for
-				READY_RUNNING_USEC; see service_ready */
+	struct ready *ready; /* NULL: the default, see service_ready() */
 	int update;	     /* enum update_order */
 	uint64_t stop_grace; /* µs */
 	int restart;	     /* enum restart_policy */
@@ -142,17 +148,21 @@ struct service {
 	bool host_network; /* namespace `system` only */
 	struct placement placement;
 	char **depends_on;
-	struct reach reachable_from; /* see manifest_reach */
+	struct reach reachable_from; /* see manifest_reach() */
 	struct pre_deploy *pre_deploy;
 };
 
-enum volume_mode { VOLUME_EXCLUSIVE, VOLUME_SHARED };
+enum volume_mode {
+	VOLUME_EXCLUSIVE, /* on one machine, with one writer */
+	VOLUME_SHARED,	  /* a separate volume on each machine, with any number of writers */
+	VOLUME_COLOCATED, /* on one machine, with any number of writers */
+};
 enum volume_driver { VOLUME_AUTO, VOLUME_BTRFS, VOLUME_ZFS, VOLUME_DIR };
 struct volume {
-	char *name; /* the key in the manifest; the first member */
+	char *name; /* its key in the manifest; must be the first member */
 	int mode;
 	int driver;
-	uint64_t quota; /* bytes; 0: none */
+	uint64_t quota; /* bytes; 0: no quota */
 	char *owner;	/* uid:gid */
 	char *perm;	/* octal */
 };
@@ -168,13 +178,13 @@ struct grants {
 };
 
 struct manifest {
-	char *ns; /* wire: `namespace` */
+	char *ns; /* `namespace` in JSON */
 	struct service *services;
 	size_t n_services;
 	struct volume *volumes;
 	size_t n_volumes;
 	struct grants grants;
-	struct reach reachable_from; /* of services that do not have their own */
+	struct reach reachable_from; /* the default for all services */
 };
 extern const char *const volume_mode_names[];
 extern const char *const volume_driver_names[];
@@ -185,40 +195,46 @@ DEFINE_MODEL(service);
 DEFINE_MODEL(volume);
 DEFINE_MODEL(manifest);
 
-/* Whether a manifest of this namespace could have this service with these volumes: 0, or -EINVAL
- * with the first broken rule. References to other services are not checked. */
+/* Validates one service and its volumes as part of namespace `ns`, except for references to other
+ * services. Returns 0, or -EINVAL with the first error in `failure`. */
 int manifest_permits(const char *ns, const struct service *service, const struct volume *volumes,
 		     size_t n_volumes, struct failure *failure);
-/* Checks a manifest that another program sent, which may be of another version or hostile: its size
- * and every rule. 0 or a negative errno. */
+/* Validates the size and all rules of a decoded manifest from another program, which may be hostile
+ * or of another version. Returns 0 or a negative errno. */
 int manifest_recheck(const struct manifest *manifest, struct failure *failure);
-/* Reads JSON or YAML text; `name` is the file's name in messages. Reports all errors together:
- * *ret_errors gets lines `name:line:column: path: what (did you mean …)`, NULL-terminated, owned by
- * the caller; the manifest is set only if there are none. 0 or a negative errno. */
+/* Parses and validates JSON or YAML text; `name` is the file name for messages. Returns 0 and sets
+ * *ret, or returns a negative errno and sets *ret_errors to a NULL-terminated list of all errors,
+ * each as `name:line:column: path: message`. The caller frees either result. */
 int manifest_parse(const char *name, const char *text, size_t size, struct manifest **ret,
 		   char ***ret_errors);
 
-/* Borrowed look-ups by name; NULL: there is none. */
+/* These return the borrowed item with the given name, or NULL. */
 const struct service *manifest_service(const struct manifest *manifest, const char *name);
 const struct volume *manifest_volume(const struct manifest *manifest, const char *name);
 const struct port *service_port(const struct service *service, const char *name);
-/* Who may connect to the service: its own `reachable_from`, or the manifest's. Borrowed. */
+/* Parses `uid:gid`, both numeric. Returns 0 or -EINVAL. */
+int owner_parse(const char *owner, int64_t *ret_uid, int64_t *ret_gid);
+/* Returns the service's `reachable_from` if it is set, otherwise the manifest's. The result is
+ * borrowed. */
 const struct reach *manifest_reach(const struct manifest *manifest, const struct service *service);
 extern const struct codec_custom reach_custom;
 void reach_copy(void *to, const void *from);
-/* The next value of `env`, then of `files`, that is a secret; NULL begins and ends. Borrowed. */
+/* Iterates over the secrets in `env` and `files`. Pass NULL to get the first one. Returns a
+ * borrowed pointer, or NULL at the end. */
 struct setting *service_secret(const struct service *service, const struct setting *last);
-/* Fills `ret` with the service's readiness probe, defaults applied; its pointers are borrowed. */
+/* Fills `ret` with the service's readiness probe; its pointers are borrowed. The default is a TCP
+ * probe of the first TCP port, or an uptime of READY_RUNNING_USEC if there is no such port. */
 void service_ready(const struct service *service, struct ready *ret);
-/* The service's update order and the reason (`why` is static text): stop-first if the manifest says
- * so, or if a published host port or an exclusive volume requires it. */
+/* Returns stop-first if the manifest specifies it, or if a host port or an exclusive volume
+ * requires it; otherwise returns start-first. The optional *ret_why is set to a static explanation.
+ */
 enum update_order service_update(const struct manifest *manifest, const struct service *service,
 				 const char **ret_why);
-/* SHA-256 over the fields that change the container, with the image replaced by its resolved
- * `digest` (NULL: the name). Replicas, routes, placement and the probe schedule are left out. Owned
- * by the caller. */
+/* Returns the SHA-256 hash of the fields that affect the container, which excludes replicas,
+ * routes, placement and the probe schedule. `digest` replaces the image name unless it is NULL. The
+ * caller frees the result. */
 char *service_hash(const struct service *service, const char *digest);
-/* SHA-256 over the whole manifest; owned by the caller. */
+/* Returns the SHA-256 hash of the whole manifest. The caller frees it. */
 char *manifest_hash(const struct manifest *manifest);
 
 #endif

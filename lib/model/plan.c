@@ -1,6 +1,9 @@
 /* Schemas of machine probes and deploy plans. */
 #include "lib/model/plan.h"
 
+#include "lib/address.h"
+#include "lib/model/registry.h"
+
 const char *const slot_action_names[] = {
 	[SLOT_KEEP] = "keep",
 	[SLOT_START] = "start",
@@ -234,3 +237,26 @@ const struct codec_schema plan_request_schema = {
 	.size = sizeof(struct plan_request),
 	.fields = plan_request_fields,
 };
+
+struct host_port host_port_of(const struct service *service, const struct publish *publish)
+{
+	const struct port *port = service_port(service, publish->port);
+
+	return (struct host_port){ .port = publish->host_port,
+				   .protocol = port ? port->protocol : PROTOCOL_TCP,
+				   .address = publish->address };
+}
+
+bool host_ports_overlap(const struct host_port *a, const struct host_port *b)
+{
+	return a->port == b->port && a->protocol == b->protocol &&
+	       addresses_overlap(a->address, b->address);
+}
+
+char *plan_slot_registry(const struct plan_slot *slot, const struct service *service)
+{
+	if (!service || slot->digest || service->pull == PULL_NEVER || slot->action == SLOT_KEEP ||
+	    slot->action == SLOT_REMOVE)
+		return NULL;
+	return registry_secret_of_image(service->image);
+}

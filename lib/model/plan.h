@@ -144,4 +144,12 @@ struct plan_request {
 };
 DEFINE_MODEL(plan_request);
 
+/* Returns the host port that an entry of `service->publish` uses. Its address is borrowed. */
+struct host_port host_port_of(const struct service *service, const struct publish *publish);
+/* Whether two sockets cannot be bound at the same time. */
+bool host_ports_overlap(const struct host_port *a, const struct host_port *b);
+/* Returns the name of the registry secret if the slot's machine may have to pull the image of
+ * `service`, otherwise NULL. `service` may be NULL. The caller frees the result. */
+char *plan_slot_registry(const struct plan_slot *slot, const struct service *service);
+
 #endif

@@ -135,6 +135,18 @@ static void check_mounts(const struct privileges *p, const struct service *servi
 			       "files at this path are for namespace " SYSTEM_NAMESPACE " only");
 }
 
+/* These limits would let a process take CPU time from all other processes of the machine. */
+static void check_ulimits(const struct privileges *p, const struct ulimits *limits)
+{
+	for (size_t i = 0; i < limits->count; i++) {
+		const char *name = limits->items[i].name;
+
+		if (streq(name, "nice") || streq(name, "rtprio"))
+			refuse(p, xasprintf("resources.ulimits.%s", name),
+			       "limit %s is for namespace " SYSTEM_NAMESPACE " only", name);
+	}
+}
+
 void privileges_check(const char *ns, const struct service *service, manifest_report *report,
 		      void *userdata)
 {
@@ -157,4 +169,5 @@ void privileges_check(const char *ns, const struct service *service, manifest_re
 			       "sysctl %s is for namespace " SYSTEM_NAMESPACE " only",
 			       service->sysctls.items[i].key);
 	check_mounts(&p, service);
+	check_ulimits(&p, &service->resources.ulimits);
 }

@@ -2,15 +2,50 @@
 #include "lib/model/secret.h"
 
 #include "lib/str.h"
+#include "lib/subjects.h"
 
-#define NAMES(type)                                                            \
-	FIELD_KEY(type, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED), \
-		FIELD(type, name, CODEC_NAME, .flags = CODEC_REQUIRED)
+#define NAME(type) FIELD(type, name, CODEC_CUSTOM, .flags = CODEC_REQUIRED, .custom = &name_custom)
+#define NAMES(type) \
+	FIELD_KEY(type, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED), NAME(type)
 #define SEALED_TEXT_MAX (SECRET_VALUE_MAX / 3 * 4 + 64) /* base64, with nonce and tag */
 #define VERSION .flags = CODEC_REQUIRED, .min = 1, .max = INT64_MAX
 #define OPERATOR(type) \
 	FIELD_KEY(type, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR)
 #define RECIPIENTS(type) FIELD_LIST(type, recipients, n_recipients, CODEC_LIST, &recipient_schema)
+
+static int name_decode(const struct codec_value *value, void *at)
+{
+	char **name = at;
+	int r = codec_string(value, name);
+
+	if (r < 0 || name_valid(*name) || registry_host(*name))
+		return r;
+	return codec_refuse(value, "use a-z, 0-9 and -, or " REGISTRY_SECRET "HOST",
+			    "'%.64s' is not a valid name", *name);
+}
+
+static json_t *name_encode(const void *at)
+{
+	return json_string(*(char *const *)at);
+}
+
+static void name_copy(void *to, const void *from)
+{
+	*(char **)to = xstrdup(*(char *const *)from);
+}
+
+static void name_free(void *at)
+{
+	free(steal(*(char **)at));
+}
+
+static const struct codec_custom name_custom = {
+	.type = "name or \"" REGISTRY_SECRET "HOST\"",
+	.decode = name_decode,
+	.encode = name_encode,
+	.copy = name_copy,
+	.free = name_free,
+};
 
 static const struct codec_field recipient_fields[] = {
 	FIELD(struct recipient, to, CODEC_STRING, .flags = CODEC_REQUIRED,
@@ -72,7 +107,7 @@ static const struct codec_field secret_stored_fields[] = {
 const struct codec_schema secret_stored_schema = SCHEMA(secret_stored);
 
 static const struct codec_field sealed_fields[] = {
-	FIELD(struct sealed, name, CODEC_NAME, .flags = CODEC_REQUIRED),
+	NAME(struct sealed),
 	FIELD(struct sealed, version, CODEC_INT, VERSION),
 	FIELD(struct sealed, value, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the encrypted value"),
@@ -81,6 +116,16 @@ static const struct codec_field sealed_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema sealed_schema = SCHEMA(sealed);
+
+/* A dot would end the token of the subject. Neither names nor hosts contain underscores. */
+char *secret_subject(const char *ns, const char *name)
+{
+	_cleanup_free_ char *token = xstrdup(name);
+
+	for (char *dot = token; (dot = strchr(dot, '.'));)
+		*dot = '_';
+	return subject_make(SUBJECT_SECRET, ns, token);
+}
 
 char *recipient_operator(const char *machine)
 {

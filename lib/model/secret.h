@@ -3,6 +3,7 @@
 #define PLOYZ_MODEL_SECRET_H
 
 #include "lib/model/manifest.h"
+#include "lib/model/registry.h"
 #include "lib/secret.h"
 
 #define SECRET_VERSIONS_MAX 16		   /* further versions replace the oldest */
@@ -70,6 +71,8 @@ struct sealed {
 };
 DEFINE_MODEL(sealed);
 
+/* Returns the subject of a secret, which the caller frees. Either argument may be `*`. */
+char *secret_subject(const char *ns, const char *name);
 /* Returns the recipient name for the operators of `machine`. The caller frees it. */
 char *recipient_operator(const char *machine);
 /* Returns a borrowed version, or NULL if it does not exist. Version 0 selects the latest. */

@@ -21,7 +21,7 @@ int program_main(int argc, char **argv); /* leased's main */
 
 static struct neighbours machines[MACHINES] = { { .machine = "m1" }, { .machine = "m2" } };
 static struct leased *leased;
-static struct store_stream *intent, *facts, *manifests, *statuses, *leases;
+static struct store_stream *intent, *facts, *manifests, *secrets, *statuses, *leases;
 
 /* --- the trace: one line per event, which tests search */
 
@@ -501,6 +501,7 @@ static void world_begin(void)
 	intent = store_stream("ployz", STREAM_INTENT, 0, 1);
 	facts = store_stream("ployz", STREAM_FACTS, 1, 1);
 	manifests = store_stream("ployz", STREAM_MANIFESTS, 64, 1);
+	secrets = store_stream("ployz", STREAM_SECRETS, 16, 1);
 	statuses = store_stream("ployz", STREAM_STATUS, 1, 1);
 	leases = store_stream("ployz", "KV_PLOYZ_LEASES", 1, 1);
 	for (size_t i = 0; i < MACHINES; i++) {

@@ -21,6 +21,7 @@ struct script {
 	char *read_subject;
 	struct store_write *writing;
 	int nonces;
+	bool logins;  /* see struct script_options */
 	bool entered; /* a phase was entered; nothing is polled earlier */
 	char *wrong;
 };
@@ -89,7 +90,10 @@ static void read_last(struct store_read *read, const char *stream, const char *s
 {
 	_cleanup_free_ char *what = xasprintf("last %s %s", stream, subject);
 
-	begin_read(read, what, subject);
+	if (strstr(subject, ".registry_") && !of(read->rollout)->logins)
+		read_done(read, NULL);
+	else
+		begin_read(read, what, subject);
 }
 
 static void read_at(struct store_read *read, const char *stream, uint64_t sequence)
@@ -588,7 +592,7 @@ static void prepare(struct script *s, const struct script_options *options)
 
 char *script_run(const struct script_options *options, const char *text)
 {
-	struct script s = { .now = 1000 * SECOND, .members_live = true };
+	struct script s = { .now = 1000 * SECOND, .members_live = true, .logins = options->logins };
 	struct deploy_request request = {
 		.deploy = (char *)"d2",
 		.ns = (char *)"shop",

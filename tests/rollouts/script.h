@@ -11,17 +11,14 @@
  *   write OUTCOME [N]      ends the pending append: done, superseded, conflict, refused or
  *                          unknown, at sequence N
  *   lease STATE [EPOCH]    held, lost, refused, released; `renewed` moves its deadline
- *   members M…             the machine view from now on; `members -` is not live, `members ?` is being
- *                          compared with the store, `members !`: the store has lost entries
- *   unreached MACHINE      meshd reports from now on that it does not reach this machine
- *   progress INSTANCE STATE   progress of an agent
- *   cancel                 by an operator
- *   tick SECONDS           time passes, one poll each second
- *   = PHASE                the current phase
- *   fails CODE TEXT        the failure has this code, and its message contains the text
- *   notes TEXT             a progress note since the last `notes` contains the text
- *   state FIELD VALUE      committed, unknown, lost, opened, left, unserved of the rollout; record
- *                          phase; supersedes: the first id in the record */
+ *   members M…             the machine view from now on; `members -` is not live, `members ?` is
+ * being compared with the store, `members !`: the store has lost entries unreached MACHINE meshd
+ * reports from now on that it does not reach this machine progress INSTANCE STATE   progress of an
+ * agent cancel                 by an operator tick SECONDS           time passes, one poll each
+ * second = PHASE                the current phase fails CODE TEXT        the failure has this code,
+ * and its message contains the text notes TEXT             a progress note since the last `notes`
+ * contains the text state FIELD VALUE      committed, unknown, lost, opened, left, unserved of the
+ * rollout; record phase; supersedes: the first id in the record */
 #ifndef PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 #define PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 
@@ -34,6 +31,7 @@ struct script_options {
 	const char *plan;     /* JSON, taken before the phase; NULL: none */
 	int64_t plan_seq;     /* 0: any */
 	bool yes;
+	bool logins; /* the script answers reads of registry credentials; otherwise none exist */
 };
 
 /* Runs the script (lines separated by newlines). NULL if every line matched; otherwise the first

@@ -1,0 +1,283 @@
+/* Sets the owner and mode of a container's volumes between its creation and its first start. */
+#include "agentd/agentd.h"
+
+/* agentd has no access to the engine's directories, and the image may have no chown program, so
+ * everything is done with the engine's archive API. */
+
+#define HEADER_MAX (64 * 1024) /* of a directory in an archive, with its extended attributes */
+
+struct ownership {
+	struct engine *engine;
+	struct engine_request **request;
+	char *container;
+	const struct service *service;
+	struct volume_set volumes;
+	char *user_name; /* as the engine reports it */
+	char *passwd;
+	struct file_access user;
+	bool has_user; /* `user` is known and is not root */
+	size_t next;   /* index of the current mount */
+	struct strbuf header;
+	ownership_fn fn;
+	void *userdata;
+};
+
+void ownership_free(struct ownership *o)
+{
+	if (!o)
+		return;
+	strbuf_clear(&o->header);
+	free(o->container);
+	free(o->user_name);
+	free(o->passwd);
+	free(o);
+}
+
+/* Returns the volume of a mount if its owner or mode may have to change, otherwise NULL. */
+static const struct volume *volume_of(const struct volume_set *volumes, const struct mount *mount,
+				      bool has_user)
+{
+	const struct volume *volume = volume_set_get(volumes, mount->volume);
+
+	if (!volume || mount->readonly)
+		return NULL;
+	return volume->owner || volume->perm ||
+			       (has_user && strv_contains(volumes->created, volume->name))
+		       ? volume
+		       : NULL;
+}
+
+static bool has_work(const struct service *service, const struct volume_set *volumes, bool has_user)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (volume_of(volumes, &service->mounts[i], has_user))
+			return true;
+	return false;
+}
+
+static void fail(struct ownership *o, int error, const char *why)
+{
+	_cleanup_free_ char *reason =
+		xasprintf("cannot set the owner and mode of its volumes: %s", why);
+
+	o->fn(error, reason, o->userdata);
+}
+
+/* Returns false after reporting a failed request. */
+static bool answered(struct ownership *o, const struct engine_answer *answer, bool may_be_missing)
+{
+	*o->request = NULL;
+	if (engine_ok(answer) || (may_be_missing && answer->status == 404))
+		return true;
+	fail(o, answer->error < 0 && answer->error != -EFBIG ? -EAGAIN : -EIO, answer->message);
+	return false;
+}
+
+static char *archive_path(const struct ownership *o, const char *path, const char *rest)
+{
+	_cleanup_free_ char *escaped = http_escape(path, "/");
+
+	return xasprintf("/containers/%s/archive?path=%s%s", o->container, escaped, rest);
+}
+
+/* --- the top directory of each volume */
+
+static void read_next(struct ownership *o);
+
+static void fail_archive(struct ownership *o, const struct http_answer *answer)
+{
+	_cleanup_json_ json_t *json = json_bounded(answer->body, answer->size, 0, NULL);
+	const char *message = json_string_value(json_object_get(json, "message"));
+	_cleanup_free_ char *why =
+		xasprintf("volume %s: %.400s", o->service->mounts[o->next].volume,
+			  message ? message
+			  : answer->error < 0 && answer->error != -ECANCELED
+				  ? answer->text
+				  : "the engine's answer is invalid");
+
+	fail(o, -EIO, why);
+}
+
+static void on_written(const struct http_answer *answer, void *userdata)
+{
+	struct ownership *o = userdata;
+
+	*o->request = NULL;
+	if (answer->error < 0 || answer->status >= 300) {
+		fail_archive(o, answer);
+		return;
+	}
+	o->next++;
+	read_next(o);
+}
+
+static void write_directory(struct ownership *o, const struct file_access *access)
+{
+	/* Podman would otherwise replace the ids with those of the container's user. */
+	_cleanup_free_ char *path =
+		archive_path(o, o->service->mounts[o->next].target, "&copyUIDGID=false");
+	unsigned char archive[3 * TAR_BLOCK] = { 0 };
+	const struct http_options options = {
+		.method = "PUT",
+		.type = "application/x-tar",
+		.body = archive,
+		.size = sizeof(archive),
+		.timeout_usec = ENGINE_USEC,
+		.done = on_written,
+		.userdata = o,
+	};
+
+	tar_directory(access, archive);
+	engine_http(o->engine, path, &options, o->request);
+}
+
+/* The rest of the archive is the content of the volume, which is not needed. */
+static enum http_flow on_header(_unused_ int status, const char *data, size_t size, void *userdata)
+{
+	struct ownership *o = userdata;
+	struct file_access access;
+
+	strbuf_add(&o->header, data, size);
+	return tar_read_directory(o->header.text, o->header.size, &access) == -EAGAIN &&
+			       o->header.size < HEADER_MAX
+		       ? HTTP_GO_ON
+		       : HTTP_END;
+}
+
+static void on_read(const struct http_answer *answer, void *userdata)
+{
+	struct ownership *o = userdata;
+	const struct volume *volume =
+		volume_set_get(&o->volumes, o->service->mounts[o->next].volume);
+	bool for_user = o->has_user && strv_contains(o->volumes.created, volume->name);
+	struct file_access current, wanted;
+
+	*o->request = NULL;
+	if (tar_read_directory(o->header.text, o->header.size, &current) < 0) {
+		fail_archive(o, answer);
+		return;
+	}
+	wanted = user_volume(volume, for_user ? &o->user : NULL, current);
+	/* Podman reports the container's user as the owner of every file, so `current` may be
+	 * wrong. */
+	if (o->engine->podman || wanted.uid != current.uid || wanted.gid != current.gid ||
+	    wanted.mode != current.mode) {
+		write_directory(o, &wanted);
+		return;
+	}
+	o->next++;
+	read_next(o);
+}
+
+static void read_next(struct ownership *o)
+{
+	const struct http_options options = {
+		.timeout_usec = ENGINE_USEC, .on_body = on_header, .done = on_read, .userdata = o
+	};
+	const struct mount *mounts = o->service->mounts;
+	_cleanup_free_ char *path = NULL;
+
+	while (o->next < o->service->n_mounts &&
+	       !volume_of(&o->volumes, &mounts[o->next], o->has_user))
+		o->next++;
+	if (o->next == o->service->n_mounts) {
+		o->fn(0, NULL, o->userdata);
+		return;
+	}
+	strbuf_clear(&o->header);
+	/* Docker follows a symbolic link only with the dot. With it, Podman omits the directory. */
+	path = archive_path(o, mounts[o->next].target, o->engine->podman ? "" : "/.");
+	engine_http(o->engine, path, &options, o->request);
+}
+
+static void on_initialized(const struct engine_answer *answer, void *userdata)
+{
+	if (answered(userdata, answer, false))
+		read_next(userdata);
+}
+
+/* Podman sets the owner of a new volume when it initializes the container, which would undo an
+ * earlier change. */
+static void begin_volumes(struct ownership *o)
+{
+	_cleanup_free_ char *path = xasprintf("/libpod/containers/%s/init", o->container);
+
+	if (o->engine->podman && has_work(o->service, &o->volumes, o->has_user))
+		engine_ask(o->engine, "POST", path, NULL, ENGINE_USEC, on_initialized, o,
+			   o->request);
+	else
+		read_next(o);
+}
+
+/* --- the container's user */
+
+static void read_file(struct ownership *o, const char *file, engine_fn fn)
+{
+	_cleanup_free_ char *path = archive_path(o, file, "");
+
+	engine_ask(o->engine, "GET", path, NULL, ENGINE_USEC, fn, o, o->request);
+}
+
+static void on_group(const struct engine_answer *answer, void *userdata)
+{
+	struct ownership *o = userdata;
+	_cleanup_free_ char *group = NULL;
+
+	if (!answered(o, answer, true))
+		return;
+	group = tar_text(answer->body, answer->size);
+	o->has_user = user_resolve(o->user_name, o->passwd, group, &o->user) == 0;
+	if (o->has_user)
+		o->has_user = o->user.uid != 0;
+	else
+		log_warning("cannot make the new volumes of service %s writable for its user: the "
+			    "user or group is not in the image's /etc/passwd or /etc/group; set "
+			    "`owner` for these volumes",
+			    o->service->name);
+	begin_volumes(o);
+}
+
+static void on_passwd(const struct engine_answer *answer, void *userdata)
+{
+	struct ownership *o = userdata;
+
+	if (!answered(o, answer, true))
+		return;
+	o->passwd = tar_text(answer->body, answer->size);
+	read_file(o, "/etc/group", on_group);
+}
+
+static void on_inspected(const struct engine_answer *answer, void *userdata)
+{
+	struct ownership *o = userdata;
+	const json_t *config = json_object_get(answer->json, "Config");
+
+	if (!answered(o, answer, false))
+		return;
+	o->user_name = xstrdup(json_string_value(json_object_get(config, "User")));
+	if (o->user_name && *o->user_name)
+		read_file(o, "/etc/passwd", on_passwd);
+	else
+		begin_volumes(o);
+}
+
+struct ownership *ownership_new(struct engine *engine, const char *container,
+				const struct service *service, const struct volume_set *volumes,
+				struct engine_request **request, ownership_fn fn, void *userdata)
+{
+	_cleanup_free_ char *path = xasprintf("/containers/%s/json", container);
+	struct ownership *o;
+
+	if (!has_work(service, volumes, true))
+		return NULL;
+	o = xmalloc(sizeof(*o));
+	*o = (struct ownership){ .engine = engine,
+				 .request = request,
+				 .container = xstrdup(container),
+				 .service = service,
+				 .volumes = *volumes,
+				 .fn = fn,
+				 .userdata = userdata };
+	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_inspected, o, request);
+	return o;
+}
