@@ -61,8 +61,9 @@ static void on_ended(int exit_code, _unused_ const struct deploy *record, void *
 	session_end(task->ctl, exit_code);
 }
 
-static void submit(struct deploy_task *task, const struct plan *plan)
+static void submit(void *userdata)
 {
+	struct deploy_task *task = userdata;
 	_cleanup_free_ char *deploy = id_new();
 	bool rollback = task->subject == SUBJECT_ROLLBACK;
 	const struct deploy_request request = {
@@ -72,8 +73,8 @@ static void submit(struct deploy_task *task, const struct plan *plan)
 		.verb = (char *)task->verb,
 		.from = (char *)task->ctl->machine,
 		.why = task->options->why,
-		.yes = task->options->yes || plan->removes_all, /* the user has already confirmed */
-		.plan_seq = task->options->plan_seq >= 0 ? task->options->plan_seq : plan->sequence,
+		.yes = task->options->yes || task->removes_all, /* the user has already confirmed */
+		.plan_seq = task->options->plan_seq >= 0 ? task->options->plan_seq : task->sequence,
 		.to = task->to,
 	};
 	const struct follow_options options = {
@@ -103,12 +104,14 @@ static void on_planned(const struct plan *plan, void *userdata)
 		return;
 	}
 	show_plan(task, plan);
+	task->removes_all = plan->removes_all;
+	task->sequence = plan->sequence;
 	if (plan->n_refusals)
 		session_end(task->ctl, refused(task, plan));
 	else if (!confirmed(task, plan, &code))
 		session_end(task->ctl, code);
 	else
-		submit(task, plan);
+		secrets_share_logins(task->ctl, task->manifest, plan, submit, task);
 }
 
 static void on_prepared(void *userdata)

@@ -401,6 +401,28 @@ bool version_open(const struct secret_version *version, const char *private_key,
  * machines that cannot open them yet; then calls `fn`. A failure ends the session. */
 void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share, loop_fn fn,
 		     void *userdata);
+/* Seals the registry credentials that the plan needs to machines that cannot open them yet, then
+ * calls `fn`. */
+void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
+			  const struct plan *plan, loop_fn fn, void *userdata);
+
+/* --- secret.c */
+/* A value that is being stored as the next version of a secret. */
+struct secret_input {
+	struct ployzctl *ctl;
+	const char *ns, *name;
+	char *value; /* wiped and freed by secret_input_clear() */
+	size_t size;
+	int64_t version;
+};
+void secret_input_clear(struct secret_input *set);
+/* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
+ * after printing an error. */
+int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
+/* Each of these runs a session and returns its exit code. */
+int secret_input_store(struct secret_input *set);
+int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
+int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv);
 
 /* --- records.c: deploy records of PLOYZ_STATUS */
 struct records {
@@ -436,6 +458,8 @@ struct deploy_task {
 	const struct manifest_source *source; /* NULL: the manifest was not read from a file */
 	const struct pairs *digests;	      /* image digests that a rollback pins, or NULL */
 	int64_t to;			      /* target revision of a rollback */
+	bool removes_all;		      /* from the plan */
+	int64_t sequence;		      /* from the plan */
 	struct follow *follow;
 };
 /* Starts the task in an open session. The session ends when the deploy ends. */
@@ -518,6 +542,9 @@ int verb_status(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_show(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_break(struct ployzctl *ctl, int argc, char **argv);
+int verb_registry_login(struct ployzctl *ctl, int argc, char **argv);
+int verb_registry_logout(struct ployzctl *ctl, int argc, char **argv);
+int verb_registry_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_set(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv);

@@ -165,4 +165,9 @@ const char *route_state(const struct route_view *route);
  * `size`. */
 size_t secret_line(const char *value, size_t size);
 
+/* --- registry.c */
+/* Returns `USER:PASSWORD` for the registry secret `name` from Docker's config.json, or NULL if the
+ * file has no such credentials. The caller frees the result with secret_text_free(). */
+char *registry_import(const json_t *config, const char *name);
+
 #endif

@@ -1,17 +1,19 @@
 /* Seals secrets to the keys of all machines and their operators, including those added later. */
+#include "lib/model/privileges.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
 
-/* --- reading; secrets are read once per session and remain valid until the program exits */
+/* --- reading; the secrets remain valid until the program exits */
 
 static struct {
 	struct ployzctl *ctl;
 	struct stream_follow *follow;
 	struct secret **secrets;
 	size_t count;
+	const struct snapshot *snapshot; /* NULL until it was read, which is possible only once */
 	secrets_fn fn;
 	void *userdata;
 } reading;
@@ -40,15 +42,13 @@ static void on_lost(const struct failure *why, _unused_ void *userdata)
 	session_fail(reading.ctl, why);
 }
 
-void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
-		  void *userdata)
+/* The secrets of an earlier read stay in the list. */
+static void read_subjects(struct ployzctl *ctl, const char *const *filters, secrets_fn fn,
+			  void *userdata)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
 						      .live = on_live,
 						      .lost = on_lost };
-	_cleanup_free_ char *filter =
-		subject_make(SUBJECT_SECRET, ns ? ns : "*", name ? name : "*");
-	const char *const filters[] = { filter, NULL };
 	const struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,
 		.stream = STREAM_SECRETS,
@@ -61,7 +61,16 @@ void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secret
 	reading.ctl = ctl;
 	reading.fn = fn;
 	reading.userdata = userdata;
+	stream_follow_free(reading.follow);
 	reading.follow = stream_follow_new(ctl->bus, &options, &ops, NULL);
+}
+
+void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
+		  void *userdata)
+{
+	_cleanup_free_ char *filter = secret_subject(ns ? ns : "*", name ? name : "*");
+
+	read_subjects(ctl, (const char *const[]){ filter, NULL }, fn, userdata);
 }
 
 /* --- recipients (pure) */
@@ -120,6 +129,7 @@ struct sharing {
 	struct ployzctl *ctl;
 	struct manifest *manifest;
 	bool share;
+	char **logins; /* subjects of the registry credentials to seal, or NULL */
 	loop_fn fn;
 	void *userdata;
 	struct secret **secrets;
@@ -133,6 +143,7 @@ static void finish(struct sharing *sharing)
 	for (size_t i = 0; i < sharing->n_requests; i++)
 		codec_clear(&secret_set_schema, &sharing->requests[i]);
 	free(sharing->requests);
+	strv_free(sharing->logins);
 	sharing->fn(sharing->userdata);
 	free(sharing);
 }
@@ -143,10 +154,17 @@ static void on_stored(const struct failure *failure, _unused_ void *answer, void
 {
 	struct sharing *sharing = userdata;
 
-	if (failure)
+	if (failure && !sharing->logins) {
 		session_fail(sharing->ctl, failure);
-	else
-		send_next(sharing);
+		return;
+	}
+	/* The image may be public, or another machine may have it. */
+	if (failure)
+		terminal_line(stderr,
+			      "ployzctl: cannot seal registry credentials to new machines: %s; "
+			      "deploying anyway",
+			      failure->message);
+	send_next(sharing);
 }
 
 static void send_next(struct sharing *sharing)
@@ -205,6 +223,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	struct sharing *sharing = userdata;
 	_cleanup_(strv_freep) char **seen = NULL;
 
+	reading.snapshot = snapshot;
 	for (size_t i = 0; i < sharing->manifest->n_services; i++) {
 		const struct service *service = &sharing->manifest->services[i];
 
@@ -266,4 +285,62 @@ void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share
 		.ctl = ctl, .manifest = manifest, .share = share, .fn = fn, .userdata = userdata
 	};
 	secrets_read(ctl, manifest->ns, NULL, on_secrets, sharing);
+}
+
+/* --- registry credentials */
+
+static void on_logins_snapshot(const struct snapshot *snapshot, void *userdata)
+{
+	struct sharing *sharing = userdata;
+
+	for (size_t i = sharing->n_secrets; i < reading.count; i++)
+		if (reading.secrets[i]->n_versions)
+			add_request(sharing, reading.secrets[i],
+				    secret_version(reading.secrets[i], 0)->version, snapshot);
+	send_next(sharing);
+}
+
+static void on_logins(_unused_ struct secret **secrets, size_t count, void *userdata)
+{
+	struct sharing *sharing = userdata;
+
+	if (count == sharing->n_secrets)
+		finish(sharing);
+	else if (reading.snapshot)
+		on_logins_snapshot(reading.snapshot, sharing);
+	else
+		snapshot_read(sharing->ctl, on_logins_snapshot, sharing);
+}
+
+static void add_login(char ***logins, const char *ns, const char *name)
+{
+	_cleanup_free_ char *subject = secret_subject(ns, name);
+
+	if (!strv_contains(*logins, subject))
+		strv_push(logins, steal(subject));
+}
+
+void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
+			  const struct plan *plan, loop_fn fn, void *userdata)
+{
+	struct sharing *sharing = xcalloc(1, sizeof(*sharing));
+
+	/* `n_secrets` skips the result of an earlier read. */
+	*sharing = (struct sharing){
+		.ctl = ctl, .fn = fn, .userdata = userdata, .n_secrets = reading.count
+	};
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+		_cleanup_free_ char *name =
+			plan_slot_registry(slot, manifest_service(manifest, slot->service));
+
+		if (!name)
+			continue;
+		add_login(&sharing->logins, manifest->ns, name);
+		add_login(&sharing->logins, SYSTEM_NAMESPACE, name);
+	}
+	if (sharing->logins)
+		read_subjects(ctl, (const char *const *)sharing->logins, on_logins, sharing);
+	else
+		finish(sharing);
 }

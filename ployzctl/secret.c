@@ -17,7 +17,7 @@ static int secret_argument(char *word, const char **ret_ns, const char **ret_nam
 
 	if (slash)
 		*slash = '\0';
-	if (slash && name_valid(word) && name_valid(slash + 1)) {
+	if (slash && name_valid(word) && (name_valid(slash + 1) || registry_host(slash + 1))) {
 		*ret_ns = word;
 		*ret_name = slash + 1;
 		return 0;
@@ -39,15 +39,7 @@ static const struct config_row set_rows[] = {
 };
 static const struct short_option set_shorts[] = { { 'f', "file" }, { 0, NULL } };
 
-struct setting_secret {
-	struct ployzctl *ctl;
-	const char *ns, *name;
-	char *value;
-	size_t size;
-	int64_t version;
-};
-
-static void setting_secret_clear(struct setting_secret *set)
+void secret_input_clear(struct secret_input *set)
 {
 	secret_value_free(set->value, set->size);
 }
@@ -59,7 +51,7 @@ size_t secret_line(const char *value, size_t size)
 	return newline && newline == value + size - 1 ? size - 1 : size;
 }
 
-static int read_value(struct setting_secret *set, const char *file)
+int secret_input_read(struct secret_input *set, const char *file, const char *prompt)
 {
 	bool standard = !file || streq(file, "-");
 	const char *from = standard ? "standard input" : file;
@@ -68,7 +60,7 @@ static int read_value(struct setting_secret *set, const char *file)
 
 	if (standard && isatty(STDIN_FILENO)) {
 		/* getpass reads one line without echoing it. */
-		typed = getpass("Value: ");
+		typed = getpass(prompt);
 		if (!typed)
 			return session_refuse(FAILURE_INVALID, "use --file FILE",
 					      "cannot read the value from the terminal: %s",
@@ -117,7 +109,7 @@ static void on_set(const struct failure *failure, void *answer, void *userdata)
 
 static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 {
-	const struct setting_secret *set = userdata;
+	const struct secret_input *set = userdata;
 	const struct secret_about about = { set->ns, set->name, set->version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
 	_cleanup_free_ char *sealed = secret_seal(&about, set->value, set->size, &key);
@@ -147,16 +139,26 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 
 static void on_before(struct secret **secrets, size_t count, void *userdata)
 {
-	struct setting_secret *set = userdata;
+	struct secret_input *set = userdata;
 
 	set->version = count ? secrets[0]->last + 1 : 1;
 	snapshot_read(set->ctl, on_snapshot, set);
 }
 
+int secret_input_store(struct secret_input *set)
+{
+	int code = session_open(set->ctl);
+
+	if (code)
+		return code;
+	secrets_read(set->ctl, set->ns, set->name, on_before, set);
+	return session_run(set->ctl);
+}
+
 int verb_secret_set(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(setting_secret_clear) struct setting_secret set = { .ctl = ctl };
+	_cleanup_(secret_input_clear) struct secret_input set = { .ctl = ctl };
 	struct set_options options = { 0 };
 	CLEANUP_OPTIONS(set_rows, &options);
 	int code = arguments_take(ctl, "secret set", set_rows, set_shorts, &options, argc, argv, 1,
@@ -165,13 +167,9 @@ int verb_secret_set(struct ployzctl *ctl, int argc, char **argv)
 	if (!code)
 		code = secret_argument(words[0], &set.ns, &set.name);
 	if (!code)
-		code = read_value(&set, options.file);
+		code = secret_input_read(&set, options.file, "Value: ");
 	if (!code)
-		code = session_open(ctl);
-	if (!code) {
-		secrets_read(ctl, set.ns, set.name, on_before, &set);
-		code = session_run(ctl);
-	}
+		code = secret_input_store(&set);
 	return MAX2(code, 0);
 }
 
@@ -186,10 +184,10 @@ static size_t count_machines(const struct secret_version *version)
 	return count;
 }
 
-static void add_row(struct table *table, const struct secret *secret)
+static void add_row(struct table *table, const struct secret *secret, const char *label)
 {
 	const struct secret_version *last = secret_version(secret, 0);
-	_cleanup_free_ char *name = xasprintf("%s/%s", secret->ns, secret->name);
+	_cleanup_free_ char *name = xasprintf("%s/%s", secret->ns, label);
 	_cleanup_free_ char *version = xasprintf("%lld", (long long)last->version);
 	_cleanup_free_ char *oldest = xasprintf("%lld", (long long)secret->versions[0].version);
 	_cleanup_free_ char *machines = xasprintf("%zu", count_machines(last));
@@ -211,31 +209,42 @@ static void print_json(struct secret *secret)
 	session_json(&secret_schema, secret);
 }
 
-static void print_list(struct ployzctl *ctl, struct secret **secrets, size_t count)
+struct listing {
+	struct ployzctl *ctl;
+	const char *ns;	 /* NULL: all namespaces */
+	bool registries; /* only registry credentials */
+};
+
+static void print_list(const struct listing *listing, struct secret **secrets, size_t count)
 {
-	static const char *const heading[] = { "SECRET", "VERSION", "KEPT FROM", "MACHINES",
-					       "AGE",	 "BY",	    NULL };
+	struct ployzctl *ctl = listing->ctl;
+	const char *const heading[] = { listing->registries ? "REGISTRY" : "SECRET",
+					"VERSION",
+					"KEPT FROM",
+					"MACHINES",
+					"AGE",
+					"BY",
+					NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "KEPT FROM,BY,MACHINES";
 	for (size_t i = 0; i < count; i++) {
-		if (!secrets[i]->n_versions) /* removed */
+		const char *label =
+			listing->registries ? registry_host(secrets[i]->name) : secrets[i]->name;
+
+		/* A secret without versions was removed. */
+		if (!label || !secrets[i]->n_versions)
 			continue;
 		if (ctl->options.json)
 			print_json(secrets[i]);
 		else
-			add_row(&table, secrets[i]);
+			add_row(&table, secrets[i], label);
 	}
 	if (!ctl->options.json)
 		table_print(&table);
 	session_end(ctl, EXIT_DONE);
 }
-
-struct listing {
-	struct ployzctl *ctl;
-	const char *ns; /* NULL: all namespaces */
-};
 
 static void on_none(void *userdata)
 {
@@ -248,16 +257,17 @@ static void on_list(struct secret **secrets, size_t count, void *userdata)
 	const struct listing *listing = userdata;
 
 	if (listing->ns && !count)
-		namespace_require(listing->ctl, listing->ns, on_none, listing->ctl);
+		namespace_require(listing->ctl, listing->ns, on_none, userdata);
 	else
-		print_list(listing->ctl, secrets, count);
+		print_list(listing, secrets, count);
 }
 
-int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv)
+int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv)
 {
-	struct listing listing = { .ctl = ctl };
+	struct listing listing = { .ctl = ctl, .registries = registries };
 	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, "secret ls", NULL, NULL, NULL, argc, argv, 0, 1, &words);
+	int code = arguments_take(ctl, registries ? "registry ls" : "secret ls", NULL, NULL, NULL,
+				  argc, argv, 0, 1, &words);
 
 	if (!code && words && words[0])
 		code = namespace_argument(words[0]);
@@ -268,6 +278,11 @@ int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv)
 	listing.ns = words ? words[0] : NULL;
 	secrets_read(ctl, listing.ns, NULL, on_list, &listing);
 	return session_run(ctl);
+}
+
+int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv)
+{
+	return secret_list(ctl, false, argc, argv);
 }
 
 /* --- rm */
@@ -281,7 +296,7 @@ static const struct config_row rm_rows[] = {
 	CONFIG_END,
 };
 
-static int remove_secret(struct ployzctl *ctl, const char *ns, const char *name)
+int secret_delete(struct ployzctl *ctl, const char *ns, const char *name)
 {
 	_cleanup_free_ char *operator_ = session_operator();
 	const struct secret_ref ref = { (char *)ns, (char *)name, operator_ };
@@ -310,6 +325,6 @@ int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv)
 			     "use it will fail.",
 			     ns, name);
 	what = xasprintf("remove secret %s/%s", ns, name);
-	return session_confirm(options.yes, question, what, &code) ? remove_secret(ctl, ns, name)
+	return session_confirm(options.yes, question, what, &code) ? secret_delete(ctl, ns, name)
 								   : code;
 }

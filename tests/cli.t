@@ -36,6 +36,7 @@ example() {
 	A | N | SEQ | PORT) echo 1 ;;
 	DURATION) echo 1m ;;
 	NS/NAME) echo shop/db ;;
+	NS/HOST) echo shop/registry.test ;;
 	ROLE) echo compute ;;
 	FILE) echo "$work/shop.yaml" ;;
 	*) echo shop ;;
@@ -172,6 +173,7 @@ while read -r verb; do
 		backup) set -- "$work/other" --to "$key" ;;
 		restore) set -- "$work/backup" --key "$work/key" ;;
 		'secret set') set -- "$@" -f "$work/shop.yaml" ;;
+		'registry login') set -- "$@" -u ada -f "$work/shop.yaml" ;;
 		logs) set -- shop ;;
 		'machine label') set -- "$@" a=b ;;
 		logs) set -- shop ;;
@@ -211,6 +213,8 @@ lease break typo --yes
 secret ls typo
 secret rm typo/db --yes
 secret rm shop/typo --yes
+registry ls typo
+registry logout shop/typo.test
 dns query web --as typo
 image push any --to typo
 operator rm typo
