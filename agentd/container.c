@@ -1,19 +1,19 @@
-/* Container (pure): the engine's description of a container for a service. */
+/* Container (pure): builds the engine's container configuration for a service. */
 #include "agentd/agentd.h"
 
 #include <inttypes.h>
 
 #include "lib/model/privileges.h"
 
-#define LOG_FILES 2 /* of a container's output */
-/* Where memory runs out, the kernel ends containers before the machine's own programs. */
+#define LOG_FILES 2 /* number of log files per container */
+/* Makes the OOM killer prefer containers to the machine's own programs. */
 #define OOM_SCORE 500
 #define LABEL "ployz."
 #define RESOLVER_FILE "/etc/resolv.conf"
 
 char *container_volume(const char *ns, const char *volume)
 {
-	/* Neither part has a dot: no two pairs share a name. */
+	/* Neither part can contain a dot, so the name is unique. */
 	return xasprintf("ployz.%s.%s", ns, volume);
 }
 
@@ -40,8 +40,8 @@ static json_t *strings(char *const *v)
 	return list;
 }
 
-/* Only the fields that a restarted agentd needs of a running instance, without files and secrets.
- */
+/* Encodes the fields that a restarted agentd needs to control a running instance; files and secrets
+ * are omitted. */
 static char *spec_text(const struct service *service, const struct volume_set *volumes)
 {
 	_cleanup_(service_freep) struct service *copy = NULL;
@@ -74,8 +74,8 @@ static void label(json_t *labels, const char *key, char *value)
 	json_object_set_new(labels, name, json_string(owned ? owned : ""));
 }
 
-/* Labels of this prefix are agentd's: a manifest with one is refused, those of the image are
- * overridden, with an empty value where the container has none. */
+/* The label prefix is reserved for agentd. A manifest that uses it is refused, and an image's
+ * labels are overridden, with an empty value if necessary. */
 static json_t *labels_of(const struct service *service, const struct agent_command *command,
 			 const char *digest, const struct container_context *context)
 {
@@ -97,7 +97,7 @@ static json_t *labels_of(const struct service *service, const struct agent_comma
 	return labels;
 }
 
-/* Formatted output would leave copies of a secret. */
+/* Avoids printf, which would leave copies of a secret in memory. */
 static void add_variable(json_t *list, const char *key, const char *value)
 {
 	_cleanup_(strbuf_clear) struct strbuf line = { .secret = true };
@@ -108,7 +108,7 @@ static void add_variable(json_t *list, const char *key, const char *value)
 	json_array_append_new(list, json_string(line.text));
 }
 
-/* A variable whose secret was not opened is left out: secrets.c has refused the start. */
+/* Omits a variable whose secret was not decrypted; secrets.c has already refused such a start. */
 static json_t *env_of(const struct settings *env, const struct pairs *opened)
 {
 	json_t *list = json_array();
@@ -209,9 +209,9 @@ static void add_file(json_t *mounts, const char *source, const char *target)
 						source, "Target", target, "ReadOnly", 1));
 }
 
-/* Docker gives containers a resolver of its own, which knows each container of the network by its
- * `hostname`, and asks ours only about other names: any namespace could take `db` or
- * `api.example.com` from all others. */
+/* Replaces Docker's embedded resolver, which resolves the `hostname` of every container on the
+ * network before it asks dnsd. Any namespace could otherwise hijack names such as `db` or
+ * `api.example.com`. */
 static void add_resolver(const struct service *service, const char *source, json_t *mounts)
 {
 	bool own = settings_get(&service->files, RESOLVER_FILE);
@@ -289,7 +289,7 @@ static json_t *ulimits_of(const struct resources *resources,
 	return list;
 }
 
-/* An engine that cannot limit something is asked for it only if the manifest does. */
+/* A limit that the engine does not support is requested only if the manifest sets it. */
 static void set_limits(const struct service *service, const struct container_context *context,
 		       json_t *host)
 {
@@ -321,15 +321,15 @@ static json_t *sysctls_of(const struct pairs *sysctls)
 	return object;
 }
 
-/* The address stays the container's as long as it exists, also while it is stopped: the packet
- * filter knows it before the container runs. */
+/* The container keeps its address even while it is stopped, so the packet filter knows the address
+ * before the container runs. */
 static json_t *endpoint(const struct container_context *context, json_t *body)
 {
 	_cleanup_free_ char *mac = context->address ? address_mac(context->address) : NULL;
 
 	if (!mac)
 		return json_object();
-	/* Docker reads it here, Podman at the endpoint. */
+	/* Docker reads the MAC address from the body, Podman from the endpoint. */
 	json_object_set_new(body, "MacAddress", json_string(mac));
 	return json_pack("{s:{s:s}, s:s}", "IPAMConfig", "IPv4Address", context->address,
 			 "MacAddress", mac);
@@ -352,21 +352,21 @@ static void set_network(const struct service *service, const char *ns,
 				      endpoint(context, body)));
 }
 
-/* A container's output is kept up to a limit: all containers share the disk. */
+/* Limits the size of a container's log, because all containers share the disk. */
 static void set_log(const struct service *service, const struct container_context *context,
 		    json_t *host)
 {
 	_cleanup_free_ char *size = xasprintf("%" PRIu64, service->resources.log / LOG_FILES);
 	_cleanup_free_ char *files = xasprintf("%d", LOG_FILES);
 
-	/* Podman has another option for it, and its own limit. */
+	/* Podman uses different options and applies its own limit. */
 	if (!context->podman)
 		json_object_set_new(host, "LogConfig",
 				    json_pack("{s:s, s:{s:s, s:s}}", "Type", "json-file", "Config",
 					      "max-size", size, "max-file", files));
 }
 
-/* What the container's processes may do; the service has passed container_permit(). */
+/* Sets capabilities and related options; the service has passed container_permit(). */
 static void set_privileges(const struct service *service, json_t *host)
 {
 	json_t *drop = strings(service->cap_drop);
@@ -376,8 +376,7 @@ static void set_privileges(const struct service *service, json_t *host)
 	json_object_set_new(host, "CapDrop", drop);
 	if (service->cap_add)
 		json_object_set_new(host, "CapAdd", strings(service->cap_add));
-	/* Without it a program with the setuid bit or file capabilities gives its caller more than
-	 * the container's user has. */
+	/* Prevents privilege escalation through setuid programs and file capabilities. */
 	json_object_set_new(host, "SecurityOpt", json_pack("[s]", "no-new-privileges"));
 	if (service->sysctls.count)
 		json_object_set_new(host, "Sysctls", sysctls_of(&service->sysctls));
@@ -397,20 +396,20 @@ int container_permit(const char *ns, const struct service *service, const struct
 			   broken.path ? broken.path : "manifest", broken.message);
 }
 
-/* What an instance and a pre_deploy command have in common. */
+/* Sets the fields that instances and pre_deploy commands have in common. */
 static int common(const struct service *service, const char *ns, const struct volume_set *volumes,
 		  const struct container_context *context, json_t *body, json_t *host,
 		  struct failure *failure)
 {
 	label(json_object_get(body, "Labels"), "spec", spec_text(service, volumes));
 	json_object_set_new(body, "Env", env_of(&service->env, context->opened));
-	/* agentd probes; the image's own health check would only load the machine. */
+	/* agentd runs its own probes; the image's health check would only add load. */
 	json_object_set_new(body, "Healthcheck", json_pack("{s:[s]}", "Test", "NONE"));
 	if (service->user)
 		json_object_set_new(body, "User", json_string(service->user));
 	if (service->hostname)
 		json_object_set_new(body, "Hostname", json_string(service->hostname));
-	/* Seconds; for a stop that agentd does not request, as when the machine shuts down. */
+	/* In seconds; applies to stops that agentd does not request, such as at shutdown. */
 	json_object_set_new(body, "StopTimeout",
 			    json_integer((json_int_t)((service->stop_grace + 999999) / 1000000)));
 	if (service->stop_signal)
@@ -461,8 +460,8 @@ static json_t *begin(const struct service *service, const struct agent_command *
 			 labels_of(service, command, digest, context));
 }
 
-/* The engine does not restart an instance before it was ready: a process that ends earlier runs
- * once. */
+/* An instance has no restart policy until it has been ready, so a process that exits earlier runs
+ * only once. */
 static void set_no_restart(json_t *host)
 {
 	json_object_set_new(host, "RestartPolicy", json_pack("{s:s}", "Name", "no"));
@@ -479,7 +478,7 @@ bool container_needs_image(const struct service *service)
 	       (is_cleared(service->command) && !service->entrypoint);
 }
 
-/* The engines replace an empty list with the image's value, each in other cases. Both use a
+/* The engines replace an empty list with the image's value, under different conditions. Both use a
  * non-empty entrypoint as the whole command line. */
 static int set_command(const struct service *service, const json_t *image, json_t *body,
 		       struct failure *failure)

@@ -1,5 +1,5 @@
-/* Files: a service's small files, written for its container to mount; and the limits of this
- * process. */
+/* Files: writes the files that a container mounts, and collects the machine's settings for its
+ * configuration. */
 #include "agentd/agentd.h"
 
 #include <sys/resource.h>
@@ -11,9 +11,9 @@ char *files_directory(const struct agentd *agentd, const char *instance)
 
 static int write_failure(const char *directory, int error, struct failure *failure)
 {
-	return failure_set(failure, FAILURE_FAILED, NULL, "cannot write its files under %s: %s%s",
-			   directory, strerror(-error),
-			   error == -ENOSPC ? "; free space on that disk" : "");
+	return failure_set(failure, FAILURE_FAILED, NULL,
+			   "cannot write the container's files under %s: %s%s", directory,
+			   strerror(-error), error == -ENOSPC ? "; free space on that disk" : "");
 }
 
 int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,
@@ -66,8 +66,8 @@ void files_remove(const struct agentd *agentd, const char *instance)
 	secrets_close(agentd, instance);
 }
 
-/* Podman lowers its own limits (processes to 32768), and where it may not raise them again it can
- * give no more than it has. */
+/* Podman lowers its own limits (processes to 32768). If it may not raise them again, it cannot give
+ * a container higher limits. */
 #define NOFILE_MAX 1048576
 #define NPROC_MAX 32768
 

@@ -1,5 +1,5 @@
-/* Images: fetched once for each deploy, from their registry or from a machine that has them, with
- * the progress. */
+/* Images: fetches each image once per deploy, from its registry or from another machine, and
+ * reports the progress. */
 #include "agentd/agentd.h"
 
 #define PULL_LINE_MAX (64 * 1024)
@@ -8,17 +8,17 @@
  * the same image may differ in `pull`. */
 struct image_job {
 	struct images *images;
-	char *ns, *deploy; /* NULL: an operator has asked for it */
+	char *ns, *deploy; /* NULL: requested by an operator */
 	char *image;
 	int pull;
 	char *wanted;	  /* required image id, or NULL */
-	char *registry;	  /* the same as NAME@DIGEST, or NULL */
-	char *from;	  /* machine that has it, or NULL */
+	char *registry;	  /* the required image as NAME@DIGEST, or NULL */
+	char *from;	  /* a machine that has the image, or NULL */
 	char *login_name; /* name of the secret with registry credentials, or NULL */
 	char *login;	  /* the HTTP header with these credentials; wiped when freed */
 	enum prepared_state state;
 	char *digest, *reference, *reason;
-	const char *fetched; /* what is pulled: the name, or the reference */
+	const char *fetched; /* the name or reference being pulled */
 	struct engine_request *request;
 	struct engine_request *pulling;
 	struct timer *idle; /* expires while the pull has no output */
@@ -26,7 +26,7 @@ struct image_job {
 	struct copy *copy;
 	struct pull_layers layers;
 	struct strbuf line;
-	uint64_t reported; /* boot-time clock */
+	uint64_t reported; /* time of the last progress report, boot-time clock */
 };
 
 struct images {
@@ -53,7 +53,7 @@ void pull_line(struct pull_layers *layers, const char *line, size_t size)
 		free(layers->error);
 		layers->error = xstrdup(error);
 	}
-	/* A layer is downloaded, then unpacked, which counts from zero again. */
+	/* Count only the download; the engine's counter restarts at zero for unpacking. */
 	if (!id || total <= 0 || done < 0 || (status && !str_starts(status, "Downloading")))
 		return;
 	layer = map_get(&layers->map, id);
@@ -88,7 +88,7 @@ void images_split(const char *reference, char **ret_repository, char **ret_tag)
 	const char *colon = strchr(slash ? slash : reference, ':');
 
 	if (at) {
-		/* A tag beside a digest adds nothing. */
+		/* A tag is ignored if there is a digest. */
 		const char *end = colon && colon < at ? colon : at;
 
 		*ret_repository = xstrndup(reference, (size_t)(end - reference));
@@ -187,7 +187,7 @@ static void fail(struct image_job *job, char *reason)
 	job->state = PREPARED_FAILED;
 	job->reason = reason;
 	log_warning("%s", reason);
-	/* The deploy asks for the result when it gets this. */
+	/* This report makes the deploy request the result. */
 	report(job, reason);
 }
 
@@ -226,7 +226,7 @@ static void ready(struct image_job *job, const json_t *image)
 	report(job, NULL);
 }
 
-/* --- the name of an image that was fetched by its digest, or copied */
+/* --- tagging an image that was pulled by digest or copied */
 
 static void on_named(const struct engine_answer *answer, void *userdata)
 {
@@ -242,8 +242,8 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 	}
 }
 
-/* Containers are made by the image's id; the name keeps the engine from pruning the image, and
- * means the same on all machines. */
+/* Containers are created from the image id. The tag prevents the engine from pruning the image, and
+ * makes the name refer to the same image on all machines. */
 static void name_it(struct image_job *job, const json_t *image)
 {
 	_cleanup_free_ char *repository = NULL, *tag = NULL, *repo = NULL, *escaped = NULL,
@@ -385,7 +385,7 @@ static void on_pulled(const struct http_answer *answer, void *userdata)
 	else if (answer->status >= 300 || job->layers.error)
 		not_pulled(job, job->layers.error ? job->layers.error
 				: message	  ? message
-						  : "the engine refuses it");
+						  : "the engine refused the pull");
 	else
 		inspect(job, job->fetched, on_inspected_after);
 }
@@ -435,13 +435,13 @@ static void pull(struct image_job *job, const char *what)
 	engine_http(job->images->agentd->engine, path, &options, &job->pulling);
 }
 
-/* --- what is there already */
+/* --- local images */
 
 static void fetch(struct image_job *job)
 {
 	if (job->pull == PULL_NEVER)
-		fail(job, xasprintf("cannot use image %s: it is not on this machine, and pull is "
-				    "never",
+		fail(job, xasprintf("cannot use image %s: it is not on this machine, and `pull` is "
+				    "`never`",
 				    job->wanted ? job->wanted : job->image));
 	else if (job->registry)
 		pull(job, job->registry);

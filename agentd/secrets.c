@@ -1,5 +1,5 @@
-/* Secrets: opens sealed values for an instance that is started. Those that the manifest names under
- * `files` are written to a tmpfs, from which the engine mounts them. */
+/* Secrets: decrypts the sealed values of an instance at its start. Secret files are written to a
+ * tmpfs, from which the engine mounts them. */
 #include "agentd/agentd.h"
 
 #include <errno.h>
@@ -20,7 +20,7 @@ char *secrets_key(const struct agentd_config *config)
 	_cleanup_free_ char *path = xasprintf("%s/agentd.conf", config->daemon.credentials);
 	char *key = NULL;
 
-	/* A file that cannot be read is reported with the first secret. */
+	/* An unreadable file is reported when the first secret is needed. */
 	config_read(rows, &key, path, true, NULL);
 	return key;
 }
@@ -30,7 +30,7 @@ char *secrets_directory(const struct agentd *agentd, const char *instance)
 	return xasprintf("%s/%s", agentd->config->secrets, instance);
 }
 
-/* Why secrets may not be written to the directory; NULL: they may. */
+/* Returns why the directory is unsafe for secrets, or NULL if it is safe. */
 static const char *unsafe(const char *directory)
 {
 	struct statfs fs;
@@ -86,9 +86,10 @@ static int open_variable(const struct agentd *agentd, const struct sealed_list *
 	int r = open_value(agentd, from, setting, &value, &size, failure);
 
 	if (r == 0 && strlen(value) != size)
-		r = failure_set(failure, FAILURE_INVALID, "name it under `files`",
-				"cannot set variable %s to secret %s/%s: it has a zero byte",
-				setting->key, from->ns, setting->secret);
+		r = failure_set(
+			failure, FAILURE_INVALID, "mount the secret under `files` instead",
+			"cannot set variable %s to secret %s/%s: the value contains a zero byte",
+			setting->key, from->ns, setting->secret);
 	if (r == 0)
 		pairs_add(ret_env, setting->key, value);
 	secret_value_free(value, size);
@@ -119,17 +120,18 @@ bool secrets_in_files(const struct service *service)
 	return false;
 }
 
-/* Only the engine, which mounts the files, and agentd can pass the directory. */
+/* Only agentd and the engine, which mounts the files, may enter the directory. */
 static int make_directory(const struct agentd *agentd, const char *path, struct failure *failure)
 {
 	const char *all = agentd->config->secrets;
 	int r = directory_make(path, 0700);
 	const char *why = r < 0 ? strerror(-r) : unsafe(all);
 
-	return why ? failure_set(failure, FAILURE_REFUSED,
-				 "set `secrets` to a directory of agentd's own on a tmpfs",
-				 "cannot open secrets in %s on machine %s: %s", all,
-				 agentd->config->daemon.machine, why)
+	return why ? failure_set(
+			     failure, FAILURE_REFUSED,
+			     "set `secrets` to a directory on a tmpfs that only agentd can read",
+			     "cannot open secrets in %s on machine %s: %s", all,
+			     agentd->config->daemon.machine, why)
 		   : 0;
 }
 
@@ -181,9 +183,10 @@ int secrets_open_again(const struct agentd *agentd, const char *instance,
 		return 0;
 	order = order_load(agentd, instance);
 	if (!order)
-		return failure_set(failure, FAILURE_FAILED, "deploy again",
-				   "cannot open the secrets of %s: agentd's record of it is lost",
-				   instance);
+		return failure_set(
+			failure, FAILURE_FAILED, "deploy again",
+			"cannot open the secrets of %s: its saved start request is missing",
+			instance);
 	return secrets_open(
 		agentd, instance, order->service,
 		&(struct sealed_list){ order->command.ns, order->secrets, order->n_secrets }, NULL,

@@ -1,5 +1,5 @@
-/* Volumes: a named volume that the plan does not create must exist before a container mounts it;
- * the engine would create an empty one in its place. */
+/* Volumes: checks that a named volume exists before a container mounts it, unless the plan creates
+ * it; the engine would silently create an empty volume instead. */
 #include "agentd/agentd.h"
 
 struct volume_check {

@@ -82,7 +82,7 @@ static void images(void)
 	engine.no_image = true;
 	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'y','pull':'never'}", command(&d1));
 	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'y','pull':'never'}", command(&d1));
-	ok(strstr(answer.text, "\"failed\"") && strstr(answer.text, "pull is never"),
+	ok(strstr(answer.text, "\"failed\"") && strstr(answer.text, "`pull` is `never`"),
 	   "one that is not, and may not be pulled, has failed: %s", answer.text);
 	engine.pull = "{\"status\":\"Downloading\",\"id\":\"a\",\"progressDetail\":{\"current\":5,"
 		      "\"total\":10}}\n{\"status\":\"Extracting\",\"id\":\"a\",\"progressDetail\":{"

@@ -375,6 +375,15 @@ static void engine_problems(void)
 	world_end();
 }
 
+static void event_stream(void)
+{
+	_cleanup_free_ char *since = xasprintf("/events?since=%llu&", FAKE_REAL_USEC / SECOND - 1);
+
+	world_begin();
+	ok(pending(since), "the event stream begins one second before the connection");
+	world_end();
+}
+
 static void podman_limits(void)
 {
 	static const struct {
@@ -639,6 +648,7 @@ int main(void)
 	image_steps();
 	network_steps();
 	engine_problems();
+	event_stream();
 	podman_limits();
 	image_problems();
 	long_requests();
