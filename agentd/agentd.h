@@ -737,8 +737,10 @@ void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK
 /* Reads the owner and mode of the directory with which an archive begins. Returns 0, -EAGAIN if
  * more data is needed, or -EINVAL. */
 int tar_read_directory(const void *data, size_t size, struct file_access *ret);
-/* Returns the content of the regular file with which an archive begins, or NULL. The caller frees
- * it. */
+/* Parsing a larger file from an untrusted image would block the event loop for too long. */
+#define TAR_TEXT_MAX (256 * 1024)
+/* Returns the content of the regular file with which an archive begins, or NULL if there is no such
+ * file or it exceeds TAR_TEXT_MAX. The caller frees the result. */
 char *tar_text(const void *data, size_t size);
 /* `size` rounded up to whole blocks. */
 uint64_t tar_padded(uint64_t size);

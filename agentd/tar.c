@@ -148,7 +148,8 @@ char *tar_text(const void *data, size_t size)
 	if (first_member(data, size, &header, &records) < 0 || header[TYPE] != '0')
 		return NULL;
 	length = octal(header + SIZE, NUMBER_SIZE);
-	if (length < 0 || length > (const unsigned char *)data + size - header - TAR_BLOCK)
+	if (length < 0 || length > TAR_TEXT_MAX ||
+	    length > (const unsigned char *)data + size - header - TAR_BLOCK)
 		return NULL;
 	return xmemdup(header + TAR_BLOCK, (size_t)length);
 }

@@ -88,10 +88,25 @@ static void test_archives(void)
 	is_access(got, "3000000:4000000000 2750", "has the id of the extended header");
 }
 
+static void test_large_files(void)
+{
+	const size_t size = 2 * TAR_BLOCK + TAR_TEXT_MAX;
+	_cleanup_free_ unsigned char *archive = xcalloc(1, size);
+	_cleanup_free_ char *largest = NULL, *larger = NULL;
+
+	tar_header("passwd", TAR_TEXT_MAX, archive);
+	largest = tar_text(archive, size);
+	ok(largest != NULL, "a file at the size limit is read");
+	tar_header("passwd", TAR_TEXT_MAX + 1, archive);
+	larger = tar_text(archive, size);
+	ok(!larger, "a larger file is ignored");
+}
+
 int main(void)
 {
 	test_users();
 	test_volumes();
 	test_archives();
+	test_large_files();
 	return tap_done();
 }
