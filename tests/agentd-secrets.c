@@ -266,7 +266,7 @@ static void test_forgotten(void)
 	struct daemon daemon = { 0 };
 	struct engine engine = { .agentd = &agentd, .ops = &ops, .socket = socket };
 	struct agent_start *order = order_of("\"env\":{\"P\":{\"secret\":\"db\",\"version\":2}}");
-	const struct creation creation = { INSTANCE, "10.101.1.2", order, NULL };
+	const struct creation creation = { INSTANCE, "10.101.1.2", order, NULL, NULL };
 	struct failure failure = FAILURE_INIT;
 	sd_event *loop = NULL;
 	json_t *body;
