@@ -242,8 +242,6 @@ struct volume_set {
 };
 #define VOLUME_SET(order) \
 	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes })
-/* Returns NULL if `name` is NULL or unknown. */
-const struct volume *volume_set_get(const struct volume_set *volumes, const char *name);
 /* Whether container_config() needs the description of the image for this service. */
 bool container_needs_image(const struct service *service);
 struct container_context {
@@ -417,6 +415,8 @@ struct prober *prober_new(struct agentd *agentd, const struct service *service,
 void prober_free(struct prober *prober);
 
 /* --- conflicts.c (pure): whether two services need the same exclusive host port or volume */
+/* Returns NULL if `name` is NULL or unknown. */
+const struct volume *volume_set_get(const struct volume_set *volumes, const char *name);
 bool services_conflict(const char *ns_a, const struct service *a, const char *ns_b,
 		       const struct service *b);
 /* Removes the volumes that are not exclusive from the service's mounts. services_conflict() treats

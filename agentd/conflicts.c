@@ -1,6 +1,14 @@
 /* Conflicts (pure): detects whether two services need the same exclusive host port or volume. */
 #include "agentd/agentd.h"
 
+const struct volume *volume_set_get(const struct volume_set *volumes, const char *name)
+{
+	for (size_t i = 0; name && i < volumes->count; i++)
+		if (streq(volumes->items[i].name, name))
+			return &volumes->items[i];
+	return NULL;
+}
+
 static bool shares_host_port(const struct service *a, const struct service *b)
 {
 	for (size_t i = 0; i < a->n_publish; i++) {

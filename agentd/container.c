@@ -17,14 +17,6 @@ char *container_volume(const char *ns, const char *volume)
 	return xasprintf("ployz.%s.%s", ns, volume);
 }
 
-const struct volume *volume_set_get(const struct volume_set *volumes, const char *name)
-{
-	for (size_t i = 0; name && i < volumes->count; i++)
-		if (streq(volumes->items[i].name, name))
-			return &volumes->items[i];
-	return NULL;
-}
-
 char *container_run_name(const struct agent_run *order)
 {
 	return instance_id(order->command.ns, order->service->name, INSTANCE_RUN_SLOT,
