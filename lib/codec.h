@@ -109,30 +109,22 @@ struct codec_schema {
 
 /* Macros that define rows, such as FIELD(struct port, port, CODEC_INT, .min = 1, .max = 65535). The
  * JSON key is the name of the member, except with FIELD_KEY. */
-#define FIELD(type_, member, codec, ...)                                                      \
-	{                                                                                     \
-		.key = #member, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ \
-	}
-#define FIELD_KEY(type_, member, key_, codec, ...)                                         \
-	{                                                                                  \
-		.key = key_, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ \
-	}
-#define FIELD_LIST(type_, member, count_, codec, schema_, ...)                          \
-	{                                                                               \
-		.key = #member, .type = codec, .offset = offsetof(type_, member),       \
-		.count_offset = offsetof(type_, count_), .schema = schema_, __VA_ARGS__ \
-	}
-#define FIELD_END           \
-	{                   \
-		.key = NULL \
-	}
+#define FIELD(type_, member, codec, ...) \
+	{ .key = #member, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
+#define FIELD_KEY(type_, member, key_, codec, ...) \
+	{ .key = key_, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
+#define FIELD_LIST(type_, member, count_, codec, schema_, ...) \
+	{ .key = #member,                                      \
+	  .type = codec,                                       \
+	  .offset = offsetof(type_, member),                   \
+	  .count_offset = offsetof(type_, count_),             \
+	  .schema = schema_,                                   \
+	  __VA_ARGS__ }
+#define FIELD_END { .key = NULL }
 
 /* Defines the schema of struct NAME from the rows NAME_fields and any further initialisers. */
-#define SCHEMA(name_, ...)                                                              \
-	{                                                                               \
-		.name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, \
-		__VA_ARGS__                                                             \
-	}
+#define SCHEMA(name_, ...) \
+	{ .name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, __VA_ARGS__ }
 
 enum codec_mode {
 	CODEC_LENIENT, /* ignores unknown keys; used on the bus */

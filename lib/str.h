@@ -97,10 +97,7 @@ struct strbuf {
 	size_t room;
 	bool secret; /* wipe the memory when it is freed or reallocated */
 };
-#define STRBUF_INIT               \
-	{                         \
-		NULL, 0, 0, false \
-	}
+#define STRBUF_INIT { NULL, 0, 0, false }
 void strbuf_add(struct strbuf *b, const void *data, size_t size);
 void strbuf_puts(struct strbuf *b, const char *s);
 void strbuf_printf(struct strbuf *b, const char *format, ...) _printf_(2, 3);

@@ -226,7 +226,7 @@ static void test_rules(void)
 			add_word(words, *word);
 		words->model.open = rows[i].open;
 		rules = filter_rules(&words->model);
-		if (!ok((strstr(rules, expected + not ) != NULL) != not, "%s", rows[i].name))
+		if (!ok((strstr(rules, expected + not) != NULL) != not, "%s", rows[i].name))
 			tap_show("rules", rules);
 		words_free(words);
 	}
@@ -269,7 +269,7 @@ static void test_mesh(void)
 		words->model.mesh = rows[i].mesh;
 		words->model.off = rows[i].off;
 		rules = filter_rules(&words->model);
-		if (!ok((strstr(rules, expected + not ) != NULL) != not, "%s a mesh%s: %s",
+		if (!ok((strstr(rules, expected + not) != NULL) != not, "%s a mesh%s: %s",
 			rows[i].mesh ? "with" : "without", rows[i].off ? ", filter off" : "",
 			expected))
 			tap_show("rules", rules);

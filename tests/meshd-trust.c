@@ -20,8 +20,8 @@ static void test_removal_of_seat(const char *life_cycle)
 
 	membership_take(&membership, &entry);
 	member_state(&membership, &request, &next, &failure);
-	ok(failure.code == FAILURE_HAS_STORE,
-	       "a seat whose record is %s must lose its store first", life_cycle);
+	ok(failure.code == FAILURE_HAS_STORE, "a seat whose record is %s must lose its store first",
+	   life_cycle);
 }
 
 static void test_superseded(void)
@@ -45,8 +45,8 @@ static void test_superseded(void)
 						.generation = rows[i].generation,
 						.revision = rows[i].revision };
 
-		ok(note_supersedes(&current, &order, 2) == rows[i].superseded,
-		       "a migration and %s", rows[i].name);
+		ok(note_supersedes(&current, &order, 2) == rows[i].superseded, "a migration and %s",
+		   rows[i].name);
 	}
 }
 

@@ -42,7 +42,8 @@ static void many_connections(void)
 			      "%6d: 0100007F:1F90 0100007F:%04X 06 00000000:00000000 03:00001391 "
 			      "00000000     0        0 0 3 0000000000000000\n",
 			      i, 1024 + i);
-	strbuf_puts(&text, " 50000: 0100007F:1538 00000000:0000 0A 00000000:00000000 00:00000000\n");
+	strbuf_puts(&text,
+		    " 50000: 0100007F:1538 00000000:0000 0A 00000000:00000000 00:00000000\n");
 	proc_listeners(text.text, PROTOCOL_TCP, probe);
 	ok(probe->n_host_ports == 1 && probe->host_ports[0].port == 5432,
 	   "the listener behind 50,000 connections");

@@ -520,7 +520,7 @@ static const struct {
 	/* manifests */
 	{ "committed manifests are read",
 	  "plan; " M1 "head new 0 6; head old 1 0; head shop 1 7; head blog 1 8; live; details; "
-		      "agentd; release 8 blog; pending; release 7 shop",
+	  "agentd; release 8 blog; pending; release 7 shop",
 	  "pending: 7 (PLOYZ_MANIFESTS 3000 ms) 8 (PLOYZ_MANIFESTS 3000 ms) agentd (m1 2000 ms "
 	  "[web:1]); pending: 7; plan of entry 4, commit 4, start web.0 on m1, warning: the "
 	  "committed manifest of namespace new is not in the store: the memory and CPUs that its "

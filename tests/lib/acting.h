@@ -105,7 +105,7 @@ static enum store_mode mode_of(const struct bus_request *request)
 /* Messages that were published, delivered in the next iteration of the loop. */
 static struct published {
 	char *subject, *data;
-} * published;
+} *published;
 static size_t n_published;
 static struct deferred *delivery;
 

@@ -17,7 +17,7 @@
 #define STORE_STREAMS 8
 #define STORE_ENTRIES 2048
 #define STORE_CONSUMERS 64
-#define SECONDS(n) ((uint64_t)((n)*1000000ull))
+#define SECONDS(n) ((uint64_t)((n) * 1000000ull))
 
 struct store_item {
 	char *subject, *data;

@@ -36,7 +36,7 @@ struct engine {
 	struct map containers; /* id → struct container */
 	struct map networks;   /* name → json_t, as an inspection shows it */
 	char **volumes;
-	struct map listening; /* id of a connection that follows events → struct connection */
+	struct map listening;	    /* id of a connection that follows events → struct connection */
 	const char *file, *program; /* or NULL */
 };
 

@@ -1,8 +1,8 @@
 /* flood: tests messages that arrive while the event loop is not running.
  *
- *   flood URL held             overflows the hand-off queue on a subscription, twice; the second time
- *                              the bus is freed while nats.c's thread waits for space
- *   flood URL inbox MESSAGES   sends that many messages to an inbox
+ *   flood URL held             overflows the hand-off queue on a subscription, twice; the second
+ * time the bus is freed while nats.c's thread waits for space flood URL inbox MESSAGES   sends that
+ * many messages to an inbox
  *
  * Exits with 0 if every expected message arrived once and in order. */
 #include <inttypes.h>

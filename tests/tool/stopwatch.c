@@ -38,8 +38,7 @@
 #include "tests/tool/target.h"
 
 #define PATIENCE_MS 60000
-#define PAUSE_US \
-	5000 /* polling interval while nothing is routed; its load is negligible */
+#define PAUSE_US 5000 /* polling interval while nothing is routed; its load is negligible */
 #define COUNT_MAX 256
 #define TEXT_MAX 65536
 #define TASKS_MAX (1024 * 1024)

@@ -50,8 +50,8 @@ static void wait_ms(long ms)
 		;
 }
 
-static void __attribute__((format(printf, 3, 4)))
-say(struct answer *answer, int status, const char *format, ...)
+static void __attribute__((format(printf, 3, 4))) say(struct answer *answer, int status,
+						      const char *format, ...)
 {
 	va_list args;
 	int n;
