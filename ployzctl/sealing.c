@@ -57,7 +57,6 @@ static void read_subjects(struct ployzctl *ctl, const char *const *filters, secr
 		.once = true,
 	};
 
-	assert(!reading.ctl);
 	reading.ctl = ctl;
 	reading.fn = fn;
 	reading.userdata = userdata;
@@ -70,6 +69,7 @@ void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secret
 {
 	_cleanup_free_ char *filter = secret_subject(ns ? ns : "*", name ? name : "*");
 
+	assert(!reading.ctl);
 	read_subjects(ctl, (const char *const[]){ filter, NULL }, fn, userdata);
 }
 
