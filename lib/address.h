@@ -12,8 +12,8 @@ struct address {
 	socklen_t length; /* 0 if no address is set */
 };
 
-/* As `default_port`: the text must have a port. The last colon then precedes the port even in an
- * IPv6 address without brackets, as in HAProxy's configuration. */
+/* Pass as `default_port` to require a port in the text. The last colon then precedes the port even
+ * in an IPv6 address without brackets, as in HAProxy's configuration. */
 #define ADDRESS_PORT_REQUIRED (-1)
 
 /* Splits HOST, HOST:PORT, [HOST] or [HOST]:PORT without validating the host. The caller frees
@@ -35,8 +35,8 @@ bool address_ipv4(const struct address *address, uint32_t *ret);
 bool address_is_loopback(const struct address *address);
 bool address_is_wildcard(const struct address *address);
 
-/* These take the text of a listening address without a port. NULL, `*`, `0.0.0.0` and `::` stand
- * for all addresses. */
+/* The functions below take a listening address as text, without a port. NULL, `*`, `0.0.0.0` and
+ * `::` stand for all addresses. */
 bool address_is_any(const char *address);
 /* Whether sockets on these addresses conflict if they have the same port. */
 bool addresses_overlap(const char *a, const char *b);

@@ -5,13 +5,13 @@
 
 #include "lib/stream.h"
 
-/* The stream of a bucket, and the subject of a key in it; owned by the caller. */
+/* These return a bucket's stream name and a key's subject. The caller owns the result. */
 char *bucket_stream(const char *bucket);
 char *bucket_subject(const char *bucket, const char *key);
 /* Reads a key from the leader, like stream_last(); the key's revision is the entry's sequence. */
 void bucket_get(struct bus *bus, const char *bucket, const char *key, uint64_t timeout_usec,
 		stream_entry_fn fn, void *userdata, struct bus_request **ret);
-/* The key of an entry's subject; borrowed from it. */
+/* Returns the key part of an entry's subject, as a pointer into `subject`. */
 const char *bucket_key(const char *subject);
 /* Follows all keys of a bucket, starting with their current values. */
 struct stream_follow *bucket_watch(struct bus *bus, const char *bucket,

@@ -1,4 +1,4 @@
-/* Typed requests: to one daemon, or to the same daemon of many machines. */
+/* Sends typed requests to one daemon, or to the same daemon on many machines. */
 #include <errno.h>
 
 #include "lib/bus-private.h"
@@ -12,7 +12,7 @@ struct ask {
 	void *userdata;
 };
 
-/* Freed with its request: the caller's handle is the bus_request, which owns the ask. */
+/* A struct ask is owned by its bus_request, which is the caller's handle, and is freed with it. */
 static void ask_free(void *p)
 {
 	struct ask *ask = p;
@@ -143,7 +143,7 @@ struct bus_scatter {
 	size_t n_parts, pending;
 	bool calling; /* inside the caller's callback: a cancellation takes effect after it */
 	bool cancelled;
-	struct timer *empty; /* reports the end if there is no machine to ask */
+	struct timer *empty; /* reports completion if there are no machines to ask */
 	bus_gather_fn fn;
 	void *userdata;
 };

@@ -62,8 +62,8 @@ void bus_listener_init(struct bus_listener *listener, const char *url, const cha
 		listener->port = (unsigned)number;
 }
 
-/* The kernel lists listening sockets first, so the scan can stop before the lines for the
- * connections. */
+/* The kernel lists listening sockets first, so the scan can stop at the first socket that is not
+ * listening. */
 static enum bus_listens find_in(const struct bus_listener *listener, const char *table,
 				uid_t *ret_stranger)
 {

@@ -31,10 +31,10 @@ enum bus_listens bus_listener_find(const struct bus_listener *listener, uid_t *r
  * loopback connections on `port`, 0 for any other listening socket or header, and -ENOENT after the
  * last listening socket. */
 int bus_listener_parse(const char *line, unsigned port, uid_t *ret_uid);
-/* The message for the operator; owned by the caller. */
+/* Returns the error message for a port that user `stranger` has taken. The caller owns it. */
 char *bus_listener_refusal(const char *url, uid_t stranger);
-/* Called by nats.c, on a thread of its own, before each attempt to reconnect. Returns when the
- * server listens, or when the connection was closed. `userdata` is the struct bus_listener. */
+/* Called by nats.c, on a thread of its own, before each attempt to reconnect. Returns once the
+ * server is listening or the connection has been closed. `userdata` is the struct bus_listener. */
 int64_t bus_listener_await(struct __natsConnection *native, int attempts, void *userdata);
 
 /* Gets the host, which the caller frees, and the port of a NATS URL. Returns 0 or -EINVAL. */
@@ -48,14 +48,14 @@ struct bus {
 	sd_event_source *source; /* event source for the queue's eventfd */
 	bool connected;		 /* as of the last event that the loop has processed */
 	char *user;		 /* the authenticated user, or NULL */
-	char *inbox;		 /* private prefix of this connection */
+	char *inbox;		 /* this connection's private inbox prefix */
 	uint64_t next_request;
 	uint64_t next_subscription;
 	LIST_HEAD(bus_requests, bus_request)
-	requests[64]; /* pending, by the first character of their token */
+	requests[64]; /* pending requests, hashed by their token */
 	LIST_HEAD(, bus_subscription) subscriptions;
 	LIST_HEAD(, bus_subscription)
-	retired;			     /* freed; nats.c's reading thread may still use them */
+	retired;			     /* unsubscribed; nats.c may still be using them */
 	struct __natsStatistics *statistics; /* buffer for the connection's counters */
 	struct bus_watcher *watchers;	     /* entries with a NULL `fn` are unused */
 	size_t n_watchers;
@@ -75,7 +75,8 @@ struct bus {
 			(status) = (call); \
 	} while (0)
 
-/* `destroy` frees the request's userdata when the request is cancelled before it was answered. */
+/* `destroy` frees the request's userdata when the request is cancelled before it has been
+ * answered. */
 void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata));
 void bus_services_free(struct bus *bus);
 
@@ -90,12 +91,12 @@ void sealer_free(struct sealer *sealer);
 /* The connection's inbox prefix, which ends with its public key; owned by the caller. An operator's
  * signature covers the reply subject, and with it the key. */
 char *sealer_inbox(const struct sealer *sealer, const char *user);
-/* Decrypts a message for which bus_is_sealed holds, and points its data to the result, which the
- * caller owns. NULL: it was changed, or is for another connection or subject. */
+/* Decrypts a sealed message and points its data at the returned plaintext, which the caller owns.
+ * Returns NULL if the message was tampered with, or is for another connection or subject. */
 char *sealer_open(struct sealer *sealer, struct bus_message *message);
-/* Publishes `text` for the connection that has `inbox`. If that is on another machine and has a
- * key, the text is sealed and HEADER_ERROR is omitted. At most three `headers`; errors as
- * bus_publish. */
+/* Publishes `text` for the connection that owns `inbox`. If that connection is on another machine
+ * and has a key, the text is sealed and HEADER_ERROR is omitted. Accepts at most three `headers`;
+ * returns the same errors as bus_publish(). */
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text);
 
@@ -113,7 +114,7 @@ struct signed_message *signed_message_new(const struct bus *bus, const char *sub
 					  const char *reply, const void *data, size_t size);
 /* Signs and publishes the message; returns the same errors as bus_publish(). */
 int signed_message_send(struct bus *bus, struct signed_message *message);
-/* Whether the answer was only a new challenge, and the request was sent again. `message` may be
+/* Resends the request and returns true if the answer was only a new challenge. `message` may be
  * NULL. */
 bool signed_message_retry(struct bus *bus, struct signed_message *message,
 			  const struct bus_message *answer);

@@ -9,7 +9,8 @@
 #define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define OVERHEAD_BYTES (NONCE_BYTES + crypto_aead_xchacha20poly1305_ietf_ABYTES)
-/* Cached keys. During a deploy, leased receives replies from three daemons of each machine. */
+/* Maximum number of cached shared keys. During a deploy, leased receives replies from three daemons
+ * of each machine. */
 #define SHARED_MAX 1024
 
 struct sealer {
@@ -54,7 +55,8 @@ char *sealer_inbox(const struct sealer *sealer, const char *user)
 	return xasprintf("_INBOX.%s.%s.%s", user, sealer->machine, sealer->public_key);
 }
 
-/* Valid until the next call. Returns NULL if `peer` is not a public key. */
+/* Returns the key shared with `peer`, valid until the next call, or NULL if `peer` is not a public
+ * key. */
 static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
 {
 	unsigned char key[crypto_box_PUBLICKEYBYTES], *shared = map_get(&sealer->shared, peer);
@@ -77,7 +79,8 @@ static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
 	return shared;
 }
 
-/* NULL: the inbox is on this machine, or has no key, like that of a standard client or a guest. */
+/* Returns NULL if the inbox is on this machine or contains no key, as with a standard client or a
+ * guest. */
 static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox)
 {
 	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
@@ -107,7 +110,8 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		}
 	sealed = xmalloc(size + OVERHEAD_BYTES);
 	randombytes_buf(sealed, NONCE_BYTES);
-	/* The subject is authenticated, so a recorded message is not accepted as another reply. */
+	/* The subject is authenticated, so a captured message cannot be replayed as the reply to
+	 * another request. */
 	crypto_aead_xchacha20poly1305_ietf_encrypt(
 		sealed + NONCE_BYTES, NULL, (const unsigned char *)text, size,
 		(const unsigned char *)subject, strlen(subject), NULL, sealed, key);
@@ -116,7 +120,8 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 
 bool bus_is_sealed(const struct bus_message *message)
 {
-	/* The writer of a stream entry can set any header, but entries have a reply subject. */
+	/* The header alone is not enough: the writer of a stream entry can forge it. Delivered
+	 * entries always have a reply subject, so bus_is_event() excludes them. */
 	return bus_is_event(message) && bus_header(message, HEADER_SEALED);
 }
 

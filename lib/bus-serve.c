@@ -8,10 +8,11 @@
 
 #define SERVICES_ALL "$SRV.>"
 #define STATUS_VERB "status"
-/* Size limit for requests that operators may send. The largest valid one contains a 256 KiB
+/* Size limit for requests that operators may send. The largest valid request contains a 256 KiB
  * manifest; decoding can expand a request up to forty times. */
 #define OPERATOR_REQUEST_MAX (512u * 1024)
-/* A refused request is logged at most this often; the others are counted. */
+/* Minimum interval between log messages about bad reply subjects; messages dropped in between are
+ * only counted. */
 #define REFUSED_LOG_USEC 10000000ull
 
 struct endpoint {
@@ -33,8 +34,8 @@ struct bus_service {
 	bus_status_fn status;
 	void *userdata;
 	LIST_HEAD(, bus_call) calls;
-	uint64_t refused_usec; /* boot time of the last log line about a reply subject */
-	uint64_t refused;      /* messages dropped since that line */
+	uint64_t refused_usec; /* CLOCK_BOOTTIME when a bad reply subject was last logged */
+	uint64_t refused;      /* messages dropped since `refused_usec` */
 };
 
 struct bus_call {
@@ -45,7 +46,7 @@ struct bus_call {
 	void *request;	       /* the decoded request */
 	const char *challenge; /* challenge to include in the answer, or NULL */
 	char *operator_;       /* the operator who signed the request, or NULL */
-	uint64_t since;	       /* boot-time clock */
+	uint64_t since;	       /* CLOCK_BOOTTIME when the request arrived */
 };
 
 static void call_free(struct bus_call *call)
@@ -77,8 +78,8 @@ void bus_services_free(struct bus *bus)
 	}
 }
 
-/* Replaces an answer that is larger than the payload limit: without a reply the client would wait
- * until its time-out. */
+/* Sends an error in place of an answer that exceeds the payload limit; otherwise the client would
+ * wait until it timed out. */
 static void answer_too_large(const struct bus_call *call, size_t size)
 {
 	_cleanup_free_ char *message = xasprintf(
@@ -176,7 +177,7 @@ void bus_call_fail(struct bus_call *call, const struct failure *failure)
 		free(call->endpoint->last_error);
 		call->endpoint->last_error = xstrdup(failure->message);
 	}
-	/* A header cannot contain a line break, so such a message is sent only in the body. */
+	/* A header cannot contain a line break, so a multi-line error is sent only in the body. */
 	answer(call, "error", error, strpbrk(headers.values[0], "\r\n") ? NULL : &headers);
 }
 
@@ -329,7 +330,8 @@ void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata)
 static void on_request(const struct bus_message *message, void *userdata)
 {
 	struct bus_service *service = userdata;
-	/* This is NULL for a consumer's delivery, which has the subject of its stream entry. */
+	/* `word` is NULL for a consumer's delivery, which carries the subject of its stream
+	 * entry. */
 	const char *word = subject_verb_in(message->subject);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct endpoint *endpoint = NULL;

@@ -1,4 +1,4 @@
-/* Signs an operator's requests for lib/guard, using the challenge that each daemon issued last.
+/* Signs an operator's requests for lib/guard, using each daemon's most recent challenge.
  *
  * If the challenge is outdated, the daemon refuses the request with a new one, and the request is
  * signed and sent once more. */
@@ -42,7 +42,8 @@ void signer_free(struct signer *signer)
 	free(signer);
 }
 
-/* `ployz.v1.<machine>.<daemon>` of a request's subject, owned by the caller; NULL: it has none. */
+/* Returns the `ployz.v1.<machine>.<daemon>` prefix of a subject, owned by the caller, or NULL if
+ * there is none. */
 static char *daemon_of(const char *subject)
 {
 	const char *verb = str_starts(subject, SUBJECT_PREFIX) ? subject_verb_in(subject) : NULL;

@@ -20,7 +20,7 @@
 
 #define NATS_PORT 4222
 #define OLDEST_MAJOR 2
-#define OLDEST_MINOR 10 /* sync_interval: always */
+#define OLDEST_MINOR 10 /* 2.10 introduced `sync_interval: always` */
 #define INFO_MAX 4096
 #define PROGRAM_USEC 5000000ull /* time limit for `nats-server --version` */
 #define INSTALL_HINT                                                                           \
@@ -42,7 +42,7 @@ int bus_url_split(const char *url, char **ret_host, int64_t *ret_port)
 	return address_split(authority, NATS_PORT, ret_host, ret_port);
 }
 
-/* The connection may still be pending: reading reports its failure. */
+/* Returns without waiting for the connection; a failure to connect shows up in the first read. */
 static int open_socket(const struct addrinfo *address)
 {
 	_cleanup_close_ int fd =
@@ -120,7 +120,7 @@ int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char 
 	if (!version)
 		return -EPROTO;
 	*ret = xstrdup(version);
-	/* The name becomes a token of subjects. */
+	/* The name is used as a subject token. */
 	if (ret_name)
 		*ret_name = name && *name && !strpbrk(name, ".*> \t\r\n") ? xstrdup(name) : NULL;
 	return 0;

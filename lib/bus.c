@@ -1,5 +1,5 @@
-/* The NATS connection: nats.c's threads queue messages (lib/handoff.c), the loop dispatches them.
- */
+/* Manages the NATS connection: nats.c's threads queue messages (lib/handoff.c) and the loop
+ * dispatches them. */
 #include "lib/bus.h"
 
 #include <errno.h>
@@ -14,10 +14,10 @@
 #include "lib/str.h"
 
 #define CONNECT_USEC 2000000ull
-/* Short, because a local server that was killed is running again within two seconds. */
+/* The reconnect delay is short, because a killed local server is restarted within two seconds. */
 #define RECONNECT_WAIT_MSEC 100
 #define PING_INTERVAL_MSEC 10000 /* a frozen server is noticed after two unanswered pings */
-#define WRITE_DEADLINE_MSEC 2000 /* a publish may block in the socket; well below any watchdog */
+#define WRITE_DEADLINE_MSEC 2000 /* limits a blocked publish; well below any watchdog timeout */
 #define HANDOFF_BATCH 256	 /* messages handled in one wake-up of the loop */
 
 /* 128 random bits in base64url, so that a client that may publish to this inbox cannot guess a
@@ -36,7 +36,7 @@ struct bus_subscription {
 	struct bus *bus;
 	LIST_ENTRY(bus_subscription) link;
 	uint64_t id;
-	uint64_t read; /* messages that the connection had read when it was freed */
+	uint64_t read; /* messages_read() at the time this subscription was freed */
 	natsSubscription *native;
 	bus_message_fn fn;
 	void *userdata;
@@ -164,7 +164,7 @@ static void on_reply(const struct bus_message *message, void *userdata)
 }
 
 /* Fails the pending requests at once instead of letting them time out; they may or may not have
- * been executed. Callbacks may send new requests, which are not affected. */
+ * been executed. New requests that the callbacks send are not affected. */
 static void fail_pending(struct bus *bus)
 {
 	uint64_t newest = bus->next_request;
@@ -267,8 +267,8 @@ static void subscription_destroy(struct bus_subscription *subscription)
 
 /* nats.c's reading thread looks up a message's subscription and, up to nats.c 3.5, uses it without
  * a reference of its own (natsConn_processMsg): a freed subscription must not be destroyed before
- * that message is processed. When the thread has begun a later message, it does not use the
- * subscription any more. */
+ * that message is processed. Once the thread has started on a later message, it no longer uses the
+ * subscription. */
 static void destroy_retired(struct bus *bus)
 {
 	uint64_t now;
@@ -624,7 +624,7 @@ void bus_free(struct bus *bus)
 		bus_subscription_free(LIST_FIRST(&bus->subscriptions));
 	if (bus->connected)
 		natsConnection_FlushTimeout(bus->native, 500);
-	/* This waits for the reading thread, which no longer uses the bus afterwards. */
+	/* Closing waits for the reading thread, so that thread cannot use the bus afterwards. */
 	natsConnection_Close(bus->native);
 	while ((sub = LIST_FIRST(&bus->retired))) {
 		LIST_REMOVE(sub, link);

@@ -24,15 +24,16 @@ struct bus_options {
 	const char *service;   /* name of the server's service and user; NULL: ployz-nats */
 };
 
-/* Answers come to `_INBOX.<user>.<machine>.<connection>.<128 random bits>`, one subject per
- * request; the machine is the name of the server, which the local bus has from it. The connection
- * is a public key, to which daemons of other machines seal replies and progress. */
+/* Replies are sent to `_INBOX.<user>.<machine>.<connection>.<128 random bits>`, one subject per
+ * request; <machine> is the name of the local nats-server, which is named after its machine.
+ * <connection> is a public key, to which daemons on other machines seal replies and progress
+ * events. */
 
 /* Connects, blocking for at most connect_usec. Afterwards the bus reconnects automatically, and
  * each loss of the connection fails the pending requests. If the server later rejects the user, the
- * loop ends with -EACCES. A nats-server older than 2.10 is refused; so is another user's program
- * that listens on a loopback port, before anything is sent to it. Returns 0, or a negative errno
- * with `failure` set. */
+ * loop ends with -EACCES. A nats-server older than 2.10 is refused. A loopback port owned by an
+ * untrusted user is refused before anything is sent to it. Returns 0, or a negative errno with
+ * `failure` set. */
 int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret,
 	     struct failure *failure);
 /* Reads the version from the INFO line of the server at `url`, over a separate connection because
@@ -57,7 +58,7 @@ void bus_watch_state(struct bus *bus, bus_state_fn fn, void *userdata);
 void bus_unwatch_state(struct bus *bus, const void *userdata);
 /* A new subject under the private inbox prefix; owned by the caller. */
 char *bus_inbox(struct bus *bus);
-/* Waits (blocking, at most `usec`) until what was published has reached the server; used before a
+/* Blocks for at most `usec` until all published messages have reached the server; used before a
  * program exits. Returns 0 or -ETIMEDOUT. */
 int bus_flush(struct bus *bus, uint64_t usec);
 
@@ -76,13 +77,15 @@ const char *bus_header(const struct bus_message *message, const char *key);
 int bus_status(const struct bus_message *message);
 
 /* Whether the message was published as an event, without a reply subject. This excludes deliveries
- * of a JetStream consumer, which can reach subjects on which its creator may not publish. */
+ * from a JetStream consumer, which can deliver to subjects that its creator is not allowed to
+ * publish to. */
 static inline bool bus_is_event(const struct bus_message *message)
 {
 	return !message->reply || !*message->reply;
 }
 
-/* Whether it arrived sealed, so that no other subscriber has received it. `data` is decrypted. */
+/* Whether the message arrived sealed, so that no other subscriber could read it. `data` is
+ * decrypted. */
 bool bus_is_sealed(const struct bus_message *message);
 
 struct bus_headers {
@@ -106,9 +109,10 @@ int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void 
 void bus_subscription_free(struct bus_subscription *subscription);
 DEFINE_CLEANUP(struct bus_subscription, bus_subscription_free);
 
-/* A pending request. `fn` is called exactly once unless it is cancelled: with 0 and the reply, or
- * with NULL and -EHOSTUNREACH (no subscriber: at once), -ETIMEDOUT or an error of bus_publish. It
- * is never called before bus_request has returned. *ret (may be NULL) is valid until then. */
+/* A pending request. `fn` is called exactly once unless the request is cancelled: with 0 and the
+ * reply, or with NULL and -EHOSTUNREACH (immediately, if there is no subscriber), -ETIMEDOUT or an
+ * error of bus_publish. `fn` is never called before bus_request() has returned. *ret (`ret` may be
+ * NULL) is valid until `fn` is called. */
 struct bus_request;
 typedef void (*bus_reply_fn)(int error, const struct bus_message *reply, void *userdata);
 void bus_request(struct bus *bus, const char *subject, const struct bus_headers *headers,
@@ -127,15 +131,16 @@ int bus_sign_as(struct bus *bus, const char *operator_, const char *private_key)
 
 /* Sends a request to a daemon: encodes `request` with the subject's request schema (NULL request:
  * `{}`) and decodes the answer with its reply schema. `fn` gets either a failure or the decoded
- * answer, which is freed after `fn` returns. The failure of a daemon that does not answer names it,
- * its machine and the next step. `machine` is NULL if the subject has no machine; it must not be
- * "all". */
+ * answer, which is freed after `fn` returns. If the daemon does not answer, the failure names the
+ * daemon, its machine and the next step. `machine` is NULL if the subject has no machine; it must
+ * not be "all". */
 typedef void (*bus_answer_fn)(const struct failure *failure, void *answer, void *userdata);
 void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, const void *request,
 	     uint64_t timeout_usec, bus_answer_fn fn, void *userdata, struct bus_request **ret);
 
-/* Sends the same request to several machines at once. `fn` is called once for each (failure or
- * answer) and then, with machine NULL, once at the end. Cancelling frees all pending requests. */
+/* Sends the same request to several machines at once. `fn` is called once per machine, with a
+ * failure or an answer, and then, with machine NULL, once at the end. Cancelling frees all pending
+ * requests. */
 struct bus_scatter;
 typedef void (*bus_gather_fn)(const char *machine, const struct failure *failure, void *answer,
 			      void *userdata);
@@ -163,10 +168,11 @@ void bus_guard(struct bus *bus, bus_guard_fn fn, void *userdata);
 /* Records the operator who signed the request (copied), for the log message if the request is
  * refused. */
 void bus_call_name(struct bus_call *call, const char *operator_);
-/* Calls the handler of a request that may be served. */
+/* Calls the handler of an authorised request. */
 void bus_call_serve(struct bus_call *call);
 enum subject_id bus_call_subject(const struct bus_call *call);
-/* The request's reply subject, for bus_event_for; borrowed. NULL: it does not name a machine. */
+/* Returns the request's reply subject (borrowed) for bus_event_for(), or NULL if that subject does
+ * not name a machine. */
 const char *bus_call_inbox(const struct bus_call *call);
 /* Refuses a request and sends the current challenge; a client with a key signs the request
  * again. */
@@ -187,22 +193,23 @@ void *bus_call_request(struct bus_call *call);
 
 /* Serves a daemon's endpoints on ployz.v1.<machine>.<daemon>.<verb> and
  * ployz.v1.all.<daemon>.<verb>. A request that does not match its schema is refused with the
- * field's path; one whose reply subject is not an inbox of a permitted user is dropped. It also
- * answers the NATS Services protocol (ADR-32: $SRV.PING|INFO|STATS) with counts, errors and times,
- * and the verb `status` with the new reference that `status` returns. `status` may be NULL. */
+ * field's path; one whose reply subject is not an inbox of a permitted user is dropped. This
+ * function also serves the NATS Services protocol (ADR-32: $SRV.PING|INFO|STATS) with counts,
+ * errors and times, and the verb `status` with the JSON value (a new reference) that the `status`
+ * callback returns. `status` may be NULL. */
 typedef json_t *(*bus_status_fn)(void *userdata);
 int bus_serve(struct bus *bus, const char *daemon, const char *machine,
 	      const struct bus_endpoint *endpoints, size_t count, bus_status_fn status,
 	      void *userdata);
 
-/* Adds the key `problems` to each answer to `status`, with what `fn` returns (a new reference). */
+/* Adds the result of `fn` (a new reference) to each `status` answer, under the key `problems`. */
 void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata);
 /* Publishes an event encoded with its subject's request schema. Returns the same errors as
  * bus_publish(). */
 int bus_event(struct bus *bus, enum subject_id subject, const char *a, const char *b,
 	      const void *object);
-/* The same for the sender of a request: the subject has the machine of `inbox`, and `id`. An event
- * for another machine is sealed like a reply. */
+/* Like bus_event(), but addressed to the sender of a request: the subject is built from the machine
+ * named in `inbox` and from `id`. An event for another machine is sealed like a reply. */
 int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
 		  const void *object);
 

@@ -21,10 +21,10 @@ struct cas {
 	bool keeps_one; /* the stream keeps only the last entry of a subject */
 	bool eager;
 	bool doubtful;	/* an attempt had an unknown outcome, so the log must be read back */
-	bool paused;	/* there was a pause since the last attempt to append */
+	bool paused;	/* the writer has paused since its last append attempt */
 	bool named;	/* the store reported a reason, which was passed to `waiting` */
 	uint64_t found; /* sequence of this writer's entry in the log; 0: not found */
-	loop_fn next;	/* after the pause: append or read back */
+	loop_fn next;	/* step to run after the pause: append or read back */
 	struct timer *pause;
 	struct bus_request *request; /* an append or a read; never both */
 	struct bus_request *health;
@@ -83,8 +83,8 @@ static void on_pause(void *userdata)
 {
 	struct cas *cas = userdata;
 
-	/* Checked again because the machine may have been suspended: nothing is written after the
-	 * deadline. */
+	/* Check the deadline again: the machine may have been suspended during the pause, and
+	 * nothing may be written after the deadline. */
 	if (!time_left(cas)) {
 		finish_unknown(cas);
 		return;
@@ -99,8 +99,8 @@ static void pause_then(struct cas *cas, loop_fn next)
 	timer_arm(cas->pause, MIN2(CAS_REPEAT_USEC, time_left(cas)));
 }
 
-/* Handles an error reported by the store. Returns true if the writer has ended, because a full disk
- * stays full until an operator frees space. */
+/* Handles an error reported by the store. Returns true if the writer has given up: an `eager`
+ * writer does not wait for an operator to free disk space. */
 static bool named(struct cas *cas, const struct failure *why)
 {
 	failure_copy(&cas->last, why);

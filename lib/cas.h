@@ -1,7 +1,7 @@
 /* Compare-and-set writer: one append that is repeated until its outcome is known. After an append
  * without an answer the writer reads the subject from the leader, identifies its own entry by the
  * nonce, and repeats the same compare-and-set until the deadline. Another writer's entry is never
- * overwritten. It writes all heads, claims, members, facts, manifests and leases. */
+ * overwritten. All heads, claims, members, facts, manifests and leases are written this way. */
 #ifndef PLOYZ_CAS_H
 #define PLOYZ_CAS_H
 
@@ -10,7 +10,7 @@
 /* Time limit for one answer; a healthy store needs milliseconds. */
 #define CAS_STORE_USEC (2 * 1000000ull)
 #define CAS_REPEAT_USEC 250000ull /* pause between two attempts */
-/* No attempt starts after this time, regardless of the deadline. */
+/* No attempt starts more than this long after the first, regardless of the deadline. */
 #define CAS_MAX_USEC (60 * 1000000ull)
 
 enum cas_outcome {
@@ -24,14 +24,14 @@ enum cas_outcome {
 typedef void (*cas_fn)(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
 		       void *userdata);
 struct cas_options {
-	const char *bucket; /* `key` is a key of this bucket; NULL: it is a subject of `stream` */
+	const char *bucket; /* the bucket of `key`; if NULL, `key` is a subject in `stream` */
 	const char *stream; /* NULL: PLOYZ_INTENT */
 	const char *key;
 	const char *text; /* a JSON object whose "nonce" member equals `nonce` */
 	const char *nonce;
 	uint64_t expected;	/* last sequence of the subject that the writer read; 0: none */
 	uint64_t deadline_usec; /* boot-time clock; see also cas_extend */
-	bool eager;		/* Optional write: a full disk ends it at once with CAS_UNKNOWN. */
+	bool eager; /* best effort: give up with CAS_UNKNOWN at once if the disk is full */
 };
 struct cas;
 /* `fn` is called once, after cas_append() has returned, unless the writer is freed first. `waiting`

@@ -61,8 +61,8 @@ bool challenge_accept(struct challenges *challenges, const char *text, const cha
 {
 	struct challenge *challenge = find(challenges, text, now_usec);
 
-	/* The previous challenge is not renewed when it is full, so further requests with it are
-	 * refused. */
+	/* Only the current challenge is rotated at its request limit, so the previous one needs a
+	 * hard cap. */
 	if (!challenge || challenge->served.count >= 2 * CHALLENGE_REQUESTS_MAX)
 		return false;
 	return !map_put(&challenge->served, reply, challenge);

@@ -1,4 +1,4 @@
-/* Challenges are random texts that an operator's signature must cover, to prevent replay attacks
+/* Challenges are random strings that an operator's signature must cover, to prevent replay attacks
  * (pure).
  *
  * Each daemon process has its own challenges and rotates them by its boot-time clock, because wall

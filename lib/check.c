@@ -128,7 +128,8 @@ void check_disk(struct problem_list *list, const char *label, const char *path)
 
 /* --- limits */
 
-/* The kernel returns the lowest free descriptor, so its number shows how many are in use. */
+/* The kernel returns the lowest free descriptor, so that number is a lower bound on the count of
+ * open descriptors. */
 void check_descriptors(struct problem_list *list, const char *name)
 {
 	int fd = open("/", O_PATH | O_CLOEXEC), error = fd < 0 ? errno : 0;

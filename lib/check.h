@@ -11,7 +11,7 @@
 #define NEXT_CLOCK "set the clock (`timedatectl set-ntp true`)"
 
 /* Checks that the configuration file can be read and parsed at the next start. A missing file is
- * valid. */
+ * not an error. */
 void check_config(struct problem_list *list, const struct config_row *rows, const char *path);
 /* Checks that this process can write to the directory and read the files in it. */
 void check_directory(struct problem_list *list, const char *path);
@@ -32,7 +32,7 @@ void check_projection(struct problem_list *list, const struct projection *projec
 /* All zero before the first check. */
 struct check_clock {
 	int64_t offset_usec;  /* CLOCK_REALTIME minus CLOCK_BOOTTIME before a jump */
-	uint64_t jumped_usec; /* CLOCK_BOOTTIME of the jump; 0: there is none */
+	uint64_t jumped_usec; /* CLOCK_BOOTTIME of the jump; 0 if there was no jump */
 };
 /* Checks that the wall clock has not jumped (pure). A jump may be a correction, so it is reported
  * only until the clock jumps back or 10 minutes have passed. */

@@ -30,7 +30,7 @@ static struct codec_value child_of(const struct codec_value *parent, const char 
 	};
 }
 
-/* Loops end at the error limit, so that a hostile document costs little time. */
+/* Loops end at the error limit, which bounds the time spent on a hostile document. */
 static bool may_continue(const struct codec_value *value)
 {
 	return value->decoder->n_errors < value->decoder->errors_max;

@@ -54,8 +54,8 @@ void pairs_free(struct pairs *pairs);
 struct codec_value {
 	const json_t *json;		  /* NULL if the member is absent */
 	const struct codec_value *parent; /* NULL at the root */
-	const char *key;		  /* in the parent object; NULL for an item of a list */
-	size_t index;			  /* in the parent list */
+	const char *key;		  /* key in the parent object; NULL for a list item */
+	size_t index;			  /* index in the parent list */
 	struct codec_decoder *decoder;
 };
 /* Decodes `value` into `at`. Returns 0, or the result of codec_refuse(). */
@@ -64,7 +64,7 @@ typedef int (*codec_decode_fn)(const struct codec_value *value, void *at);
 /* A field type that has several JSON forms. `at` is the address of the member. */
 struct codec_custom {
 	const char *type; /* for the man page: `int or "global"` */
-	size_t size; /* of a member that owns no memory and therefore needs no `copy` or `free` */
+	size_t size;	  /* member size, if it owns no memory and so needs no `copy` or `free` */
 	codec_decode_fn decode;			  /* `free` is called after an error */
 	json_t *(*encode)(const void *at);	  /* returns NULL to omit the field */
 	void (*copy)(void *to, const void *from); /* `to` is zeroed */
@@ -104,7 +104,7 @@ struct codec_schema {
 
 /* Upper limit for the epoch of a namespace and the generation of the store. Deploys and operators
  * increment them by one, and a lease holder by at most 2^32, so only a forged value exceeds the
- * limit. Such a value could leave no room for further increments. */
+ * limit. Without the limit, a forged value could leave no room for further increments. */
 #define EPOCH_MAX (1ll << 56)
 
 /* Macros that define rows, such as FIELD(struct port, port, CODEC_INT, .min = 1, .max = 65535). The

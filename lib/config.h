@@ -17,11 +17,11 @@ enum config_type {
 };
 
 struct config_row {
-	const char *key; /* `--key` and `key = value` in the file */
+	const char *key; /* `--key` on the command line, `key = value` in the file */
 	enum config_type type;
 	size_t offset;
 	const char *initial;  /* the default, as text; NULL: none */
-	const char *argument; /* name of its value in --help: `URL` */
+	const char *argument; /* placeholder for the value in --help, such as `URL` */
 	const char *note;     /* one line for --help; NULL hides the option */
 	int64_t min, max;     /* range of a CONFIG_INT */
 };

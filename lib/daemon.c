@@ -347,8 +347,8 @@ int daemon_loop(struct daemon *daemon)
 {
 	int r;
 
-	/* A client may send a request as soon as this daemon is ready, so the server must have its
-	 * subscriptions by then. */
+	/* A client may send a request as soon as this daemon is ready, so the subscriptions must
+	 * have reached the server by then. */
 	if (daemon->bus && bus_flush(daemon->bus, READY_USEC) < 0)
 		log_debug("the bus has not confirmed the subscriptions yet");
 	notify_ready(daemon);

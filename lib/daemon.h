@@ -10,11 +10,11 @@
 struct daemon_config {
 	char *config;	   /* --config: the file that all daemons share */
 	char *bus;	   /* --bus: URL of the local bus */
-	char *credentials; /* --credentials: directory of <daemon>.conf with user and password */
+	char *credentials; /* --credentials: directory of <daemon>.conf (user, password) */
 	char *machine;	   /* --machine: this machine's id */
 	char *state;	   /* --state: this daemon's state directory */
-	char *run;	   /* --run: directory of sockets and rendered configuration */
-	int64_t log_level; /* --log-level: 0–7 as syslog */
+	char *run;	   /* --run: directory for sockets and rendered configuration */
+	int64_t log_level; /* --log-level: syslog level, 0–7 */
 	bool check;	   /* --check: test the configuration and exit */
 	bool version;
 	bool help;
@@ -49,10 +49,10 @@ struct daemon {
 	const char *name;
 	const struct daemon_config *config;
 	sd_event *loop;
-	struct bus *bus;     /* after daemon_open_bus */
+	struct bus *bus;     /* set by daemon_open_bus() */
 	bool signed_in;	     /* the bus requires authentication */
 	struct guard *guard; /* authorises requests after daemon_serve(); NULL: all are allowed */
-	int lock;	     /* descriptor of <state>/lock */
+	int lock;	     /* file descriptor of <state>/lock */
 	/* Called on the first termination signal; may be NULL. If it returns false, the daemon
 	 * keeps running and must end its loop itself soon. A second signal ends the daemon at
 	 * once. */
@@ -70,22 +70,23 @@ struct daemon {
 	void *userdata; /* the userdata passed to daemon_serve() */
 };
 
-/* Opens the log, reads the options and the configuration file, and creates the loop. Returns 1 with
- * *ret set to continue; 0 when --help, --version or --check has been handled; a negative errno
- * after logging why. `config` is the daemon's struct (its daemon_config first) and must outlive the
- * daemon. */
+/* Opens the log, reads the options and the configuration file, and creates the loop. Returns 1 and
+ * sets *ret if the daemon should continue; 0 when --help, --version or --check has been handled; a
+ * negative errno after logging why. `config` is the daemon's struct (its daemon_config first) and
+ * must outlive the daemon. */
 int daemon_new(const char *name, const char *summary, const struct config_row *rows, void *config,
 	       int argc, char **argv, struct daemon **ret);
-/* Takes the state directory's lock (a second process of the daemon is refused), connects to the bus
- * and waits for it, logging that once. Returns 1 to continue; 0 when a signal ended the daemon
- * meanwhile; a negative errno after logging why. */
+/* Takes the state directory's lock (so a second instance cannot start) and connects to the bus,
+ * waiting until it is available. The wait is logged once. Returns 1 to continue; 0 when a signal
+ * arrived during the wait; a negative errno after logging why. */
 int daemon_open_bus(struct daemon *daemon);
-/* Connects to another nats-server, with the password of <credentials>/<user>.conf, and as its user
- * unless `options` names one. Returns 0, or a negative errno with `failure` set. */
+/* Connects to another nats-server, with the credentials in <credentials>/<user>.conf. A user name
+ * in `options` overrides the one in that file. Returns 0, or a negative errno with `failure`
+ * set. */
 int daemon_sign_in(const struct daemon *daemon, const char *user, const struct bus_options *options,
 		   struct bus **ret, struct failure *failure);
-/* Serves its endpoints on the bus (see bus_serve). Returns 0, or a negative errno after logging the
- * reason. */
+/* Serves the daemon's endpoints on the bus (see bus_serve). Returns 0, or a negative errno after
+ * logging the reason. */
 int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t count,
 		 bus_status_fn status, void *userdata);
 /* Sends READY=1, runs the loop until it ends, and sends STOPPING=1. Returns the loop's exit

@@ -53,7 +53,7 @@ static size_t part_length(const char *path, const char *key)
 	return path[n] == '\0' || path[n] == '.' || path[n] == '[' ? n : 0;
 }
 
-/* Consumes the first component of *path. For an object, *ret_key is set to a key that may not
+/* Consumes the first component of *path. For an object, *ret_key is set to the key, which need not
  * exist; the caller frees it. For a list, *ret_index is set. Returns false if *path is
  * malformed. */
 static bool path_step(const json_t *json, const char **path, char **ret_key, size_t *ret_index)

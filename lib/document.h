@@ -22,8 +22,9 @@ const json_t *document_root(const struct document *document);
 /* Replaces the numbers and booleans at a NULL-terminated path of keys with their source text, so
  * that `1.10` stays "1.10". The key `*` matches every member. */
 void document_quote(struct document *document, const char *const *keys);
-/* Gets the line and column, counted from 1, of a value that the codec is decoding from the root. A
- * member is located at its key, and an absent member at its parent. */
+/* Gets the line and column, counted from 1, of a value that the codec is decoding from the root.
+ * The position of a member is that of its key; for an absent member, the parent's position is
+ * used. */
 void document_locate(const struct document *document, const struct codec_value *value,
 		     int *ret_line, int *ret_column);
 /* Like document_locate(), for a path such as `services.web.command[1]`; NULL is the root. If the

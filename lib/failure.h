@@ -27,7 +27,7 @@ enum exit_code {
 #undef X
 };
 
-/* Every code that a failure can have, its text on the wire and the exit code for it. */
+/* All failure codes, each with its wire name and exit code. */
 #define FAILURE_CODES(X)                                                    \
 	X(FAILURE_NOT_FOUND, "NOT_FOUND", EXIT_NO)                          \
 	X(FAILURE_NOT_READY, "NOT_READY", EXIT_NO)                          \
@@ -82,7 +82,7 @@ void failure_copy(struct failure *to, const struct failure *from);
 void failure_prefix(struct failure *f, const char *prefix);
 /* Frees the contents and resets the failure. Accepts NULL. */
 void failure_clear(struct failure *f);
-/* The exit code of ployzctl that this failure leads to. */
+/* Returns ployzctl's exit code for this failure code. */
 int failure_exit(enum failure_code code);
 static inline bool failure_is_set(const struct failure *f)
 {

@@ -34,7 +34,7 @@ int fd_read(int fd, size_t max, char **ret_text, size_t *ret_size)
 		ssize_t n;
 
 		if (size == room) {
-			/* One byte more than `max` shows that the file is too long. */
+			/* Read up to `max` + 1 bytes to detect a file that is too long. */
 			room = MIN2(MAX2(room * 2, (size_t)4096), max + 1);
 			text = xrealloc(text, room + 1, 1);
 		}

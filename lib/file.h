@@ -1,4 +1,4 @@
-/* Reads and writes small files as a whole, and creates and removes directories. */
+/* Reads and writes entire small files, and creates and removes directories. */
 #ifndef PLOYZ_FILE_H
 #define PLOYZ_FILE_H
 
@@ -23,7 +23,7 @@ static inline void closep(const int *fd)
 DEFINE_CLEANUP(FILE, fclose);
 DEFINE_CLEANUP(DIR, closedir);
 
-/* Returns a descriptor and sets the variable to -1, to transfer its ownership. */
+/* Returns *fd and sets it to -1, transferring ownership of the descriptor. */
 static inline int fd_steal(int *fd)
 {
 	int stolen = *fd;

@@ -12,8 +12,8 @@
 #include "lib/str.h"
 #include "lib/stream.h"
 
-/* Time limit for one answer from the store, and again from the local mirror; both fit within
- * ployzctl's timeout. */
+/* Time limit for reading a record from the store, and separately from the local mirror. The two
+ * together fit within ployzctl's timeout. */
 #define RECORD_USEC 1000000ull
 #define OPERATOR_INBOX "_INBOX." USER_OPERATOR "."
 #define UNSIGNED_HINT                                                   \
@@ -24,7 +24,7 @@
 #define CHECKS_MAX 1024
 #define CHECKS_MAX_BYTES (4 * 1024 * 1024)
 
-/* A signed request whose operator's record is being read. */
+/* A signed request that is waiting for the operator's record to be read. */
 struct checking {
 	LIST_ENTRY(checking) entry;
 	struct guard *guard;

@@ -89,7 +89,8 @@ void handoff_put(struct handoff *h, enum incoming_kind kind, uint64_t subscripti
 	h->count++;
 	h->bytes += size_of(incoming);
 	pthread_mutex_unlock(&h->lock);
-	/* The eventfd's counter cannot overflow: it is written once per emptied queue. */
+	/* The eventfd's counter cannot overflow: it is incremented only when the queue becomes
+	 * non-empty. */
 	if (wake && write(h->event, &one, sizeof(one)) < 0)
 		log_debug("cannot wake the loop: %s", strerror(errno));
 }

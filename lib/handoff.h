@@ -27,8 +27,8 @@ struct incoming {
 void incoming_free(struct incoming *incoming);
 
 struct handoff;
-/* Hand-offs are reference-counted, because a thread may still be inside a callback when the bus is
- * freed. */
+/* Hand-off queues are reference-counted, because a thread may still be inside a callback when the
+ * bus is freed. */
 struct handoff *handoff_new(void);
 struct handoff *handoff_ref(struct handoff *handoff);
 void handoff_unref(struct handoff *handoff);

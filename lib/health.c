@@ -15,7 +15,7 @@ struct health {
 	const struct daemon *daemon;
 	const struct config_row *rows;
 	struct problem_list list;
-	struct problem_list files; /* the part of `list` that needs system calls */
+	struct problem_list files; /* cached results of the checks that need system calls */
 	struct failure bus;
 	char *activity;
 	char *notified; /* the last STATUS= that was sent */

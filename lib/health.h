@@ -23,14 +23,14 @@ struct health *health_new(const struct daemon *daemon, const struct config_row *
 void health_free(struct health *health);
 /* Begins the periodic checks. */
 void health_start(struct health *health);
-/* Checks now, and then frequently for a short time, because start-up problems usually clear within
- * milliseconds. */
+/* Runs the checks now, and then frequently for a short time, because start-up problems usually
+ * clear within milliseconds. */
 void health_ready(struct health *health);
 /* Records why the daemon has no bus connection (copied); NULL means that it is connected. */
 void health_set_bus(struct health *health, const struct failure *failure);
 /* Sets the STATUS= text that is shown while there is no problem; the text is copied. */
 void health_set_activity(struct health *health, const char *activity);
-/* Checks now. Returns the list as an array, owned by the caller. */
+/* Runs the checks now and returns the problems as a JSON array, which the caller owns. */
 json_t *health_report(struct health *health);
 
 #endif

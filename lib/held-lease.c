@@ -16,12 +16,12 @@ struct held_lease {
 	struct failure failure;
 	struct lease *lease;   /* the value that this process writes; epoch and nonce change */
 	uint64_t revision;     /* revision of the last acknowledged write */
-	uint64_t sent_usec;    /* boot-time clock: when that write was first sent */
+	uint64_t sent_usec;    /* CLOCK_BOOTTIME when that write was first sent */
 	uint64_t sending_usec; /* when the pending write was first sent */
 	uint64_t give_up_usec; /* deadline for taking the lease */
-	uint64_t sweep_usec;   /* how long to wait for a sweep that holds the lease; 0: none seen */
+	uint64_t sweep_usec;   /* deadline for a sweep to release the lease; 0: no sweep seen */
 	int64_t raise_above;   /* 0: no higher epoch is wanted; epochs begin with 1 */
-	bool releasing;	       /* release when the pending write has ended */
+	bool releasing;	       /* release the lease once the pending write completes */
 	enum write writing;
 	struct cas *write;
 	struct bus_request *reading;
@@ -70,7 +70,8 @@ static void write_lease(struct held_lease *held, enum write what, uint64_t deadl
 	options.nonce = held->lease->nonce;
 	held->writing = what;
 	held->sending_usec = boot_now_usec();
-	/* A second write would conflict with this one if its answer is lost. */
+	/* Suspend renewals: if the answer to this write is lost, a second write would conflict with
+	 * it. */
 	timer_disarm(held->next);
 	held->write = cas_append(held->bus, &options, on_written, report_waiting, held);
 }
@@ -83,7 +84,7 @@ static void lose(struct held_lease *held, const char *hint, const char *format, 
 	va_start(args, format);
 	failure_vset(&held->failure, FAILURE_LEASE_LOST, hint, format, args);
 	va_end(args);
-	/* A pending renewal would set HELD_HELD again. */
+	/* Cancel any pending renewal, which would set the state back to HELD_HELD. */
 	cas_free(steal(held->write));
 	held->writing = WRITE_NONE;
 	enter(held, HELD_LOST);
@@ -234,8 +235,8 @@ static void decide(struct held_lease *held, struct lease *lease, uint64_t revisi
 			held->ops->executes(lease->deploy, held->userdata);
 	enum lease_decision decision;
 
-	/* A lease of this incarnation whose deploy has ended is treated like one of an earlier
-	 * incarnation. */
+	/* If this incarnation holds the lease but its deploy has ended, the lease is treated as if
+	 * an earlier incarnation held it. */
 	decision = lease_decide(lease, held->lease->machine,
 				executes || !held->ops->executes ? held->lease->incarnation : "",
 				quiet);

@@ -36,11 +36,11 @@ struct http_request {
 	http_body_fn on_body;
 	http_done_fn done;
 	void *userdata;
-	int error;	/* the cause when this code aborts a transfer, which curl does not keep */
-	bool added;	/* added to curl */
+	int error;	/* why this code aborted the transfer; curl does not record it */
+	bool added;	/* added to curl's multi handle */
 	bool ending;	/* inside `done` */
 	bool ended;	/* ended from inside a curl callback; `done` is called later */
-	bool cancelled; /* freed as soon as curl is not inside a callback */
+	bool cancelled; /* to be freed once curl has left its callbacks */
 	char text[CURL_ERROR_SIZE];
 };
 
@@ -218,7 +218,7 @@ int http_new(sd_event *loop, struct http **ret)
 
 	if (r < 0)
 		return r;
-	/* Bodies may hold secrets; curl copies them. */
+	/* Make curl wipe freed memory, because it copies bodies that may contain secrets. */
 	if (curl.global_init_mem(CURL_GLOBAL_DEFAULT, malloc, free_wiped, xrealloc_wiped, strdup,
 				 calloc) != CURLE_OK)
 		return -EIO;
@@ -335,7 +335,7 @@ static void set_request(struct http_request *request, const struct http_options 
 	const char *method = options->method ? options->method : "GET";
 	CURL *easy = request->easy;
 
-	/* Expect: 100-continue would cost a round trip. */
+	/* Disable `Expect: 100-continue`, which would cost a round trip. */
 	request->headers = curl.slist_append(request->headers, "Expect:");
 	for (const char *const *header = options->headers; header && *header; header++)
 		request->headers = curl.slist_append(request->headers, *header);
@@ -386,7 +386,8 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 	curl.easy_setopt(request->easy, CURLOPT_PRIVATE, request);
 	curl.easy_setopt(request->easy, CURLOPT_URL, options->url);
 	curl.easy_setopt(request->easy, CURLOPT_PROTOCOLS_STR, "http");
-	/* Otherwise an image name that contains /../ would turn this into a different request. */
+	/* Do not normalise the path: an image name that contains /../ would address a different
+	 * endpoint. */
 	curl.easy_setopt(request->easy, CURLOPT_PATH_AS_IS, 1l);
 	/* Proxies from the environment must not be used for local services. */
 	curl.easy_setopt(request->easy, CURLOPT_PROXY, "");

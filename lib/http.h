@@ -1,5 +1,4 @@
-/* HTTP: requests on the loop, over TCP or a Unix socket; several at once, connections kept
- * alive. */
+/* Runs concurrent HTTP requests on the event loop, over TCP or a Unix socket, with keep-alive. */
 #ifndef PLOYZ_HTTP_H
 #define PLOYZ_HTTP_H
 
@@ -52,11 +51,11 @@ struct http_options {
 	int file;	  /* owned by the caller; must stay open until the request ends */
 	uint64_t file_size;
 	uint64_t timeout_usec; /* time limit for the whole request; 0: none */
-	uint64_t idle_usec;    /* time limit without receiving data; 0: none */
+	uint64_t idle_usec;    /* longest time without incoming data; 0: no limit */
 	size_t max;	       /* size limit of a buffered response; 0: HTTP_ANSWER_MAX */
 	bool fresh;	       /* use a new connection and close it afterwards */
 	http_body_fn on_body;  /* streams 2xx responses; other responses are buffered */
-	http_done_fn done;     /* called once unless cancelled, never before http_start returned */
+	http_done_fn done;     /* called once unless cancelled, never from within http_start() */
 	void *userdata;
 };
 /* Starts a request. *ret (may be NULL) is valid until `done` is called. Returns 0, or -EINVAL for

@@ -1,4 +1,4 @@
-/* Breaks a held lease on an operator's request.
+/* Breaks a held lease at an operator's request.
  *
  * The epoch is preserved, so the next holder gets a higher one and its opening entry fences the
  * former holder. */
@@ -17,7 +17,7 @@ struct lease_breaking {
 	struct bus_request *reading;
 	struct cas *write;
 	struct timer *repeat;
-	struct failure last; /* reason of the last failed attempt */
+	struct failure last; /* why the last attempt failed */
 	lease_broken_fn fn;
 	void *userdata;
 };

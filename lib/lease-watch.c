@@ -12,7 +12,7 @@ struct lease_watch {
 	struct map leases;	/* key → struct lease_seen */
 	struct map undecodable; /* key → struct lease_seen, for values that cannot be decoded */
 	bool live;
-	uint64_t live_since; /* boot-time clock */
+	uint64_t live_since; /* CLOCK_BOOTTIME when the watch became live */
 	lease_changed_fn changed;
 	void *userdata;
 };
@@ -38,7 +38,7 @@ static struct lease_seen *seen_new(struct lease *lease, uint64_t revision)
 	return seen;
 }
 
-/* The last decoded value is no longer the current one. */
+/* Records an undecodable value and discards the last decoded one, which is no longer current. */
 static void take_undecodable(struct lease_watch *watch, const char *key, uint64_t revision,
 			     const struct failure *failure)
 {

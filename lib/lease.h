@@ -1,5 +1,5 @@
-/* Leases in the store: watching, holding and breaking them. Every write is a compare-and-set on the
- * revision last read; keys are never deleted and never expire. */
+/* Watches, holds and breaks leases in the store. Every write is a compare-and-set on the revision
+ * last read; keys are never deleted and never expire. */
 #ifndef PLOYZ_LEASE_H
 #define PLOYZ_LEASE_H
 
@@ -17,13 +17,14 @@
 
 /* --- lease-watch.c: expiry without synchronised clocks */
 
-/* Times use this process's boot-time clock and count only while the watch receives every entry. */
+/* Times use this process's boot-time clock. Elapsed time counts only while the watch is receiving
+ * every entry. */
 
 struct lease_watch;
 struct lease_seen {
 	struct lease *lease;
 	uint64_t revision;
-	uint64_t moved_usec; /* boot-time clock, when the revision was seen to change */
+	uint64_t moved_usec; /* CLOCK_BOOTTIME when the revision was last seen to change */
 	/* If set, the reason why the value cannot be decoded; `lease` then has only the
 	 * namespace. */
 	char *error;
@@ -34,9 +35,10 @@ struct lease_watch *lease_watch_new(struct bus *bus, lease_changed_fn changed, v
 void lease_watch_free(struct lease_watch *watch);
 DEFINE_CLEANUP(struct lease_watch, lease_watch_free);
 bool lease_watch_is_live(const struct lease_watch *watch);
-/* How long the lease's revision has not changed while the watch was live, µs; 0 if unknown. */
+/* Returns how long (in µs) the lease's revision has been unchanged while the watch was live, or 0
+ * if unknown. */
 uint64_t lease_watch_quiet(const struct lease_watch *watch, const char *key, uint64_t revision);
-/* key → struct lease_seen; borrowed. */
+/* Returns the borrowed map from key to struct lease_seen. */
 const struct map *lease_watch_all(const struct lease_watch *watch);
 /* Like lease_watch_all(), for the values that cannot be decoded. */
 const struct map *lease_watch_undecodable(const struct lease_watch *watch);
@@ -50,18 +52,18 @@ enum held_state {
 	HELD_REFUSED, /* not taken: see held_lease_failure */
 	HELD_LOST,    /* lost after it was held: the holder stops acting at once */
 	HELD_RELEASING,
-	HELD_RELEASED, /* free, or its state is unknown */
+	HELD_RELEASED, /* released, or the outcome of the release is unknown */
 };
 struct held_lease_ops {
-	/* The state has changed. Called from the loop, after held_lease_new has returned. May free
+	/* Called from the loop when the state changes, never from within held_lease_new(). May free
 	 * the lease. */
 	void (*changed)(void *userdata);
-	/* A renewal was acknowledged: held_lease_deadline has changed. May be NULL. */
+	/* Called when an acknowledged renewal has moved held_lease_deadline(). May be NULL. */
 	void (*renewed)(void *userdata);
-	/* The store has not answered yet. May be NULL. */
+	/* Called with the reason when the operation has to wait. May be NULL. */
 	void (*waiting)(const char *why, void *userdata);
-	/* Whether this process is still executing the deploy. A lease of this incarnation whose
-	 * deploy has ended is taken over at once. If NULL, such a lease is never taken over. */
+	/* Whether this process is still executing the deploy. A lease held by this incarnation is
+	 * taken over at once if its deploy has ended. If NULL, such a lease is never taken over. */
 	bool (*executes)(const char *deploy, void *userdata);
 };
 struct held_lease;
@@ -70,29 +72,30 @@ struct held_lease *held_lease_new(struct bus *bus, struct lease_watch *watch,
 				  const struct lease *holder, const struct held_lease_ops *ops,
 				  void *userdata);
 enum held_state held_lease_state(const struct held_lease *held);
-/* Why the lease was refused or lost, or why its release is unknown; borrowed; otherwise empty. */
+/* Returns why the lease was refused or lost, or why the outcome of its release is unknown. The
+ * failure is borrowed, and is empty in all other cases. */
 const struct failure *held_lease_failure(const struct held_lease *held);
 /* The value of the held lease; borrowed. */
 const struct lease *held_lease_get(const struct held_lease *held);
 /* The time (boot-time clock) until which the holder may act, counted from the first attempt of its
- * last acknowledged write; 0 unless it is held. */
+ * last acknowledged write; 0 unless the lease is held. */
 uint64_t held_lease_deadline(const struct held_lease *held);
 /* Writes an epoch higher than `above`; the state is HELD_RAISING until that is acknowledged. Does
- * nothing when the epoch is higher already, or when it is not held. */
+ * nothing if the epoch is already higher or the lease is not held. */
 void held_lease_raise(struct held_lease *held, int64_t above);
-/* Called by the watch: the lease is lost if the value is another holder's. */
+/* Handles a new value from the watch. The lease is lost if another holder wrote the value. */
 void held_lease_observe(struct held_lease *held, const struct lease *lease, uint64_t revision);
 /* Releases the lease after any pending write; the state becomes HELD_RELEASING, then HELD_RELEASED.
  * Does nothing if the lease was refused or lost. */
 void held_lease_release(struct held_lease *held);
-/* Frees the object without a write; a held lease lapses. */
+/* Frees the object without writing to the store; a held lease is left to expire. */
 void held_lease_free(struct held_lease *held);
 DEFINE_CLEANUP(struct held_lease, held_lease_free);
 
-/* --- lease-break.c: frees a held lease on an operator's request */
+/* --- lease-break.c: frees a held lease at an operator's request */
 
-/* The epoch is preserved. A value that cannot be decoded is replaced by one with an epoch above
- * that of the namespace's head. */
+/* Breaking a lease preserves its epoch. A value that cannot be decoded is replaced by one with an
+ * epoch above that of the namespace's head. */
 struct lease_breaking;
 /* Called once, after lease_break() has returned, unless the operation is freed first; the callback
  * may free it. `lease` (borrowed) and `revision` describe the result; on failure `lease` is NULL. A

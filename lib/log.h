@@ -1,4 +1,4 @@
-/* Log: journal fields if stderr is the journal's stream, otherwise one line on stderr. */
+/* Logs to the journal, with fields, if stderr is connected to it; otherwise logs to stderr. */
 #ifndef PLOYZ_LOG_H
 #define PLOYZ_LOG_H
 
@@ -8,14 +8,14 @@
 #include "lib/failure.h"
 #include "lib/mem.h"
 
-/* Fields of a line; members that are NULL or 0 are left out. All are borrowed. */
+/* Journal fields of a log message; members that are NULL or 0 are left out. All are borrowed. */
 struct log_about {
 	const char *ns;		/* PLOYZ_NAMESPACE= */
 	const char *deploy;	/* PLOYZ_DEPLOY= */
 	const char *instance;	/* PLOYZ_INSTANCE= */
 	const char *message_id; /* MESSAGE_ID=: 32 hex digits, on transitions */
 	uint64_t epoch;		/* PLOYZ_EPOCH= */
-	int error;		/* ERRNO=: positive or negative errno; the line has its text */
+	int error;		/* ERRNO=: errno of either sign; its text is added to the message */
 };
 
 /* Opens the log. `ident` names the program and must stay valid until it exits. If stderr is
@@ -24,7 +24,7 @@ struct log_about {
 void log_open(const char *ident);
 /* Sets PLOYZ_MACHINE= for all later messages; the string is copied. */
 void log_set_machine(const char *machine);
-/* Lines with a level above this one (LOG_INFO at first) are not written. */
+/* Suppresses messages less severe than `level`. The default is LOG_INFO. */
 void log_set_level(int level);
 /* Logs one line; newlines become `; ` and control characters are escaped. Never fails and preserves
  * errno. */

@@ -66,7 +66,7 @@ struct timer *timer_new(sd_event *loop, loop_fn fn, void *userdata)
 
 	timer->fn = fn;
 	timer->userdata = userdata;
-	/* Accuracy 1 ms: sd-event's default delays wake-ups by up to 250 ms. */
+	/* Use an accuracy of 1 ms; sd-event's default delays wake-ups by up to 250 ms. */
 	r = sd_event_add_time(loop, &timer->source, CLOCK_BOOTTIME, 0, 1000, on_timer, timer);
 	if (r == -ENOMEM)
 		mem_exhausted();

@@ -6,17 +6,17 @@
 
 #include "lib/mem.h"
 
-/* A loop that ends on SIGTERM and SIGINT, ignores SIGPIPE and notifies the service manager's
- * watchdog where that is configured. Blocks these signals: call it before anything starts threads.
- * Returns 0 or a negative errno; free with sd_event_unref. */
+/* Creates a loop that ends on SIGTERM and SIGINT, ignores SIGPIPE and notifies the service
+ * manager's watchdog if one is configured. Call this before starting any threads, because it blocks
+ * signals. Returns 0 or a negative errno; free with sd_event_unref. */
 int loop_new(sd_event **ret);
 /* Like loop_new(), but `fn` handles the signals; if it is NULL, they end the loop. */
 int loop_new_signals(sd_event **ret, sd_event_signal_handler_t fn, void *userdata);
 
 typedef void (*loop_fn)(void *userdata);
 
-/* A timer that calls `fn` once, `usec` microseconds from now. Armed again by timer_arm; freed by
- * timer_free. The callback may free its own timer. */
+/* A timer that calls `fn` once, `usec` microseconds from now. Re-arm it with timer_arm() and free
+ * it with timer_free(). The callback may free its own timer. */
 struct timer;
 struct timer *timer_new(sd_event *loop, loop_fn fn, void *userdata);
 void timer_arm(struct timer *timer, uint64_t usec);
@@ -27,8 +27,8 @@ bool timer_is_armed(const struct timer *timer);
 void timer_free(struct timer *timer);
 DEFINE_CLEANUP(struct timer, timer_free);
 
-/* Work deferred to the next iteration of the loop: `fn` runs once, however often it was scheduled.
- */
+/* Work deferred to the next iteration of the loop: `fn` runs once, no matter how often it was
+ * scheduled. */
 struct deferred;
 struct deferred *deferred_new(sd_event *loop, loop_fn fn, void *userdata);
 void deferred_schedule(struct deferred *deferred);

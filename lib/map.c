@@ -1,4 +1,4 @@
-/* Map: open addressing over an array of items in the order of insertion. */
+/* Implements a hash map with open addressing over an insertion-ordered array of items. */
 #include "lib/map.h"
 
 #include <assert.h>
@@ -36,7 +36,7 @@ static size_t *probe(const struct map *map, const char *key)
 	}
 }
 
-/* Drops removed items and rebuilds the slots, at most half full. */
+/* Drops removed items and rebuilds the slot table so that it is at most half full. */
 static void rebuild(struct map *map)
 {
 	size_t kept = 0;
@@ -89,7 +89,8 @@ void *map_remove(struct map *map, const char *key)
 
 	if (!slot)
 		return NULL;
-	/* The item stays without a key, so that probing continues past it; rebuild drops it. */
+	/* The item remains as a tombstone, so that probing continues past it; rebuild() drops
+	 * it. */
 	item = &map->items[slot - 1];
 	free(steal(item->key));
 	map->count--;

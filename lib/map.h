@@ -17,13 +17,13 @@ struct map {
 };
 #define MAP_INIT { NULL, 0, 0, NULL, 0 }
 
-/* The value, or NULL. */
+/* Returns the key's value, or NULL if the key is absent. */
 void *map_get(const struct map *map, const char *key);
 /* Sets the key and returns its previous value, or NULL. `value` must not be NULL. */
 void *map_put(struct map *map, const char *key, void *value);
 /* Removes the key and returns its value, or NULL. */
 void *map_remove(struct map *map, const char *key);
-/* Frees the map and its keys, and calls `destroy` on each value unless it is NULL. */
+/* Frees the map and its keys, and calls `destroy` (if not NULL) on each value. */
 void map_clear(struct map *map, void (*destroy)(void *value));
 /* For _cleanup_() of a map that does not own its values. */
 static inline void map_clear_borrowed(struct map *map)

@@ -1,4 +1,4 @@
-/* Memory: allocation that never fails. */
+/* Allocates memory, and ends the process if none is left. */
 #include "lib/mem.h"
 
 #include <assert.h>

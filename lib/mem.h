@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* `unused` is needed because clang 14 warns about variables that only their cleanup function
- * uses. */
+/* `unused` is needed because clang 14 warns about variables that are used only by their cleanup
+ * function. */
 #define _cleanup_(fn) __attribute__((cleanup(fn), unused))
 #define _printf_(fmt, first) __attribute__((format(printf, fmt, first)))
 #define _unused_ __attribute__((unused))
@@ -22,7 +22,7 @@
 #define MIN2(a, b) ((a) < (b) ? (a) : (b))
 #define MAX2(a, b) ((a) > (b) ? (a) : (b))
 
-/* Returns a pointer's value and sets it to NULL: ownership moves. */
+/* Returns a pointer's value and sets the pointer to NULL, transferring ownership. */
 #define steal(p)                                  \
 	({                                        \
 		__typeof__(p) *steal_at = &(p);   \

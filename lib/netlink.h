@@ -10,8 +10,8 @@ struct nlmsghdr;
  * -1 with errno set. */
 typedef int (*netlink_fn)(const struct nlmsghdr *header, void *userdata);
 
-/* A socket for one of the kernel's protocols (NETLINK_ROUTE), subscribed to these multicast groups.
- * Returns 0 or a negative errno. */
+/* Opens a socket for a netlink protocol such as NETLINK_ROUTE, subscribed to the multicast
+ * `groups`. Returns 0 or a negative errno. */
 int netlink_open(int protocol, unsigned groups, struct mnl_socket **ret);
 /* Accepts NULL. */
 void netlink_close(struct mnl_socket *socket);

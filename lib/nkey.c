@@ -33,7 +33,7 @@ static uint16_t checksum(const unsigned char *bytes, size_t size)
 	return crc;
 }
 
-/* RFC 4648 without padding. */
+/* Encodes as RFC 4648 base32, without padding. */
 static char *base32_encode(const unsigned char *bytes, size_t size)
 {
 	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";

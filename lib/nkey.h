@@ -8,17 +8,17 @@
 #include "lib/mem.h"
 
 #define NKEY_BYTES 32	    /* size of a public key and of a seed */
-#define NKEY_LENGTH 56	    /* characters of a public key: `U…` */
-#define NKEY_SEED_LENGTH 58 /* characters of a seed: `SU…` */
+#define NKEY_LENGTH 56	    /* length of an encoded public key: `U…` */
+#define NKEY_SEED_LENGTH 58 /* length of an encoded seed: `SU…` */
 
 /* Returns a new seed (the private key); free it with free_wiped(). */
 char *nkey_seed_new(void);
 /* Encodes NKEY_BYTES bytes as a seed; free it with free_wiped(). */
 char *nkey_seed_text(const unsigned char *bytes);
-/* The public key of a seed; owned by the caller. Returns NULL if the text is not a user's seed. */
+/* The public key of a seed; owned by the caller. Returns NULL if the text is not a user seed. */
 char *nkey_public(const char *seed);
-/* Decode a user's public key or seed into NKEY_BYTES bytes. They return 0, or -EINVAL if the text
- * is invalid. */
+/* These functions decode a user's public key or seed into NKEY_BYTES bytes. They return 0, or
+ * -EINVAL if the text is invalid. */
 int nkey_parse(const char *key, unsigned char *ret);
 int nkey_seed_parse(const char *seed, unsigned char *ret);
 bool nkey_valid(const char *key);

@@ -12,12 +12,12 @@
 #define CHECKS_MAX 40 /* after this many checks, the projection's own retries suffice */
 
 struct observed_machine {
-	uint64_t reported; /* boot time of the last report */
+	uint64_t reported; /* CLOCK_BOOTTIME of the last report */
 	bool reachable;	   /* according to the last report */
 	enum observed_state state;
-	uint64_t lost;	   /* boot time at which it became unreachable */
+	uint64_t lost;	   /* CLOCK_BOOTTIME when the machine became unreachable */
 	bool long_lost;	   /* unreachable for at least OBSERVATION_LOST_USEC */
-	uint64_t returned; /* boot time at which it became reachable again */
+	uint64_t returned; /* CLOCK_BOOTTIME when the machine became reachable again */
 };
 
 void observation_take(struct observation *observation, const char *self,
@@ -134,8 +134,8 @@ struct observer {
 	void *userdata;
 	struct bus_subscription *subscription;
 	struct timer *timer; /* fires when a report expires or the next check is due */
-	int checks;	     /* number of checks since a machine returned */
-	uint64_t check_due;  /* earliest boot time of the next check */
+	int checks;	     /* number of checks since a machine became reachable again */
+	uint64_t check_due;  /* earliest time for the next check (CLOCK_BOOTTIME) */
 };
 
 static void on_timer(void *userdata)
@@ -166,7 +166,7 @@ void observer_poll(struct observer *observer)
 		observer->checks = 0;
 	if (!returned || observer->checks >= CHECKS_MAX)
 		return;
-	/* This function is called again when the check of either stream completes. */
+	/* Rate-limit the checks, because each completed check calls this function again. */
 	if (!observer->checks || now >= observer->check_due) {
 		observer->checks++;
 		observer->check_due = now + CHECK_USEC;

@@ -21,7 +21,7 @@
 
 /* --- decisions (pure); all times use the boot-time clock */
 
-/* In order of preference. */
+/* Reachability states, most preferred first. */
 enum observed_state {
 	OBSERVED_REACHABLE,
 	/* Reachable again, but the reader's view of the log may be out of date: instances that it
@@ -32,18 +32,19 @@ enum observed_state {
 struct observation {
 	struct map machines; /* id → struct observed_machine */
 };
-/* Records a report made by machine `self`; its entry for itself is ignored. */
+/* Records a report made by machine `self`, ignoring the entry for `self`. */
 void observation_take(struct observation *observation, const char *self,
 		      const struct reachability *report, uint64_t now);
-/* Updates the state of every machine; `checked` is projection_checked. Returns true if a state
- * changed or a machine has just become lost. */
+/* Updates the state of every machine; `checked` is the result of projection_checked(). Returns true
+ * if a state changed or a machine has just been declared lost. */
 bool observation_judge(struct observation *observation, uint64_t checked, uint64_t now);
 /* `observation` may be NULL; every machine then counts as reachable. */
 enum observed_state observation_of(const struct observation *observation, const char *machine);
 /* Whether the machine had been unreachable for OBSERVATION_LOST_USEC at the last
  * observation_judge(). */
 bool observation_is_lost(const struct observation *observation, const char *machine);
-/* Returns when the next report of an unreachable machine expires, or 0 if there is none. */
+/* Returns the earliest time at which a report of an unreachable machine expires, or 0 if there is
+ * no such report. */
 uint64_t observation_expires(const struct observation *observation, uint64_t now);
 /* The machines in this state, in the order of their first reports; owned by the caller. */
 char **observation_list(const struct observation *observation, enum observed_state state);
@@ -53,8 +54,8 @@ void observation_clear(struct observation *observation);
 
 struct observer;
 typedef void (*observer_fn)(void *userdata);
-/* `fn` is called after each change. `machine`, this machine's id, and the projection of the
- * reader's view are borrowed. Returns 0 or a negative errno. */
+/* `fn` is called after each change. `machine` (this machine's id) and `projection` are borrowed.
+ * Returns 0 or a negative errno. */
 int observer_new(struct bus *bus, const char *machine, struct projection *projection,
 		 observer_fn fn, void *userdata, struct observer **ret);
 /* Accepts NULL. */

@@ -1,5 +1,5 @@
 /* libployz: code shared by all daemons. The files are listed in dependency order; each uses only
- * those above it, and none knows a daemon.
+ * those above it, and none depends on a daemon.
  *
  *   mem         allocation that ends the process when memory is exhausted, cleanup attributes
  *   failure     a failed request: message, next step, exit code

@@ -41,7 +41,7 @@ struct problem *problem_add(struct problem_list *list, const char *format, ...)
 	raw = xvasprintf(format, args);
 	va_end(args);
 	text = str_valid(raw, strlen(raw));
-	/* A newline would begin another variable of sd_notify(3). */
+	/* In sd_notify(3), a newline would start another variable assignment. */
 	for (char *end = text; (end = strpbrk(end, "\r\n"));)
 		*end = ' ';
 	next = strstr(text, SEPARATOR);

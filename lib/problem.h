@@ -4,20 +4,20 @@
 
 #include "lib/codec.h"
 
-/* Next steps for a unit of Ployz, named without `ployz-`. ployzctl rewrites both for
+/* Next-step hints for a Ployz unit; `unit` omits the `ployz-` prefix. ployzctl rewrites both for
  * `ployzctl dev`, which has no units. */
 #define NEXT_LOG(unit) "see its log: journalctl -u ployz-" unit
 #define NEXT_RESTART(unit) "run `systemctl restart ployz-" unit "`, or " NEXT_LOG(unit)
-/* STATUS= of a daemon begins with this while the daemon has a problem. */
+/* Prefix of STATUS= while the daemon has a problem. */
 #define PROBLEM_STATUS "problem: "
 
 struct problem {
 	char *since; /* RFC 3339; NULL: not known */
-	char *what;  /* identifies the problem across checks, so it has no changing numbers */
+	char *what;  /* identifies the problem across checks, so it must not vary */
 	char *next;  /* the next step, or NULL */
 	char *peer;  /* the other machine whose outage is the cause, or NULL */
 	char *route; /* key of the route that is not served, or NULL */
-	bool log;    /* log when it appears and when it clears; not on the wire */
+	bool log;    /* log when the problem appears and clears; not encoded */
 };
 
 struct problem_list {
@@ -27,27 +27,27 @@ struct problem_list {
 DEFINE_MODEL(problem);
 DEFINE_MODEL(problem_list);
 
-/* Adds `WHAT; NEXT STEP`, unless the list has this WHAT. Returns the entry, which is valid until
- * the next one is added. */
+/* Adds `WHAT; NEXT STEP`, unless the list already has this WHAT. Returns the entry, which is valid
+ * until the next one is added. */
 struct problem *problem_add(struct problem_list *list, const char *format, ...) _printf_(2, 3);
-/* Like problem_add(), and also logs the problem; use it when no other code does. */
+/* Like problem_add(), and also logs the problem; use this when no other code logs it. */
 #define problem_raise(list, ...) ((void)(problem_add(list, __VA_ARGS__)->log = true))
 /* Adds nothing if `failure` is NULL or not set. */
 void problem_add_failure(struct problem_list *list, const struct failure *failure);
-/* Sets `since` (copied; may be NULL), unless the problem has one. */
+/* Sets `since` (copied; may be NULL), unless it is already set. */
 void problem_date(struct problem *problem, const char *since);
 /* Returns the problem (borrowed), or NULL if it is not in the list. */
 struct problem *problem_find(const struct problem_list *list, const char *what);
 /* `WHAT; NEXT STEP`; owned by the caller. */
 char *problem_text(const struct problem *problem);
 
-/* Adds copies of the problems of `more`. */
+/* Appends copies of the problems in `more`. */
 void problem_list_extend(struct problem_list *list, const struct problem_list *more);
 /* Sets the start time of each problem in `list` from `before`, or to `now_usec` (CLOCK_REALTIME) if
  * the problem is new. */
 void problem_list_date(struct problem_list *list, const struct problem_list *before,
 		       uint64_t now_usec);
-/* One line for STATUS=, owned by the caller; NULL: the list is empty. */
+/* Returns one line for STATUS=, owned by the caller, or NULL if the list is empty. */
 char *problem_list_status(const struct problem_list *list);
 void problem_list_clear(struct problem_list *list);
 

@@ -9,25 +9,25 @@
 #include "lib/str.h"
 #include "lib/streams.h"
 
-/* Time for the store to answer before the local mirror is used. */
+/* How long to wait for the store before using the local mirror. */
 #define MIRROR_AFTER_USEC 1000000ull
 #define MIRROR_RETRY_USEC 5000000ull
 #define PROBE_USEC 1000000ull /* time limit for one answer from the local bus */
-#define EXPECT_USEC 250000ull /* time for an acknowledged entry to arrive */
+#define EXPECT_USEC 250000ull /* how long to wait for an acknowledged entry */
 
-/* The entry of a subject that the reader has. */
+/* The entry last delivered to the reader for a subject. */
 struct item {
 	uint64_t sequence, time_usec;
 };
 
-/* An entry that the reader does not have yet. */
+/* An entry that has not been delivered to the reader yet. */
 struct pending {
 	uint64_t sequence, time_usec;
 	size_t size;
 	char *data;
 };
 
-/* One of the two streams. */
+/* State of one of the two followed streams. */
 struct part {
 	struct projection *projection;
 	const char *stream;
@@ -143,7 +143,7 @@ static void on_settle(void *userdata)
 		p->ops->settled(&p->applied, p->userdata);
 }
 
-/* Updates the reader's watermark; its generation is the lower one of the two parts. */
+/* Updates the reader's watermark; its generation is the lower of the two streams' generations. */
 static void applied_up_to(struct part *part, uint64_t sequence)
 {
 	struct projection *p = part->projection;
@@ -187,8 +187,8 @@ static void collect(struct map *map, const struct stream_entry *e)
 	pending_free(map_put(map, e->subject, pending));
 }
 
-/* Hands over the entries collected in `map`; with `whole`, subjects that are not in it are removed.
- */
+/* Hands over the entries collected in `map`; if `whole` is set, subjects that are not in `map` are
+ * removed. */
 static void take_over(struct part *part, struct map *map, bool whole, uint64_t sequence)
 {
 	struct projection *p = part->projection;
@@ -243,7 +243,8 @@ static void on_store_entry(const struct stream_entry *e, void *userdata)
 	applied_up_to(part, e->sequence);
 }
 
-/* `store accept` raises the generation of the streams one at a time. */
+/* Rechecks any stream with a lower generation, because `store accept` raises the streams'
+ * generations one at a time. */
 static void check_generations(struct projection *p, int64_t generation)
 {
 	for (struct part *part = NULL; (part = next_part(p, part));)
@@ -310,8 +311,8 @@ static void on_store_lost(const struct failure *why, void *userdata)
 	struct part *part = userdata;
 	struct projection *p = part->projection;
 
-	/* At boot the store starts at the same time as this daemon, which is not worth a
-	 * warning. */
+	/* Do not warn before the first load: at boot, the store starts at the same time as this
+	 * daemon. */
 	if (part->loaded && (!p->stale_reported || !streq(part->why, why->message)))
 		log_warning("cannot follow %s: %s; serving the last known state%s%s", part->stream,
 			    why->message, why->code == FAILURE_REFUSED ? ": " : "",
@@ -438,7 +439,8 @@ static void follow_store(struct part *part, const struct stream_seen *seen)
 	timer_arm_within(part->projection->mirror_timer, MIRROR_AFTER_USEC);
 }
 
-/* The store has lost entries if it lacks one that the mirror has. */
+/* Follows the store using the mirror's state as a baseline: if the store lacks an entry that the
+ * mirror has, the store has lost entries. */
 static void on_probe(const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct part *part = userdata;

@@ -1,6 +1,6 @@
-/* Projection: the last entry of every subject of PLOYZ_INTENT and PLOYZ_FACTS that a reader wants,
- * updated from the store. While the store cannot be reached at the start, the machine's local
- * mirrors are used. The reader copies what it needs of an entry. */
+/* Projection: tracks the last entry of each selected subject in PLOYZ_INTENT and PLOYZ_FACTS. If
+ * the store is unreachable at start-up, the machine's local mirrors are used. The reader must copy
+ * any entry data that it wants to keep. */
 #ifndef PLOYZ_PROJECTION_H
 #define PLOYZ_PROJECTION_H
 
@@ -13,14 +13,14 @@ struct projection_ops {
 	 * if the subject no longer has an entry. */
 	void (*entry)(const char *subject, uint64_t sequence, const char *data, size_t size,
 		      void *userdata);
-	/* Everything up to `applied` has been handed over; called when a load is complete and then
+	/* All entries up to `applied` have been delivered; called when a load is complete and then
 	 * once per iteration of the loop in which entries arrived. Readers act here, not in
 	 * `entry`. */
 	void (*settled)(const struct watermark *applied, void *userdata);
-	/* The view has become stale (it stays the last known good one), or is live again. May be
-	 * NULL. */
+	/* Called when the view becomes stale or is live again. A stale view keeps its last known
+	 * good state. May be NULL. */
 	void (*stale)(bool stale, void *userdata);
-	/* projection_checked() has increased. May be NULL. */
+	/* Called when the value of projection_checked() increases. May be NULL. */
 	void (*checked)(void *userdata);
 };
 struct projection_options {
@@ -30,7 +30,7 @@ struct projection_options {
 	/* Watermark of a saved view that is already being served, or all 0. A mirror that is behind
 	 * it is not used. */
 	struct watermark served;
-	const char *seen; /* projection_seen when that view was saved, or NULL */
+	const char *seen; /* projection_seen() as saved with that view, or NULL */
 };
 struct projection *projection_new(struct bus *bus, const struct projection_options *options,
 				  const struct projection_ops *ops, void *userdata);
@@ -39,23 +39,23 @@ DEFINE_CLEANUP(struct projection, projection_free);
 /* Another process has seen entries up to `wanted`: if they do not arrive within 0.25 s, the
  * projection attaches again instead of waiting for a missed heartbeat. */
 void projection_expect(struct projection *projection, const struct watermark *wanted);
-/* The watermark of what was handed over; all 0 before the first load. Borrowed. */
+/* Returns the watermark of the delivered entries; all 0 before the first load. Borrowed. */
 const struct watermark *projection_applied(const struct projection *projection);
 /* Returns the identity of the store, to be saved with a view. It lets a restarted reader detect a
  * reverted or re-created store even if the sequences match. The caller owns the result. */
 char *projection_seen(const struct projection *projection);
 /* Asks the store's leaders for their state now, unless such a request is pending. */
 void projection_check(struct projection *projection);
-/* Replaces the consumers now, because their server may be down. */
+/* Replaces the consumers immediately. Use this when their server may be down. */
 void projection_reattach(struct projection *projection);
 /* Returns the time (boot_now_usec()) up to which the view is known to match the leaders, including
  * their generation; 0 if the view is not live. */
 uint64_t projection_checked(const struct projection *projection);
 /* Whether the projection has caught up with the leaders and has missed no entry since. */
 bool projection_is_live(const struct projection *projection);
-/* Returns the time (CLOCK_REALTIME) since which the view may be stale, or 0 if it is live. */
+/* Returns the time (CLOCK_REALTIME) at which the view became stale, or 0 if it is live. */
 uint64_t projection_stale_since(const struct projection *projection);
-/* Why it is stale, or NULL; borrowed. */
+/* Returns why the view is stale (borrowed), or NULL. */
 const char *projection_stale_reason(const struct projection *projection);
 /* Returns a new reference to {"subjects":N,"applied":{…}}, for the daemon's status. A stale view
  * also has "stale_since" and "stale_reason". */

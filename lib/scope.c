@@ -19,7 +19,7 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_LEASE_BREAK] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SECRET_SET] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SECRET_RM] = { SCOPE_NAMESPACE, false },
-	/* The operator of a namespace must not be able to raise its limits. */
+	/* A namespace's operator must not be able to raise that namespace's limits. */
 	[SUBJECT_POLICY_SET] = { SCOPE_CLUSTER, false },
 	[SUBJECT_PLAN] = { SCOPE_NAMESPACE, true },
 	[SUBJECT_AGENT_LIST] = { SCOPE_ANY, true },
@@ -86,7 +86,7 @@ static char **string_of(const struct codec_schema *schema, void *object, const c
 	return (char **)((char *)object + field->offset);
 }
 
-/* The namespaces that a request names: its own field, and that of its manifest. */
+/* Collects the namespaces that a request names, either directly or in its manifest. */
 static size_t namespaces_of(enum subject_id subject, void *request, const char *ret[2])
 {
 	const struct codec_schema *schema = subjects[subject].request;

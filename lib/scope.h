@@ -18,19 +18,20 @@ struct scope_row {
 	 * signature if that subject is a daemon's inbox, which operators cannot read. */
 	bool reads;
 };
-/* The row of a request. */
+/* Returns the scope table's row for a request subject. */
 const struct scope_row *scope_of(enum subject_id subject);
 
-/* Whether the operator may use the namespace; NULL: all of them. */
+/* Whether the operator may use namespace `ns`, or every namespace if `ns` is NULL. */
 bool scope_has_namespace(const struct operator_record *record, const char *ns);
-/* Whether the operator may send this request (decoded with the subject's schema). Returns 0, or a
- * negative errno with `failure` set. */
+/* Checks that the operator may send this request (decoded with the subject's schema). Returns 0, or
+ * a negative errno with `failure` set. */
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
 		struct failure *failure);
 /* Whether `by` has every scope of `record`; operators can grant only the scopes that they have. */
 bool scope_covers(const struct operator_record *by, const struct operator_record *record);
-/* Whether `by`, who may change operators, may turn the record `old` (NULL: there is none) into
- * `wanted`. Returns 0, or a negative errno with `failure` set. */
+/* Checks that operator `by` may change the record `old` (NULL for a new operator) to `wanted`. `by`
+ * must already be authorised to manage operators. Returns 0, or a negative errno with `failure`
+ * set. */
 int scope_check_change(const struct operator_record *by, const struct operator_record *old,
 		       const struct operator_record *wanted, bool removal, struct failure *failure);
 /* Lists the record's scopes, such as `every namespace, system, cluster`. The caller owns the

@@ -8,7 +8,7 @@
 
 #include "lib/mem.h"
 
-#define SECRET_VALUE_MAX (64 * 1024) /* bytes of a value */
+#define SECRET_VALUE_MAX (64 * 1024) /* maximum size of a value, in bytes */
 #define SECRET_KEY_BYTES 32
 
 /* The identity to which a sealed value is bound. */
@@ -20,17 +20,18 @@ struct secret_value_key {
 	unsigned char bytes[SECRET_KEY_BYTES];
 };
 
-/* A new private key; owned by the caller, freed with secret_text_free. */
+/* Generates a private key; free it with secret_text_free(). */
 char *secret_private_key(void);
-/* The public key of a private one; owned by the caller. Returns NULL if the text is not a key. */
+/* Derives the public key from a private key; the caller owns the result. Returns NULL if the text
+ * is not a key. */
 char *secret_public_key(const char *private_key);
 
-/* Encrypts a value under a new value key; owned by the caller. Returns NULL if it has more than
- * SECRET_VALUE_MAX bytes. */
+/* Encrypts a value under a new value key; the caller owns the result. Returns NULL if the value
+ * exceeds SECRET_VALUE_MAX bytes. */
 char *secret_seal(const struct secret_about *about, const void *value, size_t size,
 		  struct secret_value_key *ret_key);
-/* The value key sealed to a recipient; owned by the caller. Returns NULL if `public_key` is not a
- * key. */
+/* Seals the value key to a recipient's public key; the caller owns the result. Returns NULL if
+ * `public_key` is not a key. */
 char *secret_wrap(const struct secret_value_key *key, const char *public_key);
 /* Decrypts a value key. Returns 0, -EINVAL if the text is not a sealed key, or -EACCES if it was
  * not sealed to this private key. */
@@ -44,7 +45,7 @@ int secret_open(const struct secret_about *about, const char *sealed,
 /* Both functions wipe and free their argument, and accept NULL. */
 void secret_text_free(char *text);
 void secret_value_free(char *value, size_t size);
-/* Overwrites a value key. */
+/* Wipes a value key. */
 void secret_key_clear(struct secret_value_key *key);
 DEFINE_CLEANUP(char, secret_text_free);
 

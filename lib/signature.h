@@ -1,11 +1,11 @@
-/* Signs and verifies operators' requests with ed25519 keys (pure). Keys and signatures are hex
- * digits; a private key is the 32-byte seed. */
+/* Signs and verifies operators' requests with ed25519 keys (pure). Keys and signatures are
+ * hex-encoded; a private key is the 32-byte seed. */
 #ifndef PLOYZ_SIGNATURE_H
 #define PLOYZ_SIGNATURE_H
 
 #include "lib/mem.h"
 
-#define SIGNATURE_KEY_LENGTH 64 /* characters of a public or a private key */
+#define SIGNATURE_KEY_LENGTH 64 /* length of a public or private key in hex digits */
 
 /* The fields that a signature covers. */
 struct signed_request {
@@ -20,14 +20,15 @@ struct signed_request {
  * Names and subjects are validated earlier, so no value contains a newline. */
 char *signature_text(const struct signed_request *request);
 
-/* A new private key; owned by the caller, freed with signature_key_free. */
+/* Generates a private key; free it with signature_key_free(). */
 char *signature_private_key(void);
-/* The public key of a private one; owned by the caller. Returns NULL if the text is not a key. */
+/* Derives the public key from a private key; the caller owns the result. Returns NULL if the text
+ * is not a key. */
 char *signature_public_key(const char *private_key);
 /* Whether the text is a valid public key; weak keys, for which signatures can be forged, are
  * rejected. */
 bool signature_key_valid(const char *public_key);
-/* The signature of a text; owned by the caller. Returns NULL if `private_key` is not a key. */
+/* Signs `text`; the caller owns the result. Returns NULL if `private_key` is not a key. */
 char *signature_make(const char *private_key, const char *text);
 /* Whether the owner of `public_key` has signed this text. */
 bool signature_valid(const char *public_key, const char *text, const char *signature);

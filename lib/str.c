@@ -66,7 +66,8 @@ bool authority_valid(const char *s)
 		(s[length + 1] != '0' && int_parse(s + length + 1, 1, 65535, &port) == 0));
 }
 
-/* Ordered from the largest: the first that divides a value gives its shortest exact text. */
+/* Units, largest first. The first unit that divides a value evenly gives the shortest exact
+ * text. */
 static const struct {
 	const char *suffix;
 	uint64_t usec;

@@ -14,12 +14,12 @@ static inline bool str_starts(const char *s, const char *prefix)
 	return strncmp(s, prefix, strlen(prefix)) == 0;
 }
 
-/* Whether `s` is a valid name: 1–63 of [a-z0-9-], a letter first, no hyphen last (so a DNS label).
- */
+/* Whether `s` is a valid name: 1–63 characters from [a-z0-9-], starting with a letter and not
+ * ending with a hyphen. Every name is a valid DNS label. */
 bool name_valid(const char *s);
 #define NAME_LENGTH_MAX 63
-/* Whether `s` is a host name: labels of [a-z0-9-] joined by dots, at most 253 bytes; a first label
- * `*` stands for one label. */
+/* Whether `s` is a host name: labels of [a-z0-9-] joined by dots, at most 253 bytes; a leading `*`
+ * is a wildcard for one label. */
 bool hostname_valid(const char *s);
 /* Whether `s` is `HOST` or `HOST:PORT`, where HOST is a host name without a wildcard. */
 bool authority_valid(const char *s);
@@ -42,14 +42,15 @@ char *size_human(uint64_t bytes);
  * -ERANGE. */
 int int_parse(const char *s, int64_t min, int64_t max, int64_t *ret);
 
-/* The nearest of the NULL-terminated `names` to `s` by edit distance, or NULL when none is near
- * enough to be suggested. Borrowed from `names`. */
+/* Returns the item of the NULL-terminated `names` that is closest to `s` by edit distance, or NULL
+ * if none is close enough to suggest. Borrowed from `names`. */
 const char *str_nearest(const char *s, const char *const *names);
 
 /* Returns the length of the UTF-8 character at `s`, or 0 if it is invalid (overlong, a surrogate,
  * beyond U+10FFFF or incomplete). `left` must be at least 1. */
 size_t str_character(const unsigned char *s, size_t left);
-/* The bytes as valid UTF-8: invalid bytes and zero bytes become U+FFFD. The caller owns it. */
+/* Converts the bytes to valid UTF-8: invalid bytes and zero bytes become U+FFFD. The caller owns
+ * the result. */
 char *str_valid(const void *bytes, size_t size);
 /* Returns at most the first `most` bytes of valid UTF-8, without splitting a character. The caller
  * owns the result. */
@@ -60,11 +61,12 @@ char *str_cut(const char *s, size_t most);
 char *time_format(uint64_t realtime_usec);
 int time_parse(const char *s, uint64_t *ret_usec);
 
-/* A new id: 12 of [a-z2-7], a letter first, from the system's random source. The caller owns it. */
+/* Returns a random id of 12 characters from [a-z2-7], starting with a letter. The caller owns
+ * it. */
 char *id_new(void);
 /* SHA-256 of the bytes as 64 hex digits; the caller owns it. */
 char *hash_hex(const void *data, size_t size);
-/* The bytes as 2 * `size` hex digits; the caller owns it. */
+/* Encodes the bytes as 2 * `size` hex digits; the caller owns the result. */
 char *hex_text(const void *bytes, size_t size);
 /* Returns `size` random bytes as hex digits, for a new key or password. */
 char *hex_random(size_t size);
@@ -90,10 +92,11 @@ char *strv_join(char *const *v, const char *separator);
 /* Splits `s` at each byte in `separators`; empty parts are dropped. */
 char **strv_split(const char *s, const char *separators);
 
-/* A growing buffer; `text` is always zero-terminated once something was added, NULL before. */
+/* A growing buffer; `text` is always zero-terminated once something has been added, and NULL until
+ * then. */
 struct strbuf {
 	char *text;
-	size_t size; /* bytes, without the final zero */
+	size_t size; /* length in bytes, excluding the terminator */
 	size_t room;
 	bool secret; /* wipe the memory when it is freed or reallocated */
 };
@@ -103,8 +106,8 @@ void strbuf_puts(struct strbuf *b, const char *s);
 void strbuf_printf(struct strbuf *b, const char *format, ...) _printf_(2, 3);
 /* Removes `size` bytes from the front. */
 void strbuf_consume(struct strbuf *b, size_t size);
-/* The text (an empty string if nothing was added), owned by the caller; the buffer is empty
- * again. */
+/* Returns the text (an empty string if nothing was added) and resets the buffer. The caller owns
+ * the result. */
 char *strbuf_steal(struct strbuf *b);
 void strbuf_clear(struct strbuf *b); /* usable with _cleanup_() */
 

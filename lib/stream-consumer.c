@@ -24,8 +24,8 @@ json_t *stream_consumer_config(const struct stream_consumer *c)
 	const char *policy = "all";
 	json_t *filters;
 
-	/* A direct consumer is created by the stream's leader alone. For other consumers the
-	 * servers need a vote, and they keep placing some on a failed server for minutes. */
+	/* A direct consumer is created by the stream's leader alone. Other consumers need consensus
+	 * among the servers, and may still be placed on a server minutes after it has failed. */
 	json_object_set_new(config, "direct", json_true());
 	if (c->start) {
 		policy = "by_start_sequence";

@@ -18,11 +18,12 @@
 #define RETRY_MAX_USEC 5000000ull
 /* Time without a delivery after which the replica counts as lagging. */
 #define LAG_USEC 1000000ull
-#define LAG_ONCE_MAX 5		/* how often a follower with `once` replaces a lagging consumer */
+#define LAG_ONCE_MAX 5		/* how many times a `once` follower replaces a lagging consumer */
 #define VERIFY_USEC 30000000ull /* interval between checks against the leader while live */
 
-/* Flow control needs a subscription that the store propagates to every machine. It is disabled if
- * the stream is at most this large, or if the consumer is at most this many entries behind. */
+/* Flow control needs a subscription that the store propagates to every machine. Flow control is
+ * therefore disabled if the stream is at most this large, or if the consumer is at most this many
+ * entries behind. */
 #define BURST_BYTES (4 << 20)
 #define BURST_ENTRIES 32
 
@@ -44,15 +45,15 @@ struct stream_follow {
 	const struct stream_follow_ops *ops;
 	void *userdata;
 
-	bool dead;		 /* freed while one of its callbacks runs: destroyed afterwards */
-	int busy;		 /* number of callbacks that are running */
-	struct stream_seen seen; /* the stream as known from earlier attachments */
-	struct stream_seen now;	 /* the stream as the leader last described it */
-	uint64_t last;		 /* last stream sequence that was handed over */
-	uint64_t reached;	 /* nothing up to this sequence is missing; 0: unknown */
-	json_int_t bytes;	 /* size of the stream at this attachment */
-	uint64_t consumer_sequence; /* last delivery of this consumer */
-	bool attached;		    /* the consumer's creation was answered */
+	bool dead;		    /* freed from inside a callback; destroyed when that returns */
+	int busy;		    /* number of callbacks that are running */
+	struct stream_seen seen;    /* the stream as known from earlier attachments */
+	struct stream_seen now;	    /* the stream as the leader last described it */
+	uint64_t last;		    /* last stream sequence that was handed over */
+	uint64_t reached;	    /* nothing up to this sequence is missing; 0: unknown */
+	json_int_t bytes;	    /* size of the stream when the follower attached */
+	uint64_t consumer_sequence; /* consumer sequence of the last delivery */
+	bool attached;		    /* the server has confirmed the consumer's creation */
 	bool live;
 	bool checking;		/* a request to the leader is pending while live */
 	uint64_t asked_usec;	/* when the leader was last asked for its state */
@@ -138,7 +139,8 @@ void stream_follow_free(struct stream_follow *f)
 		destroy(f);
 }
 
-/* Callbacks may free the follower: it is destroyed when the outermost of them has returned. */
+/* Call this after each callback; returns false if the follower was freed. Destruction is deferred
+ * until the outermost callback has returned. */
 static bool leave(struct stream_follow *f)
 {
 	f->busy--;
@@ -285,7 +287,7 @@ static void on_check_info(const struct failure *failure, const json_t *info, voi
 	}
 	stream_seen_clear(&f->now);
 	stream_seen_parse(info, &f->now);
-	/* The next attachment handles every other change. */
+	/* If the stream has changed, reattach; attaching handles every kind of change. */
 	if (stream_seen_compare(&f->seen, &f->now, f->stream, NULL) == STREAM_SAME)
 		ask_targets(f);
 	else
@@ -347,7 +349,7 @@ static void on_delivery(const struct bus_message *message, void *userdata)
 	if (stream_delivery_parse(message->reply, &entry.sequence, &consumer_sequence, &time_nsec) <
 	    0)
 		return;
-	/* Readers depend on the order. */
+	/* Readers rely on in-order delivery without gaps. */
 	if (consumer_sequence != f->consumer_sequence + 1 || entry.sequence <= f->last) {
 		log_info("a delivery of %s was skipped or repeated; attaching again", f->stream);
 		stream_follow_kick(f);
@@ -488,7 +490,8 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	f->bytes = json_integer_value(json_object_get(json_object_get(info, "state"), "bytes"));
 	switch (stream_seen_compare(&f->seen, &f->now, f->stream, &foreign)) {
 	case STREAM_FOREIGN:
-		/* A higher generation was set by an operator, who has accepted the store. */
+		/* Remember the generation, so that a higher one shows that an operator has accepted
+		 * the store. */
 		if (!f->seen.generation)
 			f->seen.generation = f->now.generation;
 		lost(f, &foreign);

@@ -7,9 +7,9 @@
 
 /* `$JS.<domain>.API.<what>[.<stream>[.<more>]]`; owned by the caller. */
 char *stream_api(const char *domain, const char *what, const char *stream, const char *more);
-/* Decodes the answer of JetStream's API to a request about `what`: `error` and `reply` are those of
- * bus_reply_fn. Returns the err_code of a refusal, otherwise 0. `failure` is set if the answer is
- * missing, is a refusal or cannot be decoded. *ret is a new reference, or NULL. */
+/* Decodes JetStream's answer to a request about `what`; `error` and `reply` are the arguments
+ * passed to bus_reply_fn. Returns the err_code of a refusal, otherwise 0. `failure` is set if the
+ * answer is missing, is a refusal or cannot be decoded. *ret is a new reference, or NULL. */
 int stream_answer(int error, const struct bus_message *reply, const char *what, json_t **ret,
 		  struct failure *failure);
 
@@ -21,7 +21,7 @@ struct stream_consumer {
 	const char *name, *inbox;
 	char **filters; /* NULL: all */
 	bool last_per_subject;
-	uint64_t start; /* sequence; 0: from the beginning */
+	uint64_t start; /* first sequence to deliver; 0: from the beginning */
 	uint64_t heartbeat_usec;
 	bool headers_only;
 	bool no_flow_control;

@@ -9,16 +9,16 @@
 
 struct stream_seen {
 	char *created;	    /* creation time as the server formats it, or NULL; owned */
-	char *store;	    /* id of the store's creation (lib/streams.h), or NULL; owned */
+	char *store;	    /* the store's random id (lib/streams.h), or NULL; owned */
 	int64_t generation; /* generation of the store; 0: unknown */
 	uint64_t sequence;  /* highest known sequence; 0: none */
-	uint64_t time_usec; /* when the store stored that entry, CLOCK_REALTIME; 0: unknown */
+	uint64_t time_usec; /* when that entry was stored, CLOCK_REALTIME; 0: unknown */
 };
 
 enum stream_verdict {
-	STREAM_FIRST,	/* nothing was known */
-	STREAM_SAME,	/* no visible change; comparing a known entry is the only proof */
-	STREAM_NEWER,	/* of a higher generation: read it from the beginning */
+	STREAM_FIRST,	/* the stream has not been seen before */
+	STREAM_SAME,	/* apparently unchanged; compare a known entry to be sure */
+	STREAM_NEWER,	/* higher generation: read the stream from the beginning */
 	STREAM_FOREIGN, /* re-created, lower generation, or entries are missing */
 };
 
@@ -28,7 +28,7 @@ void stream_seen_parse(const json_t *info, struct stream_seen *ret);
 enum stream_verdict stream_seen_compare(const struct stream_seen *seen,
 					const struct stream_seen *now, const char *stream,
 					struct failure *failure);
-/* Fills the failure for a changed entry at `seen->sequence`. */
+/* Sets `failure` to report that the entry at `seen->sequence` has changed. */
 void stream_seen_reverted(const struct stream_seen *seen, const char *stream,
 			  struct failure *failure);
 void stream_seen_copy(struct stream_seen *to, const struct stream_seen *from);

@@ -44,7 +44,7 @@ void stream_append(struct bus *bus, const struct stream_append *append, stream_a
 struct stream_entry {
 	const char *subject;
 	uint64_t sequence;
-	uint64_t time_usec; /* when the store stored it, CLOCK_REALTIME */
+	uint64_t time_usec; /* when the entry was stored, CLOCK_REALTIME */
 	const char *data;   /* zero-terminated beyond `size` */
 	size_t size;
 };
@@ -67,9 +67,9 @@ void stream_at(struct bus *bus, const char *domain, const char *stream, uint64_t
 	       uint64_t timeout_usec, stream_entry_fn fn, void *userdata, struct bus_request **ret);
 
 typedef void (*stream_done_fn)(const struct failure *failure, void *userdata);
-/* One request that changes a stream: `config` is its whole StreamConfig (NULL for STREAM_DELETE).
- * STREAM_CREATE never changes a stream that exists with another
- * configuration: JetStream refuses it. *ret (may be NULL) can be used to cancel the request. */
+/* Creates, updates or deletes a stream; `config` is the complete StreamConfig (NULL for
+ * STREAM_DELETE). STREAM_CREATE fails if the stream already exists with a different configuration.
+ * *ret (may be NULL) can be used to cancel the request. */
 enum stream_verb { STREAM_CREATE, STREAM_UPDATE, STREAM_DELETE };
 void stream_manage(struct bus *bus, const char *domain, enum stream_verb verb, const char *stream,
 		   const json_t *config, stream_done_fn fn, void *userdata,
@@ -98,7 +98,8 @@ void stream_health(struct bus *bus, const char *domain, uint64_t timeout_usec, s
 void stream_health_of(struct bus *bus, const char *domain, const char *server,
 		      uint64_t timeout_usec, stream_health_fn fn, void *userdata,
 		      struct bus_request **ret);
-/* The subject of that request (the servers' configuration imports it); owned by the caller. */
+/* Returns the subject of the health request, which the servers' configuration imports. The caller
+ * owns the result. */
 char *stream_health_subject(const char *domain);
 /* Whether a server's error text indicates a full disk; if so, `failure` is set to a message for the
  * operator. `failure` and `server` may be NULL. */
@@ -118,13 +119,13 @@ enum stream_from {
 	STREAM_FROM_LAST_PER_SUBJECT, /* the last entry of each subject, then new entries */
 	STREAM_FROM_ALL,	      /* all retained entries, then new entries */
 	STREAM_FROM_NEW,	      /* only entries appended after the first attachment */
-	STREAM_FROM_SEQUENCE,	      /* from `sequence` on */
+	STREAM_FROM_SEQUENCE,	      /* entries starting at `sequence` */
 };
 struct stream_follow_ops {
 	/* Delivers each entry once, in order. */
 	void (*entry)(const struct stream_entry *entry, void *userdata);
-	/* All entries up to `sequence`, the leader's last one at this attachment, have been
-	 * delivered. Called after each attachment. May free the follower. */
+	/* All entries up to `sequence`, the leader's last sequence at the time of attaching, have
+	 * been delivered. Called after each attachment. May free the follower. */
 	void (*live)(uint64_t sequence, void *userdata);
 	/* Like `live`, but called after a later check; the entries up to `sequence` may have
 	 * matched no filter. May be NULL. May free the follower. */
@@ -132,7 +133,8 @@ struct stream_follow_ops {
 	/* Delivery restarts from the beginning, because the generation is higher or (with
 	 * STREAM_FROM_LAST_PER_SUBJECT) the last delivered entry was dropped. May be NULL. */
 	void (*restart)(void *userdata);
-	/* Not attached: the follower retries by itself (0.1 s, 0.2 s, … 5 s). May be NULL. */
+	/* Called when the follower is detached or cannot attach. It retries automatically (0.1 s,
+	 * 0.2 s, … 5 s). May be NULL. */
 	void (*lost)(const struct failure *why, void *userdata);
 };
 struct stream_follow_options {
@@ -146,7 +148,7 @@ struct stream_follow_options {
 	/* End after the first `lost` or `live`; retry only if the replica is lagging. */
 	bool once;
 	bool headers_only;		/* entries have empty `data`; `size` is the stored size */
-	const struct stream_seen *seen; /* what the reader knows already, or NULL; copied */
+	const struct stream_seen *seen; /* previously seen state, or NULL; copied */
 };
 struct stream_follow *stream_follow_new(struct bus *bus,
 					const struct stream_follow_options *options,
@@ -155,17 +157,17 @@ struct stream_follow *stream_follow_new(struct bus *bus,
  * when it is inactive). */
 void stream_follow_free(struct stream_follow *follow);
 DEFINE_CLEANUP(struct stream_follow, stream_follow_free);
-/* Attaches again at once, from the last sequence on. */
+/* Reattaches immediately, resuming after the last delivered sequence. */
 void stream_follow_kick(struct stream_follow *follow);
-/* Compares at once with the leader's last entries: calls `reached`, or attaches again when entries
- * are missing. A follower that is not attached retries at once. */
+/* Checks the follower against the leader's last entries now, then calls `reached`, or reattaches if
+ * entries are missing. A follower that is not attached retries at once. */
 void stream_follow_check(struct stream_follow *follow);
-/* Returns when the last completed check against the leader was started (boot_now_usec()), or 0 if
+/* Returns the start time of the last completed check against the leader (boot_now_usec()), or 0 if
  * the follower is not live. */
 uint64_t stream_follow_checked(const struct stream_follow *follow);
-/* Whether it is attached and has missed no entry. */
+/* Whether the follower is attached and has missed no entry. */
 bool stream_follow_is_live(const struct stream_follow *follow);
-/* What is known of the stream; borrowed. */
+/* Returns the last seen state of the stream; borrowed. */
 const struct stream_seen *stream_follow_seen(const struct stream_follow *follow);
 /* Records that the reader got the entries up to seen->sequence from a local mirror. */
 void stream_follow_learn(struct stream_follow *follow, const struct stream_seen *seen);

@@ -16,7 +16,7 @@
 const struct streams_row streams_rows[STREAMS_COUNT] = {
 	[STREAMS_INTENT] = { STREAM_INTENT, INTENT_ALL, 256, 256ull << 20, 0, false, true,
 			     .max_entry = 1ull << 20 },
-	/* Readers use only the last facts of a subject. The earlier ones let a detached local
+	/* Readers use only the last entry of each subject. The earlier entries let a detached local
 	 * mirror catch up: a mirror stops when the store has dropped an entry that it has not
 	 * received yet. */
 	[STREAMS_FACTS] = { STREAM_FACTS, FACTS_ALL, 16, 256ull << 20, 0, false, true,
@@ -33,7 +33,7 @@ const struct streams_row streams_rows[STREAMS_COUNT] = {
 			     false, false, .max_entry = 16ull << 10 },
 };
 
-/* Settings that store and mirror have in common. Rollup headers are forbidden: permissions do not
+/* Settings shared by the store and the mirrors. Rollup headers are forbidden: permissions do not
  * cover headers, and `Nats-Rollup: all` on one subject would erase a whole stream. */
 static json_t *common(const struct streams_row *row, uint64_t inactive_usec)
 {

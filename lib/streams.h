@@ -18,24 +18,24 @@ enum streams_id {
 	STREAMS_COUNT,
 };
 struct streams_row {
-	const char *name;    /* name of the stream; a bucket's begins with KV_ */
-	const char *subject; /* filter of its entries' subjects */
+	const char *name;    /* stream name; begins with KV_ for a bucket */
+	const char *subject; /* subject filter for the stream's entries */
 	int64_t per_subject; /* entries kept per subject; 0: no limit */
 	uint64_t max_bytes;
 	uint64_t max_age_usec; /* 0: none */
-	bool discard_old;      /* when full: drop the oldest; otherwise refuse the newest */
+	bool discard_old;      /* when full, drop old entries instead of refusing new ones */
 	bool mirrored;	       /* every machine has a local mirror */
 	/* Size limit of an entry including its headers, since every reader holds it in memory. 0:
 	 * the limit of the bus. */
 	uint64_t max_entry;
 };
 extern const struct streams_row streams_rows[STREAMS_COUNT];
-/* The row of the stream with this name (may be NULL), or NULL. */
+/* Returns the row for the named stream, or NULL if there is none. `name` may be NULL. */
 const struct streams_row *streams_find(const char *name);
 
 /* Metadata keys of a stream's configuration (nats-server 2.10: StreamConfig.metadata). */
 #define STREAMS_GENERATION "ployz.generation" /* a decimal number */
-#define STREAMS_STORE "ployz.store"	      /* random id of this creation of the store */
+#define STREAMS_STORE "ployz.store"	      /* random id assigned when the store is created */
 
 /* The server deletes any consumer that has had no subscriber for this long. Every reader of a
  * stream can create consumers, and each one uses server memory. */

@@ -6,7 +6,7 @@
 #include "lib/codec.h"
 
 enum subject_kind {
-	SUBJECT_REQUEST,   /* request/reply; <machine> first */
+	SUBJECT_REQUEST,   /* request/reply; the first placeholder is <machine> */
 	SUBJECT_INTENT,	   /* stored in PLOYZ_INTENT */
 	SUBJECT_FACTS,	   /* stored in PLOYZ_FACTS */
 	SUBJECT_MANIFESTS, /* stored in PLOYZ_MANIFESTS */
@@ -25,7 +25,7 @@ enum subject_id {
 struct subject {
 	const char *pattern;
 	enum subject_kind kind;
-	const struct codec_schema *request; /* requests: the request; others: the entry or event */
+	const struct codec_schema *request; /* schema of the request, entry or event */
 	const struct codec_schema *reply;   /* requests only */
 	const char *owner;		    /* the daemon that answers, or the only writer */
 	const char *askers; /* for requests: the users that may send them, separated by spaces */
@@ -43,7 +43,7 @@ extern const struct subject subjects[SUBJECT_COUNT];
 #define STREAM_SECRETS "PLOYZ_SECRETS"
 #define STREAM_STATUS "PLOYZ_STATUS"
 #define BUCKET_LEASES "PLOYZ_LEASES"
-/* The domain of the store; a machine's local bus has its machine id as domain. */
+/* The store's JetStream domain. A machine's local bus uses the machine id as its domain. */
 #define STORE_DOMAIN "ployz"
 #define SUBJECT_PREFIX "ployz.v1."
 #define INTENT_ALL "ployz.v1.intent.>"
@@ -51,17 +51,17 @@ extern const struct subject subjects[SUBJECT_COUNT];
 #define FACTS_ALL "ployz.v1.facts.>"
 #define MANIFESTS_ALL "ployz.v1.manifest.*"
 /* The `sealed` token distinguishes these subjects from requests, since a namespace may have the
- * name of a daemon. The filter must not end in `>`: nats-server 2.10.27 would not route from a leaf
- * node with these permissions to the stream. */
+ * name of a daemon. The filter must not end in `>`: nats-server 2.10.27 would then not route
+ * messages to the stream from a leaf node with these permissions. */
 #define SECRETS_ALL "ployz.v1.secret.sealed.*.*"
 #define STATUS_ALL "ployz.v1.status.>"
 #define PAUSED_PREFIX "ployz.paused." /* see streams_pause */
 
-/* Streams listen on and store each entry under its subject with this prefix. nats-server reserves
- * the prefix and rejects client messages whose reply subject begins with it. Without it, a client
- * could name a stream's subject as its reply subject, and JetStream's answer would be stored as an
- * entry regardless of the client's permissions. Only lib/stream*.c, the streams' configuration and
- * the permissions use the prefixed subjects. */
+/* Prefix of the subjects that streams listen on and store entries under. nats-server reserves the
+ * prefix and rejects client messages whose reply subject begins with it. Without it, a client could
+ * name a stream's subject as its reply subject, and JetStream's answer would be stored as an entry
+ * regardless of the client's permissions. Only lib/stream*.c, the streams' configuration and the
+ * permissions use the prefixed subjects. */
 #define SUBJECT_STORED "_R_."
 /* Adds SUBJECT_STORED to a subject or filter; the caller owns the result. */
 char *subject_to_store(const char *subject);
@@ -73,8 +73,8 @@ const char *subject_from_store(const char *stored);
 #define SUBJECT_GUEST_REPLIES "_R_.*.*"
 bool subject_is_guest_reply(const char *reply);
 
-/* Longest subject that is sent. nats-server closes a connection whose control line, which holds the
- * subject, the reply subject and the sizes, has more than 4096 bytes. */
+/* Maximum length of a subject that may be sent. nats-server closes a connection whose control line,
+ * which holds the subject, the reply subject and the sizes, has more than 4096 bytes. */
 #define SUBJECT_MAX 2000
 /* Checks whether a subject can be sent. Returns 0, -ENAMETOOLONG if it exceeds SUBJECT_MAX bytes,
  * or -EINVAL if it is empty or contains a space or control character, which would terminate it on
@@ -90,7 +90,7 @@ bool subject_match(enum subject_id id, const char *subject, char **ret_a, char *
 /* Returns the pattern with `*` for every placeholder, for filters and permissions. The caller owns
  * it. */
 char *subject_filter(enum subject_id id);
-/* The stream that keeps this kind, or NULL. */
+/* Returns the stream that stores subjects of this kind, or NULL. */
 const char *subject_stream(enum subject_kind kind);
 /* The verb of a request: `start`, `lease.show`. Borrowed from the table. */
 const char *subject_verb(enum subject_id id);
@@ -107,7 +107,8 @@ bool subject_is_inbox_of(const char *reply, const char *users);
 char *subject_inbox_machine(const char *reply);
 /* Returns the subject on which a daemon serves its status object. The caller owns it. */
 char *subject_status(const char *machine, const char *daemon);
-/* Matches all requests to a daemon of a machine (NULL: of all). The caller owns it. */
+/* Returns a filter for all requests to a daemon on `machine` (NULL: on all machines). The caller
+ * owns it. */
 char *subject_endpoints(const char *machine, const char *daemon);
 
 #endif

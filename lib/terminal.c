@@ -153,7 +153,7 @@ struct guard {
 	unsigned char rest[4];
 	size_t n_rest;
 	terminal_wrap_fn wrap;
-	size_t columns;	    /* for `wrap`; 0: lines are not broken */
+	size_t columns;	    /* for `wrap`; 0: lines are not wrapped */
 	struct strbuf line; /* beginning of a line not yet passed to `wrap` */
 };
 static struct guard guards[] = { { .fd = STDOUT_FILENO }, { .fd = STDERR_FILENO } };

@@ -10,12 +10,12 @@
 #include "lib/map.h"
 
 /* Returns a single-line copy in which control characters other than tab, characters that reorder or
- * hide text, and invalid bytes are escaped (`\u001b`, `\u202e`, `\xff`). JSON text keeps its value.
- * NULL yields "". The caller owns the result. */
+ * hide text, and invalid bytes are escaped (`\u001b`, `\u202e`, `\xff`). JSON text still decodes to
+ * the same value. NULL yields "". The caller owns the result. */
 char *terminal_text(const char *text);
-/* Sets the words that terminal_text(), terminal_print() and terminal_line() replace, which turns
- * machine ids into names. Words inside a path or subject are not replaced. The map is borrowed and
- * its values are strings; NULL disables the replacement. */
+/* Sets the word substitutions that terminal_text(), terminal_print() and terminal_line() apply, to
+ * show machine ids as names. Words inside a path or subject are not replaced. The map is borrowed
+ * and its values are strings; NULL disables the replacement. */
 void terminal_words(const struct map *words);
 
 /* Escapes all further output on stdout and stderr like terminal_text(), except for newlines. Call
@@ -23,11 +23,11 @@ void terminal_words(const struct map *words);
 void terminal_guard(void);
 /* Wraps one line (without its newline) to `columns`; the caller owns the result. */
 typedef char *(*terminal_wrap_fn)(const char *line, size_t columns);
-/* Passes each further line of the guarded stdout or stderr through `fn`, except raw output.
- * `columns` 0: lines stay as they are. */
+/* Passes each further line of the guarded stdout or stderr through `fn`, except raw output. If
+ * `columns` is 0, lines are not wrapped. */
 void terminal_wrap(FILE *file, terminal_wrap_fn fn, size_t columns);
-/* Print one line of text, without and with a final newline. Newlines inside the arguments are
- * escaped. */
+/* These functions print one line of text; only terminal_line() appends a newline. Newlines inside
+ * the arguments are escaped. */
 void terminal_print(FILE *to, const char *format, ...) _printf_(2, 3);
 void terminal_line(FILE *to, const char *format, ...) _printf_(2, 3);
 /* Prints a name (which may be padded) followed by one line of another program's output, without
@@ -35,7 +35,7 @@ void terminal_line(FILE *to, const char *format, ...) _printf_(2, 3);
 void terminal_coloured(FILE *to, int colour, const char *name, const char *text);
 /* Writes a control sequence unescaped; the arguments must be trusted. */
 void terminal_control(FILE *to, const char *format, ...) _printf_(2, 3);
-/* Writes bytes as they are. */
+/* Writes bytes without escaping them. */
 void terminal_raw(FILE *to, const void *data, size_t size);
 /* Returns the descriptor of stdout or stderr; fileno() fails after terminal_guard(). */
 int terminal_descriptor(const FILE *file);

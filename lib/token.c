@@ -9,7 +9,7 @@
 #include "lib/signature.h"
 #include "lib/str.h"
 
-/* The first character after it is the version. */
+/* The character after the prefix is the format version. */
 #define PREFIX "ployz-"
 #define VERSION '1'
 #define ID_LENGTH 12 /* length of an id from id_new() */

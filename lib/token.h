@@ -20,19 +20,19 @@ struct token {
 void token_free(struct token *token);
 DEFINE_CLEANUP(struct token, token_free);
 
-/* A new secret, which is also the guest's private key in the mesh (X25519); freed with
- * secret_text_free. */
+/* Generates a secret, which is also the guest's WireGuard private key (X25519). Free it with
+ * secret_text_free(). */
 char *token_secret(void);
-/* The guest's ed25519 key, derived from the secret, in its two forms: for lib/signature, freed with
- * signature_key_free, and as the seed of lib/nkey, freed with free_wiped. Returns NULL if the
- * secret is invalid. */
+/* These functions derive the guest's ed25519 key from the secret, either for lib/signature (free
+ * with signature_key_free()) or as a lib/nkey seed (free with free_wiped()). Both return NULL if
+ * the secret is invalid. */
 char *token_signing_key(const char *secret);
 char *token_bus_seed(const char *secret);
 /* Derives the fingerprint from the random id of a cluster's store; the caller owns it. */
 char *token_fingerprint(const char *store);
 
-/* The token as one word; owned by the caller, freed with secret_text_free. Returns NULL if a field
- * is not valid. */
+/* Encodes the token as a single word; free it with secret_text_free(). Returns NULL if a field is
+ * not valid. */
 char *token_print(const struct token *token);
 /* Parses a token. Returns 0, or -EINVAL with `failure` set if it is truncated or modified. */
 int token_parse(const char *text, struct token **ret, struct failure *failure);

@@ -34,8 +34,8 @@ static const struct kind kinds[] = {
 struct location {
 	const struct kind *kind;
 	struct map *map;
-	char *a, *b; /* placeholders */
-	char *key;   /* in `map`; NULL: the route token is invalid */
+	char *a, *b; /* values of the subject's placeholders */
+	char *key;   /* key in `map`; NULL if the route token is invalid */
 };
 
 static void location_clear(struct location *at)

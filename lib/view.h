@@ -48,13 +48,13 @@ struct view {
 };
 void view_clear(struct view *view);
 
-/* Records the last entry of a subject; `data` NULL removes the subject. A head takes effect only in
- * view_apply. Returns 1, 0 for a subject that views do not store, or -EBADMSG if the entry cannot
- * be decoded or does not match its subject; `errors` then has the reason. */
+/* Records the last entry of a subject; a NULL `data` removes the subject. A head takes effect only
+ * in view_apply. Returns 1, 0 for a subject that views do not store, or -EBADMSG if the entry
+ * cannot be decoded or does not match its subject; `errors` then has the reason. */
 int view_take(struct view *view, const char *subject, uint64_t sequence, const char *data,
 	      size_t size);
-/* Puts the waiting heads into effect whose facts are covered by `applied` (NULL: all heads).
- * Returns whether any head took effect. */
+/* Applies each waiting head whose facts are covered by `applied`, or all of them if `applied` is
+ * NULL. Returns whether any head took effect. */
 bool view_apply(struct view *view, const struct watermark *applied);
 /* The subjects whose last entry is undecodable or waiting, or NULL; owned by the caller. */
 char **view_pending(const struct view *view);

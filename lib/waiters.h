@@ -18,7 +18,7 @@ struct waiters {
 	size_t count;
 };
 
-/* Takes ownership of the call and makes the projection expect `wanted`. A full queue refuses its
+/* Takes ownership of the call and calls projection_expect() with `wanted`. A full queue refuses its
  * oldest request, whose sender is the most likely to have given up: otherwise abandoned requests
  * could block all new ones. */
 void waiters_add(struct waiters *waiters, struct bus_call *call, const struct watermark *wanted,
