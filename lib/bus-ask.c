@@ -52,8 +52,8 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 	case -ENAMETOOLONG:
 	case -EINVAL:
 		failure_set(failure, FAILURE_INVALID, "`ployzctl status` lists the machines",
-			    "cannot send the request to %s: '%.64s' is not the id of a machine",
-			    owner, machine);
+			    "cannot send the request to %s: '%.64s' is not a machine id", owner,
+			    machine);
 		return;
 	default:
 		failure_set(failure, FAILURE_UNREACHABLE, "start nats-server on this machine",

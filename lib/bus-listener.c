@@ -104,8 +104,8 @@ char *bus_listener_refusal(const char *url, uid_t stranger)
 	const struct passwd *user = getpwuid(stranger);
 	_cleanup_free_ char *number = xasprintf("%u", (unsigned)stranger);
 
-	return xasprintf("cannot use the bus at %s: a program of user %s listens there, which is "
-			 "not the local bus of Ployz",
+	return xasprintf("cannot use the bus at %s: the port is in use by another program, "
+			 "running as user %s",
 			 url, user ? user->pw_name : number);
 }
 
@@ -120,8 +120,8 @@ int64_t bus_listener_await(natsConnection *native, _unused_ int attempts, void *
 		usleep(POLL_USEC);
 		found = bus_listener_find(listener, &stranger);
 		if (found == BUS_LISTENS_STRANGER && !reported) {
-			log_error("cannot reconnect to the bus: a program of user %u listens on "
-				  "port %u, which is not the local bus of Ployz; stop that program",
+			log_error("cannot reconnect to the bus: another program, running as user "
+				  "%u, is using port %u; stop that program",
 				  (unsigned)stranger, listener->port);
 			reported = true;
 		}

@@ -77,7 +77,7 @@ static void add_inaccessible(struct problem_list *list, const char *verb, const 
 	else
 		problem_raise(list, "cannot %s %s: %s; %s", verb, path, strerror(error),
 			      error == ENOENT ? "restore it, and restart the daemon"
-					      : "repair its file system, and mount it writable");
+					      : "repair its file system and remount it read-write");
 }
 
 void check_directory(struct problem_list *list, const char *path)
@@ -139,7 +139,7 @@ void check_descriptors(struct problem_list *list, const char *name)
 		close(fd);
 	getrlimit(RLIMIT_NOFILE, &limit);
 	if (error == ENFILE)
-		problem_raise(list, "the kernel's limit of open files is reached; raise "
+		problem_raise(list, "the system-wide open file limit has been reached; raise "
 				    "fs.file-max with sysctl");
 	else if (error == EMFILE ||
 		 (fd >= 0 && (rlim_t)fd * 100 / DESCRIPTORS_PERCENT >= limit.rlim_cur))

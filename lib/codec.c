@@ -122,7 +122,7 @@ static int invalid_name(const struct codec_value *value, const char *name)
 				   "letter and does not end with -";
 
 	if (strlen(name) > NAME_LENGTH_MAX)
-		return codec_refuse(value, hint, "has %zu bytes, the limit of a name is %d",
+		return codec_refuse(value, hint, "has %zu bytes, the limit for a name is %d",
 				    strlen(name), NAME_LENGTH_MAX);
 	return codec_refuse(value, hint, "'%s' is not a valid name", name);
 }

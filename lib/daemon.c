@@ -28,7 +28,7 @@ struct credentials {
 
 static const struct config_row credentials_rows[] = {
 	{ "user", CONFIG_STRING, offsetof(struct credentials, user), NULL, "NAME",
-	  "user of the bus", 0, 0 },
+	  "user name for the bus", 0, 0 },
 	{ "password", CONFIG_STRING, offsetof(struct credentials, password), NULL, "TEXT",
 	  "password of that user", 0, 0 },
 	CONFIG_END,

@@ -29,7 +29,7 @@ struct daemon_config {
 	  "the local bus", 0, 0 }, \
 	{ "credentials", CONFIG_STRING, offsetof(type, member.credentials), \
 	  "/etc/ployz/credentials", "DIR", \
-	  "directory with " name ".conf, the user and password for the bus", 0, 0 }, \
+	  "directory containing " name ".conf (bus user and password)", 0, 0 }, \
 	{ "machine", CONFIG_STRING, offsetof(type, member.machine), NULL, "ID", \
 	  "this machine's id", 0, 0 }, \
 	{ "state", CONFIG_STRING, offsetof(type, member.state), "/var/lib/ployz/" name, "DIR", \

@@ -100,12 +100,13 @@ static int check(struct checking *c, const struct operator_record *record, struc
 				   "cannot request %s: operator %s does not exist",
 				   verb_of(c->call), c->operator_);
 	if (!signature_valid(record->key, c->text, c->signature))
-		return failure_set(failure, FAILURE_REFUSED, UNSIGNED_HINT,
-				   "cannot request %s: the signature is not that of operator %s",
-				   verb_of(c->call), c->operator_);
+		return failure_set(
+			failure, FAILURE_REFUSED, UNSIGNED_HINT,
+			"cannot request %s: the signature does not match the key of operator %s",
+			verb_of(c->call), c->operator_);
 	if (!challenge_accept(&c->guard->challenges, c->challenge, c->reply, boot_now_usec()))
 		return failure_set(failure, FAILURE_REFUSED, "repeat the command",
-				   "cannot request %s: the same request was accepted before",
+				   "cannot request %s: the same request was already accepted",
 				   verb_of(c->call));
 	return scope_check(record, bus_call_subject(c->call), bus_call_request(c->call), failure);
 }

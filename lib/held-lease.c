@@ -94,7 +94,7 @@ static void on_deadline(void *userdata)
 {
 	struct held_lease *held = userdata;
 
-	lose(held, "`ployzctl status` shows whether the store is reachable; then deploy again",
+	lose(held, "check the store with `ployzctl status`, then deploy again",
 	     "lease of namespace %s lost: it could not be renewed in time%s%s", held->lease->ns,
 	     failure_is_set(&held->failure) ? ": " : "",
 	     failure_is_set(&held->failure) ? held->failure.message : "");
@@ -164,7 +164,7 @@ static void on_renewed(struct held_lease *held, enum cas_outcome outcome, uint64
 	if (held->releasing) {
 		write_release(held);
 	} else if (outcome == CAS_CONFLICT || outcome == CAS_SUPERSEDED) {
-		lose(held, "`ployzctl lease show` names the holder; then deploy again",
+		lose(held, "check the holder with `ployzctl lease show`, then deploy again",
 		     "lease of namespace %s lost: another process changed it", held->lease->ns);
 	} else if (outcome != CAS_DONE) {
 		/* The lease stays held until the deadline. */
@@ -271,7 +271,7 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 	if (entry && codec_parse(&lease_schema, entry->data, entry->size, CODEC_LENIENT, &lease,
 				 &broken) < 0) {
 		_cleanup_free_ char *hint =
-			xasprintf("`ployzctl lease break %s` replaces it", held->lease->ns);
+			xasprintf("run `ployzctl lease break %s` to replace it", held->lease->ns);
 
 		failure_set(&broken, FAILURE_BUG, hint,
 			    "cannot take the lease of namespace %s: its value cannot be decoded",
@@ -290,10 +290,11 @@ static void read_lease(struct held_lease *held)
 		return;
 	}
 	if (!failure_is_set(&held->failure))
-		failure_set(&held->failure, FAILURE_NO_QUORUM, "repeat the command",
-			    "cannot take the lease of namespace %s: other deploys changed it at "
-			    "each attempt",
-			    held->lease->ns);
+		failure_set(
+			&held->failure, FAILURE_NO_QUORUM, "repeat the command",
+			"cannot take the lease of namespace %s: other deploys changed it during "
+			"every attempt",
+			held->lease->ns);
 	enter(held, HELD_REFUSED);
 }
 
@@ -380,7 +381,7 @@ void held_lease_observe(struct held_lease *held, const struct lease *lease, uint
 
 	if (!is_held || revision <= held->revision || streq(lease->nonce, held->lease->nonce))
 		return;
-	lose(held, "`ployzctl lease show` names the holder; then deploy again",
+	lose(held, "check the holder with `ployzctl lease show`, then deploy again",
 	     lease->state == LEASE_FREE ? "lease of namespace %s lost: broken by %s"
 					: "lease of namespace %s lost: taken over by %s",
 	     held->lease->ns,

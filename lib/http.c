@@ -94,7 +94,7 @@ static void request_end(struct http_request *request, CURLcode code)
 		answer.status = (int)status;
 	} else if (!answer.error) {
 		answer.error = -EPROTO;
-		snprintf(request->text, sizeof(request->text), "its answer has no HTTP status");
+		snprintf(request->text, sizeof(request->text), "the response has no HTTP status");
 	}
 	if (request->answer.text) {
 		answer.body = request->answer.text;

@@ -48,7 +48,7 @@ static void take_undecodable(struct lease_watch *watch, const char *key, uint64_
 	seen->lease->state = LEASE_HELD;
 	seen->error = xasprintf("%s%s%s", failure->path ? failure->path : "",
 				failure->path ? " " : "", failure->message);
-	log_warning("cannot decode lease %s: %s; `ployzctl lease break %s` replaces it", key,
+	log_warning("cannot decode lease %s: %s; run `ployzctl lease break %s` to replace it", key,
 		    seen->error, key);
 	seen_free(map_remove(&watch->leases, key));
 	seen_free(map_put(&watch->undecodable, key, seen));

@@ -185,7 +185,7 @@ static void on_report(const struct bus_message *message, void *userdata)
 		return;
 	if (codec_parse(&reachability_schema, message->data, message->size, CODEC_LENIENT,
 			(void **)&report, &failure) < 0) {
-		log_warning("cannot decode the event on %s: %s; using the last one",
+		log_warning("cannot decode the event on %s: %s; keeping the previous report",
 			    message->subject, failure.message);
 		return;
 	}

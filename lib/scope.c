@@ -123,7 +123,7 @@ static int check_namespaces(const struct operator_record *record, enum subject_i
 	for (size_t i = 0; i < MAX2(n, 1); i++) {
 		_cleanup_free_ char *missing =
 			names[i] ? xasprintf("namespace %.64s", names[i])
-				 : xstrdup("every namespace, and the request names none");
+				 : xstrdup("every namespace (the request does not name one)");
 
 		if (!scope_has_namespace(record, names[i]))
 			return refuse(record, subject, missing, failure);
@@ -186,7 +186,7 @@ int scope_check_change(const struct operator_record *by, const struct operator_r
 			verb, wanted->name, by->name);
 	/* This ensures that at least one operator can still add others. */
 	if (streq(by->name, wanted->name) && !wanted->cluster)
-		return failure_set(failure, FAILURE_REFUSED, "another operator can do it",
+		return failure_set(failure, FAILURE_REFUSED, "ask another operator to do it",
 				   "cannot %s operator %s: operators cannot remove their own scope "
 				   "for the cluster",
 				   verb, wanted->name);

@@ -316,11 +316,14 @@ static void on_control(struct stream_follow *f, const struct bus_message *messag
 	int64_t n;
 
 	if (answer && bus_publish(f->bus, answer, NULL, NULL, "", 0) < 0)
-		log_debug("cannot answer flow control of %s: the bus is not connected", f->stream);
+		log_debug("cannot answer a flow control request for %s: the bus "
+			  "is not connected",
+			  f->stream);
 	if (delivered && int_parse(delivered, 0, INT64_MAX, &n) == 0 &&
 	    (uint64_t)n > f->consumer_sequence) {
-		log_info("deliveries of %s are missing (%llu of %lld); attaching again", f->stream,
-			 (unsigned long long)f->consumer_sequence, (long long)n);
+		log_info("gap in deliveries from %s (last received %llu, server reports %lld); "
+			 "attaching again",
+			 f->stream, (unsigned long long)f->consumer_sequence, (long long)n);
 		stream_follow_kick(f);
 	}
 }

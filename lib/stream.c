@@ -110,14 +110,13 @@ static int api_error(const json_t *json, const char *what, struct failure *failu
 		    : code == JS_ERR_ENTRY_TOO_LARGE ? FAILURE_TOO_LARGE
 						     : FAILURE_REFUSED,
 		    text && str_starts(text, STREAM_FULL)
-			    ? "`ployzctl store usage` shows which namespace fills the stream, "
-			      "`ployzctl store "
-			      "compact` drops old entries"
+			    ? "`ployzctl store usage` shows which namespace is filling the stream, "
+			      "and `ployzctl store compact` drops old entries"
 		    : code == JS_ERR_ENTRY_TOO_LARGE
 			    ? "reduce its size; instances, ports, files and environment variables "
 			      "count towards it"
-			    : "`ployzctl status` shows the store's free space; read its log",
-		    "cannot use %s: the store refuses it: %s (JetStream error %d)", what,
+			    : "check the store's log, and its free space with `ployzctl status`",
+		    "cannot use %s: the store refused the request: %s (JetStream error %d)", what,
 		    text ? text : "no reason given", code);
 	return code ? code : -1;
 }

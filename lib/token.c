@@ -272,7 +272,7 @@ int token_parse(const char *text, struct token **ret, struct failure *failure)
 	text += strlen(PREFIX);
 	if (*text && *text != VERSION)
 		return failure_set(failure, FAILURE_INVALID,
-				   "install the version of ployz that the cluster has",
+				   "install the Ployz version that the cluster runs",
 				   "cannot use the token: it is from a different version");
 	valid = *text && decode(text + 1, &payload) && take_token(&payload, token);
 	sodium_memzero(&payload, sizeof(payload));

@@ -43,8 +43,8 @@ static const struct {
 	{ "too old", "echo 'nats-server: v2.9.25'", "version 2.9.25 is too old" },
 	{ "of no version", "echo hello", "version unknown is too old" },
 	{ "that says nothing", ":", "version unknown is too old" },
-	{ "that fails", "echo 'nats-server: v2.10.27'; exit 1", "`--version` fails" },
-	{ "that is killed", "echo 'nats-server: v2.10.27'; kill -9 $$", "`--version` fails" },
+	{ "that fails", "echo 'nats-server: v2.10.27'; exit 1", "`--version` failed" },
+	{ "that is killed", "echo 'nats-server: v2.10.27'; kill -9 $$", "`--version` failed" },
 };
 
 static void write_program(const char *script, mode_t mode)
@@ -96,7 +96,7 @@ static void test_programs(void)
 	files = files_open();
 	began = boot_now_usec();
 	r = check(program, &message);
-	ok(r < 0 && strstr(message, "does not exit") && boot_now_usec() - began < 5000000,
+	ok(r < 0 && strstr(message, "timed out") && boot_now_usec() - began < 5000000,
 	   "one that does not end is ended: %s", message);
 	ok(waitpid(-1, NULL, WNOHANG) == -1 && errno == ECHILD, "no process is left");
 	is_int(files_open(), files, "nor an open file");

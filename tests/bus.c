@@ -508,7 +508,7 @@ static const struct {
 	{ -EHOSTUNREACH, "", FAILURE_UNREACHABLE, "leased of machine m1", "ployz-leased" },
 	{ -ETIMEDOUT, "", FAILURE_TIMEOUT, "within 2.0 s", "journalctl -u ployz-leased" },
 	{ -EMSGSIZE, "", FAILURE_TOO_LARGE, "8 MiB", NULL },
-	{ -ENAMETOOLONG, "", FAILURE_INVALID, "'m1' is not the id of a machine", NULL },
+	{ -ENAMETOOLONG, "", FAILURE_INVALID, "'m1' is not a machine id", NULL },
 	{ -ENOTCONN, "", FAILURE_UNREACHABLE, "local bus", NULL },
 };
 

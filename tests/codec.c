@@ -78,7 +78,7 @@ static const struct {
 	{ "{}", "id", "is missing" },
 	{ "{\"id\":null}", "id", "is missing" },
 	{ "{\"id\":\"A\"}", "id", "'A' is not a valid name" },
-	{ "{\"id\":\"" LONG "\"}", "id", "has 64 bytes, the limit of a name is 63" },
+	{ "{\"id\":\"" LONG "\"}", "id", "has 64 bytes, the limit for a name is 63" },
 	{ "{\"id\":\"a\",\"short\":\"1234\"}", NULL, NULL },
 	{ "{\"id\":\"a\",\"short\":\"12345\"}", "short", "has 5 bytes, the limit is 4" },
 	{ "{\"id\":7}", "id", "must be a string, not a number (put it in quotes)" },

@@ -166,7 +166,7 @@ static const struct {
 	{ "a deploy of another namespace", "bob", BOB, DEPLOY, PAY, NULL,
 	  "operator bob has no scope for namespace pay", "scope" },
 	{ "the key of another operator", "ada", BOB, DEPLOY, SHOP, NULL,
-	  "the signature is not that of operator ada", "signature" },
+	  "the signature does not match the key of operator ada", "signature" },
 	{ "an operator without a record", "eve", ADA, DEPLOY, SHOP, NULL,
 	  "operator eve does not exist", "signature" },
 	{ "a request that only daemons send", "ada", ADA, "ployz.v1.m1.leased.stop",
@@ -231,13 +231,14 @@ static void test_again(void)
 	deliver(DEPLOY, "_INBOX.operator.x.2", PAY, &headers);
 	is(served, "deploy by ada", "a signed request");
 	deliver(DEPLOY, "_INBOX.operator.x.2", PAY, &headers);
-	ok(!served && answer_has("was accepted before"),
+	ok(!served && answer_has("was already accepted"),
 	   "refused: the same request again (challenge)");
 	deliver(DEPLOY, "_INBOX.operator.x.3", PAY, &headers);
-	ok(!served && answer_has("the signature is not"),
+	ok(!served && answer_has("the signature does not match"),
 	   "refused: the same with another reply subject (signature)");
 	deliver(DEPLOY, "_INBOX.operator.x.2", SHOP, &headers);
-	ok(!served && answer_has("the signature is not"), "refused: another body (signature)");
+	ok(!served && answer_has("the signature does not match"),
+	   "refused: another body (signature)");
 	fake_now += 3 * CHALLENGE_TERM_USEC;
 	deliver(DEPLOY, "_INBOX.operator.x.2", PAY, &headers);
 	ok(!served && answer_has("its signature has expired"),

@@ -42,7 +42,7 @@ refused 'a token that is cut off' 2 "$short" 'cannot use the token: it is incomp
 refused 'a changed one' 2 "$changed" 'it is incomplete or was modified' 'copy the whole token'
 refused 'another text' 2 'hello' 'it does not begin with ployz-' 'ployzctl machine invite'
 refused 'none' 2 '' 'it does not begin with ployz-' 'ployzctl machine invite'
-refused 'one of another version' 2 "ployz-2${token#ployz-1}" 'it is from a different version' 'install the version'
+refused 'one of another version' 2 "ployz-2${token#ployz-1}" 'it is from a different version' 'install the Ployz version'
 
 # --- this machine
 printf 'wireguard = none\n' >>"$conf"

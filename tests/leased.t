@@ -37,7 +37,7 @@ like "$(ask m1 deploy '{"deploy":"x","manifest":{"namespace":"shop","services":{
 like "$(ask m1 attach '{"deploy":"nosuch"}')" 'NOT_FOUND.*cannot attach to deploy nosuch' 'an unknown deploy'
 like "$(ask m1 frobnicate '{}')" 'leased has no verb' 'an unknown verb'
 long=$(head -c 300 /dev/zero | tr '\0' a)
-like "$(ask m1 cancel "{\"deploy\":\"$long\"}")" 'INVALID.*cancel: deploy has 300 bytes, the limit of a name is 63' 'an id that is too long'
+like "$(ask m1 cancel "{\"deploy\":\"$long\"}")" 'INVALID.*cancel: deploy has 300 bytes, the limit for a name is 63' 'an id that is too long'
 like "$(ask m1 sweep "{\"deploy\":\"x\",\"namespace\":\"shop\",\"operator\":\"$long\"}")" 'operator has 300 bytes, the limit is 255' 'an operator'
 
 # An id belongs to one namespace, also after leased has forgotten it.

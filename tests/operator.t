@@ -69,7 +69,7 @@ ok 'refused: an unsigned deploy with the reply subject of a daemon (signature)' 
 	within 5 logged 'refused deploy from an unknown operator: ' leased
 sed 's/^signing-key = .*/signing-key = 9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60/' "$ada" >"$work/forged.conf"
 forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)"
-refused 'a deploy signed with another key' signature 'the signature is not that of operator ada-lovelace'
+refused 'a deploy signed with another key' signature 'the signature does not match the key of operator ada-lovelace'
 ok 'the log names who and what' logged 'refused deploy from operator ada-lovelace: ' leased
 forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)" operator=eve
 refused 'a deploy of an operator without a record' signature 'operator eve does not exist'
@@ -80,15 +80,15 @@ refused 'an operator whose name is a wildcard' signature 'not signed'
 forge "$ada" leased.lease.list '{}'
 like "$out" '"ok"' 'a signed request is served'
 forge "$ada" leased.lease.list '{}' again=yes
-refused 'the same request again' challenge 'the same request was accepted before'
+refused 'the same request again' challenge 'the same request was already accepted'
 forge "$ada" leased.lease.list '{}' reply=
-refused 'the same request with another reply subject' signature 'the signature is not that of'
+refused 'the same request with another reply subject' signature 'the signature does not match the key of'
 forge "$ada" leased.deploy "$(deploy d1 shop)" "body=$(deploy d1 pay)"
-refused 'a deploy with another manifest' signature 'the signature is not that of'
+refused 'a deploy with another manifest' signature 'the signature does not match the key of'
 forge "$ada" leased.lease.list '{}' "subject=ployz.v1.$machine.leased.lease.show"
-refused 'the signature of another verb' signature 'INVALID|the signature is not that of'
+refused 'the signature of another verb' signature 'INVALID|the signature does not match the key of'
 forge "$ada" leased.lease.list '{}' "subject=ployz.v1.all.leased.lease.list"
-refused 'a request for one machine, sent to all' signature 'the signature is not that of'
+refused 'a request for one machine, sent to all' signature 'the signature does not match the key of'
 forge "$ada" leased.lease.list '{}' challenge=00000000000000000000000000000000
 refused 'a signature over a challenge of long ago' challenge 'its signature has expired, or the daemon was restarted'
 forge "$ada" agentd.start '{"namespace":"shop","epoch":1,"deploy":"d","generation":1,"opened":1,"instance":"i","service":{"image":"x"}}'

@@ -127,7 +127,7 @@ fault 'port 80 taken' routed 'instead_of gateway.socket stranger tcp 80' \
 fault 'port of a route taken' routed 'take_route_port' \
 	'route tcp/7000 of shop/web not served .*Address already in use; .*free the port' 'dismiss'
 fault 'stranger on the port of the bus' - 'systemctl stop ployz-nats; stranger tcp 422' \
-	'a program of user nobody listens there.*; stop that program' 'dismiss; systemctl start ployz-nats'
+	'in use by another program, running as user nobody.*; stop that program' 'dismiss; systemctl start ployz-nats'
 
 # --- programs
 fault 'HAProxy frozen' routed 'signal STOP ployz-gateway' \

@@ -258,8 +258,8 @@ on m1 systemd-run --quiet --unit=stranger -p User=nobody -p AmbientCapabilities=
 	}'
 ok 'a privileged stranger takes the port' within 20 on m1 grep -q ':01A6 .* 0A .* 65534 ' /proc/net/tcp
 run on m1 ployzctl status
-like "$err$out" 'a program of user nobody listens there' 'a client names it'
-ok 'and so do the daemons' within 30 journal routed 'a program of user .* listens on port 422'
+like "$err$out" 'in use by another program, running as user nobody' 'a client names it'
+ok 'and so do the daemons' within 30 journal routed 'another program, running as user .*, is using port 422'
 is "$(on m1 cat /run/stranger)" '' 'refused: it gets a password (owner of the socket)'
 on m1 systemctl stop stranger
 on m1 systemctl start ployz-nats
