@@ -158,6 +158,9 @@ deploy_private
 exits 0 "the image is pulled with the namespace's new password"
 echo value | ctl secret set "$ns/other" >"$work/out"
 is "$(ctl registry ls | cut -d ' ' -f 1 | xargs)" "REGISTRY $ns/$registry" 'registry ls lists only current credentials'
+sed -i 's/pull: always,/& env: {OTHER: {secret: other}},/' "$work/private.yaml"
+deploy_private
+exits 0 'a deploy uses both a secret and credentials'
 
 ctl --json registry ls >>"$work/printed"
 encoded=$(printf '{"serveraddress":"%s","username":"ada","password":"%s"}' "$registry" "$password" | base64 -w 0 | head -c 60)
