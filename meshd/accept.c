@@ -1,5 +1,5 @@
-/* Serves store.accept, with which an operator continues with a store that contradicts what this
- * machine has seen.
+/* Serves store.accept, which lets an operator accept a store that contradicts what this machine has
+ * seen.
  *
  * All streams get a generation above every known one, so that every reader discards its state from
  * earlier generations. Missing streams are created. */
@@ -12,11 +12,12 @@ struct accepting {
 	struct operations *operations;
 	int64_t generation; /* the new generation; 0: not decided yet */
 	bool foreign;	 /* an existing store is adopted instead of the one that `init` requested */
-	unsigned checks; /* number of polls since the update */
+	unsigned checks; /* number of polls since the streams were updated */
 	struct timer *timer;
 };
 
-/* Limit on those polls; a newly elected leader may still report a stream's old configuration. */
+/* Maximum number of polls after the streams are updated; a newly elected leader may still report a
+ * stream's old configuration. */
 #define CHECKS_MAX 10
 
 static void finish(struct accepting *accepting, const struct failure *failure)
@@ -87,7 +88,8 @@ static void on_updated(const struct failure *failure, void *userdata)
 		check(accepting);
 }
 
-/* Returns this version's configuration of the stream, keeping its size limit and replica count. */
+/* Returns the stream's configuration as defined by this version of Ployz, but with its existing
+ * size limit and replica count. */
 static json_t *accepted_config(const struct polled_stream *stream, enum streams_id id,
 			       int64_t replicas, int64_t generation, const char *store)
 {

@@ -1,17 +1,17 @@
 /* Counts the bytes and entries of each namespace from the subject and size of every entry (pure).
  *
- * An entry counts with its subject and payload. JetStream's overhead (headers and about 90 bytes of
- * framing) appears only in the totals of the streams. */
+ * The size of an entry is that of its subject plus its payload. JetStream's overhead (headers and
+ * about 90 bytes of framing) appears only in the totals of the streams. */
 #include "meshd/meshd.h"
 
-/* All entries of one subject. */
+/* Totals for the entries on one subject. */
 struct tally {
 	uint64_t bytes;
 	int64_t messages;
 	int64_t *sequences; /* kept only for manifest subjects */
 	size_t n_sequences;
 };
-/* The values of one namespace's head. */
+/* Summary of one namespace's head. */
 struct head_summary {
 	int64_t routes, slots;
 	int64_t release; /* sequence in PLOYZ_MANIFESTS; 0: none */
@@ -75,7 +75,8 @@ void account_claim(struct account *account, const char *subject, const char *ns)
 	free(map_put(&account->claims, subject, xstrdup(ns)));
 }
 
-/* The namespace in a subject, where a subject of lib/subjects.def has one; owned by the caller. */
+/* Returns the namespace that a subject belongs to (see lib/subjects.def), or NULL. The caller owns
+ * the result. */
 static char *namespace_of(const struct account *account, const char *subject)
 {
 	const char *key_prefix = "$KV." BUCKET_LEASES ".";

@@ -1,7 +1,8 @@
 /* Admits a new machine by writing its member record.
  *
- * The first entry claims the id. The claims on the name and the subnet are valid because they are
- * newer than that entry. The second entry adds both to the record. */
+ * The record is written twice. The first entry claims the id. The name and the subnet are claimed
+ * next; these claims are valid because they are newer than that entry. The second entry adds the
+ * name and the subnet to the record. */
 #include "meshd/meshd.h"
 
 struct admission {
@@ -104,8 +105,8 @@ static void on_withdrawn(enum cas_outcome outcome, uint64_t sequence, const stru
 		finish(admission, &admission->refusal);
 }
 
-/* Marks a machine that gets no subnet as removed. If that write fails, the machine is removed when
- * its invite ends. */
+/* Marks the machine as removed because no subnet is available. If that write fails, the machine is
+ * removed when its invite ends. */
 static void refuse_subnet(struct admission *admission)
 {
 	struct member *member = admission->member;
@@ -267,7 +268,7 @@ struct admission *admission_start(struct meshd *meshd, const struct admit_reques
 	admission->request = codec_copy(&admit_request_schema, request);
 	admission->used = used;
 	admission->region = xstrdup(region);
-	/* --subnet may name this machine's own /24. */
+	/* Use the whole /16, because --subnet may specify only this machine's own /24. */
 	admission->pool = (struct subnet_pool){ .base = meshd->pool.base, .third = -1 };
 	admission->fn = fn;
 	admission->userdata = userdata;

@@ -23,8 +23,8 @@ static void pause_then_poll(struct meshd *meshd)
 	meshd->retry_usec = MIN2(meshd->retry_usec * 2, STORE_RETRY_MAX_USEC);
 }
 
-/* The store starts at the same time as meshd, so a missing answer is reported only after a delay; a
- * refusal is reported at once. */
+/* The store starts at the same time as meshd, so a failure to answer is reported only after a
+ * delay; a refusal is reported at once. */
 static void report_failing(struct meshd *meshd, struct failing *failing, const char *what,
 			   const struct failure *failure)
 {
@@ -79,8 +79,8 @@ int bootstrap_mark(struct meshd *meshd, const struct poll *poll)
 	if (!changed)
 		return 0;
 	taken = !meshd->marker || meshd->marker->generation != marker->generation;
-	/* Facts in another generation must not be taken as evidence that another machine uses this
-	 * id. */
+	/* Reset the saved nonces: facts from another generation must not be taken as evidence that
+	 * another machine uses this id. */
 	if (taken && meshd->note && meshd->marker) {
 		facts_note_free(meshd->note);
 		meshd->note = codec_new(&facts_note_schema);
@@ -341,8 +341,8 @@ static void act_uninitialised(struct meshd *meshd)
 	timer_arm(meshd->timer, STORE_RETRY_MAX_USEC);
 }
 
-/* Reports the error once a second poll confirms it. Nothing is written until an operator has
- * decided. */
+/* Reports the error once a second poll confirms it. Nothing is written to the store until an
+ * operator intervenes. */
 static void act_error(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -419,7 +419,8 @@ static void on_polled(struct poll *poll, void *userdata)
 	act(meshd);
 }
 
-/* The request may appear at any time, because `init` can run while meshd is waiting for it. */
+/* Reads the `init` request. It may appear at any time, because `init` can run while meshd is
+ * already running. */
 static void read_request(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -58,7 +58,7 @@ int choice_record(const struct meshd_config *config, struct failure *failure)
 	return r;
 }
 
-/* Checks the paths in which ployz-wireguard.service looks for wireguard-go. */
+/* Whether wireguard-go is installed in a directory that ployz-wireguard.service searches. */
 static bool has_program(void)
 {
 	return access("/usr/bin/wireguard-go", X_OK) == 0 ||

@@ -20,7 +20,8 @@ struct claim {
 bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 		 const struct member *member, uint64_t member_sequence)
 {
-	/* A machine may claim once more before it learns of its removal. */
+	/* A removed machine's claims are never valid, not even those written before it learned of
+	 * its removal. */
 	if (member && member->life_cycle == MACHINE_REMOVED)
 		return false;
 	if (!member || sequence > member_sequence)
@@ -111,8 +112,8 @@ static void take_pending(struct claim *claim)
 }
 
 /* Whether this is the machine's own claim from before it was removed and readmitted. Another
- * machine may have seen it as lapsed in between, so the claim must be written again by
- * compare-and-set. */
+ * machine may have treated the claim as lapsed in the meantime, so the claim must be written again
+ * by compare-and-set. */
 static bool had_lapsed(const struct claim *claim, const struct member *member, uint64_t sequence)
 {
 	return streq(claim->holder, claim->machine) && member && !member->subnet &&

@@ -6,7 +6,7 @@
  * compaction is interrupted, bootstrap.c raises the limits again. */
 #include "meshd/meshd.h"
 
-/* Polls the number of entries per subject of a lowered stream until none exceeds its limit. */
+/* State for polling a stream's per-subject entry counts until none exceeds the lowered limit. */
 struct counting {
 	struct compaction *compaction;
 	enum streams_id id;
@@ -27,7 +27,7 @@ struct compaction {
 	struct failure failure;				/* the first failure */
 	void (*counted)(struct compaction *compaction); /* called when all counts have arrived */
 	struct timer *timer;
-	uint64_t deadline_usec; /* boot time */
+	uint64_t deadline_usec; /* CLOCK_BOOTTIME */
 };
 
 /* --- finishing */
@@ -93,8 +93,8 @@ static void set_limits(struct compaction *compaction, bool lowered, operations_f
 
 		if (!compaction->keep[i])
 			continue;
-		/* Writing the polled configuration back would unpause a stream that a migration has
-		 * paused. */
+		/* Leave the store unchanged during a migration: writing the polled configuration
+		 * back would unpause the stream. */
 		if (compaction->call && !compaction->meshd->seating->note->next)
 			add_limit(compaction, &compaction->poll->store[i], id, false, limit);
 		if (compaction->poll->mirrors[i].result == POLL_PRESENT)
@@ -230,7 +230,7 @@ static void lower(struct compaction *compaction)
 
 /* --- the request */
 
-/* Sets the stream's target; a stream whose limit is not higher is left unchanged. */
+/* Sets the number of entries to keep per subject, if that is below the stream's normal limit. */
 static void keep(struct compaction *compaction, enum streams_id id, int64_t entries)
 {
 	if (entries < streams_rows[id].per_subject)

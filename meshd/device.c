@@ -58,7 +58,8 @@ static int without_kernel(const struct device *device, struct failure *failure)
 	return -EOPNOTSUPP;
 }
 
-/* A re-created device has no peers; this must not be reported as another program removing them. */
+/* Detects a re-created device, so that its missing peers are not reported as removed by another
+ * program. */
 static void notice_new_link(struct device *device, const struct local_link *link)
 {
 	if (device->index && device->index != link->index) {
@@ -68,7 +69,8 @@ static void notice_new_link(struct device *device, const struct local_link *link
 	device->index = link->index;
 }
 
-/* An existing device is used; a userspace program creates its own. */
+/* Creates the kernel device if it is missing. A userspace implementation creates the device
+ * itself. */
 static int ensure_link(struct device *device, struct links *links, struct failure *failure)
 {
 	int r = links_read(device->name, links);
@@ -159,7 +161,7 @@ static int apply_routes(const struct links *links, const struct mesh_peers *peer
 	return r == -ESRCH ? 0 : r;
 }
 
-/* --- changes that another program has made */
+/* --- changes made by other programs */
 
 static char *name_of(const struct mesh_peers *peers, const struct wireguard_key *key)
 {

@@ -8,8 +8,8 @@
 #define TUNNEL_BYTES 80
 #define MTU_MIN 1280 /* the minimum for IPv6 */
 
-/* In order of preference: machines at one site can reach each other's private addresses, but often
- * not their public ones. */
+/* Address kinds in order of preference: machines at one site can reach each other's private
+ * addresses, but often not their public ones. */
 enum kind { PRIVATE, SHARED, PUBLIC, UNUSABLE };
 
 static const struct {
@@ -85,7 +85,7 @@ static bool is_container_bridge(const struct links *links, const struct local_li
 	return true;
 }
 
-/* Returns the address's link, or NULL if other machines cannot reach the address. */
+/* Returns the link that has this address, or NULL if other machines cannot reach the address. */
 static const struct local_link *uplink_of(const struct links *links,
 					  const struct local_address *address)
 {
@@ -170,7 +170,8 @@ const char *endpoint_next(char *const *endpoints, const char *current)
 	for (size_t i = 0; i < count; i++)
 		if (streq(endpoints[i], current))
 			at = i;
-	/* Each is tried once, beginning after `current`, or with the first if that is unknown. */
+	/* Try each endpoint once, starting after `current`, or with the first one if `current` is
+	 * not in the list. */
 	for (size_t i = 1; i <= count; i++) {
 		const char *next = endpoints[(at == count ? i - 1 : at + i) % count];
 

@@ -20,7 +20,8 @@ static char *reason_of(struct nft_ctx *nft)
 	return xstrndup(error, strcspn(error, "\n"));
 }
 
-/* libnftables allocates megabytes, which are returned to the kernel right afterwards. */
+/* libnftables allocates several megabytes; this function returns that memory to the kernel when it
+ * is done. */
 int filter_apply(const char *rules, const char *what, struct failure *failure)
 {
 	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);

@@ -13,7 +13,7 @@ static void *decode(const struct codec_schema *schema, const char *subject, cons
 	return object;
 }
 
-/* The id is taken from the subject, and not from the entry. */
+/* The id is taken from the subject, not from the entry. */
 static void take_member(struct mesh *mesh, const char *machine, struct member *member)
 {
 	free(member->id);
@@ -62,8 +62,8 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	const struct member *self = map_get(&mesh->members, mesh->meshd->machine);
 	uint64_t now = boot_now_usec();
 
-	/* Act on the removal now: the other machines will disconnect this one, so it may not be
-	 * able to read its record later. */
+	/* Act on the removal now: this machine is about to be disconnected by its peers and may be
+	 * unable to read its record later. */
 	if (self && self->life_cycle == MACHINE_REMOVED)
 		records_removed(mesh->meshd, self);
 	mesh->changed = true;

@@ -41,7 +41,7 @@ static int refuse(struct failure *failure, const struct admit_request *request, 
 			   request->name, why);
 }
 
-/* A machine without the token learns nothing more about the invite. */
+/* The errors reveal no details of the invite to a machine that lacks the token. */
 int guest_check(const struct guest *guest, const char *fingerprint,
 		const struct admit_request *request, struct failure *failure)
 {

@@ -18,7 +18,7 @@
 #define MESH_KEY "wireguard.key"
 #define BUS_SEED "bus.seed"
 
-/* The lines of <user>.conf. */
+/* The settings in <user>.conf. */
 struct credential {
 	char *user, *password;
 	char *key; /* private key; only for users that decrypt secrets */
@@ -110,7 +110,8 @@ static int read_credential(const char *path, const char *user, struct credential
 	return -EINVAL;
 }
 
-/* Returns a user's password and, if it has one, its public key; missing ones are generated. */
+/* Returns a user's password and, if the user has one, its public key. Missing credentials are
+ * generated. */
 static int credential(const char *directory, const char *file, const char *user,
 		      char **ret_password, char **ret_public_key)
 {
@@ -157,8 +158,8 @@ char *identity_admin_password(const char *directory)
 	return r == 1 ? steal(credential.password) : NULL;
 }
 
-/* Writes the public keys to a separate file, because meshd publishes them but may not read the
- * private keys. */
+/* Writes the public keys to a separate file, because meshd publishes them but is not allowed to
+ * read the private keys. */
 static int write_public_keys(const char *directory, const struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" PUBLIC_KEYS, directory);

@@ -9,11 +9,9 @@
 
 /* Interval for checking whether an invite has expired or its machine has signed in. */
 #define REVIEW_USEC 2000000ull
-/* Interval at which the packet filter's table is written again: another program may have removed
- * it.
- */
+/* Interval between rewrites of the packet filter table, in case another program has removed it. */
 #define FILTER_USEC 10000000ull
-#define GUESTS_MAX 64 /* limit for open invites, and separately for ended ones */
+#define GUESTS_MAX 64 /* applies separately to open and ended invites */
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 
 /* A pending meshd.invite or meshd.admit request. */
@@ -22,7 +20,7 @@ struct invite_call {
 	struct inviting *inviting;
 	struct bus_call *call;
 	struct invite *record;	 /* the record to write next */
-	struct invited *invited; /* the answer of meshd.invite */
+	struct invited *invited; /* the reply to meshd.invite */
 	struct bus_request *reading;
 	struct cas *cas;
 	struct admission *admission;
@@ -33,16 +31,16 @@ struct inviting {
 	char *boot;
 	struct timer *timer;
 	LIST_HEAD(, invite_call) calls;
-	bool failed; /* a change of the guests was not applied completely */
+	bool failed; /* a change to the guest list was not fully applied */
 	uint64_t applied_usec;
 	/* Index of the guest that is being reviewed. */
 	size_t next;
-	bool arriving; /* the pending read is of the member record, not the invite */
+	bool arriving; /* reading the member record rather than the invite */
 	struct bus_request *reading;
 	struct cas *cas;
 };
 
-/* --- the file */
+/* --- saving and applying the guest list */
 
 static struct guest *find_guest(const struct inviting *inviting, const char *invite)
 {
@@ -52,7 +50,7 @@ static struct guest *find_guest(const struct inviting *inviting, const char *inv
 	return NULL;
 }
 
-/* Until the packet filter restricts them, guests are not let into the mesh. */
+/* Guests are added to the mesh only after the packet filter restricts their access. */
 static int apply_filter(struct inviting *inviting, struct failure *failure)
 {
 	const struct meshd *meshd = inviting->meshd;
@@ -67,7 +65,7 @@ static int apply_filter(struct inviting *inviting, struct failure *failure)
 	return r;
 }
 
-/* Saves the guests, and admits them to the device and the store. Returns 0, or a negative errno
+/* Saves the guest list and applies it to the device and the store. Returns 0, or a negative errno
  * with `failure` set. */
 static int guests_changed(struct inviting *inviting, struct failure *failure)
 {
@@ -87,7 +85,8 @@ static int guests_changed(struct inviting *inviting, struct failure *failure)
 	return r;
 }
 
-/* Like guests_changed(), when no request is waiting; a failure is logged and retried later. */
+/* Like guests_changed(), for use when no request is waiting; a failure is logged and retried
+ * later. */
 static void guests_update(struct inviting *inviting)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -126,8 +125,9 @@ static size_t count_guests(const struct inviting *inviting, bool ended)
 	return count;
 }
 
-/* Ends the invite. The guest's keys are kept for ENDED_USEC, so that it can learn why it is
- * refused. Beyond GUESTS_MAX ended invites, the oldest is removed. */
+/* Ends the invite. The guest's keys are kept for ENDED_USEC, so that the guest can still connect
+ * and receive the reason. If there are more than GUESTS_MAX ended invites, the oldest is
+ * removed. */
 static void end_guest(struct inviting *inviting, size_t at)
 {
 	struct guests *guests = inviting->guests;
@@ -332,8 +332,8 @@ void invite_serve(struct bus_call *bus_call, void *request, void *userdata)
 
 /* --- meshd.admit */
 
-/* Adds the other machines from the log, with borrowed contents. Seats are taken from the mesh
- * state, because a machine could forge the seat in its own record. */
+/* Adds shallow copies of the other machines' member records. Seats are taken from the mesh state,
+ * because a machine could forge the seat in its own record. */
 static void add_members(struct admitted *admitted, const struct mesh *mesh)
 {
 	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));) {
@@ -346,7 +346,7 @@ static void add_members(struct admitted *admitted, const struct mesh *mesh)
 			continue;
 		copy = array_add(admitted->members, admitted->n_members);
 		*copy = *member;
-		/* The new machine cannot check claims yet. */
+		/* Send only verified subnets, because the new machine cannot check claims yet. */
 		if (!streq(i->key, mesh->meshd->machine))
 			copy->subnet = peer ? peer->subnet : NULL;
 		copy->seat = streq(i->key, mesh->meshd->machine) ? mesh->meshd->has_store
@@ -369,8 +369,8 @@ static void on_admitted(const struct failure *failure, const struct member *memb
 	};
 
 	if (failure) {
-		/* A refusal ends the invite; after another failure the machine repeats its request.
-		 */
+		/* A refusal ends the invite; after any other failure, the machine repeats its
+		 * request. */
 		if (guest && failure->code == FAILURE_REFUSED) {
 			free(steal(guest->machine));
 			guest->expires_usec = 0;
@@ -512,7 +512,8 @@ static void review_next(struct inviting *inviting)
 	review(inviting);
 }
 
-/* A migration would interrupt other joins, so only the last join in progress starts it. */
+/* Starts the store migration only if no other join is in progress, because the migration would
+ * interrupt that join. */
 static void grow_store(const struct inviting *inviting)
 {
 	const struct guests *guests = inviting->guests;
@@ -525,7 +526,8 @@ static void grow_store(const struct inviting *inviting)
 		planning_grow(inviting->meshd, operator_);
 }
 
-/* A machine can sign in before it has answered its first echoes, and would then get no seat. */
+/* Whether growing the quorum must wait until the machine is reachable. A machine can sign in before
+ * it answers echo requests, and would then get no seat. */
 static bool growth_awaits(const struct inviting *inviting, const char *machine)
 {
 	const struct meshd *meshd = inviting->meshd;
@@ -576,7 +578,8 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 				     &member->nonce, entry->sequence, on_ended, inviting);
 		return;
 	}
-	/* Its admission may still be in progress, even if it was removed earlier. */
+	/* The machine's admission may still be in progress, even if the machine was removed
+	 * earlier. */
 	if ((!member || member->life_cycle == MACHINE_REMOVED) && step == GUEST_KEEP) {
 		review_next(inviting);
 		return;
@@ -618,7 +621,7 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	if (failure)
 		review_next(inviting);
 	else if (inviting->arriving !=
-		 (guest->machine != NULL)) /* used or refused since the read */
+		 (guest->machine != NULL)) /* the invite was used or refused during the read */
 		review(inviting);
 	else if (inviting->arriving)
 		review_machine(inviting, entry,
@@ -719,7 +722,8 @@ int invites_start(struct meshd *meshd)
 	inviting->timer = timer_new(meshd->loop, review, inviting);
 	LIST_INIT(&inviting->calls);
 	meshd->inviting = inviting;
-	/* The device and the store's configuration were just prepared without the guests. */
+	/* The device and the store's configuration were just prepared without the guests, so add
+	 * the guests now. */
 	if (inviting->guests->n_list)
 		timer_arm(inviting->timer, 0);
 	return 0;

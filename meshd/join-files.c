@@ -49,7 +49,7 @@ bool join_meshd_runs(const struct meshd_config *config)
 	return runs;
 }
 
-/* Only one `join` runs at a time. A directory left by a killed one is reused. */
+/* Only one `join` runs at a time. A directory left behind by a killed `join` is reused. */
 static int open_directory(struct join_files *files, struct failure *failure)
 {
 	int r;

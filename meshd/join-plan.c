@@ -1,5 +1,5 @@
-/* The decisions of a join: which endpoint to try, whether this machine may join, and whether the
- * answer is valid (pure). */
+/* Makes the decisions during a join: which endpoint to try, whether this machine may join, and
+ * whether the answer is valid (pure). */
 #include "meshd/meshd.h"
 
 #include <sodium.h>

@@ -25,7 +25,7 @@ struct join {
 	size_t phase;
 	bool started; /* the phase has started and is being polled */
 	struct timer *timer;
-	uint64_t deadline; /* boot time at which the phase or its current attempt expires */
+	uint64_t deadline; /* expiry of the phase or its current attempt (CLOCK_BOOTTIME) */
 	struct failure failure;
 
 	struct child wireguard, nats;
@@ -35,7 +35,7 @@ struct join {
 	unsigned attempt;
 	size_t endpoint; /* index of the endpoint that is being tried or has answered */
 
-	char *url, *password; /* of the temporary server */
+	char *url, *password; /* for connecting to the temporary server */
 	struct bus *bus;
 	struct bus_request *asking;
 	bool asked; /* a request was sent, and may have been carried out */
@@ -195,7 +195,7 @@ static enum join_result make_request(struct join *join)
 
 /* --- the handshake with the inviting machine */
 
-/* Whether this machine has a route to the endpoint; WireGuard reports no error if it has none. */
+/* Whether this machine has a route to the endpoint; WireGuard does not report a missing route. */
 static bool has_route(const char *endpoint)
 {
 	struct address address;
@@ -219,7 +219,8 @@ static int replace_peer(struct join *join)
 	struct wireguard_changes changes;
 	int r;
 
-	/* WireGuard would treat a second handshake within 20 ms as a flood. */
+	/* Do not reset the peer on the first attempt: WireGuard would treat a second handshake
+	 * within 20 ms as a flood. */
 	wireguard_compare(&none, &join->peer, &changes);
 	r = join->attempt > 1 ? join->device.ops->set(JOIN_DEVICE, &changes) : 0;
 	wireguard_changes_clear(&changes);
@@ -434,7 +435,7 @@ static enum join_result keep(struct join *join)
 		       : JOIN_FAILED;
 }
 
-/* --- the phases in their order */
+/* --- the sequence of phases */
 
 /* Child processes are started early, so that their start-up overlaps with other phases. */
 static const struct {

@@ -24,8 +24,8 @@ struct meshd_config;
 /* --- join-plan.c: decisions (pure) */
 
 #define JOIN_ROUNDS 3
-/* The endpoint and timeout of an attempt to reach the inviting machine. The timeout grows by one
- * second with each round through the endpoints. Returns false if no attempts remain. */
+/* Computes the endpoint and timeout for an attempt to reach the inviting machine. The timeout grows
+ * by one second with each round through the endpoints. Returns false if no attempts remain. */
 bool join_attempt(size_t endpoints, unsigned attempt, size_t *ret_endpoint, uint64_t *ret_usec);
 struct marker;
 struct init_request;
@@ -52,13 +52,14 @@ struct mesh_peers *join_peers(const struct admitted *admitted, const struct toke
 
 struct child {
 	const char *name; /* name of the program */
-	char *log;	  /* path of its output */
+	char *log;	  /* path of its output file */
 	pid_t pid;	  /* 0: not running */
 };
 /* argv[0] is looked up in $PATH. Returns 0, or a negative errno with `failure` set. */
 int child_start(struct child *child, char *const *argv, const char *directory,
 		struct failure *failure);
-/* 0 if the child is running; otherwise a negative errno, with its last output line in `failure`. */
+/* Returns 0 if the child is running; otherwise a negative errno, with the child's last line of
+ * output in `failure`. */
 int child_check(struct child *child, struct failure *failure);
 /* Terminates the child (blocking for at most 2 s) and frees the contents of `child`. */
 void child_end(struct child *child);
@@ -82,8 +83,8 @@ char *choice_next_step(const struct meshd_config *config);
 
 struct join_files {
 	const struct meshd_config *config;
-	char *directory;   /* for the temporary server and the helper programs' output */
-	char *credentials; /* directory with the identity */
+	char *directory;   /* holds the temporary server's files and the helpers' output */
+	char *credentials; /* directory that contains the identity */
 	char **made;	   /* parent directories that the join creates */
 	int lock;
 	bool staged; /* `credentials` is the temporary directory */
@@ -93,12 +94,12 @@ bool join_meshd_runs(const struct meshd_config *config);
 /* Returns 0, or a negative errno with `failure` set. */
 int join_files_open(const struct meshd_config *config, struct join_files *ret,
 		    struct failure *failure);
-/* After the admission, installs the identity and writes the state of a member. Returns 0, or a
- * negative errno with `failure` set. */
+/* After the admission, installs the identity and writes the state files of a cluster member.
+ * Returns 0, or a negative errno with `failure` set. */
 struct marker;
 int join_files_keep(struct join_files *files, const struct mesh_peers *peers,
 		    const struct marker *marker, struct failure *failure);
-/* Removes everything that was not kept. */
+/* Removes the temporary files and directories. */
 void join_files_close(struct join_files *files);
 
 /* --- join.c */

@@ -3,7 +3,7 @@
 
 static void add(struct leaves *leaves, const char *machine, const char *key)
 {
-	/* The id is used in permissions, where `all` would stand for every machine. */
+	/* Reject the id `all`: in permissions it would match every machine. */
 	if (name_valid(machine) && !streq(machine, "all") && nkey_valid(key))
 		*array_add(leaves->all, leaves->count) =
 			(struct leaf){ .machine = machine, .key = key };

@@ -1,4 +1,5 @@
-/* The store's configuration, and its leaves: the machines whose local buses may connect to it. */
+/* Declares the store's configuration and its list of leaves, the machines whose local buses may
+ * connect to the store. */
 #ifndef PLOYZ_MESHD_LEAVES_H
 #define PLOYZ_MESHD_LEAVES_H
 
@@ -20,14 +21,15 @@ struct leaf {
 	const char *key; /* nkey with which its local bus authenticates (lib/nkey.h) */
 	bool guest;	 /* `machine` is an invite's id; it may only request admission */
 };
-/* `all` is owned, its strings are borrowed. */
+/* The array `all` is owned; the strings in it are borrowed. */
 struct leaves {
 	struct leaf *all;
 	size_t count;
 };
-/* List `self` and the other machines, sorted by id, either from the peers file (NULL: none) or from
- * the member records (machine id → struct member). nats-server rejects duplicate keys, so only the
- * first machine with a key is listed. Keys of removed machines are omitted. */
+/* These functions list `self` and the other machines, sorted by id, either from the peers file
+ * (NULL: none) or from the member records (machine id → struct member). nats-server rejects
+ * duplicate keys, so if several machines share a key, only the first is listed. Keys of removed
+ * machines are omitted. */
 void leaves_of_peers(const struct mesh_peers *peers, const struct leaf *self, struct leaves *ret);
 void leaves_of_members(const struct map *members, const struct leaf *self, struct leaves *ret);
 struct guests;
@@ -51,14 +53,14 @@ char *store_config_listen(const struct meshd_config *config, const char *overlay
 /* Creates the configuration directory, which only the store's server and meshd can read. Returns 0,
  * or a negative errno after logging the reason. */
 int store_config_directory(const struct meshd_config *config);
-/* Writes the file; the supervisor reloads the server if it has changed. Returns 0, or a negative
- * errno after logging the reason. */
+/* Writes the file; the supervisor reloads the server if the file has changed. Returns 0, or a
+ * negative errno after logging the reason. */
 int store_config_write(const struct meshd_config *config, const struct store_config *store);
 /* Removes the file, for a machine without a store. */
 void store_config_remove(const struct meshd_config *config);
 
 /* The list of stores, relative to <run>. It is a separate file that the local bus's configuration
- * includes, because meshd may not read the main file. */
+ * includes, because meshd is not allowed to read the main file. */
 #define REMOTES_DIRECTORY "remotes"
 #define REMOTES_FILE REMOTES_DIRECTORY "/remotes.conf"
 /* Writes the list of stores, which the local bus reads at its next start. Returns 0, or a negative
@@ -69,13 +71,13 @@ int store_config_remotes(const struct meshd_config *config, const struct quorum 
  * logging the reason. */
 struct store_users;
 int store_users_start(struct meshd *meshd);
-/* Writes or removes the configuration after a change of the quorum. Returns 0, or a negative errno
+/* Writes or removes the configuration after the quorum has changed. Returns 0, or a negative errno
  * after logging the reason. */
 int store_users_apply(struct meshd *meshd);
 void store_users_free(struct store_users *users);
-/* Applies changes of the log if the last verdict on the store is good. Accepts NULL. */
+/* Applies changes in the log if the last verdict on the store is good. Accepts NULL. */
 void store_users_judged(struct store_users *users);
-/* Like store_users_judged(), after a change of the guests. */
+/* Like store_users_judged(), but called after the guest list has changed. */
 void store_users_changed(struct store_users *users);
 /* See projection_reattach(). Accepts NULL. */
 void store_users_reattach(struct store_users *users);

@@ -6,7 +6,7 @@
 #include <linux/if_link.h>
 #include <linux/rtnetlink.h>
 
-#define DUMPS_MAX 10 /* attempts to dump a list that changes while it is read */
+#define DUMPS_MAX 10 /* maximum attempts if a dump is interrupted by a change */
 #define REQUEST_BYTES 512
 
 /* --- reading */

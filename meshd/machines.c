@@ -15,12 +15,12 @@ struct machine_change {
 	struct membership membership;
 	struct stream_follow *follow;
 	struct failure lost;   /* why the membership could not be read */
-	struct deferred *next; /* runs after the membership has been read */
+	struct deferred *next; /* deferred call, run after the membership has been read */
 	struct claim *claim;
 	struct cas *cas;
 	struct batch *revoking;	    /* force_removal()'s requests to the seats */
 	struct bus_request *append; /* force_removal()'s append */
-	struct member *member;	    /* the next record, unless `region` is set */
+	struct member *member;	    /* the record to write, unless `region` is set */
 	struct region *region;
 	uint64_t expected; /* sequence of the entry that the record replaces */
 	char *was;	   /* the machine's previous name and state, for the log */
@@ -55,7 +55,7 @@ static void change_ok(struct machine_change *change, const void *record)
 	change_free(change);
 }
 
-/* The request if it is a removal, or NULL. */
+/* Returns the request if it is a removal, otherwise NULL. */
 static const struct machine_state *removal_of(const struct machine_change *change)
 {
 	const struct machine_state *request = bus_call_request(change->call);
@@ -65,7 +65,8 @@ static const struct machine_state *removal_of(const struct machine_change *chang
 	return request->life_cycle == MACHINE_REMOVED ? request : NULL;
 }
 
-/* A removal is confirmed only when no later record can revert it. */
+/* Replies to the request. A removal is first saved as a revocation, so that no later record can
+ * revert it. */
 static void confirm(struct machine_change *change, const void *record)
 {
 	const struct machine_state *removal = removal_of(change);
@@ -101,8 +102,8 @@ static void finish_write(struct machine_change *change)
 	confirm(change, member ? (const void *)member : region);
 }
 
-/* The append may fail: seats that have saved the removal append it themselves once the store
- * accepts entries again. */
+/* A failed append is harmless: seats that have saved the removal append it themselves once the
+ * store accepts entries again. */
 static void on_forced(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		      const struct failure *failure, void *userdata)
 {
@@ -137,8 +138,8 @@ static void on_revoked(void *userdata)
 }
 
 /* A hostile machine can win every compare-and-set, make its record too large to be extended, or
- * append faster than the store writes. The seats therefore disconnect it first, and the append is
- * unconditional. */
+ * append faster than the store writes. The seats therefore disconnect the machine first, and the
+ * append is unconditional. */
 static void force_removal(struct machine_change *change)
 {
 	struct meshd *meshd = change->meshd;
@@ -286,7 +287,8 @@ static int decide_region(struct machine_change *change, const char *name, int ro
 	return 0;
 }
 
-/* Takes the seats from the mesh state: a machine could forge one in its record to avoid removal. */
+/* Takes the seats from the mesh state: a machine could forge a seat in its record to avoid
+ * removal. */
 static void correct_seats(struct machine_change *change)
 {
 	const struct meshd *meshd = change->meshd;

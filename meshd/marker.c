@@ -211,7 +211,7 @@ int quorum_note_read(const char *state, const char *machine, const char *public_
 		note = codec_new(&quorum_note_schema);
 	if (!note->current)
 		note->current = note_first(peers, machine, public_key);
-	/* A single machine may have enabled the mesh after the note was written. */
+	/* A single-machine cluster may have enabled the mesh after the note was written. */
 	if (note->current->n_seats == 1 && !note->current->seats[0].public_key)
 		note->current->seats[0].public_key = xstrdup(public_key);
 	*ret = steal(note);
@@ -231,7 +231,8 @@ void init_request_remove(const char *state)
 		log_errno(LOG_WARNING, errno, "cannot remove %s", path);
 }
 
-/* `init` runs as root, but meshd runs as its own user and may already be running. */
+/* Changes the file's owner to that of the state directory: `init` runs as root, but meshd runs as
+ * its own user and may already be running. */
 static int give_to_owner(const char *state, const char *file)
 {
 	_cleanup_free_ char *path = path_of(state, file);

@@ -318,8 +318,8 @@ static const char *volume_on(const struct head *head, const char *machine)
 	return NULL;
 }
 
-/* Describes what a namespace has, or may still place, on the machine; NULL if nothing. *ret_hint
- * receives the next step. The caller owns both. */
+/* Describes how a namespace uses the machine or may still use it; returns NULL if it does not.
+ * *ret_hint receives the next step. The caller owns both strings. */
 static char *find_use(const struct head_row *row, const char *machine, bool removal,
 		      char **ret_hint)
 {
@@ -371,7 +371,8 @@ static int check_empty(const struct membership *membership, const struct member 
 	return 0;
 }
 
-/* These conditions apply even with --force: the cluster keeps its store and another machine. */
+/* These conditions apply even with --force: the cluster must keep its store and at least one other
+ * machine. */
 static int check_removal(const struct membership *membership, const struct member *member,
 			 struct failure *failure)
 {
@@ -443,7 +444,8 @@ int member_state(const struct membership *membership, const struct machine_state
 	}
 	if (r < 0)
 		return r;
-	/* Checked last: ployzctl then moves the store and repeats the request. */
+	/* This is checked last, because on this error ployzctl moves the store and repeats the
+	 * request. */
 	if (to == MACHINE_REMOVED && row->member->seat)
 		return failure_set(failure, FAILURE_HAS_STORE,
 				   "run `ployzctl quorum replace` first", "%s: it has a store",

@@ -14,7 +14,7 @@ struct meshd;
 
 struct member_row {
 	struct member *member; /* has only the id if the record cannot be decoded */
-	char *error;	       /* why it cannot be decoded, or NULL */
+	char *error;	       /* why the record cannot be decoded, or NULL */
 	uint64_t sequence;
 };
 struct region_row {
@@ -23,7 +23,7 @@ struct region_row {
 };
 struct head_row {
 	char *ns;
-	struct head *head; /* NULL: it cannot be decoded */
+	struct head *head; /* NULL if the entry cannot be decoded */
 };
 /* Members, regions and heads, as read from the store's leader. */
 struct membership {
@@ -34,18 +34,20 @@ struct membership {
 	struct head_row *heads;
 	size_t n_heads;
 };
-/* Adds an entry of PLOYZ_INTENT; a later one of the same subject replaces the earlier one. */
+/* Adds an entry of PLOYZ_INTENT; it replaces any earlier entry on the same subject. */
 void membership_take(struct membership *membership, const struct stream_entry *entry);
 void membership_clear(struct membership *membership);
-/* The machine with this id or name; a removed one is found by its id only. Borrowed. NULL: none. */
+/* Returns the machine with this id or name (borrowed), or NULL. A removed machine is found only by
+ * its id. */
 const struct member_row *membership_row(const struct membership *membership, const char *machine);
 /* Like membership_row(), but returns NULL with `failure` set if the machine is unknown or its
  * record cannot be decoded. */
 const struct member_row *membership_find(const struct membership *membership, const char *machine,
 					 struct failure *failure);
 const struct region_row *membership_region(const struct membership *membership, const char *name);
-/* Build the record that results from a request, without its nonce; the caller owns it. *ret is NULL
- * if nothing changes. They return 0, or a negative errno with `failure` set. */
+/* These functions build the record that results from a request, without a nonce; the caller owns
+ * the record. *ret is NULL if nothing changes. They return 0, or a negative errno with `failure`
+ * set. */
 int member_set(const struct membership *membership, const struct machine_set *request,
 	       struct member **ret, struct failure *failure);
 int member_state(const struct membership *membership, const struct machine_state *request,
@@ -54,8 +56,8 @@ int member_state(const struct membership *membership, const struct machine_state
 int member_region(const struct membership *membership, const char *name, int role,
 		  struct region **ret, struct failure *failure);
 
-/* Whether an operator has removed the machine. Such a removal is final, unlike one after a failed
- * join. */
+/* Whether an operator has removed the machine. Such a removal is final, unlike the automatic
+ * removal after a failed join. */
 bool member_is_revoked(const struct member *member);
 
 /* --- revoked.c: remembers removed machines, regardless of later log entries */
@@ -70,7 +72,8 @@ struct revoked;
 /* Returns 0, or a negative errno with `failure` set. */
 int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
 void revoked_free(struct revoked *revoked);
-/* Whether the id or the key (may be NULL) is revoked. Never true of this machine or of a seat. */
+/* Whether the id or the key (may be NULL) is revoked. Always false for this machine and for
+ * machines with a seat. */
 bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key);
 /* Revokes a machine. Returns 0, or a negative errno with `failure` set if the revocation could not
  * be saved yet. */
@@ -78,8 +81,8 @@ int revoked_add(struct revoked *revoked, const struct member *member, const char
 		struct failure *failure);
 /* Revokes the machine if this record from the log removes a peer. */
 void revoked_learn(struct revoked *revoked, const struct member *member);
-/* Revokes a machine on a seat, at the request of another machine that cannot append the removal.
- * Returns false if the request was refused. */
+/* Runs on a seat: revokes a machine at the request of another machine that cannot append the
+ * removal. Returns false if the request was refused. */
 struct direct_call;
 bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Appends a removal unconditionally; otherwise like stream_append(). */
@@ -96,8 +99,8 @@ void revoked_polled(struct revoked *revoked);
 bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 		 const struct member *member, uint64_t member_sequence);
 
-/* A claim on a name expires after this time unless the claimant's member record has followed it.
- * The time is longer than the deadline of a change. */
+/* A claim on a name expires after this time unless the claimant's member record has been updated to
+ * that name. This is longer than the time limit for a change. */
 #define CLAIM_INTERRUPTED_USEC 20000000ull
 /* Whether CLAIM_INTERRUPTED_USEC has passed on the boot-time clock since the claim at `sequence`
  * was first seen (pure). `seen` maps names to struct claim_seen. */
@@ -112,12 +115,12 @@ enum claim_outcome {
 	CLAIM_OTHER, /* another machine has the claim */
 	CLAIM_FAILED,
 };
-/* `failure` is set for CLAIM_FAILED, and for CLAIM_OTHER while the claim may be an interrupted one.
- * The callback may free the claim. */
+/* `failure` is set for CLAIM_FAILED, and for CLAIM_OTHER if the other claim may be left over from
+ * an interrupted change. The callback may free the claim. */
 typedef void (*claim_fn)(enum claim_outcome outcome, const struct failure *failure, void *userdata);
 struct claim;
 /* Claims the name or the subnet (SUBJECT_MACHINE_NAME, SUBJECT_SUBNET) `token` for a machine. The
- * claim is certain only after the machine's member record has been written by compare-and-set, on
+ * claim is final only after the machine's member record has been written by compare-and-set against
  * an entry that was read before the claim. `fn` is called once, after claim_take() has returned,
  * unless the claim is freed first. */
 struct claim *claim_take(struct meshd *meshd, enum subject_id kind, const char *token,
@@ -157,22 +160,22 @@ DEFINE_MODEL(guests);
 
 enum admit_step {
 	ADMIT_CONSUME,	/* the invite is marked as used, then the machine is admitted */
-	ADMIT_CONTINUE, /* the same machine asks again: an answer was lost */
+	ADMIT_CONTINUE, /* the same machine is retrying after a lost answer */
 	ADMIT_REFUSE,	/* `failure` gives the reason */
 };
 /* Checks that the request comes from `guest` (NULL if this machine has no such invite) and is meant
  * for the cluster with this fingerprint. Returns 0, or a negative errno with `failure` set. */
 int guest_check(const struct guest *guest, const char *fingerprint,
 		const struct admit_request *request, struct failure *failure);
-/* Decides a request that has passed guest_check(). `guest` is NULL if its keys have since been
- * removed; `record` is NULL if the log has none. `now` is on the boot-time clock. */
+/* Decides a request that has passed guest_check(). `guest` is NULL if the guest's keys have since
+ * been removed; `record` is NULL if the log has none. `now` is on the boot-time clock. */
 enum admit_step guest_admit(const struct guest *guest, const struct invite *record,
 			    const struct admit_request *request, const char *boot, uint64_t now,
 			    struct failure *failure);
 
 enum guest_step {
-	GUEST_KEEP,    /* the invite can be used, or its machine has time to sign in */
-	GUEST_EXPIRE,  /* the invite was not used in time and ends */
+	GUEST_KEEP,    /* the invite can be used, or its machine may still sign in */
+	GUEST_EXPIRE,  /* the invite has expired unused */
 	GUEST_ABANDON, /* the machine did not sign in and is removed */
 	GUEST_DROP,    /* the guest's keys are deleted */
 };
@@ -182,9 +185,9 @@ enum guest_step guest_decide(const struct guest *guest, const char *boot, uint64
  * result. */
 struct mesh_peers;
 struct mesh_peers *guest_peers(const struct mesh_peers *peers, const struct guests *guests);
-/* The packet filter's table for guests, as text for libnftables. Guests can reach the store's port
- * on the address `overlay` and nothing else. Without guests the table is removed. Owned by the
- * caller. */
+/* Returns the packet filter table for guests, as text for libnftables. Guests can reach the store's
+ * port on the address `overlay` and nothing else. Without guests the text deletes the table. The
+ * caller owns the result. */
 char *guest_rules(const char *device, const char *overlay, const struct guests *guests);
 
 /* --- admission.c: claims a new machine's id, name and subnet, and writes its record */
@@ -195,8 +198,8 @@ typedef void (*admission_fn)(const struct failure *failure, const struct member 
 struct admission;
 /* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use is
  * replaced by the next free one. Repeating the call for the same machine and keys yields the same
- * record. `used` is the sequence at which the invite was used; a machine that was removed after it
- * is refused. */
+ * record. `used` is the sequence at which the invite was used; a machine that was removed after
+ * that point is refused. */
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
 				  uint64_t used, const char *region, admission_fn fn,
 				  void *userdata);
@@ -204,9 +207,9 @@ void admission_free(struct admission *admission);
 
 /* --- invites.c: issues, redeems and ends invites */
 
-/* Time that an admitted machine has to sign in with its own keys. */
+/* Time allowed for an admitted machine to sign in with its own keys. */
 #define ARRIVAL_USEC (10 * 60 * 1000000ull)
-/* How long the guest of an ended invite can ask for the reason. */
+/* How long after an invite has ended its guest can still connect and learn why. */
 #define ENDED_USEC (10 * 60 * 1000000ull)
 
 struct inviting;

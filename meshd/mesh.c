@@ -1,5 +1,5 @@
-/* Updates this machine's WireGuard device from the member records and facts of the log, and saves
- * the other machines in a file for the next boot, before the bus runs. */
+/* Updates this machine's WireGuard device from the member records and facts in the log, and saves
+ * the peer list for use at the next boot, when the bus is not yet running. */
 #include "meshd/meshd.h"
 
 #include <libmnl/libmnl.h>
@@ -151,7 +151,7 @@ static bool take_log(struct mesh *mesh)
 	if (!mesh->changed || mesh->meshd->verdict.state != STORE_GOOD)
 		return false;
 	mesh->changed = false;
-	/* Check all removals again: one is ignored while its machine still has a seat. */
+	/* Check all removals again: a removal is ignored as long as the machine has a seat. */
 	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));)
 		revoked_learn(mesh->meshd->revoked, i->value);
 	peers = mesh_peers_make(&mesh->members, &mesh->facts, mesh->meshd->machine, mesh->peers,
@@ -173,7 +173,8 @@ void mesh_judged(struct mesh *mesh)
 	if (!mesh)
 		return;
 	changed = take_log(mesh);
-	/* Regardless of the verdict: damaging the store must not prevent a removal. */
+	/* Drop revoked peers regardless of the verdict on the store: damaging the store must not
+	 * prevent a removal. */
 	for (size_t i = mesh->peers ? mesh->peers->n_peers : 0; i-- > 0;) {
 		const struct mesh_peer *peer = &mesh->peers->peers[i];
 
@@ -302,7 +303,7 @@ int mesh_new(struct meshd *meshd, struct mesh **ret)
 		mesh_free(mesh);
 		return r;
 	}
-	/* This machine's endpoints are part of its first facts. */
+	/* Run the first check now, so that this machine's first facts include its endpoints. */
 	check(mesh);
 	mesh_follow(mesh);
 	*ret = mesh;

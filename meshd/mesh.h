@@ -26,13 +26,14 @@ struct wireguard_key {
 void wireguard_key_make(struct wireguard_key *ret);
 void wireguard_key_public(const struct wireguard_key *private_key, struct wireguard_key *ret);
 bool wireguard_key_equal(const struct wireguard_key *a, const struct wireguard_key *b);
-/* Converts a key to and from base64, as used by `wg`. The caller owns the text;
+/* These functions convert a key to and from base64, as used by `wg`. The caller owns the text;
  * wireguard_key_parse() returns 0 or -EINVAL. */
 char *wireguard_key_text(const struct wireguard_key *key);
 int wireguard_key_parse(const char *text, struct wireguard_key *ret);
 void wireguard_key_clear(struct wireguard_key *key);
 
-/* The overlay address that belongs to a public key: `fd` and its first 15 bytes. */
+/* Derives the overlay address from a public key: the byte 0xfd followed by the first 15 bytes of
+ * the key. */
 void overlay_of(const struct wireguard_key *public_key, struct prefix *ret);
 /* Returns the overlay address without a prefix length (`fd12:…`); the caller owns it. */
 char *overlay_text(const struct wireguard_key *public_key);
@@ -44,7 +45,7 @@ struct wireguard_peer {
 	struct address endpoint;
 	bool moved;	    /* for a wanted peer: replace the device's current endpoint */
 	int keepalive;	    /* seconds; 0: off */
-	bool preshared;	    /* it has a preshared key; no wanted peer has one */
+	bool preshared;	    /* has a preshared key; never set for a wanted peer */
 	uint64_t handshake; /* CLOCK_REALTIME of the last handshake, µs; 0: none */
 	uint64_t received, sent;
 	struct prefix *allowed; /* its allowed IPs */
@@ -87,13 +88,13 @@ void wireguard_compare(const struct wireguard_device *wanted, const struct wireg
 		       struct wireguard_changes *ret);
 bool wireguard_has_changes(const struct wireguard_changes *changes);
 void wireguard_changes_clear(struct wireguard_changes *changes);
-/* Describes the foreign modification that this change reverts, such as `removed` or `added`. The
+/* Describes the external modification that this change reverts, such as `removed` or `added`. The
  * text is static. */
 const char *wireguard_change_reverts(const struct wireguard_change *change);
 
 /* --- wireguard-netlink.c: generic netlink messages of linux/wireguard.h (pure) */
 
-/* Largest message: a nested attribute has at most 64 KiB. */
+/* Maximum message size; a nested attribute cannot exceed 64 KiB. */
 #define WIREGUARD_MESSAGE_BYTES 32768
 /* Smallest buffer that can hold one peer. */
 #define WIREGUARD_MESSAGE_MIN 512
@@ -101,7 +102,7 @@ const char *wireguard_change_reverts(const struct wireguard_change *change);
 /* Position within a set of changes that is being encoded; initially zero. */
 struct wireguard_cursor {
 	size_t peer, allowed;
-	bool begun;	/* the device's own values have been written */
+	bool begun;	/* the device-level attributes have been written */
 	bool continues; /* a part of the current peer has been written */
 };
 /* Builds the request for a device's state. */
@@ -193,24 +194,25 @@ char **endpoints_find(const struct links *links, int port, const char *reflexive
 char **endpoints_select(char *const *endpoints, size_t max);
 /* Returns the overlay's MTU, derived from the links that have usable addresses. */
 int endpoints_mtu(const struct links *links);
-/* The endpoint to try after `current`, which may be unknown; borrowed. NULL: no other can be used.
- */
+/* Returns the endpoint to try after `current` (borrowed), or NULL if no other endpoint is usable.
+ * `current` need not be in the list. */
 const char *endpoint_next(char *const *endpoints, const char *current);
 
 /* --- peers.c: derives the peers, the device and the routes from the log (pure) */
 
-/* Another machine. */
+/* Another machine in the mesh. */
 struct mesh_peer {
 	char *machine;
 	char *name;
 	char *public_key;
 	char *subnet;	  /* subnet of its containers, or NULL */
-	char **endpoints; /* as the machine reports them */
-	char *endpoint;	  /* the last one that worked or the one being tried; NULL: none yet */
+	char **endpoints; /* endpoints reported by the machine itself */
+	char *endpoint;	  /* last working endpoint, or the one being tried; NULL: none yet */
 	char *bus_key;	  /* nkey with which its local bus authenticates to the store, or NULL */
 	bool seat;	  /* it has a store seat */
 };
-/* <state>/peers.json: what --prepare needs to bring the mesh up before there is a bus. */
+/* <state>/peers.json: the data that --prepare needs to bring up the mesh before the bus is
+ * running. */
 struct mesh_peers {
 	char *subnet; /* subnet of this machine's containers, or NULL */
 	bool seat;    /* this machine has a store seat */
@@ -222,7 +224,8 @@ struct mesh_peer *mesh_peers_find(const struct mesh_peers *peers, const char *ma
 void mesh_peers_remove(struct mesh_peers *peers, size_t index);
 /* Whether a store runs on this machine. `peers` is NULL if the machine has not joined a cluster. */
 bool mesh_has_store(const struct mesh_peers *peers);
-/* host:port where the stores of the other machines accept leaf links; owned by the caller. */
+/* Returns the host:port addresses at which the other machines' stores accept leaf links; the caller
+ * owns the list. */
 char **mesh_stores(const struct mesh_peers *peers);
 /* Builds the peers from the member records and facts of all machines (machine id → struct member,
  * struct machine_facts). Working endpoints, and the seats with their keys, are taken from `last`.
@@ -237,7 +240,7 @@ struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *
  * that uses another machine's subnet is omitted. */
 void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
 		      const struct mesh_peers *last, char ***refused);
-/* The device that these peers need; wireguard_device_clear frees it. */
+/* Builds the wanted device state for these peers. Free it with wireguard_device_clear(). */
 void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *private_key, int port,
 		 struct wireguard_device *ret);
 /* Computes the routes to these peers and returns their number; the caller owns *ret. Routes to
@@ -248,7 +251,7 @@ size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 /* Lists, as text, the machines whose subnets overlap a local network, or returns NULL. They get no
  * route, because it would divert traffic from that network. */
 char *mesh_overlaps(const struct mesh_peers *peers, const struct links *links);
-/* Whether `routes` has exactly this one. */
+/* Whether `routes` contains an exact match for `route`. */
 bool mesh_has_route(const struct mesh_route *routes, size_t count, const struct mesh_route *route);
 
 /* --- device.c: creates this machine's device and applies the wanted state */
@@ -262,7 +265,7 @@ struct device {
 	const struct wireguard_ops *ops; /* NULL: not known yet */
 	int index; /* index of the link when it was last configured; 0: not yet */
 	struct wireguard_device applied; /* the state that was last applied; port 0: unknown */
-	bool settled; /* any difference from `applied` was caused by another program */
+	bool settled; /* if set, any difference from `applied` was caused by another program */
 };
 struct device_wanted {
 	const struct wireguard_device *device;
@@ -283,13 +286,13 @@ bool device_needs_userspace(enum wireguard_mode mode, const char *name);
 /* A machine is reported as unreachable less than 3 s after its last answer. */
 #define REACH_TICK_USEC 250000ull  /* interval between checks of all machines */
 #define REACH_ECHO_USEC 1000000ull /* interval between echoes to one machine */
-#define REACH_LOST_USEC 2500000ull /* time without an answer until a machine is unreachable */
+#define REACH_LOST_USEC 2500000ull /* unreachable after this long without an answer */
 #define REACH_ANSWERS 2		   /* answers needed to become reachable again */
 
 struct reach_state {
-	uint64_t asked, answered; /* boot time of the last echo and answer; 0: none */
+	uint64_t asked, answered; /* CLOCK_BOOTTIME of the last echo and answer; 0: none */
 	uint64_t rtt_usec;	  /* round-trip time of the last echo; 0: none */
-	uint64_t began;		  /* boot time of the first tick */
+	uint64_t began;		  /* CLOCK_BOOTTIME of the first tick */
 	unsigned answers;	  /* number of answers since it became unreachable */
 	bool reachable;
 	bool known; /* it has answered, or has had enough time to answer */
@@ -299,11 +302,11 @@ bool reach_due(const struct reach_state *reach, uint64_t now);
 /* Records the answer to the echo sent at `asked`. Returns true if the machine has become
  * reachable. */
 bool reach_answered(struct reach_state *reach, uint64_t asked, uint64_t now);
-/* Returns true if the machine has become unreachable. `late` is how long this process was not
- * scheduled before this call. */
+/* Returns true if the machine has become unreachable. `late` is the scheduling delay of this
+ * process before this call. */
 bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late);
-/* Returns the microseconds since the machine's last answer or, without one, since the first echo; 0
- * if it is reachable. */
+/* Returns the microseconds since the machine's last answer or, if it has never answered, since the
+ * first echo; 0 if it is reachable. */
 uint64_t reach_silent(const struct reach_state *reach, uint64_t now);
 
 /* --- echo.c: ICMPv6 echoes over the overlay */
@@ -319,33 +322,33 @@ void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now);
 /* --- mesh.c: updates this machine's device from the log */
 
 /* Interval for comparing the device with the wanted state and for trying the next endpoint of an
- * unreachable machine. It is below 5 s, so that the new endpoint is set before WireGuard repeats
- * its handshake. */
+ * unreachable machine. The interval is below 5 s, so that the new endpoint is set before WireGuard
+ * repeats its handshake. */
 #define MESH_CHECK_USEC 4500000ull
-/* Minimum interval between polls caused by changed records, multiplied by the number of members.
- * Every machine sees each change, so together they cause at most 40 polls a second. */
+/* Multiplied by the number of members, this gives the minimum interval between polls triggered by
+ * changed records. Every machine sees each change, so the whole cluster makes at most 40 polls a
+ * second. */
 #define MESH_JUDGE_USEC 25000ull
-/* Delay before addresses are read after a change, since several often change together. */
+/* Delay before addresses are read after a change, since several addresses often change together. */
 #define MESH_ADDRESSES_USEC 300000ull
-/* Interval for asking other machines at which address they see this one. */
+/* Interval between queries for this machine's address as other machines see it. */
 #define MESH_REFLEXIVE_USEC (600 * 1000000ull)
 #define MESH_REFLEXIVE_FIRST_USEC 3000000ull
-#define MESH_ANNOUNCE_USEC                                                    \
-	5000000ull /* interval between reachability events if nothing changes \
-		    */
+/* Interval between reachability events if nothing changes. */
+#define MESH_ANNOUNCE_USEC 5000000ull
 
-/* How long --mesh waits for a userspace program, which is started just before it. */
+/* How long `meshd --mesh` waits for the userspace program, which has only just been started. */
 #define MESH_PROGRAM_USEC 5000000ull
 
 struct meshd;
-/* What this machine observes of another one. */
+/* This machine's observations about one peer. */
 struct contact {
 	char *machine;
 	char *name;
 	struct wireguard_key key;
 	struct in6_addr overlay;
 	struct reach_state reach;
-	/* The peer's values on the device at the last check. */
+	/* The peer's state as read from the device at the last check. */
 	struct address endpoint;
 	uint64_t handshake, received, sent;
 	char *trying; /* endpoint being tried instead of the last working one, or NULL */
@@ -373,8 +376,8 @@ struct mesh {
 	char *overlaps;	      /* result of mesh_overlaps(), for problem reports; may be NULL */
 	char *refused;	      /* the omitted members that were last logged; may be NULL */
 
-	struct timer *judge;  /* requests the poll after a change */
-	uint64_t judge_after; /* earliest boot time of the next such poll */
+	struct timer *judge;  /* triggers a poll of the store after a change */
+	uint64_t judge_after; /* earliest time of the next poll (CLOCK_BOOTTIME) */
 	struct timer *check;
 	struct mnl_socket *events; /* notifications of address changes */
 	sd_event_source *events_source;
@@ -382,7 +385,7 @@ struct mesh {
 	/* State of observe.c. */
 	struct echo *echo;
 	struct timer *tick, *announce, *reflexive_timer;
-	uint64_t ticked; /* boot time of the last tick; 0: none yet */
+	uint64_t ticked; /* CLOCK_BOOTTIME of the last tick; 0: none yet */
 	struct bus_scatter *asking;
 };
 
@@ -396,9 +399,9 @@ int mesh_new(struct meshd *meshd, struct mesh **ret);
 void mesh_free(struct mesh *mesh);
 /* Applies the changes in the log if the last verdict on the store is good. Accepts NULL. */
 void mesh_judged(struct mesh *mesh);
-/* Marks the seats of the quorum among the peers. Accepts NULL. */
+/* Marks the peers that have a seat in the quorum. Accepts NULL. */
 void mesh_seats(struct mesh *mesh, const struct quorum *quorum);
-/* Checks the device within `usec`. Accepts NULL. */
+/* Schedules a check of the device within `usec`. Accepts NULL. */
 void mesh_check_within(struct mesh *mesh, uint64_t usec);
 json_t *mesh_status(const struct mesh *mesh);
 
@@ -415,7 +418,7 @@ void observe_free(struct mesh *mesh);
 void observe_peers(struct mesh *mesh);
 /* Records the state of the device. Returns true if an endpoint must be applied at once. */
 bool observe_device(struct mesh *mesh, const struct wireguard_device *actual);
-/* Puts the endpoints that are being tried into the wanted device. */
+/* Copies the endpoints that are being tried into the wanted device state. */
 void observe_endpoints(struct mesh *mesh, struct wireguard_device *wanted);
 /* Answers meshd.peers. */
 void peers_serve(struct bus_call *call, void *request, void *userdata);

@@ -128,8 +128,8 @@ static int read_state(struct meshd *meshd)
 	return r;
 }
 
-/* READY=1 means that the streams exist. A store that does not answer or waits for an operator must
- * not prevent the machine's start: the other daemons then use the local mirrors. */
+/* READY=1 means that the streams exist. However, a store that does not answer or needs an operator
+ * must not block the machine's start-up; in that case the other daemons use the local mirrors. */
 static int bootstrap(struct meshd *meshd)
 {
 	int r = 0;
@@ -162,7 +162,7 @@ static int run_userspace(const struct meshd_config *config)
 			 config->wireguard_device);
 }
 
-/* With --init, the configuration file is changed only when everything else is prepared. */
+/* With --init, the configuration file is changed only after everything else has been prepared. */
 static int prepare(struct meshd_config *config)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

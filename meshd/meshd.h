@@ -23,18 +23,18 @@
 #define STREAM_ALARM_PERCENT 80
 
 /* Poll interval until the bootstrap is complete. It is short because the store normally answers
- * within tenths of a second after its start, and every daemon waits for the streams. */
+ * within a fraction of a second of starting, and every daemon waits for the streams. */
 #define STORE_RETRY_USEC 50000ull
 #define STORE_RETRY_MAX_USEC 1000000ull
 #define STORE_ASK_USEC 2000000ull /* time limit for one answer from the store or the local bus */
 /* Time limit for the administrator's connection; the store is on loopback and has just answered. */
 #define ADMIN_CONNECT_USEC 500000ull
-/* Poll intervals after the bootstrap: normally, and while the store, a server or a disk has a
- * problem. */
+/* Poll intervals after the bootstrap: the normal one, and the one used while the store, a server or
+ * a disk has a problem. */
 #define WATCH_USEC 10000000ull
 #define WATCH_ERROR_USEC 2000000ull
-/* A store error is reported only if a second poll after this delay finds it again: the streams are
- * not polled atomically, and a new leader may briefly be behind. */
+/* A store error is reported only if a second poll after this delay confirms it: the streams are not
+ * polled atomically, and a new leader may briefly be behind. */
 #define STORE_CONFIRM_USEC 500000ull
 /* Delay before raising a per-subject limit that another machine's compaction left too low. A limit
  * that is already too low when meshd starts is raised at once. */
@@ -46,11 +46,11 @@
 #define RECORD_USEC 10000000ull
 /* A server fails to start on a disk with less free space than this. */
 #define DISK_ROOM_BYTES (4ull << 20)
-/* A disk is reported if its free space is below both this and a twentieth of its size. */
+/* A disk is reported if its free space is below both this value and 5 % of its size. */
 #define DISK_ALARM_BYTES (512ull << 20)
 /* Minimum interval between restarts of a server that can no longer write. */
 #define SERVER_RESTART_USEC 15000000ull
-/* Maximum number of such restarts without the server becoming healthy. */
+/* Maximum number of consecutive restarts of a server that does not become healthy. */
 #define SERVER_RESTARTS_MAX 3
 /* A store that does not answer is reported after this time. */
 #define STORE_UNREACHABLE_USEC 5000000ull
@@ -62,20 +62,20 @@
 #define USAGE_USEC 15000000ull
 #define COMPACT_USEC 30000000ull
 #define COMPACT_POLL_USEC 200000ull
-/* Extra manifests that a compaction keeps as a margin, because deploys that abort during it append
- * more. */
+/* Extra manifests that a compaction keeps as a margin, because deploys that abort during the
+ * compaction append further manifests. */
 #define COMPACT_MARGIN 4
 
 struct meshd_config {
 	struct daemon_config daemon;
-	bool mesh;	 /* bring up the device of the mesh, and exit */
+	bool mesh;	 /* bring up the mesh device, and exit */
 	bool prepare;	 /* write identity, credentials and the servers' configuration, and exit */
 	bool join;	 /* join the cluster whose token is on stdin, and exit */
 	char *init;	 /* with prepare: name of the cluster to bootstrap, or NULL */
 	char *operator_; /* with init: name of the first operator */
-	char *name;	 /* name, if there is no member record yet; NULL: the host name */
-	char *region;	 /* region, if there is no member record yet */
-	char *leaf_listen;  /* address:port where the store accepts leaf links without a mesh */
+	char *name;	 /* machine name if there is no member record yet; NULL: host name */
+	char *region;	 /* region to use if there is no member record yet */
+	char *leaf_listen;  /* the store's address:port for leaf links if there is no mesh */
 	char *store_listen; /* loopback address:port for the store's administrator */
 	char *bus_data;	    /* the local bus's JetStream directory */
 	char *store_data;   /* the store's JetStream directory */
@@ -83,11 +83,11 @@ struct meshd_config {
 	char *subnet;	    /* 10.B.0.0/16 to claim any /24 in it, or a specific 10.B.N.0/24 */
 	char *wireguard;    /* auto, kernel, userspace; none: this machine has no mesh */
 	char *choose;	    /* with init or join: value for `wireguard` if the file has none */
-	bool no_device;	    /* with prepare: leave the device of the mesh to --mesh */
+	bool no_device;	    /* with prepare: do not bring up the mesh device */
 	char *wireguard_device;
 	int64_t wireguard_port;
 	bool needs_userspace; /* only report whether the device needs a userspace program */
-	bool run_userspace;   /* execute that program */
+	bool run_userspace;   /* execute the userspace WireGuard program */
 };
 
 /* --- permissions.c: the subjects that each user may publish and subscribe to (pure) */
@@ -106,12 +106,13 @@ void permissions_local(const char *user, const char *machine, struct permissions
  * permissions, restricted to that machine. */
 void permissions_leaf(const char *machine, struct permissions *ret);
 /* The permissions of a guest that this machine has invited: it may only request admission. The
- * guest's nats-server has the invite's id as its name, and one user. */
+ * guest's nats-server is named after the invite's id and has a single user. */
 #define GUEST_USER "meshd"
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret);
-/* The store's administrator. Only meshd on the same machine has its password. It creates and
- * updates the store's streams and moves their leaders. While a store is `closed`, before a
- * migration is decided, it may also restore streams and append intent and secrets. */
+/* The store's administrator. Only meshd on the same machine has its password. The administrator
+ * creates and updates the store's streams and moves their leaders. While a store is `closed` (until
+ * the outcome of a migration is decided), the administrator may also restore streams and append
+ * intent and secrets. */
 #define USER_ADMIN "admin"
 void permissions_admin(bool closed, struct permissions *ret);
 /* The administrator's counterpart in the system account. It has the same password and manages the
@@ -135,7 +136,7 @@ struct render_user {
 };
 struct render_bus {
 	const char *machine;
-	const char *listen; /* host:port for clients; loopback */
+	const char *listen; /* loopback host:port for clients */
 	const char *data;   /* JetStream's directory */
 	const struct render_user *users;
 	size_t n_users;
@@ -145,19 +146,19 @@ struct render_bus {
 };
 struct render_store {
 	const char *machine; /* the machine on which this store runs */
-	const char *listen;  /* host:port for its administrator; loopback */
+	const char *listen;  /* loopback host:port for its administrator */
 	const char *admin_password;
 	const char *data;
 	const char *leaf;	     /* host:port where it accepts leaf links */
-	const struct quorum *quorum; /* has a seat for `machine` */
+	const struct quorum *quorum; /* the quorum, which includes a seat for `machine` */
 	bool unsynced;		     /* while closed: do not sync each entry to disk */
 	bool closed;		     /* its migration is undecided, so no machine may connect */
 	const struct leaves *leaves; /* the machines that may connect */
 };
-/* nats-server's configuration as text, owned by the caller. */
+/* These functions return a nats-server configuration as text, owned by the caller. */
 char *render_bus(const struct render_bus *bus);
 char *render_store(const struct render_store *store);
-/* The part of the local bus's configuration that lists the stores. */
+/* Renders the part of the local bus's configuration that lists the stores. */
 char *render_remotes(const struct quorum *quorum);
 /* Renders the configuration of the temporary server through which a machine requests admission; it
  * has one user and no JetStream. */
@@ -165,20 +166,21 @@ char *render_guest(const struct render_bus *bus);
 
 /* --- plan.c: chooses names and subnets, and builds this machine's records (pure) */
 
-/* A valid name made from a host name: `Web_01.example.org` → `web-01`; owned by the caller. */
+/* Derives a valid machine name from a host name: `Web_01.example.org` → `web-01`; owned by the
+ * caller. */
 char *plan_name(const char *hostname);
 /* Returns the name for a given attempt (`web`, `web-2`, `web-3` …); the caller owns it. */
 char *plan_name_attempt(const char *name, unsigned attempt);
-/* Returns the third byte of the subnet for a given attempt, starting at a hash of the machine's id
- * and wrapping around; -1 when all have been tried. */
+/* Returns the third octet of the subnet to try on a given attempt, or -1 if all subnets have been
+ * tried. The search starts at a hash of the machine's id and wraps around. */
 int plan_subnet(const struct subnet_pool *pool, const char *machine, unsigned attempt);
-/* Format a subnet (`10.101.7.0/24`) and the token of its claim's subject (`10-101-7`); the caller
- * owns the results. */
+/* These functions format a subnet (`10.101.7.0/24`) and the token of its claim's subject
+ * (`10-101-7`); the caller owns the results. */
 char *plan_subnet_text(const struct subnet_pool *pool, int third);
 char *plan_subnet_claim(const struct subnet_pool *pool, int third);
-/* The third byte of a subnet's text when the pool contains it, or -1. */
+/* Parses a subnet and returns its third octet, or -1 if the subnet is not in the pool. */
 int plan_subnet_parse(const struct subnet_pool *pool, const char *text);
-/* The current values of this machine, from which its records are built. */
+/* This machine's current properties, from which its records are built. */
 struct plan_machine {
 	const char *machine;
 	const char *name;
@@ -190,7 +192,7 @@ struct plan_machine {
 	/* WireGuard key and overlay address; NULL without a mesh. */
 	const char *public_key, *overlay;
 	const char *bus_key;
-	bool seat; /* it has a store */
+	bool seat; /* the machine runs a store */
 	char *const *endpoints;
 	int64_t cpus;
 	uint64_t memory;    /* bytes */
@@ -198,9 +200,9 @@ struct plan_machine {
 	const char *now;    /* RFC 3339 */
 	const char *nonce;  /* nonce for the write, if one is needed */
 };
-/* The record to write: `actual` (NULL: there is none) with the changed values, owned by the caller;
- * NULL when nothing has changed. Values that operators set (life cycle, region, zone, labels)
- * are kept. `ret_why` names the changes; owned by the caller. */
+/* Returns a copy of `actual` (may be NULL) updated with the current values, or NULL if nothing has
+ * changed. Values set by operators (life cycle, region, zone, labels) are kept. `ret_why` receives
+ * a description of the changes. The caller owns both results. */
 struct member *plan_member(const struct member *actual, const struct plan_machine *machine,
 			   char **ret_why);
 struct machine_facts *plan_facts(const struct machine_facts *actual,
@@ -209,7 +211,7 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 /* --- identity.c: this machine's id, keys and passwords */
 
 struct identity {
-	char *machine; /* id */
+	char *machine; /* machine id */
 	/* Nkey with which the local bus authenticates to the store (lib/nkey.h). */
 	char *bus_seed, *bus_key;
 	char *public_key;	   /* WireGuard public key */
@@ -230,7 +232,7 @@ void identity_clear(struct identity *identity);
 /* Returns the password of the store's administrator, or NULL after logging the reason. Free it with
  * secret_text_free(). */
 char *identity_admin_password(const char *directory);
-/* The file in which --prepare writes the public keys for secrets and for the local bus. */
+/* The file to which --prepare writes the public keys for secrets and for the local bus. */
 #define PUBLIC_KEYS "public-keys"
 struct public_keys {
 	char *agentd, *operator_, *bus; /* NULL if unknown; the reason was logged */
@@ -243,11 +245,12 @@ int identity_mesh_key(const char *directory, struct wireguard_key *ret);
 /* --- operator-key.c */
 
 /* Generates the private key of this machine's first operator in <credentials>/operator.conf, unless
- * it exists, and saves the record that meshd later writes to the store. `name` (NULL: `operator`)
- * is used only for a new key. Returns 0, or a negative errno after logging the reason. */
+ * the key already exists, and saves the record that meshd later writes to the store. `name` (NULL:
+ * `operator`) is used only for a new key. Returns 0, or a negative errno after logging the
+ * reason. */
 int operator_key_make(const char *credentials, const char *state, const char *name);
-/* Creates the directory with `mode`, its missing parents with 0755. Returns 0, or a negative errno
- * after logging the reason. */
+/* Creates the directory with `mode`, and any missing parents with mode 0755. Returns 0, or a
+ * negative errno after logging the reason. */
 int private_directory(const char *path, unsigned mode);
 
 /* --- prepare.c: --prepare, which runs before the servers start */
@@ -257,13 +260,13 @@ int meshd_prepare(const struct meshd_config *config);
 
 /* --- marker.c: the files of the state directory */
 
-/* The last entry of a stream that this machine has seen. */
+/* The last entry that this machine has seen in a stream. */
 struct seen {
 	int64_t sequence;
-	int64_t time_usec; /* when the store stored it; 0: unknown */
+	int64_t time_usec; /* the store's timestamp of the entry; 0: unknown */
 };
-/* <state>/store.json: the store that this machine belongs to. While it exists, streams are created
- * only by store.accept. */
+/* <state>/store.json: the store that this machine belongs to. While this file exists, streams are
+ * created only by store.accept. */
 struct marker {
 	char *cluster; /* name given to `init`; NULL if the machine adopted a store */
 	char *store;   /* random id of the store */
@@ -272,10 +275,10 @@ struct marker {
 	char *since; /* RFC 3339 */
 };
 DEFINE_MODEL(marker);
-/* <state>/init.json: the request of `init` or `dev` to create the streams. */
+/* <state>/init.json: the request from `init` or `dev` to create the streams. */
 struct init_request {
 	char *cluster;
-	char *store; /* the id that the store will have */
+	char *store; /* id to assign to the new store */
 	char *since; /* RFC 3339 */
 };
 DEFINE_MODEL(init_request);
@@ -300,11 +303,11 @@ void init_request_remove(const char *state);
  * or request already names that cluster. Returns 0, or a negative errno after logging the
  * reason. */
 int init_request_make(const char *state, const char *name);
-/* <state>/peers.json: the other machines of the mesh; *ret NULL: the file does not exist. */
+/* <state>/peers.json: the other machines in the mesh. *ret is NULL if the file does not exist. */
 int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure);
 int mesh_peers_write(const char *state, const struct mesh_peers *peers);
-/* <state>/quorum.json; without the file, the quorum is the one that peers.json marks. `public_key`
- * is this machine's, or NULL. */
+/* Reads <state>/quorum.json. If the file is missing, the quorum is derived from the seats in
+ * peers.json. `public_key` is this machine's key, or NULL. */
 int quorum_note_read(const char *state, const char *machine, const char *public_key,
 		     struct quorum_note **ret, struct failure *failure);
 int quorum_note_write(const char *state, const struct quorum_note *note);
@@ -314,9 +317,9 @@ int guests_write(const char *state, const struct guests *guests);
 int removals_read(const char *state, struct removals **ret, struct failure *failure);
 int removals_write(const char *state, const struct removals *removals);
 /* Writes the peers file and the marker of a newly admitted machine. On failure it leaves neither
- * and returns a negative errno. */
+ * file behind and returns a negative errno. */
 int joined_write(const char *state, const struct mesh_peers *peers, const struct marker *marker);
-/* The record of this machine's first operator; *ret NULL: there is none. */
+/* Reads the record of this machine's first operator; *ret is NULL if there is none. */
 int first_operator_read(const char *state, struct operator_record **ret, struct failure *failure);
 int first_operator_write(const char *state, const struct operator_record *record);
 
@@ -330,7 +333,7 @@ struct polled_stream {
 	uint64_t messages, bytes, max_bytes;
 	int64_t last_sequence;
 	int64_t last_time_usec; /* 0: no entry */
-	int64_t per_subject;	/* entries that a subject keeps; 0: no limit */
+	int64_t per_subject;	/* entries kept per subject; 0: no limit */
 	int64_t replicas;
 	json_t *config;	 /* its whole StreamConfig */
 	json_t *cluster; /* its ClusterInfo, or NULL */
@@ -349,30 +352,31 @@ DEFINE_CLEANUP(struct poll, poll_free);
 /* Whether a migration has paused a stream of the store. Accepts NULL. */
 bool poll_is_paused(const struct poll *poll);
 struct polling;
-/* Passes ownership of `poll`. Called once, after poll_start has returned, unless cancelled. */
+/* The callback takes ownership of `poll`. Called once, after poll_start has returned, unless
+ * cancelled. */
 typedef void (*poll_fn)(struct poll *poll, void *userdata);
 struct meshd;
 struct polling *poll_start(struct meshd *meshd, poll_fn fn, void *userdata);
 void poll_cancel(struct polling *polling);
-/* Makes the next poll of bootstrap.c start within `usec`. */
+/* Schedules the next poll in bootstrap.c to start within `usec`. */
 void poll_within(struct meshd *meshd, uint64_t usec);
 
-/* A local mirror that is behind and does not advance. */
+/* State for detecting a local mirror that is behind and not advancing. */
 struct stall {
 	int64_t sequence; /* the mirror's last sequence */
-	uint64_t since;	  /* boot time since which it has not advanced; 0: not behind */
+	uint64_t since;	  /* CLOCK_BOOTTIME when it stopped advancing; 0: not behind */
 };
 
 /* --- verdict.c: checks the store against the marker and the local mirrors (pure) */
 
 enum store_state {
 	STORE_UNKNOWN,	     /* not polled yet */
-	STORE_UNREACHABLE,   /* it does not answer */
+	STORE_UNREACHABLE,   /* the store does not answer */
 	STORE_UNINITIALISED, /* no streams, no marker, no request to create them */
 	STORE_CREATE,	     /* requested streams are missing */
 	STORE_TAKE,	     /* good, but the marker is missing or has an older generation */
 	STORE_GOOD,
-	/* Errors: nothing is written until an operator decides. */
+	/* Errors: nothing is written to the store until an operator intervenes. */
 	STORE_FOREIGN,	/* creation was requested, but another store's streams exist */
 	STORE_MISSING,	/* streams that this machine has seen are missing */
 	STORE_OTHER,	/* not the store that this machine belongs to */
@@ -388,24 +392,24 @@ struct store_verdict {
 	int64_t seen, is;	/* generations (OLDER, MIXED) or sequences (BEHIND, DIVERGED) */
 };
 bool store_is_error(enum store_state state);
-/* Returns what this machine has seen: the marker, advanced by local mirrors of the same store and
- * generation, or the newest mirrors if there is no marker. The caller owns the result, which is
- * NULL if nothing has been seen. */
+/* Returns the latest store state that this machine has seen: the marker, updated from local mirrors
+ * of the same store and generation. Without a marker, the newest mirrors are used. The caller owns
+ * the result, which is NULL if nothing has been seen. */
 struct marker *store_known(const struct marker *marker, const struct poll *poll);
-/* `marker` may be NULL, and so may `known` and `request`. */
+/* `marker`, `known` and `request` may each be NULL. */
 struct store_verdict store_judge(const struct marker *marker, const struct marker *known,
 				 const struct init_request *request, const struct poll *poll);
-/* The error of a verdict, with the next step. */
+/* Builds the error message and hint for a verdict. */
 void store_failure(const struct store_verdict *verdict, const struct marker *known,
 		   const struct init_request *request, const struct poll *poll,
 		   struct failure *ret);
 /* Returns the new marker after a verdict of STORE_TAKE or STORE_GOOD; the caller owns it.
- * *ret_changed is set if it must be written. */
+ * *ret_changed is set if the marker must be saved. */
 struct marker *store_mark(const struct marker *marker, const struct marker *known,
 			  const struct init_request *request, const struct poll *poll,
 			  const char *now, bool *ret_changed);
-/* The store id and generation that accepting this store gives to all its streams. The id is
- * borrowed. */
+/* These functions return the store id and generation to assign to all streams when this store is
+ * accepted. The id is borrowed. */
 const char *store_accept_id(const struct marker *known, const struct init_request *request,
 			    const struct poll *poll);
 int64_t store_accept_generation(const struct marker *known, const struct poll *poll);
@@ -437,20 +441,21 @@ struct account *account_new(void);
 void account_free(struct account *account);
 /* Counts one entry of a stream: its subject and the size of its payload. */
 void account_entry(struct account *account, const char *subject, int64_t sequence, size_t size);
-/* Add the last entry of a namespace's head or of a route claim. */
+/* These functions add the last entry of a namespace's head or of a route claim. */
 void account_head(struct account *account, const struct head *head);
 void account_claim(struct account *account, const char *subject, const char *ns);
 /* Fills `usage` with the namespaces, sorted by name. */
 void account_usage(const struct account *account, struct store_usage *usage);
-/* Entries per subject of PLOYZ_MANIFESTS that must stay so that every head keeps its manifest. At
- * least 1. */
+/* Returns how many entries per subject PLOYZ_MANIFESTS must retain so that every head keeps its
+ * manifest (at least 1). */
 int64_t account_manifests_kept(const struct account *account);
 
 /* --- usage.c: store.usage */
 
 struct usage;
 struct accounting;
-/* Receives either a failure or the account, which it then owns. Called once unless cancelled. */
+/* The callback receives either a failure or the account, and takes ownership of the account. Called
+ * once unless cancelled. */
 typedef void (*accounting_fn)(const struct failure *failure, struct account *account,
 			      void *userdata);
 struct accounting *accounting_start(struct meshd *meshd, accounting_fn fn, void *userdata);
@@ -488,10 +493,11 @@ void operators_free(struct meshd *meshd);
 /* --- operations.c: runs several stream changes and waits for all of them */
 
 struct operations;
-/* `failure` is the first one, or NULL. Called once, never before operations_run has returned. */
+/* `failure` is the first failure, or NULL. Called once, never before operations_run has
+ * returned. */
 typedef void (*operations_fn)(const struct failure *failure, void *userdata);
 struct operations *operations_new(struct meshd *meshd, operations_fn fn, void *userdata);
-/* Adds a change to a stream of the store or, if `mirror` is set, to its local mirror. Takes
+/* Queues an operation on a stream of the store or, if `mirror` is set, on its local mirror. Takes
  * ownership of `config`, which is NULL for STREAM_DELETE. */
 void operations_add(struct operations *operations, enum stream_verb verb, enum streams_id id,
 		    bool mirror, json_t *config);
@@ -503,16 +509,17 @@ void operations_free(struct operations *operations);
  * or a negative errno with `failure` set. */
 int operations_connect(const struct meshd *meshd, const char *user, struct bus **ret,
 		       struct failure *failure);
-/* The StreamConfig of a local mirror of the store that the marker names; a new reference. */
+/* Returns the StreamConfig for a local mirror of the store named in the marker, as a new
+ * reference. */
 json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id);
 
 /* --- filter.c */
 
-/* Replaces a table of the packet filter, which restricts `what`. Returns 0, or a negative errno
- * with `failure` set. */
+/* Replaces a packet filter table. `what` names the restricted traffic in error messages. Returns 0,
+ * or a negative errno with `failure` set. */
 int filter_apply(const char *rules, const char *what, struct failure *failure);
-/* Whether the table <device>-<name> has rules. It uses netlink directly, to avoid the memory cost
- * of libnftables. */
+/* Whether the table <device>-<name> has rules. This function uses netlink directly, to avoid the
+ * memory cost of libnftables. */
 bool filter_has(const char *device, const char *name);
 
 /* --- snapshot.c: copies a stream to and from a file */
@@ -520,7 +527,8 @@ bool filter_has(const char *device, const char *name);
 /* Creates an unnamed file in `directory`. Returns its descriptor, or a negative errno with
  * `failure` set. */
 int snapshot_file(const char *directory, struct failure *failure);
-/* Decodes an answer of nats-server: a new reference, or NULL. A refusal sets `failure`, too. */
+/* Decodes a reply from nats-server and returns a new reference, or NULL. `failure` is also set if
+ * the server refused the request. */
 json_t *snapshot_answer(int error, const struct bus_message *reply, struct failure *failure);
 struct snapshot_copy;
 /* `state` is the stream's StreamState, borrowed. Called once, from the loop; may free the copy. */
@@ -528,8 +536,9 @@ typedef void (*snapshot_copy_fn)(const struct failure *failure, json_t *state, v
 /* `fd` is borrowed until the copy is freed. */
 struct snapshot_copy *snapshot_save(struct bus *bus, const char *domain, const char *stream, int fd,
 				    snapshot_copy_fn fn, void *userdata);
-/* Creates the stream of `config`, which must not exist. It fails with FAILURE_NOT_READY if the
- * server refuses to start, and with FAILURE_INVALID if the server is too old for the snapshot. */
+/* Restores the stream described by `config`; the stream must not exist yet. Fails with
+ * FAILURE_NOT_READY if the server refuses to start the restore, and with FAILURE_INVALID if the
+ * server is too old for the snapshot. */
 struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain, json_t *config,
 				       json_t *state, int fd, snapshot_copy_fn fn, void *userdata);
 void snapshot_copy_free(struct snapshot_copy *copy);
@@ -555,7 +564,7 @@ void lease_copy_update(struct meshd *meshd);
 
 /* --- meshd.c: the daemon's state */
 
-/* One of the machine's two nats-servers, and the disk that it writes on. */
+/* One of the machine's two nats-servers, and the disk that it writes to. */
 struct watched_server {
 	const char *label; /* `the store`, `the local bus` */
 	const char *domain;
@@ -565,14 +574,14 @@ struct watched_server {
 	bool full, low;	       /* the condition has been reported */
 	char *error;	       /* the error that the server reports, or NULL */
 	unsigned restarts;     /* number of restarts since it was last healthy */
-	uint64_t restart_usec; /* boot time of the last restart; 0: none */
+	uint64_t restart_usec; /* CLOCK_BOOTTIME of the last restart; 0: none */
 	struct bus_request *request;
 	struct meshd *meshd;
 };
 
 /* State of an operation that is being retried. */
 struct failing {
-	uint64_t since;		 /* boot time of the first failure; 0: not failing */
+	uint64_t since;		 /* CLOCK_BOOTTIME of the first failure; 0: not failing */
 	struct failure reported; /* the reported failure; empty until it is reported */
 };
 
@@ -613,10 +622,10 @@ struct meshd {
 
 	/* State of bootstrap.c. */
 	struct marker *marker;	      /* the contents of store.json; NULL: none */
-	struct init_request *init;    /* the request of `init`; NULL: none */
+	struct init_request *init;    /* the request from `init`; NULL: none */
 	struct poll *poll;	      /* the last poll; NULL: none yet */
-	struct marker *known;	      /* the marker combined with the mirrors of that poll */
-	struct store_verdict verdict; /* the verdict on that poll */
+	struct marker *known;	      /* the marker combined with the mirror state from `poll` */
+	struct store_verdict verdict; /* the verdict on the last poll */
 	struct failure error;	      /* the store's confirmed error, if any */
 	enum store_state suspected;   /* the error that the previous poll found */
 	uint64_t since;		      /* CLOCK_REALTIME of the last change of verdict.state */
@@ -630,7 +639,7 @@ struct meshd {
 	bool creating;		    /* this process has found a request for a new cluster */
 	bool settled;		    /* the start-up wait is over; meshd may report readiness */
 	bool marker_failed;	    /* a failure to write the marker has been logged */
-	uint64_t lowered_since;	    /* boot time since which a limit has been too low; 0: none */
+	uint64_t lowered_since;	    /* CLOCK_BOOTTIME when a limit was first found too low, or 0 */
 	bool started;		    /* the first complete bootstrap is done */
 
 	struct lease_copy lease_copy;
@@ -642,12 +651,12 @@ struct meshd {
 	const struct records_ops *records_ops; /* set by records_run() */
 	enum record_step record_step;
 	bool facts_changed;	     /* the facts changed after they were last read */
-	struct bus_request *request; /* a step's read */
-	struct cas *cas;	     /* a step's write */
-	struct facts_note *note;     /* as stored in the file */
+	struct bus_request *request; /* the current step's read request */
+	struct cas *cas;	     /* the current step's write */
+	struct facts_note *note;     /* the contents of facts.json */
 	char *nonce;		     /* nonce of the pending write */
-	/* If set, why this machine must not write records: it was removed, or another machine
-	 * writes with its id. */
+	/* If set, the reason why this machine must not write records: it was removed, or another
+	 * machine writes with its id. */
 	struct failure excluded;
 	struct member *member;	  /* this machine's record in the log, or NULL */
 	uint64_t member_sequence; /* sequence of that record; 0: none */
@@ -655,10 +664,10 @@ struct meshd {
 	struct machine_facts *facts_wanted;
 	char *wanted_why;
 	struct subnet_pool pool;
-	int subnet; /* third byte of this machine's subnet, or -1 */
+	int subnet; /* third octet of this machine's subnet, or -1 */
 	unsigned subnet_attempt, name_attempt;
 	char *name_tried;
-	struct claim *claim;		  /* a step's claim on a name or subnet */
+	struct claim *claim;		  /* the current step's claim on a name or subnet */
 	struct bus_request *facts_check;  /* checks that the last facts entry is this machine's */
 	uint64_t facts_sequence;	  /* sequence of this machine's last known entry */
 	struct bus_request *member_check; /* checks the member record for changes by operators */
@@ -669,7 +678,7 @@ struct meshd {
 	bool mirrors_unanswered; /* the condition has been reported */
 	/* The store (zeroed if not on this machine) and the local bus. */
 	struct watched_server servers[2];
-	uint64_t servers_polled; /* boot time of the last poll */
+	uint64_t servers_polled; /* CLOCK_BOOTTIME of the last poll */
 
 	/* State of usage.c, compact.c and accept.c. */
 	struct usage *usage;
@@ -703,31 +712,32 @@ DEFINE_CLEANUP(struct meshd, meshd_free);
 /* --- bootstrap.c: polls the store and acts on the verdict */
 void bootstrap_start(struct meshd *meshd);
 void bootstrap_free(struct meshd *meshd);
-/* Adopts the store of this poll, judged TAKE or GOOD, as this machine's. Returns 0 or a negative
- * errno. */
+/* Records the polled store in this machine's marker; the verdict must be STORE_TAKE or STORE_GOOD.
+ * Returns 0 or a negative errno. */
 int bootstrap_mark(struct meshd *meshd, const struct poll *poll);
 
 /* --- require.c: preconditions of requests */
-/* Refuses a store verb while the store is not good. Returns 0, or a negative errno with `failure`
- * set. */
-int require_good_store(const struct meshd *meshd, struct failure *failure);
-/* Refuses a change of the store's streams on a machine without a store. Returns 0, or a negative
+/* Refuses a request that needs the store unless the verdict is STORE_GOOD. Returns 0, or a negative
  * errno with `failure` set. */
+int require_good_store(const struct meshd *meshd, struct failure *failure);
+/* Refuses changes to the store's streams if this machine does not run a store. Returns 0, or a
+ * negative errno with `failure` set. */
 int require_local_store(const struct meshd *meshd, struct failure *failure);
 
 /* --- records.c */
 /* Notes that this machine's facts have changed; they are written once the store is good. */
 void records_changed(struct meshd *meshd);
 struct records_ops {
-	/* All records are written. */
+	/* Called when all records have been written. */
 	void (*done)(struct meshd *meshd);
-	/* A step has failed; `what` completes "cannot …". The caller runs the steps again later. */
+	/* Called when a step has failed; `what` completes "cannot …". The caller runs the steps
+	 * again later. */
 	void (*retry)(struct meshd *meshd, const char *what, const struct failure *failure);
 };
 void records_run(struct meshd *meshd, const struct records_ops *ops);
 void records_stop(struct meshd *meshd);
-/* Checks that the last entry of this machine's facts is still its own, and reads operators' changes
- * to its member record. */
+/* Checks that this machine wrote the last entry of its facts, and picks up operators' changes to
+ * its member record. */
 void records_check(struct meshd *meshd);
 /* Stops writing records because `member` shows that an operator has removed this machine. This is
  * reported once. */
@@ -737,7 +747,7 @@ void records_free(struct meshd *meshd);
 /* --- watch.c: reports the results of a poll in the log and the status */
 void watch_report(struct meshd *meshd);
 json_t *watch_status(const struct meshd *meshd);
-/* The current activity; static text. */
+/* Returns a static string that describes the current activity. */
 const char *watch_step_text(const struct meshd *meshd);
 /* Sets `error` and `hint` of a status object, if the failure is set. */
 void watch_add_error(json_t *json, const struct failure *failure);
@@ -758,12 +768,12 @@ void servers_poll(struct meshd *meshd);
 /* Whether a server reports an error, or its disk is full. */
 bool servers_error(const struct meshd *meshd);
 json_t *servers_status(const struct meshd *meshd);
-/* Adds the problems of both servers and of their disks. */
+/* Adds any problems with the two servers and their disks to the list. */
 void servers_check(const struct meshd *meshd, struct problem_list *list);
 /* What to do about a server's error, as decided by server_decide() (pure). */
 enum server_step {
 	SERVER_LEAVE,	/* healthy, disk still full, or recently restarted */
-	SERVER_RESTART, /* its supervisor is asked to restart it */
+	SERVER_RESTART, /* ask the supervisor to restart the server */
 	SERVER_GIVE_UP, /* the limit on restarts was reached */
 };
 enum server_step server_decide(const struct watched_server *server, uint64_t now);

@@ -30,7 +30,7 @@ static struct contact *contact_new(const struct mesh *mesh, const struct mesh_pe
 	contact->key = *key;
 	overlay_of(key, &overlay);
 	memcpy(&contact->overlay, overlay.bytes, sizeof(contact->overlay));
-	/* Spread the machines' echoes over the ticks of one second. */
+	/* Stagger the echo requests to different machines over one second. */
 	contact->reach.asked =
 		boot_now_usec() - REACH_ECHO_USEC +
 		mesh->contacts.count % (REACH_ECHO_USEC / REACH_TICK_USEC) * REACH_TICK_USEC;

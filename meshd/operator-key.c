@@ -25,7 +25,8 @@ static void key_clear(struct operator_key *key)
 	config_clear(rows, key);
 }
 
-/* Appends the two lines to the credentials, which already have the user and password. */
+/* Appends the `operator` and `signing-key` lines to the credentials file, which already contains
+ * the user and password. */
 static int key_append(const char *path, const struct operator_key *key)
 {
 	_cleanup_(signature_key_freep) char *text = NULL;

@@ -3,7 +3,7 @@
 #include "meshd/leaves.h"
 #include "meshd/mesh.h"
 
-#define ENDPOINTS_READ_MAX 32 /* endpoints used per machine */
+#define ENDPOINTS_READ_MAX 32 /* maximum endpoints used per machine */
 /* Number of base64 characters that encode the 15 key bytes from which overlay_of() derives the
  * address. */
 #define OVERLAY_KEY_CHARACTERS 20
@@ -75,7 +75,7 @@ char **mesh_stores(const struct mesh_peers *peers)
 	return stores;
 }
 
-/* --- from the log */
+/* --- building the peers from the log */
 
 static bool is_in_mesh(const struct member *member)
 {
@@ -152,7 +152,7 @@ static int by_machine(const void *a, const void *b)
 		      ((const struct mesh_peer *)b)->machine);
 }
 
-/* Whether the machine has been a peer with this key. */
+/* Whether the machine was already a peer with this key. */
 static bool was_peer(const struct member *member, const struct mesh_peers *last)
 {
 	const struct mesh_peer *peer = mesh_peers_find(last, member->id);
@@ -184,7 +184,7 @@ static bool is_held(const char *subnet, const struct mesh_peers *peers, const st
 }
 
 /* A conflict never removes an existing peer, because any machine may have written the conflicting
- * record. If the peer's new subnet belongs to another machine, it keeps its old one. */
+ * record. If the peer's new subnet belongs to another machine, the peer keeps its old subnet. */
 static void keep_peer(struct mesh_peers *peers, const struct source *source,
 		      const struct member *member, char ***refused)
 {
@@ -200,7 +200,7 @@ static void keep_peer(struct mesh_peers *peers, const struct source *source,
 	add_peer(peers, &kept, map_get(source->facts, member->id), last);
 }
 
-/* Adds the machines that already were peers if `known` is set, and the others otherwise. */
+/* Adds the existing peers if `known` is set, otherwise the new machines. */
 static void add_peers(struct mesh_peers *peers, const struct source *source, bool known,
 		      char ***refused)
 {
@@ -225,8 +225,8 @@ static void add_peers(struct mesh_peers *peers, const struct source *source, boo
 	}
 }
 
-/* Keeps the machines with a store regardless of their records. Every machine can write member
- * records, and removing such a machine or changing its key would cut all others off from the
+/* Machines that run a store remain peers regardless of their records. Every machine can write
+ * member records, and removing such a machine or changing its key would cut all others off from the
  * store. */
 static void keep_stores(struct mesh_peers *peers, const struct source *source, char ***refused)
 {
@@ -346,7 +346,8 @@ void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *pri
 	}
 }
 
-/* Finds the bridge's address, the first in the subnet. Returns false if no link has it yet. */
+/* Finds the bridge's address, which is the first address in the subnet. Returns false if no link
+ * has it yet. */
 static bool find_source(const struct mesh_peers *peers, const struct links *links,
 			struct prefix *ret)
 {

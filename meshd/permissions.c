@@ -4,7 +4,8 @@
  * by permissions, so the streams themselves refuse them. */
 #include "meshd/meshd.h"
 
-/* What a user needs besides the requests of lib/askers.def. Streams are named by letter. */
+/* A user's permissions, in addition to the requests listed in lib/askers.def. Each stream is
+ * identified by one letter. */
 struct user {
 	const char *name;
 	const char *reads;   /* streams of the store from which it reads single entries */
@@ -25,9 +26,9 @@ static const char letters[STREAMS_COUNT + 1] = {
 };
 
 /* Manifests contain environment variables and files, so only leased, placerd and operators may read
- * them. Secrets are sealed, and are read by leased and operators. meshd counts the sizes of both,
- * in the store only. A consumer can deliver to subjects on which its creator may not publish, so a
- * user may create one only where reading entry by entry is not enough. */
+ * them. Secrets are sealed, and are read by leased and operators. meshd reads both only to count
+ * their sizes, and only from the store. A consumer can deliver to subjects on which its creator may
+ * not publish, so a user may create one only where reading entry by entry is not enough. */
 static const struct user users[] = {
 	{ .name = "meshd",
 	  .reads = "",
@@ -60,13 +61,13 @@ static const struct user users[] = {
 const char *const permission_users[] = { "meshd", "leased", "placerd",	   "routed",
 					 "dnsd",  "agentd", USER_OPERATOR, NULL };
 
-/* What lib/stream, lib/bucket and lib/cas need to read a stream, and to follow it; %s is the
- * stream. */
+/* The API subjects that lib/stream, lib/bucket and lib/cas need to read and follow a stream; %s is
+ * the stream. */
 static const char *const reading[] = { "STREAM.INFO.%s", "STREAM.MSG.GET.%s", NULL };
 static const char *const following[] = { "CONSUMER.CREATE.%s.>", "CONSUMER.DELETE.%s.*", NULL };
-/* Other requests of standard clients. The lists do not show the consumers of daemons and mirrors,
- * which are direct; their random names protect them from CONSUMER.DELETE. CONSUMER.MSG.NEXT is left
- * out: the server would deliver to any reply subject, including one that deletes a stream. */
+/* Other requests that standard clients send. Daemons and mirrors use direct consumers, which are
+ * not listed; their random names protect these consumers from CONSUMER.DELETE. CONSUMER.MSG.NEXT is
+ * left out: the server would deliver to any reply subject, including one that deletes a stream. */
 static const char *const browsing[] = { "INFO",
 					"STREAM.NAMES",
 					"STREAM.LIST",
@@ -79,8 +80,8 @@ static const char *const unnamed[] = { "CONSUMER.CREATE.%s", NULL };
 static const char *const managing[] = { "STREAM.INFO.%s",	 "STREAM.CREATE.%s",
 					"STREAM.UPDATE.%s",	 "STREAM.LEADER.STEPDOWN.%s",
 					"STREAM.PEER.REMOVE.%s", NULL };
-/* A local mirror, in the machine's own domain, is replaced by a snapshot of the store when it has
- * an earlier generation or has stopped. */
+/* A local mirror, in the machine's own domain, is replaced by a snapshot of the store if the mirror
+ * has an earlier generation or has stalled. */
 static const char *const mirroring[] = { "STREAM.INFO.%s",
 					 "STREAM.CREATE.%s",
 					 "STREAM.UPDATE.%s",
@@ -118,7 +119,8 @@ static void add_following(char ***publish, const char *prefix, const char *strea
 {
 	add_api(publish, prefix, reading, stream);
 	add_api(publish, prefix, following, stream);
-	/* A consumer with flow control stalls until its reader has answered. */
+	/* A consumer with flow control stalls until its reader replies to the flow control
+	 * message. */
 	add(publish, xasprintf("$JS.FC.%s.>", stream));
 }
 
@@ -168,7 +170,7 @@ static void add_mirrors(char ***publish, const struct user *user, const char *ma
 		}
 }
 
-/* The subjects that only `user` appends. Each machine appends only its own facts. */
+/* Adds the subjects to which only `user` may append. Each machine appends only its own facts. */
 static void add_appending(char ***publish, const char *user, const char *machine)
 {
 	for (size_t i = 0; i < SUBJECT_COUNT; i++) {
@@ -183,8 +185,8 @@ static void add_appending(char ***publish, const char *user, const char *machine
 	}
 }
 
-/* The requests that the user may send, to any machine. Operators ask every daemon for its status.
- */
+/* Adds the requests that the user may send to any machine. Operators ask every daemon for its
+ * status. */
 static void add_asking(char ***publish, const char *user)
 {
 	for (size_t i = 0; i < SUBJECT_COUNT; i++)
@@ -206,8 +208,8 @@ static bool asks(const char *user, const char *daemon)
 	return streq(user, USER_OPERATOR);
 }
 
-/* A daemon may reply to the inboxes of the users that may send it requests. allow_responses of
- * nats-server is not used, because it also stores the reply subject of every stream entry. */
+/* A daemon may reply to the inboxes of the users that may send it requests. nats-server's
+ * allow_responses is not used, because it also stores the reply subject of every stream entry. */
 static void add_answering(char ***publish, const char *daemon)
 {
 	for (const char *const *user = permission_users; *user; user++)
@@ -215,7 +217,8 @@ static void add_answering(char ***publish, const char *daemon)
 			add(publish, xasprintf("_INBOX.%s.>", *user));
 }
 
-/* A daemon's endpoints, on its machine's subjects and on those for all machines. */
+/* Adds a daemon's endpoints, both the subjects for its own machine and those addressed to all
+ * machines. */
 static void add_endpoints(char ***subscribe, const char *user, const char *machine)
 {
 	add(subscribe, subject_endpoints(machine, user));
@@ -231,7 +234,8 @@ static const struct user *user_find(const char *name)
 	return NULL;
 }
 
-/* Subjects to the store and to other machines, for a local user and through the leaf link. */
+/* Adds the subjects for messages to the store and to other machines. They apply both to a local
+ * user and to the leaf link. */
 static void add_outgoing(char ***publish, const struct user *user, const char *machine)
 {
 	if (user->reports)
@@ -283,13 +287,14 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 		if (!streq(users[i].name, USER_OPERATOR))
 			add_endpoints(&ret->subscribe, users[i].name, machine);
 		add_outgoing(&ret->publish, &users[i], machine);
-		/* The longer inboxes of daemons get messages from the store only. The store
-		 * announces each subscription to every leaf that may publish to it. */
+		/* Exclude the daemons' longer inbox subjects, on which only the store publishes:
+		 * the store announces each subscription to every leaf that may publish to its
+		 * subject. */
 		add(&ret->publish, xasprintf("_INBOX.%s.%s", users[i].name,
 					     streq(users[i].name, USER_OPERATOR) ? ">" : "*.*.*"));
 	}
-	/* nats-server sends a stream's subscription to the leaf only if it finds a permitted
-	 * subject below it, and it does not find one that ends with two wildcards. */
+	/* nats-server sends a stream's subscription to the leaf only if a permitted subject falls
+	 * under that subscription, and it overlooks subjects that end with two wildcards. */
 	add(&ret->publish, subject_to_store(STATUS_ALL));
 	add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	add(&ret->subscribe, xasprintf("_INBOX.*.%s.>", machine));
@@ -302,8 +307,8 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	add(&ret->subscribe, xstrdup("$JSC.R.>"));
 	add(&ret->subscribe, xstrdup("$JS.M.>"));
 	add(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */
-	/* Messages within a machine are not sealed. Its own server keeps them off the link,
-	 * whatever subscriptions the store announces. */
+	/* Messages within a machine are not encrypted. The machine's own server keeps them off the
+	 * link, whatever subscriptions the store announces. */
 	add(&ret->withheld, xasprintf(SUBJECT_PREFIX "%s.>", machine));
 	add(&ret->withheld, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	add(&ret->withheld, xasprintf("_INBOX.*.%s.>", machine));

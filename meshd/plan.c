@@ -43,7 +43,7 @@ char *plan_name_attempt(const char *name, unsigned attempt)
 	return xasprintf("%.*s%s", (int)length, name, suffix);
 }
 
-/* The third bytes 0 and 255 are not used, because people would mistake them for errors. */
+/* 0 and 255 are not used as the third octet, because people would mistake them for errors. */
 #define SUBNET_FIRST 1
 #define SUBNET_COUNT 254
 

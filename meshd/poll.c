@@ -103,7 +103,8 @@ static void read_info(struct polled_stream *stream, const json_t *info)
 
 static void ask(struct query *query);
 
-/* A server loses requests while it reloads its configuration, which it does at every join. */
+/* Whether to retry an unanswered query once. A server drops requests while it reloads its
+ * configuration, which happens at every join. */
 static bool may_repeat(const struct query *query)
 {
 	for (size_t i = 0; !query->mirror && !query->repeated && i < STREAMS_COUNT; i++)
@@ -182,7 +183,7 @@ static void on_marked(_unused_ const struct failure *failure, const struct strea
 }
 
 /* Reads the entry at the marker's sequence, to detect a store that was reverted and has since grown
- * past it. */
+ * past that sequence. */
 static void ask_marked(struct polling *polling)
 {
 	const struct polled_stream *intent = &polling->poll->store[STREAMS_INTENT];

@@ -1,5 +1,5 @@
-/* Implements `meshd --prepare`, which writes the configuration of the two nats-servers and the
- * request of `init`. */
+/* Implements `meshd --prepare`, which writes the configuration of both nats-servers and records the
+ * `init` request. */
 #include "meshd/meshd.h"
 
 #include <grp.h>
@@ -20,7 +20,8 @@ static bool is_loopback(const char *text)
 		streq(host, "localhost"));
 }
 
-/* `nats://127.0.0.1:422` → `127.0.0.1:422`, borrowed; NULL: not on loopback. */
+/* Returns the address part of the URL (borrowed), such as `127.0.0.1:422`, or NULL if it is not a
+ * loopback address. */
 static const char *bus_listen(const char *url)
 {
 	const char *at = strstr(url, "://");
@@ -163,7 +164,8 @@ int meshd_prepare(const struct meshd_config *config)
 				      config->operator_);
 	if (r >= 0)
 		r = identity_share(config->daemon.credentials);
-	/* nats-server starts after this, and may listen on the overlay address. */
+	/* Bring up the device now, because nats-server starts next and may listen on the overlay
+	 * address. */
 	if (r >= 0 && !config->no_device)
 		r = mesh_prepare(config);
 	if (r < 0)

@@ -1,5 +1,5 @@
-/* Collects the problems of meshd: this machine's membership, the store, the mesh, and the machine
- * itself. */
+/* Collects the problems that meshd reports about this machine's membership, the store, the mesh,
+ * and the machine itself. */
 #include "meshd/meshd.h"
 
 #include <net/if.h>
@@ -34,7 +34,7 @@ static void check_mesh(const struct mesh *mesh, struct problem_list *list)
 static void check(struct problem_list *list, void *userdata)
 {
 	struct meshd *meshd = userdata;
-	/* Check a subdirectory, because the unit hides the run directory itself. */
+	/* Check a subdirectory, because the systemd unit hides the run directory itself. */
 	_cleanup_free_ char *run = xasprintf("%s/" SERVERS_RESTART, meshd->config->daemon.run);
 
 	servers_check(meshd, list);

@@ -35,7 +35,7 @@ bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late)
 		reach->known |= first;
 		return first;
 	}
-	/* Time in which this process was not scheduled does not count, because it could not read
+	/* Do not count the time during which this process was not scheduled and so could not read
 	 * answers. */
 	reach->answered = MIN2(reach->answered + late, now);
 	if (now - reach->answered < REACH_LOST_USEC)

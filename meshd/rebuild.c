@@ -1,7 +1,7 @@
 /* Rebuilds a local mirror from a snapshot of the store's stream.
  *
  * nats-server 2.10 also checks an entry's compare-and-set header in a mirror, against the mirror's
- * own content. If the mirror lacks an earlier entry that the stream has dropped, it stops
+ * own content. If the mirror lacks an earlier entry that the stream has dropped, the mirror stops
  * permanently at that point. A mirror of a non-empty stream is therefore restored from a snapshot,
  * after which it follows the stream again. The old mirror is deleted only after the snapshot is
  * complete. */
@@ -36,7 +36,7 @@ void rebuild_free(struct meshd *meshd)
 }
 
 /* nats-server makes one snapshot of a stream at a time and refuses the others. After a migration
- * all machines ask at once: their retries must be spread out. */
+ * all machines request one at once, so their retries must be spread out. */
 static uint64_t retry_usec(void)
 {
 	crypto_prepare();

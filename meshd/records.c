@@ -4,7 +4,7 @@
  * changed. */
 #include "meshd/meshd.h"
 
-#define NOTE_PENDING_MAX 16 /* unconfirmed writes that are remembered */
+#define NOTE_PENDING_MAX 16 /* maximum number of unconfirmed writes to remember */
 
 static const struct {
 	const char *writing;
@@ -108,7 +108,7 @@ static bool is_own(const struct meshd *meshd, const struct machine_facts *facts)
 {
 	const struct facts_note *note = meshd->note;
 
-	/* Without a note the state directory is new, and the last entry is assumed to be this
+	/* Without facts.json, the state directory is new, and the last entry is assumed to be this
 	 * machine's own. */
 	return !note || (!note->written && !note->pending) ||
 	       (facts->nonce &&
@@ -161,8 +161,9 @@ static int note_confirm(struct meshd *meshd, const char *nonce)
 	return note_write(meshd);
 }
 
-/* Saves the nonce before the write, which may be stored even if this process exits. If it is not
- * stored, `actual` (may be NULL) remains the last entry and must still count as this machine's. */
+/* Saves the nonce before the write, because the write may succeed even if this process exits. If
+ * the write fails, `actual` (may be NULL) remains the last entry and must still count as this
+ * machine's. */
 static int note_pending(struct meshd *meshd, const struct machine_facts *actual)
 {
 	struct facts_note *note = meshd->note;
@@ -196,7 +197,7 @@ static void on_facts_written(enum cas_outcome outcome, uint64_t sequence,
 		return;
 	case CAS_SUPERSEDED:
 	case CAS_CONFLICT:
-		/* Reading the entry shows whether another machine wrote it. */
+		/* Read the entry again to find out whether another machine wrote it. */
 		step(meshd, RECORD_FACTS);
 		return;
 	case CAS_REFUSED:
@@ -219,7 +220,7 @@ static void write_facts(struct meshd *meshd, const struct machine_facts *actual,
 	free(steal(meshd->wanted_why));
 	meshd->facts_wanted = plan_facts(actual, &machine, &meshd->wanted_why);
 	if (!meshd->facts_wanted) {
-		/* Without an entry there is always something to write. */
+		/* The facts are unchanged. This implies that an entry exists. */
 		if (note_confirm(meshd, actual ? actual->nonce : NULL) == 0)
 			step(meshd, RECORD_MEMBER);
 	} else if (note_pending(meshd, actual) == 0) {

@@ -87,7 +87,7 @@ static void system_user(struct strbuf *out, const char *password)
 }
 
 /* The system account gets a user only if `password` is set. Only its health service is exported,
- * under the name of the server's domain, so that it can be requested across a leaf link. */
+ * under the name of the server's domain, so that the service can be reached across a leaf link. */
 static void accounts_begin(struct strbuf *out, const char *domain, const char *password)
 {
 	_cleanup_free_ char *subject = stream_health_subject(domain);
@@ -108,8 +108,8 @@ static void accounts_end(struct strbuf *out)
 	strbuf_puts(out, "\t\t]\n\t}\n}\n");
 }
 
-/* Without this limit, JetStream uses three quarters of the disk's free space at its start, and
- * would refuse to create its streams on a nearly full disk. */
+/* Without this limit, JetStream uses three quarters of the disk's free space at start-up, and would
+ * refuse to create its streams on a nearly full disk. */
 static void file_store(struct strbuf *out)
 {
 	strbuf_printf(out, "\tmax_file_store: %llu\n", FILE_STORE_MAX_BYTES);
@@ -145,7 +145,7 @@ static void remotes(struct strbuf *out, const struct render_bus *bus, const char
 	strbuf_puts(out, "\t\t}\n\t]\n}\n");
 }
 
-/* host:port on the seat's address in the mesh; owned by the caller. */
+/* Returns the seat's mesh address and `port` as host:port; the caller owns the result. */
 static char *seat_address(const struct seat *seat, int port)
 {
 	_cleanup_free_ char *overlay = overlay_of_key(seat->public_key);
@@ -164,9 +164,9 @@ char *render_remotes(const struct quorum *quorum)
 	return strbuf_steal(&out);
 }
 
-/* Ends the daemons' account and begins that of standard clients. The server answers a pull request
- * on any reply subject, regardless of permissions. A separate account is safe because none of its
- * subjects changes a stream. */
+/* Ends the daemons' account and begins the account for standard clients. The server answers a pull
+ * request on any reply subject, regardless of permissions. A separate account is safe because none
+ * of its subjects changes a stream. */
 static void readers(struct strbuf *out, const char *password)
 {
 	const struct sign_in who = { .name = USER_READER, .password = password };
@@ -247,7 +247,8 @@ static void cluster(struct strbuf *out, const struct quorum *quorum, const struc
 	strbuf_puts(out, "cluster {\n");
 	row(out, 1, "name", name);
 	row(out, 1, "listen", listen);
-	/* One connection for each pair of stores instead of four, each with its own pings. */
+	/* Use one connection per pair of stores instead of four, because each connection sends its
+	 * own pings. */
 	strbuf_puts(out, "\tpool_size: -1\n\tcompression: off\n");
 	strbuf_puts(out, "\tauthorization {\n");
 	row(out, 2, "user", "store");
@@ -296,7 +297,7 @@ static void leaf_users(struct strbuf *out, const struct render_store *store, boo
 	}
 }
 
-/* Ends the members' account and begins that of the guests. A leaf link can ignore permissions, but
+/* Ends the members' account and begins the guests' account. A leaf link can ignore permissions, but
  * cannot leave its account. All guests share one account, which exists even without guests, because
  * imports do not work in an account that a reload adds. Every account has the server's own
  * services, and nats-server 2.10 lets a request to them name another account; the mappings discard
@@ -339,7 +340,7 @@ char *render_store(const struct render_store *store)
 	strbuf_puts(&out, "\tauthorization { account: ANONYMOUS }\n}\n");
 	cluster(&out, store->quorum, own);
 	accounts_begin(&out, STORE_DOMAIN, own->id ? store->admin_password : NULL);
-	/* Leaf links come from other machines, the administrator from this one. */
+	/* The administrator connects from this machine; leaf links come from other machines. */
 	administrator(&out, store);
 	leaf_users(&out, store, false);
 	guests_begin(&out, store->machine);

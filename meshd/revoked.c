@@ -8,7 +8,8 @@
 #include <sodium.h>
 
 #define REVOKED_MAX 1024 /* bounds the file; the oldest is dropped */
-/* Delay of the append on a seat. Other machines add a random time, so that few of them write. */
+/* Delay before a seat appends a removal again. Other machines add a random delay, so that few of
+ * them write. */
 #define REPAIR_USEC 500000u
 #define REPAIR_SPREAD_USEC 5000000u
 
@@ -90,8 +91,9 @@ void revoked_learn(struct revoked *revoked, const struct member *member)
 		log_failure(&failure);
 }
 
-/* Only a seat with a working store accepts this request: its peers could append the removal anyway.
- * Any other machine may have been offline, and still have a removed machine as a peer. */
+/* Only a seat with a working store accepts this request, because the sender could append the
+ * removal to that store anyway. Any other machine may have been offline and may still have a
+ * removed machine as a peer. */
 bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request)
 {
 	const struct member *removal = request;
@@ -128,7 +130,7 @@ static const struct member *find_contradicted(const struct revoked *revoked)
 	return NULL;
 }
 
-/* After a failure the next poll finds the contradiction again. */
+/* A failure needs no handling: the next poll finds that the log still lacks the removal. */
 static void on_appended(_unused_ enum stream_outcome outcome, _unused_ uint64_t sequence,
 			const struct failure *failure, void *userdata)
 {

@@ -117,9 +117,9 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 
 	server->request = NULL;
 	if (failure)
-		return; /* the poll of its streams reports a missing answer */
-	/* nats-server 2.10 renames a stream's directory while deleting it, and then mistakes it for
-	 * a stream. */
+		return; /* a failure to answer is reported by the stream poll */
+	/* nats-server 2.10 renames a stream's directory while deleting it, and then mistakes the
+	 * renamed directory for a stream; ignore that error. */
 	if (error && strstr(error, "stream 'PLOYZ > ."))
 		return;
 	if (error && !server->error)
@@ -147,7 +147,7 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 	}
 }
 
-/* The store may be polled more often than its server and disk. */
+/* Checks the servers and their disks; rate-limited, because the store may be polled more often. */
 void servers_poll(struct meshd *meshd)
 {
 	uint64_t now = boot_now_usec();

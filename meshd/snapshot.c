@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #define STEP_USEC 10000000ull /* time limit for one answer or one chunk */
-/* In a quorum, the answer may arrive before the subscription for the chunks. The server waits 5 s
- * for them. */
+/* Delay before a chunk is resent. In a quorum, the answer may arrive before the server's
+ * subscription for the chunks has propagated. The server waits 5 s for the chunks. */
 #define RESEND_USEC 50000ull
 #define RESENDS_MAX 80
 #define CHUNK_BYTES (256u * 1024) /* size of the chunks sent to a server */

@@ -13,8 +13,8 @@ static char *path_of(const struct meshd_config *config)
 	return xasprintf("%s/store/store.conf", config->daemon.run);
 }
 
-/* systemd misses a change of the configuration while it executes the previous reload. It reloads
- * again if this file exists afterwards. */
+/* systemd misses configuration changes made during a reload. If this file exists after the reload,
+ * the server is reloaded again. */
 static char *reload_request_path(const struct meshd_config *config)
 {
 	return xasprintf("%s/store/reload", config->daemon.run);
@@ -55,7 +55,8 @@ static int write_file(const char *path, const char *text)
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
 }
 
-/* `request` is created after an existing file was replaced; it may be NULL. */
+/* If an existing file is replaced, the file named by `request` (may be NULL) is created
+ * afterwards. */
 static int write_changed(const char *path, const char *text, const char *request)
 {
 	_cleanup_free_ char *last = NULL;
@@ -149,8 +150,8 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 			   : map_remove(&users->members, machine));
 }
 
-/* As with the mesh, the store is judged first: if it has lost entries, the machines that still have
- * them must stay connected. */
+/* As with the mesh, the store is checked first: if it has lost entries, the machines that still
+ * have them must stay connected. */
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
 	struct store_users *users = userdata;

@@ -92,7 +92,7 @@ static void raise_seen(struct seen *seen, const struct polled_stream *stream)
 	seen->time_usec = stream->last_time_usec;
 }
 
-/* The mirror of the highest generation, or NULL. */
+/* The mirror with the highest generation, or NULL. */
 static const struct polled_stream *newest_mirror(const struct poll *poll)
 {
 	const struct polled_stream *newest = NULL;
@@ -185,7 +185,8 @@ static struct store_verdict judge_requested(const struct init_request *request,
 	return verdict_of(STORE_TAKE, 0, 0, 0);
 }
 
-/* A machine without a marker adopts the store that it finds, if that is complete. */
+/* A machine without a marker adopts the store that it finds, provided that the store is
+ * complete. */
 static struct store_verdict judge_unknown(const struct poll *poll)
 {
 	size_t missing = first_with(poll, POLL_ABSENT);
@@ -218,13 +219,13 @@ static struct store_verdict judge_content(const struct marker *marker, const str
 		const struct polled_stream *stream = &poll->store[i];
 		const struct seen *seen = &known->seen[i];
 
-		/* An empty stream has no time to compare, because its entries have expired. */
+		/* An empty stream has no timestamp to compare, because its entries have expired. */
 		if (stream->messages && stream->last_sequence == seen->sequence &&
 		    seen->time_usec && stream->last_time_usec != seen->time_usec)
 			return verdict_of(STORE_DIVERGED, i, seen->sequence, seen->sequence);
 	}
-	/* A mirror may have followed the store past that entry, so only the marker still has its
-	 * original time. */
+	/* A mirror may have followed the store past the marked entry, so only the marker still has
+	 * that entry's original timestamp. */
 	if (intent && marked->sequence && marked->sequence == intent->sequence &&
 	    intent->time_usec && marked->time_usec != intent->time_usec)
 		return verdict_of(STORE_DIVERGED, STREAMS_INTENT, intent->sequence,

@@ -1,4 +1,4 @@
-/* Compares the wanted with the actual WireGuard device by merging their peers in key order
+/* Compares the wanted and actual states of a WireGuard device by merging their peers in key order
  * (pure). */
 #include "meshd/mesh.h"
 
@@ -30,7 +30,7 @@ static bool has(const struct wireguard_peer *peer, const struct prefix *prefix)
 	return false;
 }
 
-/* Whether the peer has only wanted addresses. */
+/* Whether the allowed IPs of `actual` are a subset of those of `wanted`. */
 static bool is_within(const struct wireguard_peer *actual, const struct wireguard_peer *wanted)
 {
 	for (size_t i = 0; i < actual->n_allowed; i++)

@@ -5,7 +5,7 @@
 #include <linux/genetlink.h>
 #include <linux/wireguard.h>
 
-#define DUMPS_MAX 10 /* attempts to dump a list that changes while it is read */
+#define DUMPS_MAX 10 /* maximum attempts if a dump is interrupted by a change */
 
 static int on_family_value(const struct nlattr *attr, void *userdata)
 {

@@ -77,7 +77,7 @@ static bool put_allowed(struct nlmsghdr *header, size_t size, const struct wireg
 	return *at == change->n_allowed;
 }
 
-/* A change must not create a peer that another program has removed. */
+/* An update must not re-create a peer that another program has removed. */
 static uint32_t flags_of(const struct wireguard_change *change, bool continues)
 {
 	uint32_t flags = 0;

@@ -106,7 +106,8 @@ static bool read_device_value(struct wireguard_device *device, const char *key, 
 	return true;
 }
 
-/* Counters, and the parts of the time of the last handshake, which are added up. */
+/* Numeric keys of a peer. The seconds and nanoseconds of the last handshake are added into one
+ * field. */
 static const struct {
 	const char *key;
 	size_t offset;
