@@ -139,7 +139,7 @@ static void on_polled(struct poll *result, void *userdata)
 			failure_set(&failure, FAILURE_REFUSED,
 				    "if `ployzctl status` shows a gateway or resolver that reports "
 				    "missing entries, run `ployzctl store accept --force`",
-				    "cannot accept the store: it has no error");
+				    "cannot accept the store: it has no error to override");
 		finish(accepting, &failure);
 		return;
 	}

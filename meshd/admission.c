@@ -200,7 +200,8 @@ static void begin(struct admission *admission, struct member *current)
 		failure_set(&failure, FAILURE_REFUSED,
 			    "remove its credentials directory so that it gets a new id and new "
 			    "keys, then create another token",
-			    "cannot admit machine %s: an operator has removed it", request->name);
+			    "cannot admit machine %s: it was removed by an operator",
+			    request->name);
 		finish(admission, &failure);
 		return;
 	}
@@ -221,8 +222,8 @@ static void begin(struct admission *admission, struct member *current)
 		   !streq(member->bus_key, request->bus_key)) {
 		failure_set(&failure, FAILURE_REFUSED,
 			    "remove its credentials directory so that it gets a new id",
-			    "cannot admit machine %s: machine %s has the id %s", request->name,
-			    member_name(member), member->id);
+			    "cannot admit machine %s: machine %s already has the id %s",
+			    request->name, member_name(member), member->id);
 		finish(admission, &failure);
 	} else if (member->subnet) {
 		finish(admission, NULL);

@@ -81,7 +81,7 @@ int child_check(struct child *child, struct failure *failure)
 	child->pid = 0;
 	line = last_line(child->log);
 	return failure_set(failure, FAILURE_FAILED, NULL, "cannot run %s: %s", child->name,
-			   *line ? line : "it has exited");
+			   *line ? line : "it exited without any output");
 }
 
 void child_end(struct child *child)

@@ -91,7 +91,7 @@ static int try_kernel(struct failure *failure)
 	if (r >= 0)
 		return 0;
 	failure_set(failure, FAILURE_NOT_READY, NULL, "%s",
-		    r == -EOPNOTSUPP ? "the kernel has no WireGuard" : strerror(-r));
+		    r == -EOPNOTSUPP ? "the kernel does not support WireGuard" : strerror(-r));
 	return r;
 }
 
@@ -149,7 +149,8 @@ static int try_device(enum wireguard_mode mode, const char **ret_label, struct f
 	if (r < 0 && program && mode == WIREGUARD_AUTO) {
 		_cleanup_free_ char *why = steal(failure->message);
 
-		failure_set(failure, FAILURE_NOT_READY, NULL, "the kernel has no WireGuard, and %s",
+		failure_set(failure, FAILURE_NOT_READY, NULL,
+			    "the kernel does not support WireGuard, and the fallback failed: %s",
 			    why);
 	}
 	return r;
@@ -199,7 +200,7 @@ int choice_make(struct meshd_config *config)
 		continue_without(config, &failure);
 		return 0;
 	}
-	log_info("mesh available for further machines: %s", label);
+	log_info("mesh available for adding machines: %s", label);
 	if (join_meshd_runs(config))
 		log_warning(
 			"meshd is running without this mesh; run `systemctl restart ployz.target`");

@@ -194,7 +194,7 @@ static void check_dropped(struct compaction *compaction)
 	} else {
 		failure_set(&failure, FAILURE_TIMEOUT,
 			    "repeat the command; `ployzctl store usage` shows the streams",
-			    "cannot compact the store: it has not dropped its old entries within "
+			    "cannot compact the store: its old entries were not dropped within "
 			    "%llu s",
 			    (unsigned long long)(COMPACT_USEC / 1000000));
 		fail(compaction, &failure);

@@ -54,7 +54,8 @@ static int without_kernel(const struct device *device, struct failure *failure)
 			    device->mode == WIREGUARD_KERNEL ? KERNEL_HINT
 				    "set `wireguard = auto` in ployz.conf, " PROGRAM_HINT
 							     : KERNEL_HINT PROGRAM_HINT,
-			    "cannot create %s: the kernel has no WireGuard", device->name);
+			    "cannot create %s: the kernel does not support WireGuard",
+			    device->name);
 	return -EOPNOTSUPP;
 }
 
@@ -63,7 +64,7 @@ static int without_kernel(const struct device *device, struct failure *failure)
 static void notice_new_link(struct device *device, const struct local_link *link)
 {
 	if (device->index && device->index != link->index) {
-		log_notice("%s was created again; setting its peers", device->name);
+		log_notice("%s was re-created; restoring its peers", device->name);
 		device->settled = false;
 	}
 	device->index = link->index;

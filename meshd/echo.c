@@ -102,5 +102,5 @@ void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now)
 	/* The kernel adds the checksum. */
 	if (sendto(echo->socket, &packet, sizeof(packet), 0, (const struct sockaddr *)&address,
 		   sizeof(address)) < 0)
-		log_debug("cannot send an echo: %s", strerror(errno));
+		log_debug("cannot send an echo request: %s", strerror(errno));
 }

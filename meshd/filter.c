@@ -15,7 +15,7 @@ static char *reason_of(struct nft_ctx *nft)
 	const char *error = text ? strstr(text, "Error: ") : NULL;
 
 	if (!error)
-		return xstrdup("the kernel refuses it");
+		return xstrdup("the kernel rejected the rules");
 	error += strlen("Error: ");
 	return xstrndup(error, strcspn(error, "\n"));
 }

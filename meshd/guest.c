@@ -47,7 +47,7 @@ int guest_check(const struct guest *guest, const char *fingerprint,
 {
 	if (!guest)
 		return refuse(failure, request,
-			      "the invite has ended, or another machine has issued it");
+			      "the invite has ended, or it was issued by another machine");
 	if (!admit_is_signed(request, guest->bus_key))
 		return refuse(failure, request, "the request is not signed with the token's key");
 	if (!streq(request->fingerprint, fingerprint))

@@ -24,10 +24,10 @@ struct credential {
 	char *key; /* private key; only for users that decrypt secrets */
 };
 static const struct config_row rows[] = {
-	{ "user", CONFIG_STRING, offsetof(struct credential, user), NULL, "NAME", "user of the bus",
-	  0, 0 },
+	{ "user", CONFIG_STRING, offsetof(struct credential, user), NULL, "NAME",
+	  "user name on the bus", 0, 0 },
 	{ "password", CONFIG_STRING, offsetof(struct credential, password), NULL, "TEXT",
-	  "password of that user", 0, 0 },
+	  "password for the bus user", 0, 0 },
 	{ "key", CONFIG_STRING, offsetof(struct credential, key), NULL, "TEXT",
 	  "private key for decrypting secrets", 0, 0 },
 	CONFIG_END,
@@ -64,7 +64,7 @@ static int machine_id(const char *directory, char **ret)
 		r = file_write_atomic(path, line, strlen(line), FILE_MODE);
 		if (r < 0)
 			return log_errno(LOG_ERR, r, "cannot write the machine id to %s", path);
-		log_notice("this machine has the new id %s (%s)", id, path);
+		log_notice("generated machine id %s (%s)", id, path);
 		*ret = steal(id);
 		return 0;
 	}

@@ -60,7 +60,7 @@ static int apply_filter(struct inviting *inviting, struct failure *failure)
 	if (!meshd->mesh)
 		return 0;
 	rules = guest_rules(meshd->mesh->device.name, meshd->mesh->overlay, inviting->guests);
-	r = filter_apply(rules, "the guests of the mesh", failure);
+	r = filter_apply(rules, "guest access to the mesh", failure);
 	inviting->meshd->guests = r >= 0 ? inviting->guests : NULL;
 	return r;
 }
@@ -300,7 +300,8 @@ static int check_invite(const struct meshd *meshd, const struct invite_request *
 				   meshd->name);
 	if (count_guests(meshd->inviting, false) >= GUESTS_MAX)
 		return failure_set(failure, FAILURE_REFUSED, "wait until some have expired",
-				   "cannot issue an invite: %d others are still open", GUESTS_MAX);
+				   "cannot issue an invite: %d invites are already open",
+				   GUESTS_MAX);
 	for (size_t i = 0; i < guests->n_list; i++)
 		if (streq(guests->list[i].public_key, request->public_key) ||
 		    streq(guests->list[i].bus_key, request->bus_key))
@@ -572,7 +573,7 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 		member->life_cycle = MACHINE_REMOVED;
 		free(steal(member->operator_));
 		free(member->why);
-		member->why = xstrdup("it has not signed in after its admission");
+		member->why = xstrdup("it did not sign in after being admitted");
 		inviting->cas =
 			write_record(inviting, SUBJECT_MEMBER, member->id, &member_schema, member,
 				     &member->nonce, entry->sequence, on_ended, inviting);

@@ -114,7 +114,7 @@ struct mesh_peers *join_peers(const struct admitted *admitted, const struct toke
 	inviter = mesh_peers_find(peers, token->machine);
 	if (!inviter || !strv_count(stores)) {
 		failure_set(failure, FAILURE_BUG, "check that both machines run the same version",
-			    "cannot join the cluster: the answer of machine %s is not valid",
+			    "cannot join the cluster: the answer from machine %s is not valid",
 			    token->machine);
 		return NULL;
 	}

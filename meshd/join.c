@@ -131,7 +131,9 @@ static enum join_result refuse_device(struct join *join)
 		    "load the kernel module (`modprobe wireguard`), or install wireguard-go and "
 		    "provide /dev/net/tun",
 		    "cannot create the WireGuard device %s: %s%s", JOIN_DEVICE,
-		    join->device.mode == WIREGUARD_AUTO ? "the kernel has no WireGuard, and " : "",
+		    join->device.mode == WIREGUARD_AUTO
+			    ? "the kernel does not support WireGuard, and the fallback failed: "
+			    : "",
 		    why);
 	return JOIN_FAILED;
 }

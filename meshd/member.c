@@ -344,7 +344,7 @@ static char *find_use(const struct head_row *row, const char *machine, bool remo
 	}
 	if (!volume)
 		return NULL;
-	*ret_hint = xstrdup("use --force if its data may be lost");
+	*ret_hint = xstrdup("use --force if you accept losing its data");
 	return xasprintf("it has volume %s of namespace %s", volume, row->ns);
 }
 

@@ -25,7 +25,7 @@ static void report(struct mesh *mesh, struct failure *failure)
 	if (failure_is_set(failure) && !streq(failure->message, mesh->error.message))
 		log_failure(failure);
 	else if (!failure_is_set(failure) && failure_is_set(&mesh->error))
-		log_notice("%s works again", mesh->device.name);
+		log_notice("%s is working again", mesh->device.name);
 	failure_clear(&mesh->error);
 	failure_move(&mesh->error, failure);
 }
@@ -134,10 +134,11 @@ static void report_refused(struct mesh *mesh, char **refused)
 	if (streq(text, mesh->refused))
 		return;
 	if (*text)
-		log_warning("cannot use member records for the mesh: %s; `ployzctl events` shows "
-			    "who wrote them; to give a new machine another key or subnet, remove "
-			    "wireguard.key or change `subnet` on it and restart ployz.target",
-			    text);
+		log_warning(
+			"cannot use member records for the mesh: %s; run `ployzctl events` to see "
+			"who wrote them. If a new machine has a duplicate key or subnet, remove "
+			"its wireguard.key or change its `subnet`, then restart ployz.target there",
+			text);
 	free(mesh->refused);
 	mesh->refused = steal(text);
 }
@@ -296,8 +297,8 @@ int mesh_new(struct meshd *meshd, struct mesh **ret)
 			r = observe_start(mesh);
 		if (r < 0)
 			log_errno(LOG_ERR, r,
-				  "cannot observe the mesh; meshd needs CAP_NET_RAW, or `wireguard "
-				  "= none`");
+				  "cannot monitor the mesh; give meshd CAP_NET_RAW, or set "
+				  "`wireguard = none`");
 	}
 	if (r < 0) {
 		mesh_free(mesh);

@@ -15,10 +15,9 @@ static const struct config_row rows[] = {
 	{ "mesh", CONFIG_BOOL, offsetof(struct meshd_config, mesh), NULL, NULL,
 	  "bring up the mesh device (as --prepare does), and exit", 0, 0 },
 	{ "join", CONFIG_BOOL, offsetof(struct meshd_config, join), NULL, NULL,
-	  "make this machine a member of the cluster whose token is read from stdin, and exit", 0,
-	  0 },
+	  "read a token from stdin, join its cluster, and exit", 0, 0 },
 	{ "init", CONFIG_STRING, offsetof(struct meshd_config, init), NULL, "NAME",
-	  "with --prepare: request the creation of the store of cluster NAME", 0, 0 },
+	  "with --prepare: request that the store for cluster NAME be created", 0, 0 },
 	{ "operator", CONFIG_STRING, offsetof(struct meshd_config, operator_), NULL, "NAME",
 	  "with --init: name of the first operator", 0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct meshd_config, name), NULL, "NAME",
@@ -29,7 +28,7 @@ static const struct config_row rows[] = {
 	  "ADDRESS:PORT", "where the store accepts leaf links if this machine has no mesh", 0, 0 },
 	{ "store-listen", CONFIG_STRING, offsetof(struct meshd_config, store_listen),
 	  "127.0.0.1:424", "ADDRESS:PORT",
-	  "loopback address on which the store accepts its administrator", 0, 0 },
+	  "loopback address for administrative connections to the store", 0, 0 },
 	{ "bus-data", CONFIG_STRING, offsetof(struct meshd_config, bus_data), "/var/lib/ployz/bus",
 	  "DIR", "directory of the local bus's data", 0, 0 },
 	{ "store-data", CONFIG_STRING, offsetof(struct meshd_config, store_data),
@@ -52,10 +51,10 @@ static const struct config_row rows[] = {
 	{ "wireguard-port", CONFIG_INT, offsetof(struct meshd_config, wireguard_port), "51820",
 	  "PORT", "UDP port on which other machines reach this one", 1, 65535 },
 	{ "needs-userspace", CONFIG_BOOL, offsetof(struct meshd_config, needs_userspace), NULL,
-	  NULL, "exit with 0 if the mesh device needs a userspace program, otherwise with 1", 0,
+	  NULL, "exit with status 0 if the mesh device needs a userspace program, otherwise 1", 0,
 	  0 },
 	{ "run-userspace", CONFIG_BOOL, offsetof(struct meshd_config, run_userspace), NULL, NULL,
-	  "run wireguard-go for the mesh device instead of meshd", 0, 0 },
+	  "run wireguard-go for the mesh device; do not start the daemon", 0, 0 },
 	CONFIG_END,
 };
 
@@ -196,7 +195,8 @@ static int run(int argc, char **argv)
 	}
 	choice_begin(&config);
 	if (wireguard_mode_parse(config.wireguard) < 0) {
-		log_error("cannot use wireguard '%s': it is not auto, kernel, userspace or none",
+		log_error("cannot use `wireguard = %s`: the value must be auto, kernel, userspace "
+			  "or none",
 			  config.wireguard);
 		return -EINVAL;
 	}

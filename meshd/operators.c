@@ -88,7 +88,7 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		return;
 	}
 	if (record->key)
-		log_notice("operator %s was given the scopes %s by %s", record->name, scopes,
+		log_notice("operator %s was granted the scopes %s by %s", record->name, scopes,
 			   record->operator_);
 	else
 		log_notice("operator %s removed by %s", record->name, record->operator_);

@@ -237,9 +237,10 @@ static void keep_stores(struct mesh_peers *peers, const struct source *source, c
 		if (!last->seat || (member && is_in_mesh(member) && was_peer(member, source->last)))
 			continue;
 		codec_copy_into(&mesh_peer_schema, array_add(peers->peers, peers->n_peers), last);
-		strv_push(refused, xasprintf("%s: it has the store, and cannot be removed or get "
-					     "another key",
-					     last->machine));
+		strv_push(
+			refused,
+			xasprintf("%s: it runs a store, so it cannot be removed or change its key",
+				  last->machine));
 	}
 }
 

@@ -125,7 +125,7 @@ static void set_key(char **field, const char *is, const char *whose, struct strb
 {
 	if (!is || streq(*field, is))
 		return;
-	strbuf_printf(why, "%s%s key of %s", why->size ? ", " : "", *field ? "another" : "the",
+	strbuf_printf(why, "%s%s key for %s", why->size ? ", " : "", *field ? "new" : "first",
 		      whose);
 	free(*field);
 	*field = xstrdup(is);

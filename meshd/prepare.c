@@ -140,8 +140,8 @@ int meshd_prepare(const struct meshd_config *config)
 		return -EINVAL;
 	}
 	if (!is_loopback(config->store_listen)) {
-		log_error("cannot listen on %s: the store's administrator signs in on loopback "
-			  "only; set --store-listen to an address such as 127.0.0.1:424",
+		log_error("cannot listen on %s: administrative connections to the store must use "
+			  "loopback; set --store-listen to an address such as 127.0.0.1:424",
 			  config->store_listen);
 		return -EINVAL;
 	}

@@ -222,7 +222,7 @@ char *render_guest(const struct render_bus *bus)
 {
 	struct strbuf out = STRBUF_INIT;
 
-	head(&out, "The bus of a machine that joins a cluster", bus->machine, bus->listen);
+	head(&out, "The temporary bus for joining a cluster", bus->machine, bus->listen);
 	remotes(&out, bus, "200ms");
 	strbuf_puts(&out, "accounts {\n\tPLOYZ {\n\t\tusers: [\n\t\t\t{\n");
 	row(&out, 4, "user", bus->users->name);

@@ -102,7 +102,8 @@ bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *re
 
 	if (!meshd->has_store || meshd->verdict.state != STORE_GOOD ||
 	    is_exempt(meshd, removal->id)) {
-		direct_call_refuse(call, "it has no working store, or the machine has a seat");
+		direct_call_refuse(
+			call, "it has no working store, or the machine to be revoked has a seat");
 		return false;
 	}
 	log_notice("machine %s is revoked at the request of machine %s", removal->id,

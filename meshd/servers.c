@@ -55,13 +55,13 @@ static void restart(struct watched_server *server)
 	server->restart_usec = boot_now_usec();
 	server->restarts++;
 	if (r == 0)
-		log_warning("%s has stored nothing since its disk was full, although the disk has "
-			    "free space again; requested its restart (%u of at most %d)",
+		log_warning("%s has not resumed writing although its disk has free space again; "
+			    "restart requested (%u of at most %d)",
 			    server->label, server->restarts, SERVER_RESTARTS_MAX);
 	else
 		log_errno(LOG_ERR, r,
-			  "cannot request the restart of %s, which has stored nothing since its "
-			  "disk was full; restart it",
+			  "cannot request a restart of %s, which stopped writing when its disk "
+			  "filled up; restart it manually",
 			  server->label);
 }
 
@@ -76,8 +76,8 @@ static void report_disk(struct watched_server *server)
 			  "running containers continue; free space on that disk",
 			  server->label, server->data, room, size);
 	else if (low && !server->low && !full)
-		log_warning("the disk of %s is nearly full (%s: %s of %s left): when it is full, "
-			    "changes are refused; free space on that disk",
+		log_warning("the disk of %s is nearly full (%s: %s of %s left): once it is full, "
+			    "changes will be refused; free space on that disk",
 			    server->label, server->data, room, size);
 	else if (!full && server->full)
 		log_notice("the disk of %s has free space again (%s: %s)", server->label,
@@ -140,8 +140,8 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 		restart(server);
 		break;
 	case SERVER_GIVE_UP:
-		log_error("%s stores nothing although it was restarted %d times; read its log",
-			  server->label, SERVER_RESTARTS_MAX);
+		log_error("%s still cannot write after %d restarts; read its log", server->label,
+			  SERVER_RESTARTS_MAX);
 		server->restart_usec = boot_now_usec();
 		break;
 	}

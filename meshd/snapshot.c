@@ -60,7 +60,7 @@ json_t *snapshot_answer(int error, const struct bus_message *reply, struct failu
 		failure_set(failure, FAILURE_NO_QUORUM, NULL, "nats-server does not answer%s",
 			    error == -ETIMEDOUT ? " in time" : "");
 	else if (!json_is_object(json) || refusal)
-		failure_set(failure, FAILURE_REFUSED, NULL, "nats-server refuses it: %s",
+		failure_set(failure, FAILURE_REFUSED, NULL, "nats-server refused the request: %s",
 			    reason ? reason : "no reason given");
 	return json;
 }
@@ -128,7 +128,7 @@ static json_t *take_answer(struct snapshot_copy *copy, int error, const struct b
 	if (failure_is_set(&copy->failure))
 		end(copy);
 	else if (!json_object_get(json, key))
-		fail(copy, "the answer of nats-server lacks `%s`", key);
+		fail(copy, "the answer from nats-server lacks `%s`", key);
 	return copy->ended ? NULL : json_incref(json_object_get(json, key));
 }
 
@@ -151,7 +151,7 @@ static void check_format(struct snapshot_copy *copy)
 {
 	if (copy->failure.message && strstr(copy->failure.message, "archive/tar"))
 		failure_set(&copy->failure, FAILURE_INVALID, "upgrade nats-server on that machine",
-			    "nats-server cannot read the snapshot of a newer nats-server");
+			    "nats-server cannot read a snapshot made by a newer version");
 }
 
 static void on_last_chunk(int error, const struct bus_message *reply, void *userdata)
@@ -173,9 +173,9 @@ static void on_chunk_sent(int error, const struct bus_message *reply, void *user
 	if (error == -EHOSTUNREACH && copy->resends++ < RESENDS_MAX)
 		timer_arm(copy->timer, RESEND_USEC);
 	else if (error < 0)
-		fail(copy, "nats-server does not accept the snapshot: %s", strerror(-error));
+		fail(copy, "cannot send the snapshot to nats-server: %s", strerror(-error));
 	else if (reply->size)
-		fail(copy, "nats-server refuses the snapshot: %.200s", reply->data);
+		fail(copy, "nats-server refused the snapshot: %.200s", reply->data);
 	else
 		send_chunk(copy);
 	check_format(copy);

@@ -59,7 +59,7 @@ static void on_deadline(void *userdata)
 
 	failure_set(&accounting->failure, FAILURE_TIMEOUT,
 		    "repeat the command; `ployzctl status` shows the state of the store",
-		    "cannot measure the usage of the store: not finished within %llu s",
+		    "cannot measure the usage of the store: timed out after %llu s",
 		    (unsigned long long)(USAGE_USEC / 1000000));
 	timer_arm(accounting->finish, 0);
 }
@@ -117,7 +117,8 @@ static void on_restart(void *userdata)
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
 	failure_set(&why, FAILURE_STALE, "repeat the command",
-		    "cannot measure the usage of the store: a stream was created again");
+		    "cannot measure the usage of the store: a stream was re-created during the "
+		    "measurement");
 	on_lost(&why, userdata);
 }
 

@@ -161,10 +161,10 @@ const char *wireguard_change_reverts(const struct wireguard_change *change)
 	if (change->remove)
 		return "added";
 	if (change->replace_allowed || change->n_allowed)
-		return "given other addresses";
+		return "given different allowed IPs";
 	if (change->clear_preshared)
 		return "given a preshared key";
 	if (change->set_keepalive)
-		return "given another keepalive interval";
+		return "given a different keepalive interval";
 	return "left without an endpoint";
 }

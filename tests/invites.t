@@ -123,7 +123,7 @@ fingerprint=$own
 # --- the id of another machine
 invite
 admit mbbbbbbbbbbb thief "$(guest key)"
-like "$out" 'machine web-01-2 has the id mbbbbbbbbbbb' 'the id of another machine is refused'
+like "$out" 'machine web-01-2 already has the id mbbbbbbbbbbb' 'the id of another machine is refused'
 
 # --- many machines at once that request the same name
 for i in 2 3 4 5 6 7; do
@@ -176,7 +176,7 @@ log_of member miiiiiiiiiii
 like "$out" '"life_cycle":"removed"' 'and does not undo the removal'
 invite
 admit miiiiiiiiiii unwanted "$key"
-like "$out" 'an operator has removed it' 'nor does another invite'
+like "$out" 'it was removed by an operator' 'nor does another invite'
 
 # --- a machine whose join was abandoned
 invite

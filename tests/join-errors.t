@@ -64,11 +64,11 @@ hidden() {
 }
 program=$(realpath "$(command -v wireguard-go)")
 hidden "$program"
-refused 'no WireGuard in the kernel, and no wireguard-go' 1 "$token" 'the kernel has no WireGuard, and cannot run wireguard-go' \
+refused 'no WireGuard in the kernel, and no wireguard-go' 1 "$token" 'the kernel does not support WireGuard, and the fallback failed: cannot run wireguard-go' \
 	'modprobe wireguard.*install wireguard-go'
 at 2 umount "$program"
 hidden /dev/net/tun
-refused 'no TUN' 1 "$token" 'the kernel has no WireGuard, and cannot run wireguard-go: .*TUN' '/dev/net/tun'
+refused 'no TUN' 1 "$token" 'the kernel does not support WireGuard, and the fallback failed: cannot run wireguard-go: .*TUN' '/dev/net/tun'
 at 2 umount /dev/net/tun
 printf 'run = /proc/nowhere\n' >>"$conf"
 refused 'a directory that cannot be made' 6 "$token" 'cannot create /proc/nowhere/join' 'as root'

@@ -129,8 +129,8 @@ static const struct {
 	  "more again to move them" },
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
-	  "cannot remove machine gamma: it has volume db of namespace more; use --force if "
-	  "its data may be lost" },
+	  "cannot remove machine gamma: it has volume db of namespace more; use --force if you "
+	  "accept losing its data" },
 	{ "gamma", MACHINE_STANDBY, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
 	  "{'id':'mc','name':'gamma','region':'us','life_cycle':'standby','operator':'ada','why':"

@@ -51,7 +51,7 @@ run two meshd --config "$work/2/ployz.conf" --prepare
 exits 1 'without a program that makes the device it does not come up'
 like "$err" 'no userspace program has created it; .*wireguard-go' 'the message has the next step'
 run two meshd --config "$work/2/ployz.conf" --wireguard kernel --prepare
-like "$code $err" '^0|the kernel has no WireGuard; .*modprobe.*set .wireguard = auto' 'nor in a kernel that has none'
+like "$code $err" '^0|the kernel does not support WireGuard; .*modprobe.*set .wireguard = auto' 'nor in a kernel that has none'
 two ip link del "$device" 2>/dev/null
 run two meshd --config "$work/2/ployz.conf" --needs-userspace
 exits 0 'its unit knows that the program is needed'
@@ -152,7 +152,7 @@ is "$(wg_show dump | cut -f 1-5)" "$before" 'handshake and endpoint are the same
 
 wg set "$device" peer "$key2" allowed-ips 0.0.0.0/0
 ok 'other addresses are noticed' within 10 \
-	says 'another program has changed ployz-mesh: machine web-02 was given other addresses; restoring'
+	says 'another program has changed ployz-mesh: machine web-02 was given different allowed IPs; restoring'
 like "$(wg_show allowed-ips)" "$overlay2/128 10\.101\.[0-9]*\.0/24" 'and restored'
 wg set "$device" peer "$key2" remove
 ok 'a removed peer too' within 10 says 'machine web-02 was removed; restoring'
@@ -175,7 +175,7 @@ foreign() {
 before=$(foreign)
 end_pid "$wireguard_pid"
 wireguard_start "$work/wireguard.log"
-ok 'a device that was created again is noticed' within 20 says 'ployz-mesh was created again'
+ok 'a device that was created again is noticed' within 20 says 'ployz-mesh was re-created'
 has_peer() {
 	[ "$(wg_show peers)" = "$key2" ]
 }

@@ -165,7 +165,7 @@ static void test_member(void)
 	is(first->since, machine.now, "since now");
 	is(first->nonce, "n1", "the nonce of the write");
 	is(first->bus_key, "UA", "the key of the local bus");
-	is(why, "first record, name web-01, subnet 10.101.7.0/24, the key of the local bus",
+	is(why, "first record, name web-01, subnet 10.101.7.0/24, first key for the local bus",
 	   "says what changed");
 	ok(!plan_member(first, &machine, &changed_why), "the same: nothing to write");
 	/* Values that operators have set are never overwritten. */
@@ -263,7 +263,7 @@ static void test_mesh(void)
 	later.overlay = "fd00::1";
 	later.endpoints = two;
 	member = plan_member(alone, &later, &why);
-	is(why, "the key of the mesh, overlay address fd00::1", "its first key there");
+	is(why, "first key for the mesh, overlay address fd00::1", "its first key there");
 	is(member->public_key, "k1", "  in the record");
 	ok(!plan_member(member, &machine, &why), "  which stays without one");
 	facts = plan_facts(NULL, &later, &facts_why);

@@ -40,7 +40,7 @@ cp -a "$work/store" "$work/backup"
 store_start
 ok 'and so is its return' within 30 says 'the store answers again'
 ask store.accept '{}'
-like "$out" 'it has no error.*store accept --force' 'a good store is not accepted again'
+like "$out" 'it has no error to override.*store accept --force' 'a good store is not accepted again'
 
 # put_back DIRECTORY: restores the store's data from this copy while meshd runs.
 put_back() {
@@ -83,7 +83,7 @@ accepts() { # accepts GENERATION: checks that the machine and its mirrors contin
 	is "$(json '$j->{ok}{store}{state}')" good 'the store is good'
 	is "$(json '$j->{ok}{store}{error}')" '' 'without an error'
 	ask store.accept '{}'
-	like "$out" 'it has no error' 'once'
+	like "$out" 'it has no error to override' 'once'
 	meshd_restart
 	ok 'started again' within 10 says ': ready'
 	unlike "$(cat "$work/meshd.log")" 'error|belongs to' 'it knows this store'

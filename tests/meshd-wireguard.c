@@ -185,15 +185,15 @@ static const struct {
 	{ "a moved one is replaced", "1 a@1.1.1.1:1!", "1 a@2.2.2.2:2", "a@1.1.1.1:1",
 	  "left without an endpoint" },
 	{ "unless it is there", "1 a@1.1.1.1:1!", "1 a@1.1.1.1:1", "", NULL },
-	{ "another keepalive", "1 a~25", "1 a", "a~25", "given another keepalive interval" },
+	{ "another keepalive", "1 a~25", "1 a", "a~25", "given a different keepalive interval" },
 	{ "a preshared key", "1 a", "1 a*", "a*", "given a preshared key" },
 	{ "one more address", "1 a=10.0.1.0/24,10.0.2.0/24", "1 a=10.0.1.0/24", "a,10.0.2.0/24",
-	  "given other addresses" },
+	  "given different allowed IPs" },
 	{ "the same addresses in another order", "1 a=10.0.1.0/24,10.0.2.0/24",
 	  "1 a=10.0.2.0/24,10.0.1.0/24", "", NULL },
 	{ "an address too many", "1 a=10.0.1.0/24", "1 a=10.0.1.0/24,0.0.0.0/0", "a=10.0.1.0/24",
-	  "given other addresses" },
-	{ "all too many", "1 a", "1 a=0.0.0.0/0", "a=", "given other addresses" },
+	  "given different allowed IPs" },
+	{ "all too many", "1 a", "1 a=0.0.0.0/0", "a=", "given different allowed IPs" },
 };
 
 static void test_compare(void)

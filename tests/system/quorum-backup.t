@@ -100,7 +100,7 @@ host=m1 store=m1 cluster_dir=$lab/m1
 lab_start 1 --engine "$work/engine"
 generation=4
 if [ "$version" != 2.10.27 ]; then
-	refuses 6 'of a newer nats-server; upgrade' m1 restore "$file" --key "$key" --yes
+	refuses 6 'made by a newer version; upgrade' m1 restore "$file" --key "$key" --yes
 	result 'an older nats-server cannot take the backup'
 	generation=5
 fi
