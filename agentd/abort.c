@@ -40,8 +40,8 @@ static void resume(struct control *control)
 		control_command(control, EVENT_RESUME, -1, NULL);
 }
 
-/* The fact may show the instance as resumed although the previous process exited before starting
- * it. */
+/* Starts an instance that should be running. Its fact may show it as resumed even though the
+ * previous agentd process exited before starting it. */
 static void start_again(struct control *control)
 {
 	if (control && control->want == WANT_RUN &&
@@ -57,8 +57,8 @@ static void stop(struct control *control)
 		control_command(control, EVENT_STOP, -1, NULL);
 }
 
-/* Whether `other` is a candidate of the deploy that has the instance's slot, or one of its host
- * ports or volumes. */
+/* Whether `other` is a candidate of the deploy that uses the same slot as `instance`, or one of the
+ * same host ports or volumes. */
 static bool is_conflicting(const struct stopped *stopped, const struct control *instance,
 			   const struct control *other)
 {
@@ -92,8 +92,8 @@ static void stop_candidate(struct control *control, _unused_ const struct stoppe
 	stop(control);
 }
 
-/* Removes only a candidate that presumed abort has stopped; the next holder's sweep removes the
- * others. */
+/* Removes only a candidate that was stopped by presumed abort; the next lease holder's sweep
+ * removes all other candidates. */
 static void remove_candidate(struct control *control, _unused_ const struct stopped *stopped)
 {
 	if (is_out_of_service(control))
@@ -167,7 +167,8 @@ static void feed(struct aborts *aborts, const struct lock *lock, struct stopped 
 			  &about, "%s, taken out of service by deploy %s: %s → %s (%s)",
 			  stopped->instance, stopped->deploy, aborting_state_names[state],
 			  aborting_state_names[move.next], aborting_event_names[event]);
-		/* The instance was resumed: the deploy has to stop it again. */
+		/* The instance was resumed, so the deploy's earlier stop request no longer
+		 * applies. */
 		if (state == ABORTING_ABORTED)
 			stopped->stop = false;
 		stopped->state = move.next;
@@ -211,7 +212,8 @@ static int commit(struct aborts *aborts)
 				(enum aborting_action)lock->stopped[j].pending;
 
 			lock->stopped[j].pending = ABORTING_NOP;
-			/* Before adoption, the action is left to abort_begin. */
+			/* Until the containers have been adopted, the action is deferred to
+			 * abort_begin. */
 			if (agentd->adopted || action == ABORTING_READ)
 				execute(agentd, lock, &lock->stopped[j], action);
 		}
@@ -231,7 +233,8 @@ static struct stopped *record_of(struct lock *lock, const char *instance, const 
 	return NULL;
 }
 
-/* Only instances that the head names are resumed, so no others are recorded. */
+/* Returns the instance's record, creating it if necessary. An instance that the head does not list
+ * is never resumed, so it gets no record (NULL). */
 static struct stopped *record_add(struct agentd *agentd, const struct agent_command *command,
 				  const char *instance)
 {
@@ -330,9 +333,9 @@ void abort_head(struct aborts *aborts, const struct head_seen *seen)
 	commit(aborts);
 }
 
-/* --- completion of decisions */
+/* --- completing decisions */
 
-/* A restarted agentd knows only the stored fact. If that is outdated, agentd would mistake a
+/* A restarted agentd knows only the stored fact. If that fact is outdated, agentd would mistake a
  * resumed instance for one that was started externally, and stop it. */
 static bool is_stored(const struct control *control)
 {
@@ -424,9 +427,9 @@ void abort_settle(struct aborts *aborts)
 		commit(aborts);
 }
 
-/* --- repetition of decisions */
+/* --- retrying decisions */
 
-/* Repeats each decision until it is complete, and reads the head for records that wait for one. */
+/* Retries each incomplete decision, and reads the head for the records that are waiting for it. */
 static void on_tick(void *userdata)
 {
 	struct aborts *aborts = userdata;
@@ -448,7 +451,8 @@ static void on_tick(void *userdata)
 	}
 }
 
-/* Starts the candidates that were already resumed; the others wait for the head. */
+/* Starts the candidates that are back in service; the others stay stopped until the head has been
+ * read. */
 static void start_candidates(const struct agentd *agentd, const struct lock *lock,
 			     const struct stopped *stopped)
 {
@@ -461,7 +465,7 @@ static void start_candidates(const struct agentd *agentd, const struct lock *loc
 	}
 }
 
-/* Continues the decisions of an earlier process. */
+/* Resumes executing a decision that an earlier agentd process saved. */
 static void begin(const struct agentd *agentd, const struct lock *lock,
 		  const struct stopped *stopped)
 {

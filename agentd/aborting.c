@@ -1,5 +1,5 @@
-/* Aborting (pure): the state machine of presumed abort, which decides from the head what happens to
- * an instance that a deploy had stopped or drained when its lock ended. */
+/* Aborting (pure): the state machine of presumed abort, which uses the head to decide what happens
+ * to a stopped or drained instance once the deploy's lock has ended. */
 #include "agentd/agentd.h"
 
 const char *const aborting_state_names[] = {
@@ -39,8 +39,8 @@ const char *const aborting_event_names[] = {
 
 /* While the deploy holds its lock (HELD, RESUMED), its commands drive the record; afterwards only
  * heads do. DOUBT lasts until a head has been read. ABORTED lasts until an entry closes the deploy,
- * because a commit may arrive until then. If the holder locks again in ABORTED, its candidate stays
- * stopped until the holder sends a command for the instance. */
+ * because a commit may arrive until then. If the holder reacquires the lock in ABORTED, its
+ * candidate stays stopped until the holder sends a command for the instance. */
 static const struct aborting_move moves[][ABORTING_EVENT_COUNT] = {
 	[HELD] = {
 		[ABORTING_TAKEN_OUT] = { HELD, nop },
@@ -201,7 +201,7 @@ bool aborting_head(const struct stopped *stopped, const struct head *head, uint6
 	else if (names_deploy(head, stopped->deploy))
 		*ret = ABORTING_COMMITTED;
 	else if (open)
-		/* This entry predates the commit of the instance, so it is irrelevant. */
+		/* This entry predates the commit that added the instance, so it is irrelevant. */
 		return false;
 	else
 		*ret = ABORTING_DROPPED;

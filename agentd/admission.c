@@ -1,4 +1,4 @@
-/* Admission (pure): whether a command may be executed, decided from the namespace's head, the
+/* Admission (pure): decides whether a command may be executed, based on the namespace's head, the
  * stored epoch and the lock. */
 #include "agentd/agentd.h"
 
@@ -66,7 +66,8 @@ static enum admission other_shown(const struct admission_input *input, const str
 	return fenced(command, failure, "`ployzctl lease show` names the current holder", why);
 }
 
-/* The head names the command's deploy; checks the command against this machine's epoch and lock. */
+/* Checks a command against this machine's epoch and lock, once the head is known to authorise the
+ * command's deploy. */
 static enum admission admit_shown(const struct admission_input *input, const struct shown *shown,
 				  struct failure *failure)
 {

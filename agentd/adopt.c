@@ -6,8 +6,8 @@
 #define INSTANCE_LABEL "ployz.instance"
 #define RUN_LABEL "ployz.run"
 
-/* Returns the service from the saved start request; the container's label has only some of its
- * fields. */
+/* Returns the service from the saved start request; the container's label has only some of the
+ * service's fields. */
 static struct service *ordered_service(const struct agentd *agentd, const char *instance)
 {
 	_cleanup_(agent_start_freep) struct agent_start *order = order_load(agentd, instance);
@@ -81,7 +81,7 @@ static void record_fact(struct instance *fact, void *userdata)
 		records_created(agentd->records, fact->id, fact->container);
 }
 
-/* Creates a control for a fact without a container, so that its start can be repeated. */
+/* Creates a control for a fact without a container, so that the instance's start can be retried. */
 static void adopt_fact(struct instance *fact, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -91,8 +91,8 @@ static void adopt_fact(struct instance *fact, void *userdata)
 		control_new(agentd, fact);
 }
 
-/* A container that is missing from the list may have been created since, so only an inspection
- * proves that it is lost. */
+/* A container that is missing from the list may have been created after the list was taken, so only
+ * an inspection can prove that it is gone. */
 static void reconcile(struct control *control)
 {
 	if (control->container || control->request || control->order || control->want != WANT_RUN)
@@ -160,7 +160,7 @@ void adopt_begin(struct agentd *agentd)
 }
 
 /* Whether an exit event may predate the container's last start. Events and answers are not ordered:
- * Podman 5.4 can deliver the event of a stop after the answer to the following start. */
+ * Podman 5.4 can deliver a stop event after it has answered the next start request. */
 static bool may_be_stale(const struct control *control, const json_t *event)
 {
 	json_int_t nanoseconds = json_integer_value(json_object_get(event, "timeNano"));
@@ -205,7 +205,7 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 	const char *name = run && *run ? run : id;
 	struct control *control = id && agentd->adopted ? control_get(agentd, id) : NULL;
 
-	/* The engine has executed an unanswered request, possibly one of an earlier agentd
+	/* The engine has executed an unanswered request, possibly one sent by an earlier agentd
 	 * process. */
 	if (action && name && streq(action, "create") && !control &&
 	    records_awaits(agentd->records, name))
@@ -214,7 +214,7 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 		runs_died(agentd->runs, run, container);
 	else if (action && container && run && *run && is_removal(action))
 		runs_destroyed(agentd->runs, run, container);
-	/* Events of another container with the same label do not concern the instance. */
+	/* Ignore events from any other container that has the same instance label. */
 	if (!action || !control || !control->container || !streq(control->container, container))
 		return;
 	log_debug("%s: the engine reports %s", id, action);

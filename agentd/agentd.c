@@ -37,7 +37,7 @@ static void config_freep(struct agentd_config *config)
 	config_clear(rows, config);
 }
 
-/* --- reactions to events of the lower layers */
+/* --- handlers for events from the lower layers */
 
 static void update_status(struct agentd *agentd)
 {
@@ -46,7 +46,8 @@ static void update_status(struct agentd *agentd)
 			      agentd->controls.count, agentd->engine->version);
 }
 
-/* The network or the packet filter, which instances may be waiting for, is ready. */
+/* Called when the network or the packet filter becomes ready; instances may be waiting for
+ * either. */
 static void on_resource_ready(struct agentd *agentd)
 {
 	if (!agentd->adopted)
@@ -75,8 +76,8 @@ static void on_engine_idle(struct agentd *agentd)
 		sd_event_exit(agentd->daemon->loop, 0);
 }
 
-/* A temporary filter was removed when the previous process exited, and the engine may have started
- * containers since. */
+/* Restores a temporary packet filter: it was removed when the previous process exited, and the
+ * engine may have started containers since then. */
 static void on_facts_error(struct agentd *agentd)
 {
 	if (agentd->config->temporary_filter)
@@ -113,8 +114,9 @@ static const struct facts_ops facts_ops = {
 };
 static const struct filter_ops filter_ops = { .ready = on_resource_ready, .mtu = on_mesh_mtu };
 
-/* A higher epoch ends the previous holder's lock, and presumed abort uses the same head for the
- * instances that this holder stopped. The epoch is saved before any command is executed. */
+/* A higher epoch ends the previous holder's lock, and presumed abort uses the same head to decide
+ * what happens to the instances which that holder stopped. The epoch is saved before any command is
+ * executed. */
 static void on_head(const struct head_seen *seen, const struct failure *failure,
 		    struct agentd *agentd)
 {
@@ -131,7 +133,7 @@ static void on_head(const struct head_seen *seen, const struct failure *failure,
 	commands_poll(agentd->commands);
 }
 
-/* Runs after any change of an instance; for example, a start may be waiting for another instance to
+/* Runs whenever an instance changes; for example, a start may be waiting for another instance to
  * stop. */
 static void on_changed(void *userdata)
 {
@@ -309,7 +311,8 @@ static int run(int argc, char **argv)
 	_cleanup_(start_clear) struct start start = { .config = &config };
 	int r;
 
-	/* Requests to the engine and its answers can contain secrets. */
+	/* Wipe JSON memory when it is freed, because engine requests and answers can contain
+	 * secrets. */
 	json_set_alloc_funcs(malloc, free_wiped);
 	r = daemon_new("agentd", SUMMARY, rows, &config, argc, argv, &daemon);
 	if (r <= 0)

@@ -1,4 +1,4 @@
-/* Declarations of agentd, the only daemon that uses the container engine; it controls this
+/* Declarations for agentd, the only daemon that uses the container engine; it controls this
  * machine's containers and publishes their states as facts. */
 #ifndef PLOYZ_AGENTD_H
 #define PLOYZ_AGENTD_H
@@ -11,15 +11,15 @@
 #include "lib/ployz.h"
 
 #define PODMAN_API "/v4.0.0" /* API version of Podman's native /libpod paths */
-/* Request timeout; a loaded engine can take seconds to create a container. */
+/* Request timeout; a busy engine can take seconds to create a container. */
 #define ENGINE_USEC (60 * 1000000ull)
-/* Timeout of quick queries; a running engine reports its version well within this time. */
+/* Timeout for quick queries; a running engine reports its version well within this time. */
 #define ENGINE_INFO_USEC (5 * 1000000ull)
 /* When agentd is stopped, it waits this long for the engine to finish creating containers, so that
  * it can record their ids. */
 #define ENGINE_CREATING_USEC (15 * 1000000ull)
 #define ENGINE_RETRY_USEC 250000ull /* delay before reconnecting to the engine */
-/* Bytes; enough for a list of several hundred containers. */
+/* Maximum size of an engine answer, in bytes; enough to list several hundred containers. */
 #define ENGINE_ANSWER_MAX (16 * 1024 * 1024)
 /* Changes during container creation are batched for this long, because the store syncs every entry
  * to disk. */
@@ -28,14 +28,14 @@
  * one entry. */
 #define FACTS_PROBE_USEC 20000ull
 #define FACTS_RETRY_USEC 1000000ull /* delay before unacknowledged facts are sent again */
-/* Timeout of one append; the next attempt sends the facts as they are then. */
+/* Timeout for one append; a retry sends the latest facts. */
 #define FACTS_APPEND_USEC (10 * 1000000ull)
 #define FACTS_READ_USEC (2 * 1000000ull)
-/* Timeout of reading a head; a healthy store needs milliseconds. */
+/* Timeout for reading a head; a healthy store answers within milliseconds. */
 #define HEAD_READ_USEC (2 * 1000000ull)
 /* Delay before the head is read again from a leader that is behind. */
 #define HEAD_RETRY_USEC 250000ull
-/* Longest wait of a command for its admission; leased times out after 5 s. */
+/* Maximum time a command waits for admission; leased times out after 5 s. */
 #define COMMAND_WAIT_USEC (4 * 1000000ull)
 #define COMMANDS_WAITING_MAX 256
 #define QUERY_USEC (3 * 1000000ull) /* deadline for answering agentd.probe */
@@ -47,27 +47,29 @@
 #define NETWORK_RETRY_USEC (30 * 1000000ull)
 /* After an update, the packet filter pauses for this multiple of the update's duration. */
 #define FILTER_PAUSE_FACTOR 20
-/* Upper limit of that pause; connections of new containers are refused until the next update. */
+/* Maximum pause between packet filter updates; connections from new containers are refused until
+ * the next update. */
 #define FILTER_UPDATE_USEC 1000000ull
-/* The memory of libnftables is released after this long without an update. */
+/* Memory held by libnftables is released after this long without an update. */
 #define FILTER_IDLE_USEC 2000000ull
 /* Writes of the saved packet filter are batched for this long. */
 #define FILTER_SAVE_USEC 1000000ull
 /* Delay before a failed update of the packet filter is retried. */
 #define FILTER_RETRY_USEC 1000000ull
-/* The engine changes its firewall rules one by one; this delay lets it finish before they are
- * read. */
+/* The engine changes its firewall rules one by one; agentd waits this long for it to finish before
+ * reading them. */
 #define FILTER_FORWARD_USEC 100000ull
-/* MTU in bytes until the mesh device exists: the value that meshd sets over Ethernet. */
+/* MTU in bytes until the mesh device exists: the value that meshd sets when the underlying link is
+ * Ethernet. */
 #define MESH_MTU_DEFAULT 1420
-/* Output streams per namespace. Each stream opens one engine connection per instance, so without a
- * limit clients could use up the file descriptors that probes need. */
+/* Maximum number of output streams per namespace. Each stream opens one engine connection per
+ * instance, so without a limit clients could use up the file descriptors that probes need. */
 #define LOGS_STREAMS_MAX 32
-#define LIST_IMAGES_MAX 2000 /* image names and ids in one list request */
+#define LIST_IMAGES_MAX 2000 /* maximum image names and ids per list request */
 /* An output stream ends unless renewed within this time. */
 #define LOGS_TERM_USEC (30 * 1000000ull)
 #define LINE_MAX_BYTES (16 * 1024) /* longer output lines are truncated and marked */
-/* Output may use at most 1/LOGS_TIME_DIVISOR of agentd's time. */
+/* Streaming container output may use at most 1/LOGS_TIME_DIVISOR of agentd's time. */
 #define LOGS_TIME_DIVISOR 5
 #define PULL_EVENT_USEC 200000ull /* minimum interval between progress reports of a pull */
 /* A pull without output is reported at this interval, and fails after PULL_STALL_USEC. Podman
@@ -77,38 +79,38 @@
 /* An export fails after this long without data. Docker writes the whole archive to its disk before
  * it sends the first byte. */
 #define EXPORT_STALL_USEC (15 * 60 * 1000000ull)
-/* A followed line without a newline is sent after this delay. */
+/* When output is followed, a line that has no newline yet is sent after this delay. */
 #define LINE_HOLD_USEC 500000ull
 /* Limits for copying images between machines. */
-#define COPY_USEC (60 * 60 * 1000000ull)      /* timeout of a whole copy */
+#define COPY_USEC (60 * 60 * 1000000ull)      /* timeout for the whole copy */
 #define COPY_IDLE_USEC (20 * 1000000ull)      /* an idle connection is closed after this long */
 #define COPY_STALL_USEC (60 * 1000000ull)     /* the copy fails after this long without data */
 #define COPY_MISMATCHES_MAX 5		      /* digest mismatches before the copy fails */
 #define COPY_POLL_USEC 200000ull	      /* poll interval while the source exports the image */
 #define COPY_RETRY_USEC 1000000ull	      /* delay before reconnecting */
-#define COPY_OFFER_USEC (5 * 1000000ull)      /* timeout of an image.offer request */
-#define COPY_TOKEN_USEC (30 * 1000000ull)     /* validity of an offer's token */
+#define COPY_OFFER_USEC (5 * 1000000ull)      /* timeout for an image.offer request */
+#define COPY_TOKEN_USEC (30 * 1000000ull)     /* lifetime of an offer's token */
 #define COPY_HANDSHAKE_USEC (5 * 1000000ull)  /* time for a new connection to send its token */
 #define COPY_KEEP_USEC (60 * 1000000ull)      /* an unused export is removed after this long */
 #define COPY_LOAD_USEC (30 * 60 * 1000000ull) /* time for the engine to unpack the layers */
 #define COPY_CONNECTIONS_MAX 256
-#define COPY_CONFIG_MAX (1024 * 1024) /* bytes of an image's configuration */
+#define COPY_CONFIG_MAX (1024 * 1024) /* maximum size of an image configuration */
 #define COPY_LAYERS_MAX 1000
 #define COPY_IMAGES_MAX 500	       /* local images searched for layers */
 #define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
-#define REASON_LINES 5		       /* last lines of output that explain a failure */
+#define REASON_LINES 5		       /* lines of output quoted in a failure reason */
 #define REASON_MAX 600
 #define REASON_MISSING "its container no longer exists"
 #define REASON_REMOVED "its container was removed from outside"
-/* Output that is kept from failed deploys. */
+/* Limits on the output that is kept from failed deploys. */
 #define KEPT_LINES 200 /* per container */
 #define KEPT_LINE_BYTES 2048
 #define KEPT_PER_NAMESPACE 8 /* deploys */
 #define KEPT_PER_MACHINE 128
 #define KEPT_BYTES (64ull << 20)
-/* Timeout of reading the output from the engine; leased waits 30 s for a removal. */
+/* Timeout for reading a container's output from the engine; leased waits 30 s for a removal. */
 #define KEPT_READ_USEC (10 * 1000000ull)
-/* Pause between the output of two containers, so that other work can run. */
+/* Pause after sending each container's saved output, so that other work can run. */
 #define KEPT_SEND_USEC 10000ull
 
 /* Cleanup function for a map that does not own its values. */
@@ -125,10 +127,10 @@ struct agentd_config {
 	char *network;	       /* name of the containers' network in the engine */
 	char *bridge;	       /* name of the network's bridge interface */
 	char *publish_address; /* default address for published ports */
-	char *isolation;       /* between namespaces: closed, open or off */
+	char *isolation;       /* namespace isolation: closed, open or off */
 	char *wireguard;       /* `none`: there is no mesh between the machines */
 	char *wireguard_device;
-	char **gateway_http;   /* where the gateway accepts HTTP */
+	char **gateway_http;   /* the gateway's HTTP listen addresses */
 	char **machine_port;   /* additional host ports that containers may connect to */
 	bool temporary_filter; /* remove the packet filter when agentd exits */
 	bool restore_filter;   /* only load the saved packet filter, then exit */
@@ -147,7 +149,7 @@ struct engine_answer {
 	int error;	    /* negative errno: the engine did not answer; its state is unknown */
 	int status;	    /* HTTP status; 0 if `error` is set */
 	const json_t *json; /* the parsed body, or NULL */
-	/* The engine's error message, or the reason why there is no answer; never NULL. */
+	/* The engine's error message, or the reason it did not answer; never NULL. */
 	const char *message;
 	const char *body; /* the raw body */
 	size_t size;
@@ -156,7 +158,8 @@ static inline bool engine_ok(const struct engine_answer *answer)
 {
 	return answer->error == 0 && answer->status >= 200 && answer->status < 400;
 }
-/* Whether a creation failed because the name is in use. Podman 4 reports this with status 500. */
+/* Whether a create request failed because the name is in use. Podman 4 reports this with status
+ * 500. */
 static inline bool engine_name_taken(const struct engine_answer *answer)
 {
 	return answer->status == 409 ||
@@ -212,8 +215,8 @@ void engine_cancel(struct engine_request *request);
 /* Sends a request without a callback; a failure is only logged. */
 void engine_ask_detached(struct engine *engine, const char *method, const char *path,
 			 uint64_t usec);
-/* Sends a request with a streamed answer (see lib/http.h); `done` is called like `fn` of
- * engine_ask. */
+/* Sends a request with a streamed answer (see lib/http.h); `done` is called under the same rules as
+ * `fn` in engine_ask. */
 void engine_stream(struct engine *engine, const char *method, const char *path, const json_t *body,
 		   http_body_fn on_body, http_done_fn done, void *userdata,
 		   struct engine_request **ret);
@@ -234,18 +237,18 @@ void engine_ping(struct engine *engine);
 json_t *engine_status(const struct engine *engine);
 
 /* --- container.c (pure): builds the engine's container configuration for a service */
-/* The volumes of a command to start an instance or to run pre_deploy; all are borrowed. */
+/* The volumes listed in a start or pre_deploy request; all are borrowed. */
 struct volume_set {
 	const struct volume *items;
 	size_t count;
-	char *const *created; /* the names of those that the deploy creates */
+	char *const *created; /* names of the volumes that the deploy creates */
 };
 #define VOLUME_SET(order) \
 	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes })
 /* Whether container_config() needs the description of the image for this service. */
 bool container_needs_image(const struct service *service);
 struct container_context {
-	const json_t *image; /* the engine's description; see container_needs_image() */
+	const json_t *image; /* image inspection; see container_needs_image() */
 	const char *machine;
 	const char *network;
 	const char *bridge_address; /* address of the resolver */
@@ -253,12 +256,12 @@ struct container_context {
 	const char *address;	    /* the container's address; NULL: it uses the host network */
 	const char *files;	    /* directory of this instance's files */
 	const char *secrets;	    /* directory of this instance's secret files */
-	const char *resolver;	    /* path of its resolv.conf; NULL: use the engine's */
+	const char *resolver;	    /* path of resolv.conf; NULL: the engine's default */
 	const struct pairs *opened; /* decrypted secret variables, or NULL */
 	bool podman;
 	bool limits_memory, limits_pids; /* the engine supports these limits */
 	uint64_t memory;		 /* total memory of the machine, bytes; 0: unknown */
-	/* Hard limits of this process, in case the engine may not exceed them. */
+	/* This process's hard limits, which the engine may be unable to exceed. */
 	uint64_t nofile, nproc;
 };
 /* Checks the service against the rules for manifests. Returns 0, or -EINVAL with `failure`. The
@@ -275,7 +278,7 @@ int container_run_config(const struct agent_run *order, const struct container_c
 /* Returns the name of a pre_deploy container, which is also its instance id; owned by the
  * caller. */
 char *container_run_name(const struct agent_run *order);
-/* The engine's name of a volume; owned by the caller. */
+/* Returns the name that the engine uses for a volume; owned by the caller. */
 char *container_volume(const char *ns, const char *volume);
 
 /* --- container-read.c (pure): parses a container inspection or an item of /containers/json */
@@ -286,15 +289,15 @@ struct container_seen {
 	struct instance *instance; /* built from labels and state; NULL: not an instance */
 	struct service *service;   /* the service fields in the label ployz.spec; may be NULL */
 	char *run;		   /* instance id of a pre_deploy container, otherwise NULL */
-	struct instance *command;  /* replaces `instance` for a pre_deploy container */
+	struct instance *command;  /* set instead of `instance` for a pre_deploy container */
 	bool running;
 	bool paused;
 	bool created;		      /* created but never started */
-	bool engine_restarts;	      /* it has a restart policy; set only by an inspection */
-	bool restarting;	      /* it has ended, and the engine is about to restart it */
+	bool engine_restarts;	      /* has a restart policy; set only by an inspection */
+	bool restarting;	      /* exited, and about to be restarted by the engine */
 	bool oom;		      /* the OOM killer has killed one of its processes */
 	char *started_at;	      /* in the engine's format; NULL in a list item */
-	char *address;		      /* on the containers' network */
+	char *address;		      /* IP address on the containers' network */
 	int64_t exit_code;	      /* -1: the process has not exited */
 	struct host_port *host_ports; /* `owner` is not set */
 	size_t n_host_ports;
@@ -302,8 +305,8 @@ struct container_seen {
 void container_read(const json_t *json, const char *network, struct container_seen *ret);
 void container_clear(struct container_seen *seen);
 #define EXIT_KILLED 137 /* 128 + SIGKILL, the signal that the OOM killer sends */
-/* Describes an exit as "`subject` ended with exit code N", and names a lack of memory if it is the
- * known (`oom`) or a possible cause. `service` may be NULL. Owned by the caller. */
+/* Describes an exit as "`subject` ended with exit code N", and mentions the memory limit if an OOM
+ * kill is certain (`oom`) or possible. `service` may be NULL. Owned by the caller. */
 char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool podman,
 			  const struct service *service);
 
@@ -326,9 +329,10 @@ void records_created(struct records *records, const char *name, const char *id);
 void records_remove(struct records *records, const char *name);
 /* Whether an unanswered request may have created the container, or may still do so. */
 bool records_awaits(const struct records *records, const char *name);
-/* Drops the namespace's unused records without an id; called when another deploy locks it. */
+/* Drops the namespace's unused records that have no container id; called when another deploy locks
+ * the namespace. */
 void records_forget(struct records *records, const char *ns);
-/* Whether agentd starts the container after a reboot, because the engine cannot. */
+/* Set and get whether agentd must start the container after a reboot because the engine cannot. */
 void records_set_restart(struct records *records, const char *name, bool restart);
 bool records_restart(const struct records *records, const char *name);
 /* Returns the container id recorded for this name, borrowed; NULL: unknown. */
@@ -348,14 +352,14 @@ void records_write_facts(struct records *records);
 enum event {
 	EVENT_ORDERED,	 /* a start was requested */
 	EVENT_CREATED,	 /* its container was created */
-	EVENT_STARTED,	 /* its container runs after a start that agentd requested */
+	EVENT_STARTED,	 /* its container was started at agentd's request */
 	EVENT_PASSED,	 /* a probe succeeded, or the process has run long enough */
-	EVENT_MISSED,	 /* probes of a ready instance fail */
+	EVENT_MISSED,	 /* a ready instance is failing its probes */
 	EVENT_EXHAUSTED, /* not ready after `retries` failed probes */
 	EVENT_DIED,	 /* its process exited and will be restarted */
 	EVENT_ENDED,	 /* its process exited and will not be restarted */
-	EVENT_RESTARTED, /* the engine or an operator restarted it */
-	EVENT_REFUSED,	 /* the engine failed to create or start it */
+	EVENT_RESTARTED, /* the engine or an operator restarted the container */
+	EVENT_REFUSED,	 /* the engine failed to create or start the container */
 	EVENT_DRAIN,
 	EVENT_STOP,
 	EVENT_STOPPED,
@@ -381,7 +385,7 @@ struct move {
 };
 struct move states_move(enum instance_state state, enum event event);
 extern const char *const event_names[];
-/* Whether a container with this policy is started again after this exit. */
+/* Whether a container with this policy is started again after exiting with `exit_code`. */
 bool states_restarts(enum restart_policy policy, int64_t exit_code);
 /* Whether the state is terminal. */
 bool states_is_end(enum instance_state state);
@@ -438,13 +442,14 @@ struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
 				      const struct service *service, char *const *created,
 				      volume_fn fn, void *userdata);
 void volume_check_free(struct volume_check *check);
-/* Returns the manifest names of the volumes that must exist (pure); owned by the caller. */
+/* Returns the names, as given in the manifest, of the volumes that must exist (pure); owned by the
+ * caller. */
 char **volumes_required(const struct service *service, char *const *created);
 
 /* --- user.c (pure): chooses the owner and mode of a volume */
 struct file_access {
 	int64_t uid, gid;
-	int64_t mode; /* not used for a user */
+	int64_t mode; /* unused when the struct describes a user */
 };
 /* Resolves `USER[:GROUP]` with the contents of the image's /etc/passwd and /etc/group, either of
  * which may be NULL. Returns 0 or -ENOENT. */
@@ -458,10 +463,10 @@ struct file_access user_volume(const struct volume *volume, const struct file_ac
 /* `error` is 0, -EAGAIN if the engine is unreachable, or -EIO. `reason` is borrowed. */
 typedef void (*ownership_fn)(int error, const char *reason, void *userdata);
 struct ownership;
-/* Begins to set the owner and mode of the volumes of a created container; returns NULL if there is
- * nothing to set. The pending request is stored in *request, where the caller cancels it before
- * ownership_free(). `service` and the volumes are borrowed. `fn` is called once, never before this
- * function returns, and may free the result. */
+/* Starts setting the owner and mode of a newly created container's volumes; returns NULL if there
+ * is nothing to set. The pending request is stored in *request; the caller must cancel it before
+ * calling ownership_free(). `service` and the volumes are borrowed. `fn` is called once, never
+ * before this function returns, and may free the result. */
 struct ownership *ownership_new(struct engine *engine, const char *container,
 				const struct service *service, const struct volume_set *volumes,
 				struct engine_request **request, ownership_fn fn, void *userdata);
@@ -475,8 +480,8 @@ struct control {
 	struct service *service;   /* NULL: unknown */
 	struct agent_start *order; /* the start request; NULL once started, or if adopted */
 	char *container;	   /* container id, or NULL */
-	char *started_at;	   /* start time in the last inspection */
-	/* When that start time was first seen, boot-time clock; 0: not running. */
+	char *started_at;	   /* start time reported by the last inspection */
+	/* When `started_at` was first seen, boot-time clock; 0: not running. */
 	uint64_t started_usec;
 	char *subscriber; /* the deploy that receives state changes as progress */
 	enum want want;
@@ -484,7 +489,7 @@ struct control {
 	bool ending;	    /* a stop or removal request is pending */
 	bool ended;	    /* the engine last reported the process as not running */
 	bool start_wanted;  /* a start is due but has not completed */
-	bool halt_wanted;   /* it has failed, and its process may still run */
+	bool halt_wanted;   /* the instance failed, but its process may still be running */
 	bool keep_output;   /* save the last output before removing the container */
 	bool record_wanted; /* creation waits until the name is recorded on disk */
 	/* The event to raise after the last output is fetched; EVENT_COUNT: none. */
@@ -503,10 +508,11 @@ struct control {
 	bool inspect_again;	       /* inspect when the pending request has completed */
 	int unsaved;		       /* negative errno if the start request could not be saved */
 	uint64_t inspections;	       /* number of inspections started */
-	uint64_t inspected;	       /* number of the last inspection that was answered */
-	bool own_start;		       /* agentd requested the start, so its event is ignored */
-	bool oom;		       /* the OOM killer has killed one of its processes */
-	bool killed; /* its process has exited by SIGKILL and has not been started again */
+	uint64_t inspected;	       /* sequence number of the last answered inspection */
+	/* Agentd requested the start, so the start event is ignored. */
+	bool own_start;
+	bool oom;    /* the OOM killer has killed one of its processes */
+	bool killed; /* the process was killed by SIGKILL and not restarted since */
 	bool paused; /* another program has paused the container */
 	struct prober *prober;
 	unsigned refusals;    /* consecutive starts that the engine refused */
@@ -520,26 +526,26 @@ struct control *control_get(const struct agentd *agentd, const char *instance);
 bool control_event(struct control *control, enum event event, const char *reason);
 /* Fetches the container's last output, appends it to `reason`, and then applies the event. */
 bool control_verdict(struct control *control, enum event event, const char *reason);
-/* Requests an inspection, and returns the number that it will have. */
+/* Requests an inspection and returns its sequence number. */
 uint64_t control_inspect(struct control *control);
 void control_order(struct control *control, const struct agent_start *order);
 /* Applies a drain, stop, resume or remove command. A NULL `subscriber` keeps the current one. */
 bool control_command(struct control *control, enum event event, int64_t grace_ms,
 		     const char *subscriber);
-/* Whether only an inspection can show if the OOM killer caused this exit. */
+/* Whether only an inspection can show whether the OOM killer caused this exit. */
 bool control_may_hide_oom(const struct control *control, int64_t exit_code);
-/* Handles the engine's OOM event, which may arrive before or after the event of the exit. */
+/* Handles the engine's OOM event, which may arrive before or after the exit event. */
 void control_oom(struct control *control);
 /* Handles the exit of the container's process. */
 bool control_died(struct control *control, int64_t exit_code);
 /* Sends the next request that is due, unless one is pending. */
 void control_next(struct control *control);
-/* Continues after the engine, the network or agentd was unavailable. */
+/* Resumes pending work after an outage of the engine, the network or agentd. */
 void control_continue(struct control *control);
 void control_set_service(struct control *control, const struct service *service);
 void control_set_container(struct control *control, const char *id);
 
-/* --- control-engine.c: the engine requests of instance control */
+/* --- control-engine.c: engine requests for instance control */
 void control_create(struct control *control);
 void control_start(struct control *control);
 void control_halt(struct control *control);
@@ -547,8 +553,8 @@ bool control_end(struct control *control);
 /* Enables automatic restarts of an instance that has become ready. */
 void control_allow_restarts(struct control *control);
 void control_last_output(struct control *control, engine_fn fn);
-/* Joins the output in an answer to control_last_output into one line; owned by the caller. NULL:
- * there is no output. */
+/* Returns the output fetched by control_last_output as a single line, owned by the caller, or NULL
+ * if there is no output. */
 char *control_output(const struct engine_answer *answer);
 
 /* --- orders.c: start requests, kept on disk with their secrets sealed */
@@ -561,13 +567,13 @@ void order_remove(const struct agentd *agentd, const char *instance);
 /* Returns the ids of the instances with a saved request; owned by the caller. */
 char **orders_list(const struct agentd *agentd);
 
-/* --- secrets.c: decrypts the secrets of an instance at its start */
+/* --- secrets.c: decrypts an instance's secrets when it starts */
 struct sealed_list {
 	const char *ns;
 	const struct sealed *items;
 	size_t count;
 };
-/* This machine's private key, owned by the caller; NULL: it has none. */
+/* This machine's private key, owned by the caller; NULL: the machine has no key. */
 char *secrets_key(const struct agentd_config *config);
 /* Returns the directory of the instance's secret files; owned by the caller. */
 char *secrets_directory(const struct agentd *agentd, const char *instance);
@@ -584,9 +590,9 @@ int secrets_open_again(const struct agentd *agentd, const char *instance,
 		       const struct service *service, struct failure *failure);
 /* Removes the secret files. A running container keeps the files that it has mounted. */
 void secrets_close(const struct agentd *agentd, const char *instance);
-/* Opens the registry credentials of the request, if it has any. *ret_header becomes the HTTP header
- * that passes them to the engine; the caller frees it with secret_text_free(). Returns 0, or a
- * negative errno with `failure`. */
+/* Decrypts the request's registry credentials, if any. *ret_header receives the HTTP header that
+ * passes them to the engine; the caller frees it with secret_text_free(). Returns 0, or a negative
+ * errno with `failure`. */
 int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *order,
 		       char **ret_header, struct failure *failure);
 
@@ -616,19 +622,20 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure);
 
 /* --- progress.c */
-/* Records the sender of `call` as the recipient of the progress of `deploy`. */
+/* Records that progress for `deploy` is to be sent to the sender of `call`. */
 void progress_set_reader(struct agentd *agentd, const char *deploy, const struct bus_call *call);
-/* Sends progress of a deploy to the sender of the deploy's last command. After a restart of agentd,
+/* Sends a deploy's progress to the sender of the deploy's last command. After a restart of agentd,
  * progress is published locally until the next command arrives. */
 void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress);
-/* Sends progress of a deploy or an output stream to the inbox `reader`; NULL: to this machine. */
+/* Sends progress of a deploy or an output stream to the inbox `reader`, or publishes it locally if
+ * `reader` is NULL. */
 void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
 		      struct progress *progress);
 
-/* --- facts.c: the states of this machine's instances, and their writes to the store */
+/* --- facts.c: tracks the states of this machine's instances and writes them to the store */
 struct facts;
 struct facts_ops {
-	/* The facts of the previous process have been read. */
+	/* The facts written by the previous agentd process have been read. */
 	void (*loaded)(struct agentd *agentd);
 	/* The previous facts cannot be read yet; facts.c retries. */
 	void (*error)(struct agentd *agentd);
@@ -656,25 +663,25 @@ void facts_state(struct facts *facts, struct instance *instance, enum instance_s
 /* Removes the namespace's instances that are in a terminal state and not in `controls`. */
 void facts_forget(struct facts *facts, const char *ns, const struct map *controls);
 /* Takes the store's generation from a head. If it has increased, all facts are sent again, because
- * an accepted store may have lost the latest entries. */
+ * the store of the new generation may lack the latest entries. */
 void facts_generation(struct facts *facts, int64_t generation);
 /* Returns the sequence of the PLOYZ_FACTS entry with the instance's current state, or 0 if that
  * state is not acknowledged yet. */
 uint64_t facts_sequence(const struct facts *facts, const struct instance *instance);
 void facts_each(struct facts *facts, void (*fn)(struct instance *fact, void *userdata),
 		void *userdata);
-/* Returns why facts of the namespace (NULL: of any namespace) cannot be published, which forbids
- * starting instances: a duplicate machine id, a store that refuses writes, or an oversized entry.
- * Borrowed; NULL: no known obstacle. */
+/* Returns the reason why the namespace's facts (any namespace's, if `ns` is NULL) cannot be
+ * published: a duplicate machine id, a store that refuses writes, or an oversized entry. No
+ * instance may start in that case. Borrowed; NULL: no known problem. */
 const struct failure *facts_refused(const struct facts *facts, const char *ns);
 /* Adds problems with reading or publishing facts to `list`. */
 void facts_check(const struct facts *facts, struct problem_list *list);
 json_t *facts_status(const struct facts *facts);
-/* --- facts-judge.c (pure): classifies the entry that made an append of facts fail */
+/* --- facts-judge.c (pure): classifies the conflicting entry after a failed append */
 enum facts_verdict {
 	FACTS_STORED, /* the entry is the one that was sent */
-	FACTS_RETRY,  /* this machine wrote it, or the store lost entries: append again */
-	FACTS_CLONED, /* another machine with this id wrote it */
+	FACTS_RETRY,  /* this machine's own entry, or the store lost entries: append again */
+	FACTS_CLONED, /* another machine with the same id wrote the entry */
 };
 enum facts_verdict facts_judge(const struct instances *entry, uint64_t sequence, uint64_t expected,
 			       const char *sent_nonce, const char *incarnation,
@@ -709,7 +716,7 @@ void pull_clear(struct pull_layers *layers);
 
 /* --- tar.c (pure): archives of images */
 #define TAR_BLOCK 512
-#define TAR_SIZE_MAX (8ull << 30) /* limit of a member: the size field has eleven octal digits */
+#define TAR_SIZE_MAX (8ull << 30) /* maximum member size (eleven octal digits) */
 struct tar_ops {
 	/* Called at the start of a regular file, for each chunk, and at its end. Returning false
 	 * aborts. */
@@ -734,20 +741,21 @@ int tar_feed(struct tar_reader *reader, const void *data, size_t size);
 void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
 /* Writes a header that sets the owner and mode of the directory in which it is extracted. */
 void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK]);
-/* Reads the owner and mode of the directory with which an archive begins. Returns 0, -EAGAIN if
- * more data is needed, or -EINVAL. */
+/* Reads the owner and mode of the directory that is an archive's first member. Returns 0, -EAGAIN
+ * if more data is needed, or -EINVAL. */
 int tar_read_directory(const void *data, size_t size, struct file_access *ret);
 /* Parsing a larger file from an untrusted image would block the event loop for too long. */
 #define TAR_TEXT_MAX (256 * 1024)
-/* Returns the content of the regular file with which an archive begins, or NULL if there is no such
- * file or it exceeds TAR_TEXT_MAX. The caller frees the result. */
+/* Returns the content of the regular file that is an archive's first member, or NULL if there is no
+ * such file or it exceeds TAR_TEXT_MAX. The caller frees the result. */
 char *tar_text(const void *data, size_t size);
 /* `size` rounded up to whole blocks. */
 uint64_t tar_padded(uint64_t size);
 
 /* --- layers.c (pure): the layers of an image */
 /* Returns the layer digests in an image configuration, lowest first; owned by the caller. The
- * configuration must have the digest `id`. On failure, returns NULL and a literal in *ret_why. */
+ * configuration must have the digest `id`. On failure, returns NULL and stores a static message in
+ * *ret_why. */
 char **layers_read(const char *id, const char *config, size_t size, const char **ret_why);
 /* Returns the number of base layers that two images share. */
 size_t layers_common(char *const *a, char *const *b);
@@ -792,14 +800,14 @@ struct lines {
 	void *userdata;
 };
 void lines_feed(struct lines *lines, const char *data, size_t size);
-/* Passes incomplete lines to `fn`. If such a line continues later, the rest is a line of its own.
- */
+/* Passes incomplete lines to `fn`. If such a line continues later, the rest is passed as a separate
+ * line. */
 void lines_flush(struct lines *lines);
 void lines_clear(struct lines *lines);
 
-/* --- kept.c: the last output of containers that a failed deploy has removed */
+/* --- kept.c: the last output of containers removed by a failed deploy */
 struct last_lines {
-	struct strbuf frames; /* in the engine's format, one for each line */
+	struct strbuf frames; /* one frame per line, in the engine's format */
 	size_t count;
 };
 /* A line_fn whose userdata is a struct last_lines, which holds the last KEPT_LINES lines. */
@@ -810,12 +818,12 @@ void last_lines_clear(struct last_lines *last);
 /* Saves the lines of an instance under the directory `state`, and removes the oldest deploys if a
  * limit is exceeded. Errors are logged. */
 void kept_save(const char *state, const struct instance *of, const struct last_lines *last);
-/* Requests the last lines of a container, as engine_ask does. */
+/* Requests a container's last lines of output; `fn` and `ret` work as in engine_ask. */
 void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *userdata,
 	      struct engine_request **ret);
 /* Saves the lines in an answer to kept_ask, as kept_save does. */
 void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer);
-/* Adds the stored lines of an instance to `last`. 0 or negative errno. */
+/* Adds the stored lines of an instance to `last`. Returns 0 or a negative errno. */
 int kept_load(const char *state, const struct instance *of, struct last_lines *last);
 /* Calls `fn` for each instance of the deploy whose lines are stored. */
 void kept_each(const char *state, const char *ns, const char *deploy,
@@ -825,8 +833,8 @@ void kept_each(const char *state, const char *ns, const char *deploy,
 struct logs;
 struct logs *logs_new(struct agentd *agentd);
 void logs_free(struct logs *logs);
-/* Starts, renews or stops a stream of output to the inbox `reader`. Returns the number of its
- * instances, or -EBUSY if the namespace already has LOGS_STREAMS_MAX streams. */
+/* Starts, renews or stops a stream of output to the inbox `reader`. Returns the number of instances
+ * in the stream, or -EBUSY if the namespace already has LOGS_STREAMS_MAX streams. */
 int64_t logs_serve(struct logs *logs, const struct agent_logs *request, const char *reader);
 
 /* --- policies.c: the resource policies, in a map keyed by namespace */
@@ -837,7 +845,7 @@ bool policies_take(struct map *policies, const struct stream_entry *entry);
  * negative errno with `failure`. */
 int policies_permit(const struct agentd *agentd, const struct agent_command *command,
 		    const struct service *service, struct failure *failure);
-/* --- address.c (pure): container addresses in the /24 of the address `bridge` */
+/* --- address.c (pure): container addresses in the /24 that contains `bridge` */
 struct address_use {
 	bool taken[256]; /* indexed by the last byte of the address */
 };
@@ -858,7 +866,7 @@ struct network_plan {
 	const char *subnet, *address; /* the bridge's address */
 	const char *machine;
 	const char *mesh;   /* name of the mesh device; NULL: there is no mesh */
-	int mtu;	    /* of the mesh device, bytes */
+	int mtu;	    /* MTU of the mesh device, in bytes */
 	const char *engine; /* the engine's version */
 	bool podman;
 };
@@ -879,13 +887,13 @@ struct network {
 	struct agentd *agentd;
 	bool ready;
 	char *subnet;  /* from the member record; NULL: none yet */
-	char *address; /* of the bridge */
+	char *address; /* the bridge's address */
 	char *overlay; /* this machine's overlay address, or NULL */
 	unsigned last; /* last byte of the most recently assigned address */
 	char *error;   /* why the network is not ready */
 	bool started;  /* network_start was called */
-	int mtu;       /* of the mesh device, bytes */
-	/* Address → struct agent_run of the pre_deploy command that has it; borrowed. */
+	int mtu;       /* MTU of the mesh device, in bytes */
+	/* Address → struct agent_run (borrowed) of the pre_deploy command that uses the address. */
 	struct map commands;
 	void (*on_ready)(struct agentd *agentd);
 	struct engine_request *request;
@@ -912,14 +920,14 @@ void network_ensure(struct network *network);
 bool network_is_unchanged(const struct network *network, const json_t *seen);
 /* An address for a new container; owned by the caller. NULL: all are in use. */
 char *network_assign_address(struct network *network);
-extern const char network_full[]; /* error message for that case */
+extern const char network_full[]; /* error message when no address is free */
 /* Returns the `.1` address of a /24 (pure), owned by the caller; NULL: `subnet` is not a /24. */
 char *network_bridge_address(const char *subnet);
 
 /* --- run.c: pre_deploy commands */
 struct runs;
-/* `relist` is called when only a new list of the engine's containers can show whether one exists.
- */
+/* `relist` is called when the engine's containers must be listed again to find out whether a
+ * pre_deploy container exists. */
 struct runs *runs_new(struct agentd *agentd, void (*relist)(struct agentd *agentd));
 void runs_free(struct runs *runs);
 void runs_order(struct runs *runs, const struct agent_run *order, struct agent_ran *ret);
@@ -943,7 +951,7 @@ void runs_destroyed(struct runs *runs, const char *name, const char *container);
 
 /* --- run-output.c: the output of a pre_deploy command */
 struct run_output;
-/* Forwards the container's output from its beginning. `complete` is called once after
+/* Forwards the container's output from the beginning. `complete` is called once after
  * run_output_end. `order` is borrowed. */
 struct run_output *run_output_new(struct agentd *agentd, const struct agent_run *order,
 				  const char *container, loop_fn complete, void *userdata);
@@ -979,7 +987,8 @@ void queries_serve(struct queries *queries, struct bus_call *call,
 void queries_poll(struct queries *queries);
 
 /* --- lock-end.c */
-/* A lock may have ended: presumed abort, pre_deploy commands and restart policies react. */
+/* Called when a lock may have ended: starts presumed abort, stops orphaned pre_deploy commands, and
+ * enables restart policies. */
 void locks_ended(struct agentd *agentd);
 /* The callback of the timer `lapse`: releases expired locks. `userdata` is the struct agentd. */
 void locks_expire(void *userdata);

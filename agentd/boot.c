@@ -1,5 +1,5 @@
-/* Boot: after a reboot, and without the bus, starts the containers that the engine does not
- * restart: those with secret files, and all containers under Podman. */
+/* Boot: starts the containers that the engine does not restart after a reboot (those with secret
+ * files, and all containers under Podman), without needing the bus. */
 #include "agentd/agentd.h"
 
 #define START_USEC (30 * 1000000ull)

@@ -186,7 +186,7 @@ static void execute_unlock(struct bus_call *call, void *object, void *userdata)
 	const struct agent_command *command = &((const struct agent_unlock *)object)->command;
 
 	if (locks_release(&agentd->locks, command->ns, command->deploy)) {
-		/* Make a late command read the head again. */
+		/* Force the head to be read again if a late command arrives. */
 		heads_forget(agentd->heads, command->ns);
 		agentd->locks.unsaved = true;
 		locks_ended(agentd);
@@ -233,7 +233,7 @@ static struct control *control_of_order(struct agentd *agentd, const struct agen
 	return control;
 }
 
-/* An instance that was removed before this message arrived must not be created. */
+/* Refuses to create an instance that was removed before this request arrived. */
 static bool is_removed(struct bus_call *call, const struct agentd *agentd, const char *ns,
 		       const char *instance)
 {
@@ -244,8 +244,8 @@ static bool is_removed(struct bus_call *call, const struct agentd *agentd, const
 	return true;
 }
 
-/* The holder was disconnected until its lock expired, and has locked again. The instance that it
- * stopped is running again and uses the volumes that the new instance would mount. */
+/* The holder was disconnected until its lock expired, and has now reacquired it. The instance that
+ * the holder stopped is running again and uses the volumes that the new instance would mount. */
 static bool is_aborted(struct bus_call *call, const struct agentd *agentd,
 		       const struct agent_start *order)
 {
@@ -309,7 +309,7 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 	if (control)
 		control_order(control, order);
 	refused = facts_refused(agentd->facts, order->command.ns);
-	/* Report that the instance's state cannot be published. */
+	/* Fail the request if the instance's state cannot be published. */
 	if (refused)
 		bus_call_fail(call, refused);
 	else
@@ -352,7 +352,7 @@ static void execute_probe(struct bus_call *call, void *object, void *userdata)
 		queries_serve(agentd->queries, call, object);
 }
 
-/* A committed instance may be removed only once a later head does not name it. */
+/* A committed instance may be removed only once a later head no longer lists it. */
 static bool is_committed(struct bus_call *call, const struct agentd *agentd,
 			 const struct agent_ref *ref)
 {
@@ -504,7 +504,7 @@ static const char *instance_of_ref(const void *request)
 }
 
 /* The admission rule of each command. Removal needs no lock, because a deploy sweeps before it
- * locks. */
+ * takes the lock. */
 static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_LOCK] = { execute_lock, 0, NULL },
 	[SUBJECT_AGENT_UNLOCK] = { execute_unlock, 0, NULL },

@@ -7,8 +7,8 @@ struct waiting {
 	struct bus_call *call;
 	const struct command_rule *rule;
 	uint64_t since; /* arrival, boot-time clock */
-	uint64_t read;	/* number of the head read that it waits for; 0: none requested */
-	bool retry;	/* that read predates the opening entry; the timer requests another */
+	uint64_t read;	/* sequence number of the awaited head read; 0: none requested */
+	bool retry;	/* the head read predates the opening entry; the timer reads it again */
 };
 TAILQ_HEAD(waiting_list, waiting);
 
@@ -146,7 +146,7 @@ static bool stored(struct commands *commands, struct waiting *waiting)
 }
 
 /* A resume must not overtake an earlier stop or drain of the same instance that is still waiting
- * for the head, because that command would undo it. */
+ * for the head, because the earlier command would then undo the resume. */
 static bool is_next_in_order(const struct waiting *waiting)
 {
 	const struct agent_ref *ref = bus_call_request(waiting->call);
@@ -241,7 +241,7 @@ void commands_head_failed(struct commands *commands, const struct head_seen *see
 		    streq(command_of(waiting)->ns, seen->ns))
 			refuse(commands, waiting, failure);
 	}
-	/* Other commands may have been queued behind the refused ones. */
+	/* Other commands may have been queued behind the refused commands. */
 	commands_poll(commands);
 }
 

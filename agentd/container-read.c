@@ -1,5 +1,6 @@
 /* Container (pure): parses the engine's description of a container. Its labels may come from an
- * image or another program, so only records.c can determine whether agentd created it. */
+ * image or another program, so only records.c can determine whether agentd created the
+ * container. */
 #include "agentd/agentd.h"
 
 #include "lib/address.h"
@@ -79,7 +80,7 @@ static bool read_restarts(const json_t *json)
 	return name && *name && !streq(name, "no");
 }
 
-/* Labels are checked because their values become paths, subjects and entries of the store. */
+/* Labels are validated because their values end up in paths, subjects and store entries. */
 static bool is_instance(const json_t *labels, const char *id)
 {
 	return id && instance_id_valid(id) && name_valid(label_get(labels, "namespace")) &&
@@ -156,7 +157,7 @@ static void read_address(const json_t *json, const json_t *labels, const char *n
 	seen->address = instance_address_valid(address) ? xstrdup(address) : NULL;
 }
 
-/* An inspection has one name, a list several; each begins with a slash. */
+/* An inspection reports one name and a list item several; each name begins with a slash. */
 static void read_name(const json_t *json, struct container_seen *seen)
 {
 	const char *name = text(json, "Name");

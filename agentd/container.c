@@ -6,7 +6,7 @@
 #include "lib/model/privileges.h"
 
 #define LOG_FILES 2 /* number of log files per container */
-/* Makes the OOM killer prefer containers to the machine's own programs. */
+/* Makes the OOM killer kill containers before the machine's own processes. */
 #define OOM_SCORE 500
 #define LABEL "ployz."
 #define RESOLVER_FILE "/etc/resolv.conf"
@@ -164,7 +164,8 @@ static int add_tmpfs(const struct service *service, const struct mount *mount,
 	uint64_t bytes = 0;
 	int64_t uid, gid;
 
-	/* Podman has no options for the ids, only `U` for those of the container's user. */
+	/* Podman has no uid or gid mount options, only `U`, which makes the container's user the
+	 * owner. */
 	if (mount->owner && context->podman && !streq(mount->owner, service->user))
 		return failure_set(failure, FAILURE_REFUSED,
 				   "use the same uid:gid for both, or omit `owner`",
@@ -186,7 +187,8 @@ static int add_tmpfs(const struct service *service, const struct mount *mount,
 }
 
 /* Whenever Docker creates a container with an empty volume, it copies the content, owner and mode
- * of the image's directory to the volume. This must not undo the work of ownership.c. */
+ * of the image's directory to the volume. That copy must not overwrite the owner and mode set by
+ * ownership.c. */
 static bool may_copy(const struct volume_set *volumes, const struct mount *mount)
 {
 	const struct volume *volume = volume_set_get(volumes, mount->volume);
@@ -257,7 +259,8 @@ static void add_ulimit(json_t *list, const char *name, int64_t soft, int64_t har
 					      (json_int_t)soft, "Hard", (json_int_t)hard));
 }
 
-/* Podman's default limits may exceed those of the machine, so the machine's are requested. */
+/* Podman's default limits may exceed the machine's limits, so the machine's limits are requested
+ * explicitly. */
 static json_t *ulimits_of(const struct resources *resources,
 			  const struct container_context *context)
 {
@@ -412,7 +415,7 @@ static int common(const struct service *service, const char *ns, const struct vo
 	return set_mounts(service, ns, volumes, context, host, failure);
 }
 
-/* The engine's volumes are plain directories: other options are refused. */
+/* The engine's volumes are plain directories, so other drivers and quotas are refused. */
 static int volumes_check(const struct volume *volumes, size_t count, struct failure *failure)
 {
 	static const char *const hint = "remove that field from the volume in the manifest";
@@ -443,7 +446,8 @@ static int check(const struct agent_command *command, const struct service *serv
 	return r < 0 ? r : volumes_check(volumes, n_volumes, failure);
 }
 
-/* The image and labels that all containers of a service have; the caller adds more. */
+/* Returns a request body with the image and labels common to all of a service's containers; the
+ * caller adds the rest. */
 static json_t *begin(const struct service *service, const struct agent_command *command,
 		     const char *digest, const struct container_context *context)
 {
@@ -470,8 +474,8 @@ bool container_needs_image(const struct service *service)
 	       (is_cleared(service->command) && !service->entrypoint);
 }
 
-/* The engines replace an empty list with the image's value, under different conditions. Both use a
- * non-empty entrypoint as the whole command line. */
+/* Docker and Podman both replace an empty entrypoint or command with the image's value, but under
+ * different conditions. Both use a non-empty entrypoint as the whole command line. */
 static int set_command(const struct service *service, const json_t *image, json_t *body,
 		       struct failure *failure)
 {

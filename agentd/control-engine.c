@@ -1,4 +1,4 @@
-/* Control engine: sends the engine requests of instance control, one at a time, and turns each
+/* Control engine: sends the engine requests for instance control, one at a time, and turns each
  * answer into an event. An unanswered request causes no event; control_continue resumes the work
  * when the engine is reachable again. */
 #include "agentd/agentd.h"
@@ -27,9 +27,9 @@ static bool is_unanswered(const struct engine_answer *answer)
 	return answer->error < 0;
 }
 
-/* Retries the start of an instance that was ready before. The engine's refusal may be temporary: it
- * may be overloaded, or still hold a port of a container that has just exited. Without the retry, a
- * failed deploy could leave the committed instance stopped. */
+/* Retries the start of an instance that was ready before. The engine's refusal may be temporary:
+ * the engine may be overloaded, or may still hold a port for a container that has just exited.
+ * Without the retry, a failed deploy could leave the committed instance stopped. */
 static bool start_later(struct control *control, const char *message)
 {
 	_cleanup_free_ char *reason = NULL;
@@ -102,8 +102,8 @@ static bool may_run(const struct control *control)
 }
 
 /* An instance that was ready before also waits for a conflicting instance that is still running,
- * because a deploy may resume it without having removed its candidate. A new instance does not
- * wait; the engine refuses it, and the deploy receives the reason. */
+ * because a deploy may resume the old instance without first removing the candidate. A new instance
+ * does not wait; the engine refuses it, and the deploy receives the reason. */
 static bool is_blocked(const struct control *control)
 {
 	const struct map *all = &control->agentd->controls;
@@ -136,7 +136,7 @@ static void on_ownership(int error, const char *reason, void *userdata)
 	control_next(control);
 }
 
-/* Returns true if the first start has to wait for the owner and mode of the volumes. */
+/* Returns true if the first start has to wait until the volumes' owner and mode are set. */
 static bool begin_ownership(struct control *control)
 {
 	const struct agent_start *order = control->order;
@@ -384,7 +384,7 @@ void control_create(struct control *control)
 {
 	struct agentd *agentd = control->agentd;
 
-	/* If any of these is not ready, control_continue or control_create resumes the creation
+	/* If a precondition is not met yet, control_continue or control_create resumes the creation
 	 * later. */
 	if (control->request || control->volumes || !control->order || !agentd->engine->up ||
 	    !agentd->network.ready || !filter_ready(agentd->filter) || agentd->daemon->stopping)
@@ -459,7 +459,7 @@ static void on_removed(const struct engine_answer *answer, void *userdata)
 	deferred_schedule(control->agentd->changed);
 	if (is_unanswered(answer))
 		return;
-	/* 409: a removal is already in progress, and an event reports its completion. */
+	/* 409: a removal is already in progress, and an event will report when it completes. */
 	if (engine_ok(answer) || answer->status == 404)
 		control_event(control, EVENT_REMOVED, NULL);
 	else if (answer->status != 409)

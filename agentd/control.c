@@ -135,7 +135,8 @@ static bool act(struct control *control, enum action action)
 	return true;
 }
 
-/* A forced removal kills the process first, so the instance may have failed already. */
+/* Adds the container's removal to the reason of a failed instance. A forced removal kills the
+ * process first, so the instance may already have failed by then. */
 static void add_loss(struct control *control, const char *reason)
 {
 	_cleanup_free_ char *both = xasprintf("%s: %s", reason, control->fact->reason);
@@ -160,7 +161,7 @@ bool control_event(struct control *control, enum event event, const char *reason
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
 		free(steal(fact->started));
 	if (move.next != state) {
-		/* The reason of a failure stays in the fact after the container was removed. */
+		/* The fact keeps the failure reason after the container has been removed. */
 		if (move.next == INSTANCE_GONE && !reason)
 			reason = fact->reason;
 		log_write(move.next == INSTANCE_FAILED ? LOG_WARNING : LOG_INFO, &about,
@@ -203,7 +204,7 @@ bool control_verdict(struct control *control, enum event event, const char *reas
 {
 	if (control->verdict != EVENT_COUNT)
 		return true;
-	/* Take the instance out of traffic while its output is fetched. */
+	/* Stop routing traffic to the instance while its output is fetched. */
 	if (control->fact->state == INSTANCE_READY && !control_event(control, EVENT_DIED, reason))
 		return false;
 	if (control->request || !control->container || !control->agentd->engine->up)
@@ -238,7 +239,7 @@ static void arm_restart(struct control *control)
 	control->started_usec = 0;
 }
 
-/* An engine that restarts the container resets OOMKilled too soon for an inspection. */
+/* When the engine restarts a container, it resets OOMKilled before an inspection can see it. */
 bool control_may_hide_oom(const struct control *control, int64_t exit_code)
 {
 	return exit_code == EXIT_KILLED && !control->oom && !control->engine_restarts &&
@@ -305,9 +306,9 @@ bool control_died(struct control *control, int64_t exit_code)
 	return control_event(control, EVENT_DIED, reason);
 }
 
-/* Counts each restart of the process once, whoever caused it. The engine's own count omits restarts
- * by agentd and is reset by every explicit start. Returns true if the process was restarted since
- * this or an earlier agentd process last saw it running. */
+/* Counts each restart of the process once, regardless of what caused it. The engine's own count
+ * omits restarts by agentd and is reset by every explicit start. Returns true if the process was
+ * restarted since this or an earlier agentd process last saw it running. */
 static bool count_restarts(struct control *control, const struct container_seen *seen)
 {
 	struct instance *fact = control->fact;
@@ -326,8 +327,8 @@ static bool count_restarts(struct control *control, const struct container_seen 
 	return restarted;
 }
 
-/* Updates the fact from an inspection; returns true if the process was restarted since the last
- * one. */
+/* Updates the fact from an inspection; returns true if the process was restarted since the previous
+ * inspection. */
 static bool take_seen(struct control *control, struct container_seen *seen)
 {
 	struct instance *fact = control->fact, *now = seen->instance;
@@ -338,7 +339,7 @@ static bool take_seen(struct control *control, struct container_seen *seen)
 	/* A failed instance keeps its state. */
 	if (states_is_end((enum instance_state)fact->state))
 		return false;
-	/* A stopped container has no address; the fact keeps the last one. */
+	/* A stopped container has no address; the fact keeps the last known address. */
 	if (now->address && !streq(fact->address, now->address)) {
 		free(fact->address);
 		fact->address = steal(now->address);
@@ -438,7 +439,7 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	    control->fact->state == INSTANCE_STARTING)
 		facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY,
 			    "it was ready before agentd was restarted", NULL);
-	/* At its own startup, dockerd starts every container with the policy `always`. */
+	/* When dockerd starts, it starts every container whose restart policy is `always`. */
 	if (seen->running && control->fact->state == INSTANCE_STOPPED && !control->start_wanted) {
 		control->want = MAX2(control->want, WANT_STOP);
 		return control_event(control, EVENT_RESTARTED, "it was started from outside");
@@ -546,7 +547,8 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	/* An instance that is being removed is not resumed. */
 	if (event == EVENT_RESUME && control->want == WANT_REMOVE)
 		return true;
-	/* A deploy removes its own instances only if the deploy has failed. */
+	/* Keep the output after a failure. A deploy removes its own instances only if it has
+	 * failed. */
 	if (event == EVENT_REMOVE &&
 	    (streq(subscriber, control->fact->deploy) || control->fact->state == INSTANCE_FAILED))
 		control->keep_output = true;

@@ -3,7 +3,7 @@
 
 #define UNIX_SCHEME "unix://"
 #define MESSAGE_MAX 400
-#define EVENT_MAX_BYTES (1024 * 1024) /* limit of one event line */
+#define EVENT_MAX_BYTES (1024 * 1024) /* maximum length of an event line */
 
 struct engine_request {
 	TAILQ_ENTRY(engine_request) link; /* in engine->unsent */
@@ -135,8 +135,8 @@ static void on_stream_end(const struct http_answer *answer, void *userdata)
 	done(answer, data);
 }
 
-/* Fails a request that could not be sent with an HTTP error, because the engine may well be
- * reachable. */
+/* Completes an unsent request with an HTTP error rather than a connection error, because the engine
+ * may still be reachable. */
 static void on_unsent(void *userdata)
 {
 	static const struct http_answer refusal = {
@@ -351,8 +351,8 @@ static void on_events_end(const struct http_answer *answer, void *userdata)
 	engine_lost(engine, answer->error < 0 ? answer->text : "its event stream ended");
 }
 
-/* Requests events from one second ago, so that an event just before the first list may be repeated
- * but is not lost. */
+/* Requests events starting one second in the past, so that an event that occurs just before the
+ * first container listing is never lost, though it may be duplicated. */
 static void follow_events(struct engine *engine)
 {
 	_cleanup_free_ char *filters =
@@ -432,7 +432,7 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 
 	engine->info = NULL;
 	version = json_string_value(json_object_get(answer->json, "Version"));
-	/* Docker answers 400 to an API version that it does not support. */
+	/* Docker answers with status 400 if it does not support the API version. */
 	engine->unsupported = answer->status == 400;
 	if (!engine_ok(answer) || !version) {
 		engine_lost(engine, answer->message);
@@ -461,7 +461,8 @@ static void on_ping(const struct http_answer *answer, void *userdata)
 	engine->unanswered_polls = answer->status ? 0 : engine->unanswered_polls + 1;
 }
 
-/* This bypasses engine_ask: a late answer is only reported, and must not make a deploy fail. */
+/* The ping bypasses engine_ask, because a slow answer should only be reported and must not fail a
+ * deploy. */
 void engine_ping(struct engine *engine)
 {
 	const struct http_options options = {

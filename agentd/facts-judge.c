@@ -1,4 +1,5 @@
-/* Facts judge (pure): classifies the entry that made an append of facts fail. */
+/* Facts judge (pure): classifies the conflicting entry after an attempt to append facts has
+ * failed. */
 #include "agentd/agentd.h"
 
 static bool written_by(const struct instances *entry, const char *incarnation)
@@ -18,7 +19,7 @@ enum facts_verdict facts_judge(const struct instances *entry, uint64_t sequence,
 		return FACTS_RETRY;
 	if (streq(entry->nonce, sent_nonce))
 		return FACTS_STORED;
-	/* The entry is a delayed write of this process or the previous one. */
+	/* The entry is a delayed write by this process or the previous one. */
 	if (written_by(entry, incarnation) || written_by(entry, previous))
 		return FACTS_RETRY;
 	return FACTS_CLONED;

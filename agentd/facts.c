@@ -3,26 +3,28 @@
  * id. */
 #include "agentd/agentd.h"
 
-/* A change of state, reported to a deploy's progress once it is acknowledged. */
+/* A state change, reported as deploy progress once the store has acknowledged it. */
 struct report {
 	uint64_t version; /* the list version that contains the change */
 	char *subscriber;
 	struct progress progress;
 };
 
-/* The instances of one namespace. All changes of a loop iteration are written as one entry. */
+/* The instances of one namespace. All changes made in one loop iteration are written as one
+ * entry. */
 struct fact_list {
 	struct facts *facts;
 	char *ns;
 	struct instance **instances;
 	size_t n_instances;
 	uint64_t version; /* incremented by each change */
-	/* Instance id → version of its last change; absent if unchanged since loading. */
+	/* Instance id → version of the instance's last change; absent if unchanged since
+	 * loading. */
 	struct map touched;
 	uint64_t sent;	   /* version of the pending or last write */
 	uint64_t acked;	   /* last version that the store acknowledged */
 	uint64_t sequence; /* last known sequence of the subject */
-	char *stored;	   /* encoded content of that entry; NULL: unknown */
+	char *stored;	   /* encoded content of the last entry; NULL: unknown */
 	char *sending;	   /* encoded content of the pending write */
 	char *nonce;	   /* nonce of the pending write */
 	struct cas *cas;
@@ -327,7 +329,7 @@ uint64_t facts_sequence(const struct facts *facts, const struct instance *instan
 {
 	const struct fact_list *list = map_get(&facts->lists, instance->ns);
 
-	/* Only this instance's last change matters; changes of other instances may still be
+	/* Only this instance's last change matters; changes to other instances may still be
 	 * pending. */
 	return list && (uintptr_t)map_get(&list->touched, instance->id) <= list->acked
 		       ? list->sequence
@@ -389,7 +391,7 @@ static void forget_refusal(struct facts *facts)
 	failure_clear(&facts->refused);
 }
 
-/* The list has nothing left to write; a refused write of another list may still be outstanding. */
+/* The list has nothing left to write; a refused write for another list may still be outstanding. */
 static void withdraw(struct fact_list *list)
 {
 	list->failing = false;
@@ -418,7 +420,7 @@ static void acknowledged(struct fact_list *list, uint64_t sequence)
 		deferred_schedule(facts->flush);
 }
 
-/* Records a failed write; the next attempt sends the facts as they are then. */
+/* Records a failed write; the retry sends the latest facts. */
 static void failed(struct fact_list *list, const struct failure *failure)
 {
 	struct facts *facts = list->facts;
@@ -458,8 +460,8 @@ static void cloned(struct fact_list *list, uint64_t sequence)
 		  facts->cloned.message, facts->cloned.hint);
 }
 
-/* The last entry of the subject decides the outcome of a write and the sequence that the next one
- * expects. */
+/* The subject's last entry determines whether the write succeeded and which sequence the next write
+ * must expect. */
 static void on_read(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct fact_list *list = userdata;
@@ -473,7 +475,7 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 		failed(list, failure);
 		return;
 	}
-	/* An entry that cannot be decoded counts as another machine's. */
+	/* An entry that cannot be decoded is attributed to another machine. */
 	if (entry)
 		codec_parse(&instances_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&instances, NULL);

@@ -1,5 +1,5 @@
-/* Files: writes the files that a container mounts, and collects the machine's settings for its
- * configuration. */
+/* Files: writes the files that a container mounts, and collects the machine settings that the
+ * container's configuration needs. */
 #include "agentd/agentd.h"
 
 #include <sys/resource.h>
@@ -66,8 +66,8 @@ void files_remove(const struct agentd *agentd, const char *instance)
 	secrets_close(agentd, instance);
 }
 
-/* Podman lowers its own limits (processes to 32768). If it may not raise them again, it cannot give
- * a container higher limits. */
+/* Podman lowers its own limits (processes to 32768). If it is not permitted to raise them again, it
+ * cannot give a container higher limits. */
 #define NOFILE_MAX 1048576
 #define NPROC_MAX 32768
 

@@ -18,7 +18,7 @@ struct filter_events {
 	sd_event_source *tables_source, *packets_source;
 	char *table;
 	unsigned gone; /* bit mask of families whose table was removed and not recreated */
-	bool forward;  /* a chain of the engine's filter has changed */
+	bool forward;  /* one of the engine's firewall chains has changed */
 	struct filter_events_ops ops;
 	void *userdata;
 };

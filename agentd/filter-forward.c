@@ -20,7 +20,7 @@ bool forward_is_chain(const char *name)
 	return streq(name, chains[0]) || streq(name, chains[1]);
 }
 
-/* --- pure: commands for nft, from the chain as nft lists it */
+/* --- pure: derives nft commands from nft's listing of the chain */
 
 /* The comment distinguishes these rules from those of other programs, including another agentd. */
 static char *comment_of(const char *from, const char *to)
@@ -80,7 +80,7 @@ char *forward_commands(const json_t *list, const char *chain, const char *bridge
 
 /* --- changes in the kernel */
 
-/* NULL: the chain does not exist. */
+/* Returns nft's JSON listing of the chain, or NULL if the chain does not exist. */
 static json_t *list_chain(struct nft_ctx *nft, const char *chain)
 {
 	_cleanup_free_ char *list = xasprintf("list chain " TABLE " %s", chain);
@@ -124,7 +124,7 @@ int forward_set(const char *bridge, const char *mesh, bool permit)
 		if (!list)
 			continue;
 		r = change(nft, chains[i], list, bridge, mesh, permit);
-		/* Rules are added to the first chain that exists, but removed from both. */
+		/* Rules are added to the first chain that exists, but removed from both chains. */
 		if (permit)
 			break;
 	}

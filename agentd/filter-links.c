@@ -22,7 +22,7 @@ struct filter_links {
 	sd_event_source *source;
 	char *name; /* name of the bridge */
 	struct link_port bridge;
-	struct map ports; /* index as text → struct link_port */
+	struct map ports; /* ifindex as text → struct link_port */
 	char *mesh;	  /* name of the mesh device; NULL: there is no mesh */
 	int mesh_index;	  /* 0: the mesh device does not exist */
 	int mesh_mtu;
@@ -151,7 +151,7 @@ static void take_bridge(struct filter_links *links, const struct link_message *l
 	if (now.index == links->bridge.index && streq(now.mac, links->bridge.mac))
 		return;
 	/* Configure each bridge only once: the event may be outdated, and writing its address back
-	 * causes another event. Two different addresses would then alternate without end. */
+	 * causes another event. Two different addresses would then alternate forever. */
 	if (now.index && now.index != links->bridge.index)
 		configure(links, link);
 	links->bridge = now;

@@ -4,8 +4,8 @@
  * Containers on a bridge can exchange frames directly, so the bridge table filters first. It checks
  * that a packet has its container's own source addresses, and accepts it if the destination is in
  * the same namespace. All other packets are redirected to the host, whose inet table tracks
- * connections, can reject them with an answer, and also sees packets from other machines. This
- * needs neither br_netfilter nor bridge connection tracking, which some kernels lack.
+ * connections, can reject them explicitly, and also sees packets from other machines. This needs
+ * neither br_netfilter nor bridge connection tracking, which some kernels lack.
  *
  * Both tables look up the source address in a hash table and jump to the chain of its namespace, so
  * the cost does not grow with the number of namespaces. */
@@ -15,10 +15,10 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 
-/* Ports of the store's routes (which meshd restricts further), of meshd, and of the store's leaf
- * nodes. */
+/* Ports used by the store's routes (which meshd restricts further), by meshd, and by the store's
+ * leaf nodes. */
 #define MESH_PORTS "6222, 7421, 7422"
-#define NETWORK_BYTES 3 /* length of the subnet prefix */
+#define NETWORK_BYTES 3 /* length of the subnet prefix, in bytes */
 
 bool filter_name_valid(const char *bridge)
 {
@@ -63,8 +63,8 @@ static void _printf_(2, 3) element(struct elements *elements, const char *format
 	strbuf_printf(&elements->text, "%s%s", elements->count++ ? ", " : "", text);
 }
 
-/* Writes a set or map, and clears `elements`. Given the size, the kernel chooses a fixed hash
- * table, which is faster than a resizable one. */
+/* Writes a set or map, and clears `elements`. When the size is declared, the kernel chooses a
+ * fixed-size hash table, which is faster than a resizable one. */
 static void put_set(struct strbuf *rules, const char *kind, const char *name, const char *type,
 		    struct elements *elements)
 {
@@ -203,7 +203,8 @@ static void put_published(const struct filter_model *model, struct strbuf *rules
 		&at);
 }
 
-/* Another machine may connect to every published port: its operators and its gateway use them. */
+/* Other machines may connect to every published port, because their operators and gateways use
+ * these ports. */
 static void put_open_ports(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements elements = { 0 };
@@ -237,7 +238,7 @@ static void put_refusal(const struct filter_model *model, struct strbuf *rules, 
 				  : "\t\tdrop\n\t}\n");
 }
 
-/* --- the bridge's table */
+/* --- the bridge table */
 
 /* Writes a chain for each local namespace. Packets to the same namespace or to the host are bridged
  * normally. */
@@ -308,7 +309,7 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
  *
  * A port with a known container accepts only that container's source addresses. Any other port (for
  * example, of a container that the engine restarted while agentd was down) accepts the addresses of
- * every container. ARP packets use the same chains, where IP rules do not match them. */
+ * any container. ARP packets use the same chains, where IP rules do not match them. */
 static void put_bridge(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
 	_cleanup_free_ char *ours = address_mac(model->address);
@@ -345,10 +346,11 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 		      network, network, ours, ours);
 }
 
-/* --- the machine's table */
+/* --- the inet table */
 
 /* Addresses of cloud providers' metadata services, which give a machine's credentials to any
- * program on it: Alibaba's, Azure's, that of most others, and Oracle's first one. */
+ * program on it: Alibaba, Azure, the link-local range that most providers use, and Oracle's legacy
+ * address. */
 #define METADATA "{ 100.100.100.200, 168.63.129.16, 169.254.0.0/16, 192.0.0.192 }"
 
 /* For a connection that predates the tables, conntrack may treat the next packet from either side
@@ -359,8 +361,8 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 #define FROM_MACHINE "ip saddr & 0.0.0.255 == 0.0.0.1"
 #define FROM_CONTAINER "ip saddr & 0.0.0.255 != 0.0.0.1"
 
-/* The engine masquerades containers regardless of the network's options. Only the first NAT rule
- * that matches a connection applies, and this one preserves the source address: other machines
+/* The engine masquerades container traffic regardless of the network's options. Only the first NAT
+ * rule that matches a connection applies, and this one preserves the source address: other machines
  * identify containers by it, and WireGuard accepts only addresses in this subnet. */
 static void put_addresses_kept(const struct filter_model *model, const char *network,
 			       struct strbuf *rules)

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define GROUP_BASE 0x5000u /* nflog group; the third byte of the machine's subnet is added */
+#define GROUP_BASE 0x5000u /* base nflog group; the subnet's third octet is added */
 #define NEEDS "agentd needs CAP_NET_ADMIN, or `isolation = off`"
 
 DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
@@ -36,8 +36,7 @@ struct filter {
 /* --- the tables */
 
 /* libnftables allocates megabytes for each change. The memory is kept between closely spaced
- * changes, as in a deploy, because getting it from the kernel takes far longer than the change
- * itself. */
+ * changes, as in a deploy, because allocating it again takes far longer than the change itself. */
 static bool run(struct filter *filter, const char *commands)
 {
 	daemon_keep_memory(true);
@@ -45,8 +44,8 @@ static bool run(struct filter *filter, const char *commands)
 	return nft_run_cmd_from_buffer(filter->nft, commands) == 0;
 }
 
-/* Releases the memory. The context must stay open, because closing its socket removes temporary
- * tables; a dry run makes libnftables free its cache. */
+/* Releases the memory held by libnftables. The context must stay open, because closing its socket
+ * removes temporary tables; a dry run makes libnftables free its cache. */
 static void on_idle(void *userdata)
 {
 	struct filter *filter = userdata;
@@ -119,8 +118,8 @@ static char *file_of(const struct agentd_config *config)
 	return xasprintf("%s/filter.nft", config->daemon.state);
 }
 
-/* Omits interface indexes and the bridge's MAC address, which change at a boot. Without that
- * address, packets between namespaces are dropped until agentd runs. */
+/* Saves the tables without interface indexes and without the bridge's MAC address, which change at
+ * every boot. Without that address, packets between namespaces are dropped until agentd runs. */
 static void save(void *userdata)
 {
 	struct filter *filter = userdata;
@@ -216,7 +215,8 @@ static void on_forward(void *userdata)
 
 /* --- updates */
 
-/* Deletes the tables of an earlier process, because an existing table cannot be made temporary. */
+/* Deletes the tables left by an earlier process, because an existing table cannot be made
+ * temporary. */
 static void remove_left(struct filter *filter)
 {
 	const char *bridge = filter->agentd->config->bridge;
@@ -256,8 +256,8 @@ bool filter_load_saved(struct filter *filter)
 	return filter->saved_loaded;
 }
 
-/* Starts once the subnet is known. Each machine uses its own nflog group, because several machines
- * may share a kernel. */
+/* Subscribes to packet filter events once the subnet is known. Each machine uses its own nflog
+ * group, because several machines may share a kernel. */
 static void follow_events(struct filter *filter)
 {
 	static const struct filter_events_ops ops = { on_refused, on_removed, on_forward };

@@ -1,4 +1,4 @@
-/* Declarations of the packet filter (part of agentd.h): nftables tables, named after the
+/* Declarations for the packet filter (part of agentd.h): nftables tables, named after the
  * containers' bridge, that bind each container to its addresses, protect the machine's own
  * services, and separate namespaces. */
 #ifndef PLOYZ_AGENTD_FILTER_H
@@ -30,8 +30,8 @@ struct filter_link { /* a port of the bridge, and the address of the container b
 };
 struct filter_model {
 	const char *bridge;  /* name of the bridge interface */
-	const char *address; /* of the bridge: .1 of this machine's /24 */
-	const char *mac;     /* of the bridge; NULL: it does not exist yet */
+	const char *address; /* the bridge's address: .1 in this machine's /24 */
+	const char *mac;     /* the bridge's MAC address; NULL: no bridge yet */
 	const char *mesh;    /* name of the mesh device; NULL: there is no mesh */
 	const char *pool;    /* nft set of the networks that contain all machines' containers */
 	unsigned group;	     /* nflog group for refused packets; 0: they are not logged */
@@ -53,9 +53,9 @@ struct filter_model {
 char *filter_rules(const struct filter_model *model);
 /* Whether the bridge's name is valid as a table name. */
 bool filter_name_valid(const char *bridge);
-/* Whether containers of `from` may connect to the service. `reach` may be NULL. */
+/* Whether containers in namespace `from` may connect to the service. `reach` may be NULL. */
 bool filter_permits(const struct reach *reach, bool open, const char *ns, const char *from);
-/* Names of the protections, used as log prefixes of refused packets. */
+/* Names of the protections, used as log prefixes for refused packets. */
 #define FILTER_SOURCE "source address"
 #define FILTER_LOOPBACK "loopback"
 #define FILTER_MACHINE "machine"
@@ -67,8 +67,8 @@ struct filter_entry { /* the last entry of one subject */
 	char *machine; /* machine that runs the containers; NULL: the entry is a head */
 	struct filter_seen {
 		char *service;
-		char *address;	    /* of a container */
-		struct reach reach; /* of a service */
+		char *address;	    /* set for a container */
+		struct reach reach; /* set for a service */
 	} *items;
 	size_t n_items;
 };
@@ -125,7 +125,7 @@ char *forward_commands(const json_t *list, const char *chain, const char *bridge
  * chain exists, or a negative errno after logging the reason. */
 int forward_set(const char *bridge, const char *mesh, bool permit);
 
-/* --- filter-events.c: messages of the kernel's packet filter */
+/* --- filter-events.c: notifications from the kernel's packet filter */
 struct filter_events;
 struct filter_events_ops {
 	/* One of agentd's rules has refused a packet. */
@@ -146,7 +146,7 @@ DEFINE_CLEANUP(struct filter_events, filter_events_free);
 /* --- filter.c: keeps the tables in the kernel up to date */
 struct filter;
 struct filter_ops {
-	/* The tables exist, for the first time or again: containers may start. */
+	/* The tables have been created or recreated, so containers may start. */
 	void (*ready)(struct agentd *agentd);
 	/* The MTU of the mesh device has changed; `mtu` is in bytes. */
 	void (*mtu)(struct agentd *agentd, int mtu);
@@ -159,20 +159,20 @@ DEFINE_CLEANUP(struct filter, filter_free);
 /* Applies the last entry of a subject, as filter_view_take does, and logs a decoding error. */
 void filter_take(struct filter *filter, const char *subject, uint64_t sequence, const char *data,
 		 size_t size);
-/* All entries so far have been applied: schedules an update of the tables. */
+/* Schedules an update of the tables; called once all entries received so far have been applied. */
 void filter_settled(struct filter *filter);
 /* Schedules an update after a container, its address or the network has changed. Here and below,
  * `filter` may be NULL. */
 void filter_touch(struct filter *filter);
 /* Schedules a check of the forwarding rules, for example after the engine has started. */
 void filter_check_engine(struct filter *filter);
-/* Updates the tables now. Returns false if no container may start yet; the `ready` callback follows
- * when one may. */
+/* Updates the tables now. Returns false if no container may start yet; the `ready` callback is
+ * called once containers may start. */
 bool filter_ensure(struct filter *filter);
 /* Like filter_ensure, but without updating the tables. */
 bool filter_ready(const struct filter *filter);
-/* Loads the saved tables unless tables exist; for starts without the bus. Returns whether the
- * tables exist. */
+/* Loads the saved tables unless the kernel already has them; used to start containers without the
+ * bus. Returns whether the tables exist. */
 bool filter_load_saved(struct filter *filter);
 /* Returns why the tables cannot be created, borrowed, or NULL if there is no error. */
 const char *filter_problem(const struct filter *filter);

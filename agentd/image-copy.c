@@ -40,7 +40,7 @@ struct copy {
 	struct image_offered *offer; /* the latest offer */
 	struct timer *retry, *idle, *stall, *limit;
 	int mismatches; /* number of digest mismatches */
-	char *error;	/* error of the last connection or request */
+	char *error;	/* error from the last connection or request */
 
 	int fd; /* the connection, or -1 */
 	sd_event_source *source;
@@ -104,7 +104,7 @@ static void finish_errno(struct copy *copy, const char *what, int error)
 	finish(copy, text);
 }
 
-/* --- the offer of the other machine */
+/* --- the source machine's offer */
 
 static void ask_offer(void *userdata);
 
@@ -157,8 +157,8 @@ static void ask_offer(void *userdata)
 static void next_content(struct copy *copy);
 static int plan_layers(struct copy *copy);
 
-/* Returns the error of a load, owned by the caller, or NULL. The engine can report errors in the
- * body of a successful answer. */
+/* Returns the error from an image load, owned by the caller, or NULL. The engine can report errors
+ * in the body of a successful answer. */
 static char *load_error(const struct engine_answer *answer)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(answer->body, "\r\n");
@@ -341,7 +341,7 @@ static int take_config(struct copy *copy)
 	return plan_layers(copy);
 }
 
-/* Verifies the received content against its digest. After a mismatch it is fetched again. */
+/* Verifies the received content against its digest. On a mismatch, the content is fetched again. */
 static bool matches_digest(struct copy *copy, struct content *content)
 {
 	unsigned char hash[crypto_hash_sha256_BYTES];
@@ -359,7 +359,7 @@ static bool matches_digest(struct copy *copy, struct content *content)
 	return false;
 }
 
-/* False: the copy has ended, or the connection is broken. */
+/* Returns false if the copy has ended or the connection is broken. */
 static bool end_content(struct copy *copy)
 {
 	if (!matches_digest(copy, &copy->contents[copy->at])) {
@@ -395,7 +395,7 @@ static int store(struct copy *copy, struct content *content, const char *data, s
 	return 0;
 }
 
-/* False: the copy has ended, the connection is broken, or no data is available yet. */
+/* Returns false if the copy has ended, the connection is broken, or no data is available yet. */
 static bool receive(struct copy *copy)
 {
 	static char data[RECEIVE_BYTES];
@@ -598,7 +598,7 @@ struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, l
 	copy->limit = timer_new(loop, on_limit, copy);
 	timer_arm(copy->stall, COPY_STALL_USEC);
 	timer_arm(copy->limit, COPY_USEC);
-	/* Podman 4 loads an archive only if it has every layer. */
+	/* Podman 4 loads an archive only if the archive contains every layer. */
 	if (agentd->engine->podman)
 		ask_offer(copy);
 	else

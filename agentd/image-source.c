@@ -20,10 +20,10 @@
 #include "agentd/agentd.h"
 #include "lib/address.h"
 
-#define SEND_BYTES (256u * 1024) /* sent per loop iteration */
-#define LINE_BYTES 128		 /* limit of a request line */
+#define SEND_BYTES (256u * 1024) /* bytes sent per loop iteration */
+#define LINE_BYTES 128		 /* maximum length of a request line */
 #define TOKEN_BYTES 16
-#define DISK_CHECK_BYTES (16u << 20) /* written between two checks of free space */
+#define DISK_CHECK_BYTES (16u << 20) /* bytes written between free-space checks */
 #define TIDY_USEC (5 * 1000000ull)
 #define PART "part"
 
@@ -33,13 +33,13 @@ struct export
 	char *id, *directory;
 	struct image_offered offered; /* without address and token */
 	uint64_t used;		      /* time of the last request, boot-time clock */
-	uint64_t received; /* boot-time clock: the start of the export, or its last data */
+	uint64_t received; /* when the export started or last received data, boot-time clock */
 	struct engine_request *request;
 	struct tar_reader reader;
 	char *error; /* the first error of the export, or NULL */
 	int file;    /* the file being written, or -1 */
 	crypto_hash_sha256_state hash;
-	uint64_t unchecked; /* bytes written since the free space was read */
+	uint64_t unchecked; /* bytes written since the last free-space check */
 };
 struct permit {
 	char *id; /* image id */
@@ -401,7 +401,7 @@ static int on_accept(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	return 0;
 }
 
-/* --- the listener: on the overlay, or without a mesh on loopback */
+/* --- the listener: on the overlay address, or on loopback if there is no mesh */
 
 static void stop_listening(struct exports *exports)
 {

@@ -4,8 +4,8 @@
 
 #define PULL_LINE_MAX (64 * 1024)
 
-/* One image for one deploy: a repeated request is answered with its progress. Services that name
- * the same image may differ in `pull`. */
+/* A job that fetches one image for one deploy; a repeated request returns the job's progress.
+ * Services that use the same image may have different `pull` settings. */
 struct image_job {
 	struct images *images;
 	char *ns, *deploy; /* NULL: requested by an operator */
@@ -15,13 +15,13 @@ struct image_job {
 	char *registry;	  /* the required image as NAME@DIGEST, or NULL */
 	char *from;	  /* a machine that has the image, or NULL */
 	char *login_name; /* name of the secret with registry credentials, or NULL */
-	char *login;	  /* the HTTP header with these credentials; wiped when freed */
+	char *login;	  /* HTTP header with the credentials; wiped when freed */
 	enum prepared_state state;
 	char *digest, *reference, *reason;
 	const char *fetched; /* the name or reference being pulled */
 	struct engine_request *request;
 	struct engine_request *pulling;
-	struct timer *idle; /* expires while the pull has no output */
+	struct timer *idle; /* fires when the pull produces no output */
 	uint64_t idle_usec; /* time without output */
 	struct copy *copy;
 	struct pull_layers layers;
@@ -187,7 +187,7 @@ static void fail(struct image_job *job, char *reason)
 	job->state = PREPARED_FAILED;
 	job->reason = reason;
 	log_warning("%s", reason);
-	/* This report makes the deploy request the result. */
+	/* This progress report prompts the deploy to request the result. */
 	report(job, reason);
 }
 
@@ -335,7 +335,7 @@ static void on_inspected_after(const struct engine_answer *answer, void *userdat
 	if (!engine_ok(answer) || !id)
 		not_pulled(job, job->layers.error ? job->layers.error : answer->message);
 	else if (job->fetched != job->image)
-		/* On another architecture the same digest gives another id. */
+		/* On a different architecture, the same digest resolves to a different image id. */
 		name_it(job, answer->json);
 	else if (job->wanted && !streq(id, job->wanted))
 		fail(job, xasprintf("cannot use image %s: its id is now %s, not %s", job->image, id,

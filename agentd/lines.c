@@ -14,7 +14,7 @@ static void emit(struct lines *lines, size_t index)
 	/* Terminal output ends lines with CR LF. */
 	if (size && lines->streams[index].text[size - 1] == '\r')
 		size--;
-	/* The newline that ends a flushed line is not an empty line. */
+	/* The newline that ends a flushed line does not produce an empty line. */
 	if (size || !lines->streams[index].flushed)
 		lines->fn(names[index],
 			  lines->streams[index].text ? lines->streams[index].text : "", size,

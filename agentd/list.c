@@ -3,7 +3,8 @@
 
 #include <sys/statvfs.h>
 
-/* An answer in progress, which waits for the container list and each requested image. */
+/* An answer in progress, waiting for the container list and for the inspection of each requested
+ * image. */
 struct listing {
 	struct agentd *agentd;
 	struct bus_call *call;

@@ -1,5 +1,5 @@
-/* Locks (pure): the highest epoch of each namespace, the deploy that holds it on this machine, and
- * the instances that a deploy has taken out of service. */
+/* Locks (pure): the highest epoch of each namespace, the deploy that holds the namespace's lock on
+ * this machine, and the instances that a deploy has taken out of service. */
 #include "agentd/agentd.h"
 
 static const struct codec_field stopped_fields[] = {
@@ -84,7 +84,7 @@ static void release(struct lock *lock)
 	codec_init(&reservation_schema, &lock->reserve);
 }
 
-/* Drops the state that serves only to reject delayed requests of the last deploy. */
+/* Drops the state that is kept only to reject delayed requests from the last deploy. */
 static void forget_deploy(struct lock *lock)
 {
 	strv_free(steal(lock->removed));
@@ -273,7 +273,8 @@ int locks_decode(struct locks *locks, const json_t *json, uint64_t now)
 		if (!deploy || codec_decode(&reservation_schema, json_object_get(one, "reserve"),
 					    CODEC_LENIENT, &lock->reserve, NULL) < 0)
 			continue;
-		/* The downtime of agentd is unknown, so the holder gets a full term again. */
+		/* It is not known how long agentd was down, so the lock is given a full term
+		 * again. */
 		lock->held = true;
 		lock->deploy = xstrdup(deploy);
 		lock->holder = xstrdup(json_string_value(json_object_get(one, "holder")));

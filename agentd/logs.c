@@ -5,12 +5,13 @@
 #include <inttypes.h>
 #include <sodium.h>
 
-/* One client's stream: the output of some instances, each with its own request to the engine. */
+/* One client's stream: the output of a set of instances, each with its own request to the
+ * engine. */
 struct log_stream {
 	struct logs *logs;
 	char *key; /* key in logs->streams */
 	char *id;
-	char *reader; /* inbox of the last request, or NULL */
+	char *reader; /* reply inbox of the last request, or NULL */
 	char *ns, *service, *instance;
 	char *deploy; /* the failed deploy whose output is sent; NULL: existing containers */
 	bool follow;
@@ -30,7 +31,7 @@ struct log_tail {
 	struct engine_request *request;
 	struct lines lines;
 	struct timer *resume;
-	struct timer *hold;   /* until an incomplete line is sent */
+	struct timer *hold;   /* delay before an incomplete line is sent */
 	uint64_t pause_until; /* no output is read before this time, boot-time clock */
 	bool paused;	      /* the transfer from the engine is paused */
 };
@@ -38,7 +39,7 @@ struct log_tail {
 struct logs {
 	struct agentd *agentd;
 	/* <namespace>/<id> → struct log_stream. The client chooses the id; the namespace in the key
-	 * keeps it from ending or redirecting a stream that is outside its scope. */
+	 * keeps the client from ending or redirecting a stream that is outside its scope. */
 	struct map streams;
 	size_t paused; /* number of paused tails */
 };
@@ -224,7 +225,8 @@ static void read_output(struct log_tail *tail)
 	tail->stream->running++;
 }
 
-/* `fn` is called by the tail's timer. NULL: the instance is filtered out or already added. */
+/* `fn` is called by the tail's timer. Returns NULL if the instance is filtered out or already has a
+ * tail. */
 static struct log_tail *add_tail(struct log_stream *stream, const char *instance,
 				 const char *service, int64_t slot, loop_fn fn)
 {
@@ -296,7 +298,7 @@ static void add_kept(const char *service, int64_t slot, void *userdata)
 		timer_arm(tail->resume, stream->running++ * KEPT_SEND_USEC);
 }
 
-/* Follows the containers again whose output had ended, in case they were restarted. */
+/* Resumes following containers whose output had ended, in case they were restarted. */
 static void follow_again(struct log_stream *stream)
 {
 	for (struct map_item *i = NULL; (i = map_next(&stream->tails, i));) {

@@ -1,5 +1,5 @@
-/* Network plan (pure): describes the required containers' network, and compares the existing
- * network with it. */
+/* Network plan (pure): describes the network that the containers need, and compares the existing
+ * network against that plan. */
 #include "agentd/agentd.h"
 
 #include <stdio.h>

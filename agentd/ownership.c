@@ -4,7 +4,8 @@
 /* agentd has no access to the engine's directories, and the image may have no chown program, so
  * everything is done with the engine's archive API. */
 
-#define HEADER_MAX (64 * 1024) /* of a directory in an archive, with its extended attributes */
+/* Maximum size of a directory's tar header, including extended attributes. */
+#define HEADER_MAX (64 * 1024)
 
 struct ownership {
 	struct engine *engine;
@@ -12,7 +13,7 @@ struct ownership {
 	char *container;
 	const struct service *service;
 	struct volume_set volumes;
-	char *user_name; /* as the engine reports it */
+	char *user_name; /* the container's user, as reported by the engine */
 	char *passwd;
 	struct file_access user;
 	bool has_user; /* `user` is known and is not root */
@@ -185,7 +186,8 @@ static void read_next(struct ownership *o)
 		return;
 	}
 	strbuf_clear(&o->header);
-	/* Docker follows a symbolic link only with the dot. With it, Podman omits the directory. */
+	/* Docker follows a symbolic link only if the path ends in "/.". With that suffix, Podman
+	 * omits the directory itself. */
 	path = archive_path(o, mounts[o->next].target, o->engine->podman ? "" : "/.");
 	engine_http(o->engine, path, &options, o->request);
 }

@@ -17,14 +17,14 @@ struct admission_input {
 	bool known; /* the head was read */
 	bool fresh; /* the read began after the command arrived */
 	const struct head *head;
-	uint64_t sequence; /* of the head's entry */
+	uint64_t sequence; /* sequence of the head's entry */
 	bool named;	   /* the head names the instance that the command takes out of service */
 	int64_t stored;	   /* highest epoch that is stored for the namespace */
 	bool locked;	   /* the deploy has the lock */
 };
 enum admission {
-	ADMISSION_READ, /* the known head is too old to decide: read it again */
-	/* The store lacks the opening entry: refuse with `failure` unless it catches up. */
+	ADMISSION_READ, /* the cached head is too old to decide: read it again */
+	/* The store lacks the opening entry: refuse with `failure` unless the store catches up. */
 	ADMISSION_BEHIND,
 	ADMISSION_ADMITTED,
 	ADMISSION_FENCED,
@@ -44,8 +44,8 @@ struct head_seen {
 	bool known;
 	struct head *head; /* NULL: the namespace has no entry */
 	uint64_t sequence;
-	uint64_t begun, done; /* numbers of the last read started and the last completed */
-	bool again;	      /* another read follows */
+	uint64_t begun, done; /* sequence numbers of the last started and last completed reads */
+	bool again;	      /* another read is queued */
 	struct bus_request *request;
 };
 /* Called when a read completes; `failure` is set if it failed. */
@@ -54,12 +54,12 @@ typedef void (*head_fn)(const struct head_seen *seen, const struct failure *fail
 struct heads *heads_new(struct agentd *agentd, head_fn fn);
 void heads_free(struct heads *heads);
 const struct head_seen *heads_get(const struct heads *heads, const char *ns);
-/* Starts a read, or queues one behind the pending read, and returns its number. */
+/* Starts a read, or queues one behind the pending read, and returns its sequence number. */
 uint64_t heads_read(struct heads *heads, const char *ns);
-/* Marks the known head as too old to decide. */
+/* Marks the cached head as stale, so that it is read again before the next decision. */
 void heads_forget(struct heads *heads, const char *ns);
 
-/* --- commands.c: commands that wait for their admission */
+/* --- commands.c: commands waiting for admission */
 struct command_rule {
 	bus_endpoint_fn fn; /* executes the command */
 	unsigned needs;
@@ -74,7 +74,7 @@ void commands_take(struct commands *commands, struct bus_call *call,
 		   const struct command_rule *rule);
 /* Re-evaluates all waiting commands. */
 void commands_poll(struct commands *commands);
-/* Refuses the commands that waited for a failed read of the head. */
+/* Refuses the commands that were waiting for a head read that has failed. */
 void commands_head_failed(struct commands *commands, const struct head_seen *seen,
 			  const struct failure *failure);
 
@@ -91,13 +91,13 @@ enum aborting_state {
 };
 enum aborting_event {
 	ABORTING_TAKEN_OUT, /* the deploy stops or drains the instance */
-	ABORTING_RESUME,    /* the deploy resumes it */
+	ABORTING_RESUME,    /* the deploy resumes the instance */
 	ABORTING_LOCKED,    /* the deploy has taken the lock (again) */
 	ABORTING_UNLOCKED,  /* the lock has expired, or was released or superseded */
 	ABORTING_OPEN,	    /* the head names the instance; the deploy is open */
 	ABORTING_ENDED,	    /* the head names the instance; the deploy is closed */
 	ABORTING_COMMITTED, /* the head names the deploy's instances instead */
-	ABORTING_DROPPED,   /* the head names neither */
+	ABORTING_DROPPED,   /* the head names neither instance nor candidate */
 	ABORTING_SETTLED,   /* the state's action is complete */
 	ABORTING_OTHER,	    /* another deploy has sent a command for the instance */
 	ABORTING_EVENT_COUNT,
@@ -118,14 +118,14 @@ struct aborting_move {
 extern const char *const aborting_state_names[];
 extern const char *const aborting_event_names[];
 struct aborting_move aborting_move(enum aborting_state state, enum aborting_event event);
-/* The action to repeat until it is complete, also after a restart. */
+/* The action to repeat until it is complete, even across a restart. */
 enum aborting_action aborting_repeat(enum aborting_state state);
 /* Whether the state waits for a head. */
 bool aborting_reads(enum aborting_state state);
 struct stopped { /* the record of one instance that is out of service */
 	char *instance, *service;
 	int64_t slot;
-	char *deploy;	/* deploy that has taken it out of service */
+	char *deploy;	/* the deploy that took the instance out of service */
 	int64_t opened; /* sequence of that deploy's opening entry */
 	bool stop;	/* stopped, not only drained */
 	int state;	/* enum aborting_state */
@@ -135,7 +135,7 @@ void stopped_clear(struct stopped *stopped);
 /* Derives the record's next event from a head; returns false if there is none. */
 bool aborting_head(const struct stopped *stopped, const struct head *head, uint64_t sequence,
 		   enum aborting_event *ret);
-/* Whether `fact` is an instance that the record's deploy has started. */
+/* Whether `fact` is an instance started by the record's deploy. */
 bool aborting_is_candidate(const struct stopped *stopped, const struct instance *fact);
 
 /* --- locks.c (pure) */
@@ -150,12 +150,12 @@ struct lock {
 	char **removed;	   /* instances that the deploy removed before they were started */
 	struct stopped *stopped;
 	size_t n_stopped;
-	/* Finished pre_deploy commands of the deploy → reason of failure, or "" after success. */
+	/* Finished pre_deploy commands of the deploy → failure reason, or "" after success. */
 	struct pairs ran;
 };
 struct locks {
 	struct map map; /* ns → struct lock */
-	bool unsaved;	/* differs from the file; no command is admitted until it is saved */
+	bool unsaved;	/* changed since the last save; no command is admitted until saved */
 	int error;	/* negative errno of the last write, or 0 */
 };
 struct lock *locks_get(const struct locks *locks, const char *ns);
@@ -167,7 +167,7 @@ bool locks_held(const struct lock *lock, const char *deploy, uint64_t now);
 /* Applies the epoch and the open deploy (NULL: none) of a head. If the epoch is higher than the
  * stored one, stores it, releases any other deploy's lock, and returns true. */
 bool locks_raise_epoch(struct locks *locks, const char *ns, int64_t epoch, const char *open);
-/* Takes or renews the lock; returns true if a different deploy locked the namespace last. */
+/* Takes or renews the lock; returns true if the namespace was last locked by a different deploy. */
 bool locks_take(struct locks *locks, const struct agent_lock *want, uint64_t now);
 /* Renews the lock if this deploy holds it. */
 void locks_renew(struct locks *locks, const char *ns, const char *deploy, uint64_t now);
@@ -181,7 +181,7 @@ bool locks_refuses(const struct locks *locks, const char *ns, const char *instan
 /* Records the outcome of a pre_deploy command, so that it is not run again; `reason` is NULL after
  * success. */
 void locks_ran(struct locks *locks, const char *ns, const char *command, const char *reason);
-/* Returns the command's reason of failure, "" after success, or NULL if it has not finished.
+/* Returns the command's failure reason, "" after success, or NULL if it has not finished.
  * Borrowed. */
 const char *locks_outcome(const struct locks *locks, const char *ns, const char *command);
 void locks_clear(struct locks *locks);
@@ -201,7 +201,7 @@ struct capacity { /* the machine's resources, and their use by instances */
 	const struct instance_use *uses;
 	size_t n_uses;
 };
-/* Whether the lock's reservation fits. 0, or a negative errno with `failure`. */
+/* Checks that the lock's reservation fits. Returns 0, or a negative errno with `failure`. */
 int reservations_fit(const struct locks *locks, const struct agent_lock *want,
 		     const struct capacity *capacity, uint64_t now, struct failure *failure);
 
@@ -220,7 +220,7 @@ void abort_free(struct aborts *aborts);
 int abort_command(struct aborts *aborts, const struct agent_command *command, const char *instance,
 		  enum event event);
 void abort_locked(struct aborts *aborts, const char *ns, const char *deploy);
-/* Whether this deploy is presumed aborted, so that an instance that it took out of service was
+/* Whether this deploy is presumed aborted, meaning that an instance it took out of service has been
  * resumed. */
 bool abort_is_presumed(const struct aborts *aborts, const char *ns, const char *deploy);
 /* Starts presumed abort for the records whose deploy no longer holds its lock. */
@@ -228,7 +228,7 @@ void abort_unlocked(struct aborts *aborts);
 void abort_head(struct aborts *aborts, const struct head_seen *seen);
 /* Completes the records whose action has finished; called after an instance has changed. */
 void abort_settle(struct aborts *aborts);
-/* Continues the saved decisions after the containers have been adopted. */
+/* Resumes executing the saved decisions after the containers have been adopted. */
 void abort_begin(struct aborts *aborts);
 json_t *abort_status(const struct lock *lock);
 

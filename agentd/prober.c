@@ -18,13 +18,13 @@ struct prober {
 	char *container, *address;
 	struct schedule schedule;
 	struct timer *due;     /* starts the next probe */
-	struct timer *timeout; /* timeout of the running probe */
+	struct timer *timeout; /* timeout for the running probe */
 	sd_event_source *connecting;
 	int fd;
 	struct http_request *http;
 	struct engine_request *exec;
 	struct engine_request *output;
-	char *exec_id; /* of the last command, until the engine reports that it has ended */
+	char *exec_id; /* exec id of the last command; kept until the engine reports its exit */
 	struct strbuf exec_output; /* beginning of the command's output */
 	prober_fn fn;
 	void *userdata;
@@ -303,7 +303,8 @@ static void on_previous_exec(const struct engine_answer *answer, void *userdata)
 	}
 }
 
-/* The engine cannot kill a command that has timed out, so no new one starts until it has ended. */
+/* The engine cannot kill a command that has timed out, so no new probe starts until that command
+ * has exited. */
 static void try_exec(struct prober *prober)
 {
 	if (prober->exec_id)
@@ -317,7 +318,7 @@ static void on_due(void *userdata)
 	struct prober *prober = userdata;
 
 	if (prober->ready.exec && !prober->agentd->engine->up) {
-		/* Skip the probe: a failure would be the engine's, not the service's. */
+		/* Skip the probe: a failure would be caused by the engine, not the service. */
 		timer_arm(prober->due, prober->ready.interval);
 		return;
 	}
@@ -336,8 +337,8 @@ static void on_due(void *userdata)
 	}
 }
 
-/* Returns the delay of the first probe. An unknown service, or one without a probe, is ready after
- * a fixed running time. */
+/* Returns the delay before the first probe. An unknown service, or one without a probe, is ready
+ * after a fixed running time. */
 static uint64_t first_probe(const struct prober *prober)
 {
 	const struct ready *ready = &prober->ready;

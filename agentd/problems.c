@@ -1,4 +1,4 @@
-/* Problems: the health checks of the engine, the network, the packet filter, facts, containers and
+/* Problems: the health checks for the engine, the network, the packet filter, facts, containers and
  * images. */
 #include "agentd/agentd.h"
 

@@ -1,7 +1,7 @@
 /* Progress: sends the progress of deploys and output streams to the client that requested it. */
 #include "agentd/agentd.h"
 
-#define READERS_MAX 1024 /* limit of agentd->readers */
+#define READERS_MAX 1024 /* maximum size of agentd->readers */
 
 void progress_set_reader(struct agentd *agentd, const char *deploy, const struct bus_call *call)
 {
@@ -21,7 +21,7 @@ void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
 	progress->machine = xstrdup(agentd->config->daemon.machine);
 	free(progress->at);
 	progress->at = time_format(time_now_usec());
-	/* Progress is not durable: a subscriber that missed it polls. */
+	/* Progress is not durable: a subscriber that misses an update has to poll. */
 	if (reader)
 		bus_event_for(agentd->daemon->bus, SUBJECT_PROGRESS, reader, id, progress);
 	else

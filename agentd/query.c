@@ -4,7 +4,7 @@
 
 struct query_item {
 	char *id;
-	uint64_t inspection; /* number of the inspection to wait for */
+	uint64_t inspection; /* sequence number of the awaited inspection */
 };
 
 struct query {
@@ -56,7 +56,7 @@ void queries_free(struct queries *queries)
 	free(queries);
 }
 
-/* NULL: the namespace has no such instance. */
+/* Returns NULL if the namespace has no such instance. */
 static struct instance *fact_of(const struct query *query, const struct query_item *item)
 {
 	struct instance *fact = facts_get(query->queries->agentd->facts, item->id);
@@ -64,8 +64,8 @@ static struct instance *fact_of(const struct query *query, const struct query_it
 	return fact && streq(fact->ns, query->ns) ? fact : NULL;
 }
 
-/* An instance without a container needs no inspection. An exited instance is not finished until its
- * last output has been fetched, because its state changes only then. */
+/* An instance without a container needs no inspection. For an exited instance, the inspection is
+ * not complete until the last output has been fetched, because the state changes only then. */
 static bool is_inspected(const struct query *query, const struct query_item *item)
 {
 	const struct control *control = control_get(query->queries->agentd, item->id);

@@ -204,8 +204,8 @@ void records_created(struct records *records, const char *name, const char *id)
 	timer_arm_within(records->gather, RECORDS_GATHER_USEC);
 }
 
-/* The engine executes a request even after its connection was closed, so a container that it
- * creates late must still be recognised. */
+/* The engine executes a request even after its connection was closed, so a container that is
+ * created late must still be recognised. */
 void records_remove(struct records *records, const char *name)
 {
 	struct record *record = map_get(&records->map, name);

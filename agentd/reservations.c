@@ -1,4 +1,4 @@
-/* Reservations (pure): checks whether a lock's reservation fits beside the reservations and
+/* Reservations (pure): checks whether a lock's reservation fits alongside the reservations and
  * instances of other namespaces. */
 #include "agentd/agentd.h"
 
@@ -126,8 +126,8 @@ static bool contains(char *const *all, char *const *some)
 }
 
 /* Whether the request only renews a reservation. A renewal must not be checked again: another
- * namespace may have reserved more in the meantime, and its old instances, which were excluded from
- * its own check, would count now. */
+ * namespace may have reserved more in the meantime, and that namespace's old instances, which its
+ * own check excluded, would now be counted. */
 static bool is_held(const struct locks *locks, const struct agent_lock *want, uint64_t now)
 {
 	const struct lock *lock = locks_get(locks, want->command.ns);
@@ -162,7 +162,7 @@ int reservations_fit(const struct locks *locks, const struct agent_lock *want,
 	for (size_t i = 0; i < capacity->n_uses && r == 0; i++) {
 		const struct instance_use *use = &capacity->uses[i];
 
-		/* Instances of its own namespace do not count: the plan may replace them. */
+		/* Instances in the requesting namespace do not count: the plan may replace them. */
 		if (streq(use->ns, want->command.ns) || is_reserved(locks, use))
 			continue;
 		count(&used, use->ns, use->memory, use->cpus);

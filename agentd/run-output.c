@@ -16,9 +16,9 @@ struct run_output {
 	struct lines lines;
 	char *last; /* the last line, which often explains a failure */
 	uint64_t received;
-	uint64_t skip;	     /* already received bytes to skip when reading again */
+	uint64_t skip;	     /* bytes already received, skipped when reading again */
 	struct timer *limit; /* limits the wait for output after the command exits */
-	struct timer *hold;  /* until an incomplete line is sent */
+	struct timer *hold;  /* delay before an incomplete line is sent */
 	bool ended, reread;
 	struct timer *window;  /* resumes the transfer after a pause */
 	uint64_t window_since; /* start of the rate limit window, boot-time clock */

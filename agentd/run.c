@@ -1,7 +1,7 @@
 /* Run: executes a pre_deploy command once, in the new image, before the commit. The command appears
  * in the facts as an instance of slot INSTANCE_RUN_SLOT, so that the resolver can map its address
- * to its deploy. The fact stays until the container is removed, because the deploy treats a command
- * without a fact as gone. */
+ * to its deploy. The fact stays until the container is removed, because the deploy assumes that a
+ * command without a fact no longer exists. */
 #include "agentd/agentd.h"
 
 #define RUN_GRACE_S 2
@@ -19,7 +19,7 @@ struct run {
 	char *reason;
 	bool record_wanted; /* creation waits until the name is recorded on disk */
 	struct volume_check *volumes;
-	struct ownership *ownership; /* kept after it has finished */
+	struct ownership *ownership; /* kept even after the ownership change has finished */
 	struct engine_request *request;
 	struct run_output *output;
 	struct timer *limit;
@@ -572,7 +572,8 @@ void runs_remove(struct runs *runs, const char *name)
 	else if (fact && fact->container)
 		remove_container(runs, name, fact->container);
 	else if (fact)
-		runs->relist(runs->agentd); /* only a list shows whether the container exists */
+		/* Only a new listing shows whether the container exists. */
+		runs->relist(runs->agentd);
 }
 
 static bool is_locked(const struct runs *runs, const char *ns, const char *deploy)
@@ -593,7 +594,7 @@ static void remove_unlocked(struct instance *fact, void *userdata)
 
 void runs_unlocked(struct runs *runs)
 {
-	/* Cancel even while the engine is unreachable, so that a container that it creates later is
+	/* Cancel even while the engine is unreachable, so that a container that is created later is
 	 * not started. */
 	for (struct map_item *i = NULL; (i = map_next(&runs->map, i));) {
 		struct run *run = i->value;
@@ -605,7 +606,7 @@ void runs_unlocked(struct runs *runs)
 		facts_each(runs->agentd->facts, remove_unlocked, runs);
 }
 
-/* --- containers of other deploys and of earlier processes */
+/* --- containers left by other deploys or earlier agentd processes */
 
 struct earlier {
 	struct runs *runs;
@@ -630,7 +631,8 @@ void runs_sweep(struct runs *runs, const char *ns, const char *deploy)
 
 		if (!streq(run->order->command.ns, ns) || streq(run->order->command.deploy, deploy))
 			continue;
-		/* The engine may be creating the container, and only its answer has the id. */
+		/* The engine may be creating the container, and the id is not known until it
+		 * answers. */
 		if (!run->container && run->state == RAN_RUNNING) {
 			cancel(run);
 			continue;

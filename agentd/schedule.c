@@ -1,9 +1,9 @@
-/* Probe schedule (pure): computes the delays of probes and restarts, and decides when an instance
- * has failed. */
+/* Probe schedule (pure): computes the delays before probes and restarts, and decides when an
+ * instance has failed. */
 #include "agentd/agentd.h"
 
-/* A service that is ready at once is detected within tens of milliseconds; the delay between probes
- * then grows up to the service's interval. */
+/* A service that becomes ready immediately is detected within tens of milliseconds; the delay
+ * between probes then grows up to the service's interval. */
 static const uint64_t early_usec[] = { 5000,  10000,  20000,  30000,  50000,
 				       50000, 100000, 100000, 200000, 400000 };
 /* A ready instance is probed again this soon after a failure, so that one lost packet does not make

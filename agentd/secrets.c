@@ -1,5 +1,5 @@
-/* Secrets: decrypts the sealed values of an instance at its start. Secret files are written to a
- * tmpfs, from which the engine mounts them. */
+/* Secrets: decrypts an instance's sealed values when the instance starts. Secret files are written
+ * to a tmpfs, from which the engine mounts them. */
 #include "agentd/agentd.h"
 
 #include <errno.h>
@@ -200,7 +200,7 @@ void secrets_close(const struct agentd *agentd, const char *instance)
 	directory_remove(directory);
 }
 
-/* `login` is `USER:PASSWORD`. Returns NULL if it has another form. */
+/* `login` is `USER:PASSWORD`. Returns NULL if it is malformed. */
 static char *login_header(const char *host, const char *login)
 {
 	static const char name[] = "X-Registry-Auth: ";

@@ -101,8 +101,8 @@ static int64_t get_id(const unsigned char *field, const char *records, const cha
 	return id;
 }
 
-/* Finds the header of the first member, after any extended header, whose records the caller
- * frees. Returns 0, -EAGAIN if more data is needed, or -EINVAL. */
+/* Finds the first member's header, skipping any extended header. The caller frees the extended
+ * header's records, *ret_records. Returns 0, -EAGAIN if more data is needed, or -EINVAL. */
 static int first_member(const void *data, size_t size, const unsigned char **ret,
 			char **ret_records)
 {

@@ -1,11 +1,11 @@
 /* Volumes: checks that a named volume exists before a container mounts it, unless the plan creates
- * it; the engine would silently create an empty volume instead. */
+ * the volume; otherwise the engine would silently create an empty one. */
 #include "agentd/agentd.h"
 
 struct volume_check {
 	struct agentd *agentd;
 	char *ns;
-	char **names; /* the manifest's names of volumes that must exist */
+	char **names; /* volumes that must exist, named as in the manifest */
 	size_t next;
 	struct engine_request *request;
 	volume_fn fn;

@@ -1,4 +1,4 @@
-/* Bridge watch: detects outside changes to the containers' network: the bridge, its address, IP
+/* Bridge watch: detects external changes to the containers' network: the bridge, its address, IP
  * forwarding, the engine's firewall rules, and the engine's network itself. */
 #include "agentd/agentd.h"
 
@@ -31,7 +31,7 @@ static const char *repair_command(const struct agentd *agentd)
 	return agentd->engine->podman ? "podman network reload --all" : "systemctl restart docker";
 }
 
-/* Podman has a bridge only while a container runs on it. */
+/* Podman has a bridge only while a running container is attached to it. */
 static bool is_expected(const struct agentd *agentd)
 {
 	if (!agentd->engine->up || !agentd->network.ready)
@@ -159,7 +159,7 @@ static char *chain_name(size_t index)
 			 chains[index].table, chains[index].name);
 }
 
-/* An unreadable chain is skipped: with `isolation = off` agentd may lack the capability. */
+/* An unreadable chain is skipped: with `isolation = off` agentd may lack CAP_NET_ADMIN. */
 static void check_firewall(struct agentd *agentd, struct problem_list *list)
 {
 	struct bridge_watch *watch = &agentd->bridge_watch;
@@ -197,7 +197,8 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		network_ensure(&agentd->network);
 }
 
-/* A network cannot be removed or replaced while its bridge exists. */
+/* Inspects the network only if its bridge has changed or is missing, or after an error, because a
+ * network cannot be removed or replaced while its bridge exists. */
 static void poll_network(struct agentd *agentd)
 {
 	struct bridge_watch *watch = &agentd->bridge_watch;
@@ -236,8 +237,9 @@ void bridge_watch_poll(struct agentd *agentd)
 	watch->faulty = watch->found.n_problems ? watch->faulty + 1 : 0;
 }
 
-/* A report of no problem must cover the engine's rules, so they are recorded without waiting for
- * the next poll: a flush before that poll would never be noticed. */
+/* Polls immediately when the bridge is first expected, so that the engine's rules are recorded
+ * before the machine is reported healthy. Otherwise a flush before the next poll would go
+ * unnoticed. */
 void bridge_watch_check(struct agentd *agentd, struct problem_list *list)
 {
 	if (!agentd->bridge_watch.expected && is_expected(agentd))

@@ -69,7 +69,7 @@ static void inspect(struct engine *engine, const char *name, struct watched_imag
 	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_inspected, image, &image->request);
 }
 
-/* The image of a container that was removed externally is still needed for its replacement. */
+/* If a container was removed externally, its image is still needed to create the replacement. */
 static void mark_used(struct instance *fact, void *userdata)
 {
 	struct image_watch *watch = userdata;

@@ -1,5 +1,5 @@
 /* Seen files: saves the names of the images and chains seen in the engine, one per line, so that
- * only those are reported as missing. */
+ * only items that once existed are reported as missing. */
 #include "agentd/agentd.h"
 
 #define SEEN_MAX_BYTES (1u << 20)

@@ -1,15 +1,16 @@
-/* Declarations for the health checks that detect outside changes to the engine and the kernel (part
- * of agentd.h). */
+/* Declarations for the health checks that detect external changes to the engine and the kernel
+ * (part of agentd.h). */
 #ifndef PLOYZ_AGENTD_WATCH_H
 #define PLOYZ_AGENTD_WATCH_H
 
 #include "lib/health.h"
 
-/* Times are counted in polls, one per second, so time in which agentd is suspended is ignored. */
-#define WATCH_UNANSWERED_POLLS 2 /* before the engine is reported as unresponsive */
+/* Times are counted in polls, one per second, so time that agentd spends suspended does not
+ * count. */
+#define WATCH_UNANSWERED_POLLS 2 /* polls before the engine is reported as unresponsive */
 /* Polls before a bridge problem is reported; the engine sets up a bridge in several steps. */
 #define WATCH_BRIDGE_POLLS 2
-#define WATCH_NETWORK_POLLS 3 /* between two inspections of a network that may have changed */
+#define WATCH_NETWORK_POLLS 3 /* polls between inspections of a possibly changed network */
 
 struct agentd;
 
@@ -42,9 +43,9 @@ struct bridge_watch {
 	struct problem_list found; /* problems found by the last poll */
 	unsigned faulty;	   /* consecutive polls that found a problem */
 	struct seen_file chains;   /* firewall chains in which the engine had rules earlier */
-	bool expected;		   /* the bridge had to exist at the last poll */
+	bool expected;		   /* the bridge was expected to exist at the last poll */
 	unsigned index;		   /* the bridge's ifindex at the last inspection of the network */
-	unsigned polls;		   /* polls since that inspection */
+	unsigned polls;		   /* polls since the last network inspection */
 	struct engine_request *inspection;
 	struct mnl_socket *netfilter; /* NULL: not open yet */
 };

@@ -1,4 +1,4 @@
-/* Bus: the endpoints probe, plan and status. */
+/* Bus: the probe, plan and status endpoints. */
 #include "placerd/placerd.h"
 
 static void on_probed(struct probe *probe, void *userdata)

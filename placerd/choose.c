@@ -9,9 +9,9 @@ struct score {
 	struct host *host;
 	size_t in_zone;	   /* slots of this service in the zone */
 	size_t on_machine; /* slots of this service on the machine */
-	size_t volumes;	   /* volumes of the service that are not recorded there */
+	size_t volumes;	   /* the service's volumes that are not on the machine */
 	int role;	   /* 0 if the region's role suits the service, else 1 */
-	int used;	   /* steps of capacity that are reserved or used */
+	int used;	   /* reserved or used capacity, in steps */
 	size_t instances;  /* instances of all services */
 };
 
@@ -66,7 +66,7 @@ static void score_host(const struct placing *placing, struct host *host, struct 
 	ret->instances = host->instances;
 }
 
-/* Returns the first criterion in which two machines differ, as text. Lower scores are better;
+/* Returns the first criterion on which two machines differ, as text. Lower scores are better;
  * *ret_order is negative if `a` is better. */
 static const char *compare(const struct score *a, const struct score *b, int *ret_order)
 {

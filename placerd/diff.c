@@ -2,7 +2,7 @@
  * which may be secret. */
 #include "placerd/placerd.h"
 
-/* Keys of the manifest that do not change the container itself. */
+/* Manifest keys that do not affect the container itself. */
 static const char *const not_the_container[] = {
 	"name", "image",     "replicas",   "routes",	 "update",
 	"pull", "placement", "depends_on", "pre_deploy", NULL,

@@ -121,7 +121,8 @@ static char *by_image(const struct placing *placing, const struct host *host)
 			 service->image);
 }
 
-/* Why the machine's gateway needs the port, or NULL. Owned by the caller. */
+/* Describes the gateway's use of the port, or returns NULL if the gateway does not use it. The
+ * caller owns the string. */
 static char *gateway_port(const struct planning *planning, const struct host *host,
 			  const struct publish *publish)
 {

@@ -33,7 +33,7 @@ static void fail(struct gathering *g, const struct failure *failure)
 	gather_drop(g);
 }
 
-/* The snapshot in the form of the planner's input. The arrays are owned, their contents
+/* The snapshot, converted to the planner's input format. The arrays are owned; their contents are
  * borrowed. */
 struct views {
 	struct machine_view *machines;

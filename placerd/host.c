@@ -94,7 +94,7 @@ static void reserve_head(struct planning *planning, const struct head *head,
 	}
 }
 
-/* A reservation of a committed deploy is already counted through the slots of its head. */
+/* A committed deploy's reservation is already accounted for by the slots in its head. */
 static bool reservation_counts(const struct plan_input *input,
 			       const struct reservation *reservation)
 {

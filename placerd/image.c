@@ -45,7 +45,7 @@ static void take(struct placing *placing, const struct host *host, const struct 
 	placing->source = host;
 }
 
-/* Finds a machine that has the image that a rollback requires. */
+/* Finds a machine that has the image required by a rollback. */
 static void find_pinned(struct placing *placing)
 {
 	const struct planning *planning = placing->planning;

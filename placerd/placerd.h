@@ -22,8 +22,8 @@
 struct placerd_config {
 	struct daemon_config daemon;
 	char *proc;	       /* mount point of procfs */
-	char **gateway_http;   /* routed's option: HTTP listen addresses */
-	char *gateway_address; /* routed's option: listen address of tcp routes */
+	char **gateway_http;   /* HTTP listen addresses, as configured for routed */
+	char *gateway_address; /* listen address for tcp routes, as configured for routed */
 };
 
 struct placerd {
@@ -87,7 +87,7 @@ struct snapshot {
 	struct view view;
 	struct namespace_entry *namespaces; /* namespaces whose last entry is decodable */
 	size_t n_namespaces;
-	char **unreadable;	      /* names of the other namespaces */
+	char **unreadable;	      /* namespaces whose last entry cannot be decoded */
 	struct member_entry *members; /* machines that take part in deploys */
 	size_t n_members;
 	const struct region **regions;
@@ -160,15 +160,15 @@ struct plan_input {
 /* A machine and its remaining capacity while the plan is being made. */
 struct host {
 	const struct machine_view *view;
-	const struct region *region; /* NULL if the region has no record; no restriction */
+	const struct region *region; /* NULL (unrestricted) if the region has no record */
 	int64_t memory_left;	     /* bytes; negative if the machine is overcommitted */
 	double cpus_left;
 	size_t instances;  /* instances that run or will run on it */
 	size_t zone;	   /* index of the first host of the same zone */
 	size_t on_machine; /* slots of the current service on this machine */
-	size_t in_zone;	   /* slots of that service in the zone; set on the zone's first host */
-	/* Host ports of planned slots, and of removed slots until the commit. Each owns its `owner`
-	 * but borrows its `address`. */
+	size_t in_zone;	   /* the service's slots in the zone; set on the zone's first host */
+	/* Host ports claimed by planned slots and, until the commit, by removed slots. Each entry
+	 * owns its `owner` but borrows its `address`. */
 	struct host_port *claims;
 	size_t n_claims;
 };
@@ -195,8 +195,9 @@ struct placing {
 	const struct service *before;	 /* committed definition; NULL if new or unknown */
 	const char *pinned;		 /* image id that the service must run, or NULL */
 	const char *digest;		 /* image id for all instances; NULL if not known yet */
-	const char *reference;		 /* that image in a registry, as NAME@DIGEST, or NULL */
-	const struct host *source;	 /* a machine that has the image, or NULL */
+	/* Registry reference of the image (NAME@DIGEST), or NULL. */
+	const char *reference;
+	const struct host *source; /* a machine that has the image, or NULL */
 	enum update_order update;
 	const char *why_update;
 	const struct slot **kept; /* committed slots that are kept, sorted by number */
@@ -227,7 +228,7 @@ void hosts_free(struct planning *planning);
 struct host *host_find(const struct planning *planning, const char *machine);
 /* Subtracts the service's requests from the machine's free capacity. */
 void host_take(struct host *host, const char *ns, const struct service *service);
-/* Returns the resources of an instance that stops before its replacement starts. */
+/* Releases the resources of an instance that stops before its replacement starts. */
 void host_release(struct host *host, const struct service *service);
 void host_claim(struct host *host, const char *ns, const struct service *service);
 /* Returns the instance from the machine's probe (borrowed), or NULL. */
@@ -274,8 +275,8 @@ enum filter {
  * be created on the machine. */
 enum filter filter_host(const struct placing *placing, const struct host *host, bool fresh,
 			char **ret_why);
-/* Adds a refusal that names the filter that each machine failed and the manifest field. A `slot` of
- * -1 refers to the whole service. */
+/* Adds a refusal that gives the relevant manifest field and each machine's reason for being
+ * ineligible. A `slot` of -1 refers to the whole service. */
 void filter_refuse(const struct placing *placing, int64_t slot);
 
 /* --- volume.c */
@@ -290,7 +291,7 @@ char **volumes_settle(struct placing *placing, const char *machine);
 void volumes_check(struct planning *planning);
 /* Completes and sorts the plan's volumes. Call it after placing all slots. */
 void volumes_plan(struct planning *planning);
-/* Whether the commit would record a volume that the head does not. */
+/* Whether the commit would record a volume that is not yet in the head. */
 bool volumes_change(const struct planning *planning);
 
 /* --- choose.c */
@@ -304,8 +305,8 @@ struct host *choose_host(struct placing *placing, char **ret_why);
 /* Fills `kept` and `lost`, and plans the removal of all other slots. Call it for all services
  * before slots_stay. */
 void slots_select(struct placing *placing);
-/* Returns why the machine is unavailable for removing its instances, or NULL. The caller owns the
- * string. */
+/* Returns why instances cannot be removed from the machine, or NULL if they can. The caller owns
+ * the string. */
 char *lost_machine(const struct planning *planning, const char *machine);
 /* If the slot's machine is unavailable, warns that its instance is left there and returns true. */
 bool give_up(struct planning *planning, const char *service, const struct slot *slot);
@@ -314,7 +315,7 @@ void remove_slot(struct planning *planning, const char *service, const struct sl
 /* The reason for replacing an instance. */
 struct change {
 	char *why;	    /* NULL: nothing changed */
-	const char *digest; /* image that it should run; NULL if known only after a pull */
+	const char *digest; /* image id to run; NULL if known only after a pull */
 };
 void find_change(const struct placing *placing, const struct host *host, const struct slot *slot,
 		 const struct instance *seen, struct change *ret);

@@ -34,7 +34,7 @@ static char *read_proc(const struct placerd *placerd, const char *name)
 
 	if (r == 0)
 		return text;
-	/* A kernel without IPv6 has no tcp6. */
+	/* A kernel without IPv6 has no /proc/net/tcp6. */
 	if (r != -ENOENT)
 		log_errno(LOG_WARNING, r, "cannot read %s", path);
 	return xstrdup("");
@@ -57,7 +57,7 @@ static void read_kernel(const struct placerd *placerd, struct probe *probe)
 	probe->gateway_address = xstrdup(placerd->config->gateway_address);
 }
 
-/* Must follow take_listed, so that ports published by containers keep their owners. */
+/* Must be called after take_listed, so that ports published by containers keep their owners. */
 static void read_ports(const struct placerd *placerd, struct probe *probe)
 {
 	static const struct {

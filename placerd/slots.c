@@ -155,8 +155,8 @@ void slots_stay(struct placing *placing)
 			stay(placing, placing->kept[i]);
 }
 
-/* Returns why the slot moves to another machine; owned by the caller. Sets *ret_old to its old
- * instance if that can be removed. */
+/* Returns why the slot moves to another machine; owned by the caller. Sets *ret_old to the slot's
+ * old instance if that instance can be removed. */
 static char *why_moved(struct placing *placing, const struct slot *slot, const char **ret_old)
 {
 	const struct host *host = host_find(placing->planning, slot->machine);
@@ -254,7 +254,7 @@ static bool place_slot(struct placing *placing, int64_t number, const struct slo
 	return true;
 }
 
-/* Places the kept slots that must move, then the slots of unavailable machines, then new slots with
+/* Places the kept slots that must move, then the slots on unavailable machines, then new slots with
  * the lowest free numbers. */
 void slots_place(struct placing *placing)
 {

@@ -4,7 +4,7 @@
 
 struct snapshot_reading {
 	char *ns;      /* the planned namespace */
-	uint64_t head; /* minimum sequence of its last entry; 0 for any */
+	uint64_t head; /* minimum sequence of the namespace's last entry; 0: any */
 	uint64_t last; /* sequence of the last entry of `ns` so far; 0: none */
 	snapshot_fn fn;
 	void *userdata;
@@ -57,7 +57,7 @@ struct namespace_entry *snapshot_namespace(const struct snapshot *s, const char 
 	return NULL;
 }
 
-/* The next item of a map whose subject's last entry can be decoded, or NULL. A plan must not rely
+/* Returns the next item in the map whose last entry can be decoded, or NULL. A plan must not rely
  * on an older entry. */
 static const struct view_item *next_good(const struct snapshot *s, const struct map *map,
 					 struct map_item **at)

@@ -74,7 +74,7 @@ static void add_row(struct planning *planning, const struct volume *volume,
 		.name = xstrdup(volume->name),
 		.machine = xstrdup(machine),
 		.mode = volume->mode,
-		/* The row has the actual driver, because the meaning of `auto` may change. */
+		/* Record the resolved driver, because the meaning of `auto` may change. */
 		.driver = record			  ? record->driver
 			  : volume->driver == VOLUME_AUTO ? VOLUME_DIR
 							  : volume->driver,
@@ -110,7 +110,8 @@ static int compare_rows(const void *a, const void *b)
 	return by_name ? by_name : strcmp(x->machine, y->machine);
 }
 
-/* A mounted volume keeps all its rows, even on machines that have no slot. */
+/* A mounted volume stays in the plan for every machine that holds it, even a machine without a
+ * slot. */
 void volumes_plan(struct planning *planning)
 {
 	const struct manifest *manifest = planning->input->manifest;
@@ -166,7 +167,8 @@ static void check_quota(struct planning *planning, const struct volume *volume)
 			    "a volume that is a plain directory cannot have a quota");
 }
 
-/* An exclusive volume has one writer: neither several instances of a service, nor two services. */
+/* An exclusive volume allows only one writer, so it cannot be written by several instances of a
+ * service or by two services. */
 static void check_writers(struct planning *planning, const struct volume *volume)
 {
 	const struct manifest *manifest = planning->input->manifest;
