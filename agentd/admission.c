@@ -45,8 +45,8 @@ static enum admission not_reached(const struct admission_input *input, struct fa
 			? xasprintf("the namespace's last entry in the store is %llu, which "
 				    "precedes the deploy's opening entry %lld",
 				    (unsigned long long)input->sequence, (long long)command->opened)
-			: xasprintf("the store has no entry for the namespace, not even the "
-				    "deploy's opening entry %lld",
+			: xasprintf("the store has no entries for the namespace, although the "
+				    "deploy was opened at entry %lld",
 				    (long long)command->opened);
 
 	return fenced(command, failure, "deploy again", why);
@@ -63,7 +63,7 @@ static enum admission other_shown(const struct admission_input *input, const str
 			  (long long)shown->generation, (long long)command->epoch,
 			  (long long)command->generation);
 
-	return fenced(command, failure, "`ployzctl lease show` names the current holder", why);
+	return fenced(command, failure, "run `ployzctl lease show` to see the current holder", why);
 }
 
 /* Checks a command against this machine's epoch and lock, once the head is known to authorise the
@@ -86,7 +86,7 @@ static enum admission admit_shown(const struct admission_input *input, const str
 			"the command has epoch %lld, but this machine has already seen epoch %lld",
 			(long long)command->epoch, (long long)input->stored);
 		return fenced(command, failure,
-			      "the lease holder raises its epoch and reopens the deploy", why);
+			      "the lease holder will raise its epoch and reopen the deploy", why);
 	}
 	if (input->needs & NEEDS_LOCK && !input->locked) {
 		failure_set(failure, FAILURE_REFUSED, "lock the machine again, or deploy again",

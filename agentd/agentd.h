@@ -101,7 +101,7 @@
 #define REASON_LINES 5		       /* lines of output quoted in a failure reason */
 #define REASON_MAX 600
 #define REASON_MISSING "its container no longer exists"
-#define REASON_REMOVED "its container was removed from outside"
+#define REASON_REMOVED "its container was removed outside Ployz"
 /* Limits on the output that is kept from failed deploys. */
 #define KEPT_LINES 200 /* per container */
 #define KEPT_LINE_BYTES 2048

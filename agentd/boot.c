@@ -20,8 +20,8 @@ static void start(const struct boot *boot, const struct container_seen *seen)
 	    !states_restarts((enum restart_policy)order->service->restart, seen->exit_code))
 		return;
 	if (!filter_load_saved(agentd->filter)) {
-		log_warning("cannot start %s: the packet filter's tables do not exist; starting it "
-			    "when the store answers",
+		log_warning("cannot start %s: the packet filter's tables do not exist; the "
+			    "instance will be started when the store answers",
 			    boot->instance);
 		return;
 	}

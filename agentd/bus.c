@@ -426,8 +426,8 @@ static void execute_list(struct bus_call *call, void *object, void *userdata)
 
 	if (strv_count(request->images) > LIST_IMAGES_MAX)
 		bus_call_failf(
-			call, FAILURE_TOO_LARGE, "name fewer images",
-			"cannot list containers: the request names %zu images, but the limit is %d",
+			call, FAILURE_TOO_LARGE, "request fewer images",
+			"cannot list containers: the request has %zu images, but the limit is %d",
 			strv_count(request->images), LIST_IMAGES_MAX);
 	else
 		list_answer(userdata, call, request);

@@ -422,7 +422,7 @@ static void mark_restarted(struct control *control, const struct container_seen 
 	    !was_ready(control, seen) || control->want != WANT_RUN || control->halt_wanted)
 		return;
 	facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY,
-		    "it was started from outside", NULL);
+		    "it was started outside Ployz", NULL);
 }
 
 /* Returns false if the control was freed. */
@@ -442,7 +442,7 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	/* When dockerd starts, it starts every container whose restart policy is `always`. */
 	if (seen->running && control->fact->state == INSTANCE_STOPPED && !control->start_wanted) {
 		control->want = MAX2(control->want, WANT_STOP);
-		return control_event(control, EVENT_RESTARTED, "it was started from outside");
+		return control_event(control, EVENT_RESTARTED, "it was started outside Ployz");
 	}
 	if (control->want != WANT_RUN || control->start_wanted)
 		return true;

@@ -317,8 +317,8 @@ void engine_lost(struct engine *engine, const char *why)
 	timer_arm(engine->timer, ENGINE_RETRY_USEC);
 	if (!changed)
 		return;
-	log_warning("cannot reach the container engine at %s: %s; retrying until it answers, while "
-		    "containers keep running",
+	log_warning("cannot reach the container engine at %s: %s; retrying until the engine "
+		    "answers (containers keep running)",
 		    engine->socket, error);
 	engine->ops->down(engine->agentd);
 }

@@ -180,9 +180,9 @@ static void on_lost(const struct failure *why, void *userdata)
 	if (why->code == FAILURE_NOT_FOUND)
 		log_info("%s does not exist; waiting for meshd to create it", STREAM_FACTS);
 	else
-		log_warning(
-			"cannot read this machine's facts from %s: %s; retrying until it answers",
-			STREAM_FACTS, why->message);
+		log_warning("cannot read this machine's facts from %s: %s; retrying until the "
+			    "store answers",
+			    STREAM_FACTS, why->message);
 	facts->ops->error(facts->agentd);
 }
 
@@ -452,8 +452,8 @@ static void cloned(struct fact_list *list, uint64_t sequence)
 	list->cloned = true;
 	failure_set(&facts->cloned, FAILURE_REFUSED,
 		    "give one of the two machines another id, then restart agentd",
-		    "cannot report for machine %s: another machine with this id wrote the facts of "
-		    "namespace %s (entry %llu of %s)",
+		    "cannot publish facts for machine %s: another machine with this id wrote the "
+		    "facts of namespace %s (entry %llu of %s)",
 		    facts->agentd->config->daemon.machine, list->ns, (unsigned long long)sequence,
 		    STREAM_FACTS);
 	log_write(LOG_CRIT, NULL, "%s; %s; no instance is started until then",

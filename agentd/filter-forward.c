@@ -103,7 +103,7 @@ static int change(struct nft_ctx *nft, const char *chain, const json_t *list, co
 				 bridge, mesh, chain);
 		return 0;
 	}
-	log_warning("cannot change the chain %s of the table " TABLE ": %s; retrying in 1 s", chain,
+	log_warning("cannot change chain %s in table " TABLE ": %s; retrying in 1 s", chain,
 		    nft_ctx_get_error_buffer(nft));
 	return -EIO;
 }

@@ -117,6 +117,6 @@ char *filter_packet_refusal(const struct filter_packet *packet, const char *prot
 	for (size_t i = 0; i < ARRAY_SIZE(reasons); i++)
 		if (streq(reasons[i].protection, protection))
 			reason = reasons[i].reason;
-	return xasprintf("refused %s of %s (%s) to %s (%s): %s", service, to ? to : "the machine",
+	return xasprintf("refused %s to %s (%s) from %s (%s): %s", service, to ? to : "the machine",
 			 packet->to, from ? from : "a container", packet->from, reason);
 }

@@ -375,7 +375,7 @@ int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filte
 	int r;
 
 	if (is_off(config))
-		log_notice("namespaces are not separated: the packet filter is off");
+		log_notice("namespaces are not isolated: the packet filter is off");
 	if (is_off(config) && !agentd_mesh(config))
 		return 0;
 	r = check(config);

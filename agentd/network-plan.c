@@ -16,8 +16,8 @@
 static const struct {
 	const char *key, *value;
 } initial[] = {
-	{ OPTION_BRIDGE, "another one" }, { OPTION_MTU, "1500" }, { PODMAN_MTU, "1500" },
-	{ OPTION_MASQUERADE, "true" },	  { OPTION_MODE, "nat" }, { OPTION_TRUSTED, "none" },
+	{ OPTION_BRIDGE, "(unnamed)" }, { OPTION_MTU, "1500" }, { PODMAN_MTU, "1500" },
+	{ OPTION_MASQUERADE, "true" },	{ OPTION_MODE, "nat" }, { OPTION_TRUSTED, "none" },
 };
 
 static void set_option(json_t *options, const char *key, const char *value)

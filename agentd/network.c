@@ -218,7 +218,7 @@ static void replace(struct network *network, const json_t *seen)
 			  network->agentd->engine->podman ? "podman" : "docker", name);
 
 	if (!json_object_get(json_object_get(seen, "Labels"), NETWORK_LABEL)) {
-		keep(network, "another program has created it", hint);
+		keep(network, "it was created by another program", hint);
 		return;
 	}
 	network->ready = false;

@@ -62,7 +62,7 @@ static int open_value(const struct agentd *agentd, const struct sealed_list *fro
 	const char *why = NULL;
 
 	if (!sealed)
-		why = "leased has not sent it";
+		why = "leased did not send it";
 	else if (!agentd->key)
 		why = "agentd has no key; run `meshd --prepare`";
 	else if (secret_unwrap(sealed->key, agentd->key, &key) < 0)

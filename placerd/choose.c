@@ -76,7 +76,7 @@ static const char *compare(const struct score *a, const struct score *b, int *re
 	} rows[] = {
 		{ a->in_zone, b->in_zone, "spread over zones" },
 		{ a->on_machine, b->on_machine, "spread over machines" },
-		{ a->volumes, b->volumes, "it has volumes of the service" },
+		{ a->volumes, b->volumes, "it holds the service's volumes" },
 		{ (size_t)a->role, (size_t)b->role, "its region's role suits the service" },
 		{ (size_t)a->used, (size_t)b->used, "it has the most free capacity" },
 		{ a->instances, b->instances, "it has the fewest instances" },

@@ -46,7 +46,7 @@ static char *not_among(const char *what, const char *value, char *const *wanted)
 		return NULL;
 	list = strv_join(wanted, ", ");
 	return xasprintf("its %s is %s, but the service requires %s", what,
-			 value ? value : "not known", list);
+			 value ? value : "unknown", list);
 }
 
 static char *by_labels(const struct placement *placement, const struct member *member)
@@ -89,7 +89,7 @@ static char *by_arch(const struct placing *placing, const struct host *host)
 
 	if (!wanted || pairs_get(&host->view->member->labels, "arch") || streq(arch, wanted))
 		return NULL;
-	return xasprintf("its architecture is %s, not %s", arch ? arch : "not known", wanted);
+	return xasprintf("its architecture is %s, not %s", arch ? arch : "unknown", wanted);
 }
 
 static char *by_volume(const struct placing *placing, const struct host *host)
@@ -115,9 +115,9 @@ static char *by_image(const struct placing *placing, const struct host *host)
 		return NULL;
 	if (host_has_image(host, service->image))
 		return xasprintf("its image %s differs from the one on machine %s, and the service "
-				 "has pull: never",
+				 "sets `pull: never`",
 				 service->image, placing->source->view->member->id);
-	return xasprintf("it does not have image %s, and the service has pull: never",
+	return xasprintf("it does not have image %s, and the service sets `pull: never`",
 			 service->image);
 }
 
@@ -210,7 +210,7 @@ static char *by_cpus(const struct placing *placing, const struct host *host)
 	/* Allow for floating-point rounding. */
 	if (wanted <= 0 || host->cpus_left + 1e-6 >= wanted)
 		return NULL;
-	return xasprintf("the service requests %.3g cpus, but the machine has %.3g available",
+	return xasprintf("the service requests %.3g CPUs, but the machine has %.3g available",
 			 wanted, host->cpus_left > 0 ? host->cpus_left : 0.0);
 }
 
@@ -226,7 +226,7 @@ static const struct {
 				"run `ployzctl machine activate MACHINE`" },
 	[FILTER_REGION] = { by_region, true, "", "run `ployzctl region set REGION compute`" },
 	[FILTER_ENGINE] = { by_engine, true, "",
-			    "`ployzctl status` shows what is down on which machine" },
+			    "`ployzctl status` shows which components are down on each machine" },
 	[FILTER_PLACEMENT] = { by_placement, true, ".placement",
 			       "change `placement`, or the machines' labels" },
 	[FILTER_ARCH] = { by_arch, true, ".placement.labels.arch",
@@ -235,15 +235,15 @@ static const struct {
 			    "start that machine again, or give the service a volume with a "
 			    "different name" },
 	[FILTER_IMAGE] = { by_image, false, ".image",
-			   "load the image there, or set pull: missing" },
+			   "load the image on that machine, or set `pull: missing`" },
 	[FILTER_PORT] = { by_port, false, ".publish",
 			  "choose another host_port, or stop the program that uses this port" },
 	[FILTER_MEMORY] = { by_memory, false, ".resources.memory",
-			    "request less, remove another service, or set update: stop-first if "
-			    "the old and the new instance do not fit together" },
+			    "request less, remove another service, or set `update: stop-first` if "
+			    "the old and new instances do not fit together" },
 	[FILTER_CPUS] = { by_cpus, false, ".resources.cpus",
-			  "request less, remove another service, or set update: stop-first if the "
-			  "old and the new instance do not fit together" },
+			  "request less, remove another service, or set `update: stop-first` if "
+			  "the old and new instances do not fit together" },
 };
 
 enum filter filter_host(const struct placing *placing, const struct host *host, bool fresh,

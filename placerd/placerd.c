@@ -1,7 +1,7 @@
 /* placerd: options, startup and shutdown. */
 #include "placerd/placerd.h"
 
-#define SUMMARY "chooses the machine of each slot from live probes"
+#define SUMMARY "chooses a machine for each slot, using live probes"
 
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct placerd_config, daemon, "placerd"),

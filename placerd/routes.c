@@ -48,9 +48,10 @@ static void check_owner(struct planning *planning, const struct route_owners *ow
 
 	if (!route_conflict_of(owners, planning->wanted, route, &conflict))
 		return;
-	hint = xasprintf("choose another %s, remove it from namespace %s first%s%s",
+	hint = xasprintf("choose another %s, remove the route from namespace %s first%s%s",
 			 route->host ? "host or path" : "port", conflict.ns,
-			 route->host ? ", or let its manifest grant it to " : "",
+			 route->host ? ", or have that namespace's manifest grant the host to "
+				     : "",
 			 route->host ? planning->wanted->ns : "");
 	plan_refuse(planning, route_path(planning->input->manifest, route), hint,
 		    "cannot claim route %s: %s", route->key, conflict.reason);
@@ -71,7 +72,7 @@ static char *listener(const struct probe *probe, int64_t port, bool *ret_known)
 {
 	*ret_known = true;
 	if (gateway_has_port(probe, port, NULL))
-		return xstrdup("the gateway itself, for HTTP,");
+		return xstrdup("the gateway's HTTP frontend");
 	for (size_t i = 0; i < probe->n_host_ports; i++) {
 		const struct host_port *taken = &probe->host_ports[i];
 
@@ -104,7 +105,7 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 			continue;
 		if (!this_known && claimed) {
 			plan_warn(planning,
-				  "route %s: on machine %s %s listens on that port; unless it is "
+				  "route %s: on machine %s, %s listens on that port; unless it is "
 				  "the gateway, the route cannot be served there",
 				  route->key, view->member->id, who);
 		} else if (count++ == 0) {

@@ -149,7 +149,7 @@ static void check_driver(struct planning *planning, const struct volume *volume)
 
 	if (volume->driver == VOLUME_BTRFS || volume->driver == VOLUME_ZFS)
 		plan_refuse(planning, xasprintf("volumes.%s.driver", volume->name),
-			    "omit `driver`, or set it to dir: a plain directory",
+			    "omit `driver`, or set it to `dir` (a plain directory)",
 			    "no machine offers the volume driver %s",
 			    volume_driver_names[volume->driver]);
 	else if (record && record->driver != VOLUME_AUTO && volume->driver != VOLUME_AUTO &&
@@ -184,21 +184,21 @@ static void check_writers(struct planning *planning, const struct volume *volume
 			    service->mounts[j].readonly)
 				continue;
 			if (service->replicas > 1 || service->replicas == REPLICAS_GLOBAL)
-				plan_refuse(planning,
-					    xasprintf("services.%s.replicas", service->name),
-					    "set `replicas: 1`, or set the volume's mode to "
-					    "colocated (all instances on one machine) or shared (a "
-					    "separate volume on each machine)",
-					    "volume %s is exclusive and has one writer, but "
-					    "service %s would have several instances",
-					    volume->name, service->name);
+				plan_refuse(
+					planning, xasprintf("services.%s.replicas", service->name),
+					"set `replicas: 1`, or set the volume's mode to "
+					"colocated (all instances on one machine) or shared (a "
+					"separate volume on each machine)",
+					"volume %s is exclusive and allows only one writer, but "
+					"service %s would have several instances",
+					volume->name, service->name);
 			else if (writer && !streq(writer, service->name))
 				plan_refuse(planning,
 					    xasprintf("services.%s.mounts[%zu]", service->name, j),
 					    "mount it read-only in one of them, or set the "
 					    "volume's mode to colocated",
-					    "volume %s is exclusive and has one writer, which is "
-					    "already service %s",
+					    "volume %s is exclusive and allows only one writer, "
+					    "but it is already written by service %s",
 					    volume->name, writer);
 			writer = service->name;
 		}

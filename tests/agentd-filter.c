@@ -409,15 +409,15 @@ static void test_packets(void)
 	} rows[] = {
 		{ "\x45\0\0\x28\0\0\0\0\x40\x06\0\0\x0a\x65\x01\x02\x0a\x65\x01\x01\x80\0\x10\x7e",
 		  24,
-		  "refused tcp port 4222 of the machine (10.101.1.1) to shop/web (10.101.1.2)" },
+		  "refused tcp port 4222 to the machine (10.101.1.1) from shop/web (10.101.1.2)" },
 		{ "\x45\0\0\x28\0\0\0\x05\x40\x11\0\0\x0a\x65\x01\x02\x0a\x65\x01\x01\x80\0\x10"
 		  "\x7e",
-		  24, "refused udp of the machine (10.101.1.1)" },
+		  24, "refused udp to the machine (10.101.1.1)" },
 		{ "\x45\0\0\x28\0\0\0\0\x40\x01\0\0\x0a\x65\x01\x02\x0a\x65\x01\x01", 20,
-		  "refused icmp of the machine" },
+		  "refused icmp to the machine" },
 		{ "\0\x01\x08\0\x06\x04\0\x01\x02\x42\0\0\0\0\x0a\x65\x01\x02\0\0\0\0\0\0\x0a\x65"
 		  "\x01\x03",
-		  28, "refused arp of the machine (10.101.1.3) to shop/web (10.101.1.2)" },
+		  28, "refused arp to the machine (10.101.1.3) from shop/web (10.101.1.2)" },
 		{ "\x45\0\0\x28\0\0\0\0\x40\x06\0\0\x0a\x65\x01\x02\x0a\x65\x01", 19, NULL },
 		{ "\x4f\0\0\x28\0\0\0\0\x40\x06\0\0\x0a\x65\x01\x02\x0a\x65\x01\x01", 20, NULL },
 		{ "\x41\0\0\x28\0\0\0\0\x40\x06\0\0\x0a\x65\x01\x02\x0a\x65\x01\x01", 20, NULL },

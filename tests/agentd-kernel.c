@@ -407,7 +407,7 @@ static void refusals(void)
 	for (int i = 0; i < 10 && !strstr(log_lines, "refused udp"); i++)
 		sd_event_run(socket_loop, SECOND);
 	has_part(log_lines,
-		 "refused udp port 9 of the machine (10.101.1.1) to shop/web (10.101.1.2): "
+		 "refused udp port 9 to the machine (10.101.1.1) from shop/web (10.101.1.2): "
 		 "containers may not",
 		 "a refused packet is logged");
 	has_part(status_now(), "\"refused\":1", "and counted");

@@ -81,7 +81,7 @@ static void compared(void)
 		  NETWORK_USABLE, "gateway_mode_ipv4 nat instead of nat-unprotected" },
 		{ "20.10.24", NULL, SUBNET ",'Options':{'" NET "bridge.name':'br1'}", NETWORK_WRONG,
 		  "bridge br1 instead of ployz0" },
-		{ "20.10.24", NULL, SUBNET, NETWORK_WRONG, "bridge another one instead of ployz0" },
+		{ "20.10.24", NULL, SUBNET, NETWORK_WRONG, "bridge (unnamed) instead of ployz0" },
 		{ "20.10.24", "wg",
 		  "'IPAM':{'Config':[{'Subnet':'10.9.0.0/16'}]},'Options':{" GOOD "}",
 		  NETWORK_WRONG,

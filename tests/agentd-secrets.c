@@ -104,8 +104,8 @@ static const struct {
 	int64_t version;
 	const char *error;
 } refused[] = {
-	{ "a secret that was not sent (the order)", "shop", "other", 2, "has not sent it" },
-	{ "another version (the order)", "shop", "db", 3, "has not sent it" },
+	{ "a secret that was not sent (the order)", "shop", "other", 2, "did not send it" },
+	{ "another version (the order)", "shop", "db", 3, "did not send it" },
 	{ "a value of another namespace (associated data)", "blog", "db", 2, "belongs to another" },
 };
 

@@ -106,7 +106,7 @@ within 10 grep -q ready "$work/shop.log"
 
 is "$(try blog "$shop")" refused "refused: tcp to another namespace's container (namespace)"
 told() {
-	grep -q "refused tcp port 80 of shop/web ($shop) to blog/web ($blog): the service does not permit connections" "$work/agentd.log"
+	grep -q "refused tcp port 80 to shop/web ($shop) from blog/web ($blog): the service does not permit connections" "$work/agentd.log"
 }
 ok 'the log names both' within 5 told
 reaches() {

@@ -80,7 +80,7 @@ is "$(names "$pid" api.blog.example | grep -F "$(address_of blog other)")" '' \
 is "$(from shop tcp "$shop" 8080)" open 'a service reaches another one of its namespace'
 is "$(from blog tcp "$shop" 8080)" refused "refused: tcp to another namespace's container (namespace)"
 told() {
-	grep -q "refused tcp port 8080 of shop/web ($shop) to blog/other" "$work/dev.log"
+	grep -q "refused tcp port 8080 to shop/web ($shop) from blog/other" "$work/dev.log"
 }
 ok 'the log says who tried what' within 5 told
 is "$(from blog tcp "10.101.$cluster_number.1" 18081)" refused "refused: another namespace's published port (machine)"

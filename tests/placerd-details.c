@@ -141,7 +141,7 @@ static const struct row details[] = {
 	      "m1 life=draining; m2 mem=1G; m3 engine=down", NULL, NULL, WEB(MEMORY("2G")),
 	      "image of web: id-web:1 on m1\n"
 	      "refused services.web.resources.memory: request less, remove another service, or set "
-	      "update: stop-first if the old and the new instance do not fit together\n") },
+	      "`update: stop-first` if the old and new instances do not fit together\n") },
 	{ ROW("a region's hint", "m1; region r1=draining", NULL, NULL, WEB(""),
 	      "image of web: id-web:1 on m1\n"
 	      "refused services.web: run `ployzctl region set REGION compute`\n") },
@@ -166,7 +166,7 @@ static const struct row rows[] = {
 	{ ROW("no machine in the region, or in the zone", "m1; m2 region=eu; m3 region=eu zone=a",
 	      NULL, NULL, WEB(",'placement':{'regions':['us','eu'],'zones':['b']}"),
 	      "refused services.web.placement: no machine can take slot 0 of service web: m1: its "
-	      "region is r1, but the service requires us, eu; m2: its zone is not known, but the "
+	      "region is r1, but the service requires us, eu; m2: its zone is unknown, but the "
 	      "service requires b; m3: its zone is a, but the service requires b\n") },
 	{ ROW("every label must match", "m1 label=a:1; m2 label=a:1 label=b:3; m3 label=b:2", NULL,
 	      NULL, WEB(",'placement':{'labels':{'a':'1','b':'2'}}"),
@@ -216,10 +216,10 @@ static const struct row rows[] = {
 	      "blog/x\n"
 	      "warning: service web gets no instance on machine m2: the service requests 1.0 GiB "
 	      "of memory, 1.0 MiB is available\n"
-	      "warning: service web gets no instance on machine m3: the service requests 2 cpus, "
+	      "warning: service web gets no instance on machine m3: the service requests 2 CPUs, "
 	      "but the machine has 1 available\n"
 	      "warning: service web gets no instance on machine m4: it does not have image web:1, "
-	      "and the service has pull: never\n") },
+	      "and the service sets `pull: never`\n") },
 	{ ROW("and is refused without any machine", "m1 life=standby", NULL, NULL, WEB(GLOBAL),
 	      "refused services.web: no machine can take service web: m1: it is standby\n") },
 
@@ -234,7 +234,7 @@ static const struct row rows[] = {
 	      "start web.0 m1: new service; the only machine\n"
 	      "start web.1 m1: new service; the only machine\n"
 	      "refused services.web.resources.cpus: no machine can take slot 2 of service web: m1: "
-	      "the service requests 1.5 cpus, but the machine has 1 available\n") },
+	      "the service requests 1.5 CPUs, but the machine has 1 available\n") },
 	{ ROW("an overcommitted machine has nothing available", "m1 mem=1G", NULL, NULL,
 	      WEB(MEMORY("1G")),
 	      "refused services.web.resources.memory: no machine can take slot 0 of service web: "
@@ -304,7 +304,7 @@ static const struct row rows[] = {
 	      "m1; m2 image=web:1@b", NULL, NULL, WEB(",'pull':'never'" ON("m2")),
 	      "refused services.web.image: no machine can take slot 0 of service web: m1: its name "
 	      "is m1, but the service requires m2; m2: its image web:1 differs from the one on "
-	      "machine m1, and the service has pull: never\n") },
+	      "machine m1, and the service sets `pull: never`\n") },
 
 	/* descriptions of changes */
 	{ ROW("labels and sysctls", "m1",

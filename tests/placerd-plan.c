@@ -25,7 +25,7 @@ static const struct row rows[] = {
 	  "replace web.0 m1: changed: env (A +C -B), command\n", NULL, NULL },
 	{ "pull always decides after the pull", "m1", WEB(",'pull':'always'"), "web.0@m1=ready",
 	  WEB(",'pull':'always'"),
-	  "replace web.0 m1: the service has pull: always, so the image is fetched first; if it "
+	  "replace web.0 m1: the service sets `pull: always`, so the image is fetched first; if it "
 	  "has not changed, the instance is kept\n",
 	  NULL, NULL },
 	{ "an image whose name is gone is no reason to stop what runs", "m1 image=web:1@", WEB(""),
@@ -36,8 +36,7 @@ static const struct row rows[] = {
 	  NULL },
 	{ "pull never and no image", "m1 image=web:1@", NULL, NULL, WEB(",'pull':'never'"),
 	  "refused services.web.image: no machine can take slot 0 of service web: m1: it does not "
-	  "have image web:1, and the "
-	  "service has pull: never\n",
+	  "have image web:1, and the service sets `pull: never`\n",
 	  NULL, NULL },
 	{ "an instance that is gone", "m1", WEB(""), "web.0@m1", WEB(""),
 	  "start web.0 m1: the instance is gone (shop.web.0.old)\n", NULL, NULL },
@@ -237,7 +236,7 @@ static const struct row rows[] = {
 	{ "what runs leaves too few cpus", "m1 mem=1G", NULL, NULL,
 	  WEB(",'resources':{'cpus':3.5}"),
 	  "refused services.web.resources.cpus: no machine can take slot 0 of service web: m1: the "
-	  "service requests 3.5 cpus, but the machine has 3 available\n",
+	  "service requests 3.5 CPUs, but the machine has 3 available\n",
 	  OTHER(",'resources':{'cpus':1}"), "blog.0@m1=ready" },
 	{ "as many cpus as there are", "m1", NULL, NULL, WEB(",'resources':{'cpus':3}"),
 	  "start web.0 m1: new service; the only machine\n", OTHER(",'resources':{'cpus':1}"),

@@ -155,7 +155,7 @@ static const struct row rows[] = {
 	{ ROW("a port of the gateway's HTTP", "m1 http=127.0.0.1:5432 http=*:80", NULL, NULL,
 	      WEB(PORTS TCP(5432)),
 	      TCP_ADDED "refused services.web.routes[0].tcp.listen: cannot serve route tcp/5432: "
-			"the gateway itself, for HTTP, listens on port 5432 of machine m1\n") },
+			"the gateway's HTTP frontend listens on port 5432 of machine m1\n") },
 	{ ROW("a committed route's listener is the gateway", "m1 port=5432:; claim 9 shop tcp/5432",
 	      WEB(PORTS TCP(5432)), "web.0@m1=ready", WEB(PORTS TCP(5432)),
 	      "keep web.0 m1: unchanged\nroute keep tcp/5432 web\nno changes\n") },
@@ -163,7 +163,7 @@ static const struct row rows[] = {
 	      "m1 port=5432:; claim 9 shop tcp/5432", WEB(PORTS), "web.0@m1=ready",
 	      WEB(PORTS TCP(5432)),
 	      "keep web.0 m1: unchanged\nroute add tcp/5432 web\n"
-	      "warning: route tcp/5432: on machine m1 a program outside the cluster listens on "
+	      "warning: route tcp/5432: on machine m1, a program outside the cluster listens on "
 	      "that "
 	      "port; unless it is the gateway, the route cannot be served there\n") },
 	{ ROW("one that a service publishes is not",
@@ -230,9 +230,8 @@ static void hints(void)
 	_cleanup_(plan_freep) struct plan *plan = plan_of(&world, &row);
 
 	is(plan->refusals[0].hint,
-	   "choose another host or path, remove it from namespace blog first, or let its manifest "
-	   "grant it "
-	   "to shop",
+	   "choose another host or path, remove the route from namespace blog first, or have that "
+	   "namespace's manifest grant the host to shop",
 	   "what to do about a host of another namespace");
 	end_world(&world);
 }

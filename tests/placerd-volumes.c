@@ -94,16 +94,16 @@ static const struct row rows[] = {
 	      "keep web.0 m1: unchanged\nno changes\n") },
 	{ ROW("shared: one on each machine", "m1; m2; volume data=m1:shared", NS "{}}", NULL,
 	      SHARED(",'replicas':2"),
-	      "start db.0 m1: new service; best of 2 eligible machines: it has volumes of the "
-	      "service\n"
+	      "start db.0 m1: new service; best of 2 eligible machines: it holds the service's "
+	      "volumes\n"
 	      "start db.1 m2: new service; best of 2 eligible machines: spread over machines; new "
 	      "volume data\n"
 	      "volume data m1 shared\n"
 	      "volume data m2 shared new\n") },
 	{ ROW("shared: comes back where it was", "m1; m2; m3; volume data=m3:shared", NS "{}}",
 	      NULL, SHARED(""),
-	      "start db.0 m3: new service; best of 3 eligible machines: it has volumes of the "
-	      "service\n"
+	      "start db.0 m3: new service; best of 3 eligible machines: it holds the service's "
+	      "volumes\n"
 	      "volume data m3 shared\n") },
 	{ ROW("shared: spread comes first", "m1; m2; volume data=m1:shared",
 	      SHARED(",'replicas':1"), "db.0@m1=ready", SHARED(",'replicas':2"),
@@ -162,14 +162,14 @@ static const struct row rows[] = {
 	      "start db.0 m1: new service; the only machine; new volume data\n"
 	      "start db.1 m1: new service; the only machine\n"
 	      "volume data m1 new\n"
-	      "refused services.db.replicas: volume data is exclusive and has one writer, but "
-	      "service db would have several instances\n") },
+	      "refused services.db.replicas: volume data is exclusive and allows only one writer, "
+	      "but service db would have several instances\n") },
 	{ ROW("one writer: one on each machine", "m1", NULL, NULL,
 	      NS "{'db':{'image':'web:1','replicas':'global'" DATA,
 	      "start db.0 m1: new service; one on each machine that can take it; new volume data\n"
 	      "volume data m1 new\n"
-	      "refused services.db.replicas: volume data is exclusive and has one writer, but "
-	      "service db would have several instances\n") },
+	      "refused services.db.replicas: volume data is exclusive and allows only one writer, "
+	      "but service db would have several instances\n") },
 	{ ROW("one writer: two services", "m1", NULL, NULL,
 	      NS
 	      "{'a':{'image':'web:1','mounts':[{'volume':'data','target':'/data'}]},'db':{'image'"
@@ -177,8 +177,8 @@ static const struct row rows[] = {
 	      "start a.0 m1: new service; the only machine; new volume data\n"
 	      "start db.0 m1: new service; the only machine\n"
 	      "volume data m1 new\n"
-	      "refused services.db.mounts[0]: volume data is exclusive and has one writer, which "
-	      "is already service a\n") },
+	      "refused services.db.mounts[0]: volume data is exclusive and allows only one writer, "
+	      "but it is already written by service a\n") },
 };
 
 /* The fields of a planned volume other than its machine. */

@@ -216,7 +216,7 @@ plan '"manifest":{"namespace":"tcp","services":{"t":{"image":"web:1","ports":{"p
 has "cannot serve route tcp/$leaf_port: a program outside the cluster listens on port $leaf_port of machine m1" 'a tcp route on a port of another program is refused'
 has '"path":"services.t.routes[0].tcp.listen"' 'by its path'
 plan '"manifest":{"namespace":"tcp","services":{"t":{"image":"web:1","ports":{"p":{"port":80}},"routes":[{"tcp":{"port":"p","listen":8080}}]}}}'
-has 'the gateway itself, for HTTP, listens on port 8080' 'one on the gateway'\''s own port, too'
+has "the gateway's HTTP frontend listens on port 8080" 'one on the gateway'\''s own port, too'
 
 # --- a second machine: first silent, then there, with its own build of the image
 

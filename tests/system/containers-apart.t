@@ -85,7 +85,7 @@ is "$(in_container 2 shop db perl tests/lib/packets.pl seen 10.9.0.1 90)" 10.9.0
 
 is "$(try 2 blog web "$web" 8080)" refused "refused: another namespace's container on the other machine (namespace)"
 told() {
-	grep -q "refused tcp port 8080 of shop/web ($web) to blog/web ($blog)" "$work/1/agentd.log"
+	grep -q "refused tcp port 8080 to shop/web ($web) from blog/web ($blog)" "$work/1/agentd.log"
 }
 ok 'the log says who tried what' within 5 told
 is "$(try 1 open api "$blog" 8080)" refused 'and the other way round'
