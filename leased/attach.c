@@ -10,17 +10,19 @@
 struct attaching {
 	LIST_ENTRY(attaching) entry;
 	struct leased *leased;
-	struct bus_call *call; /* NULL once answered; the outcome is then sent as progress */
+	/* NULL once answered; after that the outcome is sent as a progress event. */
+	struct bus_call *call;
 	struct deploy_request *request; /* the deploy to execute; NULL: attach only */
 	char *deploy;
 	char *ns; /* namespace named in the request; NULL: any */
 	struct deploy *record;
-	uint64_t recorded;   /* sequence of the record's entry */
+	uint64_t recorded;   /* sequence at which the record was stored */
 	uint64_t until_usec; /* deadline for reading the record */
 	uint64_t searched;   /* the search for the opening entry has passed this sequence */
-	bool found;	     /* the opening entry was found; the next entry gives the outcome */
+	bool found;	     /* the opening entry was found; the next entry decides the outcome */
 	char *sweep;	     /* id of the sweep that settles the outcome; NULL: none needed */
-	bool fenced;	     /* that sweep had the lease, so no other holder executes the deploy */
+	/* That sweep held the lease, so no other holder is executing the deploy. */
+	bool fenced;
 	struct bus_request *reading; /* pending read, or the write of the final record */
 	struct timer *again;
 };
@@ -84,8 +86,8 @@ static void fail(struct attaching *a, const struct failure *failure)
 	attaching_free(a);
 }
 
-/* The record may have changed since it was read: the leased that executes the deploy writes its end
- * after it has released the lease. In that case the record is read again. */
+/* The record may have changed since it was read, because the leased that executes the deploy writes
+ * the final record after releasing the lease. In that case the record is read again. */
 static void on_concluded(enum stream_outcome outcome, _unused_ uint64_t sequence,
 			 const struct failure *failure, void *userdata)
 {
@@ -106,7 +108,7 @@ static void on_concluded(enum stream_outcome outcome, _unused_ uint64_t sequence
 	report_end(a);
 }
 
-/* Records the end, then reports it. */
+/* Stores the final record, then reports the outcome. */
 static void conclude(struct attaching *a)
 {
 	_cleanup_free_ char *subject =
@@ -148,7 +150,7 @@ static void on_swept(struct execution *execution)
 	}
 }
 
-/* The sweep of another request for the same deploy, or NULL. */
+/* Returns the id of a sweep that another request has started for this deploy, or NULL. */
 static const char *sweep_of(const struct leased *leased, const char *deploy)
 {
 	const struct attaching *a;
@@ -280,7 +282,8 @@ static void take_record(struct attaching *a)
 	}
 }
 
-/* The id is new, or belongs to a request that arrived while the record was being read. */
+/* Executes the request, unless another request with the same deploy id arrived while the record was
+ * being read. */
 static void execute(struct attaching *a)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

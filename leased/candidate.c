@@ -204,8 +204,8 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 	return PHASE_WAIT;
 }
 
-/* Once the instance's fact is `draining`, the gateways hold new requests; requests in progress end
- * before the instance is stopped. */
+/* Once the instance's fact shows `draining`, the gateways queue new requests, and requests in
+ * progress can finish before the instance is stopped. */
 static void begin_draining(struct rollout *r, struct candidate *c, int64_t facts)
 {
 	char *instances[] = { c->slot->old, NULL };

@@ -120,7 +120,7 @@ static enum phase_result refuse(struct claiming *claiming, const struct route_ow
 	return PHASE_DONE;
 }
 
-/* Sequence of the claim with this key; 0: none. */
+/* Returns the sequence of the claim on this key, or 0 if there is none. */
 static uint64_t claim_sequence(const struct claiming *claiming, const char *key,
 			       const struct route_claim **ret)
 {
@@ -133,7 +133,7 @@ static uint64_t claim_sequence(const struct claiming *claiming, const char *key,
 	return 0;
 }
 
-/* Returns the write count for the next claim on the key. */
+/* Returns how many claims will have been written on this key, including the next one. */
 static int64_t next_write(const struct claiming *claiming, const char *key)
 {
 	const struct route_claim *last = NULL;

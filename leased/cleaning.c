@@ -1,4 +1,4 @@
-/* Lists the instances that the commit replaced or earlier deploys left behind (pure). */
+/* Lists the instances that were replaced by the commit or left behind by earlier deploys (pure). */
 #include "leased/rollout.h"
 
 static bool is_target(const struct cleaning_target *targets, size_t n, const char *instance)

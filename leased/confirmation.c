@@ -13,7 +13,7 @@ struct confirming {
 	struct rpc rpc;
 	bool done;
 	bool silent;	     /* the last completed request got no answer */
-	struct failure last; /* why the last answer was not a confirmation */
+	struct failure last; /* why the daemon's last answer did not confirm the watermark */
 };
 struct confirmation {
 	struct rollout *rollout;
@@ -118,8 +118,8 @@ static enum phase_result expired(struct confirmation *confirmation, const struct
 		item->last.message ? item->last.message : "it did not answer");
 }
 
-/* Returns the machines whose daemons have not confirmed, or NULL if one of them must not be
- * omitted. The caller frees the list. */
+/* Returns the machines whose daemons have not confirmed, or NULL if any of those machines cannot
+ * safely be skipped. The caller frees the list. */
 static char **omitted(const struct confirmation *confirmation)
 {
 	_cleanup_(strv_freep) char **silent = NULL;

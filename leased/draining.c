@@ -13,7 +13,7 @@ struct drained_gateway {
 struct draining {
 	struct rollout *rollout;
 	char **instances;
-	/* Gateways at this watermark send the instances no new connections. */
+	/* A gateway that has applied this watermark opens no new connections to the instances. */
 	struct watermark wanted;
 	uint64_t until_usec;
 	struct drained_gateway *gateways;
@@ -30,7 +30,7 @@ struct draining *draining_new(struct rollout *r, char *const *instances,
 	draining->instances = strv_copy(instances);
 	draining->wanted = *wanted;
 	draining->until_usec = r->now_usec + grace_usec;
-	/* A view that is not live still lists the last known machines; the grace period limits the
+	/* Even a stale machine view lists the last known machines, and the grace period bounds the
 	 * wait. */
 	r->ops->members(r, &machines);
 	for (char **machine = machines; machine && *machine; machine++)
@@ -86,8 +86,8 @@ static bool is_unanswered(const struct rpc *rpc)
 	return rpc->state == RPC_FAILED && failure_is_no_answer(&rpc->failure);
 }
 
-/* Whether the gateway's machine answers neither echoes nor requests. In a stop-first update,
- * waiting for it would prolong the service's outage. */
+/* Whether the gateway's machine answers neither echo probes nor bus requests. In a stop-first
+ * update, waiting for such a gateway would prolong the service's outage. */
 static bool is_unreachable(struct rollout *r, const struct drained_gateway *gateway)
 {
 	const struct participant *p = rollout_participant(r, gateway->machine);

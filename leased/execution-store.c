@@ -1,7 +1,8 @@
 /* Performs a rollout's reads from the store's leader and its compare-and-set appends. */
 #include "leased/leased.h"
 
-/* One pending read: a request, or a follower that ends once it is live. */
+/* One pending read: either a single request, or a stream follower that stops once it has caught
+ * up. */
 struct reading {
 	struct store_read *read;
 	struct bus_request *request;

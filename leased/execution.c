@@ -118,7 +118,8 @@ static int checking(struct rollout *r, uint64_t since_usec, struct failure *fail
 	return 1;
 }
 
-/* Only a refusal stops the deploy: a deploy can run without meshd. */
+/* Only an explicit refusal stops the deploy; other errors are ignored, because a deploy can run
+ * without meshd. */
 static void on_store_check(const struct failure *failure, _unused_ void *answer, void *userdata)
 {
 	struct execution *execution = userdata;
@@ -133,8 +134,8 @@ static bool members(struct rollout *r, char ***ret)
 {
 	int64_t generation = leased_generation(of(r)->leased);
 
-	/* Sequences of two store generations are not comparable: the machine view must have the
-	 * generation that the deploy was opened in. */
+	/* Sequences from different store generations are not comparable, so the machine view must
+	 * be from the generation in which the deploy was opened. */
 	if (!r->opened)
 		r->generation = generation;
 	return leased_members(of(r)->leased, ret) && r->generation == generation;
@@ -250,15 +251,15 @@ static void on_tick(void *userdata)
 	on_poll(execution);
 }
 
-/* Progress events from agentd are not durable, so they only trigger a repeated request. */
+/* Progress events from agentd are not durable, so they serve only as a cue to poll agentd again. */
 static void on_progress(const struct bus_message *message, void *userdata)
 {
 	struct execution *execution = userdata;
 	_cleanup_(progress_freep) struct progress *decoded = NULL;
 
-	/* Remote agents seal their progress to leased, so a local ployzctl cannot read it. Publish
-	 * a decrypted copy, which stays on the local bus and is handled below when it comes back.
-	 */
+	/* Remote agents encrypt their progress events for leased, so a local ployzctl cannot read
+	 * them. Publish a decrypted copy on the local bus only; this subscription receives the copy
+	 * too and handles it below. */
 	if (bus_is_sealed(message)) {
 		bus_publish(execution->leased->daemon->bus, message->subject, NULL, NULL,
 			    message->data, message->size);

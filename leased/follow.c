@@ -71,7 +71,8 @@ int64_t leased_generation(const struct leased *leased)
 	return projection_applied(leased->projection)->generation;
 }
 
-/* A holder learns at once that its lease was broken or taken over, not only at its deadline. */
+/* Notifies a local holder as soon as its lease is broken or taken over, so that it does not
+ * continue until its deadline. */
 static void on_lease(const struct lease *lease, uint64_t revision, void *userdata)
 {
 	struct leased *leased = userdata;

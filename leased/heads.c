@@ -3,7 +3,8 @@
 
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"
 
-/* `at` is the time of the commit: entries that only open and close a deploy keep it. */
+/* `at` is the time of the last commit; entries that only open or close a deploy leave it
+ * unchanged. */
 static void stamp(struct head *head, const struct rollout *rollout, const char *now,
 		  const char *nonce)
 {
@@ -37,8 +38,8 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 	if (!before) {
 		head->ns = xstrdup(rollout->ns);
 	} else {
-		/* Entries that only open and close a deploy keep the sequence of the entry that
-		 * committed the state. */
+		/* Entries that only open or close a deploy carry over the sequence of the last
+		 * commit. */
 		head->committed = (int64_t)head_committed(before, sequence);
 		head->facts = facts_before(rollout, before);
 		open_deploy_free(steal(head->open));
@@ -106,12 +107,12 @@ static void add_service(const struct rollout *rollout, struct head *head,
 		if (c->service && c->action != SLOT_REMOVE && streq(c->service->name, wanted->name))
 			add_slot(rollout, service, c);
 	}
-	/* A service without instances keeps the image that it ran last. */
+	/* A service without instances keeps the digest of the image that it last ran. */
 	if (!service->digest && before)
 		service->digest = xstrdup(before->digest);
 }
 
-/* A volume's row stays after the service that mounted it was removed. */
+/* A volume stays in the head even after the service that mounted it is removed. */
 static void add_volumes(const struct rollout *rollout, struct head *head)
 {
 	const struct head *base = rollout->base;
@@ -124,7 +125,7 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 		struct head_volume *volume =
 			(struct head_volume *)head_volume(head, planned->name, planned->machine);
 
-		/* The mode may have changed; the location has not. */
+		/* An existing volume keeps its location, but its mode may have changed. */
 		if (volume)
 			volume->mode = planned->mode;
 		if (volume || !planned->new_)

@@ -8,8 +8,9 @@
 
 #include "leased/rollout.h"
 
-#define RECORDS_KEPT 16 /* records of ended deploys, for a late attach */
-/* Attempts to write the final record; after that the end is reported without it. */
+#define RECORDS_KEPT 16 /* records of finished deploys kept for a late attach */
+/* Maximum attempts to write the final record; after that the outcome is reported without a stored
+ * record. */
 #define RECORD_TRIES 10
 /* How long a deploy waits for meshd's store check; meshd normally replies at once. */
 #define STORE_CHECK_USEC 1000000ull
@@ -30,12 +31,13 @@ struct leased {
 	struct daemon *daemon;
 	const struct leased_config *config;
 	const char *machine;	       /* this machine's id; borrowed from the configuration */
-	char *incarnation;	       /* id of this run of the leased process */
+	char *incarnation;	       /* unique id of this leased process, new at each start */
 	struct lease_watch *watch;     /* watches the lease bucket */
 	struct projection *projection; /* the machine view: the member records in the log */
 	struct observer *observer;     /* tracks which machines are unreachable from this one */
-	struct map members;	/* set of the ids of the machines that take part in deploys */
-	struct reader *readers; /* clients on other machines that follow deploys, oldest first */
+	struct map members; /* set of the ids of the machines that take part in deploys */
+	/* Clients on other machines that are following deploys, oldest first. */
+	struct reader *readers;
 	size_t n_readers;
 	LIST_HEAD(, execution) executions;  /* rollouts in progress */
 	LIST_HEAD(, attaching) attachings;  /* deploys whose records are being read or resolved */
@@ -45,8 +47,9 @@ struct leased {
 	/* Records of the most recently ended deploys, oldest first. */
 	struct deploy *ended[RECORDS_KEPT];
 	size_t n_ended;
-	uint64_t executed;		  /* number of deploys since the daemon started */
-	const char *failpoints;		  /* directory of a test's failpoints; NULL: none */
+	uint64_t executed; /* number of deploys since the daemon started */
+	/* Directory that holds the failpoint files of a test; NULL: none. */
+	const char *failpoints;
 	sd_event_source *failpoint_watch; /* watches that directory */
 };
 
@@ -59,8 +62,8 @@ DEFINE_CLEANUP(struct leased, leased_free);
 /* --- follow.c: member records, leases and reachability */
 /* Returns 0, or a negative errno after logging the reason. */
 int leased_follow(struct leased *leased);
-/* Returns the sorted ids of the machines that take part in deploys in *ret, which the caller frees.
- * The result is false if the machine view is not live. */
+/* Stores in *ret the sorted ids of the machines that take part in deploys; the caller frees the
+ * list. Returns false if the machine view is not live. */
 bool leased_members(const struct leased *leased, char ***ret);
 int64_t leased_generation(const struct leased *leased);
 
@@ -78,8 +81,8 @@ struct quota;
 /* Called once, after quota_check() has returned. `failure` is NULL if the entry fits. The callback
  * may free the quota. */
 typedef void (*quota_fn)(const struct failure *failure, void *userdata);
-/* Checks whether the entry `next`, of `size` bytes when encoded, fits. `next` is borrowed only for
- * this call. */
+/* Checks whether the entry `next`, whose encoded length is `size` bytes, fits into the quota.
+ * `next` is borrowed only for this call. */
 struct quota *quota_check(struct bus *bus, const struct secret *next, size_t size, quota_fn fn,
 			  void *userdata);
 void quota_free(struct quota *quota);
@@ -101,16 +104,18 @@ struct execution {
 	LIST_ENTRY(execution) entry;
 	struct leased *leased;
 	struct rollout *rollout;
-	uint64_t began_usec; /* boot_now_usec */
+	uint64_t began_usec; /* start of the execution (boot-time clock) */
 	struct held_lease *lease;
 	struct bus_request *store_check; /* pending request for meshd's store check */
 	struct failure store_error;	 /* set if meshd reports that the store has lost entries */
-	struct bus_subscription *progress; /* progress of this deploy from agentd */
+	/* Subscription to agentd's progress events for this deploy. */
+	struct bus_subscription *progress;
 	struct timer *tick;
 	struct deferred *poll;
 	struct record_writer *writer;
-	bool reported;			      /* the end was reported */
-	LIST_HEAD(, record_closing) closings; /* other deploys' records that are being closed */
+	bool reported; /* the deploy's outcome has been reported */
+	/* Pending writes that close the records of other deploys. */
+	LIST_HEAD(, record_closing) closings;
 	/* May be NULL; called before the execution is freed. */
 	void (*done)(struct execution *execution);
 };
@@ -140,7 +145,7 @@ void record_close(struct execution *execution, const char *deploy, enum deploy_p
 		  const char *note);
 void record_closings_free(struct execution *execution);
 void progress_send(struct execution *execution, struct progress *progress);
-/* Publishes the end of a deploy, with its record. */
+/* Publishes the final progress event of a deploy, which includes its record. */
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec);
 
 /* --- readers.c: forwards progress to clients on other machines */
@@ -151,7 +156,7 @@ void readers_add(struct leased *leased, const char *deploy, const char *ns,
 /* Sends an event to each reader of the deploy that `record` describes. */
 void readers_send(const struct leased *leased, const struct deploy *record,
 		  const struct progress *progress);
-/* Removes the readers of a deploy; NULL: of all deploys. */
+/* Removes the readers of `deploy`, or of all deploys if it is NULL. */
 void readers_remove(struct leased *leased, const char *deploy);
 
 /* --- attach.c: reports the record of any deploy, and resolves unknown outcomes */

@@ -3,8 +3,9 @@
 
 #include "lib/model/privileges.h"
 
-/* rollout->secrets gets one entry for each registry. It is the namespace's own secret, otherwise
- * that of namespace system. An entry without versions records that the secret does not exist. */
+/* rollout->secrets gets one entry per registry: the namespace's own secret if it has one, otherwise
+ * the secret from the `system` namespace. An entry without versions means that the secret does not
+ * exist. */
 static struct secret **find(const struct rollout *r, const char *name)
 {
 	for (size_t i = 0; i < r->n_secrets; i++)
@@ -45,7 +46,8 @@ static enum phase_result take(struct rollout *r, const char *ns, const char *nam
 			"cannot decode secret %s/%s: %s", ns, name, failure.message);
 	read_clear(&r->read);
 	secret = decoded ? decoded : codec_new(&secret_schema);
-	/* The next lookup depends on these names, so they are not taken from the entry. */
+	/* The next lookup depends on the namespace and name, so use the requested values, not those
+	 * in the stored entry. */
 	free(secret->ns);
 	free(secret->name);
 	secret->ns = xstrdup(ns);

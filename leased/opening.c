@@ -1,10 +1,10 @@
 /* Opens a deploy with a compare-and-set append that fences every earlier holder, using an epoch
- * above all known epochs. */
+ * higher than any known one. */
 #include "leased/rollout.h"
 
-#define OPENINGS_MAX                                                                 \
-	8 /* attempts; earlier holders' entries may arrive late, and epochs may rise \
-	   */
+/* Maximum attempts to append the opening entry. Retries are needed if an earlier holder's entry
+ * arrives late or the epoch must be raised. */
+#define OPENINGS_MAX 8
 
 static enum phase_result check_plan(struct rollout *r, const struct head *head)
 {
@@ -78,8 +78,8 @@ static void opened(struct rollout *r)
 	write_clear(&r->write);
 }
 
-/* The open deploy has committed late. Its holder has not recorded a clean-up, so this rollout takes
- * it over, together with the clean-up of the deploy before it. */
+/* The deploy that was open has committed after all. Its holder recorded no clean-up, so this
+ * rollout takes over that clean-up and the one pending from the deploy before it. */
 static void take_late_commit(struct rollout *r)
 {
 	struct deploy *late = codec_new(&deploy_schema), *before = r->previous;

@@ -67,7 +67,7 @@ static enum phase_result take_renewal(struct rollout *r, struct participant *p)
 	} else if (p->renewal.state == RPC_FAILED) {
 		if (p->renewal.failure.code == FAILURE_FENCED)
 			return rollout_lose(r, &p->renewal.failure);
-		/* participants_are_locked() requires the answer before the commit. */
+		/* Not fatal yet: participants_are_locked() checks the lock before the commit. */
 		rollout_note(r,
 			     "cannot renew the lock on machine %s: %s; retrying with the next "
 			     "renewal of the lease",

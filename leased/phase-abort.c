@@ -81,7 +81,8 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 	switch (rpc_verdict(&c->rpc, r->now_usec, RESUME_USEC)) {
 	case VERDICT_ANSWER:
 		answer = c->rpc.answer;
-		/* While the deploy is open, gateways hold requests for this instance. */
+		/* Wait until the instance has settled: gateways queue requests for it only while
+		 * the deploy is open. */
 		if (answer->instance && !has_settled((enum instance_state)answer->instance->state))
 			break;
 		if (answer->instance && answer->instance->state == INSTANCE_FAILED)

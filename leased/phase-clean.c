@@ -91,8 +91,8 @@ static void close_previous(struct rollout *r)
 }
 
 /* A holder that crashed after its commit did not record the instances that it replaced, so they can
- * only be found by asking every machine. In that case, returns a machine that did not answer;
- * otherwise NULL. */
+ * only be found by asking every machine. After such a crash, this function returns a machine that
+ * did not answer; otherwise it returns NULL. */
 static const char *unrecorded(const struct rollout *r)
 {
 	const struct deploy *previous = r->previous;
@@ -130,7 +130,8 @@ static enum phase_result cleaned(struct rollout *r, size_t n_omitted)
 }
 
 /* A machine that PHASE_LIST missed may have become reachable since, or its engine may have started.
- * The sweep did not cover it, and its instances may be removed only after a confirmation. */
+ * The sweep did not cover that machine, and its instances may be removed only after the gateways
+ * and resolvers have confirmed. */
 static void list_again(struct rollout *r)
 {
 	const struct agent_list list = { .command = { .ns = (char *)r->ns } };
@@ -167,7 +168,7 @@ static void add_strays(struct rollout *r, struct participant *p)
 	}
 }
 
-/* Removes the known instances, then those on the machines that have returned. */
+/* Removes the known instances, then those on machines that have become reachable again. */
 static enum phase_result remove_all(struct rollout *r, struct failure *failure)
 {
 	if (r->removal) {
@@ -196,7 +197,7 @@ enum phase_result phase_clean_poll(struct rollout *r)
 	if (result == PHASE_WAIT)
 		return result;
 	/* The gateways of the omitted machines have not confirmed and may still use the instances
-	 * there. */
+	 * on those machines. */
 	n_omitted = cleaning_left_omitted(r, "its machine does not answer");
 	if (result == PHASE_DONE) {
 		result = cleaned(r, n_omitted);

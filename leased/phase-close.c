@@ -2,8 +2,8 @@
  * end. */
 #include "leased/rollout.h"
 
-/* Another holder may have opened the namespace while this rollout was reopening it, if the lease
- * was broken and this rollout has not noticed yet. */
+/* Whether this deploy is still the open one. If its lease was broken unnoticed, another holder may
+ * have opened the namespace while this rollout was reopening it. */
 static bool is_open(const struct rollout *r)
 {
 	return r->opened && !r->committed && r->head && r->head->open &&

@@ -45,7 +45,8 @@ enum phase_result phase_commit_poll(struct rollout *r)
 	case WRITE_REFUSED:
 		return rollout_fail(r, &r->write.failure);
 	case WRITE_UNKNOWN:
-		/* Nothing is removed: either state may be the committed one. */
+		/* The outcome of the commit is unknown, so neither the old nor the new instances
+		 * are removed. */
 		return rollout_lose(r, &r->write.failure);
 	}
 	return PHASE_WAIT;

@@ -54,7 +54,8 @@ enum phase_result phase_load_start(struct rollout *r)
 	return PHASE_WAIT;
 }
 
-/* Sequence of a revision's release, from the namespace's entries; 0: not found. */
+/* Searches the namespace's entries for the sequence of a revision's release; returns 0 if it is not
+ * found. */
 static uint64_t find_release(struct rollout *r, int64_t revision)
 {
 	uint64_t release = 0;
@@ -82,7 +83,7 @@ static enum phase_result take_release(struct rollout *r, int64_t to)
 				  &decoded, NULL) < 0)
 		return not_found(r, to);
 	release = decoded;
-	/* A store that has lost manifests assigns their sequences to later ones. */
+	/* A store that has lost manifests reuses their sequence numbers, so verify the hash. */
 	hash = manifest_hash(release->manifest);
 	if (!streq(release->ns, r->ns) || (r->release_hash && !streq(hash, r->release_hash)))
 		return not_found(r, to);

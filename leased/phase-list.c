@@ -2,8 +2,8 @@
  * answers is fenced and returns its instances. */
 #include "leased/rollout.h"
 
-/* Largest plausible epoch increase. Without a limit, a faulty machine could exhaust the range of
- * epochs. */
+/* Largest plausible epoch increase. Without a limit, a faulty machine could exhaust the epoch
+ * range. */
 #define EPOCH_LEAP_MAX (1ll << 32)
 
 static void ask(struct rollout *r, struct participant *p)
@@ -84,7 +84,7 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 		p->unreachable = true;
 		return PHASE_DONE;
 	}
-	/* A restored store may have lower epochs than participants have stored. */
+	/* After a restore, the store's epoch may be lower than one that a participant has saved. */
 	if (listed->epoch > r->lease.epoch) {
 		r->above = MAX2(r->above, listed->epoch);
 		r->reopening = true;

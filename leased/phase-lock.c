@@ -34,7 +34,8 @@ static bool runs(const struct instance *instance)
 	return false;
 }
 
-/* An instance that the plan keeps and that has ended, or NULL. */
+/* Returns an instance on this machine that the plan keeps but that is no longer running, or
+ * NULL. */
 static const char *missing(const struct rollout *r, const struct participant *p)
 {
 	for (size_t i = 0; i < r->n_candidates; i++) {
@@ -143,7 +144,7 @@ enum phase_result phase_unlock_start(struct rollout *r)
 		struct participant *p = r->participants[i];
 
 		rpc_clear(&p->renewal);
-		/* The lock may be held even if the answer was lost. */
+		/* The lock may be held even if the reply to the lock request was lost. */
 		if (p->locked || p->lock_sent)
 			rpc_ask(r, &p->rpc, SUBJECT_AGENT_UNLOCK, p->machine, &unlock, AGENT_USEC);
 	}
@@ -155,6 +156,6 @@ enum phase_result phase_unlock_poll(struct rollout *r)
 	for (size_t i = 0; i < r->n_participants; i++)
 		if (rpc_await(&r->participants[i]->rpc))
 			return PHASE_WAIT;
-	/* A lock that is not released lapses by itself. */
+	/* A lock that could not be released expires on its own. */
 	return PHASE_DONE;
 }

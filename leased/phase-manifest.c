@@ -1,5 +1,5 @@
 /* Phase manifest: appends the release that the commit refers to (the manifest with its resolved
- * digests), unless the namespace's last entry has its hash. */
+ * digests), unless the namespace's last release has the same hash. */
 #include "leased/rollout.h"
 
 static void digests_of(const struct rollout *r, struct pairs *ret)

@@ -1,4 +1,4 @@
-/* Phase plan: requests the plan to execute, made from the opened head. */
+/* Phase plan: requests the final plan, which is based on the opened head. */
 #include "leased/rollout.h"
 
 enum phase_result phase_plan_start(struct rollout *r)

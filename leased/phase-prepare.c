@@ -4,7 +4,8 @@
  * needs it resolves the name, and the others fetch the same image. */
 #include "leased/rollout.h"
 
-/* Uses the planned action: a slot that this phase decides to keep still represents its image. */
+/* Tests the planned action, not the current one, so that a slot which this phase later decides to
+ * keep is still counted for its image. */
 static bool needs_image(const struct candidate *c)
 {
 	return c->service && c->slot->action != SLOT_KEEP;
@@ -28,7 +29,8 @@ static bool same_image(const struct candidate *a, const struct candidate *b)
 	       streq(a->slot->digest, b->slot->digest);
 }
 
-/* The first candidate of each image and machine, which represents the others. */
+/* Whether candidate `i` is the first that needs its image on its machine. Only that candidate
+ * requests the image. */
 static bool is_first_of_image(const struct rollout *r, size_t i)
 {
 	if (!needs_image(r->candidates[i]))
@@ -39,7 +41,7 @@ static bool is_first_of_image(const struct rollout *r, size_t i)
 	return true;
 }
 
-/* A known location of an image. All fields are NULL if its name is not resolved yet. */
+/* Where an image can be fetched from. All fields are NULL until the image name is resolved. */
 struct source {
 	const char *digest, *reference, *machine;
 };
@@ -77,8 +79,8 @@ static bool find_source(const struct rollout *r, const struct candidate *c, stru
 	return true;
 }
 
-/* Adds the registry credentials to the request, if there are any for the candidate's machine.
- * `login` provides the memory and borrows its strings from the rollout. */
+/* Adds the registry credentials to the request, if there are any for the candidate's machine. They
+ * are stored in `login`, whose strings are borrowed from the rollout. */
 static void add_login(const struct rollout *r, const struct candidate *c, struct sealed *login,
 		      struct agent_prepare *prepare)
 {

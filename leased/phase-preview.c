@@ -1,5 +1,5 @@
 /* Phase preview: requests a preliminary plan. A deploy that changes nothing and has nothing to
- * clean ends here, without an append. */
+ * clean up ends here, without appending to the log. */
 #include "leased/rollout.h"
 
 static void read_previous(struct rollout *r)
@@ -64,7 +64,7 @@ static void take_previous(struct rollout *r)
 	read_clear(&r->read);
 }
 
-/* Whether the namespace has an instance that is not in its head. */
+/* Whether the namespace has an instance that its head does not list. */
 static bool has_strays(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_participants; i++) {
@@ -117,8 +117,8 @@ static enum phase_result check_plan(struct rollout *r)
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
 	bool clean = is_clean(r), unconfirmed = r->plan->removes_all && !r->request->yes;
 
-	/* Instances left by a crashed deploy may cause the refusal, so the sweep runs before the
-	 * plan is rejected. */
+	/* The refusal may be caused by instances left over from a crashed deploy, so the sweep runs
+	 * before the plan is rejected. */
 	if (r->plan->n_refusals ? clean : unconfirmed)
 		return planning_check(r);
 	if (r->plan->changes && !r->plan->n_refusals)

@@ -104,7 +104,7 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 	case INSTANCE_CREATED:
 	case INSTANCE_STARTING:
 	case INSTANCE_UNREADY:
-		/* It may become ready within the rest of its readiness limit. */
+		/* The candidate may still become ready before its readiness timeout expires. */
 		if (r->now_usec - c->start_usec <= candidate_ready_usec(c))
 			return PHASE_WAIT;
 		return not_ready(r, c, instance);

@@ -2,7 +2,7 @@
  * manifest gives none. */
 #include "leased/rollout.h"
 
-/* The first secret that has not been read; NULL: there is none. */
+/* Returns the name of the first secret that has not been read yet, or NULL. */
 static const char *next_secret(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->manifest->n_services; i++)

@@ -39,7 +39,7 @@ enum phase_result phase_start_poll(struct rollout *r)
 	enum phase_result result;
 	bool moved;
 
-	/* Another candidate may have waited for the one that became ready. */
+	/* Repeat while there is progress: a candidate that became ready may unblock another. */
 	do
 		result = poll_all(r, &moved);
 	while (result == PHASE_WAIT && moved);

@@ -12,7 +12,7 @@ static bool is_stray(const struct rollout *r, const struct instance *instance)
 }
 
 /* Returns a deploy that left a stray instance and whose record has not been read yet, or NULL. The
- * record shows whether the instance was ever committed. */
+ * record is needed to decide whether the instance was ever committed. */
 static const char *unknown_deploy(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_participants; i++) {
@@ -64,7 +64,8 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 }
 
 /* Adds the instances that an earlier clean-up left on machines that did not answer the list
- * request. Only the earlier record lists them, and it stays pending until those machines answer. */
+ * request. Only the earlier deploy's record lists these instances, and its clean-up stays pending
+ * until the machines answer. */
 static void add_unlisted(struct rollout *r)
 {
 	for (size_t i = 0; r->previous && i < r->previous->n_left; i++) {
@@ -85,7 +86,7 @@ static void sort(struct rollout *r, const struct participant *p)
 
 		if (!is_stray(r, instance))
 			continue;
-		/* A pre_deploy container has no slot, and no head ever named it. */
+		/* A pre_deploy container has no slot and never appears in a head. */
 		if (instance->slot >= 0 && !strv_contains(r->never, instance->deploy)) {
 			add_leftover(r, p->machine, instance->id, instance->service,
 				     instance->slot);
@@ -99,8 +100,8 @@ static void sort(struct rollout *r, const struct participant *p)
 
 enum phase_result phase_sweep_start(struct rollout *r)
 {
-	/* This rollout's opening entry directly followed the orphan's, so the orphan did not
-	 * commit. */
+	/* This rollout's opening entry directly follows that of the orphaned deploy, so the
+	 * orphaned deploy did not commit. */
 	if (r->orphan) {
 		_cleanup_free_ char *note = xasprintf(
 			"leased on machine %s stopped before the deploy finished; deploy %s took "

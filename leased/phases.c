@@ -38,7 +38,7 @@ const struct phase_row phases[PHASE_COUNT] = {
 };
 /* clang-format on */
 
-/* A pending read or write belongs to one phase: it is cancelled with the phase. */
+/* A pending read or write belongs to one phase and is cancelled when that phase ends. */
 static void leave(struct rollout *r)
 {
 	read_clear(&r->read);
@@ -69,21 +69,21 @@ static void enter(struct rollout *r, enum phase phase)
 	r->entered = r->repeating = r->stopped = false;
 }
 
-/* Checks the conditions that end any phase. */
+/* Checks the conditions that can end the rollout in any phase. */
 static enum phase_result check(struct rollout *r)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (r->phase == PHASE_LEASE || r->phase >= PHASE_RELEASE)
 		return PHASE_WAIT;
-	/* Only the lock and the lease are left to release, and both are lost already. */
+	/* All that remains is to release the locks and the lease, and they are already lost. */
 	if (r->phase >= PHASE_CLOSE &&
 	    (r->lease.state == HELD_LOST || r->now_usec >= r->lease.deadline_usec))
 		return PHASE_LOST;
 	if (r->lease.state == HELD_LOST)
 		return rollout_lose(r, &r->lease.failure);
-	/* After a long suspension of the process, the deadline may have passed before the lease's
-	 * timer has fired. */
+	/* If the process was suspended for a long time, the deadline may have passed although the
+	 * lease's timer has not fired yet. */
 	if (r->now_usec >= r->lease.deadline_usec) {
 		failure_set(&failure, FAILURE_LEASE_LOST,
 			    "`ployzctl lease show` names its holder; then deploy again",
@@ -92,7 +92,8 @@ static enum phase_result check(struct rollout *r)
 			    r->request->deploy, r->ns);
 		return rollout_lose(r, &failure);
 	}
-	/* Wait for a pending opening entry, so that the deploy can be closed afterwards. */
+	/* Defer the cancellation while the opening entry is being appended, so that the deploy can
+	 * be closed afterwards. */
 	if (r->cancelled && !failure_is_set(&r->failure) &&
 	    !((r->phase == PHASE_OPEN || r->reopening) && r->write.state != WRITE_IDLE))
 		return rollout_failf(r, FAILURE_FAILED, NULL, "deploy %s was cancelled by %s",
@@ -118,7 +119,8 @@ static enum phase_result run(struct rollout *r)
 
 void rollout_poll(struct rollout *r, uint64_t now_usec)
 {
-	/* An answer that arrives while a phase runs is handled when that phase returns. */
+	/* An answer that arrives while a phase function is running is handled after that function
+	 * returns. */
 	if (r->polling || r->ended)
 		return;
 	r->polling = true;

@@ -28,7 +28,7 @@ enum phase_result planning_poll(struct rollout *r)
 		return PHASE_WAIT;
 	}
 	plan = r->planning.answer;
-	/* leased executes only a plan that was made from the head it opened. */
+	/* leased executes a plan only if it is based on the head that this deploy opened. */
 	if ((uint64_t)plan->head != r->sequence)
 		return rollout_failf(r, FAILURE_STALE, "deploy again",
 				     "cannot execute the plan: placerd made it from entry %lld of "

@@ -1,8 +1,8 @@
-/* Writes a namespace's policy by compare-and-set on the entry that the operator last read. */
+/* Writes a namespace's policy by compare-and-set against the entry that the operator last read. */
 #include "leased/leased.h"
 
-/* Time limit for the write. The operator is waiting, but a leader election in the store takes up to
- * 8 s. */
+/* Time limit for the write: short because the operator is waiting, but long enough for a leader
+ * election in the store (up to 8 s). */
 #define POLICY_WRITE_USEC (20 * 1000000ull)
 
 struct policy_write {

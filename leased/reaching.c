@@ -5,7 +5,8 @@
 struct view {
 	char *machine;
 	struct rpc rpc;
-	char **unreached; /* machines unreachable for OMIT_USEC, according to the last answer */
+	/* Machines that the last answer reports as unreachable for at least OMIT_USEC. */
+	char **unreached;
 };
 struct reaching {
 	struct rollout *rollout;

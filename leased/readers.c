@@ -2,13 +2,13 @@
  * has its own key, so each needs its own copy of an event. */
 #include "leased/leased.h"
 
-/* When this limit is reached, the oldest reader is removed. A client that no longer receives
- * progress polls the deploy, which adds it again. */
+/* Maximum number of readers; at the limit the oldest is removed. A client that stops receiving
+ * progress polls the deploy and thereby becomes a reader again. */
 #define READERS_MAX 256
 
 struct reader {
 	char *deploy;
-	char *ns; /* the namespace for which it is authorised; NULL: every namespace */
+	char *ns; /* namespace for which the reader is authorised; NULL: every namespace */
 	char *inbox;
 };
 

@@ -10,7 +10,7 @@ struct record_writer {
 	struct bus_request *request;
 	struct timer *again;
 	bool dirty;
-	bool final;	/* the end is reported once this record is stored */
+	bool final;	/* the outcome is reported once this record is stored */
 	bool repeating; /* a failure to store the record has been logged */
 	unsigned tries; /* failed attempts to write the final record */
 };
@@ -145,7 +145,8 @@ void record_write(struct execution *execution, bool final)
 		writer->again = timer_new(execution->leased->daemon->loop, send, writer);
 	}
 	writer->final = final;
-	/* A deploy that never had the lease changed nothing: its end is reported, not recorded. */
+	/* A deploy that never held the lease changed nothing, so its outcome is reported but not
+	 * stored. */
 	if (final && !execution->rollout->record->epoch) {
 		report_end(writer);
 		return;
@@ -164,7 +165,7 @@ void record_writer_free(struct record_writer *writer)
 	free(writer);
 }
 
-/* --- progress: events are published locally, and forwarded when they arrive in execution.c */
+/* --- progress: events are published locally; execution.c receives and forwards them */
 
 void progress_send(struct execution *execution, struct progress *progress)
 {
@@ -182,7 +183,7 @@ void progress_send(struct execution *execution, struct progress *progress)
 	progress->elapsed_ms = (int64_t)((r->now_usec - r->began_usec) / 1000);
 	if (!progress->machine)
 		progress->machine = (char *)execution->leased->machine;
-	/* Progress is not durable by design: a client that missed it polls the record. */
+	/* Progress events are not durable by design: a client that misses one polls the record. */
 	if (bus_event(execution->leased->daemon->bus, SUBJECT_PROGRESS, execution->leased->machine,
 		      r->request->deploy, progress) < 0)
 		log_debug("cannot publish progress of deploy %s; clients poll its record",

@@ -4,11 +4,11 @@
 
 struct removed {
 	char *machine, *instance;
-	uint64_t grace_usec; /* UINT64_MAX: the service's own */
-	uint64_t drain_usec; /* how long its connections may continue; 0: do not wait */
+	uint64_t grace_usec; /* stop grace period; UINT64_MAX: use the service's stop_grace */
+	uint64_t drain_usec; /* time allowed for its connections to drain; 0: do not wait */
 	struct rpc rpc;
 	bool drained, gone, again;
-	struct failure last; /* reason of the last failed attempt */
+	struct failure last; /* why the last attempt failed */
 };
 struct removal {
 	struct rollout *rollout;

@@ -62,8 +62,8 @@ void rollout_phase(struct rollout *r, enum deploy_phase phase, const char *note)
 
 enum phase_result rollout_fail(struct rollout *r, const struct failure *failure)
 {
-	/* The first failure is the outcome; later failures, while the deploy is undone, are only
-	 * reported. */
+	/* The first failure determines the outcome; failures that occur while the deploy is being
+	 * undone are only reported. */
 	if (failure_is_set(&r->failure))
 		rollout_note(r, "%s", failure->message);
 	else
@@ -98,8 +98,8 @@ enum phase_result rollout_lose(struct rollout *r, const struct failure *failure)
 {
 	bool pending = r->committing && !r->committed;
 
-	/* The commit may have been acknowledged already; without an answer it may be stored, now or
-	 * later. */
+	/* A pending commit may already have been acknowledged. If it has not, its outcome is
+	 * unknown: it may have been stored, or may still be. */
 	if (pending && (r->write.state == WRITE_DONE || r->write.state == WRITE_SUPERSEDED))
 		rollout_committed(r);
 	else if (pending && (r->write.state == WRITE_WAITING || r->write.state == WRITE_UNKNOWN))
@@ -227,8 +227,8 @@ static enum deploy_phase end_phase(const struct rollout *r)
 		return DEPLOY_UNKNOWN;
 	if (r->committed)
 		return DEPLOY_CLEANUP_PENDING;
-	/* The pending clean-up belongs to the earlier deploy that committed, whose record stays
-	 * pending. */
+	/* This deploy has succeeded: the pending clean-up belongs to an earlier deploy, whose
+	 * record stays pending. */
 	if (r->failure.code == FAILURE_CLEANUP_PENDING && r->manifest)
 		return DEPLOY_DONE;
 	if (r->failure.code == FAILURE_LEASE_HELD || r->failure.code == FAILURE_STALE ||

@@ -8,9 +8,8 @@
 
 /* --- limits; all in µs of the boot-time clock */
 
-#define REPEAT_USEC                                                                  \
-	1000000ull /* interval at which a request without a final answer is repeated \
-		    */
+/* Interval at which a request is repeated until it gets a final answer. */
+#define REPEAT_USEC 1000000ull
 /* Time limit for one plan: placerd reads the store and probes all machines. */
 #define PLAN_USEC (10 * 1000000ull)
 /* Time limit for a request to agentd, which replies at once and runs long operations in the
@@ -21,42 +20,46 @@
 /* Time limit for a reply from a machine that is unreachable from this one. The request is still
  * sent, because it is routed through the store, which may have a connection to that machine. */
 #define UNREACHED_USEC 1000000ull
-/* How long a request is retried before any instance has been started; the daemon may be
- * restarting. */
+/* How long a request is retried, in case its daemon is restarting. Applies only before any instance
+ * has been started. */
 #define RETRY_LIMIT_USEC (10 * 1000000ull)
 /* An uncommitted deploy fails if an agentd does not answer for this long. The limit is shorter than
- * the term of agentd's lock, after which agentd begins its presumed abort. */
+ * the lifetime of agentd's lock; when the lock expires, agentd presumes that the deploy was
+ * aborted. */
 #define NO_ANSWER_USEC (25 * 1000000ull)
 /* Time limit for one deferred reply from a gateway or resolver. */
 #define APPLIED_USEC (2 * 1000000ull)
-/* Time limit for all confirmations; after it the clean-up stays pending. */
+/* Time limit for all confirmations; if it expires, the clean-up stays pending. */
 #define CONFIRM_USEC (30 * 1000000ull)
 /* Time allowed for the container engine in addition to stop_grace. */
 #define REMOVE_EXTRA_USEC (30 * 1000000ull)
-/* Time limit for a fact that the rollout needs to be stored. */
+/* How long the rollout waits for a required fact to be stored. */
 #define FACT_USEC (25 * 1000000ull)
 #define RESUME_USEC (20 * 1000000ull)	     /* time limit for resuming stopped instances */
-#define DEFAULT_GRACE_USEC (10 * 1000000ull) /* stop_grace of a service that is not in the head */
-/* A machine must be unreachable for this long before the confirmation of its gateway is skipped.
- * This is more than twice the time after which gateways withdraw the addresses of an unreachable
- * machine. After a shorter outage they restore the addresses at once (lib/observation.h). */
+#define DEFAULT_GRACE_USEC (10 * 1000000ull) /* stop_grace for a service that is not in the head \
+					      */
+/* A machine must be unreachable for this long before a deploy stops waiting for its gateway to
+ * confirm. This is more than twice the time that gateways take to withdraw the addresses of an
+ * unreachable machine. After a shorter outage they restore the addresses at once
+ * (lib/observation.h). */
 #define OMIT_USEC (10 * 1000000ull)
-/* Maximum number of plans per rollout: the preview, the plan, and three more if the reply to a lock
- * request contradicts the plan. */
+/* Maximum number of plans per rollout: the preview, the first real plan, and up to three more if
+ * the reply to a lock request contradicts the plan. */
 #define PLAN_ATTEMPTS 5
-/* Size limit of an encoded head: a fixed part for the manifest plus an allowance per instance. The
- * 256 entries that the log keeps per namespace fill an eighth of PLOYZ_INTENT, or three quarters
- * with 2,000 instances. */
+/* Size limit of an encoded head: a fixed part for the manifest plus an allowance per instance. At
+ * this limit, the 256 entries that the log keeps per namespace fill an eighth of PLOYZ_INTENT, or
+ * three quarters if the namespace has 2,000 instances. */
 #define HEAD_BYTES_MAX (128 * 1024)
 #define HEAD_BYTES_SLOT 320
 /* Maximum number of route keys that one namespace may have claimed. Past claims count, because the
  * log keeps the last claims on each key. */
 #define CLAIMS_MAX 2048
 /* Space that the claims of one namespace may use (a quarter of PLOYZ_INTENT), and the size of one
- * claim without its key, which appears in both the entry and its subject. */
+ * claim excluding its key. The key is stored twice: in the entry and in the subject. */
 #define CLAIMS_BYTES_MAX (64ull << 20)
 #define CLAIM_BYTES 400
-/* Attempts to append a release; releases of earlier holders may arrive late. */
+/* Maximum attempts to append a release. Retries are needed if an earlier holder's release arrives
+ * late. */
 #define RELEASES_MAX 8
 /* The committed release is appended again after this many newer ones; PLOYZ_MANIFESTS keeps 64 per
  * namespace. */
@@ -75,8 +78,8 @@ struct rpc {
 	struct failure failure; /* set in RPC_FAILED */
 	void *answer;		/* set in RPC_ANSWERED; its type is the subject's reply schema */
 	uint64_t sent_usec;	/* when the last request was sent (boot-time clock) */
-	/* When the last answer arrived or, without one, the first request was sent (boot-time
-	 * clock). */
+	/* When the last answer arrived or, if there was none, when the first request was sent
+	 * (boot-time clock). */
 	uint64_t answered_usec;
 	void *handle; /* private to the ops that send the request */
 };
@@ -102,7 +105,7 @@ enum write_state {
 	WRITE_IDLE,
 	WRITE_WAITING,
 	WRITE_DONE,
-	WRITE_SUPERSEDED, /* stored; another writer has written since */
+	WRITE_SUPERSEDED, /* stored, but another writer has appended since */
 	WRITE_CONFLICT,	  /* not stored: another writer appended first */
 	WRITE_REFUSED,	  /* not stored: the store refused it */
 	WRITE_UNKNOWN,	  /* may have been stored, or may be stored later */
@@ -120,10 +123,10 @@ struct store_append {
 	const char *text;
 	const char *nonce;
 	uint64_t expected;
-	bool eager; /* optional write: fails at once if the store's disk is full */
+	bool eager; /* the write is optional and fails at once if the store's disk is full */
 };
 
-/* --- effects outside the model. Every member but `stopped` is required. */
+/* --- side effects of the model. Every member except `stopped` is required. */
 
 struct rollout_ops {
 	/* Sends the request; rpc_answer() is called later, never from within this function. */
@@ -146,19 +149,19 @@ struct rollout_ops {
 	void (*lease_release)(struct rollout *rollout);
 	/* Checks that the machine view is at least as recent as `since_usec` (boot-time clock; 0
 	 * means the start of the rollout) and that the store has not lost entries. Returns 1 while
-	 * a check is pending; the rollout is polled when it completes. Returns 0 if both checks are
-	 * complete or cannot be made. Returns -EPERM and sets `failure` if the store has lost
-	 * entries and no operator has accepted the loss. */
+	 * a check is pending; the rollout is polled when the check completes. Returns 0 if both
+	 * checks are complete or cannot be made. Returns -EPERM and sets `failure` if the store has
+	 * lost entries and no operator has accepted the loss. */
 	int (*checking)(struct rollout *rollout, uint64_t since_usec, struct failure *failure);
-	/* Returns the sorted ids of the machines that take part in deploys in *ret, which the
-	 * caller frees. The result is false if the machine view is not loaded or not live. */
+	/* Stores in *ret the sorted ids of the machines that take part in deploys; the caller frees
+	 * the list. Returns false if the machine view is not loaded or not live. */
 	bool (*members)(struct rollout *rollout, char ***ret);
 	/* False if the local meshd reports that `machine` does not answer echo requests. */
 	bool (*reaches)(struct rollout *rollout, const char *machine);
 	/* Whether a failpoint stops the rollout here; rollout_poll() is called when it may
 	 * continue. */
 	bool (*stopped)(struct rollout *rollout, const char *point);
-	/* Publishes progress; writes the durable record. */
+	/* `progress` publishes a progress event; `record` writes the durable record. */
 	void (*progress)(struct rollout *rollout, struct progress *progress);
 	void (*record)(struct rollout *rollout, bool final);
 	/* Marks another deploy's record as ended, unless it has already ended; best effort. */
@@ -176,11 +179,12 @@ enum phase_result {
 	PHASE_WAIT,   /* poll again after an answer or a tick */
 	PHASE_DONE,   /* go to the row's `next` */
 	PHASE_FAILED, /* rollout->failure has the reason; go to the row's `on_failure` */
-	PHASE_LOST,   /* the lease or the fence is lost: stop acting, go to the end */
+	/* The lease is lost or the rollout is fenced: end it without further action. */
+	PHASE_LOST,
 };
 enum phase {
 	PHASE_LEASE,	/* take the namespace's lease */
-	PHASE_HEAD,	/* read the head; a changed plan is refused */
+	PHASE_HEAD,	/* read the head; refuse an approved plan that is out of date */
 	PHASE_LOAD,	/* rollback: the stored release becomes the manifest */
 	PHASE_SECRETS,	/* read the sealed secrets that the manifest names */
 	PHASE_PREVIEW,	/* preliminary plan; ends the rollout if nothing changes */
@@ -196,10 +200,10 @@ enum phase {
 	PHASE_QUERY,	/* check every candidate once more */
 	PHASE_COMMIT,
 	PHASE_CONFIRM, /* wait until gateways and resolvers have applied the commit */
-	PHASE_CLEAN,   /* drain and remove what the commit replaced */
+	PHASE_CLEAN,   /* drain and remove the instances that the commit replaced */
 	PHASE_ABORT,   /* without a commit: remove the candidates */
 	PHASE_RESUME,  /* resume the instances that were stopped for the candidates */
-	PHASE_CLOSE,   /* append the entry that closes a deploy without a commit */
+	PHASE_CLOSE,   /* append the entry that closes an uncommitted deploy */
 	PHASE_UNLOCK,
 	PHASE_RELEASE,
 	PHASE_END,
@@ -215,9 +219,9 @@ struct phase_row {
 /* --- candidates */
 
 enum candidate_state {
-	CANDIDATE_WAITING,  /* waits for its dependencies or for pre_deploy */
+	CANDIDATE_WAITING,  /* waiting for its dependencies or for pre_deploy */
 	CANDIDATE_DRAINING, /* stop-first: the old instance gets no new connections */
-	CANDIDATE_STOPPING, /* stop-first: the old instance stops */
+	CANDIDATE_STOPPING, /* stop-first: the old instance is stopping */
 	CANDIDATE_STARTING,
 	CANDIDATE_READY,
 };
@@ -225,16 +229,17 @@ struct candidate {
 	struct rollout *rollout;
 	const struct plan_slot *slot;  /* points into rollout->plan */
 	const struct service *service; /* points into the manifest; NULL if the slot is removed */
-	int action;	/* enum slot_action; a replacement with the same image becomes a keep */
+	/* enum slot_action; becomes SLOT_KEEP if the image turns out to be unchanged. */
+	int action;
 	char *instance; /* id of the new or of the kept instance */
 	char *digest, *hash, *address;
-	char *reference; /* its image in a registry, as NAME@DIGEST, or NULL */
+	char *reference; /* registry reference of its image (NAME@DIGEST), or NULL */
 	enum candidate_state state;
 	struct rpc rpc;	     /* request about the candidate or its old instance */
-	bool again;	     /* progress arrived: repeat the request */
+	bool again;	     /* a progress event arrived, so the request must be repeated */
 	bool old_runs;	     /* the old instance was running when its machine was locked */
-	bool prepared;	     /* its image is on its machine */
-	bool started;	     /* a start was sent: the instance may exist */
+	bool prepared;	     /* the image is present on the candidate's machine */
+	bool started;	     /* a start request was sent, so the instance may exist */
 	bool queried;	     /* the last query reported it ready */
 	int64_t facts;	     /* sequence of the fact that reported it ready */
 	uint64_t start_usec; /* when its start was requested (boot-time clock) */
@@ -254,18 +259,18 @@ struct run {
 /* A machine that takes part in the rollout, with its instance list and its lock. */
 struct participant {
 	char *machine;
-	struct rpc list;    /* PHASE_LIST */
-	struct rpc rpc;	    /* lock, last query, unlock */
-	struct rpc renewal; /* renewal of the lock, with each renewal of the lease */
+	struct rpc list;    /* list request of PHASE_LIST */
+	struct rpc rpc;	    /* lock, final query or unlock request */
+	struct rpc renewal; /* lock renewal request, sent whenever the lease is renewed */
 	bool listed;	    /* it answered the last list request and is fenced */
 	bool unreachable;   /* it did not answer the list request */
 	bool silent;	    /* the deploy failed because its agentd stopped answering */
-	bool needed;	    /* the plan names it */
+	bool needed;	    /* the plan involves this machine */
 	bool locked;
 	bool lock_sent;	      /* a lock request was sent, so the lock may be held */
 	uint64_t locked_usec; /* when the last acknowledged lock request was sent */
 };
-/* An instance that the sweep found and that a committed head may have named. */
+/* A stray instance found by the sweep that may have been part of a committed revision. */
 struct leftover {
 	char *machine, *instance;
 	char *service; /* NULL: not known */
@@ -277,24 +282,24 @@ struct leftover {
 struct rollout_lease {
 	enum held_state state;
 	int64_t epoch;
-	uint64_t deadline_usec; /* boot-time clock: until when this holder may act */
+	uint64_t deadline_usec; /* time until which this holder may act (boot-time clock) */
 	struct failure failure;
 };
 
 struct rollout {
 	const struct phase_row *table; /* `phases`, unless a test replaces it */
 	const struct rollout_ops *ops;
-	void *userdata;	  /* argument of the ops */
+	void *userdata;	  /* context for the functions in `ops` */
 	const char *self; /* this machine's id; borrowed */
 	struct deploy_request *request;
 	const char *ns;		   /* borrowed from the request */
-	struct manifest *manifest; /* the manifest to deploy; NULL for a clean-up only */
+	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
 	struct pairs pinned;	   /* rollback: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
 	struct secret **secrets;   /* the sealed secrets that the manifest refers to */
 	size_t n_secrets;
 	struct deploy *record; /* the current status record */
-	uint64_t now_usec;     /* boot-time clock, at this poll */
+	uint64_t now_usec;     /* time of the current poll (boot-time clock) */
 	uint64_t began_usec, phase_usec;
 
 	enum phase phase;
@@ -309,8 +314,8 @@ struct rollout {
 	int64_t generation; /* generation of the store */
 	struct store_read read;
 	struct store_write write;
-	struct head *head; /* as last read or written; NULL: none yet */
-	uint64_t sequence; /* sequence of the entry of `head`; 0: none */
+	struct head *head; /* the namespace's head as last read or written; NULL: none yet */
+	uint64_t sequence; /* log sequence of `head`; 0: none */
 	struct head *base; /* the committed state that this deploy starts from; NULL: none */
 	uint64_t opened;   /* sequence of our opening entry; 0: not opened */
 	struct open_deploy *orphan; /* the open deploy that our opening entry superseded, or NULL */
@@ -321,10 +326,11 @@ struct rollout {
 	struct plan *plan;
 	int plans;     /* number of plans made so far */
 	int openings;  /* opening entries sent so far */
-	int64_t above; /* highest epoch seen; the rollout's epoch must exceed it */
-	bool fencing;  /* phase list has sent its requests */
+	int64_t above; /* highest epoch reported by a machine; the rollout's epoch must exceed it */
+	bool fencing;  /* PHASE_LIST has sent its requests */
 	bool reopening;
-	bool nothing;			   /* nothing changes and nothing is left to clean */
+	/* The deploy has nothing to change and nothing to clean up. */
+	bool nothing;
 	struct participant **participants; /* sorted by machine */
 	size_t n_participants;
 	struct candidate **candidates;
@@ -334,13 +340,14 @@ struct rollout {
 	struct leftover *leftovers;
 	size_t n_leftovers;
 	struct claiming *claiming;
-	int releases;	     /* appends of the release that lost to another writer */
-	uint64_t copy_after; /* if not 0, append the committed release again after this sequence */
-	char **never;	     /* deploys that certainly did not commit */
-	char **perhaps;	     /* deploys that may have committed */
-	int64_t release, release_number; /* values for the next head */
+	int releases; /* number of release appends that conflicted with another writer */
+	/* If not 0, re-append the committed release, expecting this last sequence. */
+	uint64_t copy_after;
+	char **never;			 /* deploys that are known not to have committed */
+	char **perhaps;			 /* deploys that may have committed */
+	int64_t release, release_number; /* sequence and number of the release, for the next head */
 
-	bool committing; /* the append of the commit was sent at least once */
+	bool committing; /* the commit was sent to the store at least once */
 	bool committed;
 	bool relisting; /* the clean-up has queried the machines that PHASE_LIST missed */
 	bool cleaned;	/* the clean-up has ended; the record lists what was not removed */
@@ -378,7 +385,8 @@ enum phase_result rollout_lose(struct rollout *rollout, const struct failure *fa
 void rollout_supersede(struct rollout *rollout);
 /* Records that the commit was acknowledged. */
 void rollout_committed(struct rollout *rollout);
-/* The phase result of an rpc in VERDICT_ERROR: PHASE_LOST for FENCED, otherwise PHASE_FAILED. */
+/* Maps an rpc whose verdict is VERDICT_ERROR to a phase result: PHASE_LOST if the error is FENCED,
+ * otherwise PHASE_FAILED. */
 enum phase_result rollout_rpc_error(struct rollout *rollout, const struct rpc *rpc);
 /* Whether the current phase may retry its request after this failure. The first retry is
  * reported. */
@@ -397,8 +405,8 @@ void rollout_command(const struct rollout *rollout, struct agent_command *ret);
 /* Adds the machine unless it is already a participant; the list stays sorted. */
 void rollout_add_participant(struct rollout *rollout, const char *machine);
 struct participant *rollout_participant(const struct rollout *rollout, const char *machine);
-/* How long connections to an instance of this service may continue, µs: the service's stop_grace in
- * `base`. */
+/* Returns the drain time in µs for an instance of this service, which is the service's stop_grace
+ * in `base`. */
 uint64_t rollout_grace(const struct rollout *rollout, const char *service);
 /* Sets the record's final phase and failure. */
 void rollout_conclude(struct rollout *rollout);
@@ -414,31 +422,33 @@ bool rollout_may_start(const struct rollout *rollout, const struct candidate *ca
 extern const struct phase_row phases[PHASE_COUNT];
 /* Polls the current phase and performs the resulting transitions. */
 void rollout_poll(struct rollout *rollout, uint64_t now_usec);
-/* Makes the rollout fail at the next poll. Returns -EALREADY once PHASE_COMMIT is reached. */
+/* Makes the rollout fail at the next poll. Returns -EALREADY once PHASE_COMMIT has been reached. */
 int rollout_cancel(struct rollout *rollout, const char *operator_);
 /* Handles a progress event from agentd by repeating the requests about its instance. */
 void rollout_on_progress(struct rollout *rollout, const struct progress *progress);
-/* Records a change of the lease; `epoch` and `deadline_usec` are valid while it is held. */
+/* Records a change in the lease's state; `epoch` and `deadline_usec` are valid only while the lease
+ * is held. */
 void rollout_lease(struct rollout *rollout, enum held_state state, int64_t epoch,
 		   uint64_t deadline_usec, const struct failure *failure);
 
 /* --- rpc.c */
 void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, const char *machine,
 	     const void *request, uint64_t timeout_usec);
-/* `failure` is borrowed; ownership of `answer` passes to the rpc. One of them is NULL. */
+/* Exactly one of `failure` and `answer` is set. `failure` is borrowed; the rpc takes ownership of
+ * `answer`. */
 void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer);
-/* Cancels the request, frees its answer and makes it RPC_IDLE. */
+/* Cancels the request, frees its answer and resets its state to RPC_IDLE. */
 void rpc_clear(struct rpc *rpc);
 /* Whether the request should be sent now: it is idle, or it has completed and either `again` is set
  * or REPEAT_USEC has passed since it was sent. */
 bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool again);
-/* Whether the answer to an optional request is still awaited. The request fails after
- * UNREACHED_USEC if its machine is unreachable from this one. */
+/* Whether the caller must keep waiting for the answer to an optional request. The request fails
+ * after UNREACHED_USEC if its machine is unreachable from this one. */
 bool rpc_await(struct rpc *rpc);
-/* A request that gets no answer stays VERDICT_PENDING until `limit_usec` has passed without one. */
+/* An unanswered request stays VERDICT_PENDING until there has been no answer for `limit_usec`. */
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec);
 
-/* --- store.c: reads and writes of the model */
+/* --- store.c: the rollout's reads from and writes to the store */
 void read_done(struct store_read *read, const struct failure *failure);
 struct store_entry *read_add(struct store_read *read, const char *subject, uint64_t sequence,
 			     const char *text, size_t size);
@@ -459,8 +469,8 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 struct head *head_closed(const struct head *opened, const char *outcome, const char *now,
 			 const char *nonce);
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);
-/* Returns the largest size that the encoded head_next() can reach once all candidates are ready,
- * and the permitted size in *ret_limit. */
+/* Returns the largest encoded size that the result of head_next() can reach once all candidates are
+ * ready. Stores the size limit in *ret_limit. */
 size_t head_size(struct rollout *rollout, size_t *ret_limit);
 
 /* --- records.c: interprets the records of other deploys */
@@ -474,13 +484,13 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 void record_unopened(struct deploy *record);
 /* Whether the record shows that the deploy may have committed and has not finished its clean-up. */
 bool record_is_pending(const struct deploy *record);
-/* Whether the deploy certainly did not commit. */
+/* Whether the deploy is known not to have committed. */
 bool record_is_void(const struct deploy *record);
 
 /* --- planning.c: requests plans from placerd and derives the work from them */
 void planning_ask(struct rollout *rollout, bool preview);
 enum phase_result planning_poll(struct rollout *rollout);
-/* Discards the plan and requests another one, from the opened head. */
+/* Discards the plan and requests a new one based on the opened head. */
 void planning_again(struct rollout *rollout);
 /* Checks whether rollout->plan may be executed and, if so, calls planning_take(). */
 enum phase_result planning_check(struct rollout *rollout);
@@ -489,7 +499,7 @@ void planning_take(struct rollout *rollout);
 /* Frees the candidates and runs. */
 void planning_clear(struct rollout *rollout);
 
-/* --- opening.c: raises the epoch above all known epochs, then appends the opening entry */
+/* --- opening.c: raises the epoch above every known one, then appends the opening entry */
 enum phase_result opening_poll(struct rollout *rollout);
 /* Makes the last entry of the namespace the rollout's starting point. Returns PHASE_FAILED if the
  * entry cannot be decoded or the approved plan was made from another entry. */
@@ -497,19 +507,20 @@ enum phase_result opening_take(struct rollout *rollout, const struct store_read 
 
 /* --- participants.c: locks */
 void participants_ask(struct rollout *rollout, struct participant *participant, struct rpc *rpc);
-/* The reservation that the candidates on a machine need; owned by the caller. */
+/* Returns the resources to reserve for the candidates on a machine; the caller owns the result. */
 struct reservation *participants_reserve(const struct rollout *rollout, const char *machine);
-/* Called at each renewal of the lease; PHASE_LOST when a participant has fenced this rollout. */
+/* Called whenever the lease is renewed. Returns PHASE_LOST if a participant has fenced this
+ * rollout. */
 enum phase_result participants_renew(struct rollout *rollout);
-/* Whether every needed lock was acknowledged within its term. If not, *ret_machine names a machine
- * whose lock was not. */
+/* Whether every needed lock has been acknowledged recently enough to be still valid. If not,
+ * *ret_machine names a machine whose lock may have expired. */
 bool participants_are_locked(const struct rollout *rollout, const char **ret_machine);
 
 /* --- candidate.c */
 void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);
-/* Time that the candidate has to become ready after its start, in µs. */
+/* Returns how long the candidate may take to become ready after it is started, in µs. */
 uint64_t candidate_ready_usec(const struct candidate *candidate);
 
 /* --- run.c: pre_deploy */
@@ -518,14 +529,14 @@ enum phase_result run_poll(struct rollout *rollout, struct run *run);
 struct run *run_of(const struct rollout *rollout, const char *service);
 /* Returns the volumes that a service mounts, for a request to agentd. The caller frees the array;
  * its items are borrowed. *ret_new receives the names of the volumes that the plan creates on
- * `machine`; the caller frees it. */
+ * `machine`; the caller frees that list too. */
 struct volume *volumes_of(const struct rollout *rollout, const struct service *service,
 			  const char *machine, size_t *ret_count, char ***ret_new);
 
 /* --- secrets.c: the sealed secrets that the manifest refers to */
 void secrets_clear(struct rollout *rollout);
-/* Returns the secrets that a service refers to, with the value keys for `machine`, for a request to
- * agentd. The caller frees the array; its items are borrowed. */
+/* Returns the secrets that a service refers to, with their decryption keys sealed to `machine`, for
+ * a request to agentd. The caller frees the array; its items are borrowed. */
 struct sealed *secrets_of(const struct rollout *rollout, const struct service *service,
 			  const char *machine, size_t *ret_count);
 /* Checks that every machine on which the plan starts an instance can decrypt that instance's
@@ -539,14 +550,15 @@ enum phase_result logins_read(struct rollout *rollout);
 /* Returns the borrowed secret for the registry of the service's image, or NULL if there is none. */
 const struct secret *logins_get(const struct rollout *rollout, const struct service *service);
 
-/* --- reaching.c: finds machines that are unreachable from the holder and the cleaning targets */
+/* --- reaching.c: finds machines unreachable from the holder and from those being cleaned up */
 struct reaching;
 struct reaching *reaching_new(struct rollout *rollout);
-/* Requests the peer lists of the holder and of the machines with cleaning targets, every
- * REPEAT_USEC. */
+/* Every REPEAT_USEC, requests the peer lists of the holder's machine and of the machines that have
+ * instances to remove. */
 void reaching_poll(struct reaching *reaching);
-/* Whether `machine` has been unreachable for OMIT_USEC from the holder and from every machine with
- * a cleaning target. The `silent` machines are ignored, because their instances are not removed. */
+/* Whether `machine` has been unreachable for OMIT_USEC from the holder and from every machine that
+ * has an instance to remove. The `silent` machines are ignored, because their instances are not
+ * removed. */
 bool reaching_may_omit(const struct reaching *reaching, const char *machine, char *const *silent);
 void reaching_free(struct reaching *reaching);
 
@@ -554,7 +566,8 @@ void reaching_free(struct reaching *reaching);
 
 /* Machines that cannot send traffic are skipped and listed in rollout->omitted. */
 struct confirmation;
-/* Starts a confirmation by all current machines. Returns NULL if the machine view is not live. */
+/* Starts collecting confirmations from all current machines. Returns NULL if the machine view is
+ * not live. */
 struct confirmation *confirmation_new(struct rollout *rollout, const struct watermark *wanted);
 /* Returns PHASE_FAILED after CONFIRM_USEC; the failure names a daemon that has not confirmed. */
 enum phase_result confirmation_poll(struct confirmation *confirmation);
@@ -564,11 +577,11 @@ void confirmation_free(struct confirmation *confirmation);
 struct draining;
 struct draining *draining_new(struct rollout *rollout, char *const *instances,
 			      const struct watermark *wanted, uint64_t grace_usec);
-/* PHASE_WAIT or PHASE_DONE. */
+/* Returns PHASE_WAIT or PHASE_DONE; draining never fails. */
 enum phase_result draining_poll(struct draining *draining);
 void draining_free(struct draining *draining);
 
-/* --- cleaning.c: lists the instances that the commit replaced or earlier deploys left behind */
+/* --- cleaning.c: lists instances replaced by the commit or left behind by earlier deploys */
 struct cleaning_target {
 	const char *machine, *instance;
 	const char *service; /* NULL: not known */
@@ -577,10 +590,11 @@ struct cleaning_target {
 };
 /* The caller frees the list; its items are borrowed. */
 struct cleaning_target *cleaning_targets(const struct rollout *rollout, size_t *ret_count);
-/* Appends all cleaning targets to the record's `left`. */
+/* Appends all instances that are due for removal to the record's `left` list. */
 void cleaning_left(struct rollout *rollout, const char *reason);
-/* Like cleaning_left(), but only for the machines in rollout->omitted; also appends their instances
- * that the commit dropped from the head. Returns the number appended. */
+/* Like cleaning_left(), but only for the machines in rollout->omitted. Also appends any instances
+ * on those machines that the commit dropped from the head. Returns the number of instances
+ * appended. */
 size_t cleaning_left_omitted(struct rollout *rollout, const char *reason);
 
 /* --- removal.c: drains instances, then has agentd remove them */
@@ -591,10 +605,10 @@ struct removal *removal_new(struct rollout *rollout);
 void removal_add(struct removal *removal, const char *machine, const char *instance,
 		 uint64_t grace_usec, uint64_t drain_usec);
 bool removal_is_empty(const struct removal *removal);
-/* PHASE_FAILED at the deadline; `ret` names the instances that are left and the reason. */
+/* Returns PHASE_FAILED at the deadline; `ret` then names the remaining instances and the reason. */
 enum phase_result removal_poll(struct removal *removal, struct failure *ret);
 void removal_on_progress(struct removal *removal, const char *instance);
-/* Appends the instances that are not removed to the record. */
+/* Adds the instances that have not been removed to the record's `left` list. */
 void removal_left(const struct removal *removal, struct deploy *record);
 void removal_free(struct removal *removal);
 

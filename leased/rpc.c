@@ -25,8 +25,8 @@ void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, 
 {
 	rpc->rollout = rollout;
 	forget(rpc);
-	/* The time without an answer counts from the first request with this subject to this
-	 * machine. */
+	/* The no-answer timeout runs from the first request that was sent to this machine on this
+	 * subject. */
 	if (rpc->subject != subject || !streq(rpc->machine, machine) || !rpc->answered_usec)
 		rpc->answered_usec = rollout->now_usec;
 	rpc->subject = subject;

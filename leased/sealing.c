@@ -4,7 +4,7 @@
  * applied again to the new last entry. */
 #include "leased/leased.h"
 
-#define WRITE_USEC (10 * 1000000ull) /* the store may be electing a leader */
+#define WRITE_USEC (10 * 1000000ull) /* allows for a leader election in the store */
 #define ATTEMPTS_MAX 8
 
 /* Returns the next entry, owned by the caller, or NULL with `failure` set. */
@@ -61,7 +61,7 @@ static void sealing_free(struct sealing *sealing)
 	begin_oldest(leased, ns);
 }
 
-/* Frees the newest first, so that no queued write is started. */
+/* Frees the newest write first, so that freeing one does not start the next in the queue. */
 void sealings_free(struct leased *leased)
 {
 	while (!LIST_EMPTY(&leased->sealings))
@@ -148,7 +148,7 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 	if (sealing->next->n_versions)
 		sealing->quota = quota_check(sealing->leased->daemon->bus, sealing->next,
 					     strlen(sealing->text), on_quota, sealing);
-	else /* a removal */
+	else /* removing a secret needs no quota check */
 		append(sealing);
 }
 

@@ -48,7 +48,7 @@ struct sealed *secrets_of(const struct rollout *r, const struct service *service
 	return list;
 }
 
-/* The first secret of the service that the machine cannot open. */
+/* Returns the first of the service's secrets that the machine cannot decrypt, or NULL. */
 static const struct setting *first_unreadable(const struct rollout *r,
 					      const struct service *service, const char *machine)
 {

@@ -1,4 +1,4 @@
-/* Serves the requests with which ployzctl downloads and uploads snapshots of the streams. */
+/* Serves ployzctl's requests to download and upload stream snapshots. */
 #include "meshd/meshd.h"
 
 #define CONFIGURATION_MAX (64u * 1024)

@@ -3,8 +3,9 @@
 
 #include <unistd.h>
 
-#define REPEAT_USEC 100000ull	    /* interval between attempts of a step */
-#define REPEAT_SLOW_USEC 1000000ull /* interval once the step has taken STEP_USEC */
+#define REPEAT_USEC 100000ull	    /* interval between attempts at a step */
+#define REPEAT_SLOW_USEC 1000000ull /* longer interval, used once the step has run for STEP_USEC \
+				     */
 #define ELECTION_ASK_USEC 250000ull
 
 /* clang-format off */
@@ -43,7 +44,7 @@ static const struct step *const nothing[] = { NULL };
 
 static const struct {
 	const struct step *const *steps, *const *undo;
-	const char *hint; /* shown after a failure */
+	const char *hint; /* next step shown to the operator after a failure */
 } methods[] = {
 	[METHOD_MIGRATION] = { migration, undo_migration,
 			       "the store is unchanged; fix the cause and repeat the command" },
@@ -111,7 +112,7 @@ void change_free_all(struct seating *seating)
 
 /* --- the dispatcher */
 
-/* Whether the operator must do more than repeat the command. */
+/* Whether the failure's own hint must be shown, because repeating the command would not help. */
 static bool has_own_hint(const struct failure *why)
 {
 	return why->hint && (why->code == FAILURE_LEASE_HELD || why->code == FAILURE_INVALID);
@@ -202,8 +203,8 @@ static bool is_stopped(struct change *change)
 	return true;
 }
 
-/* A Raft group drops requests during an election, and writers are blocked during these steps. The
- * timeout therefore starts short and grows, to allow for slow servers. */
+/* A Raft group drops requests during an election, and writers are blocked while the steps that use
+ * this timeout run. The timeout therefore starts short, and grows to allow for slow servers. */
 static uint64_t election_usec(const struct change *change)
 {
 	uint64_t usec = ELECTION_ASK_USEC + (boot_now_usec() - change->began) / 8;

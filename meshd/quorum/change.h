@@ -8,35 +8,37 @@
 #include "lib/lease.h"
 #include "meshd/meshd.h"
 
-#define STEP_USEC 30000000ull /* covers the start of a server and two elections */
-/* A reconfiguration takes effect some time after its answer, so it is not repeated within this
- * interval. */
+#define STEP_USEC 30000000ull /* long enough for a server start and two elections */
+/* A reconfiguration takes effect some time after it is acknowledged, so it is not repeated within
+ * this interval. */
 #define ORDER_USEC 1000000ull
 
 enum step_result { STEP_DONE, STEP_REPEAT, STEP_FAILED };
 struct step {
 	const char *name;		    /* name of its failpoint */
-	const char *what;		    /* completes "cannot …" */
+	const char *what;		    /* verb phrase for the error message "cannot …" */
 	void (*ask)(struct change *change); /* adds requests to change->batch; may be NULL */
 	/* Evaluates the answers, and sets change->why unless the step is done. If NULL, the step is
 	 * done when every request has succeeded. */
 	enum step_result (*judge)(struct change *change);
 	uint64_t limit_usec; /* time limit; 0: repeat until done */
-	bool optional;	     /* its failure is logged, and the change continues */
+	bool optional;	     /* if the step fails, the failure is logged and the change continues */
 	bool urgent;	     /* writers are paused, so reconfigurations are repeated sooner */
 };
 
 enum prune_order {
-	PRUNE_UPDATE, /* an update resets each replica's members to the assigned ones */
-	/* A new leader writes its members to the Raft log, which a restart replays. */
+	/* A stream update resets each replica's Raft members to the assigned servers. */
+	PRUNE_UPDATE,
+	/* Elects new stream leaders: a new leader writes the group's membership to the Raft log,
+	 * which is replayed after a restart. */
 	PRUNE_ELECT_STREAMS,
-	PRUNE_ELECT_META, /* elects a new leader of the meta group, for the same reason */
+	PRUNE_ELECT_META, /* elects a new meta group leader, which also persists the membership */
 	PRUNE_DONE,
 };
 
 struct change_stream {
 	json_t *info;		    /* the last answer to STREAM.INFO, or NULL */
-	int64_t last;		    /* sequence that every new replica must have */
+	int64_t last;		    /* sequence that every new replica must reach */
 	struct saved_stream *saved; /* its snapshot, or NULL */
 	bool loaded;
 };
@@ -47,55 +49,62 @@ struct change {
 	int64_t generation; /* generation of the quorum when the change began */
 	struct quorum_change *record;
 	const struct step *const *step; /* the current step, in a NULL-terminated list */
-	uint64_t began;			/* boot time when the step began; 0: not yet */
+	uint64_t began;			/* when the step began (boot-time clock); 0: not yet */
 	bool stopped;			/* waiting at the step's failpoint */
 	struct failure why;		/* why the last attempt did not succeed */
 	struct batch *batch;
 	struct timer *timer;
-	struct bus *admin, *system; /* connections to this machine's store, during one step */
+	/* Connections to this machine's store, kept for one step only. */
+	struct bus *admin, *system;
 	struct held_lease *lease;
-	struct lease_watch *leases; /* exists only during one step */
+	struct lease_watch *leases; /* watch on the lease bucket, kept for one step only */
 	enum prune_order pruning;   /* the next action of step_prune */
-	bool unsynced;		    /* the new servers are filled without syncs, and restarted */
-	bool needs_lease;	    /* losing the lease ends the change */
-	uint64_t paused;	    /* boot time when the store was paused; 0: it was not */
+	/* The new servers are filled with fsync disabled, then restarted. */
+	bool unsynced;
+	bool needs_lease; /* losing the lease ends the change */
+	uint64_t paused;  /* when the store was paused (boot-time clock); 0: not paused */
 	struct change_stream streams[STREAMS_COUNT];
-	int64_t copied;	   /* sum of the sequences that the replicas have reached */
-	uint64_t advanced; /* boot time when `copied` last rose; restarts the step's time limit */
-	uint64_t scaled;   /* boot time of the last request to change a stream's replicas */
-	uint64_t ordered;  /* boot time of the last request to reconfigure the servers */
-	char **newcomers;  /* machines that get a seat */
-	char **attached;   /* machines that use the new quorum */
-	json_t *meta;	   /* ClusterInfo of the JetStream meta group, or NULL */
-	int64_t amended;   /* bytes of UPLOAD_RECORDS that the store has accepted */
-	int64_t amending;  /* further bytes that the current batch appends */
+	int64_t copied; /* sum of the sequences that the replicas have reached */
+	/* When `copied` last increased (boot-time clock); the step's time limit runs from then. */
+	uint64_t advanced;
+	/* When a change to a stream's replicas was last requested (boot-time clock). */
+	uint64_t scaled;
+	/* When a reconfiguration of the servers was last requested (boot-time clock). */
+	uint64_t ordered;
+	char **newcomers; /* machines that get a seat */
+	char **attached;  /* machines that have connected to the new store */
+	json_t *meta;	  /* ClusterInfo of the JetStream meta group, or NULL */
+	int64_t amended;  /* bytes of UPLOAD_RECORDS that the store has accepted */
+	int64_t amending; /* further bytes that the current batch appends */
 };
 
 /* --- steps.c: the steps shared by all kinds of change */
 
 extern const struct step step_lease, step_inspect, step_replicas, step_verify, step_decide,
 	step_spread, step_attach, step_record, step_release;
-/* Return the connection as USER_ADMIN or USER_SYSTEM, or NULL if the store does not answer. */
+/* Both return a connection to the store, as USER_ADMIN and USER_SYSTEM respectively, or NULL if the
+ * store does not answer. */
 struct bus *step_admin(struct change *change);
 struct bus *step_system(struct change *change);
 /* Sets change->why and returns STEP_REPEAT. */
 enum step_result step_wait(struct change *change, const char *format, ...) _printf_(2, 3);
 /* Returns STEP_DONE if every request in the batch has succeeded. */
 enum step_result step_answered(struct change *change);
-/* Stores the answers to batch_streams, which must be first in the batch. */
+/* Stores the answers to the batch_streams() requests, which must come first in the batch. */
 enum step_result step_take_streams(struct change *change);
 /* Returns STEP_DONE if this Raft group has a leader and every awaited seat (see step_awaits()) is
  * current in it. */
 enum step_result step_current(struct change *change, const char *what, const json_t *cluster);
 /* Sends JSZ to the server of each awaited seat. */
 void step_ask_servers(struct change *change);
-/* Writes a changed copy of the note. */
+/* Saves a modified copy of the note as the current note. */
 enum step_result step_update(struct change *change, struct quorum_note *note);
 /* Exchanges notes with every machine that is reachable. */
 void step_sync_all(struct change *change);
 /* Returns STEP_DONE if every other awaited seat is running its server. */
 enum step_result step_servers_run(struct change *change);
-/* Whether steps wait for this seat. METHOD_SEATS skips existing seats that are unreachable. */
+/* Whether steps must wait for this seat. With METHOD_SEATS, they do not wait for existing seats
+ * that are unreachable. */
 bool step_awaits(const struct change *change, const char *machine);
 /* Whether the next reconfiguration may be sent: the servers' state has been read, and the previous
  * request has had time to take effect. */

@@ -1,7 +1,8 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
 #include "meshd/meshd.h"
 
-/* A machine may report any generation; one that is further ahead than this is ignored. */
+/* A machine could report any generation, so a report that is more than this many generations ahead
+ * is ignored. */
 #define GENERATIONS_AHEAD_MAX 65536
 
 struct choice {
@@ -10,7 +11,7 @@ struct choice {
 	const struct probed_machine *self;
 	const struct probed_machine *named; /* the machine named in the request, or NULL */
 	struct quorum *next;
-	char *what; /* completes "cannot …" */
+	char *what; /* verb phrase for the error message "cannot …" */
 	struct failure *failure;
 };
 
@@ -59,7 +60,7 @@ static bool is_behind(const struct quorum_plan *plan, const struct probed_machin
 	return false;
 }
 
-/* The machine in `quorum` that has the same zone, or NULL. */
+/* Returns a machine in `quorum` that is in the same zone as `view`, or NULL. */
 static const char *zone_neighbour(const struct quorum_plan *plan, const struct quorum *quorum,
 				  const struct probed_machine *view)
 {
@@ -90,7 +91,7 @@ static char *obstacle(const struct quorum_plan *plan, const struct probed_machin
 	return NULL;
 }
 
-/* Why the machine needs --force to get a seat alongside those of `quorum`, or NULL. */
+/* Returns why the machine needs --force to join `quorum`, or NULL if it does not. */
 static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
 		       const struct probed_machine *view)
 {
@@ -119,8 +120,8 @@ static bool is_listed(const struct choice *choice, const struct probed_machine *
 	       strv_contains(with, view->name);
 }
 
-/* Sets `unfit` of every machine without a seat. Returns the first suitable addition to `quorum`, or
- * NULL; *ret_forced is the first that is suitable with --force. */
+/* Sets `unfit` for every machine without a seat. Returns the first machine that is suitable for
+ * `quorum`, or NULL; *ret_forced receives the first that would be suitable with --force. */
 static struct probed_machine *judge_candidates(struct choice *choice, const struct quorum *quorum,
 					       struct probed_machine **ret_forced)
 {
@@ -222,7 +223,7 @@ static void keep_seats(struct choice *choice, size_t count, const char *except)
 	}
 }
 
-/* --- the order */
+/* --- building the order for the coordinator */
 
 static int64_t highest_generation(const struct choice *choice)
 {
@@ -249,7 +250,8 @@ static struct quorum_order *make_order(struct choice *choice, enum quorum_method
 	order->coordinator = xstrdup(coordinator);
 	order->revision = current->revision;
 	order->next = next;
-	/* The revision in between is used by note_transition(). */
+	/* One revision is skipped, because note_transition() uses it for the intermediate
+	 * quorum. */
 	next->revision = current->revision + 2;
 	if (method == METHOD_MIGRATION || method == METHOD_RECOVERY) {
 		next->generation = highest_generation(choice) + 1;
@@ -362,7 +364,8 @@ static int choose_step_down(struct choice *choice)
 
 /* --- recovery */
 
-/* Refuses unless the store is lost; `hint` is the next step if it still has a quorum. */
+/* Refuses the request unless the store is lost; `hint` is the next step to suggest if the store
+ * still has a quorum. */
 static int require_lost(struct choice *choice, const char *hint)
 {
 	const struct quorum_plan *plan = choice->plan;
@@ -372,7 +375,8 @@ static int require_lost(struct choice *choice, const char *hint)
 	for (size_t i = 0; i < plan->n_machines; i++) {
 		const struct probed_machine *view = &plan->machines[i];
 
-		/* A store that has lost entries seems usable to machines that never saw them. */
+		/* A store that has lost entries looks usable to machines that never saw those
+		 * entries. */
 		if (view->probe && view->probe->usable && !own->damaged)
 			return refuse(choice, FAILURE_REFUSED, hint,
 				      "it has a quorum, and machine %s uses it", view->name);
@@ -387,7 +391,8 @@ static int require_lost(struct choice *choice, const char *hint)
 	return 0;
 }
 
-/* Whether the cluster is as `init` left it: one machine, no deploy, no secret. */
+/* Whether the cluster is still in its state after `init`: one machine, no deploys and no
+ * secrets. */
 static bool is_empty(const struct quorum_plan *plan)
 {
 	return plan->n_machines == 1 && plan->n_streams == STREAMS_COUNT &&
@@ -395,8 +400,8 @@ static bool is_empty(const struct quorum_plan *plan)
 	       !plan->streams[STREAMS_SECRETS].sequence;
 }
 
-/* A backup may replace the store that it was made from, if that is lost, or an empty store of a
- * cluster with the same name. */
+/* A backup may replace either the store that it was made from, provided that store is lost, or the
+ * empty store of a cluster with the same name. */
 static int require_replaceable(struct choice *choice, const struct backup_ref *backup)
 {
 	const struct quorum_plan *plan = choice->plan;

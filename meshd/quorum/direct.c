@@ -15,7 +15,7 @@
 #define FRAME_MIN (LENGTH_BYTES + NONCE_BYTES + crypto_secretbox_MACBYTES)
 #define REQUEST_MAX (64u << 10)
 #define ANSWER_MAX (1u << 20)
-#define CALLS_MAX 32 /* concurrent calls per machine */
+#define CALLS_MAX 32 /* maximum number of concurrent calls per machine */
 #define KEY_LABEL "ployz direct 1"
 
 /* One end of a connection. */
@@ -46,7 +46,7 @@ struct direct_request {
 	struct channel channel;
 	const struct direct_endpoint *endpoint;
 	char *machine;
-	int error; /* reported when the timer expires */
+	int error; /* error to report when the timer expires */
 	bus_answer_fn fn;
 	void *userdata;
 };

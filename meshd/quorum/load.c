@@ -26,7 +26,7 @@ struct loading {
 	struct snapshot_copy *copy;
 };
 
-/* Only the coordinator may fill a store, and only one that is not in use yet. */
+/* Only the coordinator may load data into a store, and only while that store is not in use yet. */
 static bool is_permitted(struct seating *seating, struct direct_call *call)
 {
 	if (streq(direct_call_machine(call), seating->note->coordinator) &&
@@ -61,7 +61,7 @@ static void on_restored(const struct failure *failure, json_t *state, void *user
 	direct_call_end(loading->call, failure, &view);
 }
 
-/* Reports a failure before the restore began, after which the request may be repeated. */
+/* Reports a failure that occurred before the restore began; the request may safely be repeated. */
 static void fail_early(struct loading *loading, const struct failure *failure)
 {
 	struct failure early = *failure;
@@ -175,8 +175,8 @@ void load_serve(struct meshd *meshd, struct direct_call *call, const void *reque
  * therefore syncs their file system, in a thread because that may take seconds. */
 
 struct flush {
-	int directory; /* -1: all file systems */
-	int result;    /* socket to which the errno is sent */
+	int directory; /* descriptor on the file system to sync; -1: sync all file systems */
+	int result;    /* socket on which the thread reports its result as an errno */
 };
 
 static void *flush_thread(void *userdata)

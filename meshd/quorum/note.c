@@ -1,5 +1,5 @@
-/* Maintains the note, a machine's saved knowledge of the quorum, and decides which updates from
- * other machines it accepts (pure). */
+/* Maintains the note (a machine's saved state of the quorum) and decides which updates from other
+ * machines to accept (pure). */
 #include "meshd/meshd.h"
 
 static const struct codec_field quorum_note_fields[] = {
@@ -91,7 +91,7 @@ void note_announce(struct quorum_note *note, const struct quorum *next, const ch
 {
 	note_withdraw(note);
 	note->next = codec_copy(&quorum_schema, next);
-	/* Drop the signature, with which any machine could present this quorum as already
+	/* Drop the signature; otherwise any machine could use it to present this quorum as already
 	 * decided. */
 	free(steal(note->next->signature));
 	note->coordinator = xstrdup(coordinator);
@@ -117,7 +117,7 @@ void note_adopt(struct quorum_note *note, const struct quorum *quorum)
 	note_withdraw(note);
 }
 
-/* --- what another machine has sent */
+/* --- merging notes received from other machines */
 
 static bool is_signed(const struct quorum *quorum, const struct map *operators)
 {
@@ -129,7 +129,8 @@ static bool is_signed(const struct quorum *quorum, const struct map *operators)
 	       signature_valid(by->key, text, quorum->signature);
 }
 
-/* Two independent recoveries create the same generation; neither replaces the other. */
+/* Two independent recoveries produce the same generation number; neither quorum replaces the
+ * other. */
 static bool succeeds(const struct quorum *quorum, const struct quorum *current)
 {
 	return quorum->n_seats && quorum_compare(quorum, current) > 0 &&
@@ -144,7 +145,8 @@ static bool merge_current(struct quorum_note *note, const struct map *operators,
 	bool from_seat = quorum_seat(current, from);
 
 	if (succeeds(sent, current) && (from_seat || is_signed(sent, operators))) {
-		/* The signature does not cover the password. */
+		/* The signature does not cover the password, so accept the password only from a
+		 * seat. */
 		if (!quorum_seat(sent, from))
 			taken.password = NULL;
 		note_adopt(note, &taken);
@@ -158,7 +160,7 @@ static bool merge_current(struct quorum_note *note, const struct map *operators,
 }
 
 /* The quorum that results from a join is unsigned. A machine that has also missed the preceding
- * change first uses that signed quorum to learn which machines have a seat. */
+ * change first adopts the signed quorum from that change, to learn which machines have a seat. */
 static bool merge_quorums(struct quorum_note *note, const char *store, const struct map *operators,
 			  const char *from, const struct quorum_sync *sync)
 {
@@ -173,7 +175,7 @@ static bool merge_quorums(struct quorum_note *note, const char *store, const str
 	return true;
 }
 
-/* A machine ignores announcements while it executes a change itself. */
+/* A machine ignores announcements while it is executing a change itself. */
 static bool merge_next(struct quorum_note *note, const char *store, const char *from,
 		       const struct quorum *sent)
 {
@@ -198,14 +200,15 @@ bool note_merge(struct quorum_note *note, const char *store, const struct map *o
 		note->unsynced = note->next && sync->unsynced;
 		return true;
 	}
-	/* `unsynced` can only be cleared here, so that a late message cannot set it again. */
+	/* A merge may clear `unsynced` but never sets it, so a delayed message cannot turn it back
+	 * on. */
 	if (!note->unsynced || sync->unsynced || !streq(from, note->coordinator))
 		return changed;
 	note->unsynced = false;
 	return true;
 }
 
-/* --- consequences of a quorum */
+/* --- values and rules derived from a quorum */
 
 /* Comparing revisions is not enough, because a recovery on a machine that has missed a change
  * reuses a revision. */

@@ -13,9 +13,10 @@
 struct planning {
 	LIST_ENTRY(planning) entry;
 	struct meshd *meshd;
-	struct bus_call *call; /* NULL: a join requested the plan, which is executed at once */
-	char *operator_;       /* the operator who invited the joining machine */
-	uint64_t began;	       /* boot time */
+	/* NULL if the plan was triggered by a join; such a plan is executed at once. */
+	struct bus_call *call;
+	char *operator_; /* the operator who invited the joining machine */
+	uint64_t began;	 /* when planning began (boot-time clock) */
 	struct timer *timer;
 	struct batch *batch;
 };
@@ -258,7 +259,8 @@ void planning_grow(struct meshd *meshd, const char *operator_)
 		observe(meshd, NULL)->operator_ = xstrdup(operator_);
 }
 
-/* True from the admission of a machine until the end of the migration that its join starts. */
+/* True from the moment a machine is admitted until the migration triggered by its join has
+ * ended. */
 static bool is_growing(const struct seating *seating)
 {
 	const struct guests *guests = seating->meshd->guests;

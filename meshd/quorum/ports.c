@@ -8,7 +8,7 @@
 #include <pwd.h>
 #include <unistd.h>
 
-/* Without an installed system, the store runs as meshd's user. */
+/* If the user ployz-store does not exist, the store runs as the same user as meshd. */
 static uid_t store_user(void)
 {
 	const struct passwd *user = getpwnam("ployz-store");

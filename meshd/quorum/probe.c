@@ -3,7 +3,7 @@
 
 #include <sys/statvfs.h>
 
-#define RECENT_MAX 32 /* recent entries listed in a probe */
+#define RECENT_MAX 32 /* maximum number of recent entries listed in a probe */
 
 struct probing {
 	struct meshd *meshd;
@@ -45,7 +45,8 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	direct_call_end(probing->call, NULL, probing->probe);
 }
 
-/* The sequences suffice for a recovery; the subjects only inform the operator. */
+/* A failed read is ignored: a recovery needs only the sequences, and the subjects are just for the
+ * operator's information. */
 static void on_lost(_unused_ const struct failure *why, void *userdata)
 {
 	on_live(0, userdata);
@@ -93,7 +94,8 @@ static void on_polled(struct poll *result, void *userdata)
 	enum store_state state = store_judge(meshd->marker, known, NULL, poll).state;
 	int64_t last = poll->mirrors[STREAMS_INTENT].last_sequence;
 	bool paused = poll_is_paused(poll);
-	/* While the local bus reattaches, the coordinator probes often and needs no subjects. */
+	/* While the local bus is reconnecting, the coordinator probes often and does not need the
+	 * subjects of recent entries. */
 	bool attaches = note->bus_outdated && !meshd->seating->reattached;
 
 	probing->polling = NULL;

@@ -19,14 +19,15 @@ struct meshd_config;
 struct mesh_peers;
 
 /* TCP ports on a machine's overlay address. */
-#define ROUTE_PORT 6222	 /* on which a store accepts routes from other stores */
-#define DIRECT_PORT 7421 /* on which meshd accepts direct requests */
+#define ROUTE_PORT 6222	 /* port for route connections from other stores */
+#define DIRECT_PORT 7421 /* port for direct requests to meshd */
 
-#define DIRECT_USEC 2000000ull	   /* time limit for an answer that needs no server */
-#define PROBE_USEC 8000000ull	   /* time limit for an answer that polls mirrors and store */
+#define DIRECT_USEC 2000000ull /* time limit for a request that involves no nats-server */
+/* Time limit for a probe, which polls the mirrors and the store. */
+#define PROBE_USEC 8000000ull
 #define TRANSFER_USEC 120000000ull /* time limit for transferring a whole stream */
 
-/* --- note.c: a machine's saved knowledge of the quorum (pure) */
+/* --- note.c: a machine's saved state of the quorum (pure) */
 
 /* The contents of <state>/quorum.json. */
 struct quorum_note {
@@ -35,28 +36,29 @@ struct quorum_note {
 	struct quorum *last_signed;
 	struct quorum *next; /* target of an undecided migration; NULL: none */
 	char *coordinator;   /* coordinator of that migration */
-	bool unsynced;	   /* the servers of `next` are being filled, and do not sync each entry */
-	int64_t announced; /* the highest generation that `next` has had */
+	bool unsynced;	   /* the servers of `next` are being filled and do not fsync each entry */
+	int64_t announced; /* highest generation ever announced in `next` */
 	struct quorum_order *order; /* the order that this machine is executing, or NULL */
-	bool bus_outdated;	    /* the running local bus may not know the current stores */
+	/* The local bus may be running with an outdated list of stores. */
+	bool bus_outdated;
 };
 DEFINE_MODEL(quorum_note);
-/* The parts of their notes that two machines exchange. */
+/* The part of the note that machines exchange with each other. */
 struct quorum_sync {
 	struct quorum *current;
 	struct quorum *last_signed;
-	struct quorum *next; /* set only if the sender is its coordinator */
+	struct quorum *next; /* target of a migration; set only if the sender is the coordinator */
 	bool unsynced;	     /* as in the sender's note */
-	char *change;	     /* id of the change that the sender executes, or NULL */
-	char *server;	     /* name of the store's server that runs on the sender, or NULL */
+	char *change;	     /* id of the change that the sender is executing, or NULL */
+	char *server;	     /* name of the store server running on the sender, or NULL */
 };
 DEFINE_MODEL(quorum_sync);
 
-/* Returns the initial quorum (revision 0), with the seats that `peers` (may be NULL) marks. The
- * caller owns it. */
+/* Returns the initial quorum (revision 0), whose seats are the machines marked as seats in `peers`
+ * (may be NULL). The caller owns the result. */
 struct quorum *note_first(const struct mesh_peers *peers, const char *machine,
 			  const char *public_key);
-/* Marks the seats among the peers, and adds those that are missing. */
+/* Marks the peers that have a seat, and adds a peer for each seat that is not in the list. */
 void note_mark_peers(const struct quorum *quorum, const char *machine, struct mesh_peers *peers);
 /* Returns a copy for the machine `to` (NULL: an operator), with the password only if that machine
  * has a seat. The caller owns it. Returns NULL if `quorum` is NULL. */
@@ -66,11 +68,11 @@ struct quorum *note_share(const struct quorum *quorum, const char *to);
  * `store` is the id of this machine's store. Returns true if the note has changed. */
 bool note_merge(struct quorum_note *note, const char *store, const struct map *operators,
 		const char *from, const struct quorum_sync *sync);
-/* Whether two independent recoveries created the two quorums. */
+/* Whether the two quorums result from independent recoveries. */
 bool note_is_rival(const struct quorum *current, const struct quorum *sent);
 void note_announce(struct quorum_note *note, const struct quorum *next, const char *coordinator);
 void note_withdraw(struct quorum_note *note);
-/* Makes a copy of `quorum` the current one. */
+/* Replaces the note's current quorum with a copy of `quorum`. */
 void note_adopt(struct quorum_note *note, const struct quorum *quorum);
 /* Whether the machine has a seat, and everything it needs to run its server. */
 bool note_serves(const struct quorum *quorum, const char *machine);
@@ -81,8 +83,8 @@ const struct quorum *note_served(const struct quorum_note *note, const char *mac
 /* Whether a local bus that lists the stores of `old` must be restarted for `quorum`: it would find
  * no store, or could find one of an earlier generation. */
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
-/* Whether another change has replaced the order: `current` is neither its result nor the quorum
- * that it started from. `generation` is the generation that it started from. */
+/* Whether another change has superseded the order, that is, `current` is neither the order's result
+ * nor its starting quorum. `generation` is the generation of that starting quorum. */
 bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
 		     int64_t generation);
 /* Returns the intermediate quorum for a change from `current` to `next` by METHOD_SEATS; the caller
@@ -101,10 +103,12 @@ void replicas_read(const json_t *cluster, const struct quorum *quorum, struct st
 /* Fills the whole view from an answer to STREAM.INFO. */
 void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
 		     struct stream_view *ret);
-/* The last sequence of a stream in one server's answer to JSZ; -1: it lacks the stream. */
+/* Returns the last sequence of a stream from one server's answer to JSZ, or -1 if the server does
+ * not have the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);
-/* The Raft peer id of a follower that has no seat in `quorum`, borrowed, or NULL. An offline
- * follower is preferred, because the others may be needed for the majority that removes it. */
+/* Returns the Raft peer id (borrowed) of a follower that has no seat in `quorum`, or NULL. An
+ * offline follower is preferred, because the online ones may be needed for the majority that
+ * approves the removal. */
 const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
 /* The name of the server with this Raft peer id, owned by the caller; NULL if it has no seat. */
 char *replicas_peer_server(const struct quorum *quorum, const char *peer);
@@ -115,12 +119,13 @@ char *replicas_peer_server(const struct quorum *quorum, const char *peer);
 #define SEAT_RTT_MAX_USEC 250000
 /* Maximum number of entries by which a candidate's mirror may be behind. */
 #define SEAT_LAG_MAX 1000
-/* While a majority of the stores runs, the store counts as lost only after this time: an election
- * takes up to 9 s, a restart of all stores 12 s. */
+/* While a majority of the stores is running, the store counts as lost only after it has been
+ * unusable for this long: an election takes up to 9 s, and a restart of all stores takes 12 s. */
 #define STORE_LOST_USEC 30000000
 
-/* Sets each machine's `unfit` and the plan's `order`, except for its ids and keys. `machine` is the
- * id of the planning machine. Returns 0, or a negative errno with `failure` set. */
+/* Sets each machine's `unfit` and fills in the plan's `order`, except for the order's ids and keys.
+ * `machine` is the id of the planning machine. Returns 0, or a negative errno with `failure`
+ * set. */
 int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 		 const char *machine, struct failure *failure);
 /* Whether `machine` may execute an order on this quorum. Returns 0, or a negative errno with
@@ -153,7 +158,7 @@ struct direct_endpoint {
 	/* `request` is valid until the call ends. */
 	void (*handler)(struct meshd *meshd, struct direct_call *call, const void *request);
 };
-/* `endpoints` has DIRECT_VERBS rows. Without a mesh, only this machine can be asked. */
+/* `endpoints` has DIRECT_VERBS rows. Without a mesh, requests can be sent only to this machine. */
 struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *endpoints);
 /* Starts listening, if necessary. Returns 0 or a negative errno. */
 int direct_listen(struct direct *direct);
@@ -166,7 +171,7 @@ struct direct_request *direct_ask(struct direct *direct, const char *machine, en
 				  void *userdata);
 /* Accepts NULL. */
 void direct_cancel(struct direct_request *request);
-/* The machine that has sent the call; borrowed. */
+/* Returns the id (borrowed) of the calling machine. */
 const char *direct_call_machine(const struct direct_call *call);
 /* For a handler that answers later: `release` is called when the call ends, answered or not. */
 void direct_call_own(struct direct_call *call, loop_fn release, void *userdata);
@@ -178,7 +183,7 @@ void direct_call_refuse(struct direct_call *call, const char *format, ...) _prin
 
 struct batch_item {
 	struct batch *batch;
-	char *key;		/* the machine or the subject that was asked */
+	char *key;		/* the machine or subject to which the request was sent */
 	struct failure failure; /* empty if the request succeeded */
 	void *answer;		/* a machine's answer */
 	json_t *json;		/* a server's answer, even if it is an error */
@@ -211,11 +216,12 @@ void batch_stream(struct batch *batch, struct bus *bus, const char *verb, enum s
 void batch_streams(struct batch *batch, struct bus *bus);
 /* Calls `ask` for every other machine that is reachable. */
 void batch_others(struct batch *batch, void (*ask)(struct batch *batch, const char *machine));
-/* Call this after adding the last request; `done` is called from the loop when all have ended. */
+/* Call this after adding the last request; `done` is called from the event loop when all requests
+ * have completed. */
 void batch_run(struct batch *batch);
 /* The first failure, borrowed, or NULL. */
 const struct failure *batch_failure(const struct batch *batch);
-/* The first answer of this machine to this verb, borrowed, or NULL. */
+/* Returns the first answer (borrowed) from `machine` to this verb, or NULL. */
 void *batch_answer(const struct batch *batch, const char *machine, enum direct_verb verb);
 
 /* --- seating.c: keeps this machine's note current and applies it to the servers */
@@ -224,17 +230,18 @@ struct seating {
 	struct meshd *meshd;
 	struct quorum_note *note;
 	struct direct *direct;
-	bool switched;	     /* the coordinator runs the server of `next` */
-	char *server;	     /* name of the store's server as last configured; NULL: none */
-	bool loads_unsynced; /* the coordinator's new store does not sync until it is loaded */
-	bool unsynced;	     /* the server is configured not to sync each entry */
-	bool server_runs;    /* that server was seen running */
-	uint64_t restarted;  /* boot time of the last request to restart it */
+	/* This machine is the coordinator and has switched its server to `next`. */
+	bool switched;
+	char *server;	     /* name of the store server as last configured; NULL: none */
+	bool loads_unsynced; /* the coordinator's new store runs without fsync until it is loaded */
+	bool unsynced;	     /* the server is configured not to fsync each entry */
+	bool server_runs;    /* the configured server has been seen running */
+	uint64_t restarted;  /* when a restart of the server was last requested (boot-time clock) */
 	char *rules;	     /* the rules last applied to the packet filter; NULL: none */
-	uint64_t adopted;    /* boot time when the current quorum arrived */
-	bool reattached;     /* a poll has reached its store since then */
-	uint64_t announced;  /* boot time when the coordinator last confirmed `next` */
-	uint64_t synced;     /* boot time of the last exchange of notes */
+	uint64_t adopted;    /* when the current quorum was adopted (boot-time clock) */
+	bool reattached;     /* a poll has reached the store since the current quorum was adopted */
+	uint64_t announced;  /* when the coordinator last confirmed `next` (boot-time clock) */
+	uint64_t synced;     /* when notes were last exchanged (boot-time clock) */
 	int64_t inherited;   /* the last generation that was announced before meshd started */
 	size_t turn;	     /* round-robin index of the next peer to ask */
 	size_t reachable;    /* number of reachable machines at the last tick */
@@ -243,16 +250,18 @@ struct seating {
 	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
 	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
 	bool behind_confirmed;
-	uint64_t isolated_since; /* boot time since which no local replica is current; 0: one is */
+	/* When the last local replica fell behind (boot-time clock); 0 if any is current. */
+	uint64_t isolated_since;
 	unsigned isolated_restarts;
 	struct failure error; /* error from applying the note, if any */
 
 	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */
-	LIST_HEAD(, planning) plannings; /* pending requests of planning.c */
+	LIST_HEAD(, planning) plannings; /* planning requests in progress (planning.c) */
 	struct change *change;		 /* the current or last change; NULL: none */
-	struct lease_watch *leases;	 /* created by the first change */
+	/* Watch on the lease bucket, created by the first change. */
+	struct lease_watch *leases;
 	char *incarnation;
-	char *not_grown; /* why the last join started no migration, or NULL */
+	char *not_grown; /* why the last join did not start a migration, or NULL */
 };
 /* Reads the note. Returns 0, or a negative errno after logging the reason. */
 int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
@@ -263,29 +272,30 @@ int seating_update(struct seating *seating, struct quorum_note *note, struct fai
 void seating_apply(struct seating *seating);
 /* The quorum whose server runs on this machine, borrowed, or NULL. */
 const struct quorum *seating_served(const struct seating *seating);
-/* Whether that server answers; blocks for at most 0.5 s. */
+/* Whether the configured store server is running and answers; blocks for at most 0.5 s. */
 bool seating_server_runs(struct seating *seating);
 /* Returns the note's contents to send to machine `to`; the caller owns the result. */
 struct quorum_sync *seating_offer(struct seating *seating, const char *to);
 void seating_take(struct seating *seating, const char *from, const struct quorum_sync *sync);
 void seating_serve(struct meshd *meshd, struct direct_call *call, const void *request);
-/* Whether the machine is this one or answers its echoes. */
+/* Whether `machine` is the local machine or answers echo probes. */
 bool seating_reaches(const struct seating *seating, const char *machine);
-/* Refuses writers during a migration. Returns 0, or a negative errno with `failure` set. */
+/* Checks that the store is writable, which it is not during a migration. Returns 0, or a negative
+ * errno with `failure` set. */
 int seating_require_writable(const struct meshd *meshd, struct failure *failure);
-/* Calls bus_server_version() for the store's server on this machine. */
+/* Calls bus_server_version() for the store server on this machine. */
 int seating_ask_server(const struct seating *seating, char **ret_version, char **ret_name);
 /* Call this after each poll of the store. */
 void seating_polled(struct seating *seating);
-/* Restarts this machine's store at the request of a seat, during a change. */
+/* Restarts this machine's store when a seat requests it during a change. */
 void seating_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
 json_t *seating_status(const struct seating *seating);
-/* Adds the problem of the quorum, if it has one. */
+/* Adds any problem with the quorum to the list. */
 void seating_check(const struct seating *seating, struct problem_list *list);
 
 /* --- ports.c: restricts the store's ports to the store's user */
 
-/* Both return 0, or a negative errno with `failure`. */
+/* Both return 0, or a negative errno with `failure` set. */
 int ports_reserve(const struct mesh *mesh, struct failure *failure);
 /* Used at boot, before the store starts; also applies note_rules(). */
 int ports_prepare(const struct mesh *mesh, struct failure *failure);
@@ -301,13 +311,15 @@ struct saved {
 	char *key, *id;
 	int fd;
 	struct timer *expiry;
-	struct snapshot_copy *copy; /* the copy that is writing the snapshot, or NULL */
-	struct direct_call *call;   /* call of a machine that waits for the snapshot, or NULL */
-	struct bus_call *bus_call;  /* call of an operator that waits for it, or NULL */
-	json_t *state;		    /* StreamState of a complete upload; otherwise NULL */
+	struct snapshot_copy *copy; /* the transfer that is writing the snapshot, or NULL */
+	/* Call from a machine that is waiting for the snapshot, or NULL. */
+	struct direct_call *call;
+	/* Call from an operator who is waiting for the snapshot, or NULL. */
+	struct bus_call *bus_call;
+	json_t *state; /* StreamState of a complete upload; otherwise NULL */
 };
-/* Creates an empty snapshot with an expiry. It replaces the owner's earlier one of this stream.
- * Returns NULL with `failure` set on error. */
+/* Creates an empty snapshot with an expiry time, replacing the owner's earlier snapshot of this
+ * stream. Returns NULL with `failure` set on error. */
 struct saved *saved_new(struct seating *seating, const char *owner, const char *stream,
 			struct failure *failure);
 void saved_free(void *userdata);
@@ -330,7 +342,8 @@ void backup_serve_origin(struct bus_call *call, void *request, void *userdata);
 void backup_serve_save(struct bus_call *call, void *request, void *userdata);
 void backup_serve_read(struct bus_call *call, void *request, void *userdata);
 void backup_serve_upload(struct bus_call *call, void *request, void *userdata);
-/* A complete part of the upload that the order names, borrowed, or NULL. */
+/* Returns a part (borrowed) of the upload named in the order, or NULL if that part is missing or
+ * incomplete. */
 const struct saved *backup_uploaded(const struct seating *seating, const struct quorum_order *order,
 				    const char *part);
 
@@ -342,7 +355,7 @@ struct load_request {
 };
 DEFINE_MODEL(load_request);
 void load_serve(struct meshd *meshd, struct direct_call *call, const void *request);
-/* Answers when the store's files are on the disk. */
+/* Replies once the store's files have been flushed to disk. */
 void load_serve_flush(struct meshd *meshd, struct direct_call *call, const void *request);
 
 /* --- planning.c: meshd.quorum.plan and meshd.quorum.progress */
@@ -351,7 +364,7 @@ void planning_serve(struct bus_call *call, void *request, void *userdata);
 void planning_serve_progress(struct bus_call *call, void *request, void *userdata);
 /* Whether the cluster has a single store and at least three machines. */
 bool planning_may_grow(const struct meshd *meshd);
-/* Migrates such a store to three machines, as the last step of a join. */
+/* Migrates a single store to three machines, as the last step of a join. */
 void planning_grow(struct meshd *meshd, const char *operator_);
 /* Adds `growing` and `not_grown`, which `ployzctl join` polls, to the status of the quorum. */
 void planning_status(const struct seating *seating, json_t *status);
@@ -363,7 +376,7 @@ void change_serve(struct bus_call *call, void *request, void *userdata);
 void change_serve_progress(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Returns 0, or a negative errno with `failure` set. */
 int change_begin(struct meshd *meshd, const struct quorum_order *order, struct failure *failure);
-/* Finishes or undoes the change in the note, after a restart has interrupted it. */
+/* Finishes or undoes the change recorded in the note after a restart of meshd interrupted it. */
 void change_resume(struct meshd *meshd);
 void change_free_all(struct seating *seating);
 

@@ -5,17 +5,17 @@
 #include "lib/lease.h"
 
 #define TICK_USEC 1000000ull
-/* Interval between exchanges of notes while the store is usable; otherwise they happen at every
- * tick. */
+/* Interval between note exchanges while the store is usable. While it is not, notes are exchanged
+ * at every tick. */
 #define SYNC_USEC 30000000ull
-/* Minimum interval between exchanges, per machine of the cluster. It limits the load when a store
- * is lost and all machines ask at once. */
+/* Minimum interval between exchanges; it is multiplied by the number of machines. This limits the
+ * load when a store is lost and all machines ask at once. */
 #define SYNC_PER_MACHINE_USEC 100000ull
 /* An announcement is dropped when its coordinator has been silent for this long. That is safe,
  * because the coordinator alone decides. */
 #define ANNOUNCEMENT_USEC 15000000ull
-/* The local bus learns of new stores from the one that it is connected to. It is restarted with the
- * current list if it finds none within this time. */
+/* The local bus discovers new stores through the store that it is connected to. If it reaches no
+ * store within this time, it is restarted with the current list. */
 #define REATTACH_USEC 10000000ull
 #define ISOLATED_USEC 30000000ull
 #define RESTART_AGAIN_USEC 5000000ull
@@ -48,7 +48,7 @@ int seating_ask_server(const struct seating *seating, char **ret_version, char *
 	return bus_server_version(url, ADMIN_CONNECT_USEC, ret_version, ret_name);
 }
 
-/* The name of the store's server that runs on this machine, or NULL; owned by the caller. */
+/* Returns the name of the store server running on this machine, or NULL. The caller frees it. */
 static char *running_server(const struct seating *seating)
 {
 	_cleanup_free_ char *version = NULL;
@@ -57,8 +57,9 @@ static char *running_server(const struct seating *seating)
 	return seating_ask_server(seating, &version, &name) < 0 ? NULL : name;
 }
 
-/* A reload cannot change a server's name or directory. The restart is requested for as long as
- * the wrong server runs, so that a crash of meshd cannot lose it. */
+/* A reload cannot change a server's name or directory, so a restart is needed. The restart is
+ * requested repeatedly while the wrong server is running, so that the request is not lost if meshd
+ * crashes. */
 bool seating_server_runs(struct seating *seating)
 {
 	_cleanup_free_ char *running = NULL;
@@ -153,7 +154,8 @@ void seating_apply(struct seating *seating)
 		servers_start(meshd);
 		records_changed(meshd);
 	}
-	/* Until the first change, --prepare has configured everything. */
+	/* Before the first quorum change, the configuration written by --prepare is still
+	 * correct. */
 	if (current->revision || seating->note->announced) {
 		mesh_seats(meshd->mesh, current);
 		apply_filter(seating, &failure);
@@ -280,7 +282,8 @@ static void on_synced(void *userdata)
 	batch_free(steal(seating->syncing));
 }
 
-/* Asks the seats and one other machine: after a recovery the store may be anywhere. */
+/* Exchanges notes with the seats and with one other machine, because after a recovery the store may
+ * be on any machine. */
 static void exchange(struct seating *seating)
 {
 	const struct mesh_peers *peers = seating->meshd->mesh->peers;
@@ -378,8 +381,8 @@ int seating_require_writable(const struct meshd *meshd, struct failure *failure)
 	return 0;
 }
 
-/* After a race during its start, nats-server 2.10.27 sends no Raft messages until it is restarted.
- * The symptom is that none of its replicas is current although every stream has a leader. */
+/* A start-up race can leave nats-server 2.10.27 sending no Raft messages until it is restarted. The
+ * symptom is that none of its replicas is current although every stream has a leader. */
 static void restart_isolated(struct seating *seating, bool isolated)
 {
 	uint64_t now = boot_now_usec();
@@ -397,8 +400,8 @@ static void restart_isolated(struct seating *seating, bool isolated)
 	servers_restart(seating->meshd->config, "store");
 }
 
-/* Each seat reports its own replicas. A follower is briefly behind after every write, so a problem
- * is reported only after the second poll that finds it. */
+/* Each seat reports on its own replicas. A follower lags briefly after every write, so a problem is
+ * reported only if two consecutive polls find a lagging replica. */
 void seating_polled(struct seating *seating)
 {
 	const struct meshd *meshd = seating->meshd;
@@ -421,8 +424,8 @@ void seating_polled(struct seating *seating)
 	if (following)
 		seating->isolated_restarts = 0;
 	restart_isolated(seating, silent == STREAMS_COUNT && !meshd->servers[0].full);
-	/* Reattach now: a machine's removal may follow the move of its store, and must not be
-	 * delayed until a heartbeat is missed. */
+	/* Reattach now instead of waiting for a missed heartbeat: a machine may be removed right
+	 * after its store was moved, and that removal must take effect promptly. */
 	if (seating->note->bus_outdated && !seating->reattached && is_attached(meshd) &&
 	    meshd->mesh) {
 		projection_reattach(meshd->mesh->projection);

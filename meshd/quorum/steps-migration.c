@@ -1,12 +1,12 @@
-/* Steps of a migration and of a recovery: the streams are copied to the servers of the next
- * generation, which admit no machine before the decision. */
+/* Steps of a migration or recovery, which copy the streams to the servers of the next generation.
+ * Those servers accept no machines until the coordinator has decided the outcome. */
 #include "meshd/quorum/change.h"
 
 #define REELECTION_USEC 3500000ull
 #define IDLE_USEC 5000000ull /* time allowed for running deploys to finish */
 
-/* A new replica syncs each entry that it fetches. With at least this many entries, it is faster to
- * fill the servers without syncing and then restart them. */
+/* A new replica fsyncs each entry that it fetches. With at least this many entries, it is faster to
+ * fill the servers with fsync disabled and then restart them. */
 #define UNSYNCED_ENTRIES 20000
 
 #define PAUSED_BY "ployz.paused-by" /* stream metadata key; its value is the id of the change */
@@ -52,7 +52,8 @@ static void watch_leases(struct change *change)
 		change->leases = lease_watch_new(change->meshd->bus, NULL, NULL);
 }
 
-/* A deploy cannot continue in another generation. New ones are refused after the announcement. */
+/* A deploy cannot continue in another generation, so wait for running deploys. New deploys are
+ * refused once the migration has been announced. */
 static enum step_result judge_idle(struct change *change)
 {
 	_cleanup_free_ char *hint = NULL;
@@ -77,8 +78,8 @@ static enum step_result judge_idle(struct change *change)
 }
 
 /* In nats-server 2.15, a new group needs the votes of all servers to elect its first leader. The
- * other stores' first election therefore fails, and the next follows after at least 4 s. That time
- * is spent here, before the writers are paused. */
+ * first election on the other stores therefore fails, and the next one starts at least 4 s later.
+ * Wait for it here, before the writers are paused. */
 static enum step_result judge_started(struct change *change)
 {
 	if (change->seating->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
@@ -133,8 +134,8 @@ static void ask_pause(struct change *change)
 		set_paused(change, (enum streams_id)i, true);
 }
 
-/* Appends that a stream received just before the pause may still be acknowledged. A deliberately
- * failing append is queued behind them, and its error reports the final sequence. */
+/* Appends that a stream received just before the pause may still be acknowledged. An append that is
+ * designed to fail is queued behind them, and its error reports the final sequence. */
 static void ask_settle(struct change *change)
 {
 	static const struct bus_headers impossible = {
@@ -193,7 +194,7 @@ const struct step step_settle = {
 
 /* --- the copy */
 
-/* The machine that saves a stream; NULL: the stream starts empty. */
+/* Returns the machine that takes the stream's snapshot, or NULL if the stream starts empty. */
 static const char *source_of(const struct change *change, size_t id)
 {
 	if (recovers(change))
@@ -258,7 +259,8 @@ static json_t *next_config(const struct change *change, enum streams_id id)
 	json_object_set_new(config, "max_consumers", json_integer(-1));
 	if (json_integer_value(limit) > (json_int_t)streams_rows[id].max_bytes)
 		json_object_set(config, "max_bytes", limit);
-	/* The first replica becomes the leader, and step_restart skips this store. */
+	/* Place the first replica on this machine: it becomes the leader, and step_restart does not
+	 * restart this store. */
 	if (change->unsynced)
 		json_object_set_new(config, "placement",
 				    json_pack("{s:[s]}", "tags", change->meshd->machine));
@@ -308,8 +310,9 @@ static enum step_result judge_loaded(struct change *change)
 			  (long long)messages, (long long)sequence);
 		return STEP_FAILED;
 	}
-	/* A restore that was abandoned deletes its stream when it times out, even if a second one
-	 * has created it. So the migration is not retried on these servers. */
+	/* When an abandoned restore times out, it deletes its stream, even if a second restore has
+	 * created the stream in the meantime. The migration is therefore not retried on these
+	 * servers. */
 	for (item = change->batch->items; item < change->batch->items + change->batch->count;
 	     item++)
 		if (!(*item)->answer && (*item)->failure.code != FAILURE_NOT_READY) {
@@ -363,7 +366,7 @@ const struct step step_flush = {
 	.limit_usec = STEP_USEC,
 };
 
-/* --- servers that were filled without syncs */
+/* --- servers that were filled with fsync disabled */
 
 /* Evaluates one seat's answer to step_ask_servers(). */
 static enum step_result judge_syncs(struct change *change, size_t seat)
@@ -444,7 +447,8 @@ static enum step_result revert(struct change *change)
 	return step_update(change, note);
 }
 
-/* Only this change's pause counts: another one may have begun while this machine was offline. */
+/* Whether this change paused the stream. Another change may have paused it while this machine was
+ * offline. */
 static bool is_paused(const struct change *change, size_t id)
 {
 	const json_t *config = json_object_get(change->streams[id].info, "config");

@@ -3,7 +3,8 @@
 
 #include <unistd.h>
 
-/* Limits per attempt. The store syncs each entry, and must answer all within STORE_ASK_USEC. */
+/* Limits per attempt. The store fsyncs each entry and must acknowledge all of them within
+ * STORE_ASK_USEC. */
 #define RECORDS_MAX 64
 #define RECORDS_MAX_BYTES BUS_PAYLOAD_MAX
 
@@ -45,8 +46,8 @@ static bool append_line(struct change *change, const char *line, size_t size)
 	return true;
 }
 
-/* A repeated attempt appends records twice. This is harmless, because each record is the complete
- * state of its subject and the store has no other writer yet. */
+/* A repeated attempt may append the same records twice. This is harmless, because each record holds
+ * the complete state of its subject and the store has no other writer yet. */
 static void ask_amend(struct change *change)
 {
 	const struct saved *saved = backup_uploaded(change->seating, change->order, UPLOAD_RECORDS);

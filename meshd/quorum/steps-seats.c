@@ -1,5 +1,6 @@
-/* Steps that add servers to a running quorum and remove others. Each attempt reads the state of the
- * servers and acts on the previous reading, so any seat can finish an interrupted change. */
+/* Steps that add servers to a running quorum and remove others. Each attempt acts on the server
+ * state read by the previous attempt and reads it again, so any seat can finish an interrupted
+ * change. */
 #include "meshd/quorum/change.h"
 
 #define META_GROUP "the JetStream meta group"
@@ -55,7 +56,8 @@ static enum step_result take_meta(struct change *change, size_t index)
 	return change->meta ? STEP_DONE : step_wait(change, META_GROUP " has no leader");
 }
 
-/* The leader never lists a new server that sends no Raft messages (see restart_isolated). */
+/* Restarts any new server that the leader has not listed in time, because it may be sending no Raft
+ * messages (see restart_isolated). */
 static void ask_joined(struct change *change)
 {
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
@@ -118,7 +120,7 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
 
 	replicas_read(cluster, change->order->next, view);
-	/* If the leaders are not on the stores that restart, an election of 4 to 9 s is avoided. */
+	/* Moving the leaders off the stores that will restart avoids an election of 4 to 9 s. */
 	if (*change->step == &step_lead)
 		return !streq(view->leader, change->meshd->machine);
 	return !quorum_seat(change->order->next, view->leader) ||
@@ -132,7 +134,8 @@ static bool order_step_down(struct change *change)
 		if (has_wrong_leader(change, cluster_of(change, i)))
 			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
 				     (enum streams_id)i, NULL);
-	/* Requests for streams fail while the meta group elects its leader. */
+	/* Stream requests fail while the meta group is electing a leader, so its leader steps down
+	 * last. */
 	if (!has_orders(change) && has_wrong_leader(change, change->meta))
 		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
 	return has_orders(change);
@@ -175,7 +178,7 @@ const struct step step_lead = {
 	.limit_usec = STEP_USEC,
 };
 
-/* --- members; nats-server moves a removed server's replicas to a server without any */
+/* --- membership; nats-server moves a removed server's replicas to a server that has none */
 
 static void order_removal(struct change *change, const char *peer)
 {
@@ -216,8 +219,8 @@ static size_t count_replicas(const struct change *change, size_t id)
 	return 1 + json_array_size(json_object_get(cluster_of(change, id), "replicas"));
 }
 
-/* nats-server 2.10 makes one attempt to move the replicas of a removed server. That attempt fails
- * if the meta leader changes at that moment or does not have the statistics of the new server
+/* nats-server 2.10 makes only one attempt to move the replicas of a removed server. That attempt
+ * fails if the meta leader changes at that moment or has not received the new server's statistics
  * yet. */
 static bool lacks_replica(const struct change *change, size_t id)
 {
@@ -237,8 +240,9 @@ static void order_size(struct change *change, size_t id, size_t size)
 	batch_stream(change->batch, step_admin(change), "UPDATE", (enum streams_id)id, config);
 }
 
-/* The server chooses a new peer when one is removed, or when the configured number rises. The
- * configured number is therefore lowered to the actual one, and the next attempt raises it. */
+/* nats-server chooses a new peer only when a peer is removed or the configured replica count
+ * increases. The count is therefore lowered to the actual number of replicas, and the next attempt
+ * raises it again. */
 static void order_replica(struct change *change, size_t id)
 {
 	const char *peer = replicas_unseated(cluster_of(change, id), change->order->next);
@@ -331,8 +335,8 @@ static void ask_prune(struct change *change)
 		order_pruning(change);
 }
 
-/* Checks only the reconfigurations: the reads in the same batch may fail because of the resulting
- * elections. */
+/* Checks only the reconfiguration requests: reads in the same batch may fail because of the
+ * elections that those requests trigger. */
 static bool orders_succeeded(const struct change *change)
 {
 	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++)

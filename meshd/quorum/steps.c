@@ -1,8 +1,9 @@
 /* Steps shared by all kinds of quorum change. */
 #include "meshd/quorum/change.h"
 
-#define SPREAD_USEC 5000000ull	/* time to inform the others; any that are missed ask later */
-#define ATTACH_USEC 20000000ull /* covers the restart of a local bus that finds no store */
+/* Time limit for notifying the other machines; any that are missed catch up later. */
+#define SPREAD_USEC 5000000ull
+#define ATTACH_USEC 20000000ull /* long enough to restart a local bus that cannot reach a store */
 
 struct bus *step_admin(struct change *change)
 {
@@ -131,7 +132,8 @@ static enum step_result judge_lease(struct change *change)
 	return STEP_DONE;
 }
 
-/* After a restart, or a pause longer than its term, the lease is retaken to release it. */
+/* After a restart, or a pause long enough for the lease to expire, the lease must be acquired again
+ * before it can be released. */
 static void retake_lease(struct change *change)
 {
 	if (change->lease && held_lease_state(change->lease) == HELD_LOST) {
@@ -249,8 +251,9 @@ void step_ask_servers(struct change *change)
 	}
 }
 
-/* The leader reports a follower as current once it has the Raft log, even while it is still
- * fetching the entries. So each server is asked for its own streams, too. */
+/* The leader reports a follower as current once the follower has the Raft log, even while it is
+ * still fetching the stream's entries. Each server is therefore also asked for the state of its own
+ * replicas. */
 static void ask_replicas(struct change *change)
 {
 	ask_streams(change);
@@ -259,7 +262,8 @@ static void ask_replicas(struct change *change)
 		replace_empty_leaders(change);
 }
 
-/* A new replica syncs each entry that it fetches, so no fixed time suffices for a long stream. */
+/* Extends the time limit whenever a replica makes progress. A new replica fsyncs each entry that it
+ * fetches, so no fixed limit is enough for a long stream. */
 static void note_progress(struct change *change)
 {
 	int64_t copied = 0;
@@ -325,7 +329,7 @@ const struct step step_verify = {
 	.limit_usec = 2 * STEP_USEC,
 };
 
-/* --- the decision, and what follows it */
+/* --- committing to the new quorum, and the steps after that */
 
 static enum step_result decide(struct change *change)
 {
