@@ -103,7 +103,7 @@ static void on_concluded(enum stream_outcome outcome, _unused_ uint64_t sequence
 	/* The next attach resolves the outcome again. */
 	if (outcome != STREAM_DONE)
 		log_warning("cannot store the outcome of deploy %s: %s; `ployzctl deploy attach` "
-			    "resolves it again",
+			    "determines the outcome again",
 			    a->deploy, failure->message);
 	report_end(a);
 }
@@ -207,7 +207,7 @@ static void entries_gone(struct attaching *a)
 
 	failure_set(&failure, FAILURE_UNKNOWN,
 		    "`ployzctl ns history` shows the revisions that are kept",
-		    "cannot determine whether deploy %s has committed: the store no longer has its "
+		    "cannot determine whether deploy %s committed: the store no longer has its "
 		    "opening entry %lld of namespace %s",
 		    a->deploy, (long long)a->record->opened, a->record->ns);
 	log_warning("%s", failure.message);

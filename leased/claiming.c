@@ -174,9 +174,9 @@ static enum phase_result check_log(struct claiming *claiming)
 	if (count > CLAIMS_MAX)
 		return rollout_failf(
 			claiming->rollout, FAILURE_REFUSED,
-			"use hosts and paths that the namespace had before, or a wildcard",
-			"cannot claim the routes of namespace %s: including earlier routes it "
-			"would have claimed %zu hosts, paths and ports, the limit is %d",
+			"use hosts and paths that the namespace has used before, or a wildcard",
+			"cannot claim the routes of namespace %s: its current and earlier routes "
+			"would total %zu hosts, paths and ports, but the limit is %d",
 			r->ns, count, CLAIMS_MAX);
 	if (bytes <= CLAIMS_BYTES_MAX)
 		return PHASE_DONE;
@@ -185,7 +185,7 @@ static enum phase_result check_log(struct claiming *claiming)
 	return rollout_failf(claiming->rollout, FAILURE_REFUSED,
 			     "keep the routes of the last revision, or use a wildcard",
 			     "cannot claim the routes of namespace %s: its claims, including those "
-			     "on earlier routes, would take %s in the log, the limit is %s",
+			     "on earlier routes, would take %s in the log, but the limit is %s",
 			     r->ns, wanted, most);
 }
 

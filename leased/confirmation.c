@@ -111,8 +111,8 @@ static enum phase_result expired(struct confirmation *confirmation, const struct
 
 	return rollout_failf(
 		confirmation->rollout, FAILURE_CLEANUP_PENDING,
-		"`ployzctl status` shows its error; when it answers again, the next deploy or "
-		"`ployzctl deploy sweep` of the namespace removes them",
+		"`ployzctl status` shows the daemon's error; once that is fixed, the next deploy "
+		"or `ployzctl deploy sweep` of the namespace removes them",
 		"cannot remove the replaced instances: %s of machine %s has not confirmed %s: %s",
 		subjects[item->subject].owner, item->machine, wanted,
 		item->last.message ? item->last.message : "it did not answer");

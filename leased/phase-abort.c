@@ -106,7 +106,7 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 		break;
 	}
 	if (r->now_usec - r->phase_usec > RESUME_USEC) {
-		rollout_note(r, "%s on machine %s was resumed and is not ready yet", c->slot->old,
+		rollout_note(r, "%s on machine %s was resumed but is not ready yet", c->slot->old,
 			     candidate_old_machine(c));
 		c->resumed = true;
 		return PHASE_DONE;

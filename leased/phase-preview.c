@@ -105,11 +105,10 @@ static enum phase_result check_size(struct rollout *r)
 
 	if (size <= limit)
 		return PHASE_DONE;
-	return rollout_failf(r, FAILURE_REFUSED,
-			     "split it into several namespaces, or shorten its routes",
-			     "cannot deploy namespace %s: its head would have %zu bytes, the limit "
-			     "is %zu",
-			     r->ns, size, limit);
+	return rollout_failf(
+		r, FAILURE_REFUSED, "split it into several namespaces, or shorten its routes",
+		"cannot deploy namespace %s: its head would take %zu bytes, but the limit is %zu",
+		r->ns, size, limit);
 }
 
 static enum phase_result check_plan(struct rollout *r)

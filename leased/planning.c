@@ -31,7 +31,7 @@ enum phase_result planning_poll(struct rollout *r)
 	/* leased executes a plan only if it is based on the head that this deploy opened. */
 	if ((uint64_t)plan->head != r->sequence)
 		return rollout_failf(r, FAILURE_STALE, "deploy again",
-				     "cannot execute the plan: placerd made it from entry %lld of "
+				     "cannot execute the plan: placerd based it on entry %lld of "
 				     "namespace %s, but this deploy opened entry %llu",
 				     (long long)plan->head, r->ns, (unsigned long long)r->sequence);
 	plan_free(r->plan);

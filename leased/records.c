@@ -50,13 +50,13 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 		record->changed = true;
 		failure_set(&failure, FAILURE_CLEANUP_PENDING,
 			    "`ployzctl deploy sweep` finishes the clean-up",
-			    "deploy %s committed revision %lld, its clean-up is pending",
+			    "deploy %s committed revision %lld, but its clean-up is pending",
 			    record->deploy, (long long)next->revision);
 	} else {
 		record->phase = DEPLOY_FAILED;
 		failure_set(&failure, FAILURE_FAILED, "deploy again",
-			    "deploy %s did not commit: entry %llu of namespace %s, by deploy %s, "
-			    "followed its opening entry",
+			    "deploy %s did not commit: it was superseded by entry %llu of "
+			    "namespace %s, written by deploy %s",
 			    record->deploy, (unsigned long long)sequence, record->ns,
 			    next->writer ? next->writer : "unknown");
 	}

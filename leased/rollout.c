@@ -264,8 +264,8 @@ void rollout_conclude(struct rollout *r)
 	if (r->failure.code == FAILURE_LEASE_LOST && r->opened && !r->committed && !r->unknown) {
 		free(r->failure.hint);
 		r->failure.hint =
-			xasprintf("run `ployzctl deploy sweep %s` to remove its instances "
-				  "and to close it in the log, or deploy again",
+			xasprintf("run `ployzctl deploy sweep %s` to remove this deploy's "
+				  "instances and close it in the log, or deploy again",
 				  r->ns);
 	}
 	r->record->unserved = strv_copy(r->unserved);

@@ -35,9 +35,10 @@
 #define REMOVE_EXTRA_USEC (30 * 1000000ull)
 /* How long the rollout waits for a required fact to be stored. */
 #define FACT_USEC (25 * 1000000ull)
-#define RESUME_USEC (20 * 1000000ull)	     /* time limit for resuming stopped instances */
-#define DEFAULT_GRACE_USEC (10 * 1000000ull) /* stop_grace for a service that is not in the head \
-					      */
+#define RESUME_USEC (20 * 1000000ull) /* time limit for resuming stopped instances */
+#define DEFAULT_GRACE_USEC                                                    \
+	(10 * 1000000ull) /* stop_grace for a service that is not in the head \
+			   */
 /* A machine must be unreachable for this long before a deploy stops waiting for its gateway to
  * confirm. This is more than twice the time that gateways take to withdraw the addresses of an
  * unreachable machine. After a shorter outage they restore the addresses at once

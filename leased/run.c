@@ -86,7 +86,7 @@ static enum phase_result take(struct rollout *r, struct run *run)
 				     service, ran->reason ? ran->reason : "no reason given");
 	if (ran->state != RAN_DONE)
 		return PHASE_WAIT;
-	rollout_note(r, "pre_deploy of service %s has succeeded", service);
+	rollout_note(r, "pre_deploy of service %s succeeded", service);
 	run->state = RUN_DONE;
 	return PHASE_DONE;
 }

@@ -76,7 +76,7 @@ enum phase_result secrets_check(struct rollout *r)
 					     "`ployzctl deploy` seals secrets to every machine; "
 					     "deploy again",
 					     "cannot start service %s on machine %s: version %lld "
-					     "of secret %s/%s is not sealed to this machine",
+					     "of secret %s/%s is not sealed to that machine",
 					     service->name, slot->machine,
 					     (long long)closed->version, r->ns, closed->secret);
 	}

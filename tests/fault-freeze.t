@@ -113,7 +113,7 @@ why() {
 LOST='LEASE_LOST: lease of namespace [a-z0-9-]* lost: (broken by boss@desk|taken over by new-[a-z0-9-]*@desk|another process changed it|it could not be renewed in time)'
 EXPIRED='LEASE_LOST: cannot continue deploy [a-z0-9-]*: the lease of namespace [a-z0-9-]* was not renewed in time'
 # The commit was under way: the log decides, and reports the entry that followed the opening one.
-DECIDED='FAILED: deploy [a-z0-9-]* did not commit: entry [0-9]* of namespace [a-z0-9-]*, by deploy new-[a-z0-9-]*, followed its opening entry'
+DECIDED='FAILED: deploy [a-z0-9-]* did not commit: it was superseded by entry [0-9]* of namespace [a-z0-9-]*, written by deploy new-[a-z0-9-]*'
 # m3: the next write, renewal or command conflicts with those of the other holder.
 FENCED='FENCED: (cannot continue deploy [a-z0-9-]*: another deploy opened the namespace before the commit|epoch 1 is over, 2 was seen)'
 CONFLICT='LEASE_LOST: lease of namespace [a-z0-9-]* lost: another process changed it'

@@ -369,7 +369,7 @@ static void rollback(void)
 	ended("d3", "done", "are followed by the first again");
 	like(last(intent, HEAD), "\"revision\":3", "as a new one");
 	ok(has(&requests, "\"digests\":{\"web\":\"sha256:ok:1\"}"), "planned with its images");
-	ok(!has(&events, "connections did not end"), "no connection was cut");
+	ok(!has(&events, "connections were still open"), "no connection was cut");
 	like(last(intent, HEAD), "\"digest\":\"sha256:ok:1\"", "with its image");
 	like(record("d3"), "\"verb\":\"rollback\"", "recorded as what it is");
 	ask("rollback", "{'deploy':'d4','namespace':'shop','to':2}");

@@ -296,12 +296,12 @@ static void attach_resolves(void)
 	fault(RECORD("d2"), NULL, STORE_REFUSES, 1);
 	ask("attach", "{'deploy':'d2'}");
 	like(answer,
-	     "did not commit: entry 6 of namespace shop, by deploy d3, followed its opening entry",
+	     "did not commit: it was superseded by entry 6 of namespace shop, written by deploy d3",
 	     "an opening entry that the record does not have is searched");
 	like(answer, "\"opened\":5", "and then known");
 	ok(has(&log_lines, "4 cannot store the outcome of deploy "), "an end that is not stored");
-	ok(has(&log_lines,
-	       "too large (JetStream error 10054); `ployzctl deploy attach` resolves it again\n"),
+	ok(has(&log_lines, "too large (JetStream error 10054); `ployzctl deploy attach` determines "
+			   "the outcome again\n"),
 	   "is reported");
 	ask("attach", "{'deploy':'d2'}");
 	is(phase_of("d2"), "failed", "and stored by the next attach");

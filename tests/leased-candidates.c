@@ -502,7 +502,7 @@ static const struct script_row rows[] = {
 	  "< m2 drained {}\n"
 	  "tick 2\n"
 	  "< m1 drained {\"connections\":2}\n"
-	  "notes 2 connections did not end within the grace period on machine m1\n"
+	  "notes 2 connections were still open after the grace period on machine m1\n"
 	  "> m1 agentd.stop" },
 	{ "a gateway that cannot count them is not waited for longer",
 	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },

@@ -22,13 +22,14 @@ static char *script(size_t count, int writes, const char *end)
 int main(void)
 {
 	_cleanup_free_ char *enough = script(2 * CLAIMS_MAX - 2, 1, "> read claims\n> append\n");
-	_cleanup_free_ char *more = script(2 * CLAIMS_MAX, 1,
-					   "fails REFUSED 2049 hosts, paths and ports, the limit\n"
-					   "= close\n");
+	_cleanup_free_ char *more =
+		script(2 * CLAIMS_MAX, 1,
+		       "fails REFUSED 2049 hosts, paths and ports, but the limit\n"
+		       "= close\n");
 	/* The log keeps 256 entries of each, of about 400 bytes. */
 	_cleanup_free_ char *often = script(2 * 630, 100000, "> read claims\n> append\n");
 	_cleanup_free_ char *too_often = script(2 * 660, 100000,
-						"fails REFUSED in the log, the limit "
+						"fails REFUSED in the log, but the limit "
 						"is 64 MiB\n= close\n");
 	const struct script_options options = {
 		.manifest = ROUTED,

@@ -81,22 +81,22 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter query\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "gone") "]}\n"
-	  "fails FAILED was ready and is gone now" },
+	  "fails FAILED was ready but is now gone" },
 	{ "a candidate that is stopped at the last query fails the deploy",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter query\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "stopped") "]}\n"
-	  "fails FAILED was ready and is stopped now" },
+	  "fails FAILED was ready but is now stopped" },
 	{ "a candidate that is draining at the last query fails the deploy",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter query\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "draining") "]}\n"
-	  "fails FAILED was ready and is draining now" },
+	  "fails FAILED was ready but is now draining" },
 	{ "a candidate that is failed at the last query fails the deploy",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter query\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "failed") "]}\n"
-	  "fails FAILED was ready and is failed now" },
+	  "fails FAILED was ready but is now failed" },
 	{ "a candidate that is not ready is waited for though another is",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter lock\n"
@@ -116,12 +116,12 @@ static const struct script_row rows[] = {
 	  "< m1 start " STATE("shop.web.1.d2", "ready") "\n"
 	  "enter query\n"
 	  "< m1 probe {\"instances\":[" STATE("shop.web.0.d2", "unready") "," STATE("shop.web.1.d2", "failed") "]}\n"
-	  "fails FAILED slot 1 on machine m1 was ready and is failed now" },
+	  "fails FAILED slot 1 on machine m1 was ready but is now failed" },
 	{ "one that is absent is",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter query\n"
 	  "< m1 probe {\"instances\":[" STATE("shop.web.0.d2", "ready") "]}\n"
-	  "fails FAILED slot 1 on machine m1 was ready and is absent now" },
+	  "fails FAILED slot 1 on machine m1 was ready but is now absent" },
 	{ "a machine that refuses the last query fails the deploy",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter query\n"
@@ -297,7 +297,7 @@ static const struct script_row rows[] = {
 	  "= query\n"
 	  "tick 1\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "pulling") "]}\n"
-	  "fails FAILED was ready and is pulling now" },
+	  "fails FAILED was ready but is now pulling" },
 	{ "one that is created has the rest of its readiness limit",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter start\n"
@@ -312,7 +312,7 @@ static const struct script_row rows[] = {
 	  "= query\n"
 	  "tick 1\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "created") "]}\n"
-	  "fails FAILED was ready and is created now" },
+	  "fails FAILED was ready but is now created" },
 	{ "one that is starting has the rest of its readiness limit",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter start\n"
@@ -327,7 +327,7 @@ static const struct script_row rows[] = {
 	  "= query\n"
 	  "tick 1\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "starting") "]}\n"
-	  "fails FAILED was ready and is starting now" },
+	  "fails FAILED was ready but is now starting" },
 	{ "one that is unready has the rest of its readiness limit",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter start\n"
@@ -342,7 +342,7 @@ static const struct script_row rows[] = {
 	  "= query\n"
 	  "tick 1\n"
 	  "< m2 probe {\"instances\":[" STATE("shop.web.1.d2", "unready") "]}\n"
-	  "fails FAILED was ready and is unready now" },
+	  "fails FAILED was ready but is now unready" },
 	/* --- confirm, clean */
 	{ "a closing entry that is conflict does not keep the lock",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
@@ -726,7 +726,7 @@ static const struct script_row rows[] = {
 	  "= resume\n"
 	  "< m1 resume " STATE("shop.web.0.d1", "unready") "\n"
 	  "tick 1\n"
-	  "notes shop.web.0.d1 on machine m1 was resumed and is not ready yet\n"
+	  "notes shop.web.0.d1 on machine m1 was resumed but is not ready yet\n"
 	  "= close" },
 	{ "a resume that is fenced ends the deploy",
 	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },

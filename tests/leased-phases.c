@@ -526,7 +526,7 @@ static const struct script_row rows[] = {
 	  "enter plan\n"
 	  "> m1 placerd.plan\n"
 	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":true}\n"
-	  "fails STALE placerd made it from entry 4\n"
+	  "fails STALE placerd based it on entry 4\n"
 	  "= close" },
 	{ "locks are taken in machine order, one after the other",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },

@@ -122,7 +122,7 @@ static const struct script_row rows[] = {
 	  "< m1 list {}\n"
 	  "< m2 list {}\n"
 	  "< m1 plan " PLANNED("m2") "\n"
-	  "fails REFUSED version 3 of secret shop/db is not sealed to this machine\n"
+	  "fails REFUSED version 3 of secret shop/db is not sealed to that machine\n"
 	  "= release" },
 };
 /* clang-format on */

@@ -102,7 +102,7 @@ like "$(head_of later)" '"revision":2,.*"epoch":100' 'is raised above it'
 # A candidate that exits after it was ready is not committed.
 deploy m1 died dies:1 later >"$work/out"
 ok 'a candidate that ends between ready and commit' within 10 ended m1 died failed
-like "$(record m1 died)" 'cannot commit: service web, slot [01] on machine m[12] was ready and is failed now: it exited with code 3' 'is found by the last query'
+like "$(record m1 died)" 'cannot commit: service web, slot [01] on machine m[12] was ready but is now failed: it exited with code 3' 'is found by the last query'
 like "$(head_of later)" '"revision":2,' 'and not committed'
 
 # Rollback, cancel, sweep.
@@ -151,7 +151,7 @@ hosts=$(seq 1 255 | sed 's/.*/"h&.test"/' | paste -sd ,)
 path=/$(head -c 980 /dev/zero | tr '\0' p)
 ask m1 deploy "{\"deploy\":\"huge\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"more\":{\"image\":\"ok:1\",\"replicas\":1000},\"web\":{\"image\":\"ok:1\",\"replicas\":1000,\"ports\":{\"http\":{\"port\":80}},\"routes\":[{\"http\":{\"port\":\"http\",\"hosts\":[$hosts],\"path\":\"$path\"}}]}}}}" >"$work/out"
 ok 'a deploy with a head that is too large' within 30 ended m1 huge failed
-like "$(record m1 huge)" 'cannot deploy namespace large: its head would have [0-9]+ bytes, the limit is 771072' 'is refused with size and limit'
+like "$(record m1 huge)" 'cannot deploy namespace large: its head would take [0-9]+ bytes, but the limit is 771072' 'is refused with size and limit'
 is "$(head_of large 2>/dev/null)" '' 'before it is opened'
 ask m1 deploy "{\"deploy\":\"many\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"a\":{\"image\":\"x\",\"replicas\":1000},\"b\":{\"image\":\"x\",\"replicas\":1000},\"c\":{\"image\":\"x\"}}}}" >"$work/out"
 like "$(cat "$work/out")" '2001 slots exceed the limit of 2000 per namespace' 'more slots than a namespace may have are refused over the bus too'

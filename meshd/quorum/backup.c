@@ -111,7 +111,7 @@ static int take_chunk(struct seating *seating, const struct upload_request *uplo
 	if ((upload->data && !bytes) ||
 	    (!streams_find(upload->part) && !streq(upload->part, UPLOAD_RECORDS)))
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "cannot upload %s: it is not a part of a backup", upload->part);
+				   "cannot upload %s: it is not part of a backup", upload->part);
 	if (!saved)
 		saved = saved_new(seating, owner, upload->part, failure);
 	if (!saved)

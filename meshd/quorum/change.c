@@ -3,9 +3,10 @@
 
 #include <unistd.h>
 
-#define REPEAT_USEC 100000ull	    /* interval between attempts at a step */
-#define REPEAT_SLOW_USEC 1000000ull /* longer interval, used once the step has run for STEP_USEC \
-				     */
+#define REPEAT_USEC 100000ull /* interval between attempts at a step */
+#define REPEAT_SLOW_USEC                                                        \
+	1000000ull /* longer interval, used once the step has run for STEP_USEC \
+		    */
 #define ELECTION_ASK_USEC 250000ull
 
 /* clang-format off */
@@ -293,8 +294,9 @@ static int check_order(const struct meshd *meshd, const struct quorum_order *ord
 				   "cannot change the quorum: `store %s` is running",
 				   meshd->accepting ? "accept" : "compact");
 	if (!meshd->marker || !streq(order->next->store, meshd->marker->store))
-		return failure_set(failure, FAILURE_REFUSED, "repeat the command",
-				   "cannot change the quorum: the order is for another store");
+		return failure_set(
+			failure, FAILURE_REFUSED, "repeat the command",
+			"cannot change the quorum: the plan was made for a different store");
 	if (order->method == METHOD_RECOVERY && meshd->verdict.state == STORE_GOOD &&
 	    !poll_is_paused(meshd->poll) && !replaces_empty_store(meshd, order))
 		return failure_set(failure, FAILURE_REFUSED, "run `ployzctl status`",

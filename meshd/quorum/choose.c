@@ -161,11 +161,11 @@ static int refuse_candidates(struct choice *choice, bool force_helps)
 	}
 	if (!why.size && strv_count(choice->request->with))
 		return refuse(choice, FAILURE_REFUSED, "name more machines, or omit --with",
-			      "--with names too few machines that have no store");
+			      "--with names too few machines that do not already run a store");
 	if (!why.size)
 		return refuse(choice, FAILURE_REFUSED,
 			      "add a machine with `ployzctl machine invite`",
-			      "no other machine is available for a store");
+			      "no other machine is available to run a store");
 	return refuse(choice, FAILURE_REFUSED,
 		      force_helps ? "fix the cause, or accept it with --force"
 				  : "fix the cause, or add another machine",
@@ -379,7 +379,8 @@ static int require_lost(struct choice *choice, const char *hint)
 		 * entries. */
 		if (view->probe && view->probe->usable && !own->damaged)
 			return refuse(choice, FAILURE_REFUSED, hint,
-				      "it has a quorum, and machine %s uses it", view->name);
+				      "it has a quorum, and machine %s can still use it",
+				      view->name);
 		running += view->probe && quorum_seat(plan->current, view->machine);
 	}
 	if (2 * running > plan->current->n_seats && !own->damaged &&
@@ -416,10 +417,10 @@ static int require_replaceable(struct choice *choice, const struct backup_ref *b
 			"the backup belongs to cluster %s, but this machine belongs to cluster %s",
 			backup->cluster, plan->cluster ? plan->cluster : "(unknown)");
 	if (!is_empty(plan))
-		return refuse(
-			choice, FAILURE_REFUSED, hint,
-			"the backup belongs to another cluster named %s, and this one is not empty",
-			backup->cluster);
+		return refuse(choice, FAILURE_REFUSED, hint,
+			      "the backup belongs to another cluster named %s, and this cluster is "
+			      "not empty",
+			      backup->cluster);
 	return 0;
 }
 
@@ -575,8 +576,9 @@ int choose_check(const struct quorum *current, const struct quorum_order *order,
 	bool named = next->cluster;
 
 	if (order->revision != current->revision)
-		return failure_set(failure, FAILURE_STALE, "repeat the command",
-				   "cannot change the quorum: it has changed since the plan");
+		return failure_set(
+			failure, FAILURE_STALE, "repeat the command",
+			"cannot change the quorum: it has changed since the plan was made");
 	for (size_t i = 0; i < next->n_seats; i++)
 		named &= next->seats[i].id && !next->seats[i].leaving;
 	if (!named || !is_size((int64_t)next->n_seats) || next->revision != current->revision + 2 ||

@@ -151,7 +151,7 @@ void load_serve(struct meshd *meshd, struct direct_call *call, const void *reque
 	if (!is_permitted(meshd->seating, call))
 		return;
 	if (!row) {
-		direct_call_refuse(call, "the request names no stream of the store");
+		direct_call_refuse(call, "the request does not name one of the store's streams");
 		return;
 	}
 	loading = xmalloc(sizeof(*loading));
@@ -198,7 +198,7 @@ static void *flush_thread(void *userdata)
 static void end_flush(struct direct_call *call, int error)
 {
 	if (error)
-		direct_call_refuse(call, "cannot write the store to the disk: %s", strerror(error));
+		direct_call_refuse(call, "cannot flush the store to disk: %s", strerror(error));
 	else
 		direct_call_end(call, NULL, NULL);
 }

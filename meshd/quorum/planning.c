@@ -215,9 +215,9 @@ static void on_observed(void *userdata)
 		projection_check(planning->meshd->mesh->projection);
 		timer_arm(planning->timer, MEMBERS_POLL_USEC);
 	} else {
-		failure_set(
-			&failure, FAILURE_NO_QUORUM, "repeat the command in 10 s",
-			"cannot plan the change: the store does not deliver the member records");
+		failure_set(&failure, FAILURE_NO_QUORUM, "repeat the command in 10 s",
+			    "cannot plan the change: the member records could not be read from the "
+			    "store in time");
 		planning_end(planning, &failure, NULL);
 	}
 }

@@ -109,8 +109,8 @@ void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void 
 		return;
 	}
 	if (!save->mirror && !streq(direct_call_machine(call), meshd->machine)) {
-		direct_call_refuse(call,
-				   "other machines may request only snapshots of its mirrors");
+		direct_call_refuse(
+			call, "other machines may request snapshots only of the local mirrors");
 		return;
 	}
 	saved = saved_new(meshd->seating, direct_call_machine(call), row->name, &failure);

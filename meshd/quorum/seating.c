@@ -394,8 +394,8 @@ static void restart_isolated(struct seating *seating, bool isolated)
 		return;
 	seating->isolated_since = 0;
 	seating->isolated_restarts++;
-	log_warning("the store on this machine does not answer the other stores; requested its "
-		    "restart (%u of at most %d)",
+	log_warning("the store on this machine does not answer the other stores; restarting it "
+		    "(attempt %u of %d)",
 		    seating->isolated_restarts, SERVER_RESTARTS_MAX);
 	servers_restart(seating->meshd->config, "store");
 }
@@ -450,8 +450,8 @@ static void find_problem(const struct seating *seating, struct failure *failure)
 			    "a change of the quorum is not finished");
 	} else if (has_rival(seating)) {
 		failure_set(failure, FAILURE_FAILED,
-			    "keep one store: remove the machines that use the other one, and join "
-			    "them again",
+			    "keep one store: remove the machines that use the other store, then "
+			    "have them rejoin",
 			    "the store was recovered twice: machine %s uses another one",
 			    seating->rival);
 	} else if (seating->meshd->bus_too_old) {

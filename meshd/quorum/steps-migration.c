@@ -83,7 +83,7 @@ static enum step_result judge_idle(struct change *change)
 static enum step_result judge_started(struct change *change)
 {
 	if (change->seating->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
-		return step_wait(change, "their next election is not due yet");
+		return step_wait(change, "they are waiting for their next leader election");
 	return step_servers_run(change);
 }
 
@@ -376,7 +376,7 @@ static enum step_result judge_syncs(struct change *change, size_t seat)
 	bus_free(steal(change->system));
 	if (json_is_true(json_object_get(json_object_get(data, "config"), "sync_always")))
 		return STEP_DONE;
-	return step_wait(change, "the store on machine %s does not sync its entries",
+	return step_wait(change, "the store on machine %s is not syncing its entries to disk",
 			 change->order->next->seats[seat].machine);
 }
 

@@ -74,7 +74,7 @@ static enum step_result judge_amended(struct change *change)
 	change->amended += change->amending;
 	if (saved && change->amended == saved_describe(saved, NULL).size)
 		return STEP_DONE;
-	return change->amending ? step_wait(change, "the store writes the records too slowly")
+	return change->amending ? step_wait(change, "the store is writing the records too slowly")
 				: lacks(change, "the records");
 }
 

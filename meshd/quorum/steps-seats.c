@@ -14,7 +14,7 @@ static enum step_result begin_transition(struct change *change)
 	struct quorum_note *note;
 
 	if (both->n_seats > (size_t)2 * QUORUM_MAX) {
-		step_wait(change, "too many earlier changes are not finished");
+		step_wait(change, "too many earlier changes are unfinished");
 		return STEP_FAILED;
 	}
 	for (size_t i = 0; i < next->n_seats; i++)
@@ -154,9 +154,10 @@ static enum step_result judge_down(struct change *change)
 		return STEP_REPEAT;
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has_wrong_leader(change, cluster_of(change, i)))
-			return step_wait(change, "%s has no other leader", streams_rows[i].name);
+			return step_wait(change, "%s has not elected a new leader yet",
+					 streams_rows[i].name);
 	return has_wrong_leader(change, change->meta)
-		       ? step_wait(change, META_GROUP " has no other leader")
+		       ? step_wait(change, META_GROUP " has not elected a new leader yet")
 		       : STEP_DONE;
 }
 
@@ -314,7 +315,7 @@ static void order_pruning(struct change *change)
 	const char *peer = replicas_unseated(change->meta, next);
 
 	if (peer) {
-		log_notice("a removed store is a member again; removing it");
+		log_notice("a removed store has reappeared as a member; removing it again");
 		order_removal(change, peer);
 	} else if (change->pruning == PRUNE_UPDATE) {
 		for (size_t i = 0; i < STREAMS_COUNT; i++)
@@ -358,7 +359,7 @@ static enum step_result judge_pruned(struct change *change)
 	if (replicas_unseated(change->meta, next))
 		return step_wait(change, "an old store is still a member");
 	if (change->pruning != PRUNE_DONE || has_orders(change))
-		return step_wait(change, "the stores have not saved their members yet");
+		return step_wait(change, "the stores have not saved the new membership yet");
 	return STEP_DONE;
 }
 

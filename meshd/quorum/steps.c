@@ -351,7 +351,7 @@ static enum step_result judge_spread(struct change *change)
 		if (!sync)
 			return step_wait(change, "%s", item->failure.message);
 		if (quorum_compare(sync->current, change->seating->note->current) < 0)
-			return step_wait(change, "machine %s does not accept the quorum",
+			return step_wait(change, "machine %s has not accepted the new quorum",
 					 item->key);
 	}
 	return STEP_DONE;

@@ -124,7 +124,7 @@ works_in $generation
 must m1 backup "$file.2" --to "$public"
 result 'a new machine takes the backup, and deploys with its secret'
 
-refuses 6 'another cluster named dev, and this one is not empty' m1 restore "$file" --key "$key" --yes
+refuses 6 'another cluster named dev, and this cluster is not empty' m1 restore "$file" --key "$key" --yes
 result 'the backup of another cluster is refused'
 
 done_testing
