@@ -151,7 +151,7 @@ static void rotate(struct answer *a)
 			break;
 }
 
-/* The slot at this position of the rotated order. */
+/* Returns the slot at this position in the rotated order. */
 static const struct zone_slot *rotated(const struct answer *a, size_t at)
 {
 	const struct zone_service *service = a->lookup.service;
@@ -247,7 +247,7 @@ static void put_localhost(struct answer *a)
 		put_here(a, KNOT_RRTYPE_AAAA, loopback, sizeof(loopback));
 }
 
-/* Fills the answer section; it stays empty where the name has no records of this type. */
+/* Fills the answer section, which stays empty if the name has no records of this type. */
 static void fill(struct answer *a)
 {
 	static const uint8_t hinfo[] =
@@ -392,7 +392,7 @@ enum answer_verdict answer_make(const struct zone *zone, const struct answer_cal
 		*ret_size = answer_refuse(query, size, KNOT_RCODE_NOTIMPL, false, out);
 		return ANSWER_SEND;
 	}
-	/* libknot parses in place; KEEPWIRE leaves the bytes as they are. */
+	/* libknot parses in place; KEEPWIRE prevents it from modifying the packet. */
 	parsed = knot_pkt_new((void *)query, (uint16_t)size, NULL);
 	if (!parsed)
 		mem_exhausted();

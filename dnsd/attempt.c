@@ -13,7 +13,7 @@ struct udp_port {
 	size_t upstream;
 	int fd;
 	sd_event_source *source;
-	unsigned sent;	/* queries so far */
+	unsigned sent;	/* number of queries sent from this port */
 	unsigned users; /* pending queries */
 };
 

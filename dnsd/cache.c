@@ -4,7 +4,7 @@
 struct cached {
 	char *key;
 	struct reply *reply;
-	uint64_t stored; /* boot time, µs */
+	uint64_t stored; /* CLOCK_BOOTTIME, µs */
 	TAILQ_ENTRY(cached) by_use;
 };
 

@@ -157,7 +157,7 @@ static void store(struct dnsd *dnsd)
 	save_start(dnsd->save, text, size);
 }
 
-/* Whether a request waits for entries that are applied but not stored. */
+/* Whether a request is waiting for entries that are applied but not stored. */
 static bool store_is_needed(const struct dnsd *dnsd)
 {
 	for (size_t i = 0; i < dnsd->confirmations.count; i++) {
@@ -173,7 +173,8 @@ static bool store_is_needed(const struct dnsd *dnsd)
 void confirmation_poll(struct dnsd *dnsd)
 {
 	waiters_answer(&dnsd->confirmations, try_answer, dnsd);
-	/* Between two calls of `settled` the view is newer than its watermark. */
+	/* Store only a settled view: until the projection settles, the view is ahead of its
+	 * watermark. */
 	if (dnsd->settled && !save_is_running(dnsd->save) && store_is_needed(dnsd))
 		store(dnsd);
 }

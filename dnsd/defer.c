@@ -1,13 +1,13 @@
 /* Defer: delays the queries of a new container until its address appears in the facts.
  *
  * Until then the container has no namespace, so names in its own deploy would get NXDOMAIN. Its
- * queries for the zone wait for at most DEFER_USEC after the first query. */
+ * queries for names in the zone are delayed until at most DEFER_USEC after its first query. */
 #include "dnsd/dnsd.h"
 
 struct deferred_query {
 	struct client client;
 	uint32_t address;  /* the client's address, host order */
-	uint64_t deadline; /* boot time, µs */
+	uint64_t deadline; /* CLOCK_BOOTTIME, µs */
 	uint8_t *wire;
 	size_t size;
 	client_fn resume;
@@ -28,7 +28,7 @@ static struct newcomer *find_newcomer(struct dnsd *dnsd, uint32_t address)
 	return oldest;
 }
 
-/* Returns the deadline (boot time) for deferring queries from this address, or 0 if it has
+/* Returns the deadline (CLOCK_BOOTTIME) for deferring queries from this address, or 0 if it has
  * passed. */
 static uint64_t wait_until(struct dnsd *dnsd, uint32_t address, uint64_t now)
 {

@@ -34,7 +34,8 @@ DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 #define DNSD_GATHER_MIN 4
 #define DNSD_GATHER_NSEC 100000	     /* 0.1 ms */
 #define DNSD_SOCKET_BUFFER (4 << 20) /* bytes: holds a burst while the zone is rebuilt */
-/* The stored view is served if neither the store nor the local mirror has answered by this time. */
+/* The stored view is served if neither the store nor the local mirror has answered within this
+ * time. */
 #define SAVED_VIEW_AFTER_USEC (2 * 1000000ull)
 #define SAVED_VIEW_MAX_BYTES (256u << 20)
 #define TCP_IDLE_USEC (10 * 1000000ull)	  /* RFC 7766 recommends a few seconds */
@@ -43,8 +44,8 @@ DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 #define FORWARD_MAX 512			  /* maximum clients waiting for upstreams */
 #define FORWARD_UPSTREAMS 16		  /* maximum number of upstreams */
 #define SHARE_RATE 2000			  /* UDP queries per second per client */
-#define SHARE_BURST_USEC (1000 * 1000ull) /* burst size, as time at SHARE_RATE */
-#define SHARES_MAX 4096			  /* idle clients are dropped above this number */
+#define SHARE_BURST_USEC (1000 * 1000ull) /* burst allowance, in µs of traffic at SHARE_RATE */
+#define SHARES_MAX 4096			  /* number of shares above which idle ones are freed */
 #define SHARE_LOG_USEC (60 * 1000000ull)  /* minimum log interval per client */
 /* Delay before the next upstream is also queried, or before the only upstream is queried again. */
 #define FORWARD_STEP_USEC (900 * 1000ull)
@@ -59,10 +60,10 @@ DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 /* Maximum time for which a query is deferred. The facts of a new container normally arrive
  * sooner. */
 #define DEFER_USEC (1000 * 1000ull)
-#define DEFER_FORGET_USEC (10 * 1000000ull) /* idle time until an address is new again */
+#define DEFER_FORGET_USEC (10 * 1000000ull) /* idle time after which an address is forgotten */
 #define DEFER_MAX 256			    /* queries */
 #define DEFER_MAX_OF_ADDRESS 16
-#define BIND_RETRY_USEC (5 * 1000000ull) /* retries binding the bridge's address */
+#define BIND_RETRY_USEC (5 * 1000000ull) /* retry interval for binding the bridge */
 
 struct dnsd_config {
 	struct daemon_config daemon;
@@ -77,13 +78,13 @@ struct client {
 	struct address from;
 };
 
-/* The resources that one client is using. */
+/* The resources that one client is using. Times are CLOCK_BOOTTIME in µs. */
 struct share {
 	size_t forwards;    /* pending forwarded queries */
 	size_t connections; /* open TCP connections */
-	uint64_t due;	    /* rate limiter: boot time, µs, when the budget is full again */
+	uint64_t due;	    /* time at which the rate limit budget is full again */
 	uint64_t limited;   /* queries that exceeded the rate limit */
-	uint64_t logged;    /* boot time, µs, when the limit was last logged */
+	uint64_t logged;    /* time at which the rate limit was last logged */
 };
 
 struct listener;
@@ -97,11 +98,11 @@ TAILQ_HEAD(deferred_list, deferred_query);
 /* An address in this machine's subnet that has sent queries but is not in any facts yet. */
 struct newcomer {
 	uint32_t address;     /* host order; 0 if the entry is unused */
-	uint64_t first, last; /* boot time, µs, of its first and last query */
+	uint64_t first, last; /* times of its first and last query; CLOCK_BOOTTIME, µs */
 };
 
 struct dnsd;
-/* How the listeners hand queries to the layer above them. */
+/* Callbacks through which the listeners pass queries to the layer above. */
 struct listen_ops {
 	/* Returns true if the answer in `out`, of *ret_size bytes, must be sent now. */
 	bool (*query)(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
@@ -109,15 +110,17 @@ struct listen_ops {
 	/* Returns the share that a TCP connection counts against; borrowed, see share_get. */
 	struct share *(*share)(struct dnsd *dnsd, const struct address *from);
 };
-/* How attempts report to the layer above them. Both functions may free the query. */
+/* Callbacks through which attempts report their results to the layer above. Both functions may free
+ * the query. */
 struct attempt_ops {
-	/* An upstream has sent a packet. Returns false if it does not answer the query. */
+	/* An upstream has sent a packet. Returns false if the packet is not an answer to the
+	 * query. */
 	bool (*received)(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp,
 			 const uint8_t *wire, size_t size);
 	/* The upstream has refused or closed the connection, or its network is unreachable. */
 	void (*failed)(struct dnsd *dnsd, struct forward_query *query, size_t upstream, bool tcp);
 };
-/* Called with a client's query or answer after the query has had to wait. */
+/* Callback that receives a deferred query, or the answer to a forwarded query. */
 typedef void (*client_fn)(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
 			  size_t size);
 
@@ -143,16 +146,17 @@ struct dnsd {
 	uint64_t started;	       /* CLOCK_REALTIME of startup */
 	struct zone *zone;	       /* built from the projection's entries */
 	bool loaded;		       /* the projection has settled once: `zone` is served */
-	bool settled;		       /* no entry was delivered since the projection settled */
+	bool settled;		       /* no entry has arrived since the projection settled */
 	struct watermark applied;      /* watermark of `zone`; zero before `loaded` */
-	struct stored_view *saved;     /* view of an earlier process, until `loaded`; or NULL */
-	struct zone *saved_zone;       /* built from `saved` while that is served; or NULL */
-	struct timer *saved_timer;     /* starts serving `saved`, unless `loaded` */
-	struct watermark stored;       /* watermark of the view on disk; zero if none */
-	bool changed;		       /* `zone` has entries that are not stored */
-	struct save *save;	       /* writes the view to disk */
-	struct watermark saving;       /* watermark of the view being written */
-	struct waiters confirmations;  /* `applied` requests */
+	/* View stored by an earlier process; NULL if none or once `loaded`. */
+	struct stored_view *saved;
+	struct zone *saved_zone;      /* built from `saved` while it is being served; or NULL */
+	struct timer *saved_timer;    /* starts serving `saved` unless `loaded` is set */
+	struct watermark stored;      /* watermark of the view on disk; zero if none */
+	bool changed;		      /* `zone` has entries that are not stored */
+	struct save *save;	      /* writes the view to disk */
+	struct watermark saving;      /* watermark of the view being written */
+	struct waiters confirmations; /* `applied` requests */
 	const struct listen_ops *listen_ops;
 	struct listener **listeners;
 	size_t n_listeners;
@@ -185,16 +189,16 @@ struct dnsd {
 struct stored_view {
 	struct map entries;	  /* subject → struct stored_entry */
 	struct watermark applied; /* watermark at which the view was stored */
-	char *seen;		  /* projection_seen at that time, or NULL */
+	char *seen;		  /* projection_seen() when the view was stored, or NULL */
 };
 struct stored_entry {
 	size_t size;
-	char data[]; /* zero-terminated beyond `size` */
+	char data[]; /* `size` bytes, followed by a NUL terminator */
 };
 struct stored_view *stored_view_new(void);
 void stored_view_free(struct stored_view *view);
 DEFINE_CLEANUP(struct stored_view, stored_view_free);
-/* Copies the entry into the view; `data` NULL removes the subject. */
+/* Copies the entry into the view; a NULL `data` removes the subject. */
 void stored_view_put(struct stored_view *view, const char *subject, const char *data, size_t size);
 /* Returns the entry (borrowed), or NULL. */
 const struct stored_entry *stored_view_get(const struct stored_view *view, const char *subject);
@@ -283,12 +287,12 @@ struct zone {
 struct zone *zone_new(void);
 void zone_free(struct zone *zone);
 DEFINE_CLEANUP(struct zone, zone_free);
-/* Records the last entry of a subject and returns as view_take does. A head takes effect in
- * zone_apply, and answers change only in zone_settle. */
+/* Records the latest entry of a subject, and returns the same values as view_take(). A head takes
+ * effect in zone_apply, and answers change only in zone_settle. */
 int zone_entry(struct zone *zone, const char *subject, uint64_t sequence, const char *data,
 	       size_t size);
-/* Puts the waiting heads into effect whose facts are covered by `applied` (NULL: all heads).
- * Returns whether any head took effect. */
+/* Applies each waiting head whose facts are covered by `applied`, or all waiting heads if `applied`
+ * is NULL. Returns whether any head took effect. */
 bool zone_apply(struct zone *zone, const struct watermark *applied);
 /* Whether a namespace (NULL: any namespace) has a head that is waiting for its facts. */
 bool zone_waits(const struct zone *zone, const char *ns);
@@ -304,7 +308,8 @@ const char *zone_error(const struct zone *zone, const char *subject);
 /* The first decoding error in a namespace (NULL: in any entry), or NULL; borrowed. Facts of
  * machines that are not members are ignored. */
 const char *zone_held(const struct zone *zone, const char *ns);
-/* These return NULL if there is no match. The result is borrowed until the next zone_settle. */
+/* These functions return NULL if there is no match. The result is borrowed until the next
+ * zone_settle. */
 const struct zone_namespace *zone_find(const struct zone *zone, const char *ns);
 const struct zone_service *zone_service(const struct zone_namespace *ns, const char *service);
 const struct zone_service *zone_candidate(const struct zone_namespace *ns, const char *service);
@@ -365,7 +370,7 @@ enum lookup_verdict {
 	LOOKUP_REVERSE,
 	LOOKUP_REVERSE_ZONE,
 	LOOKUP_LOCALHOST,
-	LOOKUP_EMPTY,	  /* the name exists, or a name below it, but it has no records */
+	LOOKUP_EMPTY,	  /* the name has no records, but it or a name below it exists */
 	LOOKUP_NO_CALLER, /* needs the caller's namespace, and the caller has none */
 	LOOKUP_NO_NAMESPACE,
 	LOOKUP_NO_SERVICE,
@@ -441,9 +446,9 @@ struct answer_caller {
 	uint32_t rotation; /* random number that selects the first address */
 	uint32_t self;	   /* the resolver's own address, host order, or 0 */
 };
-/* Takes a query of at most 65535 bytes. Writes the answer into `out` (65535 bytes over TCP,
- * DNSD_UDP_MAX over UDP) and its size into *ret_size. ANSWER_FORWARD: *ret_size is the largest
- * answer that the client accepts. */
+/* Answers a query of at most 65535 bytes. Writes the answer into `out` (65535 bytes over TCP,
+ * DNSD_UDP_MAX over UDP) and its size into *ret_size. For ANSWER_FORWARD, *ret_size is the size of
+ * the largest answer that the client accepts. */
 enum answer_verdict answer_make(const struct zone *zone, const struct answer_caller *caller,
 				const uint8_t *query, size_t size, uint8_t *out, size_t *ret_size);
 /* Writes an answer with the query's question, this rcode, the TC bit if `truncated` is set, and no
@@ -512,7 +517,7 @@ void cache_free(struct cache *cache);
 /* Returns the cached reply, borrowed until the next call, or NULL. */
 const struct reply *cache_get(struct cache *cache, const char *key, uint64_t now,
 			      uint32_t *ret_age);
-/* Takes ownership of the reply, which may be freed at once. */
+/* Takes ownership of the reply, and may free it immediately. */
 void cache_put(struct cache *cache, const char *key, struct reply *reply, uint64_t now);
 
 /* --- forward.c */
@@ -525,13 +530,13 @@ struct upstream {
 	bool plain;	 /* refuses EDNS */
 	bool datagrams;	 /* has answered over UDP */
 	bool stream;	 /* answers over TCP only */
-	uint64_t probed; /* boot time, µs; 0: never */
+	uint64_t probed; /* time of the last probe; CLOCK_BOOTTIME, µs; 0: never */
 };
 struct forward_query;
 struct forward_client {
 	struct client client;
 	struct asker asker;
-	struct share *share;	     /* the share that counts this query, or NULL */
+	struct share *share;	     /* the share that this query is charged to, or NULL */
 	struct forward_query *query; /* borrowed */
 	unsigned steps;		     /* timer steps since the client's query */
 	TAILQ_ENTRY(forward_client) in_query;
@@ -557,8 +562,8 @@ struct forward_query {
 	struct reply *refusal;		  /* fallback reply if no upstream succeeds, or NULL */
 	bool truncated;			  /* `refusal` is truncated; TCP is being tried */
 	unsigned steps;			  /* timer steps since the truncated reply */
-	uint64_t asked_at;		  /* boot time, µs, of the last attempt */
-	uint64_t due;			  /* boot time, µs, of the next step */
+	uint64_t asked_at;		  /* time of the last attempt; CLOCK_BOOTTIME, µs */
+	uint64_t due;			  /* time of the next step; CLOCK_BOOTTIME, µs */
 	LIST_ENTRY(forward_query) by_id;
 	TAILQ_ENTRY(forward_query) by_due;
 	/* The remaining fields belong to attempt.c. */
@@ -629,7 +634,7 @@ bool forward_takes_probe(struct forward *forward, const struct asker *asker, siz
 /* --- share.c */
 
 /* Returns the share of a client, which is a namespace or an address. An idle share may be freed by
- * a later call. `now` is the boot time in µs. */
+ * a later call. `now` is CLOCK_BOOTTIME in µs. */
 struct share *share_get(struct map *shares, const char *client, uint64_t now);
 enum share_verdict {
 	SHARE_ANSWER,
@@ -641,16 +646,17 @@ enum share_verdict share_take(struct share *share, uint64_t now);
 
 /* --- address.c */
 
-/* Parses the `nameserver` lines of a resolv.conf and returns the number of addresses in *ret.
- * Values that are not addresses go into *ret_others. The caller owns both arrays. */
+/* Parses the `nameserver` lines of a resolv.conf into *ret, and returns the number of addresses.
+ * Values that are not addresses are returned in *ret_others. The caller owns both arrays. */
 size_t addresses_of_resolv_conf(const char *text, struct address **ret, char ***ret_others);
 
 /* --- served.c */
 
-/* The zone of the projection; until that is loaded, the zone of the stored view, or NULL. */
+/* Returns the projection's zone once it has loaded. Until then, returns the stored view's zone, or
+ * NULL. */
 const struct zone *served_zone(const struct dnsd *dnsd);
 const struct watermark *served_watermark(const struct dnsd *dnsd);
-/* CLOCK_REALTIME since when the zone may be out of date; 0 if it is current. */
+/* Returns the time (CLOCK_REALTIME) at which the zone became stale, or 0 if it is current. */
 uint64_t served_stale_since(const struct dnsd *dnsd);
 /* Sets STATUS= for the service manager. */
 void served_report(struct dnsd *dnsd);
@@ -674,7 +680,7 @@ json_t *listen_status(const struct dnsd *dnsd);
 /* Returns a bound socket or a negative errno. With `free_bind`, the address need not exist yet. */
 int udp_open(const struct address *address, bool free_bind);
 struct udp_batch;
-/* Freed with free(). */
+/* Free the result with free(). */
 struct udp_batch *udp_batch_new(void);
 void udp_read(struct dnsd *dnsd, uint64_t listener, int fd);
 void udp_send(int fd, const struct address *to, const uint8_t *wire, size_t size);
@@ -725,8 +731,8 @@ void upstream_free(struct dnsd *dnsd);
 
 /* --- attempt.c */
 
-/* These send the query to one upstream and return 0 or a negative errno. The result is reported
- * through `attempt_ops`. */
+/* These functions send the query to one upstream and return 0 or a negative errno. The result is
+ * reported through `attempt_ops`. */
 int attempt_udp(struct dnsd *dnsd, struct forward_query *query, size_t upstream);
 int attempt_tcp(struct dnsd *dnsd, struct forward_query *query, size_t upstream);
 /* Cancels all attempts of the query. */
@@ -782,8 +788,8 @@ void dnsd_free(struct dnsd *dnsd);
 DEFINE_CLEANUP(struct dnsd, dnsd_free);
 /* Starts listening and forwarding. Returns 0, or a negative errno after logging the reason. */
 int dnsd_start(struct dnsd *dnsd);
-/* Follows the store and opens the endpoints; the bus must be connected. Returns as dnsd_start
- * does. */
+/* Follows the store and opens the endpoints; the bus must be connected. Returns 0, or a negative
+ * errno after logging the reason. */
 int dnsd_connect(struct dnsd *dnsd);
 
 #endif

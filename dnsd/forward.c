@@ -6,7 +6,8 @@
 #include <sodium.h>
 #include <stdio.h>
 
-/* Loop probes query a name below this domain, which dnsd and other resolvers forward. */
+/* Loop probes query a name below this domain, because dnsd and other resolvers forward such
+ * queries. */
 #define LOOP_DOMAIN "loop.internal"
 
 struct forward *forward_new(const struct address *upstreams, size_t count)
@@ -249,8 +250,8 @@ static enum forward_verdict verdict_of(bool plain, bool tcp, const uint8_t *wire
 	uint8_t rcode = knot_wire_get_rcode(wire);
 	struct record edns;
 
-	/* RFC 6891, 7: these rcodes indicate missing EDNS support. BADVERS is detected by its upper
-	 * bits, without which it looks like NOERROR. */
+	/* RFC 6891, 7: these rcodes indicate missing EDNS support. BADVERS is detected by the upper
+	 * bits of the extended rcode; its lower bits equal NOERROR. */
 	if (rcode == KNOT_RCODE_FORMERR || rcode == KNOT_RCODE_NOTIMPL ||
 	    (message_edns(wire, size, &edns) && wire[edns.ttl_at]))
 		return plain ? FORWARD_REFUSED : FORWARD_PLAIN;
@@ -268,7 +269,7 @@ enum forward_verdict forward_classify(struct forward *forward, struct forward_qu
 	if (!answers(query, wire, size))
 		return FORWARD_IGNORE;
 	upstream->silent = false;
-	/* An upstream counts as TCP-only only if it has never answered over UDP. */
+	/* An upstream that has ever answered over UDP is not marked TCP-only. */
 	upstream->datagrams = upstream->datagrams || !tcp;
 	upstream->stream = !upstream->datagrams;
 	verdict = verdict_of(upstream->plain || query->plain & 1u << at, tcp, wire, size);

@@ -145,8 +145,9 @@ static int lookup_own(const struct zone *zone, const struct caller *caller, cons
 	return verdict;
 }
 
-/* Whether the type describes a zone. For a single label, such queries refer to the top-level domain
- * even if a service has the same name, because DNSSEC validators need the answers. */
+/* Whether this query type asks for zone metadata. For a single label, such queries refer to the
+ * top-level domain even if a service has the same name, because DNSSEC validators need the
+ * answers. */
 static bool describes_zone(uint16_t type)
 {
 	switch (type) {
@@ -165,8 +166,9 @@ static bool describes_zone(uint16_t type)
 	}
 }
 
-/* A single label is a service in the caller's namespace or a top-level domain. Only address queries
- * get NXDOMAIN without being forwarded, because they usually come from a mistyped service name. */
+/* A single label is a service in the caller's namespace or a top-level domain. If there is no such
+ * service, address queries get NXDOMAIN, because they usually come from a mistyped service name;
+ * other queries are forwarded. */
 static int lookup_single(const struct zone *zone, const struct caller *caller,
 			 const struct name *name, uint16_t type, struct lookup *ret)
 {

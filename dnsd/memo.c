@@ -1,4 +1,4 @@
-/* Memo (pure): caches the zone's answers by the bytes of their queries until the zone changes.
+/* Memo (pure): caches the zone's answers, keyed by the raw query, until the zone changes.
  *
  * Most queries repeat an earlier query except for the id, and one hash lookup is cheaper than
  * building the answer. */

@@ -51,7 +51,7 @@ size_t asker_query(const struct asker *asker, uint16_t id, uint8_t ret[ASKER_QUE
 		knot_wire_set_rd(ret);
 	if (knot_wire_get_cd(asker->header))
 		knot_wire_set_cd(ret);
-	/* RFC 6840, 5.7: asks for AD in the answer. */
+	/* RFC 6840, 5.7: setting AD in a query requests the AD bit in the answer. */
 	knot_wire_set_ad(ret);
 	memcpy(ret + KNOT_WIRE_HEADER_SIZE, asker->wire, asker->question);
 	return message_put_edns(ret, KNOT_WIRE_HEADER_SIZE + asker->question, 0, asker->dnssec);
@@ -119,8 +119,8 @@ static bool take_data(struct names *names, const uint8_t *wire, const struct rec
 				return false;
 			break;
 		default:
-			/* A negative type means the rest of the data; its name depends on the
-			 * libknot version. */
+			/* A negative block type stands for the rest of the data. The name of that
+			 * constant differs between libknot versions. */
 			if (*block < 0)
 				return true;
 			at += (size_t)*block;
@@ -155,7 +155,7 @@ struct sections {
 	bool whole;	  /* no record is missing or malformed */
 };
 
-/* Scans the records before the first OPT or TSIG record. Those two apply only to the original
+/* Scans the records before the first OPT or TSIG record. These two types apply only to the original
  * packet and are not kept. */
 static void scan_records(const uint8_t *wire, size_t size, size_t question, struct sections *ret)
 {
@@ -253,13 +253,13 @@ size_t reply_write(const struct reply *reply, const struct asker *asker, uint32_
 	size_t limit = asker->limit - (asker->edns ? KNOT_EDNS_MIN_SIZE : 0), size = reply->size;
 	size_t records = KNOT_WIRE_HEADER_SIZE + reply->question;
 
-	/* Use the client's id and flags and, below, its capitalization of the name. */
+	/* Use the client's id and flags. Its capitalization of the name is restored below. */
 	message_answer_header(asker->header, out);
 	memcpy(out + 4, reply->wire + 4, KNOT_WIRE_HEADER_SIZE - 4);
 	knot_wire_set_rcode(out, knot_wire_get_rcode(reply->wire));
 	if (knot_wire_get_tc(reply->wire))
 		knot_wire_set_tc(out);
-	/* RFC 6840, 5.8 */
+	/* RFC 6840, 5.8: set AD only if the query had DO or AD set. */
 	if (knot_wire_get_ad(reply->wire) && (asker->dnssec || knot_wire_get_ad(asker->header)))
 		knot_wire_set_ad(out);
 	if (size > limit)

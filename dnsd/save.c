@@ -10,7 +10,7 @@ struct save {
 	save_fn fn;
 	void *userdata;
 	sd_event_source *source;
-	int event; /* eventfd: the write has ended */
+	int event; /* eventfd that signals the end of a write */
 	bool running;
 	bool threaded; /* `thread` must be joined */
 	pthread_t thread;

@@ -1,6 +1,7 @@
 /* Share (pure): tracks each client's use of the resolver, so that no client can exhaust it.
  *
- * All containers of a namespace count as one client, as does each address without a namespace. */
+ * All containers of a namespace count as one client. Each address without a namespace is a separate
+ * client. */
 #include "dnsd/dnsd.h"
 
 #define INTERVAL_USEC (1000000ull / SHARE_RATE)

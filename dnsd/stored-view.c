@@ -1,10 +1,10 @@
-/* View (pure): the last decodable entry of each subject as the store has it, and the file that
- * keeps them across a restart. The file has this format:
+/* Stored view (pure): holds the raw text of each subject's last decodable entry, and serializes the
+ * entries to a file that survives a restart. The file has this format:
  *
  *   ployz-dnsd-view 1 GENERATION INTENT FACTS COUNT
  *   SEEN
  *   SUBJECT SIZE
- *   DATA                      these two for each entry
+ *   DATA                      (SUBJECT SIZE and DATA repeat for each entry)
  *   end */
 #include "dnsd/dnsd.h"
 
@@ -12,7 +12,7 @@
 
 #define MAGIC "ployz-dnsd-view 1"
 #define END "end\n"
-#define LINE_MAX_BYTES 1024 /* longer than every subject that dnsd follows, and than SEEN */
+#define LINE_MAX_BYTES 1024 /* longer than SEEN and any subject that dnsd follows */
 
 struct stored_view *stored_view_new(void)
 {
@@ -72,7 +72,8 @@ struct reader {
 	const char *at, *end;
 };
 
-/* The bytes up to the next newline, which is consumed; false: there is none within `max`. */
+/* Reads a line and consumes its newline. Returns false if there is no newline within `max`
+ * bytes. */
 static bool read_line(struct reader *reader, size_t max, const char **ret, size_t *ret_size)
 {
 	size_t left = (size_t)(reader->end - reader->at);
@@ -109,7 +110,7 @@ static bool read_header(struct reader *reader, struct stored_view *view, int64_t
 			return false;
 	if (!read_line(reader, LINE_MAX_BYTES, &line, &size))
 		return false;
-	/* A text with a zero byte would not be read back as it was written. */
+	/* Reject NUL bytes, which would truncate the string. */
 	if (memchr(line, 0, size))
 		return false;
 	view->seen = size ? xstrndup(line, size) : NULL;

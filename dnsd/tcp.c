@@ -3,20 +3,20 @@
 
 #include <unistd.h>
 
-#define READ_BYTES 16384u /* per wake-up */
-#define BACKLOG 64	  /* connections that are not accepted yet */
+#define READ_BYTES 16384u /* maximum bytes read per wake-up */
+#define BACKLOG 64	  /* maximum connections waiting to be accepted */
 
 struct connection {
 	struct dnsd *dnsd; /* borrowed */
 	uint64_t id;
 	int fd;
 	struct address from;
-	struct share *share; /* the share that counts this connection */
+	struct share *share; /* the share that this connection is charged to */
 	sd_event_source *source;
 	struct timer *idle;
-	struct strbuf in;  /* received bytes that are not processed yet */
-	struct strbuf out; /* bytes that are not sent yet */
-	size_t pending;	   /* queries that wait for an answer */
+	struct strbuf in;  /* bytes received but not yet processed */
+	struct strbuf out; /* bytes not yet sent */
+	size_t pending;	   /* queries waiting for an answer */
 	bool ended;	   /* the client has closed its side */
 	bool broken;	   /* close it when control returns to proceed() */
 	TAILQ_ENTRY(connection) by_use;
@@ -151,7 +151,8 @@ static int on_io(sd_event_source *source _unused_, int fd, uint32_t events, void
 			c->ended = true;
 		else if (errno != EAGAIN)
 			c->broken = true;
-		/* After a hang-up nothing can be sent, and the loop would report it repeatedly. */
+		/* After a hang-up nothing can be sent, and the loop would report the hang-up
+		 * repeatedly. */
 		if (n <= 0 && (events & (EPOLLHUP | EPOLLERR)))
 			c->broken = true;
 	}
@@ -160,8 +161,8 @@ static int on_io(sd_event_source *source _unused_, int fd, uint32_t events, void
 	return 0;
 }
 
-/* Returns the connection to evict: the least recently used connection of the client that has the
- * most. */
+/* Returns the connection to evict: the least recently used connection of the client with the most
+ * connections. */
 static struct connection *surplus(const struct dnsd *dnsd)
 {
 	struct connection *c, *found = NULL;

@@ -1,4 +1,4 @@
-/* Zone (pure): builds the tables that answer queries from the heads, members and facts. */
+/* Zone (pure): builds the lookup tables for queries from the heads, members and facts. */
 #include "dnsd/dnsd.h"
 
 #include <stdio.h>
@@ -293,7 +293,7 @@ static void build_host(struct zone *zone, struct zone_namespace *ns, const struc
 	LIST_INSERT_HEAD(&ns->hosts, host, in_namespace);
 }
 
-/* `named`: instance → struct zone_slot of the committed head. */
+/* `named` maps each instance in the committed head to its struct zone_slot. */
 static void build_facts(struct zone *zone, struct zone_namespace *ns, const struct map *named)
 {
 	for (struct map_item *item = NULL; (item = map_next(&ns->facts, item));) {

@@ -77,9 +77,10 @@ static void add_servers(struct build *build, const struct head *head,
 		server = array_add(backend->servers, backend->n_servers);
 		server->instance = xstrdup(slot->instance);
 		server->machine = xstrdup(slot->machine);
-		/* The name and address end up in HAProxy's configuration and commands, and HAProxy
-		 * can reach more than containers can. An instance therefore gets no traffic if its
-		 * name is invalid or its address is outside its machine's container range. */
+		/* The name and address are used in HAProxy's configuration and commands, and
+		 * HAProxy can reach addresses that containers cannot. An instance therefore gets no
+		 * traffic if its name is invalid or its address is outside its machine's container
+		 * range. */
 		if (instance_id_valid(slot->instance) && !streq(slot->instance, HOLD_SERVER) &&
 		    member_has_container(view_member(build->view, slot->machine), address))
 			server->address = xstrdup(address);
@@ -115,8 +116,8 @@ static const char *backend_for(struct build *build, const struct head *head,
 
 /* --- routes */
 
-/* Refuses a malformed route, or one whose key does not match its host, path or port. Claims protect
- * the key, but traffic is routed by the other fields. */
+/* Refuses a route that is malformed, or whose key does not match its host, path or port. Claims
+ * protect the key, but traffic is routed by the other fields. */
 static char *refuse_form(const struct table_route *route)
 {
 	_cleanup_free_ char *key = NULL;

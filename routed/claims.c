@@ -1,16 +1,16 @@
-/* Claims: which namespace is served at a route. lib/model/route-owner.c decides whether a deploy
- * may have a route; every route that it permits is served here:
+/* Claims: decides which namespace's route the gateway serves. lib/model/route-owner.c decides
+ * whether a deploy may have a route; every route that it permits also satisfies these rules:
  *
- * 1. A route needs the claim with its key, for its namespace. For `/` of a host that is the claim
- * on the host, below `/` the one on host and path, for tcp the one on the port.
- * 2. A host belongs to one namespace: that of the claim on it. Below `/` another namespace is
- * served only if the owner's head grants it the host.
- * 3. A host below another namespace's wildcard belongs to the wildcard's namespace if that claimed
- *    earlier (lower sequence) and does not grant it to the claimant. A wildcard that was claimed
- *    later leaves the host alone: the exact host wins.
+ * 1. The route's namespace must hold the claim on the route's key: the host for path `/`, the
+ *    host and path for any other path, or the port for a TCP route.
+ * 2. A host belongs to the namespace that has claimed it. Another namespace's paths on that host
+ *    are served only if the owner's head grants the host to that namespace.
+ * 3. A host covered by another namespace's wildcard belongs to that namespace if the wildcard was
+ *    claimed earlier (lower sequence) and the host is not granted to the claimant. If the
+ *    wildcard was claimed later, the claim on the exact host wins.
  *
- * A claim counts against another namespace only once its own namespace's head contains the route: a
- * deploy that has claimed but not committed leaves no trace in traffic. */
+ * A claim blocks other namespaces only once the claimant's head contains the route, so a deploy
+ * that has claimed a route but not committed does not affect traffic. */
 #include "routed/routed.h"
 
 #include <strings.h>
@@ -22,7 +22,7 @@ struct owner {
 	uint64_t sequence;
 };
 
-/* Whether the owner of `host` grants `ns` paths below it. */
+/* Whether the owner of `host` allows `ns` to have paths on that host. */
 static bool grants_paths(const struct head *head, const char *host, const char *ns)
 {
 	for (size_t i = 0; i < head->n_grants; i++)
@@ -32,8 +32,8 @@ static bool grants_paths(const struct head *head, const char *host, const char *
 	return false;
 }
 
-/* Whether the owner of a wildcard above `host` grants `ns` that host: by its name, or by a wildcard
- * that covers it. */
+/* Whether the owner of a wildcard that covers `host` grants that host to `ns`, either by name or
+ * through a wildcard grant. */
 static bool grants_host(const struct head *head, const char *host, const char *ns)
 {
 	for (size_t i = 0; i < head->n_grants; i++)
@@ -43,7 +43,8 @@ static bool grants_host(const struct head *head, const char *host, const char *n
 	return false;
 }
 
-/* The claim on a host, if its namespace's committed routes hold it. */
+/* Finds the claim on a host. Returns false unless the claimant has a committed route on that
+ * host. */
 static bool find_owner(const struct view *view, const char *host, struct owner *ret)
 {
 	const struct view_item *item = view_claim(view, host);
@@ -62,8 +63,8 @@ static bool find_owner(const struct view *view, const char *host, struct owner *
 	return route_claim_valid(ret->claim, &committed);
 }
 
-/* The wildcard that takes `host` from namespace `ns`, which claimed it at `sequence`; of several,
- * the one claimed first. */
+/* Finds the earliest wildcard claim that overrides the claim on `host` that namespace `ns` made at
+ * `sequence`. */
 static bool find_wildcard(const struct view *view, const char *host, const char *ns,
 			  uint64_t sequence, struct owner *ret)
 {
@@ -84,7 +85,7 @@ static bool find_wildcard(const struct view *view, const char *host, const char 
 	return found;
 }
 
-/* Rules 2 and 3; `own` is the namespace's claim on the route. */
+/* Applies rules 2 and 3 from the top of this file; `own` is the namespace's claim on the route. */
 static char *refuse_host(const struct view *view, const struct head *head, const char *host,
 			 const struct view_item *own)
 {
@@ -110,7 +111,7 @@ char *claims_refuse(const struct view *view, const struct head *head,
 		    const struct head_route *route)
 {
 	_cleanup_free_ char *root = route->host ? route_key_http(route->host, NULL) : NULL;
-	/* In lower case; the key of `/` without its slash. */
+	/* Removing the slash from the key of `/` leaves the host in lower case. */
 	_cleanup_free_ char *host = root ? xstrndup(root, strlen(root) - 1) : NULL;
 	const char *key = streq(route->key, root) ? host : route->key;
 	const struct view_item *own = view_claim(view, key);

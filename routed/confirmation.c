@@ -14,7 +14,7 @@ static bool reached(const struct watermark *applied, const struct watermark *wan
 }
 
 /* An undecodable entry is reported only once the view covers the wanted entries, because one of
- * them may replace it. A head is not confirmed before the facts that it needs. */
+ * them may replace it. A head is not confirmed until the facts that it needs have been applied. */
 enum confirmation_answer confirmation_decide(const struct table *table,
 					     const struct watermark *applied,
 					     const struct applied_request *request)
@@ -101,8 +101,8 @@ bool confirmation_add_applied(struct routed *routed, struct bus_call *call)
 	if (answer_applied(routed, call))
 		return false;
 	waiters_add(&routed->applied_waiters, call, &request->wanted, routed->projection);
-	/* Save at once only if HAProxy already has the wanted entries. An earlier save would block
-	 * on the disk and delay the update of HAProxy. */
+	/* Save immediately only if HAProxy already has the wanted entries. An earlier save would
+	 * block on the disk and delay the update of HAProxy. */
 	return routed->reached.version != routed->applied.version &&
 	       confirmation_decide(routed->table, &routed->reached.watermark, request) ==
 		       CONFIRMATION_APPLIED;
@@ -138,7 +138,8 @@ static int64_t connections_in(const struct actual *actual, char *const *instance
 	return sum;
 }
 
-/* The count is meaningful only once HAProxy sends the instances no new connections. */
+/* The count is meaningful only once HAProxy has stopped sending new connections to the
+ * instances. */
 static bool is_countable(const struct routed *routed, const struct drained_request *request)
 {
 	const struct watermark *applied = applied_watermark(routed);

@@ -22,8 +22,8 @@ static bool is_hold(const struct actual_server *server)
 	return streq(server->name, HOLD_SERVER);
 }
 
-/* Whether requests may still refer to this server. These include requests between two connection
- * attempts, which HAProxy does not count and which HAProxy 2.6 overlooks when it deletes a
+/* Whether requests may still refer to this server. This includes requests that are waiting to retry
+ * a connection: HAProxy does not count them, and version 2.6 overlooks them when it deletes a
  * server. */
 static bool is_used(const struct actual_server *server)
 {
@@ -73,8 +73,8 @@ static struct slots *slots_new(const struct table *table, const struct actual *a
 		int64_t slot = parts ? slot_number(parts[0]) : 0;
 
 		numbers_add(&slots->busy, slot);
-		/* Ignore slots that HAProxy has no backend for: keeping one would grow the pool up
-		 * to its number. */
+		/* Ignore a slot that has no backend in HAProxy, because keeping it would force the
+		 * pool to grow to that slot number. */
 		if (strv_count(parts) == 3 && slot && actual_has_backend(actual, parts[0]) &&
 		    !map_get(&slots->owners, parts[2]))
 			map_put(&slots->owners, parts[2], (void *)(uintptr_t)slot);
@@ -119,9 +119,9 @@ static int64_t value_slot(const char *value)
 	return slot > 0 && slot <= SLOT_MAX && *end == '|' ? slot : 0;
 }
 
-/* Unassigns slots that HAProxy uses for another owner, which would mix the requests of two
- * services. This can happen if the slots come from a saved table that is older than HAProxy's
- * state. */
+/* Unassigns slots that HAProxy uses for another owner, because sharing a slot would mix the
+ * requests of two services. This can happen if the slots come from a saved table that is older than
+ * HAProxy's state. */
 static void release_slots(struct table *table, const struct actual *actual)
 {
 	_cleanup_free_ struct table_backend **users =
@@ -208,7 +208,8 @@ static void move_server(struct diff *diff, const char *backend, const struct tab
 				wanted->address, (long long)wanted->port));
 }
 
-/* Servers are opened first, so that they are ready before any other change. */
+/* Adds or enables a server. These commands come first, so that the server is ready before any other
+ * change. */
 static void open_server(struct diff *diff, const struct actual *actual, const char *backend,
 			const struct table_server *wanted)
 {

@@ -22,7 +22,7 @@ static void on_settled(const struct watermark *applied, void *userdata)
 
 	routed->partial = false;
 	view_settle(&routed->view, applied, routed->last_good);
-	/* Now the view contains every last good entry. */
+	/* The view now contains all last good entries, so the saved copy is no longer needed. */
 	json_decref(steal(routed->last_good));
 	sync_table(routed, applied);
 }

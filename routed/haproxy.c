@@ -12,7 +12,7 @@ struct session {
 	int fd;
 	sd_event_source *source;
 	struct timer *timer; /* timeout; also reports a failed connect */
-	int error;	     /* error of the connect, or 0 */
+	int error;	     /* error from connect(), or 0 */
 	struct strbuf out, in;
 	size_t scanned; /* bytes of `in` already searched for a prompt */
 	size_t wanted;	/* expected replies, including the reply to `prompt` */

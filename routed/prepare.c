@@ -10,7 +10,7 @@
 
 #include "lib/address.h"
 
-/* More than the streams can hold for one gateway. */
+/* Size limit for table.json; larger than any table that the streams can produce. */
 #define SAVED_MAX_BYTES (256u * 1024 * 1024)
 
 void prepare_paths(struct routed *routed)
@@ -136,8 +136,9 @@ int prepare_save(struct routed *routed)
 	return 0;
 }
 
-/* Returns 0, or a negative errno if HAProxy could not listen at this address either. HAProxy may
- * accept other forms of addresses, and may have privileges that this process lacks. */
+/* Tests an address. Returns a negative errno only for errors that HAProxy would also get, and
+ * otherwise 0: HAProxy may accept other address formats, and may have privileges that this process
+ * lacks. */
 static int try_listen(const char *host, int64_t port)
 {
 	struct address address;
@@ -189,7 +190,7 @@ static bool is_listening(const struct actual *actual, const char *port)
 	return false;
 }
 
-/* HAProxy refuses its whole configuration if it cannot listen on a single port. */
+/* HAProxy refuses its whole configuration if even one port cannot be bound. */
 void prepare_check_listens(struct routed *routed)
 {
 	struct map errors = MAP_INIT;
@@ -231,8 +232,8 @@ bool prepare_listen_is_free(const struct routed *routed)
 	return false;
 }
 
-/* Whether this gateway's HAProxy is running, in which case it is the program that uses the ports. A
- * successful connect does not prove that, because the service manager may own the socket. */
+/* Whether this gateway's HAProxy is running, in which case the ports are in use by HAProxy itself.
+ * A successful connect is not sufficient, because the service manager may own the socket. */
 static bool master_answers(const char *path)
 {
 	static const char command[] = "show proc\n";

@@ -8,7 +8,7 @@ char *routed_route_error(const struct routed *routed, const struct table_route *
 
 	if (route->error)
 		return xstrdup(route->error);
-	/* Without a reload HAProxy has neither more backends nor other ports. */
+	/* HAProxy cannot add backends or listen on new ports without a reload. */
 	if (routed->known && routed->reload_error && name &&
 	    !actual_has_backend(&routed->actual, name))
 		return xasprintf("HAProxy has no backend for the route: %s", routed->reload_error);

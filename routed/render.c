@@ -2,7 +2,7 @@
 #include "routed/routed.h"
 #include "lib/address.h"
 
-/* A client network may have this many times the connections of a single client. */
+/* Connection limit for a client network, as a multiple of the limit for a single client. */
 #define NETWORK_CLIENTS 2
 
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
@@ -39,17 +39,18 @@ static void render_global(struct strbuf *out, const struct render *render)
 		      (long long)render->head * 2, HEADERS_MAX, render->socket);
 }
 
-/* leastconn: without load it uses the servers in turn. With roundrobin, a server added at run time
- * can be skipped for sixteen rounds (measured with 2.6), and a slow server gets as many requests as
- * the others.
+/* leastconn: when there is no load, HAProxy uses the servers in turn. With roundrobin, a server
+ * added at run time can be skipped for sixteen rounds (measured with 2.6), and a slow server gets
+ * as many requests as the others.
  *
  * Refused connections are retried every second, 30 times, so requests wait while a service's
  * instances are replaced. A request that has reached a server is never resent, because a request
  * that crashes one server would crash all of them.
  *
- * abortonclose: the service sees when a client disconnects.
+ * abortonclose: lets the service detect that a client has disconnected.
  *
- * The 503 response must not use nbsrv or another backend value, which crashes HAProxy 2.6.12. */
+ * The 503 response must not use nbsrv or any other backend value, because that crashes
+ * HAProxy 2.6.12. */
 static void render_defaults(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(out,

@@ -9,7 +9,8 @@
 
 /* Interval for polling HAProxy's connections and process id. */
 #define POLL_USEC 1000000ull
-/* Poll interval while a `drained` request waits; HAProxy does not report closed connections. */
+/* Poll interval while a `drained` request is pending; HAProxy does not report closed
+ * connections. */
 #define DRAIN_USEC 50000ull
 /* Timeout for each reply from HAProxy, which normally takes less than a millisecond. */
 #define SESSION_USEC 5000000ull
@@ -20,8 +21,8 @@
 #define RELOAD_USEC 15000000ull
 /* Delay before retrying after a failed session. */
 #define RETRY_USEC 1000000ull
-/* If only the watermark has changed, the table is saved at most this often, unless a request waits
- * for it. */
+/* If only the watermark has changed, the table is saved at most this often, unless a request is
+ * waiting for it. */
 #define SAVE_USEC 1000000ull
 /* An `applied` request that cannot be confirmed within this time is refused. */
 #define APPLIED_WAIT_USEC 10000000ull
@@ -39,7 +40,8 @@
 #define HEADERS_MAX 500
 /* Maximum concurrent requests on one connection; HAProxy's default for HTTP/2. */
 #define STREAMS_MAX 100
-/* Maximum number of path segments that `strip` can remove; each count needs its own rules. */
+/* Maximum number of path segments that `strip` can remove; each possible number needs its own
+ * HAProxy rules. */
 #define STRIP_MAX 8
 /* Placeholder server for a backend whose instances are being replaced. Nothing listens at its
  * address, so HAProxy retries each request until a real server is ready. */
@@ -63,9 +65,9 @@ struct routed_config {
 
 /* --- view.c */
 
-/* Calls view_apply. A subject that then has only an undecodable or waiting entry gets its last good
- * entry from `saved`, which is the result of view_encode, possibly in an earlier process, or NULL.
- */
+/* Calls view_apply(). If a subject then has only an undecodable or waiting entry, its last good
+ * entry is restored from `saved`. `saved` is a result of view_encode(), possibly from an earlier
+ * process, or NULL. */
 void view_settle(struct view *view, const struct watermark *applied, const json_t *saved);
 /* The entries in effect as a JSON object {subject: {"sequence", "entry"}}; a new reference. */
 json_t *view_encode(const struct view *view);
@@ -104,7 +106,7 @@ struct table_server {
 	int state; /* enum server_state */
 	/* The remaining fields are not saved. */
 	bool awaited;	/* requests wait for this server if no other is ready */
-	bool left_out;	/* its machine is unreachable, or only just reachable again */
+	bool left_out;	/* its machine is unreachable or has only just recovered */
 	bool unreached; /* its machine is unreachable */
 	bool lost;	/* unreachable for so long that its connections are closed */
 };
@@ -172,15 +174,15 @@ static inline bool server_is_open(const struct table_server *server)
 }
 /* Whether the backend holds requests for a replacement instance, regardless of reachability. */
 bool table_backend_is_held(const struct table_backend *backend);
-/* Whether the backend holds requests once unreachable servers are left out. */
+/* Whether the backend holds requests when unreachable servers are excluded. */
 bool table_backend_holds(const struct table_backend *backend);
 /* The backend's name in HAProxy, such as p7 or tcp-5432-shop; owned by the caller. NULL if an HTTP
  * backend has no slot. A tcp name includes the namespace because the configuration counts
  * connections per namespace; moving a port to another namespace therefore needs a reload. */
 char *table_backend_name(const struct table_backend *backend);
-/* The value of an HTTP route in the map: <backend>|<path>|<owner>; owned by the caller. `path` is
- * the number of segments to strip, or `raw`: the service gets every path as it was sent. NULL when
- * the backend has no slot. */
+/* Returns the map value of an HTTP route, <backend>|<path>|<owner>, or NULL if the backend has no
+ * slot. `path` is the number of segments to strip, or `raw` if paths are passed to the service
+ * unchanged. The caller frees the result. */
 char *table_map_value(const struct table *table, const struct table_route *route);
 /* The key of an HTTP route in the map; owned by the caller. It is the host and path with a trailing
  * slash, so that a longest-prefix match compares whole segments. */
@@ -233,8 +235,8 @@ int actual_read_map(struct actual *actual, const char *reply);
 /* Parses the master's reply to `show proc` and returns the command that reads the connections of
  * all old processes, or NULL if there are none. The caller owns the string. */
 char *actual_older_command(const char *reply);
-/* Parses the reply to that command and adds each server's connections to `older`. Returns 0 or
- * -EBADMSG. */
+/* Parses the reply to the command from actual_older_command() and adds each server's connections to
+ * `older`. Returns 0 or -EBADMSG. */
 int actual_read_older(struct actual *older, const char *reply);
 
 /* --- diff.c */
@@ -276,7 +278,7 @@ int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port);
 
 /* --- rules.c */
 
-/* These append the rules of the frontend and the rules shared by all service backends. */
+/* These functions append the rules of the frontend and the rules shared by all service backends. */
 void rules_render(struct strbuf *out, const struct render *render);
 void rules_render_service(struct strbuf *out, const struct render *render);
 /* Whether `network` is an IP address or has the form ADDRESS/LENGTH. */
@@ -305,10 +307,10 @@ enum sync_state {
 	SYNC_PUSHING,	       /* sending a change without reading HAProxy's state first */
 	SYNC_READING,	       /* reading HAProxy's state */
 	SYNC_WRITING,	       /* sending the difference between that state and the table */
-	SYNC_LISTING,	       /* asking the master for the processes that reloads replaced */
-	SYNC_COUNTING,	       /* reading the connections of those processes */
+	SYNC_LISTING,	       /* asking the master for its list of old processes */
+	SYNC_COUNTING,	       /* reading the connection counts of the old processes */
 	SYNC_RELOAD_REQUESTED, /* waiting for the master's reply to `reload` */
-	SYNC_RELOAD_WAITING,   /* waiting for the next check for the new process */
+	SYNC_RELOAD_WAITING,   /* waiting before checking again for the new process */
 	SYNC_RELOAD_READING,   /* checking whether the new process answers */
 	SYNC_STATES,
 };
@@ -329,7 +331,7 @@ struct routed {
 	struct view view;
 	bool partial;	      /* entries arrived since the last complete view */
 	bool loaded;	      /* `table` was built from the store, not read from table.json */
-	json_t *last_good;    /* entries of table.json, until `loaded`; or NULL */
+	json_t *last_good;    /* entries from table.json, kept until `loaded` is set; or NULL */
 	struct table *table;  /* the wanted state; replaced as a whole */
 	uint64_t version;     /* incremented whenever `table` is replaced */
 	struct actual actual; /* HAProxy's state when it was last read */
@@ -345,7 +347,7 @@ struct routed {
 	bool rewritten;		 /* haproxy.cfg or the map changed since the last save */
 	struct session *session; /* the current session, or NULL */
 	int session_error;	 /* result of the session that has just ended */
-	char *const *replies;	 /* its replies; valid only while its end is handled */
+	char *const *replies;	 /* that session's replies; valid only during EVENT_SESSION */
 	enum sync_state state;
 	bool changed;			/* the table changed during a session */
 	bool known;			/* `actual` reflects a running HAProxy */
@@ -359,9 +361,9 @@ struct routed {
 	int64_t reloads;		/* number of reloads that this process requested */
 	char *reload_error;		/* why the last reload failed, or NULL */
 	char *proxy_error;		/* why the last session failed, or NULL */
-	char *files_error;		/* which file cannot be written, and why, or NULL */
+	char *files_error;		/* error from writing the gateway's files, or NULL */
 	struct map listen_errors;	/* tcp port → error from listening on it */
-	struct timer *timer;		/* ends the states that have no session */
+	struct timer *timer;		/* timeout for states that have no session */
 	struct waiters applied_waiters; /* `applied` requests */
 	struct waiters drained_waiters; /* `drained` requests */
 };
@@ -373,7 +375,7 @@ void sync_table(struct routed *routed, const struct watermark *watermark);
 void sync_observed(struct routed *routed);
 /* Reads the connections now rather than at the next poll. */
 void sync_poll(struct routed *routed);
-/* Saves the table that is in effect if a request waits for it, and answers those requests. */
+/* If any requests are waiting for the table that is in effect, saves it and answers them. */
 void sync_confirm(struct routed *routed);
 
 /* --- prepare.c */
@@ -415,9 +417,10 @@ enum confirmation_answer { CONFIRMATION_WAIT, CONFIRMATION_APPLIED, CONFIRMATION
 enum confirmation_answer confirmation_decide(const struct table *table,
 					     const struct watermark *applied,
 					     const struct applied_request *request);
-/* Takes ownership of the call. Returns true if the request waits only for the table to be saved. */
+/* Takes ownership of the call. Returns true if the request is waiting only for the table to be
+ * saved. */
 bool confirmation_add_applied(struct routed *routed, struct bus_call *call);
-/* Takes ownership of the call. Returns true if the request waits for a count of connections. */
+/* Takes ownership of the call. Returns true if the request is waiting for a connection count. */
 bool confirmation_add_drained(struct routed *routed, struct bus_call *call);
 /* Answers the `applied` requests that are satisfied or have timed out. */
 void confirmation_answer_applied(struct routed *routed);
@@ -437,7 +440,7 @@ int routed_follow(struct routed *routed);
 
 struct routed *routed_new(struct daemon *daemon, const struct routed_config *config);
 int routed_start(struct routed *routed);
-/* Implements --prepare; returns as prepare_files does. */
+/* Implements --prepare. Returns 0, or a negative errno after logging the reason. */
 int routed_prepare(const struct routed_config *config);
 void routed_free(struct routed *routed);
 DEFINE_CLEANUP(struct routed, routed_free);

@@ -1,10 +1,11 @@
-/* Sync: a state machine that keeps HAProxy equal to the table. A cycle reads HAProxy's state, sends
- * the difference and, if necessary, requests a reload from the master and starts over. Because
- * every cycle begins by reading, a restart of routed, a restart of HAProxy and a changed table need
- * no separate handling. To apply a change quickly, the difference from HAProxy's last known state
- * is pushed first; the cycle that follows corrects any error in it.
+/* Sync: a state machine that keeps HAProxy in sync with the table. A cycle reads HAProxy's state,
+ * sends the difference and, if necessary, requests a reload from the master and starts over.
+ * Because every cycle begins by reading, a restart of routed, a restart of HAProxy and a changed
+ * table need no separate handling. To apply a change quickly, the difference from HAProxy's last
+ * known state is pushed first; the cycle that follows corrects any error in it.
  *
- * Until the projection has loaded, HAProxy is only read: it may be newer than the saved table. */
+ * Until the projection has loaded, routed does not modify HAProxy, whose state may be newer than
+ * the saved table. */
 #include "routed/routed.h"
 
 #include <assert.h>
@@ -21,7 +22,7 @@ enum sync_event {
 	EVENTS,
 };
 
-/* Every function that returns a state has started the session or the timer that ends that state. */
+/* A function that returns a state must first start the session or timer that ends that state. */
 static enum sync_state push_change(struct routed *routed);
 static void on_session(int error, char *const *replies, void *userdata);
 
@@ -78,7 +79,7 @@ void sync_confirm(struct routed *routed)
 
 /* --- errors */
 
-/* HAProxy does not answer or has refused a command. Takes ownership of `why`. */
+/* Called when HAProxy does not answer or has refused a command. Takes ownership of `why`. */
 static enum sync_state proxy_failed(struct routed *routed, char *why)
 {
 	if (!streq(routed->proxy_error, why))
@@ -140,9 +141,9 @@ static enum sync_state after_list(struct routed *routed)
 	return end_cycle(routed);
 }
 
-/* HAProxy now has the table, except for routes that need a failed reload (see routed_route_error).
- * Processes that a reload replaced keep their connections, so a `drained` request must count those
- * too. */
+/* HAProxy now has the table, except for routes that depend on a reload that failed (see
+ * routed_route_error). Old processes keep their connections after a reload, so a `drained` request
+ * must count those connections too. */
 static enum sync_state table_reached(struct routed *routed)
 {
 	const struct watermark *watermark = &routed->syncing.watermark;
@@ -246,7 +247,7 @@ static enum sync_state send_diff(struct routed *routed, enum sync_state state)
 }
 
 /* After HAProxy has refused a server command, drops the remaining server commands for that backend.
- * Its old servers may be the only ones that are ready. */
+ * The backend's old servers may be the only ones that are ready. */
 static void keep_servers(struct diff *diff, const char *refused)
 {
 	const char *backend = strstr(refused, " server ");
@@ -423,8 +424,8 @@ static bool poll_is_overdue(const struct routed *routed)
 	return boot_now_usec() - routed->answered_usec > POLL_USEC;
 }
 
-/* Sends the difference without reading first, which would take HAProxy milliseconds. This is
- * possible only if no command was sent since the last read. */
+/* Sends the difference without first reading HAProxy's state, which would take several
+ * milliseconds. This is possible only if no command was sent since the last read. */
 static enum sync_state push_change(struct routed *routed)
 {
 	if (!routed->known || !routed->loaded || routed->sent)

@@ -5,7 +5,7 @@ const char *const prepared_state_names[] = { "pulling", "ready", "failed", NULL 
 const char *const ran_state_names[] = { "running", "done", "failed", NULL };
 static const char *const offered_state_names[] = { "exporting", "ready", "failed", NULL };
 
-/* The rows for struct agent_command, with which every command begins. */
+/* The schema rows for struct agent_command, which is the first member of every command. */
 #define COMMAND_FIELDS(type)                                                                    \
 	FIELD_KEY(type, command.ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),          \
 		FIELD_KEY(type, command.epoch, "epoch", CODEC_INT, .flags = CODEC_REQUIRED,     \

@@ -40,7 +40,7 @@ struct agent_prepare {
 	char *reference;      /* the image's NAME@DIGEST in a registry, or NULL */
 	char *from;	      /* a machine that has this image, or NULL */
 	struct sealed *login; /* credentials for the registry, or NULL */
-	char *login_ns;	      /* the namespace of `login`: that of the command, or system */
+	char *login_ns;	      /* namespace of `login`: the command's namespace, or `system` */
 };
 enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
 extern const char *const prepared_state_names[];
@@ -87,7 +87,8 @@ struct agent_start {
 	size_t n_volumes;
 	/* The subset of `volumes` that the plan creates; the others must exist. */
 	char **new_volumes;
-	/* The secrets that the service uses, each with its value key sealed to this machine. */
+	/* The secrets that the service uses, each with its value key sealed to this machine's public
+	 * key. */
 	struct sealed *secrets;
 	size_t n_secrets;
 	char *digest;
@@ -129,7 +130,7 @@ struct agent_list {
 	struct agent_command command; /* only `ns` is sent; NULL: all namespaces */
 	char **images;		      /* images whose digests the answer should contain */
 };
-/* agentd.probe: the last query before the commit. agentd inspects each instance again. */
+/* agentd.probe: the final check before the commit. agentd inspects each instance again. */
 struct agent_probe {
 	struct agent_command command;
 	char **instances;
@@ -149,7 +150,7 @@ struct agent_listed {
 	char *arch;
 	uint64_t disk;
 	uint64_t disk_free;
-	struct instance *instances; /* as inspected, including candidates and stopped instances */
+	struct instance *instances; /* includes candidates and stopped instances */
 	size_t n_instances;
 	struct reservation *reservations;
 	size_t n_reservations;
@@ -159,13 +160,14 @@ struct agent_listed {
 	size_t n_images;
 };
 struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on progress.<stream> */
-	/* Id that the client chooses and subscribes to; a repeated request extends the stream by 30
-	 * s. */
+	/* Stream id, chosen by the client, which subscribes to it; a repeated request extends the
+	 * stream by 30 s. */
 	char *stream;
 	char *ns;
 	char *service;	/* NULL: all services of the namespace */
 	char *instance; /* NULL: all instances of the service */
-	/* Failed deploy whose saved output is requested; NULL: the output of containers. */
+	/* Failed deploy whose saved output is requested; NULL requests the output of the current
+	 * containers. */
 	char *deploy;
 	bool follow;
 	int64_t tail;	  /* number of lines per instance; -1: all */
@@ -173,7 +175,7 @@ struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on prog
 	bool stop;	  /* ends the stream */
 };
 struct agent_streaming {
-	int64_t instances; /* number of instances that the stream shows */
+	int64_t instances; /* number of instances included in the stream */
 };
 struct empty {
 	char nothing;

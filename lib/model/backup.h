@@ -1,5 +1,5 @@
-/* Snapshots of the store's streams, and the requests that download them from meshd and upload them
- * to it. */
+/* Snapshots of the store's streams, and the requests that download and upload them through
+ * meshd. */
 #ifndef PLOYZ_MODEL_BACKUP_H
 #define PLOYZ_MODEL_BACKUP_H
 

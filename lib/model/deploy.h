@@ -19,7 +19,7 @@ enum deploy_phase {
 extern const char *const deploy_phase_names[];
 bool deploy_phase_is_end(enum deploy_phase phase);
 
-/* A failure on the wire. */
+/* The wire representation of struct failure. */
 struct error {
 	int code; /* enum failure_code */
 	char *message;
@@ -32,7 +32,7 @@ struct phase_change {
 	int phase;
 	char *at; /* RFC 3339 */
 	char *machine;
-	int64_t elapsed_ms; /* time since the deploy began, by leased's boot-time clock */
+	int64_t elapsed_ms; /* time since the deploy began, on leased's CLOCK_BOOTTIME */
 	char *note;
 };
 
@@ -84,7 +84,7 @@ struct deploy_request {
 	char *from;
 	char *why;
 	bool yes;	  /* permit a plan that removes everything */
-	int64_t plan_seq; /* committed sequence that the approved plan was made from; -1: any */
+	int64_t plan_seq; /* commit sequence on which the approved plan is based; -1: any */
 	int64_t to;	  /* revision to roll back to; 0: the previous revision */
 };
 DEFINE_MODEL(deploy_request);
@@ -118,13 +118,13 @@ struct progress {
 	char *machine;
 	char *ns;
 	char *service;
-	int64_t slot; /* -1: none */
+	int64_t slot; /* slot number; -1: none */
 	char *instance;
 	int phase;   /* enum deploy_phase */
 	char *state; /* name of an instance state or pull state, or NULL */
 	char *message;
 	char *stream;	    /* source of a line of output: stdout or stderr */
-	char *bytes;	    /* base64 of a line that `message` cannot hold exactly, or NULL */
+	char *bytes;	    /* the line in base64 if it is not valid UTF-8, or NULL */
 	int64_t done_bytes; /* bytes pulled */
 	int64_t total_bytes;
 	struct plan *plan;

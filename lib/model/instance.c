@@ -4,7 +4,8 @@
 #include "lib/address.h"
 #include "lib/str.h"
 
-/* Three names, a slot number and three dots. This is below the 255-byte limit for file names. */
+/* An id consists of three names, a slot number and three dots. Its maximum length is below the
+ * 255-byte limit for file names. */
 #define INSTANCE_ID_MAX (3 * NAME_LENGTH_MAX + 20 + 3)
 
 const char *const instance_state_names[] = {

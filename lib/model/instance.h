@@ -61,13 +61,13 @@ DEFINE_MODEL(instances);
 
 /* Returns the id of an instance, which the caller frees. A repeated request yields the same id. */
 char *instance_id(const char *ns, const char *service, int64_t slot, const char *deploy);
-/* Whether the text is a valid instance id: ids become parts of paths, subjects and the gateway's
+/* Whether the text is a valid instance id. Ids are used in paths, subjects and the gateway's
  * configuration. */
 bool instance_id_valid(const char *id);
 /* Whether the text is an IPv4 address; false for NULL. */
 bool instance_address_valid(const char *address);
 const struct instance *instances_find(const struct instances *instances, const char *id);
-/* Whether traffic may go to an instance in this state. */
+/* Whether an instance in this state may receive traffic. */
 bool instance_is_routable(enum instance_state state);
 
 #endif

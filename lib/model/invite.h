@@ -14,10 +14,10 @@ extern const char *const invite_state_names[];
 /* ployz.v1.intent.invite.<id> */
 struct invite {
 	char *id;
-	char *issuer; /* the issuing machine; no other accepts the invite */
+	char *issuer; /* the issuing machine; only it accepts the invite */
 	int state;
 	char *machine;	  /* the machine that used the invite */
-	char *public_key; /* WireGuard public key of that machine */
+	char *public_key; /* WireGuard public key of `machine` */
 	char *operator_;
 	char *since;
 	char *nonce; /* identifies this write */
@@ -32,7 +32,7 @@ struct invite_request {	  /* meshd.invite */
 	char *bus_key;
 	uint64_t lifetime; /* µs */
 	char *region;	   /* region of the new machine; NULL: the issuer's region */
-	bool keep_store;   /* do not grow a single store to three after the join */
+	bool keep_store;   /* do not grow the quorum from one seat to three after the join */
 	char *operator_;
 };
 struct invited { /* the contents of the token, except for the guest's secret */

@@ -10,16 +10,16 @@ extern const char *const lease_state_names[];
 #define LEASE_RENEW_USEC (10 * 1000000ull)
 #define LEASE_TERM_USEC (30 * 1000000ull)
 
-/* The key of the lease for changes of the quorum; no namespace can have this name. */
+/* The key of the lease for quorum changes; no namespace can have this name. */
 #define LEASE_CLUSTER "_cluster"
 
 /* The value of key <ns> in PLOYZ_LEASES. */
 struct lease {
 	char *ns;
 	int state;
-	int64_t epoch; /* incremented at each change of holder, but not by a renewal or release */
-	char *machine; /* machine of the holder */
-	char *incarnation; /* changes at each start of the holder's daemon */
+	int64_t epoch;	   /* incremented when the holder changes, but not on renewal or release */
+	char *machine;	   /* machine of the holder */
+	char *incarnation; /* changes each time the holder's daemon starts */
 	char *operator_;
 	char *deploy;
 	char *verb;
@@ -53,11 +53,11 @@ DEFINE_MODEL(lease_ref);
 enum lease_decision {
 	LEASE_TAKE_FREE,    /* not held */
 	LEASE_TAKE_OWN,	    /* held by an earlier incarnation of this machine's daemon */
-	LEASE_TAKE_EXPIRED, /* its holder has not renewed it for a whole term */
+	LEASE_TAKE_EXPIRED, /* not renewed for a full lease term */
 	LEASE_REFUSE,
 };
-/* `lease` is NULL if the key has no value yet. `quiet_usec` is how long the caller has observed no
- * change of the value. */
+/* `lease` is NULL if the key has no value yet. `quiet_usec` is how long the caller has seen the
+ * value stay unchanged. */
 enum lease_decision lease_decide(const struct lease *lease, const char *machine,
 				 const char *incarnation, uint64_t quiet_usec);
 /* Sets a failure that describes the holder, its operation, and the latest time at which the lease

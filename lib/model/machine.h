@@ -105,8 +105,8 @@ DEFINE_MODEL(machine_state);
 DEFINE_MODEL(region_set);
 DEFINE_MODEL(region_ref);
 
-/* Whether the member's agentd, routed and dnsd take part in deploys. They do unless the member is
- * joining or removed; even the gateway of a standby machine serves traffic. */
+/* Whether the member's agentd, routed and dnsd take part in deploys. This is true unless the member
+ * is joining or removed. Standby machines take part because their gateways still serve traffic. */
 static inline bool member_takes_part(const struct member *member)
 {
 	return member->life_cycle != MACHINE_JOINING && member->life_cycle != MACHINE_REMOVED;

@@ -25,7 +25,7 @@ struct check {
 	manifest_report *report;
 	void *userdata;
 	size_t n_errors;
-	struct map owners;   /* key of a route or host port → path of its first user */
+	struct map owners;   /* route or host port key → path of the first field that uses it */
 	struct map services; /* name → service */
 };
 
@@ -43,7 +43,7 @@ static void _printf_(3, 4) refuse(struct check *c, char *path, const char *forma
 	c->report(owned, message, c->userdata);
 }
 
-/* These allocate the path of a field in a service. refuse() takes ownership of it. */
+/* These macros allocate the path of a service's field. refuse() takes ownership of the result. */
 #define AT(s, format, ...) xasprintf("services.%s." format, (s)->name, __VA_ARGS__)
 #define AT_KEY(s, key) xasprintf("services.%s." key, (s)->name)
 
@@ -125,7 +125,7 @@ static bool file_path_valid(const char *path)
 	return true;
 }
 
-/* Returns false after it has reported an error. */
+/* Checks a route key. Returns false after reporting an error. */
 static bool check_key(struct check *c, const struct service *s, size_t i, const char *key)
 {
 	_cleanup_free_ char *token = route_token(key);
@@ -199,8 +199,9 @@ static bool address_valid(const char *address)
 	       streq(inet_ntop(AF_INET6, &in6, text, sizeof(text)), address);
 }
 
-/* A port on all addresses conflicts with every other use of its number. The key without an address
- * records the first of these uses, and the key with `*` the use on all addresses. */
+/* A port published on all addresses conflicts with every other use of the same port number. The map
+ * key without an address records the first use of the number on any address; the key with `*`
+ * records the use on all addresses. */
 static void claim_host_port(struct check *c, const struct publish *p, const char *protocol,
 			    char *path)
 {
@@ -256,7 +257,7 @@ static void check_ready(struct check *c, const struct service *s)
 		resolve_port(c, s, ready->tcp->port, PROTOCOL_TCP, AT_KEY(s, "ready.tcp.port"));
 }
 
-/* Takes ownership of `path`, the path of the object that has both fields. */
+/* Validates `owner` and `perm`. Takes ownership of `path`, the path of their parent object. */
 static void check_access(struct check *c, char *path, const char *owner, const char *perm)
 {
 	_cleanup_free_ char *parent = path;
@@ -335,7 +336,8 @@ static void check_target(struct check *c, const struct service *s, const struct 
 		refuse(c, path, "'%s' is the same path as the file '%s'", text, other);
 }
 
-/* Sorting puts equal paths next to each other, and each path directly before those below it. */
+/* Sorting puts equal paths next to each other, and each directory immediately before the paths
+ * below it. */
 static void check_targets(struct check *c, const struct service *s)
 {
 	_cleanup_free_ struct target *targets = NULL;

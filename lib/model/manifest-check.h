@@ -1,4 +1,4 @@
-/* Manifest check: validates the references and values that schema rows cannot describe. */
+/* Manifest check: validates the references and values that the schema alone cannot check. */
 #ifndef PLOYZ_MODEL_MANIFEST_CHECK_H
 #define PLOYZ_MODEL_MANIFEST_CHECK_H
 

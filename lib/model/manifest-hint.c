@@ -152,7 +152,8 @@ static json_t *reshaped(const json_t *value, const char *path)
 
 	if (text && matches(SERVICE "(command|ready/exec|pre_deploy/command)", path))
 		return json_pack("[sss]", "/bin/sh", "-c", text);
-	/* A single program is not wrapped in a shell, which would not pass `command` on to it. */
+	/* Do not wrap a bare program name in a shell, because the shell would not pass `command` to
+	 * the program. */
 	if (text && matches(SERVICE "entrypoint", path))
 		return strchr(text, ' ') ? json_pack("[sss]", "/bin/sh", "-c", text)
 					 : json_pack("[s]", text);
@@ -178,7 +179,7 @@ void manifest_hint(const json_t *value, struct failure *failure)
 		return;
 	}
 	failure->hint = hint_of(keys, failure->path);
-	/* The key is not misspelt, so the nearest known one would mislead. */
+	/* The key is not a typo, so drop the misleading suggestion of a similar key. */
 	if (failure->hint)
 		failure->message[strlen(UNKNOWN_KEY)] = '\0';
 }

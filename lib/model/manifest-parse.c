@@ -10,7 +10,7 @@
 
 #define ERRORS_MAX 100 /* further errors are not reported */
 
-/* The maps of a service whose values need no quotes, as in a Compose file. */
+/* Service keys whose map values are read as strings even if unquoted, as in a Compose file. */
 static const char *const text_maps[] = { "env", "labels", "sysctls" };
 
 static void first_rule(const char *path, const char *message, void *userdata)

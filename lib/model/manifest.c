@@ -574,8 +574,8 @@ char *service_hash(const struct service *service, const char *digest)
 		json_object_del(json, not_the_container[i]);
 	if (digest)
 		json_object_set_new_nocheck(json, "image", json_string_nocheck(digest));
-	/* The default probe depends on the order of the ports, which sorting the keys discards. The
-	 * hash therefore includes the resolved probe. */
+	/* The default probe depends on the order of the ports, which is lost when the keys are
+	 * sorted. The hash therefore includes the resolved probe. */
 	service_ready(service, &ready);
 	probe = codec_encode(&ready_schema, &ready);
 	for (size_t i = 0; i < ARRAY_SIZE(schedule); i++)

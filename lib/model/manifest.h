@@ -8,12 +8,13 @@
 #define MANIFEST_MAX_BYTES (256 * 1024)
 #define MANIFEST_MAX_ROUTES 256 /* each host of an HTTP route counts as one */
 #define MANIFEST_MAX_SLOTS 2000
-/* The limit for the volumes of a manifest, for the ports, published ports and mounts of a service,
- * and for each list of namespaces. */
+/* Maximum length of these lists: a manifest's volumes; a service's ports, published ports and
+ * mounts; any list of namespaces. */
 #define MANIFEST_MAX_LIST 256
-#define MANIFEST_MAX_STRIP 8		    /* path segments that `strip` can remove */
-#define MANIFEST_MAX_SECRETS 64		    /* distinct secrets; a deploy reads each */
-#define READY_RUNNING_USEC (2 * 1000000ull) /* default probe if there is no TCP port */
+#define MANIFEST_MAX_STRIP 8		    /* maximum path segments that `strip` can remove */
+#define MANIFEST_MAX_SECRETS 64		    /* distinct secrets per manifest */
+#define READY_RUNNING_USEC (2 * 1000000ull) /* default uptime probe, used if there is no TCP port \
+					     */
 #define REPLICAS_GLOBAL (-1)		    /* one slot on every eligible machine */
 
 enum protocol { PROTOCOL_TCP, PROTOCOL_UDP };
@@ -91,12 +92,12 @@ struct mount {
 #define RESOURCES_OPEN_FILES 65536
 #define RESOURCES_LOG (32ll * 1024 * 1024)
 struct resources {
-	double cpus;		/* 0: no limit */
-	uint64_t memory;	/* bytes; 0: no reservation, limit is half the machine's memory */
-	int64_t pids;		/* limit on processes and threads */
-	int64_t open_files;	/* limit per process */
-	uint64_t log;		/* bytes of output to keep */
-	uint64_t shm_size;	/* bytes of /dev/shm; 0: the engine's default */
+	double cpus;	    /* 0: no limit */
+	uint64_t memory;    /* bytes; 0: no reservation, and a limit of half the machine's memory */
+	int64_t pids;	    /* limit on processes and threads */
+	int64_t open_files; /* limit per process */
+	uint64_t log;	    /* bytes of output to keep */
+	uint64_t shm_size;  /* bytes of /dev/shm; 0: the engine's default */
 	struct ulimits ulimits; /* `nofile` overrides open_files */
 };
 enum spread { SPREAD_ZONE, SPREAD_MACHINE };
@@ -111,7 +112,7 @@ struct pre_deploy {
 	uint64_t timeout; /* µs */
 };
 
-/* The namespaces whose containers may connect, besides the service's own. */
+/* The other namespaces whose containers may connect to a service. */
 struct reach {
 	bool set; /* given in the manifest; otherwise the default applies */
 	bool all;
@@ -122,7 +123,7 @@ struct service {
 	char *name; /* its key in the manifest; must be the first member */
 	char *image;
 	int64_t replicas;	      /* or REPLICAS_GLOBAL */
-	char **command, **entrypoint; /* NULL: use the image's; an empty list clears it */
+	char **command, **entrypoint; /* NULL: use the image's value; an empty list clears it */
 	struct settings env, files;
 	struct port *ports;
 	size_t n_ports;
@@ -199,8 +200,8 @@ DEFINE_MODEL(manifest);
  * services. Returns 0, or -EINVAL with the first error in `failure`. */
 int manifest_permits(const char *ns, const struct service *service, const struct volume *volumes,
 		     size_t n_volumes, struct failure *failure);
-/* Validates the size and all rules of a decoded manifest from another program, which may be hostile
- * or of another version. Returns 0 or a negative errno. */
+/* Validates the size and all rules of a decoded manifest received from another program. The sender
+ * may be hostile or run a different version. Returns 0 or a negative errno. */
 int manifest_recheck(const struct manifest *manifest, struct failure *failure);
 /* Parses and validates JSON or YAML text; `name` is the file name for messages. Returns 0 and sets
  * *ret, or returns a negative errno and sets *ret_errors to a NULL-terminated list of all errors,
@@ -208,7 +209,7 @@ int manifest_recheck(const struct manifest *manifest, struct failure *failure);
 int manifest_parse(const char *name, const char *text, size_t size, struct manifest **ret,
 		   char ***ret_errors);
 
-/* These return the borrowed item with the given name, or NULL. */
+/* These functions return the item with the given name (borrowed), or NULL. */
 const struct service *manifest_service(const struct manifest *manifest, const char *name);
 const struct volume *manifest_volume(const struct manifest *manifest, const char *name);
 const struct port *service_port(const struct service *service, const char *name);
@@ -230,9 +231,9 @@ void service_ready(const struct service *service, struct ready *ret);
  */
 enum update_order service_update(const struct manifest *manifest, const struct service *service,
 				 const char **ret_why);
-/* Returns the SHA-256 hash of the fields that affect the container, which excludes replicas,
- * routes, placement and the probe schedule. `digest` replaces the image name unless it is NULL. The
- * caller frees the result. */
+/* Returns the SHA-256 hash of the fields that affect the container. Replicas, routes, placement and
+ * the probe schedule are excluded. `digest` replaces the image name unless it is NULL. The caller
+ * frees the result. */
 char *service_hash(const struct service *service, const char *digest);
 /* Returns the SHA-256 hash of the whole manifest. The caller frees it. */
 char *manifest_hash(const struct manifest *manifest);

@@ -1,4 +1,4 @@
-/* A machine's observations of the other machines in the mesh, which are never stored. */
+/* A machine's observations of the other machines in the mesh. The observations are never stored. */
 #ifndef PLOYZ_MODEL_MESH_H
 #define PLOYZ_MODEL_MESH_H
 

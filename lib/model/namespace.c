@@ -1,4 +1,4 @@
-/* The schema of a namespace's head, and lookups in it. */
+/* The schema of a namespace's head, and its lookup functions. */
 #include "lib/model/namespace.h"
 
 #include "lib/model/route.h"

@@ -1,4 +1,5 @@
-/* The head of a namespace: one log entry that holds its complete state except for the manifest. */
+/* The head of a namespace: one log entry that holds the namespace's complete state except for the
+ * manifest. */
 #ifndef PLOYZ_MODEL_NAMESPACE_H
 #define PLOYZ_MODEL_NAMESPACE_H
 
@@ -11,7 +12,7 @@ struct slot {
 	char *machine;
 	char *address; /* IPv4 address of the instance at the time of the commit */
 	char *deploy;  /* deploy that started the instance */
-	char *hash;    /* service_hash of the service that runs there */
+	char *hash;    /* service_hash() of the instance's service */
 };
 struct head_service {
 	char *name;
@@ -33,8 +34,8 @@ struct head_route {
 	bool strip;
 	int64_t listen; /* only for tcp routes */
 };
-/* The location of a volume's data. An exclusive volume has one row, a shared one a row per machine.
- * A row stays when the service that mounts it is removed. */
+/* The location of a volume's data. An exclusive volume has one row; a shared volume has one row per
+ * machine. The row is kept when the service that mounts the volume is removed. */
 struct head_volume {
 	char *name;
 	char *machine;
@@ -65,12 +66,12 @@ struct head {
 	char *why;		/* free text, or NULL */
 	char *at;		/* RFC 3339 */
 	char *writer;		/* the deploy that wrote this entry */
-	int64_t epoch;		/* epoch of that deploy */
-	int64_t generation;	/* store generation that the writer's leased knew */
+	int64_t epoch;		/* epoch of `writer` */
+	int64_t generation;	/* store generation known to the writer's leased */
 	char *nonce;		/* lets the writer recognise its own entry */
 	char *hash;		/* manifest_hash of the committed manifest */
-	int64_t release_number; /* release.number of that manifest */
-	int64_t release;	/* sequence of that manifest in PLOYZ_MANIFESTS; 0: none */
+	int64_t release_number; /* release.number of the committed manifest */
+	int64_t release;	/* sequence of the committed manifest in PLOYZ_MANIFESTS; 0: none */
 	/* Sequence in PLOYZ_FACTS at which the committed instances were ready; a gateway or
 	 * resolver serves this head only after it has applied that sequence. */
 	int64_t facts;
@@ -94,23 +95,23 @@ DEFINE_MODEL(head);
 /* Sequence of the entry that committed this state; `head` was read at the given sequence. */
 uint64_t head_committed(const struct head *head, uint64_t sequence);
 const struct head_service *head_service(const struct head *head, const char *name);
-/* The slot that names this instance, or NULL. `ret_service` may be NULL. Borrowed. */
+/* Returns the slot that holds this instance (borrowed), or NULL. `ret_service` may be NULL. */
 const struct slot *head_instance(const struct head *head, const char *instance,
 				 const struct head_service **ret_service);
 /* Counts the head's instances on `machine`. */
 size_t head_instances_on(const struct head *head, const char *machine);
-/* The port of that name, or NULL; borrowed. */
+/* Returns the port with the given name (borrowed), or NULL. */
 const struct port *head_service_port(const struct head_service *service, const char *name);
 /* Returns the borrowed row of a volume on `machine`, or on any machine if `machine` is NULL.
  * Returns NULL if there is none. */
 const struct head_volume *head_volume(const struct head *head, const char *name,
 				      const char *machine);
 const struct head_route *head_route(const struct head *head, const char *key);
-/* Whether a reader that has applied `applied` may serve this head. Heads and facts are in separate
+/* Whether a reader at watermark `applied` may serve this head. Heads and facts are in separate
  * streams with no common order, so a head served before its facts would refer to instances that do
  * not yet appear ready. Sequences of different generations are not compared. */
 bool head_may_serve(const struct head *head, const struct watermark *applied);
-/* Replaces the routes and grants of `head` by those of the manifest. */
+/* Replaces the routes and grants of `head` with those of the manifest. */
 void head_take_routes(struct head *head, const struct manifest *manifest);
 
 #endif

@@ -1,4 +1,4 @@
-/* Probes, which are the input of placement, and plans, which are its result. */
+/* Machine probes (the input to placement) and deploy plans (its output). */
 #ifndef PLOYZ_MODEL_PLAN_H
 #define PLOYZ_MODEL_PLAN_H
 
@@ -38,7 +38,7 @@ struct probe {
 	char *arch;
 	struct instance *instances; /* current containers that have Ployz labels */
 	size_t n_instances;
-	struct reservation *reservations; /* reservations of the current locks */
+	struct reservation *reservations; /* reservations held under the current locks */
 	size_t n_reservations;
 	struct host_port *host_ports; /* ports taken on the machine */
 	size_t n_host_ports;
@@ -77,7 +77,7 @@ struct plan_slot {
 	char *why;	/* reason for the action and the choice of machine */
 	char *why_update;
 };
-/* The location of a volume that the manifest's services mount; it may be new. */
+/* The location of a new or existing volume that the manifest's services mount. */
 struct plan_volume {
 	char *name;
 	char *machine;
@@ -137,16 +137,17 @@ struct plan_refusal {
 DEFINE_MODEL(plan);
 struct plan_request {
 	struct manifest *manifest;
-	/* Deploy whose own reservations and candidates do not count; NULL for a preview. */
+	/* The requesting deploy, whose own reservations and candidates are ignored; NULL for a
+	 * preview. */
 	char *deploy;
-	int64_t head;	      /* the namespace's last entry must be at least this one; 0: any */
+	int64_t head;	      /* minimum sequence of the namespace's last entry; 0: any */
 	struct pairs digests; /* for a rollback: image id that each service must run */
 };
 DEFINE_MODEL(plan_request);
 
 /* Returns the host port that an entry of `service->publish` uses. Its address is borrowed. */
 struct host_port host_port_of(const struct service *service, const struct publish *publish);
-/* Whether two sockets cannot be bound at the same time. */
+/* Whether two host ports conflict, so that they cannot both be bound. */
 bool host_ports_overlap(const struct host_port *a, const struct host_port *b);
 /* Returns the name of the registry secret if the slot's machine may have to pull the image of
  * `service`, otherwise NULL. `service` may be NULL. The caller frees the result. */

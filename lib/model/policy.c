@@ -12,9 +12,9 @@
 #define PORTS_COUNT_MAX 64
 #define PORTS_NONE "none"
 
-/* The ports of the local bus and of the store's leaf and administrator listeners (as installed and
- * in `ployzctl dev`), of the store's routes, and of WireGuard. A container that bound such a port
- * while its daemon was down would receive the daemon's connections. */
+/* Ports reserved for Ployz: the local bus and the store's leaf and admin listeners (both in an
+ * installation and in `ployzctl dev`), the store's routes, and WireGuard. A container that bound
+ * such a port while its daemon was down would receive the daemon's connections. */
 static const int64_t system_ports[] = { 422, 423, 424, 4222, 7421, 7422, 7423, 6222, 51820 };
 
 struct port_rule {
@@ -27,7 +27,8 @@ static void rule_clear(struct port_rule *rule)
 	free(rule->address);
 }
 
-/* Parses [ADDRESS:]PORT[-PORT] into a zeroed rule that the caller clears. */
+/* Parses [ADDRESS:]PORT[-PORT] into `rule`, which must be zeroed. The caller must clear it
+ * afterwards. */
 static int rule_parse(const char *text, struct port_rule *rule)
 {
 	const char *dash = strchrnul(text, '-');

@@ -1,4 +1,4 @@
-/* Checks which privileges on its machine a service may have, depending on its namespace (pure). */
+/* Checks a service's host privileges against what its namespace permits (pure). */
 #include "lib/model/privileges.h"
 
 #include <strings.h>

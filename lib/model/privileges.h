@@ -10,11 +10,11 @@
  * requests it. */
 #define PRIVILEGE_RAW_PACKETS "NET_RAW"
 
-/* Whether services in this namespace may have all privileges. Every privilege check uses this
- * function, as does the check of who may deploy to the namespace. */
+/* Whether services in this namespace may have all privileges. This function is used by every
+ * privilege check, and to authorize deploys to the namespace. */
 bool privileges_unlimited(const char *ns);
-/* Reports each field of the service that its namespace may not have. Paths are relative to the
- * service. */
+/* Reports each field of the service that is not permitted in its namespace. Paths are relative to
+ * the service. */
 void privileges_check(const char *ns, const struct service *service, manifest_report *report,
 		      void *userdata);
 /* Whether the list contains this capability. `NET_RAW`, `CAP_NET_RAW` and `net_raw` are

@@ -13,7 +13,7 @@ struct seat {
 	 * gets a seat again never reuses old data. NULL for the seat that `init` created. */
 	char *id;
 	char *public_key; /* WireGuard public key; NULL if the machine has no mesh */
-	char **endpoints; /* for machines that were offline when this machine joined */
+	char **endpoints; /* used by peers that were offline when this machine joined */
 	bool leaving;	  /* a change in progress is removing this seat */
 };
 /* The machines that run the store. This record cannot be kept in the store that it describes, so
@@ -22,11 +22,12 @@ struct quorum {
 	char *store;	    /* id of the store; NULL in revision 0 */
 	int64_t generation; /* store generation that the last migration created */
 	int64_t revision;   /* 0: never changed */
-	char *cluster;	    /* random id of that migration */
+	char *cluster;	    /* random id of the last migration */
 	struct seat *seats;
 	size_t n_seats;
 	bool unfinished; /* seats are being added or removed */
-	char *password;	 /* password for the routes between servers; known only to seats */
+	/* Password for the routes between servers; known only to machines with a seat. */
+	char *password;
 	char *operator_; /* operator who signed quorum_text(), or NULL */
 	char *signature;
 };
@@ -76,18 +77,18 @@ struct entry_name {
 	int64_t sequence;
 	char *subject;
 };
-/* The state that a machine reports before a change of the quorum. */
+/* The state that a machine reports before a quorum change. */
 struct store_probe {
 	char *version, *nats_version;
-	uint64_t room; /* free bytes on the disk for a store */
-	/* Highest generation that the machine has seen or had announced to it. */
+	uint64_t room; /* free disk space available to a store, in bytes */
+	/* Highest store generation known to the machine, whether observed or announced. */
 	int64_t generation;
 	bool usable;	     /* the machine can use the store */
 	bool damaged;	     /* the store is reachable but contradicts what the machine has seen */
 	int64_t silent_usec; /* time since the store last answered */
 	struct mirror_view *mirrors;
 	size_t n_mirrors;
-	struct entry_name *recent; /* the last entries of its mirror of PLOYZ_INTENT */
+	struct entry_name *recent; /* the last entries in the machine's mirror of PLOYZ_INTENT */
 	size_t n_recent;
 };
 DEFINE_MODEL(store_probe);
@@ -96,7 +97,8 @@ struct probed_machine {
 	int life_cycle;
 	int64_t rtt_usec;
 	struct store_probe *probe; /* NULL if the machine does not answer */
-	char *unfit; /* why the machine cannot get a seat; NULL if it can or has one */
+	/* Why the machine cannot get a seat; NULL if it is eligible or already has one. */
+	char *unfit;
 };
 
 /* --- changes */

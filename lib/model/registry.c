@@ -19,7 +19,7 @@ char *registry_secret(const char *registry)
 	return authority_valid(host) ? xasprintf(REGISTRY_SECRET "%s", host) : NULL;
 }
 
-/* As in Docker, the first component is a host only if it cannot be a user name of Docker Hub. */
+/* As in Docker, the first component is a host only if it cannot be a Docker Hub user name. */
 char *registry_secret_of_image(const char *image)
 {
 	size_t length = strcspn(image, "/");

@@ -4,18 +4,19 @@
 
 #include "lib/mem.h"
 
-/* The secret `registry.<host>` has the value `USER:PASSWORD`. Its name is not a valid name in a
- * manifest, so no service can read it. */
+/* The secret `registry.<host>` has the value `USER:PASSWORD`. A manifest cannot refer to such a
+ * name, so no service can read the secret. */
 #define REGISTRY_SECRET "registry."
 /* The user name that marks the password as an identity token, as in Docker's credential helpers. */
 #define REGISTRY_TOKEN_USER "<token>"
 
 /* Returns the name of the secret for a registry, given as `HOST[:PORT]` or as a URL, or NULL if the
- * host is invalid. All names of Docker Hub become docker.io. The caller frees the result. */
+ * host is invalid. All aliases of Docker Hub map to docker.io. The caller frees the result. */
 char *registry_secret(const char *registry);
 /* Like registry_secret(), for the registry in the name of an image. */
 char *registry_secret_of_image(const char *image);
-/* Returns the borrowed `HOST[:PORT]` in the name of a secret, or NULL for any other secret. */
+/* Returns the `HOST[:PORT]` part of a registry secret's name (borrowed), or NULL for any other
+ * secret. */
 const char *registry_host(const char *secret);
 
 #endif

@@ -9,7 +9,7 @@
 struct release {
 	char *ns;
 	int64_t revision; /* revision that the deploy intended to commit */
-	int64_t number;	  /* number of this entry in the namespace, from 1 */
+	int64_t number;	  /* release number within the namespace, starting at 1 */
 	char *deploy;
 	char *hash; /* release_hash */
 	struct manifest *manifest;

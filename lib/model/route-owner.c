@@ -1,4 +1,5 @@
-/* Decides from the claims and heads of all namespaces which namespace may have a route (pure). */
+/* Decides which namespace may own a route, based on the claims and heads of all namespaces
+ * (pure). */
 #include <ctype.h>
 #include <strings.h>
 
@@ -12,7 +13,7 @@ struct owned {
 	const char *ns;
 	const char *key;
 	const struct head *head;	 /* the namespace's head; NULL if it cannot be decoded */
-	const struct route_claim *claim; /* NULL: there is none */
+	const struct route_claim *claim; /* NULL if the key has no valid claim */
 	uint64_t sequence;		 /* sequence of the claim */
 	size_t next; /* 1 + index of the next key with the same host or port; 0: none */
 };
@@ -26,7 +27,7 @@ struct route_owners {
 	struct map chains; /* host in lower case, or `tcp/PORT` → struct chain */
 };
 
-/* Length of the host at the start of a key; 0: the key of a tcp port. */
+/* Returns the length of the host at the start of a key, or 0 for a TCP port key. */
 static size_t host_length(const char *key)
 {
 	return str_starts(key, "tcp/") ? 0 : strcspn(key, "/");
@@ -40,7 +41,8 @@ static bool is_whole_host(const char *key)
 	return length && (!key[length] || !key[length + 1]);
 }
 
-/* The key of the claim that a route's key needs; owned by the caller. */
+/* Converts a route key to the key of the claim that the route needs. The caller frees the
+ * result. */
 static char *claim_key(const char *key)
 {
 	return xstrndup(key, is_whole_host(key) ? host_length(key) : strlen(key));
@@ -150,14 +152,14 @@ static bool grants(const struct head *head, const char *host, const char *ns, bo
 	return false;
 }
 
-/* The state of comparing one requested route with the keys of other namespaces. */
+/* Search state for checking one requested route against the keys of other namespaces. */
 struct search {
 	const struct head *wanted;
 	const struct head_route *route;
 	const struct owned *own_host;	/* this namespace's claim on the route's host, or NULL */
 	const struct owned *other_host; /* another namespace's claim on that host, or NULL */
 };
-/* Whether another namespace's key excludes the route. */
+/* Whether another namespace's key conflicts with the route. */
 typedef bool (*excludes_fn)(const struct search *search, const struct owned *owned);
 
 /* Between claims with different keys, the lower sequence wins. */
@@ -214,8 +216,8 @@ static char *describe(const struct search *search, const struct owned *owned, ex
 			 (int)host_length(owned->key), owned->key, owner, search->route->host, ns);
 }
 
-/* The first key of another namespace with the host or port of `key` that excludes the route, or
- * NULL. */
+/* Searches the keys of other namespaces that have the same host or port as `key`. Returns the first
+ * one that conflicts with the route, or NULL. */
 static const struct owned *excluding(const struct route_owners *owners, const struct search *search,
 				     const char *key, excludes_fn by)
 {

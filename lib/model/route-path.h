@@ -8,7 +8,7 @@
  * reason and a corrected path, which the caller frees. */
 char *route_path_error(const char *path);
 /* Whether the path begins with / and has no character that is special in a request or in the
- * gateway's configuration, except those of `allowed`. */
+ * gateway's configuration, except those listed in `allowed`. */
 bool route_path_valid(const char *path, const char *allowed);
 /* Counts the non-empty segments: 2 for /a/b. */
 int route_path_segments(const char *path);

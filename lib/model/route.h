@@ -1,12 +1,12 @@
-/* Route keys and claims, and the requests to the gateway and the resolver with their answers. */
+/* Route keys and claims, and the requests and answers of routed and dnsd. */
 #ifndef PLOYZ_MODEL_ROUTE_H
 #define PLOYZ_MODEL_ROUTE_H
 
 #include "lib/model/namespace.h"
 #include "lib/model/watermark.h"
 
-/* Identifies a route in the whole cluster: `shop.example/api` or `tcp/5432`; owned by the
- * caller. */
+/* Returns a route's cluster-wide key, such as `shop.example/api` or `tcp/5432`. The caller frees
+ * it. */
 char *route_key_http(const char *host, const char *path);
 char *route_key_tcp(int64_t listen);
 
@@ -31,11 +31,11 @@ struct route_claim {
 	int64_t writes;	    /* number of entries for this key, including this one */
 };
 DEFINE_MODEL(route_claim);
-/* Whether the claim is valid. That is the case if the claimant's `head` (which may be NULL)
- * contains the route or, for a claim on a host, any route on that host, or if the head's open
- * deploy made the claim. */
+/* Whether the claim is valid. A claim is valid if the claimant's `head` contains the route (for a
+ * host claim, any route on that host), or if the head's open deploy made the claim. `head` may be
+ * NULL. */
 bool route_claim_valid(const struct route_claim *claim, const struct head *head);
-/* Whether `host` (maybe a wildcard `*.example`) covers `other`. */
+/* Whether `host` (which may be a wildcard such as `*.example`) covers `other`. */
 bool route_host_covers(const char *host, const char *other);
 /* Returns the distinct keys that a head's routes must claim. An http route needs its host and,
  * unless its path is `/`, its host and path; a tcp route needs its port. The caller frees the
@@ -77,8 +77,9 @@ bool route_conflict_of(const struct route_owners *owners, const struct head *wan
 bool route_conflict(const struct route_owners *owners, const struct head *wanted,
 		    struct route_conflict *ret);
 void route_conflict_clear(struct route_conflict *conflict);
-/* The keys that `wanted` must still claim: those of route_claim_keys except its namespace's valid
- * claims and the hosts that another namespace owns and grants. Owned by the caller. */
+/* Returns the keys that `wanted` must still claim. These are the keys from route_claim_keys(),
+ * minus those for which the namespace already has a valid claim, and minus hosts that another
+ * namespace has granted to it. The caller frees the result. */
 char **route_claims_needed(const struct route_owners *owners, const struct head *wanted);
 
 struct applied_request { /* routed.applied, dnsd.applied: answered once the entries are applied */
@@ -87,8 +88,8 @@ struct applied_request { /* routed.applied, dnsd.applied: answered once the entr
 };
 struct applied {
 	struct watermark applied;
-	char *stale_since; /* since when the state is stale; NULL if it is current */
-	char *held;	   /* the item of the namespace that is held back, and why; NULL: none */
+	char *stale_since; /* when the state became stale; NULL if it is current */
+	char *held;	   /* which of the namespace's entries is held back, and why; NULL: none */
 	char **unserved; /* routed: routes of the namespace that it cannot serve, with the reason */
 };
 struct drained_request { /* routed.drained: answered once no connection is left, or after wait_ms */
@@ -129,7 +130,7 @@ struct route_view {
 struct route_list {
 	struct watermark applied;
 	char *stale_since;
-	char *proxy_error; /* why no route is served now, or NULL */
+	char *proxy_error; /* why HAProxy is serving no routes, or NULL */
 	struct route_view *routes;
 	size_t n_routes;
 };

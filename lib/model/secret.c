@@ -1,4 +1,4 @@
-/* Schemas of stored secrets, and the changes that add versions and recipients. */
+/* Schemas of stored secrets, and the operations that add versions and recipients. */
 #include "lib/model/secret.h"
 
 #include "lib/str.h"
@@ -117,7 +117,8 @@ static const struct codec_field sealed_fields[] = {
 };
 const struct codec_schema sealed_schema = SCHEMA(sealed);
 
-/* A dot would end the token of the subject. Neither names nor hosts contain underscores. */
+/* Dots separate subject tokens, so they are replaced with underscores, which occur in neither names
+ * nor hosts. */
 char *secret_subject(const char *ns, const char *name)
 {
 	_cleanup_free_ char *token = xstrdup(name);

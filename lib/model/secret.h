@@ -13,7 +13,7 @@
 struct recipient {
 	char *to;	  /* a machine's id, or `operator.<machine>`; see recipient_operator */
 	char *public_key; /* the recipient's key at the time of sealing */
-	char *key;	  /* value key sealed to `public_key` */
+	char *key;	  /* key that encrypts the value, sealed to `public_key` */
 };
 struct secret_version {
 	int64_t version; /* starts at 1; never reused */
@@ -62,7 +62,7 @@ DEFINE_MODEL(secret_set);
 DEFINE_MODEL(secret_ref);
 DEFINE_MODEL(secret_stored);
 
-/* A sealed value and its value key for one machine, as sent to agentd. */
+/* An encrypted value and its value key, sealed to one machine, as sent to agentd. */
 struct sealed {
 	char *name;
 	int64_t version;
@@ -78,7 +78,7 @@ char *recipient_operator(const char *machine);
 /* Returns a borrowed version, or NULL if it does not exist. Version 0 selects the latest. */
 const struct secret_version *secret_version(const struct secret *secret, int64_t version);
 const struct recipient *secret_recipient(const struct secret_version *version, const char *to);
-/* Sets the latest version wherever the manifest refers to the secret without a version, and checks
+/* Pins each unversioned reference to the secret in the manifest to the latest version, and checks
  * that explicit versions exist. `secret` is NULL if the store has no secret of this name. Returns
  * 0, or a negative errno with `failure` set. */
 int secret_choose(struct manifest *manifest, const char *name, const struct secret *secret,

@@ -8,7 +8,7 @@
 #define SETTING_MODE 0444 /* default mode of a file */
 
 struct setting {
-	char *key;	 /* name of the variable, or path of the file; the first member */
+	char *key;	 /* variable name or file path; must be the first member */
 	char *text;	 /* exactly one of `text` and `secret` is set */
 	char *secret;	 /* name of the secret */
 	int64_t version; /* version of the secret; 0 until one is chosen */

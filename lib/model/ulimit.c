@@ -22,7 +22,7 @@ const struct codec_schema ulimit_schema = SCHEMA(ulimit);
 
 static int check_limit(const struct codec_value *value, const struct ulimit *limit)
 {
-	/* Unlimited is the largest value as an unsigned number. */
+	/* Compare as unsigned numbers, so that -1 (unlimited) is the largest value. */
 	if ((uint64_t)limit->soft > (uint64_t)limit->hard)
 		return codec_refuse(value, NULL, "the soft limit must not exceed the hard limit");
 	if (streq(limit->name, "nofile") &&
