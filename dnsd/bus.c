@@ -151,7 +151,7 @@ static json_t *upstream_errors(const struct forward *forward)
 		_cleanup_free_ char *text = address_format(&upstream->address);
 
 		if (upstream->loops)
-			json_object_set_new(object, text, json_string("sends queries back"));
+			json_object_set_new(object, text, json_string("forwarding loop"));
 		else if (upstream->silent)
 			json_object_set_new(object, text, json_string("does not answer"));
 	}

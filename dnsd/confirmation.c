@@ -91,7 +91,8 @@ int confirmation_start(struct dnsd *dnsd)
 
 	dnsd->save = save_new(dnsd->loop, path, on_saved, dnsd);
 	if (!dnsd->save)
-		return log_errno(LOG_ERR, errno, "cannot prepare to store the view in %s", path);
+		return log_errno(LOG_ERR, errno, "cannot set up the writer for the stored view %s",
+				 path);
 	r = read_stored(dnsd, path);
 	if (r < 0 && r != -ENOENT)
 		log_errno(LOG_ERR, r,

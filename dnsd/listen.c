@@ -121,9 +121,10 @@ static char *listen_error(const char *address, int error)
 				 address);
 	case EACCES:
 	case EPERM:
-		return xasprintf("cannot listen on %s: ports below 1024 need CAP_NET_BIND_SERVICE; "
-				 "start dnsd with its unit, or set a higher port with dns-listen",
-				 address);
+		return xasprintf(
+			"cannot listen on %s: ports below 1024 need CAP_NET_BIND_SERVICE; start "
+			"dnsd through its systemd unit, or set a higher port with dns-listen",
+			address);
 	default:
 		return xasprintf("cannot listen on %s: %s", address, strerror(-error));
 	}

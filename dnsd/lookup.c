@@ -344,7 +344,7 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 				 (long long)lookup->host->slot, lookup->host->service,
 				 lookup->host->ns->ns);
 	case LOOKUP_EMPTY:
-		return xstrdup("the name exists and has no records");
+		return xstrdup("the name exists but has no records");
 	case LOOKUP_NO_CALLER:
 		return xstrdup("a name without a namespace is resolved in the caller's namespace, "
 			       "but this caller has none; use SERVICE.NAMESPACE.ployz.internal");

@@ -33,7 +33,7 @@ static void check_machines(const struct dnsd *dnsd, struct problem_list *list)
 			continue;
 		problem = problem_add(
 			list,
-			"cannot reach machine %s: answers leave out %zu ready instance%s there if "
+			"machine %s unreachable: DNS answers omit its %zu ready instance%s if "
 			"others are available; run `ployzctl machine rtt %s`",
 			*machine, count, count == 1 ? "" : "s", dnsd->machine);
 		problem->peer = xstrdup(*machine);

@@ -397,7 +397,7 @@ static size_t from_resolv_conf(struct dnsd *dnsd, struct address **ret)
 	else
 		count = addresses_of_resolv_conf(text, ret, &others);
 	for (char **other = others; other && *other; other++)
-		log_warning("cannot forward to '%s' of " RESOLV_CONF
+		log_warning("cannot forward to '%s' listed in " RESOLV_CONF
 			    ": not a usable IP address; using the other resolvers",
 			    *other);
 	for (size_t i = 0; i < count && kept < FORWARD_UPSTREAMS; i++)

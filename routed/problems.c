@@ -66,11 +66,12 @@ static void check_machines(const struct routed *routed, struct problem_list *lis
 
 		if (!count)
 			continue;
-		problem = problem_add(list,
-				      "cannot reach machine %s: %zu ready instance%s there get%s "
-				      "no requests until it answers; run `ployzctl machine rtt %s`",
-				      *machine, count, count == 1 ? "" : "s", count == 1 ? "s" : "",
-				      routed->config->daemon.machine);
+		problem = problem_add(
+			list,
+			"machine %s unreachable: its %zu ready instance%s receive%s no requests "
+			"until the machine answers; run `ployzctl machine rtt %s`",
+			*machine, count, count == 1 ? "" : "s", count == 1 ? "s" : "",
+			routed->config->daemon.machine);
 		problem->peer = xstrdup(*machine);
 	}
 }
@@ -94,8 +95,9 @@ static const char *route_next_step(const struct table_route *route)
 {
 	if (!route->error)
 		return NEXT_LOG("gateway");
-	return route->kind == KIND_TCP ? "free the port, or deploy the service with another one"
-				       : "correct the route or the grant, and deploy again";
+	return route->kind == KIND_TCP
+		       ? "free the port, or deploy the service with a different port"
+		       : "correct the route or the grant, and deploy again";
 }
 
 static void check_route(const struct routed *routed, const struct table_route *route,

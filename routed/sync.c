@@ -195,7 +195,7 @@ static enum sync_state after_reload_request(struct routed *routed)
 	why = one_line(routed->replies[0]);
 	return reload_failed(
 		routed,
-		xasprintf("cannot reload HAProxy: it refuses the new configuration: %.600s", why));
+		xasprintf("cannot reload HAProxy: it rejected the new configuration: %.600s", why));
 }
 
 static enum sync_state request_reload(struct routed *routed)
@@ -278,7 +278,7 @@ static void take_refusals(struct diff *diff, char *const *replies)
 		keep_servers(diff, command);
 		why = one_line(reply);
 		if (!diff->refused)
-			diff->refused = xasprintf("HAProxy refuses '%s': %.200s", command, why);
+			diff->refused = xasprintf("HAProxy rejected '%s': %.200s", command, why);
 	}
 }
 

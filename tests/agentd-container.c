@@ -136,7 +136,7 @@ static void refusals(void)
 		const char *ns, *service, *volumes, *words;
 	} rows[] = {
 		{ "shop", "\"mounts\":[{\"bind\":\"/etc\",\"target\":\"/e\"}]", "",
-		  "services.web.mounts[0].bind: paths of the machine are for namespace system" },
+		  "services.web.mounts[0].bind: host paths are for namespace system" },
 		{ "shop", "\"privileged\":true", "", "services.web.privileged: is for namespace" },
 		{ "shop", "\"host_network\":true", "",
 		  "services.web.host_network: is for namespace" },

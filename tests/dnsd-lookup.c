@@ -422,7 +422,7 @@ static void test_reasons(void)
 	is_why(zone, false, "localhost", "localhost always resolves to the loopback address");
 	is_why(zone, false, "ployz.internal", "the zone's apex");
 	is_why(zone, false, "1.101.10.in-addr.arpa", "the zone's apex");
-	is_why(zone, false, "internal", "the name exists and has no records");
+	is_why(zone, false, "internal", "the name exists but has no records");
 	is_why(zone, false, "50.1.101.10.in-addr.arpa", "slot 0 of app in shop has this address");
 	is_why(zone, false, "99.1.101.10.in-addr.arpa", "no container has this address");
 	is_why(zone, false, "example.org",

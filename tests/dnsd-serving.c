@@ -498,7 +498,7 @@ static const struct {
 	  "status upstream_errors; wait 900; status upstream_errors; loops; status upstream_errors "
 	  "upstreams",
 	  "{}; {\"192.0.2.1:53\":\"does not answer\",\"192.0.2.2:53\":\"does not answer\"}; "
-	  "{\"192.0.2.1:53\":\"sends queries back\",\"192.0.2.2:53\":\"does not answer\"}; "
+	  "{\"192.0.2.1:53\":\"forwarding loop\",\"192.0.2.2:53\":\"does not answer\"}; "
 	  "[\"192.0.2.1:53\",\"192.0.2.2:53\"]" },
 
 	{ "upstreams that have never answered are no problem, unless one sends questions back",
@@ -609,8 +609,8 @@ static const struct {
 	  LOADED "10.101.7.10; 10.101.7.10; " WEB " NOERROR [" WEB
 		 ". 1 A 10.101.7.10] (web in shop, revision 1: 1 of 1 instances are ready; all of "
 		 "their machines are unreachable, so the answer includes every instance) at 1/2/1; "
-		 "[\"cannot reach machine m1: answers leave out 1 ready instance there if others "
-		 "are available; run `ployzctl machine rtt m1`\"]; 10.101.7.12; []" },
+		 "[\"machine m1 unreachable: DNS answers omit its 1 ready instance if others are "
+		 "available; run `ployzctl machine rtt m1`\"]; 10.101.7.12; []" },
 	{ "without a stored view nothing is served", "wait 5000; log; bus; ask " WEB,
 	  "waits; SERVFAIL" },
 	{ "a damaged one is logged", "damage; restart; log; wait 2000; ask " WEB "; bus",
@@ -666,8 +666,8 @@ static const struct {
 	  "refuse +10.101.7.1:53 13; member 7; settle 1 1 0; log; allow; wait 5000; log; "
 	  "status listening",
 	  "cannot listen on 10.101.7.1:53: ports below 1024 need CAP_NET_BIND_SERVICE; start dnsd "
-	  "with its unit, or set a higher port with dns-listen; retrying every 5 s; listening on "
-	  "10.101.7.1:53; [\"127.0.0.1:5353\",\"10.101.7.1:53\"]" },
+	  "through its systemd unit, or set a higher port with dns-listen; retrying every 5 s; "
+	  "listening on 10.101.7.1:53; [\"127.0.0.1:5353\",\"10.101.7.1:53\"]" },
 
 	/* resolve */
 	{ "resolve: the answer and its reason",
@@ -791,12 +791,12 @@ static void test_program(void)
 		  "correct dns-listen" },
 		{ "a low port", "127.0.0.1:53", "127.0.0.1:53", EACCES, 1, 1, 0, 1,
 		  "nothing: cannot listen on 127.0.0.1:53: ports below 1024 need "
-		  "CAP_NET_BIND_SERVICE; start dnsd with its unit, or set a higher port with "
-		  "dns-listen" },
+		  "CAP_NET_BIND_SERVICE; start dnsd through its systemd unit, or set a higher port "
+		  "with dns-listen" },
 		{ "the same in another way", "127.0.0.1:53", "127.0.0.1:53", EPERM, 1, 1, 0, 1,
 		  "nothing: cannot listen on 127.0.0.1:53: ports below 1024 need "
-		  "CAP_NET_BIND_SERVICE; start dnsd with its unit, or set a higher port with "
-		  "dns-listen" },
+		  "CAP_NET_BIND_SERVICE; start dnsd through its systemd unit, or set a higher port "
+		  "with dns-listen" },
 		{ "anything else", "127.0.0.1:53", "127.0.0.1:53", EMFILE, 1, 1, 0, 1,
 		  "nothing: cannot listen on 127.0.0.1:53: Too many open files" },
 	};

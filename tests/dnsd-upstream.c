@@ -736,8 +736,8 @@ static void test_start(void)
 		  "" },
 		{ "an interface that does not exist is named", NULL,
 		  "nameserver fe80::1%nix\nnameserver 192.0.2.1\n", "192.0.2.1:53",
-		  "cannot forward to 'fe80::1%nix' of /etc/resolv.conf: not a usable IP address; "
-		  "using the other resolvers" },
+		  "cannot forward to 'fe80::1%nix' listed in /etc/resolv.conf: not a usable IP "
+		  "address; using the other resolvers" },
 		{ "no other resolver there", NULL, "nameserver 192.0.2.9\n", "",
 		  "cannot forward: /etc/resolv.conf names no other resolver; refusing queries for "
 		  "other zones" },

@@ -57,7 +57,7 @@ for capability in SYS_ADMIN DAC_READ_SEARCH SYS_PTRACE NET_ADMIN NET_RAW; do
 done
 stolen 'a privileged container' 'namespace system only' 'privileged: is for namespace system' '"privileged":true'
 stolen "the host's network" 'namespace system only' 'host_network: is for' '"host_network":true'
-stolen "the host's root as a mount" 'namespace system only' 'paths of the machine' '"mounts":[{"bind":"/","target":"/h"}]'
+stolen "the host's root as a mount" 'namespace system only' 'host paths are for namespace' '"mounts":[{"bind":"/","target":"/h"}]'
 stolen 'kernel.core_pattern' 'sysctl whitelist' 'sysctl kernel.core_pattern' '"sysctls":{"kernel.core_pattern":"|x"}'
 stolen 'a mount over /proc' 'mount targets' 'mounts at /proc' '"mounts":[{"tmpfs":"1M","target":"/proc"}]'
 stolen 'the label that hides a container' 'reserved labels' 'labels that begin with' '"labels":{"ployz.run":"x"}' \

@@ -52,8 +52,8 @@ for sysctl in kernel.core_pattern kernel.msgmax net.ipv4.ip_forward net.ipv4.con
 done
 hostile 'a privileged container' 'namespace system only' 'privileged: is for namespace system' 'privileged: true'
 hostile "the host's network" 'namespace system only' 'host_network: is for namespace system' 'host_network: true'
-hostile "the host's root as a mount" 'namespace system only' 'paths of the machine' 'mounts: [{bind: /, target: /host}]'
-hostile "the engine's socket as a mount" 'namespace system only' 'paths of the machine' \
+hostile "the host's root as a mount" 'namespace system only' 'host paths are for namespace' 'mounts: [{bind: /, target: /host}]'
+hostile "the engine's socket as a mount" 'namespace system only' 'host paths are for namespace' \
 	'mounts: [{bind: /var/run/docker.sock, target: /s}]'
 hostile 'a mount that uncovers /proc' 'mount targets' 'mounts at /proc' 'mounts: [{tmpfs: 1M, target: /proc}]'
 hostile 'a mount that uncovers /sys' 'mount targets' 'mounts at //./sys/fs' 'mounts: [{tmpfs: 1M, target: //./sys/fs}]'
@@ -117,10 +117,10 @@ run ctl ns policy evil instances=2 memory=128M cpus=1 log=64M
 exits 0 'a namespace gets a quota'
 sized='resources: {memory: 64M, cpus: 0.5}'
 permitted="s/replicas: 3/replicas: 2/; s/resources: .*/$sized/"
-hostile 'more instances than the quota' 'quota' 'would have 3 instances, its quota is 2' 'replicas: 3' "$sized"
+hostile 'more instances than the quota' 'quota' 'would have 3 instances, but its quota is 2' 'replicas: 3' "$sized"
 hostile 'more memory than the quota' 'quota' 'would have 129 MiB of memory' 'resources: {memory: 129M, cpus: 0.5}'
-hostile 'more CPUs than the quota' 'quota' 'would have 1.1 CPUs, its quota is 1' 'resources: {memory: 1M, cpus: 1.1}'
-hostile 'more output than the quota' 'quota' 'would have 65 MiB of output' 'resources: {memory: 1M, cpus: 0.1, log: 65M}'
+hostile 'more CPUs than the quota' 'quota' 'would have 1.1 CPUs, but its quota is 1' 'resources: {memory: 1M, cpus: 1.1}'
+hostile 'more output than the quota' 'quota' 'would have 65 MiB of log output' 'resources: {memory: 1M, cpus: 0.1, log: 65M}'
 hostile 'memory that is not requested' 'quota' 'resources.memory: must be set' 'resources: {cpus: 0.1}'
 is "$(containers evil)" '' 'none of these has left a container'
 manifest evil 'replicas: 2' "$sized" >"$file"

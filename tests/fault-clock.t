@@ -95,7 +95,7 @@ for by in +3600 -3600; do
 	ok 'the lease is held' lease_is_held clock
 	run ctl deploy -f "$work/next.yaml"
 	exits 4 'another deploy is refused'
-	like "$err" 'free in at most [0-9.]+ (m?s)$|free in at most [12]?[0-9]' 'and told of at most the term'
+	like "$err" 'expires in at most [0-9.]+ (m?s)$|expires in at most [12]?[0-9]' 'and told of at most the term'
 	wait "$hand"
 	is "$?" 0 'the deploy across the step is done'
 	unlike "$(cat "$work/across.out")" 'LEASE_LOST|lease .* lost|could not be renewed' 'its lease was not lost'

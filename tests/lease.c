@@ -58,12 +58,13 @@ static void test_refusal(void)
 	time_parse(lease.since, &since);
 	lease_refusal(&lease, S(10), since + S(75), &failure);
 	is(failure.message,
-	   "cannot take the lease of namespace shop: alice@desk holds it for deploy abc on machine "
-	   "m2 since 2026-01-01T10:00:00.000Z (75 s ago); if that leased has ended, the lease is "
-	   "free in at most 20 s",
+	   "cannot take the lease of namespace shop: alice@desk has held it for deploy abc on "
+	   "machine m2 since 2026-01-01T10:00:00.000Z (75 s ago); if the holder has exited, the "
+	   "lease expires in at most 20 s",
 	   "a refusal names holder, reason, since when, and when it is free");
 	is(failure.hint,
-	   "wait for it (`ployzctl deploy attach abc`), or run `ployzctl lease break shop`",
+	   "wait for the deploy to finish (`ployzctl deploy attach abc`), or run `ployzctl lease "
+	   "break shop`",
 	   "and the next step");
 	is_int(failure_exit((enum failure_code)failure.code), EXIT_LEASE_HELD, "exit 4");
 	lease_refusal(&lease, S(40), since - S(5), &failure);
@@ -104,7 +105,7 @@ static void test_take(void)
 	store_run();
 	ok(is_state(HELD_REFUSED) && changes == 1 && leases->last == 1,
 	   "a lease that another machine holds is refused");
-	ok(strstr(held_lease_failure(held)->message, "bob holds it") &&
+	ok(strstr(held_lease_failure(held)->message, "bob has held it") &&
 		   held_lease_failure(held)->code == FAILURE_LEASE_HELD,
 	   "in its name");
 	store_pass(S(60));
@@ -240,7 +241,7 @@ static void test_take_trouble(void)
 	store_run();
 	ok(is_state(HELD_TAKING) && leases->last == 1, "another writer was faster");
 	store_pass(S(0.25));
-	ok(is_state(HELD_REFUSED) && strstr(held_lease_failure(held)->message, "bob holds it"),
+	ok(is_state(HELD_REFUSED) && strstr(held_lease_failure(held)->message, "bob has held it"),
 	   "its value is read, and refused in its name");
 	end();
 

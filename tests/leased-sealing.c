@@ -36,7 +36,7 @@ static void within_quota(void)
 	like(answer, "\"ok\"", "the entries of another namespace do not count");
 	store_put(intent, POLICY, "{\"namespace\":\"shop\",\"secrets\":150000}");
 	ask("secret.set", SET, 3);
-	like(answer, "the secrets of namespace shop would have 14",
+	like(answer, "the secrets of namespace shop would use 14",
 	     "refused: a secret beyond the quota");
 	ask("secret.rm", "{'namespace':'shop','name':'db'}");
 	like(answer, "\"ok\"", "a removal is not");

@@ -62,7 +62,7 @@ deploy m1 slow slow:1 >"$work/out"
 within 5 grep -q 'deploy slow of namespace shop: starting' "$work/leased-m1.log"
 deploy m1 second ok:2 >"$work/out"
 ok 'a second deploy while one runs is refused' within 5 ended m1 second refused
-like "$(record m1 second)" 'LEASE_HELD.*slow@desk holds it for deploy slow on machine m1 since' 'naming the holder'
+like "$(record m1 second)" 'LEASE_HELD.*slow@desk has held it for deploy slow on machine m1 since' 'naming the holder'
 like "$(ask m1 lease.list '{}')" '"state":"held"' 'the lease shows as held'
 
 # leased is killed during a deploy. Its next incarnation takes over at once, and nothing of that deploy is left.
@@ -167,7 +167,7 @@ within 5 grep -q 'deploy dead of namespace shop: starting' "$work/leased-m1.log"
 kill -9 "$leased_m1"
 deploy m2 hasty ok:5 >"$work/out"
 ok 'a dead holder keeps it for the term' within 5 ended m2 hasty refused
-like "$(record m2 hasty)" 'the lease is free in at most [12][0-9] s' 'and the refusal says for how long at most'
+like "$(record m2 hasty)" 'the lease expires in at most [12][0-9] s' 'and the refusal says for how long at most'
 
 expired() {
 	ask m2 lease.show '{"namespace":"shop"}' | grep -q '"free_in_ms":0'

@@ -57,7 +57,7 @@ static const struct row rows[] = {
 	{ "replicas: 1001", "must be a whole number" },
 	{ "replicas: '2'", "must be a whole number" },
 	{ "replicas: 1.5", "must be a whole number" },
-	{ "replicas: all", "or global" },
+	{ "replicas: all", "or `global`" },
 	{ "replicsa: 2", "4:5: services.web.replicsa: unknown key (did you mean 'replicas'?)" },
 	{ "xyzzyxyzzy: 2", "unknown key" },
 	/* commands, environment, files */
@@ -87,7 +87,7 @@ static const struct row rows[] = {
 	{ "files: {/etc/x: {secret: key, mode: '400'}}", NULL },
 	{ "files: {/etc/x: {secret: key, text: hello}}", "must have exactly one of text, secret" },
 	{ "files: {/etc/x: {mode: '0400'}}", "must have exactly one of text, secret" },
-	{ "files: {/etc/x: {text: hello, version: 1}}", "only a secret has a version" },
+	{ "files: {/etc/x: {text: hello, version: 1}}", "`version` is allowed only with `secret`" },
 	{ "files: {/etc/x: {text: hello, mode: '0888'}}", "mode must be octal" },
 	{ "files: {/etc/x: {text: hello, mode: '7777'}}", "mode must be octal" },
 	{ "files: {/etc/x: {text: hello, mode: 0400}}", "put it in quotes" },
@@ -140,7 +140,8 @@ static const struct row rows[] = {
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/a/b/..'}}]", "; write /a" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/a/.'}}]", "; write /a" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/api/*'}}]",
-	  "'/api/*' has a *: a path matches everything below it; write /api" },
+	  "'/api/*' contains a wildcard, but a path already matches everything below it; write "
+	  "/api" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/*'}}]", "; write /" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/a%2Fb%20c'}}]", NULL },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: '/a%2fb'}}]",
@@ -356,7 +357,7 @@ static const struct row rows[] = {
 	{ "reachable_from: [b, c]", NULL },
 	{ "reachable_from: []", NULL },
 	{ "reachable_from: all", NULL },
-	{ "reachable_from: some", "must be a list of namespaces, or all" },
+	{ "reachable_from: some", "must be a list of namespaces, or `all`" },
 	{ "reachable_from: [B]", "'B' is not the name" },
 	{ "namespace: a\nservices: {}\nreachable_from: all", NULL },
 	{ "namespace: a\nservices: {}\nreachable_from: {b: c}", "must be a list of namespaces" },
@@ -554,9 +555,8 @@ static void test_long_path(void)
 
 		if (more)
 			is(errors ? errors[0] : NULL,
-			   "m:7:42: services.web.routes[0].http.path: host and path have 1025 "
-			   "bytes "
-			   "when percent-encoded, but the limit is 1024",
+			   "m:7:42: services.web.routes[0].http.path: host and path are 1025 bytes "
+			   "long when percent-encoded, but the limit is 1024",
 			   "a path that is too long for a claim");
 		else
 			ok(r == 0 && !errors, "one that is just short enough");

@@ -96,14 +96,14 @@ static const struct {
 } quotas[] = {
 	{ "", "", 1000, NULL },
 	{ "\"instances\":3", "", 3, NULL },
-	{ "\"instances\":3", "", 4, "would have 4 instances, its quota is 3" },
+	{ "\"instances\":3", "", 4, "would have 4 instances, but its quota is 3" },
 	{ "\"memory\":\"1G\"", "\"resources\":{\"memory\":\"512M\"}", 2, NULL },
 	{ "\"memory\":\"1G\"", "\"resources\":{\"memory\":\"512M\"}", 3,
-	  "would have 1.5 GiB of memory, its quota is 1.0 GiB" },
+	  "would have 1.5 GiB of memory, but its quota is 1.0 GiB" },
 	{ "\"cpus\":0.3", "\"resources\":{\"cpus\":0.1}", 3, NULL },
-	{ "\"cpus\":0.3", "\"resources\":{\"cpus\":0.1}", 4, "0.4 CPUs, its quota is 0.3" },
+	{ "\"cpus\":0.3", "\"resources\":{\"cpus\":0.1}", 4, "0.4 CPUs, but its quota is 0.3" },
 	{ "\"log\":\"64M\"", "", 2, NULL },
-	{ "\"log\":\"64M\"", "", 3, "96 MiB of output, its quota is 64 MiB" },
+	{ "\"log\":\"64M\"", "", 3, "96 MiB of log output, but its quota is 64 MiB" },
 	{ "\"log\":\"64M\"", "\"resources\":{\"log\":\"1M\"}", 64, NULL },
 	{ "\"memory\":\"1G\"", "\"resources\":{\"memory\":9223372036854775807}", 3, "of memory" },
 };

@@ -624,7 +624,7 @@ static const struct {
 	  "applied generation 1, intent 3, facts 3; check the gateway with `ployzctl status`, then "
 	  "retry; c 0 left" },
 	{ "the longest wait", SHOP "drain a 3600000 shop1; drain b 3600001 shop1",
-	  "b INVALID: cannot wait for connections: wait_ms is at most 3600000" },
+	  "b INVALID: cannot wait for connections: wait_ms must be at most 3600000" },
 	{ "256 wait for connections",
 	  SHOP "clients p1/shop1 1; drain a 9000 shop1; crowd drain 255; drain b 9000 shop1; "
 	       "clients p1/shop1 0; wait "
@@ -644,10 +644,10 @@ static const struct {
 	  "wait 1000; lose; asked; routes; status problems; reach; asked; routes; status "
 	  "problems",
 	  "set server p1/shop1 state drain, set server p1/shop1 state maint; routes 1/3/3 [h.test/ "
-	  "http shop/web:http <shop1 of m1 at 10.1.0.1:80 unreachable 0>]; [\"cannot reach machine "
-	  "m1: 1 ready instance there gets no requests until it answers; run `ployzctl machine rtt "
-	  "m1`\"]; set server p1/shop1 state ready; routes 1/3/3 [h.test/ http shop/web:http "
-	  "<shop1 of m1 at 10.1.0.1:80 ready 0>]; []" },
+	  "http shop/web:http <shop1 of m1 at 10.1.0.1:80 unreachable 0>]; [\"machine m1 "
+	  "unreachable: its 1 ready instance receives no requests until the machine answers; run "
+	  "`ployzctl machine rtt m1`\"]; set server p1/shop1 state ready; routes 1/3/3 [h.test/ "
+	  "http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; []" },
 	{ "which is in no file",
 	  SHOP_QUIET "lose; confirm a shop; start; servers; wait 1000; servers",
 	  "a 1/3/3; p1/shop1 ready; p1/shop1 drain" },
@@ -705,9 +705,9 @@ static const struct {
 	  SHOP_QUIET "refuse add; facts shop shop1=ready shop2=ready; head shop 2 h.test/; settle; "
 		     "log; asked; confirm a shop; wait 999; asked; wait 1; asked; wait 2000; log; "
 		     "allow; wait 1000; asked; log; confirm b shop",
-	  "HAProxy refuses 'add server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1': "
-	  "not today; retrying every second; " ADD_SHOP2
-	  "; ; a NOT_READY: cannot confirm generation 1, intent 5, facts 5: HAProxy refuses 'add "
+	  "HAProxy rejected 'add server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn "
+	  "-1': not today; retrying every second; " ADD_SHOP2
+	  "; ; a NOT_READY: cannot confirm generation 1, intent 5, facts 5: HAProxy rejected 'add "
 	  "server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1': not today; check the "
 	  "gateway with `ployzctl status`, then retry; " ADD_SHOP2 "; ; " ADD_SHOP2 ", " ADD_SHOP2
 	  ", " ADD_SHOP2 ", set server p1/shop1 state "
@@ -717,7 +717,7 @@ static const struct {
 	  "claim a a.test; facts a a1=ready; head a 1 a.test/; settle; wait 1000; quiet; refuse "
 	  "add; facts shop shop2=ready; head shop 2 h.test/; facts a a1=unready; settle; "
 	  "servers; log",
-	  "p1/shop1 ready, p2/a1 maint; HAProxy refuses 'add server p1/shop2 10.1.0.2:80 "
+	  "p1/shop1 ready, p2/a1 maint; HAProxy rejected 'add server p1/shop2 10.1.0.2:80 "
 	  "pool-purge-delay 5s pool-max-conn -1': not today; retrying every second" },
 	{ "an HAProxy of others",
 	  SHOP_QUIET "foreign; wait 1000; log; status haproxy problems; allow; wait 1000; log; "
@@ -810,11 +810,11 @@ static const struct {
 	  SHOP_QUIET "reload fails; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; "
 		     "log; confirm a shop; wait 30000; log; head shop 2 h.test/; settle; asked; "
 		     "log; confirm b shop; status problems",
-	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it refuses the new "
+	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it rejected the new "
 	  "configuration: Success=0 it has an error; retrying in 30 s; a 1/5/5 without tcp/5432: "
-	  "HAProxy has no backend for the route: cannot reload HAProxy: it refuses the new "
+	  "HAProxy has no backend for the route: cannot reload HAProxy: it rejected the new "
 	  "configuration: Success=0 it has an error; reloading HAProxy: port 5432 is new | cannot "
-	  "reload HAProxy: it refuses the new configuration: Success=0 it has an error; retrying "
+	  "reload HAProxy: it rejected the new configuration: Success=0 it has an error; retrying "
 	  "in 30 s; set server p1/shop1 state drain, reload, set server p1/shop1 state maint, del "
 	  "server p1/shop1, reload; ; b 1/6/6; []" },
 	{ "a reload takes time",

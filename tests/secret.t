@@ -74,7 +74,7 @@ ok 'within its quota a namespace stores secrets' set_most blog/a
 ok 'and more of them' set_most blog/b
 run set_most blog/c
 exits 6 'refused: secrets beyond the quota (quota)'
-like "$err" 'secrets of namespace blog would have 2[56][0-9] KiB in the store, the quota is 200 KiB; .*store compact' \
+like "$err" 'secrets of namespace blog would use 2[56][0-9] KiB in the store, but the quota is 200 KiB; .*store compact' \
 	'naming what it has and the next step'
 ok 'another namespace has its own' set_most shop/large
 ok 'one can be removed' ctl secret rm blog/a --yes

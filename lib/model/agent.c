@@ -41,7 +41,7 @@ static const struct codec_field agent_prepare_fields[] = {
 	FIELD(struct agent_prepare, login, CODEC_POINTER, .schema = &sealed_schema,
 	      .note = "credentials for the registry"),
 	FIELD_KEY(struct agent_prepare, login_ns, "login_namespace", CODEC_NAME,
-		  .note = "namespace of the secret in login"),
+		  .note = "namespace of the secret that `login` comes from"),
 	FIELD_END,
 };
 const struct codec_schema agent_prepare_schema = SCHEMA(agent_prepare);
@@ -94,7 +94,8 @@ static const struct codec_field image_offered_fields[] = {
 	      .names = offered_state_names),
 	FIELD(struct image_offered, reason, CODEC_STRING),
 	FIELD(struct image_offered, address, CODEC_STRING, .note = "address:port to connect to"),
-	FIELD(struct image_offered, token, CODEC_STRING, .note = "valid for one connection"),
+	FIELD(struct image_offered, token, CODEC_STRING,
+	      .note = "access token, valid for one connection"),
 	FIELD_LIST(struct image_offered, blobs, n_blobs, CODEC_LIST, &image_blob_schema,
 		   .note = "the configuration, then the layers from bottom to top"),
 	FIELD_END,
@@ -160,8 +161,7 @@ const struct codec_schema agent_ran_schema = SCHEMA(agent_ran);
 
 static const struct codec_field agent_list_fields[] = {
 	FIELD_KEY(struct agent_list, command.ns, "namespace", CODEC_NAME, .note = "absent: all"),
-	FIELD(struct agent_list, images, CODEC_STRV,
-	      .note = "images whose ids the answer should contain"),
+	FIELD(struct agent_list, images, CODEC_STRV, .note = "images whose ids are requested"),
 	FIELD_END,
 };
 const struct codec_schema agent_list_schema = SCHEMA(agent_list);
@@ -226,7 +226,7 @@ static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, tail, CODEC_INT, .min = -1, .max = INT32_MAX, .initial = -1,
 	      .note = "-1: all"),
 	FIELD(struct agent_logs, since_ms, CODEC_INT, .min = -1, .max = INT64_MAX / 2,
-	      .initial = -1, .note = "-1: from the beginning"),
+	      .initial = -1, .note = "maximum age of the lines; -1: no limit"),
 	FIELD(struct agent_logs, stop, CODEC_BOOL),
 	FIELD_END,
 };

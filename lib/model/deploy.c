@@ -28,8 +28,8 @@ bool deploy_phase_is_end(enum deploy_phase phase)
 static const struct codec_field error_fields[] = {
 	FIELD(struct error, code, CODEC_ENUM, .flags = CODEC_REQUIRED, .names = failure_code_names),
 	FIELD(struct error, message, CODEC_STRING),
-	FIELD(struct error, hint, CODEC_STRING, .note = "the next step"),
-	FIELD(struct error, path, CODEC_STRING, .note = "the invalid field of the manifest"),
+	FIELD(struct error, hint, CODEC_STRING, .note = "suggested next step"),
+	FIELD(struct error, path, CODEC_STRING, .note = "path of the invalid manifest field"),
 	FIELD_END,
 };
 const struct codec_schema error_schema = { .name = "error",
@@ -116,7 +116,7 @@ static const struct codec_field deploy_request_fields[] = {
 	FIELD(struct deploy_request, yes, CODEC_BOOL),
 	FIELD(struct deploy_request, plan_seq, CODEC_INT, .min = -1, .max = INT64_MAX,
 	      .initial = -1,
-	      .note = "committed sequence that the approved plan was made from; -1: any"),
+	      .note = "commit sequence on which the approved plan is based; -1: any"),
 	FIELD(struct deploy_request, to, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "revision to roll back to; 0: the previous revision"),
 	FIELD_END,

@@ -16,13 +16,13 @@ static int lease_check(const void *object, struct failure *failure)
 
 static const struct codec_field lease_fields[] = {
 	FIELD_KEY(struct lease, ns, "namespace", CODEC_STRING, .flags = CODEC_REQUIRED,
-		  .note = "`" LEASE_CLUSTER "`: the lease for changes of the quorum"),
+		  .note = "`" LEASE_CLUSTER "`: the lease for quorum changes"),
 	FIELD(struct lease, state, CODEC_ENUM, .flags = CODEC_REQUIRED, .names = lease_state_names),
 	FIELD(struct lease, epoch, CODEC_INT, .flags = CODEC_REQUIRED, .max = EPOCH_MAX,
-	      .note = "incremented at each change of holder"),
+	      .note = "incremented whenever the holder changes"),
 	FIELD(struct lease, machine, CODEC_STRING, .note = "machine of the holder"),
 	FIELD(struct lease, incarnation, CODEC_STRING,
-	      .note = "identifies the holder's process; changes at each start of the daemon"),
+	      .note = "identifies the holder's process; changes each time the daemon starts"),
 	FIELD_KEY(struct lease, operator_, "operator", CODEC_STRING),
 	FIELD(struct lease, deploy, CODEC_STRING),
 	FIELD(struct lease, verb, CODEC_STRING),
@@ -107,12 +107,12 @@ void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_
 			    lease->machine ? lease->machine : "unknown", age);
 		return;
 	}
-	hint = xasprintf(
-		"wait for it (`ployzctl deploy attach %s`), or run `ployzctl lease break %s`",
-		lease->deploy ? lease->deploy : "ID", lease->ns);
+	hint = xasprintf("wait for the deploy to finish (`ployzctl deploy attach %s`), or run "
+			 "`ployzctl lease break %s`",
+			 lease->deploy ? lease->deploy : "ID", lease->ns);
 	failure_set(failure, FAILURE_LEASE_HELD, hint,
-		    "cannot take the lease of namespace %s: %s holds it for %s %s on machine %s "
-		    "since %s (%s ago); if that leased has ended, the lease is free in at most %s",
+		    "cannot take the lease of namespace %s: %s has held it for %s %s on machine %s "
+		    "since %s (%s ago); if the holder has exited, the lease expires in at most %s",
 		    lease->ns, lease->operator_ ? lease->operator_ : "an unnamed operator",
 		    lease->verb ? lease->verb : "deploy", lease->deploy ? lease->deploy : "",
 		    lease->machine ? lease->machine : "unknown",

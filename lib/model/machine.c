@@ -55,7 +55,7 @@ static const struct codec_field machine_facts_fields[] = {
 	      .note = "WireGuard endpoints, as address:port"),
 	FIELD(struct machine_facts, version, CODEC_STRING),
 	FIELD(struct machine_facts, arch, CODEC_STRING,
-	      .note = "architecture in the engine's notation"),
+	      .note = "CPU architecture as reported by the container engine"),
 	FIELD(struct machine_facts, cpus, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct machine_facts, memory, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct machine_facts, agentd_key, CODEC_STRING,

@@ -133,7 +133,7 @@ static bool check_key(struct check *c, const struct service *s, size_t i, const 
 	if (strlen(token) <= ROUTE_TOKEN_MAX)
 		return true;
 	refuse(c, AT(s, "routes[%zu].http.path", i),
-	       "host and path have %zu bytes when percent-encoded, but the limit is %d",
+	       "host and path are %zu bytes long when percent-encoded, but the limit is %d",
 	       strlen(token), ROUTE_TOKEN_MAX);
 	return false;
 }

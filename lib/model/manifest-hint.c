@@ -51,7 +51,7 @@ static const struct hint keys[] = {
 	{ SERVICE "(cmd|args)", "write `command: [/bin/app, --flag]`" },
 	{ SERVICE "(expose|port)", "write " PORTS },
 	{ SERVICE "volumes", "`volumes` of a service is called `mounts` here: write " MOUNTS
-			     ", and list data under `volumes` at the top" },
+			     ", and declare `data` under the top-level `volumes` key" },
 	{ SERVICE "volumes_from", "write " MOUNTS " in both services" },
 	{ SERVICE "tmpfs", "write `mounts: [{tmpfs: 64M, target: /tmp}]`" },
 	{ SERVICE "mounts" ITEM "/(type|source)", "write " MOUNTS },
@@ -69,7 +69,7 @@ static const struct hint keys[] = {
 	{ SERVICE "(platform|placement/constraints)", "to choose machines, write " PLACEMENT },
 	{ SERVICE "ports/" NAME "/(target|published)", "write " PORTS " and " PUBLISH },
 	{ SERVICE "routes" ITEM "/(host|hosts|port|path)", "write " ROUTES },
-	{ SERVICE "network_mode", "remove it; namespace system may write `host_network: true`" },
+	{ SERVICE "network_mode", "remove it; only namespace system may set `host_network: true`" },
 	{ SERVICE "pull_policy", "`pull_policy` is called `pull` here" },
 	{ SERVICE "stop_grace_period", "`stop_grace_period` is called `stop_grace` here" },
 	{ SERVICE "container_name", "remove it: other containers use the name of the service" },
@@ -105,7 +105,8 @@ static const struct hint shapes[] = {
 	{ SERVICE "placement(/labels)?", "write " PLACEMENT },
 	{ SERVICE "labels", "write `labels: {key: \"value\"}`" },
 	{ SERVICE "sysctls", "write `sysctls: {net.core.somaxconn: \"1024\"}`" },
-	{ SERVICE "depends_on", "write `depends_on: [db]`; a deploy waits until they are ready" },
+	{ SERVICE "depends_on",
+	  "write `depends_on: [db]`; a deploy waits until the listed services are ready" },
 	{ SERVICE "pre_deploy", "write `pre_deploy: {command: [/bin/migrate]}`" },
 	{ NULL, NULL },
 };

@@ -30,7 +30,7 @@ static int replicas_decode(const struct codec_value *value, void *at)
 		return 0;
 	}
 	if (!json_is_integer(json) || n < 0 || n > REPLICAS_MAX)
-		return codec_refuse(value, NULL, "must be a whole number from 0 to %d, or global",
+		return codec_refuse(value, NULL, "must be a whole number from 0 to %d, or `global`",
 				    REPLICAS_MAX);
 	*(int64_t *)at = n;
 	return 0;
@@ -133,7 +133,7 @@ static int reach_decode(const struct codec_value *value, void *at)
 	reach->set = true;
 	reach->all = streq(json_string_value(value->json), "all");
 	if (!json_is_array(value->json) && !reach->all)
-		return codec_refuse(value, NULL, "must be a list of namespaces, or all");
+		return codec_refuse(value, NULL, "must be a list of namespaces, or `all`");
 	return namespaces_decode(value, &reach->namespaces);
 }
 
@@ -186,21 +186,22 @@ static const struct codec_field port_fields[] = {
 const struct codec_schema port_schema = SCHEMA(port, .keyed = true);
 
 static const struct codec_field publish_fields[] = {
-	FIELD(struct publish, port, CODEC_NAME, .flags = CODEC_REQUIRED, .note = "a key of ports"),
+	FIELD(struct publish, port, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "name of one of the service's ports"),
 	FIELD(struct publish, host_port, CODEC_INT, PORT_NUMBER,
 	      .note = "port number on the machine"),
 	FIELD(struct publish, address, CODEC_STRING,
-	      .note = "an IP address of the machine; absent: the default of agentd"),
+	      .note = "IP address to bind on the machine; absent: agentd's default address"),
 	FIELD_END,
 };
 static const struct codec_schema publish_schema = SCHEMA(publish);
 
 static const struct codec_field http_route_fields[] = {
 	FIELD(struct http_route, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a key of ports"),
+	      .note = "name of one of the service's ports"),
 	FIELD(struct http_route, hosts, CODEC_STRV, .flags = CODEC_REQUIRED),
 	FIELD(struct http_route, path, CODEC_STRING, .text = "/",
-	      .note = "/api matches /api and /api/..."),
+	      .note = "path prefix; /api matches /api and /api/..."),
 	FIELD(struct http_route, strip, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "remove the matched prefix from requests"),
 	FIELD_END,
@@ -209,7 +210,7 @@ static const struct codec_schema http_route_schema = SCHEMA(http_route);
 
 static const struct codec_field tcp_route_fields[] = {
 	FIELD(struct tcp_route, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a key of ports"),
+	      .note = "name of one of the service's ports"),
 	FIELD(struct tcp_route, listen, CODEC_INT, PORT_NUMBER,
 	      .note = "port number on the gateway"),
 	FIELD_END,
@@ -225,7 +226,7 @@ static const struct codec_schema route_spec_schema = SCHEMA(route_spec);
 
 static const struct codec_field ready_http_fields[] = {
 	FIELD(struct ready_http, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a key of ports"),
+	      .note = "name of one of the service's ports"),
 	FIELD(struct ready_http, path, CODEC_STRING, .text = "/"),
 	FIELD(struct ready_http, host, CODEC_STRING, .note = "the Host header"),
 	FIELD(struct ready_http, status, CODEC_CUSTOM, .custom = &status_custom,
@@ -236,7 +237,7 @@ static const struct codec_schema ready_http_schema = SCHEMA(ready_http);
 
 static const struct codec_field ready_tcp_fields[] = {
 	FIELD(struct ready_tcp, port, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a key of ports"),
+	      .note = "name of one of the service's ports"),
 	FIELD_END,
 };
 static const struct codec_schema ready_tcp_schema = SCHEMA(ready_tcp);
@@ -258,7 +259,7 @@ static const struct codec_field ready_fields[] = {
 static const struct codec_schema ready_schema = SCHEMA(ready);
 
 static const struct codec_field mount_fields[] = {
-	FIELD(struct mount, volume, CODEC_NAME, .note = "a key of the manifest's volumes"),
+	FIELD(struct mount, volume, CODEC_NAME, .note = "name of one of the manifest's volumes"),
 	FIELD(struct mount, tmpfs, CODEC_STRING, .note = "size of the tmpfs"),
 	FIELD(struct mount, bind, CODEC_STRING,
 	      .note = "a path on the machine; namespace system only"),
@@ -278,10 +279,10 @@ static const struct codec_field resources_fields[] = {
 	      .initial = RESOURCES_PIDS, .note = "limit on processes and threads"),
 	FIELD(struct resources, open_files, CODEC_INT, .flags = CODEC_OMIT,
 	      .min = ULIMIT_NOFILE_MIN, .max = ULIMIT_NOFILE_MAX, .initial = RESOURCES_OPEN_FILES,
-	      .note = "limit per process"),
+	      .note = "maximum number of open files per process"),
 	FIELD(struct resources, log, CODEC_SIZE, .flags = CODEC_OMIT, .min = 65536,
 	      .max = 64ll * 1024 * 1024 * 1024, .initial = RESOURCES_LOG,
-	      .note = "amount of output to keep"),
+	      .note = "amount of log output to keep"),
 	FIELD(struct resources, shm_size, CODEC_SIZE, .flags = CODEC_OMIT,
 	      .note = "size of /dev/shm"),
 	FIELD(struct resources, ulimits, CODEC_CUSTOM, .custom = &ulimits_custom,
@@ -310,7 +311,7 @@ static const struct codec_schema pre_deploy_schema = SCHEMA(pre_deploy);
 
 static const struct codec_field service_fields[] = {
 	FIELD(struct service, image, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "digest or tag"),
+	      .note = "image reference, by tag or digest"),
 	FIELD(struct service, replicas, CODEC_CUSTOM, .custom = &replicas_custom),
 	FIELD(struct service, command, CODEC_STRV, .flags = CODEC_KEEP_EMPTY,
 	      .note = "an empty list clears the image's value"),
@@ -443,7 +444,7 @@ static const struct codec_field manifest_fields[] = {
 	FIELD(struct manifest, grants, CODEC_CUSTOM, .custom = &grants_custom,
 	      .note = "namespaces that may claim paths below a host, or hosts below a wildcard"),
 	FIELD(struct manifest, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
-	      .note = "the default for all services"),
+	      .note = "default `reachable_from` for all services"),
 	FIELD_END,
 };
 const struct codec_schema manifest_schema = SCHEMA(manifest);
@@ -535,14 +536,14 @@ enum update_order service_update(const struct manifest *manifest, const struct s
 	if (service->update == UPDATE_STOP_FIRST)
 		why = "the manifest specifies stop-first";
 	else if (service->n_publish)
-		why = "a published host port can be held by one instance only";
+		why = "a published host port can be held by only one instance";
 	else if (service->host_network && service->n_ports)
-		why = "ports of the host's network can be held by one instance only";
+		why = "ports on the host network can be held by only one instance";
 	for (size_t i = 0; !why && i < service->n_mounts; i++) {
 		const struct volume *volume = manifest_volume(manifest, service->mounts[i].volume);
 
 		if (service->mounts[i].volume && volume && volume->mode == VOLUME_EXCLUSIVE)
-			why = "an exclusive volume can be held by one instance only";
+			why = "an exclusive volume can be held by only one instance";
 	}
 	if (ret_why)
 		*ret_why = why ? why

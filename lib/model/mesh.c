@@ -47,7 +47,7 @@ static const struct codec_field peer_view_fields[] = {
 	FIELD(struct peer_view, rtt_usec, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "round-trip time of the last echo, in microseconds"),
 	FIELD(struct peer_view, silent_usec, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "microseconds since the peer last answered; absent: it is reachable"),
+	      .note = "microseconds since the peer last answered; absent if the peer is reachable"),
 	FIELD(struct peer_view, received, CODEC_SIZE),
 	FIELD(struct peer_view, sent, CODEC_SIZE),
 	FIELD_END,

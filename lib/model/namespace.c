@@ -6,7 +6,7 @@
 
 static const struct codec_field slot_fields[] = {
 	FIELD(struct slot, slot, CODEC_INT, .flags = CODEC_REQUIRED,
-	      .note = "number of the replica, from 0"),
+	      .note = "replica number, starting at 0"),
 	FIELD(struct slot, instance, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct slot, machine, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct slot, address, CODEC_STRING,
@@ -111,9 +111,9 @@ static const struct codec_field head_fields[] = {
 	FIELD(struct head, nonce, CODEC_STRING, .note = "lets the writer recognise its own entry"),
 	FIELD(struct head, hash, CODEC_STRING, .note = "hash of the committed manifest"),
 	FIELD(struct head, release, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "sequence of that manifest in PLOYZ_MANIFESTS"),
+	      .note = "sequence of the committed manifest in PLOYZ_MANIFESTS"),
 	FIELD(struct head, release_number, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "number of that manifest among the namespace's releases"),
+	      .note = "release number of the committed manifest"),
 	FIELD(struct head, facts, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "sequence in PLOYZ_FACTS at which the committed instances were ready"),
 	FIELD_LIST(struct head, services, n_services, CODEC_LIST, &head_service_schema),

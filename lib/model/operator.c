@@ -18,8 +18,7 @@ static int check_record(const void *object, struct failure *failure)
 	for (char **ns = record->namespaces; ns && *ns; ns++)
 		if (!streq(*ns, EVERY_NAMESPACE) && !name_valid(*ns))
 			return failure_set(failure, FAILURE_INVALID, NULL,
-					   "has the namespace '%.64s', which is not a valid name",
-					   *ns);
+					   "has an invalid namespace name '%.64s'", *ns);
 	return 0;
 }
 

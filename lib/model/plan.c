@@ -17,7 +17,8 @@ static const struct codec_field host_port_fields[] = {
 	FIELD(struct host_port, protocol, CODEC_ENUM, .names = protocol_names),
 	FIELD(struct host_port, owner, CODEC_STRING,
 	      .note = "namespace/service; absent: a program outside Ployz"),
-	FIELD(struct host_port, address, CODEC_STRING, .note = "absent: not known"),
+	FIELD(struct host_port, address, CODEC_STRING,
+	      .note = "local address of the socket; absent if unknown"),
 	FIELD_END,
 };
 const struct codec_schema host_port_schema = {
@@ -28,7 +29,8 @@ const struct codec_schema host_port_schema = {
 
 static const struct codec_field image_seen_fields[] = {
 	FIELD(struct image_seen, image, CODEC_STRING, .flags = CODEC_REQUIRED),
-	FIELD(struct image_seen, digest, CODEC_STRING, .note = "absent: not on this machine"),
+	FIELD(struct image_seen, digest, CODEC_STRING,
+	      .note = "image id; absent if the image is not on this machine"),
 	FIELD(struct image_seen, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD_END,
 };
@@ -60,9 +62,9 @@ static const struct codec_field probe_fields[] = {
 	FIELD(struct probe, cores, CODEC_INT),
 	FIELD(struct probe, load, CODEC_REAL, .note = "1-minute load average"),
 	FIELD(struct probe, memory, CODEC_SIZE),
-	FIELD(struct probe, memory_free, CODEC_SIZE, .note = "available without swapping"),
+	FIELD(struct probe, memory_free, CODEC_SIZE, .note = "memory available without swapping"),
 	FIELD(struct probe, disk, CODEC_SIZE, .flags = CODEC_OMIT,
-	      .note = "size of the file system of the engine's data directory"),
+	      .note = "size of the file system that holds the engine's data directory"),
 	FIELD(struct probe, disk_free, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct probe, engine, CODEC_BOOL, .note = "whether the engine is reachable"),
 	FIELD(struct probe, engine_version, CODEC_STRING),
@@ -85,8 +87,7 @@ const struct codec_schema probe_schema = {
 };
 
 static const struct codec_field probe_request_fields[] = {
-	FIELD(struct probe_request, images, CODEC_STRV,
-	      .note = "images whose ids the answer should contain"),
+	FIELD(struct probe_request, images, CODEC_STRV, .note = "images whose ids are requested"),
 	FIELD_END,
 };
 const struct codec_schema probe_request_schema = {
@@ -103,8 +104,8 @@ static const struct codec_field plan_slot_fields[] = {
 	FIELD(struct plan_slot, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct plan_slot, from, CODEC_NAME,
 	      .note = "machine of the old instance, if different"),
-	FIELD(struct plan_slot, instance, CODEC_STRING, .note = "the kept instance"),
-	FIELD(struct plan_slot, old, CODEC_STRING, .note = "the instance that is removed"),
+	FIELD(struct plan_slot, instance, CODEC_STRING, .note = "instance to keep"),
+	FIELD(struct plan_slot, old, CODEC_STRING, .note = "instance to remove"),
 	FIELD(struct plan_slot, digest, CODEC_STRING,
 	      .note = "image id; absent: unknown until the image is pulled"),
 	FIELD(struct plan_slot, update, CODEC_ENUM, .flags = CODEC_OMIT,
@@ -181,7 +182,7 @@ static const struct codec_schema plan_volume_schema = {
 };
 
 static const struct codec_field plan_refusal_fields[] = {
-	FIELD(struct plan_refusal, path, CODEC_STRING, .note = "the field of the manifest"),
+	FIELD(struct plan_refusal, path, CODEC_STRING, .note = "path of the manifest field"),
 	FIELD(struct plan_refusal, message, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct plan_refusal, hint, CODEC_STRING),
 	FIELD_END,
@@ -211,7 +212,7 @@ static const struct codec_field plan_fields[] = {
 	FIELD_LIST(struct plan, routes, n_routes, CODEC_LIST, &plan_route_schema),
 	FIELD(struct plan, warnings, CODEC_STRV),
 	FIELD_LIST(struct plan, refusals, n_refusals, CODEC_LIST, &plan_refusal_schema,
-		   .note = "any refusal prevents the execution of the plan"),
+		   .note = "reasons why the plan cannot be executed"),
 	FIELD(struct plan, unreachable, CODEC_STRV,
 	      .note = "machines that did not answer the probe"),
 	FIELD(struct plan, hash, CODEC_STRING, .note = "hash of the manifest"),

@@ -52,7 +52,8 @@ static int check_ports(const void *object, struct failure *failure)
 
 	if (count > PORTS_COUNT_MAX)
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "ports: %zu ranges, the limit is %d", count, PORTS_COUNT_MAX);
+				   "ports: %zu ranges exceed the limit of %d", count,
+				   PORTS_COUNT_MAX);
 	if (count == 1 && streq(policy->ports[0], PORTS_NONE))
 		return 0;
 	for (size_t i = 0; i < count; i++) {
@@ -136,8 +137,9 @@ static int exceeds(const struct policy *policy, const char *setting, const char 
 					      "policy %s %s`",
 					      policy->ns, setting);
 
-	failure_set(failure, FAILURE_REFUSED, hint, "namespace %s would have %s%s, its quota is %s",
-		    policy->ns, wanted, what, limit);
+	failure_set(failure, FAILURE_REFUSED, hint,
+		    "namespace %s would have %s%s, but its quota is %s", policy->ns, wanted, what,
+		    limit);
 	return -EDQUOT;
 }
 
@@ -157,7 +159,7 @@ int policy_fits(const struct policy *policy, const struct policy_use *use, struc
 		return exceeds(policy, "cpus=N", " CPUs", xasprintf("%.4g", use->cpus),
 			       xasprintf("%.4g", policy->cpus), failure);
 	if (policy->log && use->log > policy->log)
-		return exceeds(policy, "log=SIZE", " of output", size_human(use->log),
+		return exceeds(policy, "log=SIZE", " of log output", size_human(use->log),
 			       size_human(policy->log), failure);
 	return 0;
 }
@@ -175,8 +177,8 @@ int policy_fits_secrets(const struct policy *policy, const char *ns, uint64_t by
 	if (bytes <= limit)
 		return 0;
 	failure_set(failure, FAILURE_REFUSED, hint,
-		    "cannot store the secret: the secrets of namespace %s would have %s in the "
-		    "store, the quota is %s",
+		    "cannot store the secret: the secrets of namespace %s would use %s in the "
+		    "store, but the quota is %s",
 		    ns, wanted, most);
 	return -EDQUOT;
 }

@@ -123,7 +123,7 @@ static void check_mounts(const struct privileges *p, const struct service *servi
 
 		if (mount->bind)
 			refuse(p, xasprintf("mounts[%zu].bind", i),
-			       "paths of the machine are for namespace " SYSTEM_NAMESPACE " only");
+			       "host paths are for namespace " SYSTEM_NAMESPACE " only");
 		if (!target_permitted(mount->target))
 			refuse(p, xasprintf("mounts[%zu].target", i),
 			       "mounts at %s are for namespace " SYSTEM_NAMESPACE " only",

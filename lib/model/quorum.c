@@ -58,7 +58,7 @@ static const struct codec_field quorum_fields[] = {
 	FIELD(struct quorum, generation, CODEC_INT, .max = EPOCH_MAX,
 	      .note = "store generation that the last migration created"),
 	FIELD(struct quorum, revision, CODEC_INT, .max = EPOCH_MAX),
-	FIELD(struct quorum, cluster, CODEC_NAME, .note = "id of that migration"),
+	FIELD(struct quorum, cluster, CODEC_NAME, .note = "id of the last store migration"),
 	FIELD_LIST(struct quorum, seats, n_seats, CODEC_LIST, &seat_schema),
 	FIELD(struct quorum, unfinished, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "seats are being added or removed"),
@@ -79,7 +79,8 @@ const struct codec_schema quorum_schema = {
 static const struct codec_field replica_view_fields[] = {
 	FIELD(struct replica_view, machine, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct replica_view, current, CODEC_BOOL),
-	FIELD(struct replica_view, lag, CODEC_INT, .note = "operations behind the leader"),
+	FIELD(struct replica_view, lag, CODEC_INT,
+	      .note = "number of operations by which the replica lags behind the leader"),
 	FIELD_END,
 };
 static const struct codec_schema replica_view_schema = SCHEMA(replica_view);
@@ -210,7 +211,7 @@ static const struct codec_field quorum_plan_fields[] = {
 	FIELD_LIST(struct quorum_plan, machines, n_machines, CODEC_LIST, &probed_machine_schema),
 	FIELD_LIST(struct quorum_plan, streams, n_streams, CODEC_LIST, &stream_view_schema),
 	FIELD(struct quorum_plan, running, CODEC_POINTER, .schema = &change_ref_schema,
-	      .note = "a change that is under way"),
+	      .note = "the quorum change in progress"),
 	FIELD(struct quorum_plan, order, CODEC_POINTER, .schema = &quorum_order_schema,
 	      .note = "absent: nothing to do"),
 	FIELD_END,

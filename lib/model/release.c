@@ -8,7 +8,7 @@ static const struct codec_field release_fields[] = {
 	FIELD(struct release, revision, CODEC_INT,
 	      .note = "revision that the deploy intended to commit"),
 	FIELD(struct release, number, CODEC_INT,
-	      .note = "number of this release in the namespace, from 1"),
+	      .note = "release number within the namespace, starting at 1"),
 	FIELD(struct release, deploy, CODEC_STRING),
 	FIELD(struct release, hash, CODEC_STRING, .note = "hash of the manifest and the digests"),
 	FIELD(struct release, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,

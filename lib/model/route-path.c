@@ -99,8 +99,9 @@ char *route_path_error(const char *path)
 				 path);
 	simple = simple_path(path);
 	if (strchr(path, '*'))
-		return xasprintf("'%s' has a *: a path matches everything below it; write %s", path,
-				 simple);
+		return xasprintf("'%s' contains a wildcard, but a path already matches everything "
+				 "below it; write %s",
+				 path, simple);
 	if (strstr(path, "//"))
 		return xasprintf("'%s' has an empty segment; write %s", path, simple);
 	if (has_segment(path, ".") || has_segment(path, ".."))

@@ -157,9 +157,9 @@ const struct codec_schema applied_request_schema = SCHEMA(applied_request);
 static const struct codec_field applied_fields[] = {
 	FIELD(struct applied, applied, CODEC_STRUCT, .schema = &watermark_schema),
 	FIELD(struct applied, stale_since, CODEC_STRING,
-	      .note = "since when the state is stale; absent: it is current"),
+	      .note = "when the state became stale; absent if the state is current"),
 	FIELD(struct applied, held, CODEC_STRING,
-	      .note = "the item of the namespace that is held back, and why"),
+	      .note = "which of the namespace's entries is held back, and why"),
 	FIELD(struct applied, unserved, CODEC_STRV,
 	      .note = "routes of the namespace that are not served, and why"),
 	FIELD_END,
@@ -210,7 +210,7 @@ static const struct codec_schema route_view_schema = SCHEMA(route_view);
 static const struct codec_field route_list_fields[] = {
 	FIELD(struct route_list, applied, CODEC_STRUCT, .schema = &watermark_schema),
 	FIELD(struct route_list, stale_since, CODEC_STRING,
-	      .note = "since when the state is stale; absent: it is current"),
+	      .note = "when the state became stale; absent if the state is current"),
 	FIELD(struct route_list, proxy_error, CODEC_STRING,
 	      .note = "why HAProxy serves no routes; absent: HAProxy is responding"),
 	FIELD_LIST(struct route_list, routes, n_routes, CODEC_LIST, &route_view_schema),
@@ -243,7 +243,7 @@ static const struct codec_field resolved_fields[] = {
 	FIELD_LIST(struct resolved, records, n_records, CODEC_LIST, &resolve_record_schema),
 	FIELD(struct resolved, applied, CODEC_STRUCT, .schema = &watermark_schema),
 	FIELD(struct resolved, stale_since, CODEC_STRING,
-	      .note = "since when the state is stale; absent: it is current"),
+	      .note = "when the state became stale; absent if the state is current"),
 	FIELD_END,
 };
 const struct codec_schema resolved_schema = SCHEMA(resolved);

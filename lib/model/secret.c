@@ -53,7 +53,7 @@ static const struct codec_field recipient_fields[] = {
 	FIELD(struct recipient, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "X25519, base64"),
 	FIELD(struct recipient, key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "value key sealed to the public key, base64"),
+	      .note = "key that encrypts the value, sealed to the recipient's public key; base64"),
 	FIELD_END,
 };
 const struct codec_schema recipient_schema = SCHEMA(recipient);
@@ -83,7 +83,7 @@ static const struct codec_field secret_set_fields[] = {
 	NAMES(struct secret_set),
 	FIELD(struct secret_set, version, CODEC_INT, VERSION),
 	FIELD(struct secret_set, sealed, CODEC_STRING, .max = SEALED_TEXT_MAX,
-	      .note = "absent: only adds recipients to a version that exists"),
+	      .note = "the encrypted value; absent: only add recipients to an existing version"),
 	RECIPIENTS(struct secret_set),
 	OPERATOR(struct secret_set),
 	FIELD_END,
@@ -112,7 +112,7 @@ static const struct codec_field sealed_fields[] = {
 	FIELD(struct sealed, value, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the encrypted value"),
 	FIELD(struct sealed, key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "the value key, sealed to this machine"),
+	      .note = "key that encrypts the value, sealed to this machine's public key"),
 	FIELD_END,
 };
 const struct codec_schema sealed_schema = SCHEMA(sealed);
@@ -273,9 +273,10 @@ struct secret *secret_change(const struct secret *before, const struct secret_se
 		drop_oldest(secret);
 	if (bytes_of(secret) <= SECRET_ENTRY_MAX)
 		return steal(secret);
-	failure_set(failure, FAILURE_TOO_LARGE, NULL,
-		    "cannot store secret %s/%s: with its recipients it has more than %d bytes",
-		    set->ns, set->name, SECRET_ENTRY_MAX);
+	failure_set(
+		failure, FAILURE_TOO_LARGE, NULL,
+		"cannot store secret %s/%s: the entry, including its recipients, exceeds %d bytes",
+		set->ns, set->name, SECRET_ENTRY_MAX);
 	return NULL;
 }
 

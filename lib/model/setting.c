@@ -15,7 +15,8 @@ static int check_file(const void *object, struct failure *failure)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "must have exactly one of text, secret");
 	if (file->version && !file->secret)
-		return failure_set(failure, FAILURE_INVALID, NULL, "only a secret has a version");
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "`version` is allowed only with `secret`");
 	if (setting_mode(file) < 0)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "mode must be octal, such as \"0400\", not '%s'", file->mode);
@@ -24,11 +25,11 @@ static int check_file(const void *object, struct failure *failure)
 
 #define SECRET_VERSION                                                                             \
 	FIELD(struct setting, version, CODEC_INT, .flags = CODEC_OMIT, .min = 0, .max = INT64_MAX, \
-	      .note = "absent: the last one when it is deployed")
+	      .note = "version of the secret; absent: the latest version at deploy time")
 
 static const struct codec_field env_value_fields[] = {
 	FIELD(struct setting, secret, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "a secret of the namespace"),
+	      .note = "name of a secret in the namespace"),
 	SECRET_VERSION,
 	FIELD_END,
 };
@@ -40,7 +41,7 @@ const struct codec_schema env_value_schema = {
 
 static const struct codec_field file_value_fields[] = {
 	FIELD(struct setting, text, CODEC_STRING),
-	FIELD(struct setting, secret, CODEC_NAME, .note = "a secret of the namespace"),
+	FIELD(struct setting, secret, CODEC_NAME, .note = "name of a secret in the namespace"),
 	SECRET_VERSION,
 	FIELD(struct setting, mode, CODEC_STRING, .note = "octal; absent: 0444"),
 	FIELD_END,

@@ -69,7 +69,7 @@ for turn in 1 2 3; do
 		like "$(resolve)" "slot 2 left out: machine $(id_of 2) is unreachable from this machine" 'so does the resolver'
 		for daemon in routed dnsd; do
 			like "$(as operator request "ployz.v1.$machine.$daemon.status" '{}')" \
-				"cannot reach machine $(id_of 2): " "and the status of $daemon"
+				"machine $(id_of 2) unreachable: " "and the status of $daemon"
 		done
 		like "$(peers 1)" "\"machine\":\"$(id_of 2)\",.*\"reachable\":false.*\"silent_usec\":[0-9]{7}" \
 			'and for how long it does not answer'
