@@ -107,7 +107,7 @@ void arguments_verb_first(int argc, char **argv)
 	}
 }
 
-/* A flag may be repeated with the same value, because the repetition overrides nothing. */
+/* A boolean flag may be repeated with the same value, because that changes nothing. */
 int arguments_once(const struct config_row *rows, int argc, char **argv, struct failure *failure)
 {
 	_cleanup_(pairs_free) struct pairs seen = { NULL, 0 };
@@ -239,7 +239,7 @@ static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 			      verb->name, word);
 }
 
-/* Handles the global options. The return value is that of arguments_take. */
+/* Handles the global options. Returns the same values as arguments_take. */
 static int take_global(const struct ployzctl *ctl, const struct verb *verb,
 		       const struct config_row *rows)
 {

@@ -1,4 +1,4 @@
-/* The member and secret records that a backup stores and a restore appends (pure). */
+/* Builds the member and secret records that a backup stores and a restore appends (pure). */
 #include "ployzctl/backup.h"
 
 #define RECIPIENT_BACKUP "backup"
@@ -38,8 +38,8 @@ void record_list_remove_members(struct record_list *list, const struct record_li
 
 		if (!member)
 			continue;
-		/* A member that is already removed is appended too: the stream's snapshot is older
-		 * than the record and may predate the removal. */
+		/* Append a member even if it is already removed, because the stream's snapshot is
+		 * older than the record and may predate the removal. */
 		removed = *member;
 		if (member->life_cycle != MACHINE_REMOVED) {
 			removed.life_cycle = MACHINE_REMOVED;

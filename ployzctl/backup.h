@@ -31,7 +31,7 @@ int backup_file_commit(struct backup_file *file, struct failure *failure);
 int backup_file_open(const char *path, const char *private_key, struct backup_file **ret,
 		     struct failure *failure);
 int backup_file_read(struct backup_file *file, struct frame *ret, struct failure *failure);
-/* Returns to the first frame. */
+/* Rewinds the file to its first frame. */
 int backup_file_rewind(struct backup_file *file, struct failure *failure);
 void backup_file_free(struct backup_file *file);
 DEFINE_CLEANUP(struct backup_file, backup_file_free);
@@ -45,16 +45,16 @@ struct record_list {
 /* Appends a record, and consumes the reference to `value`. */
 void record_list_add(struct record_list *list, const char *subject, json_t *value);
 void record_list_clear(struct record_list *list);
-/* Seals the secrets in `list` to the backup's key. The names of secrets with a version that
- * `private_key` (may be NULL) cannot decrypt are added to *unopened. */
+/* Seals the secrets in `list` to the backup's key. If `private_key` (may be NULL) cannot decrypt
+ * every version of a secret, the secret's name is added to *unopened. */
 void record_list_seal(struct record_list *list, const char *private_key, const char *backup_key,
 		      char ***unopened);
 /* For each member in `saved`, appends a record that marks the member as removed. */
 void record_list_remove_members(struct record_list *list, const struct record_list *saved,
 				const char *operator_);
-/* Appends each secret in `saved` that this machine cannot decrypt yet, sealed to the machine and
- * its operators. `private_key` is the backup's key. The names of secrets that it cannot decrypt are
- * added to *unopened. */
+/* Appends each secret in `saved` that this machine cannot decrypt yet, after sealing it to the
+ * machine and its operators. `private_key` is the backup's key; the names of secrets that this key
+ * cannot decrypt are added to *unopened. */
 void record_list_share_secrets(struct record_list *list, const struct record_list *saved,
 			       const char *private_key, const struct machine_facts *facts,
 			       char ***unopened);
@@ -78,8 +78,8 @@ void backup_clear(struct backup *backup);
 /* --- await.c: synchronous requests, which run the session's loop. They return -EINTR without
  * setting `failure` if a signal ends the session. */
 
-/* Sends a request to the session's machine. Unless `ret` is NULL, it receives a pointer to the
- * decoded answer, which the caller owns. */
+/* Sends a request to the session's machine. If `ret` is not NULL, *ret is set to the decoded
+ * answer, which the caller owns. */
 int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *request,
 		 uint64_t timeout_usec, void *ret, struct failure *failure);
 struct record_query {

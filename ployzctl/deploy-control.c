@@ -21,7 +21,7 @@ struct control {
 	struct follow *follow;
 	struct deferred *next; /* sweep: schedules the next namespace */
 	char **namespaces;     /* sweep: the namespaces to sweep */
-	size_t done;	       /* sweep: number of namespaces started */
+	size_t done;	       /* sweep: number of sweeps started so far */
 	int code;	       /* sweep: the first non-zero exit code */
 };
 
@@ -81,7 +81,7 @@ int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv)
 
 /* --- cancel */
 
-/* A cancel has succeeded if the deploy ended without its commit. */
+/* The cancellation succeeded if the deploy ended without committing. */
 static void on_cancel_ended(int exit_code, const struct deploy *record, void *userdata)
 {
 	struct control *control = userdata;
@@ -139,7 +139,7 @@ static void on_cancelled(const struct failure *failure, void *answer, void *user
 }
 
 /* If the deploy can no longer be cancelled, prints the reason and returns the exit code. Returns 0
- * if it may still be running. */
+ * if the deploy may still be running. */
 static int refuse_ended(const struct deploy *record)
 {
 	_cleanup_free_ char *hint = NULL;

@@ -43,7 +43,7 @@ static int refused(const struct deploy_task *task, const struct plan *plan)
 			      reasons);
 }
 
-/* A plan that removes everything needs --yes or a confirmation at the terminal. */
+/* A plan that removes everything requires --yes or interactive confirmation. */
 static bool confirmed(const struct deploy_task *task, const struct plan *plan, int *ret_code)
 {
 	_cleanup_free_ char *question =

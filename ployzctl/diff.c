@@ -29,7 +29,7 @@ static void print_text(const struct diff *diff, const struct revision *revisions
 	       text);
 }
 
-/* A revision that never had a manifest is compared as empty. A revision whose manifest was dropped
+/* A revision that never had a manifest is treated as empty. A revision whose manifest was dropped
  * from the store cannot be compared. */
 static bool kept(const struct diff *diff, const struct revision *revision)
 {

@@ -251,10 +251,10 @@ static void invite_lines(const struct invite *invite, char ***lines)
 	add_line(lines, &text);
 }
 
-/* The kinds of entries, each with the category under which `events` lists it. */
+/* The kinds of log entry, and the category under which `events` lists each kind. */
 static const struct kind {
 	enum subject_id subject;
-	const char *about; /* NULL: the namespace, which is the last token of the subject */
+	const char *about; /* category; NULL: use the namespace (the last subject token) */
 } kinds[] = {
 	{ SUBJECT_NAMESPACE, NULL },	      { SUBJECT_INSTANCES, NULL },
 	{ SUBJECT_MANIFEST, NULL },	      { SUBJECT_MEMBER, "machine" },

@@ -115,8 +115,8 @@ static int compare_held(const void *a, const void *b)
 	return (x->sequence > y->sequence) - (x->sequence < y->sequence);
 }
 
-/* --since is a sequence of the intent stream. Entries of the other streams are shown if they are
- * not older than the first selected intent entry. */
+/* --since is a sequence number in the intent stream. Entries of the other streams are shown if they
+ * are not older than the first selected intent entry. */
 static bool wanted(const struct events *events, uint64_t time_usec)
 {
 	return events->options.since < 0 || (events->since_usec && time_usec >= events->since_usec);

@@ -5,7 +5,7 @@
 
 #include "ployzctl/ployzctl.h"
 
-#define COLUMNS_MIN 20 /* a narrower terminal is treated as this wide */
+#define COLUMNS_MIN 20 /* minimum width; used for narrower terminals too */
 #define INDENT 2       /* indentation of continuation lines */
 #define TAB_WIDTH 8    /* maximum width of a tab */
 #define ELLIPSIS "\u2026"

@@ -24,8 +24,8 @@ struct follow {
 	struct timer *quiet; /* expires after POLL_USEC without progress */
 	struct timer *tick;
 	struct bus_request *request; /* the pending request, or NULL */
-	uint64_t silent_since;	     /* time since which leased has not answered, or 0 */
-	uint64_t unresolved_since;   /* time since which the outcome has been unknown, or 0 */
+	uint64_t silent_since;	     /* when leased stopped answering, or 0 */
+	uint64_t unresolved_since;   /* when the outcome became unknown, or 0 */
 	struct stream_follow *log;   /* reads the namespace's entries, or NULL */
 	struct deferred *log_end;
 	struct outcome_log found;
@@ -285,8 +285,8 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	    codec_parse(&progress_schema, message->data, message->size, CODEC_LENIENT, (void **)&p,
 			NULL) < 0)
 		return;
-	/* Ignore container output of another namespace, which a client can request under this
-	 * deploy's id. */
+	/* Ignore container output from other namespaces; any client can request such output under
+	 * this deploy's id. */
 	if (f->record && p->ns && !streq(p->ns, f->record->ns))
 		return;
 	f->silent_since = 0;
@@ -307,7 +307,7 @@ static void on_accepted(const struct failure *failure, void *answer, void *userd
 	f->request = NULL;
 	if (f->ended)
 		return;
-	/* A timeout is not a refusal: the rollout may be running, and polling finds out. */
+	/* A timeout is not a refusal: the rollout may be running, so poll for its state. */
 	if (failure && failure->code != FAILURE_TIMEOUT) {
 		finish(f, session_report(failure));
 		return;

@@ -149,7 +149,7 @@ static void copy_all(struct push *push)
 	session_end(push->ctl, EXIT_DONE);
 }
 
-/* Prefers the image on the connected machine, where it was probably built. */
+/* Prefers the session's machine as the source, because the image was probably built there. */
 static void choose_source(struct push *push)
 {
 	size_t chosen = 0;

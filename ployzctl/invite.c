@@ -1,4 +1,4 @@
-/* `ployzctl machine invite`: creates the token with which a new machine joins. */
+/* `ployzctl machine invite`: creates the token that a new machine needs to join. */
 #include "ployzctl/backup.h"
 
 struct invite_options {

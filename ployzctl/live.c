@@ -20,7 +20,7 @@ struct live {
 	struct live_slot *slots;
 	size_t n_slots;
 	struct pairs reasons; /* maps each failure reason not yet printed to its line */
-	char *pull;	      /* the last line about images */
+	char *pull;	      /* the most recent image progress line */
 	unsigned drawn;	      /* number of block lines currently on the terminal */
 	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
 };
@@ -97,7 +97,8 @@ static void erase(struct live *live)
 	live->drawn = 0;
 }
 
-/* `text` is already escaped. It is truncated, because erase() would miscount a line that wraps. */
+/* Draws one line of the block. `text` is already escaped. It is truncated to the terminal width,
+ * because erase() would miscount a line that wraps. */
 static void draw_line(struct live *live, const char *text)
 {
 	size_t columns = fit_terminal(terminal_descriptor(live->to));
@@ -224,8 +225,8 @@ static void show(struct live *live, const struct progress *p)
 {
 	_cleanup_free_ char *line = live_line(p);
 
-	/* Only leased reports the elapsed time. The start time derived from it also dates the
-	 * events from agentd. */
+	/* Only leased reports the elapsed time. The start time derived from it is also used to time
+	 * the events from agentd. */
 	if (p->elapsed_ms > 0)
 		live->begun_usec = boot_now_usec() - (uint64_t)p->elapsed_ms * 1000;
 	if (p->kind == PROGRESS_PLAN && p->plan && live->plan)
@@ -267,7 +268,8 @@ void live_progress(struct live *live, const struct progress *p)
 
 		pairs_add(&live->reasons, p->message, line);
 	}
-	/* Later events of a failed instance repeat the reason; suppress it there. */
+	/* Later events of a failed instance repeat the failure reason; omit it from those
+	 * events. */
 	if (p->kind != PROGRESS_LINE && pairs_get(&live->reasons, p->message))
 		shown.message = NULL;
 	show(live, &shown);
@@ -275,7 +277,7 @@ void live_progress(struct live *live, const struct progress *p)
 
 void live_end(struct live *live, const char *outcome)
 {
-	live->animated = false; /* leave the block on the screen above further output */
+	live->animated = false; /* keep the block on screen; later output follows it */
 	for (size_t i = 0; i < live->reasons.count; i++)
 		if (!outcome || !strstr(outcome, live->reasons.items[i].key))
 			live_print(live, "           %s", live->reasons.items[i].value);

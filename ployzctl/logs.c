@@ -8,7 +8,8 @@
 
 #define RENEW_USEC (10 * 1000000ull) /* agentd ends a stream 30 s after its last request */
 #define FLUSH_USEC (1000000ull)
-#define QUIET_TURNS 3 /* after this many silent renewals, assume the end event was lost */
+/* After this many renewals without output, assume that the end event was lost. */
+#define QUIET_TURNS 3
 
 struct logs_options {
 	bool follow;
@@ -74,7 +75,7 @@ struct logs {
 	int code;
 };
 
-/* An instance has the same colour in every run. */
+/* Chooses a colour for an instance; the choice is the same in every run. */
 static int colour(const char *instance)
 {
 	static const int colours[] = { 31, 32, 33, 34, 35, 36, 91, 92, 93, 94, 95, 96 };
@@ -126,8 +127,8 @@ static void end_when_all_ended(struct logs *logs)
 		for (size_t j = 0; j < logs->outputs[i].n_sources; j++)
 			if (!logs->outputs[i].sources[j].ended)
 				return;
-	/* Report missing output only if every machine answered; a machine that failed may have
-	 * it. */
+	/* Report that there is no output only if every machine answered, because a machine that
+	 * failed to answer may have some. */
 	for (size_t i = 0; !logs->code && i < logs->n_outputs; i++)
 		if (logs->outputs[i].deploy && !logs->outputs[i].instances)
 			logs->code = session_refuse(
@@ -158,7 +159,8 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	if (codec_parse(&progress_schema, message->data, message->size, CODEC_LENIENT,
 			(void **)&progress, NULL) < 0)
 		return;
-	/* Ignore output of another namespace, which a client can request under this stream's id. */
+	/* Ignore output from other namespaces; any client can request such output under this
+	 * stream's id. */
 	if (progress->ns && !streq(progress->ns, output->target.ns))
 		return;
 	source = source_of(output, progress->machine);
@@ -275,7 +277,7 @@ static void gather_known(const struct snapshot *snapshot, struct targets *known)
 		}
 }
 
-/* Adds an output for each target that has none. `deploy` is borrowed. */
+/* Adds an output for each target that does not have one yet. `deploy` is borrowed. */
 static void add_outputs(struct logs *logs, const char *deploy)
 {
 	while (logs->n_outputs < logs->targets.count) {
@@ -315,7 +317,8 @@ static int choose_aborted(struct logs *logs, const struct records *records, cons
 	const char *deploy;
 	int r;
 
-	/* No running service matches, but the error message may suggest one with a similar name. */
+	/* No running service matches. Include the running services anyway, so that the error
+	 * message can suggest a similar name. */
 	for (size_t i = 0; i < logs->known.count; i++)
 		targets_add(&known, logs->known.items[i].ns, logs->known.items[i].service);
 	for (size_t i = 0; i < records->count; i++)
@@ -331,7 +334,8 @@ static int choose_aborted(struct logs *logs, const struct records *records, cons
 	return 0;
 }
 
-/* A name without instances is looked up in `records`, which may be NULL. */
+/* Resolves the requested names to targets. A name that has no instances is looked up among the
+ * failed deploys in `records`, which may be NULL. */
 static int choose(struct logs *logs, const struct records *records, struct failure *failure)
 {
 	int r = 0;
@@ -442,7 +446,7 @@ static void stop(const struct source *source)
 				      .stop = true };
 	_cleanup_free_ char *subject = subject_make(SUBJECT_AGENT_LOGS, source->machine, NULL);
 	_cleanup_free_ char *text = codec_print(&agent_logs_schema, &request);
-	/* The answer is ignored, but agentd executes only requests with a permitted reply
+	/* The answer is ignored, but agentd executes a request only if it has a permitted reply
 	 * subject. */
 	_cleanup_free_ char *inbox = bus_inbox(source->logs->ctl->bus);
 

@@ -3,7 +3,7 @@
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-/* How long to wait for the mirror, and then for the store. If neither answers, ids are printed. */
+/* Timeout for the mirror, and again for the store. If neither answers, machines are shown by id. */
 #define NAMES_USEC 1000000ull
 
 /* The names are read once per session and remain valid until the program exits. */
@@ -126,7 +126,8 @@ static const char *machine_id(const struct ployzctl *ctl, const char *machine)
 	return !named && streq(machine, ctl->context.machine) ? machine : named;
 }
 
-/* The local mirror answers even without the store, but may lack a machine that has just joined. */
+/* Tries the local mirror first, which works without the store. Falls back to the store, because the
+ * mirror may lack a machine that has just joined. */
 bool names_read(struct ployzctl *ctl)
 {
 	bool known = read_names(ctl, ctl->local);

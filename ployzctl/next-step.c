@@ -1,4 +1,5 @@
-/* Rewrites the hints in messages for `ployzctl dev`, which uses log files and no units (pure). */
+/* Rewrites the hints in messages for `ployzctl dev`, which has log files instead of systemd units
+ * (pure). */
 #include "ployzctl/ployzctl.h"
 
 #define JOURNAL "journalctl -u ployz-"

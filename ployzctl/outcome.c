@@ -19,8 +19,8 @@ void outcome_log_add(struct outcome_log *log, const struct head *head, uint64_t 
 }
 
 /* The first entry after the opening entry determines the outcome. A deploy without an opening entry
- * cannot commit. However, if its record names an opening entry that is missing from the log, the
- * outcome is unknown. */
+ * cannot commit. However, if the deploy's record refers to an opening entry that is missing from
+ * the log, the outcome is unknown. */
 enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t opened)
 {
 	if (log->found == OUTCOME_ABSENT && opened && log->first != opened)

@@ -11,10 +11,11 @@
 
 #define REQUEST_USEC (5 * 1000000ull) /* timeout of an ordinary request */
 #define PLAN_USEC (15 * 1000000ull)   /* timeout of a plan, which probes every machine */
-#define POLL_USEC (2 * 1000000ull)    /* poll interval for a deploy without progress */
+#define POLL_USEC (2 * 1000000ull)    /* poll interval while a deploy reports no progress */
 /* How long to keep polling a daemon that does not answer; covers a restart of the daemon. */
 #define SILENT_USEC (30 * 1000000ull)
-/* Time for leased to resolve an outcome: a lease term and an election of the store. */
+/* Time allowed for leased to resolve an outcome; covers one lease term and a leader election in the
+ * store. */
 #define RESOLVE_USEC (45 * 1000000ull)
 #define CHANGE_USEC (15 * 1000000ull)	   /* timeout of a request that changes a record */
 #define SESSION_BUS "nats://127.0.0.1:422" /* default if the context names no bus */
@@ -73,7 +74,7 @@ struct verb {
 	const char *arguments;
 	const char *summary;
 	int (*run)(struct ployzctl *ctl, int argc,
-		   /* Argv[0] is the last word of the verb's name; returns the exit code. */
+		   /* argv[0] is the last word of the verb's name. Returns the exit code. */
 		   char **argv);
 	unsigned flags;
 };
@@ -101,14 +102,14 @@ const struct verb *verb_find(const char *name);
 /* Returns the verb at the start of argv, or NULL; a two-word name takes precedence. *ret_used is
  * the number of words in its name. */
 const struct verb *verb_match(int argc, char **argv, int *ret_used);
-/* Moves the words of the verb before the global options that precede or separate them. */
+/* Reorders argv so that the words of the verb come before any global options. */
 void arguments_verb_first(int argc, char **argv);
 /* Checks that no single-valued option of `rows` is given twice. Returns 0, or a negative errno and
  * sets `failure`. */
 int arguments_once(const struct config_row *rows, int argc, char **argv, struct failure *failure);
 /* Parses the verb's options and the global options, which may appear anywhere among the arguments.
- * Returns 0 and the other arguments in *ret_words, which the caller owns, or a negative errno and
- * sets `failure`. */
+ * Stores the remaining arguments in *ret_words, which the caller owns. Returns 0, or a negative
+ * errno and sets `failure`. */
 int arguments_parse(struct global_options *global, const struct config_row *rows,
 		    const struct short_option *shorts, void *config, int argc, char **argv,
 		    char ***ret_words, struct failure *failure);
@@ -124,7 +125,7 @@ struct options_cleanup {
 	void *config;
 };
 void options_clear(const struct options_cleanup *options);
-/* Clears the options that arguments_take has parsed when the enclosing scope ends. */
+/* At the end of the enclosing scope, clears the options parsed by arguments_take. */
 #define CLEANUP_OPTIONS(rows, config) \
 	_cleanup_(options_clear) const struct options_cleanup options_cleanup = { rows, config }
 
@@ -146,8 +147,8 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 	_printf_(3, 4);
 /* Prints the failure and ends the loop with the failure's exit code. */
 void session_fail(struct ployzctl *ctl, const struct failure *failure);
-/* Returns a copy of `text` that names log files in `logs` instead of the journal and omits
- * systemctl commands. If `logs` is NULL, the copy is unchanged. The caller owns it. */
+/* Returns a copy of `text` that refers to the log files in `logs` instead of the journal, and omits
+ * systemctl commands. If `logs` is NULL, the copy is unchanged. The caller owns the result. */
 char *next_step_rewrite(const char *logs, const char *text);
 /* Calls next_step_rewrite with the log directory of the open session. */
 char *session_next_step(const char *text);
@@ -162,7 +163,7 @@ char *session_operator(void);
  * the user declines or there is no terminal. `what` names the action in the error message "cannot
  * WHAT". */
 bool session_confirm(bool yes, const char *question, const char *what, int *ret_code);
-/* Creates ctl->loop, which handles SIGINT and SIGTERM. 0 or negative errno. */
+/* Creates ctl->loop, which handles SIGINT and SIGTERM. Returns 0 or a negative errno. */
 int session_loop(struct ployzctl *ctl);
 /* Reads the context, creates the loop and connects to the bus. Returns 0, or an exit code after
  * printing an error. */
@@ -173,9 +174,9 @@ void session_close(struct ployzctl *ctl);
 
 /* --- names.c */
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns
- * false if the members could be read and --machine names none of them. */
+ * false only if the member list was read and --machine matches no member. */
 bool names_read(struct ployzctl *ctl);
-/* Turns the replacement of machine ids by names in the output on or off. */
+/* Sets whether the output shows machine names instead of ids. */
 void names_show(bool show);
 /* Adds a machine name that names_read did not find; the name is copied. */
 void names_learn(const char *id, const char *name);
@@ -188,24 +189,25 @@ size_t fit_prefix(const char *text, size_t columns);
 /* Returns a copy of `text` that fits into `columns` (> 0), with an ellipsis in place of its middle
  * if necessary. The caller owns it. */
 char *fit_shorten(const char *text, size_t columns);
-/* Returns as many leading words of *text as fit, but at least one, and advances *text past them.
- * The caller owns the result. */
+/* Returns as many leading words of *text as fit into `columns`, but at least one, and advances
+ * *text past them. The caller owns the result. */
 char *fit_take(const char **text, size_t columns);
-/* Wraps a line between words, and indents the continuation lines. Owned by the caller. */
+/* Wraps a line at word boundaries, and indents the continuation lines. The caller owns the
+ * result. */
 char *fit_wrap(const char *line, size_t columns);
 /* Returns $COLUMNS, or else the width of the terminal at `fd`, or else 0. */
 size_t fit_terminal(int fd);
 /* Like fit_terminal, but returns 0 while fitting is disabled. */
 size_t fit_columns(int fd);
-/* Turns the fitting of tables and of all lines on stdout and stderr on or off. */
+/* Sets whether tables and other lines on stdout and stderr are fitted to the terminal width. */
 void fit_enable(bool enable);
 
 /* --- table.c (pure, except for table_render and table_print) */
 struct table {
 	char **cells;
 	size_t n_cells, columns;
-	/* Headings of the columns that are omitted, in this order, until the table fits; separated
-	 * by commas, borrowed. NULL: none. */
+	/* Comma-separated headings of the optional columns, which are dropped in this order until
+	 * the table fits. Borrowed; may be NULL. */
 	const char *optional;
 };
 void table_init(struct table *table, const char *const *heading); /* NULL-terminated */
@@ -241,10 +243,10 @@ void manifest_source_clear(struct manifest_source *source);
 int manifest_file_read(const char *file, struct manifest **ret, struct manifest_source *ret_source);
 
 /* --- programs.c */
-/* Path of this program; owned by the caller. */
+/* Returns the path of this program. The caller owns the result. */
 char *programs_self(void);
-/* Returns the directory of the daemons: that of ployzctl in a build tree, otherwise the installed
- * one. The caller owns the result. */
+/* Returns the directory that contains the daemons: ployzctl's own directory in a build tree,
+ * otherwise the installation directory. The caller owns the result. */
 char *programs_directory(void);
 /* Looks up a program in $PATH. Returns its path, which the caller owns, or NULL. */
 char *programs_find(const char *name);
@@ -260,8 +262,8 @@ void plan_request(struct ployzctl *ctl, const struct manifest *manifest,
 
 /* --- live.c: display of a deploy's progress */
 struct live;
-/* With `animated`, progress is a block that is redrawn in place. With `plan`, the plan is printed
- * when it arrives. */
+/* Creates a progress display. If `animated` is set, progress is shown as a block that is redrawn in
+ * place. If `plan` is set, the plan is printed when it arrives. */
 struct live *live_new(FILE *to, bool animated, bool plan);
 /* Formats a progress event as one line, or returns NULL if the event is not shown. The caller owns
  * the line. */
@@ -269,7 +271,8 @@ char *live_line(const struct progress *progress);
 void live_tick(struct live *live);
 void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
 void live_progress(struct live *live, const struct progress *progress);
-/* Prints the failure reasons that are not in `outcome`, the message printed next (may be NULL). */
+/* Prints the failure reasons that do not appear in `outcome`, which is the message that the caller
+ * prints next and may be NULL. */
 void live_end(struct live *live, const char *outcome);
 void live_free(struct live *live);
 
@@ -386,23 +389,24 @@ typedef void (*secrets_fn)(struct secret **secrets, size_t count, void *userdata
  * session, and a failure ends the session. The secrets remain valid until the program exits. */
 void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
 		  void *userdata);
-/* Returns the machines and operators that cannot decrypt `version`, or all of them if it is NULL.
- * Their `key` is not set. The caller owns the list. */
+/* Returns the machines and operators that cannot decrypt `version`, or all machines and operators
+ * if `version` is NULL. Their `key` field is not set. The caller owns the list. */
 struct recipient *recipients_missing(const struct snapshot *snapshot,
 				     const struct secret_version *version, size_t *ret_count);
-/* Seals the value key to each recipient in `list`, and drops recipients whose public key is
- * invalid. Returns the number of remaining recipients. */
+/* Seals the key that encrypts the value to each recipient in `list`, and drops recipients whose
+ * public key is invalid. Returns the number of remaining recipients. */
 size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key);
-/* Decrypts the value key of a version. Returns false if `private_key` is NULL or is not the key of
- * a recipient. */
+/* Decrypts the key that encrypts a version's value. Returns false if `private_key` is NULL or does
+ * not belong to a recipient. */
 bool version_open(const struct secret_version *version, const char *private_key,
 		  struct secret_value_key *ret);
-/* Chooses the versions of the secrets that a manifest names and, with `share`, seals them to the
- * machines that cannot open them yet; then calls `fn`. A failure ends the session. */
+/* Selects a version of each secret that the manifest refers to, then calls `fn`. If `share` is set,
+ * first seals those versions to the machines that cannot decrypt them yet. A failure ends the
+ * session. */
 void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share, loop_fn fn,
 		     void *userdata);
-/* Seals the registry credentials that the plan needs to machines that cannot open them yet, then
- * calls `fn`. */
+/* Finds the registry credentials that the plan needs, seals them to the machines that cannot
+ * decrypt them yet, then calls `fn`. */
 void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 			  const struct plan *plan, loop_fn fn, void *userdata);
 
@@ -464,24 +468,25 @@ struct deploy_task {
 };
 /* Starts the task in an open session. The session ends when the deploy ends. */
 void deploy_task_start(struct deploy_task *task);
-/* Opens the session, runs the task; returns the exit code. */
+/* Opens the session and runs the task. Returns the exit code. */
 int deploy_task_run(struct deploy_task *task);
 
 /* --- quorum-task.c: plans, submits and follows a change of the quorum */
 struct quorum_task {
 	struct ployzctl *ctl;
 	struct quorum_request request;
-	/* Called with the plan before it is executed, unless NULL. Returns false if it has ended
-	 * the session. */
+	/* If not NULL, called with the plan before the plan is executed. Returns false if the
+	 * callback has ended the session. */
 	bool (*planned)(struct quorum_task *task, const struct quorum_plan *plan);
 	bool quiet;   /* do not print the result */
 	loop_fn done; /* called after the result is printed; NULL: the session ends */
 	void *userdata;
 
 	struct change_ref ref; /* identifies the change that is being followed */
-	bool waits;	       /* the followed change is another command's; plan again after it */
-	size_t printed;	       /* number of steps printed so far */
-	uint64_t answered;     /* CLOCK_BOOTTIME of the coordinator's last answer */
+	/* Waiting for a change that another command started; plan again when it ends. */
+	bool waits;
+	size_t printed;	   /* number of steps printed so far */
+	uint64_t answered; /* CLOCK_BOOTTIME of the coordinator's last answer */
 	struct timer *timer;
 };
 /* Starts the task in an open session. A failure ends the session. */
@@ -496,21 +501,21 @@ void quorum_task_clear(struct quorum_task *task);
 /* Describes in one line where the store runs and how many failures it tolerates. `machines` is the
  * size of the cluster. */
 char *quorum_summary(const struct quorum *quorum, size_t machines);
-/* Like quorum_summary, for a quorum in which only `stores` stores answer. */
+/* Like quorum_summary, but takes into account that only `stores` of the stores answer. */
 char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores);
-/* Like quorum_observed_summary, counting the machines that answered, apart from `except` (may be
- * NULL). */
+/* Like quorum_observed_summary, but counts the machines in the plan that answered, excluding
+ * `except` (may be NULL). */
 char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);
 char *quorum_machines_table(const struct quorum_plan *plan);
 char *quorum_streams_table(const struct quorum_plan *plan);
-/* Describes the order in the plan in one line. */
+/* Describes the plan's requested change (its order) in one line. */
 char *quorum_order_text(const struct quorum_plan *plan);
 /* Returns the first problem of the quorum, or NULL if there is none. */
 char *quorum_problem(const struct quorum_plan *plan);
 /* Returns a table of the mirrors available for a recovery and the entries that each lacks. */
 char *recover_table(const struct quorum_plan *plan, uint64_t now_usec);
-/* Both list the machines in the order of a rolling upgrade: as a NULL-terminated array and as a
- * table. */
+/* Both functions list the machines in rolling-upgrade order: the first as a NULL-terminated array,
+ * the second as a table. */
 const struct probed_machine **upgrade_order(const struct quorum_plan *plan);
 char *upgrade_table(const struct quorum_plan *plan);
 

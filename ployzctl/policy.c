@@ -152,7 +152,7 @@ static void change(struct policy_task *task, uint64_t sequence)
 		on_changed, task, NULL);
 }
 
-/* A policy that cannot be decoded is replaced as a whole. */
+/* A policy that cannot be decoded is replaced entirely. */
 static void on_read(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct policy_task *task = userdata;

@@ -1,4 +1,5 @@
-/* `ployzctl ps`: lists the instances of all machines, from stored facts if a machine is down. */
+/* `ployzctl ps`: lists the instances of all machines, using the stored facts for any machine that
+ * is down. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
@@ -69,7 +70,8 @@ static void each_slot(struct listing *listing, slot_fn fn)
 }
 
 /* The engine does not list a committed instance whose container was removed. The instance's last
- * fact records how it ended, until the next deploy of the namespace locks the machine. */
+ * fact records how it ended, and is kept until the next deploy of the namespace locks the
+ * machine. */
 static void add_gone(struct listing *listing, const struct head *head,
 		     const struct head_service *service, const struct slot *slot)
 {
@@ -152,8 +154,8 @@ static char *state_text(const struct listing *listing, const struct instance *in
 	return xasprintf("%s%s", state, is_committed(listing, instance) ? "" : ", not committed");
 }
 
-/* Returns why the instance is not ready, up to the first semicolon, or else why it was
- * restarted. */
+/* Returns the reason why the instance is not ready (up to the first semicolon), or else the reason
+ * for its last restart. */
 static char *reason_text(const struct instance *instance)
 {
 	if (instance->reason)

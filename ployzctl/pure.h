@@ -7,7 +7,7 @@
 /* --- outcome.c: derives a deploy's outcome from the log after its leased has exited */
 
 enum outcome_found {
-	OUTCOME_ABSENT,	   /* the log has no entry of the deploy */
+	OUTCOME_ABSENT,	   /* the log has no entry for the deploy */
 	OUTCOME_OPEN,	   /* the log has only the opening entry; a commit may still follow */
 	OUTCOME_CLOSED,	   /* a later entry closed the deploy without a commit */
 	OUTCOME_COMMITTED, /* the log has the deploy's commit */
@@ -47,13 +47,13 @@ char *policy_text(const struct policy *policy); /* owned by the caller */
 
 /* --- records.c */
 
-/* Whether the status of a leased lists the deploy as running. */
+/* Whether leased's status reply lists the deploy as running. */
 bool rollout_listed(const json_t *status, const char *deploy);
 /* Whether the clean-up of this deploy is pending, and no later deploy has taken it over. */
 struct records;
 bool record_pending(const struct records *records, const struct deploy *record);
-/* Whether the deploy lost its lease before its commit, and no later one has closed it in the log.
- */
+/* Whether the deploy lost its lease before committing, and no later deploy has closed it in the
+ * log. */
 bool record_left_open(const struct records *records, const struct deploy *record);
 
 /* --- revisions.c */
@@ -148,8 +148,9 @@ char *lease_text(const struct lease_view *view, uint64_t now_usec);
 
 /* --- status-problems.c */
 
-/* Describes why a committed instance is not ready and the next step, or returns NULL if it is
- * ready. `seen` is NULL if the instance's state is unknown. The caller owns the result. */
+/* Returns a message that explains why a committed instance is not ready and gives the next step, or
+ * NULL if the instance is ready. `seen` is NULL if the instance's state is unknown. The caller owns
+ * the result. */
 char *instance_problem(const struct head *head, const struct head_service *service,
 		       const struct slot *slot, const struct instance *seen);
 
@@ -161,8 +162,7 @@ size_t route_ready(const struct route_view *route);
 const char *route_state(const struct route_view *route);
 
 /* --- secret.c */
-/* Returns the size of a value without its trailing newline if it is a single line, and otherwise
- * `size`. */
+/* Returns the size of the value, excluding the trailing newline if the value is a single line. */
 size_t secret_line(const char *value, size_t size);
 
 /* --- registry.c */

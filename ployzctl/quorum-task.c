@@ -1,4 +1,4 @@
-/* Plans, signs, submits and follows a change of the quorum. */
+/* Plans, signs, submits and follows a quorum change. */
 #include "lib/signature.h"
 #include "ployzctl/ployzctl.h"
 
@@ -154,7 +154,8 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		session_fail(task->ctl, failure);
 		return;
 	}
-	/* Right after a change, names_read may have reached neither the mirror nor the store. */
+	/* Take the names from the plan, because right after a quorum change names_read may have
+	 * reached neither the mirror nor the store. */
 	for (size_t i = 0; i < plan->n_machines; i++)
 		names_learn(plan->machines[i].machine, plan->machines[i].name);
 	if (task->planned && !task->planned(task, plan))

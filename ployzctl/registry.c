@@ -91,7 +91,7 @@ static int import_login(struct secret_input *input, const char *file)
 	size_t size;
 	int r = file_read(path, DOCKER_CONFIG_MAX, &text, &size);
 
-	/* The parser's error text is not shown, because it quotes the file. */
+	/* The parser's error text is not shown, because it may quote credentials from the file. */
 	config = r < 0 ? NULL : json_bounded(text, size, 0, NULL);
 	input->value = registry_import(config, input->name);
 	if (input->value) {

@@ -2,7 +2,7 @@
 #include "ployzctl/pure.h"
 #include "ployzctl/ployzctl.h"
 
-#define SHOWN_MAX 60	/* a wider value is shown as its size */
+#define SHOWN_MAX 60	/* a longer value is replaced by its size */
 #define DIGEST_SHOWN 12 /* hex digits of a digest that are shown */
 
 static void add(struct differences *to, const char *part, const char *field, char *before,

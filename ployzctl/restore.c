@@ -34,8 +34,8 @@ static const struct mirror_view *own_mirror(const struct restore *restore, const
 				     stream);
 }
 
-/* Returns the sequence after which a mirror of PLOYZ_INTENT (may be NULL) has entries that the
- * backup lacks, or -1 if the mirror is not newer than the backup. */
+/* Returns the sequence after which the mirror of PLOYZ_INTENT has entries that the backup lacks.
+ * Returns -1 if `mirror` is NULL or is not newer than the backup. */
 static int64_t newer_after(const struct backup *backup, const struct mirror_view *mirror)
 {
 	int64_t last = saved_number(backup->streams[STREAMS_INTENT], "last_seq");

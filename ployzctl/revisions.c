@@ -78,7 +78,7 @@ static struct {
 	const char *ns;
 	int64_t wanted[2];
 	struct revision revisions[2];
-	size_t count, done; /* number of releases wanted, and read so far */
+	size_t count, done; /* number of releases wanted, and number read so far */
 	bool mirror;	    /* the store does not answer, so the local mirrors are read */
 	struct revision_list list;
 	struct stream_follow *follow;
@@ -92,7 +92,7 @@ static const char *domain(void)
 	return reading.mirror ? reading.ctl->local : STORE_DOMAIN;
 }
 
-/* If the store is lost, the read restarts from the local mirrors. */
+/* If the store becomes unreachable, the read restarts from the local mirrors. */
 static void on_lost(const struct failure *why, _unused_ void *userdata)
 {
 	if (reading.mirror) {

@@ -1,4 +1,4 @@
-/* `ployzctl schema`: prints the subjects and wire objects from the tables that the daemons use. */
+/* `ployzctl schema`: prints the subjects and wire objects, using the same tables as the daemons. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"
@@ -110,7 +110,8 @@ static json_t *field_json(const struct codec_field *field)
 	return json;
 }
 
-/* The name of a keyed object is its key inside a map, and a field of the object elsewhere. */
+/* Inside a map, an object's name is its key in the map. Elsewhere, the name is a field of the
+ * object. */
 static const struct codec_field name_field = {
 	.key = "name",
 	.type = CODEC_NAME,

@@ -13,7 +13,7 @@ static struct {
 	struct stream_follow *follow;
 	struct secret **secrets;
 	size_t count;
-	const struct snapshot *snapshot; /* NULL until it was read, which is possible only once */
+	const struct snapshot *snapshot; /* NULL until read; a session can read only one snapshot */
 	secrets_fn fn;
 	void *userdata;
 } reading;
@@ -42,7 +42,7 @@ static void on_lost(const struct failure *why, _unused_ void *userdata)
 	session_fail(reading.ctl, why);
 }
 
-/* The secrets of an earlier read stay in the list. */
+/* Reads the secrets that match `filters`, and appends them to those read earlier. */
 static void read_subjects(struct ployzctl *ctl, const char *const *filters, secrets_fn fn,
 			  void *userdata)
 {
@@ -158,7 +158,7 @@ static void on_stored(const struct failure *failure, _unused_ void *answer, void
 		session_fail(sharing->ctl, failure);
 		return;
 	}
-	/* The image may be public, or another machine may have it. */
+	/* A failure is not fatal: the image may be public, or another machine may have it. */
 	if (failure)
 		terminal_line(stderr,
 			      "ployzctl: cannot seal registry credentials to new machines: %s; "
@@ -325,7 +325,7 @@ void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 {
 	struct sharing *sharing = xcalloc(1, sizeof(*sharing));
 
-	/* `n_secrets` skips the result of an earlier read. */
+	/* Start `n_secrets` at the current count, to skip the secrets that were read earlier. */
 	*sharing = (struct sharing){
 		.ctl = ctl, .fn = fn, .userdata = userdata, .n_secrets = reading.count
 	};

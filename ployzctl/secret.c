@@ -233,7 +233,7 @@ static void print_list(const struct listing *listing, struct secret **secrets, s
 		const char *label =
 			listing->registries ? registry_host(secrets[i]->name) : secrets[i]->name;
 
-		/* A secret without versions was removed. */
+		/* Skip secrets without versions; they have been removed. */
 		if (!label || !secrets[i]->n_versions)
 			continue;
 		if (ctl->options.json)
@@ -251,7 +251,8 @@ static void on_none(void *userdata)
 	print_list(userdata, NULL, 0);
 }
 
-/* A namespace may have secrets before its first deploy. */
+/* Checks that the namespace exists only if no secrets were found, because a namespace may have
+ * secrets before its first deploy. */
 static void on_list(struct secret **secrets, size_t count, void *userdata)
 {
 	const struct listing *listing = userdata;

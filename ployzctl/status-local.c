@@ -8,7 +8,7 @@
 
 #define CREDENTIALS "/etc/ployz/credentials"
 #define TARGET_LINK "/etc/systemd/system/multi-user.target.wants/ployz.target"
-/* Maximum age of a relevant error; daemons restart every second. */
+/* Journal errors older than this are ignored; a failing daemon restarts every second. */
 #define RECENT_USEC (3 * 1000000ull)
 
 struct file_row {
@@ -84,7 +84,8 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 		problem_add(list,
 			    "ployz.target disabled: Ployz will not start at the next boot; run "
 			    "`systemctl enable ployz.target`");
-	/* The path units, which reload and restart the servers, count against root's limits. */
+	/* The path units that reload and restart the servers count against root's inotify
+	 * limits. */
 	if (geteuid() == 0)
 		check_inotify(list, CREDENTIALS);
 }

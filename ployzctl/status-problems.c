@@ -52,7 +52,7 @@ struct problem_list *status_reported(const struct observed *observed)
 	return list;
 }
 
-/* Whether --machine names a machine that the cluster does not have. */
+/* Whether --machine names a machine that is not in the cluster. */
 static bool is_unknown_machine(const struct status *status, const char *machine)
 {
 	const struct snapshot *snapshot = status->snapshot;
@@ -85,8 +85,9 @@ static int64_t mesh_count(const struct observed *observed, const char *key)
 	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
 }
 
-/* Whether this machine reaches neither another machine nor the store. The cause is a network
- * failure, or the machine was removed while it was offline; the two look the same. */
+/* Whether this machine can reach neither the store nor any other machine. Either the network has
+ * failed, or the machine was removed while it was offline; the two cases cannot be distinguished
+ * here. */
 static bool is_isolated(const struct status *status)
 {
 	bool others = false;
@@ -150,7 +151,7 @@ char *status_store_summary(const struct status *status)
 	for (size_t i = 0; i < quorum->n_seats; i++)
 		stores += !quorum->seats[i].leaving &&
 			  !is_unreachable(status, quorum->seats[i].machine);
-	/* `quorum set 3` needs three machines that answer. */
+	/* Count only reachable machines, because `quorum set 3` needs three of them. */
 	for (char **machine = machines; count > 2 && *machine; machine++)
 		count -= is_unreachable(status, *machine);
 	return quorum_observed_summary(quorum, count, stores);
@@ -225,7 +226,7 @@ static void add_unanswered(const struct status *status, const struct observed *o
 			    o->daemon, o->machine, o->error, o->daemon, o->daemon);
 }
 
-/* If the daemon's next step is to run `ployzctl status`, its log is suggested instead. */
+/* If the daemon's hint is to run `ployzctl status`, suggests reading the daemon's log instead. */
 static void add_reported(const struct observed *o, const struct problem *problem,
 			 struct problem_list *problems)
 {
@@ -336,10 +337,10 @@ char *instance_problem(const struct head *head, const struct head_service *servi
 
 	if (seen && seen->state == INSTANCE_READY)
 		return NULL;
-	/* The output of a container that is gone is lost. */
+	/* A removed container has no logs to show. */
 	if (!gone)
 		logs = xasprintf("run `ployzctl logs %s/%s`", head->ns, service->name);
-	/* Such an instance is never restarted; only a deploy of the same revision replaces it. */
+	/* A removed or failed instance is never restarted; redeploying the revision replaces it. */
 	if (gone || (seen && seen->state == INSTANCE_FAILED))
 		replace = xasprintf("%s`ployzctl rollback %s --to %lld` to replace it",
 				    gone ? "run " : ", then ", head->ns, (long long)head->revision);
@@ -394,8 +395,8 @@ static const struct route_view *view_of(const struct route_list *list, const cha
 	return NULL;
 }
 
-/* Whether a gateway that has applied the facts up to `facts` knows a ready instance of the
- * service. */
+/* Whether the service has a ready instance according to the facts up to sequence `facts`, which is
+ * the last one that the gateway has applied. */
 static bool knows_ready(const struct snapshot *snapshot, const struct head_service *service,
 			int64_t facts)
 {

@@ -37,7 +37,8 @@ struct status {
 	char *leases_error;
 	struct store_usage *usage; /* NULL if the request failed */
 	char *usage_error;
-	bool lacks_key; /* the requests for leases, usage and routes were refused as unsigned */
+	/* The lease, usage and route requests were refused because they were unsigned. */
+	bool lacks_key;
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;

@@ -4,7 +4,8 @@
 #include "ployzctl/ployzctl.h"
 
 #define GAP 2
-#define TEXT_MIN 22 /* omit optional columns rather than wrap text narrower than this */
+/* Optional columns are dropped before a text column is wrapped to less than this width. */
+#define TEXT_MIN 22
 
 struct column {
 	size_t width; /* 0: omitted */

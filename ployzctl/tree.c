@@ -118,7 +118,7 @@ static char *refusal_line(const struct plan_refusal *refusal, const struct manif
 	return strbuf_steal(&text);
 }
 
-/* Lines begin with FILE:LINE:COLUMN, whose numbers strverscmp compares by value. */
+/* Lines begin with FILE:LINE:COLUMN; strverscmp compares the numbers numerically. */
 static int compare_positions(const void *a, const void *b)
 {
 	return strverscmp(*(char *const *)a, *(char *const *)b);

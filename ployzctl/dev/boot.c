@@ -45,9 +45,9 @@ static int separate_mounts(void)
 	return 0;
 }
 
-/* The machine's resolv.conf. With systemd-resolved, /etc/resolv.conf links to a file in /run that
- * names a resolver on the host's loopback. The machine gets a file with the upstream resolvers at
- * the same path. */
+/* The machine's resolv.conf. With systemd-resolved, /etc/resolv.conf is a link to a file in /run,
+ * which names a resolver on the host's loopback. In the machine, that file lists the upstream
+ * resolvers instead. */
 struct resolvers {
 	char *path; /* NULL: the file is not in /run */
 	char *text;
@@ -171,7 +171,7 @@ int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
 	if (r < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot boot machine %s: %s", argv[1],
 				      strerror(-r));
-	unsetenv("DOCKER_HOST"); /* the variable refers to the host's engine */
+	unsetenv("DOCKER_HOST"); /* DOCKER_HOST refers to the host's engine */
 	program = run_program(argv + 3, &before);
 	if (program < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot run %s: %s", argv[3],

@@ -58,8 +58,8 @@ static int take_lock(struct dev *dev, struct failure *failure)
 	return 0;
 }
 
-/* Whether the path is a directory owned by this user and not a symbolic link. Its parent may be
- * world-writable. */
+/* Whether the path is a directory owned by this user and not a symbolic link. The check is needed
+ * because the parent directory may be world-writable. */
 static bool is_own(const char *directory)
 {
 	struct stat st;
@@ -80,15 +80,15 @@ static int make_secrets(struct dev *dev, struct failure *failure)
 			   r < 0 ? strerror(-r) : "another user owns it");
 }
 
-/* Clients always use <dir>/run. If that path is too long for sockets, it is a link to a shorter
- * one. */
+/* Clients always use <dir>/run. If that path is too long for sockets, it becomes a symbolic link to
+ * a directory with a shorter path. */
 static int make_run(struct dev *dev, struct failure *failure)
 {
 	_cleanup_free_ char *run = xasprintf("%s/run", dev->dir),
 			    *hash = hash_hex(dev->dir, strlen(dev->dir));
 	int r;
 
-	/* Each machine has a private /run, so the lab's sockets are in its directory. */
+	/* Each machine has a private /run, so a lab keeps its sockets in the `dev` directory. */
 	if (streq(dev->dir, DEV_DIR) && !dev->config.machines)
 		dev->run = xstrdup(DEFAULT_RUN);
 	else if (strlen(run) <= RUN_MAX || dev->config.machines)
@@ -181,7 +181,7 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 	return 0;
 }
 
-/* Returns the port that could be bound, or a negative errno. */
+/* Tries to bind the address. Returns the bound port, or a negative errno. */
 static int try_bind(const char *text, int default_port, int type)
 {
 	struct address address;
@@ -236,8 +236,8 @@ static int check_loopback(struct dev *dev, int64_t port, const char *user, const
 	return check_port(dev, address, SOCK_STREAM, user, option, failure);
 }
 
-/* Chooses a port for the store. Only meshd needs to know it, so any free port is acceptable if none
- * was given. */
+/* Chooses a port for the store. Only meshd needs to know the port, so any free one will do if none
+ * was specified. */
 static int choose_port(struct dev *dev, int64_t *port, int usual, const char *option,
 		       struct failure *failure)
 {

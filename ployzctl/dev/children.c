@@ -14,7 +14,7 @@
  * load. The systemd units set the same value. */
 #define NATS_ENVIRONMENT "GOGC=20"
 
-/* Whether agentd may change the packet filter here. */
+/* Whether agentd is permitted to change the packet filter on this machine. */
 static bool may_filter(void)
 {
 	return geteuid() == 0 && prctl(PR_CAPBSET_READ, CAP_NET_ADMIN) == 1;
@@ -124,8 +124,8 @@ static char **daemon_argv(const struct dev *dev, const char *daemon)
 		    xasprintf("%s/state/%s", dev->dir, daemon));
 }
 
-/* Before it exits, agentd waits for containers that the engine is still creating, because no other
- * process tracks them. */
+/* Stop timeout of agentd. Before exiting, agentd waits for containers that the engine is still
+ * creating, because no other process tracks them. */
 #define AGENTD_STOP_USEC 20000000ull
 
 static void add_daemon(struct dev *dev, const char *name, const char *also)
@@ -141,8 +141,9 @@ static void add_daemon(struct dev *dev, const char *name, const char *also)
 	supervise_add(dev->supervise, &child);
 }
 
-/* Adds a one-shot child that runs a daemon with --prepare. For meshd it also requests the creation
- * of the streams, which has no effect if an earlier `dev` created them in this directory. */
+/* Adds a one-shot child that runs a daemon with --prepare. For meshd, the child also requests the
+ * creation of the streams; this has no effect if an earlier `dev` already created them in this
+ * directory. */
 static void add_prepare(struct dev *dev, const char *name, const char *daemon, const char *after)
 {
 	struct supervise_child child = {
@@ -199,7 +200,7 @@ static void add_engine_program(struct dev *dev)
 }
 
 /* Adds a dockerd that keeps its files in the `dev` directory and creates no bridge or firewall
- * rules, so that it leaves nothing on the system. */
+ * rules, so that it leaves nothing behind on the system. */
 static void add_dockerd(struct dev *dev)
 {
 	_cleanup_free_ char *directory = xasprintf("%s/engine", dev->run);
@@ -212,7 +213,8 @@ static void add_dockerd(struct dev *dev)
 			     xasprintf("--host=unix://%s", dev->engine), xstrdup("--bridge=none"),
 			     xstrdup("--iptables=false"), xstrdup("--ip6tables=false"),
 			     xstrdup("--ip-forward=false"), xstrdup("--ip-masq=false")),
-		.ready = SUPERVISE_NOTIFY, /* dockerd accepts connections long before it answers */
+		/* dockerd accepts connections long before it can serve requests. */
+		.ready = SUPERVISE_NOTIFY,
 		.stop_usec = ENGINE_STOP_USEC,
 		/* When a hung containerd is killed, it writes a stack dump to $TMPDIR. */
 		.tmp = xstrdup(directory),
@@ -326,8 +328,8 @@ int dev_children(struct dev *dev)
 
 void dev_demo(struct dev *dev)
 {
-	/* The examples are in the source tree or installed. The image is built if its script
-	 * exists. */
+	/* Look for the examples in the source tree, then in the installed documentation. The image
+	 * is built only if its build script exists. */
 	static const char *const directories[] = { "examples", "/usr/share/doc/ployz/examples" };
 	struct supervise_child image = { .name = "image",
 					 .ready = SUPERVISE_EXIT,

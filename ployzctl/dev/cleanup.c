@@ -59,7 +59,7 @@ void dev_cleanup_note(struct dev *dev)
 			note(dev, xasprintf("%s/docker", mount->mnt_dir));
 }
 
-/* A dockerd that ended before it was ready leaves its data directory mounted on itself. */
+/* A dockerd that exits before it is ready leaves its data directory mounted on itself. */
 static void unmount_below(const char *directory)
 {
 	_cleanup_(strv_freep) char **found = NULL;

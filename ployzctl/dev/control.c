@@ -1,4 +1,5 @@
-/* The control socket through which `ployzctl dev cut` and the other fault verbs reach a lab. */
+/* Implements the control socket that `ployzctl dev cut` and the other fault verbs use to reach a
+ * lab. */
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/time.h>

@@ -73,7 +73,7 @@ static void stop(struct dev *dev, int exit_code);
 
 /* --- output */
 
-/* A name has the same colour in every run. */
+/* Chooses a colour for a name; the choice is the same in every run. */
 static int name_colour(const char *name)
 {
 	static const int colours[] = { 36, 32, 33, 34, 35, 96, 92, 93, 94, 95 };
@@ -169,7 +169,8 @@ static int read_machine(struct dev *dev)
 	return dev->machine ? 0 : dev_read_id(dev->dir, &dev->machine);
 }
 
-/* A machine that joined has no operator key, so the context uses the key of the first machine. */
+/* A machine that joined the cluster has no operator key, so its context uses the key of the first
+ * machine. */
 static void add_operator(const struct dev *dev, struct strbuf *text)
 {
 	_cleanup_(strv_freep) char **lines = NULL;
@@ -238,7 +239,7 @@ static void announce(struct dev *dev)
 		dev_demo(dev);
 }
 
-/* The cluster is ready when all programs run and no daemon has a problem. */
+/* The cluster is ready when all programs are running and no daemon reports a problem. */
 static void on_status(void *userdata)
 {
 	struct dev *dev = userdata;
@@ -305,8 +306,8 @@ static void on_slow(void *userdata)
 
 static void finish(struct dev *dev)
 {
-	/* A lab machine prints nothing here, because the lab reports its last line as the reason
-	 * for a failed start. */
+	/* A lab machine prints nothing here, because the lab reports the machine's last line of
+	 * output as the reason for a failed start. */
 	if (dev->supervise && !dev->config.inside)
 		dev_print(dev, "ended");
 	sd_event_exit(dev->loop, dev->exit_code);
@@ -376,7 +377,8 @@ static int on_signal(_unused_ sd_event_source *source, const struct signalfd_sig
 	}
 	if (dev->phase < DEV_ENDING) {
 		dev_print(dev, "ending (a second signal kills the daemons)");
-		/* Once the cluster is running, a signal is the normal way to stop it. */
+		/* Once the cluster is running, a signal is the normal way to stop it, so the exit
+		 * code is 0. */
 		stop(dev, dev->phase == DEV_RUNNING ? EXIT_DONE : EXIT_NO);
 		return 0;
 	}
@@ -417,7 +419,8 @@ static int open_supervisor(struct dev *dev, struct failure *failure)
 
 static void start(struct dev *dev)
 {
-	/* Keep the directories from now on, because their logs explain a failed start. */
+	/* From here on, keep the directories after a failed start, because the logs in them show
+	 * the cause. */
 	strv_free(steal(dev->made));
 	timer_arm(dev->slow, DEV_SLOW_USEC);
 	supervise_start(dev->supervise);
@@ -522,7 +525,7 @@ static int check(struct dev *dev, struct failure *failure)
 	return r < 0 ? r : dev_check_engine(dev, NULL, failure);
 }
 
-/* A lab starts no engine itself; each of its machines does. */
+/* A lab does not start an engine; each of its machines starts its own. */
 static int run(struct dev *dev, struct failure *failure)
 {
 	int r = check(dev, failure);
@@ -556,8 +559,8 @@ static int parse_options(struct dev_config *config, int argc, char **argv, struc
 		return failure_set(failure, FAILURE_INVALID, "run `ployzctl dev --help`",
 				   "cannot use argument '%s': `dev` takes only options",
 				   argv[rest]);
-	/* A lab machine receives the lab's options followed by overrides, so repetitions are
-	 * allowed. */
+	/* A lab machine receives the lab's options followed by overrides, so it accepts repeated
+	 * options. */
 	return config->inside ? 0 : arguments_once(rows, argc, argv, failure);
 }
 

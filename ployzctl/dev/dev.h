@@ -11,9 +11,9 @@
 
 #define DEV_PODMAN "podman" /* values of --engine for the machines of a lab */
 #define DEV_FAKE "fake"
-#define DEV_DIR "/var/lib/ployz-dev"	   /* default directory for root */
-#define DEV_CLUSTER "dev"		   /* name of the cluster */
-#define DEV_SLOW_USEC 5000000ull	   /* interval of progress reports during a slow start */
+#define DEV_DIR "/var/lib/ployz-dev" /* default directory for root */
+#define DEV_CLUSTER "dev"	     /* name of the cluster */
+#define DEV_SLOW_USEC 5000000ull     /* interval between progress reports during a slow start */
 #define DEV_PROBLEMS_USEC (3 * 1000000ull) /* delay before start-up problems are printed */
 
 #define DEV_ID_FILE "etc/credentials/machine" /* relative to the machine's directory */
@@ -32,7 +32,7 @@ struct dev_config {
 	/* A unix:// address or a program. If NULL, `dev` uses $DOCKER_HOST or the default socket,
 	 * or starts dockerd. */
 	char *engine;
-	char *wireguard; /* kind of the mesh's device, as in ployz.conf */
+	char *wireguard; /* type of the mesh device, as in ployz.conf */
 	char *bridge;
 	char *network;
 	char *subnet;
@@ -64,8 +64,11 @@ struct dev {
 	bool engine_own;      /* `dev` starts and stops the engine */
 	char *engine_program; /* program to start instead of dockerd, or NULL */
 	char *nats_server, *haproxy, *dockerd;
-	char **leftovers; /* paths outside `dir` that the engine may create and must not leave */
-	char **made; /* directories and files created, parents first; removed after a refusal */
+	/* Paths outside `dir` that the engine may create; they are removed on exit. */
+	char **leftovers;
+	/* Directories and files that `dev` created, parents first; they are removed if a
+	 * precondition fails. */
+	char **made;
 	int lock;
 	int *ports; /* sockets held by dev_reserve */
 	size_t n_ports;
@@ -74,14 +77,14 @@ struct dev {
 	struct lab *lab;	      /* NULL without --machines */
 	char **options;		      /* the command-line options, which the lab machines inherit */
 	sd_event_source *requests[3]; /* inotify sources of servers.c */
-	bool announced;		      /* the line `ready` was printed */
+	bool announced;		      /* the `ready` line has been printed */
 	struct timer *slow;
 	struct http *http;  /* client for requests to the engine */
 	unsigned http_left; /* number of outstanding requests */
 	void (*pinged)(struct dev *dev, const char *error);
 	json_t *networks; /* networks of an engine that was already running, or NULL */
 	void (*cleaned)(struct dev *dev);
-	/* Containers removed in total, and before the last listing. */
+	/* Number of containers removed so far, and its value before the last listing. */
 	unsigned removed, removed_before;
 	char *machine;	  /* machine id; NULL until the machine is prepared */
 	unsigned signals; /* number of signals received; 0 at shutdown means a failed start */
@@ -94,11 +97,11 @@ struct dev {
 int dev_check_dir(struct dev *dev, struct failure *failure);
 int dev_check_programs(struct dev *dev, struct failure *failure);
 int dev_check_ports(struct dev *dev, struct failure *failure);
-/* Reserves a name against other `dev` processes in this network namespace until this process exits.
- * Returns false if the name is taken. */
+/* Reserves a name until this process exits, so that no other `dev` in this network namespace can
+ * use it. Returns false if the name is already taken. */
 bool dev_reserve(struct dev *dev, const char *kind, const char *name);
-/* If `why` is NULL, determines the engine's address. Otherwise `why` is the error of the attempt to
- * reach that engine, and the function falls back to starting dockerd if possible. */
+/* If `why` is NULL, determines the engine's address. Otherwise `why` explains why that engine could
+ * not be reached, and the function falls back to starting dockerd if possible. */
 int dev_check_engine(struct dev *dev, const char *why, struct failure *failure);
 
 /* --- options.c */
@@ -115,7 +118,7 @@ int dev_check_network(struct dev *dev, struct failure *failure);
 
 /* --- previous.c: recovery after a killed `dev` in the same directory */
 
-/* Waits briefly for the end of the process that the lock file names. */
+/* Waits briefly for the process named in the lock file to exit. */
 void dev_previous_await(const char *lock);
 /* Waits for the programs of the previous `dev` to exit, and kills those that hang. Returns 0, or a
  * negative errno and sets `failure`. */
@@ -123,19 +126,19 @@ int dev_previous_end(const struct dev *dev, struct failure *failure);
 
 /* --- cleanup.c: removal of runtime files */
 
-/* Whether cgroups are mounted, without which dockerd does not start. */
+/* Whether cgroups are mounted; dockerd does not start without them. */
 bool dev_has_cgroups(void);
-/* Records which of the paths that the engine may create do not exist yet. */
+/* Checks the paths that the engine may create, and records those that do not exist yet. */
 void dev_cleanup_note(struct dev *dev);
 /* Creates a directory and its parents, and records the new ones in dev->made. Returns 0 or a
  * negative errno. */
 int dev_make_directory(struct dev *dev, const char *path);
-/* Removes the paths in dev->made after a refused start. */
+/* Removes the paths in dev->made after a precondition has failed. */
 void dev_cleanup_made(const struct dev *dev);
 /* Removes a directory recursively, without crossing mount points. */
 void dev_remove_tree(const char *path);
-/* Removes the stale consumers of the server "bus" or "store" before it starts, as ExecStartPre=
- * does in its unit. */
+/* Removes the stale consumers of a server ("bus" or "store") before the server starts, as
+ * ExecStartPre= does in the server's unit. */
 void dev_remove_consumers(const char *server, void *userdata);
 /* Removes sockets, pid files, generated configuration and the engine's leftovers. Call it after all
  * children have exited. */
@@ -143,12 +146,12 @@ void dev_cleanup_run(const struct dev *dev);
 
 /* --- children.c */
 
-/* Writes the configuration that all daemons share. 0 or negative errno. */
+/* Writes the configuration that all daemons share. Returns 0 or a negative errno. */
 int dev_configure(struct dev *dev, struct failure *failure);
 /* Adds all children and their dependencies to the supervisor. Returns 0, or -ENOENT if wireguard-go
  * is needed but not installed. */
 int dev_children(struct dev *dev);
-/* Whether the machine with this directory is a member of a cluster. */
+/* Whether the machine whose files are in `dir` is a member of a cluster. */
 bool dev_has_cluster(const char *dir);
 /* Deploys the example for --demo. Call it when the cluster is ready. */
 void dev_demo(struct dev *dev);
@@ -161,9 +164,9 @@ int dev_servers_watch(struct dev *dev);
 
 /* --- podman.c */
 
-/* Called by the lab. Records which of the mount points that its machines need do not exist yet. */
+/* Called by the lab. Records the mount points that its machines need and that do not exist yet. */
 void dev_podman_note(struct dev *dev);
-/* Called by a lab machine. Isolates its Podman from those of the other machines. Returns 0, or a
+/* Called by a lab machine. Isolates the machine's Podman from the other machines. Returns 0, or a
  * negative errno and sets `failure`. */
 int dev_podman_prepare(const struct dev *dev, struct failure *failure);
 /* Returns the command line that starts Podman's API service. The caller owns it. */

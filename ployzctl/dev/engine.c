@@ -1,5 +1,5 @@
-/* Queries the container engine when `ployzctl dev` starts, and removes its containers when it
- * stops. */
+/* Queries the container engine when `ployzctl dev` starts, and removes the cluster's containers on
+ * exit. */
 #include "ployzctl/dev/dev.h"
 
 #define PING_USEC 5000000ull

@@ -1,8 +1,8 @@
 /* Injects faults into a lab's links and machines for `ployzctl dev cut` and related verbs. */
 #include "ployzctl/dev/lab.h"
 
-/* The target of a fault. If `b` is NULL, it is all links of `a`; if `a` is NULL too, all
- * machines. */
+/* The target of a fault: the link between `a` and `b`. If `b` is NULL, the target is every link of
+ * `a`; if both are NULL, it is every machine. */
 struct order {
 	struct lab *lab;
 	struct lab_machine *a, *b;
@@ -127,7 +127,7 @@ static char *start(struct order order)
 	return NULL;
 }
 
-/* A machine that is off is turned on. */
+/* Turns the machine off, or turns it on if it is already off. */
 static char *kill_(struct order order)
 {
 	if (order.a->state == LAB_OFF)

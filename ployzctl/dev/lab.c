@@ -1,4 +1,5 @@
-/* Sets up a lab: several simulated machines on this host, connected to it by a switch. */
+/* Sets up a lab: several simulated machines on this host, connected to the host by a virtual
+ * switch. */
 #include "ployzctl/dev/lab.h"
 
 #include <arpa/inet.h>
@@ -12,7 +13,8 @@
 
 /* Sockets are in DIR/mN/run, and a Unix socket path is limited to 107 bytes. */
 #define DIR_MAX 60
-#define NETWORK 0x0ac70000u /* 10.199.0.0/16: the directory's hash chooses one /24 of it */
+/* 10.199.0.0/16; a hash of the directory's path selects one /24 in this range. */
+#define NETWORK 0x0ac70000u
 
 /* --- preconditions */
 
@@ -222,8 +224,8 @@ static char **command(const struct lab_machine *machine)
 	return argv;
 }
 
-/* Adds a child that requests an invite from the first machine for a machine that has not joined
- * yet. */
+/* For a machine that has not joined yet, adds a child that requests an invite from the first
+ * machine. */
 static void add_invite(struct lab *lab, const struct lab_machine *machine)
 {
 	struct supervise_child child = {
@@ -257,7 +259,7 @@ static void add_mesh(struct lab *lab)
 	supervise_add(lab->dev->supervise, &child);
 }
 
-/* The machines join concurrently, so the store is migrated after the last join. */
+/* The machines join concurrently, so the store is migrated only after all have joined. */
 static void add_quorum(struct lab *lab)
 {
 	struct supervise_child child = { .name = "quorum",

@@ -14,7 +14,7 @@ enum lab_state { LAB_ON, LAB_PAUSED, LAB_OFF };
 
 struct lab_machine {
 	struct lab *lab;
-	unsigned number; /* starts at 1; also the machine's switch port */
+	unsigned number; /* machine number, from 1; also its switch port */
 	char *name;	 /* such as "m1" */
 	char *invite;	 /* name of the child that requests its invite */
 	char *dir;
@@ -38,13 +38,13 @@ struct lab {
 
 /* --- cgroup.c: the int functions return 0, a descriptor, or a negative errno */
 
-/* Opens the root of the cgroup2 hierarchy with fsmount(), so it need not be mounted. The caller
- * closes it. */
+/* Opens the root of the cgroup2 hierarchy with fsmount(), so the hierarchy need not be mounted. The
+ * caller closes the descriptor. */
 int cgroup_hierarchy(void);
 /* Creates and opens a cgroup, after removing any cgroup of that name from an earlier run. */
 int cgroup_make(int hierarchy, const char *name);
 int cgroup_freeze(int group, bool frozen);
-/* Kills the processes in a cgroup, and removes it and its descendants. */
+/* Kills the processes in a cgroup, then removes the cgroup and its descendants. */
 void cgroup_remove(int hierarchy, const char *name);
 
 /* --- uplink.c: the machines' access to other networks */
@@ -56,19 +56,20 @@ struct uplink;
 int uplink_new(const char *interface, const char *address, struct uplink **ret,
 	       struct failure *failure);
 void uplink_free(struct uplink *uplink);
-/* Turns IPv4 forwarding on or off in the current network namespace. 0 or negative errno. */
+/* Turns IPv4 forwarding on or off in the current network namespace. Returns 0 or a negative
+ * errno. */
 int uplink_forward(bool on);
 
 /* --- machine.c */
 
-/* Creates the machine's namespaces, network interface, cgroup and init process. Returns as fork()
- * does; used as the `fork` hook of struct supervise_child. */
+/* Creates the machine's namespaces, network interface, cgroup and init process. The return value is
+ * that of fork(). Used as the `fork` hook of struct supervise_child. */
 pid_t lab_machine_fork(void *machine);
 /* Simulates a power failure: disconnects the machine, then kills its processes. */
 void lab_machine_off(struct lab_machine *machine);
 void lab_machine_start(struct lab_machine *machine);
-/* Freezes or thaws all processes of the machine, and disconnects it while they are frozen. Returns
- * 0 or a negative errno. */
+/* Freezes or thaws all processes of the machine. A frozen machine is also disconnected from the
+ * switch. Returns 0 or a negative errno. */
 int lab_machine_pause(struct lab_machine *machine, bool paused);
 void lab_machine_clear(struct lab_machine *machine);
 
@@ -77,8 +78,9 @@ void lab_machine_clear(struct lab_machine *machine);
 /* Checks the preconditions of a lab before its directory is created. Returns 0, or a negative errno
  * and sets `failure`. */
 int lab_check(const struct dev *dev, struct failure *failure);
-/* Creates the machines, initially off, and the switch with the host's port. Returns 0, or a
- * negative errno and sets `failure`. The caller frees dev->lab in either case. */
+/* Creates the machines, which are initially off, and the switch, and connects the host to the
+ * switch. Returns 0, or a negative errno and sets `failure`. The caller frees dev->lab in either
+ * case. */
 int lab_new(struct dev *dev, struct failure *failure);
 void lab_free(struct lab *lab);
 /* Adds the machines to dev's children. */

@@ -61,7 +61,8 @@ static unsigned addressed(const unsigned char *frame)
 											: 0;
 }
 
-/* Inserts the frame by due time, after others with the same time; delays vary between frames. */
+/* Queues the frame in order of due time, after any frames with the same due time. Sorting is needed
+ * because delays vary between frames. */
 static void keep(struct lan *lan, struct lan_frame *frame)
 {
 	struct lan_frame *before = TAILQ_LAST(&lan->delayed, lan_frames);
@@ -125,7 +126,7 @@ struct lan_frame *lan_due(struct lan *lan, uint64_t now)
 	while ((frame = TAILQ_FIRST(&lan->delayed)) && frame->due_usec <= now) {
 		TAILQ_REMOVE(&lan->delayed, frame, entry);
 		lan->delayed_bytes -= frame->size;
-		/* The link may have been cut while the frame was under way. */
+		/* The link may have been cut while the frame was in flight. */
 		if (is_linked(lan, frame->from, frame->to))
 			return frame;
 		free(frame);

@@ -1,4 +1,4 @@
-/* The lab's Ethernet switch, whose links can be cut and can drop or delay frames. */
+/* The lab's Ethernet switch, with links that can be cut or made to drop or delay frames. */
 #ifndef PLOYZ_PLOYZCTL_LAN_H
 #define PLOYZ_PLOYZCTL_LAN_H
 
@@ -40,27 +40,30 @@ struct lan {
 	struct lan_link links[LAN_PORTS][LAN_PORTS]; /* [lower port][higher port] */
 	struct lan_frames delayed;		     /* sorted by due time */
 	size_t delayed_bytes;
-	uint64_t random; /* state of the generator that chooses lost frames; never 0 */
+	uint64_t random; /* state of the PRNG for frame loss; never 0 */
 };
 
 /* Initialises the switch with all ports down and no faults. */
 void lan_init(struct lan *lan, uint64_t seed);
 void lan_clear(struct lan *lan);
-/* The fixed Ethernet address of a port's machine; the switch does not learn addresses. */
+/* Returns the fixed Ethernet address of the machine on a port; the switch does not learn
+ * addresses. */
 void lan_address(unsigned port, unsigned char ret[LAN_MAC_BYTES]);
-/* The link between two different ports; borrowed. */
+/* Returns the link between two different ports. The result is borrowed. */
 struct lan_link *lan_link(struct lan *lan, unsigned a, unsigned b);
 /* Returns the bit mask of the ports that receive the frame immediately, and queues a copy for each
- * delayed port. */
+ * port whose link has a delay. */
 unsigned lan_forward(struct lan *lan, unsigned from, const void *frame, size_t size, uint64_t now);
-/* Returns the CLOCK_BOOTTIME at which the next delayed frame is due, or 0 if there is none. */
+/* Returns the time (CLOCK_BOOTTIME) at which the next delayed frame is due, or 0 if there is
+ * none. */
 uint64_t lan_next(const struct lan *lan);
 /* Dequeues a delayed frame that is due, or returns NULL. The caller owns the frame. */
 struct lan_frame *lan_due(struct lan *lan, uint64_t now);
 
 /* --- ports.c: the TAP devices that connect the machines to the switch */
 
-/* The lab network is a /24, in which machine N has host number N and the host has the last one. */
+/* Last octet of the host's address. The lab network is a /24 in which machine N has the last octet
+ * N. */
 #define PORTS_HOST_ADDRESS 254
 struct ports;
 /* Creates the switch. `network` is the network address in host byte order. */
@@ -69,10 +72,10 @@ struct ports *ports_new(sd_event *loop, uint32_t network);
 void ports_free(struct ports *ports);
 DEFINE_CLEANUP(struct ports, ports_free);
 struct lan *ports_lan(struct ports *ports);
-/* The address of a port's machine, as text; owned by the caller. */
+/* Returns the IP address of the machine on a port, as text. The caller owns the result. */
 char *ports_address(const struct ports *ports, unsigned port);
-/* Creates a TAP device in the current network namespace, assigns its address and, except on the
- * host, a default route, and connects it to the port. The port must be closed. Returns 0 or a
+/* Creates a TAP device in the current network namespace, assigns its address, and connects it to
+ * the port, which must be closed. Also adds a default route, except on the host. Returns 0 or a
  * negative errno. */
 int ports_open(struct ports *ports, unsigned port, const char *name);
 /* Removes the port's TAP device, so that no further frames from the machine are delivered. */

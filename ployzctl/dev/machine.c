@@ -112,7 +112,7 @@ void lab_machine_clear(struct lab_machine *machine)
 {
 	_cleanup_free_ char *run = xasprintf("%s/run", machine->dir);
 
-	dev_remove_tree(run); /* left behind if the machine was killed */
+	dev_remove_tree(run); /* the directory is left behind if the machine was killed */
 	if (machine->group >= 0) {
 		close(machine->group);
 		cgroup_remove(machine->lab->hierarchy, machine->group_name);

@@ -27,7 +27,7 @@ struct mesh_wait {
 	char **machines;	/* machine ids, starting with m1 */
 	bool old;		/* the lab has run before: an operator may have removed machines */
 	uint64_t until_usec;	/* deadline, in CLOCK_BOOTTIME */
-	struct failure missing; /* a link that does not work in this round */
+	struct failure missing; /* error for a link that failed in this round */
 	struct timer *timer;
 };
 

@@ -22,8 +22,8 @@ static int refuse(const char *option, const char *value, const char *owner, cons
 			   option, value, owner);
 }
 
-/* Reserves the names, because another `dev` that is still starting has not created its network in
- * the engine yet. */
+/* Reserves the names, because another `dev` that is still starting may not have created its network
+ * in the engine yet. */
 static int reserve(struct dev *dev, struct failure *failure)
 {
 	static const char other[] = "another `ployzctl dev`";

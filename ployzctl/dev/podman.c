@@ -7,7 +7,8 @@
 /* Podman's default pids limit needs a controller that the machine's cgroup may lack. */
 #define SETTINGS "[containers]\npids_limit = 0\n"
 
-/* No option relocates these directories, which hold the allocated addresses and a cache. */
+/* Podman has no option to relocate these directories, which hold the allocated addresses and a
+ * cache. */
 static const char *const shared[] = { "/var/lib/cni", "/var/lib/containers" };
 
 void dev_podman_note(struct dev *dev)
@@ -39,7 +40,7 @@ int dev_podman_prepare(const struct dev *dev, struct failure *failure)
 
 char **dev_podman_command(const struct dev *dev)
 {
-	/* vfs works on every file system. */
+	/* The vfs storage driver works on every file system. */
 	static const char *const words[] = { "--storage-driver=vfs",
 					     "--cgroup-manager=cgroupfs",
 					     "--events-backend=file",

@@ -7,8 +7,9 @@
 
 #include "ployzctl/dev/dev.h"
 
-#define KILLED_MS 1000	/* time for a killed process to close its files */
-#define ENDING_MS 20000 /* time for an orderly exit; an engine stops its containers first */
+#define KILLED_MS 1000 /* time allowed for a killed process to close its files */
+/* Time allowed for an orderly exit; an engine stops its containers first. */
+#define ENDING_MS 20000
 #define ENVIRONMENT_BYTES (4 << 20)
 
 /* Returns the pid in the file, or 0 if it is missing, invalid or this process's own. */
@@ -39,8 +40,8 @@ void dev_previous_await(const char *lock)
 		ends_within(pid, KILLED_MS);
 }
 
-/* The pid may have been reused. A program of `dev` is recognised by NOTIFY_SOCKET in its
- * environment. */
+/* Whether the process was started by `dev`, judging by NOTIFY_SOCKET in its environment. The check
+ * is needed because the pid may have been reused. */
 static bool is_program(const struct dev *dev, pid_t pid)
 {
 	_cleanup_free_ char *path = xasprintf("/proc/%d/environ", (int)pid), *environment = NULL;

@@ -1,4 +1,5 @@
-/* Reloads and restarts the nats-servers at meshd's request, as the path units do when installed. */
+/* Reloads and restarts the nats-servers at meshd's request, as the systemd path units do on an
+ * installed system. */
 #include <signal.h>
 #include <sys/inotify.h>
 
@@ -34,7 +35,8 @@ int dev_servers_watch(struct dev *dev)
 
 	if (r >= 0)
 		r = directory_make(store, 0700);
-	/* Files are written under a temporary name and renamed. */
+	/* Watch for IN_MOVED_TO, because the files are written under a temporary name and then
+	 * renamed. */
 	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(directories); i++)
 		r = sd_event_add_inotify(dev->loop, &dev->requests[i], directories[i], IN_MOVED_TO,
 					 on_file, dev);

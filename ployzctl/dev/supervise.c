@@ -12,15 +12,17 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define PROBE_USEC 20000ull  /* interval of connection attempts to a starting child */
+#define PROBE_USEC 20000ull  /* interval between probes of a starting child */
 #define STOP_USEC 5000000ull /* default time between SIGTERM and SIGKILL */
-#define PAUSE_FIRST_USEC \
-	100000ull /* after the second death in a row; doubled from one to the next */
+/* Restart delay after the second consecutive exit; it doubles with each further exit. */
+#define PAUSE_FIRST_USEC 100000ull
 #define PAUSE_MAX_USEC 5000000ull
-#define STEADY_USEC 3000000ull /* running this long resets a child's count of exits */
-#define START_ATTEMPTS 2       /* this many exits before readiness fail the start */
+/* A child that runs this long has its exit count reset. */
+#define STEADY_USEC 3000000ull
+/* Start-up fails if a child exits this many times before it is ready. */
+#define START_ATTEMPTS 2
 #define LINE_MAX_BYTES 8192
-#define LOG_MAX_BYTES (16ll << 20) /* a larger log is rotated */
+#define LOG_MAX_BYTES (16ll << 20) /* size at which a log file is rotated */
 
 enum state { WAITING, STARTING, READY, PAUSING, STOPPING, ENDED };
 
@@ -29,7 +31,7 @@ struct child {
 	struct supervise_child spec;
 	enum state state;
 	pid_t pid;	/* 0: not running */
-	int due_signal; /* signal deferred until the child is ready and can handle it, or 0 */
+	int due_signal; /* signal to send once the child is ready, or 0 */
 	sd_event_source *exit_source;
 	sd_event_source *output_source;
 	int output;
@@ -404,8 +406,8 @@ static bool needs(const struct child *child, const char *name)
 	return false;
 }
 
-/* Sends SIGTERM to each child that is to be stopped and that no running child depends on. Returns
- * whether any child remains to be stopped. */
+/* Sends SIGTERM to each child that must stop and has no running dependants. Returns whether any
+ * child remains to be stopped. */
 static bool stop_more(struct supervise *supervise)
 {
 	bool left = false;
@@ -446,7 +448,7 @@ static bool may_start(const struct supervise *supervise, const struct child *chi
 	return true;
 }
 
-/* Starts or stops every child that may start or stop now. */
+/* Starts or stops every child whose dependencies now allow it. */
 static void advance(void *userdata)
 {
 	struct supervise *supervise = userdata;

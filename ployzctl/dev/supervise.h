@@ -20,19 +20,19 @@ struct supervise_child {
 	char *address;		 /* may be NULL; the supervisor takes ownership */
 	const char *environment; /* NAME=VALUE to add unless NAME is already set, or NULL */
 	const char *after[9];	 /* children that must be ready first */
-	/* If this file is missing, the child is skipped and counts as ready; may be NULL, and the
-	 * supervisor takes ownership. */
+	/* If this file is missing, the child is skipped and counts as ready. May be NULL. The
+	 * supervisor takes ownership of the string. */
 	char *file;
-	bool start_once;    /* a single exit before readiness fails the start */
-	bool optional;	    /* a failure is reported but does not fail the start */
+	bool start_once;    /* start-up fails if the child exits once before it is ready */
+	bool optional;	    /* a failure is reported, but start-up continues */
 	uint64_t stop_usec; /* time between SIGTERM and SIGKILL; 0: 5 s */
 	char *tmp;	    /* $TMPDIR, or NULL; the supervisor takes ownership */
 	/* FIFOs for stdin and stdout, or NULL. The child blocks until another process opens the
 	 * other end. The supervisor takes ownership. */
 	char *input, *output;
-	/* Called before each start, with the userdata of the supervisor; or NULL. */
+	/* Called before each start with the supervisor's userdata. May be NULL. */
 	void (*prepare)(const char *name, void *userdata);
-	/* Called with `fork_data` instead of fork(), unless NULL. */
+	/* If not NULL, called instead of fork(), with `fork_data` as its argument. */
 	pid_t (*fork)(void *userdata);
 	void *fork_data;
 	/* Returns the part of a line to print, or NULL to hide the line. The log file receives
@@ -41,8 +41,8 @@ struct supervise_child {
 };
 
 struct supervise_ops {
-	/* Called for each line of a child, and with `own` set for each message of the supervisor
-	 * about that child. */
+	/* Called for each line of a child's output. Also called, with `own` set, for each message
+	 * that the supervisor prints about the child. */
 	void (*line)(const char *name, bool own, const char *text, void *userdata);
 	/* Called once, when all children are ready. */
 	void (*ready)(void *userdata);
@@ -73,8 +73,8 @@ void supervise_kill(struct supervise *supervise, const char *except);
 /* Sends SIGKILL to one child, which is not restarted until supervise_on is called. */
 void supervise_off(struct supervise *supervise, const char *name);
 void supervise_on(struct supervise *supervise, const char *name);
-/* Sends a signal to a running child; after SIGTERM the child is restarted. A child that was skipped
- * because its `file` was missing is started instead. */
+/* Sends a signal to a running child; after SIGTERM the child is restarted. If the child was skipped
+ * because its `file` was missing, starts it instead. */
 void supervise_signal(const struct supervise *supervise, const char *name, int signal);
 /* Lists the children that are started but not ready, with their STATUS=, as in "agentd (waiting for
  * …), dnsd". If there are none, lists the children that have not been started yet. The caller owns

@@ -14,7 +14,7 @@
 
 struct uplink {
 	struct nft_ctx *nft; /* owns the table, which the kernel removes when this process exits */
-	int lock; /* lock shared by all labs that rely on the enabled forwarding, or -1 */
+	int lock;	     /* lock shared by all labs that need IP forwarding, or -1 */
 };
 
 /* Affects the current network namespace. Returns 0 or a negative errno. */
@@ -32,7 +32,8 @@ static bool is_forwarding(void)
 	return file_read(FORWARD, 16, &text, NULL) == 0 && text[0] == '1';
 }
 
-/* The first lab enables forwarding and the last one disables it, unless it was already enabled. */
+/* The first lab enables forwarding and the last one disables it. If forwarding was enabled
+ * beforehand, it is left on. */
 static int begin_forwarding(struct uplink *uplink)
 {
 	_cleanup_close_ int lock = open(FORWARD, O_RDONLY | O_CLOEXEC);

@@ -51,7 +51,8 @@ static void invite(struct remote *remote, struct host *host)
 			    "cannot invite %s: the connection to the bus has ended", host->label);
 }
 
-/* The package depends on Docker unless another engine is installed with it. */
+/* Installs Ployz on the host. The package pulls in Docker unless another engine is installed at the
+ * same time. */
 static void install(struct remote *remote, struct host *host)
 {
 	const struct engine_kind *engine = engine_kind_find(remote->options.engine);
@@ -102,7 +103,7 @@ static void uninstall(struct remote *remote, struct host *host)
 	host->failure.code = FAILURE_CLEANUP_PENDING;
 }
 
-/* Decides the result of a host that was invited. */
+/* Determines the final result for a host that was invited. */
 static void conclude(struct remote *remote, struct host *host)
 {
 	if (host->facts.machine && !host->status) {
@@ -118,7 +119,8 @@ static void conclude(struct remote *remote, struct host *host)
 	}
 }
 
-/* The hosts of a batch join at the same time, so the store is migrated once, after the last. */
+/* The hosts of a batch join concurrently, so the store is migrated only once, after all have
+ * joined. */
 static void add_batch(struct remote *remote, struct host *hosts, size_t count)
 {
 	static void (*const stages[])(struct remote *, struct host *) = { check, invite, install,

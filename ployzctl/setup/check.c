@@ -71,7 +71,7 @@ static int check_daemons(struct setup *setup, struct failure *failure)
 	return 0;
 }
 
-/* An engine that has to be started is checked by a later step. */
+/* If the engine is not running yet and has to be started, a later step checks it. */
 static int check_engine(struct setup *setup, struct failure *failure)
 {
 	const struct survey *survey = &setup->survey;

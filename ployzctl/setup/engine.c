@@ -1,4 +1,4 @@
-/* Requests of init, join and uninit to the container engine. */
+/* Sends the container engine requests that init, join and uninit need. */
 #include "ployzctl/setup/setup.h"
 
 #define SCHEME "unix://"
@@ -74,7 +74,7 @@ int engine_check(const struct setup *setup, struct failure *failure)
 		"its version is not supported (%s)", reason ? reason : "it lacks Docker's API");
 }
 
-/* Sends a request for each container or network that carries this machine's id. */
+/* Sends a request for each container or network that is labelled with this machine's id. */
 static int for_each_own(const struct setup *setup, const json_t *list, const char *method,
 			const char *collection, const char *suffix, struct failure *failure)
 {

@@ -21,7 +21,7 @@ static void report(const struct growth_task *task, const json_t *status)
 	_cleanup_free_ char *summary = NULL;
 
 	if (codec_decode_new(&quorum_schema, status, CODEC_LENIENT, (void **)&quorum, &failure) < 0)
-		return; /* an earlier version reports no quorum */
+		return; /* older versions do not report a quorum */
 	if (refusal && quorum->n_seats == 1)
 		terminal_line(stderr, "%s", refusal);
 	summary = quorum_summary(quorum, task->machines);

@@ -123,7 +123,7 @@ int plan_settings(struct setup *setup, struct failure *failure)
 
 	if (r >= 0)
 		r = set(setup, "gateway-http", &settings->gateway_http[0], gateway, failure);
-	/* A machine that joins sends its name with its request. */
+	/* Only init sets the name here; a joining machine sends its name in the join request. */
 	if (r >= 0 && setup->cluster)
 		r = set(setup, "name", &settings->name, options->name, failure);
 	return r;
@@ -229,7 +229,8 @@ void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
 		add(steps, STEP_START, SETUP_TARGET);
 }
 
-/* The configuration is removed last, because a repeated uninit needs it and the machine's id. */
+/* The configuration is removed last, because repeating an interrupted uninit requires the
+ * configuration and the machine's id. */
 void plan_removal(const struct setup *setup, struct steps *steps)
 {
 	const struct survey *survey = &setup->survey;

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #define OUTPUT_MAX_BYTES (256u << 10) /* limits the output of a misbehaving remote machine */
-#define KILL_USEC (10 * 1000000ull)   /* between SIGTERM and SIGKILL */
+#define KILL_USEC (10 * 1000000ull)   /* delay between SIGTERM and SIGKILL */
 
 static void ignore_interrupt(_unused_ void *userdata)
 {

@@ -1,4 +1,5 @@
-/* Child processes and health checks for sequential verbs; waiting runs the session's loop. */
+/* Child processes and health checks for verbs that run sequentially; the functions that wait run
+ * the session's loop. */
 #ifndef PLOYZ_PLOYZCTL_SETUP_PROCESS_H
 #define PLOYZ_PLOYZCTL_SETUP_PROCESS_H
 
@@ -30,8 +31,8 @@ struct process {
 };
 
 /* --- process.c */
-/* Creates the session's loop. From now on SIGINT, SIGTERM and SIGHUP only set ctl->signalled. Call
- * it before session_open. 0, or the exit code after the error was printed. */
+/* Creates the session's loop; afterwards SIGINT, SIGTERM and SIGHUP only set ctl->signalled. Call
+ * it before session_open. Returns 0, or an exit code after printing an error. */
 int process_prepare(struct ployzctl *ctl);
 /* Asks for confirmation of a printed plan, as session_confirm does. A signal at the prompt
  * terminates the program. */
@@ -42,10 +43,10 @@ bool process_confirm(bool yes, const char *what, int *ret_code);
 struct process *process_start(struct ployzctl *ctl, const struct process_options *options);
 /* Starts a program as process_start does, and waits for it to exit. */
 struct process *process_run(struct ployzctl *ctl, const struct process_options *options);
-/* Runs the loop until the process has ended. With `interruptible`, a signal terminates its process
- * group. */
+/* Runs the loop until the process has exited. If `interruptible` is set, a signal to ployzctl
+ * terminates the child's process group. */
 void process_wait(struct ployzctl *ctl, struct process *process, bool interruptible);
-/* Kills the program if it still runs. */
+/* Frees the process, and kills it first if it is still running. */
 void process_free(struct process *process);
 DEFINE_CLEANUP(struct process, process_free);
 

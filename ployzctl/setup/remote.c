@@ -158,7 +158,7 @@ static void collect(struct host *host)
 		failure_move(&host->failure, &failure);
 }
 
-/* Returns the number of actions that still run. */
+/* Collects the finished actions, and returns the number that are still running. */
 static size_t collect_ended(struct remote *remote)
 {
 	size_t running = 0;

@@ -6,8 +6,9 @@
 
 #define REMOTE_PARALLEL 16		     /* a machine keeps at most 64 open invites */
 #define REMOTE_PROBE_USEC (60 * 1000000ull)  /* enough to connect and run a few commands */
-#define REMOTE_WORK_USEC (1200 * 1000000ull) /* apt may download a container engine */
-/* Enough for an election and for replicas to catch up. */
+#define REMOTE_WORK_USEC (1200 * 1000000ull) /* long, because apt may download a container engine \
+					      */
+/* Long enough for a leader election and for the replicas to catch up. */
 #define REMOTE_QUORUM_USEC (180 * 1000000ull)
 
 /* The facts that remote.sh has reported about a machine so far. */
@@ -52,7 +53,7 @@ struct remote {
 	struct ployzctl *ctl;
 	struct remote_options options;
 	struct quorum_plan *plan; /* the most recently read state of the quorum */
-	struct process *archive;  /* its output is the package archive; NULL: no archive */
+	struct process *archive;  /* process whose output is the package archive, or NULL */
 	struct host *hosts;
 	size_t n_hosts;
 };
@@ -68,8 +69,8 @@ struct remote_action {
 /* Checks that `text` is [USER@]HOST or an ssh:// URL. Returns 0, or a negative errno and sets
  * `failure`. */
 int host_check_destination(const char *text, struct failure *failure);
-/* Parses the KEY=VALUE lines of `output` into `facts`. Ignores other lines, which a login shell may
- * print. */
+/* Parses the KEY=VALUE lines of `output` into `facts`. Ignores other lines, such as those printed
+ * by a login shell. */
 void host_facts_read(struct host_facts *facts, const char *output);
 /* Checks that the machine can join a cluster of this version. Returns 0, or a negative errno and
  * sets `failure`. */
@@ -86,15 +87,15 @@ int remote_quorum(struct ployzctl *ctl, struct quorum_plan **ret, struct failure
 /* Builds remote->archive on first use, from the --package files or else from the installed package.
  * Returns 0, or a negative errno and sets `failure`. */
 int remote_archive(struct remote *remote, struct failure *failure);
-/* Sets and prints the stage. */
+/* Sets and prints the host's current stage. */
 void remote_stage(struct host *host, const char *stage);
-/* Starts an action, after waiting until fewer than REMOTE_PARALLEL run. */
+/* Waits until fewer than REMOTE_PARALLEL actions are running, then starts the action. */
 void remote_start(struct remote *remote, struct host *host, const struct remote_action *action);
 /* Waits for all actions, even after a signal, and updates their hosts. */
 void remote_wait(struct remote *remote);
 /* Reads the facts of every host. A host fails if the ssh user cannot become root. */
 void remote_probe(struct remote *remote);
-/* Prints a row for each host, then the failures. Returns the highest exit code among them. */
+/* Prints a row for each host, then the failures. Returns the highest exit code of any failure. */
 int remote_report(const struct remote *remote);
 /* Frees everything but the options. */
 void remote_clear(struct remote *remote);

@@ -13,7 +13,7 @@
 
 /* --- the packet filter */
 
-/* agentd names its tables after the bridge, meshd after the device of the mesh. */
+/* agentd names its tables after the bridge; meshd names its tables after the mesh device. */
 static bool is_own_table(const char *name, const struct site_config *settings)
 {
 	const char *device = settings->wireguard_device;
@@ -88,7 +88,7 @@ static int delete_link(unsigned index)
 	return r < 0 ? r : netlink_ask(socket, header, NULL, NULL);
 }
 
-/* The directory of wireguard-go's sockets stays if other devices use it. */
+/* wireguard-go's socket directory is kept if other devices still use it. */
 int remove_link(const char *name, struct failure *failure)
 {
 	_cleanup_free_ char *socket = xasprintf(WIREGUARD_SOCKETS "/%s.sock", name);
@@ -97,8 +97,8 @@ int remove_link(const char *name, struct failure *failure)
 
 	if (r < 0 && r != -ENODEV)
 		return failure_set(failure, FAILURE_FAILED, NULL, "%s", strerror(-r));
-	/* meshd's user can replace the socket by a symbolic link, which remove_tree would follow.
-	 */
+	/* meshd's user could replace the socket with a symbolic link, which remove_tree would
+	 * follow. */
 	if (unlink(socket) < 0 && errno != ENOENT)
 		return failure_set(failure, FAILURE_FAILED, NULL, "%s: %s", socket,
 				   strerror(errno));

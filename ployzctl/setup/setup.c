@@ -1,7 +1,7 @@
 /* The sequence that init and join share: check, plan, execute, and undo after a failure. */
 #include "ployzctl/setup/setup.h"
 
-/* Continues after a failed step, so that as little as possible remains. */
+/* Undoes the steps. Continues after a failure, so that as little as possible is left behind. */
 static int undo(struct setup *setup, const struct steps *done, size_t begun, int code)
 {
 	_cleanup_(steps_clear) struct steps steps = { NULL, 0 };

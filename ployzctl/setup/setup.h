@@ -14,12 +14,13 @@
 #define SETUP_CONFIG SETUP_ETC "/ployz.conf"
 #define SETUP_TARGET "ployz.target"
 #define SETUP_AGENTD "ployz-agentd.service"
-/* Debian's units for programs that Ployz runs under its own units instead. */
+/* Debian's own units for nats-server and HAProxy; Ployz runs these programs under its own units
+ * instead. */
 #define SETUP_UNUSED "nats-server.service", "haproxy.service"
 
 #define SETUP_FILE_MAX_BYTES (1u << 20)
-#define SETUP_STEP_USEC (180 * 1000000ull) /* longer than systemd waits for a unit */
-/* Readiness timeout of init; it normally takes seconds. */
+#define SETUP_STEP_USEC (180 * 1000000ull) /* longer than systemd's timeout for a unit */
+/* How long init waits for readiness, which normally takes a few seconds. */
 #define SETUP_READY_USEC (60 * 1000000ull)
 
 struct setup_options {
@@ -46,7 +47,7 @@ struct setup_options {
 struct engine_kind {
 	const char *name, *program, *package, *url;
 	const char *unit;	  /* the unit that provides the API socket */
-	const char *const *units; /* units that starting `unit` activates, in stop order */
+	const char *const *units; /* units that `unit` activates, in stop order */
 };
 
 /* The settings from the daemons' configuration that setup needs. */
@@ -108,7 +109,7 @@ struct setup {
 	struct survey survey;
 	struct steps changes; /* steps that change the configuration */
 	json_t *admission;    /* output of `meshd --join`; once it is set, no step is undone */
-	int reported;	      /* exit code of a step that has printed its error itself */
+	int reported;	      /* exit code of a step that already printed its own error */
 	int lock;	      /* descriptor of the lock file, or -1 */
 };
 
@@ -119,11 +120,12 @@ extern const struct engine_kind engine_kinds[2];
 const struct engine_kind *engine_kind_find(const char *word);
 /* Validates the options that can be checked without looking at the machine. */
 int plan_check_options(const struct setup_options *options, struct failure *failure);
-/* Applies the options to survey.settings and fills `changes`. Refuses to replace a value. */
+/* Applies the options to survey.settings and fills `changes`. Fails if an option would overwrite an
+ * existing setting. */
 int plan_settings(struct setup *setup, struct failure *failure);
 /* Whether init or join starts units. */
 bool plan_starts(const struct setup *setup);
-/* The configured engine if its unit has to be started; otherwise NULL. */
+/* Returns the configured engine if its unit has to be started, and otherwise NULL. */
 const struct engine_kind *plan_stopped_engine(const struct survey *survey);
 /* These functions append to `steps`. plan_setup plans init and join, plan_undo plans the reversal
  * of their first `begun` steps, and plan_removal plans uninit. */
@@ -171,18 +173,20 @@ int engine_remove_containers(const struct setup *setup, struct failure *failure)
 int engine_remove_network(const struct setup *setup, struct failure *failure);
 
 /* --- remove.c: failure messages contain only the reason; a missing object is not an error */
-/* The nft commands that delete Ployz's part of a listed rule set; owned by the caller (pure). */
+/* Returns the nft commands that delete Ployz's tables and rules from `ruleset` (pure). The caller
+ * owns the result. */
 char *rules_removal(const json_t *ruleset, const struct site_config *settings);
 int remove_rules(const struct site_config *settings, struct failure *failure);
 int remove_link(const char *name, struct failure *failure);
-/* Appends `path` and everything below it, each directory after its entries. */
+/* Appends `path` and everything below it to `paths`; a directory is listed after its contents. */
 int tree_list(const char *path, char ***paths, struct failure *failure);
 /* Removes `path` and everything below it, except the paths in `kept`. */
 int remove_tree(const char *path, char *const *kept, struct failure *failure);
 
 /* --- growth.c */
-/* Prints where the store runs once `issuer`, the inviting machine, has finished the join.
- * `machines` includes this one. Ends the open session and returns the exit code. */
+/* Waits until `issuer`, the inviting machine, has finished the join, then prints where the store
+ * runs. `machines` is the cluster size, including this machine. Ends the open session and returns
+ * the exit code. */
 int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines);
 
 #endif

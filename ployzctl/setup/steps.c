@@ -1,7 +1,7 @@
 /* Describes and executes the steps of init, join and uninit. */
 #include "ployzctl/setup/setup.h"
 
-/* meshd prints its own errors. */
+/* Runs meshd with the given arguments; meshd prints its own errors. */
 static int run_meshd(struct setup *setup, const char *const *arguments, struct failure *failure)
 {
 	_cleanup_free_ char *directory = programs_directory();
@@ -29,7 +29,7 @@ static int run_meshd(struct setup *setup, const char *const *arguments, struct f
 	return 0;
 }
 
-/* The device of the mesh is created when the units start. */
+/* Passes --no-device, because the mesh device is created later, when the units start. */
 static int create(struct setup *setup, const struct step *step, struct failure *failure)
 {
 	_cleanup_free_ char *operator_ = session_operator();
@@ -137,7 +137,7 @@ static int await(struct setup *setup, _unused_ const struct step *step, struct f
 	uint64_t usec = setup->token ? SETUP_STEP_USEC : SETUP_READY_USEC;
 	struct ployzctl *ctl = setup->ctl;
 
-	/* These variables may name another cluster. */
+	/* These variables might point to another cluster. */
 	unsetenv("PLOYZ_CONTEXT");
 	unsetenv("PLOYZ_DIR");
 	if (session_open(ctl))
@@ -182,7 +182,7 @@ static int tree(_unused_ struct setup *setup, const struct step *step, struct fa
 /* --- the table of steps */
 
 static const struct {
-	const char *text; /* the step's object follows */
+	const char *text; /* description; the step's object is appended */
 	int (*act)(struct setup *setup, const struct step *step, struct failure *failure);
 } kinds[] = {
 	[STEP_CREATE] = { "write the keys and the configuration of cluster", create },

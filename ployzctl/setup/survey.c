@@ -68,8 +68,8 @@ static int read_config(struct setup *setup, struct failure *failure)
 	return config_read(rows, &survey->settings, path, true, failure);
 }
 
-/* Does not follow links or block, because meshd's user could replace the file with a link or a
- * FIFO. Returns NULL if the file is missing or damaged. */
+/* Reads a state file without following links or blocking, because meshd's user could replace the
+ * file with a link or a FIFO. Returns NULL if the file is missing or damaged. */
 static json_t *read_state(const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);

@@ -217,7 +217,7 @@ static bool check_hosts(struct remote *remote)
 	return good && !remote->ctl->signalled;
 }
 
-/* Returns the number of machines that change. */
+/* Prints the plan, and returns the number of machines that will be upgraded. */
 static size_t print_plan(const struct remote *remote)
 {
 	FILE *to = remote->ctl->options.json ? stderr : stdout;
