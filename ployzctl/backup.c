@@ -303,7 +303,7 @@ static int back_up(struct ployzctl *ctl, const char *path, const char *public_ke
 		session_refuse(
 			FAILURE_REFUSED,
 			"make the backup on a machine that was a member when the secret was stored",
-			"cannot keep secret %s usable for a new machine: this operator's key "
+			"cannot back up secret %s for use on a new machine: this operator's key "
 			"cannot decrypt all its versions",
 			*name);
 	return EXIT_DONE;

@@ -134,7 +134,7 @@ static void end_when_all_ended(struct logs *logs)
 			logs->code = session_refuse(
 				FAILURE_NOT_FOUND, NULL,
 				"cannot show the output of deploy %s: its containers wrote "
-				"nothing, or no machine has kept their output",
+				"nothing, or no machine kept their output",
 				logs->outputs[i].deploy);
 	session_end(logs->ctl, logs->code);
 }

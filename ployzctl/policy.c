@@ -65,8 +65,7 @@ int policy_apply(struct policy **policy, char *const *changes, struct failure *f
 				failure, FAILURE_INVALID,
 				"set instances, memory, cpus, log, secrets or ports, as in "
 				"memory=2G; an empty value restores the default",
-				"cannot change '%s' of a policy: this field does not exist",
-				*changes);
+				"cannot set policy field '%s': no such field", *changes);
 		json_object_del(json, key);
 		if (equals[1])
 			json_object_set_new(json, key, value_of(key, equals + 1));

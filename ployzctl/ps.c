@@ -88,7 +88,7 @@ static void add_gone(struct listing *listing, const struct head *head,
 		.deploy = slot->deploy,
 		.state = INSTANCE_GONE,
 		.reason = (char *)(removed ? "its machine was removed"
-					   : "its container does not exist any more"),
+					   : "its container no longer exists"),
 		.exit_code = -1,
 	};
 
@@ -221,7 +221,7 @@ static void on_listed(const char *machine, const struct failure *failure, void *
 		return;
 	}
 	if (failure || !listed->engine) {
-		session_refuse(FAILURE_UNREACHABLE, "showing its last facts",
+		session_refuse(FAILURE_UNREACHABLE, "showing their last known state",
 			       "cannot list the instances of machine %s: %s", machine,
 			       failure		      ? failure->message
 			       : listed->engine_error ? listed->engine_error

@@ -59,7 +59,7 @@ static void report_end(struct quorum_task *task, const struct quorum_change *cha
 		return;
 	}
 	if (change->paused_ms)
-		terminal_line(stderr, "writers waited for %s", paused);
+		terminal_line(stderr, "writes were paused for %s", paused);
 	ask_plan(task, &show, on_result);
 }
 
@@ -80,7 +80,7 @@ static void on_progress(const struct failure *failure, void *answer, void *userd
 	else if (failure && boot_now_usec() - task->answered >= SILENT_USEC)
 		session_end(task->ctl, session_refuse(FAILURE_UNKNOWN,
 						      "`ployzctl quorum show` shows its outcome",
-						      "cannot follow the change of the quorum: %s",
+						      "cannot follow the quorum change: %s",
 						      failure->message));
 	else
 		timer_arm(task->timer, PROGRESS_USEC);

@@ -165,7 +165,8 @@ char *quorum_problem(const struct quorum_plan *plan)
 		const struct probed_machine *view = quorum_plan_machine(plan, machine);
 
 		if (!view || !view->probe)
-			return xasprintf("machine %s has a store and does not answer", machine);
+			return xasprintf("machine %s, which runs a store, does not answer",
+					 machine);
 		if (!view->probe->usable)
 			return xasprintf("machine %s cannot use the store", machine);
 	}

@@ -67,8 +67,8 @@ static bool show(struct quorum_task *task, const struct quorum_plan *plan)
 	}
 	if (plan->n_streams < STREAMS_COUNT && !plan->running)
 		return end_with_problem(task, plan,
-					"start the machines of the store; if they are lost, run "
-					"`ployzctl recover`");
+					"start the machines that run the store; if they are lost, "
+					"run `ployzctl recover`");
 	return end_with_problem(task, plan, "`ployzctl status` shows the next step");
 }
 

@@ -115,7 +115,7 @@ static json_t *field_json(const struct codec_field *field)
 static const struct codec_field name_field = {
 	.key = "name",
 	.type = CODEC_NAME,
-	.note = "where it stands alone; in a map, its key",
+	.note = "omitted inside a map, where the key is the name",
 };
 
 static void print_json(const struct codec_schema *schema)

@@ -11,7 +11,7 @@ static void store_problems(const struct status *status, struct problem_list *pro
 	if (snapshot->mirror)
 		problem_add(problems,
 			    "store unreachable: the local mirrors of machine %s were read; on the "
-			    "machine of the store, " NEXT_RESTART("store"),
+			    "machine that runs the store, " NEXT_RESTART("store"),
 			    status->ctl->local);
 	for (char **error = snapshot->errors; error && *error; error++)
 		problem_add(problems, "%s; its last good entry stays in effect", *error);
@@ -25,7 +25,7 @@ static void store_problems(const struct status *status, struct problem_list *pro
 		problem_add(problems, "leases unreadable: %s; " NEXT_LOG("leased"),
 			    status->leases_error);
 	if (status->usage_error && !status->lacks_key)
-		problem_add(problems, "usage of the store unreadable: %s; " NEXT_LOG("meshd"),
+		problem_add(problems, "store usage unreadable: %s; " NEXT_LOG("meshd"),
 			    status->usage_error);
 	for (size_t i = 0; status->usage && i < status->usage->n_streams; i++) {
 		const struct stream_usage *stream = &status->usage->streams[i];
@@ -181,19 +181,18 @@ static void add_unreachable(const struct status *status, const char *machine,
 			status->ctl->local);
 	else if (seat && quorum->n_seats == 1)
 		problem_add(problems,
-			    "machine %s does not answer: it has the store; start it again, or run "
-			    "`ployzctl recover` if it is lost",
+			    "machine %s does not answer (it runs the store); restart the machine, "
+			    "or run `ployzctl recover` if it is lost",
 			    machine);
 	else if (seat && snapshot->mirror)
 		problem_add(problems,
 			    "the store has no quorum; start the machines that `ployzctl quorum "
 			    "show` cannot reach, or run `ployzctl recover` if they are lost");
 	else if (seat)
-		problem_add(
-			problems,
-			"machine %s does not answer: it has one of the %zu stores; if it does not "
-			"return, run `ployzctl machine rm --force %s`",
-			machine, quorum->n_seats, machine);
+		problem_add(problems,
+			    "machine %s does not answer (it runs one of the %zu stores); if it "
+			    "does not return, run `ployzctl machine rm --force %s`",
+			    machine, quorum->n_seats, machine);
 	else if (snapshot->mirror)
 		problem_add(problems,
 			    "other machines cannot be queried without the store; `ployzctl machine "
@@ -429,8 +428,8 @@ static void route_problem(const struct status *status, const struct observed_rou
 		return;
 	if (!view)
 		problem_add(problems,
-			    "route %s of namespace %s not served by the gateway of machine %s: "
-			    "it does not have the route; " NEXT_LOG("routed"),
+			    "route %s of namespace %s missing from the gateway on machine "
+			    "%s; " NEXT_LOG("routed"),
 			    route->key, head->ns, routes->machine);
 	else if (!route_ready(view) &&
 		 knows_ready(status->snapshot, service, routes->list->applied.facts))
@@ -508,7 +507,7 @@ static void open_problem(const struct status *status, const struct head *head,
 	    (leased && (!leased->answer || rollout_listed(leased->answer, head->open->deploy))))
 		return;
 	problem_add(problems,
-		    "deploy %s of namespace %s stopped: no leased executes it; run `ployzctl "
+		    "deploy %s of namespace %s stopped: no leased is executing it; run `ployzctl "
 		    "deploy sweep %s`",
 		    head->open->deploy, head->ns, head->ns);
 }
@@ -558,12 +557,12 @@ static void deploy_problem(const struct status *status, const struct deploy *rec
 	for (char **route = current && !gateways_serve(status, at) ? record->unserved : NULL;
 	     route && *route; route++)
 		problem_add(problems,
-			    "deploy %s of namespace %s route not served: %s; run `ployzctl route "
-			    "ls`",
+			    "deploy %s of namespace %s has an unserved route: %s; run `ployzctl "
+			    "route ls`",
 			    record->deploy, record->ns, *route);
 	if (is_orphan(status, record))
 		problem_add(problems,
-			    "deploy %s of namespace %s stopped in phase %s: no leased executes "
+			    "deploy %s of namespace %s stopped in phase %s: no leased is executing "
 			    "it; run `ployzctl deploy attach %s`",
 			    record->deploy, record->ns, deploy_phase_names[record->phase],
 			    record->deploy);

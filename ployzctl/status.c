@@ -20,8 +20,8 @@ static void print(struct status *status)
 	else
 		status_print(status, problems);
 	if (status->lacks_key)
-		terminal_line(stderr, "not checked without an operator's key: leases, usage of the "
-				      "store, routing tables");
+		terminal_line(stderr, "not checked without an operator's key: leases, store usage, "
+				      "routing tables");
 	session_end(status->ctl, problems->n_problems ? EXIT_NO : EXIT_DONE);
 }
 

@@ -152,7 +152,7 @@ static int compact(struct store_task *task)
 	const struct store_compact_request request = { .keep = task->options.keep };
 	int code = EXIT_DONE;
 
-	if (!session_confirm(task->options.yes, question, "drop entries of the store", &code))
+	if (!session_confirm(task->options.yes, question, "drop entries from the store", &code))
 		return code;
 	code = session_open(task->ctl);
 	if (code)

@@ -52,7 +52,7 @@ static int several(const struct targets *matches, const char *name, struct failu
 	for (size_t i = 0; i < matches->count; i++)
 		strbuf_printf(&list, "%s%s", i ? ", " : "", matches->items[i].ns);
 	return failure_set(failure, FAILURE_INVALID, hint,
-			   "cannot choose service '%s': several namespaces have it: %s", name,
+			   "cannot choose service '%s': it exists in several namespaces: %s", name,
 			   list.text);
 }
 

@@ -13,7 +13,7 @@ static const struct {
 	{ "shop/web", "shop/web" },
 	{ "blog/api", "blog/api" },
 	{ "blog", "blog/*" },
-	{ "api", "cannot choose service 'api': several namespaces have it: shop, blog; run "
+	{ "api", "cannot choose service 'api': it exists in several namespaces: shop, blog; run "
 		 "`ployzctl logs shop/api`" },
 	{ "wbe", "cannot show the output of 'wbe': no such service or namespace; did you mean "
 		 "'web'? See `ployzctl ps`" },
@@ -219,9 +219,9 @@ static void try_policies(void)
 		{ "ports=", NULL, "ports      1024 and above, except those reserved for Ployz\n" },
 		{ "instances=few", "must be a whole number", NULL },
 		{ "ports=443;80", "is not a port range", NULL },
-		{ "disk=3", "this field does not exist", NULL },
-		{ "instances", "this field does not exist", NULL },
-		{ "namespace=other", "this field does not exist", NULL },
+		{ "disk=3", "no such field", NULL },
+		{ "instances", "no such field", NULL },
+		{ "namespace=other", "no such field", NULL },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(changes); i++) {

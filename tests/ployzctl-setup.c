@@ -9,8 +9,7 @@
 #define CONTAINERS                                                                               \
 	"stop ployz-agentd.service|remove the containers of Ployz|remove the container network " \
 	"ployz|"
-#define UNITS \
-	"stop all units of Ployz|remove the packet filter rules of Ployz|remove the link mesh|"
+#define UNITS "stop all Ployz units|remove the packet filter rules of Ployz|remove the link mesh|"
 #define RESTORE "remove the new files and settings|"
 #define FILES "remove /run/ployz|remove /var/lib/ployz|remove /etc/ployz|"
 
@@ -125,7 +124,7 @@ static void test_init(void)
 		{ "units that wait for init",
 		  { "docker", .active = "docker.service ployz.target" },
 		  2,
-		  "stop all units of Ployz|" CREATE START,
+		  "stop all Ployz units|" CREATE START,
 		  RESTORE "start ployz.target|" },
 	};
 

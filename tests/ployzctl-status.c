@@ -321,15 +321,14 @@ static const struct {
 } rows[] = {
 	{ "nothing", nothing, IDLE, FINE, "" },
 	{ "the store", mirror, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
-	  "store, " NEXT_RESTART("store") },
+	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
+	  "the store, " NEXT_RESTART("store") },
 	{ "an entry", undecoded, IDLE, FINE,
 	  "cannot decode entry 4 on x; its last good entry stays in effect" },
 	{ "deploy records", no_records, IDLE, FINE,
 	  "deploy records unreadable: no answer; " NEXT_LOG("store") },
 	{ "leases", no_leases, IDLE, FINE, "leases unreadable: no answer; " NEXT_LOG("leased") },
-	{ "usage", no_usage, IDLE, FINE,
-	  "usage of the store unreadable: no answer; " NEXT_LOG("meshd") },
+	{ "usage", no_usage, IDLE, FINE, "store usage unreadable: no answer; " NEXT_LOG("meshd") },
 	{ "a stream over 80 %", stream_full, IDLE, FINE,
 	  "stream PLOYZ_INTENT nearly full: 80 % of its limit or more is used; run `ployzctl store "
 	  "compact`" },
@@ -340,17 +339,18 @@ static const struct {
 	  "there; if it does not return, run "
 	  "`ployzctl machine rm --force m2` / dnsd of machine m1: cannot reach machine m3; wait" },
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
-	  "store, " NEXT_RESTART("store") " / machine m1 reaches no other machine: its "
-					  "links are cut, or it was removed from the cluster; "
-					  "check that no firewall blocks WireGuard's UDP port, "
-					  "then run `ployzctl machine ls` on another "
-					  "machine, or `ployzctl recover` here if all others are "
-					  "lost / dnsd of machine m1: cannot "
-					  "reach machine m3; wait" },
+	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
+	  "the store, " NEXT_RESTART(
+		  "store") " / machine m1 reaches no other machine: its "
+			   "links are cut, or it was removed from the cluster; "
+			   "check that no firewall blocks WireGuard's UDP port, "
+			   "then run `ployzctl machine ls` on another "
+			   "machine, or `ployzctl recover` here if all others are "
+			   "lost / dnsd of machine m1: cannot "
+			   "reach machine m3; wait" },
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; on the machine of the "
-	  "store, " NEXT_RESTART(
+	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
+	  "the store, " NEXT_RESTART(
 		  "store") " / other machines cannot be queried without the "
 			   "store; `ployzctl machine rtt m1` shows which of them are reachable" },
 	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
@@ -394,8 +394,8 @@ static const struct {
 	  "{\"problems\":[{\"what\":\"a.test/ in use\",\"next\":\"free it\"}]}",
 	  "routed of machine m1: a.test/ in use; free it" },
 	{ "a route that the gateway lacks", route_missing, IDLE, FINE,
-	  "route a.test/ of namespace shop " NOT_SERVED
-	  "it does not have the route; " NEXT_LOG("routed") },
+	  "route a.test/ of namespace shop missing from the gateway on machine m1; " NEXT_LOG(
+		  "routed") },
 	{ "a route that the gateway has not read yet", route_missing_not_applied, IDLE, FINE, "" },
 	{ "a route without a ready server", route_down, IDLE, FINE,
 	  "route a.test/ of namespace shop " NOT_SERVED "no server; run `ployzctl route ls`" },
@@ -415,23 +415,23 @@ static const struct {
 	{ "instances that a finished deploy left", done_with_left, IDLE, FINE,
 	  "deploy d1 of namespace shop left 1 instance; run `ployzctl deploy sweep shop`" },
 	{ "an unserved route", unserved_now, IDLE, FINE,
-	  "deploy d1 of namespace shop route not "
-	  "served: a.test/: in use; run `ployzctl route ls`" },
+	  "deploy d1 of namespace shop has an unserved route: a.test/: in use; run `ployzctl route "
+	  "ls`" },
 	{ "an unserved route, while a gateway does not answer", unserved_gateway_silent, IDLE, FINE,
-	  "deploy d1 of namespace shop route not served: a.test/: in use; run `ployzctl route "
+	  "deploy d1 of namespace shop has an unserved route: a.test/: in use; run `ployzctl route "
 	  "ls`" },
 	{ "an unserved route that is served by now", unserved_once, IDLE, FINE, "" },
 	{ "an unserved route of an earlier deploy", unserved_of_earlier, IDLE, FINE, "" },
 	{ "a deploy under way", executed, BUSY, FINE, "" },
 	{ "an open deploy that no leased executes", executed, IDLE, FINE,
-	  "deploy d2 of namespace shop stopped in phase starting: no leased executes it; run "
+	  "deploy d2 of namespace shop stopped in phase starting: no leased is executing it; run "
 	  "`ployzctl deploy attach d2`" },
 	{ "a clean-up that no leased executes", orphan_cleaning, IDLE, FINE,
-	  "deploy d1 of namespace shop stopped in phase cleaning: no leased executes it; run "
+	  "deploy d1 of namespace shop stopped in phase cleaning: no leased is executing it; run "
 	  "`ployzctl deploy attach d1`" },
 	{ "an open deploy without a record", open_without_record, IDLE, FINE,
-	  "deploy d2 of namespace shop stopped: no leased executes it; run `ployzctl deploy sweep "
-	  "shop`" },
+	  "deploy d2 of namespace shop stopped: no leased is executing it; run `ployzctl deploy "
+	  "sweep shop`" },
 	{ "an open deploy that lost its lease", open_after_lost_lease, IDLE, FINE,
 	  "deploy d2 of namespace shop lost its lease and is still open in the log; run `ployzctl "
 	  "deploy sweep shop`" },

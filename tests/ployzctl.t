@@ -350,7 +350,7 @@ like "$err" 'stream PLOYZ_FACTS at 80 % of its limit or more; run `ployzctl stor
 answer meshd.store.compact '{"ok":{"bytes_before":"4M","bytes_after":"1M","messages_before":90,"messages_after":9}}'
 run ctl store compact
 exits 2 'compacting needs a confirmation'
-is "$err" 'ployzctl: cannot drop entries of the store: it needs a confirmation, and standard input is not a terminal; repeat the command with --yes' 'says so'
+is "$err" 'ployzctl: cannot drop entries from the store: it needs a confirmation, and standard input is not a terminal; repeat the command with --yes' 'says so'
 is "$(cat "$requests/meshd.store.compact")" '' 'nothing was requested'
 run ctl store compact --yes --keep 5
 exits 0 'store compact'

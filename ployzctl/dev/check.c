@@ -128,9 +128,10 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 	for (size_t n = strlen(dev->dir); n > 1 && dev->dir[n - 1] == '/'; n--)
 		dev->dir[n - 1] = '\0';
 	if (strpbrk(dev->dir, "#\n"))
-		return failure_set(failure, FAILURE_INVALID, "choose another directory with --dir",
-				   "cannot use directory %s: its name has a '#' or a line break",
-				   dev->dir);
+		return failure_set(
+			failure, FAILURE_INVALID, "choose another directory with --dir",
+			"cannot use directory %s: its name contains a '#' or a line break",
+			dev->dir);
 	r = dev->config.machines ? lab_check(dev, failure) : 0;
 	if (r < 0)
 		return r;

@@ -30,18 +30,18 @@ static const struct config_row rows[] = {
 	{ "name", CONFIG_STRING, offsetof(struct dev_config, name), NULL, "NAME",
 	  "the machine's name; by default, the host name", 0, 0 },
 	{ "engine", CONFIG_STRING, offsetof(struct dev_config, engine), NULL, "unix://PATH|PROGRAM",
-	  "the container engine, or a program that dev starts with the path of its socket; by "
-	  "default, $DOCKER_HOST, Docker's own socket, or a dockerd that dev starts; with "
-	  "--machines also podman or fake",
+	  "address of the container engine, or an engine program to start with the socket path as "
+	  "its argument; by default, $DOCKER_HOST, Docker's own socket, or a dockerd that dev "
+	  "starts; with --machines also podman or fake",
 	  0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct dev_config, wireguard), "none", "KIND",
-	  "the mesh's device: auto, kernel, userspace, none", 0, 0 },
+	  "type of the mesh device: auto, kernel, userspace, none", 0, 0 },
 	{ "join", CONFIG_STRING, offsetof(struct dev_config, join), NULL, "FIFO", NULL, 0, 0 },
 	{ "operator", CONFIG_STRING, offsetof(struct dev_config, operator_), NULL, "FILE", NULL, 0,
 	  0 },
 	{ "inside", CONFIG_STRING, offsetof(struct dev_config, inside), NULL, "PATH", NULL, 0, 0 },
 	{ "bridge", CONFIG_STRING, offsetof(struct dev_config, bridge), "ployz0", "NAME",
-	  "the containers' bridge", 0, 0 },
+	  "name of the container bridge", 0, 0 },
 	{ "network", CONFIG_STRING, offsetof(struct dev_config, network), "ployz", "NAME",
 	  "name of the engine's network on the bridge", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct dev_config, subnet), "10.101.0.0/16", "NETWORK",
@@ -54,14 +54,15 @@ static const struct config_row rows[] = {
 	{ "store-port", CONFIG_INT, offsetof(struct dev_config, store_port), "0", "PORT",
 	  "loopback port for administering the store; 0 means 7423 or any free port", 0, 65535 },
 	{ "gateway-http", CONFIG_STRING, offsetof(struct dev_config, gateway_http),
-	  "127.0.0.1:8080", "ADDRESS:PORT", "where the gateway listens for HTTP", 0, 0 },
+	  "127.0.0.1:8080", "ADDRESS:PORT", "address on which the gateway listens for HTTP", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct dev_config, gateway_address),
-	  "127.0.0.1", "ADDRESS", "where the gateway listens for tcp routes", 0, 0 },
+	  "127.0.0.1", "ADDRESS", "address on which the gateway listens for tcp routes", 0, 0 },
 	{ "dns-listen", CONFIG_STRV, offsetof(struct dev_config, dns_listen), "127.0.0.1:5353",
-	  "ADDRESS:PORT", "where the resolver listens in addition to the bridge; may be repeated",
-	  0, 0 },
+	  "ADDRESS:PORT",
+	  "address on which the resolver listens, in addition to the bridge; may be repeated", 0,
+	  0 },
 	{ "forward", CONFIG_STRV, offsetof(struct dev_config, forward), NULL, "ADDRESS:PORT",
-	  "resolver for all other names; by default, those of /etc/resolv.conf", 0, 0 },
+	  "upstream resolver for external names; by default, those in /etc/resolv.conf", 0, 0 },
 	{ "log-level", CONFIG_INT, offsetof(struct dev_config, log_level), "6", "N",
 	  "log level of the daemons, 0 to 7", 0, 7 },
 	{ "help", CONFIG_BOOL, offsetof(struct dev_config, help), NULL, NULL, "print this help", 0,
@@ -139,7 +140,7 @@ static void show_ready(const struct dev *dev)
 	printf("  image     DOCKER_HOST=unix://%s examples/image\n", dev->engine);
 	printf("  deploy    ployzctl%s%s deploy -f examples/hello.yaml\n", usual ? "" : " --dir ",
 	       usual ? "" : dev->dir);
-	printf("  end       ^C%s\n\n", dev->config.keep ? " (--keep: containers stay)" : "");
+	printf("  end       ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
 	fflush(stdout);
 }
 
@@ -336,8 +337,8 @@ static void on_stopped(void *userdata)
 		dev_engine_clean(dev, on_cleaned);
 	} else if (dev->phase == DEV_ENDING) {
 		if (dev->machine)
-			dev_print(dev, "--keep: the containers stay%s",
-				  dev->engine_own ? ", stopped, with their engine" : "");
+			dev_print(dev, "--keep: keeping the containers%s",
+				  dev->engine_own ? " (stopped) and their engine's data" : "");
 		on_cleaned(dev);
 	} else {
 		finish(dev);

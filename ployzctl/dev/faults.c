@@ -191,7 +191,8 @@ char *faults_run(struct lab *lab, char *const *words)
 
 	if (!row || count - 1 < row->machines_min + row->value ||
 	    count - 1 > row->machines_max + row->value)
-		return xstrdup("unknown request; use the ployzctl that runs the machines");
+		return xstrdup("unknown request; use the same version of ployzctl that started "
+			       "`ployzctl dev`");
 	error = read_order(row, words + 1, &order);
 	return error ? error : row->run(order);
 }

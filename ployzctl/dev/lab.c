@@ -96,7 +96,7 @@ static int open_network(struct lab *lab, struct failure *failure)
 		return 0;
 	}
 	return failure_set(failure, FAILURE_FAILED,
-			   r == -ENOENT ? "load the kernel's module: `modprobe tun`" : NULL,
+			   r == -ENOENT ? "run `modprobe tun` to load the kernel module" : NULL,
 			   "cannot create network interface %s: %s", interface, strerror(-r));
 }
 
@@ -341,7 +341,7 @@ void lab_show_ready(const struct lab *lab)
 	printf("  ask one  ployzctl --dir %s machine ls\n", last->dir);
 	printf("  cut      %s dev cut %s\n", ctl, last->name);
 	printf("  heal     %s dev heal\n", ctl);
-	printf("  off, on  %s dev kill %s\n", ctl, last->name);
-	printf("  end      ^C%s\n\n", dev->config.keep ? " (--keep: containers stay)" : "");
+	printf("  kill     %s dev kill %s\n", ctl, last->name);
+	printf("  end      ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
 	fflush(stdout);
 }

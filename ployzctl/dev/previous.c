@@ -58,8 +58,10 @@ static int end_program(const struct dev *dev, const char *name, pid_t pid, struc
 	 * it closes its files. */
 	if (ends_within(pid, KILLED_MS) || !is_program(dev, pid))
 		return 0;
-	dev_print(dev, "waiting for %s (pid %d) to exit: a killed dev left it running", name,
-		  (int)pid);
+	dev_print(dev,
+		  "waiting for %s (pid %d) to exit: it was left running when an earlier `ployzctl "
+		  "dev` was killed",
+		  name, (int)pid);
 	kill(pid, SIGCONT);
 	if (ends_within(pid, ENDING_MS))
 		return 0;
@@ -67,8 +69,10 @@ static int end_program(const struct dev *dev, const char *name, pid_t pid, struc
 	kill(-pid, SIGKILL);
 	if (ends_within(pid, ENDING_MS))
 		return 0;
-	return failure_set(failure, FAILURE_FAILED, "start dev again when it has exited",
-			   "cannot use directory %s: %s (pid %d) of a killed dev is still running",
+	return failure_set(failure, FAILURE_FAILED,
+			   "repeat the command after that process has exited",
+			   "cannot use directory %s: %s (pid %d) is still running from an earlier "
+			   "`ployzctl dev`",
 			   dev->dir, name, (int)pid);
 }
 

@@ -390,7 +390,7 @@ static int on_exit_(_unused_ sd_event_source *source, const siginfo_t *info, voi
 		child->due_start = false;
 		deferred_schedule(child->supervise->next);
 	} else if (child->restarting) {
-		own_line(child, "ended on request");
+		own_line(child, "stopped on request");
 		start(child);
 	} else {
 		died(child, info);

@@ -86,7 +86,7 @@ int uplink_new(const char *interface, const char *address, struct uplink **ret,
 		return refuse(uplink->nft, failure);
 	r = begin_forwarding(uplink);
 	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL,
-				   "cannot forward the packets of the machines: %s", strerror(-r))
+				   "cannot enable IP forwarding for the machines: %s", strerror(-r))
 		     : 0;
 }
 

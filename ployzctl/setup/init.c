@@ -4,7 +4,7 @@
 static const struct config_row rows[] = {
 	SETUP_ROWS,
 	{ "wireguard", CONFIG_STRING, offsetof(struct setup_options, wireguard), "auto", "KIND",
-	  "device of the mesh if the configuration does not set it: auto, kernel, userspace, or "
+	  "type of the mesh device, unless the configuration sets it: auto, kernel, userspace, or "
 	  "none",
 	  0, 0 },
 	CONFIG_END,

@@ -40,7 +40,7 @@ static int finish(const struct setup *setup)
 	if (json_unpack(setup->admission, "{s:s, s:s, s:I, s?s, s?s}", "name", &name, "issuer",
 			&issuer, "machines", &machines, "cluster", &cluster, "subnet", &subnet) < 0)
 		return session_refuse(FAILURE_UNKNOWN, "run `ployzctl machine ls`",
-				      "cannot confirm the join: meshd has printed no result");
+				      "cannot confirm the join: meshd printed no result");
 	if (setup->ctl->options.json) {
 		setup_print_json(setup, json_incref(setup->admission));
 	} else {

@@ -62,7 +62,7 @@ int plan_check_options(const struct setup_options *options, struct failure *fail
 				   "cannot use --gateway '%s': not an address", options->gateway);
 	if (options->wireguard && !strv_contains((char *const *)meshes, options->wireguard))
 		return failure_set(failure, FAILURE_INVALID, "use auto, kernel, userspace or none",
-				   "cannot use --wireguard '%s': not a kind of device",
+				   "cannot use --wireguard '%s': unknown device type",
 				   options->wireguard);
 	if (options->name && !name_valid(options->name))
 		return failure_set(

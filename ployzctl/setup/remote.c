@@ -184,7 +184,7 @@ static void wait_for_at_most(struct remote *remote, size_t most)
 			sd_event_exit(remote->ctl->loop, r);
 		if (remote->ctl->signalled && !signalled)
 			terminal_line(stderr,
-				      "interrupted; waiting for the stages that have begun");
+				      "interrupted; waiting for the running stages to finish");
 	}
 }
 

@@ -18,7 +18,7 @@ static int undo(struct setup *setup, const struct steps *done, size_t begun, int
 		return session_refuse(FAILURE_CLEANUP_PENDING,
 				      setup->survey.cluster ? "run `ployzctl doctor`"
 							    : "run `ployzctl uninit`",
-				      "cannot undo every change: a step has failed");
+				      "cannot undo every change: a step failed");
 	if (setup->survey.system)
 		terminal_line(stderr, "this machine is unchanged");
 	return code;

@@ -190,7 +190,7 @@ static const struct {
 	[STEP_SET] = { "configure", set },
 	[STEP_START] = { "start", start },
 	[STEP_STOP] = { "stop", stop },
-	[STEP_STOP_ALL] = { "stop all units of Ployz", stop_all },
+	[STEP_STOP_ALL] = { "stop all Ployz units", stop_all },
 	[STEP_ENABLE] = { "enable", enable },
 	[STEP_DISABLE] = { "disable", disable },
 	[STEP_CHECK_ENGINE] = { "connect to the container engine at", engine },

@@ -21,8 +21,8 @@ static void warn(const struct setup *setup)
 		return;
 	if (survey->peers)
 		terminal_line(stderr,
-			      "cluster %s has other machines, and may need this one's store and "
-			      "keys until `ployzctl machine rm` has removed it",
+			      "cluster %s has other machines, which may need this machine's store "
+			      "and keys until you remove this machine with `ployzctl machine rm`",
 			      survey->cluster);
 	else if (!setup->options.keep_state)
 		terminal_line(stderr, "the revisions, secrets and keys of cluster %s will be lost",

@@ -105,7 +105,7 @@ static void step_down(struct remote *remote, struct host *host)
 	ctl->interrupted = interrupted;
 	if (!done)
 		failure_set(&host->failure, FAILURE_FAILED, "repeat the command",
-			    "cannot upgrade %s: its store has not stepped down", host->label);
+			    "cannot upgrade %s: its store did not step down", host->label);
 }
 
 static void install(struct remote *remote, struct host *host)

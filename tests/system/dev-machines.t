@@ -218,7 +218,7 @@ by_default() { # by_default VERB…: as if the lab were in the default directory
 }
 store_is_missed() {
 	by_default --machine m2 status >"$work/status"
-	grep -q '^  machine m1 does not answer: it has the store' "$work/status"
+	grep -q '^  machine m1 does not answer (it runs the store)' "$work/status"
 }
 within 30 test -s "$lab/m3/state/agentd/filter.nft"
 fault kill m1

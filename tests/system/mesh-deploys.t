@@ -106,7 +106,7 @@ store_away() {
 named_alone() {
 	for member in $(others "$1"); do
 		problems_of "$member" >"$work/problems"
-		[ "$(grep -c '' "$work/problems")" -eq 1 ] && grep -q "^machine $1 does not answer: " "$work/problems" || return
+		[ "$(grep -c '' "$work/problems")" -eq 1 ] && grep -q "^machine $1 does not answer\(: \| (it runs \)" "$work/problems" || return
 	done
 }
 status_names() {
