@@ -6,9 +6,8 @@
 
 #define REMOTE_PARALLEL 16		    /* a machine keeps at most 64 open invites */
 #define REMOTE_PROBE_USEC (60 * 1000000ull) /* enough to connect and run a few commands */
-#define REMOTE_WORK_USEC                                                         \
-	(1200 * 1000000ull) /* long, because apt may download a container engine \
-			     */
+/* Long, because apt may download a container engine. */
+#define REMOTE_WORK_USEC (1200 * 1000000ull)
 /* Long enough for a leader election and for the replicas to catch up. */
 #define REMOTE_QUORUM_USEC (180 * 1000000ull)
 
