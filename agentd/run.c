@@ -634,7 +634,7 @@ void runs_sweep(struct runs *runs, const char *ns, const char *deploy)
 		/* The engine may be creating the container, and the id is not known until it
 		 * answers. */
 		if (!run->container && run->state == RAN_RUNNING) {
-			cancel(run);
+			run->cancelled = true;
 			continue;
 		}
 		map_remove(&runs->map, run->name);

@@ -1,6 +1,5 @@
 /* Checks whether a machine's gateway listens on a port. */
 #include "placerd/placerd.h"
-#include "lib/address.h"
 
 #include "lib/address.h"
 
