@@ -1,5 +1,5 @@
-/* Aborting (pure): the state machine of presumed abort, which uses the head to decide what happens
- * to a stopped or drained instance once the deploy's lock has ended. */
+/* Aborting (pure): the presumed-abort state machine. It decides from the head what to do with a
+ * stopped or drained instance once the deploy no longer holds its lock. */
 #include "agentd/agentd.h"
 
 const char *const aborting_state_names[] = {

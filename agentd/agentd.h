@@ -852,9 +852,9 @@ struct address_use {
 bool address_is_on(const char *bridge, const char *address);
 /* Marks an address as taken; ignores addresses outside the bridge's subnet. */
 void address_take(struct address_use *use, const char *bridge, const char *address);
-/* Returns the next free address after *last, and updates *last. Released addresses are thus reused
- * as late as possible, because peers may still cache them. Owned by the caller; NULL: none is
- * free. */
+/* Returns the next unused address after *last and updates *last, or returns NULL if all are taken.
+ * The caller frees the result. Released addresses are reused as late as possible, because peers may
+ * still cache them. */
 char *address_choose(const struct address_use *use, const char *bridge, unsigned *last);
 /* Returns the MAC address for a container with this IP address; owned by the caller. */
 char *address_mac(const char *address);

@@ -66,7 +66,7 @@ int bus_flush(struct bus *bus, uint64_t usec);
 struct bus_message {
 	const char *subject;
 	const char *reply; /* may be NULL */
-	const char *data;  /* zero-terminated beyond `size` */
+	const char *data;  /* NUL-terminated; `size` excludes the NUL */
 	size_t size;
 	void *native; /* natsMsg, for headers */
 };

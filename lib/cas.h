@@ -18,7 +18,7 @@ enum cas_outcome {
 	CAS_SUPERSEDED, /* stored at `sequence`; another writer has written since */
 	CAS_CONFLICT,	/* not stored: another writer appended first */
 	CAS_REFUSED,	/* not stored: the store refused it */
-	CAS_UNKNOWN,	/* no answer by the deadline; it may be stored now or later */
+	CAS_UNKNOWN,	/* no answer in time; the entry may have been stored, or may yet be */
 };
 /* `failure` is set for CONFLICT, REFUSED and UNKNOWN. The callback may free the writer. */
 typedef void (*cas_fn)(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,

@@ -32,7 +32,7 @@ static inline int fd_steal(int *fd)
 	return stolen;
 }
 
-/* Reads a file of at most `max` bytes into a zero-terminated buffer that the caller frees.
+/* Reads a file of at most `max` bytes into a NUL-terminated buffer that the caller frees.
  * `ret_size` may be NULL. Returns 0, -EFBIG, or the negative errno of open() or read(). */
 int file_read(const char *path, size_t max, char **ret_text, size_t *ret_size);
 /* Like file_read(), from an open descriptor, which stays open. */

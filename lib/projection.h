@@ -9,7 +9,7 @@
 
 struct projection;
 struct projection_ops {
-	/* Reports the subject's new last entry. `data` is borrowed and zero-terminated; it is NULL
+	/* Reports the subject's new last entry. `data` is borrowed and NUL-terminated; it is NULL
 	 * if the subject no longer has an entry. */
 	void (*entry)(const char *subject, uint64_t sequence, const char *data, size_t size,
 		      void *userdata);

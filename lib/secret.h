@@ -36,9 +36,9 @@ char *secret_wrap(const struct secret_value_key *key, const char *public_key);
 /* Decrypts a value key. Returns 0, -EINVAL if the text is not a sealed key, or -EACCES if it was
  * not sealed to this private key. */
 int secret_unwrap(const char *wrapped, const char *private_key, struct secret_value_key *ret);
-/* Decrypts a value; *ret_value is zero-terminated beyond *ret_size, owned by the caller, freed with
- * secret_value_free. Returns 0; -EINVAL: the text is not a sealed value; -EBADMSG: it was modified
- * or belongs to another key, namespace, name or version. */
+/* Decrypts a value. *ret_value is NUL-terminated, and *ret_size excludes the NUL; the caller frees
+ * the value with secret_value_free(). Returns 0, -EINVAL if the text is not a sealed value, or
+ * -EBADMSG if the text was modified or belongs to another key, namespace, name or version. */
 int secret_open(const struct secret_about *about, const char *sealed,
 		const struct secret_value_key *key, char **ret_value, size_t *ret_size);
 

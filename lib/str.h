@@ -92,7 +92,7 @@ char *strv_join(char *const *v, const char *separator);
 /* Splits `s` at each byte in `separators`; empty parts are dropped. */
 char **strv_split(const char *s, const char *separators);
 
-/* A growing buffer; `text` is always zero-terminated once something has been added, and NULL until
+/* A growing buffer; `text` is always NUL-terminated once something has been added, and NULL until
  * then. */
 struct strbuf {
 	char *text;

@@ -45,7 +45,7 @@ struct stream_entry {
 	const char *subject;
 	uint64_t sequence;
 	uint64_t time_usec; /* when the entry was stored, CLOCK_REALTIME */
-	const char *data;   /* zero-terminated beyond `size` */
+	const char *data;   /* NUL-terminated; `size` excludes the NUL */
 	size_t size;
 };
 /* Reads the last entry that matches a subject or filter from the stream's leader. If both `entry`

@@ -51,8 +51,8 @@ extern const struct subject subjects[SUBJECT_COUNT];
 #define FACTS_ALL "ployz.v1.facts.>"
 #define MANIFESTS_ALL "ployz.v1.manifest.*"
 /* The `sealed` token distinguishes these subjects from requests, since a namespace may have the
- * name of a daemon. The filter must not end in `>`: nats-server 2.10.27 would then not route
- * messages to the stream from a leaf node with these permissions. */
+ * name of a daemon. The filter must not end in `>`: with the publish permissions that meshd grants,
+ * nats-server 2.10.27 would then not route messages from a leaf node to the stream. */
 #define SECRETS_ALL "ployz.v1.secret.sealed.*.*"
 #define STATUS_ALL "ployz.v1.status.>"
 #define PAUSED_PREFIX "ployz.paused." /* see streams_pause */

@@ -28,8 +28,8 @@ struct view_change {
 	const char *data;   /* the entry's text; NULL: removed */
 	size_t size;
 };
-/* Returns 0, or a negative errno with `failure` set to treat the entry as undecodable. It must not
- * refuse a head or a removal. */
+/* Returns 0 to accept the entry. To mark the entry as undecodable, the callback sets `failure` and
+ * returns a negative errno. The callback must accept every head and every removal. */
 typedef int (*view_change_fn)(const struct view_change *change, struct failure *failure,
 			      void *userdata);
 

@@ -378,7 +378,7 @@ enum store_state {
 	STORE_GOOD,
 	/* Errors: nothing is written to the store until an operator intervenes. */
 	STORE_FOREIGN,	/* creation was requested, but another store's streams exist */
-	STORE_MISSING,	/* streams that this machine has seen are missing */
+	STORE_MISSING,	/* previously seen streams are missing */
 	STORE_OTHER,	/* not the store that this machine belongs to */
 	STORE_MIXED,	/* its streams have different generations */
 	STORE_OLDER,	/* a lower generation than this machine has seen */

@@ -218,7 +218,8 @@ static void place_global(struct placing *placing)
 		_cleanup_free_ char *why = NULL;
 		enum filter filter;
 
-		/* A kept slot without a row has already caused a refusal. */
+		/* Also skip a machine whose kept slot is not in the plan: a refusal has already
+		 * been recorded for that slot. */
 		if (is_planned_on(placing, host->view->member->id) ||
 		    is_kept_on(placing, host->view->member->id)) {
 			any = true;

@@ -1,7 +1,7 @@
 /* Sync: a state machine that keeps HAProxy in sync with the table. A cycle reads HAProxy's state,
  * sends the difference and, if necessary, requests a reload from the master and starts over.
- * Because every cycle begins by reading, a restart of routed, a restart of HAProxy and a changed
- * table need no separate handling. To apply a change quickly, the difference from HAProxy's last
+ * Every cycle starts by reading that state, so no special handling is needed when routed or HAProxy
+ * restarts or the table changes. To apply a change quickly, the difference from HAProxy's last
  * known state is pushed first; the cycle that follows corrects any error in it.
  *
  * Until the projection has loaded, routed does not modify HAProxy, whose state may be newer than

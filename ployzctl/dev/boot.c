@@ -31,7 +31,7 @@ static const struct {
 };
 
 /* Makes all mounts private. The root mount is not accessible inside a chroot, so setns() first
- * moves the process to the real root, and chroot() returns it afterwards. */
+ * moves the process to the real root; chroot() then restores the original root. */
 static int separate_mounts(void)
 {
 	_cleanup_close_ int root = open("/", O_PATH | O_CLOEXEC),

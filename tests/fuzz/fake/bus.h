@@ -20,7 +20,7 @@ struct bus_subscription {
 struct bus_request {
 	struct bus_request *next, **link;
 	char *subject;
-	char *data; /* zero-terminated beyond `size` */
+	char *data; /* NUL-terminated; `size` excludes the NUL */
 	size_t size;
 	char *expected; /* value of the header for compare-and-set, or NULL */
 	int error;	/* when it times out */
