@@ -65,11 +65,10 @@ char *engine_disk_message(const struct engine *engine, char *message)
 
 	if (!strstr(text, "no space left on device"))
 		return steal(text);
-	return xasprintf(
-		"the container engine's disk on machine %s is full (%s): free space there, "
-		"then deploy again; the engine reports: %s",
-		engine->agentd->config->daemon.machine,
-		engine->root ? engine->root : engine->socket, text);
+	return xasprintf("the container engine's disk on machine %s is full (%s): %s; free up "
+			 "space on that disk, then deploy again",
+			 engine->agentd->config->daemon.machine,
+			 engine->root ? engine->root : engine->socket, text);
 }
 
 /* Returns the engine's error message, or else the HTTP status, as one line of limited length. */

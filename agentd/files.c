@@ -13,7 +13,8 @@ static int write_failure(const char *directory, int error, struct failure *failu
 {
 	return failure_set(failure, FAILURE_FAILED, NULL,
 			   "cannot write the container's files under %s: %s%s", directory,
-			   strerror(-error), error == -ENOSPC ? "; free space on that disk" : "");
+			   strerror(-error),
+			   error == -ENOSPC ? "; free up space on that disk" : "");
 }
 
 int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,

@@ -50,7 +50,8 @@ void locks_failure(const struct agentd *agentd, struct failure *failure)
 	const char *machine = agentd->config->daemon.machine, *state = agentd->config->daemon.state;
 
 	if (agentd->locks.error == -ENOSPC)
-		failure_set(failure, FAILURE_FAILED, "free space there, then deploy again",
+		failure_set(failure, FAILURE_FAILED,
+			    "free up space on that disk, then deploy again",
 			    "cannot store the epoch on machine %s: the disk with agentd's state "
 			    "directory is full (%s)",
 			    machine, state);

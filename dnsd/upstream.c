@@ -404,7 +404,7 @@ static size_t from_resolv_conf(struct dnsd *dnsd, struct address **ret)
 		if (!listen_is_own(dnsd, &(*ret)[i]))
 			(*ret)[kept++] = (*ret)[i];
 	if (r >= 0 && !kept)
-		log_warning("cannot forward: " RESOLV_CONF
+		log_warning("cannot forward queries: " RESOLV_CONF
 			    " names no other resolver; refusing queries for other zones");
 	return kept;
 }

@@ -155,7 +155,7 @@ static bool leases_are_known(struct bus_call *call, const struct leased *leased)
 {
 	if (lease_watch_is_live(leased->watch))
 		return true;
-	bus_call_failf(call, FAILURE_NO_QUORUM, "`ployzctl status` shows whether the store answers",
+	bus_call_failf(call, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
 		       "cannot read the leases: the store does not answer");
 	return false;
 }

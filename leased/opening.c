@@ -47,7 +47,7 @@ static enum phase_result fenced(struct rollout *r, const char *why)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_FENCED,
-		    "`ployzctl ns history` shows who wrote it; then deploy again",
+		    "run `ployzctl ns history` to find the other deploy, then deploy again",
 		    "cannot continue deploy %s: %s", r->request->deploy, why);
 	return rollout_lose(r, &failure);
 }

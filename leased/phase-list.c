@@ -22,7 +22,7 @@ static enum phase_result ask_all(struct rollout *r)
 
 	if (!r->ops->members(r, &machines) || !machines) {
 		failure_set(&failure, FAILURE_NO_QUORUM,
-			    "`ployzctl status` shows whether the store answers; then deploy again",
+			    "run `ployzctl status` to find the cause, then deploy again",
 			    "cannot fence the machines of namespace %s: the list of machines is "
 			    "not up to date",
 			    r->ns);

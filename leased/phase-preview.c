@@ -28,7 +28,7 @@ static enum phase_result ask_lists(struct rollout *r)
 		return rollout_fail(r, &failure);
 	if (!r->ops->members(r, &machines) || !machines) {
 		failure_set(&failure, FAILURE_NO_QUORUM,
-			    "`ployzctl status` shows whether the store answers; then deploy again",
+			    "run `ployzctl status` to find the cause, then deploy again",
 			    "cannot list the instances of namespace %s: the list of machines is "
 			    "not loaded yet",
 			    r->ns);

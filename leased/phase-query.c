@@ -39,9 +39,10 @@ static enum phase_result check_locks(struct rollout *r)
 
 	if (participants_are_locked(r, &machine))
 		return PHASE_DONE;
-	return rollout_failf(r, FAILURE_FAILED, "deploy again",
-			     "cannot commit: machine %s has not confirmed its lock for %llu s",
-			     machine, (unsigned long long)(NO_ANSWER_USEC / 1000000));
+	return rollout_failf(
+		r, FAILURE_FAILED, "deploy again",
+		"cannot commit deploy %s: machine %s has not confirmed its lock for %llu s",
+		r->request->deploy, machine, (unsigned long long)(NO_ANSWER_USEC / 1000000));
 }
 
 enum phase_result phase_query_start(struct rollout *r)
@@ -63,22 +64,23 @@ static struct candidate *candidate_of(const struct rollout *r, const char *insta
 static enum phase_result not_ready(struct rollout *r, const struct candidate *c,
 				   const struct instance *instance)
 {
-	return rollout_failf(
-		r, FAILURE_FAILED, "correct the service, then deploy again",
-		"cannot commit: service %s, slot %lld on machine %s was ready but is now %s%s%s",
-		c->service->name, (long long)c->slot->slot, c->slot->machine,
-		instance ? instance_state_names[instance->state] : "absent",
-		instance && instance->reason ? ": " : "",
-		instance && instance->reason ? instance->reason : "");
+	return rollout_failf(r, FAILURE_FAILED, "correct the service, then deploy again",
+			     "cannot commit deploy %s: service %s, slot %lld on machine %s was "
+			     "ready but is now %s%s%s",
+			     r->request->deploy, c->service->name, (long long)c->slot->slot,
+			     c->slot->machine,
+			     instance ? instance_state_names[instance->state] : "absent",
+			     instance && instance->reason ? ": " : "",
+			     instance && instance->reason ? instance->reason : "");
 }
 
 static enum phase_result not_stored(struct rollout *r, const struct candidate *c)
 {
-	return rollout_failf(r, FAILURE_FAILED,
-			     "`ployzctl store usage` shows whether PLOYZ_FACTS is full",
-			     "cannot commit: service %s, slot %lld on machine %s is ready, but the "
-			     "store has not accepted its state",
-			     c->service->name, (long long)c->slot->slot, c->slot->machine);
+	return rollout_failf(
+		r, FAILURE_FAILED, "`ployzctl store usage` shows whether PLOYZ_FACTS is full",
+		"cannot commit deploy %s: service %s, slot %lld on machine %s is ready, but the "
+		"store has not accepted its state",
+		r->request->deploy, c->service->name, (long long)c->slot->slot, c->slot->machine);
 }
 
 /* Returns PHASE_WAIT if the candidate may still become ready. */

@@ -86,7 +86,7 @@ static enum phase_result check(struct rollout *r)
 	 * lease's timer has not fired yet. */
 	if (r->now_usec >= r->lease.deadline_usec) {
 		failure_set(&failure, FAILURE_LEASE_LOST,
-			    "`ployzctl lease show` names its holder; then deploy again",
+			    "run `ployzctl lease show` to find the holder, then deploy again",
 			    "cannot continue deploy %s: the lease of namespace %s was not renewed "
 			    "in time",
 			    r->request->deploy, r->ns);

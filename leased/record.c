@@ -174,6 +174,7 @@ void progress_send(struct execution *execution, struct progress *progress)
 	const struct log_about about = { .ns = r->ns,
 					 .deploy = r->request->deploy,
 					 .epoch = (uint64_t)r->record->epoch };
+	int error;
 
 	if (progress->kind == PROGRESS_NOTE)
 		log_write(LOG_INFO, &about, "deploy %s: %s", r->request->deploy, progress->message);
@@ -184,10 +185,12 @@ void progress_send(struct execution *execution, struct progress *progress)
 	if (!progress->machine)
 		progress->machine = (char *)execution->leased->machine;
 	/* Progress events are not durable by design: a client that misses one polls the record. */
-	if (bus_event(execution->leased->daemon->bus, SUBJECT_PROGRESS, execution->leased->machine,
-		      r->request->deploy, progress) < 0)
-		log_debug("cannot publish progress of deploy %s; clients poll its record",
-			  r->request->deploy);
+	error = bus_event(execution->leased->daemon->bus, SUBJECT_PROGRESS,
+			  execution->leased->machine, r->request->deploy, progress);
+	if (error < 0)
+		log_debug("cannot publish the progress of deploy %s: %s; clients will poll its "
+			  "record",
+			  r->request->deploy, strerror(-error));
 }
 
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec)
@@ -202,11 +205,12 @@ void progress_send_end(struct leased *leased, const struct deploy *record, uint6
 		.record = (struct deploy *)record,
 		.elapsed_ms = (int64_t)(elapsed_usec / 1000),
 	};
+	int r = bus_event(leased->daemon->bus, SUBJECT_PROGRESS, leased->machine, record->deploy,
+			  &end);
 
-	if (bus_event(leased->daemon->bus, SUBJECT_PROGRESS, leased->machine, record->deploy,
-		      &end) < 0)
-		log_info("cannot publish the end of deploy %s; clients poll its record",
-			 record->deploy);
+	if (r < 0)
+		log_info("cannot publish the end of deploy %s: %s; clients will poll its record",
+			 record->deploy, strerror(-r));
 	readers_send(leased, record, &end);
 	readers_remove(leased, record->deploy);
 }

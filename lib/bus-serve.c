@@ -83,7 +83,7 @@ void bus_services_free(struct bus *bus)
 static void answer_too_large(const struct bus_call *call, size_t size)
 {
 	_cleanup_free_ char *message = xasprintf(
-		"cannot send the answer to %s: it has %zu bytes, the limit is %u",
+		"cannot send the answer to %s: it has %zu bytes, but the limit is %u",
 		call->endpoint ? subject_verb(call->endpoint->row.subject) : "the request", size,
 		BUS_PAYLOAD_MAX);
 	_cleanup_json_ json_t *json =

@@ -122,7 +122,7 @@ static int invalid_name(const struct codec_value *value, const char *name)
 				   "letter and does not end with -";
 
 	if (strlen(name) > NAME_LENGTH_MAX)
-		return codec_refuse(value, hint, "has %zu bytes, the limit for a name is %d",
+		return codec_refuse(value, hint, "has %zu bytes, but the limit for a name is %d",
 				    strlen(name), NAME_LENGTH_MAX);
 	return codec_refuse(value, hint, "'%s' is not a valid name", name);
 }
@@ -139,8 +139,8 @@ static int decode_string(const struct codec_field *field, const struct codec_val
 	if (!s)
 		return wrong_type(value, "a string");
 	if (field->type == CODEC_STRING && field->max && length > (size_t)field->max)
-		return codec_refuse(value, "shorten it", "has %zu bytes, the limit is %lld", length,
-				    (long long)field->max);
+		return codec_refuse(value, "shorten it", "has %zu bytes, but the limit is %lld",
+				    length, (long long)field->max);
 	/* A zero byte would truncate the C string. */
 	if (strlen(s) != length)
 		return codec_refuse(value, NULL, "contains a zero byte");

@@ -2,6 +2,8 @@
 #ifndef PLOYZ_FAILURE_H
 #define PLOYZ_FAILURE_H
 
+#include <errno.h>
+
 #include "lib/mem.h"
 
 /* Exit codes of ployzctl, the same for every verb, with their descriptions for --help and the
@@ -87,6 +89,13 @@ int failure_exit(enum failure_code code);
 static inline bool failure_is_set(const struct failure *f)
 {
 	return f->code != FAILURE_NONE;
+}
+
+/* Returns the next step after a write to a file has failed with the negative errno `error`. */
+static inline const char *failure_write_hint(int error)
+{
+	return error == -ENOSPC || error == -EDQUOT ? "free up space on that disk"
+						    : "check that the directory is writable";
 }
 
 /* Returns true if the peer did not answer. */

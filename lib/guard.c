@@ -135,8 +135,7 @@ static void not_read(struct checking *c, const struct failure *why)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	failure_set(&failure, FAILURE_NO_QUORUM,
-		    "`ployzctl status` shows whether the store answers",
+	failure_set(&failure, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
 		    "cannot request %s: cannot read the record of operator %s: %s",
 		    verb_of(c->call), c->operator_, why->message);
 	log_warning("%s", failure.message);

@@ -29,7 +29,7 @@ bool stream_disk_full(const char *message, const char *server, struct failure *f
 				  (int)strcspn(server + strlen(STORE_NAME), "_"),
 				  server + strlen(STORE_NAME));
 	failure_set(failure, FAILURE_REFUSED,
-		    "free space on that disk; writes then resume automatically, and running "
+		    "free up space on that disk; writes then resume automatically, and running "
 		    "instances are not affected (`ployzctl status` shows the disks)",
 		    "the store's disk%s is full: %s", where ? where : "", message);
 	return true;

@@ -51,8 +51,7 @@ static void transport_failure(int error, const char *what, struct failure *failu
 {
 	switch (error) {
 	case -EHOSTUNREACH:
-		failure_set(failure, FAILURE_NO_QUORUM,
-			    "`ployzctl status` shows whether the store answers",
+		failure_set(failure, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
 			    "cannot use %s: the store does not answer", what);
 		return;
 	case -ETIMEDOUT:
@@ -68,8 +67,8 @@ static void transport_failure(int error, const char *what, struct failure *failu
 		return;
 	case -ENAMETOOLONG:
 		failure_set(failure, FAILURE_TOO_LARGE, "choose shorter names and paths",
-			    "cannot use %.64s...: the subject has %zu bytes, the limit is %d", what,
-			    strlen(what), SUBJECT_MAX - (int)strlen(SUBJECT_STORED));
+			    "cannot use %.64s...: the subject has %zu bytes, but the limit is %d",
+			    what, strlen(what), SUBJECT_MAX - (int)strlen(SUBJECT_STORED));
 		return;
 	case -EINVAL:
 		failure_set(failure, FAILURE_INVALID, NULL,

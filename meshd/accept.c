@@ -55,11 +55,9 @@ static void on_checked(struct poll *result, void *userdata)
 	if (verdict.state == STORE_TAKE || verdict.state == STORE_GOOD) {
 		r = bootstrap_mark(meshd, poll);
 		if (r < 0)
-			failure_set(
-				&failure, FAILURE_FAILED,
-				"free space on that disk, then run `ployzctl store accept` again",
-				"cannot write the store marker to %s: %s",
-				meshd->config->daemon.state, strerror(-r));
+			failure_set(&failure, FAILURE_FAILED, failure_write_hint(r),
+				    "cannot write the store marker to %s: %s",
+				    meshd->config->daemon.state, strerror(-r));
 	} else {
 		store_failure(&verdict, known, meshd->init, poll, &failure);
 	}
@@ -145,11 +143,11 @@ static void on_polled(struct poll *result, void *userdata)
 	}
 	accepting->foreign = verdict.state == STORE_FOREIGN;
 	accepting->generation = store_accept_generation(known, poll);
-	log_notice("accepting the store as generation %lld, for %s%s%s: %s",
+	log_notice("accepting the store as generation %lld at the request of %s%s%s%s: %s",
 		   (long long)accepting->generation,
 		   request->operator_ ? request->operator_ : "an operator",
-		   request->why ? ", " : "", request->why ? request->why : "",
-		   forced ? "forced" : failure.message);
+		   request->why ? " (reason: " : "", request->why ? request->why : "",
+		   request->why ? ")" : "", forced ? "forced" : failure.message);
 	update(accepting, poll, store_accept_id(known, meshd->init, poll));
 }
 

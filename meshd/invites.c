@@ -74,7 +74,7 @@ static int guests_changed(struct inviting *inviting, struct failure *failure)
 	int r = guests_write(state, inviting->guests);
 
 	if (r < 0)
-		failure_set(failure, FAILURE_FAILED, "free space on that disk",
+		failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
 			    "cannot write %s/guests.json: %s", state, strerror(-r));
 	else
 		r = apply_filter(inviting, failure);
@@ -227,7 +227,7 @@ static void on_issued(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		call_fail(call, failure);
 		return;
 	}
-	log_notice("invite %s issued for operator %s", call->record->id,
+	log_notice("invite %s issued at the request of operator %s", call->record->id,
 		   call->record->operator_ ? call->record->operator_ : "(unknown)");
 	bus_call_ok(call->call, call->invited);
 	call_free(call);

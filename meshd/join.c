@@ -328,7 +328,7 @@ static enum join_result start_nats(struct join *join)
 	join->password = hex_random(PASSWORD_BYTES);
 	r = write_config(join, path);
 	if (r < 0)
-		failure_set(&join->failure, FAILURE_FAILED, "free space on that disk",
+		failure_set(&join->failure, FAILURE_FAILED, failure_write_hint(r),
 			    "cannot write %s: %s", path, strerror(-r));
 	else
 		r = child_start(&join->nats, argv, join->files.directory, &join->failure);

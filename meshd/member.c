@@ -224,10 +224,11 @@ static int set_labels(struct member *member, const struct pairs *changes, struct
 			pairs_add(&member->labels, change->key, change->value);
 	}
 	if (member->labels.count > LABELS_MAX)
-		return failure_set(failure, FAILURE_TOO_LARGE, "remove some with KEY=",
-				   "cannot label machine %s: it would have %zu labels, the limit "
-				   "is %d",
-				   member_name(member), member->labels.count, LABELS_MAX);
+		return failure_set(
+			failure, FAILURE_TOO_LARGE, "remove some with KEY=",
+			"cannot label machine %s: it would have %zu labels, but the limit "
+			"is %d",
+			member_name(member), member->labels.count, LABELS_MAX);
 	return 0;
 }
 

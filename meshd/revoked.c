@@ -48,7 +48,7 @@ static int save(struct revoked *revoked, struct failure *failure)
 
 	revoked->unsaved = r < 0;
 	if (r < 0)
-		return failure_set(failure, FAILURE_FAILED, "free space on that disk",
+		return failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
 				   "cannot write %s/revoked.json: %s", state, strerror(-r));
 	return 0;
 }

@@ -73,11 +73,11 @@ static void report_disk(struct watched_server *server)
 
 	if (full && !server->full)
 		log_error("the disk of %s is full (%s: %s of %s left): changes are refused, "
-			  "running containers continue; free space on that disk",
+			  "running containers continue; free up space on that disk",
 			  server->label, server->data, room, size);
 	else if (low && !server->low && !full)
 		log_warning("the disk of %s is nearly full (%s: %s of %s left): once it is full, "
-			    "changes will be refused; free space on that disk",
+			    "changes will be refused; free up space on that disk",
 			    server->label, server->data, room, size);
 	else if (!full && server->full)
 		log_notice("the disk of %s has free space again (%s: %s)", server->label,

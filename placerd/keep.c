@@ -51,9 +51,8 @@ void find_change(const struct placing *placing, const struct host *host, const s
 	if (same && digest)
 		return;
 	if (same && service->pull == PULL_ALWAYS) {
-		ret->why =
-			xstrdup("the service sets `pull: always`, so the image is fetched first; "
-				"if it has not changed, the instance is kept");
+		ret->why = xstrdup("the service sets `pull: always`, so the image is fetched "
+				   "first; the instance is kept if the image has not changed");
 		return;
 	}
 	/* No machine has an image with this name any more, but the instance was created from it. */

@@ -218,7 +218,7 @@ static void on_deadline(void *userdata)
 	}
 	if (reading->live)
 		failure_set(&failure, FAILURE_NOT_READY,
-			    "`ployzctl status` shows whether the store has an error; then retry",
+			    "check the store with `ployzctl status`, then retry",
 			    "cannot plan namespace %s from entry %llu: its last entry in the store "
 			    "is %llu",
 			    reading->ns, (unsigned long long)reading->head,
@@ -227,7 +227,7 @@ static void on_deadline(void *userdata)
 		failure_copy(&failure, &reading->lost);
 	else
 		failure_set(&failure, FAILURE_NO_QUORUM,
-			    "`ployzctl status` shows whether the store answers; then retry",
+			    "run `ployzctl status` to find the cause, then retry",
 			    "cannot read " STREAM_INTENT ": incomplete after %llu s",
 			    (unsigned long long)(SNAPSHOT_USEC / 1000000));
 	finish(s, &failure);

@@ -22,8 +22,9 @@ static const struct config_row logs_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct logs_options, follow), NULL, NULL,
 	  "print new lines as they arrive (-f)", 0, 0 },
 	{ "since", CONFIG_STRING, offsetof(struct logs_options, since), NULL, "WHEN",
-	  "show only lines since this duration or time, such as 10m, 2d or 2026-01-31T14:30", 0,
-	  0 },
+	  "show only lines newer than WHEN, a duration or a time such as 10m, 2d or "
+	  "2026-01-31T14:30",
+	  0, 0 },
 	{ "tail", CONFIG_INT, offsetof(struct logs_options, tail), "-1", "N",
 	  "show only the last N lines of each instance; -1 shows all", -1, 1000000 },
 	{ "raw", CONFIG_BOOL, offsetof(struct logs_options, raw), NULL, NULL,

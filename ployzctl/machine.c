@@ -150,7 +150,7 @@ char *machine_text(const struct member *member, const struct machine_facts *fact
 	add(&text, "labels", labels);
 	add(&text, "containers", member->subnet);
 	add(&text, "overlay", member->overlay);
-	add(&text, "store", member->seat ? "it runs a store of the cluster" : NULL);
+	add(&text, "store", member->seat ? "yes" : NULL);
 	add(&text, "since", since);
 	if (facts)
 		add_facts(&text, facts);

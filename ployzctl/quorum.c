@@ -95,8 +95,8 @@ static bool show_upgrade(struct quorum_task *task, const struct quorum_plan *pla
 static bool confirm_recovery(struct quorum_task *task, const struct quorum_plan *plan)
 {
 	static const char question[] =
-		"Entries that these mirrors lack are lost permanently, even if the old stores "
-		"return.\n"
+		"Entries missing from these mirrors will be lost permanently, even if the old "
+		"stores come back.\n"
 		"Make sure that the old stores are down, not just cut off from this machine.\n"
 		"Create a new store on this machine?";
 	const struct quorum_options *options = task->userdata;

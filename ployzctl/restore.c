@@ -180,7 +180,7 @@ static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 		"The machines in the backup are marked as removed; no instance is started.\n"
 		"Replace the store of this machine with the backup?";
 	static const char on_member[] =
-		"Deploys and secrets since the backup are lost permanently.\n"
+		"Deploys and changes to secrets made since the backup will be lost permanently.\n"
 		"Make sure that the old stores are down, not just cut off from this machine.\n"
 		"Create a new store on this machine?";
 	const struct probed_machine *freshest =

@@ -25,7 +25,8 @@ static void on_revisions(struct revision *revisions, _unused_ size_t count, void
 	struct deploy_task *task = &rollback->task;
 	const struct release *release = revisions[0].content;
 	_cleanup_free_ char *history = xasprintf("run `ployzctl ns history %s`", rollback->ns);
-	_cleanup_free_ char *removal = xasprintf("run `ployzctl ns rm %s`", rollback->ns);
+	_cleanup_free_ char *removal =
+		xasprintf("to remove all services, run `ployzctl ns rm %s`", rollback->ns);
 
 	if (!release) {
 		session_end(task->ctl,
@@ -34,7 +35,7 @@ static void on_revisions(struct revision *revisions, _unused_ size_t count, void
 					   "cannot roll back namespace %s to revision %lld: %s",
 					   rollback->ns, (long long)revisions[0].number,
 					   revisions[0].release ? "its manifest is no longer kept"
-								: "it has no services"));
+								: "that revision has no services"));
 		return;
 	}
 	if (!task->ctl->options.json)

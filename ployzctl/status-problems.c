@@ -166,19 +166,19 @@ static void add_unreachable(const struct status *status, const char *machine,
 	bool seat = quorum_seat(quorum, machine);
 
 	if (self && self->life_cycle == MACHINE_REMOVED)
-		problem_add(
-			problems,
-			"machine %s reaches no other machine: it was removed from the cluster; run "
-			"the command on a member",
-			status->ctl->local);
+		problem_add(problems,
+			    "machine %s cannot reach any other machine: it was removed from the "
+			    "cluster; run "
+			    "the command on a member",
+			    status->ctl->local);
 	else if (is_isolated(status))
-		problem_add(
-			problems,
-			"machine %s reaches no other machine: its links are cut, or it was removed "
-			"from the cluster; check that no firewall blocks WireGuard's UDP port, "
-			"then run `ployzctl machine ls` on another machine, or `ployzctl recover` "
-			"here if all others are lost",
-			status->ctl->local);
+		problem_add(problems,
+			    "machine %s cannot reach any other machine: its links are down, or it "
+			    "was removed "
+			    "from the cluster; check that no firewall blocks WireGuard's UDP port, "
+			    "then run `ployzctl machine ls` on another machine; if all other "
+			    "machines are lost, run `ployzctl recover` here",
+			    status->ctl->local);
 	else if (seat && quorum->n_seats == 1)
 		problem_add(problems,
 			    "machine %s does not answer (it runs the store); restart the machine, "

@@ -159,7 +159,7 @@ const struct verb verbs[] = {
 	{ "schema", "[NAME | --all]", "Show the subjects, or the fields of a wire object",
 	  verb_schema, VERB_HIDDEN | VERB_LOCAL },
 	{ "version", "", "Print the version", verb_version, VERB_LOCAL },
-	{ "help", "[VERB]", "Print this help, or that of a verb", verb_help, VERB_LOCAL },
+	{ "help", "[VERB]", "Print this help, or the help for VERB", verb_help, VERB_LOCAL },
 };
 const size_t n_verbs = ARRAY_SIZE(verbs);
 

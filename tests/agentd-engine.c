@@ -101,7 +101,8 @@ static void images(void)
 	engine.pull = "{\"error\":\"write /x: no space left on device\"}\n";
 	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'r','pull':'always'}", command(&d1));
 	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'r','pull':'always'}", command(&d1));
-	ok(strstr(answer.text, "disk on machine m1 is full") && strstr(answer.text, "free space"),
+	ok(strstr(answer.text, "disk on machine m1 is full") &&
+		   strstr(answer.text, "free up space"),
 	   "a full disk is named with the next step: %s", answer.text);
 	world_end();
 }

@@ -326,7 +326,7 @@ static void test_oversized(void)
 		_cleanup_free_ char *text = xasprintf("{\"%s\":\"%s\",\"%s\":\"%s\"}", fields[i],
 						      long_, i ? "namespace" : "why", "x");
 		_cleanup_free_ char *part =
-			xasprintf("%s has %zu bytes, the limit", fields[i], size);
+			xasprintf("%s has %zu bytes, but the limit", fields[i], size);
 
 		ask_own("lease.show", text);
 		is_at("error/code", "INVALID", fields[i]);

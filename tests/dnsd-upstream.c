@@ -739,7 +739,8 @@ static void test_start(void)
 		  "cannot forward to 'fe80::1%nix' listed in /etc/resolv.conf: not a usable IP "
 		  "address; using the other resolvers" },
 		{ "no other resolver there", NULL, "nameserver 192.0.2.9\n", "",
-		  "cannot forward: /etc/resolv.conf names no other resolver; refusing queries for "
+		  "cannot forward queries: /etc/resolv.conf names no other resolver; refusing "
+		  "queries for "
 		  "other zones" },
 		{ "no such file", NULL, NULL, "",
 		  "cannot read /etc/resolv.conf; refusing queries for other zones" },

@@ -56,7 +56,7 @@ first_pid=$dev_pid
 cp "$work/dev.log" "$work/first.log"
 run ployzctl dev --dir "$cluster_dir"
 exits 1 'a second one in the same directory is refused'
-like "$err" "$cluster_dir: another .* pid $first_pid runs there; stop it" 'naming the pid and the directory'
+like "$err" "$cluster_dir: another .* .pid $first_pid. is using it; stop that process" 'naming the pid and the directory'
 run ployzctl dev --dir "$work/other" --bus-port "$bus_port"
 exits 1 'a port of the bus that is in use'
 like "$err" "127.0.0.1:$bus_port.*in use" 'is named'

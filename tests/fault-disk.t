@@ -65,7 +65,7 @@ store_disk() { # store_disk VERSION
 	done
 	exits 6 "$1, the store's disk is full: the deploy is refused, nothing has changed"
 	like "$out$err" "the store's disk.* is full: .*$cluster_dir/state/store/.*: no space left on device" 'naming the disk'
-	like "$out$err" 'free space on that disk|lease of namespace full' 'and the next step'
+	like "$out$err" 'free up space on that disk|lease of namespace full' 'and the next step'
 	ok 'status reports the disk' within 20 status_says "the disk of the store is full ($cluster_dir/state/store"
 	run ctl status
 	exits 1 'with exit code 1'
@@ -111,7 +111,7 @@ agent_disk() {
 	deploy "no-state-$1"
 	exits 6 "the disk of agentd's state is full: the deploy is refused"
 	like "$err" "the epoch on machine [a-z0-9-]*: the disk with agentd's state directory is full \\($cluster_dir/state/agentd\\)" 'naming the disk'
-	like "$err" '; free space there, then deploy again' 'and the next step'
+	like "$err" '; free up space on that disk, then deploy again' 'and the next step'
 	load_end
 	load_was_clean 'traffic continued'
 	empty "$cluster_dir/state/agentd"
@@ -198,7 +198,7 @@ fill "$ENGINE_TMPDIR"
 deploy two
 exits 6 "the engine's disk is full: the deploy fails, nothing has changed"
 like "$err" "the container engine's disk on machine [a-z0-9-]* is full \\($ENGINE_TMPDIR.*no space left on device" 'naming the disk'
-like "$err" 'free space there, then deploy again' 'and the next step'
+like "$err" 'free up space on that disk, then deploy again' 'and the next step'
 load_end
 load_was_clean 'traffic continued'
 ok 'the old revision is in effect' serves one

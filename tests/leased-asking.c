@@ -60,7 +60,7 @@ static void sizes(void)
 	memset(text, 'x', MANIFEST_MAX_BYTES);
 	ask("deploy", begin, "d1", text);
 	like(answer, "TOO_LARGE", "a manifest beyond the limit is refused");
-	like(strstr(answer, "it has "), " bytes, the limit is 262144", "which says the sizes");
+	like(strstr(answer, "it has "), " bytes, but the limit is 262144", "which says the sizes");
 	rest = strtoul(strstr(answer, "it has ") + 7, NULL, 10) - MANIFEST_MAX_BYTES;
 	text[MANIFEST_MAX_BYTES - rest] = '\0';
 	ask("deploy", begin, "d2", text);

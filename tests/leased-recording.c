@@ -59,7 +59,8 @@ static void without_bus(void)
 	fake_connection(false);
 	pass(40);
 	ok(LIST_EMPTY(&leased->executions), "without the bus a deploy ends with its lease");
-	ok(has(&log_lines, "6 cannot publish the end of deploy d1; clients poll its record\n"),
+	ok(has(&log_lines, "6 cannot publish the end of deploy d1: Transport endpoint is not "
+			   "connected; clients will poll its record\n"),
 	   "nobody gets to know at once");
 	fake_connection(true);
 	pass(10);

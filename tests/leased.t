@@ -37,8 +37,8 @@ like "$(ask m1 deploy '{"deploy":"x","manifest":{"namespace":"shop","services":{
 like "$(ask m1 attach '{"deploy":"nosuch"}')" 'NOT_FOUND.*cannot attach to deploy nosuch' 'an unknown deploy'
 like "$(ask m1 frobnicate '{}')" 'leased has no verb' 'an unknown verb'
 long=$(head -c 300 /dev/zero | tr '\0' a)
-like "$(ask m1 cancel "{\"deploy\":\"$long\"}")" 'INVALID.*cancel: deploy has 300 bytes, the limit for a name is 63' 'an id that is too long'
-like "$(ask m1 sweep "{\"deploy\":\"x\",\"namespace\":\"shop\",\"operator\":\"$long\"}")" 'operator has 300 bytes, the limit is 255' 'an operator'
+like "$(ask m1 cancel "{\"deploy\":\"$long\"}")" 'INVALID.*cancel: deploy has 300 bytes, but the limit for a name is 63' 'an id that is too long'
+like "$(ask m1 sweep "{\"deploy\":\"x\",\"namespace\":\"shop\",\"operator\":\"$long\"}")" 'operator has 300 bytes, but the limit is 255' 'an operator'
 
 # An id belongs to one namespace, also after leased has forgotten it.
 foreign='cannot use deploy first for namespace other: it is a deploy of namespace shop'
@@ -102,7 +102,7 @@ like "$(head_of later)" '"revision":2,.*"epoch":100' 'is raised above it'
 # A candidate that exits after it was ready is not committed.
 deploy m1 died dies:1 later >"$work/out"
 ok 'a candidate that ends between ready and commit' within 10 ended m1 died failed
-like "$(record m1 died)" 'cannot commit: service web, slot [01] on machine m[12] was ready but is now failed: it exited with code 3' 'is found by the last query'
+like "$(record m1 died)" 'cannot commit deploy died: service web, slot [01] on machine m[12] was ready but is now failed: it exited with code 3' 'is found by the last query'
 like "$(head_of later)" '"revision":2,' 'and not committed'
 
 # Rollback, cancel, sweep.

@@ -30,7 +30,7 @@ ctl machine inspect beta
 exits 0 'machine inspect, by name'
 like "$out" '^id +mbbbbbbbbbbb$' 'has the id'
 ctl machine inspect "$machine"
-like "$out" '^store +it runs a store of the cluster$' 'by id'
+like "$out" '^store +yes$' 'by id'
 ctl machine inspect nobody
 exits 1 'a machine that does not exist'
 like "$err" 'cannot find machine nobody: .*; run .ployzctl machine ls.' 'what, why and the next step'

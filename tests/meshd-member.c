@@ -286,7 +286,8 @@ static void test_many_labels(void)
 		pairs_add(&request.labels, key, "v");
 	}
 	ok(member_set(&m, &request, &member, &failure) < 0, "too many labels");
-	is(failure.message, "cannot label machine gamma: it would have 65 labels, the limit is 64",
+	is(failure.message,
+	   "cannot label machine gamma: it would have 65 labels, but the limit is 64",
 	   "are counted");
 	pairs_free(&request.labels);
 }

@@ -67,7 +67,7 @@ errs() { # errs STATE REGEX: checks that the log and the status report the error
 accepts() { # accepts GENERATION: checks that the machine and its mirrors continue with this generation.
 	ask store.accept '{"operator":"anna","why":"restored"}'
 	is "$out" "{\"ok\":{\"generation\":$1}}" "accepted as generation $1"
-	ok 'it is logged, with the operator and why' says "accepting the store as generation $1, for operator, restored: cannot use the store"
+	ok 'it is logged, with the operator and why' says "accepting the store as generation $1 at the request of operator .reason: restored.: cannot use the store"
 	ok 'the records are written' within 15 status_says '$j->{ok}{bootstrap}' '^done$'
 	for stream in $all; do
 		is "$(generation_of "$stream") $(store_id_of "$stream")" "$1 $request" "$stream has generation and id"

@@ -25,8 +25,8 @@ static const struct row rows[] = {
 	  "replace web.0 m1: changed: env (A +C -B), command\n", NULL, NULL },
 	{ "pull always decides after the pull", "m1", WEB(",'pull':'always'"), "web.0@m1=ready",
 	  WEB(",'pull':'always'"),
-	  "replace web.0 m1: the service sets `pull: always`, so the image is fetched first; if it "
-	  "has not changed, the instance is kept\n",
+	  "replace web.0 m1: the service sets `pull: always`, so the image is fetched first; the "
+	  "instance is kept if the image has not changed\n",
 	  NULL, NULL },
 	{ "an image whose name is gone is no reason to stop what runs", "m1 image=web:1@", WEB(""),
 	  "web.0@m1=ready", WEB(""), "keep web.0 m1: unchanged\nno changes\n", NULL, NULL },

@@ -642,7 +642,7 @@ static void try_machines(void)
 	is(text,
 	   "name       web\nid         m1\nstate      draining\nchanged by ada\nwhy        new "
 	   "disk\nregion     eu (compute)\nlabels     disk=ssd, gpu=a\ncontainers 10.101.1.0/24\n"
-	   "store      it runs a store of the cluster\nsize       2 CPUs, 1.0 GiB of memory, "
+	   "store      yes\nsize       2 CPUs, 1.0 GiB of memory, "
 	   "x86_64\nversion    1.0\n",
 	   "a machine as text");
 	ok(strstr(bare, "region     eu\n") && !strstr(bare, "version"),

@@ -341,12 +341,12 @@ static const struct {
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
 	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
 	  "the store, " NEXT_RESTART(
-		  "store") " / machine m1 reaches no other machine: its "
-			   "links are cut, or it was removed from the cluster; "
+		  "store") " / machine m1 cannot reach any other machine: its links are down, or "
+			   "it was removed from the cluster; "
 			   "check that no firewall blocks WireGuard's UDP port, "
 			   "then run `ployzctl machine ls` on another "
-			   "machine, or `ployzctl recover` here if all others are "
-			   "lost / dnsd of machine m1: cannot "
+			   "machine; if all other machines are lost, run `ployzctl recover` here / "
+			   "dnsd of machine m1: cannot "
 			   "reach machine m3; wait" },
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
 	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
@@ -354,8 +354,8 @@ static const struct {
 		  "store") " / other machines cannot be queried without the "
 			   "store; `ployzctl machine rtt m1` shows which of them are reachable" },
 	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
-	  "machine m1 reaches no other machine: it was removed from the cluster; run the command "
-	  "on a member" },
+	  "machine m1 cannot reach any other machine: it was removed from the cluster; run the "
+	  "command on a member" },
 	{ "a link that is cut", nothing, IDLE,
 	  "{\"problems\":[],\"mesh\":{\"machines\":2,\"reachable\":1}}",
 	  "machine m1 reaches only 1 of 2 other machines; run `ployzctl machine rtt m1`" },

@@ -182,7 +182,7 @@ exits 1 'where no earlier revision is kept'
 like "$err" 'cannot find a revision of namespace blog before revision 4: none is kept' 'says so'
 run ctl rollback blog --to 4
 exits 1 'to a revision without services'
-like "$err" 'cannot roll back namespace blog to revision 4: it has no services; run `ployzctl ns rm blog`' 'names the verb for that'
+like "$err" 'cannot roll back namespace blog to revision 4: that revision has no services; to remove all services, run `ployzctl ns rm blog`' 'names the verb for that'
 append ployz.v1.intent.namespace.blog '{"namespace":"blog","revision":5,"deploy":"b5","release":999,"nonce":"n"}' >"$work/out"
 run ctl rollback blog --to 5
 exits 1 'to a revision whose manifest was dropped'

@@ -58,7 +58,7 @@ int manifest_recheck(const struct manifest *manifest, struct failure *failure)
 				   "shorten it, for example by moving large `files` or `env` "
 				   "values into the image",
 				   "cannot accept the manifest of namespace %s: it has %zu bytes, "
-				   "the limit is %d",
+				   "but the limit is %d",
 				   manifest->ns, strlen(text), MANIFEST_MAX_BYTES);
 	return first_error(manifest_check, manifest, failure);
 }

@@ -120,7 +120,7 @@ static int add_namespace(const struct codec_value *value, void *at)
 static int namespaces_decode(const struct codec_value *value, char ***namespaces)
 {
 	if (json_array_size(value->json) > MANIFEST_MAX_LIST)
-		return codec_refuse(value, NULL, "has %zu namespaces, the limit is %d",
+		return codec_refuse(value, NULL, "has %zu namespaces, but the limit is %d",
 				    json_array_size(value->json), MANIFEST_MAX_LIST);
 	return codec_each(value, add_namespace, namespaces);
 }

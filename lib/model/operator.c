@@ -13,7 +13,7 @@ static int check_record(const void *object, struct failure *failure)
 				   "has a key that is not an ed25519 public key");
 	if (strv_count(record->namespaces) > OPERATOR_NAMESPACES_MAX)
 		return failure_set(failure, FAILURE_TOO_LARGE, NULL,
-				   "has %zu namespaces, the limit is %d",
+				   "has %zu namespaces, but the limit is %d",
 				   strv_count(record->namespaces), OPERATOR_NAMESPACES_MAX);
 	for (char **ns = record->namespaces; ns && *ns; ns++)
 		if (!streq(*ns, EVERY_NAMESPACE) && !name_valid(*ns))

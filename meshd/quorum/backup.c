@@ -122,7 +122,7 @@ static int take_chunk(struct seating *seating, const struct upload_request *uplo
 	r = fd_write(saved->fd, bytes, size);
 	if (r < 0) {
 		saved_free(saved);
-		return failure_set(failure, FAILURE_FAILED, "free space on that disk",
+		return failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
 				   "cannot upload %s to %s: %s", upload->part,
 				   seating->meshd->config->daemon.state, strerror(-r));
 	}

@@ -268,9 +268,10 @@ static int require_store(struct choice *choice)
 {
 	if (choice->self->probe->usable)
 		return 0;
-	return refuse(choice, FAILURE_NO_QUORUM,
-		      "start the machines of the store; if they are lost, run `ployzctl recover`",
-		      "machine %s cannot use the store", choice->self->name);
+	return refuse(
+		choice, FAILURE_NO_QUORUM,
+		"start the machines that run the store; if they are lost, run `ployzctl recover`",
+		"machine %s cannot use the store", choice->self->name);
 }
 
 static int refuse_silent_seats(struct choice *choice)

@@ -179,7 +179,7 @@ int seating_update(struct seating *seating, struct quorum_note *note, struct fai
 
 	if (r < 0) {
 		quorum_note_free(note);
-		return failure_set(failure, FAILURE_FAILED, "free space on that disk",
+		return failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
 				   "cannot write %s/quorum.json: %s", meshd->config->daemon.state,
 				   strerror(-r));
 	}

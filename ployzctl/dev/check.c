@@ -46,10 +46,12 @@ static int take_lock(struct dev *dev, struct failure *failure)
 		strv_free(steal(dev->made)); /* the other `dev` uses these directories */
 		file_read(path, 64, &holder, NULL);
 		return failure_set(
-			failure, FAILURE_FAILED, "stop it, or choose another directory with --dir",
-			"cannot use directory %s: another `ployzctl dev`%s%.*s runs there",
-			dev->dir, holder && *holder ? ", pid " : "",
-			(int)strcspn(holder ? holder : "", "\n"), holder ? holder : "");
+			failure, FAILURE_FAILED,
+			"stop that process, or choose another directory with --dir",
+			"cannot use directory %s: another `ployzctl dev`%s%.*s%s is using it",
+			dev->dir, holder && *holder ? " (pid " : "",
+			(int)strcspn(holder ? holder : "", "\n"), holder ? holder : "",
+			holder && *holder ? ")" : "");
 	}
 	if (absent)
 		strv_push(&dev->made, steal(path));

@@ -27,7 +27,7 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	const char *dir = dev->dir;
 	int r;
 
-	strbuf_puts(&text, "# Written by `ployzctl dev` at each start: changes are lost.\n");
+	strbuf_puts(&text, "# Written by `ployzctl dev` at each start: changes will be lost.\n");
 	strbuf_printf(&text, "bus = nats://127.0.0.1:%d\n", (int)dev->config.bus_port);
 	strbuf_printf(&text, "credentials = %s/etc/credentials\n", dir);
 	strbuf_printf(&text, "run = %s\n", dev->run);

@@ -42,7 +42,7 @@ static int on_request(sd_event_source *source, int fd, _unused_ uint32_t revents
 
 		dev_print(lab->dev, "%s%s%s", request, error ? ": " : "", error ? error : "");
 		if (send(fd, answer, strlen(answer), MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
-			log_debug("cannot answer: %s", strerror(errno));
+			log_debug("cannot answer a control request: %s", strerror(errno));
 	}
 	/* Each connection carries one request. Dropping the loop's reference frees the source. */
 	return sd_event_source_set_floating(source, false);
@@ -121,7 +121,7 @@ static int request(const char *dir, const char *text)
 				      "start one with `ployzctl dev --machines 3`, or specify its "
 				      "directory with --dir",
 				      "cannot reach the machines in %s: no `ployzctl dev "
-				      "--machines` runs there",
+				      "--machines` is using that directory",
 				      dir);
 	if (size < 0)
 		return session_refuse(

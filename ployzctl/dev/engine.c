@@ -134,7 +134,7 @@ static void on_list(const struct http_answer *answer, void *userdata)
 	size_t i;
 
 	if (answer->error || answer->status != 200)
-		dev_print(dev, "cannot list the containers: %s; leaving them",
+		dev_print(dev, "cannot list the containers: %s; not removing them",
 			  answer->error ? answer->text : answer->body);
 	else
 		list = json_loadb(answer->body, answer->size, 0, NULL);

@@ -106,7 +106,7 @@ static int check_disks(_unused_ struct setup *setup, struct failure *failure)
 	if ((uint64_t)disk.f_bavail * disk.f_frsize >= FREE_MIN_BYTES)
 		return 0;
 	available = size_human((uint64_t)disk.f_bavail * disk.f_frsize);
-	return failure_set(failure, FAILURE_REFUSED, "free space there",
+	return failure_set(failure, FAILURE_REFUSED, "free up space on that disk",
 			   "cannot keep the store in %s: %s is free, %s is needed", state,
 			   available, needed);
 }

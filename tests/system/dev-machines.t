@@ -94,7 +94,7 @@ run timeout 20 ployzctl dev --machines 3 --dir "$lab" --engine unix:///nowhere
 like "$err" 'for machines: each needs its own; ' 'so is one engine for all machines'
 run fault cut m1 m2
 exits 3 'without machines there is nothing to cut'
-like "$err" 'no `ployzctl dev --machines` runs there; start one' 'the message has the next step'
+like "$err" 'no `ployzctl dev --machines` is using that directory; start one' 'the message has the next step'
 
 # --- Three machines
 
@@ -126,7 +126,7 @@ ok 'and networks beyond this one' inside m2 busybox ping -c 1 -W 2 10.77.0.2
 ok 'with its resolver' sh -c "tr '\0' ' ' </proc/\$(pgrep -of 'dev boot m1 $lab/')/root/etc/resolv.conf | grep 10.77.0.2"
 run ployzctl dev --machines 1 --dir "$lab"
 exits 1 'one lab in a directory'
-like "$err" 'another `ployzctl dev`, pid [0-9]* runs there' 'the message has its process'
+like "$err" 'another `ployzctl dev` .pid [0-9]*. is using it' 'the message has its process'
 
 # --- Links
 

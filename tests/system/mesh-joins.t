@@ -201,7 +201,7 @@ returns_after_removal() {
 	becomes_whole
 	inside "$store" busybox ping -c 1 -W 2 "$overlay" >"$work/ping" && wrong "it is still in the mesh: $(cat "$work/ping")"
 	on m4 status >"$work/status" 2>&1
-	grep -q '^  machine m4 reaches no other machine: .* was removed' "$work/status" ||
+	grep -q '^  machine m4 cannot reach any other machine: .* was removed' "$work/status" ||
 		wrong "its status does not say it: $(cat "$work/status")"
 	fault kill m4
 	reinstall m4

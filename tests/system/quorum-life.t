@@ -81,7 +81,7 @@ minority() {
 	written=$(counted acked m1)
 	manifest_next "$work/mid.yaml"
 	refuses 8 'store' m1 deploy -f "$work/mid.yaml"
-	refuses 1 'no quorum|reaches no other machine' m1 status
+	refuses 1 'no quorum|cannot reach any other machine' m1 status
 	eventually m2 region set north compute
 	[ "$(counted acked m1)" -eq "$written" ] || wrong 'the minority acknowledges writes'
 	fault heal
