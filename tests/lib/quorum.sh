@@ -121,6 +121,13 @@ rejoin() {
 	arrives "$rejoining"
 }
 
+# Appends so many entries that a migration treats the store as large.
+fill_store() {
+	inside m1 bus nats://127.0.0.1:4222 "meshd:$(sed -n 's/^password = //p' "$lab/m1/etc/credentials/meshd.conf")" \
+		fill ployz.v1.intent.invite 21000 >/dev/null || wrong 'cannot fill the store'
+	must m1 machine label m1 polled=yes
+}
+
 # --- cases
 
 counted() { # counted WORD [MACHINE]: counts the ledger lines with this word.

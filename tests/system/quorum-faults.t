@@ -13,18 +13,23 @@ DEPLOY='lease head preview open list sweep plan lock claim prepare start manifes
 JOIN='invited admitted'
 REMOVAL='lease transition add join step-down remove scale replicas prune decide spread attach record release'
 GROWTH='lease announce start idle inspect pause settle save switch join load scale replicas flush decide spread attach record release'
-SHRINKING='announce pause save switch load decide spread release'
+SHRINKING='lease announce start idle inspect pause settle save switch load flush decide spread attach record release'
+LARGE='load scale step-down restart verify decide' # the new stores do not sync until they are restarted
+[ "$version" = 2.10.27 ] || LARGE="$LARGE reopen"
 RECOVERY='announce save switch load flush decide spread attach record'
 ABSENCE_S=8 # longer than the servers need to detect a fault
 
-lab_of=
+lab_of= adjective=
+# open_lab MACHINES: reuses the lab of the previous case if it has this size.
+open_lab() {
+	[ "$lab_of" != "$1" ] || return 0
+	quorum_lab "$1" m1
+	must m1 quorum replace m1 --with m2
+	lab_of=$1
+}
 # prepare MACHINES STORES
 prepare() {
-	if [ "$lab_of" != "$1" ]; then
-		quorum_lab "$1" m1
-		must m1 quorum replace m1 --with m2
-		lab_of=$1
-	fi
+	open_lab "$1"
 	candidates=$(others m1 | sed 's/m[0-9]/--with &/g')
 	# shellcheck disable=SC2086 # a list of options
 	must m1 quorum set "$2" $candidates
@@ -149,10 +154,18 @@ migration() {
 	"0:$1" | "6:$2") wrong "the command ends with $outcome, and there are $size stores" ;;
 	esac
 	[ "$4" = power ] && what='power cut' || what="$4 store $5"
-	case_end "$what at $3 of a migration from $1 to $2 stores, which leaves $size"
+	case_end "$what at $3 of a ${adjective}migration from $1 to $2 stores, which leaves $size"
 }
 growth() {
 	migration 1 3 "$@"
+}
+large() {
+	lab_of=
+	open_lab 4
+	fill_store
+	adjective='large '
+	growth "$@"
+	lab_of= adjective=
 }
 shrinking() {
 	migration 3 1 "$@"
@@ -262,13 +275,14 @@ cases() {
 	:*) echo removal/remove/kill/3 ;;
 	*)
 		matrix growth "$GROWTH" 3 kill pause cut power
-		matrix shrinking "$SHRINKING" 3 kill cut power
+		matrix shrinking "$SHRINKING" 3 kill pause cut power
 		printf '%s\n' unflushed/flush overtaken/switch
 		matrix deploy "$DEPLOY" 3 kill pause cut
 		matrix recovery "$RECOVERY" 3 kill pause cut
 		matrix removal "$REMOVAL" 4 kill pause cut
 		matrix join "$JOIN" 3 kill pause cut
 		[ "$version" != 2.10.27 ] || echo unassigned/scale
+		matrix large "$LARGE" 3 kill power
 		;;
 	esac | sed -n "$(echo "${PART-1/1}" | tr / '~')p"
 }

@@ -199,9 +199,7 @@ disks() {
 
 large() {
 	quorum_lab 3 m3
-	inside m1 bus nats://127.0.0.1:4222 "meshd:$(sed -n 's/^password = //p' "$lab/m1/etc/credentials/meshd.conf")" \
-		fill ployz.v1.intent.invite 21000 >/dev/null || wrong 'cannot fill the store'
-	must m1 machine label m1 polled=yes
+	fill_store
 	case_begin
 	must m3 quorum set 3
 	grep -q 'restart the new stores' "$work/must.out" || wrong "the stores were not restarted: $(cat "$work/must.out")"
@@ -228,6 +226,28 @@ replaced() {
 	case_end 'two new stores are a majority without the third'
 }
 
+# Two meshd processes claim subnets at the same time. `case_end` checks that both machines are active.
+two_issuers() {
+	quorum_lab 5 m1
+	must m1 quorum set 3 --with m2 --with m3
+	for new in m4 m5; do
+		remove m1 $new
+		reinstall $new
+	done
+	case_begin
+	on m2 machine invite >"$work/token4" 2>/dev/null && on m3 machine invite >"$work/token5" 2>/dev/null ||
+		wrong 'a store issues no invite'
+	cp "$work/token4" "$lab/m4/token" &
+	cp "$work/token5" "$lab/m5/token"
+	arrives m4
+	arrives m5
+	[ "$(on m1 --json machine ls | grep -o '"subnet":"[^"]*"' | sort -u | wc -l)" -eq 5 ] || wrong 'two machines share a subnet'
+	for issuer in m2 m3; do
+		says "^$issuer .* admitted " || wrong "$issuer has admitted no machine"
+	done
+	case_end 'two machines join at once through different stores'
+}
+
 upgrade() {
 	quorum_lab 4 m4
 	must m4 quorum set 3 --with m2 --with m3
@@ -247,7 +267,7 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks large replaced upgrade' ;;
+*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks large replaced two_issuers upgrade' ;;
 *) stories='down_and_up minority away mirrors disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do
