@@ -130,6 +130,8 @@ done
 like "$err" 'web/0 creating on box' 'a container is being created'
 unlike "$err$(ployzctl events)" 'pulling' 'and its image, which is there, is not pulled'
 ends 0 'stored' secret set $long/db -f "$work/shop.yaml"
+echo password >"$work/password"
+ends 0 'stored' registry login $long/registry.example -u ada -f "$work/password"
 ends 0 'labels' machine label box "purpose=$long"
 key=$(ployzctl backup key "$work/key" 2>"$work/err")
 ends 0 'PLOYZ_INTENT' backup "$work/backup" --to "$key"

@@ -304,7 +304,7 @@ static void test_stores(const struct map *facts, const struct mesh_peers *last)
 		   "the machine with the store keeps its key: %s", rows[i].name);
 		ok(mesh_peers_find(peers, "m4")->seat && !mesh_peers_find(peers, "m2")->seat,
 		   "and alone has it");
-		ok(strv_count(refused) && strstr(refused[0], "m4: it has the store"),
+		ok(strv_count(refused) && strstr(refused[0], "m4: it runs a store"),
 		   "with a report");
 		strv_free(refused);
 		mesh_peers_free(peers);

@@ -77,7 +77,8 @@ static void test_deliveries(void)
 	control(NULL, "5", NULL);
 	ok(stream_follow_is_live(follow), "a heartbeat with as many deliveries");
 	control(NULL, "6", NULL);
-	ok(!stream_follow_is_live(follow) && strstr(fake_log_notice, "missing (5 of 6)"),
+	ok(!stream_follow_is_live(follow) &&
+		   strstr(fake_log_notice, "last received 5, server reports 6"),
 	   "one with more: some are missing");
 	store_run();
 	ok(has_heard("L5 "), "it attaches again");
