@@ -73,7 +73,7 @@ UNITS := $(wildcard $(foreach kind,service socket path target,*/ployz*.$(kind)))
 MANUALS := $(wildcard man/*.[1-9])
 LOG := $(BUILD)/setup.log
 # One job per processor, unless -j was given.
-JOBS = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
+PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
@@ -190,19 +190,19 @@ setup-check:
 	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
 
 demo: setup
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) KEEP=$(KEEP) tests/demo
 
 demo-end:
 	@BUILD=$(BUILD) tests/demo end
 
 check: setup-check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests fuzzers
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
 	@BUILD=$(BUILD) tests/run
 
 # The tests that need no containers.
 check-quick: setup-check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests fuzzers
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
 	@BUILD=$(BUILD) tests/run quick
 
 # Tests the installed system under systemd in machines made of namespaces, and runs the short forms of the multi-machine
@@ -221,7 +221,7 @@ deb:
 # Prerequisites of a lab: the package, made from the existing objects, and the root file system of the machines.
 lab-deb:
 	@tests/setup/packages -l $(LOG) build system
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { \
 		$(call for_releases,debian/build-package test $$release; tests/setup/tree machine $$release >/dev/null); }
 
@@ -238,30 +238,30 @@ check-units: lab-deb
 # Tests the mesh device in a virtual machine whose kernel has WireGuard.
 check-kernel:
 	@tests/setup/packages -l $(LOG) build check kernel
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes $(BUILD)/tests/meshd-device
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/meshd-device
 	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
 
 # Runs the attack tests. Prints one line per attempt, then the totals.
 check-hostile: setup-check lab-deb
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/hostile
 
 # Runs lib/bus under load, and the daemons, with ThreadSanitizer in a separate build. Each report fails a test.
 THREAD_TESTS := $(patsubst %,tests/%.t,handover bus leased placerd dnsd routed meshd meshd-store meshd-machine agentd)
 check-thread:
 	@tests/setup/packages -l $(LOG) build run check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes SAN=thread BUILD=build-thread all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=thread BUILD=build-thread all tools
 	@BUILD=build-thread tests/run $(THREAD_TESTS)
 
 # Runs RUNS random rollouts in a simulated cluster (make check runs 100,000).
 RUNS ?= 1000000
 check-rollouts: setup-check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes $(BUILD)/tests/leased-rollouts
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/leased-rollouts
 	@$(BUILD)/tests/leased-rollouts $(RUNS) $(SEED)
 
 # Runs every case of every fault test, then prints the totals.
 check-crash: setup-check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/crash
 
 # Tests each daemon on several machines, and `ployzctl dev --machines`.
@@ -269,19 +269,19 @@ MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containe
 	dev-podman deploys-machines)
 check-machines:
 	@tests/setup/packages -l $(LOG) build run check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
 
 # Tests joins, and deploys during which a machine fails, in `ployzctl dev --machines`; then prints the totals. The short
 # form runs a selection of the cases.
 MESH_TESTS := $(wildcard tests/system/mesh-*.t)
 check-mesh: setup-check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=mesh tests/crash $(MESH_TESTS)
 
 check-mesh-short:
 	@tests/setup/packages -l $(LOG) build run check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=mesh FAULTS= tests/crash $(MESH_TESTS)
 
 # Tests the replicated store with both versions of nats-server, then prints the totals. The short form runs a selection
@@ -289,7 +289,7 @@ check-mesh-short:
 QUORUM_TESTS := $(wildcard tests/system/quorum-*.t)
 check-quorum-short: export FAULTS :=
 check-quorum check-quorum-short: setup-check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=quorum tests/crash $(QUORUM_TESTS)
 
 # Explores each SPIN model of the deploy protocol completely within its bounds, then prints the totals.
@@ -300,18 +300,18 @@ check-model:
 # Runs the quick tests against N random mutants of FILES, chosen by SEED, then prints the totals. tests/mutants has the
 # defaults.
 check-mutants: setup-check
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tests
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/mutants $(if $(N),-n $(N)) $(if $(SEED),-s $(SEED)) $(FILES)
 
 setup-fuzz:
 	@tests/setup/packages -l $(LOG) build fuzz
 
 fuzz: setup-fuzz
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes fuzzers
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes fuzzers
 	@BUILD=$(BUILD) tests/fuzz/run
 
 fuzz-corpus: setup-fuzz
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes fuzzers
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes fuzzers
 	@BUILD=$(BUILD) tests/fuzz/run keep
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
@@ -319,7 +319,7 @@ bench-peers: $(BUILD)/tests/meshd-device
 bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-%: tests/bench/%
 	@tests/setup/packages -l $(LOG) build run bench
-	@$(MAKE) --no-print-directory $(JOBS) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*
 
 lint:

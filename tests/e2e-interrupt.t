@@ -195,6 +195,7 @@ run $make demo-end
 like "$out" 'No demo' 'once more: none runs'
 
 # --- make check
-interrupted 'make check' 'tests.agentd.t' $make check
+# prove prints the name of a test at its start only if it runs one test at a time.
+interrupted 'make check' 'tests.agentd.t' env JOBS=1 $make check
 interrupted_when 'a test of a whole cluster' store_runs tests/run tests/e2e-dev.t
 done_testing
