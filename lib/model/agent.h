@@ -87,8 +87,8 @@ struct agent_start {
 	size_t n_volumes;
 	/* The subset of `volumes` that the plan creates; the others must exist. */
 	char **new_volumes;
-	/* The secrets that the service uses, each with its value key sealed to this machine's public
-	 * key. */
+	/* The secrets that the service uses, each with its value key sealed to this machine's
+	 * public key. */
 	struct sealed *secrets;
 	size_t n_secrets;
 	char *digest;

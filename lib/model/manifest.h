@@ -11,11 +11,12 @@
 /* Maximum length of these lists: a manifest's volumes; a service's ports, published ports and
  * mounts; any list of namespaces. */
 #define MANIFEST_MAX_LIST 256
-#define MANIFEST_MAX_STRIP 8		    /* maximum path segments that `strip` can remove */
-#define MANIFEST_MAX_SECRETS 64		    /* distinct secrets per manifest */
-#define READY_RUNNING_USEC (2 * 1000000ull) /* default uptime probe, used if there is no TCP port \
-					     */
-#define REPLICAS_GLOBAL (-1)		    /* one slot on every eligible machine */
+#define MANIFEST_MAX_STRIP 8	/* maximum path segments that `strip` can remove */
+#define MANIFEST_MAX_SECRETS 64 /* distinct secrets per manifest */
+#define READY_RUNNING_USEC                                                         \
+	(2 * 1000000ull)     /* default uptime probe, used if there is no TCP port \
+			      */
+#define REPLICAS_GLOBAL (-1) /* one slot on every eligible machine */
 
 enum protocol { PROTOCOL_TCP, PROTOCOL_UDP };
 extern const char *const protocol_names[];
