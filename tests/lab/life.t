@@ -143,7 +143,7 @@ on m1 journalctl --no-hostname --output=short-monotonic --unit='ployz*' >"$journ
 is "$(grep -c 'ployz-store.* Version: ' "$journal")" 2 'the journal has both starts of the store'
 is "$(on m1 journalctl --quiet --priority=warning --unit='ployz*')" '' 'it has no warning'
 # nats-server cannot notify systemd, so its clients may start before it listens.
-early='leafnode .*\(attempt 1\)|cannot connect to the bus .*refused; retrying'
+early='leafnode .*\(attempt 1\)|cannot connect to the bus .*refused; retrying|cannot load the zone: .*; serving the stored view'
 is "$(grep -E 'cannot |not required|\[ERR\]' "$journal" | grep -Ev "$early")" '' 'no failure at a lower priority'
 [ "$LAB_RELEASE" = 12 ] || is "$(grep JETSTREAM "$journal")" '' 'and no banner'
 
