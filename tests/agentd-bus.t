@@ -67,6 +67,7 @@ streams_make || bail 'the streams were not made'
 "$bus" "$bus_url" append "ployz.v1.intent.member.$bus_machine" \
 	"{\"id\":\"$bus_machine\",\"name\":\"$bus_machine\",\"subnet\":\"10.101.201.0/24\",\"life_cycle\":\"active\"}" 0 >"$work/out"
 start "$work/engine.log" engine "$work/engine.sock"
+within 10 curl -sf --unix-socket "$work/engine.sock" http://engine/_ping || bail 'the engine did not start'
 agentd_start
 
 open_deploy d1 1
