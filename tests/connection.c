@@ -291,13 +291,14 @@ static void test_messages(void)
 
 	HOLDS(bus_subscribe(bus, "t.a", on_message, (void *)"1", &a) == 0);
 	HOLDS(bus_subscribe(bus, "t.*", on_message, (void *)"2", &b) == 0);
-	HOLDS(bus_subscribe(bus, "t.once", on_once, (void *)"3", &once) == 0);
+	/* No other subscription matches this subject: its copy would count as a later message. */
+	HOLDS(bus_subscribe(bus, "alone", on_once, (void *)"3", &once) == 0);
 	destroyed = 0;
-	publish("t.once", "0");
-	ok(until(2) && !once && !destroyed,
-	   "the subscription of a message is destroyed when nats.c has read a later one");
+	publish("alone", "0");
+	ok(until(1) && !once && !destroyed,
+	   "a freed subscription is kept while its message is the last that nats.c has read");
 	publish("t.a", "x");
-	ok(until(4) && destroyed == 1, "and not before");
+	ok(until(3) && destroyed == 1, "it is destroyed when nats.c has read a later message");
 	forget();
 	HOLDS(bus_subscribe(bus, "t.once", on_once, (void *)"3", &once) == 0);
 	publish("t.a", "x");
