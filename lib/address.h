@@ -12,8 +12,8 @@ struct address {
 	socklen_t length; /* 0 if no address is set */
 };
 
-/* Pass as `default_port` to require a port in the text. The last colon then precedes the port even
- * in an IPv6 address without brackets, as in HAProxy's configuration. */
+/* Pass as `default_port` to require a port in the text. The text after the last colon is then the
+ * port, even in an IPv6 address without brackets, as in HAProxy's configuration. */
 #define ADDRESS_PORT_REQUIRED (-1)
 
 /* Splits HOST, HOST:PORT, [HOST] or [HOST]:PORT without validating the host. The caller frees
@@ -27,7 +27,7 @@ int address_parse_listen(const char *text, int default_port, struct address *ret
 /* Binds a socket of `type` and closes it again, to test whether the address is available. Returns
  * the port that was bound, or a negative errno. */
 int address_try_bind(const struct address *address, int type);
-/* Returns ADDRESS:PORT. The caller frees it. */
+/* Returns ADDRESS:PORT as a string that the caller frees. */
 char *address_format(const struct address *address);
 bool address_equal(const struct address *a, const struct address *b);
 /* Gets an IPv4 or IPv4-mapped address in host byte order. Returns false for other addresses. */
@@ -65,7 +65,7 @@ int prefix_parse_masked(const char *text, struct prefix *ret);
 int prefix_set(struct prefix *prefix, int family, const void *address, size_t size, int bits);
 /* Returns the address of an IPv4 prefix in host byte order. */
 uint32_t prefix_ipv4(const struct prefix *prefix);
-/* Returns ADDRESS/LENGTH. The caller frees it. */
+/* Returns ADDRESS/LENGTH as a string that the caller frees. */
 char *prefix_text(const struct prefix *prefix);
 bool prefix_equal(const struct prefix *a, const struct prefix *b);
 /* Returns the size of an address of this family, or 0 for an unknown family. */

@@ -5,7 +5,7 @@
 
 #include "lib/stream.h"
 
-/* These return a bucket's stream name and a key's subject. The caller owns the result. */
+/* These functions return a bucket's stream name and a key's subject. The caller owns the result. */
 char *bucket_stream(const char *bucket);
 char *bucket_subject(const char *bucket, const char *key);
 /* Reads a key from the leader, like stream_last(); the key's revision is the entry's sequence. */

@@ -141,7 +141,7 @@ struct scatter_part {
 struct bus_scatter {
 	struct scatter_part *parts;
 	size_t n_parts, pending;
-	bool calling; /* inside the caller's callback: a cancellation takes effect after it */
+	bool calling; /* a callback is running; cancellation waits until it returns */
 	bool cancelled;
 	struct timer *empty; /* reports completion if there are no machines to ask */
 	bus_gather_fn fn;

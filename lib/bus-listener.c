@@ -55,7 +55,7 @@ void bus_listener_init(struct bus_listener *listener, const char *url, const cha
 		listener->trusted[1] = server->pw_uid;
 	if (bus_url_split(url, &host, &number) < 0)
 		return;
-	/* root may use the server of any user's `ployzctl dev`. */
+	/* Root may connect to a `ployzctl dev` server run by any user. */
 	if (geteuid() == 0 && number >= RESERVED_PORTS)
 		return;
 	if (streq(host, "localhost") || streq(host, "::1") || str_starts(host, "127."))
@@ -65,7 +65,7 @@ void bus_listener_init(struct bus_listener *listener, const char *url, const cha
 /* The kernel lists listening sockets first, so the scan can stop at the first socket that is not
  * listening. */
 static enum bus_listens find_in(const struct bus_listener *listener, const char *table,
-				uid_t *ret_stranger)
+				uid_t *ret_uid)
 {
 	enum bus_listens found = BUS_LISTENS_NONE;
 	_cleanup_(fclosep) FILE *file = fopen(table, "re");
@@ -73,7 +73,7 @@ static enum bus_listens find_in(const struct bus_listener *listener, const char 
 	size_t room = 0;
 	int r = 0;
 
-	while (file && r != -ENOENT && found != BUS_LISTENS_STRANGER &&
+	while (file && r != -ENOENT && found != BUS_LISTENS_UNTRUSTED &&
 	       getline(&line, &room, file) > 0) {
 		uid_t uid;
 
@@ -83,26 +83,26 @@ static enum bus_listens find_in(const struct bus_listener *listener, const char 
 		found = BUS_LISTENS_SERVER;
 		if (uid == 0 || uid == listener->trusted[0] || uid == listener->trusted[1])
 			continue;
-		found = BUS_LISTENS_STRANGER;
-		*ret_stranger = uid;
+		found = BUS_LISTENS_UNTRUSTED;
+		*ret_uid = uid;
 	}
 	return found;
 }
 
-enum bus_listens bus_listener_find(const struct bus_listener *listener, uid_t *ret_stranger)
+enum bus_listens bus_listener_find(const struct bus_listener *listener, uid_t *ret_uid)
 {
-	enum bus_listens found = find_in(listener, "/proc/self/net/tcp", ret_stranger);
+	enum bus_listens found = find_in(listener, "/proc/self/net/tcp", ret_uid);
 	enum bus_listens found6 = BUS_LISTENS_NONE;
 
-	if (found != BUS_LISTENS_STRANGER)
-		found6 = find_in(listener, "/proc/self/net/tcp6", ret_stranger);
+	if (found != BUS_LISTENS_UNTRUSTED)
+		found6 = find_in(listener, "/proc/self/net/tcp6", ret_uid);
 	return MAX2(found, found6);
 }
 
-char *bus_listener_refusal(const char *url, uid_t stranger)
+char *bus_listener_refusal(const char *url, uid_t uid)
 {
-	const struct passwd *user = getpwuid(stranger);
-	_cleanup_free_ char *number = xasprintf("%u", (unsigned)stranger);
+	const struct passwd *user = getpwuid(uid);
+	_cleanup_free_ char *number = xasprintf("%u", (unsigned)uid);
 
 	return xasprintf("cannot use the bus at %s: the port is in use by another program, "
 			 "running as user %s",
@@ -114,15 +114,15 @@ int64_t bus_listener_await(natsConnection *native, _unused_ int attempts, void *
 	const struct bus_listener *listener = userdata;
 	enum bus_listens found;
 	bool reported = false;
-	uid_t stranger;
+	uid_t uid;
 
 	do {
 		usleep(POLL_USEC);
-		found = bus_listener_find(listener, &stranger);
-		if (found == BUS_LISTENS_STRANGER && !reported) {
+		found = bus_listener_find(listener, &uid);
+		if (found == BUS_LISTENS_UNTRUSTED && !reported) {
 			log_error("cannot reconnect to the bus: another program, running as user "
 				  "%u, is using port %u; stop that program",
-				  (unsigned)stranger, listener->port);
+				  (unsigned)uid, listener->port);
 			reported = true;
 		}
 	} while (found != BUS_LISTENS_SERVER && !natsConnection_IsClosed(native));

@@ -19,25 +19,26 @@ struct __natsConnection;
 
 struct bus_listener {
 	unsigned port;	  /* loopback port; 0 if the bus is on another machine */
-	uid_t trusted[2]; /* accepted owners besides root: this process's user and the service's */
+	uid_t trusted[2]; /* trusted besides root: this process's user and the service user */
 };
 #define BUS_SERVICE "ployz-nats"
-enum bus_listens { BUS_LISTENS_NONE, BUS_LISTENS_SERVER, BUS_LISTENS_STRANGER };
+enum bus_listens { BUS_LISTENS_NONE, BUS_LISTENS_SERVER, BUS_LISTENS_UNTRUSTED };
 /* `service` is also the name of the user that the service runs as. */
 void bus_listener_init(struct bus_listener *listener, const char *url, const char *service);
-/* For BUS_LISTENS_STRANGER, *ret_stranger is the owner of the listening socket. */
-enum bus_listens bus_listener_find(const struct bus_listener *listener, uid_t *ret_stranger);
+/* For BUS_LISTENS_UNTRUSTED, *ret_uid is the owner of the listening socket. */
+enum bus_listens bus_listener_find(const struct bus_listener *listener, uid_t *ret_uid);
 /* Parses a line of /proc/net/tcp or tcp6. Returns 1 and the owner for a socket that accepts
  * loopback connections on `port`, 0 for any other listening socket or header, and -ENOENT after the
  * last listening socket. */
 int bus_listener_parse(const char *line, unsigned port, uid_t *ret_uid);
-/* Returns the error message for a port that user `stranger` has taken. The caller owns it. */
-char *bus_listener_refusal(const char *url, uid_t stranger);
-/* Called by nats.c, on a thread of its own, before each attempt to reconnect. Returns once the
+/* Returns the error message for a port in use by the untrusted user `uid`. The caller owns the
+ * result. */
+char *bus_listener_refusal(const char *url, uid_t uid);
+/* Called by nats.c, on one of its threads, before each attempt to reconnect. Returns once the
  * server is listening or the connection has been closed. `userdata` is the struct bus_listener. */
 int64_t bus_listener_await(struct __natsConnection *native, int attempts, void *userdata);
 
-/* Gets the host, which the caller frees, and the port of a NATS URL. Returns 0 or -EINVAL. */
+/* Extracts the host and port from a NATS URL. The caller frees *ret_host. Returns 0 or -EINVAL. */
 int bus_url_split(const char *url, char **ret_host, int64_t *ret_port);
 
 struct bus {
@@ -55,7 +56,7 @@ struct bus {
 	requests[64]; /* pending requests, hashed by their token */
 	LIST_HEAD(, bus_subscription) subscriptions;
 	LIST_HEAD(, bus_subscription)
-	retired;			     /* unsubscribed; nats.c may still be using them */
+	retired;			     /* cancelled, but nats.c may still be using them */
 	struct __natsStatistics *statistics; /* buffer for the connection's counters */
 	struct bus_watcher *watchers;	     /* entries with a NULL `fn` are unused */
 	size_t n_watchers;
@@ -88,8 +89,8 @@ void bus_services_free(struct bus *bus);
 /* A new key pair for a connection to the local bus of `machine`. */
 struct sealer *sealer_new(const char *machine);
 void sealer_free(struct sealer *sealer);
-/* The connection's inbox prefix, which ends with its public key; owned by the caller. An operator's
- * signature covers the reply subject, and with it the key. */
+/* Returns the connection's inbox prefix, which ends with its public key. The caller owns the
+ * result. An operator's signature covers the reply subject, and therefore the key. */
 char *sealer_inbox(const struct sealer *sealer, const char *user);
 /* Decrypts a sealed message and points its data at the returned plaintext, which the caller owns.
  * Returns NULL if the message was tampered with, or is for another connection or subject. */

@@ -1,5 +1,5 @@
-/* Sealing: replies and progress for another machine are encrypted to the connection that sent
- * the request, because nats-server 2.10 lets a member's leaf link subscribe to every subject. */
+/* Encrypts replies and progress events for other machines with the requester's public key, because
+ * nats-server 2.10 lets a member's leaf link subscribe to every subject. */
 #include <sodium.h>
 
 #include "lib/bus-private.h"
@@ -10,7 +10,7 @@
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define OVERHEAD_BYTES (NONCE_BYTES + crypto_aead_xchacha20poly1305_ietf_ABYTES)
 /* Maximum number of cached shared keys. During a deploy, leased receives replies from three daemons
- * of each machine. */
+ * on each machine. */
 #define SHARED_MAX 1024
 
 struct sealer {
@@ -79,8 +79,8 @@ static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
 	return shared;
 }
 
-/* Returns NULL if the inbox is on this machine or contains no key, as with a standard client or a
- * guest. */
+/* Returns NULL if the inbox is on this machine or contains no key, as is the case for standard NATS
+ * clients and guests. */
 static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox)
 {
 	_cleanup_free_ char *machine = subject_inbox_machine(inbox);

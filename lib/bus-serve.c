@@ -9,7 +9,7 @@
 #define SERVICES_ALL "$SRV.>"
 #define STATUS_VERB "status"
 /* Size limit for requests that operators may send. The largest valid request contains a 256 KiB
- * manifest; decoding can expand a request up to forty times. */
+ * manifest; decoding can expand a request to forty times its size. */
 #define OPERATOR_REQUEST_MAX (512u * 1024)
 /* Minimum interval between log messages about bad reply subjects; messages dropped in between are
  * only counted. */
@@ -23,7 +23,7 @@ struct endpoint {
 	char *last_error;
 };
 
-/* The endpoints that one bus_serve() call registered, and their open calls, which are freed with
+/* The endpoints registered by one bus_serve(), and their unanswered requests. Both are freed with
  * the bus. */
 struct bus_service {
 	LIST_ENTRY(bus_service) link;
@@ -265,8 +265,8 @@ static void refuse_unknown(struct bus_service *service, const char *word, struct
 /* Whether the reply subject is an inbox of a user that may send this request. Other messages were
  * not sent as requests; a JetStream consumer, for example, can deliver ($JS.ACK.…) to subjects on
  * which its creator may not publish. If `endpoint` is NULL, only operators are accepted. */
-static bool reply_suits(struct bus_service *service, const struct bus_message *message,
-			const struct endpoint *endpoint)
+static bool reply_is_allowed(struct bus_service *service, const struct bus_message *message,
+			     const struct endpoint *endpoint)
 {
 	const char *users = endpoint ? subjects[endpoint->row.subject].askers : USER_OPERATOR;
 	uint64_t now = boot_now_usec();
@@ -342,7 +342,7 @@ static void on_request(const struct bus_message *message, void *userdata)
 	for (size_t i = 0; word && i < service->n_endpoints; i++)
 		if (streq(subject_verb(service->endpoints[i].row.subject), word))
 			endpoint = &service->endpoints[i];
-	if (!reply_suits(service, message, endpoint) || !word)
+	if (!reply_is_allowed(service, message, endpoint) || !word)
 		return;
 	call = call_new(service, endpoint, message->reply);
 	if (streq(word, STATUS_VERB)) {
@@ -414,7 +414,7 @@ static void on_services(const struct bus_message *message, void *userdata)
 	json_t *list;
 	bool ping;
 
-	if (!reply_suits(service, message, NULL) || n < 2 || n > 4 ||
+	if (!reply_is_allowed(service, message, NULL) || n < 2 || n > 4 ||
 	    (n > 2 && !streq(words[2], service->daemon)) ||
 	    (n > 3 && !streq(words[3], service->id)))
 		return;

@@ -1,7 +1,7 @@
 /* Signs an operator's requests for lib/guard, using each daemon's most recent challenge.
  *
- * If the challenge is outdated, the daemon refuses the request with a new one, and the request is
- * signed and sent once more. */
+ * If the challenge is outdated, the daemon's refusal includes a new challenge, and the request is
+ * signed and sent again. */
 #include <errno.h>
 
 #include "lib/bus-private.h"

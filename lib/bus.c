@@ -47,7 +47,7 @@ struct bus_request {
 	LIST_ENTRY(bus_request) link;
 	char token[TOKEN_LENGTH + 1]; /* last token of its reply subject */
 	uint64_t number;	      /* sequence number, in the order of sending */
-	int error; /* reported when the timer expires: -ETIMEDOUT, or why it was not sent */
+	int error; /* reported when the timer expires: -ETIMEDOUT or the send error */
 	struct timer *timer;
 	struct signed_message *signed_; /* NULL: not signed */
 	bus_reply_fn fn;
@@ -89,7 +89,7 @@ static void on_native_closed(_unused_ natsConnection *nc, void *userdata)
 static void on_native_error(_unused_ natsConnection *nc, _unused_ natsSubscription *sub,
 			    natsStatus status, _unused_ void *userdata)
 {
-	/* The server's text (for example a missing permission) is in this thread's last error. */
+	/* This thread's last error holds the server's message, such as a permission violation. */
 	natsStatus last = NATS_OK;
 	const char *text = nats_GetLastError(&last);
 
@@ -266,7 +266,7 @@ static void subscription_destroy(struct bus_subscription *subscription)
 }
 
 /* nats.c's reading thread looks up a message's subscription and, up to nats.c 3.5, uses it without
- * a reference of its own (natsConn_processMsg): a freed subscription must not be destroyed before
+ * holding a reference (natsConn_processMsg), so a freed subscription must not be destroyed before
  * that message is processed. Once the thread has started on a later message, it no longer uses the
  * subscription. */
 static void destroy_retired(struct bus *bus)
@@ -551,11 +551,11 @@ static int check_listener(const struct bus_listener *listener, const struct bus_
 			  struct failure *failure)
 {
 	_cleanup_free_ char *why = NULL;
-	uid_t stranger;
+	uid_t uid;
 
-	if (!listener->port || bus_listener_find(listener, &stranger) != BUS_LISTENS_STRANGER)
+	if (!listener->port || bus_listener_find(listener, &uid) != BUS_LISTENS_UNTRUSTED)
 		return 0;
-	why = bus_listener_refusal(options->url, stranger);
+	why = bus_listener_refusal(options->url, uid);
 	failure_set(failure, FAILURE_UNREACHABLE, "stop that program", "%s", why);
 	return -EADDRINUSE;
 }
@@ -624,7 +624,7 @@ void bus_free(struct bus *bus)
 		bus_subscription_free(LIST_FIRST(&bus->subscriptions));
 	if (bus->connected)
 		natsConnection_FlushTimeout(bus->native, 500);
-	/* Closing waits for the reading thread, so that thread cannot use the bus afterwards. */
+	/* Closing joins the reading thread, which therefore cannot use the bus afterwards. */
 	natsConnection_Close(bus->native);
 	while ((sub = LIST_FIRST(&bus->retired))) {
 		LIST_REMOVE(sub, link);

@@ -10,7 +10,7 @@
 #include "lib/codec.h"
 #include "lib/subjects.h"
 
-/* Largest payload that is ever sent; the servers are configured with the same limit. */
+/* Maximum payload size; the servers are configured with the same limit. */
 #define BUS_PAYLOAD_MAX (8u * 1024 * 1024)
 
 struct bus;
@@ -21,12 +21,12 @@ struct bus_options {
 	const char *user; /* NULL: connect without authentication */
 	const char *password;
 	uint64_t connect_usec; /* how long bus_open may wait for a first answer; 0: 2 s */
-	const char *service;   /* name of the server's service and user; NULL: ployz-nats */
+	const char *service;   /* the server's systemd service and Unix user; NULL: ployz-nats */
 };
 
 /* Replies are sent to `_INBOX.<user>.<machine>.<connection>.<128 random bits>`, one subject per
  * request; <machine> is the name of the local nats-server, which is named after its machine.
- * <connection> is a public key, to which daemons on other machines seal replies and progress
+ * <connection> is a public key, which daemons on other machines use to encrypt replies and progress
  * events. */
 
 /* Connects, blocking for at most connect_usec. Afterwards the bus reconnects automatically, and
@@ -37,12 +37,12 @@ struct bus_options {
 int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret,
 	     struct failure *failure);
 /* Reads the version from the INFO line of the server at `url`, over a separate connection because
- * nats.c 3.4 has no call for it. Blocks for at most `timeout_usec`. `ret_name` may be NULL; it
- * receives the server's name, or NULL if that is not a valid subject token. The caller owns both
- * strings. Returns 0 or a negative errno. */
+ * nats.c 3.4 does not expose the version. Blocks for at most `timeout_usec`. `ret_name` may be
+ * NULL; it receives the server's name, or NULL if that is not a valid subject token. The caller
+ * owns both strings. Returns 0 or a negative errno. */
 int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char **ret_name);
 /* Returns 0 if `version` (such as `2.10.27`) is supported. Otherwise returns -EPROTONOSUPPORT and
- * sets a failure with `code` that names `server`. */
+ * sets `failure` to `code`, with a message that names `server`. */
 int bus_version_check(const char *server, const char *version, enum failure_code code,
 		      struct failure *failure);
 /* Checks that the nats-server `program` is installed and has a supported version. Blocks for at
@@ -52,7 +52,7 @@ void bus_free(struct bus *bus);
 DEFINE_CLEANUP(struct bus, bus_free);
 sd_event *bus_loop(const struct bus *bus);
 /* `fn` is called each time the connection is lost or restored, until bus_unwatch_state() is called
- * with the same userdata, which is allowed inside `fn`. */
+ * with the same userdata. `fn` itself may call bus_unwatch_state(). */
 typedef void (*bus_state_fn)(bool connected, void *userdata);
 void bus_watch_state(struct bus *bus, bus_state_fn fn, void *userdata);
 void bus_unwatch_state(struct bus *bus, const void *userdata);
@@ -84,8 +84,8 @@ static inline bool bus_is_event(const struct bus_message *message)
 	return !message->reply || !*message->reply;
 }
 
-/* Whether the message arrived sealed, so that no other subscriber could read it. `data` is
- * decrypted. */
+/* Whether the message arrived sealed, so that no other subscriber could read it. `data` holds the
+ * plaintext. */
 bool bus_is_sealed(const struct bus_message *message);
 
 struct bus_headers {
@@ -95,15 +95,15 @@ struct bus_headers {
 };
 
 /* Publishes a message; `headers` and `reply` may be NULL. Returns 0, -EMSGSIZE above the payload
- * limit, -ENOTCONN, or an error of subject_check() for `subject` or `reply`. */
+ * limit, -ENOTCONN, or an error from subject_check() for `subject` or `reply`. */
 int bus_publish(struct bus *bus, const char *subject, const char *reply,
 		const struct bus_headers *headers, const void *data, size_t size);
 
-/* A subscription; `fn` is called with each message until the subscription is freed, which is
- * allowed inside `fn`. */
+/* A subscription; `fn` is called with each message until the subscription is freed. `fn` itself may
+ * free the subscription. */
 struct bus_subscription;
 typedef void (*bus_message_fn)(const struct bus_message *message, void *userdata);
-/* Returns 0, an error of subject_check, or -ENOTCONN. */
+/* Returns 0, an error from subject_check(), or -ENOTCONN. */
 int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void *userdata,
 		  struct bus_subscription **ret);
 void bus_subscription_free(struct bus_subscription *subscription);
@@ -111,8 +111,8 @@ DEFINE_CLEANUP(struct bus_subscription, bus_subscription_free);
 
 /* A pending request. `fn` is called exactly once unless the request is cancelled: with 0 and the
  * reply, or with NULL and -EHOSTUNREACH (immediately, if there is no subscriber), -ETIMEDOUT or an
- * error of bus_publish. `fn` is never called before bus_request() has returned. *ret (`ret` may be
- * NULL) is valid until `fn` is called. */
+ * error from bus_publish(). `fn` is never called before bus_request() has returned. *ret (`ret` may
+ * be NULL) is valid until `fn` is called. */
 struct bus_request;
 typedef void (*bus_reply_fn)(int error, const struct bus_message *reply, void *userdata);
 void bus_request(struct bus *bus, const char *subject, const struct bus_headers *headers,
@@ -139,7 +139,7 @@ void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, cons
 	     uint64_t timeout_usec, bus_answer_fn fn, void *userdata, struct bus_request **ret);
 
 /* Sends the same request to several machines at once. `fn` is called once per machine, with a
- * failure or an answer, and then, with machine NULL, once at the end. Cancelling frees all pending
+ * failure or an answer, and a final time with `machine` set to NULL. Cancelling frees all pending
  * requests. */
 struct bus_scatter;
 typedef void (*bus_gather_fn)(const char *machine, const struct failure *failure, void *answer,
@@ -150,23 +150,23 @@ void bus_scatter(struct bus *bus, enum subject_id subject, char *const *machines
 void bus_scatter_cancel(struct bus_scatter *scatter);
 DEFINE_CLEANUP(struct bus_scatter, bus_scatter_cancel);
 
-/* A request to this daemon. One of the bus_call_… functions frees it, which may be long after the
+/* A request to this daemon. It is freed when it is answered or dropped, possibly long after the
  * handler has returned. */
 struct bus_call;
-/* `request` is decoded with the subject's schema; owned by the call. */
+/* `request` is decoded with the subject's schema and is owned by `call`. */
 typedef void (*bus_endpoint_fn)(struct bus_call *call, void *request, void *userdata);
 struct bus_endpoint {
-	enum subject_id subject; /* kind SUBJECT_REQUEST */
+	enum subject_id subject; /* must be of kind SUBJECT_REQUEST */
 	bus_endpoint_fn handler;
 };
-/* Authorises requests to this bus's endpoints. It is called instead of the handler for every
- * request except `status`, which must work before there is a store. It must eventually call
+/* Authorises requests to this bus's endpoints. The guard is called instead of the handler for every
+ * request except `status`, which must work before there is a store. The guard must eventually call
  * bus_call_serve() or one of the answering functions below. */
 typedef void (*bus_guard_fn)(struct bus_call *call, const struct bus_message *message,
 			     void *userdata);
 void bus_guard(struct bus *bus, bus_guard_fn fn, void *userdata);
-/* Records the operator who signed the request (copied), for the log message if the request is
- * refused. */
+/* Copies the name of the operator who signed the request, so that a refusal can be logged with that
+ * name. */
 void bus_call_name(struct bus_call *call, const char *operator_);
 /* Calls the handler of an authorised request. */
 void bus_call_serve(struct bus_call *call);

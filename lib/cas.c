@@ -20,9 +20,9 @@ struct cas {
 	uint64_t began_usec, deadline_usec;
 	bool keeps_one; /* the stream keeps only the last entry of a subject */
 	bool eager;
-	bool doubtful;	/* an attempt had an unknown outcome, so the log must be read back */
+	bool in_doubt;	/* an attempt had an unknown outcome, so the log must be read back */
 	bool paused;	/* the writer has paused since its last append attempt */
-	bool named;	/* the store reported a reason, which was passed to `waiting` */
+	bool reported;	/* an error from the store has been passed to `waiting` */
 	uint64_t found; /* sequence of this writer's entry in the log; 0: not found */
 	loop_fn next;	/* step to run after the pause: append or read back */
 	struct timer *pause;
@@ -56,15 +56,15 @@ static void finish(struct cas *cas, enum cas_outcome outcome, uint64_t sequence,
 	cas->fn(outcome, sequence, failure ? &kept : NULL, cas->userdata);
 }
 
-/* Ends the writer at its deadline. If no attempt was made, the entry is known not to be stored. */
+/* Stops the writer at its deadline. If no attempt was made, the entry is known not to be stored. */
 static void finish_unknown(struct cas *cas)
 {
-	if (!cas->doubtful)
+	if (!cas->in_doubt)
 		failure_set(&cas->last, FAILURE_NO_QUORUM,
 			    "`ployzctl status` shows the state of the store",
 			    "cannot append to %s: the deadline passed before the first attempt",
 			    cas->subject);
-	finish(cas, cas->doubtful ? CAS_UNKNOWN : CAS_REFUSED, 0, &cas->last);
+	finish(cas, cas->in_doubt ? CAS_UNKNOWN : CAS_REFUSED, 0, &cas->last);
 }
 
 static uint64_t deadline(const struct cas *cas)
@@ -101,12 +101,12 @@ static void pause_then(struct cas *cas, loop_fn next)
 
 /* Handles an error reported by the store. Returns true if the writer has given up: an `eager`
  * writer does not wait for an operator to free disk space. */
-static bool named(struct cas *cas, const struct failure *why)
+static bool handle_store_error(struct cas *cas, const struct failure *why)
 {
 	failure_copy(&cas->last, why);
-	if (!cas->named && cas->waiting)
+	if (!cas->reported && cas->waiting)
 		cas->waiting(why->message, cas->userdata);
-	cas->named = true;
+	cas->reported = true;
 	if (!cas->eager || !stream_disk_full(why->message, NULL, NULL))
 		return false;
 	finish(cas, CAS_UNKNOWN, 0, &cas->last);
@@ -123,18 +123,18 @@ static void on_health(_unused_ const struct failure *failure, const char *server
 
 	cas->health = NULL;
 	if (error && stream_disk_full(error, server, &full))
-		named(cas, &full);
+		handle_store_error(cas, &full);
 }
 
 static void doubt(struct cas *cas, const struct failure *why)
 {
-	bool first = !cas->doubtful;
+	bool first = !cas->in_doubt;
 
-	cas->doubtful = true;
-	if (!cas->named)
+	cas->in_doubt = true;
+	if (!cas->reported)
 		failure_copy(&cas->last, why);
 	pause_then(cas, read_back);
-	if (first && !cas->named && cas->waiting)
+	if (first && !cas->reported && cas->waiting)
 		cas->waiting("the store does not answer (it may be electing a leader)",
 			     cas->userdata);
 	if (!cas->health)
@@ -153,21 +153,21 @@ static void on_appended(enum stream_outcome outcome, uint64_t sequence,
 		return;
 	case STREAM_CONFLICT:
 		/* After an attempt with an unknown outcome the conflicting entry may be our own. */
-		if (cas->doubtful)
+		if (cas->in_doubt)
 			read_back(cas);
 		else
 			finish(cas, CAS_CONFLICT, 0, failure);
 		return;
 	case STREAM_REFUSED:
-		if (!cas->doubtful) {
+		if (!cas->in_doubt) {
 			finish(cas, CAS_REFUSED, 0, failure);
 			return;
 		}
-		if (!named(cas, failure))
+		if (!handle_store_error(cas, failure))
 			read_back(cas);
 		return;
 	case STREAM_UNKNOWN:
-		if (failure->code != FAILURE_REFUSED || !named(cas, failure))
+		if (failure->code != FAILURE_REFUSED || !handle_store_error(cas, failure))
 			doubt(cas, failure);
 		return;
 	}
@@ -226,8 +226,8 @@ static void on_successor(_unused_ const struct failure *failure, const struct st
 
 static void not_in_log(struct cas *cas)
 {
-	/* An earlier attempt may still arrive; in that case this attempt conflicts and the log is
-	 * read again. */
+	/* An earlier attempt may still arrive; if it does, the new attempt fails with a conflict
+	 * and the log is read again. */
 	if (cas->paused)
 		append(cas);
 	else

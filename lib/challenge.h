@@ -8,7 +8,7 @@
 
 #include "lib/map.h"
 
-#define CHALLENGE_TERM_USEC (60 * 1000000ull) /* a challenge is valid for one to two terms */
+#define CHALLENGE_TERM_USEC (60 * 1000000ull) /* challenge rotation interval */
 /* Number of requests after which a challenge is replaced; this bounds the memory used to detect
  * replays. */
 #define CHALLENGE_REQUESTS_MAX 4096
@@ -16,7 +16,7 @@
 struct challenge {
 	char *text; /* NULL: none yet */
 	uint64_t since;
-	struct map served; /* reply subjects of the requests that were accepted with it */
+	struct map served; /* reply subjects of the requests accepted with this challenge */
 };
 struct challenges {
 	struct challenge current, previous;

@@ -15,7 +15,8 @@
 #include "lib/file.h"
 #include "lib/str.h"
 
-/* A disk is full, or nearly full, if its free space is below both the size and the percentage. */
+/* A disk is full, or nearly full, if its free space is below both the byte limit and the percentage
+ * limit. */
 #define FULL_BYTES (4ull << 20)
 #define FULL_PERCENT 1
 #define LOW_BYTES (512ull << 20)

@@ -6,7 +6,7 @@
 #include "lib/problem.h"
 #include "lib/projection.h"
 
-/* A clock is wrong if it jumps, or differs from another machine's, by more than this. */
+/* Maximum tolerated clock jump, and maximum clock offset between two machines. */
 #define CHECK_CLOCK_USEC (30 * 1000000ll)
 #define NEXT_CLOCK "set the clock (`timedatectl set-ntp true`)"
 
@@ -29,7 +29,7 @@ void check_port(struct problem_list *list, unsigned port, const char *user);
 /* Checks that the projection is live. */
 void check_projection(struct problem_list *list, const struct projection *projection);
 
-/* All zero before the first check. */
+/* State of check_clock(); zero-initialised before the first check. */
 struct check_clock {
 	int64_t offset_usec;  /* CLOCK_REALTIME minus CLOCK_BOOTTIME before a jump */
 	uint64_t jumped_usec; /* CLOCK_BOOTTIME of the jump; 0 if there was no jump */

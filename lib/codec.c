@@ -30,7 +30,7 @@ static struct codec_value child_of(const struct codec_value *parent, const char 
 	};
 }
 
-/* Loops end at the error limit, which bounds the time spent on a hostile document. */
+/* Decoding stops at the error limit, to bound the time spent on a malicious document. */
 static bool may_continue(const struct codec_value *value)
 {
 	return value->decoder->n_errors < value->decoder->errors_max;
@@ -115,7 +115,8 @@ static bool in_range(const struct codec_field *field, double value)
 	return value >= (double)field->min && value <= (double)field->max;
 }
 
-/* The message omits a name that is too long, because it may be nearly as long as the request. */
+/* The message omits a name that is too long, because the name may be nearly as long as the
+ * request. */
 static int invalid_name(const struct codec_value *value, const char *name)
 {
 	static const char hint[] = "a name has 1 to 63 characters of a-z, 0-9 and -, begins with a "
@@ -396,7 +397,7 @@ static int decode_members(const struct codec_schema *schema, const struct codec_
 	return schema->check && schema->check(object, &failure) < 0 ? report(value, &failure) : 0;
 }
 
-/* `object` is zeroed. It owns everything that was decoded, even after an error. */
+/* `object` must be zeroed on entry. It owns all decoded values, even after an error. */
 static int decode_object(const struct codec_schema *schema, const struct codec_value *value,
 			 void *object)
 {

@@ -1,4 +1,4 @@
-/* The codec decodes, encodes, copies and frees structs that a schema describes with one row per
+/* The codec decodes, encodes, copies and frees structs according to a schema that has one row per
  * field. */
 #ifndef PLOYZ_CODEC_H
 #define PLOYZ_CODEC_H
@@ -22,7 +22,7 @@ enum codec_type {
 	CODEC_STRUCT,	/* an embedded struct of `schema`; if absent, its fields get defaults */
 	CODEC_POINTER,	/* a pointer to a struct of `schema`; NULL if absent or null */
 	CODEC_LIST,	/* an array of structs of `schema`, with a size_t at `count_offset` */
-	CODEC_MAP,	/* like CODEC_LIST, but a JSON object whose keys name the keyed structs */
+	CODEC_MAP,	/* like CODEC_LIST, but encoded as a JSON object keyed by name */
 	CODEC_JSON,	/* json_t *, an owned reference to an uninterpreted value */
 	CODEC_CUSTOM,	/* handled by the functions in `custom` */
 };
@@ -64,7 +64,7 @@ typedef int (*codec_decode_fn)(const struct codec_value *value, void *at);
 /* A field type that has several JSON forms. `at` is the address of the member. */
 struct codec_custom {
 	const char *type; /* for the man page: `int or "global"` */
-	size_t size;	  /* member size, if it owns no memory and so needs no `copy` or `free` */
+	size_t size;	  /* size of a member that owns no memory and needs no `copy` or `free` */
 	codec_decode_fn decode;			  /* `free` is called after an error */
 	json_t *(*encode)(const void *at);	  /* returns NULL to omit the field */
 	void (*copy)(void *to, const void *from); /* `to` is zeroed */
@@ -91,14 +91,15 @@ struct codec_schema {
 	const char *name;
 	size_t size;
 	const struct codec_field *fields; /* ends with an all-zero row */
-	/* The first member is a `char *` name without a row. It is encoded as the key in a
-	 * CODEC_MAP, which requires a keyed schema, and as the field `name` elsewhere. */
+	/* The first member is a `char *` name that has no row in `fields`. The name is encoded as
+	 * the key in a CODEC_MAP and as the field `name` elsewhere. CODEC_MAP requires this
+	 * flag. */
 	bool keyed;
 	/* Optional check of further constraints, called if all fields are valid. */
 	int (*check)(const void *object, struct failure *failure);
 };
 
-/* Length limits, in bytes, for the free text of requests that is saved in the store. */
+/* Length limits, in bytes, for free-text request fields that are saved in the store. */
 #define TEXT_MAX_OPERATOR 255
 #define TEXT_MAX_WHY 1024
 
@@ -149,8 +150,8 @@ int codec_parse(const struct codec_schema *schema, const void *data, size_t size
 typedef void (*codec_error_fn)(const struct codec_value *value, struct failure *failure,
 			       void *userdata);
 /* Decodes strictly, reports up to `errors_max` errors and returns their number. The caller clears
- * `object` in any case. After errors, `object` has all valid fields; an invalid item of a list or
- * map has only its key and defaults. */
+ * `object` even on failure. After errors, `object` contains the fields that were valid; an invalid
+ * item of a list or map has only its key and defaults. */
 size_t codec_decode_all(const struct codec_schema *schema, const json_t *json, size_t errors_max,
 			codec_error_fn on_error, void *userdata, void *object);
 

@@ -47,8 +47,8 @@ int config_arguments(const struct config_row *rows, void *config, int argc, char
 /* Returns `text` with the line `key = value` appended, owned by the caller, or NULL if `text`
  * already sets the key. */
 char *config_text_add(const char *text, const char *key, const char *value);
-/* Appends `key = value` to the file unless it already sets the key. An existing file keeps its mode
- * and owner; a new file is world-readable. Returns 0 or a negative errno. */
+/* Appends `key = value` to the file unless the file already sets the key. An existing file keeps
+ * its mode and owner; a new file is world-readable. Returns 0 or a negative errno. */
 int config_add(const char *path, const char *key, const char *value);
 /* Prints the rows as the option list of --help. */
 void config_help(const struct config_row *rows, FILE *to);

@@ -87,8 +87,8 @@ static void print_help(const char *name, const char *summary, const struct confi
 	printf("\nMore: man %s\n", name);
 }
 
-/* Uses one heap instead of one per nats.c thread, and fixes malloc's thresholds: by default malloc
- * retains free memory up to twice the size of the largest block ever freed. */
+/* Uses one heap instead of one per nats.c thread, and sets fixed malloc thresholds: by default
+ * malloc retains free memory up to twice the size of the largest block ever freed. */
 static void heap_set_up(void)
 {
 	mallopt(M_ARENA_MAX, 1);
@@ -159,7 +159,8 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 	return 1;
 }
 
-/* Allows only one process of each daemon per machine; two would both answer every request. */
+/* Prevents a second copy of the daemon from running on this machine; both copies would answer every
+ * request. */
 static int take_lock(struct daemon *daemon)
 {
 	_cleanup_free_ char *path = xasprintf("%s/lock", daemon->config->state);
@@ -250,7 +251,7 @@ static int wait_for_bus(struct daemon *daemon, const struct bus_options *options
 	r = start_without_bus(daemon);
 	if (r < 0)
 		return r;
-	/* A connection attempt blocks the loop, so keep it short. */
+	/* A connection attempt blocks the loop, so keep its timeout short. */
 	if (daemon->without_bus)
 		c.options.connect_usec = CONNECT_SERVING_USEC;
 	c.timer = timer_new(daemon->loop, try_connect, &c);

@@ -19,7 +19,8 @@ struct daemon_config {
 	bool version;
 	bool help;
 };
-/* Put first in a daemon's rows: DAEMON_ROWS(struct routed_config, daemon, "routed"), … */
+/* The common options, which come first in a daemon's rows: DAEMON_ROWS(struct routed_config,
+ * daemon, "routed"), … */
 /* Keep one row per line. */
 /* clang-format off */
 #define DAEMON_ROWS(type, member, name) \
@@ -54,8 +55,8 @@ struct daemon {
 	struct guard *guard; /* authorises requests after daemon_serve(); NULL: all are allowed */
 	int lock;	     /* file descriptor of <state>/lock */
 	/* Called on the first termination signal; may be NULL. If it returns false, the daemon
-	 * keeps running and must end its loop itself soon. A second signal ends the daemon at
-	 * once. */
+	 * keeps running and must exit the loop itself soon. A second signal terminates the daemon
+	 * at once. */
 	bool (*may_end)(void *userdata);
 	void *may_end_userdata;
 	bool stopping; /* a signal was received; no new work is started */

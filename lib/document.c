@@ -325,7 +325,7 @@ static bool is_one_of(const char *s, const char *const *words)
 	return false;
 }
 
-/* Parses a plain scalar such as -12, 0o7 or 0xf. Returns false if it is not an integer. */
+/* Parses a plain scalar such as -12, 0o7 or 0xf. Returns false if the scalar is not an integer. */
 static bool plain_integer(const char *s, json_t **ret, bool *ret_too_large)
 {
 	const char *digits = s[0] == '-' || s[0] == '+' ? s + 1 : s;

@@ -61,7 +61,7 @@ struct failure {
 	int code;      /* enum failure_code; FAILURE_NONE: nothing went wrong */
 	char *message; /* what was refused and why; owned */
 	char *hint;    /* the next command or step to try, or NULL; owned */
-	char *path; /* the field of the document that is at fault (`services.web.image`), or NULL */
+	char *path;    /* path of the invalid field (`services.web.image`), or NULL */
 };
 
 #define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL }

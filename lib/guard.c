@@ -12,7 +12,7 @@
 #include "lib/str.h"
 #include "lib/stream.h"
 
-/* Time limit for reading a record from the store, and separately from the local mirror. The two
+/* Time limit for reading a record. A read from the store and a second read from the local mirror
  * together fit within ployzctl's timeout. */
 #define RECORD_USEC 1000000ull
 #define OPERATOR_INBOX "_INBOX." USER_OPERATOR "."
@@ -143,8 +143,8 @@ static void not_read(struct checking *c, const struct failure *why)
 	checking_free(c);
 }
 
-/* Falls back to the local mirror: a store that has lost entries may lack the very operators who
- * must decide whether to accept it. */
+/* Falls back to the local mirror: a store that has lost entries may no longer have the records of
+ * the operators who must run `ployzctl store accept`. */
 static void on_record(const struct failure *failure, const struct stream_entry *entry,
 		      void *userdata)
 {

@@ -16,8 +16,8 @@ struct guard;
 struct guard *guard_new(struct bus *bus, const char *machine);
 void guard_free(struct guard *guard);
 /* `fn` returns the record of an operator who is in neither the store nor the local mirror, or NULL;
- * the caller owns the record. This lets the machine's first operator act on a foreign or empty
- * store. */
+ * the caller owns the record. This lets the machine's first operator act even if the store is empty
+ * or has been replaced. */
 typedef struct operator_record *(*guard_local_fn)(const char *name, void *userdata);
 void guard_set_local(struct guard *guard, guard_local_fn fn, void *userdata);
 

@@ -13,7 +13,7 @@
 struct handoff {
 	atomic_int references;
 	pthread_mutex_t lock;
-	pthread_cond_t room;
+	pthread_cond_t not_full;
 	STAILQ_HEAD(, incoming) queue;
 	size_t count, bytes;
 	bool closed;
@@ -29,7 +29,7 @@ struct handoff *handoff_new(void)
 
 	atomic_init(&h->references, 1);
 	pthread_mutex_init(&h->lock, NULL);
-	pthread_cond_init(&h->room, NULL);
+	pthread_cond_init(&h->not_full, NULL);
 	STAILQ_INIT(&h->queue);
 	h->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	return h;
@@ -61,7 +61,7 @@ void handoff_unref(struct handoff *h)
 		incoming_free(i);
 	}
 	close(h->event);
-	pthread_cond_destroy(&h->room);
+	pthread_cond_destroy(&h->not_full);
 	pthread_mutex_destroy(&h->lock);
 	free(h);
 }
@@ -78,7 +78,7 @@ void handoff_put(struct handoff *h, enum incoming_kind kind, uint64_t subscripti
 	incoming->message = message;
 	pthread_mutex_lock(&h->lock);
 	while ((h->count >= HANDOFF_MAX || h->bytes >= HANDOFF_MAX_BYTES) && !h->closed)
-		pthread_cond_wait(&h->room, &h->lock);
+		pthread_cond_wait(&h->not_full, &h->lock);
 	if (h->closed) {
 		pthread_mutex_unlock(&h->lock);
 		incoming_free(incoming);
@@ -106,7 +106,7 @@ struct incoming *handoff_take(struct handoff *h, bool *ret_more)
 		STAILQ_REMOVE_HEAD(&h->queue, link);
 		h->count--;
 		h->bytes -= size_of(taken);
-		pthread_cond_signal(&h->room);
+		pthread_cond_signal(&h->not_full);
 	}
 	*ret_more = !STAILQ_EMPTY(&h->queue);
 	pthread_mutex_unlock(&h->lock);
@@ -122,7 +122,7 @@ void handoff_close(struct handoff *h)
 {
 	pthread_mutex_lock(&h->lock);
 	h->closed = true;
-	pthread_cond_broadcast(&h->room);
+	pthread_cond_broadcast(&h->not_full);
 	pthread_mutex_unlock(&h->lock);
 }
 

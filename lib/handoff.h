@@ -21,7 +21,7 @@ enum incoming_kind {
 struct incoming {
 	STAILQ_ENTRY(incoming) link;
 	enum incoming_kind kind;
-	uint64_t subscription; /* id; the subscription may be freed before the loop looks it up */
+	uint64_t subscription; /* an id, because the subscription may be freed meanwhile */
 	natsMsg *message;
 };
 void incoming_free(struct incoming *incoming);
@@ -45,7 +45,8 @@ int handoff_event(const struct handoff *handoff);
 /* Stops queueing and wakes all threads that are blocked on a full queue. */
 void handoff_close(struct handoff *handoff);
 /* Keeps the hand-off until the process exits, and takes over the caller's reference. nats.c does
- * not signal when the connection's callbacks have finished, so they may still write to it. */
+ * not signal when the connection's callbacks have finished, so they may still write to the
+ * queue. */
 void handoff_retire(struct handoff *handoff);
 
 #endif

@@ -23,7 +23,7 @@ struct health {
 	unsigned polls, start_checks;
 };
 
-/* A notification that fails is sent again after the next check. */
+/* A failed notification is sent again after the next check. */
 static void notify(struct health *health)
 {
 	_cleanup_free_ char *problems = problem_list_status(&health->list);

@@ -26,7 +26,8 @@ void health_start(struct health *health);
 /* Runs the checks now, and then frequently for a short time, because start-up problems usually
  * clear within milliseconds. */
 void health_ready(struct health *health);
-/* Records why the daemon has no bus connection (copied); NULL means that it is connected. */
+/* Records why the daemon has no bus connection (`failure` is copied); NULL means that the daemon is
+ * connected. */
 void health_set_bus(struct health *health, const struct failure *failure);
 /* Sets the STATUS= text that is shown while there is no problem; the text is copied. */
 void health_set_activity(struct health *health, const char *activity);

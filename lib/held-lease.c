@@ -235,8 +235,8 @@ static void decide(struct held_lease *held, struct lease *lease, uint64_t revisi
 			held->ops->executes(lease->deploy, held->userdata);
 	enum lease_decision decision;
 
-	/* If this incarnation holds the lease but its deploy has ended, the lease is treated as if
-	 * an earlier incarnation held it. */
+	/* If this process holds the lease for a deploy that has ended, treat the lease as held by
+	 * an earlier incarnation. */
 	decision = lease_decide(lease, held->lease->machine,
 				executes || !held->ops->executes ? held->lease->incarnation : "",
 				quiet);

@@ -36,11 +36,11 @@ struct http_request {
 	http_body_fn on_body;
 	http_done_fn done;
 	void *userdata;
-	int error;	/* why this code aborted the transfer; curl does not record it */
+	int error;	/* reason for aborting the transfer, which curl does not record */
 	bool added;	/* added to curl's multi handle */
-	bool ending;	/* inside `done` */
+	bool ending;	/* the `done` callback is running */
 	bool ended;	/* ended from inside a curl callback; `done` is called later */
-	bool cancelled; /* to be freed once curl has left its callbacks */
+	bool cancelled; /* to be freed once curl's callbacks have returned */
 	char text[CURL_ERROR_SIZE];
 };
 
@@ -74,7 +74,7 @@ static int error_of(const struct http_request *request, CURLcode code)
 		return number > 0 ? -(int)number : -ECONNREFUSED;
 	case CURLE_URL_MALFORMAT:
 		return -EINVAL;
-	case CURLE_UNSUPPORTED_PROTOCOL: /* refers to the response; the URL's scheme was checked */
+	case CURLE_UNSUPPORTED_PROTOCOL: /* the response is not HTTP; the URL was checked */
 	case CURLE_WEIRD_SERVER_REPLY:
 		return -EPROTO;
 	default:
@@ -112,7 +112,7 @@ static void request_end(struct http_request *request, CURLcode code)
 
 /* Completes one request at a time, because a callback may cancel any other request, even a finished
  * one. */
-static void harvest(struct http *http)
+static void complete_finished(struct http *http)
 {
 	CURLMsg *message;
 	int left;
@@ -140,7 +140,7 @@ static int on_socket(_unused_ sd_event_source *source, int fd, uint32_t events, 
 	if (events & (EPOLLERR | EPOLLHUP))
 		what |= CURL_CSELECT_ERR;
 	curl.multi_socket_action(http->multi, fd, what, &running);
-	harvest(http);
+	complete_finished(http);
 	return 0;
 }
 
@@ -150,7 +150,7 @@ static void on_timer(void *userdata)
 	int running;
 
 	curl.multi_socket_action(http->multi, CURL_SOCKET_TIMEOUT, 0, &running);
-	harvest(http);
+	complete_finished(http);
 }
 
 /* Called by curl with the events to wait for on a socket. The event source is stored as the
@@ -218,7 +218,7 @@ int http_new(sd_event *loop, struct http **ret)
 
 	if (r < 0)
 		return r;
-	/* Make curl wipe freed memory, because it copies bodies that may contain secrets. */
+	/* Make curl wipe freed memory, because its copies of message bodies may contain secrets. */
 	if (curl.global_init_mem(CURL_GLOBAL_DEFAULT, malloc, free_wiped, xrealloc_wiped, strdup,
 				 calloc) != CURLE_OK)
 		return -EIO;

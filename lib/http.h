@@ -24,10 +24,10 @@ struct http_answer {
 		       -EFBIG (the answer is over the limit), -EPROTO (it has no status),
 		       -ECONNRESET, -EHOSTUNREACH … */
 	int status; /* the HTTP status if one was received, even on error; otherwise 0 */
-	/* Zero-terminated and never NULL; empty if the body was passed to `on_body`. */
+	/* NUL-terminated and never NULL; empty if the body was passed to `on_body`. */
 	const char *body;
 	size_t size;
-	const char *text; /* curl's error text; "" without error */
+	const char *text; /* curl's error text; "" if there was no error */
 };
 typedef void (*http_done_fn)(const struct http_answer *answer, void *userdata);
 

@@ -1,7 +1,7 @@
 /* Breaks a held lease at an operator's request.
  *
- * The epoch is preserved, so the next holder gets a higher one and its opening entry fences the
- * former holder. */
+ * The epoch is preserved, so the next holder gets a higher epoch, and the entry that opens its
+ * deploy fences the former holder. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
 #include "lib/loop.h"
@@ -90,7 +90,8 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		repeat(breaking, failure);
 		return;
 	}
-	/* A head that cannot be decoded stops the next deploy, regardless of the lease's epoch. */
+	/* A head that cannot be decoded makes the next deploy fail, regardless of the lease's
+	 * epoch. */
 	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
 				 (void **)&head, NULL) == 0)
 		breaking->lease->epoch = MAX2(head->epoch, head->open ? head->open->epoch : 0) + 1;

@@ -1,7 +1,7 @@
 /* Watches the leases to detect expiry without synchronised clocks.
  *
  * Each watcher measures on its own boot-time clock how long a lease's revision has been unchanged,
- * counting only the time in which it is known to receive every entry. */
+ * counting only the time during which the watch is known to be receiving every entry. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
 #include "lib/log.h"

@@ -11,8 +11,8 @@
 #define LEASE_MARGIN_USEC (3 * 1000000ull)
 /* Time limit for taking or releasing a lease; a leader election in the store takes 4–8 s. */
 #define LEASE_TAKE_USEC (15 * 1000000ull)
-/* How long to wait for a sweep that holds the lease; `deploy attach` can start a sweep without the
- * operator asking for one. */
+/* How long to wait for a sweep to release the lease. The operator may be unaware of the sweep,
+ * because `deploy attach` can start one implicitly. */
 #define LEASE_SWEEP_USEC (10 * 1000000ull)
 
 /* --- lease-watch.c: expiry without synchronised clocks */
@@ -60,10 +60,11 @@ struct held_lease_ops {
 	void (*changed)(void *userdata);
 	/* Called when an acknowledged renewal has moved held_lease_deadline(). May be NULL. */
 	void (*renewed)(void *userdata);
-	/* Called with the reason when the operation has to wait. May be NULL. */
+	/* Called with the reason when taking or writing the lease is delayed. May be NULL. */
 	void (*waiting)(const char *why, void *userdata);
 	/* Whether this process is still executing the deploy. A lease held by this incarnation is
-	 * taken over at once if its deploy has ended. If NULL, such a lease is never taken over. */
+	 * taken over at once if its deploy has ended. If this callback is NULL, such a lease is
+	 * never taken over. */
 	bool (*executes)(const char *deploy, void *userdata);
 };
 struct held_lease;
@@ -98,8 +99,8 @@ DEFINE_CLEANUP(struct held_lease, held_lease_free);
  * epoch above that of the namespace's head. */
 struct lease_breaking;
 /* Called once, after lease_break() has returned, unless the operation is freed first; the callback
- * may free it. `lease` (borrowed) and `revision` describe the result; on failure `lease` is NULL. A
- * lease that is already free is left unchanged. */
+ * may free the operation. `lease` (borrowed) and `revision` describe the result; on failure `lease`
+ * is NULL. A lease that is already free is left unchanged. */
 typedef void (*lease_broken_fn)(const struct failure *failure, const struct lease *lease,
 				uint64_t revision, void *userdata);
 struct lease_breaking *lease_break(struct bus *bus, const char *key, const char *operator_,

@@ -20,7 +20,7 @@ static struct {
 	char *machine;
 	int level;
 	bool journal; /* stderr is the journal's own stream */
-	bool fields;  /* the journal socket is accessible; some units hide it */
+	bool fields;  /* the journal socket is accessible; some units block access */
 } settings = { .ident = "ployz", .level = LOG_INFO };
 
 /* systemd names the journal's stream by device and inode in $JOURNAL_STREAM; a redirected stderr no

@@ -13,7 +13,7 @@ struct log_about {
 	const char *ns;		/* PLOYZ_NAMESPACE= */
 	const char *deploy;	/* PLOYZ_DEPLOY= */
 	const char *instance;	/* PLOYZ_INSTANCE= */
-	const char *message_id; /* MESSAGE_ID=: 32 hex digits, on transitions */
+	const char *message_id; /* MESSAGE_ID=: 32 hex digits; set for state transitions */
 	uint64_t epoch;		/* PLOYZ_EPOCH= */
 	int error;		/* ERRNO=: errno of either sign; its text is added to the message */
 };

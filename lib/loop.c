@@ -70,7 +70,7 @@ struct timer *timer_new(sd_event *loop, loop_fn fn, void *userdata)
 	r = sd_event_add_time(loop, &timer->source, CLOCK_BOOTTIME, 0, 1000, on_timer, timer);
 	if (r == -ENOMEM)
 		mem_exhausted();
-	/* A timer that is created while its loop ends (-ESTALE) never expires. */
+	/* A timer that is created while its loop is exiting (-ESTALE) never expires. */
 	if (r >= 0)
 		sd_event_source_set_enabled(timer->source, SD_EVENT_OFF);
 	return timer;
@@ -142,7 +142,7 @@ struct deferred *deferred_new(sd_event *loop, loop_fn fn, void *userdata)
 	if (r < 0)
 		return deferred;
 	sd_event_source_set_enabled(deferred->source, SD_EVENT_OFF);
-	/* Runs after the sources that schedule it, so that one iteration gathers all work. */
+	/* Runs after the sources that schedule it, so that their work is handled in one batch. */
 	sd_event_source_set_priority(deferred->source, SD_EVENT_PRIORITY_IDLE / 2);
 	return deferred;
 }

@@ -23,7 +23,7 @@ static size_t hash(const char *key)
 	return (size_t)h;
 }
 
-/* The slot that holds the key, or the empty one where it would go. */
+/* Returns the slot that holds the key, or the empty slot where it would be inserted. */
 static size_t *probe(const struct map *map, const char *key)
 {
 	assert(map->n_items < map->n_slots); /* an empty slot ends the loop */

@@ -40,8 +40,8 @@
 	}                                       \
 	struct mem_cleanup_needs_semicolon
 
-/* These end the process with a message when memory is exhausted; they never return NULL. The caller
- * frees the result with free(). */
+/* These functions end the process with a message when memory is exhausted; they never return NULL.
+ * The caller frees the result with free(). */
 void *xmalloc(size_t size);
 void *xcalloc(size_t count, size_t size);
 void *xrealloc(void *p, size_t count, size_t size);
@@ -57,7 +57,8 @@ char *xvasprintf(const char *format, va_list args) _printf_(1, 0);
 void free_wiped(void *p);
 /* Like realloc(), but wipes the old block. */
 void *xrealloc_wiped(void *p, size_t size);
-/* Ends the process because memory is exhausted; no state is lost, since it is in the store. */
+/* Ends the process because memory is exhausted; no state is lost, since the state is kept in the
+ * store. */
 _noreturn_ void mem_exhausted(void);
 
 /* Makes room for one more element in an array of `count` elements. The capacity is implied by the

@@ -9,7 +9,7 @@
 _Static_assert(NKEY_BYTES == crypto_sign_SEEDBYTES && NKEY_BYTES == crypto_sign_PUBLICKEYBYTES,
 	       "seeds and public keys must have the same length");
 
-/* The first five bits of a type are its letter in base32. */
+/* The top five bits of a type byte encode the key's prefix letter in base32. */
 #define TYPE_USER (20 << 3) /* U */
 #define TYPE_SEED (18 << 3) /* S; the type of the key follows in the next eight bits */
 

@@ -1,6 +1,6 @@
 /* NATS user nkeys, the ed25519 keys with which machines authenticate to a nats-server (pure).
  *
- * The text form is the base32 encoding of a type, 32 bytes and a checksum; see
+ * The text form is the base32 encoding of a type prefix, the 32-byte key and a checksum; see
  * github.com/nats-io/nkeys. */
 #ifndef PLOYZ_NKEY_H
 #define PLOYZ_NKEY_H

@@ -13,7 +13,7 @@
 
 struct observed_machine {
 	uint64_t reported; /* CLOCK_BOOTTIME of the last report */
-	bool reachable;	   /* according to the last report */
+	bool reachable;	   /* the state in the last report */
 	enum observed_state state;
 	uint64_t lost;	   /* CLOCK_BOOTTIME when the machine became unreachable */
 	bool long_lost;	   /* unreachable for at least OBSERVATION_LOST_USEC */

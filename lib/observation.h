@@ -8,7 +8,7 @@
 #include "lib/model/mesh.h"
 #include "lib/projection.h"
 
-/* A report is valid for this long; meshd repeats it every 5 s. */
+/* A report is valid for this long; meshd sends a report every 5 s. */
 #define OBSERVATION_USEC (12 * 1000000ull)
 
 /* After an outage shorter than this, the view needs no check against the store: leased removes
@@ -24,8 +24,8 @@
 /* Reachability states, most preferred first. */
 enum observed_state {
 	OBSERVED_REACHABLE,
-	/* Reachable again, but the reader's view of the log may be out of date: instances that it
-	 * lists on that machine may have been removed since. */
+	/* Reachable again, but the reader's view of the log may be out of date: instances that the
+	 * view lists on the machine may have been removed during the outage. */
 	OBSERVED_RETURNED,
 	OBSERVED_UNREACHABLE,
 };
@@ -43,8 +43,8 @@ enum observed_state observation_of(const struct observation *observation, const 
 /* Whether the machine had been unreachable for OBSERVATION_LOST_USEC at the last
  * observation_judge(). */
 bool observation_is_lost(const struct observation *observation, const char *machine);
-/* Returns the earliest time at which a report of an unreachable machine expires, or 0 if there is
- * no such report. */
+/* Returns the earliest time at which a report that marks a machine as unreachable expires, or 0 if
+ * there is no such report. */
 uint64_t observation_expires(const struct observation *observation, uint64_t now);
 /* The machines in this state, in the order of their first reports; owned by the caller. */
 char **observation_list(const struct observation *observation, enum observed_state state);

@@ -4,7 +4,7 @@
 #include "lib/str.h"
 
 #define SEPARATOR "; "
-#define STATUS_MAX_BYTES 2000 /* systemd drops a notification above 4 KiB */
+#define STATUS_MAX_BYTES 2000 /* systemd drops notifications larger than 4 KiB */
 
 static const struct codec_field problem_fields[] = {
 	FIELD(struct problem, since, CODEC_STRING, .note = "RFC 3339"),

@@ -4,8 +4,8 @@
 
 #include "lib/codec.h"
 
-/* Next-step hints for a Ployz unit; `unit` omits the `ployz-` prefix. ployzctl rewrites both for
- * `ployzctl dev`, which has no units. */
+/* Next-step hints for a Ployz unit; `unit` omits the `ployz-` prefix. ployzctl rewrites both hints
+ * for `ployzctl dev`, which has no units. */
 #define NEXT_LOG(unit) "see its log: journalctl -u ployz-" unit
 #define NEXT_RESTART(unit) "run `systemctl restart ployz-" unit "`, or " NEXT_LOG(unit)
 /* Prefix of STATUS= while the daemon has a problem. */
@@ -30,7 +30,7 @@ DEFINE_MODEL(problem_list);
 /* Adds `WHAT; NEXT STEP`, unless the list already has this WHAT. Returns the entry, which is valid
  * until the next one is added. */
 struct problem *problem_add(struct problem_list *list, const char *format, ...) _printf_(2, 3);
-/* Like problem_add(), and also logs the problem; use this when no other code logs it. */
+/* Like problem_add(), and also logs the problem; use this when no other code logs the problem. */
 #define problem_raise(list, ...) ((void)(problem_add(list, __VA_ARGS__)->log = true))
 /* Adds nothing if `failure` is NULL or not set. */
 void problem_add_failure(struct problem_list *list, const struct failure *failure);

@@ -1,5 +1,5 @@
 /* Projection: the last entry of each wanted subject of PLOYZ_INTENT and PLOYZ_FACTS. Entries that
- * arrive before a stream is live are collected and handed over together, so that the reader has
+ * arrive before a stream is live are buffered and delivered together, so that the reader sees
  * either the old view or the new one. */
 #include "lib/projection.h"
 
@@ -13,7 +13,7 @@
 #define MIRROR_AFTER_USEC 1000000ull
 #define MIRROR_RETRY_USEC 5000000ull
 #define PROBE_USEC 1000000ull /* time limit for one answer from the local bus */
-#define EXPECT_USEC 250000ull /* how long to wait for an acknowledged entry */
+#define EXPECT_USEC 250000ull /* how long projection_expect() waits */
 
 /* The entry last delivered to the reader for a subject. */
 struct item {
@@ -32,14 +32,14 @@ struct part {
 	struct projection *projection;
 	const char *stream;
 	char **filters;		   /* NULL: not followed */
-	struct bus_request *probe; /* reads the local mirror's state before the store is followed */
+	struct bus_request *probe; /* initial request for the local mirror's state */
 	struct stream_follow *store;
-	struct stream_follow *mirror; /* read once while the store does not answer */
+	struct stream_follow *mirror; /* reads the mirror once if the store does not answer */
 	struct map items;	      /* subject → struct item */
 	struct map arrived;	      /* subject → struct pending, from the store */
 	struct map mirrored;	      /* subject → struct pending, from the mirror */
 	bool loaded;		      /* the reader has a complete view of the stream */
-	bool replacing;		      /* `arrived` will be the complete view */
+	bool replacing;		      /* `arrived` will replace the whole view */
 	uint64_t ready;	    /* every entry up to this sequence is in `items` or in `arrived` */
 	int64_t generation; /* generation of the reader's view */
 	int64_t served;	    /* sequence of this stream in options.served */
@@ -187,7 +187,7 @@ static void collect(struct map *map, const struct stream_entry *e)
 	pending_free(map_put(map, e->subject, pending));
 }
 
-/* Hands over the entries collected in `map`; if `whole` is set, subjects that are not in `map` are
+/* Delivers the entries buffered in `map`; if `whole` is set, subjects that are not in `map` are
  * removed. */
 static void take_over(struct part *part, struct map *map, bool whole, uint64_t sequence)
 {
@@ -294,9 +294,9 @@ static void on_store_restart(void *userdata)
 	part->ready = 0;
 }
 
-/* If both streams are lost, the first one supplies the reason, so that the reason does not
- * alternate between attempts. */
-static bool is_named_before(const struct part *part)
+/* If neither stream can be followed, the first stream's error is reported, so that the message does
+ * not alternate between attempts. */
+static bool earlier_part_failed(const struct part *part)
 {
 	const struct projection *p = part->projection;
 
@@ -319,7 +319,7 @@ static void on_store_lost(const struct failure *why, void *userdata)
 			    why->code == FAILURE_REFUSED ? why->hint : "");
 	free(part->why);
 	part->why = xstrdup(why->message);
-	if (!is_named_before(part))
+	if (!earlier_part_failed(part))
 		now_stale(p, why->message, why->hint);
 }
 
@@ -334,7 +334,7 @@ static const struct stream_follow_ops store_ops = {
 /* --- the local mirror */
 
 /* Whether the mirror is at least as new as the view that is served. */
-static bool mirror_suits(const struct part *part, const struct stream_seen *mirror)
+static bool mirror_is_usable(const struct part *part, const struct stream_seen *mirror)
 {
 	int64_t served = part->projection->served_generation;
 
@@ -370,7 +370,7 @@ static void on_mirror_live(uint64_t sequence, void *userdata)
 	struct part *part = userdata;
 	const struct stream_seen *seen = stream_follow_seen(part->mirror);
 
-	if (!part->loaded && mirror_suits(part, seen)) {
+	if (!part->loaded && mirror_is_usable(part, seen)) {
 		log_notice("store unreachable: serving %s from the local mirror, as of entry %llu",
 			   part->stream, (unsigned long long)sequence);
 		part->generation =
@@ -450,7 +450,7 @@ static void on_probe(const struct failure *failure, const json_t *info, void *us
 	stream_seen_copy(&seen, &part->known);
 	if (!failure)
 		stream_seen_parse(info, &mirror);
-	if (!failure && mirror_suits(part, &mirror)) {
+	if (!failure && mirror_is_usable(part, &mirror)) {
 		seen.generation = MAX2(seen.generation, mirror.generation);
 		seen.sequence = mirror.sequence;
 		seen.time_usec = mirror.time_usec;
@@ -463,7 +463,7 @@ static void on_probe(const struct failure *failure, const json_t *info, void *us
 }
 
 /* `seen` is the result of projection_seen, possibly from an earlier process or version. */
-static void part_know(struct part *part, const json_t *seen)
+static void part_load_seen(struct part *part, const json_t *seen)
 {
 	const json_t *row = json_object_get(seen, part->stream);
 	json_int_t sequence = json_integer_value(json_object_get(row, "sequence"));
@@ -487,7 +487,7 @@ static void part_start(struct projection *p, struct part *part, const char *cons
 	part->projection = p;
 	if (!filters)
 		return;
-	part_know(part, seen);
+	part_load_seen(part, seen);
 	part->filters = strv_copy((char *const *)filters);
 	part->replacing = true;
 	stream_info(p->bus, p->machine, part->stream, PROBE_USEC, on_probe, part, &part->probe);

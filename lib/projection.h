@@ -28,7 +28,7 @@ struct projection_options {
 	const char *const *intent; /* NULL-terminated filters of PLOYZ_INTENT; NULL: not followed */
 	const char *const *facts;  /* filters of PLOYZ_FACTS, in the same form */
 	/* Watermark of a saved view that is already being served, or all 0. A mirror that is behind
-	 * it is not used. */
+	 * this watermark is not used. */
 	struct watermark served;
 	const char *seen; /* projection_seen() as saved with that view, or NULL */
 };
@@ -36,13 +36,13 @@ struct projection *projection_new(struct bus *bus, const struct projection_optio
 				  const struct projection_ops *ops, void *userdata);
 void projection_free(struct projection *projection);
 DEFINE_CLEANUP(struct projection, projection_free);
-/* Another process has seen entries up to `wanted`: if they do not arrive within 0.25 s, the
- * projection attaches again instead of waiting for a missed heartbeat. */
+/* Records that another process has seen entries up to `wanted`. If they do not arrive within 0.25
+ * s, the projection reattaches instead of waiting for a missed heartbeat. */
 void projection_expect(struct projection *projection, const struct watermark *wanted);
 /* Returns the watermark of the delivered entries; all 0 before the first load. Borrowed. */
 const struct watermark *projection_applied(const struct projection *projection);
-/* Returns the identity of the store, to be saved with a view. It lets a restarted reader detect a
- * reverted or re-created store even if the sequences match. The caller owns the result. */
+/* Returns the identity of the store, to be saved with a view. The identity lets a restarted reader
+ * detect a reverted or re-created store even if the sequences match. The caller owns the result. */
 char *projection_seen(const struct projection *projection);
 /* Asks the store's leaders for their state now, unless such a request is pending. */
 void projection_check(struct projection *projection);

@@ -12,7 +12,7 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_ROLLBACK] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SWEEP] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_CANCEL] = { SCOPE_NAMESPACE, false },
-	/* An attach may sweep the namespace to resolve an unknown outcome. */
+	/* `deploy attach` may sweep the namespace to resolve an unknown outcome. */
 	[SUBJECT_ATTACH] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_LEASE_LIST] = { SCOPE_ANY, true },
 	[SUBJECT_LEASE_SHOW] = { SCOPE_ANY, true },

@@ -14,8 +14,8 @@ enum scope {
 };
 struct scope_row {
 	enum scope scope;
-	/* The request is read-only and only its reply subject receives the answer. It needs no
-	 * signature if that subject is a daemon's inbox, which operators cannot read. */
+	/* The request is read-only and its answer is sent only to the reply subject. No signature
+	 * is needed if that subject is a daemon's inbox, which operators cannot read. */
 	bool reads;
 };
 /* Returns the scope table's row for a request subject. */

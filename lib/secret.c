@@ -24,7 +24,7 @@ static char *encode(const unsigned char *bytes, size_t size)
 	return sodium_bin2base64(text, length, bytes, size, sodium_base64_VARIANT_ORIGINAL);
 }
 
-/* Returns false if the text is not base64 of at most `max` bytes. */
+/* Returns false if the text is not valid base64 or decodes to more than `max` bytes. */
 static bool decode(const char *text, unsigned char *bytes, size_t max, size_t *ret_size)
 {
 	const char *end = NULL;

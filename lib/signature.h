@@ -16,8 +16,8 @@ struct signed_request {
 	const void *data; /* the body */
 	size_t size;
 };
-/* Returns the text to sign, owned by the caller: one line per field, with the body as its SHA-256.
- * Names and subjects are validated earlier, so no value contains a newline. */
+/* Returns the text to sign, owned by the caller: one line per field, with the body replaced by its
+ * SHA-256 hash. Names and subjects are validated earlier, so no value contains a newline. */
 char *signature_text(const struct signed_request *request);
 
 /* Generates a private key; free it with signature_key_free(). */

@@ -315,14 +315,14 @@ char *str_valid(const void *bytes, size_t size)
 	return strbuf_steal(&out);
 }
 
-char *str_cut(const char *s, size_t most)
+char *str_cut(const char *s, size_t max)
 {
-	size_t size = strnlen(s, most + 1);
+	size_t size = strnlen(s, max + 1);
 
-	if (size <= most)
+	if (size <= max)
 		return xstrdup(s);
 	/* UTF-8 continuation bytes begin with the bits 10. */
-	for (size = most; size && ((unsigned char)s[size] & 0xc0) == 0x80; size--)
+	for (size = max; size && ((unsigned char)s[size] & 0xc0) == 0x80; size--)
 		;
 	return xstrndup(s, size);
 }

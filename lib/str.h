@@ -35,7 +35,8 @@ char *duration_human(uint64_t usec);
  * 1024 in every spelling. Returns 0, or -EINVAL if the text is invalid or the size exceeds
  * INT64_MAX. */
 int size_parse(const char *s, uint64_t *ret_bytes);
-/* The shortest text that size_parse reads back to the same value; the human form rounds. */
+/* size_format() returns the shortest text that size_parse() reads back to the same value;
+ * size_human() rounds for display. */
 char *size_format(uint64_t bytes);
 char *size_human(uint64_t bytes);
 /* Parses a decimal number within [min, max], without surrounding characters. Returns 0, -EINVAL or
@@ -52,9 +53,9 @@ size_t str_character(const unsigned char *s, size_t left);
 /* Converts the bytes to valid UTF-8: invalid bytes and zero bytes become U+FFFD. The caller owns
  * the result. */
 char *str_valid(const void *bytes, size_t size);
-/* Returns at most the first `most` bytes of valid UTF-8, without splitting a character. The caller
- * owns the result. */
-char *str_cut(const char *s, size_t most);
+/* Truncates valid UTF-8 to at most `max` bytes, without splitting a character. The caller owns the
+ * result. */
+char *str_cut(const char *s, size_t max);
 
 /* time_format() returns wall-clock time as RFC 3339 in UTC with milliseconds, owned by the caller.
  * time_parse() reads it back and returns 0 or -EINVAL. */

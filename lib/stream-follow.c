@@ -1,8 +1,8 @@
 /* Follows a stream with an ephemeral JetStream push consumer.
  *
- * The consumer is replaced by one that resumes after the last sequence whenever a heartbeat, a
- * delivery or one of the leader's entries is missing, or the connection was lost. It is created
- * with $JS.API.CONSUMER.CREATE (nats-server 2.10); the reply subject of each delivery carries its
+ * If a heartbeat, a delivery or one of the leader's entries is missing, or the connection was lost,
+ * a new consumer resumes after the last sequence. Consumers are created with
+ * $JS.API.CONSUMER.CREATE (nats-server 2.10); the reply subject of each delivery carries its
  * sequences (NATS ADR-15). */
 #include <errno.h>
 #include <stdio.h>
@@ -16,7 +16,7 @@
 #define ATTACH_USEC 5000000ull	   /* time limit for each request while attaching */
 #define RETRY_FIRST_USEC 100000ull /* doubled after each attempt */
 #define RETRY_MAX_USEC 5000000ull
-/* Time without a delivery after which the replica counts as lagging. */
+/* Time without a delivery after which the replica is considered to be lagging. */
 #define LAG_USEC 1000000ull
 #define LAG_ONCE_MAX 5		/* how many times a `once` follower replaces a lagging consumer */
 #define VERIFY_USEC 30000000ull /* interval between checks against the leader while live */
@@ -45,11 +45,11 @@ struct stream_follow {
 	const struct stream_follow_ops *ops;
 	void *userdata;
 
-	bool dead;		    /* freed from inside a callback; destroyed when that returns */
+	bool dead;		    /* freed inside a callback; destruction is deferred */
 	int busy;		    /* number of callbacks that are running */
 	struct stream_seen seen;    /* the stream as known from earlier attachments */
 	struct stream_seen now;	    /* the stream as the leader last described it */
-	uint64_t last;		    /* last stream sequence that was handed over */
+	uint64_t last;		    /* last stream sequence that was delivered */
 	uint64_t reached;	    /* nothing up to this sequence is missing; 0: unknown */
 	json_int_t bytes;	    /* size of the stream when the follower attached */
 	uint64_t consumer_sequence; /* consumer sequence of the last delivery */
@@ -63,7 +63,7 @@ struct stream_follow {
 	size_t targets_pending; /* filters whose last entry is not known yet */
 	struct target *targets;
 	uint64_t lag_last; /* `last` when the lag timer was armed */
-	int lags;	   /* number of lagging consumers replaced so far, with `once` */
+	int lags;	   /* lagging consumers replaced so far; used only with `once` */
 	char *consumer;	   /* the consumer's name on the server */
 	char *inbox;
 	struct bus_subscription *subscription;
@@ -261,8 +261,8 @@ static void on_target(const struct failure *failure, const struct stream_entry *
 	check_complete(f);
 }
 
-/* Adopts `now`, then requests the leader's last entries for the filters, so that every entry up to
- * `head` is covered. */
+/* Records `now` as the stream's known state, then requests the leader's last entries for the
+ * filters, so that every entry up to `head` is covered. */
 static void ask_targets(struct stream_follow *f)
 {
 	stream_seen_copy(&f->seen, &f->now);
@@ -492,8 +492,8 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	f->bytes = json_integer_value(json_object_get(json_object_get(info, "state"), "bytes"));
 	switch (stream_seen_compare(&f->seen, &f->now, f->stream, &foreign)) {
 	case STREAM_FOREIGN:
-		/* Remember the generation, so that a higher one shows that an operator has accepted
-		 * the store. */
+		/* Remember the generation, because a later increase means that an operator has
+		 * accepted the store. */
 		if (!f->seen.generation)
 			f->seen.generation = f->now.generation;
 		lost(f, &foreign);

@@ -6,7 +6,7 @@
 #include "lib/stream.h"
 
 #define HEALTH "$HEALTH."
-#define STORE_NAME "store-" /* prefix of a store's server name, before the machine's id */
+#define STORE_NAME "store-" /* precedes the machine id in a store's server name */
 
 struct health_call {
 	stream_health_fn fn;
@@ -36,7 +36,7 @@ bool stream_disk_full(const char *message, const char *server, struct failure *f
 }
 
 /* Returns the server's error, or NULL if it is healthy. A busy server may report that it did not
- * accept a connection within 1 ms; that is ignored, because it did answer. */
+ * accept a connection within 1 ms; that report is ignored, because the server did answer. */
 static const char *health_error(const json_t *data)
 {
 	const char *message = json_string_value(json_object_get(data, "error"));

@@ -19,8 +19,8 @@ void stream_seen_parse(const json_t *info, struct stream_seen *ret)
 		.generation = streams_generation(info),
 		.sequence = sequence > 0 ? (uint64_t)sequence : 0,
 	};
-	/* A stream that a migration has restored reports a different creation time after a restart,
-	 * and on each replica. */
+	/* The creation time of a stream restored by a migration differs between replicas and
+	 * changes after a restart. */
 	if (ret->generation > 1)
 		free(steal(ret->created));
 	if (ret->sequence)

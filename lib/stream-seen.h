@@ -19,7 +19,7 @@ enum stream_verdict {
 	STREAM_FIRST,	/* the stream has not been seen before */
 	STREAM_SAME,	/* apparently unchanged; compare a known entry to be sure */
 	STREAM_NEWER,	/* higher generation: read the stream from the beginning */
-	STREAM_FOREIGN, /* re-created, lower generation, or entries are missing */
+	STREAM_FOREIGN, /* re-created, has a lower generation, or lacks entries */
 };
 
 /* Fills *ret from a STREAM.INFO answer. */

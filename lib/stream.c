@@ -14,7 +14,7 @@
 
 /* A request to JetStream's API or to a stream's subject, and its callback. */
 struct js_call {
-	char *what; /* for messages: the subject or the stream */
+	char *what; /* the subject or stream to name in error messages */
 	union {
 		stream_append_fn append;
 		stream_entry_fn entry;
@@ -80,7 +80,7 @@ static void transport_failure(int error, const char *what, struct failure *failu
 	}
 }
 
-/* JetStream's text for a stream that has reached its own limit of bytes. */
+/* JetStream's error text for a stream that has reached its configured size limit. */
 #define STREAM_FULL "maximum bytes exceeded"
 
 static void leader_failure(const char *what, struct failure *failure)
@@ -135,9 +135,9 @@ int stream_answer(int error, const struct bus_message *reply, const char *what, 
 	return 0;
 }
 
-/* Whether the error is a temporary 503. A replica that cannot write to its disk returns it even
- * though the others may have stored the entry. The stream's own limit (`maximum bytes exceeded`)
- * has the same code but is final, because it is the same on every replica. */
+/* Whether the error is a temporary 503. A replica that cannot write to its disk returns this error
+ * even though the other replicas may have stored the entry. The stream's own limit (`maximum bytes
+ * exceeded`) has the same code but is final, because it is the same on every replica. */
 static bool is_temporary(const json_t *json)
 {
 	const json_t *error = json_object_get(json, "error");

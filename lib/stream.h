@@ -21,7 +21,7 @@ enum stream_outcome {
 	STREAM_DONE,	 /* stored at `sequence` */
 	STREAM_CONFLICT, /* not stored: another writer appended first; do not retry */
 	/* No answer, or an inconclusive one (FAILURE_REFUSED with the store's reason, such as a
-	 * full disk). Read the subject back to find out. */
+	 * full disk). Read the subject back to determine whether the entry was stored. */
 	STREAM_UNKNOWN,
 	STREAM_REFUSED, /* not stored: `failure` has the reason (full, too large …) */
 };
@@ -32,8 +32,8 @@ struct stream_append {
 	const char *subject;
 	const void *data;
 	size_t size;
-	uint64_t expected;     /* last sequence of this subject that the writer read; 0: none yet;
-				  STREAM_ANY: no condition */
+	/* The subject's last sequence, as read by the writer. 0: none; STREAM_ANY: no condition. */
+	uint64_t expected;
 	uint64_t timeout_usec; /* 0: 5 s */
 };
 /* Appends to the store. `fn` is called once; *ret (may be NULL) can be passed to
@@ -49,7 +49,7 @@ struct stream_entry {
 	size_t size;
 };
 /* Reads the last entry that matches a subject or filter from the stream's leader. If both `entry`
- * and `failure` are NULL, there is none. Another writer may append at any time, so only a
+ * and `failure` are NULL, no entry matches. Another writer may append at any time, so only a
  * compare-and-set write is conclusive. */
 typedef void (*stream_entry_fn)(const struct failure *failure, const struct stream_entry *entry,
 				void *userdata);
@@ -62,7 +62,7 @@ void stream_next(struct bus *bus, const char *domain, const char *stream, const 
 		 struct bus_request **ret);
 
 /* Reads the entry at a sequence from the stream's leader. If both `entry` and `failure` are NULL,
- * the stream does not have it. */
+ * the stream has no such entry. */
 void stream_at(struct bus *bus, const char *domain, const char *stream, uint64_t sequence,
 	       uint64_t timeout_usec, stream_entry_fn fn, void *userdata, struct bus_request **ret);
 
@@ -74,7 +74,8 @@ enum stream_verb { STREAM_CREATE, STREAM_UPDATE, STREAM_DELETE };
 void stream_manage(struct bus *bus, const char *domain, enum stream_verb verb, const char *stream,
 		   const json_t *config, stream_done_fn fn, void *userdata,
 		   struct bus_request **ret);
-/* Whether an answer to STREAM.INFO comes from a replica without a leader, which may be behind. */
+/* Whether an answer to STREAM.INFO comes from a replica without a leader; such a replica may be out
+ * of date. */
 bool stream_is_leaderless(const json_t *info);
 /* Requests STREAM.INFO from the leader; `info` is borrowed. */
 typedef void (*stream_info_fn)(const struct failure *failure, const json_t *info, void *userdata);
@@ -88,7 +89,7 @@ void stream_info_subjects(struct bus *bus, const char *domain, const char *strea
 
 /* Requests the health of the server that holds a domain's streams. `server` is its name and `error`
  * its error text, or NULL if it is healthy; `failure` is set if it did not answer. After a failed
- * write, nats-server 2.14 and later stops storing and answering appends, and reports the reason
+ * write, nats-server 2.14 and later neither stores nor answers appends, and reports the reason
  * here. */
 typedef void (*stream_health_fn)(const struct failure *failure, const char *server,
 				 const char *error, void *userdata);
@@ -113,7 +114,7 @@ bool stream_disk_full(const char *message, const char *server, struct failure *f
  * because a consumer may be on a lagging replica. The check is repeated every 30 s.
  *
  * A stream that was re-created, has lost entries or has a lower store generation is rejected
- * (`lost` gives the reason) until its generation exceeds the one that was seen. */
+ * (`lost` gives the reason) until its generation exceeds the last known generation. */
 struct stream_follow;
 enum stream_from {
 	STREAM_FROM_LAST_PER_SUBJECT, /* the last entry of each subject, then new entries */
@@ -153,8 +154,8 @@ struct stream_follow_options {
 struct stream_follow *stream_follow_new(struct bus *bus,
 					const struct stream_follow_options *options,
 					const struct stream_follow_ops *ops, void *userdata);
-/* Frees the follower and deletes the consumer on the server (best effort: the server deletes it
- * when it is inactive). */
+/* Frees the follower and deletes the consumer on the server (best effort: the server also deletes
+ * inactive consumers). */
 void stream_follow_free(struct stream_follow *follow);
 DEFINE_CLEANUP(struct stream_follow, stream_follow_free);
 /* Reattaches immediately, resuming after the last delivered sequence. */

@@ -9,16 +9,16 @@
 #include "lib/subjects.h"
 
 /* The ordered consumers of standard NATS clients request this inactivity threshold, and fail if the
- * limit is lower. */
+ * stream's limit is lower. */
 #define MIRROR_INACTIVE_USEC (5ull * 60 * 1000000)
 #define DAY_USEC (24ull * 3600 * 1000000)
 
 const struct streams_row streams_rows[STREAMS_COUNT] = {
 	[STREAMS_INTENT] = { STREAM_INTENT, INTENT_ALL, 256, 256ull << 20, 0, false, true,
 			     .max_entry = 1ull << 20 },
-	/* Readers use only the last entry of each subject. The earlier entries let a detached local
-	 * mirror catch up: a mirror stops when the store has dropped an entry that it has not
-	 * received yet. */
+	/* Readers use only the last entry of each subject. The earlier entries let a disconnected
+	 * local mirror catch up: a mirror stalls if the store drops an entry before the mirror has
+	 * received it. */
 	[STREAMS_FACTS] = { STREAM_FACTS, FACTS_ALL, 16, 256ull << 20, 0, false, true,
 			    .max_entry = 2ull << 20 },
 	[STREAMS_MANIFESTS] = { STREAM_MANIFESTS, MANIFESTS_ALL, 64, 256ull << 20, 0, false, true,

@@ -25,8 +25,8 @@ struct streams_row {
 	uint64_t max_age_usec; /* 0: none */
 	bool discard_old;      /* when full, drop old entries instead of refusing new ones */
 	bool mirrored;	       /* every machine has a local mirror */
-	/* Size limit of an entry including its headers, since every reader holds it in memory. 0:
-	 * the limit of the bus. */
+	/* Size limit of an entry including its headers; needed because every reader holds entries
+	 * in memory. 0: the bus's payload limit. */
 	uint64_t max_entry;
 };
 extern const struct streams_row streams_rows[STREAMS_COUNT];
@@ -46,7 +46,7 @@ json_t *streams_config(enum streams_id id, int replicas, int64_t generation, con
 /* Returns the StreamConfig for a machine's local mirror of the stream. */
 json_t *streams_mirror_config(enum streams_id id);
 /* Sets the metadata of a StreamConfig, as streams_config does; a local mirror carries the metadata
- * of the store that it was created from. Other metadata keys are preserved. */
+ * of the store from which the mirror was created. Other metadata keys are preserved. */
 void streams_mark(json_t *config, int64_t generation, const char *store);
 /* Pauses or resumes a stream by changing its StreamConfig. A paused stream listens only on a
  * subject that no writer uses, so appends get no responder and are retried. */

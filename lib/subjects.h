@@ -28,13 +28,13 @@ struct subject {
 	const struct codec_schema *request; /* schema of the request, entry or event */
 	const struct codec_schema *reply;   /* requests only */
 	const char *owner;		    /* the daemon that answers, or the only writer */
-	const char *askers; /* for requests: the users that may send them, separated by spaces */
+	const char *askers;		    /* space-separated users that may send this request */
 	const char *note;
 };
 extern const struct subject subjects[SUBJECT_COUNT];
 
-/* The bus user of operators' programs; all other users are named after their daemons. Only
- * operators request the status of daemons and use the NATS Services protocol. */
+/* The bus user that operators' programs sign in as; all other users are named after their daemons.
+ * Only operators request the status of daemons and use the NATS Services protocol. */
 #define USER_OPERATOR "operator"
 
 #define STREAM_INTENT "PLOYZ_INTENT"
@@ -58,10 +58,10 @@ extern const struct subject subjects[SUBJECT_COUNT];
 #define PAUSED_PREFIX "ployz.paused." /* see streams_pause */
 
 /* Prefix of the subjects that streams listen on and store entries under. nats-server reserves the
- * prefix and rejects client messages whose reply subject begins with it. Without it, a client could
- * name a stream's subject as its reply subject, and JetStream's answer would be stored as an entry
- * regardless of the client's permissions. Only lib/stream*.c, the streams' configuration and the
- * permissions use the prefixed subjects. */
+ * prefix and rejects client messages whose reply subject begins with it. Without the prefix, a
+ * client could name a stream's subject as its reply subject, and JetStream's answer would be stored
+ * as an entry regardless of the client's permissions. Only lib/stream*.c, the streams'
+ * configuration and the permissions use the prefixed subjects. */
 #define SUBJECT_STORED "_R_."
 /* Adds SUBJECT_STORED to a subject or filter; the caller owns the result. */
 char *subject_to_store(const char *subject);

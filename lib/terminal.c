@@ -154,7 +154,7 @@ struct guard {
 	size_t n_rest;
 	terminal_wrap_fn wrap;
 	size_t columns;	    /* for `wrap`; 0: lines are not wrapped */
-	struct strbuf line; /* beginning of a line not yet passed to `wrap` */
+	struct strbuf line; /* incomplete line that has not been passed to `wrap` yet */
 };
 static struct guard guards[] = { { .fd = STDOUT_FILENO }, { .fd = STDERR_FILENO } };
 

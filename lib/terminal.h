@@ -23,8 +23,8 @@ void terminal_words(const struct map *words);
 void terminal_guard(void);
 /* Wraps one line (without its newline) to `columns`; the caller owns the result. */
 typedef char *(*terminal_wrap_fn)(const char *line, size_t columns);
-/* Passes each further line of the guarded stdout or stderr through `fn`, except raw output. If
- * `columns` is 0, lines are not wrapped. */
+/* Passes each subsequent line written to `file` (stdout or stderr) through `fn`, except raw output.
+ * If `columns` is 0, lines are not wrapped. */
 void terminal_wrap(FILE *file, terminal_wrap_fn fn, size_t columns);
 /* These functions print one line of text; only terminal_line() appends a newline. Newlines inside
  * the arguments are escaped. */

@@ -19,7 +19,8 @@
 #define HINT "copy the whole token, or create another one with `ployzctl machine invite`"
 
 /* The payload, in this order: id, public key, fingerprint, secret, machine, number of endpoints,
- * each endpoint; then a truncated SHA-256 of these. Machine and endpoints have a length prefix. */
+ * each endpoint; then a truncated SHA-256 of those fields. Machine and endpoints have a length
+ * prefix. */
 struct bytes {
 	unsigned char data[BYTES_MAX];
 	size_t size, at;

@@ -1,6 +1,6 @@
-/* Token (pure): the text with which a new machine joins a cluster. It contains a one-time secret
- * from which the guest's WireGuard key and signing key are derived. The cluster receives only the
- * public keys. */
+/* Token (pure): the text that a new machine uses to join a cluster. The token contains a one-time
+ * secret from which the guest's WireGuard key and signing key are derived. The cluster receives
+ * only the public keys. */
 #ifndef PLOYZ_TOKEN_H
 #define PLOYZ_TOKEN_H
 

@@ -1,5 +1,6 @@
 /* View (pure): the last decodable entry of each subject that a daemon follows. An entry that cannot
- * be decoded leaves the previous entry in effect, and a head waits for the facts that it needs. */
+ * be decoded leaves the previous entry in effect, and a new head takes effect only after the facts
+ * that it depends on have arrived. */
 #ifndef PLOYZ_VIEW_H
 #define PLOYZ_VIEW_H
 
@@ -53,17 +54,18 @@ void view_clear(struct view *view);
  * cannot be decoded or does not match its subject; `errors` then has the reason. */
 int view_take(struct view *view, const char *subject, uint64_t sequence, const char *data,
 	      size_t size);
-/* Applies each waiting head whose facts are covered by `applied`, or all of them if `applied` is
- * NULL. Returns whether any head took effect. */
+/* Applies each waiting head whose facts are covered by `applied`, or every waiting head if
+ * `applied` is NULL. Returns whether any head took effect. */
 bool view_apply(struct view *view, const struct watermark *applied);
-/* The subjects whose last entry is undecodable or waiting, or NULL; owned by the caller. */
+/* Returns the subjects whose last entry is undecodable or not yet in effect, or NULL if there are
+ * none. The caller owns the result. */
 char **view_pending(const struct view *view);
 /* Puts an older, saved entry into effect if its subject has no entry in effect; `errors` and
  * `waiting` do not change. Returns 1, 0 if the entry is not needed, or -EBADMSG. */
 int view_restore(struct view *view, const char *subject, uint64_t sequence, const char *data,
 		 size_t size);
 
-/* These return a borrowed object, or NULL if no such entry is in effect. */
+/* These functions return a borrowed object, or NULL if no such entry is in effect. */
 const struct head *view_head(const struct view *view, const char *ns);
 const struct member *view_member(const struct view *view, const char *machine);
 const struct view_item *view_claim(const struct view *view, const char *key);

@@ -23,7 +23,7 @@ struct waiters {
  * could block all new ones. */
 void waiters_add(struct waiters *waiters, struct bus_call *call, const struct watermark *wanted,
 		 struct projection *projection);
-/* Returns true if it has answered the waiter's call. It must not change the queue. */
+/* The callback returns true if it has answered the waiter's call. It must not modify the queue. */
 typedef bool (*waiter_fn)(struct waiter *waiter, void *userdata);
 /* Calls `fn` for each waiter, oldest first, and removes the answered waiters. */
 void waiters_answer(struct waiters *waiters, waiter_fn fn, void *userdata);
