@@ -29,15 +29,15 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 
 	switch (error) {
 	case -EHOSTUNREACH:
-		hint = xasprintf("check that ployz-%s is running there; `ployzctl status` shows "
-				 "which daemons answer",
+		hint = xasprintf("check that ployz-%s is running on that machine, or run `ployzctl "
+				 "status` to see which daemons answer",
 				 owner);
 		failure_set(failure, FAILURE_UNREACHABLE, hint, "%s of machine %s does not answer",
 			    owner, machine);
 		return;
 	case -ETIMEDOUT:
 		waited = duration_human(ask->timeout_usec);
-		hint = xasprintf("read its log: journalctl -u ployz-%s", owner);
+		hint = xasprintf("see the daemon's log: journalctl -u ployz-%s", owner);
 		failure_set(failure, FAILURE_TIMEOUT, hint,
 			    "%s of machine %s did not answer within %s", owner, machine, waited);
 		return;
@@ -51,7 +51,7 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 		return;
 	case -ENAMETOOLONG:
 	case -EINVAL:
-		failure_set(failure, FAILURE_INVALID, "`ployzctl status` lists the machines",
+		failure_set(failure, FAILURE_INVALID, "run `ployzctl status` to list the machines",
 			    "cannot send the request to %s: '%.64s' is not a machine id", owner,
 			    machine);
 		return;
@@ -91,7 +91,7 @@ static int answer_decode(enum subject_id subject, const struct bus_message *repl
 
 		return failure_set(failure, FAILURE_BUG,
 				   "check that all programs of this cluster have the same version",
-				   "cannot decode the answer of %s to %s: %s",
+				   "cannot decode the answer from %s to request %s: %s",
 				   subjects[subject].owner, subject_verb(subject), why);
 	}
 	return 0;

@@ -83,8 +83,8 @@ void bus_services_free(struct bus *bus)
 static void answer_too_large(const struct bus_call *call, size_t size)
 {
 	_cleanup_free_ char *message = xasprintf(
-		"cannot send the answer to %s: it has %zu bytes, but the limit is %u",
-		call->endpoint ? subject_verb(call->endpoint->row.subject) : "the request", size,
+		"cannot answer request %s: the answer is %zu bytes long, but the limit is %u",
+		call->endpoint ? subject_verb(call->endpoint->row.subject) : "(unknown)", size,
 		BUS_PAYLOAD_MAX);
 	_cleanup_json_ json_t *json =
 		json_pack("{s:{s:s, s:s}}", "error", "code", failure_code_names[FAILURE_TOO_LARGE],
@@ -259,7 +259,8 @@ static void refuse_unknown(struct bus_service *service, const char *word, struct
 	strbuf_puts(&known, STATUS_VERB);
 	bus_call_failf(call, FAILURE_INVALID,
 		       "check that all programs of this cluster have the same version",
-		       "%s has no verb '%s' (it has %s)", service->daemon, word, known.text);
+		       "cannot serve request '%s': %s has no such verb (valid verbs: %s)", word,
+		       service->daemon, known.text);
 }
 
 /* Whether the reply subject is an inbox of a user that may send this request. Other messages were
@@ -282,7 +283,7 @@ static bool reply_is_allowed(struct bus_service *service, const struct bus_messa
 	if (service->refused_usec && now - service->refused_usec < REFUSED_LOG_USEC)
 		return false;
 	log_warning("cannot accept a message on %s: its reply subject '%.100s' is not an inbox of "
-		    "%s; dropped %llu since the last report",
+		    "%s; messages dropped since the last warning: %llu",
 		    message->subject, message->reply ? message->reply : "", users,
 		    (unsigned long long)service->refused);
 	service->refused_usec = now;
@@ -355,8 +356,8 @@ static void on_request(const struct bus_message *message, void *userdata)
 	}
 	if (is_excessive(endpoint, message)) {
 		bus_call_failf(call, FAILURE_TOO_LARGE, "send a smaller request",
-			       "cannot decode request %s: the request has more than %u bytes", word,
-			       OPERATOR_REQUEST_MAX);
+			       "cannot decode request %s: the request is larger than %u bytes",
+			       word, OPERATOR_REQUEST_MAX);
 		return;
 	}
 	if (codec_parse(subjects[endpoint->row.subject].request,

@@ -190,7 +190,7 @@ int bus_program_check(const char *program, struct failure *failure)
 
 	if (r > 0 || r == -ETIMEDOUT)
 		return failure_set(failure, FAILURE_FAILED, INSTALL_HINT,
-				   "cannot use %s: `--version` %s", program,
+				   "cannot determine the version of %s: `--version` %s", program,
 				   r > 0 ? "failed" : "timed out");
 	if (r == -ENOENT)
 		failure_set(failure, FAILURE_FAILED, INSTALL_HINT,

@@ -209,8 +209,8 @@ static void connection_closed(struct bus *bus)
 	const char *text = NULL;
 
 	natsConnection_GetLastError(bus->native, &text);
-	log_error("cannot sign in to the bus again%s%s; exiting so that a restart reads the "
-		  "current credentials",
+	log_error("cannot sign in to the bus again%s%s; exiting so that the credentials are "
+		  "reloaded on restart",
 		  text && *text ? ": " : "", text ? text : "");
 	sd_event_exit(bus->loop, -EACCES);
 }
@@ -503,7 +503,7 @@ static const char *service_of(const struct bus_options *options)
 
 static char *start_hint(const struct bus_options *options)
 {
-	return xasprintf("start it (%s.service, or `ployzctl dev`)", service_of(options));
+	return xasprintf("start nats-server (%s.service or `ployzctl dev`)", service_of(options));
 }
 
 static int connect_failure(natsStatus s, const struct bus_options *options, struct failure *failure)
@@ -534,8 +534,8 @@ static int check_server(const struct bus_options *options, uint64_t connect_usec
 	r = bus_server_version(options->url, connect_usec, &version, ret_server);
 	if (r == -ETIMEDOUT || r == -EPROTO) {
 		free(hint);
-		hint = xasprintf("restart it (%s.service, or `ployzctl dev`), or stop the program "
-				 "that listens there instead",
+		hint = xasprintf("restart nats-server (%s.service or `ployzctl dev`), or stop any "
+				 "other program that is using its port",
 				 service_of(options));
 	}
 	if (r < 0) {

@@ -61,7 +61,7 @@ static void finish_unknown(struct cas *cas)
 {
 	if (!cas->in_doubt)
 		failure_set(&cas->last, FAILURE_NO_QUORUM,
-			    "`ployzctl status` shows the state of the store",
+			    "run `ployzctl status` to check the store",
 			    "cannot append to %s: the deadline passed before the first attempt",
 			    cas->subject);
 	finish(cas, cas->in_doubt ? CAS_UNKNOWN : CAS_REFUSED, 0, &cas->last);
@@ -273,7 +273,7 @@ static void on_expected(const struct failure *failure, const struct stream_entry
 	if (!failure && entry && entry->sequence == cas->expected) {
 		read_next(cas, cas->expected + 1, on_first);
 	} else if (!failure && entry && !cas->keeps_one && !is_ours(cas, entry)) {
-		failure_set(&cas->last, FAILURE_UNKNOWN, "read it again and retry",
+		failure_set(&cas->last, FAILURE_UNKNOWN, "read the subject again and retry",
 			    "cannot determine the outcome of an append to %s: the store no longer "
 			    "has the entries after %llu",
 			    cas->subject, (unsigned long long)cas->expected);

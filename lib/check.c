@@ -145,8 +145,8 @@ void check_descriptors(struct problem_list *list, const char *name)
 	else if (error == EMFILE ||
 		 (fd >= 0 && (rlim_t)fd * 100 / DESCRIPTORS_PERCENT >= limit.rlim_cur))
 		problem_raise(list,
-			      "%s is at or near its limit of %llu open files; raise the limit "
-			      "(LimitNOFILE= of its unit), and restart it",
+			      "%s is at or near its limit of %llu open files; raise LimitNOFILE= "
+			      "in its unit, then restart the unit",
 			      name, (unsigned long long)limit.rlim_cur);
 }
 
@@ -163,7 +163,7 @@ static void add_inotify(struct problem_list *list, const char *limit)
 	_cleanup_free_ char *user = user_name(geteuid());
 
 	problem_raise(list,
-		      "user %s has reached the limit of inotify %s; stop the program that uses "
+		      "user %s has reached the limit on inotify %s; stop the program that is using "
 		      "them, or raise fs.inotify.max_user_%s with sysctl",
 		      user, limit, limit);
 }
@@ -208,8 +208,8 @@ void check_port(struct problem_list *list, unsigned port, const char *user)
 	owner = user_name(uid);
 	if (uid != geteuid() && !streq(owner, user))
 		problem_raise(list,
-			      "a program of user %s listens on port %u, which %s needs; stop that "
-			      "program (`ss -ltnp sport = %u` names it)",
+			      "a program running as user %s is listening on port %u, which %s "
+			      "needs; stop that program (run `ss -ltnp sport = %u` to identify it)",
 			      owner, port, user, port);
 }
 
@@ -224,7 +224,7 @@ void check_projection(struct problem_list *list, const struct projection *projec
 	if (!since_usec)
 		return;
 	since = time_format(since_usec);
-	problem_date(problem_add(list, "view of the store stale: %s",
+	problem_date(problem_add(list, "the view of the store is stale: %s",
 				 reason ? reason : "it is not loaded yet"),
 		     since);
 }

@@ -119,11 +119,12 @@ static bool in_range(const struct codec_field *field, double value)
  * request. */
 static int invalid_name(const struct codec_value *value, const char *name)
 {
-	static const char hint[] = "a name has 1 to 63 characters of a-z, 0-9 and -, begins with a "
-				   "letter and does not end with -";
+	static const char hint[] = "use 1 to 63 lowercase letters, digits or hyphens, starting "
+				   "with a letter and not ending with a hyphen";
 
 	if (strlen(name) > NAME_LENGTH_MAX)
-		return codec_refuse(value, hint, "has %zu bytes, but the limit for a name is %d",
+		return codec_refuse(value, hint,
+				    "is %zu bytes long, but the limit for a name is %d",
 				    strlen(name), NAME_LENGTH_MAX);
 	return codec_refuse(value, hint, "'%s' is not a valid name", name);
 }
@@ -140,7 +141,7 @@ static int decode_string(const struct codec_field *field, const struct codec_val
 	if (!s)
 		return wrong_type(value, "a string");
 	if (field->type == CODEC_STRING && field->max && length > (size_t)field->max)
-		return codec_refuse(value, "shorten it", "has %zu bytes, but the limit is %lld",
+		return codec_refuse(value, "shorten it", "is %zu bytes long, but the limit is %lld",
 				    length, (long long)field->max);
 	/* A zero byte would truncate the C string. */
 	if (strlen(s) != length)

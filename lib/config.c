@@ -29,7 +29,7 @@ static int unknown(const struct config_row *rows, const char *dashes, const char
 		names[n++] = rows->key;
 	names[n] = NULL;
 	nearest = str_nearest(key, names);
-	return failure_set(failure, FAILURE_INVALID, "`--help` lists the options",
+	return failure_set(failure, FAILURE_INVALID, "use `--help` to list the options",
 			   "%s%s is not a known option%s%s%s%s", dashes, key,
 			   nearest ? " (did you mean " : "", nearest ? dashes : "",
 			   nearest ? nearest : "", nearest ? "?)" : "");

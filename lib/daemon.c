@@ -52,7 +52,7 @@ static int configure(const struct config_row *rows, void *config, int argc, char
 	if (r < 0)
 		return r;
 	if (rest < argc)
-		return failure_set(failure, FAILURE_INVALID, "`--help` lists the options",
+		return failure_set(failure, FAILURE_INVALID, "use `--help` to list the options",
 				   "'%s' is not an option", argv[rest]);
 	r = config_read(rows, config, common->config, true, failure);
 	if (r < 0 && r != -ENOENT)
@@ -205,7 +205,7 @@ static void try_connect(void *userdata)
 		c->done = true;
 	} else {
 		if (!streq(c->logged, failure.message)) {
-			log_notice("%s; retrying until it answers", failure.message);
+			log_notice("%s; retrying until the bus answers", failure.message);
 			free(c->logged);
 			c->logged = xstrdup(failure.message);
 		}
@@ -341,7 +341,7 @@ int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t
 	r = bus_serve(daemon->bus, daemon->name, daemon->config->machine, verbs, count, status,
 		      userdata);
 
-	return r < 0 ? log_errno(LOG_ERR, r, "cannot listen on the bus") : 0;
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot subscribe to requests on the bus") : 0;
 }
 
 int daemon_loop(struct daemon *daemon)

@@ -13,7 +13,7 @@ struct daemon_config {
 	char *credentials; /* --credentials: directory of <daemon>.conf (user, password) */
 	char *machine;	   /* --machine: this machine's id */
 	char *state;	   /* --state: this daemon's state directory */
-	char *run;	   /* --run: directory for sockets and rendered configuration */
+	char *run;	   /* --run: directory for sockets and generated configuration files */
 	int64_t log_level; /* --log-level: syslog level, 0–7 */
 	bool check;	   /* --check: test the configuration and exit */
 	bool version;
@@ -25,9 +25,9 @@ struct daemon_config {
 /* clang-format off */
 #define DAEMON_ROWS(type, member, name) \
 	{ "config", CONFIG_STRING, offsetof(type, member.config), "/etc/ployz/ployz.conf", "FILE", \
-	  "the configuration file that all daemons share", 0, 0 }, \
+	  "configuration file shared by all daemons", 0, 0 }, \
 	{ "bus", CONFIG_STRING, offsetof(type, member.bus), "nats://127.0.0.1:422", "URL", \
-	  "the local bus", 0, 0 }, \
+	  "URL of the local bus", 0, 0 }, \
 	{ "credentials", CONFIG_STRING, offsetof(type, member.credentials), \
 	  "/etc/ployz/credentials", "DIR", \
 	  "directory containing " name ".conf (bus user and password)", 0, 0 }, \
@@ -36,9 +36,9 @@ struct daemon_config {
 	{ "state", CONFIG_STRING, offsetof(type, member.state), "/var/lib/ployz/" name, "DIR", \
 	  "directory for state that persists across restarts", 0, 0 }, \
 	{ "run", CONFIG_STRING, offsetof(type, member.run), "/run/ployz", "DIR", \
-	  "directory for sockets and rendered configuration", 0, 0 }, \
+	  "directory for sockets and generated configuration files", 0, 0 }, \
 	{ "log-level", CONFIG_INT, offsetof(type, member.log_level), "6", "N", \
-	  "0 (emergencies) to 7 (debug)", 0, 7 }, \
+	  "log level, from 0 (emergencies) to 7 (debug)", 0, 7 }, \
 	{ "check", CONFIG_BOOL, offsetof(type, member.check), NULL, NULL, \
 	  "test the configuration and exit", 0, 0 }, \
 	{ "version", CONFIG_BOOL, offsetof(type, member.version), NULL, NULL, \

@@ -534,7 +534,7 @@ static int read_value(struct reader *r, const yaml_event_t *event, struct positi
 		return e;
 	}
 	if (depth >= DOCUMENT_MAX_DEPTH)
-		return refuse(r, event->start_mark, "nested too deeply");
+		return refuse(r, event->start_mark, "the document is nested too deeply");
 	value = event->type == YAML_MAPPING_START_EVENT ? json_object() : json_array();
 	e = event->type == YAML_MAPPING_START_EVENT ? read_map(r, position, depth + 1, value)
 						    : read_list(r, position, depth + 1, value);
@@ -557,8 +557,9 @@ static int yaml_events(struct reader *r, struct document *document)
 		if (event.type == YAML_STREAM_END_EVENT)
 			return 0;
 		if (event.type == YAML_DOCUMENT_START_EVENT && document->root)
-			return refuse(r, event.start_mark,
-				      "a second document begins here: a file may have only one");
+			return refuse(
+				r, event.start_mark,
+				"a second document begins here, but a file may contain only one");
 		if (event.type == YAML_STREAM_START_EVENT ||
 		    event.type == YAML_DOCUMENT_START_EVENT ||
 		    event.type == YAML_DOCUMENT_END_EVENT)

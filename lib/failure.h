@@ -10,11 +10,11 @@
  * manual. */
 #define EXIT_CODES(X)                                                          \
 	X(EXIT_DONE, 0, "done")                                                \
-	X(EXIT_NO, 1, "the answer is no")                                      \
-	X(EXIT_USAGE, 2, "wrong usage or invalid manifest")                    \
+	X(EXIT_NO, 1, "negative result")                                       \
+	X(EXIT_USAGE, 2, "usage error or invalid manifest")                    \
 	X(EXIT_UNREACHABLE, 3, "cannot reach the bus or the machine")          \
 	X(EXIT_LEASE_HELD, 4, "refused: lease held")                           \
-	X(EXIT_STALE, 5, "refused: stale, changed since the plan")             \
+	X(EXIT_STALE, 5, "refused: the plan is out of date")                   \
 	X(EXIT_FAILED, 6, "failed before the commit, nothing changed")         \
 	X(EXIT_CLEANUP_PENDING, 7, "committed, clean-up pending")              \
 	X(EXIT_NO_QUORUM, 8, "no quorum")                                      \

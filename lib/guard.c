@@ -73,10 +73,13 @@ static void refuse_outdated(struct guard *guard, struct bus_call *call, const ch
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_REFUSED, "repeat the command",
-		    "cannot request %s: its signature has expired, or the daemon was restarted",
+		    "cannot authorise request %s: its signature has expired, or the daemon was "
+		    "restarted",
 		    verb_of(call));
 	log_write(streq(challenge, CHALLENGE_NONE) ? LOG_DEBUG : LOG_INFO, NULL,
-		  "refused %s from operator %s until it is signed again", verb_of(call), operator_);
+		  "cannot authorise request %s from operator %s: the challenge is not current; "
+		  "sending a new one",
+		  verb_of(call), operator_);
 	bus_call_challenge(call, challenge_current(&guard->challenges, boot_now_usec()), &failure);
 }
 
@@ -85,8 +88,9 @@ static void refuse_unsigned(struct guard *guard, struct bus_call *call)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_REFUSED, UNSIGNED_HINT,
-		    "cannot request %s: it is not signed by an operator", verb_of(call));
-	log_warning("refused %s from an unknown operator: it is not signed", verb_of(call));
+		    "cannot authorise request %s: it is not signed by an operator", verb_of(call));
+	log_warning("refused %s from an unknown operator: the request is not signed",
+		    verb_of(call));
 	bus_call_challenge(call, challenge_current(&guard->challenges, boot_now_usec()), &failure);
 }
 
@@ -96,18 +100,19 @@ static int check(struct checking *c, const struct operator_record *record, struc
 {
 	if (!record || !record->key)
 		return failure_set(failure, FAILURE_REFUSED,
-				   "`ployzctl operator ls` lists the operators",
-				   "cannot request %s: operator %s does not exist",
+				   "run `ployzctl operator ls` to list the operators",
+				   "cannot authorise request %s: operator %s does not exist",
 				   verb_of(c->call), c->operator_);
 	if (!signature_valid(record->key, c->text, c->signature))
-		return failure_set(
-			failure, FAILURE_REFUSED, UNSIGNED_HINT,
-			"cannot request %s: the signature does not match the key of operator %s",
-			verb_of(c->call), c->operator_);
+		return failure_set(failure, FAILURE_REFUSED, UNSIGNED_HINT,
+				   "cannot authorise request %s: the signature does not match the "
+				   "key of operator %s",
+				   verb_of(c->call), c->operator_);
 	if (!challenge_accept(&c->guard->challenges, c->challenge, c->reply, boot_now_usec()))
-		return failure_set(failure, FAILURE_REFUSED, "repeat the command",
-				   "cannot request %s: the same request was already accepted",
-				   verb_of(c->call));
+		return failure_set(
+			failure, FAILURE_REFUSED, "repeat the command",
+			"cannot authorise request %s: the same request was already accepted",
+			verb_of(c->call));
 	return scope_check(record, bus_call_subject(c->call), bus_call_request(c->call), failure);
 }
 
@@ -136,7 +141,7 @@ static void not_read(struct checking *c, const struct failure *why)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
-		    "cannot request %s: cannot read the record of operator %s: %s",
+		    "cannot authorise request %s: cannot read the record of operator %s: %s",
 		    verb_of(c->call), c->operator_, why->message);
 	log_warning("%s", failure.message);
 	bus_call_fail(c->call, &failure);
@@ -209,10 +214,11 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 		return;
 	}
 	if (guard->count >= CHECKS_MAX || guard->bytes + message->size > CHECKS_MAX_BYTES) {
-		bus_call_failf(call, FAILURE_REFUSED, "repeat the command",
-			       "cannot request %s: %d other requests with %zu bytes are still "
-			       "being checked",
-			       verb_of(call), guard->count, guard->bytes);
+		bus_call_failf(
+			call, FAILURE_REFUSED, "repeat the command",
+			"cannot authorise request %s: %d other requests (%zu bytes) are still "
+			"being checked",
+			verb_of(call), guard->count, guard->bytes);
 		return;
 	}
 	guard->count++;

@@ -92,7 +92,7 @@ void handoff_put(struct handoff *h, enum incoming_kind kind, uint64_t subscripti
 	/* The eventfd's counter cannot overflow: it is incremented only when the queue becomes
 	 * non-empty. */
 	if (wake && write(h->event, &one, sizeof(one)) < 0)
-		log_debug("cannot wake the loop: %s", strerror(errno));
+		log_debug("cannot wake the event loop: %s", strerror(errno));
 }
 
 struct incoming *handoff_take(struct handoff *h, bool *ret_more)

@@ -298,7 +298,7 @@ static void on_idle(void *userdata)
 	struct http_request *request = userdata;
 
 	request->error = -ETIMEDOUT;
-	snprintf(request->text, sizeof(request->text), "no data for %llu ms",
+	snprintf(request->text, sizeof(request->text), "no data received for %llu ms",
 		 (unsigned long long)request->idle_usec / 1000);
 	request_end(request, CURLE_OPERATION_TIMEDOUT);
 }

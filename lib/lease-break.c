@@ -118,7 +118,7 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 		return;
 	}
 	if (!entry) {
-		failure_set(&none, FAILURE_NOT_FOUND, "`ployzctl lease ls` lists the leases",
+		failure_set(&none, FAILURE_NOT_FOUND, "run `ployzctl lease ls` to list the leases",
 			    "cannot break the lease of namespace %s: it has never had one",
 			    breaking->key);
 		breaking->fn(&none, NULL, 0, breaking->userdata);

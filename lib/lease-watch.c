@@ -96,7 +96,7 @@ static void on_lost(const struct failure *why, void *userdata)
 	struct lease_watch *watch = userdata;
 
 	if (watch->live)
-		log_warning("cannot follow the leases: %s; no lease expires until the store "
+		log_warning("cannot follow the leases: %s; leases will not expire until the store "
 			    "answers again",
 			    why->message);
 	watch->live = false;

@@ -315,7 +315,7 @@ static void on_store_lost(const struct failure *why, void *userdata)
 	 * daemon. */
 	if (part->loaded && (!p->stale_reported || !streq(part->why, why->message)))
 		log_warning("cannot follow %s: %s; serving the last known state%s%s", part->stream,
-			    why->message, why->code == FAILURE_REFUSED ? ": " : "",
+			    why->message, why->code == FAILURE_REFUSED ? "; " : "",
 			    why->code == FAILURE_REFUSED ? why->hint : "");
 	free(part->why);
 	part->why = xstrdup(why->message);
@@ -385,7 +385,7 @@ static void on_mirror_lost(const struct failure *why, void *userdata)
 {
 	struct part *part = userdata;
 
-	log_debug("no local mirror of %s: %s", part->stream, why->message);
+	log_debug("cannot read the local mirror of %s: %s", part->stream, why->message);
 	mirror_end(part);
 }
 

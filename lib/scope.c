@@ -109,8 +109,8 @@ static int refuse(const struct operator_record *record, enum subject_id subject,
 		  const char *missing, struct failure *failure)
 {
 	return failure_set(failure, FAILURE_REFUSED,
-			   "`ployzctl operator ls` shows the scopes of each operator",
-			   "cannot request %s: operator %s has no scope for %s",
+			   "run `ployzctl operator ls` to see each operator's scopes",
+			   "cannot authorise request %s: operator %s has no scope for %s",
 			   subject_verb(subject), record->name, missing);
 }
 
@@ -150,9 +150,9 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 		break;
 	}
 	return failure_set(failure, FAILURE_REFUSED,
-			   "`ployzctl help` lists the commands for operators",
-			   "cannot request %s.%s: only daemons send it", subjects[subject].owner,
-			   subject_verb(subject));
+			   "run `ployzctl help` to list the commands for operators",
+			   "cannot authorise request %s.%s: only daemons may send it",
+			   subjects[subject].owner, subject_verb(subject));
 }
 
 bool scope_covers(const struct operator_record *by, const struct operator_record *record)
@@ -173,7 +173,7 @@ int scope_check_change(const struct operator_record *by, const struct operator_r
 
 	if (removal && (!old || !old->key))
 		return failure_set(failure, FAILURE_NOT_FOUND,
-				   "`ployzctl operator ls` lists the operators",
+				   "run `ployzctl operator ls` to list the operators",
 				   "cannot remove operator %s: it does not exist", wanted->name);
 	if (!removal && !wanted->key)
 		return failure_set(failure, FAILURE_INVALID, "specify its public key",
@@ -181,12 +181,13 @@ int scope_check_change(const struct operator_record *by, const struct operator_r
 	if (!scope_covers(by, wanted) || (old && old->key && !scope_covers(by, old)))
 		return failure_set(
 			failure, FAILURE_REFUSED,
-			"`ployzctl operator ls` shows the scopes of each operator",
+			"run `ployzctl operator ls` to see each operator's scopes",
 			"cannot %s operator %s: it has a scope that operator %s does not have",
 			verb, wanted->name, by->name);
 	/* This ensures that at least one operator can still add others. */
 	if (streq(by->name, wanted->name) && !wanted->cluster)
-		return failure_set(failure, FAILURE_REFUSED, "ask another operator to do it",
+		return failure_set(failure, FAILURE_REFUSED,
+				   "ask another operator to make this change",
 				   "cannot %s operator %s: operators cannot remove their own scope "
 				   "for the cluster",
 				   verb, wanted->name);

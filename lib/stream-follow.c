@@ -239,7 +239,8 @@ static void on_lag(void *userdata)
 		return;
 	}
 	failure_set(&why, FAILURE_NO_QUORUM, "retrying",
-		    "a replica of %s is behind: delivered up to %llu, the leader has %llu",
+		    "a replica of %s is behind: it delivered entries up to %llu, but the leader is "
+		    "at entry %llu",
 		    f->stream, (unsigned long long)f->last, (unsigned long long)f->target);
 	lost(f, &why);
 }
@@ -353,7 +354,7 @@ static void on_delivery(const struct bus_message *message, void *userdata)
 		return;
 	/* Readers rely on in-order delivery without gaps. */
 	if (consumer_sequence != f->consumer_sequence + 1 || entry.sequence <= f->last) {
-		log_info("a delivery of %s was skipped or repeated; attaching again", f->stream);
+		log_info("a delivery from %s was skipped or repeated; attaching again", f->stream);
 		stream_follow_kick(f);
 		return;
 	}
@@ -468,9 +469,10 @@ static void on_evidence(const struct failure *failure, const struct stream_entry
 		stream_seen_reverted(&f->seen, f->stream, &reverted);
 		lost(f, &reverted);
 	} else if (!entry && f->last && f->from == STREAM_FROM_LAST_PER_SUBJECT) {
-		log_debug("%s has dropped the last entry that was read; reading it from the "
-			  "beginning",
-			  f->stream);
+		log_debug(
+			"%s has dropped the last entry that was read; reading the stream from the "
+			"beginning",
+			f->stream);
 		begin_again(f);
 	} else {
 		begin(f);
@@ -499,8 +501,9 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 		lost(f, &foreign);
 		return;
 	case STREAM_NEWER:
-		log_notice("%s now has store generation %lld; reading it from the beginning",
-			   f->stream, (long long)f->now.generation);
+		log_notice(
+			"%s now has store generation %lld; reading the stream from the beginning",
+			f->stream, (long long)f->now.generation);
 		begin_again(f);
 		return;
 	case STREAM_SAME:

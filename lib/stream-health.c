@@ -29,8 +29,8 @@ bool stream_disk_full(const char *message, const char *server, struct failure *f
 				  (int)strcspn(server + strlen(STORE_NAME), "_"),
 				  server + strlen(STORE_NAME));
 	failure_set(failure, FAILURE_REFUSED,
-		    "free up space on that disk; writes then resume automatically, and running "
-		    "instances are not affected (`ployzctl status` shows the disks)",
+		    "free up space on that disk (run `ployzctl status` to identify it); writes "
+		    "then resume automatically, and running instances are not affected",
 		    "the store's disk%s is full: %s", where ? where : "", message);
 	return true;
 }

@@ -35,9 +35,10 @@ static bool differ(const char *a, const char *b)
 void stream_seen_reverted(const struct stream_seen *seen, const char *stream,
 			  struct failure *failure)
 {
-	failure_set(failure, FAILURE_REFUSED, ACCEPT,
-		    "entries of %s are missing: entry %llu differs from the one that was seen",
-		    stream, (unsigned long long)seen->sequence);
+	failure_set(
+		failure, FAILURE_REFUSED, ACCEPT,
+		"entries of %s are missing: entry %llu differs from the one that was seen earlier",
+		stream, (unsigned long long)seen->sequence);
 }
 
 enum stream_verdict stream_seen_compare(const struct stream_seen *seen,
@@ -48,21 +49,21 @@ enum stream_verdict stream_seen_compare(const struct stream_seen *seen,
 		return STREAM_FIRST;
 	if (now->generation < seen->generation) {
 		failure_set(failure, FAILURE_REFUSED, ACCEPT,
-			    "%s has store generation %lld, but generation %lld was seen", stream,
-			    (long long)now->generation, (long long)seen->generation);
+			    "%s has store generation %lld, but generation %lld was seen earlier",
+			    stream, (long long)now->generation, (long long)seen->generation);
 		return STREAM_FOREIGN;
 	}
 	if (seen->generation && now->generation > seen->generation)
 		return STREAM_NEWER;
 	if (differ(seen->created, now->created) || differ(seen->store, now->store)) {
 		failure_set(failure, FAILURE_REFUSED, ACCEPT,
-			    "%s was created again since it was last read", stream);
+			    "%s has been re-created since it was last read", stream);
 		return STREAM_FOREIGN;
 	}
 	if (now->sequence < seen->sequence) {
 		failure_set(failure, FAILURE_REFUSED, ACCEPT,
 			    "entries of %s are missing: its last entry is %llu, but entry %llu was "
-			    "seen",
+			    "seen earlier",
 			    stream, (unsigned long long)now->sequence,
 			    (unsigned long long)seen->sequence);
 		return STREAM_FOREIGN;

@@ -61,14 +61,16 @@ static void transport_failure(int error, const char *what, struct failure *failu
 		return;
 	case -EMSGSIZE:
 		failure_set(failure, FAILURE_TOO_LARGE,
-			    "reduce its size; files and environment variables count towards it",
+			    "make the entry smaller; files and environment variables count towards "
+			    "the limit",
 			    "cannot append to %s: the entry is larger than the bus limit of %u MiB",
 			    what, BUS_PAYLOAD_MAX >> 20);
 		return;
 	case -ENAMETOOLONG:
-		failure_set(failure, FAILURE_TOO_LARGE, "choose shorter names and paths",
-			    "cannot use %.64s...: the subject has %zu bytes, but the limit is %d",
-			    what, strlen(what), SUBJECT_MAX - (int)strlen(SUBJECT_STORED));
+		failure_set(
+			failure, FAILURE_TOO_LARGE, "choose shorter names and paths",
+			"cannot use %.64s...: the subject is %zu bytes long, but the limit is %d",
+			what, strlen(what), SUBJECT_MAX - (int)strlen(SUBJECT_STORED));
 		return;
 	case -EINVAL:
 		failure_set(failure, FAILURE_INVALID, NULL,
@@ -86,7 +88,7 @@ static void transport_failure(int error, const char *what, struct failure *failu
 static void leader_failure(const char *what, struct failure *failure)
 {
 	failure_set(failure, FAILURE_NO_QUORUM,
-		    "retry in 10 s; `ployzctl quorum show` shows which stores answer",
+		    "retry in 10 s, or run `ployzctl quorum show` to see which stores answer",
 		    "cannot use %s: the store has no leader", what);
 }
 
@@ -109,12 +111,13 @@ static int api_error(const json_t *json, const char *what, struct failure *failu
 		    : code == JS_ERR_ENTRY_TOO_LARGE ? FAILURE_TOO_LARGE
 						     : FAILURE_REFUSED,
 		    text && str_starts(text, STREAM_FULL)
-			    ? "`ployzctl store usage` shows which namespace is filling the stream, "
-			      "and `ployzctl store compact` drops old entries"
+			    ? "run `ployzctl store usage` to see which namespace is filling the "
+			      "stream, and `ployzctl store compact` to drop old entries"
 		    : code == JS_ERR_ENTRY_TOO_LARGE
-			    ? "reduce its size; instances, ports, files and environment variables "
-			      "count towards it"
-			    : "check the store's log, and its free space with `ployzctl status`",
+			    ? "make the entry smaller; instances, ports, files and environment "
+			      "variables count towards the limit"
+			    : "read the store's log, and run `ployzctl status` to check its free "
+			      "disk space",
 		    "cannot use %s: the store refused the request: %s (JetStream error %d)", what,
 		    text ? text : "no reason given", code);
 	return code ? code : -1;
@@ -131,7 +134,7 @@ int stream_answer(int error, const struct bus_message *reply, const char *what, 
 	if (json_is_object(*ret))
 		return api_error(*ret, what, failure);
 	failure_set(failure, FAILURE_BUG, "read the store's log",
-		    "cannot decode the store's answer for %s", what);
+		    "cannot decode the store's answer for %s: it is not a JSON object", what);
 	return 0;
 }
 
@@ -174,7 +177,8 @@ static void on_appended(int error, const struct bus_message *reply, void *userda
 		/* Neither an acknowledgement nor an error: treated as no answer. */
 		outcome = STREAM_UNKNOWN;
 		failure_set(&failure, FAILURE_NO_QUORUM, "read the store's log",
-			    "cannot decode the store's answer for %s", call->what);
+			    "cannot decode the store's answer for %s: it has no sequence number",
+			    call->what);
 	}
 	call->fn.append(outcome, sequence, outcome == STREAM_DONE ? NULL : &failure,
 			call->userdata);
@@ -242,7 +246,8 @@ static void on_message(int error, const struct bus_message *reply, void *userdat
 	else if (!failure_is_set(&failure) &&
 		 entry_decode(json_object_get(json, "message"), &entry, &data) < 0)
 		failure_set(&failure, FAILURE_BUG, "read the store's log",
-			    "cannot decode the store's answer for %s", call->what);
+			    "cannot decode the store's answer for %s: the entry is malformed",
+			    call->what);
 	call->fn.entry(failure_is_set(&failure) ? &failure : NULL, data ? &entry : NULL,
 		       call->userdata);
 	js_call_free(call);

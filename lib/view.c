@@ -107,7 +107,8 @@ static int put(struct view *view, const struct location *at, struct map *map,
 	void *object = NULL;
 
 	if (!at->key)
-		return failure_set(failure, FAILURE_INVALID, NULL, "its subject names no route");
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "its subject does not name a route");
 	if (codec_parse(at->kind->schema, change->data, change->size, CODEC_LENIENT, &object,
 			failure) < 0)
 		return -EBADMSG;

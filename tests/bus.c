@@ -299,11 +299,11 @@ static void test_refused(void)
 	ask_own("lease.show", "nonsense");
 	has_at("error/message", "cannot decode request lease.show: the request", "or as a whole");
 	ask_own("lease.show", "{\"namespace\":\"No\"}");
-	has_at("error/hint", "a name has 1 to 63 characters", "the hint is that of the field");
+	has_at("error/hint", "use 1 to 63 lowercase letters", "the hint is that of the field");
 	ask_own("lease.what", "{}");
 	is_at("error/code", "INVALID", "an unknown one too");
 	has_at("error/message",
-	       "leased has no verb 'lease.what' (it has lease.show, lease.list, "
+	       "'lease.what': leased has no such verb (valid verbs: lease.show, lease.list, "
 	       "status)",
 	       "with those that exist");
 	ok(calls == 0 && streq(fake_last.values[1], "2"), "and calls nothing");
@@ -326,7 +326,7 @@ static void test_oversized(void)
 		_cleanup_free_ char *text = xasprintf("{\"%s\":\"%s\",\"%s\":\"%s\"}", fields[i],
 						      long_, i ? "namespace" : "why", "x");
 		_cleanup_free_ char *part =
-			xasprintf("%s has %zu bytes, but the limit", fields[i], size);
+			xasprintf("%s is %zu bytes long, but the limit", fields[i], size);
 
 		ask_own("lease.show", text);
 		is_at("error/code", "INVALID", fields[i]);
@@ -337,13 +337,13 @@ static void test_oversized(void)
 	ask_own("lease.show", request);
 	free(request);
 	is_at("error/code", "TOO_LARGE", "a request of 8 MB is refused");
-	has_at("error/message", "the request has more than 524288 bytes", "before it is decoded");
+	has_at("error/message", "the request is larger than 524288 bytes", "before it is decoded");
 	ok(calls == 0, "and no handler is called");
 	ask_own("lease.show", "{\"namespace\":\"shop\"}");
 	memset(long_, '"', most);
 	bus_call_ok(call, &view);
 	is_at("error/code", "TOO_LARGE", "an answer over the bus limit is replaced by an error");
-	has_at("error/message", "cannot send the answer to lease.show: it has ", "that says so");
+	has_at("error/message", "cannot answer request lease.show: the answer is ", "that says so");
 	end();
 }
 

@@ -658,9 +658,11 @@ static const struct {
 	  "listen on other addresses only (`ss -lntup sport = 53` shows the process); retrying "
 	  "every 5 s; [\"containers cannot resolve names: cannot listen on 10.101.7.1:53: another "
 	  "process uses this port; stop it, or make it listen on other addresses only (`ss -lntup "
-	  "sport = 53` shows the process)\",\"view of the store stale: it is not loaded yet\"]; "
+	  "sport = 53` shows the process)\",\"the view of the store is stale: it is not loaded "
+	  "yet\"]; "
 	  "cannot listen on 10.101.7.1:53: this machine has no such address; correct dns-listen; "
-	  "retrying every 5 s; ; listening on 10.101.7.1:53; [\"view of the store stale: it is not "
+	  "retrying every 5 s; ; listening on 10.101.7.1:53; [\"the view of the store is stale: it "
+	  "is not "
 	  "loaded yet\"]; ; 127.0.0.1:5353 10.101.7.1:53 before it exists" },
 	{ "also when only TCP is refused",
 	  "refuse +10.101.7.1:53 13; member 7; settle 1 1 0; log; allow; wait 5000; log; "

@@ -418,7 +418,7 @@ rm -rf "$work/store"
 store_back
 ok 'without streams' within 30 reason 'PLOYZ_INTENT'
 ok 'another store is created' streams_make 1 second 2
-ok 'it is noticed' within 30 reason 'PLOYZ_INTENT was created again'
+ok 'it is noticed' within 30 reason 'PLOYZ_INTENT has been re-created'
 is "$(short loop web.shop.ployz.internal A)" '10.101.7.10 ' 'the last known good view is served'
 dnsd_restart
 is "$(short loop web.shop.ployz.internal A)" '10.101.7.10 ' 'also after a restart'

@@ -172,7 +172,7 @@ static const struct {
 	{ "a request that only daemons send", "ada", ADA, "ployz.v1.m1.leased.stop",
 	  "{\"namespace\":\"shop\",\"epoch\":1,\"deploy\":\"d\",\"generation\":1,\"opened\":1,"
 	  "\"instance\":\"i\"}",
-	  NULL, "only daemons send it", "scope" },
+	  NULL, "only daemons may send it", "scope" },
 };
 
 static void test_requests(void)
@@ -314,7 +314,7 @@ static void test_crowd(void)
 	do
 		request_as("mallory", BOB, DEPLOY, text.text);
 	while (!fake_last.data && ++pending < 100);
-	ok(pending == 8 && answer_has("8 other requests with 4000"),
+	ok(pending == 8 && answer_has("8 other requests (4000"),
 	   "refused: requests that fill a daemon while the store is silent (limit of checks)");
 	end();
 	begin();

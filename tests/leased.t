@@ -35,10 +35,10 @@ unlike "$("$bus" "$bus_url" request ployz.v1.m1.agentd.list '{}')" 'web\.[0-9]*\
 # Bad requests.
 like "$(ask m1 deploy '{"deploy":"x","manifest":{"namespace":"shop","services":{"web":{}}}}')" 'services.web.image is missing' 'a manifest that breaks a rule is refused naming the field'
 like "$(ask m1 attach '{"deploy":"nosuch"}')" 'NOT_FOUND.*cannot attach to deploy nosuch' 'an unknown deploy'
-like "$(ask m1 frobnicate '{}')" 'leased has no verb' 'an unknown verb'
+like "$(ask m1 frobnicate '{}')" 'leased has no such verb' 'an unknown verb'
 long=$(head -c 300 /dev/zero | tr '\0' a)
-like "$(ask m1 cancel "{\"deploy\":\"$long\"}")" 'INVALID.*cancel: deploy has 300 bytes, but the limit for a name is 63' 'an id that is too long'
-like "$(ask m1 sweep "{\"deploy\":\"x\",\"namespace\":\"shop\",\"operator\":\"$long\"}")" 'operator has 300 bytes, but the limit is 255' 'an operator'
+like "$(ask m1 cancel "{\"deploy\":\"$long\"}")" 'INVALID.*cancel: deploy is 300 bytes long, but the limit for a name is 63' 'an id that is too long'
+like "$(ask m1 sweep "{\"deploy\":\"x\",\"namespace\":\"shop\",\"operator\":\"$long\"}")" 'operator is 300 bytes long, but the limit is 255' 'an operator'
 
 # An id belongs to one namespace, also after leased has forgotten it.
 foreign='cannot use deploy first for namespace other: it is a deploy of namespace shop'

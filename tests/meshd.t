@@ -70,7 +70,7 @@ ok 'no state without --init' test ! -e "$state"
 
 # meshd is started before the servers.
 meshd_start
-ok 'waits for the bus' within 5 says 'retrying until it answers'
+ok 'waits for the bus' within 5 says 'retrying until the bus answers'
 local_start
 ok 'reports a store that does not answer' within 10 says 'cannot reach the store: .*retrying, running containers are not affected'
 ok 'and is ready all the same' within 5 says ': ready'
@@ -93,7 +93,7 @@ exits 1 'an invalid name'
 like "$err" "cluster 'Prod_1'.*a-z" 'is named, with what is valid'
 ok 'no request was left' test ! -e "$state/init.json"
 ask store.accept '{}'
-like "$out" 'cannot request store.accept: it is not signed.*ployzctl init' 'there is no operator yet, and nothing to accept'
+like "$out" 'cannot authorise request store.accept: it is not signed.*ployzctl init' 'there is no operator yet, and nothing to accept'
 ask store.compact '{"keep":10}'
 like "$out" 'not signed.*ployzctl init' 'nor to compact'
 ask store.usage '{}'

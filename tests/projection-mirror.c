@@ -139,7 +139,7 @@ static void test_mirror(void)
 	strcpy(mirror->store, "other");
 	start();
 	store_pass(S(3));
-	ok(is_stale_for("created again"), "or that is another store");
+	ok(is_stale_for("has been re-created"), "or that is another store");
 	end();
 
 	begin();
@@ -344,14 +344,14 @@ static void test_saved(void)
 	strcpy(intent->created, "2025-12-24T16:00:00Z");
 	start();
 	store_run();
-	ok(is_stale_for("PLOYZ_INTENT was created again"), "nor one that was created again");
+	ok(is_stale_for("PLOYZ_INTENT has been re-created"), "nor one that was created again");
 	saved_end();
 
 	save();
 	strcpy(intent->store, "s2");
 	start();
 	store_run();
-	ok(is_stale_for("PLOYZ_INTENT was created again"), "nor another store");
+	ok(is_stale_for("PLOYZ_INTENT has been re-created"), "nor another store");
 	saved_end();
 
 	save();

@@ -358,7 +358,7 @@ static void test_generations(void)
 	store_consumer_end(&store_consumers[0]);
 	HOLDS(store_consumers[1].stream == facts);
 	store_pass(S(20));
-	ok(is_stale_for("PLOYZ_INTENT was created again"), "one of two streams is created again");
+	ok(is_stale_for("PLOYZ_INTENT has been re-created"), "one of two streams is created again");
 	forget();
 	intent->generation = facts->generation = 2;
 	store_pass(S(5.5));

@@ -95,7 +95,7 @@ ok 'and created again' streams_make 1 second 2
 for entry in 1 2 3 4 5 6; do
 	append $member.n$entry '{}'
 done
-ok 'one that was created again is refused' within 10 printed 'PLOYZ_INTENT was created again'
+ok 'one that was created again is refused' within 10 printed 'PLOYZ_INTENT has been re-created'
 sleep 6
 is "$(lines "^entry $member.n")" 0 'its entries are not taken'
 is "$(lines '^gone')" 2 'nothing more is dropped'

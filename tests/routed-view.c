@@ -34,7 +34,7 @@ static void test_held(void)
 		  NULL, "x%2Eexample" },
 		{ "another spelling of a token", "ployz.v1.intent.route.sh%6Fp%2Eexample",
 		  "{\"key\":\"shop.example\",\"namespace\":\"other\",\"deploy\":\"d\",\"epoch\":1}",
-		  NULL, "names no route" },
+		  NULL, "does not name a route" },
 		{ "a member", "ployz.v1.intent.member.m1", "{\"id\":\"m1\"}", NULL, "member.m1" },
 		{ "a member of another name", "ployz.v1.intent.member.m1",
 		  "{\"id\":\"m2\",\"life_cycle\":\"removed\"}", NULL, "subject" },

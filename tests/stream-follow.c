@@ -123,7 +123,9 @@ static void test_lag(void)
 	store_pass(S(2) - 1);
 	ok(losses == 0 && store_n_creations == 1, "a replica that stays behind is waited for");
 	store_pass(1);
-	ok(losses == 1 && strstr(why, "is behind: delivered up to 2, the leader has 5"),
+	ok(losses == 1 &&
+		   strstr(why,
+			  "is behind: it delivered entries up to 2, but the leader is at entry 5"),
 	   "for a whole second without a delivery");
 	intent->visible = 0;
 	store_pass(S(0.1));
@@ -219,7 +221,9 @@ static void test_verify(void)
 	store_pass(S(1) - 1);
 	ok(losses == 0, "for a second");
 	store_pass(1);
-	ok(losses == 1 && strstr(why, "is behind: delivered up to 4, the leader has 7"),
+	ok(losses == 1 &&
+		   strstr(why,
+			  "is behind: it delivered entries up to 4, but the leader is at entry 7"),
 	   "then it is lost");
 	intent->visible = 0;
 	store_pass(S(0.1));

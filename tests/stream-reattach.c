@@ -335,7 +335,7 @@ static void test_identity(void)
 	strcpy(intent->created, "2025-12-24T16:00:00Z");
 	store_forget_consumers();
 	store_pass(S(14));
-	ok(strstr(why, "was created again") && has_heard(""), "a stream that was created again");
+	ok(strstr(why, "has been re-created") && has_heard(""), "a stream that was created again");
 	follow_end();
 
 	/* The evidence cannot be read. */

@@ -123,7 +123,7 @@ check_busy
 fault 'port 53 taken' dnsd 'instead_of dnsd stranger udp 53' \
 	'containers cannot resolve names: .*:53: another process uses this port; stop it' 'dismiss'
 fault 'port 80 taken' routed 'instead_of gateway.socket stranger tcp 80' \
-	'a program of user nobody listens on port 80, .*; stop that program' 'dismiss'
+	'a program running as user nobody is listening on port 80, .*; stop that program' 'dismiss'
 fault 'port of a route taken' routed 'take_route_port' \
 	'route tcp/7000 of shop/web not served .*Address already in use; .*free the port' 'dismiss'
 fault 'stranger on the port of the bus' - 'systemctl stop ployz-nats; stranger tcp 422' \
@@ -142,9 +142,9 @@ slow fault 'daemon frozen' - 'signal STOP ployz-leased' 'leased of machine m1 un
 fault 'daemon cannot start' - 'configure "dns-listen = 192.0.2.1:53"; systemctl restart --no-block ployz-dnsd' \
 	'dnsd of machine m1 cannot start: .*no such address; correct dns-listen' 'restore $CONFIG'
 slow fault 'bus stopped' - 'systemctl stop ployz-nats' \
-	'cannot connect to the bus .*refused; start it .ployz-nats' 'systemctl start ployz-nats'
+	'cannot connect to the bus .*refused; start nats-server .ployz-nats' 'systemctl start ployz-nats'
 slow fault 'bus frozen' - 'signal STOP ployz-nats' \
-	'cannot connect to the bus .*timed out; restart it .ployz-nats' 'systemctl restart ployz-nats'
+	'cannot connect to the bus .*timed out; restart nats-server .ployz-nats' 'systemctl restart ployz-nats'
 fault 'store stopped' - 'systemctl stop ployz-store' 'store unreachable: .*; .*restart ployz-store'
 slow fault 'store frozen' - 'signal STOP ployz-store' 'store unreachable: .*; .*restart ployz-store'
 fault 'server too old' - 'hide /usr/sbin/nats-server; cp /root/nats-server.old /usr/sbin/nats-server' \
@@ -199,9 +199,9 @@ fault 'disk full' meshd 'fill 0' 'the disk of the store is full .*; free up spac
 fault 'no free inode' agentd 'use_inodes' 'the disk of agentd has no free inodes .*; free up space' 'rm -r $FILLING'
 # Without a descriptor a daemon cannot notify systemd.
 fault 'limit of open files reached' - 'limit_files placerd 8' \
-	'placerd is at or near its limit of 8 open files; raise the limit' 'limit_files placerd 1024'
+	'placerd is at or near its limit of 8 open files; raise LimitNOFILE=' 'limit_files placerd 1024'
 fault 'limit of inotify reached' meshd 'use_inotify ployz-meshd' \
-	'user ployz-meshd has reached the limit of inotify instances; stop the program' 'dismiss'
+	'user ployz-meshd has reached the limit on inotify instances; stop the program' 'dismiss'
 ${CC:-cc} -D_GNU_SOURCE -shared -fPIC -O2 -o "$(lab_root m1)/usr/local/lib/before-faketime.so" tests/lib/before-faketime.c ||
 	bail 'cannot build before-faketime.so'
 cp /usr/lib/*/faketime/libfaketimeMT.so.1 "$(lab_root m1)/usr/local/lib" || bail 'libfaketime is not installed'
