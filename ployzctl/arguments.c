@@ -50,7 +50,7 @@ static const char *short_key(const struct short_option *shorts, char letter)
 
 struct given {
 	const struct config_row *row;
-	const char *value; /* NULL: a flag, or the value is missing */
+	const char *value; /* NULL for a flag or a missing value */
 	int words;	   /* number of command-line words consumed: 1 or 2 */
 };
 
@@ -107,7 +107,7 @@ void arguments_verb_first(int argc, char **argv)
 	}
 }
 
-/* A boolean flag may be repeated with the same value, because that changes nothing. */
+/* A boolean flag may be repeated with the same value, because the repetition has no effect. */
 int arguments_once(const struct config_row *rows, int argc, char **argv, struct failure *failure)
 {
 	_cleanup_(pairs_free) struct pairs seen = { NULL, 0 };
@@ -221,8 +221,8 @@ static int refuse_missing(const struct verb *verb)
 }
 
 /* If `first` is set, the word directly follows the verb and may be a misspelt verb or a manifest
- * without -f. Only that word is quoted in the error, because a later one may be the value of a
- * secret. */
+ * path given without -f. The error quotes only that word, because a later word may be the value of
+ * a secret. */
 static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 {
 	const struct verb *nearest = first ? verbs_nearest(verb->name, word) : NULL;

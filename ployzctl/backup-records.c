@@ -38,8 +38,8 @@ void record_list_remove_members(struct record_list *list, const struct record_li
 
 		if (!member)
 			continue;
-		/* Append a member even if it is already removed, because the stream's snapshot is
-		 * older than the record and may predate the removal. */
+		/* Append the record even for a member that is already marked as removed, because
+		 * the stream's snapshot may predate the removal. */
 		removed = *member;
 		if (member->life_cycle != MACHINE_REMOVED) {
 			removed.life_cycle = MACHINE_REMOVED;

@@ -5,7 +5,7 @@
 
 #define SAVE_USEC (120 * 1000000ull) /* timeout for the snapshot of a whole stream */
 #define KEY_FILE_MAX 256
-/* Prefix that distinguishes a private key from a public key, which otherwise looks the same. */
+/* Prefix that distinguishes a private key from a public key; the two otherwise look the same. */
 #define KEY_PREFIX "ployz-private-key:"
 
 struct backup_options {

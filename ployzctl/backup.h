@@ -12,7 +12,7 @@
 enum frame_kind {
 	FRAME_ORIGIN = 'O', /* struct backup_origin */
 	FRAME_DATA = 'D',   /* a chunk of a snapshot */
-	FRAME_STREAM = 'S', /* struct saved_stream; ends a snapshot, in streams_rows order */
+	FRAME_STREAM = 'S', /* struct saved_stream; ends each stream's snapshot */
 	FRAME_RECORD = 'R', /* struct backup_record */
 	FRAME_END = 'E',
 };
@@ -52,9 +52,9 @@ void record_list_seal(struct record_list *list, const char *private_key, const c
 /* For each member in `saved`, appends a record that marks the member as removed. */
 void record_list_remove_members(struct record_list *list, const struct record_list *saved,
 				const char *operator_);
-/* Appends each secret in `saved` that this machine cannot decrypt yet, after sealing it to the
- * machine and its operators. `private_key` is the backup's key; the names of secrets that this key
- * cannot decrypt are added to *unopened. */
+/* For each secret in `saved` that this machine cannot decrypt yet, seals the secret to the machine
+ * and its operators and appends it to `list`. `private_key` is the backup's key; the names of
+ * secrets that this key cannot decrypt are added to *unopened. */
 void record_list_share_secrets(struct record_list *list, const struct record_list *saved,
 			       const char *private_key, const struct machine_facts *facts,
 			       char ***unopened);
@@ -90,7 +90,7 @@ struct record_query {
 /* Appends the last entry of each matching subject to `list`, in stream order. */
 int await_records(struct ployzctl *ctl, const struct record_query *query, struct record_list *list,
 		  struct failure *failure);
-/* Prints the failure of await_answer or await_records, and returns the exit code. */
+/* Prints a failure returned by await_answer or await_records, and returns the exit code. */
 int await_report(struct ployzctl *ctl, const struct failure *failure);
 
 #endif

@@ -43,9 +43,9 @@ static void on_ended(int exit_code, _unused_ const struct deploy *record, void *
 
 /* --- attach */
 
-/* An operator may attach only to deploys of permitted namespaces, so the request names the
- * namespace. If no record was found, the request is sent anyway: the store may be unreachable, or
- * the deploy may have just begun. */
+/* The request names the namespace, because an operator may attach only to deploys within the
+ * operator's scopes. If no record was found, the request is sent anyway: the store may be
+ * unreachable, or the deploy may have just begun. */
 static void on_attach_found(_unused_ const struct failure *failure, const struct records *records,
 			    void *userdata)
 {

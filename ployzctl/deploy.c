@@ -19,7 +19,7 @@ static const struct short_option shorts[] = { { 'f', "file" }, { 'v', "verbose" 
 
 /* --- plan, confirm, submit, follow */
 
-/* Prints the plan without its refusals, which the subsequent error message lists. */
+/* Prints the plan without its refusals, because the error message that follows lists them. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;

@@ -1,5 +1,4 @@
-/* `ployzctl dns query`: shows the answer that this machine's resolver would give, with the
- * reason. */
+/* `ployzctl dns query`: shows the answer that this machine's resolver would give, and why. */
 #include <inttypes.h>
 
 #include "ployzctl/ployzctl.h"

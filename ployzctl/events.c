@@ -39,7 +39,7 @@ struct events {
 	struct ployzctl *ctl;
 	struct events_options options;
 	const char *ns; /* NULL: all namespaces */
-	bool found;	/* an entry of `ns` was read */
+	bool found;	/* at least one entry for `ns` has been read */
 	struct event_memory memory;
 	struct source sources[3];
 	struct deferred *reattach;
@@ -136,7 +136,7 @@ static void show_held(struct events *events)
 	drop_held(events);
 }
 
-/* Without --since only the last entries are kept while the streams are read. */
+/* Without --since, only the most recent entries are buffered while the streams are read. */
 static void bound_held(struct events *events)
 {
 	size_t keep = (size_t)LAST_SHOWN * ARRAY_SIZE(events->sources), dropped;

@@ -5,7 +5,7 @@
 
 #include "ployzctl/ployzctl.h"
 
-#define COLUMNS_MIN 20 /* minimum width; used for narrower terminals too */
+#define COLUMNS_MIN 20 /* narrower terminals are treated as this wide */
 #define INDENT 2       /* indentation of continuation lines */
 #define TAB_WIDTH 8    /* maximum width of a tab */
 #define ELLIPSIS "\u2026"
@@ -108,8 +108,8 @@ char *fit_take(const char **text, size_t columns)
 	return xstrndup(line, size);
 }
 
-/* In a `label value` line, continuation lines are aligned with the value if that leaves at least
- * 2/5 of the width. */
+/* In a `label value` line, continuation lines are aligned with the value if at least 2/5 of the
+ * width remains for the text. */
 static size_t hanging_indent(const char *line, size_t columns)
 {
 	size_t leading = strspn(line, " "), indent = leading + INDENT;

@@ -26,7 +26,7 @@ struct follow {
 	struct bus_request *request; /* the pending request, or NULL */
 	uint64_t silent_since;	     /* when leased stopped answering, or 0 */
 	uint64_t unresolved_since;   /* when the outcome became unknown, or 0 */
-	struct stream_follow *log;   /* reads the namespace's entries, or NULL */
+	struct stream_follow *log;   /* reader of the namespace's entries, or NULL */
 	struct deferred *log_end;
 	struct outcome_log found;
 	bool log_failed;
@@ -263,9 +263,9 @@ static void poll_record(void *userdata)
 
 /* --- progress */
 
-/* leased reports `unknown` when its deadline for the commit expires. The ployzctl that submitted
- * the deploy then prints the next step and exits; a ployzctl that attached waits for the
- * resolution. */
+/* leased reports `unknown` when its deadline for the commit expires. `ployzctl deploy` then prints
+ * the next step and exits, whereas `ployzctl deploy attach` waits for the outcome to be
+ * resolved. */
 static void on_end(struct follow *f, const struct deploy *record)
 {
 	if (record->phase != DEPLOY_UNKNOWN || f->submitted) {

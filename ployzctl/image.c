@@ -112,8 +112,8 @@ static void ask(void *userdata)
 		on_copying, c, NULL);
 }
 
-/* The targets are the machines named with --to, or else all active machines, but never the
- * source. */
+/* The targets are the machines named with --to, or else all active machines. The source is always
+ * excluded. */
 static bool is_target(const struct push *push, const struct member *member)
 {
 	if (streq(member->id, push->from))
@@ -179,7 +179,8 @@ static void on_listed(const char *machine, const struct failure *failure, void *
 		choose_source(push);
 		return;
 	}
-	/* A failure is ignored here; it is reported if the copy to that machine fails too. */
+	/* Ignore a failed query; an error is reported later if the copy to that machine also
+	 * fails. */
 	if (failure || !listed->n_images || !listed->images[0].digest)
 		return;
 	strv_push(&push->machines, xstrdup(machine));

@@ -196,7 +196,7 @@ struct breaking {
 };
 
 /* Breaking a lease makes the holder's deploy fail, so the operator must confirm it. */
-static bool agreed(const struct breaking *breaking, const struct lease_view *view)
+static bool confirmed(const struct breaking *breaking, const struct lease_view *view)
 {
 	_cleanup_free_ char *what = xasprintf("break the lease of namespace %s", breaking->ns);
 	_cleanup_free_ char *text = lease_text(view, time_now_usec());
@@ -229,7 +229,7 @@ static void on_held(const struct failure *failure, void *answer, void *userdata)
 		on_view(NULL, answer, ctl);
 		return;
 	}
-	if (agreed(breaking, view))
+	if (confirmed(breaking, view))
 		bus_ask(ctl->bus, SUBJECT_LEASE_BREAK, ctl->machine, &ref, BREAK_USEC, on_view, ctl,
 			NULL);
 }

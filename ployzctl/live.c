@@ -19,7 +19,7 @@ struct live {
 	bool plan; /* print the plan when it arrives */
 	struct live_slot *slots;
 	size_t n_slots;
-	struct pairs reasons; /* maps each failure reason not yet printed to its line */
+	struct pairs reasons; /* maps each unprinted failure reason to its output line */
 	char *pull;	      /* the most recent image progress line */
 	unsigned drawn;	      /* number of block lines currently on the terminal */
 	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
@@ -97,8 +97,8 @@ static void erase(struct live *live)
 	live->drawn = 0;
 }
 
-/* Draws one line of the block. `text` is already escaped. It is truncated to the terminal width,
- * because erase() would miscount a line that wraps. */
+/* Draws one line of the block. `text` is already escaped. The line is truncated to the terminal
+ * width, because erase() would miscount a line that wraps. */
 static void draw_line(struct live *live, const char *text)
 {
 	size_t columns = fit_terminal(terminal_descriptor(live->to));
@@ -225,8 +225,8 @@ static void show(struct live *live, const struct progress *p)
 {
 	_cleanup_free_ char *line = live_line(p);
 
-	/* Only leased reports the elapsed time. The start time derived from it is also used to time
-	 * the events from agentd. */
+	/* Only leased reports the elapsed time. Derive the start time from that value, so that
+	 * events from agentd can be timed too. */
 	if (p->elapsed_ms > 0)
 		live->begun_usec = boot_now_usec() - (uint64_t)p->elapsed_ms * 1000;
 	if (p->kind == PROGRESS_PLAN && p->plan && live->plan)
@@ -241,7 +241,7 @@ static void show(struct live *live, const struct progress *p)
 		free(steal(live->pull));
 	if (!line)
 		return;
-	/* After an attach the elapsed time is unknown until leased reports it. */
+	/* After `deploy attach`, the elapsed time is unknown until leased reports it. */
 	if (!live->begun_usec && live->plan) {
 		live_print(live, "           %s", line);
 		return;

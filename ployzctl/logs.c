@@ -6,10 +6,10 @@
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-#define RENEW_USEC (10 * 1000000ull) /* agentd ends a stream 30 s after its last request */
+#define RENEW_USEC (10 * 1000000ull) /* a stream expires 30 s after the last renewal */
 #define FLUSH_USEC (1000000ull)
 /* After this many renewals without output, assume that the end event was lost. */
-#define QUIET_TURNS 3
+#define IDLE_RENEWALS_MAX 3
 
 struct logs_options {
 	bool follow;
@@ -52,7 +52,7 @@ struct source {
 struct output {
 	struct logs *logs;
 	struct target target; /* borrowed from logs->targets */
-	const char *deploy;   /* the failed deploy, borrowed; NULL: existing containers */
+	const char *deploy;   /* failed deploy (borrowed); NULL: show current containers */
 	int64_t instances;    /* number of instances that the machines have reported */
 	char *id;
 	struct source *sources;
@@ -66,7 +66,7 @@ struct logs {
 	size_t n_outputs;
 	struct targets known; /* services that have instances */
 	struct targets targets;
-	uint64_t since_usec; /* CLOCK_REALTIME of --since */
+	uint64_t since_usec; /* value of --since, as CLOCK_REALTIME */
 	char **machines;
 	struct records_read *records;
 	struct timer *renew;
@@ -128,8 +128,8 @@ static void end_when_all_ended(struct logs *logs)
 		for (size_t j = 0; j < logs->outputs[i].n_sources; j++)
 			if (!logs->outputs[i].sources[j].ended)
 				return;
-	/* Report that there is no output only if every machine answered, because a machine that
-	 * failed to answer may have some. */
+	/* Report missing output only if every machine answered, because an unreachable machine may
+	 * have the output. */
 	for (size_t i = 0; !logs->code && i < logs->n_outputs; i++)
 		if (logs->outputs[i].deploy && !logs->outputs[i].instances)
 			logs->code = session_refuse(
@@ -237,7 +237,7 @@ static void renew_source(struct source *source)
 {
 	if (source->ended)
 		return;
-	if (!source->logs->options.follow && ++source->quiet >= QUIET_TURNS) {
+	if (!source->logs->options.follow && ++source->quiet >= IDLE_RENEWALS_MAX) {
 		session_refuse(FAILURE_TIMEOUT, "run `ployzctl logs` again",
 			       "cannot show all output of machine %s: its stream stopped",
 			       source->machine);
@@ -259,7 +259,7 @@ static void renew(void *userdata)
 	end_when_all_ended(logs);
 }
 
-/* Collects the committed services, and the services of instances that are not committed yet. */
+/* Collects the committed services and the services that have uncommitted instances. */
 static void gather_known(const struct snapshot *snapshot, struct targets *known)
 {
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
@@ -318,8 +318,8 @@ static int choose_aborted(struct logs *logs, const struct records *records, cons
 	const char *deploy;
 	int r;
 
-	/* No running service matches. Include the running services anyway, so that the error
-	 * message can suggest a similar name. */
+	/* None of the running services matches, but include them so that the error message can
+	 * suggest a similar name. */
 	for (size_t i = 0; i < logs->known.count; i++)
 		targets_add(&known, logs->known.items[i].ns, logs->known.items[i].service);
 	for (size_t i = 0; i < records->count; i++)
@@ -447,8 +447,7 @@ static void stop(const struct source *source)
 				      .stop = true };
 	_cleanup_free_ char *subject = subject_make(SUBJECT_AGENT_LOGS, source->machine, NULL);
 	_cleanup_free_ char *text = codec_print(&agent_logs_schema, &request);
-	/* The answer is ignored, but agentd executes a request only if it has a permitted reply
-	 * subject. */
+	/* The answer is ignored, but agentd rejects requests without a permitted reply subject. */
 	_cleanup_free_ char *inbox = bus_inbox(source->logs->ctl->bus);
 
 	bus_publish(source->logs->ctl->bus, subject, inbox, NULL, text, strlen(text));

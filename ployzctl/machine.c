@@ -186,8 +186,8 @@ static void on_inspected(const struct snapshot *snapshot, void *userdata)
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		if (streq(snapshot->regions[i]->name, member->region))
 			region = snapshot->regions[i];
-	/* Take the seat from the current quorum, because a machine that is down or removed cannot
-	 * update its own record. */
+	/* Use the current quorum to determine whether the machine runs a store, because a machine
+	 * that is down or removed cannot update its own record. */
 	shown = *member;
 	if (task->current)
 		shown.seat = quorum_seat(task->current, member->id);

@@ -3,7 +3,8 @@
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 
-/* Timeout for the mirror, and again for the store. If neither answers, machines are shown by id. */
+/* Timeout for each read, from the mirror or the store. If neither answers, machines are shown by
+ * id. */
 #define NAMES_USEC 1000000ull
 
 /* The names are read once per session and remain valid until the program exits. */
@@ -72,8 +73,8 @@ static void clear_members(void)
 	reading.n_members = 0;
 }
 
-/* Reads the member records from a JetStream domain, running the loop until that is done. Returns
- * whether it succeeded. */
+/* Reads the member records from a JetStream domain, and runs the loop until the read ends. Returns
+ * true on success. */
 static bool read_members(const struct ployzctl *ctl, const char *domain)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
@@ -103,8 +104,7 @@ static bool read_members(const struct ployzctl *ctl, const char *domain)
 	return reading.complete && reading.n_members > 0;
 }
 
-/* Replaces the names with those read from a JetStream domain. Returns false if they cannot be
- * read. */
+/* Replaces the names with those read from a JetStream domain. Returns false if the read fails. */
 static bool read_names(const struct ployzctl *ctl, const char *domain)
 {
 	map_clear(&reading.names, NULL);

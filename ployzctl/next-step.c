@@ -1,4 +1,4 @@
-/* Rewrites the hints in messages for `ployzctl dev`, which has log files instead of systemd units
+/* Adapts the hints in messages to `ployzctl dev`, which uses log files and has no systemd units
  * (pure). */
 #include "ployzctl/ployzctl.h"
 

@@ -192,7 +192,7 @@ static void show_head(const struct head *head, uint64_t sequence)
 			      (long long)head->volumes[i].generation);
 }
 
-/* The head has only image digests; the image names come from its release. */
+/* The head contains only image digests; the image names come from the release. */
 static void on_release(struct revision *revisions, _unused_ size_t count, void *userdata)
 {
 	const struct ns_view *view = userdata;
@@ -256,7 +256,8 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 		return;
 	}
 	view->exists = true;
-	/* The entries that open and close a deploy repeat the last committed revision. */
+	/* A deploy's opening and closing entries repeat the number of the last committed
+	 * revision. */
 	if (head->revision && head->revision != view->revision) {
 		view->revision = head->revision;
 		revision = xasprintf("%lld", (long long)head->revision);

@@ -1,4 +1,4 @@
-/* Reports the outcome of a deploy, and derives it from the log if leased could not report it. */
+/* Reports the outcome of a deploy, using the log if leased could not provide the outcome. */
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 

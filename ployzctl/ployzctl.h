@@ -52,7 +52,7 @@ struct ployzctl {
 	struct context context;
 	char *context_file;  /* file from which the context was read, or NULL */
 	const char *machine; /* id of the machine that receives the requests */
-	const char *local;   /* machine that runs the connected bus; `machine` if unknown */
+	const char *local;   /* machine that hosts the bus server; defaults to `machine` */
 	sd_event *loop;	     /* set by session_open */
 	struct bus *bus;
 	int exit_code;
@@ -67,7 +67,7 @@ enum verb_flag {
 	VERB_RAW = 1 << 1,    /* parses its own options */
 	VERB_WRITES = 1 << 2, /* writes through leased; refused during a store migration */
 	VERB_LOCAL = 1 << 3,  /* acts on this host: --machine is refused */
-	VERB_LOG = 1 << 4,    /* prints the output of other programs, which is never wrapped */
+	VERB_LOG = 1 << 4,    /* relays other programs' output; lines are never wrapped */
 };
 struct verb {
 	const char *name; /* one or two words, such as `ns show` */
@@ -88,7 +88,7 @@ extern const struct config_row global_rows[];
 extern const struct verb verbs[];
 extern const size_t n_verbs;
 void verbs_help(FILE *to);
-/* Prints the help of one verb on stdout. `rows` are its options and may be NULL. */
+/* Prints the help for one verb on stdout. `rows` are its options and may be NULL. */
 void verbs_usage(const struct verb *verb, const struct config_row *rows);
 /* Returns the verb of `family` whose second word is most similar to `word`, or NULL. */
 const struct verb *verbs_nearest(const char *family, const char *word);
@@ -153,11 +153,12 @@ char *next_step_rewrite(const char *logs, const char *text);
 /* Calls next_step_rewrite with the log directory of the open session. */
 char *session_next_step(const char *text);
 void session_end(struct ployzctl *ctl, int exit_code);
-/* Both print one line of JSON on stdout. session_json_value consumes the reference to `json`. */
+/* Both functions print one line of JSON on stdout. session_json_value consumes the reference to
+ * `json`. */
 void session_json_value(json_t *json);
 void session_json(const struct codec_schema *schema, const void *object);
 /* Returns the name of the invoking user, who becomes the first operator of a new cluster. The
- * caller owns it. */
+ * caller owns the result. */
 char *session_operator(void);
 /* Asks for confirmation at the terminal unless `yes` is set. Returns false and sets *ret_code if
  * the user declines or there is no terminal. `what` names the action in the error message "cannot
@@ -186,8 +187,8 @@ void names_clear(void);
 size_t text_width(const char *text);
 /* Returns the size in bytes of the longest prefix of `text` that fits into `columns`. */
 size_t fit_prefix(const char *text, size_t columns);
-/* Returns a copy of `text` that fits into `columns` (> 0), with an ellipsis in place of its middle
- * if necessary. The caller owns it. */
+/* Returns a copy of `text` that fits into `columns` (> 0), replacing the middle with an ellipsis if
+ * necessary. The caller owns the result. */
 char *fit_shorten(const char *text, size_t columns);
 /* Returns as many leading words of *text as fit into `columns`, but at least one, and advances
  * *text past them. The caller owns the result. */
@@ -206,8 +207,8 @@ void fit_enable(bool enable);
 struct table {
 	char **cells;
 	size_t n_cells, columns;
-	/* Comma-separated headings of the optional columns, which are dropped in this order until
-	 * the table fits. Borrowed; may be NULL. */
+	/* Comma-separated headings of the optional columns. These columns are dropped in the listed
+	 * order until the table fits. Borrowed; may be NULL. */
 	const char *optional;
 };
 void table_init(struct table *table, const char *const *heading); /* NULL-terminated */
@@ -271,14 +272,13 @@ char *live_line(const struct progress *progress);
 void live_tick(struct live *live);
 void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
 void live_progress(struct live *live, const struct progress *progress);
-/* Prints the failure reasons that do not appear in `outcome`, which is the message that the caller
- * prints next and may be NULL. */
+/* Prints the failure reasons that do not appear in `outcome`. `outcome` is the message that the
+ * caller prints next, or NULL. */
 void live_end(struct live *live, const char *outcome);
 void live_free(struct live *live);
 
 /* --- outcome.c */
-/* Prints the outcome of a deploy, its unserved routes and the instances that it did not remove.
- * Returns the exit code. */
+/* Prints a deploy's outcome, unserved routes and leftover instances. Returns the exit code. */
 int outcome_report(FILE *to, const struct deploy *record, bool verbose);
 /* Returns `text`, or NULL if it merely repeats the failure message of the record. */
 const char *outcome_detail(const struct deploy *record, const char *text);
@@ -372,14 +372,14 @@ int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char 
 /* --- machine.c */
 /* Validates a machine name or id. Returns 0, or an exit code after printing an error. */
 int machine_argument(const char *word);
-/* Prints that the cluster has no such machine; returns the exit code. */
+/* Reports that the machine does not exist; returns the exit code. */
 int machine_unknown(const char *machine);
 
 /* --- ns.c */
 /* Sets *ret to the error for a namespace that does not exist. */
 void namespace_unknown(const char *ns, struct failure *ret);
 /* Calls `fn` if the namespace exists, and otherwise ends the session with an error. If the store
- * does not answer, `fn` is called anyway, and the request that `fn` sends reports the error. May be
+ * does not answer, `fn` is called anyway, and the error is reported when its request fails. May be
  * called only once per session. */
 void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata);
 
@@ -390,13 +390,13 @@ typedef void (*secrets_fn)(struct secret **secrets, size_t count, void *userdata
 void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
 		  void *userdata);
 /* Returns the machines and operators that cannot decrypt `version`, or all machines and operators
- * if `version` is NULL. Their `key` field is not set. The caller owns the list. */
+ * if `version` is NULL. The `key` field of each entry is not set. The caller owns the list. */
 struct recipient *recipients_missing(const struct snapshot *snapshot,
 				     const struct secret_version *version, size_t *ret_count);
-/* Seals the key that encrypts the value to each recipient in `list`, and drops recipients whose
- * public key is invalid. Returns the number of remaining recipients. */
+/* Seals the value's encryption key to each recipient in `list`, and drops recipients whose public
+ * key is invalid. Returns the number of remaining recipients. */
 size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key);
-/* Decrypts the key that encrypts a version's value. Returns false if `private_key` is NULL or does
+/* Unseals the encryption key of a secret version. Returns false if `private_key` is NULL or does
  * not belong to a recipient. */
 bool version_open(const struct secret_version *version, const char *private_key,
 		  struct secret_value_key *ret);
@@ -423,7 +423,7 @@ void secret_input_clear(struct secret_input *set);
 /* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
  * after printing an error. */
 int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
-/* Each of these runs a session and returns its exit code. */
+/* Each of these functions runs a session and returns its exit code. */
 int secret_input_store(struct secret_input *set);
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
 int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv);
@@ -483,7 +483,7 @@ struct quorum_task {
 	void *userdata;
 
 	struct change_ref ref; /* identifies the change that is being followed */
-	/* Waiting for a change that another command started; plan again when it ends. */
+	/* The task is waiting for another command's change, and plans again afterwards. */
 	bool waits;
 	size_t printed;	   /* number of steps printed so far */
 	uint64_t answered; /* CLOCK_BOOTTIME of the coordinator's last answer */
@@ -491,7 +491,7 @@ struct quorum_task {
 };
 /* Starts the task in an open session. A failure ends the session. */
 void quorum_task_start(struct quorum_task *task);
-/* Signs and sends an order, then follows the progress of the change. */
+/* Signs and sends a change request (an order), then follows the progress of the change. */
 void quorum_task_order(struct quorum_task *task, struct quorum_order *order);
 /* Opens the session, runs the task and clears it; returns the exit code. */
 int quorum_task_run(struct quorum_task *task);
@@ -501,14 +501,14 @@ void quorum_task_clear(struct quorum_task *task);
 /* Describes in one line where the store runs and how many failures it tolerates. `machines` is the
  * size of the cluster. */
 char *quorum_summary(const struct quorum *quorum, size_t machines);
-/* Like quorum_summary, but takes into account that only `stores` of the stores answer. */
+/* Like quorum_summary, but `stores` is the number of stores that answer. */
 char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores);
-/* Like quorum_observed_summary, but counts the machines in the plan that answered, excluding
+/* Like quorum_observed_summary, but takes the number of answering stores from the plan, excluding
  * `except` (may be NULL). */
 char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);
 char *quorum_machines_table(const struct quorum_plan *plan);
 char *quorum_streams_table(const struct quorum_plan *plan);
-/* Describes the plan's requested change (its order) in one line. */
+/* Describes the requested change, plan->order, in one line. */
 char *quorum_order_text(const struct quorum_plan *plan);
 /* Returns the first problem of the quorum, or NULL if there is none. */
 char *quorum_problem(const struct quorum_plan *plan);

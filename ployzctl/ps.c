@@ -69,8 +69,8 @@ static void each_slot(struct listing *listing, slot_fn fn)
 	}
 }
 
-/* The engine does not list a committed instance whose container was removed. The instance's last
- * fact records how it ended, and is kept until the next deploy of the namespace locks the
+/* The engine does not list a committed instance whose container was removed. The last fact about
+ * the instance records how it ended. That fact is kept until the namespace's next deploy locks the
  * machine. */
 static void add_gone(struct listing *listing, const struct head *head,
 		     const struct head_service *service, const struct slot *slot)
@@ -121,7 +121,7 @@ static int compare(const void *a, const void *b)
 	return r ? r : strcmp(x->id, y->id);
 }
 
-/* An uncommitted instance is a candidate of an open deploy, or was left by an interrupted
+/* An uncommitted instance is a candidate of an open deploy, or a leftover from an interrupted
  * deploy. */
 static bool is_committed(const struct listing *listing, const struct instance *instance)
 {

@@ -52,8 +52,7 @@ bool rollout_listed(const json_t *status, const char *deploy);
 /* Whether the clean-up of this deploy is pending, and no later deploy has taken it over. */
 struct records;
 bool record_pending(const struct records *records, const struct deploy *record);
-/* Whether the deploy lost its lease before committing, and no later deploy has closed it in the
- * log. */
+/* Whether the deploy lost its lease before committing and is still open in the log. */
 bool record_left_open(const struct records *records, const struct deploy *record);
 
 /* --- revisions.c */
@@ -136,8 +135,8 @@ int targets_find(const struct targets *known, const char *name, struct targets *
 
 /* --- since.c */
 
-/* Converts a duration before `now_usec`, or a date or time, to CLOCK_REALTIME. A time without a
- * zone is local time. Returns 0, or a negative errno and sets `failure`. */
+/* Converts a date, a time, or a duration (counted back from `now_usec`) to CLOCK_REALTIME. A time
+ * without a zone is local time. Returns 0, or a negative errno and sets `failure`. */
 int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure);
 
 /* --- lease.c */

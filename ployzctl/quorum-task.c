@@ -154,8 +154,8 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		session_fail(task->ctl, failure);
 		return;
 	}
-	/* Take the names from the plan, because right after a quorum change names_read may have
-	 * reached neither the mirror nor the store. */
+	/* Take the names from the plan, because names_read may fail to reach both the mirror and
+	 * the store just after a quorum change. */
 	for (size_t i = 0; i < plan->n_machines; i++)
 		names_learn(plan->machines[i].machine, plan->machines[i].name);
 	if (task->planned && !task->planned(task, plan))

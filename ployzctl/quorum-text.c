@@ -33,7 +33,7 @@ char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size
 }
 
 /* Whether no replica on this machine is current, according to the stream leaders. */
-static bool store_is_silent(const struct quorum_plan *plan, const char *machine)
+static bool store_is_stale(const struct quorum_plan *plan, const char *machine)
 {
 	for (size_t i = 0; i < plan->n_streams; i++) {
 		const struct replica_view *replica =
@@ -56,7 +56,7 @@ char *quorum_plan_summary(const struct quorum_plan *plan, const char *except)
 
 		machines += view->probe && view != leaving;
 		stores += view->probe && seat && !seat->leaving &&
-			  !store_is_silent(plan, view->machine);
+			  !store_is_stale(plan, view->machine);
 	}
 	return quorum_observed_summary(plan->current, machines, stores);
 }
@@ -177,7 +177,8 @@ char *quorum_problem(const struct quorum_plan *plan)
 
 /* --- recover */
 
-/* Appends the most recent PLOYZ_INTENT subjects that the mirror `fresher` has after `sequence`. */
+/* Appends the subjects of the most recent PLOYZ_INTENT entries after `sequence` in the mirror
+ * `fresher`. */
 static void add_names(struct strbuf *text, const struct store_probe *fresher, int64_t sequence)
 {
 	const size_t prefix = strlen(INTENT_ALL) - 1;

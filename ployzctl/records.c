@@ -20,8 +20,8 @@ bool rollout_listed(const json_t *status, const char *deploy)
 	return false;
 }
 
-/* A deploy lists the clean-ups that it supersedes before committing, so the list is valid only if
- * the commit succeeded. */
+/* The list of clean-ups that a deploy supersedes is written before the commit, so the list is valid
+ * only if the commit succeeded. */
 static bool has_taken_over(const struct deploy *later, const struct deploy *record)
 {
 	return (later->phase == DEPLOY_CLEANUP_PENDING || later->phase == DEPLOY_DONE) &&

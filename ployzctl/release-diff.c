@@ -2,7 +2,7 @@
 #include "ployzctl/pure.h"
 #include "ployzctl/ployzctl.h"
 
-#define SHOWN_MAX 60	/* a longer value is replaced by its size */
+#define SHOWN_MAX 60	/* for longer values, only the size is shown */
 #define DIGEST_SHOWN 12 /* hex digits of a digest that are shown */
 
 static void add(struct differences *to, const char *part, const char *field, char *before,
@@ -74,8 +74,8 @@ static void compare_objects(struct differences *to, const char *part, const char
 	}
 }
 
-/* An added or removed part is reported as a single difference, summarised by its field
- * `summary_key`. */
+/* An added or removed part is reported as a single difference, summarised by the field that
+ * `summary_key` names. */
 static void compare_parts(struct differences *to, const char *part, json_t *from, json_t *after,
 			  const char *summary_key)
 {

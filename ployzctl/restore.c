@@ -34,8 +34,8 @@ static const struct mirror_view *own_mirror(const struct restore *restore, const
 				     stream);
 }
 
-/* Returns the sequence after which the mirror of PLOYZ_INTENT has entries that the backup lacks.
- * Returns -1 if `mirror` is NULL or is not newer than the backup. */
+/* Returns a sequence number; the PLOYZ_INTENT mirror's entries after that number are missing from
+ * the backup. Returns -1 if `mirror` is NULL or is not newer than the backup. */
 static int64_t newer_after(const struct backup *backup, const struct mirror_view *mirror)
 {
 	int64_t last = saved_number(backup->streams[STREAMS_INTENT], "last_seq");
@@ -48,7 +48,7 @@ static int64_t newer_after(const struct backup *backup, const struct mirror_view
 }
 
 /* Preserves this machine's current records of machines and operators. Otherwise a restore would
- * lock out those added since the backup and readmit those removed. */
+ * lock out members added since the backup and readmit removed members. */
 static int keep_members(struct restore *restore)
 {
 	static const enum subject_id kept[] = { SUBJECT_MEMBER,	       SUBJECT_MACHINE_NAME,

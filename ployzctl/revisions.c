@@ -10,7 +10,8 @@ void revision_list_add(struct revision_list *list, const struct head *head)
 	struct revision_row *row = last && last->number == head->revision ? last : NULL;
 
 	list->exists = true;
-	/* The entries that open and close a deploy repeat the last committed revision. */
+	/* A deploy's opening and closing entries repeat the number of the last committed
+	 * revision. */
 	if (!head->revision)
 		return;
 	if (!row)

@@ -110,8 +110,7 @@ static json_t *field_json(const struct codec_field *field)
 	return json;
 }
 
-/* Inside a map, an object's name is its key in the map. Elsewhere, the name is a field of the
- * object. */
+/* In a map, an object's name is the map key. Elsewhere, the name is a field of the object. */
 static const struct codec_field name_field = {
 	.key = "name",
 	.type = CODEC_NAME,

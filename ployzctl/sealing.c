@@ -1,4 +1,5 @@
-/* Seals secrets to the keys of all machines and their operators, including those added later. */
+/* Seals secrets to the keys of all machines and their operators, including machines that join
+ * later. */
 #include "lib/model/privileges.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
@@ -42,7 +43,7 @@ static void on_lost(const struct failure *why, _unused_ void *userdata)
 	session_fail(reading.ctl, why);
 }
 
-/* Reads the secrets that match `filters`, and appends them to those read earlier. */
+/* Reads the secrets that match `filters`, and appends them to the secrets read earlier. */
 static void read_subjects(struct ployzctl *ctl, const char *const *filters, secrets_fn fn,
 			  void *userdata)
 {

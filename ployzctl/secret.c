@@ -251,7 +251,7 @@ static void on_none(void *userdata)
 	print_list(userdata, NULL, 0);
 }
 
-/* Checks that the namespace exists only if no secrets were found, because a namespace may have
+/* The namespace's existence is checked only if no secrets were found, because a namespace may have
  * secrets before its first deploy. */
 static void on_list(struct secret **secrets, size_t count, void *userdata)
 {

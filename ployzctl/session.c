@@ -319,8 +319,8 @@ static void on_meshd_status(int error, const struct bus_message *reply, void *us
 		check->exit_code = session_refuse(FAILURE_REFUSED, hint, "%s", message);
 }
 
-/* Asks meshd whether the store is being migrated, because a write would then time out with no
- * explanation. Runs the loop until meshd answers. */
+/* Asks meshd whether the store is being migrated, because a write during a migration would time out
+ * with no explanation. Runs the loop until meshd answers. */
 static int check_migration(const struct ployzctl *ctl)
 {
 	_cleanup_free_ char *subject = subject_status(ctl->local, "meshd");
@@ -353,7 +353,8 @@ int session_open(struct ployzctl *ctl)
 	options.url = ctl->options.bus	 ? ctl->options.bus
 		      : ctl->context.bus ? ctl->context.bus
 					 : SESSION_BUS;
-	/* An empty user means no user; `operator add` writes one if its own context has no user. */
+	/* Treat an empty user name as unset; `operator add` writes an empty name if the invoking
+	 * operator's context has no user. */
 	options.user = streq(ctl->context.user, "") ? NULL : ctl->context.user;
 	options.password = ctl->context.password;
 	if (bus_open(ctl->loop, &options, &ctl->bus, &failure) < 0)

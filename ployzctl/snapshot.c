@@ -28,7 +28,7 @@ static void *decode(const struct codec_schema *schema, const struct stream_entry
 	return object;
 }
 
-/* Like meshd, take the id from the subject and ignore the id in the entry. */
+/* Takes the id from the subject and ignores the id in the entry, as meshd does. */
 static void take_member(struct snapshot *snapshot, const struct stream_entry *entry)
 {
 	struct member *member = decode(&member_schema, entry);

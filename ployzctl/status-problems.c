@@ -63,7 +63,7 @@ static bool is_unknown_machine(const struct status *status, const char *machine)
 	return streq(status->ctl->options.machine, machine);
 }
 
-/* Whether no daemon of the machine answers, which means that it is down or disconnected. */
+/* Whether the machine is down or disconnected, that is, none of its daemons answers. */
 static bool is_unreachable(const struct status *status, const char *machine)
 {
 	size_t asked = 0;
@@ -143,7 +143,7 @@ char *status_store_summary(const struct status *status)
 
 	if (!quorum)
 		return NULL;
-	/* Without the store, a machine that does not answer may still be running. */
+	/* While the store is unreachable, a machine that does not answer may still be running. */
 	if (status->snapshot->mirror && quorum_size(quorum) > 1)
 		return xasprintf("the store runs on %s; this machine cannot use it", seats);
 	if (stores_report_error(status, quorum) && quorum_size(quorum) > 1)
@@ -394,10 +394,10 @@ static const struct route_view *view_of(const struct route_list *list, const cha
 	return NULL;
 }
 
-/* Whether the service has a ready instance according to the facts up to sequence `facts`, which is
- * the last one that the gateway has applied. */
-static bool knows_ready(const struct snapshot *snapshot, const struct head_service *service,
-			int64_t facts)
+/* Whether the service has a ready instance according to the facts that the gateway has applied,
+ * which end at sequence `facts`. */
+static bool has_ready_instance(const struct snapshot *snapshot, const struct head_service *service,
+			       int64_t facts)
 {
 	for (size_t i = 0; service && i < service->n_slots; i++)
 		for (size_t j = 0; j < snapshot->n_instances; j++) {
@@ -432,7 +432,7 @@ static void route_problem(const struct status *status, const struct observed_rou
 			    "%s; " NEXT_LOG("routed"),
 			    route->key, head->ns, routes->machine);
 	else if (!route_ready(view) &&
-		 knows_ready(status->snapshot, service, routes->list->applied.facts))
+		 has_ready_instance(status->snapshot, service, routes->list->applied.facts))
 		problem_add(problems,
 			    "route %s of namespace %s not served by the gateway of machine %s: "
 			    "%s; run `ployzctl route ls`",
@@ -466,9 +466,9 @@ static const struct observed *leased_of(const struct status *status, const char 
 	return NULL;
 }
 
-/* The snapshot was read before leased answered, and the record afterwards. A deploy has therefore
- * lost its executor if it is in the snapshot, missing from the answer, and unfinished according to
- * the record. */
+/* The snapshot was read before leased answered, and the record was read afterwards. A deploy has
+ * therefore lost its executor if it is in the snapshot, missing from the answer, and unfinished
+ * according to the record. */
 static bool is_orphan(const struct status *status, const struct deploy *record)
 {
 	const struct snapshot_head *at = snapshot_head(status->snapshot, record->ns);
@@ -512,8 +512,8 @@ static void open_problem(const struct status *status, const struct head *head,
 		    head->open->deploy, head->ns, head->ns);
 }
 
-/* Whether all gateways now serve the namespace's routes. Their answers supersede the list of
- * unserved routes in the deploy's record. */
+/* Whether all gateways now serve the namespace's routes. The gateways' answers supersede the list
+ * of unserved routes in the deploy's record. */
 static bool gateways_serve(const struct status *status, const struct snapshot_head *at)
 {
 	const struct watermark wanted = { .generation = status->snapshot->applied.generation,

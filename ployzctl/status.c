@@ -39,7 +39,7 @@ static void on_records(const struct failure *failure, const struct records *reco
 	print(status);
 }
 
-/* Without the store, the other requests would only report the same outage again. */
+/* If the store is unreachable, the other requests would only report the same outage again. */
 static bool asks_only_daemons(const struct status *status)
 {
 	return status->doctor && status->snapshot->mirror;

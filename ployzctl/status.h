@@ -11,7 +11,7 @@
 struct observed {
 	char *machine;
 	char *daemon;
-	char *version;	/* from its answer to $SRV.PING; NULL: none */
+	char *version;	/* from the answer to $SRV.PING, or NULL */
 	json_t *answer; /* the daemon's status; NULL: see `error` */
 	char *error;	/* why there is no answer */
 	char *logged;	/* last journal error of a daemon that is not running, or NULL */
@@ -56,7 +56,7 @@ struct status {
 
 /* Returns all problems. The caller owns the list. */
 struct problem_list *status_problems(const struct status *status);
-/* Counts the slots of a service whose instance is ready according to the facts. */
+/* Counts the service's slots that have a ready instance, according to the facts. */
 size_t status_ready(const struct snapshot *snapshot, const struct head_service *service);
 /* Returns the problems that a daemon reports, or NULL if its answer has no valid list. The caller
  * owns the list. */
@@ -79,7 +79,7 @@ void status_print_problems(const struct status *status, const struct problem_lis
 /* Checks this machine's keys, directories, programs and limits, and adds any problems to `list`. */
 void status_check_local(const struct ployzctl *ctl, struct problem_list *list);
 /* Returns the error that a local daemon logged in the last few seconds, or NULL. The caller owns
- * it. */
+ * the result. */
 char *status_last_error(const struct ployzctl *ctl, const char *daemon);
 
 #endif

@@ -4,7 +4,8 @@
 #include "ployzctl/ployzctl.h"
 
 #define COMPACT_KEEP "16"
-/* Compaction lowers and restores a limit of each stream, on every replica and local mirror. */
+/* Timeout; long enough for compaction to lower and then restore each stream's limit on every
+ * replica and local mirror. */
 #define STORE_CHANGE_USEC (60 * 1000000ull)
 
 struct store_options {

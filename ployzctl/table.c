@@ -4,7 +4,8 @@
 #include "ployzctl/ployzctl.h"
 
 #define GAP 2
-/* Optional columns are dropped before a text column is wrapped to less than this width. */
+/* A text column is made narrower than this width only after all optional columns have been
+ * dropped. */
 #define TEXT_MIN 22
 
 struct column {

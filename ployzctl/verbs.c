@@ -163,8 +163,8 @@ const struct verb verbs[] = {
 };
 const size_t n_verbs = ARRAY_SIZE(verbs);
 
-/* Prints one verb of the help. The summary goes on its own line if the arguments are too long for
- * their column. */
+/* Prints one verb's entry in the help. The summary goes on its own line if the arguments are too
+ * long for their column. */
 static void print_verb(const struct verb *verb, FILE *to)
 {
 	_cleanup_free_ char *left = xasprintf("%s %s", verb->name, verb->arguments);

@@ -38,7 +38,8 @@ static void check(struct remote *remote, struct host *host)
 			    "cannot add %s: it was admitted, but has not signed in", host->label);
 }
 
-/* Runs before the installation, so a machine that the cluster cannot admit is left untouched. */
+/* This step precedes the installation, so that a machine that the cluster cannot admit is left
+ * untouched. */
 static void invite(struct remote *remote, struct host *host)
 {
 	const struct invite_request request = { .region = remote->options.region,

@@ -8,8 +8,8 @@
 #include "ployzctl/setup/setup.h"
 
 #define FREE_MIN_BYTES (256ull << 20)
-/* The bridge does not exist yet, so this unused address stands in for the bridge's address. Both
- * conflict only with a listener on the wildcard address. */
+/* The bridge does not exist yet, so this unused address stands in for the bridge's address. Binding
+ * to either address conflicts only with a listener on the wildcard address. */
 #define RESOLVER_PROBE "127.53.53.53:53"
 
 static int check_membership(struct setup *setup, struct failure *failure)
@@ -113,7 +113,7 @@ static int check_disks(_unused_ struct setup *setup, struct failure *failure)
 
 /* --- the network */
 
-/* An address with a host name is not checked, because only the server resolves it. */
+/* An address with a host name is not checked; name resolution is left to the server. */
 static int check_port(const char *text, int type, const char *user, const char *alternative,
 		      struct failure *failure)
 {

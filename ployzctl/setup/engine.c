@@ -1,4 +1,4 @@
-/* Sends the container engine requests that init, join and uninit need. */
+/* Sends requests to the container engine for init, join and uninit. */
 #include "ployzctl/setup/setup.h"
 
 #define SCHEME "unix://"
@@ -59,7 +59,7 @@ static int ask(const struct setup *setup, const char *method, const char *path, 
 			   message ? message : "no reason given");
 }
 
-/* Docker answers 400 to an API version that it does not support. */
+/* Docker returns status 400 if it does not support the requested API version. */
 int engine_check(const struct setup *setup, struct failure *failure)
 {
 	_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };
@@ -97,7 +97,7 @@ static int for_each_own(const struct setup *setup, const json_t *list, const cha
 	return r;
 }
 
-/* Named volumes are kept, so each container is first stopped cleanly to protect its data. */
+/* Each container is stopped cleanly first, to protect the data in named volumes, which are kept. */
 int engine_remove_containers(const struct setup *setup, struct failure *failure)
 {
 	_cleanup_(engine_reply_clear) struct engine_reply list = { .body = NULL };

@@ -1,4 +1,5 @@
-/* Validates the ssh destination of a remote machine and checks whether it can join (pure). */
+/* Validates the ssh destination of a remote machine and checks whether the machine can join
+ * (pure). */
 #include <ctype.h>
 
 #include "ployzctl/setup/remote.h"
@@ -22,7 +23,7 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 
-/* ssh may pass the user and the host to the shell of a ProxyCommand. */
+/* The check is strict because ssh may pass the user and host names to a shell via ProxyCommand. */
 int host_check_destination(const char *text, struct failure *failure)
 {
 	const char *at = strrchr(text, '@'), *host = at ? at + 1 : text;

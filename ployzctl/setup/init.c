@@ -1,4 +1,4 @@
-/* `ployzctl init`: sets up this machine as the first of a cluster. */
+/* `ployzctl init`: sets up this machine as the first member of a cluster. */
 #include "ployzctl/setup/setup.h"
 
 static const struct config_row rows[] = {

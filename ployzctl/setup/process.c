@@ -1,4 +1,4 @@
-/* Runs child processes with memfd files as input and output, so that no pipe can block. */
+/* Runs child processes with memfd files as input and output, to avoid blocking on pipes. */
 #include "ployzctl/setup/process.h"
 
 #include <fcntl.h>

@@ -1,5 +1,5 @@
-/* Child processes and health checks for verbs that run sequentially; the functions that wait run
- * the session's loop. */
+/* Child processes and health checks for synchronous verbs; blocking functions run the session's
+ * loop while they wait. */
 #ifndef PLOYZ_PLOYZCTL_SETUP_PROCESS_H
 #define PLOYZ_PLOYZCTL_SETUP_PROCESS_H
 
@@ -21,7 +21,7 @@ struct process {
 	int status;   /* exit status, 128 + signal, or negative errno: -ETIMEDOUT, -ENOENT … */
 	char *output; /* standard output; set when the process has ended */
 	size_t output_size;
-	char *errors; /* standard error, or a description of `status` if that is empty */
+	char *errors; /* standard error, or a description of `status` if stderr was empty */
 
 	pid_t pid;
 	int files[3];

@@ -27,7 +27,7 @@ struct host {
 	char *destination; /* ssh destination; NULL: this machine */
 	struct host_facts facts;
 	struct process *process; /* the running action, or NULL */
-	const char *doing;	 /* verb phrase for the error "cannot DOING LABEL" */
+	const char *doing;	 /* verb phrase for errors: "cannot <doing> <label>" */
 	const char *stage;	 /* the last stage that was started */
 	const char *result;	 /* NULL: not decided yet */
 	struct failure failure;	 /* the first failure */
@@ -93,7 +93,7 @@ void remote_stage(struct host *host, const char *stage);
 void remote_start(struct remote *remote, struct host *host, const struct remote_action *action);
 /* Waits for all actions, even after a signal, and updates their hosts. */
 void remote_wait(struct remote *remote);
-/* Reads the facts of every host. A host fails if the ssh user cannot become root. */
+/* Reads the facts of every host. A host is marked as failed if the ssh user cannot become root. */
 void remote_probe(struct remote *remote);
 /* Prints a row for each host, then the failures. Returns the highest exit code of any failure. */
 int remote_report(const struct remote *remote);

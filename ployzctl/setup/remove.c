@@ -97,8 +97,8 @@ int remove_link(const char *name, struct failure *failure)
 
 	if (r < 0 && r != -ENODEV)
 		return failure_set(failure, FAILURE_FAILED, NULL, "%s", strerror(-r));
-	/* meshd's user could replace the socket with a symbolic link, which remove_tree would
-	 * follow. */
+	/* Use unlink(), because meshd's user could replace the socket with a symbolic link, which
+	 * remove_tree would follow. */
 	if (unlink(socket) < 0 && errno != ENOENT)
 		return failure_set(failure, FAILURE_FAILED, NULL, "%s: %s", socket,
 				   strerror(errno));

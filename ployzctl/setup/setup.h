@@ -6,7 +6,7 @@
 #include "lib/address.h"
 #include "ployzctl/setup/process.h"
 
-/* The paths that the units use. */
+/* Paths used by the systemd units. */
 #define SETUP_ETC "/etc/ployz"
 #define SETUP_STATE "/var/lib/ployz"
 #define SETUP_RUN "/run/ployz"
@@ -50,7 +50,7 @@ struct engine_kind {
 	const char *const *units; /* units that `unit` activates, in stop order */
 };
 
-/* The settings from the daemons' configuration that setup needs. */
+/* The subset of the daemons' configuration that setup needs. */
 struct site_config {
 	char *engine, *network, *bridge, *subnet, *name;
 	char *bus, *store_listen, **gateway_http;
@@ -108,7 +108,7 @@ struct setup {
 	const char *token;   /* join: the token; otherwise NULL */
 	struct survey survey;
 	struct steps changes; /* steps that change the configuration */
-	json_t *admission;    /* output of `meshd --join`; once it is set, no step is undone */
+	json_t *admission;    /* output of `meshd --join`; if set, no step is undone */
 	int reported;	      /* exit code of a step that already printed its own error */
 	int lock;	      /* descriptor of the lock file, or -1 */
 };
@@ -159,7 +159,7 @@ int step_run(struct setup *setup, const struct steps *steps, size_t index);
 /* Performs init or join, except for the final output. Returns 0, -1 after a dry run, or an exit
  * code after printing an error. */
 int setup_run(struct setup *setup);
-/* Prints what was enabled and started, and the next commands. */
+/* Prints the units that were enabled and started, and the commands to run next. */
 void setup_print_result(const struct setup *setup);
 /* Adds the enabled units and the engine to `result`, prints it and consumes the reference. */
 void setup_print_json(const struct setup *setup, json_t *result);

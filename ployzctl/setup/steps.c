@@ -99,8 +99,9 @@ static int start(struct setup *setup, const struct step *step, struct failure *f
 			 !setup->ctl->signalled && !setup->admission, failure);
 }
 
-/* A unit that is stopped while starting counts as failed. systemctl rejects the name of a unit that
- * is not loaded, but accepts a pattern without matches. */
+/* systemd marks a unit as failed if it is stopped while starting. A pattern is used because
+ * systemctl rejects the name of a unit that is not loaded, but accepts a pattern without
+ * matches. */
 static int stop_matching(struct setup *setup, const char *pattern, struct failure *failure)
 {
 	int r = systemctl(setup, ARGV("systemctl", "stop", pattern), false, failure);
@@ -133,7 +134,7 @@ static int disable(struct setup *setup, const struct step *step, struct failure 
 
 static int await(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
 {
-	/* A machine that joins copies the streams, and the store may be migrated meanwhile. */
+	/* A join takes longer: the machine copies the streams, and the store may be migrated. */
 	uint64_t usec = setup->token ? SETUP_STEP_USEC : SETUP_READY_USEC;
 	struct ployzctl *ctl = setup->ctl;
 

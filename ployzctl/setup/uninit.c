@@ -1,4 +1,4 @@
-/* `ployzctl uninit`: removes what init or join and the daemons have created on this machine. */
+/* `ployzctl uninit`: removes everything that init, join and the daemons created on this machine. */
 #include "ployzctl/setup/setup.h"
 
 static const struct config_row rows[] = {

@@ -123,7 +123,7 @@ static void verify(struct remote *remote, struct host *host)
 		host->result = "upgraded";
 }
 
-/* Upgrades one machine. Returns whether the upgrade may continue with the next. */
+/* Upgrades one machine. Returns whether the upgrade may continue with the next machine. */
 static bool upgrade_host(struct remote *remote, struct host *host)
 {
 	static void (*const stages[])(struct remote *, struct host *) = { await_quorum, step_down,
@@ -167,7 +167,8 @@ static int check_words(const struct remote *remote, char *const *words, struct f
 static void add_if_selected(struct remote *remote, const struct probed_machine *view,
 			    const char *own, char *const *words)
 {
-	/* Any member can write a name to the store, and ssh may pass it to a shell. */
+	/* Validate the name: any member can write it to the store, and ssh may pass it to a
+	 * shell. */
 	const char *name = name_valid(view->name) ? view->name : view->machine;
 	const char *destination = streq(own, view->machine) ? NULL : name;
 
@@ -197,7 +198,7 @@ static void preview(struct remote *remote, struct host *host)
 }
 
 /* A machine that is already up to date must also be healthy, because an earlier run may have failed
- * there. */
+ * on it. */
 static bool check_hosts(struct remote *remote)
 {
 	bool good = true;
