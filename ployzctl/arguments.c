@@ -162,8 +162,7 @@ static int choose_output(struct global_options *global, struct failure *failure)
 		global->json = true;
 	else if (global->output && !streq(global->output, "wide"))
 		return failure_set(failure, FAILURE_INVALID, "use `-o wide` or `-o json`",
-				   "cannot use output format '%s': it does not exist",
-				   global->output);
+				   "cannot use output format '%s': unknown format", global->output);
 	else if (global->output && global->json)
 		return failure_set(failure, FAILURE_INVALID, "specify only one of them",
 				   "cannot use output format 'wide': it conflicts with --json");

@@ -53,7 +53,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	_cleanup_json_ json_t *value = json_bounded(entry->data, entry->size, 0, NULL);
 
 	if (!json_is_object(value))
-		session_refuse(FAILURE_INVALID, "skipping it",
+		session_refuse(FAILURE_INVALID, "skipping the entry",
 			       "cannot decode entry %llu on %s: it is not a JSON object",
 			       (unsigned long long)entry->sequence, entry->subject);
 	else if (entry->sequence > (uint64_t)awaited->query->after)

@@ -66,7 +66,7 @@ int backup_file_create(const char *path, const char *public_key, struct backup_f
 	wrapped = secret_wrap(&key, public_key);
 	if (!wrapped)
 		return failure_set(failure, FAILURE_INVALID,
-				   "run `ployzctl backup key FILE` to create one",
+				   "run `ployzctl backup key FILE` to create a key pair",
 				   "cannot encrypt backup %s: --to is not a public key", path);
 	if (access(path, F_OK) == 0)
 		return cannot_write(file, EEXIST, failure);
@@ -164,7 +164,7 @@ int backup_file_open(const char *path, const char *private_key, struct backup_fi
 	if (secret_unwrap(line, private_key, &key) < 0)
 		return failure_set(failure, FAILURE_INVALID,
 				   "pass the matching private key with --key",
-				   "cannot read backup %s: this key does not decrypt it", path);
+				   "cannot read backup %s: the given key does not match", path);
 	crypto_secretstream_xchacha20poly1305_init_pull(&file->state, header, key.bytes);
 	file->first_state = file->state;
 	file->first_offset = ftell(file->stream);

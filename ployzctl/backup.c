@@ -304,7 +304,7 @@ static int back_up(struct ployzctl *ctl, const char *path, const char *public_ke
 			FAILURE_REFUSED,
 			"make the backup on a machine that was a member when the secret was stored",
 			"cannot back up secret %s for use on a new machine: this operator's key "
-			"cannot decrypt all its versions",
+			"cannot decrypt every version of the secret",
 			*name);
 	return EXIT_DONE;
 }
@@ -313,7 +313,7 @@ int verb_backup(struct ployzctl *ctl, int argc, char **argv)
 {
 	static const struct config_row rows[] = {
 		{ "to", CONFIG_STRING, offsetof(struct backup_options, to), NULL, "KEY",
-		  "the public key that the backup is encrypted to", 0, 0 },
+		  "public key with which to encrypt the backup", 0, 0 },
 		CONFIG_END,
 	};
 	_cleanup_(strv_freep) char **words = NULL;

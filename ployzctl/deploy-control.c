@@ -98,11 +98,12 @@ static void on_cancel_ended(int exit_code, const struct deploy *record, void *us
 	} else if (record->phase == DEPLOY_UNKNOWN) {
 		session_end(ctl, outcome_report(stderr, record, false));
 	} else {
-		session_end(ctl,
-			    session_refuse(FAILURE_NOT_FOUND, "run `ployzctl rollback` to undo it",
-					   "cannot cancel deploy %s of namespace %s: it has "
-					   "committed",
-					   record->deploy, record->ns));
+		session_end(
+			ctl,
+			session_refuse(
+				FAILURE_NOT_FOUND, "run `ployzctl rollback` to undo it",
+				"cannot cancel deploy %s of namespace %s: it has already committed",
+				record->deploy, record->ns));
 	}
 }
 
@@ -149,15 +150,15 @@ static int refuse_ended(const struct deploy *record)
 	if (record->revision) {
 		hint = xasprintf("run `ployzctl rollback %s` to undo it", record->ns);
 		return session_refuse(FAILURE_INVALID, hint,
-				      "cannot cancel deploy %s of namespace %s: it has committed "
-				      "revision %lld",
+				      "cannot cancel deploy %s of namespace %s: it has already "
+				      "committed revision %lld",
 				      record->deploy, record->ns, (long long)record->revision);
 	}
 	if (!deploy_phase_is_end((enum deploy_phase)record->phase))
 		return EXIT_DONE;
 	hint = xasprintf("run `ployzctl deploy show %s`", record->deploy);
 	return session_refuse(FAILURE_NOT_FOUND, hint,
-			      "cannot cancel deploy %s of namespace %s: it has ended (%s)",
+			      "cannot cancel deploy %s of namespace %s: it has already ended (%s)",
 			      record->deploy, record->ns, deploy_phase_names[record->phase]);
 }
 

@@ -3,12 +3,12 @@
 
 static const struct config_row rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct deploy_options, file), NULL, "FILE",
-	  "the manifest (-f); - for standard input", 0, 0 },
+	  "manifest file (-f); use - for standard input", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
 	  "do not ask for confirmation before removing all services", 0, 0 },
 	{ "plan-seq", CONFIG_INT, offsetof(struct deploy_options, plan_seq), "-1", "N",
-	  "sequence of the approved plan; exit with 5 if the namespace has changed since then", -1,
-	  INT64_MAX },
+	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
+	  -1, INT64_MAX },
 	{ "why", CONFIG_STRING, offsetof(struct deploy_options, why), NULL, "TEXT",
 	  "reason, stored with the revision", 0, 0 },
 	{ "verbose", CONFIG_BOOL, offsetof(struct deploy_options, verbose), NULL, NULL,

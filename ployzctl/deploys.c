@@ -135,7 +135,7 @@ static void print_record(const struct deploy *record)
 		      record->from ? record->from : "-");
 	if (record->why)
 		terminal_line(stdout, "why        %s", record->why);
-	terminal_line(stdout, "executor   leased of machine %s, epoch %lld",
+	terminal_line(stdout, "executor   leased on machine %s, epoch %lld",
 		      record->machine ? record->machine : "-", (long long)record->epoch);
 	if (record->revision)
 		terminal_line(stdout, "committed  revision %lld, sequence %lld",

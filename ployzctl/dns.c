@@ -38,8 +38,8 @@ static void print_answer(const struct resolve_request *request, const struct res
 		      applied);
 	if (resolved->stale_since)
 		session_refuse(FAILURE_NOT_READY, "run `ployzctl status`",
-			       "resolver stale since %s: it cannot follow the store and answers "
-			       "from the last known state",
+			       "resolver stale since %s: it cannot follow the store and is serving "
+			       "the last known state",
 			       resolved->stale_since);
 }
 

@@ -43,7 +43,7 @@ static void head_lines(const struct head *head, char ***lines)
 			      or_else(head->open->machine, "unknown machine"),
 			      (long long)head->open->epoch);
 	} else if (head->revision && !head->committed) {
-		strbuf_printf(&text, "%s committed revision %lld by %s %s",
+		strbuf_printf(&text, "%s committed revision %lld in %s %s",
 			      or_else(head->operator_, "unknown operator"),
 			      (long long)head->revision, or_else(head->verb, "deploy"),
 			      or_else(head->deploy, "-"));
@@ -53,7 +53,7 @@ static void head_lines(const struct head *head, char ***lines)
 			      head->n_services == 1 ? "service" : "services", count_slots(head),
 			      count_slots(head) == 1 ? "instance" : "instances");
 		if (head->why)
-			strbuf_printf(&text, ", because: %s", head->why);
+			strbuf_printf(&text, ", reason: %s", head->why);
 	} else {
 		strbuf_printf(&text, "the open deploy was closed: %s; ",
 			      or_else(head->outcome, "no outcome recorded"));
@@ -127,9 +127,9 @@ static void member_lines(const struct member *member, char ***lines)
 	if (member->subnet)
 		strbuf_printf(&text, ", containers in %s", member->subnet);
 	if (member->seat)
-		strbuf_puts(&text, ", with a store seat");
+		strbuf_puts(&text, ", runs a store");
 	if (member->why)
-		strbuf_printf(&text, ", because: %s", member->why);
+		strbuf_printf(&text, ", reason: %s", member->why);
 	add_line(lines, &text);
 }
 
@@ -173,7 +173,7 @@ static void policy_lines(const struct policy *policy, char ***lines)
 		strbuf_printf(&text, "%s of secrets, ", secrets);
 	strbuf_printf(&text, "ports %s", ports);
 	if (policy->why)
-		strbuf_printf(&text, ", because: %s", policy->why);
+		strbuf_printf(&text, ", reason: %s", policy->why);
 	add_line(lines, &text);
 }
 

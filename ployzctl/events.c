@@ -14,8 +14,9 @@ static const struct config_row events_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct events_options, follow), NULL, NULL,
 	  "print new entries as they arrive (-f)", 0, 0 },
 	{ "since", CONFIG_INT, offsetof(struct events_options, since), "-1", "SEQ",
-	  "start at this sequence of the intent stream; by default, show the last 50 entries", -1,
-	  INT64_MAX },
+	  "start at this sequence number of the intent stream; by default, show the last 50 "
+	  "entries",
+	  -1, INT64_MAX },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "follow" }, { 0, NULL } };

@@ -92,7 +92,7 @@ static void wait_unresolved(struct follow *f, const char *reason)
 {
 	if (!f->unresolved_since) {
 		_cleanup_free_ char *text =
-			xasprintf("%s; waiting until leased resolves it", reason);
+			xasprintf("%s; waiting for leased to resolve the outcome", reason);
 
 		f->unresolved_since = boot_now_usec();
 		note(f, text);
@@ -148,18 +148,18 @@ static void on_log_end(void *userdata)
 		hint = xasprintf("run `ployzctl deploy sweep %s`", f->record->ns);
 		finish(f, session_refuse(FAILURE_CLEANUP_PENDING, hint,
 					 "deploy %s of namespace %s committed, clean-up pending: "
-					 "leased of machine %s ended",
+					 "leased on machine %s exited",
 					 f->deploy, f->record->ns, machine));
 		return;
 	case OUTCOME_CLOSED:
 	case OUTCOME_ABSENT:
 		finish(f, session_refuse(FAILURE_FAILED, "deploy again",
 					 "deploy %s of namespace %s failed before the commit, "
-					 "nothing changed: leased of machine %s ended",
+					 "nothing changed: leased on machine %s exited",
 					 f->deploy, f->record->ns, machine));
 		return;
 	case OUTCOME_OPEN:
-		hint = xasprintf("leased of machine %s ended before it reported the outcome",
+		hint = xasprintf("leased on machine %s exited before reporting the outcome",
 				 machine);
 		wait_unresolved(f, hint);
 		return;
@@ -330,7 +330,8 @@ static void on_interrupted(void *userdata)
 	struct follow *f = userdata;
 
 	fprintf(stderr,
-		"\nployzctl: detached, deploy %s continues; run `ployzctl deploy attach %s`\n",
+		"\n"
+		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`\n",
 		f->deploy, f->deploy);
 	finish(f, EXIT_NO);
 }

@@ -8,9 +8,9 @@ struct invite_options {
 };
 static const struct config_row invite_rows[] = {
 	{ "lifetime", CONFIG_STRING, offsetof(struct invite_options, lifetime), INVITE_LIFETIME,
-	  "DURATION", "how long the token can be used, 1m to 24h", 0, 0 },
+	  "DURATION", "how long the token is valid, from 1m to 24h", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct invite_options, region), NULL, "REGION",
-	  "region of the new machine; by default, that of the inviting machine", 0, 0 },
+	  "region of the new machine; by default, the inviting machine's region", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct invite_options, keep_store), NULL, NULL,
 	  "keep a single store, even with three or more machines", 0, 0 },
 	CONFIG_END,

@@ -10,20 +10,19 @@
 static char *free_in(const struct lease_view *view)
 {
 	if (view->lease.state == LEASE_FREE)
-		return xstrdup("now");
+		return xstrdup("none");
 	if (view->error)
-		return xstrdup("never");
+		return xstrdup("unlimited");
 	return view->free_in_ms ? duration_human((uint64_t)view->free_in_ms * 1000)
-				: xstrdup("now, for the next deploy");
+				: xstrdup("none (expired)");
 }
 
 /* --- ls */
 
 static void print_leases(const struct lease_list *list)
 {
-	static const char *const heading[] = { "NAMESPACE",	  "STATE",   "BY",    "VERB",
-					       "DEPLOY",	  "MACHINE", "EPOCH", "SINCE",
-					       "FREE IN AT MOST", NULL };
+	static const char *const heading[] = { "NAMESPACE", "STATE", "BY",    "VERB",	  "DEPLOY",
+					       "MACHINE",   "EPOCH", "SINCE", "MAX WAIT", NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
@@ -111,7 +110,7 @@ char *lease_text(const struct lease_view *view, uint64_t now_usec)
 
 			add(&text, "renewed", renewed);
 		}
-		add(&text, "free in", left);
+		add(&text, "max wait", left);
 	}
 	return strbuf_steal(&text);
 }
@@ -185,7 +184,7 @@ static const struct config_row break_rows[] = {
 	{ "yes", CONFIG_BOOL, offsetof(struct break_options, yes), NULL, NULL,
 	  "do not ask for confirmation", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct break_options, why), NULL, "TEXT",
-	  "reason, recorded in the log of leased", 0, 0 },
+	  "reason, recorded in leased's log", 0, 0 },
 	CONFIG_END,
 };
 

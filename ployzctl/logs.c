@@ -188,7 +188,7 @@ static void on_answered(const struct failure *failure, void *answer, void *userd
 
 	if (!failure) {
 		if (source->failing)
-			terminal_line(stderr, "ployzctl: machine %s answers again",
+			terminal_line(stderr, "ployzctl: machine %s is reachable again",
 				      source->machine);
 		source->output->instances += ((const struct agent_streaming *)answer)->instances;
 		source->answered = true;
@@ -239,7 +239,7 @@ static void renew_source(struct source *source)
 		return;
 	if (!source->logs->options.follow && ++source->quiet >= IDLE_RENEWALS_MAX) {
 		session_refuse(FAILURE_TIMEOUT, "run `ployzctl logs` again",
-			       "cannot show all output of machine %s: its stream stopped",
+			       "cannot show all output from machine %s: the stream was interrupted",
 			       source->machine);
 		source->logs->code = EXIT_NO;
 		source->ended = true;
@@ -390,7 +390,8 @@ static void open_outputs(struct logs *logs)
 
 		if (open_output(logs, output, logs->machines) < 0) {
 			failure_set(&failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
-				    "cannot subscribe to output: the local bus is not connected");
+				    "cannot subscribe to container output: the local bus is not "
+				    "connected");
 			session_fail(logs->ctl, &failure);
 			return;
 		}
@@ -516,8 +517,8 @@ static int check_arguments(struct logs *logs)
 				      "cannot run `logs`: it needs a TARGET or --deploy");
 	if (options->deploy && (options->follow || options->since))
 		return session_refuse(FAILURE_INVALID, "use --tail",
-				      "cannot use --follow or --since with --deploy: its output "
-				      "has ended and has no timestamps");
+				      "cannot use --follow or --since with --deploy: a deploy's "
+				      "saved output is final and has no timestamps");
 	if (options->since &&
 	    since_parse(options->since, time_now_usec(), &logs->since_usec, &failure) < 0)
 		return session_report(&failure);

@@ -258,7 +258,7 @@ static const struct config_row label_rows[] = {
 	{ "region", CONFIG_STRING, offsetof(struct machine_options, region), NULL, "REGION",
 	  "move the machine into this region", 0, 0 },
 	{ "zone", CONFIG_STRING, offsetof(struct machine_options, zone), NULL, "ZONE",
-	  "set the zone, used to spread replicas; - removes it", 0, 0 },
+	  "set the zone, which is used to spread replicas; use - to remove the zone", 0, 0 },
 	CONFIG_END,
 };
 
@@ -325,7 +325,7 @@ int verb_machine_label(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code && !words[1] && !task.options.region && !task.options.zone)
 		code = session_refuse(FAILURE_INVALID, "run `ployzctl machine label --help`",
-				      "cannot label machine %s: no label, region or zone is given",
+				      "cannot label machine %s: no label, region or zone was given",
 				      words[0]);
 	if (!code)
 		code = assignment_arguments(words + 1);
@@ -373,7 +373,7 @@ static const struct config_row rm_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct machine_options, force), NULL, NULL,
 	  "remove the machine even if it is active or has instances or volumes", 0, 0 },
 	{ "with", CONFIG_STRV, offsetof(struct machine_options, with), NULL, "MACHINE",
-	  "the machine that takes over its store", 0, 0 },
+	  "machine that takes over the removed machine's store", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct machine_options, yes), NULL, NULL,
 	  "do not ask for confirmation", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",
@@ -401,8 +401,8 @@ static void on_drained(const struct snapshot *snapshot, void *userdata)
 
 		if (count)
 			terminal_line(stdout,
-				      "  it keeps %zu instance%s of namespace %s until a deploy "
-				      "moves %s",
+				      "  the machine keeps %zu instance%s of namespace %s until a "
+				      "deploy moves %s",
 				      count, count == 1 ? "" : "s", head->ns,
 				      count == 1 ? "it" : "them");
 	}

@@ -27,7 +27,8 @@ int manifest_file_read(const char *file, struct manifest **ret, struct manifest_
 				      "cannot read manifest %s: larger than the limit of %d bytes",
 				      name, MANIFEST_MAX_BYTES);
 	if (r < 0)
-		return session_refuse(FAILURE_INVALID, "check the path; -f - reads standard input",
+		return session_refuse(FAILURE_INVALID,
+				      "check the path, or use `-f -` to read standard input",
 				      "cannot read manifest %s: %s", name, strerror(-r));
 	r = manifest_parse(name, text, size, ret, &errors);
 	if (r >= 0)
@@ -38,7 +39,7 @@ int manifest_file_read(const char *file, struct manifest **ret, struct manifest_
 	}
 	for (char **error = errors; error && *error; error++)
 		terminal_line(stderr, "%s", *error);
-	return session_refuse(FAILURE_INVALID,
-			      "correct the lines above; ployz-manifest(5) describes every key",
-			      "cannot use manifest %s: it is invalid, no request was sent", name);
+	return session_refuse(FAILURE_INVALID, "correct the errors above (see ployz-manifest(5))",
+			      "cannot use manifest %s: it is invalid, so no request was sent",
+			      name);
 }

@@ -175,9 +175,8 @@ static void show_head(const struct head *head, uint64_t sequence)
 		terminal_line(stdout, "why        %s", head->why);
 	if (head->open)
 		terminal_line(stdout,
-			      "open       %s %s by %s on machine %s since %s; `ployzctl deploy "
-			      "attach %s` "
-			      "shows its state",
+			      "open       %s %s by %s on machine %s since %s; run `ployzctl deploy "
+			      "attach %s` to follow it",
 			      head->open->verb ? head->open->verb : "deploy", head->open->deploy,
 			      head->open->operator_ ? head->open->operator_ : "-",
 			      head->open->machine ? head->open->machine : "-",
@@ -251,7 +250,8 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 
 	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
 			NULL) < 0) {
-		session_refuse(FAILURE_INVALID, "skipping it", "cannot decode entry %llu on %s",
+		session_refuse(FAILURE_INVALID, "skipping the entry",
+			       "cannot decode entry %llu on %s: not a valid head",
 			       (unsigned long long)entry->sequence, entry->subject);
 		return;
 	}

@@ -36,7 +36,8 @@ static const char *context_value(const char *value)
 
 static const struct config_row add_rows[] = {
 	{ "namespaces", CONFIG_STRING, offsetof(struct operator_options, namespaces), NULL, "LIST",
-	  "comma-separated namespaces that the operator may deploy; '*' for all but system", 0, 0 },
+	  "comma-separated namespaces that the operator may deploy to; '*' for all except system",
+	  0, 0 },
 	{ "system", CONFIG_BOOL, offsetof(struct operator_options, system), NULL, NULL,
 	  "allow deploys to namespace system, whose containers may have every privilege", 0, 0 },
 	{ "cluster", CONFIG_BOOL, offsetof(struct operator_options, cluster), NULL, NULL,
@@ -91,7 +92,7 @@ static void on_added(const struct failure *failure, void *answer, void *userdata
 	else
 		printf("operator %s: %s\n", record->name, scopes);
 	if (task->private_key && !task->ctl->options.json)
-		printf("  context  %s (holds the key: give it to %s only)\n", task->path,
+		printf("  context  %s (contains the private key; share only with %s)\n", task->path,
 		       record->name);
 	session_end(task->ctl, EXIT_DONE);
 }

@@ -75,7 +75,7 @@ static int report_failure(const struct deploy *record)
 	else if (failure.code == FAILURE_CLEANUP_PENDING || record->phase == DEPLOY_CLEANUP_PENDING)
 		next = xasprintf("run `ployzctl deploy sweep %s`", record->ns);
 	else if (record->aborted)
-		next = xasprintf("%s%s`ployzctl logs --deploy %s` shows its output",
+		next = xasprintf("%s%srun `ployzctl logs --deploy %s` to see the container output",
 				 failure.hint ? failure.hint : "", failure.hint ? "; " : "",
 				 record->deploy);
 	code = session_refuse(failure.code ? (enum failure_code)failure.code : FAILURE_FAILED,

@@ -63,7 +63,7 @@ struct plan_options {
 
 static const struct config_row rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct plan_options, file), NULL, "FILE",
-	  "the manifest (-f); - for standard input", 0, 0 },
+	  "manifest file (-f); use - for standard input", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "file" }, { 0, NULL } };
@@ -126,7 +126,7 @@ int verb_plan(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code && !options.file)
 		code = session_refuse(FAILURE_INVALID, "specify one with -f FILE",
-				      "cannot plan: no manifest was given");
+				      "cannot plan a deploy: no manifest was given");
 	else if (!code)
 		code = plan_file(ctl, options.file);
 	return MAX2(code, 0);

@@ -221,7 +221,7 @@ static void on_listed(const char *machine, const struct failure *failure, void *
 		return;
 	}
 	if (failure || !listed->engine) {
-		session_refuse(FAILURE_UNREACHABLE, "showing their last known state",
+		session_refuse(FAILURE_UNREACHABLE, "showing the last known state",
 			       "cannot list the instances of machine %s: %s", machine,
 			       failure		      ? failure->message
 			       : listed->engine_error ? listed->engine_error

@@ -15,7 +15,7 @@ static void print_result(const struct quorum_task *task, const struct failure *f
 			 const struct quorum_plan *plan)
 {
 	if (failure) {
-		terminal_line(stderr, "the quorum has changed, but its state cannot be read: %s",
+		terminal_line(stderr, "cannot read the state of the quorum after the change: %s",
 			      failure->message);
 	} else if (task->ctl->options.json) {
 		session_json(&quorum_plan_schema, plan);
@@ -78,10 +78,11 @@ static void on_progress(const struct failure *failure, void *answer, void *userd
 	if (change && change->ended)
 		report_end(task, change);
 	else if (failure && boot_now_usec() - task->answered >= SILENT_USEC)
-		session_end(task->ctl, session_refuse(FAILURE_UNKNOWN,
-						      "`ployzctl quorum show` shows its outcome",
-						      "cannot follow the quorum change: %s",
-						      failure->message));
+		session_end(task->ctl,
+			    session_refuse(FAILURE_UNKNOWN,
+					   "run `ployzctl quorum show` to see the outcome",
+					   "cannot follow the quorum change: %s",
+					   failure->message));
 	else
 		timer_arm(task->timer, PROGRESS_USEC);
 }

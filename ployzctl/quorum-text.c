@@ -17,7 +17,7 @@ char *quorum_summary(const struct quorum *quorum, size_t machines)
 	return xasprintf("the store runs on %s alone: while that machine is down, traffic "
 			 "continues but nothing can be changed; %s",
 			 seats,
-			 machines == 2 ? "a third machine removes this limit"
+			 machines == 2 ? "add a third machine to remove this limitation"
 				       : "run `ployzctl quorum set 3`");
 }
 
@@ -136,7 +136,7 @@ char *quorum_order_text(const struct quorum_plan *plan)
 	switch ((enum quorum_method)order->method) {
 	case METHOD_MIGRATION:
 		return xasprintf("migrate the store from %s to %s as generation %lld; writes are "
-				 "paused meanwhile",
+				 "paused during the migration",
 				 from, to, generation);
 	case METHOD_SEATS:
 		if (streq(from, to))
@@ -159,7 +159,7 @@ char *quorum_problem(const struct quorum_plan *plan)
 	if (plan->n_streams < STREAMS_COUNT)
 		return xstrdup("the store has no quorum, or this machine cannot reach it");
 	if (plan->current->unfinished)
-		return xstrdup("a change of the quorum is not finished");
+		return xstrdup("a quorum change has not finished");
 	for (size_t i = 0; i < plan->current->n_seats; i++) {
 		const char *machine = plan->current->seats[i].machine;
 		const struct probed_machine *view = quorum_plan_machine(plan, machine);
@@ -208,13 +208,13 @@ static char *missing_text(const struct quorum_plan *plan, const struct mirror_vi
 	struct strbuf text = STRBUF_INIT;
 
 	if (freshest->generation > mirror->generation)
-		return xasprintf("generation %lld, which %s has", (long long)freshest->generation,
-				 best->name);
+		return xasprintf("generation %lld (available on %s)",
+				 (long long)freshest->generation, best->name);
 	if (count <= 0)
 		return age ? xasprintf("any entries from the last %s", age)
 			   : xstrdup("any entries");
-	strbuf_printf(&text, "%lld entr%s that %s has", (long long)count, count == 1 ? "y" : "ies",
-		      best->name);
+	strbuf_printf(&text, "%lld entr%s available on %s", (long long)count,
+		      count == 1 ? "y" : "ies", best->name);
 	if (streq(mirror->stream, STREAM_INTENT))
 		add_names(&text, best->probe, mirror->sequence);
 	return strbuf_steal(&text);
@@ -265,8 +265,8 @@ static char *upgrade_note(const struct quorum_plan *plan, const struct probed_ma
 	if (!store_role(plan, view))
 		return NULL;
 	if (plan->current->n_seats == 1)
-		return xstrdup(
-			"wait for running deploys: nothing can be changed while it restarts");
+		return xstrdup("let running deploys finish: nothing can be changed while the store "
+			       "restarts");
 	return xasprintf("ployzctl quorum show && ployzctl quorum step-down %s", view->name);
 }
 
@@ -285,9 +285,8 @@ const struct probed_machine **upgrade_order(const struct quorum_plan *plan)
 
 char *upgrade_table(const struct quorum_plan *plan)
 {
-	static const char *const heading[] = {
-		"MACHINE", "PLOYZ", "NATS", "STORE", "BEFORE ITS UPGRADE", NULL
-	};
+	static const char *const heading[] = { "MACHINE",	   "PLOYZ", "NATS", "STORE",
+					       "BEFORE UPGRADING", NULL };
 	_cleanup_free_ const struct probed_machine **order = upgrade_order(plan);
 	_cleanup_(table_clear) struct table table;
 

@@ -44,7 +44,8 @@ static bool end_with_problem(struct quorum_task *task, const struct quorum_plan 
 	_cleanup_free_ char *problem = quorum_problem(plan);
 
 	if (self && self->life_cycle == MACHINE_REMOVED)
-		hint = "this machine was removed from the cluster: run the command on a member";
+		hint = "run the command on a member, because this machine was removed from the "
+		       "cluster";
 	fflush(stdout);
 	session_end(task->ctl,
 		    problem ? session_refuse(plan->n_streams == STREAMS_COUNT ? FAILURE_NOT_READY
@@ -69,7 +70,7 @@ static bool show(struct quorum_task *task, const struct quorum_plan *plan)
 		return end_with_problem(task, plan,
 					"start the machines that run the store; if they are lost, "
 					"run `ployzctl recover`");
-	return end_with_problem(task, plan, "`ployzctl status` shows the next step");
+	return end_with_problem(task, plan, "run `ployzctl status` to see the next step");
 }
 
 static bool show_order(struct quorum_task *task, const struct quorum_plan *plan)
@@ -77,7 +78,8 @@ static bool show_order(struct quorum_task *task, const struct quorum_plan *plan)
 	_cleanup_free_ char *text = plan->order ? quorum_order_text(plan) : NULL;
 
 	if (plan->running)
-		return end_with_problem(task, plan, "repeat the command when it has finished");
+		return end_with_problem(task, plan,
+					"repeat the command when the change has finished");
 	if (print_plan(task, plan, quorum_machines_table(plan)))
 		terminal_line(stdout, "plan: %s", text ? text : "nothing to change");
 	session_end(task->ctl, plan->order ? EXIT_NO : EXIT_DONE);
@@ -87,8 +89,8 @@ static bool show_order(struct quorum_task *task, const struct quorum_plan *plan)
 static bool show_upgrade(struct quorum_task *task, const struct quorum_plan *plan)
 {
 	if (print_plan(task, plan, upgrade_table(plan)))
-		puts("upgrade one machine at a time, in this order; `ployzctl upgrade run` "
-		     "automates this");
+		puts("upgrade one machine at a time, in this order; use `ployzctl upgrade run` to "
+		     "do so automatically");
 	return end_with_problem(task, plan, "fix this before the upgrade");
 }
 

@@ -89,8 +89,7 @@ static int role_argument(const char *word, int *ret)
 			*ret = i;
 			return 0;
 		}
-	return session_refuse(FAILURE_INVALID, hint, "cannot use role '%s': it does not exist",
-			      word);
+	return session_refuse(FAILURE_INVALID, hint, "cannot use role '%s': unknown role", word);
 }
 
 int verb_region_set(struct ployzctl *ctl, int argc, char **argv)

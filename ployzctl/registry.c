@@ -101,9 +101,10 @@ static int import_login(struct secret_input *input, const char *file)
 	if (!config)
 		why = r < 0 ? strerror(-r) : "the file is not valid JSON";
 	else if (json_object_get(config, "credsStore") || json_object_get(config, "credHelpers"))
-		why = "the file has none, and credential helpers are not supported";
+		why = "the file has no credentials for that registry, and credential helpers are "
+		      "not supported";
 	else
-		why = "the file has none";
+		why = "the file has no credentials for that registry";
 	return session_refuse(FAILURE_INVALID, GIVE_USERNAME,
 			      "cannot import the credentials for %s from %s: %s",
 			      registry_host(input->name), path, why);

@@ -176,9 +176,9 @@ static int prepare(struct restore *restore, const struct quorum_request *request
 
 static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 {
-	static const char on_new[] =
-		"The machines in the backup are marked as removed; no instance is started.\n"
-		"Replace the store of this machine with the backup?";
+	static const char on_new[] = "The machines in the backup will be marked as removed, and no "
+				     "instances will be started.\n"
+				     "Replace the store of this machine with the backup?";
 	static const char on_member[] =
 		"Deploys and changes to secrets made since the backup will be lost permanently.\n"
 		"Make sure that the old stores are down, not just cut off from this machine.\n"
@@ -197,7 +197,7 @@ static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 	for (char **name = restore->unopened; name && *name; name++)
 		session_refuse(FAILURE_REFUSED, "run `ployzctl secret set` after the restore",
 			       "cannot seal secret %s to this machine: the backup's key cannot "
-			       "decrypt all its versions",
+			       "decrypt every version of the secret",
 			       *name);
 	return session_confirm(yes, restore->new_machine ? on_new : on_member, "restore the backup",
 			       ret_code);
@@ -228,8 +228,9 @@ static int run(struct restore *restore, bool yes)
 	code = session_run(restore->ctl);
 	if (code == EXIT_DONE)
 		terminal_line(stderr, "backup restored; deploy %s, then make a new backup",
-			      restore->new_machine ? "each namespace again"
-						   : "each namespace that has changed since");
+			      restore->new_machine
+				      ? "each namespace again"
+				      : "each namespace that has changed since the backup");
 	return code;
 }
 

@@ -39,12 +39,12 @@ static int not_kept(const struct revision_list *list, const char *ns, int64_t wa
 	if (wanted == REVISION_BEFORE)
 		return failure_set(failure, FAILURE_NOT_FOUND, hint,
 				   "cannot find a revision of namespace %s before revision %lld: "
-				   "none is kept",
+				   "the store has no earlier revision",
 				   ns, (long long)last);
-	return failure_set(failure, FAILURE_NOT_FOUND, hint,
-			   "cannot find revision %lld of namespace %s: revisions %lld to %lld are "
-			   "kept",
-			   (long long)wanted, ns, (long long)first, (long long)last);
+	return failure_set(
+		failure, FAILURE_NOT_FOUND, hint,
+		"cannot find revision %lld of namespace %s: only revisions %lld to %lld are kept",
+		(long long)wanted, ns, (long long)first, (long long)last);
 }
 
 const struct revision_row *revision_list_find(const struct revision_list *list, const char *ns,
@@ -160,7 +160,8 @@ static void on_head(const struct stream_entry *entry, _unused_ void *userdata)
 
 	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
 			NULL) < 0) {
-		session_refuse(FAILURE_INVALID, "skipping it", "cannot decode entry %llu on %s",
+		session_refuse(FAILURE_INVALID, "skipping the entry",
+			       "cannot decode entry %llu on %s: not a valid head",
 			       (unsigned long long)entry->sequence, entry->subject);
 		return;
 	}

@@ -51,7 +51,7 @@ static char *servers_text(const struct route_view *route)
 		strbuf_printf(&text, "%s%s", i ? ", " : "",
 			      server->address ? server->address : server->instance);
 		if (server->state == ROUTE_SERVER_UNREACHABLE)
-			strbuf_printf(&text, " (left out: machine %s does not answer)",
+			strbuf_printf(&text, " (excluded: machine %s does not answer)",
 				      server->machine);
 		else if (server->state != ROUTE_SERVER_READY)
 			strbuf_printf(&text, " (%s)", route_server_state_names[server->state]);
@@ -106,10 +106,9 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 		return;
 	}
 	if (list->stale_since)
-		add_error(routes,
-			  xasprintf("gateway of machine %s stale since %s: it cannot follow "
-				    "the store and serves the last known state",
-				    machine, list->stale_since));
+		add_error(routes, xasprintf("gateway of machine %s stale since %s: it cannot "
+					    "follow the store and is serving the last known state",
+					    machine, list->stale_since));
 	if (list->proxy_error)
 		add_error(routes,
 			  xasprintf("cannot serve any route on machine %s: %s; " NEXT_RESTART(

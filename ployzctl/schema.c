@@ -200,7 +200,8 @@ static int unknown(const char *nearest_name, const char *name)
 {
 	_cleanup_free_ char *hint =
 		nearest_name
-			? xasprintf("did you mean '%s'? See `ployzctl schema --all`", nearest_name)
+			? xasprintf("did you mean '%s'? Run `ployzctl schema --all` for a list",
+				    nearest_name)
 			: xstrdup("run `ployzctl schema --all`");
 
 	return session_refuse(FAILURE_NOT_FOUND, hint, "cannot show schema '%s': it does not exist",

@@ -26,9 +26,9 @@ static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
 
 	if (codec_parse(&secret_schema, entry->data, entry->size, CODEC_LENIENT, &secret,
 			&failure) < 0)
-		session_refuse(FAILURE_INVALID, "skipping it", "cannot decode entry %llu on %s: %s",
-			       (unsigned long long)entry->sequence, entry->subject,
-			       failure.message);
+		session_refuse(
+			FAILURE_INVALID, "skipping the entry", "cannot decode entry %llu on %s: %s",
+			(unsigned long long)entry->sequence, entry->subject, failure.message);
 	else
 		*array_add(reading.secrets, reading.count) = secret;
 }
@@ -206,7 +206,7 @@ static void add_request(struct sharing *sharing, const struct secret *secret, in
 		session_refuse(FAILURE_REFUSED,
 			       "deploy from a machine that was a member when the secret was stored",
 			       "cannot seal secret %s/%s to machine %s: this operator's key cannot "
-			       "decrypt it",
+			       "decrypt the secret",
 			       secret->ns, secret->name, set.recipients[0].to);
 	codec_clear(&secret_set_schema, &set);
 }

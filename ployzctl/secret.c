@@ -100,8 +100,8 @@ static void on_set(const struct failure *failure, void *answer, void *userdata)
 	if (ctl->options.json)
 		session_json(&secret_stored_schema, stored);
 	else if (stored->version)
-		printf("secret %s/%s: version %lld stored; the next deploy uses it\n", stored->ns,
-		       stored->name, (long long)stored->version);
+		printf("secret %s/%s: version %lld stored; it takes effect with the next deploy\n",
+		       stored->ns, stored->name, (long long)stored->version);
 	else
 		printf("secret %s/%s removed\n", stored->ns, stored->name);
 	session_end(ctl, EXIT_DONE);
@@ -128,7 +128,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	else
 		session_end(set->ctl,
 			    session_refuse(FAILURE_NOT_READY,
-					   "`ployzctl status` shows the machines",
+					   "run `ployzctl status` to check the machines",
 					   "cannot seal secret %s/%s: no machine has published a "
 					   "key",
 					   set->ns, set->name));

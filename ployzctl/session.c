@@ -106,7 +106,7 @@ bool session_confirm(bool yes, const char *question, const char *what, int *ret_
 	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
 		*ret_code = session_refuse(
 			FAILURE_INVALID, "repeat the command with --yes",
-			"cannot %s: it needs a confirmation, and standard input is not a terminal",
+			"cannot %s: confirmation is required, but standard input is not a terminal",
 			what);
 		return false;
 	}
@@ -182,13 +182,14 @@ static int read_dev_context(struct ployzctl *ctl, const char *dir, struct failur
 
 static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *failure)
 {
-	_cleanup_free_ char *hint = xasprintf("start it with `ployzctl dev --dir %s`", dir);
+	_cleanup_free_ char *hint =
+		xasprintf("start the cluster with `ployzctl dev --dir %s`", dir);
 	int r = read_dev_context(ctl, dir, failure);
 
 	if (r == -ENOENT)
-		return failure_set(
-			failure, FAILURE_UNREACHABLE, hint,
-			"cannot reach the cluster in %s: `ployzctl dev` is not running there", dir);
+		return failure_set(failure, FAILURE_UNREACHABLE, hint,
+				   "cannot reach the cluster in %s: `ployzctl dev` is not running",
+				   dir);
 	return r;
 }
 
@@ -293,9 +294,10 @@ static int enter_network(const char *path, struct failure *failure)
 	if (r == 0)
 		return 0;
 	return failure_set(failure, FAILURE_UNREACHABLE,
-			   r == -EPERM || r == -EACCES ? "run it as root"
-						       : "start it with `ployzctl dev start`",
-			   "cannot reach the machine's network %s: %s", path,
+			   r == -EPERM || r == -EACCES
+				   ? "run the command as root"
+				   : "start the machine with `ployzctl dev start`",
+			   "cannot enter network namespace %s: %s", path,
 			   r == -EINVAL ? "the machine is off" : strerror(-r));
 }
 
@@ -361,12 +363,13 @@ int session_open(struct ployzctl *ctl)
 		return session_report(&failure);
 	if (ctl->context.signing_key &&
 	    bus_sign_as(ctl->bus, ctl->context.operator_, ctl->context.signing_key) < 0)
-		return session_refuse(
-			FAILURE_INVALID, "restore the lines `operator` and `signing-key`",
-			"cannot sign requests: %s has no valid operator key", ctl->context_file);
+		return session_refuse(FAILURE_INVALID,
+				      "restore the `operator` and `signing-key` lines in that file",
+				      "cannot sign requests: %s has no valid operator key",
+				      ctl->context_file);
 	if (!ctl->machine)
-		return session_refuse(FAILURE_INVALID, "specify one with --machine",
-				      "cannot choose a machine: the context names none");
+		return session_refuse(FAILURE_INVALID, "use --machine",
+				      "cannot choose a machine: the context does not specify one");
 	if (!names_read(ctl) && !ctl->signalled)
 		return machine_unknown(ctl->machine);
 	names_show(true);

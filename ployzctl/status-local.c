@@ -53,21 +53,21 @@ static void check_file(struct problem_list *list, const struct file_row *row)
 
 	if (stat(row->path, &file) < 0) {
 		if (errno != EACCES && !(errno == ENOENT && row->optional))
-			problem_add(list, "cannot read %s: %s; restore it before the next start",
+			problem_add(list, "cannot read %s: %s; restore it before Ployz restarts",
 				    row->path, strerror(errno));
 		return;
 	}
 	mode = file.st_mode & 0777;
 	wanted = (mode | row->required) & ~row->forbidden;
 	if (S_ISREG(file.st_mode) && !file.st_size && !row->optional)
-		problem_add(list, "%s is empty; restore it before the next start", row->path);
+		problem_add(list, "%s is empty; restore it before Ployz restarts", row->path);
 	if (owner && owner->pw_uid != file.st_uid)
 		problem_add(list, "%s not owned by user %s; run `chown %s %s`", row->path,
 			    row->owner, row->owner, row->path);
 	if (mode != wanted)
 		problem_add(list, "%s %s: its mode is %03o; run `chmod %03o %s`", row->path,
-			    mode & row->forbidden ? "open to other users" : "not accessible", mode,
-			    wanted, row->path);
+			    mode & row->forbidden ? "accessible to other users" : "not accessible",
+			    mode, wanted, row->path);
 }
 
 void status_check_local(const struct ployzctl *ctl, struct problem_list *list)

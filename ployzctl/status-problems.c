@@ -10,7 +10,7 @@ static void store_problems(const struct status *status, struct problem_list *pro
 
 	if (snapshot->mirror)
 		problem_add(problems,
-			    "store unreachable: the local mirrors of machine %s were read; on the "
+			    "store unreachable: using the local mirrors of machine %s; on the "
 			    "machine that runs the store, " NEXT_RESTART("store"),
 			    status->ctl->local);
 	for (char **error = snapshot->errors; error && *error; error++)
@@ -195,16 +195,15 @@ static void add_unreachable(const struct status *status, const char *machine,
 			    machine, quorum->n_seats, machine);
 	else if (snapshot->mirror)
 		problem_add(problems,
-			    "other machines cannot be queried without the store; `ployzctl machine "
-			    "rtt %s` shows which of them are reachable",
+			    "cannot query other machines: the store is unreachable; run `ployzctl "
+			    "machine rtt %s` to see which machines are reachable",
 			    status->ctl->local);
 	else
-		problem_add(
-			problems,
-			"machine %s does not answer: its instances get no requests; run `ployzctl "
-			"doctor` there; if it does not return, run `ployzctl machine rm "
-			"--force %s`",
-			machine, machine);
+		problem_add(problems,
+			    "machine %s does not answer: its instances receive no traffic; run "
+			    "`ployzctl doctor` there; if the machine does not return, run "
+			    "`ployzctl machine rm --force %s`",
+			    machine, machine);
 }
 
 static void add_unanswered(const struct status *status, const struct observed *o,
@@ -246,8 +245,8 @@ static void reported_problems(const struct status *status, const struct observed
 
 	if (!list)
 		problem_add(problems,
-			    "%s of machine %s cannot report its problems: it is an older version; "
-			    "upgrade Ployz on that machine",
+			    "%s of machine %s cannot report its problems: it runs an older "
+			    "version; upgrade Ployz on that machine",
 			    o->daemon, o->machine);
 	for (size_t i = 0; list && i < list->n_problems; i++)
 		if (!list->problems[i].peer || !is_unreachable(status, list->problems[i].peer))
@@ -271,7 +270,7 @@ static void clock_problem(const struct status *status, const struct observed *o,
 	if (MAX2(ahead, behind) <= CHECK_CLOCK_USEC)
 		return;
 	difference = duration_human((uint64_t)MAX2(ahead, behind));
-	problem_add(problems, "the clock of machine %s is %s %s that of ployzctl; " NEXT_CLOCK,
+	problem_add(problems, "the clock of machine %s is %s %s the local clock; " NEXT_CLOCK,
 		    o->machine, difference, ahead > 0 ? "ahead of" : "behind");
 }
 
@@ -303,9 +302,8 @@ static void link_problems(const struct status *status, struct problem_list *prob
 
 		if (all > unreachable && reachable < all - unreachable)
 			problem_add(problems,
-				    "machine %s reaches only %lld of %lld other machines; run "
-				    "`ployzctl "
-				    "machine rtt %s`",
+				    "machine %s can reach only %lld of %lld other machines; run "
+				    "`ployzctl machine rtt %s`",
 				    o->machine, (long long)reachable, (long long)all, o->machine);
 	}
 }
@@ -341,11 +339,11 @@ char *instance_problem(const struct head *head, const struct head_service *servi
 		logs = xasprintf("run `ployzctl logs %s/%s`", head->ns, service->name);
 	/* A removed or failed instance is never restarted; redeploying the revision replaces it. */
 	if (gone || (seen && seen->state == INSTANCE_FAILED))
-		replace = xasprintf("%s`ployzctl rollback %s --to %lld` to replace it",
+		replace = xasprintf("%s`ployzctl rollback %s --to %lld` to replace the instance",
 				    gone ? "run " : ", then ", head->ns, (long long)head->revision);
 	return xasprintf("instance %s of %s/%s on machine %s %s%s%s; %s%s", slot->instance,
 			 head->ns, service->name, slot->machine,
-			 seen ? instance_state_label(seen->state) : "without facts",
+			 seen ? instance_state_label(seen->state) : "has no reported state",
 			 seen && seen->reason ? ": " : "", seen && seen->reason ? seen->reason : "",
 			 logs ? logs : "", replace ? replace : "");
 }
@@ -361,8 +359,7 @@ static void slot_problem(const struct snapshot *snapshot, const struct head *hea
 	if (member && member->life_cycle == MACHINE_REMOVED)
 		problem_add(problems,
 			    "instance %s of %s/%s lost: machine %s was removed; run `ployzctl "
-			    "rollback %s "
-			    "--to %lld` to replace it",
+			    "rollback %s --to %lld` to replace the instance",
 			    slot->instance, head->ns, service->name, slot->machine, head->ns,
 			    (long long)head->revision);
 	else if (problem)
@@ -539,19 +536,19 @@ static void deploy_problem(const struct status *status, const struct deploy *rec
 
 	if (record->phase == DEPLOY_UNKNOWN)
 		problem_add(problems,
-			    "deploy %s of namespace %s outcome unknown: the commit was not "
+			    "deploy %s of namespace %s has an unknown outcome: the commit was not "
 			    "acknowledged; run `ployzctl deploy attach %s`",
 			    record->deploy, record->ns, record->deploy);
 	if (record_pending(status->records, record))
 		problem_add(problems,
-			    "deploy %s of namespace %s clean-up pending: %zu instance%s left; run "
-			    "`ployzctl deploy sweep %s`",
+			    "deploy %s of namespace %s has a pending clean-up: %zu instance%s not "
+			    "removed; run `ployzctl deploy sweep %s`",
 			    record->deploy, record->ns, record->n_left,
 			    record->n_left == 1 ? "" : "s", record->ns);
 	else if (record->phase == DEPLOY_DONE && record->n_left && current)
 		problem_add(problems,
-			    "deploy %s of namespace %s left %zu instance%s; run `ployzctl deploy "
-			    "sweep %s`",
+			    "deploy %s of namespace %s left %zu instance%s behind; run `ployzctl "
+			    "deploy sweep %s`",
 			    record->deploy, record->ns, record->n_left,
 			    record->n_left == 1 ? "" : "s", record->ns);
 	for (char **route = current && !gateways_serve(status, at) ? record->unserved : NULL;

@@ -103,7 +103,7 @@ static void print_store(const struct status *status)
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	puts("");
-	terminal_line(stdout, "STORE (sizes reported by meshd of machine %s)",
+	terminal_line(stdout, "STORE (sizes reported by meshd on machine %s)",
 		      status->ctl->machine);
 	print_seats(status);
 	if (!status->usage) {
@@ -224,7 +224,7 @@ static void print_observation(const struct status *status)
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	puts("");
-	terminal_line(stdout, "OBSERVATION (requested now through machine %s)",
+	terminal_line(stdout, "OBSERVATION (queried just now via machine %s)",
 		      status->ctl->machine);
 	table_init(&table, heading);
 	table.optional = "AFTER,VERSION";

@@ -20,8 +20,8 @@ static void print(struct status *status)
 	else
 		status_print(status, problems);
 	if (status->lacks_key)
-		terminal_line(stderr, "not checked without an operator's key: leases, store usage, "
-				      "routing tables");
+		terminal_line(stderr, "cannot check leases, store usage or routing tables: an "
+				      "operator key is required");
 	session_end(status->ctl, problems->n_problems ? EXIT_NO : EXIT_DONE);
 }
 
@@ -118,7 +118,7 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 
 	observed->took_ms = (int64_t)((boot_now_usec() - status->begun_usec) / 1000);
 	if (error < 0) {
-		observed->error = xstrdup(error == -EHOSTUNREACH ? "does not run"
+		observed->error = xstrdup(error == -EHOSTUNREACH ? "not running"
 					  : error == -ETIMEDOUT	 ? "does not answer"
 								 : strerror(-error));
 		if (error == -EHOSTUNREACH && streq(observed->machine, status->ctl->local))

@@ -73,9 +73,10 @@ static int report_alarms(const struct store_usage *usage)
 
 	for (size_t i = 0; i < usage->n_streams; i++)
 		if (usage->streams[i].alarm)
-			code = session_refuse(FAILURE_NOT_READY, "run `ployzctl store compact`",
-					      "stream %s at 80 %% of its limit or more",
-					      usage->streams[i].stream);
+			code = session_refuse(
+				FAILURE_NOT_READY, "run `ployzctl store compact`",
+				"stream %s nearly full: 80 %% of its limit or more is used",
+				usage->streams[i].stream);
 	return code;
 }
 
@@ -184,7 +185,7 @@ static const struct config_row accept_rows[] = {
 	{ "yes", CONFIG_BOOL, offsetof(struct store_options, yes), NULL, NULL,
 	  "do not ask for confirmation", 0, 0 },
 	{ "why", CONFIG_STRING, offsetof(struct store_options, why), NULL, "TEXT",
-	  "reason, recorded in the log of meshd", 0, 0 },
+	  "reason, recorded in meshd's log", 0, 0 },
 	CONFIG_END,
 };
 
@@ -208,11 +209,11 @@ static void on_accept(const struct failure *failure, void *answer, void *userdat
 static int accept_store(struct store_task *task)
 {
 	static const char question[] =
-		"The store has fewer entries than this cluster has seen. Gateways, resolvers and "
-		"deploys still work with the last known state.\n"
-		"After this command the cluster uses the entries of this store only: entries that "
-		"it lacks are dropped, and routes and names that it lacks are no longer served.\n"
-		"Restore the store from a backup or a local mirror instead, if there is one.\n"
+		"The store is missing entries that this cluster has already seen. Gateways, "
+		"resolvers and deploys still work with the last known state.\n"
+		"If you accept the store, the missing entries will be dropped, and their routes "
+		"and names will no longer be served.\n"
+		"If a backup or a local mirror exists, restore the store from it instead.\n"
 		"Accept the store as it is?";
 	const struct store_accept_request request = { .why = task->options.why,
 						      .force = task->options.force };

@@ -38,7 +38,7 @@ static int not_found(const struct targets *known, const char *name, struct failu
 	}
 	nearest = names ? str_nearest(name, (const char *const *)names) : NULL;
 	if (nearest)
-		hint = xasprintf("did you mean '%s'? See `ployzctl ps`", nearest);
+		hint = xasprintf("did you mean '%s'? Run `ployzctl ps` for a list", nearest);
 	return failure_set(failure, FAILURE_NOT_FOUND, hint ? hint : "run `ployzctl ps`",
 			   "cannot show the output of '%s': no such service or namespace", name);
 }

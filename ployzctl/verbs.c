@@ -7,7 +7,8 @@ const struct config_row global_rows[] = {
 	{ "json", CONFIG_BOOL, offsetof(struct global_options, json), NULL, NULL,
 	  "print the wire objects, one per line", 0, 0 },
 	{ "output", CONFIG_STRING, offsetof(struct global_options, output), NULL, "wide|json",
-	  "(-o) wide: every column in full, even on a narrow terminal; json: as --json", 0, 0 },
+	  "(-o) wide: show every column in full, even on a narrow terminal; json: same as --json",
+	  0, 0 },
 	{ "bus", CONFIG_STRING, offsetof(struct global_options, bus), NULL, "URL",
 	  "address of the bus", 0, 0 },
 	{ "context", CONFIG_STRING, offsetof(struct global_options, context), NULL, "NAME|FILE",
@@ -15,20 +16,20 @@ const struct config_row global_rows[] = {
 	{ "dir", CONFIG_STRING, offsetof(struct global_options, dir), NULL, "DIR",
 	  "use the cluster started by `ployzctl dev --dir DIR`", 0, 0 },
 	{ "machine", CONFIG_STRING, offsetof(struct global_options, machine), NULL, "MACHINE",
-	  "send requests to the daemons of this machine: a name or an id", 0, 0 },
+	  "send requests to the daemons on MACHINE, given as a name or an id", 0, 0 },
 	{ "version", CONFIG_BOOL, offsetof(struct global_options, version), NULL, NULL,
 	  "print the version", 0, 0 },
 	{ "help", CONFIG_BOOL, offsetof(struct global_options, help), NULL, NULL,
-	  "print this help, or the help of the given verb (-h)", 0, 0 },
+	  "print this help, or the help for the given verb (-h)", 0, 0 },
 	CONFIG_END,
 };
 
 const struct verb verbs[] = {
 	{ "dev", "[OPTION]...", "Run the whole cluster on this machine, in the foreground",
 	  verb_dev, VERB_RAW },
-	{ "dev boot", "NAME DIR PROGRAM [ARGUMENT]...", "Run a program as a machine of a lab",
+	{ "dev boot", "NAME DIR PROGRAM [ARGUMENT]...", "Run a program as a lab machine",
 	  verb_dev_boot, VERB_HIDDEN | VERB_RAW },
-	{ "dev mesh", "new|old DIR...", "Wait until the machines of a lab reach each other",
+	{ "dev mesh", "new|old DIR...", "Wait until the machines of a lab can reach each other",
 	  verb_dev_mesh, VERB_HIDDEN },
 	{ "dev cut", "MACHINE [MACHINE]",
 	  "Cut all links of a machine, or the link between two machines", verb_dev_fault,
@@ -41,7 +42,7 @@ const struct verb verbs[] = {
 	{ "dev resume", "MACHINE", "Resume a paused machine", verb_dev_fault, VERB_LOCAL },
 	{ "dev heal", "[MACHINE [MACHINE]]", "Undo cuts, packet loss, delays and pauses",
 	  verb_dev_fault, VERB_LOCAL },
-	{ "dev kill", "MACHINE", "Simulate a power failure; start the machine if it is off",
+	{ "dev kill", "MACHINE", "Simulate a power failure, or start a machine that is off",
 	  verb_dev_fault, VERB_LOCAL },
 	{ "dev start", "MACHINE", "Start a machine that is off", verb_dev_fault, VERB_LOCAL },
 	{ "init", "NAME [--engine ENGINE] [--gateway ADDR] [OPTION]...",
@@ -60,7 +61,7 @@ const struct verb verbs[] = {
 	{ "deploy ls", "[NS]", "List deploys, oldest first", verb_deploy_ls, 0 },
 	{ "deploy show", "ID", "Show a deploy's phases and outcome", verb_deploy_show, 0 },
 	{ "rollback", "NS [--to N] [--yes] [--why TEXT] [-v]",
-	  "Deploy an earlier revision again, with the images it ran", verb_rollback, VERB_WRITES },
+	  "Redeploy an earlier revision with its original images", verb_rollback, VERB_WRITES },
 	{ "diff", "NS A [B]", "Compare two revisions; exit with 1 if they differ", verb_diff, 0 },
 	{ "ns ls", "", "List namespaces", verb_ns_ls, 0 },
 	{ "ns show", "NS", "Show a namespace: services, slots, routes, volumes", verb_ns_show, 0 },
@@ -72,7 +73,8 @@ const struct verb verbs[] = {
 	  verb_ns_rm, VERB_WRITES },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0 },
 	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--deploy ID] [TARGET]...",
-	  "Show the output of services: web, shop/web, or all of shop", verb_logs, VERB_LOG },
+	  "Show the output of services or namespaces, such as web, shop/web or shop", verb_logs,
+	  VERB_LOG },
 	{ "status", "", "Show intent, status and observation, and list every problem", verb_status,
 	  0 },
 	{ "doctor", "", "List every problem, when it began, and the next step", verb_doctor, 0 },
@@ -84,8 +86,8 @@ const struct verb verbs[] = {
 	{ "lease ls", "", "List the holders of leases", verb_lease_ls, 0 },
 	{ "lease show", "NS", "Show a namespace's lease: holder, verb, age, expiry",
 	  verb_lease_show, 0 },
-	{ "lease break", "NS [--yes] [--why TEXT]", "Take the lease from its holder",
-	  verb_lease_break, 0 },
+	{ "lease break", "NS [--yes] [--why TEXT]", "Revoke a namespace's lease", verb_lease_break,
+	  0 },
 	{ "secret set", "NS/NAME [-f FILE]", "Store a secret; the value comes from standard input",
 	  verb_secret_set, VERB_WRITES },
 	{ "secret ls", "[NS]", "List secrets, without their values", verb_secret_ls, 0 },
@@ -128,8 +130,8 @@ const struct verb verbs[] = {
 	  "Upgrade the package over ssh, one machine at a time", verb_upgrade_run, 0 },
 	{ "operator add",
 	  "NAME [--namespaces LIST] [--system] [--cluster] [--key KEY] [--file FILE]",
-	  "Add an operator, or change what it may do", verb_operator_add, 0 },
-	{ "operator ls", "", "List operators and what they may do", verb_operator_ls, 0 },
+	  "Add an operator, or change an operator's permissions", verb_operator_add, 0 },
+	{ "operator ls", "", "List operators and their permissions", verb_operator_ls, 0 },
 	{ "operator rm", "NAME", "Remove an operator", verb_operator_rm, 0 },
 	{ "join", "[--engine ENGINE] [--gateway ADDR] [OPTION]... TOKEN",
 	  "Make this machine a member of a cluster", verb_join, VERB_LOCAL },
@@ -190,7 +192,8 @@ void verbs_help(FILE *to)
 #define X(id, code, meaning) fprintf(to, "  %-3d %s\n", code, meaning);
 	EXIT_CODES(X)
 #undef X
-	fprintf(to, "\nMore: ployzctl(1), ployz-manifest(5)\n");
+	fprintf(to, "\n"
+		    "See also: ployzctl(1), ployz-manifest(5)\n");
 }
 
 void verbs_version(const struct ployzctl *ctl)
@@ -266,7 +269,8 @@ void verbs_usage(const struct verb *verb, const struct config_row *rows)
 		config_help(rows, stdout);
 	}
 	family_help(verb->name, "\nOr:");
-	puts("\n`ployzctl --help` lists the global options, such as `-o wide|json`.");
+	puts("\n"
+	     "Run `ployzctl --help` to list the global options, such as `-o wide|json`.");
 }
 
 static int unknown_verb(int argc, char **argv)
@@ -286,7 +290,7 @@ static int unknown_verb(int argc, char **argv)
 	if (family.size)
 		hint = xasprintf("use one of: %s", family.text);
 	else if (nearest)
-		hint = xasprintf("did you mean '%s'? See `ployzctl help`", nearest);
+		hint = xasprintf("did you mean '%s'? Run `ployzctl help` for a list", nearest);
 	return session_refuse(FAILURE_INVALID, hint ? hint : "run `ployzctl help`",
 			      "cannot run '%s': not a verb", family.size ? typed : argv[0]);
 }

@@ -144,7 +144,7 @@ mkdir "$work/docker"
 printf '{"auths":{"%s":{"auth":"%s"}}}' "$registry" "$(printf 'ada:%s' "$password" | base64 -w 0)" >"$work/docker/config.json"
 export DOCKER_CONFIG="$work/docker"
 run ctl registry login system/other.test
-like "$err" 'cannot import the credentials for other.test from .*config.json: the file has none' 'an unknown registry'
+like "$err" 'cannot import the credentials for other.test from .*config.json: the file has no credentials for that registry' 'an unknown registry'
 ok "credentials for all namespaces are imported from Docker" ctl registry login "system/$registry"
 deploy_private
 exits 0 'the image is pulled with them'

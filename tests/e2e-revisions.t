@@ -148,7 +148,7 @@ kill -CONT "$routed"
 within 10 answers shop.test / white
 run ctl status
 exits 1 'status says no'
-like "$out" 'of namespace shop clean-up pending: 1 instance left; run `ployzctl deploy sweep shop`' 'and names the clean-up'
+like "$out" 'of namespace shop has a pending clean-up: 1 instance not removed; run `ployzctl deploy sweep shop`' 'and names the clean-up'
 run ctl deploy sweep
 exits 0 'sweep finishes it'
 is "$(lines "$(containers shop web)")" 1 'the old container is gone'

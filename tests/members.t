@@ -119,9 +119,9 @@ intent namespace shop '{"namespace":"shop","revision":1,"services":[{"name":"web
 ctl machine drain beta --why 'new disk'
 exits 0 'machine drain'
 is "$out" 'machine beta: draining
-  it keeps 1 instance of namespace shop until a deploy moves it' 'prints what it still has'
+  the machine keeps 1 instance of namespace shop until a deploy moves it' 'prints what it still has'
 ctl events
-like "$out" 'changed beta: draining, .*because: new disk' 'the log shows who and why'
+like "$out" 'changed beta: draining, .*reason: new disk' 'the log shows who and why'
 ctl machine rm beta --yes
 exits 6 'nor is one with instances'
 like "$err" 'it has 1 instance of namespace shop; deploy namespace shop again' 'which are named'

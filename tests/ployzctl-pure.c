@@ -16,7 +16,7 @@ static const struct {
 	{ "api", "cannot choose service 'api': it exists in several namespaces: shop, blog; run "
 		 "`ployzctl logs shop/api`" },
 	{ "wbe", "cannot show the output of 'wbe': no such service or namespace; did you mean "
-		 "'web'? See `ployzctl ps`" },
+		 "'web'? Run `ployzctl ps` for a list" },
 	{ "shop/nothing-near", "cannot show the output of 'shop/nothing-near': no such service or "
 			       "namespace; run `ployzctl ps`" },
 	{ "both", "shop/both" }, /* a service's name wins over a namespace's */
@@ -60,12 +60,12 @@ static const struct {
 	{ "ployz.v1.intent.member.m1",
 	  "{\"id\":\"m1\",\"name\":\"box\",\"life_cycle\":\"active\",\"region\":\"eu\",\"subnet\":"
 	  "\"10.101.4.0/24\",\"seat\":true}",
-	  "machine", "box is active, region eu, containers in 10.101.4.0/24, with a store seat" },
+	  "machine", "box is active, region eu, containers in 10.101.4.0/24, runs a store" },
 	{ "ployz.v1.intent.member.m1",
 	  "{\"id\":\"m1\",\"name\":\"box\",\"life_cycle\":\"draining\",\"operator\":\"ada\","
 	  "\"why\":"
 	  "\"disk\"}",
-	  "machine", "ada changed box: draining, because: disk" },
+	  "machine", "ada changed box: draining, reason: disk" },
 	{ "ployz.v1.intent.name.box", "{\"machine\":\"m1\"}", "machine",
 	  "m1 claimed the name box" },
 	{ "ployz.v1.intent.invite.i1",
@@ -114,7 +114,7 @@ static const struct {
 	  "\"why\":\"first\",\"services\":[{\"name\":\"web\",\"slots\":[{\"slot\":0,\"instance\":"
 	  "\"i\",\"machine\":\"m1\"}]}]}",
 	  "shop",
-	  "ada committed revision 1 by deploy d2 from desk: 1 service, 1 instance, because: "
+	  "ada committed revision 1 in deploy d2 from desk: 1 service, 1 instance, reason: "
 	  "first" },
 	{ NAMESPACE,
 	  "{\"namespace\":\"shop\",\"revision\":1,\"committed\":5,\"outcome\":\"refused\"}", "shop",
@@ -193,7 +193,7 @@ static void try_leases(void)
 	is(held,
 	   "namespace  shop\nstate      held\nheld by    ada\nverb       deploy\ndeploy     "
 	   "d1\nmachine    m1\nepoch      3\n"
-	   "since      2026-01-01T00:00:00.000Z (5.0 s ago)\nrenewed    2.0 s ago\nfree in    28 "
+	   "since      2026-01-01T00:00:00.000Z (5.0 s ago)\nrenewed    2.0 s ago\nmax wait   28 "
 	   "s\n",
 	   "a lease that is held");
 	view = (struct lease_view){ .lease = { .ns = (char *)"shop", .epoch = 3 } };
@@ -427,8 +427,8 @@ static const struct {
 	{ REVISION_BEFORE, "5 20 e" },
 	{ 4, "4 0 d" },
 	{ 5, "5 20 e" },
-	{ 3, "cannot find revision 3 of namespace shop: revisions 4 to 6 are kept" },
-	{ 7, "cannot find revision 7 of namespace shop: revisions 4 to 6 are kept" },
+	{ 3, "cannot find revision 3 of namespace shop: only revisions 4 to 6 are kept" },
+	{ 7, "cannot find revision 7 of namespace shop: only revisions 4 to 6 are kept" },
 };
 
 static char *revision_found(const struct revision_list *list, int64_t wanted)
@@ -462,7 +462,9 @@ static void try_revisions(void)
 	   "no revision");
 	revision_list_add(&list, &heads[1]);
 	first = revision_found(&list, REVISION_BEFORE);
-	is(first, "cannot find a revision of namespace shop before revision 4: none is kept",
+	is(first,
+	   "cannot find a revision of namespace shop before revision 4: the store has no earlier "
+	   "revision",
 	   "no revision before the first");
 	revision_list_clear(&list);
 	for (size_t i = 0; i < ARRAY_SIZE(heads); i++)

@@ -13,12 +13,13 @@ static const struct {
 	const char *machines, *seats, *conditions, *expected;
 } rows[] = {
 	{ summary, "a", "a", "", "the store runs on a alone" },
-	{ summary, "ab", "a", "", "nothing can be changed; a third machine removes this limit" },
+	{ summary, "ab", "a", "",
+	  "nothing can be changed; add a third machine to remove this limitation" },
 	{ summary, "abc", "a", "", "nothing can be changed; run `ployzctl quorum set 3`" },
 	{ summary, "abcd", "abc", "", "on a, b, c, and tolerates the loss of one of them" },
 	{ summary, "abcde", "abcde", "", "the loss of two of them" },
 	{ summary, "abc", "abc", "c:down", "it needs 2 of them, and 2 answer" },
-	{ summary, "abc", "a", "c:down", "a third machine removes this limit" },
+	{ summary, "abc", "a", "c:down", "add a third machine to remove this limitation" },
 	{ quorum_problem, "abcd", "abc", "d:down", NULL },
 	{ quorum_problem, "abc", "abc", "c:down",
 	  "machine c, which runs a store, does not answer" },
@@ -31,7 +32,7 @@ static const struct {
 	{ upgrade_table, "abcd", "abc", "", "UPGRADE|d 1 2.10 - -|b 1 2.10 follower " },
 	{ upgrade_table, "abc", "abc", "", "quorum step-down c|a 1 2.10 leader " },
 	{ upgrade_table, "ab", "a", "b:down",
-	  "|b - - - start it|a 1 2.10 leader wait for running deploys" },
+	  "|b - - - start it|a 1 2.10 leader let running deploys finish" },
 };
 
 /* Takes ownership of `text`. In `part`, one blank separates columns and | separates lines; NULL: no
@@ -63,7 +64,7 @@ static void test_problems(void)
 	free(steal(plan->streams[0].leader));
 	has(quorum_problem(plan), "PLOYZ_INTENT has no leader");
 	plan->current->unfinished = true;
-	has(quorum_problem(plan), "is not finished");
+	has(quorum_problem(plan), "has not finished");
 	codec_clear(&stream_view_schema, &plan->streams[--plan->n_streams]);
 	has(quorum_problem(plan), "the store has no quorum");
 }
@@ -93,9 +94,10 @@ static void test_recovery(void)
 			.subject = xasprintf("ployz.v1.intent.namespace.n%d", i),
 		};
 	has(recover_table(plan, 0), "|PLOYZ_INTENT a 2 5000 - yes any entries|");
-	has(recover_table(plan, 0), " b 2 4999 - no 1 entry that a has: namespace.n1|");
-	has(recover_table(plan, 0), " 1001 entries that a has: namespace.n1, namespace.n0, ...|");
-	has(recover_table(plan, 0), " d 1 5000 - no generation 2, which a has|");
+	has(recover_table(plan, 0), " b 2 4999 - no 1 entry available on a: namespace.n1|");
+	has(recover_table(plan, 0),
+	    " 1001 entries available on a: namespace.n1, namespace.n0, ...|");
+	has(recover_table(plan, 0), " d 1 5000 - no generation 2 (available on a)|");
 	freshest->mirrors[0].time_usec = 1000000;
 	has(recover_table(plan, 181000000), " yes any entries from the last 3 min");
 }

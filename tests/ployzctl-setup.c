@@ -6,10 +6,10 @@
 #define CREATE "write the keys and the configuration of cluster shop|"
 #define DOCKER "start docker.service|connect to the container engine at " ENGINE_DEFAULT "|"
 #define START "enable ployz.target|start ployz.target|confirm that every daemon is ready|"
-#define CONTAINERS                                                                               \
-	"stop ployz-agentd.service|remove the containers of Ployz|remove the container network " \
+#define CONTAINERS                                                                            \
+	"stop ployz-agentd.service|remove the Ployz containers|remove the container network " \
 	"ployz|"
-#define UNITS "stop all Ployz units|remove the packet filter rules of Ployz|remove the link mesh|"
+#define UNITS "stop all Ployz units|remove the Ployz packet filter rules|remove the link mesh|"
 #define RESTORE "remove the new files and settings|"
 #define FILES "remove /run/ployz|remove /var/lib/ployz|remove /etc/ployz|"
 

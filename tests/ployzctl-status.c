@@ -306,9 +306,9 @@ static void open_after_lost_lease(void)
 #define BUSY "{\"problems\":[],\"rollouts\":[{\"deploy\":\"d2\"}]}"
 #define FINE "{\"problems\":[],\"log\":{\"applied\":{}}}"
 #define CLOCK(time) "{\"problems\":[],\"time\":\"1970-01-01T" time ".000Z\"}"
-#define OLDER                                                                                     \
-	"routed of machine m1 cannot report its problems: it is an older version; upgrade Ployz " \
-	"on that machine"
+#define OLDER                                                                                 \
+	"routed of machine m1 cannot report its problems: it runs an older version; upgrade " \
+	"Ployz on that machine"
 #define I1 "instance i1 of shop/web on machine m1 "
 #define LOGS "; run `ployzctl logs shop/web`"
 #define NOT_SERVED "not served by the gateway of machine m1: "
@@ -321,7 +321,7 @@ static const struct {
 } rows[] = {
 	{ "nothing", nothing, IDLE, FINE, "" },
 	{ "the store", mirror, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
+	  "store unreachable: using the local mirrors of machine m1; on the machine that runs "
 	  "the store, " NEXT_RESTART("store") },
 	{ "an entry", undecoded, IDLE, FINE,
 	  "cannot decode entry 4 on x; its last good entry stays in effect" },
@@ -335,11 +335,11 @@ static const struct {
 	{ "a daemon that does not answer", daemon_silent, IDLE, FINE,
 	  "leased of machine m1 unreachable: does not answer; " NEXT_RESTART("leased") },
 	{ "a machine none of whose daemons answers, listed once", machine_away, IDLE, FINE,
-	  "machine m2 does not answer: its instances get no requests; run `ployzctl doctor` "
-	  "there; if it does not return, run "
+	  "machine m2 does not answer: its instances receive no traffic; run `ployzctl doctor` "
+	  "there; if the machine does not return, run "
 	  "`ployzctl machine rm --force m2` / dnsd of machine m1: cannot reach machine m3; wait" },
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
+	  "store unreachable: using the local mirrors of machine m1; on the machine that runs "
 	  "the store, " NEXT_RESTART(
 		  "store") " / machine m1 cannot reach any other machine: its links are down, or "
 			   "it was removed from the cluster; "
@@ -349,19 +349,19 @@ static const struct {
 			   "dnsd of machine m1: cannot "
 			   "reach machine m3; wait" },
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
-	  "store unreachable: the local mirrors of machine m1 were read; on the machine that runs "
-	  "the store, " NEXT_RESTART(
-		  "store") " / other machines cannot be queried without the "
-			   "store; `ployzctl machine rtt m1` shows which of them are reachable" },
+	  "store unreachable: using the local mirrors of machine m1; on the machine that runs "
+	  "the store, " NEXT_RESTART("store") " / cannot query other machines: the store is "
+					      "unreachable; run `ployzctl machine rtt m1` to see "
+					      "which machines are reachable" },
 	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
 	  "machine m1 cannot reach any other machine: it was removed from the cluster; run the "
 	  "command on a member" },
 	{ "a link that is cut", nothing, IDLE,
 	  "{\"problems\":[],\"mesh\":{\"machines\":2,\"reachable\":1}}",
-	  "machine m1 reaches only 1 of 2 other machines; run `ployzctl machine rtt m1`" },
+	  "machine m1 can reach only 1 of 2 other machines; run `ployzctl machine rtt m1`" },
 	{ "an instance of a removed machine", machine_removed, IDLE, FINE,
 	  "instance i1 of shop/web lost: machine m1 was removed; run `ployzctl rollback shop --to "
-	  "3` to replace it" },
+	  "3` to replace the instance" },
 	{ "a machine that the cluster does not have", machine_mistaken, IDLE, FINE,
 	  "machine m1 is not a member of the cluster; pass one of the machines listed above to "
 	  "--machine" },
@@ -378,18 +378,21 @@ static const struct {
 	  "leased of machine m1 cannot start: bad option; " NEXT_LOG("leased") },
 	{ "a clock within the time of the request", slow_answer, IDLE, CLOCK("01:01:30"), "" },
 	{ "a clock that is ahead", slow_answer, IDLE, CLOCK("01:11:00"),
-	  "the clock of machine m1 is 10 min ahead of that of ployzctl; " NEXT_CLOCK },
+	  "the clock of machine m1 is 10 min ahead of the local clock; " NEXT_CLOCK },
 	{ "a clock that is behind", slow_answer, IDLE, CLOCK("00:50:00"),
-	  "the clock of machine m1 is 10 min behind that of ployzctl; " NEXT_CLOCK },
+	  "the clock of machine m1 is 10 min behind the local clock; " NEXT_CLOCK },
 	{ "an instance that is being created", instance_creating, IDLE, FINE, I1 "creating" LOGS },
 	{ "an instance that is not ready", instance_unready, IDLE, FINE,
 	  I1 "unready: probe failed" LOGS },
 	{ "an instance that has ended", instance_failed, IDLE, FINE,
-	  I1 "failed: it ended" LOGS ", then `ployzctl rollback shop --to 3` to replace it" },
+	  I1 "failed: it ended" LOGS
+	     ", then `ployzctl rollback shop --to 3` to replace the instance" },
 	{ "an instance whose container is gone", instance_gone, IDLE, FINE,
-	  I1 "gone: no container; run `ployzctl rollback shop --to 3` to replace it" },
-	{ "an instance without facts", instance_absent, IDLE, FINE, I1 "without facts" LOGS },
-	{ "facts of another machine", instance_elsewhere, IDLE, FINE, I1 "without facts" LOGS },
+	  I1 "gone: no container; run `ployzctl rollback shop --to 3` to replace the instance" },
+	{ "an instance without facts", instance_absent, IDLE, FINE,
+	  I1 "has no reported state" LOGS },
+	{ "facts of another machine", instance_elsewhere, IDLE, FINE,
+	  I1 "has no reported state" LOGS },
 	{ "a route with an error, listed once", route_error, IDLE,
 	  "{\"problems\":[{\"what\":\"a.test/ in use\",\"next\":\"free it\"}]}",
 	  "routed of machine m1: a.test/ in use; free it" },
@@ -402,18 +405,18 @@ static const struct {
 	{ "facts that the gateway has not read yet", route_down_not_applied, IDLE, FINE, "" },
 	{ "a route of a service with no replicas", route_without_slots, IDLE, FINE, "" },
 	{ "an unknown outcome", unknown, IDLE, FINE,
-	  "deploy d2 of namespace shop outcome unknown: the commit was not acknowledged; run "
-	  "`ployzctl deploy attach d2`" },
+	  "deploy d2 of namespace shop has an unknown outcome: the commit was not acknowledged; "
+	  "run `ployzctl deploy attach d2`" },
 	{ "a pending clean-up", pending, IDLE, FINE,
-	  "deploy d2 of namespace shop clean-up pending: 1 instance left; run `ployzctl deploy "
-	  "sweep shop`" },
+	  "deploy d2 of namespace shop has a pending clean-up: 1 instance not removed; run "
+	  "`ployzctl deploy sweep shop`" },
 	{ "a pending clean-up that a later deploy has taken over", pending_superseded, IDLE, FINE,
 	  "" },
 	{ "one that a deploy would have taken over with its commit", pending_failed, IDLE, FINE,
-	  "deploy d1 of namespace shop clean-up pending: 0 instances left; run `ployzctl deploy "
-	  "sweep shop`" },
+	  "deploy d1 of namespace shop has a pending clean-up: 0 instances not removed; run "
+	  "`ployzctl deploy sweep shop`" },
 	{ "instances that a finished deploy left", done_with_left, IDLE, FINE,
-	  "deploy d1 of namespace shop left 1 instance; run `ployzctl deploy sweep shop`" },
+	  "deploy d1 of namespace shop left 1 instance behind; run `ployzctl deploy sweep shop`" },
 	{ "an unserved route", unserved_now, IDLE, FINE,
 	  "deploy d1 of namespace shop has an unserved route: a.test/: in use; run `ployzctl route "
 	  "ls`" },
@@ -475,7 +478,7 @@ int main(void)
 	test_summary("abc", true, true, NULL, "this machine cannot use it");
 	test_summary("abc", true, false, "not current", "see its problems below");
 	test_summary("a", true, false, NULL, "run `ployzctl quorum set 3`");
-	test_summary("a", false, false, NULL, "a third machine removes this limit");
+	test_summary("a", false, false, NULL, "add a third machine to remove this limitation");
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_(strv_freep) char **texts = NULL;
 		_cleanup_(problem_list_freep) struct problem_list *problems = NULL;

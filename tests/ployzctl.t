@@ -154,7 +154,7 @@ run ctl --json diff shop 1
 like "$out" '^\{"namespace":"shop","part":"services\.web","field":"image","from":"shop:1","to":"shop:2"\}$' 'in JSON, a line for each'
 run ctl diff shop 7
 exits 1 'a revision that does not exist'
-like "$err" 'cannot find revision 7 of namespace shop: revisions 1 to 2 are kept; run `ployzctl ns history shop`' 'says which are kept'
+like "$err" 'cannot find revision 7 of namespace shop: only revisions 1 to 2 are kept; run `ployzctl ns history shop`' 'says which are kept'
 run ctl diff shop one
 exits 2 'a revision that is no number'
 run ctl diff shop
@@ -179,7 +179,7 @@ exits 1 'of a namespace that does not exist'
 append ployz.v1.intent.namespace.blog '{"namespace":"blog","revision":4,"deploy":"b4","nonce":"n"}' >"$work/out"
 run ctl rollback blog
 exits 1 'where no earlier revision is kept'
-like "$err" 'cannot find a revision of namespace blog before revision 4: none is kept' 'says so'
+like "$err" 'cannot find a revision of namespace blog before revision 4: the store has no earlier revision' 'says so'
 run ctl rollback blog --to 4
 exits 1 'to a revision without services'
 like "$err" 'cannot roll back namespace blog to revision 4: that revision has no services; to remove all services, run `ployzctl ns rm blog`' 'names the verb for that'
@@ -228,13 +228,13 @@ refuse leased.attach NOT_FOUND 'cannot attach to deploy: no record' 'run it'
 answer leased.deploy "{\"ok\":{\"deploy\":\"x\",\"record\":$(record shop x planning)}}"
 run ctl deploy -f "$work/shop.yaml"
 exits 6 'leased ended before it stored a record, and the log has no entry of the deploy'
-like "$err" 'failed before the commit, nothing changed: leased of machine box ended; deploy again' 'nothing changed'
+like "$err" 'failed before the commit, nothing changed: leased on machine box exited; deploy again' 'nothing changed'
 
 # --- attach
 answer leased.attach "{\"ok\":{\"deploy\":\"dx\",\"record\":$(record shop dx unknown)}}"
 start "$work/background" ployzctl --bus "$bus_url" --machine m1 deploy attach dx
 pid=$started
-within 10 grep -q 'waiting until leased resolves it' "$work/background"
+within 10 grep -q 'waiting for leased to resolve the outcome' "$work/background"
 like "$("$bus" "$bus_url" request '$JS.ployz.API.CONSUMER.NAMES.PLOYZ_STATUS' '')" '"total": *0,' 'the records are read once'
 answer leased.attach "{\"ok\":{\"deploy\":\"dx\",\"record\":$(record shop dx done ',"revision":3,"sequence":20,"changed":true')}}"
 ended 0 'attach waits until an unknown outcome is resolved'
@@ -257,7 +257,7 @@ like "$(cat "$requests/leased.attach")" '"deploy":"dc","namespace":"shop"' 'also
 answer leased.attach "{\"ok\":{\"deploy\":\"dc\",\"record\":$(record shop dc done ',"revision":3,"changed":true')}}"
 run ctl deploy cancel dc
 exits 1 'one that commits all the same'
-like "$err" 'cannot cancel deploy dc of namespace shop: it has committed' 'says so'
+like "$err" 'cannot cancel deploy dc of namespace shop: it has already committed' 'says so'
 refuse leased.cancel INVALID 'cannot cancel deploy dc: it has committed' 'run `ployzctl rollback`'
 run ctl deploy cancel dc
 exits 2 'one that has committed'
@@ -346,11 +346,11 @@ like "$out" '^shop +12 KiB +5 +1 +1$' 'and the namespaces'
 answer meshd.store.usage '{"ok":{"streams":[{"stream":"PLOYZ_FACTS","bytes":"9M","max_bytes":"10M","alarm":true}]}}'
 run ctl store usage
 exits 1 'a stream over 80 %'
-like "$err" 'stream PLOYZ_FACTS at 80 % of its limit or more; run `ployzctl store compact`' 'says so'
+like "$err" 'stream PLOYZ_FACTS nearly full: 80 % of its limit or more is used; run `ployzctl store compact`' 'says so'
 answer meshd.store.compact '{"ok":{"bytes_before":"4M","bytes_after":"1M","messages_before":90,"messages_after":9}}'
 run ctl store compact
 exits 2 'compacting needs a confirmation'
-is "$err" 'ployzctl: cannot drop entries from the store: it needs a confirmation, and standard input is not a terminal; repeat the command with --yes' 'says so'
+is "$err" 'ployzctl: cannot drop entries from the store: confirmation is required, but standard input is not a terminal; repeat the command with --yes' 'says so'
 is "$(cat "$requests/meshd.store.compact")" '' 'nothing was requested'
 run ctl store compact --yes --keep 5
 exits 0 'store compact'
@@ -425,9 +425,9 @@ routes ''
 run ctl route ls
 exits 0 'route ls, when all are served'
 status_record shop ds2 cleanup_pending ',"left":[{"instance":"i","machine":"m1"}]'
-problem 'a pending clean-up' 'deploy ds2 of namespace shop clean-up pending: 1 instance left; run `ployzctl deploy sweep shop`'
+problem 'a pending clean-up' 'deploy ds2 of namespace shop has a pending clean-up: 1 instance not removed; run `ployzctl deploy sweep shop`'
 status_record shop ds2 unknown
-problem 'an unknown outcome' 'deploy ds2 of namespace shop outcome unknown.*run `ployzctl deploy attach ds2`'
+problem 'an unknown outcome' 'deploy ds2 of namespace shop has an unknown outcome.*run `ployzctl deploy attach ds2`'
 status_record shop ds2 done
 facts_of unready
 problem 'an instance that is not ready' 'instance shop.web.0.d2 of shop/web on machine box unready'
@@ -453,12 +453,12 @@ problem 'an entry that cannot be decoded' 'cannot decode entry [0-9]+ on ployz\.
 run ctl events shop
 exits 0 'events'
 is "$(printf '%s\n' "$out" | sed -n '1,4p' | sed 's/^[^ ]* //; s/  */ /g')" "manifest 1 shop deploy d1 stored the manifest for revision 1: 1 service
-intent 3 shop ada committed revision 1 by deploy d1 from box: 1 service, 1 instance
+intent 3 shop ada committed revision 1 in deploy d1 from box: 1 service, 1 instance
 manifest 2 shop deploy d2 stored the manifest for revision 2: 1 service
-intent 4 shop ada committed revision 2 by deploy d2 from box: 1 service, 1 instance, because: newer" 'in the order of time'
+intent 4 shop ada committed revision 2 in deploy d2 from box: 1 service, 1 instance, reason: newer" 'in the order of time'
 like "$out" 'facts +[0-9]+ +shop +web/0 ready on box at 10\.101\.1\.2' 'with the facts'
 run ctl events --since "$last" shop
-is "$(printf '%s\n' "$out" | head -n 1 | sed 's/^[^ ]* //; s/  */ /g')" "intent 4 shop ada committed revision 2 by deploy d2 from box: 1 service, 1 instance, because: newer" 'from a sequence of the intent on, without what was before it'
+is "$(printf '%s\n' "$out" | head -n 1 | sed 's/^[^ ]* //; s/  */ /g')" "intent 4 shop ada committed revision 2 in deploy d2 from box: 1 service, 1 instance, reason: newer" 'from a sequence of the intent on, without what was before it'
 like "$out" 'facts +[0-9]+ ' 'the other streams from that time on'
 run ctl events nobody
 exits 1 'events of a namespace that does not exist'
@@ -489,7 +489,7 @@ like "$err" "reading this machine's local mirrors" 'says what it reads'
 like "$out" 'shop:2' 'the release too'
 run ctl diff shop 1
 exits 1 'diff reads them too'
-problem 'a store that does not answer' 'store unreachable: the local mirrors of machine box were read'
+problem 'a store that does not answer' 'store unreachable: using the local mirrors of machine box'
 run ctl events shop
 exits 0 'events reads them too'
 done_testing

@@ -34,7 +34,7 @@ set_value() {
 ok 'a value from standard input' within 20 set_value
 run ctl secret set shop/db --file "$work/value"
 exits 0 'another version from a file'
-like "$out" '^secret shop/db: version 2 stored; the next deploy uses it$' 'its number is printed'
+like "$out" '^secret shop/db: version 2 stored; it takes effect with the next deploy$' 'its number is printed'
 like "$(entry)" "\"to\":\"$machine\".*\"to\":\"operator\.$machine\"" 'sealed to the machine and its operators'
 unlike "$(entry)" "planted|$(printf planted | base64)" 'and not stored otherwise'
 run ctl secret ls

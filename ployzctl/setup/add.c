@@ -34,8 +34,10 @@ static void check(struct remote *remote, struct host *host)
 	else if (member->life_cycle != MACHINE_JOINING)
 		host->result = "already a member";
 	else
-		failure_set(&host->failure, FAILURE_CLEANUP_PENDING, "run `ployzctl doctor` there",
-			    "cannot add %s: it was admitted, but has not signed in", host->label);
+		failure_set(&host->failure, FAILURE_CLEANUP_PENDING,
+			    "run `ployzctl doctor` on that machine",
+			    "cannot add %s: it was admitted, but has not connected to the cluster",
+			    host->label);
 }
 
 /* This step precedes the installation, so that a machine that the cluster cannot admit is left
@@ -49,7 +51,7 @@ static void invite(struct remote *remote, struct host *host)
 	host->stage = "invite";
 	if (invite_issue(remote->ctl, &request, &host->token, &host->failure) == -EINTR)
 		failure_set(&host->failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
-			    "cannot invite %s: the connection to the bus has ended", host->label);
+			    "cannot invite %s: the connection to the bus was closed", host->label);
 }
 
 /* Installs Ployz on the host. The package pulls in Docker unless another engine is installed at the

@@ -14,7 +14,7 @@
 
 static int check_membership(struct setup *setup, struct failure *failure)
 {
-	static const char hint[] = "`ployzctl uninit` removes that cluster from this machine";
+	static const char hint[] = "run `ployzctl uninit` to remove that cluster from this machine";
 	const char *cluster = setup->survey.cluster;
 
 	if (!cluster || streq(cluster, setup->cluster))
@@ -37,8 +37,8 @@ static int check_units(struct setup *setup, struct failure *failure)
 				   ": this machine does not run systemd");
 	if (!strv_contains(setup->survey.loaded, SETUP_TARGET))
 		return failure_set(failure, FAILURE_REFUSED,
-				   "install the package ployz, or unmask the unit",
-				   "cannot start " SETUP_TARGET ": it is not installed, or masked");
+				   "install the ployz package, or unmask the unit",
+				   "cannot start " SETUP_TARGET ": it is masked or not installed");
 	return 0;
 }
 
@@ -80,7 +80,8 @@ static int check_engine(struct setup *setup, struct failure *failure)
 
 	if (kind && plan_starts(setup) && !strv_contains(survey->engines, kind->name)) {
 		_cleanup_free_ char *hint = xasprintf(
-			"run `apt-get install %s`, or choose another with --engine", kind->package);
+			"run `apt-get install %s`, or choose another engine with --engine",
+			kind->package);
 
 		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "cannot use the container engine %s: it is not installed",
@@ -107,7 +108,7 @@ static int check_disks(_unused_ struct setup *setup, struct failure *failure)
 		return 0;
 	available = size_human((uint64_t)disk.f_bavail * disk.f_frsize);
 	return failure_set(failure, FAILURE_REFUSED, "free up space on that disk",
-			   "cannot keep the store in %s: %s is free, %s is needed", state,
+			   "cannot keep the store in %s: %s is free, but %s is needed", state,
 			   available, needed);
 }
 
@@ -129,9 +130,10 @@ static int check_port(const char *text, int type, const char *user, const char *
 	if (r != -EADDRINUSE)
 		return failure_set(failure, FAILURE_REFUSED, alternative,
 				   "cannot listen on %s for %s: %s", text, user, strerror(-r));
-	hint = xasprintf("stop it (`ss -lntup sport %s` names it), or %s", port, alternative);
+	hint = xasprintf("stop that program (find it with `ss -lntup sport %s`), or %s", port,
+			 alternative);
 	return failure_set(failure, FAILURE_REFUSED, hint,
-			   "cannot listen on %s port %s for %s: another program uses it",
+			   "cannot listen on %s port %s for %s: another program is using the port",
 			   type == SOCK_DGRAM ? "UDP" : "TCP", port + 1, user);
 }
 
@@ -215,9 +217,10 @@ static int check_subnet(struct setup *setup, struct failure *failure)
 				   strerror(errno));
 	for (const struct ifaddrs *i = addresses; r >= 0 && i; i = i->ifa_next)
 		if (is_in_subnet(i->ifa_addr, &subnet))
-			r = failure_set(failure, FAILURE_REFUSED, hint,
-					"cannot use %s for containers: %s has an address in it",
-					text, i->ifa_name);
+			r = failure_set(
+				failure, FAILURE_REFUSED, hint,
+				"cannot use %s for containers: %s has an address in that range",
+				text, i->ifa_name);
 	return r;
 }
 

@@ -69,9 +69,10 @@ int engine_check(const struct setup *setup, struct failure *failure)
 	if (reply.status != 400 && reply.status != 404)
 		return r;
 	reason = steal(failure->message);
-	return failure_set(
-		failure, FAILURE_REFUSED, "install Docker 20.10 to 28, or Podman 4 or newer",
-		"its version is not supported (%s)", reason ? reason : "it lacks Docker's API");
+	return failure_set(failure, FAILURE_REFUSED,
+			   "install Docker 20.10 to 28, or Podman 4 or newer",
+			   "its version is not supported (%s)",
+			   reason ? reason : "it does not provide the Docker API");
 }
 
 /* Sends a request for each container or network that is labelled with this machine's id. */

@@ -84,7 +84,8 @@ int host_check_new(const struct host *host, const char *version, struct failure 
 				   host->label, SYSTEMD_MIN);
 	if (facts->version && strverscmp(facts->version, version) < 0)
 		return failure_set(failure, FAILURE_REFUSED, "upgrade or remove Ployz there",
-				   "cannot add %s: its Ployz %s is too old for this cluster's %s",
+				   "cannot add %s: its Ployz version %s is too old for this "
+				   "cluster, which runs %s",
 				   host->label, facts->version, version);
 	if (!facts->version && !facts->apt)
 		return failure_set(failure, FAILURE_REFUSED,

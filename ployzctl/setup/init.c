@@ -4,8 +4,8 @@
 static const struct config_row rows[] = {
 	SETUP_ROWS,
 	{ "wireguard", CONFIG_STRING, offsetof(struct setup_options, wireguard), "auto", "KIND",
-	  "type of the mesh device, unless the configuration sets it: auto, kernel, userspace, or "
-	  "none",
+	  "type of the mesh device (auto, kernel, userspace or none), unless set in the "
+	  "configuration",
 	  0, 0 },
 	CONFIG_END,
 };

@@ -19,7 +19,7 @@ int remote_quorum(struct ployzctl *ctl, struct quorum_plan **ret, struct failure
 
 	if (r == -EINTR)
 		return failure_set(failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
-				   "cannot read the quorum: the connection to the bus has ended");
+				   "cannot read the quorum: the connection to the bus was closed");
 	for (size_t i = 0; r >= 0 && i < (*ret)->n_machines; i++)
 		names_learn((*ret)->machines[i].machine, (*ret)->machines[i].name);
 	return r;
@@ -221,9 +221,10 @@ void remote_probe(struct remote *remote)
 			continue;
 		host->stage = "check";
 		if (!host->facts.root)
-			failure_set(&host->failure, FAILURE_REFUSED,
-				    "use root, or a user who may run sudo without a password",
-				    "cannot change %s: the user cannot become root", host->label);
+			failure_set(
+				&host->failure, FAILURE_REFUSED,
+				"log in as root, or as a user who may run sudo without a password",
+				"cannot modify %s: the user cannot become root", host->label);
 	}
 }
 
@@ -233,7 +234,7 @@ static const char *result_of(const struct host *host)
 {
 	if (host->result)
 		return host->result;
-	return failure_is_set(&host->failure) ? "failed, left as it was" : "left as it was";
+	return failure_is_set(&host->failure) ? "failed, unchanged" : "unchanged";
 }
 
 static void print_hosts(const struct remote *remote)

@@ -40,14 +40,14 @@ struct remote_options {
 	char *engine, *gateway, *region;
 	bool keep_store, yes;
 };
-#define REMOTE_SSH_ROW                                   \
-	{ "ssh-option",                                  \
-	  CONFIG_STRV,                                   \
-	  offsetof(struct remote_options, ssh),          \
-	  NULL,                                          \
-	  "KEY=VALUE",                                   \
-	  "an option of ssh_config(5); may be repeated", \
-	  0,                                             \
+#define REMOTE_SSH_ROW                                        \
+	{ "ssh-option",                                       \
+	  CONFIG_STRV,                                        \
+	  offsetof(struct remote_options, ssh),               \
+	  NULL,                                               \
+	  "KEY=VALUE",                                        \
+	  "ssh option, as in ssh_config(5); may be repeated", \
+	  0,                                                  \
 	  0 }
 struct remote {
 	struct ployzctl *ctl;

@@ -68,8 +68,8 @@ int remove_rules(const struct site_config *settings, struct failure *failure)
 	commands = rules_removal(ruleset, settings);
 	if (ruleset && (!*commands || nft_run_cmd_from_buffer(nft, commands) == 0))
 		return 0;
-	return failure_set(failure, FAILURE_FAILED, "see `nft list ruleset`", "%s",
-			   nft_ctx_get_error_buffer(nft));
+	return failure_set(failure, FAILURE_FAILED, "run `nft list ruleset` to inspect the rules",
+			   "%s", nft_ctx_get_error_buffer(nft));
 }
 
 /* --- links */

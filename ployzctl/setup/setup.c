@@ -78,14 +78,14 @@ void setup_print_result(const struct setup *setup)
 	}
 	terminal_line(stdout, "  enabled  %s",
 		      has_enabled_target(setup) ? SETUP_TARGET
-						: "nothing: " SETUP_TARGET " was enabled before");
+						: "nothing: " SETUP_TARGET " was already enabled");
 	terminal_line(stdout, "  engine   %s%s", engine ? engine->name : survey->settings.engine,
 		      engine ? ", which starts with " SETUP_TARGET : "");
 	terminal_line(stdout, "  gateway  %s", gateway);
 	for (const char *const *unit = ARGV(SETUP_UNUSED); *unit; unit++)
 		if (strv_contains(survey->enabled, *unit))
 			terminal_line(stdout,
-				      "  unused   %s was enabled before; Ployz does not need it",
+				      "  unused   %s is enabled, but Ployz does not need it",
 				      *unit);
 	puts("  check    ployzctl status");
 }

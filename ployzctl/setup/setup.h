@@ -37,7 +37,7 @@ struct setup_options {
 	{ "name", CONFIG_STRING, offsetof(struct setup_options, name), NULL, "NAME", \
 	  "name of this machine; by default, the host name", 0, 0 }, \
 	{ "config", CONFIG_STRING, offsetof(struct setup_options, config), SETUP_CONFIG, "FILE", \
-	  "the configuration of the daemons", 0, 0 }, \
+	  "configuration file of the daemons", 0, 0 }, \
 	{ "no-start", CONFIG_BOOL, offsetof(struct setup_options, no_start), NULL, NULL, \
 	  "only write files; do not enable or start any unit", 0, 0 }, \
 	{ "dry-run", CONFIG_BOOL, offsetof(struct setup_options, dry_run), NULL, NULL, \

@@ -39,7 +39,7 @@ static int take_lock(struct setup *setup, struct failure *failure)
 
 	if (geteuid() != 0)
 		return failure_set(failure, FAILURE_REFUSED, "run the command with sudo",
-				   "cannot change this machine: only root may do that");
+				   "cannot change this machine: root privileges are required");
 	fd = open(LOCK, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL, "cannot create " LOCK ": %s",
@@ -48,7 +48,7 @@ static int take_lock(struct setup *setup, struct failure *failure)
 		setup->lock = fd_steal(&fd);
 		return 0;
 	}
-	return failure_set(failure, FAILURE_REFUSED, "wait until it has finished",
+	return failure_set(failure, FAILURE_REFUSED, "wait for that command to finish",
 			   "cannot change this machine: another init, join or uninit is running");
 }
 
@@ -161,9 +161,10 @@ int survey_take(struct setup *setup, struct failure *failure)
 	int r;
 
 	if (global->machine || global->context || global->dir || global->bus)
-		return failure_set(failure, FAILURE_INVALID, "run it on the target machine",
+		return failure_set(failure, FAILURE_INVALID,
+				   "run the command on the target machine",
 				   "cannot use --machine, --context, --dir or --bus: the command "
-				   "changes this machine");
+				   "acts only on this machine");
 	r = system ? take_lock(setup, failure) : 0;
 	setup->survey.system = system;
 	if (r >= 0)

@@ -5,8 +5,8 @@
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
-	  "install this package instead of the newest ployz that apt offers; may be repeated", 0,
-	  0 },
+	  "install this package instead of the newest version available from apt; may be repeated",
+	  0, 0 },
 	REMOTE_SSH_ROW,
 	{ "yes", CONFIG_BOOL, offsetof(struct remote_options, yes), NULL, NULL,
 	  "do not ask for confirmation", 0, 0 },
@@ -42,7 +42,7 @@ static int may_restart(struct ployzctl *ctl, const char *machine, struct failure
 	return r;
 }
 
-static int works_again(struct ployzctl *ctl, const char *machine, struct failure *failure)
+static int check_health(struct ployzctl *ctl, const char *machine, struct failure *failure)
 {
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
@@ -118,7 +118,7 @@ static void install(struct remote *remote, struct host *host)
 static void verify(struct remote *remote, struct host *host)
 {
 	remote_stage(host, "verify");
-	if (health_await(remote->ctl, works_again, host->machine, REMOTE_QUORUM_USEC,
+	if (health_await(remote->ctl, check_health, host->machine, REMOTE_QUORUM_USEC,
 			 &host->failure) >= 0)
 		host->result = "upgraded";
 }
@@ -194,7 +194,7 @@ static void preview(struct remote *remote, struct host *host)
 	else
 		failure_set(&host->failure, FAILURE_REFUSED,
 			    "specify the machine as MACHINE=USER@HOST",
-			    "cannot upgrade %s: ssh reaches another machine", host->label);
+			    "cannot upgrade %s: ssh connected to a different machine", host->label);
 }
 
 /* A machine that is already up to date must also be healthy, because an earlier run may have failed
@@ -211,7 +211,7 @@ static bool check_hosts(struct remote *remote)
 		struct host *host = &remote->hosts[i];
 
 		if (!failure_is_set(&host->failure) && !host->facts.changes &&
-		    works_again(remote->ctl, host->machine, &host->failure) >= 0)
+		    check_health(remote->ctl, host->machine, &host->failure) >= 0)
 			host->result = "up to date";
 		good &= !failure_is_set(&host->failure);
 	}

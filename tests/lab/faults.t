@@ -137,7 +137,7 @@ fault 'gateway stopped' routed 'systemctl stop ployz-gateway.socket ployz-gatewa
 fault 'HAProxy removed' - 'hide /usr/sbin/haproxy' \
 	'cannot read /usr/sbin/haproxy: No such file.*; restore it' 'restore /usr/sbin/haproxy'
 fault 'target disabled' - 'systemctl disable ployz.target' 'ployz.target disabled: .*; run'
-fault 'daemon stopped' - 'systemctl stop ployz-placerd' 'placerd of machine m1 unreachable: does not run; run'
+fault 'daemon stopped' - 'systemctl stop ployz-placerd' 'placerd of machine m1 unreachable: not running; run'
 slow fault 'daemon frozen' - 'signal STOP ployz-leased' 'leased of machine m1 unreachable: does not answer; run'
 fault 'daemon cannot start' - 'configure "dns-listen = 192.0.2.1:53"; systemctl restart --no-block ployz-dnsd' \
 	'dnsd of machine m1 cannot start: .*no such address; correct dns-listen' 'restore $CONFIG'
@@ -187,9 +187,9 @@ fault 'configuration unreadable' routed 'chmod 600 $CONFIG' 'cannot read /etc/pl
 fault 'configuration invalid' routed 'configure "pool = many"' 'ployz.conf:[0-9]+: .*pool.*; correct that file' 'restore $CONFIG'
 fault 'state file unreadable' meshd 'chmod 0 /var/lib/ployz/meshd/store.json' 'cannot read .*store.json: Permission denied; run'
 fault 'state directory of another user' dnsd 'chown root /var/lib/ployz/dnsd' 'cannot write to /var/lib/ployz/dnsd: .*; run'
-fault 'data of the store open to all' - 'chmod 777 /var/lib/ployz/store' '/var/lib/ployz/store open to other users: .*; run'
+fault 'data of the store open to all' - 'chmod 777 /var/lib/ployz/store' '/var/lib/ployz/store accessible to other users: .*; run'
 fault 'key unreadable' - 'chmod 0 $KEYS/wireguard.key' 'wireguard.key not accessible: .*; run'
-fault 'key readable by all' - 'chmod 644 $KEYS/agentd.conf' 'agentd.conf open to other users: .*; run'
+fault 'key readable by all' - 'chmod 644 $KEYS/agentd.conf' 'agentd.conf accessible to other users: .*; run'
 fault 'key of another user' - 'chown nobody $KEYS/leased.conf' 'leased.conf not owned by user root; run'
 fault 'key missing' - 'hide $KEYS/wireguard.key' 'cannot read .*wireguard.key: .*; restore it' 'restore $KEYS/wireguard.key'
 

@@ -101,7 +101,7 @@ for row in Stream:80:gateway Stream:422:bus Datagram:53:resolver Datagram:51820:
 	release m1
 done
 on m1 ip address add 10.101.3.3/32 dev lo
-refused 'a subnet that is in use' 6 'lo has an address in it'
+refused 'a subnet that is in use' 6 'lo has an address in that range'
 on m1 ip address del 10.101.3.3/32 dev lo
 on m1 sh -c 'mkdir /var/lib/ployz && mount -t tmpfs -o size=1m tmpfs /var/lib/ployz'
 refused 'a full disk' 6 'is free'
@@ -110,7 +110,7 @@ refused 'an invalid configuration' 6 'pool must be a number'
 on m1 rm -r /etc/ployz
 remember m1
 run on m1 setpriv --reuid nobody ployzctl init shop
-like "$err" 'only root' 'init refuses another user'
+like "$err" 'root privileges are required' 'init refuses another user'
 run on m1 flock /run/ployz-setup.lock ployzctl init shop
 like "$err" 'another init, join or uninit is running' 'and a second command at the same time'
 run on m1 ployzctl init shop --dry-run
@@ -190,9 +190,9 @@ remember m3
 run on m1 ployzctl machine add root@m2 admin@m3 root@m9
 exits 6 'machine add with three unfit machines'
 like "$err" 'cannot add root@m2: Debian 11 is too old; ' '  one is too old'
-like "$err" 'cannot change admin@m3: the user cannot become root; ' '  one has a user without privileges'
+like "$err" 'cannot modify admin@m3: the user cannot become root; ' '  one has a user without privileges'
 like "$err" 'cannot reach root@m9: ssh: ' '  one cannot be reached'
-is "$(echo "$out" | sed -n 's/ *failed, left as it was$//p' | xargs)" 'root@m2 check admin@m3 check root@m9 connect' \
+is "$(echo "$out" | sed -n 's/ *failed, unchanged$//p' | xargs)" 'root@m2 check admin@m3 check root@m9 connect' \
 	'  the report has the stage of each'
 unchanged m2
 unchanged m3
@@ -243,7 +243,7 @@ like "$out" '^the store runs on m., m., m., and tolerates' '  the store has grow
 is "$(on m3 systemctl is-enabled ployz.target)" enabled '  the target is enabled there'
 ok '  status finds no problem' within 60 on m1 ployzctl status || diag "$(on m1 ployzctl status 2>&1)"
 ok "  nor does doctor on a machine without an operator's key" within 60 on m2 ployzctl doctor
-like "$(on m2 ployzctl doctor 2>&1)" "^not checked without an operator's key: " '  which prints what it cannot check'
+like "$(on m2 ployzctl doctor 2>&1)" "^cannot check leases, .*: an operator key is required" '  which prints what it cannot check'
 
 # --- upgrade run
 
@@ -251,7 +251,7 @@ package next 91
 before=$(versions)
 run on m1 ployzctl upgrade run --yes --package /root/next.deb m1 m2=m3
 exits 6 'upgrade run with a wrong destination'
-like "$err" 'cannot upgrade m2: ssh reaches another machine' '  has the reason'
+like "$err" 'cannot upgrade m2: ssh connected to a different machine' '  has the reason'
 if is_long; then
 	run on m1 ployzctl upgrade run --package /root/next.deb
 	exits 2 'upgrade run needs a confirmation'

@@ -74,7 +74,7 @@ refuses 6 'File exists' m2 backup "$file" --to "$public"
 refuses 2 'not a public key' m2 backup "$file.2" --to "$(cat "$key")"
 refuses 6 'no scope for every namespace' m3 --context "$work/former.conf" backup "$file.2" --to "$public"
 [ -z "$(find "$work" -maxdepth 1 -name 'backup.*')" ] || wrong 'a backup that failed has left a file'
-refuses 2 'this key does not decrypt it' m2 restore "$file" --key "$work/other" --yes
+refuses 2 'the given key does not match' m2 restore "$file" --key "$work/other" --yes
 refuses 2 'it is truncated' m2 restore "$work/short" --key "$key" --yes
 refuses 2 'it is damaged' m2 restore "$work/altered" --key "$key" --yes
 refuses 6 'it has a quorum' m2 restore "$file" --key "$key" --yes
@@ -107,7 +107,7 @@ fi
 echo 2.15.1 >"$work/version-m1"
 inside m1 kill "$(pid_of bus)" "$(pid_of store)"
 within 30 eval 'on m1 quorum show >"$work/must.out" && grep -q 2.15.1 "$work/must.out"' || wrong 'm1 is not upgraded'
-refuses 2 'needs a confirmation' m1 restore "$file" --key "$key"
+refuses 2 'confirmation is required' m1 restore "$file" --key "$key"
 : >"$work/hold/_cluster.decide"
 on m1 restore "$file" --key "$key" --yes >"$work/held.out" 2>&1 </dev/null &
 restoring=$!

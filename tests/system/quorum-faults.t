@@ -224,7 +224,7 @@ overtaken() {
 }
 
 is_lost() {
-	on "$1" recover 2>&1 </dev/null | grep -q 'needs a confirmation'
+	on "$1" recover 2>&1 </dev/null | grep -q 'confirmation is required'
 }
 is_recovered() {
 	[ "$(seats "$1")" = "$1" ] || try "$1" recover --yes

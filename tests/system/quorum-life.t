@@ -135,7 +135,7 @@ mirrors() {
 	within 60 mirror_beyond m2 "$(($(sequence) + 10))"
 	fault kill m2
 	fault kill m1
-	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries that m3 has: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
+	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries available on m3: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
 	refuses 1 '^INTENT .generation [1-9].*local mirrors' m4 status
 	must m4 recover --yes
 	must m4 machine inspect m1
