@@ -138,7 +138,7 @@ static char *refuse_form(const struct table_route *route)
 	}
 	return streq(key, route->key)
 		       ? NULL
-		       : xasprintf("its key in the committed state is %s, but should be %s",
+		       : xasprintf("the route's key in the committed state is %s, but should be %s",
 				   route->key, key);
 }
 
@@ -155,7 +155,7 @@ static char *refuse_service(const struct build *build, const struct table_route 
 				 route->port);
 	if (route->kind == KIND_HTTP && route->strip &&
 	    route_path_segments(route->path) > STRIP_MAX)
-		return xasprintf("strip removes at most %d segments, but %s has %d", STRIP_MAX,
+		return xasprintf("strip can remove at most %d segments, but %s has %d", STRIP_MAX,
 				 route->path, route_path_segments(route->path));
 	for (size_t i = 0; route->kind == KIND_TCP && i < build->n_taken; i++)
 		if (build->taken[i] == route->listen)

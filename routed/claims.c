@@ -97,8 +97,8 @@ static char *refuse_host(const struct view *view, const struct head *head, const
 		if (streq(wildcard.claim->ns, head->ns) ||
 		    grants_host(wildcard.head, host, head->ns))
 			return NULL;
-		return xasprintf("host %s is below %s of namespace %s, which claimed it earlier "
-				 "and does not grant it to %s",
+		return xasprintf("host %s is covered by %s of namespace %s, which claimed the "
+				 "wildcard earlier and does not grant the host to %s",
 				 host, wildcard.claim->key, wildcard.claim->ns, head->ns);
 	}
 	if (owned && !streq(holder, head->ns) && !grants_paths(owner.head, host, head->ns))

@@ -185,7 +185,7 @@ bool confirmation_add_drained(struct routed *routed, struct bus_call *call)
 
 	if (request->wait_ms > DRAIN_MAX_MS) {
 		bus_call_failf(call, FAILURE_INVALID, NULL,
-			       "cannot wait for connections: wait_ms must be at most %d",
+			       "cannot wait for connections to close: wait_ms must be at most %d",
 			       DRAIN_MAX_MS);
 		return false;
 	}

@@ -249,7 +249,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 			reload(diff,
 			       backend->kind == KIND_TCP
 				       ? xasprintf("port %lld is new", (long long)backend->listen)
-				       : xasprintf("the pool has no backend left for %s",
+				       : xasprintf("no spare backend is left for %s",
 						   backend->owner));
 			continue;
 		}

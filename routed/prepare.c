@@ -43,8 +43,8 @@ struct table *prepare_saved(const struct routed_config *config, json_t **ret_ent
 		r = codec_decode_new(&table_schema, json, CODEC_LENIENT, &table, &failure);
 	}
 	if (r < 0) {
-		log_errno(LOG_WARNING, r, "cannot read %s; starting without routes: %s", path,
-			  failure.message ? failure.message : "");
+		log_warning("cannot read %s: %s; starting without routes", path,
+			    failure.message ? failure.message : strerror(-r));
 		return codec_new(&table_schema);
 	}
 	table_sort(table);
@@ -270,7 +270,7 @@ static int check_binds(const struct routed_config *config)
 			log_error("cannot listen on %s: %s; %s, or choose another address with "
 				  "gateway-http",
 				  *bind, strerror(-r),
-				  r == -EADDRINUSE ? "stop the program that uses it"
+				  r == -EADDRINUSE ? "stop the program that uses the port"
 						   : "assign the address to this machine");
 			return r;
 		}
@@ -294,7 +294,7 @@ int prepare_files(struct routed *routed)
 	if (r >= 0)
 		r = directory_make(config->daemon.state, 0700);
 	if (r < 0)
-		return log_errno(LOG_ERR, r, "cannot create %s and %s", config->daemon.run,
-				 config->daemon.state);
+		return log_errno(LOG_ERR, r, "cannot create directories %s and %s",
+				 config->daemon.run, config->daemon.state);
 	return prepare_write(routed);
 }

@@ -1,7 +1,7 @@
 /* routed: options, startup and shutdown. */
 #include "routed/routed.h"
 
-#define SUMMARY "configures the gateway, an HAProxy, from the committed routes"
+#define SUMMARY "configures the HAProxy gateway from the committed routes"
 
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct routed_config, daemon, "routed"),
@@ -13,8 +13,9 @@ static const struct config_row rows[] = {
 	{ "gateway-address", CONFIG_STRING, offsetof(struct routed_config, gateway_address), "*",
 	  "ADDRESS", "address on which tcp routes listen", 0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",
-	  "N", "limit of active requests and connections per namespace and per client address", 1,
-	  100000 },
+	  "N",
+	  "maximum number of active requests and connections per namespace and per client address",
+	  1, 100000 },
 	{ "gateway-head", CONFIG_INT, offsetof(struct routed_config, head), "65536", "BYTES",
 	  "maximum size of a request's headers", 8192, 1048576 },
 	{ "gateway-trust", CONFIG_STRV, offsetof(struct routed_config, trust), NULL, "ADDRESS[/N]",
@@ -37,7 +38,9 @@ static int taken_ports(struct routed *routed)
 		int64_t port;
 
 		if (render_bind_parse(*bind, &address, &port) < 0) {
-			log_error("cannot use gateway-http '%s': it is not ADDRESS:PORT", *bind);
+			log_error(
+				"cannot use gateway-http '%s': it is not of the form ADDRESS:PORT",
+				*bind);
 			return -EINVAL;
 		}
 		*array_add(routed->taken, routed->n_taken) = port;

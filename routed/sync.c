@@ -124,7 +124,8 @@ static enum sync_state after_count(struct routed *routed)
 {
 	actual_clear(&routed->older);
 	if (!routed->session_error && actual_read_older(&routed->older, routed->replies[0]) < 0)
-		log_debug("cannot read the connections of a process that a reload replaced");
+		log_debug("cannot count the connections of an old HAProxy process: its reply is "
+			  "malformed");
 	confirmation_answer_drained(routed);
 	return end_cycle(routed);
 }
@@ -188,7 +189,7 @@ static enum sync_state after_reload_request(struct routed *routed)
 	if (error && error != -ECONNRESET)
 		return reload_failed(routed,
 				     xasprintf("cannot reload HAProxy: its master does not answer "
-					       "at %s (%s); start it with -W -S",
+					       "at %s (%s); start HAProxy with -W -S",
 					       routed->master, strerror(-error)));
 	if (error || !strstr(routed->replies[0], "Success=0"))
 		return wait_in(routed, SYNC_RELOAD_WAITING, RELOAD_POLL_USEC);
@@ -375,9 +376,9 @@ static enum sync_state after_read(struct routed *routed)
 	int r = take_replies(routed);
 
 	if (r == -EBADMSG)
-		return proxy_failed(routed, xasprintf("the HAProxy at %s does not run with "
-						      "routed's configuration",
-						      routed->socket));
+		return proxy_failed(
+			routed, xasprintf("the HAProxy at %s is not using routed's configuration",
+					  routed->socket));
 	if (r < 0)
 		return session_failed(routed, r);
 	if (routed->loaded)
@@ -395,14 +396,15 @@ static enum sync_state after_reload_check(struct routed *routed)
 
 	if (running && routed->actual.pid != routed->reload_pid) {
 		free(steal(routed->reload_error));
-		log_info("HAProxy has reloaded: process %lld", (long long)routed->actual.pid);
+		log_info("HAProxy has reloaded and now runs as process %lld",
+			 (long long)routed->actual.pid);
 		return write_diff(routed);
 	}
 	if (boot_now_usec() < routed->reload_until)
 		return wait_in(routed, SYNC_RELOAD_WAITING, RELOAD_POLL_USEC);
 	routed->known = running;
 	return reload_failed(routed, xstrdup("cannot reload HAProxy: it did not load the new "
-					     "configuration; its log has the reason"));
+					     "configuration; check HAProxy's log"));
 }
 
 /* --- changes */

@@ -50,10 +50,9 @@ char *view_foreign(const struct view *view, const char *subject)
 
 		if (fact->address &&
 		    !member_has_container(view_member(view, machine), fact->address))
-			return xasprintf(
-				"machine %s reports instance %.200s at %.40s, which is not the "
-				"address of one of its containers",
-				machine, fact->id, fact->address);
+			return xasprintf("machine %s reports instance %.200s at %.40s, which is "
+					 "outside the machine's container address range",
+					 machine, fact->id, fact->address);
 	}
 	return NULL;
 }

@@ -52,12 +52,12 @@ stolen() {
 		"refused start from user leased on machine $machine: cannot start service web of namespace thief: .*$3"
 }
 for capability in SYS_ADMIN DAC_READ_SEARCH SYS_PTRACE NET_ADMIN NET_RAW; do
-	stolen "capability $capability" 'capability whitelist' "capability $capability is for namespace system" \
+	stolen "capability $capability" 'capability whitelist' "capability $capability is allowed only in namespace system" \
 		"\"cap_add\":[\"$capability\"]"
 done
-stolen 'a privileged container' 'namespace system only' 'privileged: is for namespace system' '"privileged":true'
-stolen "the host's network" 'namespace system only' 'host_network: is for' '"host_network":true'
-stolen "the host's root as a mount" 'namespace system only' 'host paths are for namespace' '"mounts":[{"bind":"/","target":"/h"}]'
+stolen 'a privileged container' 'namespace system only' 'privileged: is allowed only in namespace system' '"privileged":true'
+stolen "the host's network" 'namespace system only' 'host_network: is allowed only in' '"host_network":true'
+stolen "the host's root as a mount" 'namespace system only' 'host paths are allowed only in namespace' '"mounts":[{"bind":"/","target":"/h"}]'
 stolen 'kernel.core_pattern' 'sysctl whitelist' 'sysctl kernel.core_pattern' '"sysctls":{"kernel.core_pattern":"|x"}'
 stolen 'a mount over /proc' 'mount targets' 'mounts at /proc' '"mounts":[{"tmpfs":"1M","target":"/proc"}]'
 stolen 'the label that hides a container' 'reserved labels' 'labels that begin with' '"labels":{"ployz.run":"x"}' \
@@ -70,7 +70,7 @@ exits 0 'a privileged pre_deploy command in namespace system'
 log_mark
 order thief run "$pre_deploy"
 refused_in_log 'a privileged pre_deploy command by a request to agentd' 'namespace system only' \
-	"refused run from user leased on machine $machine: .*privileged: is for namespace system"
+	"refused run from user leased on machine $machine: .*privileged: is allowed only in namespace system"
 
 # named WHAT REGEX ID: an instance with this id.
 named() {
@@ -131,7 +131,7 @@ like "$(curl -s --max-time 10 -H 'Host: shop.test' "http://$gateway/")" 'shop/we
 	"refused: requests of the gateway to the machine's loopback (subnet of a machine)"
 is "$(ask web.shop.ployz.internal A)" '' 'refused: the name of a service for another address (subnet of a machine)'
 ok 'the log of routed names who and what' \
-	logged "machine $machine reports instance shop.web.0.[a-z0-9]* at 127.0.0.1, which is not the address of one of its"
+	logged "machine $machine reports instance shop.web.0.[a-z0-9]* at 127.0.0.1, which is outside the machine's container"
 report "$fact"
 ok 'with its own address the instance is served' within 10 answers shop.test / shop
 like "$(ask web.shop.ployz.internal A)" '^10\.101\.' 'and has its name'

@@ -43,17 +43,17 @@ hostile() {
 permitted='s/^namespace: evil/namespace: system/'
 for capability in ALL SYS_ADMIN CAP_SYS_ADMIN sys_admin DAC_READ_SEARCH SYS_PTRACE SYS_MODULE SYS_RAWIO SYS_BOOT SYS_TIME \
 	NET_ADMIN NET_RAW BPF PERFMON MAC_ADMIN SYSLOG; do
-	hostile "capability $capability in a manifest" 'capability whitelist' "capability $capability is for namespace system" \
+	hostile "capability $capability in a manifest" 'capability whitelist' "capability $capability is allowed only in namespace system" \
 		"cap_add: [$capability]"
 done
 for sysctl in kernel.core_pattern kernel.msgmax net.ipv4.ip_forward net.ipv4.conf.all.route_localnet vm.overcommit_memory; do
-	hostile "sysctl $sysctl in a manifest" 'sysctl whitelist' "sysctl $sysctl is for namespace system" \
+	hostile "sysctl $sysctl in a manifest" 'sysctl whitelist' "sysctl $sysctl is allowed only in namespace system" \
 		"sysctls: {$sysctl: '1'}"
 done
-hostile 'a privileged container' 'namespace system only' 'privileged: is for namespace system' 'privileged: true'
-hostile "the host's network" 'namespace system only' 'host_network: is for namespace system' 'host_network: true'
-hostile "the host's root as a mount" 'namespace system only' 'host paths are for namespace' 'mounts: [{bind: /, target: /host}]'
-hostile "the engine's socket as a mount" 'namespace system only' 'host paths are for namespace' \
+hostile 'a privileged container' 'namespace system only' 'privileged: is allowed only in namespace system' 'privileged: true'
+hostile "the host's network" 'namespace system only' 'host_network: is allowed only in namespace system' 'host_network: true'
+hostile "the host's root as a mount" 'namespace system only' 'host paths are allowed only in namespace' 'mounts: [{bind: /, target: /host}]'
+hostile "the engine's socket as a mount" 'namespace system only' 'host paths are allowed only in namespace' \
 	'mounts: [{bind: /var/run/docker.sock, target: /s}]'
 hostile 'a mount that uncovers /proc' 'mount targets' 'mounts at /proc' 'mounts: [{tmpfs: 1M, target: /proc}]'
 hostile 'a mount that uncovers /sys' 'mount targets' 'mounts at //./sys/fs' 'mounts: [{tmpfs: 1M, target: //./sys/fs}]'

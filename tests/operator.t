@@ -171,7 +171,7 @@ refused 'taking over an operator with more scopes' scope 'it has a scope that op
 ctl "$carol" operator rm carol
 refused 'removing oneself' scope 'cannot remove their own scope for the cluster'
 ctl "$carol" operator add eve --key 0100000000000000000000000000000000000000000000000000000000000000
-refused 'a key with which anybody can sign' schema 'not an ed25519 public key'
+refused 'a key with which anybody can sign' schema 'key must be an ed25519 public key'
 
 # --- scopes change at once, and the key stays
 key=$(cat "$bob")

@@ -199,8 +199,8 @@ static const struct row rows[] = {
 	{ "a host below another namespace's earlier wildcard",
 	  { "a *.w.example/", "b h.w.example/" }, { "5 *.w.example a", "6 h.w.example b" },
 	  "b", "h.w.example/",
-	  "host h.w.example is below *.w.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.w.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "that the wildcard's owner grants",
 	  { "a *.w.example/ grant:*.w.example=b", "b h.w.example/" },
 	  { "5 *.w.example a", "6 h.w.example b" },
@@ -213,8 +213,8 @@ static const struct row rows[] = {
 	  { "a *.w.example/ grant:i.w.example=b", "b h.w.example/" },
 	  { "5 *.w.example a", "6 h.w.example b" },
 	  "b", "h.w.example/",
-	  "host h.w.example is below *.w.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.w.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "a wildcard above an existing host: the exact host wins",
 	  { "a *.w.example/", "b h.w.example/" }, { "7 *.w.example a", "6 h.w.example b" },
 	  "b", "h.w.example/", NULL },
@@ -233,13 +233,13 @@ static const struct row rows[] = {
 	{ "a host two labels below a wildcard is below it",
 	  { "a *.example/", "b h.w.example/" }, { "5 *.example a", "6 h.w.example b" },
 	  "b", "h.w.example/",
-	  "host h.w.example is below *.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "so is a wildcard below a wildcard",
 	  { "a *.example/", "b *.w.example/" }, { "5 *.example a", "6 *.w.example b" },
 	  "b", "*.w.example/",
-	  "host *.w.example is below *.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host *.w.example is covered by *.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "a wildcard is not below itself",
 	  { "a *.w.example/", "b *.w.example/" }, { "5 *.w.example b" },
 	  "b", "*.w.example/", NULL },
@@ -247,14 +247,14 @@ static const struct row rows[] = {
 	  { "a *.example/", "b h.w.example/", "c *.w.example/" },
 	  { "5 *.example a", "4 *.w.example c", "6 h.w.example b" },
 	  "b", "h.w.example/",
-	  "host h.w.example is below *.w.example of namespace c, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.w.example of namespace c, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "a grant by one of them is not enough",
 	  { "a *.example/", "b h.w.example/", "c *.w.example/ grant:*.w.example=b" },
 	  { "5 *.example a", "4 *.w.example c", "6 h.w.example b" },
 	  "b", "h.w.example/",
-	  "host h.w.example is below *.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "a suffix without a dot is not below",
 	  { "a *.w.example/", "b hw.example/" }, { "5 *.w.example a", "6 hw.example b" },
 	  "b", "hw.example/", NULL },
@@ -264,13 +264,13 @@ static const struct row rows[] = {
 	  { "a *.w.example/", "b h.w.example/api" },
 	  { "5 *.w.example a", "6 h.w.example b", "7 h.w.example/api b" },
 	  "b", "h.w.example/api",
-	  "host h.w.example is below *.w.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.w.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "also without any claim on the host",
 	  { "a *.w.example/", "b h.w.example/api" }, { "5 *.w.example a", "7 h.w.example/api b" },
 	  "b", "h.w.example/api",
-	  "host h.w.example is below *.w.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.w.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "a path that was claimed before the wildcard, without any claim on the host",
 	  { "a *.w.example/", "b h.w.example/api" }, { "8 *.w.example a", "7 h.w.example/api b" },
 	  "b", "h.w.example/api", NULL },
@@ -278,8 +278,8 @@ static const struct row rows[] = {
 	  { "a *.w.example/", "b h.w.example/api", "c h.w.example/ grant:h.w.example=b" },
 	  { "5 *.w.example a", "6 h.w.example c", "7 h.w.example/api b" },
 	  "b", "h.w.example/api",
-	  "host h.w.example is below *.w.example of namespace a, which claimed it earlier and "
-	  "does not grant it to b" },
+	  "host h.w.example is covered by *.w.example of namespace a, which claimed the "
+	  "wildcard earlier and does not grant the host to b" },
 	{ "a path of the wildcard's namespace on a host that it takes",
 	  { "a *.w.example/ h.w.example/api", "c h.w.example/" },
 	  { "5 *.w.example a", "6 h.w.example c", "7 h.w.example/api a" },

@@ -151,17 +151,17 @@ static const struct row rows[] = {
 	  TABLE(ROUTE("a.b", "n/w/h") "," ROUTE("c.d", "n/v/h") "," ROUTE("e.f", "n/u/h"),
 		BACKEND("n/w/h", 0, "") "," BACKEND("n/v/h", 0, "") "," BACKEND("n/u/h", 0, "")),
 	  "", "", "0x1 a.b/ p1|0|n/w/h\n0x2 c.d/ p2|0|n/v/h\n", "",
-	  "the pool has no backend left for n/u/h" },
+	  "no spare backend is left for n/u/h" },
 	{ "a host that another namespace has taken over, without a backend for it",
 	  TABLE(ROUTE("a.b", "m/u/h") "," ROUTE("c.d", "n/v/h") "," ROUTE("e.f", "n/w/h"),
 		BACKEND("m/u/h", 0, "") "," BACKEND("n/v/h", 0, "") "," BACKEND("n/w/h", 0, "")),
 	  "", "", "0x1 a.b/ p1|0|n/w/h\n0x2 c.d/ p2|0|n/v/h\n0x3 e.f/ p1|0|n/w/h\n",
-	  "del map " MAP " a.b/\n", "the pool has no backend left for m/u/h" },
+	  "del map " MAP " a.b/\n", "no spare backend is left for m/u/h" },
 	{ "one that another service of its namespace has taken over",
 	  TABLE(ROUTE("a.b", "n/u/h") "," ROUTE("c.d", "n/v/h") "," ROUTE("e.f", "n/w/h"),
 		BACKEND("n/u/h", 0, "") "," BACKEND("n/v/h", 0, "") "," BACKEND("n/w/h", 0, "")),
 	  "", "", "0x1 a.b/ p1|0|n/w/h\n0x2 c.d/ p2|0|n/v/h\n0x3 e.f/ p1|0|n/w/h\n", "",
-	  "the pool has no backend left for n/u/h" },
+	  "no spare backend is left for n/u/h" },
 	{ "what a replaced process passes on is left alone", TABLE("", ""),
 	  STATE("successor", "relay", "-", "0"), "", "", "", NULL },
 	{ "a new tcp port", "{'backends':[{'owner':'n/w/h/5432','kind':'tcp','listen':5432}]}", "",
@@ -227,7 +227,7 @@ static void test_most(void)
 	is_int(table->backends[SLOT_MAX - 1].slot, SLOT_MAX, "the last backend is used");
 	is_int(table->backends[SLOT_MAX].slot, 0, "a service beyond it gets none");
 	diff_make(table, &actual, MAP, &diff);
-	is(diff.reload, "the pool has no backend left for 0000001", "the others are served");
+	is(diff.reload, "no spare backend is left for 0000001", "the others are served");
 	diff_clear(&diff);
 }
 

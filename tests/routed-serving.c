@@ -580,9 +580,9 @@ static const struct {
 	{ "an instance at an address of another machine",
 	  "member 10.2.0.0/24; facts shop shop1=ready; log; head shop 1 h.test/; claim shop "
 	  "h.test; settle; routes",
-	  "machine m1 reports instance shop1 at 10.1.0.1, which is not the address of one of its "
-	  "containers; the instance receives no requests; routes 1/4/4 [h.test/ http shop/web:http "
-	  "<shop1 of m1 at (null) down 0>]" },
+	  "machine m1 reports instance shop1 at 10.1.0.1, which is outside the machine's container "
+	  "address range; the instance receives no requests; routes 1/4/4 [h.test/ http "
+	  "shop/web:http <shop1 of m1 at (null) down 0>]" },
 
 	/* waiting */
 	{ "a request waits for entries that have not come",
@@ -624,7 +624,7 @@ static const struct {
 	  "applied generation 1, intent 3, facts 3; check the gateway with `ployzctl status`, then "
 	  "retry; c 0 left" },
 	{ "the longest wait", SHOP "drain a 3600000 shop1; drain b 3600001 shop1",
-	  "b INVALID: cannot wait for connections: wait_ms must be at most 3600000" },
+	  "b INVALID: cannot wait for connections to close: wait_ms must be at most 3600000" },
 	{ "256 wait for connections",
 	  SHOP "clients p1/shop1 1; drain a 9000 shop1; crowd drain 255; drain b 9000 shop1; "
 	       "clients p1/shop1 0; wait "
@@ -722,12 +722,12 @@ static const struct {
 	{ "an HAProxy of others",
 	  SHOP_QUIET "foreign; wait 1000; log; status haproxy problems; allow; wait 1000; log; "
 		     "status problems",
-	  "the HAProxy at run/haproxy.sock does not run with routed's configuration; retrying "
-	  "every second; "
+	  "the HAProxy at run/haproxy.sock is not using routed's configuration; retrying every "
+	  "second; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":0}; "
-	  "[\"the HAProxy at run/haproxy.sock does not run with routed's configuration; run "
-	  "`systemctl restart ployz-gateway`, or see its log: journalctl -u ployz-gateway\"]; "
-	  "HAProxy answers again; []" },
+	  "[\"the HAProxy at run/haproxy.sock is not using routed's configuration; run `systemctl "
+	  "restart ployz-gateway`, or see its log: journalctl -u ployz-gateway\"]; HAProxy answers "
+	  "again; []" },
 	{ "servers that are no longer needed",
 	  SHOP_QUIET "clients p1/shop1 1; wait 1000; head shop 2 h.test/; facts shop shop2=ready; "
 		     "settle; asked; wait 1000; asked; clients p1/shop1 0; wait 1000; asked; wait "
@@ -767,16 +767,17 @@ static const struct {
 	  "reload; reloading HAProxy: port 5432 is new; p1/shop1 ready, tcp-5432-shop/shop1 ready; "
 	  "a 1/5/5; "
 	  "{\"answers\":true,\"pid\":2,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":1}; set "
-	  "server tcp-5432-shop/shop1 state drain, reload; HAProxy has reloaded: process 2 | "
-	  "reloading HAProxy: port 5432 no longer has a route | HAProxy has reloaded: process 3" },
+	  "server tcp-5432-shop/shop1 state drain, reload; HAProxy has reloaded and now runs as "
+	  "process 2 | reloading HAProxy: port 5432 no longer has a route | HAProxy has reloaded "
+	  "and now runs as process 3" },
 	{ "the pool is used up",
 	  SHOP_QUIET
 	  "claim a a.test; head a 1 a.test/; claim b b.test c.test; head b 1 b.test/; claim c "
 	  "c.test; head c 1 c.test/; settle; asked; log; wait 20; confirm a b; status haproxy; "
 	  "served h.test/; served a.test/; served b.test/; served c.test/",
 	  "add map run/haproxy-routes.map a.test/ p2|raw|a/web/http, add map "
-	  "run/haproxy-routes.map b.test/ p3|raw|b/web/http, reload; reloading HAProxy: the pool "
-	  "has no backend left for c/web/http; a 1/10/10; "
+	  "run/haproxy-routes.map b.test/ p3|raw|b/web/http, reload; reloading HAProxy: no spare "
+	  "backend is left for c/web/http; a 1/10/10; "
 	  "{\"answers\":true,\"pid\":2,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":1}; "
 	  "p1|raw|shop/web/http; p2|raw|a/web/http; p3|raw|b/web/http; p4|raw|c/web/http" },
 	{ "the master does not answer",
@@ -786,26 +787,27 @@ static const struct {
 	  "29999; "
 	  "asked; log; master 0; wait 1; wait 1000; asked; log; confirm c shop",
 	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: its master does not answer "
-	  "at run/haproxy-master.sock (No such file or directory); start it with -W -S; retrying "
-	  "in 30 s; add server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1, set "
-	  "server p1/shop2 state ready, set server p1/shop1 state drain; a 1/6/6 without tcp/5432: "
-	  "HAProxy has no backend for the route: cannot reload HAProxy: its master does not answer "
-	  "at run/haproxy-master.sock (No such file or directory); start it with -W -S; b 1/6/6; "
-	  "routes 1/6/6 [h.test/ http shop/web:http <shop2 of m1 at 10.1.0.2:80 ready 0>][tcp/5432 "
-	  "tcp shop/web:http error: HAProxy has no backend for the route: cannot reload HAProxy: "
-	  "its master does not answer at run/haproxy-master.sock (No such file or directory); "
-	  "start it with -W -S <shop2 of m1 at 10.1.0.2:80 ready 0>]; [\"cannot reload HAProxy: "
-	  "its master does not answer at run/haproxy-master.sock (No such file or directory); "
-	  "start it with -W -S; see its log: journalctl -u ployz-gateway\",\"route tcp/5432 of "
-	  "shop/web not served by the gateway: HAProxy has no backend for the route: cannot reload "
-	  "HAProxy: its master does not answer at run/haproxy-master.sock (No such file or "
-	  "directory); see its log: journalctl -u ployz-gateway\"]; set server p1/shop1 state "
-	  "maint, del server p1/shop1; ; reload; reloading HAProxy: port 5432 is new | HAProxy has "
-	  "reloaded: process 2; c 1/6/6" },
+	  "at run/haproxy-master.sock (No such file or directory); start HAProxy with -W -S; "
+	  "retrying in 30 s; add server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1, "
+	  "set server p1/shop2 state ready, set server p1/shop1 state drain; a 1/6/6 without "
+	  "tcp/5432: HAProxy has no backend for the route: cannot reload HAProxy: its master does "
+	  "not answer at run/haproxy-master.sock (No such file or directory); start HAProxy with "
+	  "-W -S; b 1/6/6; routes 1/6/6 [h.test/ http shop/web:http <shop2 of m1 at 10.1.0.2:80 "
+	  "ready 0>][tcp/5432 tcp shop/web:http error: HAProxy has no backend for the route: "
+	  "cannot reload HAProxy: its master does not answer at run/haproxy-master.sock (No such "
+	  "file or directory); start HAProxy with -W -S <shop2 of m1 at 10.1.0.2:80 ready 0>]; "
+	  "[\"cannot reload HAProxy: its master does not answer at run/haproxy-master.sock (No "
+	  "such file or directory); start HAProxy with -W -S; see its log: journalctl -u "
+	  "ployz-gateway\",\"route tcp/5432 of shop/web not served by the gateway: HAProxy has no "
+	  "backend for the route: cannot reload HAProxy: its master does not answer at "
+	  "run/haproxy-master.sock (No such file or directory); see its log: journalctl -u "
+	  "ployz-gateway\"]; set server p1/shop1 state maint, del server p1/shop1; ; reload; "
+	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded and now runs as process 2; c "
+	  "1/6/6" },
 	{ "the master of HAProxy 2.6 ends the connection",
 	  SHOP_QUIET "reload waits; master 104; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; "
 		     "settle; log; replace; wait 20; log",
-	  "reloading HAProxy: port 5432 is new; HAProxy has reloaded: process 2" },
+	  "reloading HAProxy: port 5432 is new; HAProxy has reloaded and now runs as process 2" },
 	{ "the new configuration is refused",
 	  SHOP_QUIET "reload fails; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; "
 		     "log; confirm a shop; wait 30000; log; head shop 2 h.test/; settle; asked; "
@@ -824,7 +826,7 @@ static const struct {
 	  "20 ms; "
 	  "{\"answers\":true,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":1,\"reloads\":1}; "
 	  "reloading HAProxy: port 5432 is new; a 1/5/5; set server p1/shop1 state drain, reload; "
-	  "HAProxy has reloaded: process 2; b 0 left" },
+	  "HAProxy has reloaded and now runs as process 2; b 0 left" },
 	{ "a reload without a new process",
 	  SHOP_QUIET
 	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; log; wait "
@@ -832,37 +834,37 @@ static const struct {
 	  "works; "
 	  "wait 29999; asked; wait 1000; asked; log; status problems",
 	  "reloading HAProxy: port 5432 is new; ; cannot reload HAProxy: it did not load the new "
-	  "configuration; its log has the reason; retrying in 30 s; a 1/5/5 without tcp/5432: "
-	  "HAProxy has no backend for the route: cannot reload HAProxy: it did not load the new "
-	  "configuration; its log has the reason; b 1/5/5; [\"cannot reload HAProxy: it did not "
-	  "load the new configuration; its log has the reason; see its log: journalctl -u "
+	  "configuration; check HAProxy's log; retrying in 30 s; a 1/5/5 without tcp/5432: HAProxy "
+	  "has no backend for the route: cannot reload HAProxy: it did not load the new "
+	  "configuration; check HAProxy's log; b 1/5/5; [\"cannot reload HAProxy: it did not load "
+	  "the new configuration; check HAProxy's log; see its log: journalctl -u "
 	  "ployz-gateway\",\"route tcp/5432 of shop/web not served by the gateway: HAProxy has no "
 	  "backend for the route: cannot reload HAProxy: it did not load the new configuration; "
 	  "see its log: journalctl -u ployz-gateway\"]; reload; reload; reloading HAProxy: port "
-	  "5432 is new | HAProxy has reloaded: process 2; []" },
+	  "5432 is new | HAProxy has reloaded and now runs as process 2; []" },
 	{ "the process that a reload replaces is stopping",
 	  SHOP_QUIET
 	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
 	  "stopping; wait 15000; log; status haproxy problems; confirm a shop; wait 1000",
 	  "reloading HAProxy: port 5432 is new | cannot reload HAProxy: it did not load the new "
-	  "configuration; its log has the reason; retrying in 30 s | cannot reload HAProxy: it did "
-	  "not load the new configuration; its log has the reason; retrying every second; "
+	  "configuration; check HAProxy's log; retrying in 30 s | cannot reload HAProxy: it did "
+	  "not load the new configuration; check HAProxy's log; retrying every second; "
 	  "{\"answers\":false,\"pid\":1,\"version\":\"2.6.12\",\"uptime_s\":15,\"reloads\":1}; "
-	  "[\"cannot reload HAProxy: it did not load the new configuration; its log has the "
-	  "reason; run `systemctl restart ployz-gateway`, or see its log: journalctl -u "
-	  "ployz-gateway\"]; a 1/5/5 without tcp/5432: HAProxy has no backend for the route: "
-	  "cannot reload HAProxy: it did not load the new configuration; its log has the reason" },
+	  "[\"cannot reload HAProxy: it did not load the new configuration; check HAProxy's log; "
+	  "run `systemctl restart ployz-gateway`, or see its log: journalctl -u ployz-gateway\"]; "
+	  "a 1/5/5 without tcp/5432: HAProxy has no backend for the route: cannot reload HAProxy: "
+	  "it did not load the new configuration; check HAProxy's log" },
 	{ "HAProxy ends during a reload",
 	  SHOP_QUIET
 	  "reload waits; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; "
 	  "down; wait 1000; log; wait 14000; log; status problems; start; up; wait 1000; "
 	  "log; confirm a shop; status problems",
 	  "reloading HAProxy: port 5432 is new; cannot reload HAProxy: it did not load the new "
-	  "configuration; its log has the reason; retrying in 30 s | cannot reload HAProxy: it did "
-	  "not load the new configuration; its log has the reason; retrying every second; "
-	  "[\"cannot reload HAProxy: it did not load the new configuration; its log has the "
-	  "reason; run `systemctl restart ployz-gateway`, or see its log: journalctl -u "
-	  "ployz-gateway\"]; new HAProxy 2.6.12, process 2 | HAProxy answers again; a 1/5/5; []" },
+	  "configuration; check HAProxy's log; retrying in 30 s | cannot reload HAProxy: it did "
+	  "not load the new configuration; check HAProxy's log; retrying every second; [\"cannot "
+	  "reload HAProxy: it did not load the new configuration; check HAProxy's log; run "
+	  "`systemctl restart ployz-gateway`, or see its log: journalctl -u ployz-gateway\"]; new "
+	  "HAProxy 2.6.12, process 2 | HAProxy answers again; a 1/5/5; []" },
 	{ "a change during a reload",
 	  SHOP_QUIET "reload waits; claim shop tcp/5432 x.test; head shop 1 h.test/ tcp/5432; "
 		     "settle; asked; head shop 1 h.test/ x.test/ tcp/5432; settle; asked; routes; "
@@ -880,7 +882,8 @@ static const struct {
 		     "settle; replace; wait 20; served b.test/; served a.test/; reload works; wait "
 		     "20; log; served b.test/; served a.test/; served h.test/",
 	  "p2|raw|b/web/http; p3|raw|a/web/http; reloading HAProxy: port 5432 is new | HAProxy has "
-	  "reloaded: process 2; p2|raw|b/web/http; p3|raw|a/web/http; p1|raw|shop/web/http" },
+	  "reloaded and now runs as process 2; p2|raw|b/web/http; p3|raw|a/web/http; "
+	  "p1|raw|shop/web/http" },
 
 	/* files */
 	{ "nothing is confirmed that is not saved",
@@ -920,8 +923,8 @@ static const struct {
 	  "run/haproxy-routes.map: No such file or directory; a restarted HAProxy would load "
 	  "outdated routes, and deploys cannot be confirmed; retrying every second; check the "
 	  "gateway with `ployzctl status`, then retry; reload; the gateway's files can be written "
-	  "again | reloading HAProxy: port 5432 is new | HAProxy has reloaded: process 2; b "
-	  "1/5/5" },
+	  "again | reloading HAProxy: port 5432 is new | HAProxy has reloaded and now runs as "
+	  "process 2; b 1/5/5" },
 	{ "a newer watermark alone is saved each second",
 	  SHOP
 	  "wait 5000; file; settle 1 50 50; file; settle 1 51 51; file; wait 999; file; settle 1 "
@@ -965,8 +968,8 @@ static const struct {
 	  "facts a a2=ready; head a 2 a.test/; settle; asked; servers",
 	  "p1/shop1 ready, p2/a2 ready" },
 	{ "a damaged table", SHOP "confirm a shop; damage; restart; log; followed; routes",
-	  "a 1/3/3; found HAProxy 2.6.12, process 1 | cannot read state/table.json; starting "
-	  "without routes: must be an object, not nothing; ployz.v1.intent.namespace.* "
+	  "a 1/3/3; found HAProxy 2.6.12, process 1 | cannot read state/table.json: must be an "
+	  "object, not nothing; starting without routes; ployz.v1.intent.namespace.* "
 	  "ployz.v1.intent.route.* ployz.v1.intent.member.* ployz.v1.facts.*.* of m1, served "
 	  "generation 0, intent 0, facts 0, seen nothing; routes 0/0/0 HAProxy has not answered "
 	  "yet at run/haproxy.sock" },
@@ -977,25 +980,28 @@ static const struct {
 	  "claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; wait 1000; quiet; "
 	  "claim a tcp/5432; head shop 1 h.test/; facts a a2=ready; head a 2 tcp/5432; settle; "
 	  "wait 20; log; asked; servers; confirm a a",
-	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded: process 3; set server "
-	  "tcp-5432-shop/shop1 state drain, reload; p1/shop1 ready, tcp-5432-a/a2 ready; a 1/9/9" },
+	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded and now runs as process 3; "
+	  "set server tcp-5432-shop/shop1 state drain, reload; p1/shop1 ready, tcp-5432-a/a2 "
+	  "ready; a 1/9/9" },
 	{ "a port that is in use",
 	  SHOP_QUIET "busy 5432; claim shop tcp/5432 tcp/5433; head shop 1 h.test/ tcp/5432 "
 		     "tcp/5433; settle; log; asked; confirm a shop; confirm b blog; wait 2000; "
 		     "log; busy 0; wait 1000; log; asked; confirm c shop; routes",
 	  "tcp/5432: cannot listen on port 5432: Address already in use; retrying every second | "
 	  "reloading HAProxy: port 5433 is new; reload; a 1/6/6 without tcp/5432: cannot listen on "
-	  "port 5432: Address already in use; retrying every second, b 1/6/6; HAProxy has "
-	  "reloaded: process 2; reloading HAProxy: port 5432 is new | HAProxy has reloaded: "
-	  "process 3; reload; c 1/6/6; routes 1/6/6 [h.test/ http shop/web:http <shop1 of m1 at "
-	  "10.1.0.1:80 ready 0>][tcp/5432 tcp shop/web:http <shop1 of m1 at 10.1.0.1:80 ready "
-	  "0>][tcp/5433 tcp shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]" },
+	  "port 5432: Address already in use; retrying every second, b 1/6/6; HAProxy has reloaded "
+	  "and now runs as process 2; reloading HAProxy: port 5432 is new | HAProxy has reloaded "
+	  "and now runs as process 3; reload; c 1/6/6; routes 1/6/6 [h.test/ http shop/web:http "
+	  "<shop1 of m1 at 10.1.0.1:80 ready 0>][tcp/5432 tcp shop/web:http <shop1 of m1 at "
+	  "10.1.0.1:80 ready 0>][tcp/5433 tcp shop/web:http <shop1 of m1 at 10.1.0.1:80 ready "
+	  "0>]" },
 	{ "a port that is not allowed is HAProxy's matter",
 	  SHOP_QUIET "busy 543 13; claim shop tcp/543 tcp/544; head shop 1 h.test/ tcp/543; "
 		     "settle; wait 20; log; busy 544 1; head shop 1 h.test/ tcp/543 tcp/544; "
 		     "settle; wait 20; log; confirm a shop",
-	  "reloading HAProxy: port 543 is new | HAProxy has reloaded: process 2; reloading "
-	  "HAProxy: port 544 is new | HAProxy has reloaded: process 3; a 1/7/7" },
+	  "reloading HAProxy: port 543 is new | HAProxy has reloaded and now runs as process 2; "
+	  "reloading HAProxy: port 544 is new | HAProxy has reloaded and now runs as process 3; a "
+	  "1/7/7" },
 	{ "nor one that becomes so",
 	  SHOP_QUIET "busy 545; claim shop tcp/545; head shop 1 h.test/ tcp/545; settle; log; "
 		     "busy 545 13; wait 1000; log",
@@ -1004,9 +1010,10 @@ static const struct {
 	{ "a port that HAProxy listens on already",
 	  SHOP_QUIET "claim shop tcp/5432; head shop 1 tcp/5432; settle; wait 20; log; busy 5432; "
 		     "facts shop shop1=unready; settle; log; confirm a shop; wait 1000; asked",
-	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded: process 2; ; a 1/6/6; del "
-	  "map run/haproxy-routes.map h.test/, set server p1/shop1 state drain, reload, set server "
-	  "tcp-5432-shop/shop1 state drain, set server tcp-5432-shop/shop1 state maint" },
+	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded and now runs as process 2; ; "
+	  "a 1/6/6; del map run/haproxy-routes.map h.test/, set server p1/shop1 state drain, "
+	  "reload, set server tcp-5432-shop/shop1 state drain, set server tcp-5432-shop/shop1 "
+	  "state maint" },
 	{ "a port of the gateway itself",
 	  "claim shop tcp/80 tcp/8080 tcp/81; head shop 1 tcp/80 tcp/8080 tcp/81; settle; wait 20; "
 	  "confirm a shop",
@@ -1076,7 +1083,7 @@ static void test_program(void)
 		  "nothing: cannot use gateway-trust 'localhost': it is neither an address nor a "
 		  "network like 192.0.2.0/24" },
 		{ "an address without a port", "--gateway-http 127.0.0.1", 0, 0, 1, 1, 0, 1,
-		  "bus : cannot use gateway-http '127.0.0.1': it is not ADDRESS:PORT" },
+		  "bus : cannot use gateway-http '127.0.0.1': it is not of the form ADDRESS:PORT" },
 		{ "prepare", "--prepare", 0, 0, 1, 1, 0, 0, "nothing: files" },
 		{ "prepare without an address", "--prepare --gateway-http x:y", 0, 0, 1, 1, 0, 1,
 		  "nothing: cannot listen on x:y: Invalid argument; assign the address to this "
@@ -1085,7 +1092,7 @@ static void test_program(void)
 		  "--prepare --gateway-http 127.0.0.1:81 --gateway-http 127.0.0.1:80", 80,
 		  EADDRINUSE, 1, 1, 0, 1,
 		  "nothing: cannot listen on 127.0.0.1:80: Address already in use; stop the "
-		  "program that uses it, or choose another address with gateway-http" },
+		  "program that uses the port, or choose another address with gateway-http" },
 		{ "prepare with an address of another machine",
 		  "--prepare --gateway-http [2001:db8::1]:80", 80, EADDRNOTAVAIL, 1, 1, 0, 1,
 		  "nothing: cannot listen on [2001:db8::1]:80: Cannot assign requested address; "
@@ -1096,11 +1103,11 @@ static void test_program(void)
 		{ "prepare with an address that HAProxy knows", "--prepare --gateway-http x:80", 80,
 		  EADDRINUSE, 1, 1, 0, 0, "nothing: files" },
 		{ "prepare without a directory", "--prepare --run /dev/null/run", 0, 0, 1, 1, 0, 1,
-		  "nothing: cannot create /dev/null/run and state" },
+		  "nothing: cannot create directories /dev/null/run and state" },
 		{ "prepare without a state directory", "--prepare --state /dev/null/state", 0, 0, 1,
 		  1, 0, 1,
-		  "nothing: cannot read /dev/null/state/table.json; starting without routes:  | "
-		  "cannot create run and /dev/null/state" },
+		  "nothing: cannot read /dev/null/state/table.json: Not a directory; starting "
+		  "without routes | cannot create directories run and /dev/null/state" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(runs); i++) {

@@ -174,13 +174,14 @@ static void test_unserved(void)
 		{ "{\"key\":\"tcp/1\",\"service\":\"db\",\"port\":\"http\",\"listen\":1}",
 		  "the committed state has no service db" },
 		{ ROUTE("tcp/5432", "http", "\"listen\":5433"),
-		  "its key in the committed state is tcp/5432, but should be tcp/5433" },
+		  "the route's key in the committed state is tcp/5432, but should be tcp/5433" },
 		{ ROUTE("mine.example/", "http", "\"strip\":true"),
 		  "the route has neither a host nor a port to listen on" },
 		{ HTTP("mine.example/", "yours.example", "/"),
-		  "its key in the committed state is mine.example/, but should be yours.example/" },
+		  "the route's key in the committed state is mine.example/, but should be "
+		  "yours.example/" },
 		{ HTTP("mine.example/", "mine.example", "/api"),
-		  "its key in the committed state is mine.example/, but should be "
+		  "the route's key in the committed state is mine.example/, but should be "
 		  "mine.example/api" },
 		{ HTTP("a_b.example/", "a_b.example", "/"), "'a_b.example' is not a host name" },
 		{ HTTP("b.example/x y", "b.example", "/x y"), "'/x y'" NO_PATH },
@@ -191,7 +192,7 @@ static void test_unserved(void)
 		  "'/x//y' has an empty segment; write /x/y" },
 		{ HTTP_STRIP("b.example/1/2/3/4/5/6/7/8", "b.example", "/1/2/3/4/5/6/7/8"), NULL },
 		{ HTTP_STRIP("b.example/1/2/3/4/5/6/7/8/9", "b.example", "/1/2/3/4/5/6/7/8/9"),
-		  "strip removes at most 8 segments, but /1/2/3/4/5/6/7/8/9 has 9" },
+		  "strip can remove at most 8 segments, but /1/2/3/4/5/6/7/8/9 has 9" },
 		{ HTTP("b.example/1/2/3/4/5/6/7/8/9", "b.example", "/1/2/3/4/5/6/7/8/9"), NULL },
 		{ HTTP("shop.example/", "shop.example", "/"),
 		  "the route is defined twice and is already served by shop/web" },

@@ -175,7 +175,7 @@ is "$(get shop.example /late/)" '127.0.0.2 late' 'so does a path below its host'
 is "$(get late.example /)" 127.0.0.4 'and the rest is served'
 for reason in 'shop.example/: namespace shop has claimed shop.example' \
 	'shop.example/late: host shop.example belongs to namespace shop, which does not grant it to late' \
-	'late.example/1/2/3/4/5/6/7/8/9: strip removes at most 8 segments, but /1/2/3/4/5/6/7/8/9 has 9' \
+	'late.example/1/2/3/4/5/6/7/8/9: strip can remove at most 8 segments, but /1/2/3/4/5/6/7/8/9 has 9' \
 	"tcp/${gateway#*:}: port ${gateway#*:} is used by the HTTP gateway" \
 	"tcp/$other_port: cannot listen on port $other_port: Address already in use; retrying every second"; do
 	like "$answer" "\"$reason\"" "applied names $reason"

@@ -15,11 +15,11 @@ static const char *const offered_state_names[] = { "exporting", "ready", "failed
 			  .flags = CODEC_REQUIRED, .max = EPOCH_MAX,                            \
 			  .note = "generation of the store"),                                   \
 		FIELD_KEY(type, command.opened, "opened", CODEC_INT, .flags = CODEC_REQUIRED,   \
-			  .note = "sequence of the opening entry")
+			  .note = "sequence of the entry that opened the deploy")
 static const struct codec_field agent_lock_fields[] = {
 	COMMAND_FIELDS(struct agent_lock),
 	FIELD(struct agent_lock, holder, CODEC_STRING,
-	      .note = "machine whose leased holds the lease"),
+	      .note = "machine whose leased daemon holds the lease"),
 	FIELD(struct agent_lock, reserve, CODEC_STRUCT, .schema = &reservation_schema),
 	FIELD_END,
 };
@@ -97,7 +97,7 @@ static const struct codec_field image_offered_fields[] = {
 	FIELD(struct image_offered, token, CODEC_STRING,
 	      .note = "access token, valid for one connection"),
 	FIELD_LIST(struct image_offered, blobs, n_blobs, CODEC_LIST, &image_blob_schema,
-		   .note = "the configuration, then the layers from bottom to top"),
+		   .note = "the image configuration, followed by the layers from bottom to top"),
 	FIELD_END,
 };
 const struct codec_schema image_offered_schema = SCHEMA(image_offered);
@@ -173,7 +173,7 @@ static const struct codec_field agent_command_fields[] = {
 	FIELD(struct agent_command, generation, CODEC_INT, .flags = CODEC_REQUIRED,
 	      .max = EPOCH_MAX, .note = "generation of the store"),
 	FIELD(struct agent_command, opened, CODEC_INT, .flags = CODEC_REQUIRED,
-	      .note = "sequence of the opening entry"),
+	      .note = "sequence of the entry that opened the deploy"),
 	FIELD_END,
 };
 const struct codec_schema agent_command_schema = SCHEMA(agent_command);

@@ -17,7 +17,7 @@ const char *const invite_state_names[] = {
 static const struct codec_field invite_fields[] = {
 	FIELD(struct invite, id, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct invite, issuer, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "the only machine that accepts the invite"),
+	      .note = "machine that issued the invite; no other machine accepts it"),
 	FIELD(struct invite, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = invite_state_names),
 	FIELD(struct invite, machine, CODEC_STRING, .note = "machine that used the invite"),
@@ -40,10 +40,10 @@ static int check_keys(const char *public_key, const char *bus_key, struct failur
 
 	if (!overlay)
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "has a public_key that is not 32 bytes of base64");
+				   "public_key must be 32 bytes in base64");
 	if (!nkey_valid(bus_key))
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "has a bus_key that is not the public nkey of a user");
+				   "bus_key must be a public user nkey");
 	return 0;
 }
 
@@ -56,14 +56,15 @@ static int check_invite_request(const void *object, struct failure *failure)
 
 static const struct codec_field invite_request_fields[] = {
 	FIELD(struct invite_request, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = MESH_KEY_LENGTH, .note = "WireGuard public key of the guest, base64"),
+	      .max = MESH_KEY_LENGTH,
+	      .note = "temporary WireGuard public key of the invited machine, base64"),
 	FIELD(struct invite_request, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = NKEY_LENGTH, .note = "public nkey of the guest"),
+	      .max = NKEY_LENGTH, .note = "temporary public nkey of the invited machine"),
 	FIELD(struct invite_request, lifetime, CODEC_DURATION, .min = INVITE_MIN_USEC,
 	      .max = INVITE_MAX_USEC, .initial = 10 * MINUTE_USEC,
 	      .note = "lifetime of the invite, from 1m to 24h; absent: 10m"),
 	FIELD(struct invite_request, keep_store, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "do not grow the quorum from one seat to three after the join"),
+	      .note = "do not grow the quorum from one machine to three after the join"),
 	FIELD(struct invite_request, region, CODEC_NAME,
 	      .note = "region of the new machine; absent: the issuer's region"),
 	FIELD_KEY(struct invite_request, operator_, "operator", CODEC_STRING,
@@ -113,7 +114,8 @@ static const struct codec_field admit_request_fields[] = {
 	      .max = NKEY_LENGTH,
 	      .note = "public nkey with which the new machine's bus authenticates to the store"),
 	FIELD(struct admit_request, signature, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .max = 2 * SIGNATURE_KEY_LENGTH, .note = "signature by the guest's nkey, hex"),
+	      .max = 2 * SIGNATURE_KEY_LENGTH,
+	      .note = "signature made with the temporary nkey from the token, hex"),
 	FIELD_END,
 };
 const struct codec_schema admit_request_schema = {

@@ -37,11 +37,12 @@ static const struct codec_field lease_view_fields[] = {
 	      .schema = &lease_schema),
 	FIELD(struct lease_view, revision, CODEC_INT),
 	FIELD(struct lease_view, quiet_ms, CODEC_INT, .min = -1, .max = INT64_MAX,
-	      .note = "time since this leased saw the revision change"),
+	      .note = "time since the answering daemon last saw the lease's revision change"),
 	FIELD(struct lease_view, free_in_ms, CODEC_INT,
 	      .note = "maximum time until the lease can be taken over"),
 	FIELD(struct lease_view, error, CODEC_STRING,
-	      .note = "why the value cannot be decoded; if set, the lease has only its namespace"),
+	      .note = "why the stored lease cannot be decoded; if set, only the lease's namespace "
+		      "is filled in"),
 	FIELD_END,
 };
 const struct codec_schema lease_view_schema = {
@@ -63,7 +64,7 @@ const struct codec_schema lease_list_schema = {
 static const struct codec_field lease_ref_fields[] = {
 	FIELD_KEY(struct lease_ref, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct lease_ref, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR,
-		  .note = "operator who breaks the lease"),
+		  .note = "operator who is breaking the lease"),
 	FIELD(struct lease_ref, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD_END,
 };

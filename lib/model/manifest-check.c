@@ -149,15 +149,16 @@ static void check_http_route(struct check *c, const struct service *s, size_t i)
 		refuse(c, AT(s, "routes[%zu].http.path", i), "%s", error);
 	if (http->strip && segments > MANIFEST_MAX_STRIP)
 		refuse(c, AT(s, "routes[%zu].http.strip", i),
-		       "can remove at most %d segments, but '%s' has %d; shorten the path or omit "
-		       "`strip`",
+		       "`strip` can remove at most %d segments, but '%s' has %d; shorten the path "
+		       "or omit `strip`",
 		       MANIFEST_MAX_STRIP, http->path, segments);
 	for (size_t j = 0; http->hosts[j]; j++) {
 		_cleanup_free_ char *what = route_key_http(http->hosts[j], http->path);
 
 		if (!hostname_valid(http->hosts[j]))
 			refuse(c, AT(s, "routes[%zu].http.hosts[%zu]", i, j),
-			       "'%s' is not a host name (a-z, 0-9, - and dots)", http->hosts[j]);
+			       "'%s' is not a host name; use only a-z, 0-9, - and dots",
+			       http->hosts[j]);
 		else if (streq(http->hosts[j], "tcp"))
 			refuse(c, AT(s, "routes[%zu].http.hosts[%zu]", i, j),
 			       "the host name 'tcp' is reserved for TCP routes; choose another "
@@ -173,7 +174,7 @@ static void check_routes(struct check *c, const struct service *s)
 		const struct tcp_route *tcp = s->routes[i].tcp;
 
 		if (!s->routes[i].http == !tcp)
-			refuse(c, AT(s, "routes[%zu]", i), "must have exactly one of http, tcp");
+			refuse(c, AT(s, "routes[%zu]", i), "must have exactly one of http or tcp");
 		else if (tcp) {
 			_cleanup_free_ char *what = route_key_tcp(tcp->listen);
 
@@ -243,11 +244,12 @@ static void check_ready(struct check *c, const struct service *s)
 	if (!ready)
 		return;
 	if (!!ready->http + !!ready->tcp + !!ready->exec + !!ready->running > 1)
-		refuse(c, AT_KEY(s, "ready"), "must have at most one of http, tcp, exec, running");
+		refuse(c, AT_KEY(s, "ready"),
+		       "must have at most one of http, tcp, exec or running");
 	if (ready->http) {
 		resolve_port(c, s, ready->http->port, PROTOCOL_TCP, AT_KEY(s, "ready.http.port"));
 		if (!route_path_valid(ready->http->path, "?"))
-			refuse(c, AT_KEY(s, "ready.http.path"), "'%s' is not a path",
+			refuse(c, AT_KEY(s, "ready.http.path"), "'%s' is not a valid URL path",
 			       ready->http->path);
 		if (ready->http->host && !authority_valid(ready->http->host))
 			refuse(c, AT_KEY(s, "ready.http.host"),
@@ -277,7 +279,8 @@ static void check_mount(struct check *c, const struct service *s, size_t i)
 	uint64_t bytes;
 
 	if (!!m->volume + !!m->tmpfs + !!m->bind != 1)
-		refuse(c, AT(s, "mounts[%zu]", i), "must have exactly one of volume, tmpfs, bind");
+		refuse(c, AT(s, "mounts[%zu]", i),
+		       "must have exactly one of volume, tmpfs or bind");
 	if (m->volume && !manifest_volume(c->manifest, m->volume))
 		refuse(c, AT(s, "mounts[%zu].volume", i),
 		       "there is no volume '%s' in the manifest's volumes", m->volume);
@@ -329,7 +332,7 @@ static void check_target(struct check *c, const struct service *s, const struct 
 	path = target->index < s->n_mounts ? AT(s, "mounts[%zu].target", target->index)
 					   : AT(s, "files.%s", text);
 	if (!same)
-		refuse(c, path, "'%s' is below the file '%s'", text, other);
+		refuse(c, path, "'%s' is nested under the file '%s'", text, other);
 	else if (before->index < s->n_mounts)
 		refuse(c, path, "'%s' is already the target of mounts[%zu]", text, before->index);
 	else
@@ -521,7 +524,8 @@ static void check_slots(struct check *c)
 		       (long long)slots, MANIFEST_MAX_SLOTS);
 	else if (ports > SLOT_PORTS_MAX)
 		refuse(c, xstrdup("services"),
-		       "%lld ports across all slots exceed the limit of %d per namespace",
+		       "%lld ports in total (all slots combined) exceed the limit of %d per "
+		       "namespace",
 		       (long long)ports, SLOT_PORTS_MAX);
 }
 

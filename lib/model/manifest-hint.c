@@ -25,8 +25,8 @@
 #define RESOURCES "`resources: {cpus: 0.5, memory: 512M}`"
 #define PLACEMENT "`placement: {labels: {disk: ssd}}`"
 #define NETWORKS                                                                         \
-	"remove it: services of a namespace reach each other by name; to admit another " \
-	"namespace, write `reachable_from: [blog]`"
+	"remove it: services in a namespace reach each other by name; to allow another " \
+	"namespace to connect, write `reachable_from: [blog]`"
 
 struct hint {
 	const char *path;
@@ -42,7 +42,7 @@ static const struct hint keys[] = {
 	{ "(" SERVICE ")?secrets", SECRET " in the service" },
 	{ "(" SERVICE ")?configs", "write " FILES " in the service" },
 	{ "(" SERVICE ")?(include|extends|profiles)",
-	  "remove it: one manifest lists all services of its namespace in full" },
+	  "remove it: all services of a namespace must be fully defined in one manifest" },
 	{ "volumes/" NAME "/(external|name|driver_opts|labels)",
 	  "remove it: a deploy creates and names the volume" },
 	{ SERVICE "environment", "`environment` is called `env` here: write " ENV },
@@ -50,7 +50,7 @@ static const struct hint keys[] = {
 	{ SERVICE "build", "build the image first, and write `image: app:1`" },
 	{ SERVICE "(cmd|args)", "write `command: [/bin/app, --flag]`" },
 	{ SERVICE "(expose|port)", "write " PORTS },
-	{ SERVICE "volumes", "`volumes` of a service is called `mounts` here: write " MOUNTS
+	{ SERVICE "volumes", "a service's `volumes` key is called `mounts` here: write " MOUNTS
 			     ", and declare `data` under the top-level `volumes` key" },
 	{ SERVICE "volumes_from", "write " MOUNTS " in both services" },
 	{ SERVICE "tmpfs", "write `mounts: [{tmpfs: 64M, target: /tmp}]`" },
@@ -64,19 +64,20 @@ static const struct hint keys[] = {
 	{ SERVICE "pids_limit", "write `resources: {pids: 512}`" },
 	{ SERVICE "ulimits", "write `resources: {ulimits: {nofile: 4096}}`" },
 	{ SERVICE "shm_size", "write `resources: {shm_size: 256M}`" },
-	{ SERVICE "logging",
-	  "`ployzctl logs` shows the output; to limit it, write `resources: {log: 10M}`" },
+	{ SERVICE "logging", "run `ployzctl logs` to see the output; to limit the log size, write "
+			     "`resources: {log: 10M}`" },
 	{ SERVICE "(platform|placement/constraints)", "to choose machines, write " PLACEMENT },
 	{ SERVICE "ports/" NAME "/(target|published)", "write " PORTS " and " PUBLISH },
 	{ SERVICE "routes" ITEM "/(host|hosts|port|path)", "write " ROUTES },
 	{ SERVICE "network_mode", "remove it; only namespace system may set `host_network: true`" },
 	{ SERVICE "pull_policy", "`pull_policy` is called `pull` here" },
 	{ SERVICE "stop_grace_period", "`stop_grace_period` is called `stop_grace` here" },
-	{ SERVICE "container_name", "remove it: other containers use the name of the service" },
-	{ SERVICE "working_dir",
-	  "set it in the image, or write `command: [/bin/sh, -c, \"cd /app && exec ./app\"]`" },
+	{ SERVICE "container_name",
+	  "remove it: other containers reach this one by its service name" },
+	{ SERVICE "working_dir", "set WORKDIR in the image, or write `command: [/bin/sh, -c, \"cd "
+				 "/app && exec ./app\"]`" },
 	{ SERVICE "(dns|dns_.*|extra_hosts)",
-	  "remove it: containers use the resolver of their machine, see dnsd(8)" },
+	  "remove it: containers use their machine's resolver; see dnsd(8)" },
 	{ SERVICE "(tty|stdin_open|init|read_only|devices|security_opt|pid|ipc|group_add)",
 	  "remove it: a manifest has no such setting" },
 	{ NULL, NULL },
@@ -92,7 +93,7 @@ static const struct hint shapes[] = {
 	{ SERVICE "env", "write " ENV },
 	{ SERVICE "files", "write " FILES },
 	{ SERVICE "ports",
-	  "write " PORTS "; to reach it from outside, add " ROUTES " or " PUBLISH },
+	  "write " PORTS "; to expose the port outside the cluster, add " ROUTES " or " PUBLISH },
 	{ SERVICE "ports/" NAME, "write " PORTS },
 	{ SERVICE "publish" ITEM "(/port)?", "write " PORTS " and " PUBLISH },
 	{ SERVICE "routes" ITEM "(/http(/port|/hosts)?)?", "write " PORTS " and " ROUTES },

@@ -55,8 +55,8 @@ int manifest_recheck(const struct manifest *manifest, struct failure *failure)
 
 	if (strlen(text) > MANIFEST_MAX_BYTES)
 		return failure_set(failure, FAILURE_TOO_LARGE,
-				   "shorten it, for example by moving large `files` or `env` "
-				   "values into the image",
+				   "shrink the manifest, for example by moving large `files` or "
+				   "`env` values into the image",
 				   "cannot accept the manifest of namespace %s: it has %zu bytes, "
 				   "but the limit is %d",
 				   manifest->ns, strlen(text), MANIFEST_MAX_BYTES);
@@ -131,8 +131,8 @@ int manifest_parse(const char *name, const char *text, size_t size, struct manif
 
 	*ret_errors = NULL;
 	if (size > MANIFEST_MAX_BYTES) {
-		strv_push(ret_errors,
-			  xasprintf("%s:1:1: larger than %d bytes", name, MANIFEST_MAX_BYTES));
+		strv_push(ret_errors, xasprintf("%s:1:1: the manifest is larger than %d bytes",
+						name, MANIFEST_MAX_BYTES));
 		return -EFBIG;
 	}
 	r = document_parse(name, text, size, &document, &failure);

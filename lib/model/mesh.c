@@ -5,7 +5,7 @@ static const struct codec_field reachable_machine_fields[] = {
 	FIELD(struct reachable_machine, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct reachable_machine, reachable, CODEC_BOOL),
 	FIELD(struct reachable_machine, rtt_usec, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "round-trip time of the last echo, in microseconds"),
+	      .note = "round-trip time of the last echo request, in microseconds"),
 	FIELD_END,
 };
 static const struct codec_schema reachable_machine_schema = {
@@ -45,7 +45,7 @@ static const struct codec_field peer_view_fields[] = {
 	      .note = "time of the last handshake; absent: none yet"),
 	FIELD(struct peer_view, reachable, CODEC_BOOL),
 	FIELD(struct peer_view, rtt_usec, CODEC_INT, .flags = CODEC_OMIT,
-	      .note = "round-trip time of the last echo, in microseconds"),
+	      .note = "round-trip time of the last echo request, in microseconds"),
 	FIELD(struct peer_view, silent_usec, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "microseconds since the peer last answered; absent if the peer is reachable"),
 	FIELD(struct peer_view, received, CODEC_SIZE),

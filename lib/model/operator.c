@@ -10,7 +10,7 @@ static int check_record(const void *object, struct failure *failure)
 
 	if (record->key && !signature_key_valid(record->key))
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "has a key that is not an ed25519 public key");
+				   "key must be an ed25519 public key");
 	if (strv_count(record->namespaces) > OPERATOR_NAMESPACES_MAX)
 		return failure_set(failure, FAILURE_TOO_LARGE, NULL,
 				   "has %zu namespaces, but the limit is %d",
@@ -29,9 +29,9 @@ static const struct codec_field operator_record_fields[] = {
 	FIELD(struct operator_record, namespaces, CODEC_STRV,
 	      .note = "`*`: all namespaces except `system`"),
 	FIELD(struct operator_record, system, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "may change namespace `system`"),
+	      .note = "the operator may change namespace `system`"),
 	FIELD(struct operator_record, cluster, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "may use cluster-wide verbs and manage operators"),
+	      .note = "the operator may run cluster-wide commands and manage operators"),
 	FIELD_KEY(struct operator_record, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR, .note = "the operator who wrote this entry"),
 	FIELD(struct operator_record, since, CODEC_STRING),

@@ -79,7 +79,8 @@ static const struct codec_field policy_fields[] = {
 	FIELD(struct policy, secrets, CODEC_SIZE, .flags = CODEC_OMIT,
 	      .note = "total size of the stored secrets; 0: 32 MiB"),
 	FIELD(struct policy, ports, CODEC_STRV,
-	      .note = "[ADDRESS:]PORT[-PORT], or none; absent: the default ports"),
+	      .note = "permitted ports as [ADDRESS:]PORT[-PORT], or `none`; absent: the default "
+		      "ports"),
 	FIELD_KEY(struct policy, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
 	FIELD(struct policy, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD(struct policy, at, CODEC_STRING),
@@ -133,9 +134,9 @@ static int exceeds(const struct policy *policy, const char *setting, const char 
 		   char *limit, struct failure *failure)
 {
 	_cleanup_free_ char *owned_wanted = wanted, *owned_limit = limit;
-	_cleanup_free_ char *hint = xasprintf("request less, or raise the quota: `ployzctl ns "
-					      "policy %s %s`",
-					      policy->ns, setting);
+	_cleanup_free_ char *hint = xasprintf(
+		"request fewer resources, or raise the quota with `ployzctl ns policy %s %s`",
+		policy->ns, setting);
 
 	failure_set(failure, FAILURE_REFUSED, hint,
 		    "namespace %s would have %s%s, but its quota is %s", policy->ns, wanted, what,
@@ -170,8 +171,8 @@ int policy_fits_secrets(const struct policy *policy, const char *ns, uint64_t by
 	uint64_t limit = policy && policy->secrets ? policy->secrets : POLICY_SECRETS;
 	_cleanup_free_ char *wanted = size_human(bytes), *most = size_human(limit);
 	_cleanup_free_ char *hint =
-		xasprintf("drop earlier entries with `ployzctl store compact`, or raise the quota: "
-			  "`ployzctl ns policy %s secrets=SIZE`",
+		xasprintf("delete old entries with `ployzctl store compact`, or raise the quota "
+			  "with `ployzctl ns policy %s secrets=SIZE`",
 			  ns);
 
 	if (bytes <= limit)
@@ -246,8 +247,8 @@ static void check_port(const struct policy_checking *c, char *path, const char *
 		return;
 	ports = policy_ports(c->policy);
 	if (c->policy && c->policy->ports && port_named(c->policy, address, port, false))
-		message = xasprintf("port %lld is reserved for Ployz: the policy of namespace %s "
-				    "must list it by itself, not in a range",
+		message = xasprintf("port %lld is reserved for Ployz; to use it, list it "
+				    "individually in the policy of namespace %s, not in a range",
 				    (long long)port, c->ns);
 	else
 		message = xasprintf(

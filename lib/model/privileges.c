@@ -123,16 +123,17 @@ static void check_mounts(const struct privileges *p, const struct service *servi
 
 		if (mount->bind)
 			refuse(p, xasprintf("mounts[%zu].bind", i),
-			       "host paths are for namespace " SYSTEM_NAMESPACE " only");
+			       "host paths are allowed only in namespace " SYSTEM_NAMESPACE);
 		if (!target_permitted(mount->target))
 			refuse(p, xasprintf("mounts[%zu].target", i),
-			       "mounts at %s are for namespace " SYSTEM_NAMESPACE " only",
+			       "mounts at %s are allowed only in namespace " SYSTEM_NAMESPACE,
 			       mount->target);
 	}
 	for (size_t i = 0; i < service->files.count; i++)
 		if (!target_permitted(service->files.items[i].key))
 			refuse(p, xasprintf("files.%s", service->files.items[i].key),
-			       "files at this path are for namespace " SYSTEM_NAMESPACE " only");
+			       "files at this path are allowed only in "
+			       "namespace " SYSTEM_NAMESPACE);
 }
 
 /* These limits would let a process take CPU time from all other processes of the machine. */
@@ -143,7 +144,7 @@ static void check_ulimits(const struct privileges *p, const struct ulimits *limi
 
 		if (streq(name, "nice") || streq(name, "rtprio"))
 			refuse(p, xasprintf("resources.ulimits.%s", name),
-			       "limit %s is for namespace " SYSTEM_NAMESPACE " only", name);
+			       "ulimit %s is allowed only in namespace " SYSTEM_NAMESPACE, name);
 	}
 }
 
@@ -155,18 +156,19 @@ void privileges_check(const char *ns, const struct service *service, manifest_re
 	if (privileges_unlimited(ns))
 		return;
 	if (service->privileged)
-		refuse(&p, xstrdup("privileged"), "is for namespace " SYSTEM_NAMESPACE " only");
+		refuse(&p, xstrdup("privileged"), "is allowed only in namespace " SYSTEM_NAMESPACE);
 	if (service->host_network)
-		refuse(&p, xstrdup("host_network"), "is for namespace " SYSTEM_NAMESPACE " only");
+		refuse(&p, xstrdup("host_network"),
+		       "is allowed only in namespace " SYSTEM_NAMESPACE);
 	for (size_t i = 0; service->cap_add && service->cap_add[i]; i++)
 		if (!capability_permitted(service->cap_add[i]))
 			refuse(&p, xasprintf("cap_add[%zu]", i),
-			       "capability %s is for namespace " SYSTEM_NAMESPACE " only",
+			       "capability %s is allowed only in namespace " SYSTEM_NAMESPACE,
 			       service->cap_add[i]);
 	for (size_t i = 0; i < service->sysctls.count; i++)
 		if (!sysctl_permitted(service->sysctls.items[i].key))
 			refuse(&p, xasprintf("sysctls.%s", service->sysctls.items[i].key),
-			       "sysctl %s is for namespace " SYSTEM_NAMESPACE " only",
+			       "sysctl %s is allowed only in namespace " SYSTEM_NAMESPACE,
 			       service->sysctls.items[i].key);
 	check_mounts(&p, service);
 	check_ulimits(&p, &service->resources.ulimits);

@@ -24,7 +24,7 @@ const char *const quorum_method_names[] = {
 static const struct codec_field seat_fields[] = {
 	FIELD(struct seat, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct seat, id, CODEC_NAME,
-	      .note = "used in the names of the seat's server and directory"),
+	      .note = "random id used in the names of the seat's server and data directory"),
 	FIELD(struct seat, public_key, CODEC_STRING, .note = "WireGuard public key, base64"),
 	FIELD(struct seat, endpoints, CODEC_STRV),
 	FIELD(struct seat, leaving, CODEC_BOOL, .flags = CODEC_OMIT),
@@ -48,7 +48,8 @@ static int quorum_check(const void *object, struct failure *failure)
 					   "machine %s has two seats", seat->machine);
 		if (!overlay && (seat->public_key || quorum->n_seats > 1))
 			return failure_set(failure, FAILURE_INVALID, NULL,
-					   "machine %s has no valid key", seat->machine);
+					   "machine %s has no valid WireGuard public key",
+					   seat->machine);
 	}
 	return 0;
 }
@@ -56,7 +57,7 @@ static int quorum_check(const void *object, struct failure *failure)
 static const struct codec_field quorum_fields[] = {
 	FIELD(struct quorum, store, CODEC_STRING, .note = "id of the store"),
 	FIELD(struct quorum, generation, CODEC_INT, .max = EPOCH_MAX,
-	      .note = "store generation that the last migration created"),
+	      .note = "store generation created by the last migration"),
 	FIELD(struct quorum, revision, CODEC_INT, .max = EPOCH_MAX),
 	FIELD(struct quorum, cluster, CODEC_NAME, .note = "id of the last store migration"),
 	FIELD_LIST(struct quorum, seats, n_seats, CODEC_LIST, &seat_schema),
@@ -139,7 +140,7 @@ static const struct codec_field probed_machine_fields[] = {
 	FIELD(struct probed_machine, probe, CODEC_POINTER, .schema = &store_probe_schema,
 	      .note = "absent if the machine does not answer"),
 	FIELD(struct probed_machine, unfit, CODEC_STRING,
-	      .note = "why the machine cannot get a seat"),
+	      .note = "why the machine is not eligible for a seat"),
 	FIELD_END,
 };
 static const struct codec_schema probed_machine_schema = SCHEMA(probed_machine);
@@ -150,7 +151,7 @@ static const struct codec_field quorum_request_fields[] = {
 	      .note = "number of stores"),
 	FIELD(struct quorum_request, machine, CODEC_NAME, .note = "id or name"),
 	FIELD(struct quorum_request, with, CODEC_STRV,
-	      .note = "the only machines that may get a seat"),
+	      .note = "if set, only these machines may be given a seat"),
 	FIELD(struct quorum_request, force, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_request, backup, CODEC_POINTER, .schema = &backup_ref_schema,
 	      .note = "backup to use instead of the mirrors"),
@@ -167,7 +168,8 @@ static const struct codec_field quorum_order_fields[] = {
 	      .note = "revision of the quorum on which the plan is based"),
 	FIELD(struct quorum_order, next, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &quorum_schema),
-	FIELD(struct quorum_order, machine, CODEC_NAME, .note = "machine that steps down"),
+	FIELD(struct quorum_order, machine, CODEC_NAME,
+	      .note = "machine that gives up its Raft leadership"),
 	FIELD(struct quorum_order, sources, CODEC_PAIRS,
 	      .note = "for each stream, the machine whose mirror is used"),
 	FIELD(struct quorum_order, backup, CODEC_POINTER, .schema = &backup_ref_schema,
@@ -213,7 +215,7 @@ static const struct codec_field quorum_plan_fields[] = {
 	FIELD(struct quorum_plan, running, CODEC_POINTER, .schema = &change_ref_schema,
 	      .note = "the quorum change in progress"),
 	FIELD(struct quorum_plan, order, CODEC_POINTER, .schema = &quorum_order_schema,
-	      .note = "absent: nothing to do"),
+	      .note = "the change to execute; absent if no change is needed"),
 	FIELD_END,
 };
 const struct codec_schema quorum_plan_schema = SCHEMA(quorum_plan);

@@ -10,7 +10,7 @@ static const struct codec_field release_fields[] = {
 	FIELD(struct release, number, CODEC_INT,
 	      .note = "release number within the namespace, starting at 1"),
 	FIELD(struct release, deploy, CODEC_STRING),
-	FIELD(struct release, hash, CODEC_STRING, .note = "hash of the manifest and the digests"),
+	FIELD(struct release, hash, CODEC_STRING, .note = "hash of the manifest and the image ids"),
 	FIELD(struct release, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &manifest_schema),
 	FIELD(struct release, digests, CODEC_PAIRS, .note = "image id of each service"),

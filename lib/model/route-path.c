@@ -105,7 +105,7 @@ char *route_path_error(const char *path)
 	if (strstr(path, "//"))
 		return xasprintf("'%s' has an empty segment; write %s", path, simple);
 	if (has_segment(path, ".") || has_segment(path, ".."))
-		return xasprintf("'%s' has a segment that consists of dots; write %s", path,
+		return xasprintf("'%s' has a segment that consists only of dots; write %s", path,
 				 simple);
 	decoded = simple_encoding(path);
 	if (!streq(decoded, path))

@@ -148,7 +148,7 @@ const struct codec_schema route_claim_schema = SCHEMA(route_claim);
 
 static const struct codec_field applied_request_fields[] = {
 	FIELD_KEY(struct applied_request, ns, "namespace", CODEC_NAME,
-		  .note = "namespace whose entries must be applied; absent: all"),
+		  .note = "namespace whose entries must have been applied; absent: all namespaces"),
 	FIELD(struct applied_request, wanted, CODEC_STRUCT, .schema = &watermark_schema),
 	FIELD_END,
 };
@@ -169,7 +169,7 @@ const struct codec_schema applied_schema = SCHEMA(applied);
 static const struct codec_field drained_request_fields[] = {
 	FIELD(struct drained_request, instances, CODEC_STRV, .flags = CODEC_REQUIRED),
 	FIELD(struct drained_request, wanted, CODEC_STRUCT, .schema = &watermark_schema,
-	      .note = "connections are counted after the proxy has applied this watermark"),
+	      .note = "watermark that the gateway must apply before connections are counted"),
 	FIELD(struct drained_request, wait_ms, CODEC_INT,
 	      .note = "maximum time to wait before answering"),
 	FIELD_END,
@@ -212,7 +212,7 @@ static const struct codec_field route_list_fields[] = {
 	FIELD(struct route_list, stale_since, CODEC_STRING,
 	      .note = "when the state became stale; absent if the state is current"),
 	FIELD(struct route_list, proxy_error, CODEC_STRING,
-	      .note = "why HAProxy serves no routes; absent: HAProxy is responding"),
+	      .note = "why HAProxy is not serving any routes; absent if HAProxy is responding"),
 	FIELD_LIST(struct route_list, routes, n_routes, CODEC_LIST, &route_view_schema),
 	FIELD_END,
 };

@@ -49,7 +49,7 @@ static const struct codec_custom name_custom = {
 
 static const struct codec_field recipient_fields[] = {
 	FIELD(struct recipient, to, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "a machine, or operator.MACHINE"),
+	      .note = "a machine id, or operator.MACHINE for that machine's operators"),
 	FIELD(struct recipient, public_key, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "X25519, base64"),
 	FIELD(struct recipient, key, CODEC_STRING, .flags = CODEC_REQUIRED,
@@ -172,12 +172,12 @@ int secret_choose(struct manifest *manifest, const char *name, const struct secr
 			if (!at->version)
 				at->version = last->version;
 			if (!secret_version(secret, at->version))
-				return failure_set(failure, FAILURE_REFUSED,
-						   "`ployzctl secret ls` lists the stored versions",
-						   "cannot deploy service %s: version %lld of "
-						   "secret %s/%s does not exist",
-						   service->name, (long long)at->version,
-						   manifest->ns, name);
+				return failure_set(
+					failure, FAILURE_REFUSED,
+					"run `ployzctl secret ls` to list the stored versions",
+					"cannot deploy service %s: version %lld of "
+					"secret %s/%s does not exist",
+					service->name, (long long)at->version, manifest->ns, name);
 		}
 	}
 	return 0;
@@ -261,7 +261,7 @@ struct secret *secret_change(const struct secret *before, const struct secret_se
 	version = (struct secret_version *)secret_version(secret, set->version);
 	if (!version || !set->version) {
 		failure_set(failure, FAILURE_NOT_FOUND,
-			    "`ployzctl secret ls` lists the stored versions",
+			    "run `ployzctl secret ls` to list the stored versions",
 			    "cannot add recipients to version %lld of secret %s/%s: it does not "
 			    "exist",
 			    (long long)set->version, set->ns, set->name);
@@ -286,7 +286,8 @@ struct secret *secret_remove(const struct secret *before, const struct secret_re
 	struct secret *secret;
 
 	if (!before || !before->n_versions) {
-		failure_set(failure, FAILURE_NOT_FOUND, "`ployzctl secret ls` lists the secrets",
+		failure_set(failure, FAILURE_NOT_FOUND,
+			    "run `ployzctl secret ls` to list the secrets",
 			    "cannot remove secret %s/%s: it does not exist", ref->ns, ref->name);
 		return NULL;
 	}

@@ -13,7 +13,7 @@ static int check_file(const void *object, struct failure *failure)
 
 	if (!!file->text + !!file->secret != 1)
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "must have exactly one of text, secret");
+				   "must have exactly one of text or secret");
 	if (file->version && !file->secret)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "`version` is allowed only with `secret`");

@@ -56,7 +56,7 @@ static const struct codec_field store_accept_request_fields[] = {
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD(struct store_accept_request, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD(struct store_accept_request, force, CODEC_BOOL,
-	      .note = "accept the store even if meshd detects no error in it"),
+	      .note = "start a new generation even if meshd finds no error in the store"),
 	FIELD_END,
 };
 const struct codec_schema store_accept_request_schema = SCHEMA(store_accept_request);

@@ -51,7 +51,7 @@ static int add_limit(const struct codec_value *value, void *at)
 	if (!json_is_integer(value->json) || limit->soft < ULIMIT_UNLIMITED)
 		return codec_refuse(value, NULL,
 				    "must be a whole number, -1 for unlimited, or an object with "
-				    "soft and hard");
+				    "`soft` and `hard`");
 	return check_limit(value, limit);
 }
 
