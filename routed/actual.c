@@ -1,4 +1,4 @@
-/* Actual (pure): parses HAProxy's reports about its process, servers and map. */
+/* Actual state (pure): parses HAProxy's reports about its process, servers and map. */
 #include "routed/routed.h"
 
 /* Bits of the admin state in `show servers state` (format version 1). */
@@ -93,7 +93,8 @@ int actual_read_backends(struct actual *actual, const char *reply)
 	return 0;
 }
 
-/* Columns: 1 backend, 3 server, 4 address, 6 admin state, 9 seconds since it changed, 18 port. */
+/* Columns: 1 backend, 3 server, 4 address, 6 admin state, 9 seconds since the last state change, 18
+ * port. */
 int actual_read_servers(struct actual *actual, const char *reply)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
@@ -198,7 +199,7 @@ char *actual_older_command(const char *reply)
 	return command.size ? strbuf_steal(&command) : NULL;
 }
 
-/* Each line is `0x55… KEY VALUE`. If a key is repeated, HAProxy uses its first line. */
+/* Each line is `0x55… KEY VALUE`. If a key is repeated, HAProxy uses the first occurrence. */
 int actual_read_map(struct actual *actual, const char *reply)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");

@@ -38,8 +38,8 @@ static enum server_state state_of(int state)
 	return state == INSTANCE_DRAINING || state == INSTANCE_STOPPED ? SERVER_DRAIN : SERVER_DOWN;
 }
 
-/* Whether requests wait for an instance in this state. An instance that was resumed after a failed
- * switch is unready until it passes a probe, and its deploy stays open until then. */
+/* Whether requests wait for an instance in this state. An old instance that is resumed after a
+ * failed update is unready until it passes a probe, and the deploy stays open until then. */
 static bool is_awaited(const struct head *head, int state)
 {
 	return state_of(state) == SERVER_DRAIN || state == INSTANCE_STARTING ||
@@ -71,7 +71,7 @@ static void add_servers(struct build *build, const struct head *head,
 		const char *address = fact && fact->address ? fact->address : slot->address;
 		struct table_server *server;
 
-		/* HAProxy refuses a whole configuration in which a server's name is repeated. */
+		/* HAProxy rejects the whole configuration if a server name is repeated. */
 		if (map_put(&names, slot->instance, (void *)slot))
 			continue;
 		server = array_add(backend->servers, backend->n_servers);
@@ -277,7 +277,7 @@ static void add_held(struct build *build, const char *subject, const char *reaso
 	_cleanup_free_ char *a = NULL, *b = NULL;
 	struct table_held *held;
 
-	/* The facts of a machine that is not a member count as absent. */
+	/* Ignore facts from machines that are not members. */
 	if (subject_match(SUBJECT_INSTANCES, subject, &a, &b) &&
 	    !view_machine_is_member(build->view, a))
 		return;

@@ -1,4 +1,4 @@
-/* Bus: the endpoints applied, drained, routes and status. */
+/* Bus: serves the `applied`, `drained`, `routes` and `status` endpoints. */
 #include "routed/routed.h"
 
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)

@@ -1,5 +1,5 @@
 /* Claims: decides which namespace's route the gateway serves. lib/model/route-owner.c decides
- * whether a deploy may have a route; every route that it permits also satisfies these rules:
+ * whether a deploy may add a route; every route permitted there also satisfies these rules:
  *
  * 1. The route's namespace must hold the claim on the route's key: the host for path `/`, the
  *    host and path for any other path, or the port for a TCP route.
@@ -15,7 +15,7 @@
 
 #include <strings.h>
 
-/* A claim that its namespace has committed. */
+/* A claim whose route is in the claimant's committed head. */
 struct owner {
 	const struct route_claim *claim;
 	const struct head *head;
@@ -63,8 +63,8 @@ static bool find_owner(const struct view *view, const char *host, struct owner *
 	return route_claim_valid(ret->claim, &committed);
 }
 
-/* Finds the earliest wildcard claim that overrides the claim on `host` that namespace `ns` made at
- * `sequence`. */
+/* Namespace `ns` claimed `host` at `sequence`. Finds the earliest wildcard claim that overrides
+ * this claim. */
 static bool find_wildcard(const struct view *view, const char *host, const char *ns,
 			  uint64_t sequence, struct owner *ret)
 {
@@ -111,7 +111,7 @@ char *claims_refuse(const struct view *view, const struct head *head,
 		    const struct head_route *route)
 {
 	_cleanup_free_ char *root = route->host ? route_key_http(route->host, NULL) : NULL;
-	/* Removing the slash from the key of `/` leaves the host in lower case. */
+	/* Strip the slash from the key `host/` to get the lower-case host. */
 	_cleanup_free_ char *host = root ? xstrndup(root, strlen(root) - 1) : NULL;
 	const char *key = streq(route->key, root) ? host : route->key;
 	const struct view_item *own = view_claim(view, key);

@@ -13,8 +13,9 @@ static bool reached(const struct watermark *applied, const struct watermark *wan
 	return watermark_reached(applied, wanted);
 }
 
-/* An undecodable entry is reported only once the view covers the wanted entries, because one of
- * them may replace it. A head is not confirmed until the facts that it needs have been applied. */
+/* An undecodable entry is reported only once the view has reached the wanted watermark, because a
+ * later entry may replace the undecodable one. A head is not confirmed until the facts that it
+ * needs have been applied. */
 enum confirmation_answer confirmation_decide(const struct table *table,
 					     const struct watermark *applied,
 					     const struct applied_request *request)
@@ -79,7 +80,8 @@ static bool answer_applied(struct routed *routed, struct bus_call *call)
 	return true;
 }
 
-/* Refuses the call, stating the known error or else the watermark that the gateway has applied. */
+/* Refuses the call. The reason is the current error or, if there is no error, the watermark that
+ * the gateway has applied so far. */
 static void refuse(struct routed *routed, struct bus_call *call, const struct watermark *wanted)
 {
 	_cleanup_free_ char *text = watermark_text(wanted);
@@ -157,7 +159,7 @@ static bool may_be_older(const struct routed *routed, char *const *instances)
 	return false;
 }
 
-/* The waiter's `polls` counts the consecutive polls that found no connection. */
+/* `waiter->polls` is the number of consecutive polls that found no connection. */
 static bool answer_drained(struct waiter *waiter, void *userdata)
 {
 	struct routed *routed = userdata;

@@ -23,8 +23,8 @@ static bool is_hold(const struct actual_server *server)
 }
 
 /* Whether requests may still refer to this server. This includes requests that are waiting to retry
- * a connection: HAProxy does not count them, and version 2.6 overlooks them when it deletes a
- * server. */
+ * a connection: HAProxy does not count such requests, and version 2.6 does not check for them
+ * before deleting a server. */
 static bool is_used(const struct actual_server *server)
 {
 	return server->state != SERVER_DOWN || server->connections || server->changed_s < CLOSED_S;
@@ -110,7 +110,7 @@ static bool has_server(const struct table_backend *backend, const char *name)
 	return false;
 }
 
-/* Returns the slot in a map value, or 0 if it has none. */
+/* Returns the slot number in a map value, or 0 if the value contains no slot. */
 static int64_t value_slot(const char *value)
 {
 	char *end = NULL;
@@ -198,9 +198,9 @@ static void reload(struct diff *diff, char *why)
  * added at run time, because defaults apply only to statically configured servers. */
 #define POOL "pool-purge-delay 5s pool-max-conn -1"
 
-/* When the address changes, HAProxy closes only the connections that are idle. It would reuse the
- * others later, when the old address may belong to another instance, so they are shut down
- * first. */
+/* When a server's address changes, HAProxy closes only idle connections. Active connections are
+ * shut down first, because HAProxy would otherwise reuse them later, when the old address may
+ * belong to another instance. */
 static void move_server(struct diff *diff, const char *backend, const struct table_server *wanted)
 {
 	command(diff, xasprintf("shutdown sessions server %s/%s", backend, wanted->instance));
@@ -224,8 +224,8 @@ static void open_server(struct diff *diff, const struct actual *actual, const ch
 		command(diff, xasprintf("set server %s/%s state ready", backend, wanted->instance));
 }
 
-/* The hold server is later disabled rather than deleted, because requests that wait for a retry may
- * still refer to it. */
+/* Once it is no longer needed, the placeholder HOLD_SERVER is disabled rather than deleted, because
+ * requests that are waiting for a retry may still refer to it. */
 static void open_hold(struct diff *diff, const struct actual *actual, const char *backend)
 {
 	const struct actual_server *server = actual_server(actual, backend, HOLD_SERVER);

@@ -1,4 +1,4 @@
-/* HAProxy: sends commands to its sockets and collects the replies. */
+/* Sends commands to HAProxy's sockets and collects the replies. */
 #include "routed/routed.h"
 
 #include <sys/epoll.h>
@@ -107,7 +107,7 @@ static int transmit(struct session *session)
 	if (session->out.size)
 		return 0;
 	sd_event_source_set_io_events(session->source, EPOLLIN);
-	/* The master closes the connection once it has answered and its input is closed. */
+	/* The master closes the connection only after answering and reading end of file. */
 	if (session->master)
 		shutdown(session->fd, SHUT_WR);
 	return 0;

@@ -136,9 +136,9 @@ int prepare_save(struct routed *routed)
 	return 0;
 }
 
-/* Tests an address. Returns a negative errno only for errors that HAProxy would also get, and
- * otherwise 0: HAProxy may accept other address formats, and may have privileges that this process
- * lacks. */
+/* Tests whether an address can be bound. Returns a negative errno only for errors that HAProxy
+ * would also get. Other errors return 0, because HAProxy may accept other address formats, and may
+ * have privileges that this process lacks. */
 static int try_listen(const char *host, int64_t port)
 {
 	struct address address;

@@ -76,7 +76,7 @@ static void check_machines(const struct routed *routed, struct problem_list *lis
 	}
 }
 
-/* HAProxy does not start if an HTTP port is in use, so the ports are checked too. */
+/* HAProxy cannot start if an HTTP port is in use, so check the ports too. */
 static void check_proxy(const struct routed *routed, struct problem_list *list)
 {
 	_cleanup_free_ char *error = routed_proxy_error(routed);

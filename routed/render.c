@@ -85,8 +85,9 @@ static void render_defaults(struct strbuf *out, const struct render *render)
 }
 
 /* These tables count active requests and connections per namespace, client address and client
- * network, so that none of them can exhaust HAProxy. Networks are counted because a namespace's
- * containers on one machine share a network, and an IPv6 client owns a whole network. */
+ * network, so that no single one can exhaust HAProxy's resources. Networks are counted because a
+ * namespace's containers on one machine share a network, and an IPv6 client usually owns a whole
+ * network. */
 static void render_tables(struct strbuf *out)
 {
 	strbuf_puts(out, "backend namespaces from gateway\n"
@@ -124,8 +125,8 @@ static void render_client_limit(struct strbuf *out, const struct render *render,
 }
 
 /* http-no-delay: without it, a chunk of a stream can be delayed by up to 200 ms.
- * idle-close-on-response: after a reload, a client's connection is closed after a response, not
- * while the client may be sending. */
+ * idle-close-on-response: after a reload, the old process closes a client connection only after a
+ * response, never while the client may be sending a request. */
 static void render_gateway(struct strbuf *out, const struct render *render)
 {
 	strbuf_puts(out, "frontend gateway from gateway\n"

@@ -1,4 +1,4 @@
-/* routed: configures a running HAProxy, the gateway, from the committed routes. */
+/* routed: configures the running HAProxy gateway from the committed routes. */
 #ifndef PLOYZ_ROUTED_H
 #define PLOYZ_ROUTED_H
 
@@ -12,7 +12,7 @@
 /* Poll interval while a `drained` request is pending; HAProxy does not report closed
  * connections. */
 #define DRAIN_USEC 50000ull
-/* Timeout for each reply from HAProxy, which normally takes less than a millisecond. */
+/* Timeout for each reply from HAProxy; a reply normally takes less than a millisecond. */
 #define SESSION_USEC 5000000ull
 /* HAProxy counts as unresponsive after this long without an answer. This is several poll intervals,
  * but less than SESSION_USEC. */
@@ -22,7 +22,7 @@
 /* Delay before retrying after a failed session. */
 #define RETRY_USEC 1000000ull
 /* If only the watermark has changed, the table is saved at most this often, unless a request is
- * waiting for it. */
+ * waiting for the save. */
 #define SAVE_USEC 1000000ull
 /* An `applied` request that cannot be confirmed within this time is refused. */
 #define APPLIED_WAIT_USEC 10000000ull
@@ -65,24 +65,24 @@ struct routed_config {
 
 /* --- view.c */
 
-/* Calls view_apply(). If a subject then has only an undecodable or waiting entry, its last good
- * entry is restored from `saved`. `saved` is a result of view_encode(), possibly from an earlier
- * process, or NULL. */
+/* Calls view_apply(). If a subject then has only an entry that is undecodable or not yet in effect,
+ * the subject's last good entry is restored from `saved`. `saved` is a result of view_encode(),
+ * possibly from an earlier process, or NULL. */
 void view_settle(struct view *view, const struct watermark *applied, const json_t *saved);
 /* The entries in effect as a JSON object {subject: {"sequence", "entry"}}; a new reference. */
 json_t *view_encode(const struct view *view);
-/* An instance as its machine reports it; borrowed. NULL if it is not reported, or if the machine is
- * not a member. */
+/* Returns an instance from its machine's facts (borrowed), or NULL if the facts do not list the
+ * instance or the machine is not a member. */
 const struct instance *view_instance(const struct view *view, const char *machine, const char *ns,
 				     const char *instance);
-/* Describes an instance in this subject's facts whose address is outside its machine's container
- * range. Owned by the caller; NULL if there is no such instance. */
+/* Searches this subject's facts for an instance whose address is outside its machine's container
+ * range. Returns a description that the caller frees, or NULL if there is no such instance. */
 char *view_foreign(const struct view *view, const char *subject);
 
 /* --- claims.c */
 
-/* Returns why the claims do not entitle the head's namespace to this route, or NULL if they do. The
- * caller owns the string. */
+/* Returns NULL if the claims entitle the head's namespace to this route, and otherwise the reason
+ * why not. The caller owns the string. */
 char *claims_refuse(const struct view *view, const struct head *head,
 		    const struct head_route *route);
 
@@ -127,7 +127,7 @@ struct table_route {
 	bool alone;	/* this route is at `/` and is the host's only route */
 	int64_t listen; /* tcp */
 	char *owner;	/* key of its backend; NULL if `error` is set */
-	char *error;	/* why it is not served, or NULL */
+	char *error;	/* why the route is not served, or NULL */
 };
 /* A subject whose newest entry cannot be decoded; its last good entry stays in effect. */
 struct table_held {
@@ -142,7 +142,7 @@ struct table_need {
 /* The routing table. It is rebuilt only from a complete view. */
 struct table {
 	struct watermark watermark;
-	char *seen; /* projection_seen when it was saved, or NULL */
+	char *seen; /* projection_seen() when the table was saved, or NULL */
 	struct table_backend *backends;
 	size_t n_backends;
 	struct table_route *routes;
@@ -156,7 +156,7 @@ struct table {
 DEFINE_MODEL(table);
 
 struct table_backend *table_backend(const struct table *table, const char *owner);
-/* Sorts the backends by owner, which table_backend() requires. */
+/* Sorts the backends by owner, as table_backend() requires. */
 void table_sort(struct table *table);
 /* Marks servers on unreachable machines as left out. Servers on machines in OBSERVED_RETURNED are
  * used only if no other server is ready. The marks are not saved, so HAProxy starts with every
@@ -172,9 +172,9 @@ static inline bool server_is_open(const struct table_server *server)
 {
 	return server_is_ready(server) && !server->left_out;
 }
-/* Whether the backend holds requests for a replacement instance, regardless of reachability. */
+/* Whether the backend makes requests wait for a replacement, regardless of reachability. */
 bool table_backend_is_held(const struct table_backend *backend);
-/* Whether the backend holds requests when unreachable servers are excluded. */
+/* Whether the backend makes requests wait, treating `left_out` servers as not ready. */
 bool table_backend_holds(const struct table_backend *backend);
 /* The backend's name in HAProxy, such as p7 or tcp-5432-shop; owned by the caller. NULL if an HTTP
  * backend has no slot. A tcp name includes the namespace because the configuration counts
@@ -187,10 +187,11 @@ char *table_map_value(const struct table *table, const struct table_route *route
 /* The key of an HTTP route in the map; owned by the caller. It is the host and path with a trailing
  * slash, so that a longest-prefix match compares whole segments. */
 char *table_map_key(const struct table_route *route);
-/* The highest sequence of PLOYZ_FACTS that the heads of a namespace (NULL: all namespaces) need. */
+/* Returns the highest PLOYZ_FACTS sequence required by the head of `ns`, or by any head if `ns` is
+ * NULL. */
 int64_t table_needs(const struct table *table, const char *ns);
-/* The decoding error that blocks confirmations for a namespace (NULL: any namespace), or NULL;
- * borrowed. */
+/* Returns the decoding error (borrowed) that blocks confirmations for `ns`, or NULL if there is no
+ * error. A NULL `ns` matches any namespace. */
 const char *table_held_of(const struct table *table, const char *ns);
 
 /* --- build.c */
@@ -205,7 +206,7 @@ struct table *table_build(const struct view *view, const struct watermark *water
 struct actual_server {
 	char *backend, *name, *address;
 	int64_t port;
-	int state;	     /* enum server_state; SERVER_DOWN: maint */
+	int state;	     /* enum server_state; HAProxy's `maint` is SERVER_DOWN */
 	int64_t connections; /* currently open */
 	int64_t changed_s;   /* seconds since its state last changed */
 };
@@ -244,15 +245,16 @@ int actual_read_older(struct actual *older, const char *reply);
 struct diff {
 	char **commands; /* for the runtime socket, in order */
 	size_t n_commands;
-	size_t n_opening;  /* number of leading commands that open servers */
+	size_t n_opening;  /* number of leading commands that add or enable servers */
 	size_t first, end; /* range of commands sent in the last session */
 	char *refused;	   /* first command that HAProxy refused, with the reason; or NULL */
 	char *reload;	   /* why a reload must follow the commands, or NULL */
 };
 void diff_clear(struct diff *diff);
-/* Assigns a slot to each HTTP backend of the table: its slot in HAProxy, else its slot in `before`,
- * else a slot that is free in both. Slots beyond the pool need a reload. Pass NULL as `before` if
- * `actual` is up to date; a slot that HAProxy uses for another owner is then reassigned. */
+/* Assigns a slot to each HTTP backend of the table. In order of preference, this is the backend's
+ * slot in HAProxy, its slot in `before`, or a slot that is free in both. Slots beyond the pool need
+ * a reload. Pass NULL as `before` if `actual` is up to date; a slot that HAProxy uses for another
+ * owner is then reassigned. */
 void diff_assign(struct table *table, const struct actual *actual, const struct table *before);
 void diff_make(const struct table *table, const struct actual *actual, const char *map,
 	       struct diff *ret);
@@ -375,7 +377,8 @@ void sync_table(struct routed *routed, const struct watermark *watermark);
 void sync_observed(struct routed *routed);
 /* Reads the connections now rather than at the next poll. */
 void sync_poll(struct routed *routed);
-/* If any requests are waiting for the table that is in effect, saves it and answers them. */
+/* If any requests are waiting for the table that is in effect, saves the table and answers those
+ * requests. */
 void sync_confirm(struct routed *routed);
 
 /* --- prepare.c */
@@ -401,9 +404,11 @@ int prepare_files(struct routed *routed);
 
 /* --- problems.c */
 
-/* Why this gateway does not serve a route of its table, or NULL; owned by the caller. */
+/* Returns why this gateway does not serve a route, or NULL if the route is served. The caller frees
+ * the result. */
 char *routed_route_error(const struct routed *routed, const struct table_route *route);
-/* Why HAProxy serves no route, or NULL if no reason is known; owned by the caller. */
+/* Returns why HAProxy is not serving any routes, or NULL if no error is known. The caller frees the
+ * result. */
 char *routed_proxy_error(const struct routed *routed);
 /* The error that currently prevents confirmations, or NULL; borrowed. */
 const char *routed_error(const struct routed *routed);
@@ -413,7 +418,7 @@ extern const struct health_ops routed_health;
 
 enum confirmation_answer { CONFIRMATION_WAIT, CONFIRMATION_APPLIED, CONFIRMATION_HELD };
 /* Decides how to answer an `applied` request now (pure). `table` is built from the newest complete
- * view; `table` and `applied` are NULL if they do not exist yet. */
+ * view; `table` and `applied` are each NULL until first available. */
 enum confirmation_answer confirmation_decide(const struct table *table,
 					     const struct watermark *applied,
 					     const struct applied_request *request);

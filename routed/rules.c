@@ -7,16 +7,16 @@
 
 #include "lib/address.h"
 
-/* No rule uses a regular expression: HAProxy compiles those to machine code, and the gateway's unit
- * forbids memory that is both writable and executable. */
+/* No rule uses a regular expression: HAProxy compiles regular expressions to machine code, and the
+ * gateway's unit forbids memory that is both writable and executable. */
 
 #define DIGITS "0123456789"
 #define HEX DIGITS "abcdefABCDEF"
 /* Characters that RFC 1123 and RFC 2181 permit in host names. */
 #define HOST_CHARACTERS DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_"
 #define PLAIN "content-type text/plain "
-/* Matches a request that may have a header that remove_headers() removes or changes. It searches
- * the list of header names, each followed by a colon, for substrings. */
+/* Matches any request that remove_headers() might modify. The condition does a substring search in
+ * the list of header names, in which each name is followed by a colon. */
 #define UNUSUAL                                                       \
 	"{ req.hdr_names(:),concat(:) -m sub _ forwarded -ip: -url: " \
 	"proxy: keep-alive: http2-settings: connection: upgrade: }"
@@ -45,7 +45,8 @@ static void rule(struct strbuf *out, const char *text)
 }
 
 /* A host that matches a map key exactly needs no further validation. HAProxy's lookup stops at a
- * zero byte, so url_enc escapes it; otherwise `one.test/\0.evil.test` would match `one.test/`. */
+ * zero byte, so url_enc escapes such bytes; otherwise `one.test/\0.evil.test` would match
+ * `one.test/`. */
 static void accept_usual(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(
@@ -56,8 +57,9 @@ static void accept_usual(struct strbuf *out, const struct render *render)
 		render->map, (long long)render->head);
 }
 
-/* After a reload, the old process keeps each client connection until its next response. Its routes
- * may be outdated by then, so it forwards the request unchanged to the new process. */
+/* After a reload, the old process keeps each client connection open for one more request. The old
+ * process may have outdated routes by then, so it forwards that request unchanged to the new
+ * process. */
 static void accept_for_successor(struct strbuf *out)
 {
 	rule(out, "allow if { stopping }");
@@ -169,8 +171,8 @@ void rules_render(struct strbuf *out, const struct render *render)
 			 "\tuse_backend %[var(txn.to),field(1,|)]\n");
 }
 
-/* Active requests are counted per namespace, so that one namespace cannot exhaust HAProxy. Counting
- * is skipped while there are too few connections to reach the limit. */
+/* Active requests are counted per namespace, so that one namespace cannot exhaust HAProxy's
+ * resources. Counting is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(out,

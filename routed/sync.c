@@ -2,7 +2,7 @@
  * sends the difference and, if necessary, requests a reload from the master and starts over.
  * Every cycle starts by reading that state, so no special handling is needed when routed or HAProxy
  * restarts or the table changes. To apply a change quickly, the difference from HAProxy's last
- * known state is pushed first; the cycle that follows corrects any error in it.
+ * known state is pushed first; the next cycle corrects any remaining difference.
  *
  * Until the projection has loaded, routed does not modify HAProxy, whose state may be newer than
  * the saved table. */
@@ -218,8 +218,8 @@ static enum sync_state request_reload(struct routed *routed)
 
 /* --- writing */
 
-/* Whether the reply reports success. `del server` fails while the server has idle connections; this
- * is not an error, because the next poll retries it. */
+/* Whether the reply reports success. `del server` fails while the server has idle connections; that
+ * is not an error, because the next poll retries the command. */
 static bool succeeded(const char *command, const char *reply)
 {
 	if (str_starts(command, "del server"))
@@ -231,7 +231,7 @@ static bool succeeded(const char *command, const char *reply)
 	return reply[strspn(reply, " \r\n")] == '\0';
 }
 
-/* Sends the next batch of commands: first those that open servers, then the rest. */
+/* Sends the next batch of commands: first those that add or enable servers, then the rest. */
 static enum sync_state send_diff(struct routed *routed, enum sync_state state)
 {
 	struct diff *diff = &routed->diff;
@@ -459,7 +459,7 @@ static void rebuild_table(struct routed *routed, const struct watermark *waterma
 /* HAProxy is polled because it reports neither closed connections nor its own restart. */
 static enum sync_state poll_proxy(struct routed *routed)
 {
-	/* A partial view is inconsistent, so no table is built from it. */
+	/* Do not build a table from a partial view, which may be inconsistent. */
 	if (!routed->loaded || routed->partial || !prepare_listen_is_free(routed))
 		return read_proxy(routed);
 	rebuild_table(routed, &routed->table->watermark);

@@ -17,11 +17,11 @@ struct agent_command {
 	int64_t epoch;
 	char *deploy;
 	int64_t generation; /* generation of the store */
-	int64_t opened;	    /* sequence of the opening entry in PLOYZ_INTENT */
+	int64_t opened;	    /* sequence of the PLOYZ_INTENT entry that opened the deploy */
 };
-struct agent_lock { /* agentd.lock: takes or renews the lock; a higher epoch supersedes it */
+struct agent_lock { /* agentd.lock: takes or renews the lock; a higher epoch wins */
 	struct agent_command command;
-	char *holder; /* machine whose leased holds the lease */
+	char *holder; /* machine whose leased daemon holds the lease */
 	struct reservation reserve;
 };
 struct agent_locked {		    /* answer to agentd.lock */
@@ -52,8 +52,8 @@ struct agent_prepared {
 	int64_t done_bytes;
 	int64_t total_bytes;
 };
-/* agentd.image.copy: copies an image from another machine unless it is already present. A repeated
- * request returns the progress as an agent_prepared. */
+/* agentd.image.copy: copies an image from another machine unless the image is already present. A
+ * repeated request returns the progress as a struct agent_prepared. */
 struct image_copy {
 	char *image;  /* name to give the image */
 	char *digest; /* image id */
@@ -74,7 +74,7 @@ struct image_offered {
 	char *reason;		  /* set if the export failed */
 	char *address;		  /* address:port to connect to */
 	char *token;		  /* valid for one connection within 30 s */
-	struct image_blob *blobs; /* the configuration, then the layers from bottom to top */
+	struct image_blob *blobs; /* image configuration, then the layers, lowest first */
 	size_t n_blobs;
 };
 /* agentd.start: a repeated request returns the instance and does not create a second container. */
@@ -87,16 +87,16 @@ struct agent_start {
 	size_t n_volumes;
 	/* The subset of `volumes` that the plan creates; the others must exist. */
 	char **new_volumes;
-	/* The secrets that the service uses, each with its value key sealed to this machine's
-	 * public key. */
+	/* The secrets that the service uses. The key that encrypts each value is sealed to this
+	 * machine's public key. */
 	struct sealed *secrets;
 	size_t n_secrets;
 	char *digest;
 };
 struct agent_instance {		   /* answer to start, drain, stop, resume and remove */
 	struct instance *instance; /* NULL if the container does not exist */
-	/* Sequence of the entry in PLOYZ_FACTS that records this state; 0 if it is not published
-	 * yet. */
+	/* Sequence of the entry in PLOYZ_FACTS that records this state; 0 if the state has not been
+	 * published yet. */
 	int64_t sequence;
 };
 struct agent_ref { /* request for drain, stop, resume and remove */
@@ -105,8 +105,8 @@ struct agent_ref { /* request for drain, stop, resume and remove */
 	/* For stop: time between SIGTERM and SIGKILL; -1: the service's stop_grace. */
 	int64_t grace_ms;
 };
-/* agentd.run: runs a pre_deploy command in its own container; a repeated request returns its
- * state. */
+/* agentd.run: runs a pre_deploy command in its own container; a repeated request returns the
+ * command's state. */
 struct agent_run {
 	struct agent_command command;
 	struct service *service; /* the service whose pre_deploy runs */
@@ -124,8 +124,8 @@ struct agent_ran {
 	int64_t exit_code;
 	char *reason;
 };
-/* agentd.list is read-only. agentd.fence takes only an agent_command and stores its epoch before it
- * answers. */
+/* agentd.list is read-only. agentd.fence takes only a struct agent_command; agentd stores the
+ * command's epoch before answering. */
 struct agent_list {
 	struct agent_command command; /* only `ns` is sent; NULL: all namespaces */
 	char **images;		      /* images whose digests the answer should contain */
@@ -137,7 +137,7 @@ struct agent_probe {
 };
 struct agent_probed {
 	struct agent_instance
-		*instances; /* in request order; `instance` is NULL if it does not exist */
+		*instances; /* in request order; a missing one has a NULL `instance` */
 	size_t n_instances;
 };
 struct agent_listed {
@@ -154,20 +154,20 @@ struct agent_listed {
 	size_t n_instances;
 	struct reservation *reservations;
 	size_t n_reservations;
-	struct host_port *host_ports; /* host ports that containers of this engine publish */
+	struct host_port *host_ports; /* host ports published by this engine's containers */
 	size_t n_host_ports;
 	struct image_seen *images;
 	size_t n_images;
 };
 struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on progress.<stream> */
-	/* Stream id, chosen by the client, which subscribes to it; a repeated request extends the
-	 * stream by 30 s. */
+	/* Id of the stream. The client chooses the id and subscribes to the stream; a repeated
+	 * request keeps the stream open for another 30 s. */
 	char *stream;
 	char *ns;
 	char *service;	/* NULL: all services of the namespace */
 	char *instance; /* NULL: all instances of the service */
-	/* Failed deploy whose saved output is requested; NULL requests the output of the current
-	 * containers. */
+	/* The failed deploy whose saved output is requested; NULL requests the output of the
+	 * current containers. */
 	char *deploy;
 	bool follow;
 	int64_t tail;	  /* number of lines per instance; -1: all */

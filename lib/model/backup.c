@@ -1,5 +1,4 @@
-/* Snapshots of the store's streams, and the requests that download and upload them through
- * meshd. */
+/* Snapshots of the store's streams, and the requests that transfer snapshots through meshd. */
 #include "lib/model/backup.h"
 
 #include <sodium.h>

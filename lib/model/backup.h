@@ -1,5 +1,4 @@
-/* Snapshots of the store's streams, and the requests that download and upload them through
- * meshd. */
+/* Snapshots of the store's streams, and the requests that transfer snapshots through meshd. */
 #ifndef PLOYZ_MODEL_BACKUP_H
 #define PLOYZ_MODEL_BACKUP_H
 
@@ -62,7 +61,7 @@ struct upload_request { /* meshd.backup.upload */
 	char *part;	/* a stream, or UPLOAD_RECORDS */
 	int64_t offset;
 	char *data;    /* base64; may be NULL */
-	json_t *state; /* the part's StreamState or {}; set only in its last request */
+	json_t *state; /* the part's StreamState or {}; set only in the last request */
 	char *operator_;
 };
 DEFINE_MODEL(upload_request);

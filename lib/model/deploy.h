@@ -14,7 +14,7 @@ enum deploy_phase {
 	DEPLOY_FAILED,
 	DEPLOY_CLEANUP_PENDING,
 	DEPLOY_REFUSED,
-	DEPLOY_UNKNOWN, /* the commit was not acknowledged: `deploy attach` resolves it */
+	DEPLOY_UNKNOWN, /* commit not acknowledged; `deploy attach` finds the outcome */
 };
 extern const char *const deploy_phase_names[];
 bool deploy_phase_is_end(enum deploy_phase phase);
@@ -36,7 +36,7 @@ struct phase_change {
 	char *note;
 };
 
-/* An instance that the clean-up of a committed deploy has not removed yet. */
+/* An instance that a committed deploy has not cleaned up yet. */
 struct left {
 	char *instance;
 	char *machine;
@@ -51,16 +51,16 @@ struct deploy {
 	char *operator_;
 	char *from;
 	char *why;
-	char *machine; /* machine whose leased executes the deploy */
+	char *machine; /* machine whose leased daemon executes the deploy */
 	int64_t epoch;
 	int phase;
 	int64_t revision;  /* revision that the deploy committed; 0: none */
 	int64_t sequence;  /* sequence of the commit in the log; 0: none */
 	bool changed;	   /* false: there was nothing to change */
-	int64_t opened;	   /* sequence of the opening entry in the log; 0: none */
-	struct left *left; /* in cleanup_pending: instances that are not removed yet */
+	int64_t opened;	   /* sequence of the log entry that opened the deploy; 0: none */
+	struct left *left; /* in cleanup_pending: instances not yet removed */
 	size_t n_left;
-	/* Earlier deploys whose pending clean-up this deploy takes over at its commit. */
+	/* Earlier deploys with pending clean-up, which this deploy takes over on commit. */
 	char **supersedes;
 	char **unserved; /* routes of this deploy that a gateway cannot serve, with the reason */
 	/* Services that the deploy started before it failed; their output is kept. */
@@ -84,7 +84,7 @@ struct deploy_request {
 	char *from;
 	char *why;
 	bool yes;	  /* permit a plan that removes everything */
-	int64_t plan_seq; /* commit sequence on which the approved plan is based; -1: any */
+	int64_t plan_seq; /* sequence of the commit that the approved plan is based on; -1: any */
 	int64_t to;	  /* revision to roll back to; 0: the previous revision */
 };
 DEFINE_MODEL(deploy_request);
@@ -106,7 +106,7 @@ enum progress_kind {
 	PROGRESS_PULL,	/* an image is being fetched */
 	PROGRESS_NOTE,	/* a message for the operator */
 	PROGRESS_PLAN,	/* `plan` is the plan to execute */
-	PROGRESS_LINE,	/* a line of output: pre_deploy, logs */
+	PROGRESS_LINE,	/* a line of pre_deploy output or of a container's log */
 	PROGRESS_END,	/* the final event; `record` is the outcome */
 };
 extern const char *const progress_kind_names[];

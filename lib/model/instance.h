@@ -20,13 +20,13 @@ extern const char *const instance_state_names[];
  * image is already present by then. */
 const char *instance_state_label(int state);
 
-/* The slot number of a pre_deploy container. Its fact lets the resolver map the container's address
- * to its deploy. The container is never committed and receives no traffic. */
+/* The slot number of a pre_deploy container. The container is listed in the facts so that the
+ * resolver can map its address to its deploy, but it is never committed and receives no traffic. */
 #define INSTANCE_RUN_SLOT (-1)
 
 struct instance {
 	char *id;	 /* container name: <ns>.<service>.<slot>.<deploy> */
-	char *container; /* container id assigned by the engine; NULL until it is created */
+	char *container; /* container id assigned by the engine; NULL before creation */
 	char *ns;
 	char *service;
 	int64_t slot;
@@ -38,8 +38,8 @@ struct instance {
 	size_t n_ports;
 	char *image;	   /* image name from the manifest */
 	char *digest;	   /* id of the running image */
-	char *hash;	   /* service_hash() of the service at creation */
-	char *reason;	   /* why the instance is unready, failed or gone */
+	char *hash;	   /* service_hash() when the instance was created */
+	char *reason;	   /* reason for the state unready, failed or gone */
 	int64_t exit_code; /* -1: none */
 	int64_t restarts;
 	/* How the process last exited, kept across restarts; NULL if it never exited. */

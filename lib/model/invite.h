@@ -14,7 +14,7 @@ extern const char *const invite_state_names[];
 /* ployz.v1.intent.invite.<id> */
 struct invite {
 	char *id;
-	char *issuer; /* the issuing machine; only it accepts the invite */
+	char *issuer; /* the issuing machine; no other machine accepts the invite */
 	int state;
 	char *machine;	  /* the machine that used the invite */
 	char *public_key; /* WireGuard public key of `machine` */
@@ -24,8 +24,8 @@ struct invite {
 };
 DEFINE_MODEL(invite);
 
-/* A new machine is called the guest until it is admitted. Only the token contains the guest's
- * private keys. */
+/* Until it is admitted, a new machine is called the guest. The guest's private keys are stored only
+ * in the token. */
 struct invite_request {	  /* meshd.invite */
 	char *public_key; /* WireGuard public key of the guest, base64 */
 	/* Public nkey with which the guest authenticates to the store and signs its request. */
@@ -55,7 +55,7 @@ struct admitted {
 	char *cluster;
 	char *store; /* id */
 	int64_t generation;
-	/* The other machines, which the new machine needs in order to reach the store. */
+	/* The records of the other machines; the new machine needs them to reach the store. */
 	struct member *members;
 	size_t n_members;
 	struct machine_facts *facts;

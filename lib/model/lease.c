@@ -79,8 +79,8 @@ enum lease_decision lease_decide(const struct lease *lease, const char *machine,
 {
 	if (!lease || lease->state == LEASE_FREE)
 		return LEASE_TAKE_FREE;
-	/* A lock file permits one leased per machine, so any other incarnation on this machine has
-	 * exited. */
+	/* A lock file allows only one leased process per machine, so any other incarnation on this
+	 * machine has exited. */
 	if (streq(lease->machine, machine) && !streq(lease->incarnation, incarnation))
 		return LEASE_TAKE_OWN;
 	if (quiet_usec >= LEASE_TERM_USEC)
@@ -94,7 +94,7 @@ void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_
 	_cleanup_free_ char *hint = NULL, *age = NULL, *left = NULL;
 	uint64_t since = 0;
 
-	/* The age is only for display. If the local clock is behind, clamp it to 0 to avoid an
+	/* The age is only for display. If the local clock is behind, clamp the age to 0 to avoid an
 	 * underflow. */
 	if (time_parse(lease->since, &since) < 0 || since > now_realtime_usec)
 		since = now_realtime_usec;

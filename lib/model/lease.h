@@ -32,9 +32,9 @@ DEFINE_MODEL(lease);
 struct lease_view {
 	struct lease lease;
 	int64_t revision;
-	int64_t quiet_ms;   /* time since this leased saw the revision change; -1: unknown */
+	int64_t quiet_ms;   /* time since the revision was last seen to change; -1: unknown */
 	int64_t free_in_ms; /* maximum time until the lease can be taken over */
-	char *error;	    /* decoding error, or NULL; if set, `lease` has only its namespace */
+	char *error;	    /* decoding error, or NULL; if set, only `lease.ns` is valid */
 };
 DEFINE_MODEL(lease_view);
 struct lease_list {
@@ -60,8 +60,8 @@ enum lease_decision {
  * value stay unchanged. */
 enum lease_decision lease_decide(const struct lease *lease, const char *machine,
 				 const char *incarnation, uint64_t quiet_usec);
-/* Sets a failure that describes the holder, its operation, and the latest time at which the lease
- * becomes free. */
+/* Sets a failure that names the holder and its operation, and states when the lease will expire if
+ * it is not renewed. */
 void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_realtime_usec,
 		   struct failure *failure);
 

@@ -16,8 +16,8 @@ extern const char *const life_cycle_names[];
 enum region_role { REGION_HOME_DATA, REGION_COMPUTE, REGION_DRAINING, REGION_DISABLED };
 extern const char *const region_role_names[];
 
-/* ployz.v1.intent.member.<id>: the admission of a machine. A member consists of this record and the
- * machine's own facts. */
+/* ployz.v1.intent.member.<id>: the admission of a machine. This record and the machine's own facts
+ * together describe a member. */
 struct member {
 	char *id;
 	char *name;
@@ -62,7 +62,7 @@ struct region {
 	char *since;
 	char *who;
 	char *nonce;  /* identifies this write */
-	bool removed; /* marks a removed region, because entries are never deleted */
+	bool removed; /* tombstone; entries are never deleted */
 };
 DEFINE_MODEL(region);
 
@@ -125,7 +125,7 @@ static inline const char *member_name(const struct member *member)
 
 /* The IPv4 network of a machine's containers. */
 struct subnet {
-	uint32_t network, mask; /* host order; mask 0: not known */
+	uint32_t network, mask; /* host byte order; a mask of 0 means unknown */
 };
 
 /* Parses a network such as 10.101.7.0/24. Returns 0 or -EBADMSG. */

@@ -91,8 +91,8 @@ static const struct port *resolve_port(struct check *c, const struct service *s,
 	return port;
 }
 
-/* Returns the path without empty and `.` segments, and with a trailing slash. The caller frees it.
- */
+/* Returns the path with empty and `.` segments removed and a trailing slash added. The caller frees
+ * the result. */
 static char *normalize(const char *path)
 {
 	struct strbuf normal = STRBUF_INIT;
@@ -200,9 +200,9 @@ static bool address_valid(const char *address)
 	       streq(inet_ntop(AF_INET6, &in6, text, sizeof(text)), address);
 }
 
-/* A port published on all addresses conflicts with every other use of the same port number. The map
- * key without an address records the first use of the number on any address; the key with `*`
- * records the use on all addresses. */
+/* A port published on all addresses conflicts with every other use of the same port number. In the
+ * map, the key without an address records the first use of the port number on any address, and the
+ * key with `*` records a wildcard bind. */
 static void claim_host_port(struct check *c, const struct publish *p, const char *protocol,
 			    char *path)
 {
@@ -506,8 +506,8 @@ static void check_secrets(struct check *c)
 	map_clear(&names, NULL);
 }
 
-/* A global service counts as one slot. The total number of ports is limited because each instance's
- * fact lists its ports, so a few namespaces could otherwise fill PLOYZ_FACTS. */
+/* A global service counts as one slot. The total number of ports is limited because the facts list
+ * the ports of every instance, so a few namespaces could otherwise fill PLOYZ_FACTS. */
 static void check_slots(struct check *c)
 {
 	int64_t slots = 0, ports = 0;

@@ -9,7 +9,7 @@
 #define UNKNOWN_KEY "unknown key"
 #define COMMAND_MAX 200 /* longest command, in bytes, that a hint quotes */
 
-/* Paths are extended regular expressions in which a slash separates the keys. */
+/* The path patterns are extended regular expressions in which slashes separate the keys. */
 #define NAME "[^/]+"
 #define ITEM "(\\[[0-9]+])?"
 #define SERVICE "services/" NAME "/"

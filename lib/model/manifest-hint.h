@@ -4,8 +4,8 @@
 
 #include "lib/codec.h"
 
-/* Adds a hint to a decoding error if one exists for its path. `value` is the invalid value, or NULL
- * if it is missing. */
+/* Adds a hint to a decoding error if there is a hint for the error's path. `value` is the invalid
+ * value, or NULL if the value is missing. */
 void manifest_hint(const json_t *value, struct failure *failure);
 
 #endif

@@ -10,7 +10,7 @@
 
 #define ERRORS_MAX 100 /* further errors are not reported */
 
-/* Service keys whose map values are read as strings even if unquoted, as in a Compose file. */
+/* In these maps of a service, even unquoted values are read as strings, as in a Compose file. */
 static const char *const text_maps[] = { "env", "labels", "sysctls" };
 
 static void first_rule(const char *path, const char *message, void *userdata)

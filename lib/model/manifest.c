@@ -1,4 +1,5 @@
-/* Defines the schemas of a manifest, with lookups, defaults and hashes. */
+/* Defines the manifest schemas, and functions that look up items, apply defaults and compute
+ * hashes. */
 #include "lib/model/manifest.h"
 
 #include <errno.h>

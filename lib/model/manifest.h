@@ -6,16 +6,15 @@
 #include "lib/model/ulimit.h"
 
 #define MANIFEST_MAX_BYTES (256 * 1024)
-#define MANIFEST_MAX_ROUTES 256 /* each host of an HTTP route counts as one */
+#define MANIFEST_MAX_ROUTES 256 /* each host of an HTTP route counts separately */
 #define MANIFEST_MAX_SLOTS 2000
 /* Maximum length of these lists: a manifest's volumes; a service's ports, published ports and
  * mounts; any list of namespaces. */
 #define MANIFEST_MAX_LIST 256
 #define MANIFEST_MAX_STRIP 8	/* maximum path segments that `strip` can remove */
 #define MANIFEST_MAX_SECRETS 64 /* distinct secrets per manifest */
-#define READY_RUNNING_USEC                                                         \
-	(2 * 1000000ull)     /* default uptime probe, used if there is no TCP port \
-			      */
+/* Uptime required by the default probe of a service without a TCP port. */
+#define READY_RUNNING_USEC (2 * 1000000ull)
 #define REPLICAS_GLOBAL (-1) /* one slot on every eligible machine */
 
 enum protocol { PROTOCOL_TCP, PROTOCOL_UDP };
@@ -86,7 +85,7 @@ struct mount {
 	bool readonly;
 	char *owner; /* tmpfs only: uid:gid, or NULL */
 	char *perm;  /* tmpfs only: octal, or NULL */
-	bool exec;   /* tmpfs only: programs on it can be executed */
+	bool exec;   /* tmpfs only: allow executing files */
 };
 /* Limits for each container. The defaults prevent one container from exhausting its machine. */
 #define RESOURCES_PIDS 4096
@@ -169,7 +168,7 @@ struct volume {
 	char *perm;	/* octal */
 };
 
-/* Namespaces that may claim paths below this host, or hosts below this wildcard. */
+/* Namespaces that may claim paths on a host, or hosts covered by a wildcard. */
 struct grant {
 	char *host;
 	char **namespaces;
@@ -206,7 +205,7 @@ int manifest_permits(const char *ns, const struct service *service, const struct
 int manifest_recheck(const struct manifest *manifest, struct failure *failure);
 /* Parses and validates JSON or YAML text; `name` is the file name for messages. Returns 0 and sets
  * *ret, or returns a negative errno and sets *ret_errors to a NULL-terminated list of all errors,
- * each as `name:line:column: path: message`. The caller frees either result. */
+ * each as `name:line:column: path: message`. The caller frees whichever is set. */
 int manifest_parse(const char *name, const char *text, size_t size, struct manifest **ret,
 		   char ***ret_errors);
 
@@ -227,13 +226,13 @@ struct setting *service_secret(const struct service *service, const struct setti
 /* Fills `ret` with the service's readiness probe; its pointers are borrowed. The default is a TCP
  * probe of the first TCP port, or an uptime of READY_RUNNING_USEC if there is no such port. */
 void service_ready(const struct service *service, struct ready *ret);
-/* Returns stop-first if the manifest specifies it, or if a host port or an exclusive volume
+/* Returns stop-first if the manifest specifies that order, or if a host port or an exclusive volume
  * requires it; otherwise returns start-first. The optional *ret_why is set to a static explanation.
  */
 enum update_order service_update(const struct manifest *manifest, const struct service *service,
 				 const char **ret_why);
 /* Returns the SHA-256 hash of the fields that affect the container. Replicas, routes, placement and
- * the probe schedule are excluded. `digest` replaces the image name unless it is NULL. The caller
+ * the probe schedule are excluded. If `digest` is not NULL, it replaces the image name. The caller
  * frees the result. */
 char *service_hash(const struct service *service, const char *digest);
 /* Returns the SHA-256 hash of the whole manifest. The caller frees it. */

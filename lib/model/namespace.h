@@ -34,8 +34,8 @@ struct head_route {
 	bool strip;
 	int64_t listen; /* only for tcp routes */
 };
-/* The location of a volume's data. An exclusive volume has one row; a shared volume has one row per
- * machine. The row is kept when the service that mounts the volume is removed. */
+/* The location of a volume's data. An exclusive volume has one such record; a shared volume has one
+ * per machine. The record is kept even after the service that mounts the volume is removed. */
 struct head_volume {
 	char *name;
 	char *machine;
@@ -47,7 +47,7 @@ struct open_deploy {
 	char *deploy;
 	int64_t epoch;
 	int64_t generation; /* generation of the store */
-	char *machine;	    /* machine whose leased executes the deploy */
+	char *machine;	    /* machine whose leased daemon executes the deploy */
 	char *verb;
 	char *operator_; /* wire: `operator` */
 	char *since;
@@ -67,7 +67,7 @@ struct head {
 	char *at;		/* RFC 3339 */
 	char *writer;		/* the deploy that wrote this entry */
 	int64_t epoch;		/* epoch of `writer` */
-	int64_t generation;	/* store generation known to the writer's leased */
+	int64_t generation;	/* store generation known to the writer */
 	char *nonce;		/* lets the writer recognise its own entry */
 	char *hash;		/* manifest_hash of the committed manifest */
 	int64_t release_number; /* release.number of the committed manifest */
@@ -75,7 +75,7 @@ struct head {
 	/* Sequence in PLOYZ_FACTS at which the committed instances were ready; a gateway or
 	 * resolver serves this head only after it has applied that sequence. */
 	int64_t facts;
-	struct head_service *services; /* the manifest's services, in its order */
+	struct head_service *services; /* in the same order as in the manifest */
 	size_t n_services;
 	struct head_route *routes;
 	size_t n_routes;
@@ -84,7 +84,7 @@ struct head {
 	struct head_volume *volumes;
 	size_t n_volumes;
 	struct open_deploy *open; /* NULL: none */
-	char *outcome;		  /* on a closing entry: the outcome of the deploy that was open */
+	char *outcome;		  /* outcome of the deploy that this entry closes, if any */
 };
 DEFINE_MODEL(slot);
 DEFINE_MODEL(open_deploy);
@@ -92,7 +92,8 @@ DEFINE_MODEL(head_service);
 DEFINE_MODEL(head_volume);
 DEFINE_MODEL(head);
 
-/* Sequence of the entry that committed this state; `head` was read at the given sequence. */
+/* Returns the sequence of the entry that committed this state. `sequence` is the sequence of `head`
+ * itself. */
 uint64_t head_committed(const struct head *head, uint64_t sequence);
 const struct head_service *head_service(const struct head *head, const char *name);
 /* Returns the slot that holds this instance (borrowed), or NULL. `ret_service` may be NULL. */
@@ -102,8 +103,8 @@ const struct slot *head_instance(const struct head *head, const char *instance,
 size_t head_instances_on(const struct head *head, const char *machine);
 /* Returns the port with the given name (borrowed), or NULL. */
 const struct port *head_service_port(const struct head_service *service, const char *name);
-/* Returns the borrowed row of a volume on `machine`, or on any machine if `machine` is NULL.
- * Returns NULL if there is none. */
+/* Looks up a volume on `machine`, or on any machine if `machine` is NULL. Returns a borrowed
+ * pointer, or NULL if there is no such volume. */
 const struct head_volume *head_volume(const struct head *head, const char *name,
 				      const char *machine);
 const struct head_route *head_route(const struct head *head, const char *key);

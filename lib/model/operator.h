@@ -8,14 +8,14 @@
 #define EVERY_NAMESPACE "*"
 #define OPERATOR_NAMESPACES_MAX 256
 
-/* The entry at ployz.v1.intent.operator.<name>. It is also the request of meshd.operator.add; meshd
- * then fills in the last three fields. */
+/* The entry at ployz.v1.intent.operator.<name>. The same struct is the request for
+ * meshd.operator.add, in which case meshd fills in the last three fields. */
 struct operator_record {
 	char *name;
 	char *key; /* ed25519 public key, 64 hex digits; NULL: the operator was removed */
 	char **namespaces;
 	bool system;	 /* may change namespace `system`, whose containers may be privileged */
-	bool cluster;	 /* may use cluster-wide verbs and manage operators */
+	bool cluster;	 /* may run cluster-wide commands and manage operators */
 	char *operator_; /* operator who wrote this entry; NULL if `init` created it */
 	char *since;	 /* RFC 3339 */
 	char *nonce;	 /* identifies this write */

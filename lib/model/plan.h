@@ -5,7 +5,7 @@
 #include "lib/model/instance.h"
 #include "lib/model/machine.h"
 
-/* Resources that a deploy has reserved on a machine while it holds the lock there. */
+/* Resources that are reserved on a machine for as long as a deploy holds that machine's lock. */
 struct reservation {
 	char *ns;
 	int64_t epoch;
@@ -30,9 +30,9 @@ struct probe {
 	double load;	      /* 1-minute load average */
 	uint64_t memory;      /* bytes */
 	uint64_t memory_free; /* bytes available (MemAvailable) */
-	uint64_t disk;	      /* size in bytes of the file system of the engine's data directory */
+	uint64_t disk;	      /* size in bytes of the file system that holds the engine's data */
 	uint64_t disk_free;
-	bool engine; /* reachable */
+	bool engine; /* whether the engine is reachable */
 	char *engine_version;
 	char *engine_error; /* why the engine is unreachable */
 	char *arch;
@@ -77,7 +77,7 @@ struct plan_slot {
 	char *why;	/* reason for the action and the choice of machine */
 	char *why_update;
 };
-/* The location of a new or existing volume that the manifest's services mount. */
+/* The location of a new or existing volume that is mounted by a service in the manifest. */
 struct plan_volume {
 	char *name;
 	char *machine;
@@ -107,17 +107,17 @@ struct plan_route {
 };
 struct plan {
 	char *ns;
-	int64_t sequence; /* committed sequence on which the plan is based; 0: none */
+	int64_t sequence; /* sequence of the commit that the plan is based on; 0: none */
 	int64_t head;	  /* sequence of the namespace's last entry at planning time; 0: none */
 	int64_t revision; /* revision on which the plan is based */
 	bool changes;
-	bool removes_all; /* the plan removes everything and requires `yes` */
+	bool removes_all; /* the plan removes everything, so the request must set `yes` */
 	struct plan_slot
 		*slots; /* services in the manifest's order, slots by number, removals last */
 	size_t n_slots;
 	struct plan_volume *volumes;
 	size_t n_volumes;
-	struct plan_image *images; /* only images that a machine already has */
+	struct plan_image *images; /* only images that are already on some machine */
 	size_t n_images;
 	struct plan_participant *participants; /* sorted by machine */
 	size_t n_participants;
@@ -145,7 +145,8 @@ struct plan_request {
 };
 DEFINE_MODEL(plan_request);
 
-/* Returns the host port that an entry of `service->publish` uses. Its address is borrowed. */
+/* Returns the host port used by an entry of `service->publish`. The `address` in the result is
+ * borrowed. */
 struct host_port host_port_of(const struct service *service, const struct publish *publish);
 /* Whether two host ports conflict, so that they cannot both be bound. */
 bool host_ports_overlap(const struct host_port *a, const struct host_port *b);

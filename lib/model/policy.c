@@ -12,9 +12,10 @@
 #define PORTS_COUNT_MAX 64
 #define PORTS_NONE "none"
 
-/* Ports reserved for Ployz: the local bus and the store's leaf and admin listeners (both in an
- * installation and in `ployzctl dev`), the store's routes, and WireGuard. A container that bound
- * such a port while its daemon was down would receive the daemon's connections. */
+/* Ports reserved for Ployz: the local bus, the store's leaf and admin listeners (as used in
+ * installations and by `ployzctl dev`), the routes between store servers, and WireGuard. If a
+ * container bound such a port while the daemon was down, the container would receive the daemon's
+ * connections. */
 static const int64_t system_ports[] = { 422, 423, 424, 4222, 7421, 7422, 7423, 6222, 51820 };
 
 struct port_rule {
@@ -27,7 +28,7 @@ static void rule_clear(struct port_rule *rule)
 	free(rule->address);
 }
 
-/* Parses [ADDRESS:]PORT[-PORT] into `rule`, which must be zeroed. The caller must clear it
+/* Parses [ADDRESS:]PORT[-PORT] into `rule`, which must be zeroed. The caller must clear `rule`
  * afterwards. */
 static int rule_parse(const char *text, struct port_rule *rule)
 {
@@ -194,9 +195,10 @@ static bool port_reserved(int64_t port)
 	return false;
 }
 
-/* Whether a rule of the policy covers this port. With `alone`, only single-port rules count. A NULL
- * `address` is the machine's default address, which only rules without an address cover. */
-static bool port_named(const struct policy *policy, const char *address, int64_t port, bool alone)
+/* Whether a rule of the policy covers this port. If `single` is set, only single-port rules count.
+ * A NULL `address` means the machine's default address, and matches only rules that have no
+ * address. */
+static bool port_named(const struct policy *policy, const char *address, int64_t port, bool single)
 {
 	bool named = false;
 
@@ -206,7 +208,7 @@ static bool port_named(const struct policy *policy, const char *address, int64_t
 		if (rule_parse(*text, &rule) < 0)
 			continue;
 		named = port >= rule.first && port <= rule.last &&
-			(!alone || rule.first == rule.last) &&
+			(!single || rule.first == rule.last) &&
 			(!rule.address || streq(rule.address, address));
 	}
 	return named;

@@ -1,5 +1,5 @@
 /* The policy of a namespace: its quota, and the host ports and tcp route ports that it may use.
- * placerd checks each plan against it, and agentd checks each instance that it starts. */
+ * placerd enforces the policy for each plan, and agentd for each instance that it starts. */
 #ifndef PLOYZ_MODEL_POLICY_H
 #define PLOYZ_MODEL_POLICY_H
 
@@ -52,9 +52,9 @@ int policy_fits(const struct policy *policy, const struct policy_use *use, struc
 /* Like policy_fits(), for the total size of the namespace's stored secrets. */
 int policy_fits_secrets(const struct policy *policy, const char *ns, uint64_t bytes,
 			struct failure *failure);
-/* Reports each published port and tcp route that the namespace may not use, and each resource
- * request that the quota requires but the service omits. A NULL `policy` is the default policy.
- * Paths are relative to the service. */
+/* Reports each published port and tcp route that the namespace may not use, and each missing
+ * resource request that the quota makes mandatory. A NULL `policy` is the default policy. Paths are
+ * relative to the service. */
 void policy_check(const struct policy *policy, const char *ns, const struct service *service,
 		  manifest_report *report, void *userdata);
 

@@ -15,7 +15,7 @@ static const char *const capabilities[] = {
 	"SYS_CHROOT",
 };
 
-/* These settings affect only the container's own network or IPC namespace, and none allocates
+/* These settings affect only the container's own network or IPC namespace, and do not allocate
  * memory outside the container's limit. */
 static const char *const sysctls[] = {
 	"kernel.shm_rmid_forced",

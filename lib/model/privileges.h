@@ -10,8 +10,8 @@
  * requests it. */
 #define PRIVILEGE_RAW_PACKETS "NET_RAW"
 
-/* Whether services in this namespace may have all privileges. This function is used by every
- * privilege check, and to authorize deploys to the namespace. */
+/* Whether services in this namespace may have all privileges. All privilege checks use this
+ * function, as does the authorization of deploys. */
 bool privileges_unlimited(const char *ns);
 /* Reports each field of the service that is not permitted in its namespace. Paths are relative to
  * the service. */

@@ -10,7 +10,7 @@
 struct seat {
 	char *machine;
 	/* A random id used in the names of the server and its directory, so that a machine that
-	 * gets a seat again never reuses old data. NULL for the seat that `init` created. */
+	 * rejoins the quorum never reuses old data. NULL for the seat that `init` created. */
 	char *id;
 	char *public_key; /* WireGuard public key; NULL if the machine has no mesh */
 	char **endpoints; /* used by peers that were offline when this machine joined */
@@ -20,7 +20,7 @@ struct seat {
  * each machine has a copy. Copies are ordered by generation, then by revision. */
 struct quorum {
 	char *store;	    /* id of the store; NULL in revision 0 */
-	int64_t generation; /* store generation that the last migration created */
+	int64_t generation; /* store generation created by the last migration */
 	int64_t revision;   /* 0: never changed */
 	char *cluster;	    /* random id of the last migration */
 	struct seat *seats;
@@ -36,7 +36,7 @@ extern const struct codec_schema seat_schema;
 
 /* The machine's seat, borrowed, or NULL. `quorum` may be NULL. */
 const struct seat *quorum_seat(const struct quorum *quorum, const char *machine);
-/* The number of seats that are not leaving. */
+/* The number of seats, excluding those that are being removed. */
 size_t quorum_size(const struct quorum *quorum);
 /* Lists the machines of the seats that quorum_size() counts, separated by commas. The caller frees
  * the result. */
@@ -50,14 +50,14 @@ char *quorum_text(const struct quorum *quorum);
 /* --- observation */
 
 struct replica_view {
-	char *machine; /* the machine, or the server's name if it has no seat */
+	char *machine; /* the machine; for a server without a seat, the server name */
 	bool current;
-	int64_t lag; /* operations behind the leader */
+	int64_t lag; /* number of operations behind the leader */
 };
 struct stream_view {
 	char *stream;
 	int64_t sequence, messages;
-	char *leader;		       /* machine; NULL: none */
+	char *leader;		       /* machine of the leader; NULL: no leader */
 	struct replica_view *replicas; /* including the leader */
 	size_t n_replicas;
 };
@@ -84,7 +84,7 @@ struct store_probe {
 	/* Highest store generation known to the machine, whether observed or announced. */
 	int64_t generation;
 	bool usable;	     /* the machine can use the store */
-	bool damaged;	     /* the store is reachable but contradicts what the machine has seen */
+	bool damaged;	     /* the store is reachable but contradicts this machine's records */
 	int64_t silent_usec; /* time since the store last answered */
 	struct mirror_view *mirrors;
 	size_t n_mirrors;
@@ -135,14 +135,14 @@ struct quorum_order { /* meshd.quorum.change, sent to the coordinator */
 	char *coordinator; /* machine that executes the change */
 	int64_t revision;  /* revision of the quorum on which the plan is based */
 	struct quorum *next;
-	char *machine;		   /* METHOD_STEP_DOWN */
+	char *machine;		   /* METHOD_STEP_DOWN: the machine that steps down */
 	struct pairs sources;	   /* METHOD_RECOVERY: stream → machine whose mirror is used */
 	struct backup_ref *backup; /* used instead of `sources`, or NULL */
 	char *operator_;
 };
 DEFINE_MODEL(quorum_order);
 
-/* The state of a change. Once the change has ended, it is stored at ployz.v1.status.quorum.<id>. */
+/* The state of a change. The final state is stored at ployz.v1.status.quorum.<id>. */
 struct quorum_change {
 	char *id;
 	int method;
@@ -153,7 +153,7 @@ struct quorum_change {
 	bool ended;
 	char *error, *hint; /* NULL unless the change has failed */
 	int code;	    /* enum failure_code */
-	int64_t paused_ms;  /* how long the store accepted no writes */
+	int64_t paused_ms;  /* how long writes to the store were paused */
 };
 DEFINE_MODEL(quorum_change);
 struct change_ref { /* meshd.quorum.progress */
@@ -179,7 +179,8 @@ struct probed_machine *quorum_plan_machine(const struct quorum_plan *plan, const
 const struct probed_machine *quorum_plan_freshest(const struct quorum_plan *plan,
 						  const char *stream,
 						  const struct probed_machine *preferred);
-/* Returns the machine's borrowed mirror of a stream, or NULL if it has none or did not answer. */
+/* Returns the machine's mirror of a stream (borrowed), or NULL if the machine has no such mirror or
+ * did not answer. */
 const struct mirror_view *probed_machine_mirror(const struct probed_machine *view,
 						const char *stream);
 

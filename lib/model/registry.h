@@ -1,4 +1,5 @@
-/* Registries: the host that an image is pulled from, and the secret with the credentials for it. */
+/* Registries: the host that an image is pulled from, and the secret that holds the credentials for
+ * that host. */
 #ifndef PLOYZ_MODEL_REGISTRY_H
 #define PLOYZ_MODEL_REGISTRY_H
 

@@ -1,11 +1,10 @@
-/* A release is the manifest of one revision, with the ids to which its image names were
- * resolved. */
+/* A release is the manifest of one revision, together with the resolved id of each image. */
 #ifndef PLOYZ_MODEL_RELEASE_H
 #define PLOYZ_MODEL_RELEASE_H
 
 #include "lib/model/manifest.h"
 
-/* ployz.v1.manifest.<ns>: written before the commit whose head refers to it. */
+/* ployz.v1.manifest.<ns>: a release is written before the head that refers to it is committed. */
 struct release {
 	char *ns;
 	int64_t revision; /* revision that the deploy intended to commit */

@@ -7,8 +7,8 @@
 #include "lib/model/route.h"
 #include "lib/str.h"
 
-/* A key that a namespace owns, either through a valid claim or through a route in its head that no
- * namespace has validly claimed. */
+/* A route key and the namespace that owns it. The owner is the namespace with a valid claim or, if
+ * there is no valid claim, a namespace whose head contains the route. */
 struct owned {
 	const char *ns;
 	const char *key;
@@ -137,8 +137,8 @@ void route_owners_free(struct route_owners *owners)
 	free(owners);
 }
 
-/* Whether `head` grants `host` to `ns`. With `wildcard`, a grant of a wildcard that covers `host`
- * counts too. */
+/* Whether `head` grants `host` to `ns`. If `wildcard` is set, a wildcard grant that covers `host`
+ * also counts. */
 static bool grants(const struct head *head, const char *host, const char *ns, bool wildcard)
 {
 	for (size_t i = 0; head && i < head->n_grants; i++) {
@@ -162,7 +162,7 @@ struct search {
 /* Whether another namespace's key conflicts with the route. */
 typedef bool (*excludes_fn)(const struct search *search, const struct owned *owned);
 
-/* Between claims with different keys, the lower sequence wins. */
+/* If two claims with different keys conflict, the claim with the lower sequence wins. */
 static bool own_is_first(const struct search *search, const struct owned *owned)
 {
 	return search->own_host && search->own_host->claim &&
@@ -180,7 +180,8 @@ static bool by_host(const struct search *search, const struct owned *owned)
 
 	if (own_is_first(search, owned))
 		return false;
-	/* The other namespace owns only a path, and the requesting namespace grants it the host. */
+	/* The other namespace owns only a path, and the requesting namespace has granted the host
+	 * to that namespace. */
 	if (!is_whole_host(owned->key) && grants(search->wanted, host, owned->ns, false))
 		return false;
 	return !grants(owned->head, host, search->wanted->ns, false);

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 /* Returns NULL if the gateway can match the path literally. Otherwise returns a message with the
- * reason and a corrected path, which the caller frees. */
+ * reason and a corrected path. The caller frees the message. */
 char *route_path_error(const char *path);
 /* Whether the path begins with / and has no character that is special in a request or in the
  * gateway's configuration, except those listed in `allowed`. */

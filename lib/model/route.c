@@ -120,7 +120,7 @@ char **route_claim_keys(const struct head *head)
 		if (route->host) {
 			_cleanup_free_ char *whole = route_key_http(route->host, NULL);
 
-			/* Removing the slash from the key of `/` leaves the host in lower case. */
+			/* Strip the slash from the key `host/` to get the lower-case host. */
 			push_new(&keys, xstrndup(whole, strlen(whole) - 1));
 			if (streq(whole, route->key))
 				continue;

@@ -56,7 +56,7 @@ struct route_known {
 	char *const
 		*unreadable; /* namespaces with an undecodable head; their claims count as valid */
 };
-/* A table of owners. The objects that `known` refers to must outlive it. */
+/* An index of route owners. The objects that `known` refers to must outlive the index. */
 struct route_owners;
 struct route_owners *route_owners_new(const struct route_known *known);
 void route_owners_free(struct route_owners *owners);
@@ -68,18 +68,18 @@ struct route_conflict {
 };
 /* Returns true if `wanted` may not have this route because another namespace owns the key, the host
  * or a wildcard covering the host, and has not granted it. Only the namespace, routes and grants of
- * `wanted` are used. Between claims with different keys, the lower sequence wins. A deploy calls
- * this function both before and after it writes its claims. On a conflict, the optional `ret` is
- * filled in and the caller must clear it. */
+ * `wanted` are used. If claims with different keys conflict, the claim with the lower sequence
+ * wins. A deploy calls this function both before and after it writes its claims. On a conflict, the
+ * optional `ret` is filled in and the caller must clear it. */
 bool route_conflict_of(const struct route_owners *owners, const struct head *wanted,
 		       const struct head_route *route, struct route_conflict *ret);
 /* Like route_conflict_of(), for the first conflicting route of `wanted`. */
 bool route_conflict(const struct route_owners *owners, const struct head *wanted,
 		    struct route_conflict *ret);
 void route_conflict_clear(struct route_conflict *conflict);
-/* Returns the keys that `wanted` must still claim. These are the keys from route_claim_keys(),
- * minus those for which the namespace already has a valid claim, and minus hosts that another
- * namespace has granted to it. The caller frees the result. */
+/* Returns the keys that `wanted` must still claim: the keys from route_claim_keys(), except those
+ * that the namespace has already validly claimed and hosts that it has been granted by another
+ * namespace. The caller frees the result. */
 char **route_claims_needed(const struct route_owners *owners, const struct head *wanted);
 
 struct applied_request { /* routed.applied, dnsd.applied: answered once the entries are applied */
@@ -90,7 +90,7 @@ struct applied {
 	struct watermark applied;
 	char *stale_since; /* when the state became stale; NULL if it is current */
 	char *held;	   /* which of the namespace's entries is held back, and why; NULL: none */
-	char **unserved; /* routed: routes of the namespace that it cannot serve, with the reason */
+	char **unserved;   /* routed only: the namespace's unserved routes, with reasons */
 };
 struct drained_request { /* routed.drained: answered once no connection is left, or after wait_ms */
 	char **instances;

@@ -117,8 +117,8 @@ static const struct codec_field sealed_fields[] = {
 };
 const struct codec_schema sealed_schema = SCHEMA(sealed);
 
-/* Dots separate subject tokens, so they are replaced with underscores, which occur in neither names
- * nor hosts. */
+/* Dots would separate subject tokens, so they are replaced with underscores. Names and hosts never
+ * contain underscores. */
 char *secret_subject(const char *ns, const char *name)
 {
 	_cleanup_free_ char *token = xstrdup(name);
@@ -229,7 +229,7 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 {
 	struct secret_version *version;
 
-	/* The version number is bound into the sealed value, so the value cannot be stored under
+	/* The ciphertext is bound to the version number, so the value cannot be stored under
 	 * another number. */
 	if (set->version != secret->last + 1)
 		return failure_set(failure, FAILURE_STALE, "repeat the command",

@@ -6,10 +6,10 @@
 #include "lib/model/registry.h"
 #include "lib/secret.h"
 
-#define SECRET_VERSIONS_MAX 16		   /* further versions replace the oldest */
+#define SECRET_VERSIONS_MAX 16		   /* beyond this, the oldest version is dropped */
 #define SECRET_ENTRY_MAX (4 * 1024 * 1024) /* bytes; the payload limit of the bus is 8 MB */
 
-/* A recipient that can decrypt a version. */
+/* A recipient that can decrypt one version of a secret. */
 struct recipient {
 	char *to;	  /* a machine's id, or `operator.<machine>`; see recipient_operator */
 	char *public_key; /* the recipient's key at the time of sealing */
@@ -41,7 +41,7 @@ struct secret_set {
 	char *ns;
 	char *name;
 	int64_t version;
-	char *sealed; /* NULL: the version exists, only recipients are added */
+	char *sealed; /* NULL: only add recipients to an existing version */
 	struct recipient *recipients;
 	size_t n_recipients;
 	char *operator_;
@@ -62,7 +62,8 @@ DEFINE_MODEL(secret_set);
 DEFINE_MODEL(secret_ref);
 DEFINE_MODEL(secret_stored);
 
-/* An encrypted value and its value key, sealed to one machine, as sent to agentd. */
+/* A secret as sent to agentd: the encrypted value, and its encryption key sealed to that machine's
+ * public key. */
 struct sealed {
 	char *name;
 	int64_t version;
@@ -75,12 +76,13 @@ DEFINE_MODEL(sealed);
 char *secret_subject(const char *ns, const char *name);
 /* Returns the recipient name for the operators of `machine`. The caller frees it. */
 char *recipient_operator(const char *machine);
-/* Returns a borrowed version, or NULL if it does not exist. Version 0 selects the latest. */
+/* Returns the given version (borrowed), or NULL if it does not exist. Pass 0 to get the latest
+ * version. */
 const struct secret_version *secret_version(const struct secret *secret, int64_t version);
 const struct recipient *secret_recipient(const struct secret_version *version, const char *to);
-/* Pins each unversioned reference to the secret in the manifest to the latest version, and checks
- * that explicit versions exist. `secret` is NULL if the store has no secret of this name. Returns
- * 0, or a negative errno with `failure` set. */
+/* Finds the manifest's references to a secret, pins unversioned references to the latest version,
+ * and checks that explicit versions exist. `secret` is NULL if the store has no secret of this
+ * name. Returns 0, or a negative errno with `failure` set. */
 int secret_choose(struct manifest *manifest, const char *name, const struct secret *secret,
 		  struct failure *failure);
 /* Applies `set` to `before`, which may be NULL, and returns a new entry that the caller frees.

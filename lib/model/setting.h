@@ -26,7 +26,7 @@ extern const struct codec_schema env_value_schema, file_value_schema;
 /* Returns the borrowed setting for `key`, or NULL. */
 const struct setting *settings_get(const struct settings *settings, const char *key);
 bool setting_equal(const struct setting *a, const struct setting *b);
-/* Returns the mode of a file, or -EINVAL if its text is not a valid mode. */
+/* Returns the mode of a file, or -EINVAL if the `mode` field is invalid. */
 int setting_mode(const struct setting *setting);
 
 #endif

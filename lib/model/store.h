@@ -41,7 +41,7 @@ DEFINE_MODEL(store_compacted);
 struct store_accept_request {
 	char *operator_;
 	char *why;
-	bool force; /* accept the store even if meshd detects no error in it */
+	bool force; /* accept the store even if meshd finds it intact */
 };
 struct store_accepted {
 	int64_t generation; /* new generation */
