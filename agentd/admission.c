@@ -89,10 +89,10 @@ static enum admission admit_shown(const struct admission_input *input, const str
 			      "the lease holder will raise its epoch and reopen the deploy", why);
 	}
 	if (input->needs & NEEDS_LOCK && !input->locked) {
-		failure_set(failure, FAILURE_REFUSED, "lock the machine again, or deploy again",
+		failure_set(failure, FAILURE_REFUSED, "deploy again",
 			    "cannot execute a command of deploy %s in namespace %s: the deploy has "
-			    "no lock on this machine (a lock lapses %llu s after its holder's last "
-			    "message)",
+			    "no lock on this machine (a lock expires %llu s after its holder's "
+			    "last message)",
 			    command->deploy, command->ns, LOCK_TERM_USEC / 1000000);
 		return ADMISSION_REFUSED;
 	}

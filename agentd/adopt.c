@@ -217,7 +217,7 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 	/* Ignore events from any other container that has the same instance label. */
 	if (!action || !control || !control->container || !streq(control->container, container))
 		return;
-	log_debug("%s: the engine reports %s", id, action);
+	log_debug("%s: engine event %s", id, action);
 	if (streq(action, "oom")) {
 		control_oom(control);
 	} else if (streq(action, "pause") || streq(action, "unpause")) {

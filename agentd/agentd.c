@@ -20,9 +20,9 @@ static const struct config_row rows[] = {
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct agentd_config, wireguard_device),
 	  "ployz-mesh", "NAME", "name of the mesh device", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct agentd_config, gateway_http), "*:80",
-	  "ADDRESS:PORT", "HTTP address of the gateway, which containers may connect to", 0, 0 },
+	  "ADDRESS:PORT", "gateway HTTP address that containers may connect to", 0, 0 },
 	{ "machine-port", CONFIG_STRV, offsetof(struct agentd_config, machine_port), NULL,
-	  "PORT[/udp]", "additional port of the machine that containers may connect to", 0, 0 },
+	  "PORT[/udp]", "additional port on this machine that containers may connect to", 0, 0 },
 	{ "temporary-filter", CONFIG_BOOL, offsetof(struct agentd_config, temporary_filter), NULL,
 	  NULL, "remove the packet filter when agentd exits", 0, 0 },
 	{ "restore-filter", CONFIG_BOOL, offsetof(struct agentd_config, restore_filter), NULL, NULL,
@@ -177,8 +177,7 @@ static bool may_end(void *userdata)
 
 	if (!agentd->engine->creating)
 		return true;
-	log_info("stopping once the container engine has answered all requests to create "
-		 "containers");
+	log_info("waiting for the container engine to finish creating containers before stopping");
 	timer_arm(agentd->end, ENGINE_CREATING_USEC);
 	return false;
 }
@@ -187,8 +186,8 @@ static void on_end(void *userdata)
 {
 	struct agentd *agentd = userdata;
 
-	log_warning("the container engine has not finished creating containers; agentd adopts them "
-		    "at its next start");
+	log_warning("the container engine has not finished creating containers; agentd will adopt "
+		    "them at its next start");
 	sd_event_exit(agentd->daemon->loop, 0);
 }
 

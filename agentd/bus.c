@@ -16,8 +16,8 @@ static bool id_valid(struct bus_call *call, const char *what, const char *id)
 {
 	if (id && instance_id_valid(id))
 		return true;
-	bus_call_failf(call, FAILURE_INVALID, "use only a-z, 0-9, - and .",
-		       "cannot execute a command for %s '%.80s': it is not a valid id", what,
+	bus_call_failf(call, FAILURE_INVALID, "use only a-z, 0-9, hyphens and dots",
+		       "cannot execute a command for %s '%.80s': the id is invalid", what,
 		       id ? id : "");
 	return false;
 }
@@ -34,10 +34,11 @@ static bool engine_available(struct bus_call *call, const struct agentd *agentd)
 	}
 	if (agentd->engine->up && agentd->adopted)
 		return true;
-	bus_call_failf(
-		call, FAILURE_ENGINE, "`docker info` on that machine shows the engine's state",
-		"cannot reach the container engine of machine %s: %s", machine,
-		agentd->engine->error ? agentd->engine->error : "its containers are not known yet");
+	bus_call_failf(call, FAILURE_ENGINE,
+		       "run `docker info` on that machine to check the engine",
+		       "cannot reach the container engine on machine %s: %s", machine,
+		       agentd->engine->error ? agentd->engine->error
+					     : "agentd has not listed the containers yet");
 	return false;
 }
 
@@ -88,7 +89,8 @@ static bool may_start(struct bus_call *call, const struct agentd *agentd, const 
 	problem = agentd->network.error ? agentd->network.error : filter_problem(agentd->filter);
 	if (!problem)
 		return true;
-	bus_call_failf(call, FAILURE_NOT_READY, "`ployzctl status` shows when the machine is ready",
+	bus_call_failf(call, FAILURE_NOT_READY,
+		       "retry when `ployzctl status` reports the machine as ready",
 		       "cannot start service %s on machine %s: %s", service->name,
 		       agentd->config->daemon.machine, problem);
 	return false;
@@ -271,8 +273,8 @@ static bool is_own_id(struct bus_call *call, const struct agent_start *order)
 	if (streq(order->instance, id))
 		return true;
 	bus_call_failf(call, FAILURE_INVALID, NULL,
-		       "cannot start %.80s: slot %lld of service %s in namespace %s and deploy %s "
-		       "must have the id %s",
+		       "cannot start %.80s: the instance for slot %lld of service %s in namespace "
+		       "%s, deploy %s, must have the id %s",
 		       order->instance, (long long)order->slot, order->service->name, command->ns,
 		       command->deploy, id);
 	return false;
@@ -360,7 +362,8 @@ static bool is_committed(struct bus_call *call, const struct agentd *agentd,
 
 	if (!seen || !seen->head || !head_instance(seen->head, ref->instance, NULL))
 		return false;
-	bus_call_failf(call, FAILURE_REFUSED, "deploy a manifest that does not contain it",
+	bus_call_failf(call, FAILURE_REFUSED,
+		       "deploy a manifest that no longer needs this instance",
 		       "cannot remove %s: it is committed in namespace %s", ref->instance,
 		       ref->command.ns);
 	return true;

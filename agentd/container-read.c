@@ -210,7 +210,7 @@ char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool
 	if (oom)
 		cause = " exceeded its memory limit (OOM) and";
 	else if (podman && exit_code == EXIT_KILLED && service && service->resources.memory)
-		cause = " was killed, possibly at its memory limit (OOM), and";
+		cause = " was killed, possibly for exceeding its memory limit (OOM), and";
 	return xasprintf("%s%s ended with exit code %lld", subject, cause, (long long)exit_code);
 }
 

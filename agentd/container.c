@@ -168,7 +168,7 @@ static int add_tmpfs(const struct service *service, const struct mount *mount,
 	 * owner. */
 	if (mount->owner && context->podman && !streq(mount->owner, service->user))
 		return failure_set(failure, FAILURE_REFUSED,
-				   "use the same uid:gid for both, or omit `owner`",
+				   "set `owner` and `user` to the same uid:gid, or omit `owner`",
 				   "cannot mount a tmpfs at %s: Podman supports only an `owner` "
 				   "that equals the service's `user`",
 				   mount->target);
@@ -418,21 +418,20 @@ static int common(const struct service *service, const char *ns, const struct vo
 /* The engine's volumes are plain directories, so other drivers and quotas are refused. */
 static int volumes_check(const struct volume *volumes, size_t count, struct failure *failure)
 {
-	static const char *const hint = "remove that field from the volume in the manifest";
+	static const char *const hint = "omit the volume's `driver` and `quota` in the manifest";
 
 	for (size_t i = 0; i < count; i++) {
 		const struct volume *volume = &volumes[i];
 
 		if (volume->driver == VOLUME_BTRFS || volume->driver == VOLUME_ZFS)
 			return failure_set(failure, FAILURE_REFUSED, hint,
-					   "cannot create volume %s: this machine has only plain "
-					   "directories (driver "
-					   "dir)",
+					   "cannot create volume %s: this machine supports only "
+					   "plain directories (driver dir)",
 					   volume->name);
 		if (volume->quota)
 			return failure_set(
 				failure, FAILURE_REFUSED, hint,
-				"cannot create volume %s: plain directories have no quota",
+				"cannot create volume %s: plain directories do not support quotas",
 				volume->name);
 	}
 	return 0;

@@ -188,8 +188,8 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
 	records_set_restart(control->agentd->records, control->fact->id,
 			    !engine_ok(answer) && control->fact->state == INSTANCE_READY);
 	if (!engine_ok(answer))
-		log_info("cannot set the restart policy of %s: %s; agentd restarts the container "
-			 "instead of the engine",
+		log_info("cannot set the restart policy of %s: %s; agentd will handle the "
+			 "container's restarts itself",
 			 control->fact->id, answer->message);
 }
 

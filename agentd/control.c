@@ -287,7 +287,7 @@ bool control_died(struct control *control, int64_t exit_code)
 	_cleanup_free_ char *ended = exit_text(control, exit_code);
 	_cleanup_free_ char *reason = xasprintf("%s%s", ended,
 						never_ready ? " before it was ready"
-						: again	    ? "; waiting for its restart"
+						: again	    ? "; restart pending"
 							    : "");
 
 	if (control->start_wanted ||
@@ -387,7 +387,7 @@ static bool apply_running(struct control *control, const struct container_seen *
 static bool left_ended(struct control *control, int64_t exit_code)
 {
 	_cleanup_free_ char *ended = exit_text(control, exit_code);
-	_cleanup_free_ char *reason = xasprintf("%s, and the engine does not restart it", ended);
+	_cleanup_free_ char *reason = xasprintf("%s, and the engine will not restart it", ended);
 
 	return control_event(control, EVENT_ENDED, reason);
 }

@@ -27,8 +27,10 @@ int engine_new(struct agentd *agentd, const char *address, const struct engine_o
 	if (!str_starts(address, UNIX_SCHEME "/"))
 		return failure_set(
 			failure, FAILURE_INVALID,
-			"set, for example, `engine = unix:///var/run/docker.sock`",
-			"cannot use container engine %s: its address is not unix:///PATH", address);
+			"set `engine` to a socket URL such as unix:///var/run/docker.sock",
+			"cannot use container engine %s: the address must have the form "
+			"unix:///PATH",
+			address);
 	engine = xcalloc(1, sizeof(*engine));
 	engine->agentd = agentd;
 	engine->ops = ops;
@@ -184,7 +186,8 @@ static void start_request(struct engine_request *request, const char *method, co
 	options->userdata = request;
 	if (http_start(engine->agentd->http, options, &request->http) == 0)
 		return;
-	log_error("cannot send a request to the container engine: its path is too long: %.100s",
+	log_error("cannot send a request to the container engine: the request path is too long: "
+		  "%.100s",
 		  path);
 	request->http = NULL;
 	TAILQ_INSERT_TAIL(&engine->unsent, request, link);

@@ -150,7 +150,8 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	if (codec_parse(&instances_schema, entry->data, entry->size, CODEC_LENIENT,
 			(void **)&instances, &failure) < 0) {
 		/* Only this machine writes the subject, so the entry can be overwritten. */
-		log_warning("cannot decode entry %llu on %s: %s%s%s; the next change replaces it",
+		log_warning("cannot decode entry %llu on %s: %s%s%s; the next change will "
+			    "overwrite the entry",
 			    (unsigned long long)entry->sequence, entry->subject,
 			    failure.path ? failure.path : "", failure.path ? ": " : "",
 			    failure.message);
@@ -451,12 +452,12 @@ static void cloned(struct fact_list *list, uint64_t sequence)
 
 	list->cloned = true;
 	failure_set(&facts->cloned, FAILURE_REFUSED,
-		    "give one of the two machines another id, then restart agentd",
+		    "give one of the two machines a different id, then restart agentd",
 		    "cannot publish facts for machine %s: another machine with this id wrote the "
 		    "facts of namespace %s (entry %llu of %s)",
 		    facts->agentd->config->daemon.machine, list->ns, (unsigned long long)sequence,
 		    STREAM_FACTS);
-	log_write(LOG_CRIT, NULL, "%s; %s; no instance is started until then",
+	log_write(LOG_CRIT, NULL, "%s; %s; no instances will be started until then",
 		  facts->cloned.message, facts->cloned.hint);
 }
 

@@ -106,10 +106,11 @@ char *filter_packet_refusal(const struct filter_packet *packet, const char *prot
 		{ FILTER_SOURCE, "the source address does not belong to the container" },
 		{ FILTER_LOOPBACK,
 		  "containers cannot connect to the machine's loopback addresses" },
-		{ FILTER_MACHINE, "containers may not connect to this port of the machine; the "
-				  "option `machine-port` can permit it" },
-		{ FILTER_NAMESPACE, "the service does not permit connections from that namespace; "
-				    "`reachable_from` in its manifest can permit them" },
+		{ FILTER_MACHINE, "containers may not connect to this port of the machine; to "
+				  "allow it, add the port to `machine-port`" },
+		{ FILTER_NAMESPACE,
+		  "the service does not permit connections from that namespace; to allow them, set "
+		  "`reachable_from` in the service's manifest" },
 	};
 	_cleanup_free_ char *service = service_of(packet);
 	const char *reason = protection;

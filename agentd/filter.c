@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #define GROUP_BASE 0x5000u /* base nflog group; the subnet's third octet is added */
-#define NEEDS "agentd needs CAP_NET_ADMIN, or `isolation = off`"
+#define NEEDS "give agentd CAP_NET_ADMIN, or set `isolation = off`"
 
 DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
 
@@ -312,8 +312,8 @@ void filter_take(struct filter *filter, const char *subject, uint64_t sequence, 
 		 size_t size)
 {
 	if (filter_view_take(&filter->view, subject, data, size) < 0)
-		log_warning("cannot decode entry %llu on %s; the packet filter keeps using the "
-			    "previous entry",
+		log_warning("cannot decode entry %llu on %s: it is malformed; the packet filter "
+			    "keeps using the previous entry",
 			    (unsigned long long)sequence, subject);
 }
 
@@ -356,7 +356,7 @@ static int check(const struct agentd_config *config)
 	if (!filter_name_valid(config->bridge)) {
 		log_error("cannot create the packet filter's tables: they are named after the "
 			  "bridge, and '%s' is not a valid table name; use a bridge whose name "
-			  "begins with a letter, or `isolation = off`",
+			  "begins with a letter, or set `isolation = off`",
 			  config->bridge);
 		return -EINVAL;
 	}

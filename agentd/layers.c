@@ -23,7 +23,7 @@ static const char *read_into(const char *id, const char *config, size_t size, ch
 	json = json_bounded(config, size, 0, NULL);
 	all = json_object_get(json_object_get(json, "rootfs"), "diff_ids");
 	if (!json_array_size(all))
-		return "the image's configuration names no layers";
+		return "the image's configuration lists no layers";
 	if (json_array_size(all) > COPY_LAYERS_MAX)
 		return "the image has too many layers";
 	json_array_foreach (all, i, item) {

@@ -19,7 +19,7 @@ void locks_expire(void *userdata)
 	uint64_t next = 0, now = boot_now_usec();
 
 	if (locks_lapse(&agentd->locks, now)) {
-		log_notice("a lock has lapsed: no message from its holder for %llu s",
+		log_notice("a deploy's lock has expired: no message from its holder for %llu s",
 			   LOCK_TERM_USEC / 1000000);
 		agentd->locks.unsaved = true;
 		locks_ended(agentd);

@@ -25,7 +25,7 @@ int locks_load(struct agentd *agentd)
 	r = locks_decode(&agentd->locks, json, boot_now_usec());
 	if (r < 0)
 		log_error("cannot read %s, which holds the namespaces' epochs: it is damaged; when "
-			  "no deploy is running, remove it and start agentd again",
+			  "no deploy is running, remove the file and restart agentd",
 			  path);
 	return r;
 }

@@ -144,7 +144,7 @@ static void on_line(const char *name, const char *line, size_t size, bool cut, v
 	if (strlen(progress.message) != size || memcmp(progress.message, line, size) != 0)
 		progress.bytes = base64(line, size);
 	if (cut) {
-		char *more = xasprintf("%s … (line cut at %d KiB)", progress.message,
+		char *more = xasprintf("%s … (line truncated at %d KiB)", progress.message,
 				       LINE_MAX_BYTES / 1024);
 
 		free(progress.message);

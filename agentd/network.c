@@ -60,8 +60,9 @@ static void is_ready(struct network *network)
 	if (network->verdict == NETWORK_GOOD)
 		failure_clear(&network->difference);
 	if (!network->ready && !network->differs)
-		log_info("containers' network %s: bridge %s, %s", network->agentd->config->network,
-			 network->agentd->config->bridge, network->subnet);
+		log_info("containers' network %s: bridge %s, subnet %s",
+			 network->agentd->config->network, network->agentd->config->bridge,
+			 network->subnet);
 	network->ready = true;
 	network->on_ready(network->agentd);
 }
@@ -136,7 +137,7 @@ static void create(struct network *network)
 	if (other) {
 		set_error(network,
 			  xasprintf("link %s has address %s, which the containers' network %s "
-				    "needs; remove it (`ip link del %s`) if it is unused",
+				    "needs; if the link is unused, remove it with `ip link del %s`",
 				    other, network->address, config->network, other));
 		return;
 	}
@@ -214,7 +215,7 @@ static void replace(struct network *network, const json_t *seen)
 	_cleanup_free_ char *escaped = http_escape(filters, NULL);
 	_cleanup_free_ char *path = xasprintf("/containers/json?all=1&filters=%s", escaped);
 	_cleanup_free_ char *hint =
-		xasprintf("remove it (`%s network rm %s`)",
+		xasprintf("remove the network with `%s network rm %s`",
 			  network->agentd->engine->podman ? "podman" : "docker", name);
 
 	if (!json_object_get(json_object_get(seen, "Labels"), NETWORK_LABEL)) {

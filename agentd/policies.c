@@ -36,7 +36,7 @@ bool policies_take(struct map *policies, const struct stream_entry *entry)
 			(void **)&seen->policy, &failure) < 0) {
 		seen->error = xasprintf("cannot decode the policy of namespace %s (entry %llu): %s",
 					ns, (unsigned long long)entry->sequence, failure.message);
-		log_warning("%s; no instance of the namespace is started", seen->error);
+		log_warning("%s; no instances will be started in the namespace", seen->error);
 	}
 	seen_free(map_get(policies, ns));
 	map_put(policies, ns, seen);
@@ -80,7 +80,7 @@ int policies_permit(const struct agentd *agentd, const struct agent_command *com
 	const struct policy *policy = seen ? seen->policy : NULL;
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	_cleanup_free_ char *hint =
-		xasprintf("`ployzctl ns policy %s` shows and changes the policy", ns);
+		xasprintf("run `ployzctl ns policy %s` to view or change the policy", ns);
 
 	if (seen && seen->error)
 		failure_set(&why, FAILURE_FAILED, NULL, "%s", seen->error);

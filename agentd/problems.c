@@ -42,8 +42,8 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 	else if (engine->unanswered_polls >= WATCH_UNANSWERED_POLLS)
 		problem_raise(
 			list,
-			"container engine at %s does not answer: it is stopped or overloaded; run "
-			"`systemctl restart %s`, or resume its process with SIGCONT",
+			"container engine at %s does not answer: it is suspended or overloaded; "
+			"run `systemctl restart %s`, or resume its process with SIGCONT",
 			engine->socket, engine_units(engine));
 	if (engine->root)
 		check_disk(list, "the container engine", engine->root);

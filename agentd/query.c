@@ -126,7 +126,7 @@ static void on_limit(void *userdata)
 		return;
 	}
 	bus_call_failf(query->call, FAILURE_ENGINE,
-		       "`docker info` on that machine shows the engine's state",
+		       "run `docker info` on that machine to check the engine",
 		       "cannot inspect the candidates on machine %s: the container engine did not "
 		       "answer within %llu s",
 		       agentd->config->daemon.machine, QUERY_USEC / 1000000);

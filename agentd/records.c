@@ -103,7 +103,7 @@ static int load(struct records *records)
 	json = json_loadb(text, size, 0, NULL);
 	if (!json_is_object(json_object_get(json, "containers"))) {
 		log_error("cannot read %s, which records agentd's containers: it is damaged; "
-			  "remove it and start agentd again",
+			  "remove the file and restart agentd",
 			  records->path);
 		return -EINVAL;
 	}

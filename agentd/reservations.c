@@ -95,7 +95,7 @@ static int within_capacity(const struct reservation *want, const struct capacity
 			   const struct tally *used, struct failure *failure)
 {
 	_cleanup_free_ char *other =
-		used->biggest ? xasprintf(" (the largest user is namespace %s)", used->biggest)
+		used->biggest ? xasprintf(" (namespace %s uses the most memory)", used->biggest)
 			      : xstrdup("");
 
 	if (capacity->memory && want->memory && used->memory + want->memory > capacity->memory) {

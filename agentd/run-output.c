@@ -49,7 +49,7 @@ static void begin_window(struct run_output *output)
 {
 	if (output->left_out)
 		forward(output, "stderr",
-			xasprintf("… (%zu lines left out: more than %d per second)",
+			xasprintf("… (%zu lines omitted: more than %d per second)",
 				  output->left_out, WINDOW_LINES));
 	output->left_out = output->window_lines = output->window_bytes = 0;
 	output->window_since = boot_now_usec();
@@ -59,7 +59,7 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 {
 	struct run_output *output = userdata;
 	_cleanup_free_ char *text = str_valid(line, size);
-	char *message = xasprintf("%s%s", text, cut ? " … (line cut)" : "");
+	char *message = xasprintf("%s%s", text, cut ? " … (line truncated)" : "");
 
 	timer_disarm(output->hold);
 	free(output->last);
@@ -146,7 +146,7 @@ static void read_last_lines(struct run_output *output)
 	lines_clear(&output->lines);
 	output->lines = (struct lines){ .fn = on_line, .userdata = output };
 	begin_window(output);
-	forward(output, "stderr", xstrdup("… (output left out; its last lines follow)"));
+	forward(output, "stderr", xstrdup("… (output omitted; the last lines follow)"));
 	read_output(output, tail);
 }
 

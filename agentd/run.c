@@ -227,7 +227,7 @@ static void end_with(struct run *run, int64_t code, bool oom)
 	} else if (run->timed_out) {
 		_cleanup_free_ char *limit = duration_human(pre_deploy->timeout);
 
-		end(run, RAN_FAILED, code, xasprintf("it did not end within %s", limit));
+		end(run, RAN_FAILED, code, xasprintf("it did not finish within %s", limit));
 	} else if (code == 0) {
 		end(run, RAN_DONE, 0, NULL);
 	} else {

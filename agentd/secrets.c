@@ -73,7 +73,7 @@ static int open_value(const struct agentd *agentd, const struct sealed_list *fro
 	if (!why)
 		return 0;
 	return failure_set(failure, FAILURE_FAILED, "deploy again",
-			   "cannot open version %lld of secret %s/%s: %s",
+			   "cannot decrypt version %lld of secret %s/%s: %s",
 			   (long long)setting->version, from->ns, setting->secret, why);
 }
 
@@ -88,7 +88,7 @@ static int open_variable(const struct agentd *agentd, const struct sealed_list *
 	if (r == 0 && strlen(value) != size)
 		r = failure_set(
 			failure, FAILURE_INVALID, "mount the secret under `files` instead",
-			"cannot set variable %s to secret %s/%s: the value contains a zero byte",
+			"cannot set variable %s to secret %s/%s: the value contains a NUL byte",
 			setting->key, from->ns, setting->secret);
 	if (r == 0)
 		pairs_add(ret_env, setting->key, value);
@@ -130,7 +130,7 @@ static int make_directory(const struct agentd *agentd, const char *path, struct 
 	return why ? failure_set(
 			     failure, FAILURE_REFUSED,
 			     "set `secrets` to a directory on a tmpfs that only agentd can read",
-			     "cannot open secrets in %s on machine %s: %s", all,
+			     "cannot store decrypted secrets in %s on machine %s: %s", all,
 			     agentd->config->daemon.machine, why)
 		   : 0;
 }
@@ -185,7 +185,7 @@ int secrets_open_again(const struct agentd *agentd, const char *instance,
 	if (!order)
 		return failure_set(
 			failure, FAILURE_FAILED, "deploy again",
-			"cannot open the secrets of %s: its saved start request is missing",
+			"cannot decrypt the secrets of %s: its saved start request is missing",
 			instance);
 	return secrets_open(
 		agentd, instance, order->service,

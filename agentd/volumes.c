@@ -28,10 +28,10 @@ static void missing(struct volume_check *check)
 {
 	const char *name = check->names[check->next];
 	_cleanup_free_ char *volume = container_volume(check->ns, name);
-	_cleanup_free_ char *reason = xasprintf("volume %s is recorded on this machine, but the "
-						"engine has no volume %s; restore it "
-						"under that name, then deploy again",
-						name, volume);
+	_cleanup_free_ char *reason =
+		xasprintf("volume %s is recorded on this machine, but the engine has no volume %s; "
+			  "restore the volume under that name, then deploy again",
+			  name, volume);
 
 	check->fn(VOLUMES_MISSING, reason, check->userdata);
 }

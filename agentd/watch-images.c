@@ -130,8 +130,8 @@ void image_watch_check(const struct agentd *agentd, struct problem_list *list)
 		if (image->seen && image->absent)
 			problem_raise(list,
 				      "image %s missing from the container engine: the next deploy "
-				      "of its service needs it; pull or build it again, or run "
-				      "`ployzctl image push %s` on a machine that has it",
+				      "of its service will need it; pull or rebuild the image, or "
+				      "run `ployzctl image push %s` on a machine that has it",
 				      i->key, i->key);
 	}
 }

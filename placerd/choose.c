@@ -123,7 +123,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 	if (planning->n_hosts == 1)
 		*ret_why = xstrdup("the only machine");
 	else if (n_fit == 1)
-		*ret_why = xstrdup("the only machine that can take it");
+		*ret_why = xstrdup("the only eligible machine");
 	else
 		*ret_why = xasprintf("best of %zu eligible machines: %s", n_fit,
 				     compare(&best, &second, &order));

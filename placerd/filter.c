@@ -107,7 +107,7 @@ static char *by_image(const struct placing *placing, const struct host *host)
 		    (service->pull != PULL_NEVER &&
 		     (placing->source || strchr(service->image, '@'))))
 			return NULL;
-		return xasprintf("it does not have image %s, which the service has to run, and %s "
+		return xasprintf("it does not have image %s, which the service must run, and %s "
 				 "cannot be pulled by digest",
 				 placing->pinned, service->image);
 	}
@@ -200,7 +200,8 @@ static char *by_memory(const struct placing *placing, const struct host *host)
 		return NULL;
 	wants = size_human(wanted);
 	left = size_human(host->memory_left > 0 ? (uint64_t)host->memory_left : 0);
-	return xasprintf("the service requests %s of memory, %s is available", wants, left);
+	return xasprintf("the service requests %s of memory, but only %s is available", wants,
+			 left);
 }
 
 static char *by_cpus(const struct placing *placing, const struct host *host)
@@ -226,24 +227,24 @@ static const struct {
 				"run `ployzctl machine activate MACHINE`" },
 	[FILTER_REGION] = { by_region, true, "", "run `ployzctl region set REGION compute`" },
 	[FILTER_ENGINE] = { by_engine, true, "",
-			    "`ployzctl status` shows which components are down on each machine" },
+			    "run `ployzctl status` to see which components are down" },
 	[FILTER_PLACEMENT] = { by_placement, true, ".placement",
-			       "change `placement`, or the machines' labels" },
+			       "change `placement` or the machines' labels" },
 	[FILTER_ARCH] = { by_arch, true, ".placement.labels.arch",
 			  "change `placement`, or add a machine with that architecture" },
 	[FILTER_VOLUME] = { by_volume, true, ".mounts",
-			    "start that machine again, or give the service a volume with a "
-			    "different name" },
+			    "make the volume's machine available again, or give the service a "
+			    "volume with a different name" },
 	[FILTER_IMAGE] = { by_image, false, ".image",
 			   "load the image on that machine, or set `pull: missing`" },
 	[FILTER_PORT] = { by_port, false, ".publish",
 			  "choose another host_port, or stop the program that uses this port" },
 	[FILTER_MEMORY] = { by_memory, false, ".resources.memory",
-			    "request less, remove another service, or set `update: stop-first` if "
-			    "the old and new instances do not fit together" },
+			    "request less memory, remove another service, or set `update: "
+			    "stop-first` if the old and new instances do not fit together" },
 	[FILTER_CPUS] = { by_cpus, false, ".resources.cpus",
-			  "request less, remove another service, or set `update: stop-first` if "
-			  "the old and new instances do not fit together" },
+			  "request fewer CPUs, remove another service, or set `update: stop-first` "
+			  "if the old and new instances do not fit together" },
 };
 
 enum filter filter_host(const struct placing *placing, const struct host *host, bool fresh,
@@ -319,14 +320,14 @@ void filter_refuse(const struct placing *placing, int64_t slot)
 		plan_refuse(
 			planning,
 			xasprintf("services.%s%s", placing->service->name, filters[furthest].path),
-			filters[furthest].hint, "no machine can take service %s: %s",
+			filters[furthest].hint, "cannot place service %s: %s",
 			placing->service->name,
-			text.text ? text.text : "the cluster has no machine");
+			text.text ? text.text : "the cluster has no machines");
 	else
 		plan_refuse(
 			planning,
 			xasprintf("services.%s%s", placing->service->name, filters[furthest].path),
-			filters[furthest].hint, "no machine can take slot %lld of service %s: %s",
+			filters[furthest].hint, "cannot place slot %lld of service %s: %s",
 			(long long)slot, placing->service->name,
-			text.text ? text.text : "the cluster has no machine");
+			text.text ? text.text : "the cluster has no machines");
 }

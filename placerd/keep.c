@@ -19,7 +19,7 @@ char *lost_machine(const struct planning *planning, const char *machine)
 	if (!host->view->probe)
 		return xasprintf("machine %s did not answer", machine);
 	if (!host->view->probe->engine)
-		return xasprintf("the container engine of machine %s cannot be reached", machine);
+		return xasprintf("the container engine on machine %s cannot be reached", machine);
 	return NULL;
 }
 
@@ -31,7 +31,8 @@ bool give_up(struct planning *planning, const char *service, const struct slot *
 	if (!lost)
 		return false;
 	plan_warn(planning,
-		  "%s: instance %s of slot %lld of service %s stays there and gets no traffic",
+		  "%s: instance %s of slot %lld of service %s is left on that machine and will get "
+		  "no traffic",
 		  lost, slot->instance, (long long)slot->slot, service);
 	return true;
 }
@@ -61,8 +62,8 @@ void find_change(const struct placing *placing, const struct host *host, const s
 		return;
 	}
 	differs = before ? diff_service(before, service, running, digest)
-			 : xstrdup("the committed manifest, which would show the difference, is "
-				   "not in the store");
+			 : xstrdup("details unknown, because the committed manifest is not in the "
+				   "store");
 	ret->why =
 		xasprintf("changed: %s%s", differs ? differs : "the way the container is created",
 			  host_digest(host, placing) ? "" : "; the image is fetched first");
@@ -117,7 +118,7 @@ static void drop_rank(struct placing *placing, const struct rank *rank, bool oth
 	int64_t replicas = placing->service->replicas;
 	struct host *host = host_find(planning, rank->slot->machine);
 	_cleanup_free_ char *why = xasprintf(
-		"the service has %lld replica%s now%s%s", (long long)replicas,
+		"the service now has %lld replica%s%s%s", (long long)replicas,
 		replicas == 1 ? "" : "s", rank->state && others_ready ? "; this instance is " : "",
 		rank->state && others_ready ? states[rank->state] : "");
 

@@ -68,7 +68,7 @@ static void warn_open(struct planning *planning)
 		  "deploy %s of this namespace has been open since %s on machine %s%s%s: this plan "
 		  "does not include its changes",
 		  open->deploy, open->since ? open->since : "an unknown time",
-		  open->machine ? open->machine : "unknown", open->operator_ ? ", by " : "",
+		  open->machine ? open->machine : "unknown", open->operator_ ? ", started by " : "",
 		  open->operator_ ? open->operator_ : "");
 }
 
@@ -94,7 +94,7 @@ static void warn_missing(struct planning *planning)
 		if (other->head->n_services && !other->manifest)
 			plan_warn(planning,
 				  "the committed manifest of namespace %s is not in the store: the "
-				  "memory and CPUs that its instances request are not counted",
+				  "memory and CPU requests of its instances are not counted",
 				  other->head->ns);
 	}
 }
@@ -133,7 +133,7 @@ static void find_changes(struct planning *planning)
 		plan->changes |= plan->routes[i].action != ROUTE_KEEP;
 	plan->removes_all = committed && input->head->n_services && !input->manifest->n_services;
 	if (plan->removes_all)
-		plan_warn(planning, "this removes everything in namespace %s", plan->ns);
+		plan_warn(planning, "this plan removes everything in namespace %s", plan->ns);
 }
 
 static void plan_slots(struct planning *planning)

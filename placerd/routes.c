@@ -48,8 +48,8 @@ static void check_owner(struct planning *planning, const struct route_owners *ow
 
 	if (!route_conflict_of(owners, planning->wanted, route, &conflict))
 		return;
-	hint = xasprintf("choose another %s, remove the route from namespace %s first%s%s",
-			 route->host ? "host or path" : "port", conflict.ns,
+	hint = xasprintf("choose another %s remove the route from namespace %s first%s%s",
+			 route->host ? "host or path," : "port, or", conflict.ns,
 			 route->host ? ", or have that namespace's manifest grant the host to "
 				     : "",
 			 route->host ? planning->wanted->ns : "");
@@ -105,8 +105,8 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 			continue;
 		if (!this_known && claimed) {
 			plan_warn(planning,
-				  "route %s: on machine %s, %s listens on that port; unless it is "
-				  "the gateway, the route cannot be served there",
+				  "route %s: on machine %s, %s listens on that port; unless that "
+				  "program is the gateway, the route cannot be served there",
 				  route->key, view->member->id, who);
 		} else if (count++ == 0) {
 			first = steal(who);
@@ -119,12 +119,12 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 	more = count > 1 ? xasprintf(" (and on %zu other machine%s)", count - 1,
 				     count == 2 ? "" : "s")
 			 : xstrdup("");
-	plan_refuse(
-		planning, route_path(input->manifest, route),
-		known ? "choose another port, or remove the published port with an earlier deploy"
-		      : "choose another port, or stop that program",
-		"cannot serve route %s: %s listens on port %lld of machine %s%s", route->key, first,
-		(long long)route->listen, machine, more);
+	plan_refuse(planning, route_path(input->manifest, route),
+		    known ? "choose another port, or first remove the published port in a separate "
+			    "deploy"
+			  : "choose another port, or stop that program",
+		    "cannot serve route %s: %s listens on port %lld of machine %s%s", route->key,
+		    first, (long long)route->listen, machine, more);
 }
 
 static const struct head_route *committed_route(const struct planning *planning, const char *key)
@@ -144,9 +144,10 @@ static void warn_ungranted(struct planning *planning, const struct head *other,
 		if (route_conflict_of(before, other, route, NULL) ||
 		    !route_conflict_of(after, other, route, &conflict))
 			continue;
-		plan_warn(planning,
-			  "route %s of namespace %s loses its grant and is no longer served: %s",
-			  conflict.key, other->ns, conflict.reason);
+		plan_warn(
+			planning,
+			"route %s of namespace %s will lose its grant and no longer be served: %s",
+			conflict.key, other->ns, conflict.reason);
 	}
 }
 

@@ -111,7 +111,7 @@ static bool replace_here(struct placing *placing, struct host *host, const struc
 static char *not_running(const struct slot *slot, const struct instance *seen)
 {
 	if (!seen || seen->state == INSTANCE_GONE)
-		return xasprintf("the instance is gone (%s)", slot->instance);
+		return xasprintf("instance %s no longer exists", slot->instance);
 	return xasprintf("the instance %s %s%s%s", seen->state == INSTANCE_FAILED ? "has" : "is",
 			 instance_state_names[seen->state], seen->reason ? ": " : "",
 			 seen->reason ? seen->reason : "");
@@ -168,7 +168,7 @@ static char *why_moved(struct placing *placing, const struct slot *slot, const c
 	if (host_instance(host, slot->instance))
 		*ret_old = slot->instance;
 	filter_host(placing, host, true, &unfit);
-	return xasprintf("leaves machine %s: %s", slot->machine,
+	return xasprintf("cannot stay on machine %s: %s", slot->machine,
 			 unfit ? unfit : "the old and the new instance do not fit there together");
 }
 
@@ -234,7 +234,7 @@ static void place_global(struct placing *placing)
 			continue;
 		while (is_planned(placing, number))
 			number++;
-		place(placing, number, NULL, host, "one on each machine that can take it");
+		place(placing, number, NULL, host, "one on each eligible machine");
 		any = true;
 	}
 	if (!any)
@@ -301,14 +301,14 @@ void slots_remove_services(struct planning *planning)
 			continue;
 		if (!all)
 			plan_warn(planning,
-				  "service %s is not in the manifest: it is removed with its %zu "
-				  "instance%s",
+				  "service %s is not in the manifest: it will be removed, along "
+				  "with its %zu instance%s",
 				  service->name, service->n_slots,
 				  service->n_slots == 1 ? "" : "s");
 		for (size_t j = 0; j < service->n_slots; j++)
 			if (!give_up(planning, service->name, &service->slots[j]))
 				remove_slot(planning, service->name, &service->slots[j],
 					    all ? "everything is removed"
-						: "the manifest does not name the service");
+						: "the service is not in the manifest");
 	}
 }

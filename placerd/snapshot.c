@@ -144,17 +144,19 @@ static void complete(void *userdata)
 	list_errors(s);
 	if (strv_contains(s->unreadable, s->reading->ns))
 		failure_set(&failure, FAILURE_FAILED,
-			    "a newer version of Ployz may have written it",
-			    "cannot decode entry %llu of namespace %s",
+			    "check that all machines run the same version of Ployz",
+			    "cannot decode entry %llu of namespace %s: it may have been written by "
+			    "a newer version of Ployz",
 			    (unsigned long long)s->reading->last, s->reading->ns);
 	/* The default policy may permit more than the undecodable policy does. */
 	else if (policy_error)
-		failure_set(&failure, FAILURE_FAILED, "set it again with `ployzctl ns policy`",
+		failure_set(&failure, FAILURE_FAILED,
+			    "set the policy again with `ployzctl ns policy`",
 			    "cannot decode the policy of namespace %s: %s", s->reading->ns,
 			    policy_error);
 	else if (!s->n_members)
 		failure_set(&failure, FAILURE_NOT_READY,
-			    "`ployzctl status` shows the machines; meshd writes their records",
+			    "run `ployzctl status` to check that meshd is running",
 			    "cannot plan namespace %s: the store has no member record",
 			    s->reading->ns);
 	finish(s, &failure);
@@ -228,7 +230,7 @@ static void on_deadline(void *userdata)
 	else
 		failure_set(&failure, FAILURE_NO_QUORUM,
 			    "run `ployzctl status` to find the cause, then retry",
-			    "cannot read " STREAM_INTENT ": incomplete after %llu s",
+			    "cannot read " STREAM_INTENT ": timed out after %llu s",
 			    (unsigned long long)(SNAPSHOT_USEC / 1000000));
 	finish(s, &failure);
 }

@@ -150,7 +150,7 @@ static void check_driver(struct planning *planning, const struct volume *volume)
 	if (volume->driver == VOLUME_BTRFS || volume->driver == VOLUME_ZFS)
 		plan_refuse(planning, xasprintf("volumes.%s.driver", volume->name),
 			    "omit `driver`, or set it to `dir` (a plain directory)",
-			    "no machine offers the volume driver %s",
+			    "cannot use volume driver %s: no machine supports it",
 			    volume_driver_names[volume->driver]);
 	else if (record && record->driver != VOLUME_AUTO && volume->driver != VOLUME_AUTO &&
 		 record->driver != volume->driver)
@@ -195,10 +195,10 @@ static void check_writers(struct planning *planning, const struct volume *volume
 			else if (writer && !streq(writer, service->name))
 				plan_refuse(planning,
 					    xasprintf("services.%s.mounts[%zu]", service->name, j),
-					    "mount it read-only in one of them, or set the "
-					    "volume's mode to colocated",
+					    "mount the volume read-only in one of the services, or "
+					    "set its mode to colocated",
 					    "volume %s is exclusive and allows only one writer, "
-					    "but it is already written by service %s",
+					    "but service %s already mounts it read-write",
 					    volume->name, writer);
 			writer = service->name;
 		}

@@ -152,7 +152,8 @@ static void refusals(void)
 		  "there is no volume 'data'" },
 		{ "shop", "\"command\":[\"x\"]", "\"data\":{\"driver\":\"zfs\"}",
 		  "plain directories" },
-		{ "shop", "\"command\":[\"x\"]", "\"data\":{\"quota\":\"1G\"}", "no quota" },
+		{ "shop", "\"command\":[\"x\"]", "\"data\":{\"quota\":\"1G\"}",
+		  "do not support quotas" },
 		{ "shop", "\"cap_add\":[\"CHOWN\"]", "", NULL },
 		{ "system", "\"privileged\":true", "", NULL },
 	};

@@ -345,7 +345,7 @@ static void engine_problems(void)
 	is(problems_after(5), "[]", "a healthy machine has no problems");
 	engine.hold = "engine";
 	is(problems_after(WATCH_UNANSWERED_POLLS), "[]", "a slow ping is tolerated");
-	has_part(problems_after(1), "does not answer: it is stopped or overloaded",
+	has_part(problems_after(1), "does not answer: it is suspended or overloaded",
 		 "a missing one is not");
 	engine.hold = NULL;
 	settle();
@@ -459,7 +459,7 @@ static void long_requests(void)
 	ask(SUBJECT_AGENT_LIST, "{'images':['a-very-long-name','another-long-name']}");
 	has_part(answer.text, "\"engine\":true",
 		 "requests that cannot be sent are answered, and the engine stays reachable");
-	is_int((long long)count(log_lines, "its path is too long"), 2, "each is logged");
+	is_int((long long)count(log_lines, "the request path is too long"), 2, "each is logged");
 	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'a-very-long-name','pull':'always'}", command(&d1));
 	has_part(progress_take(), "the request to the engine is too long", "so is a streamed one");
 	world_end();
@@ -492,7 +492,8 @@ static void unreadable_facts(void)
 		has_part(problems_after(0), "facts have not been read yet", "  is a problem");
 		pass(SECOND);
 		lacks_part(problems_after(0), "facts", "  until they are read");
-		has_part(log_lines, "the next change replaces it", "  an invalid entry is logged");
+		has_part(log_lines, "the next change will overwrite the entry",
+			 "  an invalid entry is logged");
 		world_end();
 	}
 }
@@ -630,7 +631,8 @@ static void locks(void)
 	reserve(&blog, "blog", "'host_ports':[{'port':8080,'protocol':'udp'}]");
 	is_answer("ok", "the same number is free for UDP");
 	pass(LOCK_TERM_USEC);
-	is_int((long long)count(log_lines, "a lock has lapsed"), 1, "an expired lock is logged");
+	is_int((long long)count(log_lines, "a deploy's lock has expired"), 1,
+	       "an expired lock is logged");
 	store_put(STREAM_INTENT, "ployz.v1.intent.namespace.shop", "{\"epoch\":\"x\"}");
 	take_lock(&d2);
 	has_part(answer.failure.message, "cannot decode entry",

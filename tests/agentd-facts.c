@@ -125,7 +125,7 @@ static void cloned(void)
 	pass(60 * SECOND);
 	ok(store_last(STREAM_FACTS, "ployz.v1.facts.m1.shop") == last,
 	   "another machine with this id: its entry is not overwritten");
-	ok(strstr(log_lines, "another machine with this id") && strstr(log_lines, "another id"),
+	ok(strstr(log_lines, "another machine with this id") && strstr(log_lines, "a different id"),
 	   "the log says so, and what to do");
 	ok(problem_is_found(&agentd_health, "another machine with this id"), "so does the status");
 	appends = store.appends;
@@ -140,7 +140,7 @@ static void cloned(void)
 	take_lock(&d1);
 	ask_start(&d1, "web", 1, RUNNING);
 	is_answer("REFUSED", "nothing is started");
-	ok(answer.failure.hint && strstr(answer.failure.hint, "another id"), "  %s; %s",
+	ok(answer.failure.hint && strstr(answer.failure.hint, "a different id"), "  %s; %s",
 	   answer.failure.message, answer.failure.hint);
 	ask(SUBJECT_AGENT_RUN,
 	    "{%s,'service':{'name':'web','image':'x','pre_deploy':{'command':['x']}}}",
@@ -498,7 +498,7 @@ static void pre_deploy(void)
 	pass_locked(61);
 	take_lock(&d1);
 	ask_run();
-	ok(strstr(answer.text, "did not end within 60 s"), "a limit: %s", answer.text);
+	ok(strstr(answer.text, "did not finish within 60 s"), "a limit: %s", answer.text);
 	is_asked("/stop", 1, "it is stopped");
 	world_end();
 }
@@ -537,7 +537,8 @@ static void pre_deploy_endless(void)
 	pass(5 * SECOND);
 	take_lock(&d1);
 	ask_run();
-	ok(strstr(answer.text, "did not end within 60 s"), "and the limit holds: %s", answer.text);
+	ok(strstr(answer.text, "did not finish within 60 s"), "and the limit holds: %s",
+	   answer.text);
 	world_end();
 }
 

@@ -561,7 +561,7 @@ static void volumes(void)
 	is_state(WEB, "failed", "a volume that must exist and does not");
 	reason = published_field("shop", WEB, "reason");
 	ok(reason && strstr(reason, "volume data ") && strstr(reason, "ployz.shop.data") &&
-		   strstr(reason, "restore it"),
+		   strstr(reason, "restore the volume"),
 	   "  is named with the next step: %s", reason);
 	is_asked("/containers/create", 0, "nothing is made");
 	strv_push(&engine.volumes, xstrdup("ployz.shop.data"));

@@ -71,13 +71,13 @@ static void encoding(void)
 	has_part(text, "\"slot\":3", "its slot");
 	has_part(text, "\"instance\":\"shop.db.3.d1\"", "and its instance");
 	lacks_part(text, "\"bytes\"", "valid text is sent once");
-	lacks_part(text, "line cut", "and is not marked");
+	lacks_part(text, "line truncated", "and is not marked");
 	send_frame(pending("/logs"), 1, "a\xff\n", 3);
 	has_part(progress_take(), "\"bytes\":\"Yf8=\"", "other bytes are also sent in base64");
 	memset(longer, 'x', LINE_MAX_BYTES + 1);
 	longer[LINE_MAX_BYTES + 1] = '\n';
 	send_frame(pending("/logs"), 1, longer, LINE_MAX_BYTES + 2);
-	has_part(progress_take(), "x … (line cut at 16 KiB)", "a long line is marked");
+	has_part(progress_take(), "x … (line truncated at 16 KiB)", "a long line is marked");
 	world_end();
 }
 
@@ -231,7 +231,7 @@ static void rate_limit(void)
 	ok(pending("/logs")->paused && !n_progress, "then the engine waits");
 	pass(SECOND);
 	is_int((long long)n_progress, 2, "until the next second");
-	has_part(progress_take(), "(3 lines left out: more than 500 per second)",
+	has_part(progress_take(), "(3 lines omitted: more than 500 per second)",
 		 "dropped lines are counted");
 	pass(SECOND);
 	send_lines(255, 1024);
@@ -244,7 +244,7 @@ static void rate_limit(void)
 	engine_die(RUN, 1);
 	engine.hold = "tail=20";
 	pass(2 * SECOND);
-	has_part(progress_take(), "output left out; its last lines follow",
+	has_part(progress_take(), "output omitted; the last lines follow",
 		 "a throttled command skips to its end");
 	ok(pending("tail=20"), "and its last lines are read");
 	pass(2 * SECOND);

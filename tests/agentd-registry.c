@@ -96,7 +96,7 @@ static void test_headers(void)
 		{ "blog", name, name, "a:b", "not a registry secret of namespace shop or system" },
 		{ "shop", "db", "db", "a:b", "not a registry secret" },
 		{ "shop", name, "registry.b.test", "a:b",
-		  "cannot open version 1 of secret shop/registry.b.test" },
+		  "cannot decrypt version 1 of secret shop/registry.b.test" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

@@ -129,7 +129,7 @@ static void test_refusals(void)
 	}
 	order = order_of("\"env\":{\"P\":{\"secret\":\"db\",\"version\":2}}");
 	add(order, sealed_of("shop", "db", 2, "a\0b", 3));
-	ok(open_order(order, &env, &failure) < 0 && strstr(failure.message, "zero byte"),
+	ok(open_order(order, &env, &failure) < 0 && strstr(failure.message, "NUL byte"),
 	   "refused: a variable with a zero byte");
 	agentd.key = secret_private_key();
 	ok(open_order(order, &env, &failure) < 0 && strstr(failure.message, "not sealed to"),

@@ -219,8 +219,8 @@ static void oom_of_candidate(void)
 		{ "the same with Podman", RUNNING LIMIT, true, OOM_INSPECTION, OOM },
 		{ "Docker reports no OOM", RUNNING LIMIT, false, OOM_NONE, PLAIN },
 		{ "Podman reports no OOM", RUNNING LIMIT, true, OOM_NONE,
-		  "its process was killed, possibly at its memory limit (OOM), and ended with exit "
-		  "code 137" },
+		  "its process was killed, possibly for exceeding its memory limit (OOM), and "
+		  "ended with exit code 137" },
 		{ "Podman, without a limit", RUNNING, true, OOM_NONE, PLAIN },
 	};
 
@@ -245,7 +245,7 @@ static void oom_of_committed(void)
 	ask_unlock(&d1);
 	kill_process(OOM_EVENT_AFTER);
 	pass(SECOND);
-	is_field("reason", OOM "; waiting for its restart", "a late OOM event of a ready instance");
+	is_field("reason", OOM "; restart pending", "a late OOM event of a ready instance");
 	is_field("ended", OOM, "an inspection before the restart keeps the cause");
 	engine_restart(WEB);
 	pass(3 * SECOND);
@@ -258,7 +258,7 @@ static void oom_of_committed(void)
 	is_field("ended", PLAIN, "the OOM kill of a child process does not change an earlier exit");
 	container_end(engine_find(WEB), 137, "exited");
 	pass(5 * SECOND);
-	is_field("reason", OOM ", and the engine does not restart it",
+	is_field("reason", OOM ", and the engine will not restart it",
 		 "a final exit has the cause");
 	world_end();
 }

@@ -195,7 +195,7 @@ start "$work/agentd.log" setpriv --bounding-set -net_admin --inh-caps -net_admin
 	--machine "$bus_machine" --state "$work/agentd" --run "$work" --config "$work/none" --credentials "$work/none" \
 	--engine "unix://$work/engine.sock" --network plt --bridge "$bridge"
 needs() {
-	grep -q 'agentd needs CAP_NET_ADMIN' "$work/agentd.log"
+	grep -q 'give agentd CAP_NET_ADMIN' "$work/agentd.log"
 }
 ok 'agentd says that it needs CAP_NET_ADMIN' within 10 needs
 

@@ -269,7 +269,7 @@ fell() {
 engine_api POST "/containers/$two/kill?signal=KILL" >"$work/out"
 ok 'killed from outside: it has ended' within 10 fell
 [ "$(fact "$two" state)" != failed ] ||
-	like "$(fact "$two" reason)" 'exit code 137' 'and the engine does not restart it'
+	like "$(fact "$two" reason)" 'exit code 137' 'and the engine will not restart it'
 engine_api POST "/containers/$two/start" >"$work/out"
 ok 'started again: ready again' within 10 fact_is "$two" state ready
 
@@ -376,7 +376,7 @@ ok 'a volume that exists is mounted' within 10 fact_is "$ns.count.0.$deploy" sta
 is "$(engine_api GET "/containers/$ns.count.0.$deploy/logs?stdout=1" | tr -cd 'a-z')" once 'it has run once, not twice'
 ask start "$(order lost 0 "$(worker 'sleep 600' '"mounts":[{"volume":"lost","target":"/data"}]')" '"volumes":{"lost":{}}')"
 ok 'one whose volume does not exist has failed' within 10 fact_is "$ns.lost.0.$deploy" state failed
-like "$(fact_lines)" 'volume lost .*ployz.shop.lost.*restore it' 'with the volume and what to do'
+like "$(fact_lines)" 'volume lost .*ployz.shop.lost.*restore the volume' 'with the volume and what to do'
 at_end 'engine_api DELETE /volumes/ployz.shop.runs >/dev/null 2>&1'
 policy() {
 	engine_api GET "/containers/$1/json" | grep -q "\"RestartPolicy\":{\"Name\":\"$2\""
@@ -532,7 +532,7 @@ within 15 status_says '"reachable":true'
 # agentd is signalled while the engine creates a container. It waits for the result, because the container would
 # otherwise be untracked.
 waits_for_the_engine() {
-	[ "$(grep -c 'stopping once the container engine has answered' "$work/agentd.log")" -eq "$1" ]
+	[ "$(grep -c 'waiting for the container engine to finish creating' "$work/agentd.log")" -eq "$1" ]
 }
 kill -STOP "$relay_pid"
 ask start "$(order late 0)"

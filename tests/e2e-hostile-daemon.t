@@ -79,7 +79,7 @@ named() {
 	refused_in_log "$1 by a request to agentd" 'separated names' "refused start from user leased on machine $machine: .*$2"
 }
 named "another namespace's instance" 'cannot start inside.web.0.d1' inside.web.0.d1
-named 'a path as an instance' "'../../etc': it is not a valid id" ../../etc
+named 'a path as an instance' "'../../etc': the id is invalid" ../../etc
 is "$(containers thief)" '' 'none of these has left a container'
 order thief start "\"instance\":\"thief.web.0.d1\",\"slot\":0,$(service '"labels":{}')"
 exits 0 'what a manifest may have is started'

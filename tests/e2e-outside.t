@@ -42,14 +42,14 @@ stopped=$(instance_of 0) removed=$(instance_of 1)
 engine_api POST "/containers/$stopped/stop?t=1" >"$work/out"
 ok 'stopped by hand: failed' within 10 state_is failed "$stopped"
 run ctl ps shop
-like "$err" "instance $stopped of shop/web .* failed: .*the engine does not restart it; run .*ployzctl rollback shop --to 1" \
+like "$err" "instance $stopped of shop/web .* failed: .*the engine will not restart it; run .*ployzctl rollback shop --to 1" \
 	'ps says why, and what to do'
 run ctl status
 exits 1 'status says no'
 like "$out" "instance $stopped of shop/web .*ployzctl rollback shop --to 1" 'and the same'
 run ctl plan -f "$work/shop.yaml"
 exits 1 'the plan has something to change'
-like "$out" '~ 0 replace .* the engine does not restart it' 'replaces it, and says why'
+like "$out" '~ 0 replace .* the engine will not restart it' 'replaces it, and says why'
 engine_api POST "/containers/$stopped/start" >"$work/out"
 ok 'started by hand: ready again' within 10 state_is ready "$stopped"
 engine_api POST "/containers/$stopped/stop?t=1" >"$work/out"
@@ -86,7 +86,7 @@ deploy "$work/path.yaml"
 ok 'a granted path is served' within 10 answers blog.test /shop shop
 sed '/^grants/d' "$work/blog.yaml" >"$work/alone.yaml"
 run ctl plan -f "$work/alone.yaml"
-like "$out" 'warning: route blog.test/shop of namespace shop loses its grant and is no longer served' \
+like "$out" 'warning: route blog.test/shop of namespace shop will lose its grant and no longer be served' \
 	'the plan names the route that loses its grant'
 deploy "$work/alone.yaml"
 run ctl route ls

@@ -171,7 +171,7 @@ like "$out" 'beta' 'an active machine gets instances'
 exits 1 'so there is something to deploy'
 ctl machine drain beta
 plan
-like "$out$err" 'no machine can take slot 0 of service blog: beta: it is draining' 'a draining one gets none'
+like "$out$err" 'cannot place slot 0 of service blog: beta: it is draining' 'a draining one gets none'
 like "$out$err" 'run .ployzctl machine activate MACHINE.' 'the next step is named'
 ctl machine standby beta
 plan

@@ -140,8 +140,8 @@ static const struct row details[] = {
 	{ ROW("the hint is that of the filter that a machine came closest to passing",
 	      "m1 life=draining; m2 mem=1G; m3 engine=down", NULL, NULL, WEB(MEMORY("2G")),
 	      "image of web: id-web:1 on m1\n"
-	      "refused services.web.resources.memory: request less, remove another service, or set "
-	      "`update: stop-first` if the old and new instances do not fit together\n") },
+	      "refused services.web.resources.memory: request less memory, remove another service, "
+	      "or set `update: stop-first` if the old and new instances do not fit together\n") },
 	{ ROW("a region's hint", "m1; region r1=draining", NULL, NULL, WEB(""),
 	      "image of web: id-web:1 on m1\n"
 	      "refused services.web: run `ployzctl region set REGION compute`\n") },
@@ -151,33 +151,33 @@ static const struct row details[] = {
 static const struct row rows[] = {
 	/* regions, placement */
 	{ ROW("a draining region", "m1; region r1=draining", NULL, NULL, WEB(""),
-	      "refused services.web: no machine can take slot 0 of service web: m1: its region r1 "
-	      "is draining\n") },
+	      "refused services.web: cannot place slot 0 of service web: m1: its region r1 is "
+	      "draining\n") },
 	{ ROW("the role of another region does not matter",
 	      "m1; region x=disabled; region r1=compute", NULL, NULL, WEB(""),
 	      "start web.0 m1: new service; the only machine\n") },
 	{ ROW("a disabled region loses its slots", "m1 region=x; m2; region x=disabled", WEB(""),
 	      "web.0@m1=ready", WEB(""),
-	      "replace web.0 m2 from m1: leaves machine m1: its region x is disabled; the only "
-	      "machine that can take it\n") },
+	      "replace web.0 m2 from m1: cannot stay on machine m1: its region x is disabled; the "
+	      "only eligible machine\n") },
 	{ ROW("placement by region", "m1; m2 region=eu", NULL, NULL,
 	      WEB(",'placement':{'regions':['us','eu']}"),
-	      "start web.0 m2: new service; the only machine that can take it\n") },
+	      "start web.0 m2: new service; the only eligible machine\n") },
 	{ ROW("no machine in the region, or in the zone", "m1; m2 region=eu; m3 region=eu zone=a",
 	      NULL, NULL, WEB(",'placement':{'regions':['us','eu'],'zones':['b']}"),
-	      "refused services.web.placement: no machine can take slot 0 of service web: m1: its "
-	      "region is r1, but the service requires us, eu; m2: its zone is unknown, but the "
-	      "service requires b; m3: its zone is a, but the service requires b\n") },
+	      "refused services.web.placement: cannot place slot 0 of service web: m1: its region "
+	      "is r1, but the service requires us, eu; m2: its zone is unknown, but the service "
+	      "requires b; m3: its zone is a, but the service requires b\n") },
 	{ ROW("every label must match", "m1 label=a:1; m2 label=a:1 label=b:3; m3 label=b:2", NULL,
 	      NULL, WEB(",'placement':{'labels':{'a':'1','b':'2'}}"),
-	      "refused services.web.placement: no machine can take slot 0 of service web: m1: it "
-	      "has no label b; m2: its label b is 3, not 2; m3: it has no label a\n") },
+	      "refused services.web.placement: cannot place slot 0 of service web: m1: it has no "
+	      "label b; m2: its label b is 3, not 2; m3: it has no label a\n") },
 	{ ROW("the label arch overrides the engine's", "m1 label=arch:x86; m2 label=arch:arm; m3",
 	      NULL, NULL, WEB(",'placement':{'labels':{'arch':'arm'}}"),
-	      "start web.0 m2: new service; the only machine that can take it\n") },
+	      "start web.0 m2: new service; the only eligible machine\n") },
 	{ ROW("three machines with one reason are all named",
 	      "m1 life=standby; m2 life=standby; m3 life=standby", NULL, NULL, WEB(""),
-	      "refused services.web: no machine can take slot 0 of service web: m1, m2, m3: it is "
+	      "refused services.web: cannot place slot 0 of service web: m1, m2, m3: it is "
 	      "standby\n") },
 	{ ROW("zones of different regions are different zones",
 	      "m1 zone=a; m2 zone=a; m3 zone=a region=x", NULL, NULL, WEB(REPLICAS(2)),
@@ -195,8 +195,8 @@ static const struct row rows[] = {
 	      "start api.0 m1: new service; the only machine\n") },
 	{ ROW("two udp ports do conflict", "m1", NULL, NULL, WEB(UDP PUBLISH REPLICAS(2)),
 	      "start web.0 m1: new service; the only machine\n"
-	      "refused services.web.publish: no machine can take slot 1 of service web: m1: host "
-	      "port 8080/udp is taken by shop/web\n") },
+	      "refused services.web.publish: cannot place slot 1 of service web: m1: host port "
+	      "8080/udp is taken by shop/web\n") },
 	{ ROW("other ports do not matter", "m1 port=8081:blog/x port=8079:@0.0.0.0 http=*:80", NULL,
 	      NULL, WEB(PORTS PUBLISH), "start web.0 m1: new service; the only machine\n") },
 	{ ROW("a service's own port is free for its replacement", "m1 port=8080:shop/web",
@@ -205,48 +205,47 @@ static const struct row rows[] = {
 	{ ROW("a kept instance keeps its port", "m1 port=8080:shop/web", WEB(PORTS PUBLISH),
 	      "web.0@m1=ready", WEB(PORTS PUBLISH REPLICAS(2)),
 	      "keep web.0 m1: unchanged\n"
-	      "refused services.web.publish: no machine can take slot 1 of service web: m1: host "
-	      "port 8080/tcp is taken by shop/web\n") },
+	      "refused services.web.publish: cannot place slot 1 of service web: m1: host port "
+	      "8080/tcp is taken by shop/web\n") },
 	{ ROW("a global service skips machines that lack something",
 	      "m1 port=8080:blog/x; m2 mem=1M; m3 cpus=1; m4 image=web:1@; m5 life=standby; m6",
 	      NULL, NULL,
 	      WEB(PORTS PUBLISH GLOBAL ",'pull':'never','resources':{'memory':'1G','cpus':2}"),
-	      "start web.0 m6: new service; one on each machine that can take it\n"
+	      "start web.0 m6: new service; one on each eligible machine\n"
 	      "warning: service web gets no instance on machine m1: host port 8080/tcp is taken by "
 	      "blog/x\n"
 	      "warning: service web gets no instance on machine m2: the service requests 1.0 GiB "
-	      "of memory, 1.0 MiB is available\n"
+	      "of memory, but only 1.0 MiB is available\n"
 	      "warning: service web gets no instance on machine m3: the service requests 2 CPUs, "
 	      "but the machine has 1 available\n"
 	      "warning: service web gets no instance on machine m4: it does not have image web:1, "
 	      "and the service sets `pull: never`\n") },
 	{ ROW("and is refused without any machine", "m1 life=standby", NULL, NULL, WEB(GLOBAL),
-	      "refused services.web: no machine can take service web: m1: it is standby\n") },
+	      "refused services.web: cannot place service web: m1: it is standby\n") },
 
 	/* capacity */
 	{ ROW("slots of the same plan use up memory", "m1", NULL, NULL,
 	      WEB(MEMORY("2G") REPLICAS(3)),
 	      "start web.0 m1: new service; the only machine\n"
 	      "start web.1 m1: new service; the only machine\n"
-	      "refused services.web.resources.memory: no machine can take slot 2 of service web: "
-	      "m1: the service requests 2.0 GiB of memory, 0 B is available\n") },
+	      "refused services.web.resources.memory: cannot place slot 2 of service web: m1: the "
+	      "service requests 2.0 GiB of memory, but only 0 B is available\n") },
 	{ ROW("and cpus", "m1", NULL, NULL, WEB(CPUS(1.5) REPLICAS(3)),
 	      "start web.0 m1: new service; the only machine\n"
 	      "start web.1 m1: new service; the only machine\n"
-	      "refused services.web.resources.cpus: no machine can take slot 2 of service web: m1: "
-	      "the service requests 1.5 CPUs, but the machine has 1 available\n") },
+	      "refused services.web.resources.cpus: cannot place slot 2 of service web: m1: the "
+	      "service requests 1.5 CPUs, but the machine has 1 available\n") },
 	{ ROW("an overcommitted machine has nothing available", "m1 mem=1G", NULL, NULL,
 	      WEB(MEMORY("1G")),
-	      "refused services.web.resources.memory: no machine can take slot 0 of service web: "
-	      "m1: the service requests 1.0 GiB of memory, 0 B is available\n"),
+	      "refused services.web.resources.memory: cannot place slot 0 of service web: m1: the "
+	      "service requests 1.0 GiB of memory, but only 0 B is available\n"),
 	  .other = OTHER(MEMORY("2G")), .other_running = "blog.0@m1=ready" },
 	{ ROW("but takes a service without requests", "m1 mem=1G cpus=1", NULL, NULL, WEB(""),
 	      "start web.0 m1: new service; the only machine\n"),
 	  .other = OTHER(",'resources':{'memory':'2G','cpus':2}"),
 	  .other_running = "blog.0@m1=ready" },
 	{ ROW("a stopped instance keeps its reservation, a failed one does not", "m1; m2", NULL,
-	      NULL, WEB(MEMORY("3G")),
-	      "start web.0 m2: new service; the only machine that can take it\n"),
+	      NULL, WEB(MEMORY("3G")), "start web.0 m2: new service; the only eligible machine\n"),
 	  .other = OTHER(MEMORY("2G") REPLICAS(2)),
 	  .other_running = "blog.0@m1=stopped blog.1@m2=failed" },
 	{ ROW("stop-first frees the old instance's cpus", "m1", WEB(CPUS(3)), "web.0@m1=ready",
@@ -254,15 +253,16 @@ static const struct row rows[] = {
 	{ ROW("unless the new instance does not fit anyway", "m1; m2 mem=8G",
 	      TWO(MEMORY("3G"), REPLICAS(0)), "web.0@m1=ready",
 	      TWO(MEMORY("5G") STOP_FIRST, MEMORY("2G") ON("m1")),
-	      "replace web.0 m2 from m1 stop-first: leaves machine m1: the service requests 5.0 "
-	      "GiB of memory, 1.0 GiB is available; the only machine that can take it\n"
-	      "refused services.api.resources.memory: no machine can take slot 0 of service api: "
-	      "m1: the service requests 2.0 GiB of memory, 1.0 GiB is available; m2: its name is "
+	      "replace web.0 m2 from m1 stop-first: cannot stay on machine m1: the service "
+	      "requests 5.0 GiB of memory, but only 1.0 GiB is available; the only eligible "
+	      "machine\n"
+	      "refused services.api.resources.memory: cannot place slot 0 of service api: m1: the "
+	      "service requests 2.0 GiB of memory, but only 1.0 GiB is available; m2: its name is "
 	      "m2, but the service requires m1\n") },
 	{ ROW("a failed instance frees nothing", "m1", WEB(MEMORY("3G")), "web.0@m1=failed",
 	      WEB(MEMORY("5G") STOP_FIRST),
-	      "refused services.web.resources.memory: no machine can take slot 0 of service web: "
-	      "m1: the service requests 5.0 GiB of memory, 4.0 GiB is available\n") },
+	      "refused services.web.resources.memory: cannot place slot 0 of service web: m1: the "
+	      "service requests 5.0 GiB of memory, but only 4.0 GiB is available\n") },
 	{ ROW("the machine with the most free cpus is chosen", "m1; m2", NULL, NULL, WEB(""),
 	      "start web.0 m2: new service; best of 2 eligible machines: it has the most free "
 	      "capacity\n"),
@@ -295,16 +295,16 @@ static const struct row rows[] = {
 	      "web.0@m1=ready web.1@m2=ready web.2@m3=ready", WEB(REPLICAS(2)),
 	      "keep web.0 m1: unchanged\n"
 	      "keep web.1 m2: unchanged\n"
-	      "remove web.2 m3: the service has 2 replicas now\n") },
+	      "remove web.2 m3: the service now has 2 replicas\n") },
 	{ ROW("nor is a slot of another service", "m1; m2 image=web:1@b", NULL, NULL,
 	      TWO(ON("m1"), ON("m2")),
-	      "start web.0 m1: new service; the only machine that can take it\n"
-	      "start api.0 m2: new service; the only machine that can take it\n") },
+	      "start web.0 m1: new service; the only eligible machine\n"
+	      "start api.0 m2: new service; the only eligible machine\n") },
 	{ ROW("pull: never excludes a machine with another image of that name",
 	      "m1; m2 image=web:1@b", NULL, NULL, WEB(",'pull':'never'" ON("m2")),
-	      "refused services.web.image: no machine can take slot 0 of service web: m1: its name "
-	      "is m1, but the service requires m2; m2: its image web:1 differs from the one on "
-	      "machine m1, and the service sets `pull: never`\n") },
+	      "refused services.web.image: cannot place slot 0 of service web: m1: its name is m1, "
+	      "but the service requires m2; m2: its image web:1 differs from the one on machine "
+	      "m1, and the service sets `pull: never`\n") },
 
 	/* descriptions of changes */
 	{ ROW("labels and sysctls", "m1",
@@ -374,10 +374,10 @@ static void reserved_ports(void)
 			(struct host_port){ .port = 8080, .owner = xstrdup(i ? "blog/x" : NULL) };
 	}
 	is_planned(&world, NULL, WEB(PORTS PUBLISH REPLICAS(2)),
-		   "start web.0 m3: new service; the only machine that can take it\n"
-		   "refused services.web.publish: no machine can take slot 1 of service web: m1: "
-		   "host port 8080/tcp is taken by blog/…; m2: host port 8080/tcp is taken by "
-		   "blog/x; m3: host port 8080/tcp is taken by shop/web\n",
+		   "start web.0 m3: new service; the only eligible machine\n"
+		   "refused services.web.publish: cannot place slot 1 of service web: m1: host "
+		   "port 8080/tcp is taken by blog/…; m2: host port 8080/tcp is taken by blog/x; "
+		   "m3: host port 8080/tcp is taken by shop/web\n",
 		   "ports that other deploys have reserved are taken");
 	end_world(&world);
 }

@@ -4,7 +4,7 @@
 #include "tests/lib/plan-rows.h"
 
 #define THREE WEB(",'replicas':3")
-#define NOW_1 "the service has 1 replica now"
+#define NOW_1 "the service now has 1 replica"
 
 static const struct row scale[] = {
 	{ ROW("fewer replicas: of equals the lower numbers stay", "m1", THREE,
@@ -23,15 +23,15 @@ static const struct row scale[] = {
 	      "web.0@m1=starting web.1@m1=ready web.2@m1=stopped web.3@m1=ready",
 	      WEB(",'replicas':2"),
 	      "keep web.1 m1: unchanged\nkeep web.3 m1: unchanged\n"
-	      "remove web.0 m1: the service has 2 replicas now; this instance is not ready\n"
-	      "remove web.2 m1: the service has 2 replicas now; this instance is not running\n") },
+	      "remove web.0 m1: the service now has 2 replicas; this instance is not ready\n"
+	      "remove web.2 m1: the service now has 2 replicas; this instance is not running\n") },
 	{ ROW("what is unchanged stays before what would be replaced", "m1 life=draining; m2",
 	      WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=ready", WEB(""),
 	      "keep web.1 m2: unchanged\nremove web.0 m1: " NOW_1 "\n") },
 	{ ROW("but what is ready before what is unchanged", "m1 life=draining; m2",
 	      WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=unready", WEB(""),
-	      "replace web.0 m2 from m1: leaves machine m1: it is draining; the only machine that "
-	      "can take it\nremove web.1 m2: " NOW_1 "; this instance is not ready\n") },
+	      "replace web.0 m2 from m1: cannot stay on machine m1: it is draining; the only "
+	      "eligible machine\nremove web.1 m2: " NOW_1 "; this instance is not ready\n") },
 	{ ROW("another build on a machine that does not plan changes nothing",
 	      "m1 image=web:1@id-new; m2", WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=ready",
 	      WEB(",'replicas':2"),
@@ -48,19 +48,19 @@ static const struct row scale[] = {
 	      "keep web.1 m2: unchanged\n"
 	      "warning: machine m1 did not answer: nobody listens\n"
 	      "warning: machine m1 did not answer: instance shop.web.0.old of slot 0 of service "
-	      "web stays there and gets no traffic\n") },
+	      "web is left on that machine and will get no traffic\n") },
 	{ ROW("a lost slot is started elsewhere under its number", "m1 unreachable; m2",
 	      WEB(",'replicas':2"), "web.4@m1=ready web.5@m2=ready", WEB(",'replicas':3"),
-	      "start web.0 m2: new slot; the only machine that can take it\n"
-	      "start web.4 m2: machine m1 did not answer; the only machine that can take it\n"
+	      "start web.0 m2: new slot; the only eligible machine\n"
+	      "start web.4 m2: machine m1 did not answer; the only eligible machine\n"
 	      "keep web.5 m2: unchanged\n"
 	      "warning: machine m1 did not answer: nobody listens\n"
 	      "warning: machine m1 did not answer: instance shop.web.4.old of slot 4 of service "
-	      "web stays there and gets no traffic\n") },
+	      "web is left on that machine and will get no traffic\n") },
 	{ ROW("no replicas: the service stays defined", "m1", WEB(",'replicas':2" PORTS ROUTE),
 	      "web.0@m1=ready web.1@m1=ready", WEB(",'replicas':0" PORTS ROUTE),
-	      "remove web.0 m1: the service has 0 replicas now\n"
-	      "remove web.1 m1: the service has 0 replicas now\nroute keep shop.example/ web\n") },
+	      "remove web.0 m1: the service now has 0 replicas\n"
+	      "remove web.1 m1: the service now has 0 replicas\nroute keep shop.example/ web\n") },
 	{ ROW("none again: no changes", "m1", WEB(",'replicas':0" PORTS ROUTE), NULL,
 	      WEB(",'replicas':0" PORTS ROUTE), "route keep shop.example/ web\nno changes\n") },
 	{ ROW("a new service without replicas", "m1", NULL, NULL, WEB(",'replicas':0"), "") },
@@ -73,19 +73,19 @@ static const struct row scale[] = {
 	{ ROW("global: the new one does not fit beside the old one", "m1 mem=1G",
 	      WEB(",'replicas':'global','resources':{'memory':'600M'}"), "web.0@m1=ready",
 	      WEB(",'replicas':'global','command':['x'],'resources':{'memory':'600M'}"),
-	      "refused services.web.resources.memory: no machine can take slot 0 of service web: "
-	      "m1: the service requests 600 MiB of memory, 424 MiB is available\n") },
+	      "refused services.web.resources.memory: cannot place slot 0 of service web: m1: the "
+	      "service requests 600 MiB of memory, but only 424 MiB is available\n") },
 	{ ROW("from global to a number", "m1; m2; m3", WEB(",'replicas':'global'"),
 	      "web.0@m1=unready web.1@m2=ready web.2@m3=ready", WEB(",'replicas':2"),
 	      "keep web.1 m2: unchanged\nkeep web.2 m3: unchanged\n"
-	      "remove web.0 m1: the service has 2 replicas now; this instance is not ready\n") },
+	      "remove web.0 m1: the service now has 2 replicas; this instance is not ready\n") },
 	{ ROW("the port of a slot that is removed is not free before the commit",
 	      "m1 port=8080:shop/web; m2 port=8080:shop/web; m3",
 	      WEB(PORTS PUBLISH ",'replicas':2"), "web.0@m1=ready web.1@m2=unready",
 	      NS "{'web':{'image':'web:1'" PORTS PUBLISH "},'api':{'image':'web:1'" PORTS PUBLISH
 		 "}}}",
 	      "keep web.0 m1: unchanged\n"
-	      "start api.0 m3: new service; the only machine that can take it\n"
+	      "start api.0 m3: new service; the only eligible machine\n"
 	      "remove web.1 m2: " NOW_1 "; this instance is not ready\n") },
 };
 
@@ -95,7 +95,7 @@ static const struct row changes[] = {
 	      "keep web.0 m1: unchanged\nkeep web.1 m1: unchanged\nkeep web.2 m1: unchanged\n"
 	      "no changes\n") },
 	{ ROW("an instance that has ended", "m1", WEB(""), "web.0@m1=gone", WEB(""),
-	      "replace web.0 m1: the instance is gone (shop.web.0.old)\n") },
+	      "replace web.0 m1: instance shop.web.0.old no longer exists\n") },
 	{ ROW("one that is being drained", "m1", WEB(""), "web.0@m1=draining", WEB(""),
 	      "replace web.0 m1: the instance is draining\n") },
 	{ ROW("a global service's instance on a machine that does not answer", "m1; m2 unreachable",
@@ -104,7 +104,7 @@ static const struct row changes[] = {
 	      "keep web.0 m1: unchanged\n"
 	      "warning: machine m2 did not answer: nobody listens\n"
 	      "warning: machine m2 did not answer: instance shop.web.1.old of slot 1 of service "
-	      "web stays there and gets no traffic\n") },
+	      "web is left on that machine and will get no traffic\n") },
 	{ ROW("volumes, routes and grants are no changes", "m1; claim 5 shop shop.example",
 	      NS "{'web':{'image':'web:1'" PORTS ROUTE
 		 ",'mounts':[{'volume':'data','target':'/data'}]}},'volumes':{'data':{}},"
@@ -137,16 +137,16 @@ static const struct row missing[] = {
 	      "keep web.0 m1: unchanged\n" GONE) },
 	{ ROW("what changed is not known then", "m1; missing", WEB(""), "web.0@m1=ready",
 	      WEB(",'command':['x']"),
-	      "replace web.0 m1: changed: the committed manifest, which would show the difference, "
-	      "is not in the store\n" GONE) },
+	      "replace web.0 m1: changed: details unknown, because the committed manifest is not "
+	      "in the store\n" GONE) },
 	{ ROW("an image whose name is gone as well", "m1 image=web:1@; missing", WEB(""),
 	      "web.0@m1=ready", WEB(""), "keep web.0 m1: unchanged\n" GONE) },
 	{ ROW("what runs is reserved by what is wanted", "m1 mem=1G; missing",
 	      WEB(",'resources':{'memory':'600M'}"), "web.0@m1=ready",
 	      WEB(",'replicas':2,'resources':{'memory':'600M'}"),
 	      "keep web.0 m1: unchanged\n"
-	      "refused services.web.resources.memory: no machine can take slot 1 of service web: "
-	      "m1: the service requests 600 MiB of memory, 424 MiB is available\n" GONE) },
+	      "refused services.web.resources.memory: cannot place slot 1 of service web: m1: the "
+	      "service requests 600 MiB of memory, but only 424 MiB is available\n" GONE) },
 	{ ROW("routes and volumes are the head's", "m1; missing; claim 5 shop shop.example",
 	      NS "{'web':{'image':'web:1'" PORTS ROUTE DATA, "web.0@m1=ready",
 	      NS "{'web':{'image':'web:1'" PORTS ROUTE DATA,
@@ -171,8 +171,7 @@ static const struct row rollback[] = {
 	{ ROW("with pull: never, placed only where it is",
 	      "m1 image=web:1@id-new; m2 image=web:1@id-new image=id-old@id-old; pin web=id-old",
 	      NULL, NULL, WEB(",'pull':'never'"),
-	      "start web.0 m2: new service; the only machine that can take "
-	      "it\n") },
+	      "start web.0 m2: new service; the only eligible machine\n") },
 	{ ROW("otherwise on any machine: it is copied",
 	      "m1 image=web:1@id-new; m2 image=web:1@id-new image=id-old@id-old; pin web=id-old",
 	      NULL, NULL, WEB(""),
@@ -181,19 +180,18 @@ static const struct row rollback[] = {
 	{ ROW("it is nowhere, and its name may mean another image",
 	      "m1 image=web:1@id-new; m2 image=web:1@ image=id-old@; pin web=id-old", NULL, NULL,
 	      WEB(""),
-	      "refused services.web.image: no machine can take slot 0 of service web: m1, m2: it "
-	      "does not have image id-old, which the service has to run, and web:1 cannot be "
-	      "pulled "
-	      "by digest\n") },
+	      "refused services.web.image: cannot place slot 0 of service web: m1, m2: it does not "
+	      "have image id-old, which the service must run, and web:1 cannot be pulled by "
+	      "digest\n") },
 	{ ROW("it is nowhere, and can be pulled by digest",
 	      "m1 image=web@sha256:1@; pin web=id-old", NULL, NULL,
 	      NS "{'web':{'image':'web@sha256:1'}}}",
 	      "start web.0 m1: new service; the only machine\n") },
 	{ ROW("pull: never excludes that", "m1 image=web@sha256:1@; pin web=id-old", NULL, NULL,
 	      NS "{'web':{'image':'web@sha256:1','pull':'never'}}}",
-	      "refused services.web.image: no machine can take slot 0 of service web: m1: it does "
-	      "not have image id-old, which the service has to run, and web@sha256:1 cannot be "
-	      "pulled by digest\n") },
+	      "refused services.web.image: cannot place slot 0 of service web: m1: it does not "
+	      "have image id-old, which the service must run, and web@sha256:1 cannot be pulled by "
+	      "digest\n") },
 	{ ROW("an instance of the pinned image stays where the machine lists no image",
 	      "m1 image=web:1@; pin web=id-web:1", WEB(""), "web.0@m1=ready", WEB(""),
 	      "keep web.0 m1: unchanged\nno changes\n") },

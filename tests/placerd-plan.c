@@ -35,11 +35,11 @@ static const struct row rows[] = {
 	  "replace web.0 m1: changed: image web:1 → web:2; the image is fetched first\n", NULL,
 	  NULL },
 	{ "pull never and no image", "m1 image=web:1@", NULL, NULL, WEB(",'pull':'never'"),
-	  "refused services.web.image: no machine can take slot 0 of service web: m1: it does not "
-	  "have image web:1, and the service sets `pull: never`\n",
+	  "refused services.web.image: cannot place slot 0 of service web: m1: it does not have "
+	  "image web:1, and the service sets `pull: never`\n",
 	  NULL, NULL },
 	{ "an instance that is gone", "m1", WEB(""), "web.0@m1", WEB(""),
-	  "start web.0 m1: the instance is gone (shop.web.0.old)\n", NULL, NULL },
+	  "start web.0 m1: instance shop.web.0.old no longer exists\n", NULL, NULL },
 	{ "an instance that failed", "m1", WEB(""), "web.0@m1=failed", WEB(""),
 	  "replace web.0 m1: the instance has failed\n", NULL, NULL },
 	{ "an instance that a dead deploy stopped", "m1", WEB(""), "web.0@m1=stopped", WEB(""),
@@ -48,12 +48,13 @@ static const struct row rows[] = {
 	  "keep web.0 m1: unchanged\nstart web.1 m1: new slot; the only machine\n", NULL, NULL },
 	{ "a service that is omitted", "m1", NS "{'web':{'image':'web:1'},'api':{'image':'a:1'}}}",
 	  "web.0@m1=ready api.0@m1=ready", WEB(""),
-	  "keep web.0 m1: unchanged\nremove api.0 m1: the manifest does not name the service\n"
-	  "warning: service api is not in the manifest: it is removed with its 1 instance\n",
+	  "keep web.0 m1: unchanged\nremove api.0 m1: the service is not in the manifest\n"
+	  "warning: service api is not in the manifest: it will be removed, along with its 1 "
+	  "instance\n",
 	  NULL, NULL },
 	{ "everything omitted", "m1", WEB(""), "web.0@m1=ready", NS "{}}",
 	  "remove web.0 m1: everything is removed\n"
-	  "warning: this removes everything in namespace shop\nremoves all\n",
+	  "warning: this plan removes everything in namespace shop\nremoves all\n",
 	  NULL, NULL },
 	{ "nothing of nothing", "m1", NULL, NULL, NS "{}}", "no changes\n", NULL, NULL },
 	{ "spread over zones, then machines", "m1 zone=a; m2 zone=a; m3 zone=b", NULL, NULL,
@@ -91,53 +92,48 @@ static const struct row rows[] = {
 	  "region "
 	  "x=disabled",
 	  NULL, NULL, WEB(""),
-	  "refused services.web: no machine can take slot 0 of service web: m1: it is draining; "
-	  "m2: its region x is "
-	  "disabled; m3: its container engine cannot be reached: refused; m4: it did not answer: "
-	  "nobody "
-	  "listens; m5: it is standby\n"
+	  "refused services.web: cannot place slot 0 of service web: m1: it is draining; m2: its "
+	  "region x is disabled; m3: its container engine cannot be reached: refused; m4: it did "
+	  "not answer: nobody listens; m5: it is standby\n"
 	  "warning: machine m4 did not answer: nobody listens\n",
 	  NULL, NULL },
 	{ "no machine at all", "", NULL, NULL, WEB(""),
-	  "refused services.web: no machine can take slot 0 of service web: the cluster has no "
-	  "machine\n",
+	  "refused services.web: cannot place slot 0 of service web: the cluster has no machines\n",
 	  NULL, NULL },
 	{ "place by machine, zone and label", "m1 zone=a; m2 zone=b; m3 zone=b label=disk:ssd",
 	  NULL, NULL, WEB(",'placement':{'zones':['b'],'labels':{'disk':'ssd'}}"),
-	  "start web.0 m3: new service; the only machine that can take it\n", NULL, NULL },
+	  "start web.0 m3: new service; the only eligible machine\n", NULL, NULL },
 	{ "place by name", "m1 name=alpha; m2 name=beta", NULL, NULL,
 	  WEB(",'placement':{'machines':['beta']}"),
-	  "start web.0 m2: new service; the only machine that can take it\n", NULL, NULL },
+	  "start web.0 m2: new service; the only eligible machine\n", NULL, NULL },
 	{ "place by id", "m1 name=alpha; m2 name=beta", NULL, NULL,
 	  WEB(",'placement':{'machines':['m2']}"),
-	  "start web.0 m2: new service; the only machine that can take it\n", NULL, NULL },
+	  "start web.0 m2: new service; the only eligible machine\n", NULL, NULL },
 	{ "place on a machine that does not exist", "m1 name=alpha; m2", NULL, NULL,
 	  WEB(",'placement':{'machines':['gamma']}"),
-	  "refused services.web.placement: no machine can take slot 0 of service web: m1: its name "
-	  "is alpha, but the service requires gamma; m2: its name is m2, but the service requires "
+	  "refused services.web.placement: cannot place slot 0 of service web: m1: its name is "
+	  "alpha, but the service requires gamma; m2: its name is m2, but the service requires "
 	  "gamma\n",
 	  NULL, NULL },
 	{ "place that nothing fits", "m1 zone=a label=disk:hdd; m2", NULL, NULL,
 	  WEB(",'placement':{'labels':{'disk':'ssd'}}"),
-	  "refused services.web.placement: no machine can take slot 0 of service web: m1: its "
-	  "label "
-	  "disk is hdd, not ssd; "
-	  "m2: it has no label disk\n",
+	  "refused services.web.placement: cannot place slot 0 of service web: m1: its label disk "
+	  "is hdd, not ssd; m2: it has no label disk\n",
 	  NULL, NULL },
 	{ "architecture without a label", "m1; m2 arch=aarch64", NULL, NULL,
 	  WEB(",'placement':{'labels':{'arch':'aarch64'}}"),
-	  "start web.0 m2: new service; the only machine that can take it\n", NULL, NULL },
+	  "start web.0 m2: new service; the only eligible machine\n", NULL, NULL },
 	{ "many machines with one reason",
 	  "m1 life=draining; m2 life=draining; m3 life=draining; m4 life=draining; "
 	  "m5 life=draining",
 	  NULL, NULL, WEB(""),
-	  "refused services.web: no machine can take slot 0 of service web: m1, m2, m3 and 2 "
-	  "others: it is draining\n",
+	  "refused services.web: cannot place slot 0 of service web: m1, m2, m3 and 2 others: it "
+	  "is draining\n",
 	  NULL, NULL },
 	{ "a machine that drains loses its slots, start first", "m1 life=draining; m2", WEB(""),
 	  "web.0@m1=ready", WEB(""),
-	  "replace web.0 m2 from m1: leaves machine m1: it is draining; the only machine that can "
-	  "take it\n",
+	  "replace web.0 m2 from m1: cannot stay on machine m1: it is draining; the only eligible "
+	  "machine\n",
 	  NULL, NULL },
 	{ "a host port of its own: stop first", "m1 port=8080:shop/web", WEB(PORTS PUBLISH),
 	  "web.0@m1=ready", WEB(PORTS PUBLISH ",'command':['x']"),
@@ -150,18 +146,17 @@ static const struct row rows[] = {
 	  NULL, NULL },
 	{ "one address of a host port that is taken on all", "m1 port=8080:blog/web", NULL, NULL,
 	  WEB(PORTS PUBLISH_AT("10.0.0.1")),
-	  "refused services.web.publish: no machine can take slot 0 of service web: m1: host port "
+	  "refused services.web.publish: cannot place slot 0 of service web: m1: host port "
 	  "8080/tcp is taken by blog/web\n",
 	  NULL, NULL },
 	{ "one host port a machine", "m1", NULL, NULL, WEB(PORTS PUBLISH ",'replicas':2"),
 	  "start web.0 m1: new service; the only machine\n"
-	  "refused services.web.publish: no machine can take slot 1 of service web: m1: host port "
-	  "8080/tcp is taken by "
-	  "shop/web\n",
+	  "refused services.web.publish: cannot place slot 1 of service web: m1: host port "
+	  "8080/tcp is taken by shop/web\n",
 	  NULL, NULL },
 	{ "room for memory: machine and reservations", "m1 mem=1G reserved=blog:d9,600M; m2 mem=1G",
 	  NULL, NULL, WEB(",'resources':{'memory':'512M'}"),
-	  "start web.0 m2: new service; the only machine that can take it\n", NULL, NULL },
+	  "start web.0 m2: new service; the only eligible machine\n", NULL, NULL },
 	{ "own reservations do not count", "m1 mem=1G reserved=shop:d1,600M", NULL, NULL,
 	  WEB(",'resources':{'memory':'512M'}"), "start web.0 m1: new service; the only machine\n",
 	  NULL, NULL },
@@ -171,13 +166,13 @@ static const struct row rows[] = {
 	  "replace web.0 m1 stop-first: changed: resources\n", NULL, NULL },
 	{ "global: one on each that is eligible", "m1; m2 life=draining; m3", NULL, NULL,
 	  WEB(",'replicas':'global'"),
-	  "start web.0 m1: new service; one on each machine that can take it\n"
-	  "start web.1 m3: new service; one on each machine that can take it\n",
+	  "start web.0 m1: new service; one on each eligible machine\n"
+	  "start web.1 m3: new service; one on each eligible machine\n",
 	  NULL, NULL },
 	{ "global: a machine comes, another drains", "m1; m2 life=draining; m3",
 	  WEB(",'replicas':'global'"), "web.0@m1=ready web.1@m2=ready", WEB(",'replicas':'global'"),
 	  "keep web.0 m1: unchanged\n"
-	  "start web.2 m3: new slot; one on each machine that can take it\n"
+	  "start web.2 m3: new slot; one on each eligible machine\n"
 	  "remove web.1 m2: machine m2 can no longer run the service: it is draining\n",
 	  NULL, NULL },
 	{ "a volume goes to home_data",
@@ -189,40 +184,40 @@ static const struct row rows[] = {
 	  NULL, NULL },
 	{ "a machine that does not answer is given up", "m1 unreachable; m2", WEB(""),
 	  "web.0@m1=ready", WEB(""),
-	  "start web.0 m2: machine m1 did not answer; the only machine that can take it\n"
+	  "start web.0 m2: machine m1 did not answer; the only eligible machine\n"
 	  "warning: machine m1 did not answer: nobody listens\n"
-	  "warning: machine m1 did not answer: instance shop.web.0.old of slot 0 of service web "
-	  "stays there and gets no traffic\n",
+	  "warning: machine m1 did not answer: instance shop.web.0.old of slot 0 of service web is "
+	  "left on that machine and will get no traffic\n",
 	  NULL, NULL },
 	{ "so is one whose container engine cannot be reached", "m1 engine=refused; m2", WEB(""),
 	  "web.0@m1", WEB(""),
-	  "start web.0 m2: the container engine of machine m1 cannot be reached; the only machine "
-	  "that can take it\n"
-	  "warning: the container engine of machine m1 cannot be reached: instance shop.web.0.old "
-	  "of slot 0 of service web stays there and gets no traffic\n",
+	  "start web.0 m2: the container engine on machine m1 cannot be reached; the only eligible "
+	  "machine\n"
+	  "warning: the container engine on machine m1 cannot be reached: instance shop.web.0.old "
+	  "of slot 0 of service web is left on that machine and will get no traffic\n",
 	  NULL, NULL },
 	{ "a machine that was removed", "m2", WEB(""), "web.0@m1=ready", WEB(""),
 	  "start web.0 m2: machine m1 is not a member; the only machine\n"
 	  "warning: machine m1 is not a member: instance shop.web.0.old of slot 0 of service web "
-	  "stays there and gets no traffic\n",
+	  "is left on that machine and will get no traffic\n",
 	  NULL, NULL },
 	{ "a machine whose member record cannot be decoded takes nothing new", "m1 unreadable; m2",
-	  NULL, NULL, WEB(""), "start web.0 m2: new service; the only machine that can take it\n",
-	  NULL, NULL },
+	  NULL, NULL, WEB(""), "start web.0 m2: new service; the only eligible machine\n", NULL,
+	  NULL },
 	{ "and what it has is replaced, not forgotten", "m1 unreadable; m2", WEB(""),
 	  "web.0@m1=ready", WEB(""),
-	  "replace web.0 m2 from m1: leaves machine m1: its member record cannot be decoded: not "
-	  "JSON; the only machine that can take it\n",
+	  "replace web.0 m2 from m1: cannot stay on machine m1: its member record cannot be "
+	  "decoded: not JSON; the only eligible machine\n",
 	  NULL, NULL },
 	{ "a standby machine takes nothing new, and what it has is replaced", "m1 life=standby; m2",
 	  WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=ready", WEB(",'replicas':2"),
-	  "replace web.0 m2 from m1: leaves machine m1: it is standby; the only machine that can "
-	  "take it\nkeep web.1 m2: unchanged\n",
+	  "replace web.0 m2 from m1: cannot stay on machine m1: it is standby; the only eligible "
+	  "machine\nkeep web.1 m2: unchanged\n",
 	  NULL, NULL },
 	{ "what a standby machine has of an omitted service is removed", "m1 life=standby; m2",
 	  WEB(""), "web.0@m1=ready", NS "{}}",
 	  "remove web.0 m1: everything is removed\n"
-	  "warning: this removes everything in namespace shop\nremoves all\n",
+	  "warning: this plan removes everything in namespace shop\nremoves all\n",
 	  NULL, NULL },
 	{ "what runs is reserved; what has committed is not reserved twice",
 	  "m1 mem=1G reserved=blog:old,512M", NULL, NULL, WEB(",'resources':{'memory':'512M'}"),
@@ -230,12 +225,12 @@ static const struct row rows[] = {
 	  OTHER(",'resources':{'memory':'512M'}"), "blog.0@m1=ready" },
 	{ "a reservation of a deploy that has not committed counts beside what runs",
 	  "m1 mem=1G reserved=blog:d9,1M", NULL, NULL, WEB(",'resources':{'memory':'512M'}"),
-	  "refused services.web.resources.memory: no machine can take slot 0 of service web: m1: "
-	  "the service requests 512 MiB of memory, 511 MiB is available\n",
+	  "refused services.web.resources.memory: cannot place slot 0 of service web: m1: the "
+	  "service requests 512 MiB of memory, but only 511 MiB is available\n",
 	  OTHER(",'resources':{'memory':'512M'}"), "blog.0@m1=ready" },
 	{ "what runs leaves too few cpus", "m1 mem=1G", NULL, NULL,
 	  WEB(",'resources':{'cpus':3.5}"),
-	  "refused services.web.resources.cpus: no machine can take slot 0 of service web: m1: the "
+	  "refused services.web.resources.cpus: cannot place slot 0 of service web: m1: the "
 	  "service requests 3.5 CPUs, but the machine has 3 available\n",
 	  OTHER(",'resources':{'cpus':1}"), "blog.0@m1=ready" },
 	{ "as many cpus as there are", "m1", NULL, NULL, WEB(",'resources':{'cpus':3}"),

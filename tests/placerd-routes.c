@@ -102,11 +102,11 @@ static const struct row rows[] = {
 	      "web.0@m1=ready", WEB(PORTS ROUTE),
 	      "keep web.0 m1: unchanged\n"
 	      "route keep shop.example/ web\n"
-	      "warning: route shop.example/x of namespace blog loses its grant and is no longer "
-	      "served: host shop.example belongs to namespace shop, which does not grant it to "
+	      "warning: route shop.example/x of namespace blog will lose its grant and no longer "
+	      "be served: host shop.example belongs to namespace shop, which does not grant it to "
 	      "blog\n"
-	      "warning: route shop.example/y of namespace blog loses its grant and is no longer "
-	      "served: host shop.example belongs to namespace shop, which does not grant it to "
+	      "warning: route shop.example/y of namespace blog will lose its grant and no longer "
+	      "be served: host shop.example belongs to namespace shop, which does not grant it to "
 	      "blog\n"),
 	  WITH(OTHER(PORTS ",'routes':[{'http':{'port':'http','hosts':['shop.example'],'path':'/x'"
 			   "}},{'http':{'port':'http','hosts':['shop.example'],'path':'/y'}},"
@@ -144,7 +144,7 @@ static const struct row rows[] = {
 	{ ROW("of several machines, two of them unlike",
 	      "m1; m2 port=5432:; m3 port=5432:blog/blog; m4 unreachable", NULL, NULL,
 	      WEB(PORTS TCP(5432) ",'placement':{'machines':['m1']}"),
-	      "start web.0 m1: new service; the only machine that can take it\n"
+	      "start web.0 m1: new service; the only eligible machine\n"
 	      "route add tcp/5432 web\n"
 	      "refused services.web.routes[0].tcp.listen: cannot serve route tcp/5432: a program "
 	      "outside the cluster listens on port 5432 of machine m2 (and on 1 other machine)\n"
@@ -165,8 +165,8 @@ static const struct row rows[] = {
 	      WEB(PORTS TCP(5432)),
 	      "keep web.0 m1: unchanged\nroute add tcp/5432 web\n"
 	      "warning: route tcp/5432: on machine m1, a program outside the cluster listens on "
-	      "that "
-	      "port; unless it is the gateway, the route cannot be served there\n") },
+	      "that port; unless that program is the gateway, the route cannot be served "
+	      "there\n") },
 	{ ROW("one that a service publishes is not",
 	      "m1 port=5432:blog/blog; claim 9 shop tcp/5432", WEB(PORTS), "web.0@m1=ready",
 	      WEB(PORTS TCP(5432)),
@@ -179,29 +179,28 @@ static const struct row rows[] = {
 	      TCP_ADDED) },
 	{ ROW("a host port that another namespace has", "m1 port=8080:blog/blog", NULL, NULL,
 	      WEB(PORTS PUBLISH),
-	      "refused services.web.publish: no machine can take slot 0 of service web: m1: host "
-	      "port 8080/tcp is taken by blog/blog\n") },
+	      "refused services.web.publish: cannot place slot 0 of service web: m1: host port "
+	      "8080/tcp is taken by blog/blog\n") },
 	{ ROW("a host port that another program has", "m1 port=8080:; m2", NULL, NULL,
-	      WEB(PORTS PUBLISH),
-	      "start web.0 m2: new service; the only machine that can take it\n") },
+	      WEB(PORTS PUBLISH), "start web.0 m2: new service; the only eligible machine\n") },
 	{ ROW("on another address than the published one", "m1 port=8080:@10.0.0.1", NULL, NULL,
 	      WEB(PORTS ",'publish':[{'port':'http','host_port':8080,'address':'10.0.0.2'}]"),
 	      STARTED) },
 	{ ROW("a host port of the gateway", "m1 http=*:8080", NULL, NULL, WEB(PORTS PUBLISH),
-	      "refused services.web.publish: no machine can take slot 0 of service web: m1: host "
-	      "port 8080/tcp is taken by the gateway\n") },
+	      "refused services.web.publish: cannot place slot 0 of service web: m1: host port "
+	      "8080/tcp is taken by the gateway\n") },
 	{ ROW("the gateway is at another address", "m1 http=10.0.0.1:8080", NULL, NULL,
 	      WEB(PORTS ",'publish':[{'port':'http','host_port':8080,'address':'10.0.0.2'}]"),
 	      STARTED) },
 	{ ROW("a host port of another namespace's tcp route", "m1", NULL, NULL, WEB(PORTS PUBLISH),
-	      "refused services.web.publish: no machine can take slot 0 of service web: m1: host "
-	      "port 8080/tcp is taken by the gateway, for route tcp/8080 of namespace blog\n"),
+	      "refused services.web.publish: cannot place slot 0 of service web: m1: host port "
+	      "8080/tcp is taken by the gateway, for route tcp/8080 of namespace blog\n"),
 	  WITH(OTHER(PORTS TCP(8080)), NULL) },
 	{ ROW("a service that publishes the port of its own route", "m1", NULL, NULL,
 	      WEB(PORTS PUBLISH TCP(8080)),
 	      "route add tcp/8080 web\n"
-	      "refused services.web.publish: no machine can take slot 0 of service web: m1: host "
-	      "port 8080/tcp is taken by the gateway, for route tcp/8080 of namespace shop\n") },
+	      "refused services.web.publish: cannot place slot 0 of service web: m1: host port "
+	      "8080/tcp is taken by the gateway, for route tcp/8080 of namespace shop\n") },
 };
 
 static const struct {

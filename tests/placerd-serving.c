@@ -441,7 +441,7 @@ static const struct {
 	  "pending: snapshot (PLOYZ_INTENT ployz.v1.intent.namespace.* ployz.v1.intent.member.* "
 	  "ployz.v1.intent.region.* ployz.v1.intent.route.* ployz.v1.intent.policy.shop); "
 	  "{\"plans\":0,\"probes\":0,\"planning\":1}; plan NO_QUORUM: cannot read PLOYZ_INTENT: "
-	  "incomplete after 4 s" },
+	  "timed out after 4 s" },
 	{ "an invalid manifest is refused before anything is read", "plan-invalid; pending",
 	  "plan INVALID: manifest.services.web.depends_on[0]; pending:" },
 	{ "a plan on one machine", "plan; " M1 "pending; live; details; agentd; pending; status",
@@ -450,7 +450,7 @@ static const struct {
 	{ "a store without members", "plan; live",
 	  "plan NOT_READY: cannot plan namespace shop: the store has no member record" },
 	{ "a snapshot has 4 s", "plan; " M1 "wait 3999; pending; wait 1; pending",
-	  "pending: snapshot; plan NO_QUORUM: cannot read PLOYZ_INTENT: incomplete after 4 s; "
+	  "pending: snapshot; plan NO_QUORUM: cannot read PLOYZ_INTENT: timed out after 4 s; "
 	  "pending:" },
 	{ "one that completes at the deadline is used", "plan; " M1 "!live; wait 4000; agentd",
 	  "plan of entry 0, commit 0, start web.0 on m1" },
@@ -483,15 +483,16 @@ static const struct {
 	  "commit 0, start web.0 on m1, warning: machine m4 did not answer: reason unknown" },
 	{ "a later entry replaces an earlier one",
 	  "plan; " M1 "region compute; region disabled; live; agentd",
-	  "plan of entry 0, commit 0, refused: no machine can take slot 0 of service web: m1: its "
-	  "region eu is disabled" },
+	  "plan of entry 0, commit 0, refused: cannot place slot 0 of service web: m1: its region "
+	  "eu is disabled" },
 	{ "the policy applies", "plan-two; " M1 "policy 1; live; agentd",
 	  "plan of entry 0, commit 0, start web.0 on m1, start web.1 on m1, refused: namespace "
 	  "shop would have 2 instances, but its quota is 1" },
 
 	/* entries that cannot be decoded */
 	{ "the namespace's own head", "plan; " M1 "head shop 0 0; bad namespace.shop; live",
-	  "plan FAILED: cannot decode entry 3 of namespace shop" },
+	  "plan FAILED: cannot decode entry 3 of namespace shop: it may have been written by a "
+	  "newer version of Ployz" },
 	{ "unless a good one follows",
 	  "plan; " M1 "bad namespace.shop; head shop 0 0; live; agentd",
 	  "plan of entry 3, commit 0, start web.0 on m1" },
@@ -502,10 +503,10 @@ static const struct {
 	  "plan of entry 0, commit 0, start web.0 on m1, warning: cannot decode entry 3 on "
 	  "ployz.v1.intent.region.eu: must be an object, not a list" },
 	{ "a member is probed but gets no slot", "plan; " M1 "bad member.m1; live; agentd",
-	  "plan of entry 0, commit 0, refused: no machine can take slot 0 of service web: m1: its "
-	  "member record cannot be decoded: entry 2 on ployz.v1.intent.member.m1: must be an "
-	  "object, not a list, warning: cannot decode entry 2 on ployz.v1.intent.member.m1: must "
-	  "be an object, not a list" },
+	  "plan of entry 0, commit 0, refused: cannot place slot 0 of service web: m1: its member "
+	  "record cannot be decoded: entry 2 on ployz.v1.intent.member.m1: must be an object, not "
+	  "a list, warning: cannot decode entry 2 on ployz.v1.intent.member.m1: must be an object, "
+	  "not a list" },
 	{ "another namespace keeps its claims",
 	  "plan-route; " M1 "claim; bad namespace.blog; live; agentd",
 	  "plan of entry 0, commit 0, start web.0 on m1, refused: cannot claim route a.test/: it "
@@ -514,7 +515,7 @@ static const struct {
 	{ "a decodable head without the route releases the claim",
 	  "plan-route; " M1 "claim; head blog 0 0; live; agentd",
 	  "plan of entry 0, commit 0, start web.0 on m1, warning: the committed manifest of "
-	  "namespace blog is not in the store: the memory and CPUs that its instances request are "
+	  "namespace blog is not in the store: the memory and CPU requests of its instances are "
 	  "not counted" },
 
 	/* manifests */
@@ -523,27 +524,27 @@ static const struct {
 	  "agentd; release 8 blog; pending; release 7 shop",
 	  "pending: 7 (PLOYZ_MANIFESTS 3000 ms) 8 (PLOYZ_MANIFESTS 3000 ms) agentd (m1 2000 ms "
 	  "[web:1]); pending: 7; plan of entry 4, commit 4, start web.0 on m1, warning: the "
-	  "committed manifest of namespace new is not in the store: the memory and CPUs that its "
-	  "instances request are not counted, warning: the committed manifest of namespace old is "
-	  "not in the store: the memory and CPUs that its instances request are not counted" },
+	  "committed manifest of namespace new is not in the store: the memory and CPU requests of "
+	  "its instances are not counted, warning: the committed manifest of namespace old is not "
+	  "in the store: the memory and CPU requests of its instances are not counted" },
 	{ "a manifest that was dropped",
 	  "plan; " M1 "head blog 1 8; live; agentd; release 8 dropped",
 	  "plan of entry 0, commit 0, start web.0 on m1, warning: the committed manifest of "
-	  "namespace blog is not in the store: the memory and CPUs that its instances request are "
+	  "namespace blog is not in the store: the memory and CPU requests of its instances are "
 	  "not counted" },
 	{ "one of another namespace", "plan; " M1 "head blog 1 8; live; agentd; release 8 shop",
 	  "plan of entry 0, commit 0, start web.0 on m1, warning: the committed manifest of "
-	  "namespace blog is not in the store: the memory and CPUs that its instances request are "
+	  "namespace blog is not in the store: the memory and CPU requests of its instances are "
 	  "not counted" },
 	{ "one that cannot be decoded",
 	  "plan; " M1
 	  "head blog 1 8; head news 1 9; live; agentd; release 8 garbled; release 9 incomplete",
 	  "plan of entry 0, commit 0, start web.0 on m1, warning: the committed manifest of "
-	  "namespace blog is not in the store: the memory and CPUs that its instances request are "
+	  "namespace blog is not in the store: the memory and CPU requests of its instances are "
 	  "not counted, warning: the committed manifest of namespace news is not in the store: the "
-	  "memory and CPUs that its instances request are not counted, warning: cannot decode "
-	  "entry 8 of PLOYZ_MANIFESTS: must be an object, not a list, warning: cannot decode entry "
-	  "9 of PLOYZ_MANIFESTS: namespace: must be a string, not a number (put it in quotes)" },
+	  "memory and CPU requests of its instances are not counted, warning: cannot decode entry "
+	  "8 of PLOYZ_MANIFESTS: must be an object, not a list, warning: cannot decode entry 9 of "
+	  "PLOYZ_MANIFESTS: namespace: must be a string, not a number (put it in quotes)" },
 	{ "a failed read ends the plan and its other requests",
 	  "plan; " M1 M2 "head shop 1 7; head blog 1 8; live; release 8 fails; pending; status",
 	  "plan TIMEOUT: no answer; pending:; {\"plans\":0,\"probes\":0,\"planning\":0}" },

@@ -20,38 +20,38 @@ static const struct row rows[] = {
 	{ ROW("a service that comes back finds its volume", "m1; m2; volume data=m2", WEB(""),
 	      "web.0@m1=ready", NS "{'web':{'image':'web:1'},'db':{'image':'web:1'" DATA,
 	      "keep web.0 m1: unchanged\n"
-	      "start db.0 m2: new service; the only machine that can take it\nvolume data m2\n") },
+	      "start db.0 m2: new service; the only eligible machine\nvolume data m2\n") },
 	{ ROW("also where nothing else is left of its namespace", "m1; m2; volume data=m2",
 	      NS "{}}", NULL, DB,
-	      "start db.0 m2: new service; the only machine that can take it\n"
+	      "start db.0 m2: new service; the only eligible machine\n"
 	      "volume data m2\n") },
 	{ ROW("refused rather than started empty: the machine is not a member",
 	      "m1; volume data=m2", NS "{}}", NULL, DB,
 	      "volume data m2\n"
-	      "refused services.db.mounts: no machine can take slot 0 of service db: m1: volume "
-	      "data is on machine m2, which is not a member\n") },
+	      "refused services.db.mounts: cannot place slot 0 of service db: m1: volume data is "
+	      "on machine m2, which is not a member\n") },
 	{ ROW("it does not answer", "m1; m2 unreachable; volume data=m2", NS "{}}", NULL, DB,
 	      "volume data m2\n"
-	      "refused services.db.mounts: no machine can take slot 0 of service db: m1: volume "
-	      "data is on machine m2; m2: it did not answer: nobody listens\n"
+	      "refused services.db.mounts: cannot place slot 0 of service db: m1: volume data is "
+	      "on machine m2; m2: it did not answer: nobody listens\n"
 	      "warning: machine m2 did not answer: nobody listens\n") },
 	{ ROW("it drains", "m1; m2 life=draining", DB, "db.0@m2=ready", DB,
 	      "volume data m2\n"
-	      "refused services.db.mounts: no machine can take slot 0 of service db: m1: volume "
-	      "data is on machine m2; m2: it is draining\n") },
+	      "refused services.db.mounts: cannot place slot 0 of service db: m1: volume data is "
+	      "on machine m2; m2: it is draining\n") },
 	{ ROW("its engine is down", "m1; m2 engine=refused", DB, "db.0@m2", DB,
 	      "volume data m2\n"
-	      "refused services.db.mounts: no machine can take slot 0 of service db: m1: volume "
-	      "data is on machine m2; m2: its container engine cannot be reached: refused\n"
-	      "warning: the container engine of machine m2 cannot be reached: instance "
-	      "shop.db.0.old of slot 0 of service db stays there and gets no traffic\n") },
+	      "refused services.db.mounts: cannot place slot 0 of service db: m1: volume data is "
+	      "on machine m2; m2: its container engine cannot be reached: refused\n"
+	      "warning: the container engine on machine m2 cannot be reached: instance "
+	      "shop.db.0.old of slot 0 of service db is left on that machine and will get no "
+	      "traffic\n") },
 	{ ROW("it has no room", "m1; m2 mem=1G; volume data=m2", NS "{}}", NULL,
 	      NS "{'db':{'image':'web:1','resources':{'memory':'2G'}" DATA,
 	      "volume data m2\n"
-	      "refused services.db.resources.memory: no machine can take slot 0 of service db: m1: "
-	      "volume data is on machine m2; m2: the service requests 2.0 GiB of memory, 1.0 GiB "
-	      "is "
-	      "available\n") },
+	      "refused services.db.resources.memory: cannot place slot 0 of service db: m1: volume "
+	      "data is on machine m2; m2: the service requests 2.0 GiB of memory, but only 1.0 GiB "
+	      "is available\n") },
 	{ ROW("a new volume is named as such", "m1", NULL, NULL, DB,
 	      "start db.0 m1: new service; the only machine; new volume data\n"
 	      "volume data m1 new\n") },
@@ -64,25 +64,24 @@ static const struct row rows[] = {
 	      "web.0@m1=ready",
 	      NS "{'web':{'image':'web:1','mounts':[{'volume':'data','target':'/data'},{'volume':"
 		 "'more','target':'/more'}]}},'volumes':{'data':{},'more':{}}}",
-	      "replace web.0 m2 from m1 stop-first: leaves machine m1: volume data is on machine "
-	      "m2; "
-	      "the only machine that can take it; new volume more\n"
+	      "replace web.0 m2 from m1 stop-first: cannot stay on machine m1: volume data is on "
+	      "machine m2; the only eligible machine; new volume more\n"
 	      "volume data m2\nvolume more m2 new\n") },
 	{ ROW("a service that mounts it readonly is bound too", "m1; m2", DB, "db.0@m2=ready",
 	      NS "{'copy':{'image':'web:1','mounts':[{'volume':'data','target':'/data','readonly':"
 		 "true}]},'db':{'image':'web:1'" DATA,
-	      "start copy.0 m2: new service; the only machine that can take it\n"
+	      "start copy.0 m2: new service; the only eligible machine\n"
 	      "keep db.0 m2: unchanged\nvolume data m2\n") },
 	{ ROW("two services with one new volume", "m1; m2", NULL, NULL,
 	      NS "{'copy':{'image':'web:1','mounts':[{'volume':'data','target':'/data','readonly':"
 		 "true}]},'db':{'image':'web:1'" DATA,
 	      "start copy.0 m1: new service; best of 2 eligible machines: it has the lowest id "
 	      "among equally suitable machines; new volume data\n"
-	      "start db.0 m1: new service; the only machine that can take it\n"
+	      "start db.0 m1: new service; the only eligible machine\n"
 	      "volume data m1 new\n") },
 	{ ROW("no replicas: the record stays, and comes back", "m1; m2", DB, "db.0@m2=ready",
 	      NS "{'db':{'image':'web:1','replicas':0" DATA,
-	      "remove db.0 m2: the service has 0 replicas now\nvolume data m2\n") },
+	      "remove db.0 m2: the service now has 0 replicas\nvolume data m2\n") },
 	{ ROW("no replicas and no record: no volume", "m1", NULL, NULL,
 	      NS "{'db':{'image':'web:1','replicas':0" DATA, "") },
 	{ ROW("a volume that is omitted keeps its data", "m1", NS "{'web':{'image':'web:1'" DATA,
@@ -120,11 +119,11 @@ static const struct row rows[] = {
 	      "m1; m2 life=draining; volume "
 	      "data=m2:shared",
 	      NS "{}}", NULL, SHARED(""),
-	      "start db.0 m1: new service; the only machine that can take it; new volume data\n"
+	      "start db.0 m1: new service; the only eligible machine; new volume data\n"
 	      "volume data m1 shared new\nvolume data m2 shared\n") },
 	{ ROW("global: one on each machine", "m1; m2", NULL, NULL, SHARED(",'replicas':'global'"),
-	      "start db.0 m1: new service; one on each machine that can take it; new volume data\n"
-	      "start db.1 m2: new service; one on each machine that can take it; new volume data\n"
+	      "start db.0 m1: new service; one on each eligible machine; new volume data\n"
+	      "start db.1 m2: new service; one on each eligible machine; new volume data\n"
 	      "volume data m1 shared new\nvolume data m2 shared new\n") },
 	{ ROW("from shared to exclusive: any of its machines",
 	      "m1; m2; m3; volume data=m2:shared; "
@@ -138,9 +137,10 @@ static const struct row rows[] = {
 	      "keep db.0 m1: unchanged\nvolume data m1 shared\n") },
 	{ ROW("drivers and quotas that nothing offers", "m1", NULL, NULL,
 	      NS "{},'volumes':{'a':{'driver':'zfs'},'b':{'quota':'1G'},'c':{'driver':'btrfs'}}}",
-	      "refused volumes.a.driver: no machine offers the volume driver zfs\n"
+	      "refused volumes.a.driver: cannot use volume driver zfs: no machine supports it\n"
 	      "refused volumes.b.quota: a volume that is a plain directory cannot have a quota\n"
-	      "refused volumes.c.driver: no machine offers the volume driver btrfs\n") },
+	      "refused volumes.c.driver: cannot use volume driver btrfs: no machine supports "
+	      "it\n") },
 	{ ROW("an owner and a mode are accepted", "m1", NULL, NULL,
 	      NS "{'db':{'image':'web:1'," MOUNT
 		 "}},'volumes':{'data':{'owner':'33:33','perm':'0750'}}}",
@@ -148,15 +148,14 @@ static const struct row rows[] = {
 	      "new\n") },
 	{ ROW("colocated: all writers follow the volume", "m1; m2; volume data=m2", NS "{}}", NULL,
 	      COLOCATED,
-	      "start a.0 m2: new service; the only machine that can take it\n"
-	      "start b.0 m2: new service; the only machine that can take it\n"
-	      "start b.1 m2: new service; the only machine that can take it\nvolume data m2\n") },
+	      "start a.0 m2: new service; the only eligible machine\n"
+	      "start b.0 m2: new service; the only eligible machine\n"
+	      "start b.1 m2: new service; the only eligible machine\nvolume data m2\n") },
 	{ ROW("colocated: a new volume is created once", "m1; m2", NULL, NULL, COLOCATED,
 	      "start a.0 m1: new service; best of 2 eligible machines: it has the lowest id among "
 	      "equally suitable machines; new volume data\n"
-	      "start b.0 m1: new service; the only machine that can take it\n"
-	      "start b.1 m1: new service; the only machine that can take it\nvolume data m1 "
-	      "new\n") },
+	      "start b.0 m1: new service; the only eligible machine\n"
+	      "start b.1 m1: new service; the only eligible machine\nvolume data m1 new\n") },
 	{ ROW("one writer: several instances", "m1", NULL, NULL,
 	      NS "{'db':{'image':'web:1','replicas':2" DATA,
 	      "start db.0 m1: new service; the only machine; new volume data\n"
@@ -166,7 +165,7 @@ static const struct row rows[] = {
 	      "but service db would have several instances\n") },
 	{ ROW("one writer: one on each machine", "m1", NULL, NULL,
 	      NS "{'db':{'image':'web:1','replicas':'global'" DATA,
-	      "start db.0 m1: new service; one on each machine that can take it; new volume data\n"
+	      "start db.0 m1: new service; one on each eligible machine; new volume data\n"
 	      "volume data m1 new\n"
 	      "refused services.db.replicas: volume data is exclusive and allows only one writer, "
 	      "but service db would have several instances\n") },
@@ -178,7 +177,7 @@ static const struct row rows[] = {
 	      "start db.0 m1: new service; the only machine\n"
 	      "volume data m1 new\n"
 	      "refused services.db.mounts[0]: volume data is exclusive and allows only one writer, "
-	      "but it is already written by service a\n") },
+	      "but service a already mounts it read-write\n") },
 };
 
 /* The fields of a planned volume other than its machine. */

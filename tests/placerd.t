@@ -174,7 +174,7 @@ has '"action":"replace"' 'and the instance is replaced'
 committed 4711
 plan "$env"
 has 'the committed manifest (revision 1, entry 4711 of PLOYZ_MANIFESTS) is not in the store' 'a manifest that is gone is named'
-has 'the committed manifest, which would show the difference' 'and the plan is made without it'
+has 'details unknown, because the committed manifest' 'and the plan is made without it'
 other=$(append manifest.blog '{"namespace":"blog","revision":1,"deploy":"b1","manifest":{"namespace":"blog","services":{}}}')
 committed "$other"
 plan "$env"
@@ -194,7 +194,7 @@ while [ $i -lt 40 ]; do
 	i=$((i + 1))
 done
 plan "$env"
-hasnt 'the memory and CPUs that its instances request' 'every other namespace'\''s manifest is read'
+hasnt 'the memory and CPU requests of its instances' 'every other namespace'\''s manifest is read'
 intent namespace.n7 '{"namespace":"n7","revision":1,"deploy":"x","release":4712,"services":[{"name":"s"}]}'
 plan "$env"
 has 'the committed manifest of namespace n7 is not in the store' 'one that is gone is named'
@@ -203,7 +203,7 @@ hasnt 'manifest of namespace n8' 'and no other one'
 # --- an image that has to run
 
 plan "$env"',"digests":{"web":"sha256:old"}'
-has 'it does not have image sha256:old, which the service has to run' 'a pinned image that no machine has is refused'
+has 'it does not have image sha256:old, which the service must run' 'a pinned image that no machine has is refused'
 like "$(cat "$work/m1.asked")" '"images":\["web:1","sha256:old"\]' 'agentd was asked for its id'
 sed 's/"images":\[/"images":[{"image":"sha256:old","digest":"sha256:old"},/' "$work/m1.json" >"$work/m1.new" &&
 	mv "$work/m1.new" "$work/m1.json"

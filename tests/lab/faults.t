@@ -162,17 +162,17 @@ fault 'container removed' - 'docker rm -f $(web)' \
 	'instance shop.web.*: its container (was removed|does not exist|no longer exists).*`ployzctl rollback shop' 'deploy'
 fault 'container paused' agentd 'docker pause $(web)' 'container shop.web.* paused; run'
 fault 'image gone' agentd 'docker save -o /root/image plt/svc:1; docker rmi -f plt/svc:1' \
-	'image .*plt/svc:1 missing .*; pull or build it' 'docker load -i /root/image'
+	'image .*plt/svc:1 missing .*; pull or rebuild the image' 'docker load -i /root/image'
 slow fault 'image gone while agentd is stopped' agentd \
 	'docker save -o /root/image plt/svc:1; instead_of agentd docker rmi -f plt/svc:1' \
-	'image .*plt/svc:1 missing .*; pull or build it' 'docker load -i /root/image'
+	'image .*plt/svc:1 missing .*; pull or rebuild the image' 'docker load -i /root/image'
 
 # --- the network
 slow fault 'bridge down' agentd 'ip link set ployz0 down' 'bridge ployz0 down: .*; run'
 slow fault 'bridge without address' agentd 'ip address flush dev ployz0' 'bridge ployz0 has lost its address: .*; run'
 fault 'bridge removed' agentd 'ip link del ployz0' 'bridge ployz0 missing: .*; run'
 fault 'network replaced' agentd 'replace_network' \
-	'network ployz, which has subnet 10.77.0.0/24 .*; remove it' 'remove_network'
+	'network ployz, which has subnet 10.77.0.0/24 .*; remove the network' 'remove_network'
 fault 'firewall flushed' agentd 'nft flush ruleset' 'firewall rules of the container engine flushed: .*; run'
 slow fault 'masquerading flushed while agentd is stopped' agentd \
 	'await grep POSTROUTING /var/lib/ployz/agentd/seen-chains; instead_of agentd iptables -t nat -F POSTROUTING' \
@@ -219,10 +219,10 @@ fault 'Podman frozen' agentd 'signal STOP --kill-who=main ployz-podman' \
 	'container engine .* does not answer: .*; .*resume its process' 'signal CONT --kill-who=main ployz-podman'
 fault 'Podman absent' agentd 'systemctl stop ployz-podman.socket ployz-podman' 'cannot reach the container engine .*; run'
 fault 'Podman: image gone' agentd 'podman save -o /root/image plt/svc:1; podman untag plt/svc:1' \
-	'image .*plt/svc:1 missing .*; pull or build it' 'podman load -i /root/image'
+	'image .*plt/svc:1 missing .*; pull or rebuild the image' 'podman load -i /root/image'
 fault 'Podman: firewall flushed' agentd 'nft flush ruleset' 'firewall rules of the container engine flushed: .*; run'
 fault 'Podman: bridge removed' agentd 'ip link del ployz0' 'bridge ployz0 missing: .*; run'
 fault 'Podman: network replaced' agentd 'replace_network' \
-	'network ployz, which has subnet 10.77.0.0/24 .*; remove it' 'remove_network'
+	'network ployz, which has subnet 10.77.0.0/24 .*; remove the network' 'remove_network'
 is "$(lab_failed m2)" '' 'no unit has failed'
 finish
