@@ -1,6 +1,6 @@
 /* Presumed abort: records the instances that a deploy takes out of service, reads the head when the
- * deploy's lock ends, and executes the decisions of aborting.c. Each decision is saved before it is
- * executed, and repeated after a restart. */
+ * deploy loses or releases its lock, and executes the decisions of aborting.c. Each decision is
+ * saved before it is executed, and is executed again after a restart. */
 #include "agentd/agentd.h"
 
 struct aborts {
@@ -57,8 +57,8 @@ static void stop(struct control *control)
 		control_command(control, EVENT_STOP, -1, NULL);
 }
 
-/* Whether `other` is a candidate of the deploy that uses the same slot as `instance`, or one of the
- * same host ports or volumes. */
+/* Whether `other` is one of the deploy's candidates and shares a slot, a host port or a volume with
+ * `instance`. */
 static bool is_conflicting(const struct stopped *stopped, const struct control *instance,
 			   const struct control *other)
 {
@@ -212,8 +212,8 @@ static int commit(struct aborts *aborts)
 				(enum aborting_action)lock->stopped[j].pending;
 
 			lock->stopped[j].pending = ABORTING_NOP;
-			/* Until the containers have been adopted, the action is deferred to
-			 * abort_begin. */
+			/* If the containers have not been adopted yet, abort_begin executes the
+			 * action later. */
 			if (agentd->adopted || action == ABORTING_READ)
 				execute(agentd, lock, &lock->stopped[j], action);
 		}
@@ -335,8 +335,8 @@ void abort_head(struct aborts *aborts, const struct head_seen *seen)
 
 /* --- completing decisions */
 
-/* A restarted agentd knows only the stored fact. If that fact is outdated, agentd would mistake a
- * resumed instance for one that was started externally, and stop it. */
+/* Whether the instance's current fact is stored. After a restart with an outdated fact, agentd
+ * would assume that a resumed instance had been started externally, and would stop it. */
 static bool is_stored(const struct control *control)
 {
 	return facts_sequence(control->agentd->facts, control->fact) > 0;
@@ -429,7 +429,7 @@ void abort_settle(struct aborts *aborts)
 
 /* --- retrying decisions */
 
-/* Retries each incomplete decision, and reads the head for the records that are waiting for it. */
+/* Retries each incomplete decision, and reads the head for each record that needs it. */
 static void on_tick(void *userdata)
 {
 	struct aborts *aborts = userdata;
@@ -451,8 +451,8 @@ static void on_tick(void *userdata)
 	}
 }
 
-/* Starts the candidates that are back in service; the others stay stopped until the head has been
- * read. */
+/* Starts the candidates that have been resumed; the other candidates stay stopped until the head
+ * has been read. */
 static void start_candidates(const struct agentd *agentd, const struct lock *lock,
 			     const struct stopped *stopped)
 {

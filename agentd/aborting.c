@@ -37,10 +37,10 @@ const char *const aborting_event_names[] = {
 #define DONE ABORTING_DONE
 #define nop ABORTING_NOP
 
-/* While the deploy holds its lock (HELD, RESUMED), its commands drive the record; afterwards only
- * heads do. DOUBT lasts until a head has been read. ABORTED lasts until an entry closes the deploy,
- * because a commit may arrive until then. If the holder reacquires the lock in ABORTED, its
- * candidate stays stopped until the holder sends a command for the instance. */
+/* While the deploy holds its lock (HELD, RESUMED), its commands cause the transitions; afterwards
+ * only heads cause them. DOUBT lasts until a head has been read. ABORTED lasts until an entry
+ * closes the deploy, because a commit may arrive until then. If the holder reacquires the lock in
+ * ABORTED, its candidate stays stopped until the holder sends a command for the instance. */
 static const struct aborting_move moves[][ABORTING_EVENT_COUNT] = {
 	[HELD] = {
 		[ABORTING_TAKEN_OUT] = { HELD, nop },

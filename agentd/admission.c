@@ -2,8 +2,8 @@
  * stored epoch and the lock. */
 #include "agentd/agentd.h"
 
-/* The deploy that a head authorises: the open deploy or, if there is none, the writer of the
- * entry. */
+/* The deploy that a head authorises: the open deploy or, if there is none, the deploy that wrote
+ * the head. */
 struct shown {
 	const char *deploy;
 	int64_t epoch, generation;

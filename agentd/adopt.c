@@ -133,7 +133,7 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 		forget_orders(agentd);
 	agentd->adopted = true;
 	filter_touch(agentd->filter);
-	/* The records of presumed abort take precedence over the containers' states. */
+	/* Saved presumed-abort decisions take precedence over the containers' states. */
 	abort_begin(agentd->aborts);
 	runs_unlocked(agentd->runs);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
@@ -186,7 +186,7 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 	int64_t exit_code = 0;
 
 	control->paused = false;
-	control->own_start = false; /* agentd has not requested the next start */
+	control->own_start = false; /* a subsequent start is not agentd's own */
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !may_be_stale(control, event) &&
 	    !control_may_hide_oom(control, exit_code))
 		control_died(control, exit_code);

@@ -76,8 +76,8 @@ static void on_engine_idle(struct agentd *agentd)
 		sd_event_exit(agentd->daemon->loop, 0);
 }
 
-/* Restores a temporary packet filter: it was removed when the previous process exited, and the
- * engine may have started containers since then. */
+/* Restores a temporary packet filter. The filter was removed when the previous process exited, and
+ * the engine may have started containers since then. */
 static void on_facts_error(struct agentd *agentd)
 {
 	if (agentd->config->temporary_filter)
@@ -114,9 +114,9 @@ static const struct facts_ops facts_ops = {
 };
 static const struct filter_ops filter_ops = { .ready = on_resource_ready, .mtu = on_mesh_mtu };
 
-/* A higher epoch ends the previous holder's lock, and presumed abort uses the same head to decide
- * what happens to the instances which that holder stopped. The epoch is saved before any command is
- * executed. */
+/* A higher epoch releases the previous holder's lock. Presumed abort then uses the same head to
+ * decide what to do with the instances stopped by that holder. The epoch is saved before any
+ * command is executed. */
 static void on_head(const struct head_seen *seen, const struct failure *failure,
 		    struct agentd *agentd)
 {

@@ -21,11 +21,11 @@
 #define ENGINE_RETRY_USEC 250000ull /* delay before reconnecting to the engine */
 /* Maximum size of an engine answer, in bytes; enough to list several hundred containers. */
 #define ENGINE_ANSWER_MAX (16 * 1024 * 1024)
-/* Changes during container creation are batched for this long, because the store syncs every entry
- * to disk. */
+/* Fact changes during container creation are batched for this long, because the store syncs every
+ * entry to disk. */
 #define FACTS_GATHER_USEC 50000ull
-/* Publishing `starting` is delayed this long; the first probe usually passes sooner, which saves
- * one entry. */
+/* The state `starting` is published after this delay. The first probe usually passes sooner, and
+ * then one entry fewer is written. */
 #define FACTS_PROBE_USEC 20000ull
 #define FACTS_RETRY_USEC 1000000ull /* delay before unacknowledged facts are sent again */
 /* Timeout for one append; a retry sends the latest facts. */
@@ -33,7 +33,7 @@
 #define FACTS_READ_USEC (2 * 1000000ull)
 /* Timeout for reading a head; a healthy store answers within milliseconds. */
 #define HEAD_READ_USEC (2 * 1000000ull)
-/* Delay before the head is read again from a leader that is behind. */
+/* Delay before the head is read again if the store's leader has not caught up. */
 #define HEAD_RETRY_USEC 250000ull
 /* Maximum time a command waits for admission; leased times out after 5 s. */
 #define COMMAND_WAIT_USEC (4 * 1000000ull)
@@ -45,7 +45,7 @@
 #define LOCK_TERM_USEC LEASE_TERM_USEC
 /* Interval between checks of a network that cannot be replaced. */
 #define NETWORK_RETRY_USEC (30 * 1000000ull)
-/* After an update, the packet filter pauses for this multiple of the update's duration. */
+/* After an update of the packet filter, agentd waits this many times the update's duration. */
 #define FILTER_PAUSE_FACTOR 20
 /* Maximum pause between packet filter updates; connections from new containers are refused until
  * the next update. */
@@ -72,14 +72,14 @@
 /* Streaming container output may use at most 1/LOGS_TIME_DIVISOR of agentd's time. */
 #define LOGS_TIME_DIVISOR 5
 #define PULL_EVENT_USEC 200000ull /* minimum interval between progress reports of a pull */
-/* A pull without output is reported at this interval, and fails after PULL_STALL_USEC. Podman
- * prints nothing while it unpacks a layer, which can take minutes. */
+/* While a pull produces no output, a notice is sent at this interval; the pull fails after
+ * PULL_STALL_USEC. Podman prints nothing while it unpacks a layer, which can take minutes. */
 #define PULL_IDLE_USEC (30 * 1000000ull)
 #define PULL_STALL_USEC (5 * 60 * 1000000ull)
 /* An export fails after this long without data. Docker writes the whole archive to its disk before
  * it sends the first byte. */
 #define EXPORT_STALL_USEC (15 * 60 * 1000000ull)
-/* When output is followed, a line that has no newline yet is sent after this delay. */
+/* When following output, agentd sends an unterminated line after this delay. */
 #define LINE_HOLD_USEC 500000ull
 /* Limits for copying images between machines. */
 #define COPY_USEC (60 * 60 * 1000000ull)      /* timeout for the whole copy */
@@ -96,7 +96,7 @@
 #define COPY_CONNECTIONS_MAX 256
 #define COPY_CONFIG_MAX (1024 * 1024) /* maximum size of an image configuration */
 #define COPY_LAYERS_MAX 1000
-#define COPY_IMAGES_MAX 500	       /* local images searched for layers */
+#define COPY_IMAGES_MAX 500	       /* maximum number of local images searched for layers */
 #define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
 #define REASON_LINES 5		       /* lines of output quoted in a failure reason */
 #define REASON_MAX 600
@@ -105,7 +105,7 @@
 /* Limits on the output that is kept from failed deploys. */
 #define KEPT_LINES 200 /* per container */
 #define KEPT_LINE_BYTES 2048
-#define KEPT_PER_NAMESPACE 8 /* deploys */
+#define KEPT_PER_NAMESPACE 8 /* number of deploys */
 #define KEPT_PER_MACHINE 128
 #define KEPT_BYTES (64ull << 20)
 /* Timeout for reading a container's output from the engine; leased waits 30 s for a removal. */
@@ -229,8 +229,8 @@ void engine_upload(struct engine *engine, const char *path, int file, uint64_t s
 		   engine_fn fn, void *userdata, struct engine_request **ret);
 /* Marks the engine as unreachable and starts to reconnect. */
 void engine_lost(struct engine *engine, const char *why);
-/* Takes ownership of an engine error message. If it reports a full disk, adds the machine's name
- * and the next step. The caller owns the result. */
+/* Takes ownership of `message`, an engine error. If the error is a full disk, adds the machine's
+ * name and a hint. The caller owns the result. */
 char *engine_disk_message(const struct engine *engine, char *message);
 /* Sends a ping, or increments `unanswered_polls` if the previous ping is still pending. */
 void engine_ping(struct engine *engine);
@@ -261,11 +261,11 @@ struct container_context {
 	bool podman;
 	bool limits_memory, limits_pids; /* the engine supports these limits */
 	uint64_t memory;		 /* total memory of the machine, bytes; 0: unknown */
-	/* This process's hard limits, which the engine may be unable to exceed. */
+	/* This process's hard limits; the engine may be unable to grant higher ones. */
 	uint64_t nofile, nproc;
 };
-/* Checks the service against the rules for manifests. Returns 0, or -EINVAL with `failure`. The
- * functions below run the same check. */
+/* Validates the service as it would be validated in a manifest. Returns 0, or -EINVAL with
+ * `failure`. The functions below run the same check. */
 int container_permit(const char *ns, const struct service *service, const struct volume *volumes,
 		     size_t n_volumes, struct failure *failure);
 /* Builds the body of /containers/create. Returns 0 and a new reference, or -EINVAL with
@@ -278,7 +278,7 @@ int container_run_config(const struct agent_run *order, const struct container_c
 /* Returns the name of a pre_deploy container, which is also its instance id; owned by the
  * caller. */
 char *container_run_name(const struct agent_run *order);
-/* Returns the name that the engine uses for a volume; owned by the caller. */
+/* Returns the name that the engine uses for a volume; the caller frees it. */
 char *container_volume(const char *ns, const char *volume);
 
 /* --- container-read.c (pure): parses a container inspection or an item of /containers/json */
@@ -299,14 +299,14 @@ struct container_seen {
 	char *started_at;	      /* in the engine's format; NULL in a list item */
 	char *address;		      /* IP address on the containers' network */
 	int64_t exit_code;	      /* -1: the process has not exited */
-	struct host_port *host_ports; /* `owner` is not set */
+	struct host_port *host_ports; /* their `owner` fields are not set */
 	size_t n_host_ports;
 };
 void container_read(const json_t *json, const char *network, struct container_seen *ret);
 void container_clear(struct container_seen *seen);
 #define EXIT_KILLED 137 /* 128 + SIGKILL, the signal that the OOM killer sends */
 /* Describes an exit as "`subject` ended with exit code N", and mentions the memory limit if an OOM
- * kill is certain (`oom`) or possible. `service` may be NULL. Owned by the caller. */
+ * kill is certain (`oom`) or possible. `service` may be NULL. The caller frees the result. */
 char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool podman,
 			  const struct service *service);
 
@@ -332,7 +332,8 @@ bool records_awaits(const struct records *records, const char *name);
 /* Drops the namespace's unused records that have no container id; called when another deploy locks
  * the namespace. */
 void records_forget(struct records *records, const char *ns);
-/* Set and get whether agentd must start the container after a reboot because the engine cannot. */
+/* Setter and getter for whether agentd, rather than the engine, must start the container after a
+ * reboot. */
 void records_set_restart(struct records *records, const char *name, bool restart);
 bool records_restart(const struct records *records, const char *name);
 /* Returns the container id recorded for this name, borrowed; NULL: unknown. */
@@ -341,8 +342,8 @@ const char *records_id(const struct records *records, const char *name);
  * the label and the name. */
 bool records_owner(const struct records *records, const struct container_seen *seen,
 		   const char *machine);
-/* Return the incarnation of this process, and of the previous process that wrote facts (NULL:
- * none); borrowed. */
+/* These functions return the incarnation id of this process and of the previous process that wrote
+ * facts (NULL if there was none). The results are borrowed. */
 const char *records_incarnation(const struct records *records);
 const char *records_previous(const struct records *records);
 /* Records that this process writes facts from now on. */
@@ -430,8 +431,8 @@ void conflicts_drop_shared(struct service *service, const struct volume_set *vol
 /* --- volumes.c: whether the volumes that a service mounts exist */
 enum volume_verdict {
 	VOLUMES_THERE,
-	VOLUMES_MISSING, /* the reason names the volume and the next step */
-	VOLUMES_AWAY,	 /* the engine did not answer */
+	VOLUMES_MISSING, /* a volume is missing; the reason names it and gives a hint */
+	VOLUMES_UNKNOWN, /* the engine did not answer */
 };
 typedef void (*volume_fn)(enum volume_verdict verdict, const char *reason, void *userdata);
 struct volume_check;
@@ -465,8 +466,8 @@ typedef void (*ownership_fn)(int error, const char *reason, void *userdata);
 struct ownership;
 /* Starts setting the owner and mode of a newly created container's volumes; returns NULL if there
  * is nothing to set. The pending request is stored in *request; the caller must cancel it before
- * calling ownership_free(). `service` and the volumes are borrowed. `fn` is called once, never
- * before this function returns, and may free the result. */
+ * calling ownership_free(). `service` and the volumes are borrowed. `fn` is called once, after this
+ * function has returned, and may free the returned object. */
 struct ownership *ownership_new(struct engine *engine, const char *container,
 				const struct service *service, const struct volume_set *volumes,
 				struct engine_request **request, ownership_fn fn, void *userdata);
@@ -483,7 +484,7 @@ struct control {
 	char *started_at;	   /* start time reported by the last inspection */
 	/* When `started_at` was first seen, boot-time clock; 0: not running. */
 	uint64_t started_usec;
-	char *subscriber; /* the deploy that receives state changes as progress */
+	char *subscriber; /* the deploy to which state changes are reported */
 	enum want want;
 	int64_t grace_ms;
 	bool ending;	    /* a stop or removal request is pending */
@@ -502,14 +503,15 @@ struct control {
 	struct engine_request *policy; /* pending update of the restart policy */
 	bool engine_restarts;	       /* the container has a restart policy */
 	struct timer *restart;	       /* delay before agentd restarts the container itself */
-	bool restart_due;	       /* restart if the next inspection finds the process exited */
-	int64_t counted;	       /* the engine's restart count when last seen running */
-	unsigned restarts;	       /* consecutive restarts by agentd */
-	bool inspect_again;	       /* inspect when the pending request has completed */
-	int unsaved;		       /* negative errno if the start request could not be saved */
-	uint64_t inspections;	       /* number of inspections started */
-	uint64_t inspected;	       /* sequence number of the last answered inspection */
-	/* Agentd requested the start, so the start event is ignored. */
+	/* Restart if the next inspection shows that the process has exited. */
+	bool restart_due;
+	int64_t counted;      /* the engine's restart count while the process last ran */
+	unsigned restarts;    /* consecutive restarts by agentd */
+	bool inspect_again;   /* inspect when the pending request has completed */
+	int unsaved;	      /* negative errno if the start request could not be saved */
+	uint64_t inspections; /* number of inspections started */
+	uint64_t inspected;   /* sequence number of the last answered inspection */
+	/* agentd requested the start, so the start event is ignored. */
 	bool own_start;
 	bool oom;    /* the OOM killer has killed one of its processes */
 	bool killed; /* the process was killed by SIGKILL and not restarted since */
@@ -522,17 +524,19 @@ struct control *control_new(struct agentd *agentd, struct instance *fact);
 void control_free(struct control *control);
 /* The control of an instance, borrowed; NULL: there is none. */
 struct control *control_get(const struct agentd *agentd, const char *instance);
-/* Applies an event. Like the other bool functions below, returns false if the control was freed. */
+/* Applies an event. Returns false if the control was freed, as do the other bool functions
+ * below. */
 bool control_event(struct control *control, enum event event, const char *reason);
 /* Fetches the container's last output, appends it to `reason`, and then applies the event. */
 bool control_verdict(struct control *control, enum event event, const char *reason);
 /* Requests an inspection and returns its sequence number. */
 uint64_t control_inspect(struct control *control);
 void control_order(struct control *control, const struct agent_start *order);
-/* Applies a drain, stop, resume or remove command. A NULL `subscriber` keeps the current one. */
+/* Applies a drain, stop, resume or remove command. If `subscriber` is NULL, the current subscriber
+ * is kept. */
 bool control_command(struct control *control, enum event event, int64_t grace_ms,
 		     const char *subscriber);
-/* Whether only an inspection can show whether the OOM killer caused this exit. */
+/* Whether this exit may be an OOM kill that only an inspection can reveal. */
 bool control_may_hide_oom(const struct control *control, int64_t exit_code);
 /* Handles the engine's OOM event, which may arrive before or after the exit event. */
 void control_oom(struct control *control);
@@ -598,7 +602,7 @@ int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *
 
 /* --- files.c: a service's small files */
 char *files_directory(const struct agentd *agentd, const char *instance);
-/* Writes the plain files; secrets.c writes the secret ones. */
+/* Writes the non-secret files; secrets.c writes the secret files. */
 int files_write(const struct agentd *agentd, const char *instance, const struct settings *files,
 		struct failure *failure);
 /* Writes a container's resolv.conf and sets *ret_path, unless the engine's own file is suitable.
@@ -656,14 +660,14 @@ struct instance *facts_add(struct facts *facts, struct instance *instance);
 void facts_drop(struct facts *facts, struct instance *instance);
 /* Schedules the publication of an instance whose fields have changed. */
 void facts_touch(struct facts *facts, const struct instance *instance);
-/* Sets and publishes the state. The deploy `subscriber` (may be NULL) receives the change as
- * progress once the store has acknowledged it. */
+/* Sets and publishes the state. Once the store has acknowledged the change, it is reported as
+ * progress to the deploy `subscriber` (may be NULL). */
 void facts_state(struct facts *facts, struct instance *instance, enum instance_state state,
 		 const char *reason, const char *subscriber);
 /* Removes the namespace's instances that are in a terminal state and not in `controls`. */
 void facts_forget(struct facts *facts, const char *ns, const struct map *controls);
-/* Takes the store's generation from a head. If it has increased, all facts are sent again, because
- * the store of the new generation may lack the latest entries. */
+/* Records the store's generation, as read from a head. If the generation has increased, all facts
+ * are sent again, because the new store may lack the latest entries. */
 void facts_generation(struct facts *facts, int64_t generation);
 /* Returns the sequence of the PLOYZ_FACTS entry with the instance's current state, or 0 if that
  * state is not acknowledged yet. */
@@ -672,7 +676,7 @@ void facts_each(struct facts *facts, void (*fn)(struct instance *fact, void *use
 		void *userdata);
 /* Returns the reason why the namespace's facts (any namespace's, if `ns` is NULL) cannot be
  * published: a duplicate machine id, a store that refuses writes, or an oversized entry. No
- * instance may start in that case. Borrowed; NULL: no known problem. */
+ * instance may start in that case. The result is borrowed, or NULL if no problem is known. */
 const struct failure *facts_refused(const struct facts *facts, const char *ns);
 /* Adds problems with reading or publishing facts to `list`. */
 void facts_check(const struct facts *facts, struct problem_list *list);
@@ -680,7 +684,7 @@ json_t *facts_status(const struct facts *facts);
 /* --- facts-judge.c (pure): classifies the conflicting entry after a failed append */
 enum facts_verdict {
 	FACTS_STORED, /* the entry is the one that was sent */
-	FACTS_RETRY,  /* this machine's own entry, or the store lost entries: append again */
+	FACTS_RETRY,  /* the entry is this machine's, or the store lost entries; append again */
 	FACTS_CLONED, /* another machine with the same id wrote the entry */
 };
 enum facts_verdict facts_judge(const struct instances *entry, uint64_t sequence, uint64_t expected,
@@ -700,8 +704,8 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 void images_forget(struct images *images, const char *ns);
 /* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
-/* Returns the NAME@DIGEST of an inspected image, preferring the repository of `name` (pure). Owned
- * by the caller; NULL: no registry has the image. */
+/* Returns the NAME@DIGEST of an inspected image, preferring the repository of `name` (pure), or
+ * NULL if no registry has the image. The caller frees the result. */
 char *images_reference(const json_t *image, const char *name);
 /* Splits a reference into repository and tag (pure); both are owned by the caller. */
 void images_split(const char *reference, char **ret_repository, char **ret_tag);
@@ -739,7 +743,8 @@ int tar_feed(struct tar_reader *reader, const void *data, size_t size);
 /* Builds the header of a regular file. `size` must be below TAR_SIZE_MAX, and `name` shorter than
  * 100 bytes. */
 void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
-/* Writes a header that sets the owner and mode of the directory in which it is extracted. */
+/* Builds a tar header that, when extracted into a directory, sets that directory's owner and
+ * mode. */
 void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK]);
 /* Reads the owner and mode of the directory that is an archive's first member. Returns 0, -EAGAIN
  * if more data is needed, or -EINVAL. */
@@ -775,8 +780,9 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 
 /* --- image-copy.c: copies the missing layers of an image from another machine */
 struct copy;
-/* `progress` is called when data arrives. `done` is called once, with an error, or with NULL when
- * the engine has loaded the image, untagged. Neither is called before this function returns. */
+/* `progress` is called when data arrives. `done` is called once: with an error, or with NULL after
+ * the engine has loaded the image (without a tag). Neither callback is called before this function
+ * returns. */
 struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
 		      void (*done)(const char *error, void *userdata), void *userdata);
 void copy_free(struct copy *copy);
@@ -810,22 +816,23 @@ struct last_lines {
 	struct strbuf frames; /* one frame per line, in the engine's format */
 	size_t count;
 };
-/* A line_fn whose userdata is a struct last_lines, which holds the last KEPT_LINES lines. */
+/* A line_fn that appends to the struct last_lines in `userdata`, keeping the last KEPT_LINES
+ * lines. */
 void last_lines_add(const char *stream, const char *line, size_t size, bool cut, void *userdata);
 /* Drops all but the last `count` lines. */
 void last_lines_limit(struct last_lines *last, size_t count);
 void last_lines_clear(struct last_lines *last);
-/* Saves the lines of an instance under the directory `state`, and removes the oldest deploys if a
- * limit is exceeded. Errors are logged. */
+/* Saves an instance's output lines under the directory `state`, and removes the output of the
+ * oldest deploys if a limit is exceeded. Errors are logged. */
 void kept_save(const char *state, const struct instance *of, const struct last_lines *last);
 /* Requests a container's last lines of output; `fn` and `ret` work as in engine_ask. */
 void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *userdata,
 	      struct engine_request **ret);
-/* Saves the lines in an answer to kept_ask, as kept_save does. */
+/* Like kept_save, but takes the lines from the answer to a kept_ask request. */
 void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer);
 /* Adds the stored lines of an instance to `last`. Returns 0 or a negative errno. */
 int kept_load(const char *state, const struct instance *of, struct last_lines *last);
-/* Calls `fn` for each instance of the deploy whose lines are stored. */
+/* Calls `fn` for each of the deploy's instances that has saved output. */
 void kept_each(const char *state, const char *ns, const char *deploy,
 	       void (*fn)(const char *service, int64_t slot, void *userdata), void *userdata);
 
@@ -893,7 +900,8 @@ struct network {
 	char *error;   /* why the network is not ready */
 	bool started;  /* network_start was called */
 	int mtu;       /* MTU of the mesh device, in bytes */
-	/* Address → struct agent_run (borrowed) of the pre_deploy command that uses the address. */
+	/* Maps an address to the struct agent_run (borrowed) of the pre_deploy command that uses
+	 * it. */
 	struct map commands;
 	void (*on_ready)(struct agentd *agentd);
 	struct engine_request *request;
@@ -916,9 +924,9 @@ typedef void (*network_address_fn)(const char *ns, const char *service, const ch
 void network_each_address(const struct network *network, network_address_fn fn, void *userdata);
 /* Checks the engine's network, and creates or replaces it if necessary. */
 void network_ensure(struct network *network);
-/* Whether a new inspection of the network matches the result of the last network_ensure. */
+/* Whether the inspection `seen` agrees with what the last network_ensure found. */
 bool network_is_unchanged(const struct network *network, const json_t *seen);
-/* An address for a new container; owned by the caller. NULL: all are in use. */
+/* Returns an address for a new container, or NULL if all are in use. The caller frees it. */
 char *network_assign_address(struct network *network);
 extern const char network_full[]; /* error message when no address is free */
 /* Returns the `.1` address of a /24 (pure), owned by the caller; NULL: `subnet` is not a /24. */
@@ -932,7 +940,7 @@ struct runs *runs_new(struct agentd *agentd, void (*relist)(struct agentd *agent
 void runs_free(struct runs *runs);
 void runs_order(struct runs *runs, const struct agent_run *order, struct agent_ran *ret);
 /* Stops a pre_deploy command and removes its container, even if an earlier agentd process started
- * it; `name` is its instance id. */
+ * the command. `name` is the command's instance id. */
 void runs_remove(struct runs *runs, const char *name);
 /* Stops the pre_deploy commands whose deploy no longer holds its lock. */
 void runs_unlocked(struct runs *runs);
@@ -940,8 +948,8 @@ void runs_unlocked(struct runs *runs);
 void runs_sweep(struct runs *runs, const char *ns, const char *deploy);
 /* Adopts a listed pre_deploy container; may take ownership of `seen->command`. */
 void runs_found(struct runs *runs, struct container_seen *seen);
-/* Forgets finished commands that are not in `containers`, the names of all listed pre_deploy
- * containers. */
+/* Forgets finished commands whose container no longer exists. `containers` holds the names of all
+ * existing pre_deploy containers. */
 void runs_adopt(struct runs *runs, const struct map *containers);
 void runs_saved(struct runs *runs, int error);
 /* Handles the exit event of a pre_deploy container. */
@@ -987,8 +995,8 @@ void queries_serve(struct queries *queries, struct bus_call *call,
 void queries_poll(struct queries *queries);
 
 /* --- lock-end.c */
-/* Called when a lock may have ended: starts presumed abort, stops orphaned pre_deploy commands, and
- * enables restart policies. */
+/* Called when a lock may have expired or been released. Starts presumed abort, stops orphaned
+ * pre_deploy commands, and enables restart policies. */
 void locks_ended(struct agentd *agentd);
 /* The callback of the timer `lapse`: releases expired locks. `userdata` is the struct agentd. */
 void locks_expire(void *userdata);

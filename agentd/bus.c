@@ -56,7 +56,7 @@ static bool is_permitted(struct bus_call *call, const struct agent_command *comm
 	return false;
 }
 
-/* Refuses a service that violates the namespace's policy, which placerd would never plan. */
+/* Refuses a service that violates the namespace's policy; placerd never plans such a service. */
 static bool is_within_policy(struct bus_call *call, const struct agentd *agentd,
 			     const struct agent_command *command, const struct service *service)
 {
@@ -235,7 +235,7 @@ static struct control *control_of_order(struct agentd *agentd, const struct agen
 	return control;
 }
 
-/* Refuses to create an instance that was removed before this request arrived. */
+/* Refuses to create an instance whose removal request arrived before this request. */
 static bool is_removed(struct bus_call *call, const struct agentd *agentd, const char *ns,
 		       const char *instance)
 {
@@ -246,8 +246,9 @@ static bool is_removed(struct bus_call *call, const struct agentd *agentd, const
 	return true;
 }
 
-/* The holder was disconnected until its lock expired, and has now reacquired it. The instance that
- * the holder stopped is running again and uses the volumes that the new instance would mount. */
+/* Whether the deploy was presumed aborted: its holder was disconnected until the lock expired, and
+ * has now reacquired the lock. The old instance is running again and uses the volumes that the new
+ * instance would mount. */
 static bool is_aborted(struct bus_call *call, const struct agentd *agentd,
 		       const struct agent_start *order)
 {
@@ -506,8 +507,8 @@ static const char *instance_of_ref(const void *request)
 	return ((const struct agent_ref *)request)->instance;
 }
 
-/* The admission rule of each command. Removal needs no lock, because a deploy sweeps before it
- * takes the lock. */
+/* The admission rule of each command. Removal needs no lock, because a deploy removes leftover
+ * instances before it takes the lock. */
 static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_LOCK] = { execute_lock, 0, NULL },
 	[SUBJECT_AGENT_UNLOCK] = { execute_unlock, 0, NULL },

@@ -8,7 +8,7 @@ struct waiting {
 	const struct command_rule *rule;
 	uint64_t since; /* arrival, boot-time clock */
 	uint64_t read;	/* sequence number of the awaited head read; 0: none requested */
-	bool retry;	/* the head read predates the opening entry; the timer reads it again */
+	bool retry;	/* the head is older than the opening entry; the timer reads it again */
 };
 TAILQ_HEAD(waiting_list, waiting);
 
@@ -53,8 +53,8 @@ void commands_free(struct commands *commands)
 	free(commands);
 }
 
-/* A command waits until this machine's containers are known; an unreachable engine is reported at
- * once. */
+/* A command waits until this machine's containers are known, but fails at once if the engine is
+ * unreachable. */
 static bool containers_known(const struct agentd *agentd)
 {
 	return agentd->adopted || (agentd->engine->tried && !agentd->engine->up);
@@ -132,7 +132,7 @@ static void refuse(struct commands *commands, struct waiting *waiting,
 	waiting_free(commands, waiting);
 }
 
-/* Saves the epoch first; otherwise it would not fence older deploys after a restart. */
+/* Saves the epoch first, because an unsaved epoch would not fence older deploys after a restart. */
 static bool stored(struct commands *commands, struct waiting *waiting)
 {
 	struct agentd *agentd = commands->agentd;

@@ -7,7 +7,7 @@
 
 #define LABEL "ployz."
 #define NEVER "0001-"	     /* the start time of a container that was never started */
-#define EXIT_INTERRUPTED 255 /* as Docker reports it after a power failure */
+#define EXIT_INTERRUPTED 255 /* exit code that Docker reports after a power failure */
 
 static const char *text(const json_t *object, const char *key)
 {
@@ -40,7 +40,7 @@ static bool is_one_of(const char *status, const char *const *list)
 	return false;
 }
 
-/* After a reboot, Podman shows a container that was running as created, without an exit code. */
+/* After a reboot, Podman reports a previously running container as `created`, with no exit code. */
 static void read_interrupted(struct container_seen *seen)
 {
 	if (!seen->created || !seen->started_at || str_starts(seen->started_at, NEVER))
@@ -157,7 +157,7 @@ static void read_address(const json_t *json, const json_t *labels, const char *n
 	seen->address = instance_address_valid(address) ? xstrdup(address) : NULL;
 }
 
-/* An inspection reports one name and a list item several; each name begins with a slash. */
+/* An inspection has one name, whereas a list item may have several; each begins with a slash. */
 static void read_name(const json_t *json, struct container_seen *seen)
 {
 	const char *name = text(json, "Name");

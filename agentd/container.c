@@ -66,8 +66,8 @@ static void label(json_t *labels, const char *key, char *value)
 	json_object_set_new(labels, name, json_string(owned ? owned : ""));
 }
 
-/* The label prefix is reserved for agentd. A manifest that uses it is refused, and an image's
- * labels are overridden, with an empty value if necessary. */
+/* The label prefix is reserved for agentd. A manifest that uses the prefix is refused, and image
+ * labels with the prefix are overridden, with an empty value if necessary. */
 static json_t *labels_of(const struct service *service, const struct agent_command *command,
 			 const char *digest, const struct container_context *context)
 {
@@ -164,7 +164,7 @@ static int add_tmpfs(const struct service *service, const struct mount *mount,
 	uint64_t bytes = 0;
 	int64_t uid, gid;
 
-	/* Podman has no uid or gid mount options, only `U`, which makes the container's user the
+	/* Podman has no uid or gid mount options. Its `U` option makes the container's user the
 	 * owner. */
 	if (mount->owner && context->podman && !streq(mount->owner, service->user))
 		return failure_set(failure, FAILURE_REFUSED,
@@ -455,8 +455,8 @@ static json_t *begin(const struct service *service, const struct agent_command *
 			 labels_of(service, command, digest, context));
 }
 
-/* An instance has no restart policy until it has been ready, so a process that exits earlier runs
- * only once. */
+/* An instance gets no restart policy until it first becomes ready, so a process that exits before
+ * then is not restarted. */
 static void set_no_restart(json_t *host)
 {
 	json_object_set_new(host, "RestartPolicy", json_pack("{s:s}", "Name", "no"));
@@ -474,7 +474,8 @@ bool container_needs_image(const struct service *service)
 }
 
 /* Docker and Podman both replace an empty entrypoint or command with the image's value, but under
- * different conditions. Both use a non-empty entrypoint as the whole command line. */
+ * different conditions. If either field is cleared, the whole command line is therefore passed as
+ * the entrypoint, which both engines use unchanged. */
 static int set_command(const struct service *service, const json_t *image, json_t *body,
 		       struct failure *failure)
 {

@@ -81,8 +81,8 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 		control_next(control);
 }
 
-/* An instance holds its host ports and volumes until its container has stopped, even if the stop is
- * still waiting for the engine or, after a restart of agentd, for the deploy. */
+/* An instance holds its host ports and volumes until its container has stopped, even while the stop
+ * is delayed by the engine or, after a restart of agentd, by the wait for the deploy. */
 static bool is_holding(const struct control *control)
 {
 	if (control->halt_wanted ||
@@ -101,9 +101,9 @@ static bool may_run(const struct control *control)
 	       (!control->start_wanted || control->request);
 }
 
-/* An instance that was ready before also waits for a conflicting instance that is still running,
- * because a deploy may resume the old instance without first removing the candidate. A new instance
- * does not wait; the engine refuses it, and the deploy receives the reason. */
+/* A previously ready instance waits until any conflicting instance has stopped, because a deploy
+ * may resume the old instance without first removing the candidate. A new instance does not wait;
+ * the engine refuses to start it, and the deploy receives the reason. */
 static bool is_blocked(const struct control *control)
 {
 	const struct map *all = &control->agentd->controls;

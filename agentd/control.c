@@ -135,8 +135,8 @@ static bool act(struct control *control, enum action action)
 	return true;
 }
 
-/* Adds the container's removal to the reason of a failed instance. A forced removal kills the
- * process first, so the instance may already have failed by then. */
+/* Notes in a failed instance's reason that its container was removed. A forced removal kills the
+ * process first, so the instance may fail before the removal is reported. */
 static void add_loss(struct control *control, const char *reason)
 {
 	_cleanup_free_ char *both = xasprintf("%s: %s", reason, control->fact->reason);
@@ -217,8 +217,8 @@ bool control_verdict(struct control *control, enum event event, const char *reas
 	return true;
 }
 
-/* Inspects the container after the restart delay. Unless the engine has a restart policy for it,
- * agentd then starts it. */
+/* Inspects the container after the restart delay. agentd then starts the container, unless it has a
+ * restart policy in the engine. */
 static void on_restart(void *userdata)
 {
 	struct control *control = userdata;
@@ -282,13 +282,13 @@ bool control_died(struct control *control, int64_t exit_code)
 	enum restart_policy policy =
 		control->service ? (enum restart_policy)control->service->restart : RESTART_NO;
 	struct instance *fact = control->fact;
-	bool again = states_restarts(policy, exit_code);
+	bool will_restart = states_restarts(policy, exit_code);
 	bool never_ready = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
 	_cleanup_free_ char *ended = exit_text(control, exit_code);
 	_cleanup_free_ char *reason = xasprintf("%s%s", ended,
-						never_ready ? " before it was ready"
-						: again	    ? "; restart pending"
-							    : "");
+						never_ready    ? " before it was ready"
+						: will_restart ? "; restart pending"
+							       : "");
 
 	if (control->start_wanted ||
 	    states_move((enum instance_state)fact->state, EVENT_DIED).action == ACTION_NOP)
@@ -300,8 +300,8 @@ bool control_died(struct control *control, int64_t exit_code)
 		fact->exit_code = exit_code;
 		facts_touch(control->agentd->facts, fact);
 	}
-	if (never_ready || !again)
-		return control_verdict(control, again ? EVENT_DIED : EVENT_ENDED, reason);
+	if (never_ready || !will_restart)
+		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, reason);
 	arm_restart(control);
 	return control_event(control, EVENT_DIED, reason);
 }
@@ -360,19 +360,19 @@ static bool take_seen(struct control *control, struct container_seen *seen)
 static bool apply_running(struct control *control, const struct container_seen *seen,
 			  bool restarted)
 {
-	bool again =
+	bool new_process =
 		control->started_at ? !streq(control->started_at, seen->started_at) : restarted;
 	enum instance_state state = (enum instance_state)control->fact->state;
 
-	if (again)
+	if (new_process)
 		control->oom = control->killed = false;
 	free(control->started_at);
 	control->started_at = xstrdup(seen->started_at);
-	if (!control->started_usec || again)
+	if (!control->started_usec || new_process)
 		control->started_usec = boot_now_usec();
 	if (state == INSTANCE_PULLING || state == INSTANCE_CREATED)
 		return control_event(control, EVENT_STARTED, NULL);
-	if (again)
+	if (new_process)
 		return control_event(control, EVENT_RESTARTED, "its process was restarted");
 	if (!control->prober &&
 	    (state == INSTANCE_STARTING || state == INSTANCE_READY || state == INSTANCE_UNREADY))
@@ -433,7 +433,7 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	control->ended = !seen->running && !seen->restarting;
 	mark_restarted(control, seen);
 	restarted = take_seen(control, seen);
-	/* The previous agentd process did not manage to store the state `ready`. Mark the instance
+	/* The previous agentd process exited before it stored the state `ready`. Mark the instance
 	 * unready, so that a slow probe or a restart does not make it fail. */
 	if (!control->started_at && was_ready(control, seen) &&
 	    control->fact->state == INSTANCE_STARTING)

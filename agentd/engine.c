@@ -109,8 +109,8 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	if (http->status)
 		engine->unanswered_polls = 0;
 	free(request);
-	/* Call back before marking the engine as lost, so that the request's owner can save its
-	 * state for the reconnection. */
+	/* Invoke the callback before marking the engine as unreachable, so that the request's owner
+	 * can save the state it needs after reconnecting. */
 	fn(&answer, data);
 	if (answer.error < 0 && answer.error != -EFBIG && engine->up)
 		engine_lost(engine, message);
@@ -353,8 +353,8 @@ static void on_events_end(const struct http_answer *answer, void *userdata)
 	engine_lost(engine, answer->error < 0 ? answer->text : "its event stream ended");
 }
 
-/* Requests events starting one second in the past, so that an event that occurs just before the
- * first container listing is never lost, though it may be duplicated. */
+/* Requests events starting one second in the past, so that no event just before the first container
+ * listing is lost. Such an event may be delivered twice. */
 static void follow_events(struct engine *engine)
 {
 	_cleanup_free_ char *filters =

@@ -1,5 +1,5 @@
-/* Facts judge (pure): classifies the conflicting entry after an attempt to append facts has
- * failed. */
+/* Facts judge (pure): determines who wrote the subject's last entry after an attempt to append
+ * facts has failed. */
 #include "agentd/agentd.h"
 
 static bool written_by(const struct instances *entry, const char *incarnation)

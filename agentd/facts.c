@@ -47,7 +47,7 @@ struct facts {
 	bool loaded;
 	int64_t generation;	/* the store's generation in the last head; 0: unknown */
 	bool failing;		/* the current store error has been logged */
-	struct failure refused; /* set if the store refuses all facts, as with a full disk */
+	struct failure refused; /* set if the store refuses all facts, e.g. its disk is full */
 	struct failure cloned;	/* set if another machine has the same id */
 };
 
@@ -380,8 +380,8 @@ const struct failure *facts_refused(const struct facts *facts, const char *ns)
 
 /* --- writing */
 
-/* A refusal is remembered only while a write is outstanding. Otherwise it would block every start,
- * and no later write would clear it. */
+/* Clears the store's refusal; called once no write is outstanding. Otherwise the refusal would
+ * block every start, and no later write would clear it. */
 static void forget_refusal(struct facts *facts)
 {
 	if (!facts->failing)
@@ -392,7 +392,8 @@ static void forget_refusal(struct facts *facts)
 	failure_clear(&facts->refused);
 }
 
-/* The list has nothing left to write; a refused write for another list may still be outstanding. */
+/* Called when this list has nothing left to write. Another list may still have a refused write
+ * outstanding. */
 static void withdraw(struct fact_list *list)
 {
 	list->failing = false;

@@ -67,8 +67,8 @@ void files_remove(const struct agentd *agentd, const char *instance)
 	secrets_close(agentd, instance);
 }
 
-/* Podman lowers its own limits (processes to 32768). If it is not permitted to raise them again, it
- * cannot give a container higher limits. */
+/* Podman lowers its own resource limits (the process limit to 32768). If it is not permitted to
+ * raise them again, it cannot give a container higher limits. */
 #define NOFILE_MAX 1048576
 #define NPROC_MAX 32768
 

@@ -17,7 +17,7 @@ struct filter_events {
 	struct mnl_socket *tables, *packets;
 	sd_event_source *tables_source, *packets_source;
 	char *table;
-	unsigned gone; /* bit mask of families whose table was removed and not recreated */
+	unsigned gone; /* bit mask of the address families whose table is missing */
 	bool forward;  /* one of the engine's firewall chains has changed */
 	struct filter_events_ops ops;
 	void *userdata;

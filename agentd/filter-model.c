@@ -53,8 +53,8 @@ static void add_local(const char *ns, const char *service, const char *address, 
 	add_container(all, (struct filter_container){ ns, service, address, true });
 }
 
-/* Local containers come from agentd's own state, which is newer than the store. A machine's entry
- * counts only for addresses in that machine's own subnet. */
+/* Local containers are taken from agentd's own state, which is newer than the store. Another
+ * machine's entry is accepted only for addresses in that machine's subnet. */
 static bool is_remote(const struct gathered *all, const struct filter_entry *entry,
 		      const struct filter_seen *item, const char *machine)
 {
@@ -161,7 +161,7 @@ static void add_link(int index, const char *mac, void *userdata)
 
 /* --- networks */
 
-/* Machines take their subnets from a /16, usually the same one. */
+/* Each machine's subnet belongs to a /16; usually all machines share the same /16. */
 static void add_pool(struct map *pools, const char *subnet)
 {
 	_cleanup_free_ char *address = subnet ? network_bridge_address(subnet) : NULL, *pool = NULL;

@@ -175,8 +175,9 @@ static void put_ports(const struct filter_model *model, struct strbuf *rules)
 	put_set(rules, "set", "ports", "inet_proto . inet_service", &elements);
 }
 
-/* The engine's proxy accepts a connection to a published port on the host and opens a second one to
- * the container. The first connection therefore gets the container's access rules. */
+/* The engine's proxy accepts a connection to a published port on the host and opens a second
+ * connection to the container. The container's access rules are therefore applied to the first
+ * connection. */
 static void put_published(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements anywhere = { 0 }, at = { 0 };
@@ -223,7 +224,8 @@ static void put_open_ports(const struct filter_model *model, struct strbuf *rule
 
 /* --- refusals */
 
-/* Logs refusals with the protection's name, limited to one per second after a burst. */
+/* Logs refused packets with the name of the refusing check, at most one per second after a
+ * burst. */
 static void put_refusal(const struct filter_model *model, struct strbuf *rules, const char *chain,
 			const char *protection, bool reject)
 {
@@ -356,14 +358,15 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 /* For a connection that predates the tables, conntrack may treat the next packet from either side
  * as the first. Accepting non-SYN packets is safe, because they cannot open a connection. */
 #define CONTINUES "ct state established,related accept\n\t\ttcp flags & (syn | ack) != syn accept"
-/* A machine's own packets have the first address of its subnet as their source, and are
+/* Packets from a machine itself have the first address of its subnet as their source, and are
  * accepted. */
 #define FROM_MACHINE "ip saddr & 0.0.0.255 == 0.0.0.1"
 #define FROM_CONTAINER "ip saddr & 0.0.0.255 != 0.0.0.1"
 
-/* The engine masquerades container traffic regardless of the network's options. Only the first NAT
- * rule that matches a connection applies, and this one preserves the source address: other machines
- * identify containers by it, and WireGuard accepts only addresses in this subnet. */
+/* The engine masquerades container traffic regardless of the network's options. Only the first
+ * matching NAT rule applies to a connection, so this rule comes first and preserves the source
+ * address. Other machines identify containers by that address, and WireGuard accepts only addresses
+ * in this subnet. */
 static void put_addresses_kept(const struct filter_model *model, const char *network,
 			       struct strbuf *rules)
 {
@@ -429,8 +432,8 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\tgoto refuse-namespace\n"
 		      "\t}\n",
 		      links, model->pool, links);
-	/* Filter before routing. Otherwise the kernel first sends an ICMP redirect, which uses up
-	 * its rate limit for the ICMP error that rejects the packet. */
+	/* Filter before routing. Otherwise the kernel first sends an ICMP redirect, and its rate
+	 * limit then suppresses the ICMP error that rejects the packet. */
 	strbuf_printf(rules,
 		      "\tchain bridged {\n"
 		      "\t\ttype filter hook prerouting priority -150; policy accept;\n"
@@ -448,8 +451,9 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 	if (model->mesh)
 		put_machines(model, rules);
 	/* The resolver trusts the source address of a query, and a single UDP datagram is easy to
-	 * spoof. Other ports stay open to hosts whose own network is in the same /16. Another
-	 * cluster on this machine has its resolver elsewhere in the /16. */
+	 * spoof, so only DNS is checked here. Other ports stay open to hosts whose own network is
+	 * in the same /16. The resolver of another cluster on this machine has a different address
+	 * in the /16. */
 	strbuf_printf(rules,
 		      "\tchain question {\n"
 		      "\t\tip daddr != %s goto refuse-source\n"

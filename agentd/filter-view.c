@@ -1,5 +1,5 @@
-/* Filter view (pure): extracts from the log the containers of all machines and the access rules of
- * their services. */
+/* Filter view (pure): extracts all machines' containers and their services' access rules from the
+ * store's entries. */
 #include "agentd/agentd.h"
 
 static void entry_free(void *p)

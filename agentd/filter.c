@@ -1,5 +1,5 @@
-/* Filter: keeps the packet filter's tables in the kernel consistent with the log and this machine's
- * containers. The tables remain when agentd exits. */
+/* Filter: keeps the packet filter's tables in the kernel consistent with the store and with this
+ * machine's containers. The tables remain when agentd exits. */
 #include "agentd/agentd.h"
 #include "lib/address.h"
 
@@ -118,8 +118,9 @@ static char *file_of(const struct agentd_config *config)
 	return xasprintf("%s/filter.nft", config->daemon.state);
 }
 
-/* Saves the tables without interface indexes and without the bridge's MAC address, which change at
- * every boot. Without that address, packets between namespaces are dropped until agentd runs. */
+/* Saves the tables without interface indexes or the bridge's MAC address, since these change at
+ * every boot. Until agentd supplies the MAC address, the restored tables drop packets between
+ * namespaces. */
 static void save(void *userdata)
 {
 	struct filter *filter = userdata;

@@ -55,7 +55,7 @@ char *filter_rules(const struct filter_model *model);
 bool filter_name_valid(const char *bridge);
 /* Whether containers in namespace `from` may connect to the service. `reach` may be NULL. */
 bool filter_permits(const struct reach *reach, bool open, const char *ns, const char *from);
-/* Names of the protections, used as log prefixes for refused packets. */
+/* Names of the filter's checks, used as log prefixes for refused packets. */
 #define FILTER_SOURCE "source address"
 #define FILTER_LOOPBACK "loopback"
 #define FILTER_MACHINE "machine"
@@ -81,7 +81,7 @@ struct filter_view {
 int filter_view_take(struct filter_view *view, const char *subject, const char *data, size_t size);
 /* Returns false if the entry belongs to a machine that was removed from the cluster. */
 bool filter_view_is_current(const struct filter_view *view, const struct filter_entry *entry);
-/* Whether a container of the machine can have this address. */
+/* Whether this address is in the machine's container subnet. */
 bool filter_view_has(const struct filter_view *view, const char *machine, const char *address);
 void filter_view_clear(struct filter_view *view);
 
@@ -117,8 +117,8 @@ int filter_links_mtu(const struct filter_links *links);
 /* --- filter-forward.c: the engine's own packet filter */
 /* Whether `name` is one of the chains in iptables' table `filter` that forward_set changes. */
 bool forward_is_chain(const char *name);
-/* Returns nft commands that add or remove agentd's rules (pure); `list` is nft's JSON listing of
- * the chain. Owned by the caller; NULL: no change is needed. */
+/* Returns nft commands that add or remove agentd's rules (pure), or NULL if no change is needed.
+ * `list` is nft's JSON listing of the chain. The caller frees the result. */
 char *forward_commands(const json_t *list, const char *chain, const char *bridge, const char *mesh,
 		       bool permit);
 /* Adds or removes the rules that accept packets between the two links. Returns 0, even if neither
@@ -191,8 +191,8 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 		     const struct filter_links *links, unsigned group);
 /* Parses `5432`, `5432/tcp` or `53/udp`. Returns 0 or a negative errno. */
 int filter_port_parse(const char *text, bool *ret_udp, int64_t *ret_port);
-/* The namespace and service of a container with this address, as `shop/web`; NULL: none is known.
- * Owned by the caller. */
+/* Returns the namespace and service of the container with this address, such as `shop/web`, or NULL
+ * if the address is unknown. The caller frees the result. */
 char *filter_owner(const struct agentd *agentd, const struct filter_view *view,
 		   const char *address);
 

@@ -1,5 +1,4 @@
-/* Follow: reads the log, and passes its entries to the network, the policies and the packet filter.
- */
+/* Follow: reads the store, and passes its entries to the network, policy and packet filter code. */
 #include "agentd/agentd.h"
 
 static void on_entry(const struct stream_entry *entry, void *userdata)
@@ -20,7 +19,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		network_set_member(&agentd->network, member);
 }
 
-/* Containers wait for the network, so none starts before the policies are known. */
+/* The network is started only now, so that no container starts before the policies are known. */
 static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
 	struct agentd *agentd = userdata;

@@ -86,7 +86,7 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 	} else {
 		take(seen, entry, &why);
 	}
-	if (seen->again)
+	if (seen->queued)
 		begin(seen);
 	seen->heads->fn(seen, failure_is_set(&why) ? &why : NULL, seen->heads->agentd);
 }
@@ -96,7 +96,7 @@ static void begin(struct head_seen *seen)
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, seen->ns, NULL);
 
 	assert(!seen->request);
-	seen->again = false;
+	seen->queued = false;
 	seen->begun++;
 	stream_last(seen->heads->agentd->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
 		    HEAD_READ_USEC, on_read, seen, &seen->request);
@@ -115,7 +115,7 @@ uint64_t heads_read(struct heads *heads, const char *ns)
 		begin(seen);
 		return seen->begun;
 	}
-	seen->again = true;
+	seen->queued = true;
 	return seen->begun + 1;
 }
 

@@ -31,7 +31,7 @@ struct export
 {
 	struct exports *exports;
 	char *id, *directory;
-	struct image_offered offered; /* without address and token */
+	struct image_offered offered; /* the offer, without its address and token */
 	uint64_t used;		      /* time of the last request, boot-time clock */
 	uint64_t received; /* when the export started or last received data, boot-time clock */
 	struct engine_request *request;

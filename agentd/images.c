@@ -187,7 +187,7 @@ static void fail(struct image_job *job, char *reason)
 	job->state = PREPARED_FAILED;
 	job->reason = reason;
 	log_warning("%s", reason);
-	/* This progress report prompts the deploy to request the result. */
+	/* On receiving this progress report, the deploy requests the result. */
 	report(job, reason);
 }
 
@@ -320,7 +320,7 @@ static void not_pulled(struct image_job *job, const char *why)
 		return;
 	}
 	reason = xasprintf("cannot fetch image %s: %s", job->fetched, why);
-	/* A pull reports a full disk in its stream, not in an answer. */
+	/* A pull reports a full disk in its output stream, not in the HTTP status. */
 	if (job->layers.error)
 		reason = engine_disk_message(job->images->agentd->engine, reason);
 	fail(job, reason);
@@ -408,7 +408,7 @@ static void on_pull_idle(void *userdata)
 	not_pulled(job, message);
 }
 
-/* `what` is the job's image or its reference. */
+/* `what` is the job's image name or its NAME@DIGEST reference. */
 static void pull(struct image_job *job, const char *what)
 {
 	_cleanup_free_ char *repository = NULL, *tag = NULL, *from = NULL, *escaped = NULL,

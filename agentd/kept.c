@@ -1,4 +1,4 @@
-/* Kept: saves the last output of a failed deploy's containers in
+/* Kept output: saves the last output of a failed deploy's containers in
  * output/<namespace>.<deploy>/<service>.<slot>. The output is not put into the store, which every
  * operator can read; agentd.logs serves it only to operators of the namespace. */
 #include "agentd/agentd.h"
@@ -117,7 +117,7 @@ static int newest_first(const void *a, const void *b)
 	return (x->written_usec < y->written_usec) - (x->written_usec > y->written_usec);
 }
 
-/* The deploy in the directory `current` is never removed, even if the clock was set back. */
+/* The directory `current` is never removed, even if the clock was set back. */
 static void prune(const char *state, const char *ns, const char *current)
 {
 	_cleanup_free_ char *root = xasprintf("%s/output", state);

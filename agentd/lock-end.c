@@ -1,4 +1,5 @@
-/* Lock end: releases expired locks, and triggers the work that waits for the end of a lock. */
+/* Lock end: releases expired locks, and starts the work that was waiting for a lock to be
+ * released. */
 #include "agentd/agentd.h"
 
 void locks_ended(struct agentd *agentd)

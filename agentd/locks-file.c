@@ -1,4 +1,4 @@
-/* Locks file: keeps epochs, reservations and records of presumed abort across a restart. */
+/* Locks file: persists epochs, reservations and presumed-abort records across restarts. */
 #include "agentd/agentd.h"
 
 #define LOCKS_MAX_BYTES (16 * 1024 * 1024)

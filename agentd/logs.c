@@ -13,7 +13,7 @@ struct log_stream {
 	char *id;
 	char *reader; /* reply inbox of the last request, or NULL */
 	char *ns, *service, *instance;
-	char *deploy; /* the failed deploy whose output is sent; NULL: existing containers */
+	char *deploy; /* failed deploy whose output is sent; NULL: current containers */
 	bool follow;
 	int64_t tail;
 	int64_t since_s;  /* Unix time of the oldest output to send; 0: from the beginning */
@@ -172,9 +172,9 @@ static void on_resume(void *userdata)
 		engine_resume(tail->request);
 }
 
-/* Keeps output from starving agentd's other work. After each chunk, a tail pauses in proportion to
- * the processing time and to the number of paused tails. Meanwhile the engine buffers the
- * output. */
+/* Keeps log streaming from starving agentd's other work. After each chunk, the container's transfer
+ * is paused for a time proportional to the processing time and to the number of paused transfers.
+ * Meanwhile the engine buffers the output. */
 static enum http_flow on_output(_unused_ int status, const char *data, size_t size, void *userdata)
 {
 	struct log_tail *tail = userdata;
@@ -225,8 +225,8 @@ static void read_output(struct log_tail *tail)
 	tail->stream->running++;
 }
 
-/* `fn` is called by the tail's timer. Returns NULL if the instance is filtered out or already has a
- * tail. */
+/* Adds a tail, which reads one instance's output; the tail's timer calls `fn`. Returns NULL if the
+ * instance is filtered out or already has a tail. */
 static struct log_tail *add_tail(struct log_stream *stream, const char *instance,
 				 const char *service, int64_t slot, loop_fn fn)
 {

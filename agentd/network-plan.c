@@ -33,7 +33,7 @@ static void set_mtu(const struct network_plan *plan, json_t *options)
 		set_option(options, plan->podman ? PODMAN_MTU : OPTION_MTU, mtu);
 }
 
-/* Docker 28 and newer drop packets for a container that arrive on other interfaces. Since 28.2 a
+/* Docker 28 and newer drop packets to a container unless they arrive on its bridge. Since 28.2 a
  * network can list trusted interfaces; earlier versions need the mode `nat-unprotected`. The mode
  * `routed` also accepts such packets, but publishes no ports on the machine. */
 static void set_trusted(const struct network_plan *plan, json_t *options)
@@ -71,8 +71,8 @@ static json_t *docker_body(const struct network_plan *plan)
 }
 
 /* Uses Podman's native API, because the Docker API cannot disable Podman's resolver. That resolver
- * would take port 53 on the bridge from dnsd, and if it is not installed, Podman 5.4 fails to
- * restart containers. */
+ * would occupy port 53 on the bridge, which dnsd needs. If the resolver is enabled but not
+ * installed, Podman 5.4 fails to restart containers. */
 static json_t *podman_body(const struct network_plan *plan)
 {
 	return json_pack("{s:s, s:s, s:s, s:b, s:[{s:s, s:s}], s:o, s:{s:s}}", "name", plan->name,

@@ -1,5 +1,5 @@
-/* Network: creates the containers' bridge with the subnet in this machine's member record, and
- * assigns its addresses. */
+/* Network: creates the containers' bridge with the subnet from this machine's member record, and
+ * assigns addresses to containers. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>

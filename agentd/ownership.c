@@ -1,4 +1,4 @@
-/* Sets the owner and mode of a container's volumes between its creation and its first start. */
+/* Sets the owner and mode of a container's volumes before the container is first started. */
 #include "agentd/agentd.h"
 
 /* agentd has no access to the engine's directories, and the image may have no chown program, so
@@ -132,7 +132,7 @@ static void write_directory(struct ownership *o, const struct file_access *acces
 	engine_http(o->engine, path, &options, o->request);
 }
 
-/* The rest of the archive is the content of the volume, which is not needed. */
+/* Only the header is needed; the rest of the archive is the volume's content. */
 static enum http_flow on_header(_unused_ int status, const char *data, size_t size, void *userdata)
 {
 	struct ownership *o = userdata;

@@ -7,8 +7,8 @@
 enum command_needs {
 	NEEDS_LOCK = 1 << 0,	 /* the deploy must hold the lock on this machine */
 	NEEDS_OPEN = 1 << 1,	 /* the deploy must not be closed yet */
-	NEEDS_NO_EPOCH = 1 << 2, /* admitted even below the stored epoch (fence) */
-	NEEDS_NOTHING = 1 << 3,	 /* not a deploy command; only waits for adoption */
+	NEEDS_NO_EPOCH = 1 << 2, /* admitted even with an outdated epoch (fence) */
+	NEEDS_NOTHING = 1 << 3,	 /* not a deploy command; waits only for container adoption */
 	NEEDS_ORDER = 1 << 4,	 /* waits for earlier stops and drains of its instance */
 };
 struct admission_input {
@@ -18,7 +18,7 @@ struct admission_input {
 	bool fresh; /* the read began after the command arrived */
 	const struct head *head;
 	uint64_t sequence; /* sequence of the head's entry */
-	bool named;	   /* the head names the instance that the command takes out of service */
+	bool named;	   /* the head lists the instance that the command stops or drains */
 	int64_t stored;	   /* highest epoch that is stored for the namespace */
 	bool locked;	   /* the deploy has the lock */
 };
@@ -45,7 +45,7 @@ struct head_seen {
 	struct head *head; /* NULL: the namespace has no entry */
 	uint64_t sequence;
 	uint64_t begun, done; /* sequence numbers of the last started and last completed reads */
-	bool again;	      /* another read is queued */
+	bool queued;	      /* another read is queued */
 	struct bus_request *request;
 };
 /* Called when a read completes; `failure` is set if it failed. */
@@ -54,7 +54,8 @@ typedef void (*head_fn)(const struct head_seen *seen, const struct failure *fail
 struct heads *heads_new(struct agentd *agentd, head_fn fn);
 void heads_free(struct heads *heads);
 const struct head_seen *heads_get(const struct heads *heads, const char *ns);
-/* Starts a read, or queues one behind the pending read, and returns its sequence number. */
+/* Starts a read, or queues it behind the pending read, and returns the new read's sequence
+ * number. */
 uint64_t heads_read(struct heads *heads, const char *ns);
 /* Marks the cached head as stale, so that it is read again before the next decision. */
 void heads_forget(struct heads *heads, const char *ns);
@@ -64,7 +65,7 @@ struct command_rule {
 	bus_endpoint_fn fn; /* executes the command */
 	unsigned needs;
 	/* Returns the instance that the command takes out of service; may be NULL. If the head
-	 * names this instance, the head is read again after the command's arrival. */
+	 * lists that instance, the command is admitted only after a fresh read of the head. */
 	const char *(*instance)(const void *request);
 };
 struct commands;
@@ -82,10 +83,10 @@ void commands_head_failed(struct commands *commands, const struct head_seen *see
 enum aborting_state {
 	ABORTING_HELD,	   /* the deploy holds its lock */
 	ABORTING_RESUMED,  /* the deploy itself has resumed the instance */
-	ABORTING_DOUBT,	   /* the lock has ended; the head has not been read yet */
+	ABORTING_DOUBT,	   /* the deploy lost its lock; the head is not read yet */
 	ABORTING_ABORTED,  /* presumed aborted; a late commit is still possible */
 	ABORTING_CLOSED,   /* a later entry has closed the deploy */
-	ABORTING_SWEPT,	   /* only the candidate is left to remove */
+	ABORTING_SWEPT,	   /* only the candidate remains to be removed */
 	ABORTING_REVERSED, /* the deploy committed after it was presumed aborted */
 	ABORTING_DONE,
 };
@@ -94,10 +95,10 @@ enum aborting_event {
 	ABORTING_RESUME,    /* the deploy resumes the instance */
 	ABORTING_LOCKED,    /* the deploy has taken the lock (again) */
 	ABORTING_UNLOCKED,  /* the lock has expired, or was released or superseded */
-	ABORTING_OPEN,	    /* the head names the instance; the deploy is open */
-	ABORTING_ENDED,	    /* the head names the instance; the deploy is closed */
-	ABORTING_COMMITTED, /* the head names the deploy's instances instead */
-	ABORTING_DROPPED,   /* the head names neither instance nor candidate */
+	ABORTING_OPEN,	    /* the head lists the instance; the deploy is open */
+	ABORTING_ENDED,	    /* the head lists the instance; the deploy is closed */
+	ABORTING_COMMITTED, /* the head lists the deploy's instances instead */
+	ABORTING_DROPPED,   /* the head lists neither instance nor candidate */
 	ABORTING_SETTLED,   /* the state's action is complete */
 	ABORTING_OTHER,	    /* another deploy has sent a command for the instance */
 	ABORTING_EVENT_COUNT,
@@ -105,7 +106,7 @@ enum aborting_event {
 enum aborting_action {
 	ABORTING_NOP,
 	ABORTING_READ,		     /* request the head */
-	ABORTING_RESTORE,	     /* stop the candidate and keep it, resume the instance */
+	ABORTING_RESTORE,	     /* stop but keep the candidate; resume the instance */
 	ABORTING_RESTORE_ONLY,	     /* resume the instance */
 	ABORTING_RESTORE_AND_REMOVE, /* remove the candidate, resume the instance */
 	ABORTING_REMOVE,	     /* remove the candidate that was stopped */
@@ -118,9 +119,9 @@ struct aborting_move {
 extern const char *const aborting_state_names[];
 extern const char *const aborting_event_names[];
 struct aborting_move aborting_move(enum aborting_state state, enum aborting_event event);
-/* The action to repeat until it is complete, even across a restart. */
+/* Returns the action to retry in this state until it completes, even after a restart. */
 enum aborting_action aborting_repeat(enum aborting_state state);
-/* Whether the state waits for a head. */
+/* Whether the head must be read in this state. */
 bool aborting_reads(enum aborting_state state);
 struct stopped { /* the record of one instance that is out of service */
 	char *instance, *service;
@@ -150,12 +151,13 @@ struct lock {
 	char **removed;	   /* instances that the deploy removed before they were started */
 	struct stopped *stopped;
 	size_t n_stopped;
-	/* Finished pre_deploy commands of the deploy → failure reason, or "" after success. */
+	/* Maps each finished pre_deploy command of the deploy to its failure reason, or to "" if it
+	 * succeeded. */
 	struct pairs ran;
 };
 struct locks {
 	struct map map; /* ns → struct lock */
-	bool unsaved;	/* changed since the last save; no command is admitted until saved */
+	bool unsaved;	/* has unsaved changes; no command is admitted meanwhile */
 	int error;	/* negative errno of the last write, or 0 */
 };
 struct lock *locks_get(const struct locks *locks, const char *ns);
@@ -165,7 +167,7 @@ int64_t locks_epoch(const struct locks *locks, const char *ns);
 /* Whether this deploy holds the lock. `lock` may be NULL. */
 bool locks_held(const struct lock *lock, const char *deploy, uint64_t now);
 /* Applies the epoch and the open deploy (NULL: none) of a head. If the epoch is higher than the
- * stored one, stores it, releases any other deploy's lock, and returns true. */
+ * stored epoch, records the new epoch, releases any other deploy's lock, and returns true. */
 bool locks_raise_epoch(struct locks *locks, const char *ns, int64_t epoch, const char *open);
 /* Takes or renews the lock; returns true if the namespace was last locked by a different deploy. */
 bool locks_take(struct locks *locks, const struct agent_lock *want, uint64_t now);
@@ -201,22 +203,23 @@ struct capacity { /* the machine's resources, and their use by instances */
 	const struct instance_use *uses;
 	size_t n_uses;
 };
-/* Checks that the lock's reservation fits. Returns 0, or a negative errno with `failure`. */
+/* Checks that the machine can satisfy the lock's reservation. Returns 0, or a negative errno with
+ * `failure`. */
 int reservations_fit(const struct locks *locks, const struct agent_lock *want,
 		     const struct capacity *capacity, uint64_t now, struct failure *failure);
 
 /* --- locks-file.c: loads and saves the locks; both return 0 or a negative errno */
 int locks_load(struct agentd *agentd);
 int locks_save(struct agentd *agentd);
-/* Describes the last failed write, for the answer to a request. */
+/* Sets `failure` from the last failed write of the locks file. */
 void locks_failure(const struct agentd *agentd, struct failure *failure);
 
 /* --- abort.c: presumed abort */
 struct aborts;
 struct aborts *abort_new(struct agentd *agentd);
 void abort_free(struct aborts *aborts);
-/* Records a drain, stop, resume or remove before it is executed. Returns 0, or a negative errno if
- * the record cannot be saved. */
+/* Records a drain, stop, resume or remove command before it is executed. Returns 0, or a negative
+ * errno if the record cannot be saved. */
 int abort_command(struct aborts *aborts, const struct agent_command *command, const char *instance,
 		  enum event event);
 void abort_locked(struct aborts *aborts, const char *ns, const char *deploy);
@@ -226,7 +229,7 @@ bool abort_is_presumed(const struct aborts *aborts, const char *ns, const char *
 /* Starts presumed abort for the records whose deploy no longer holds its lock. */
 void abort_unlocked(struct aborts *aborts);
 void abort_head(struct aborts *aborts, const struct head_seen *seen);
-/* Completes the records whose action has finished; called after an instance has changed. */
+/* Advances each record whose action has finished; called after an instance has changed. */
 void abort_settle(struct aborts *aborts);
 /* Resumes executing the saved decisions after the containers have been adopted. */
 void abort_begin(struct aborts *aborts);

@@ -1,5 +1,5 @@
-/* Prober: checks the readiness of one instance by TCP, HTTP, a command or its running time, and
- * reports changes. */
+/* Prober: checks whether an instance is ready, using a TCP, HTTP or exec probe or the instance's
+ * uptime, and reports changes. */
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>
@@ -148,7 +148,7 @@ static void on_http(const struct http_answer *answer, void *userdata)
 	_cleanup_free_ char *why = NULL;
 
 	prober->http = NULL;
-	/* An acceptable status passes even if reading the body failed. */
+	/* An acceptable status passes the probe even if reading the body failed. */
 	if (answer->status >= http->status.first && answer->status <= http->status.last) {
 		passed(prober);
 		return;
@@ -337,8 +337,8 @@ static void on_due(void *userdata)
 	}
 }
 
-/* Returns the delay before the first probe. An unknown service, or one without a probe, is ready
- * after a fixed running time. */
+/* Returns the delay before the first probe. If the service is unknown or has no probe, the instance
+ * is ready once it has run for a fixed time. */
 static uint64_t first_probe(const struct prober *prober)
 {
 	const struct ready *ready = &prober->ready;

@@ -1,5 +1,5 @@
-/* Query: serves agentd.probe, the last check before a commit, by inspecting each instance and
- * returning the sequence of the PLOYZ_FACTS entry with the observed state. */
+/* Query: serves agentd.probe, the last check before a commit. Inspects each instance and returns
+ * the sequence of the PLOYZ_FACTS entry that holds the observed state. */
 #include "agentd/agentd.h"
 
 struct query_item {
@@ -64,8 +64,8 @@ static struct instance *fact_of(const struct query *query, const struct query_it
 	return fact && streq(fact->ns, query->ns) ? fact : NULL;
 }
 
-/* An instance without a container needs no inspection. For an exited instance, the inspection is
- * not complete until the last output has been fetched, because the state changes only then. */
+/* An instance without a container needs no inspection. The state of an exited instance changes only
+ * after its last output has been fetched, so the inspection is incomplete until then. */
 static bool is_inspected(const struct query *query, const struct query_item *item)
 {
 	const struct control *control = control_get(query->queries->agentd, item->id);
@@ -96,7 +96,7 @@ static bool all_stored(const struct query *query)
 	return true;
 }
 
-/* A state that is not stored has sequence 0. */
+/* The sequence is 0 for a state that has not been stored yet. */
 static void answer(struct query *query)
 {
 	const struct facts *facts = query->queries->agentd->facts;

@@ -4,8 +4,8 @@
 #include "agentd/agentd.h"
 
 #define RECORDS_MAX_BYTES (16 * 1024 * 1024)
-/* Writes of ids and removals are batched for this long; until then, name and label identify a
- * container. */
+/* New ids and removals are saved after this delay. Until its id is saved, a container is identified
+ * by its name and label. */
 #define RECORDS_GATHER_USEC 100000ull
 
 struct record {
@@ -22,7 +22,7 @@ struct records {
 	char *incarnation; /* id of this process, included in the facts that it writes */
 	char *previous;	   /* incarnation of the previous process that wrote facts */
 	bool writes;
-	struct deferred *save; /* saves new names at once, because creations wait for them */
+	struct deferred *save; /* saves new names at once; container creation waits for this */
 	struct timer *gather;  /* saves other changes after a delay */
 	void (*saved)(int error, void *userdata);
 	void *userdata;

@@ -125,9 +125,9 @@ static bool contains(char *const *all, char *const *some)
 	return true;
 }
 
-/* Whether the request only renews a reservation. A renewal must not be checked again: another
- * namespace may have reserved more in the meantime, and that namespace's old instances, which its
- * own check excluded, would now be counted. */
+/* Whether the request only renews a reservation. A renewal must not be checked again. Another
+ * namespace may have reserved more in the meantime, and its old instances would be counted here
+ * although they were excluded when its reservation was checked. */
 static bool is_held(const struct locks *locks, const struct agent_lock *want, uint64_t now)
 {
 	const struct lock *lock = locks_get(locks, want->command.ns);

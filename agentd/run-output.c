@@ -2,7 +2,7 @@
  * limited, because every client of the deploy receives the output over the bus. */
 #include "agentd/agentd.h"
 
-#define OUTPUT_USEC (2 * 1000000ull) /* wait for remaining output after the command exits */
+#define OUTPUT_USEC (2 * 1000000ull) /* maximum wait for output after the command exits */
 #define WINDOW_USEC 1000000ull
 #define WINDOW_BYTES (256 * 1024)
 #define WINDOW_LINES 500
@@ -150,8 +150,8 @@ static void read_last_lines(struct run_output *output)
 	read_output(output, tail);
 }
 
-/* Podman may never end a followed log if the process exits just as the request begins (Podman
- * issues 6627 and 11461), so the remaining output is read without following. */
+/* With Podman, a request that follows the log may hang if the process exits just as the request
+ * begins (Podman issues 6627 and 11461), so the remaining output is read without `follow`. */
 static void on_limit(void *userdata)
 {
 	struct run_output *output = userdata;

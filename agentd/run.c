@@ -1,7 +1,7 @@
 /* Run: executes a pre_deploy command once, in the new image, before the commit. The command appears
- * in the facts as an instance of slot INSTANCE_RUN_SLOT, so that the resolver can map its address
- * to its deploy. The fact stays until the container is removed, because the deploy assumes that a
- * command without a fact no longer exists. */
+ * in the facts as an instance of slot INSTANCE_RUN_SLOT, so that the resolver can map the command's
+ * address to its deploy. The fact stays until the container is removed, because the deploy assumes
+ * that a command without a fact no longer exists. */
 #include "agentd/agentd.h"
 
 #define RUN_GRACE_S 2
@@ -394,8 +394,8 @@ static void start(struct run *run)
 		   &run->request);
 }
 
-/* The container already exists. If an earlier agentd process started it, it is not started
- * again. */
+/* The container already exists. It is not started again if an earlier agentd process has started
+ * it. */
 static void on_found(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;

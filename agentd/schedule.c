@@ -2,12 +2,12 @@
  * instance has failed. */
 #include "agentd/agentd.h"
 
-/* A service that becomes ready immediately is detected within tens of milliseconds; the delay
+/* Short initial delays detect a fast-starting service within tens of milliseconds; the delay
  * between probes then grows up to the service's interval. */
 static const uint64_t early_usec[] = { 5000,  10000,  20000,  30000,  50000,
 				       50000, 100000, 100000, 200000, 400000 };
-/* A ready instance is probed again this soon after a failure, so that one lost packet does not make
- * it unready. */
+/* Delay before a ready instance is probed again after a failed probe, so that one lost packet does
+ * not make the instance unready. */
 #define RECHECK_USEC 1000000ull
 #define UNREADY_FAILURES 2
 /* As in Docker, the restart delay doubles each time, and is reset once the process has run long

@@ -24,9 +24,9 @@ const char *const event_names[] = {
 #define FAILED INSTANCE_FAILED
 #define nop ACTION_NOP
 
-/* A failed instance keeps its fact until it is removed, so that the reason remains visible. Failed
- * probes and restarts make an instance fail only if it has never been ready. A resumed instance has
- * been ready, so it stays unready until its probes pass again. */
+/* A failed instance keeps its fact until it is removed, so that the reason remains visible. A
+ * restart or repeated probe failures cause an instance to fail only if it has never been ready. A
+ * resumed instance was ready before, so it stays unready until its probes pass again. */
 static const struct move moves[][EVENT_COUNT] = {
 	[PULLING] = {
 		[EVENT_ORDERED] = { PULLING, ACTION_CREATE },

@@ -73,7 +73,7 @@ static void put_id(char *field, int64_t id)
 	field[0] = (char)0x80;
 }
 
-/* Docker skips an entry named `.`, but not `/`. */
+/* The entry is named `/`, because Docker skips an entry named `.`. */
 void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK])
 {
 	char *text = (char *)ret;

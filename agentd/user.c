@@ -3,8 +3,8 @@
 
 #define ID_MAX (UINT32_MAX - 1)
 
-/* Returns the fields of the first line of /etc/passwd or /etc/group whose field number `column`
- * equals `key`, or NULL. The caller frees the list. */
+/* Finds the first line of /etc/passwd or /etc/group in which field `column` equals `key`. Returns
+ * that line's fields, or NULL. The caller frees the list. */
 static char **find_entry(const char *file, size_t column, const char *key)
 {
 	_cleanup_free_ char *copy = xstrdup(file);

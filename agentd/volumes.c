@@ -1,5 +1,5 @@
-/* Volumes: checks that a named volume exists before a container mounts it, unless the plan creates
- * the volume; otherwise the engine would silently create an empty one. */
+/* Volumes: checks that a named volume exists before a container mounts it, because the engine would
+ * silently create a missing volume. Volumes that the plan creates are exempt. */
 #include "agentd/agentd.h"
 
 struct volume_check {
@@ -43,7 +43,7 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 
 	check->request = NULL;
 	if (answer->error < 0) {
-		check->fn(VOLUMES_AWAY, answer->message, check->userdata);
+		check->fn(VOLUMES_UNKNOWN, answer->message, check->userdata);
 	} else if (answer->status == 404) {
 		missing(check);
 	} else if (!engine_ok(answer)) {

@@ -12,7 +12,7 @@
 #include <systemd/sd-id128.h>
 #include <unistd.h>
 
-/* Chains in which an engine keeps rules as long as it has a bridge. An engine may use another
+/* Chains that contain the engine's rules while the engine has a bridge. An engine may use another
  * firewall, so an empty chain is reported only if it had rules earlier. */
 static const struct engine_chain {
 	bool podman;
@@ -56,7 +56,7 @@ static bool has_address(int fd, struct ifreq *link, const char *address)
 {
 	struct sockaddr_in wanted = { .sin_family = AF_INET }, found;
 
-	/* If the interface has several addresses, the kernel returns the one given in the
+	/* If the interface has several addresses, the kernel returns the address given in the
 	 * request. */
 	inet_pton(AF_INET, address, &wanted.sin_addr);
 	memcpy(&link->ifr_addr, &wanted, sizeof(wanted));

@@ -5,7 +5,7 @@
 struct watched_image {
 	bool used;
 	bool known; /* inspected since the last event */
-	bool seen;  /* the name existed earlier; a rollback may run an untagged image */
+	bool seen;  /* the name once existed (a rollback may run an untagged image) */
 	bool absent;
 	struct engine_request *request;
 };

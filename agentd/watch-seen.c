@@ -1,5 +1,5 @@
-/* Seen files: saves the names of the images and chains seen in the engine, one per line, so that
- * only items that once existed are reported as missing. */
+/* Seen files: saves the names of the engine's images and firewall chains, one per line, so that an
+ * image or chain is reported as missing only if it once existed. */
 #include "agentd/agentd.h"
 
 #define SEEN_MAX_BYTES (1u << 20)

@@ -5,8 +5,8 @@
 
 #include "lib/health.h"
 
-/* Times are counted in polls, one per second, so time that agentd spends suspended does not
- * count. */
+/* Durations are measured in polls (one per second), so that time during which agentd is suspended
+ * is excluded. */
 #define WATCH_UNANSWERED_POLLS 2 /* polls before the engine is reported as unresponsive */
 /* Polls before a bridge problem is reported; the engine sets up a bridge in several steps. */
 #define WATCH_BRIDGE_POLLS 2

@@ -1,8 +1,8 @@
 /* Choose (pure): ranks eligible machines by spread, volumes, region role, capacity and id. */
 #include "placerd/placerd.h"
 
-/* Capacity is compared in coarse steps, so that small fluctuations do not make a deploy differ from
- * its preview. */
+/* Capacity is compared in coarse steps, so that small fluctuations do not make the executed plan
+ * differ from the previewed plan. */
 #define CAPACITY_STEPS 20
 
 struct score {

@@ -81,7 +81,7 @@ static char *by_placement(const struct placing *placing, const struct host *host
 	return why ? why : by_labels(placement, member);
 }
 
-/* The label `arch` need not be set: the engine reports it. */
+/* The label `arch` is optional, because the engine reports the architecture. */
 static char *by_arch(const struct placing *placing, const struct host *host)
 {
 	const char *wanted = pairs_get(&placing->service->placement.labels, "arch");
@@ -102,7 +102,8 @@ static char *by_image(const struct placing *placing, const struct host *host)
 	const struct service *service = placing->service;
 
 	if (placing->pinned) {
-		/* A digest always names the same image; a tag may have moved. */
+		/* A digest always identifies the same image, whereas a tag may have been
+		 * reassigned. */
 		if (host_has_digest(host, placing->pinned) ||
 		    (service->pull != PULL_NEVER &&
 		     (placing->source || strchr(service->image, '@'))))
@@ -154,8 +155,8 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 		const struct host_port *taken = &probe->host_ports[i];
 
 		/* Ports of the service's own instances are free when the replacement starts,
-		 * because a published port forces stop-first. Instances that are kept have a claim,
-		 * which was checked above. */
+		 * because a published port forces stop-first. The ports of instances that are kept
+		 * are in `claims`, which was checked above. */
 		if (host_ports_overlap(taken, wanted) && !streq(taken->owner, self) && taken->owner)
 			return xstrdup(taken->owner);
 	}
@@ -215,8 +216,8 @@ static char *by_cpus(const struct placing *placing, const struct host *host)
 			 wanted, host->cpus_left > 0 ? host->cpus_left : 0.0);
 }
 
-/* `lasting` filters also apply to running containers. `path` is relative to the service in the
- * manifest. */
+/* Filters marked `lasting` also apply to existing containers. `path` is the manifest field,
+ * relative to the service. */
 static const struct {
 	filter_fn fn;
 	bool lasting;

@@ -170,7 +170,7 @@ void hosts_make(struct planning *planning)
 		find_zone(planning, i);
 	for (size_t i = 0; i < input->n_others; i++)
 		reserve_head(planning, input->others[i].head, input->others[i].manifest);
-	/* Without the committed manifest, the new one is the best estimate. */
+	/* If the committed manifest is missing, the new manifest is the best estimate. */
 	if (input->head)
 		reserve_head(planning, input->head,
 			     input->before ? input->before : input->manifest);

@@ -1,6 +1,5 @@
-/* Image (pure): selects the one image that all instances of a service run.
- *
- * The name is resolved on one machine. The other machines fetch that image unless they have it. */
+/* Image (pure): selects the image that all instances of a service run. The name is resolved on one
+ * machine; the other machines fetch that image if they lack it. */
 #include "placerd/placerd.h"
 
 static const struct image_seen *seen_as(const struct host *host, const char *name)

@@ -56,7 +56,8 @@ void find_change(const struct placing *placing, const struct host *host, const s
 				   "first; the instance is kept if the image has not changed");
 		return;
 	}
-	/* No machine has an image with this name any more, but the instance was created from it. */
+	/* No machine has an image with this name any more, but the instance's image had this
+	 * name. */
 	if (same && streq(image, service->image)) {
 		ret->digest = running;
 		return;

@@ -10,7 +10,7 @@
 #define AGENT_USEC (2 * 1000000ull) /* agentd lists containers in tens of milliseconds */
 /* Timeout for probing another machine: AGENT_USEC plus the network round trip. */
 #define PROBE_USEC (3 * 1000000ull)
-/* Time allowed for a killed store to restart and for the leaf connection to recover. */
+/* Time allowed for a killed store to restart and for the NATS leaf node to reconnect. */
 #define LOST_USEC (2 * 1000000ull)
 /* Timeout for the snapshot of PLOYZ_INTENT. Together with PROBE_USEC it must stay below leased's
  * timeout for a plan (10 s). */
@@ -52,8 +52,8 @@ int placerd_serve(struct placerd *placerd);
 uint64_t proc_meminfo(const char *text, const char *key);
 /* Returns the first number in /proc/loadavg, or 0 if it cannot be parsed. */
 double proc_loadavg(const char *text);
-/* Adds the listening ports in one of /proc/net/{tcp,tcp6,udp,udp6} to the probe, each with its
- * address and without an owner. Ports that the probe already has are skipped. */
+/* Parses one of /proc/net/{tcp,tcp6,udp,udp6} and adds its listening ports to the probe, each with
+ * its address and without an owner. Ports that the probe already has are skipped. */
 void proc_listeners(const char *text, enum protocol protocol, struct probe *probe);
 
 /* --- probe.c */
@@ -95,10 +95,10 @@ struct snapshot {
 	struct route_claimed *claims;
 	size_t n_claims;
 	const struct policy *policy; /* policy of the planned namespace, or NULL */
-	char **warnings;	     /* one for each entry that cannot be decoded */
+	char **warnings;	     /* a warning for each entry that cannot be decoded */
 };
-/* Called once. `failure` is NULL if the snapshot is complete: it has all of the leader's entries,
- * and the namespace's last entry is at sequence `head` or later. */
+/* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
+ * leader's entries and the namespace's last entry is at sequence `head` or later. */
 typedef void (*snapshot_fn)(const struct failure *failure, void *userdata);
 struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
 			       snapshot_fn fn, void *userdata);
@@ -172,7 +172,7 @@ struct host {
 	struct host_port *claims;
 	size_t n_claims;
 };
-/* A port on which every gateway listens for a tcp route. Borrowed. */
+/* A port on which every gateway listens for a tcp route; `ns` is borrowed. */
 struct listen {
 	int64_t port;
 	const char *ns;
@@ -182,7 +182,7 @@ struct planning {
 	const struct plan_input *input;
 	struct host *hosts; /* sorted by machine id */
 	size_t n_hosts;
-	struct head *wanted;	/* the manifest's routes and grants, as a head */
+	struct head *wanted;	/* the manifest's routes and grants, in a struct head */
 	struct listen *listens; /* tcp ports of `wanted` and of all other heads */
 	size_t n_listens;
 	struct plan *plan;
@@ -242,12 +242,13 @@ bool instance_runs(const struct instance *instance);
 void image_find(struct placing *placing);
 /* Adds the image to the plan. Call it after placing all slots of the service. */
 void image_plan(const struct placing *placing);
-/* The id of the service's image if that machine has it, or NULL. Borrowed. */
+/* Returns the id of the service's image (borrowed) if the machine has that image, otherwise
+ * NULL. */
 const char *host_digest(const struct host *host, const struct placing *placing);
 /* Whether the machine has an image with this name, or with this id. */
 bool host_has_image(const struct host *host, const char *image);
 bool host_has_digest(const struct host *host, const char *digest);
-/* Adds the machines that the plan needs. Call it after placing all slots. */
+/* Adds the participating machines to the plan. Call this after placing all slots. */
 void participants_plan(struct planning *planning);
 
 /* --- address.c */
@@ -283,7 +284,7 @@ void filter_refuse(const struct placing *placing, int64_t slot);
 
 /* Returns why the service's volumes rule out this machine, or NULL. The caller owns the string. */
 char *volume_elsewhere(const struct placing *placing, const char *machine);
-/* How many of the service's volumes the head records on this machine. */
+/* Returns the number of the service's volumes that are on this machine, according to the head. */
 size_t volumes_recorded(const struct placing *placing, const char *machine);
 /* Binds the service's volumes to this machine. Returns the names of the volumes that will be
  * created there, or NULL; owned by the caller. */
@@ -302,8 +303,8 @@ struct host *choose_host(struct placing *placing, char **ret_why);
 
 /* --- keep.c */
 
-/* Fills `kept` and `lost`, and plans the removal of all other slots. Call it for all services
- * before slots_stay. */
+/* Fills `kept` and `lost`, and plans the removal of all other slots. Must be called for every
+ * service before slots_stay. */
 void slots_select(struct placing *placing);
 /* Returns why instances cannot be removed from the machine, or NULL if they can. The caller owns
  * the string. */
@@ -322,8 +323,8 @@ void find_change(const struct placing *placing, const struct host *host, const s
 
 /* --- slots.c */
 
-/* Adds the rows for slots that are kept or replaced on their current machine. Call it for all
- * services before slots_place. */
+/* Adds to the plan the slots that are kept or replaced on their current machine. Must be called for
+ * every service before slots_place. */
 void slots_stay(struct placing *placing);
 /* Places the slots that have no machine yet. */
 void slots_place(struct placing *placing);
@@ -332,8 +333,8 @@ void slots_remove_services(struct planning *planning);
 
 /* --- diff.c */
 
-/* The differences between the containers of `before` and `after`, as text; owned by the caller.
- * Values are left out: they may be secret. */
+/* Describes the differences between the containers of `before` and `after`, omitting values because
+ * they may be secret. The caller frees the result. */
 char *diff_service(const struct service *before, const struct service *after,
 		   const char *digest_before, const char *digest_after);
 

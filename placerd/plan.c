@@ -25,8 +25,8 @@ static size_t service_index(const struct manifest *manifest, const char *name)
 	return manifest->n_services;
 }
 
-/* Orders rows by the service's position in the manifest, then by slot number; removals come
- * last. */
+/* Orders the plan's slots by the service's position in the manifest, then by slot number; removals
+ * come last. */
 static int compare_rows(const void *a, const void *b, void *userdata)
 {
 	const struct plan_slot *x = a, *y = b;
@@ -111,7 +111,7 @@ static bool slots_change(const struct planning *planning)
 	for (size_t i = 0; i < plan->n_slots; i++)
 		if (plan->slots[i].action != SLOT_KEEP)
 			return true;
-	/* A committed slot without a row is on an unavailable machine. */
+	/* A committed slot that is missing from the plan is on an unavailable machine. */
 	return plan->n_slots != committed;
 }
 

@@ -8,7 +8,7 @@
 
 #define TCP_LISTEN 0x0A
 #define UDP_UNCONNECTED 0x07
-#define LINE_START 100 /* bytes of a line that cover its addresses and state */
+#define LINE_START 100 /* length of the line prefix that holds addresses and state */
 
 uint64_t proc_meminfo(const char *text, const char *key)
 {

@@ -16,7 +16,7 @@ static void on_refusal(const char *path, const char *message, void *userdata)
 		    "%s", message);
 }
 
-/* Checks the usage after the deploy, so a slot that is replaced counts once. */
+/* Checks the usage that the deploy will result in, so a replaced slot is counted only once. */
 static void check_sum(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;

@@ -57,7 +57,8 @@ static void check_owner(struct planning *planning, const struct route_owners *ow
 		    "cannot claim route %s: %s", route->key, conflict.reason);
 }
 
-/* Once a gateway has served the port, a listening socket without an owner may be the gateway's. */
+/* Whether the route was claimed earlier. If so, a listening socket with no known owner may belong
+ * to the gateway. */
 static bool was_claimed(const struct plan_input *input, const char *key)
 {
 	for (size_t i = 0; input->routes && i < input->routes->n_claims; i++)
@@ -132,8 +133,8 @@ static const struct head_route *committed_route(const struct planning *planning,
 	return planning->input->head ? head_route(planning->input->head, key) : NULL;
 }
 
-/* Warns about routes of another namespace that lose their grant with this plan and will no longer
- * be served. */
+/* Warns about another namespace's routes that will no longer be served because this plan revokes
+ * their grant. */
 static void warn_ungranted(struct planning *planning, const struct head *other,
 			   const struct route_owners *before, const struct route_owners *after)
 {

@@ -45,7 +45,7 @@ static bool is_planned_on(const struct placing *placing, const char *machine)
 	return false;
 }
 
-/* Binds the service's volumes to the row's machine, and adds the new volumes to the row's
+/* Binds the service's volumes to the slot's machine, and mentions any new volumes in the slot's
  * reason. */
 static void settle(struct placing *placing, struct plan_slot *row)
 {
@@ -205,8 +205,8 @@ static bool is_kept_on(const struct placing *placing, const char *machine)
 	return false;
 }
 
-/* Places one slot on each eligible machine. A machine that lacks only capacity, the image or a port
- * is skipped with a warning. */
+/* Places one slot on each eligible machine. A machine is skipped with a warning if it is ineligible
+ * only because of capacity, the image or a port. */
 static void place_global(struct placing *placing)
 {
 	struct planning *planning = placing->planning;
@@ -292,7 +292,7 @@ void slots_place(struct placing *placing)
 void slots_remove_services(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
-	bool all = !input->manifest->n_services; /* plan.c then adds a single warning */
+	bool all = !input->manifest->n_services; /* if so, plan.c adds a single warning */
 
 	for (size_t i = 0; input->head && i < input->head->n_services; i++) {
 		const struct head_service *service = &input->head->services[i];

@@ -57,8 +57,8 @@ struct namespace_entry *snapshot_namespace(const struct snapshot *s, const char 
 	return NULL;
 }
 
-/* Returns the next item in the map whose last entry can be decoded, or NULL. A plan must not rely
- * on an older entry. */
+/* Returns the next map item whose last entry is decodable, or NULL. Other items are skipped,
+ * because a plan must not rely on an older entry. */
 static const struct view_item *next_good(const struct snapshot *s, const struct map *map,
 					 struct map_item **at)
 {
@@ -197,7 +197,7 @@ static void on_restart(void *userdata)
 	s->reading->live = false;
 }
 
-/* The follower retries automatically; a restarting store answers within two seconds. */
+/* The stream follower retries automatically; a restarting store answers within two seconds. */
 static void on_lost(const struct failure *why, void *userdata)
 {
 	struct snapshot *s = userdata;

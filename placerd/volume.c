@@ -14,7 +14,8 @@ static const struct head_volume *recorded(const struct planning *planning, const
 	return head ? head_volume(head, volume, machine) : NULL;
 }
 
-/* Returns the plan's row for a volume on this machine (NULL: on any machine), or NULL. */
+/* Returns the plan's entry for a volume on `machine` (on any machine if that is NULL), or NULL if
+ * there is no such entry. */
 static const struct plan_volume *planned(const struct planning *planning, const char *volume,
 					 const char *machine)
 {
