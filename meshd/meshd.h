@@ -119,6 +119,7 @@ void permissions_admin(bool closed, struct permissions *ret);
  * servers of a quorum. */
 #define USER_SYSTEM "system"
 #define SYSTEM_JSZ "$SYS.REQ.SERVER.PING.JSZ"
+#define SYSTEM_RAFTZ "$SYS.REQ.SERVER.PING.RAFTZ"
 #define SYSTEM_STEP_DOWN "$JS.API.META.LEADER.STEPDOWN"
 #define SYSTEM_REMOVE "$JS.API.SERVER.REMOVE"
 void permissions_system(struct permissions *ret);

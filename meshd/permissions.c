@@ -360,6 +360,7 @@ void permissions_system(struct permissions *ret)
 	*ret = (struct permissions){ 0 };
 	add(&ret->subscribe, xstrdup("_INBOX." USER_SYSTEM ".>"));
 	add(&ret->publish, xstrdup(SYSTEM_JSZ));
+	add(&ret->publish, xstrdup(SYSTEM_RAFTZ));
 	add(&ret->publish, xstrdup(SYSTEM_STEP_DOWN));
 	add(&ret->publish, xstrdup(SYSTEM_REMOVE));
 }

@@ -57,6 +57,37 @@ static void test_replicas(void)
 	}
 }
 
+#define KNOWN(id) "'" id "':{'known':true}"
+#define SEATS KNOWN("9YGcpRXe") "," KNOWN("5pc4YbXb")
+#define GROUP(name, fields, peers) "{'data':{'A':{'" name "':{" fields ",'peers':{" peers "}}}}}"
+
+static void test_members(void)
+{
+	static const struct {
+		const char *name, *raftz, *stale;
+	} groups[] = {
+		{ "the members are the seats", GROUP("S-x", "'size':3", SEATS), NULL },
+		{ "a former store is an additional member",
+		  GROUP("S-x", "'size':3", SEATS "," KNOWN("old")), "S-x" },
+		{ "a former store takes the place of a seat",
+		  GROUP("_meta_", "'size':3", KNOWN("9YGcpRXe") "," KNOWN("old")), "_meta_" },
+		{ "a seat is missing", GROUP("S-x", "'size':3", KNOWN("9YGcpRXe")), "S-x" },
+		{ "the size is wrong", GROUP("S-x", "'size':4", SEATS), "S-x" },
+		{ "a peer that was only seen is ignored",
+		  GROUP("S-x", "'size':3", SEATS ",'old':{'known':false}"), NULL },
+		{ "a replica that is catching up may still apply old members",
+		  GROUP("S-x", "'size':3,'catching_up':true", SEATS), "S-x" },
+		{ "a consumer's group is ignored", GROUP("C-x", "'size':4", SEATS), NULL },
+	};
+	_cleanup_(quorum_freep) struct quorum *quorum = quorum_of("abc", 2, 4);
+
+	for (size_t i = 0; i < ARRAY_SIZE(groups); i++) {
+		_cleanup_json_ json_t *raftz = parse(groups[i].raftz);
+
+		is(replicas_stale_group(raftz, quorum), groups[i].stale, groups[i].name);
+	}
+}
+
 static void test_sequence(void)
 {
 	_cleanup_json_ json_t *jsz =
@@ -87,6 +118,7 @@ static void test_pause(enum streams_id id)
 int main(void)
 {
 	test_replicas();
+	test_members();
 	test_sequence();
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		test_pause((enum streams_id)i);

@@ -26,13 +26,17 @@ struct step {
 	bool urgent;	     /* writers are paused, so reconfigurations are repeated sooner */
 };
 
+/* The actions of step_prune, in order. */
 enum prune_order {
 	/* A stream update resets each replica's Raft members to the assigned servers. */
 	PRUNE_UPDATE,
-	/* Elects new stream leaders: a new leader writes the group's membership to the Raft log,
-	 * which is replayed after a restart. */
+	/* A new leader of the meta group sends its list of members to the followers. */
+	PRUNE_ELECT_META,
+	/* Reads the members from every server. If one list is wrong, the step starts again. */
+	PRUNE_VERIFY,
+	/* New stream leaders write the members to the Raft logs, which are replayed after a
+	 * restart. This must follow the verification, because any replica can be elected. */
 	PRUNE_ELECT_STREAMS,
-	PRUNE_ELECT_META, /* elects a new meta group leader, which also persists the membership */
 	PRUNE_DONE,
 };
 

@@ -4,6 +4,7 @@
 #include <sodium.h>
 
 #define PEER_ID_LENGTH 8
+#define CONSUMER_GROUP_PREFIX "C-"
 
 char *replicas_server(const struct seat *seat)
 {
@@ -91,6 +92,39 @@ const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum
 			peer = text_of(follower, "peer");
 	}
 	return peer;
+}
+
+/* `peers` excludes the answering server. A peer that is not `known` has only been seen, and does
+ * not count as a member. */
+static bool has_only_seats(const json_t *group, const struct quorum *quorum)
+{
+	size_t members = 1;
+	const char *id;
+	json_t *peer;
+
+	json_object_foreach (json_object_get(group, "peers"), id, peer) {
+		if (!json_is_true(json_object_get(peer, "known")))
+			continue;
+		if (!seat_of(quorum, NULL, id))
+			return false;
+		members++;
+	}
+	return members == quorum->n_seats &&
+	       json_integer_value(json_object_get(group, "size")) == (json_int_t)members;
+}
+
+const char *replicas_stale_group(const json_t *raftz, const struct quorum *quorum)
+{
+	const char *account, *name;
+	json_t *groups, *group;
+
+	json_object_foreach (json_object_get(raftz, "data"), account, groups)
+		json_object_foreach (groups, name, group)
+			if (!str_starts(name, CONSUMER_GROUP_PREFIX) &&
+			    (json_is_true(json_object_get(group, "catching_up")) ||
+			     !has_only_seats(group, quorum)))
+				return name;
+	return NULL;
 }
 
 char *replicas_peer_server(const struct quorum *quorum, const char *peer)

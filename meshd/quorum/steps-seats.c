@@ -309,6 +309,41 @@ const struct step step_scale = {
  * leader does not persist the removal of a member. A majority could then require servers that no
  * longer exist. */
 
+static void ask_members(struct change *change)
+{
+	static const char *const accounts[] = { "SYS", "PLOYZ" };
+	const struct quorum *next = change->order->next;
+
+	for (size_t i = 0; i < next->n_seats; i++) {
+		_cleanup_free_ char *server = replicas_server(&next->seats[i]);
+
+		if (!step_awaits(change, next->seats[i].machine))
+			continue;
+		for (size_t k = 0; k < ARRAY_SIZE(accounts); k++)
+			batch_request(change->batch, step_system(change), SYSTEM_RAFTZ, NULL,
+				      json_pack("{s:s, s:s}", "server_name", server, "account",
+						accounts[k]));
+	}
+}
+
+/* Evaluates the answers to ask_members(). */
+static bool has_stale_group(const struct change *change)
+{
+	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++) {
+		const json_t *raftz = change->batch->items[i]->json;
+		const char *group = replicas_stale_group(raftz, change->order->next);
+		const char *server = json_string_value(
+			json_object_get(json_object_get(raftz, "server"), "name"));
+
+		if (group) {
+			log_notice("Raft group %s has outdated members on %s; resetting them",
+				   group, server ? server : "a store");
+			return true;
+		}
+	}
+	return false;
+}
+
 static void order_pruning(struct change *change)
 {
 	const struct quorum *next = change->order->next;
@@ -320,6 +355,8 @@ static void order_pruning(struct change *change)
 	} else if (change->pruning == PRUNE_UPDATE) {
 		for (size_t i = 0; i < STREAMS_COUNT; i++)
 			order_size(change, i, next->n_seats);
+	} else if (change->pruning == PRUNE_VERIFY) {
+		ask_members(change);
 	} else if (change->pruning == PRUNE_ELECT_STREAMS) {
 		for (size_t i = 0; i < STREAMS_COUNT; i++)
 			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
@@ -350,7 +387,8 @@ static enum step_result judge_pruned(struct change *change)
 {
 	const struct quorum *next = change->order->next;
 
-	if (replicas_unseated(change->meta, next))
+	if (replicas_unseated(change->meta, next) ||
+	    (change->pruning == PRUNE_VERIFY && has_stale_group(change)))
 		change->pruning = PRUNE_UPDATE;
 	else if (orders_succeeded(change))
 		change->pruning++;

@@ -163,13 +163,13 @@ raft_members() {
 	for member in $agreed; do
 		find "$(store_setting "$member" store_dir)" -name peers.idx -exec perl -0777 -ne '
 			my ($size, @ids) = unpack "V V/(a8)", $_;
-			print join(" ", $size, scalar @ids, sort @ids), "\n"' {} +
+			print join(" ", $size, scalar @ids, sort(@ids), $ARGV), "\n"' {} +
 	done | sort -u
 }
 # A store that counts a former member needs more than a majority of the seats.
 count_only_seats() {
 	set -- "$(echo "$agreed" | wc -w)"
-	[ "$1" -eq 1 ] || [ "$(raft_members | cut -d ' ' -f 1,2)" = "$1 $1" ]
+	[ "$1" -eq 1 ] || [ "$(raft_members | cut -d " " -f 1,2 | sort -u)" = "$1 $1" ]
 }
 
 case_begin() {
@@ -196,6 +196,7 @@ case_end() {
 	[ -z "$violated" ] || [ -z "${KEEP_LOGS-}" ] ||
 		(cd "$work" && tar -cf "$KEEP_LOGS/$version-$(echo "$1" | tr -cs 'a-z0-9\n' -).tar" lab.log lab/m*/log lab/m*/state/meshd)
 	! says 'has not joined the others' || diag 'a new store of this lab had to be restarted'
+	! says 'has outdated members' || diag 'the members of a Raft group of this lab had to be reset again'
 	case_result "$version: $1; $(seconds $(($(centiseconds) - began)))" "$work/mid.out"
 	[ -z "$violated" ]
 }
