@@ -22,8 +22,8 @@ struct answer {
 	size_t first; /* index of the slot that the answer begins with */
 };
 
-/* Appends a record; libknot copies the data. If the record does not fit, TC is set, unless it is an
- * `extra` record, which is just omitted. */
+/* Appends a record; libknot copies the data. A record that does not fit is omitted, and TC is set
+ * unless `extra` is true. */
 static int put(struct answer *a, const uint8_t *owner, uint16_t hint, uint16_t type,
 	       const uint8_t *data, uint16_t size, bool extra)
 {
@@ -88,7 +88,8 @@ static void put_soa(struct answer *a)
 	memcpy(at, hostmaster, sizeof(hostmaster));
 	at += sizeof(hostmaster);
 	/* The serial is constant because the zone is never transferred. The last number is the TTL
-	 * of negative answers; it is short because the name may be created at any time. */
+	 * of negative answers; that TTL is short because a missing name may be created at any time.
+	 */
 	static const uint32_t numbers[] = { 1, 3600, 600, 86400, DNSD_TTL };
 	for (size_t i = 0; i < ARRAY_SIZE(numbers); i++, at += 4)
 		knot_wire_write_u32(at, numbers[i]);
@@ -138,8 +139,8 @@ static void put_text(struct answer *a)
 	put_here(a, KNOT_RRTYPE_TXT, data, size);
 }
 
-/* Chooses the first slot at random from the slots in the answer. Choosing from all slots would
- * favor those that follow an omitted slot. */
+/* Chooses the first slot at random among the slots in the answer. Choosing among all slots would
+ * favor a slot that follows an omitted slot. */
 static void rotate(struct answer *a)
 {
 	const struct zone_service *service = a->lookup.service;
@@ -250,8 +251,7 @@ static void put_localhost(struct answer *a)
 /* Fills the answer section, which stays empty if the name has no records of this type. */
 static void fill(struct answer *a)
 {
-	static const uint8_t hinfo[] =
-		"\007RFC8482"; /* the terminator encodes the empty second string */
+	static const uint8_t hinfo[] = "\007RFC8482"; /* the NUL encodes an empty second string */
 
 	if (a->type == KNOT_RRTYPE_ANY) {
 		put_here(a, KNOT_RRTYPE_HINFO, hinfo, sizeof(hinfo));
@@ -414,7 +414,7 @@ size_t answer_refuse(const uint8_t *query, size_t size, uint8_t rcode, bool trun
 	knot_wire_set_rcode(out, rcode);
 	if (truncated)
 		knot_wire_set_tc(out);
-	/* With another opcode, the first section may not be a question. */
+	/* For opcodes other than QUERY, the first section need not be a question. */
 	if (question && knot_wire_get_opcode(query) == KNOT_OPCODE_QUERY) {
 		memcpy(out + answered, query + answered, question);
 		knot_wire_set_qdcount(out, 1);

@@ -24,7 +24,7 @@ struct tcp_attempt {
 	size_t upstream;
 	int fd;
 	sd_event_source *source;
-	uint8_t *io; /* the bytes to send, then the bytes read */
+	uint8_t *io; /* send buffer, reused for the response */
 	size_t at, size;
 	bool sent;
 };
@@ -271,7 +271,7 @@ static int on_stream(sd_event_source *source, int fd _unused_, uint32_t events _
 		stream->at = 0;
 		sd_event_source_set_io_events(source, EPOLLIN);
 	} else if (r > 0) {
-		/* Take the buffer, because the callback may free the stream. */
+		/* Take ownership of the buffer, because the callback may free the stream. */
 		_cleanup_free_ uint8_t *wire = steal(stream->io);
 
 		if (!dnsd->attempt_ops->received(dnsd, query, upstream, true, wire + 2, size - 2))

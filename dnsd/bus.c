@@ -1,4 +1,4 @@
-/* Bus: the endpoints applied, resolve and status. */
+/* Bus: serves the `applied`, `resolve` and `status` endpoints. */
 #include "dnsd/dnsd.h"
 
 static char *stale_since(const struct dnsd *dnsd)
@@ -72,8 +72,8 @@ static void resolve(struct dnsd *dnsd, const struct zone *zone, const uint8_t *n
 static void on_resolve(struct bus_call *call, void *data, void *userdata)
 {
 	const struct resolve_request *request = data;
-	/* A candidate is identified only by its source address, which a bus request does not
-	 * have. */
+	/* The caller is never a candidate: candidates are identified by source address, and a bus
+	 * request has none. */
 	const struct caller caller = { .ns = request->ns, .candidate = false };
 	struct dnsd *dnsd = userdata;
 	const struct zone *zone = served_zone(dnsd);
@@ -141,7 +141,7 @@ static json_t *upstreams(const struct forward *forward)
 	return list;
 }
 
-/* Maps the address of each looping or unresponsive upstream to the reason. */
+/* Maps the address of each looping or unresponsive upstream to a description of its fault. */
 static json_t *upstream_errors(const struct forward *forward)
 {
 	json_t *object = json_object();
@@ -152,7 +152,7 @@ static json_t *upstream_errors(const struct forward *forward)
 
 		if (upstream->loops)
 			json_object_set_new(object, text, json_string("forwarding loop"));
-		else if (upstream->silent)
+		else if (upstream->unresponsive)
 			json_object_set_new(object, text, json_string("does not answer"));
 	}
 	return object;

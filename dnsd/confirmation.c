@@ -40,7 +40,7 @@ struct failed_save {
 	int error;
 };
 
-/* Refuses a request that the view would have confirmed if it had been stored. */
+/* Fails a request that was waiting for the view to be stored. */
 static bool refuse_unstored(struct waiter *waiter, void *userdata)
 {
 	const struct failed_save *failed = userdata;

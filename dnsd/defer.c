@@ -1,7 +1,8 @@
 /* Defer: delays the queries of a new container until its address appears in the facts.
  *
- * Until then the container has no namespace, so names in its own deploy would get NXDOMAIN. Its
- * queries for names in the zone are delayed until at most DEFER_USEC after its first query. */
+ * Until then the container has no namespace, so names in its own deploy would get NXDOMAIN. Queries
+ * for names in the zone are delayed only during the DEFER_USEC that follow the container's first
+ * query. */
 #include "dnsd/dnsd.h"
 
 struct deferred_query {

@@ -23,7 +23,7 @@
 DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 
 #define DNSD_PORT 53
-#define DNSD_TTL 1	  /* seconds; limits stale answers after a commit */
+#define DNSD_TTL 1	  /* seconds; limits how long stale answers are cached */
 #define DNSD_UDP_MIN 512  /* bytes; limit without EDNS (RFC 1035) */
 #define DNSD_UDP_MAX 1232 /* bytes; avoids fragmentation on any path */
 #define DNSD_PACKET 4096  /* bytes; largest UDP answer from an upstream */
@@ -33,7 +33,7 @@ DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
  * next batch is larger. */
 #define DNSD_GATHER_MIN 4
 #define DNSD_GATHER_NSEC 100000	     /* 0.1 ms */
-#define DNSD_SOCKET_BUFFER (4 << 20) /* bytes: holds a burst while the zone is rebuilt */
+#define DNSD_SOCKET_BUFFER (4 << 20) /* bytes: buffers queries during a zone rebuild */
 /* The stored view is served if neither the store nor the local mirror has answered within this
  * time. */
 #define SAVED_VIEW_AFTER_USEC (2 * 1000000ull)
@@ -41,15 +41,15 @@ DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 #define TCP_IDLE_USEC (10 * 1000000ull)	  /* RFC 7766 recommends a few seconds */
 #define TCP_CONNECTIONS 128		  /* maximum over all listeners */
 #define TCP_UNSENT (256u * 1024)	  /* unsent bytes at which reading pauses */
-#define FORWARD_MAX 512			  /* maximum clients waiting for upstreams */
+#define FORWARD_MAX 512			  /* limit on clients waiting for upstreams */
 #define FORWARD_UPSTREAMS 16		  /* maximum number of upstreams */
 #define SHARE_RATE 2000			  /* UDP queries per second per client */
 #define SHARE_BURST_USEC (1000 * 1000ull) /* burst allowance, in µs of traffic at SHARE_RATE */
-#define SHARES_MAX 4096			  /* number of shares above which idle ones are freed */
+#define SHARES_MAX 4096			  /* idle shares are freed above this count */
 #define SHARE_LOG_USEC (60 * 1000000ull)  /* minimum log interval per client */
 /* Delay before the next upstream is also queried, or before the only upstream is queried again. */
 #define FORWARD_STEP_USEC (900 * 1000ull)
-#define FORWARD_STEPS 5 /* steps until SERVFAIL; stub resolvers retry after 5 s */
+#define FORWARD_STEPS 5 /* delays before SERVFAIL; stub resolvers retry after 5 s */
 /* A late answer is accepted for this long after the last attempt, and cached for the client's
  * retry. */
 #define FORWARD_LATE_USEC (10 * 1000000ull)
@@ -57,11 +57,10 @@ DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 #define CACHE_ENTRIES_MAX 4096
 #define CACHE_BYTES_MAX (4u << 20)
 #define CACHE_REPLY_MAX 8192 /* bytes */
-/* Maximum time for which a query is deferred. The facts of a new container normally arrive
- * sooner. */
+/* Maximum delay of a deferred query. The facts of a new container normally arrive sooner. */
 #define DEFER_USEC (1000 * 1000ull)
 #define DEFER_FORGET_USEC (10 * 1000000ull) /* idle time after which an address is forgotten */
-#define DEFER_MAX 256			    /* queries */
+#define DEFER_MAX 256			    /* limit on deferred queries */
 #define DEFER_MAX_OF_ADDRESS 16
 #define BIND_RETRY_USEC (5 * 1000000ull) /* retry interval for binding the bridge */
 
@@ -71,7 +70,7 @@ struct dnsd_config {
 	char **forward; /* --forward */
 };
 
-/* Identifies the recipient of an answer; it is safe to keep after its socket is closed. */
+/* Identifies the recipient of an answer. The struct remains valid after the socket is closed. */
 struct client {
 	uint64_t listener;   /* id of the UDP listener, or 0 */
 	uint64_t connection; /* id of the TCP connection, or 0 */
@@ -82,7 +81,7 @@ struct client {
 struct share {
 	size_t forwards;    /* pending forwarded queries */
 	size_t connections; /* open TCP connections */
-	uint64_t due;	    /* time at which the rate limit budget is full again */
+	uint64_t due;	    /* when the rate limiter's token bucket will be full */
 	uint64_t limited;   /* queries that exceeded the rate limit */
 	uint64_t logged;    /* time at which the rate limit was last logged */
 };
@@ -95,7 +94,7 @@ TAILQ_HEAD(connection_list, connection);
 struct deferred_query;
 TAILQ_HEAD(deferred_list, deferred_query);
 
-/* An address in this machine's subnet that has sent queries but is not in any facts yet. */
+/* An address in this machine's subnet that has sent queries but does not appear in any fact yet. */
 struct newcomer {
 	uint32_t address;     /* host order; 0 if the entry is unused */
 	uint64_t first, last; /* times of its first and last query; CLOCK_BOOTTIME, µs */
@@ -131,7 +130,7 @@ struct dnsd_counts {
 	uint64_t cached;    /* forwarded queries answered from the cache */
 	uint64_t joined;    /* forwarded queries that joined a pending query */
 	uint64_t failed;    /* SERVFAIL: no upstream answered */
-	uint64_t dropped;   /* not a query, or its answer could not be sent */
+	uint64_t dropped;   /* non-query packets, and answers that could not be sent */
 	uint64_t limited;   /* UDP queries that exceeded the rate limit */
 };
 
@@ -145,12 +144,12 @@ struct dnsd {
 	struct observer *observer;     /* unreachable machines; NULL before dnsd_connect */
 	uint64_t started;	       /* CLOCK_REALTIME of startup */
 	struct zone *zone;	       /* built from the projection's entries */
-	bool loaded;		       /* the projection has settled once: `zone` is served */
+	bool loaded;		       /* initial load is complete, so `zone` is served */
 	bool settled;		       /* no entry has arrived since the projection settled */
 	struct watermark applied;      /* watermark of `zone`; zero before `loaded` */
-	/* View stored by an earlier process; NULL if none or once `loaded`. */
+	/* View stored by an earlier process; NULL if there is none or `loaded` is set. */
 	struct stored_view *saved;
-	struct zone *saved_zone;      /* built from `saved` while it is being served; or NULL */
+	struct zone *saved_zone;      /* built from `saved`; NULL unless being served */
 	struct timer *saved_timer;    /* starts serving `saved` unless `loaded` is set */
 	struct watermark stored;      /* watermark of the view on disk; zero if none */
 	bool changed;		      /* `zone` has entries that are not stored */
@@ -170,7 +169,7 @@ struct dnsd {
 	struct connection_list connections; /* the most recently used first */
 	size_t n_connections;
 	struct newcomer newcomers[64];
-	struct deferred_list deferred; /* queries of newcomers, the oldest first */
+	struct deferred_list deferred; /* deferred queries, oldest first */
 	size_t n_deferred;
 	struct timer *defer_timer; /* earliest deadline of a deferred query */
 	struct map shares;	   /* client → struct share */
@@ -219,9 +218,9 @@ struct zone_slot {
 	bool running;	  /* has an address and is starting, unready or ready */
 	int observed;	  /* enum observed_state of its machine */
 };
-/* Counts either the ready or the running slots of a service. Answers contain only the slots whose
- * machines have the best observed state; if no machine is reachable, they contain all slots of the
- * set. */
+/* Counts either the ready or the running slots of a service. Answers contain only the slots on the
+ * machines with the best reachability. If no machine is reachable, answers contain every slot of
+ * the set. */
 struct zone_set {
 	size_t count;
 	int nearest; /* enum observed_state */
@@ -247,7 +246,7 @@ struct zone_namespace {
 	struct map facts;	 /* machine → struct instances, borrowed from the view */
 	bool dirty;
 	/* zone_settle derives the remaining fields. */
-	bool unknown; /* the namespace has a head, but none is in effect */
+	bool unknown; /* a head exists but is undecodable or still waiting */
 	char *deploy; /* deploy of the committed head */
 	int64_t revision;
 	struct map services;   /* name → struct zone_service: committed services */
@@ -287,8 +286,8 @@ struct zone {
 struct zone *zone_new(void);
 void zone_free(struct zone *zone);
 DEFINE_CLEANUP(struct zone, zone_free);
-/* Records the latest entry of a subject, and returns the same values as view_take(). A head takes
- * effect in zone_apply, and answers change only in zone_settle. */
+/* Records the latest entry of a subject. Returns the same values as view_take(). A head takes
+ * effect only in zone_apply(), and DNS answers change only in zone_settle(). */
 int zone_entry(struct zone *zone, const char *subject, uint64_t sequence, const char *data,
 	       size_t size);
 /* Applies each waiting head whose facts are covered by `applied`, or all waiting heads if `applied`
@@ -296,12 +295,12 @@ int zone_entry(struct zone *zone, const char *subject, uint64_t sequence, const 
 bool zone_apply(struct zone *zone, const struct watermark *applied);
 /* Whether a namespace (NULL: any namespace) has a head that is waiting for its facts. */
 bool zone_waits(const struct zone *zone, const char *ns);
-/* Rebuilds the namespaces that have changed, and returns their number. */
+/* Rebuilds the namespaces that have changed, and returns how many were rebuilt. */
 size_t zone_settle(struct zone *zone);
-/* Makes answers omit instances on unreachable machines. `observation` is borrowed and may be NULL.
- * Call this again whenever it changes. */
+/* Excludes instances on unreachable machines from answers. `observation` is borrowed and may be
+ * NULL. Call this function again whenever the observation changes. */
 void zone_observe(struct zone *zone, const struct observation *observation);
-/* Puts a stored entry into effect if its subject has none in effect; see view_restore. */
+/* Applies a stored entry unless its subject already has an entry in effect; see view_restore(). */
 int zone_restore(struct zone *zone, const char *subject, const char *data, size_t size);
 /* Why the last entry of a subject could not be decoded, or NULL; borrowed. */
 const char *zone_error(const struct zone *zone, const char *subject);
@@ -314,14 +313,14 @@ const struct zone_namespace *zone_find(const struct zone *zone, const char *ns);
 const struct zone_service *zone_service(const struct zone_namespace *ns, const char *service);
 const struct zone_service *zone_candidate(const struct zone_namespace *ns, const char *service);
 const struct zone_slot *zone_slot(const struct zone_service *service, int64_t slot);
-/* Returns the instance with this address, or NULL. If there are several, ready instances are
- * preferred, then committed instances and candidates. */
+/* Returns the instance with this address, or NULL. If several match, ready instances take
+ * precedence, followed by committed instances and candidates. */
 const struct zone_host *zone_host(const struct zone *zone, uint32_t address);
 /* Whether the address (host order) is in the subnet of any member, or of the given machine. */
 bool zone_is_inside(const struct zone *zone, uint32_t address);
 bool zone_is_on(const struct zone *zone, const char *machine, uint32_t address);
-/* Gets a machine's bridge address, the first of its subnet, in host order. Returns false if the
- * machine has no subnet. */
+/* Gets a machine's bridge address (the first address of its subnet) in host order. Returns false if
+ * the machine has no subnet. */
 bool zone_bridge(const struct zone *zone, const char *machine, uint32_t *ret);
 
 /* --- name.c */
@@ -335,7 +334,7 @@ enum name_kind {
 	NAME_PROTOCOL, /* _tcp.web.shop: an empty non-terminal */
 	NAME_REVERSE,
 	NAME_REVERSE_ZONE,    /* reverse zone of a /24 */
-	NAME_REVERSE_INVALID, /* inside such a zone, but not an address */
+	NAME_REVERSE_INVALID, /* in a reverse zone, but not an address */
 	NAME_LOCALHOST,	      /* `localhost` and all names below it */
 	NAME_INVALID,	      /* inside the zone, but not a valid service name */
 };
@@ -347,7 +346,7 @@ struct name {
 	int protocol; /* enum protocol */
 	int64_t slot;
 	uint32_t address; /* for the NAME_REVERSE kinds; host order */
-	bool single;	  /* one label, NAME_SERVICE or NAME_INVALID */
+	bool single;	  /* the name consists of a single label */
 };
 /* Parses a lower-case name in wire format. */
 void name_parse(const uint8_t *wire, struct name *ret);
@@ -370,7 +369,7 @@ enum lookup_verdict {
 	LOOKUP_REVERSE,
 	LOOKUP_REVERSE_ZONE,
 	LOOKUP_LOCALHOST,
-	LOOKUP_EMPTY,	  /* the name has no records, but it or a name below it exists */
+	LOOKUP_EMPTY,	  /* the name exists but has no records (NODATA) */
 	LOOKUP_NO_CALLER, /* needs the caller's namespace, and the caller has none */
 	LOOKUP_NO_NAMESPACE,
 	LOOKUP_NO_SERVICE,
@@ -399,7 +398,8 @@ void lookup(const struct zone *zone, const struct caller *caller, const struct n
 	    uint16_t type, struct lookup *ret);
 /* Whether the name exists (NOERROR). */
 bool lookup_exists(const struct lookup *lookup);
-/* Whether a slot of `lookup->service` is part of the answer, and the number of such slots. */
+/* lookup_has() tests whether a slot of `lookup->service` is part of the answer, and lookup_count()
+ * counts those slots. */
 bool lookup_has(const struct lookup *lookup, const struct zone_slot *slot);
 size_t lookup_count(const struct lookup *lookup);
 /* Explains the answer; the caller owns the string. */
@@ -414,7 +414,7 @@ struct record {
 	uint32_t ttl;
 	uint16_t type;
 };
-/* Returns the size of the question section, or 0 unless it is exactly one complete question. */
+/* Returns the size of the question section, or 0 if it is not exactly one complete question. */
 size_t message_question(const uint8_t *wire, size_t size);
 /* Whether both packets have the same question. Names are compared case-insensitively. */
 bool message_same_question(const uint8_t *a, size_t a_size, const uint8_t *b, size_t b_size);
@@ -422,8 +422,7 @@ bool message_same_question(const uint8_t *a, size_t a_size, const uint8_t *b, si
 bool message_record(const uint8_t *wire, size_t size, size_t at, struct record *ret);
 /* Returns the number of records that the header declares. */
 size_t message_records(const uint8_t *wire);
-/* Finds the OPT record. Returns false if there is none before the end or the first malformed
- * record. */
+/* Finds the OPT record. Returns false if there is none, or if a malformed record precedes it. */
 bool message_edns(const uint8_t *wire, size_t size, struct record *ret);
 /* Appends an OPT record of KNOT_EDNS_MIN_SIZE bytes and returns the new size. `extended` holds the
  * upper bits of the rcode. */
@@ -443,7 +442,7 @@ struct answer_caller {
 	bool allowed; /* may use this resolver */
 	bool tcp;
 	bool loaded;	   /* the zone has been loaded */
-	uint32_t rotation; /* random number that selects the first address */
+	uint32_t rotation; /* random number that selects which address is listed first */
 	uint32_t self;	   /* the resolver's own address, host order, or 0 */
 };
 /* Answers a query of at most 65535 bytes. Writes the answer into `out` (65535 bytes over TCP,
@@ -483,7 +482,7 @@ struct asker {
 #define ASKER_QUERY_MAX (KNOT_WIRE_HEADER_SIZE + KNOT_DNAME_MAXLEN + 4 + KNOT_EDNS_MIN_SIZE)
 /* Returns false unless the query has exactly one question. */
 bool asker_parse(const uint8_t *wire, size_t size, bool tcp, size_t limit, struct asker *ret);
-/* Writes a key that is equal for all queries that can share an answer. */
+/* Writes the query's cache key. Queries that can share an answer have the same key. */
 void asker_key(const struct asker *asker, char ret[ASKER_KEY_MAX]);
 /* Writes the query for an upstream and returns its size. The last KNOT_EDNS_MIN_SIZE bytes are its
  * OPT record. */
@@ -494,7 +493,7 @@ size_t asker_refuse(const struct asker *asker, uint8_t rcode, uint8_t *out);
 struct reply {
 	size_t size;	 /* size without the OPT record */
 	size_t question; /* bytes of the question section */
-	uint32_t ttl;	 /* seconds for which it may be cached, or 0 */
+	uint32_t ttl;	 /* cache lifetime in seconds; 0: do not cache */
 	uint8_t wire[];
 };
 /* Returns NULL if the packet is malformed. Free the result with free(). */
@@ -524,13 +523,13 @@ void cache_put(struct cache *cache, const char *key, struct reply *reply, uint64
 
 struct upstream {
 	struct address address;
-	bool loops;	 /* forwards queries back to dnsd, so it is not used */
-	bool returned;	 /* the last loop probe came back to dnsd */
-	bool silent;	 /* did not answer its last probe, so it is tried last */
-	bool plain;	 /* refuses EDNS */
-	bool datagrams;	 /* has answered over UDP */
-	bool stream;	 /* answers over TCP only */
-	uint64_t probed; /* time of the last probe; CLOCK_BOOTTIME, µs; 0: never */
+	bool loops;	   /* forwards queries back to dnsd, so it is not used */
+	bool returned;	   /* the last loop probe came back to dnsd */
+	bool unresponsive; /* did not answer its last probe, so it is tried last */
+	bool plain;	   /* refuses EDNS */
+	bool datagrams;	   /* has answered over UDP at least once */
+	bool stream;	   /* answers over TCP only */
+	uint64_t probed;   /* time of the last probe; CLOCK_BOOTTIME, µs; 0: never */
 };
 struct forward_query;
 struct forward_client {
@@ -538,7 +537,7 @@ struct forward_client {
 	struct asker asker;
 	struct share *share;	     /* the share that this query is charged to, or NULL */
 	struct forward_query *query; /* borrowed */
-	unsigned steps;		     /* timer steps since the client's query */
+	unsigned steps;		     /* FORWARD_STEP_USEC intervals spent waiting */
 	TAILQ_ENTRY(forward_client) in_query;
 	TAILQ_ENTRY(forward_client) by_age;
 };
@@ -561,7 +560,7 @@ struct forward_query {
 	size_t at;			  /* index of the upstream that was asked last */
 	struct reply *refusal;		  /* fallback reply if no upstream succeeds, or NULL */
 	bool truncated;			  /* `refusal` is truncated; TCP is being tried */
-	unsigned steps;			  /* timer steps since the truncated reply */
+	unsigned steps;			  /* timer ticks since the truncated reply */
 	uint64_t asked_at;		  /* time of the last attempt; CLOCK_BOOTTIME, µs */
 	uint64_t due;			  /* time of the next step; CLOCK_BOOTTIME, µs */
 	LIST_ENTRY(forward_query) by_id;
@@ -588,7 +587,7 @@ enum forward_verdict {
 	FORWARD_ANSWER,
 	FORWARD_TRUNCATED, /* a truncated UDP answer */
 	FORWARD_PLAIN,	   /* ask again without EDNS */
-	FORWARD_REFUSED,   /* an error: another upstream may have the answer */
+	FORWARD_REFUSED,   /* error rcode; another upstream may succeed */
 };
 /* Copies the addresses. */
 struct forward *forward_new(const struct address *upstreams, size_t count);
@@ -607,20 +606,21 @@ struct forward_query *forward_open_probe(struct forward *forward, enum forward_p
 					 size_t upstream, uint16_t id);
 /* Frees a query, which must have no clients. */
 void forward_close(struct forward *forward, struct forward_query *query);
-/* Resets a query that had no clients, so that every upstream may be tried again. */
+/* Resets a query whose clients have all left, so that every upstream may be tried again. */
 void forward_restart(struct forward_query *query);
 /* Adds a client to a query. A retransmitted UDP query does not add the client again. */
 void forward_join(struct forward *forward, struct forward_query *query, const struct client *client,
 		  const struct asker *asker, struct share *share);
 /* Frees the client. */
 void forward_leave(struct forward *forward, struct forward_client *client);
-/* Returns the client to evict if the limit is reached, or NULL. It is the oldest client of the
- * share with the most pending queries. */
+/* Returns the client to evict (the oldest client of the share with the most pending queries), or
+ * NULL if the limit has not been reached. */
 struct forward_client *forward_surplus(const struct forward *forward);
-/* Returns a query without clients to evict if the limit is reached, or NULL. */
+/* If the limit is reached, returns a query that has no clients and can be evicted; otherwise NULL.
+ */
 struct forward_query *forward_spare(const struct forward *forward);
-/* Selects the next upstream in query->at, and sets *ret_tcp if TCP should be tried too. Returns
- * false if all upstreams have failed. */
+/* Sets query->at to the next upstream, and sets *ret_tcp if TCP should be tried too. Returns false
+ * if all upstreams have failed. */
 bool forward_next(const struct forward *forward, struct forward_query *query, bool *ret_tcp);
 /* Schedules the query's next step. */
 void forward_wait(struct forward *forward, struct forward_query *query, uint64_t now);
@@ -633,8 +633,8 @@ bool forward_takes_probe(struct forward *forward, const struct asker *asker, siz
 
 /* --- share.c */
 
-/* Returns the share of a client, which is a namespace or an address. An idle share may be freed by
- * a later call. `now` is CLOCK_BOOTTIME in µs. */
+/* Returns the resource accounting entry for `client`, a namespace or an address. An idle share may
+ * be freed by a later call. `now` is CLOCK_BOOTTIME in µs. */
 struct share *share_get(struct map *shares, const char *client, uint64_t now);
 enum share_verdict {
 	SHARE_ANSWER,
@@ -694,8 +694,8 @@ void tcp_free(struct dnsd *dnsd);
 
 /* --- query.c */
 
-/* Sets `allowed` and `caller` in a zeroed *ret. A container is identified by its address. Only
- * loopback addresses and addresses in members' subnets are allowed. */
+/* Sets `allowed` and `caller` in *ret, which must be zeroed. A container is identified by its
+ * address. Only loopback addresses and addresses in members' subnets are allowed. */
 void query_identify(const struct zone *zone, const struct client *client,
 		    struct answer_caller *ret);
 /* Handles a client's query. Returns true if the answer in `out`, of *ret_size bytes, must be sent
@@ -709,7 +709,7 @@ void query_answered(struct dnsd *dnsd, const struct client *client, const uint8_
 
 /* --- defer.c */
 
-/* Returns true if the query is deferred; `resume` is then called with it later. */
+/* Returns true if the query is deferred; `resume` is called later to process it. */
 bool defer_query(struct dnsd *dnsd, const struct client *client, uint32_t address,
 		 const uint8_t *wire, size_t size, client_fn resume);
 /* Resumes the deferred queries whose senders are now known. Call it after the zone has changed. */
@@ -755,7 +755,8 @@ void save_free(struct save *save);
 
 /* Reads the stored view. Returns 0, or a negative errno after logging the reason. */
 int confirmation_start(struct dnsd *dnsd);
-/* Starts the timer after which the stored view is served if the projection has not loaded. */
+/* Starts a timer. If the projection has not loaded when the timer expires, the stored view is
+ * served. */
 void confirmation_follow(struct dnsd *dnsd);
 /* Serves the stored view unless the projection has loaded. Returns whether any zone is served. */
 bool confirmation_serve_stored(struct dnsd *dnsd, const char *why);
@@ -788,8 +789,8 @@ void dnsd_free(struct dnsd *dnsd);
 DEFINE_CLEANUP(struct dnsd, dnsd_free);
 /* Starts listening and forwarding. Returns 0, or a negative errno after logging the reason. */
 int dnsd_start(struct dnsd *dnsd);
-/* Follows the store and opens the endpoints; the bus must be connected. Returns 0, or a negative
- * errno after logging the reason. */
+/* Follows the store and registers the endpoints; the bus must be connected. Returns 0, or a
+ * negative errno after logging the reason. */
 int dnsd_connect(struct dnsd *dnsd);
 
 #endif

@@ -14,8 +14,8 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 			  zone_error(dnsd->zone, subject));
 }
 
-/* After a restart, the last good entry that preceded an undecodable or waiting entry exists only in
- * the stored view. */
+/* If a subject's latest entry is undecodable or not in effect yet, restores the previous entry.
+ * After a restart, only the stored view has that entry. */
 static void restore_entries(struct dnsd *dnsd)
 {
 	_cleanup_(strv_freep) char **pending = view_pending(&dnsd->zone->view);

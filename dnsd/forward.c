@@ -1,6 +1,7 @@
 /* Forward (pure): tracks the queries that are pending at upstreams, and their clients.
  *
- * Clients with the same question share one query, so that a forwarding loop cannot multiply it. */
+ * Clients with the same question share one query, so that a forwarding loop cannot multiply the
+ * queries. */
 #include "dnsd/dnsd.h"
 
 #include <sodium.h>
@@ -210,7 +211,7 @@ bool forward_next(const struct forward *forward, struct forward_query *query, bo
 
 	for (size_t i = 0; i < forward->n_upstreams; i++) {
 		const struct upstream *upstream = &forward->upstreams[i];
-		unsigned rank = query->asked[i] * 2u + upstream->silent;
+		unsigned rank = query->asked[i] * 2u + upstream->unresponsive;
 
 		if (upstream->loops || query->refused & 1u << i || rank >= lowest)
 			continue;
@@ -219,14 +220,14 @@ bool forward_next(const struct forward *forward, struct forward_query *query, bo
 	}
 	if (lowest == UINT32_MAX)
 		return false;
-	/* An upstream that does not answer over UDP may answer over TCP. */
+	/* An upstream that does not answer over UDP may still answer over TCP. */
 	*ret_tcp = forward->upstreams[query->at].stream || query->asked[query->at] % 2;
 	if (query->asked[query->at] < UINT8_MAX)
 		query->asked[query->at]++;
 	return true;
 }
 
-/* All steps have the same length, so appending keeps the queue sorted. */
+/* Every query waits for the same interval, so appending keeps the queue sorted. */
 void forward_wait(struct forward *forward, struct forward_query *query, uint64_t now)
 {
 	query->due = now + FORWARD_STEP_USEC;
@@ -268,7 +269,7 @@ enum forward_verdict forward_classify(struct forward *forward, struct forward_qu
 
 	if (!answers(query, wire, size))
 		return FORWARD_IGNORE;
-	upstream->silent = false;
+	upstream->unresponsive = false;
 	/* An upstream that has ever answered over UDP is not marked TCP-only. */
 	upstream->datagrams = upstream->datagrams || !tcp;
 	upstream->stream = !upstream->datagrams;

@@ -62,8 +62,8 @@ static int socket_open(const struct dnsd *dnsd, int type, const struct address *
 	return type == SOCK_DGRAM ? udp_open(address, bridge) : tcp_open(address, bridge);
 }
 
-/* The service manager keeps the bridge's sockets open while dnsd is restarted, so that queries wait
- * for the next process and are not refused. */
+/* The service manager keeps the bridge's sockets open while dnsd is restarted, so that queries are
+ * queued for the new process instead of being refused. */
 static void sockets_store(struct dnsd *dnsd, const struct listener *listener)
 {
 	const int fds[] = { listener->udp, listener->tcp };

@@ -1,8 +1,9 @@
 /* Lookup (pure): resolves a name for a caller.
  *
  * A candidate can resolve the instances of its own deploy before the commit, so that instances that
- * depend on each other can become ready. It gets the first non-empty set of: ready candidates,
- * ready committed instances, running candidates. All other callers get only committed instances.
+ * depend on each other can become ready. A candidate receives the first of these sets that is not
+ * empty: ready candidates, ready committed instances, running candidates. All other callers get
+ * only committed instances.
  *
  * Instances on unreachable machines are returned only if there are no others. */
 #include "dnsd/dnsd.h"
@@ -146,8 +147,8 @@ static int lookup_own(const struct zone *zone, const struct caller *caller, cons
 }
 
 /* Whether this query type asks for zone metadata. For a single label, such queries refer to the
- * top-level domain even if a service has the same name, because DNSSEC validators need the
- * answers. */
+ * top-level domain even if a service has the same name, because DNSSEC validators need that
+ * domain's records. */
 static bool describes_zone(uint16_t type)
 {
 	switch (type) {
@@ -197,7 +198,7 @@ static int lookup_reverse(const struct zone *zone, const struct name *name, stru
 	ret->host = name->kind == NAME_REVERSE ? zone_host(zone, name->address) : NULL;
 	if (!ret->host)
 		return LOOKUP_NO_HOST;
-	/* A pre_deploy container has no name. */
+	/* A pre_deploy container has no DNS name. */
 	return ret->host->slot < 0 ? LOOKUP_EMPTY : LOOKUP_REVERSE;
 }
 

@@ -1,6 +1,6 @@
 /* Memo (pure): caches the zone's answers, keyed by the raw query, until the zone changes.
  *
- * Most queries repeat an earlier query except for the id, and one hash lookup is cheaper than
+ * Most queries differ from an earlier one only in their id, and one hash lookup is cheaper than
  * building the answer. */
 #include "dnsd/dnsd.h"
 
@@ -9,9 +9,9 @@
 #define SLOTS 32768u	/* a power of two; at most 22 MB of answers */
 #define QUERY_MAX 128u	/* largest query that is cached, in bytes */
 #define ANSWER_MAX 512u /* largest answer that is cached, in bytes */
-#define ADDRESS 16u	/* bytes of an A record whose owner is the question's name */
+#define ADDRESS 16u	/* size of an A record with a compressed owner name */
 #define ID 2u		/* bytes of a packet's id */
-#define WAYS 2		/* number of slots in which an answer may be stored */
+#define WAYS 2		/* associativity: possible slots per answer */
 
 struct entry {
 	uint64_t generation;
@@ -106,7 +106,8 @@ bool memo_get(struct memo *memo, const struct answer_caller *caller, const uint8
 	return true;
 }
 
-/* Returns the number of A records in the answer section, or 0 if it has other records. */
+/* Returns the number of A records in the answer section, or 0 if the section has other record
+ * types. */
 static uint16_t count_addresses(const uint8_t *answer, size_t size)
 {
 	size_t at = KNOT_WIRE_HEADER_SIZE + message_question(answer, size);
@@ -126,7 +127,8 @@ void memo_put(struct memo *memo, const struct answer_caller *caller, const uint8
 	struct entry **ways[WAYS], **slot, *entry;
 	uint16_t addresses;
 
-	/* A truncated answer is not cached, because its records depend on the rotation. */
+	/* A truncated answer is not cached, because which records fit depends on the address order.
+	 */
 	if (size > QUERY_MAX || answered > ANSWER_MAX || knot_wire_get_tc(answer))
 		return;
 	addresses = count_addresses(answer, answered);

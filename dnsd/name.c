@@ -11,8 +11,8 @@ struct labels {
 	bool plain; /* contains only characters that are valid in the zone */
 };
 
-/* Stores the last LABELS labels and returns the total number of labels. A longer name is not
- * `plain`. */
+/* Stores the last LABELS labels and returns the total number of labels. `plain` is false if the
+ * name has more labels. */
 static size_t split(const uint8_t *wire, struct labels *ret)
 {
 	size_t total = knot_dname_labels(wire, NULL), skipped = total > LABELS ? total - LABELS : 0;

@@ -1,4 +1,5 @@
-/* Problems: reports errors of the bridge listener, the zone, other machines and the upstreams. */
+/* Problems: reports problems with the bridge listener, the zone, other machines and the upstreams.
+ */
 #include "dnsd/dnsd.h"
 
 /* Counts the ready instances on a machine. */
@@ -47,7 +48,8 @@ static void check_zone(const struct zone *zone, struct problem_list *list)
 			    (const char *)item->value);
 }
 
-/* Upstreams that have never answered are normal on a machine with no route to other networks. */
+/* An upstream that has never answered is not reported, because that is normal on a machine with no
+ * route to other networks. */
 static bool upstreams_fail(const struct forward *forward)
 {
 	bool failed = false;
@@ -55,7 +57,7 @@ static bool upstreams_fail(const struct forward *forward)
 	for (size_t i = 0; i < forward->n_upstreams; i++) {
 		const struct upstream *upstream = &forward->upstreams[i];
 
-		if (!upstream->loops && !upstream->silent)
+		if (!upstream->loops && !upstream->unresponsive)
 			return false;
 		failed |= upstream->loops || upstream->datagrams || upstream->stream;
 	}

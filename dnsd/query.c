@@ -1,4 +1,4 @@
-/* Query: identifies the client, answers from the zone or forwards, and sends forwarded answers. */
+/* Query: identifies the client, answers or forwards its query, and relays upstream answers. */
 #include "dnsd/dnsd.h"
 
 /* Clients on a loopback address are local users, which are always allowed. */
@@ -87,8 +87,8 @@ static bool within_rate(struct dnsd *dnsd, const struct client *client,
 	return false;
 }
 
-/* Whether the client is a container on this machine that is not in any facts yet. *ret receives its
- * address. The bridge's address belongs to the machine, not to a container. */
+/* Whether the client is a container on this machine that does not appear in any fact yet. *ret
+ * receives its address. The bridge's address belongs to the machine, not to a container. */
 static bool is_newcomer(const struct dnsd *dnsd, const struct zone *zone,
 			const struct client *client, const struct answer_caller *caller,
 			uint32_t *ret)

@@ -74,9 +74,9 @@ struct names {
 	uint64_t bits[POINTERS / WORD];
 };
 
-/* Records the labels of a name that libknot has checked, and returns its end offset. Returns 0 if a
- * pointer does not point to an earlier name (RFC 1035, 4.1.4). Such a name could change when the
- * header and TTLs are rewritten for a client. */
+/* Records the label offsets of a name that libknot has validated, and returns the name's end
+ * offset. Returns 0 if a pointer does not point to an earlier name (RFC 1035, 4.1.4). Such a name
+ * could change when the header and TTLs are rewritten for a client. */
 static size_t take_name(struct names *names, const uint8_t *wire, size_t at)
 {
 	for (;; at += wire[at] + 1u) {
@@ -92,7 +92,8 @@ static size_t take_name(struct names *names, const uint8_t *wire, size_t at)
 	}
 }
 
-/* Records the names in a record's data. Returns false if the data is malformed. */
+/* Marks the names in a record's RDATA as valid pointer targets. Returns false if the data is
+ * malformed. */
 static bool take_data(struct names *names, const uint8_t *wire, const struct record *record)
 {
 	const knot_rdata_descriptor_t *form = knot_get_rdata_descriptor(record->type);
@@ -253,7 +254,8 @@ size_t reply_write(const struct reply *reply, const struct asker *asker, uint32_
 	size_t limit = asker->limit - (asker->edns ? KNOT_EDNS_MIN_SIZE : 0), size = reply->size;
 	size_t records = KNOT_WIRE_HEADER_SIZE + reply->question;
 
-	/* Use the client's id and flags. Its capitalization of the name is restored below. */
+	/* Use the client's id and flags. The client's capitalization of the name is restored below.
+	 */
 	message_answer_header(asker->header, out);
 	memcpy(out + 4, reply->wire + 4, KNOT_WIRE_HEADER_SIZE - 4);
 	knot_wire_set_rcode(out, knot_wire_get_rcode(reply->wire));

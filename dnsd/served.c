@@ -1,4 +1,4 @@
-/* Served: selects the zone that answers queries, and reports how current it is. */
+/* Served: selects the zone that answers queries, and reports whether the zone is up to date. */
 #include "dnsd/dnsd.h"
 
 const struct zone *served_zone(const struct dnsd *dnsd)

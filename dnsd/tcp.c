@@ -18,7 +18,7 @@ struct connection {
 	struct strbuf out; /* bytes not yet sent */
 	size_t pending;	   /* queries waiting for an answer */
 	bool ended;	   /* the client has closed its side */
-	bool broken;	   /* close it when control returns to proceed() */
+	bool broken;	   /* proceed() must close the connection */
 	TAILQ_ENTRY(connection) by_use;
 };
 
@@ -124,7 +124,7 @@ static bool proceed(struct connection *c)
 	bool more;
 
 	take_queries(c);
-	/* Further queries may be in the buffer already. */
+	/* If the output limit was reached, the input buffer may still contain queries. */
 	more = c->out.size >= TCP_UNSENT;
 	flush(c);
 	if (c->broken || (c->ended && !c->pending && !c->out.size && !more)) {
@@ -201,8 +201,8 @@ void tcp_accept(struct dnsd *dnsd, int fd)
 		connection_close(c);
 }
 
-/* This must not close the connection, because take_queries may be on the stack when a pending query
- * is evicted. */
+/* This function must not close the connection, because take_queries may be on the stack when a
+ * pending query is evicted. */
 void tcp_send(struct dnsd *dnsd, uint64_t connection, const uint8_t *wire, size_t size)
 {
 	struct connection *c;

@@ -118,7 +118,7 @@ void udp_read(struct dnsd *dnsd, uint64_t listener, int fd)
 {
 	int count = DNSD_BATCH;
 
-	/* After a full batch there is probably another one. */
+	/* A full batch suggests that more packets are waiting. */
 	for (int i = 0; i < DNSD_BATCHES && count == DNSD_BATCH; i++)
 		count = read_batch(dnsd, listener, fd);
 	gather(count);

@@ -55,8 +55,8 @@ static void keep_refusal(struct forward_query *query, struct reply *reply)
 	query->refusal = reply;
 }
 
-/* UDP clients get the truncated answer and retry over TCP. For TCP clients, dnsd retries over
- * TCP. */
+/* UDP clients get the truncated answer and retry over TCP. For TCP clients, dnsd itself repeats the
+ * query over TCP. */
 static void take_truncated(struct dnsd *dnsd, struct forward_query *query, size_t upstream,
 			   struct reply *reply)
 {
@@ -163,7 +163,8 @@ static bool ask(struct dnsd *dnsd, struct forward_query *query, bool tcp)
 	const struct upstream *upstream = &dnsd->forward->upstreams[query->at];
 	int over_udp = -ELOOP, over_tcp = -ELOOP;
 
-	/* An upstream may be the bridge's address, which dnsd binds after startup. */
+	/* Never forward to dnsd itself: an upstream's address may turn out to be that of the
+	 * bridge, which dnsd binds after startup. */
 	if (!listen_is_own(dnsd, &upstream->address)) {
 		over_udp = upstream->stream ? -EPROTO : attempt_udp(dnsd, query, query->at);
 		over_tcp = tcp ? attempt_tcp(dnsd, query, query->at) : -EPROTO;
@@ -245,13 +246,13 @@ static void probe(struct dnsd *dnsd, size_t at)
 		send_probe(dnsd, PROBE_ALIVE, at);
 }
 
-/* A looping, unresponsive or TCP-only upstream may have recovered. */
+/* Probes each looping, unresponsive or TCP-only upstream, because it may have recovered. */
 void upstream_probe(struct dnsd *dnsd)
 {
 	for (size_t i = 0; i < dnsd->forward->n_upstreams; i++) {
 		const struct upstream *upstream = &dnsd->forward->upstreams[i];
 
-		if (upstream->loops || upstream->silent || upstream->stream)
+		if (upstream->loops || upstream->unresponsive || upstream->stream)
 			probe(dnsd, i);
 	}
 }
@@ -259,7 +260,7 @@ void upstream_probe(struct dnsd *dnsd)
 static void expire_probe(struct dnsd *dnsd, struct forward_query *query)
 {
 	if (query->probe == PROBE_ALIVE)
-		dnsd->forward->upstreams[query->at].silent = true;
+		dnsd->forward->upstreams[query->at].unresponsive = true;
 	end_probe(dnsd, query);
 }
 
@@ -280,7 +281,7 @@ static void step(struct dnsd *dnsd, struct forward_query *query, uint64_t now)
 		if (++client->steps >= FORWARD_STEPS)
 			answer_client(dnsd, client, query->refusal);
 	}
-	/* Allow two steps for the TCP attempt, which is slower than UDP. */
+	/* Allow two timer ticks for the TCP attempt, which is slower than UDP. */
 	if (query->truncated && ++query->steps >= 2)
 		give_up(dnsd, query);
 	else if (TAILQ_EMPTY(&query->clients) && now - query->asked_at >= FORWARD_LATE_USEC)

@@ -1,4 +1,4 @@
-/* Zone (pure): builds the lookup tables for queries from the heads, members and facts. */
+/* Zone (pure): builds the DNS lookup tables from heads, member records and facts. */
 #include "dnsd/dnsd.h"
 
 #include <stdio.h>
@@ -163,7 +163,7 @@ int zone_entry(struct zone *zone, const char *subject, uint64_t sequence, const 
 {
 	_cleanup_free_ char *ns = NULL;
 
-	/* A namespace exists even if its only head is waiting or undecodable. */
+	/* A namespace exists even if its only head is undecodable or not in effect yet. */
 	if (subject_match(SUBJECT_NAMESPACE, subject, &ns, NULL))
 		namespace_get(zone, ns);
 	return view_take(&zone->view, subject, sequence, data, size);
@@ -215,7 +215,7 @@ static void slot_set(struct zone_slot *slot, int64_t number, const char *instanc
 
 static void slot_take_fact(struct zone_slot *slot, const struct instance *fact)
 {
-	/* A restarted container may have a different address from the committed one. */
+	/* After a restart, a container's address may differ from the address in the head. */
 	if (fact->address)
 		slot->address = ipv4_parse(fact->address);
 	slot->state = fact->state;
@@ -308,7 +308,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 			enum zone_role role = ZONE_OTHER;
 			uint32_t address = ipv4_parse(fact->address);
 
-			/* Ignore addresses outside the machine's own container range. */
+			/* Ignore addresses outside the reporting machine's container range. */
 			if (machine && address && !subnet_has_container(&machine->subnet, address))
 				continue;
 			if (slot && streq(slot->machine, item->key)) {
@@ -470,8 +470,8 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 	return NULL;
 }
 
-/* Several instances can have the same address, because the facts of an unreachable machine remain
- * while its addresses may be reassigned. */
+/* Several instances can have the same address, because an unreachable machine's facts are kept even
+ * if its addresses are reassigned. */
 static int rank(const struct zone_host *host)
 {
 	return (host->state == INSTANCE_READY ? 2 : 0) + (host->role != ZONE_OTHER ? 1 : 0);

@@ -1,7 +1,7 @@
 /* Reports a deploy's record, and resolves an outcome that was not recorded.
  *
  * The record of a deploy that runs here or ended recently is in memory; other records are read from
- * the status stream. If a record has no final phase and no lease names the deploy, the first log
+ * the status stream. If a record has no final phase and the deploy holds no lease, the first log
  * entry after the deploy's last opening entry determines the outcome. If there is no such entry, a
  * sweep appends one, which fences a late commit. If the record is older than the opening entry, the
  * log is searched for that entry. */
@@ -10,7 +10,7 @@
 struct attaching {
 	LIST_ENTRY(attaching) entry;
 	struct leased *leased;
-	/* NULL once answered; after that the outcome is sent as a progress event. */
+	/* NULL once the call has been answered; the outcome is then sent as a progress event. */
 	struct bus_call *call;
 	struct deploy_request *request; /* the deploy to execute; NULL: attach only */
 	char *deploy;
@@ -18,13 +18,13 @@ struct attaching {
 	struct deploy *record;
 	uint64_t recorded;   /* sequence at which the record was stored */
 	uint64_t until_usec; /* deadline for reading the record */
-	uint64_t searched;   /* the search for the opening entry has passed this sequence */
+	uint64_t searched;   /* last sequence searched for the opening entry */
 	bool found;	     /* the opening entry was found; the next entry decides the outcome */
 	char *sweep;	     /* id of the sweep that settles the outcome; NULL: none needed */
-	/* That sweep held the lease, so no other holder is executing the deploy. */
+	/* The sweep acquired the lease, so the deploy is no longer running anywhere. */
 	bool fenced;
 	struct bus_request *reading; /* pending read, or the write of the final record */
-	struct timer *again;
+	struct timer *retry_timer;
 };
 
 static void read_record(void *userdata);
@@ -33,7 +33,7 @@ static void attaching_free(struct attaching *a)
 {
 	LIST_REMOVE(a, entry);
 	bus_request_cancelp(&a->reading);
-	timer_free(a->again);
+	timer_free(a->retry_timer);
 	deploy_request_free(a->request);
 	deploy_free(a->record);
 	free(a->deploy);
@@ -59,7 +59,7 @@ static struct attaching *attaching_new(struct leased *leased, struct bus_call *c
 	a->deploy = xstrdup(deploy);
 	a->ns = xstrdup(ns);
 	a->until_usec = boot_now_usec() + RECOGNISE_USEC;
-	a->again = timer_new(leased->daemon->loop, read_record, a);
+	a->retry_timer = timer_new(leased->daemon->loop, read_record, a);
 	LIST_INSERT_HEAD(&leased->attachings, a, entry);
 	return a;
 }
@@ -199,8 +199,8 @@ static bool take_entry(struct attaching *a, const struct head *head, uint64_t se
 	return true;
 }
 
-/* The stream keeps a limited number of entries, and a re-created store does not have the old
- * ones. */
+/* Handles a missing opening entry: the stream keeps only a limited number of entries, and a
+ * re-created store lacks the old ones. */
 static void entries_gone(struct attaching *a)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -310,7 +310,7 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	a->reading = NULL;
 	if (failure) {
 		if (boot_now_usec() < a->until_usec)
-			timer_arm(a->again, CAS_REPEAT_USEC);
+			timer_arm(a->retry_timer, CAS_REPEAT_USEC);
 		else
 			fail(a, failure);
 		return;

@@ -1,11 +1,11 @@
 /* Starts one candidate and waits until it is ready.
  *
  * In a stop-first update the old instance is drained and stopped first. The request to agentd is
- * repeated after each progress event about the instance and once a second, which also covers an
- * agentd restart. */
+ * repeated after each progress event about the instance and once a second, in case agentd has
+ * restarted. */
 #include "leased/rollout.h"
 
-/* Time for the engine to create and start the container, added to the service's readiness limit. */
+/* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
 
 void candidate_free(struct candidate *c)
@@ -55,7 +55,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 	};
 
 	rollout_command(r, &request.command);
-	c->again = false;
+	c->repoll = false;
 	if (!c->started)
 		c->start_usec = r->now_usec;
 	c->started = true;
@@ -67,7 +67,7 @@ static void ask_old(struct rollout *r, struct candidate *c, enum subject_id subj
 	struct agent_ref ref = { .instance = c->slot->old, .grace_ms = -1 };
 
 	rollout_command(r, &ref.command);
-	c->again = false;
+	c->repoll = false;
 	rpc_ask(r, &c->rpc, subject, candidate_old_machine(c), &ref, AGENT_USEC);
 }
 
@@ -155,8 +155,8 @@ static enum phase_result poll_start(struct rollout *r, struct candidate *c)
 		break;
 	}
 	/* A ready candidate is polled again only after a progress event about it. */
-	if (c->state == CANDIDATE_READY ? c->again && rpc_is_due(&c->rpc, r->now_usec, true)
-					: rpc_is_due(&c->rpc, r->now_usec, c->again))
+	if (c->state == CANDIDATE_READY ? c->repoll && rpc_is_due(&c->rpc, r->now_usec, true)
+					: rpc_is_due(&c->rpc, r->now_usec, c->repoll))
 		ask_start(r, c);
 	return c->state == CANDIDATE_READY ? PHASE_DONE : PHASE_WAIT;
 }
@@ -199,7 +199,7 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 	case VERDICT_PENDING:
 		break;
 	}
-	if (rpc_is_due(&c->rpc, r->now_usec, c->again))
+	if (rpc_is_due(&c->rpc, r->now_usec, c->repoll))
 		ask_old(r, c, SUBJECT_AGENT_STOP);
 	return PHASE_WAIT;
 }
@@ -245,7 +245,7 @@ static enum phase_result poll_drain(struct rollout *r, struct candidate *c)
 	case VERDICT_PENDING:
 		break;
 	}
-	if (rpc_is_due(&c->rpc, r->now_usec, c->again))
+	if (rpc_is_due(&c->rpc, r->now_usec, c->repoll))
 		ask_old(r, c, SUBJECT_AGENT_DRAIN);
 	return PHASE_WAIT;
 }

@@ -1,8 +1,8 @@
 /* Claims the routes of a manifest.
  *
  * All claims and heads are read, the missing claims are written by compare-and-set, and everything
- * is read again. The second read counts only if it contains the new claims at their sequences. Of
- * two conflicting new claims, the one with the lower sequence wins. */
+ * is read again. The second read is valid only if it shows each new claim at the sequence at which
+ * it was written. Of two conflicting new claims, the one with the lower sequence wins. */
 #include "leased/rollout.h"
 
 #include "lib/streams.h"
@@ -133,7 +133,7 @@ static uint64_t claim_sequence(const struct claiming *claiming, const char *key,
 	return 0;
 }
 
-/* Returns how many claims will have been written on this key, including the next one. */
+/* Returns the number of claims written on this key so far, plus one. */
 static int64_t next_write(const struct claiming *claiming, const char *key)
 {
 	const struct route_claim *last = NULL;
@@ -223,7 +223,7 @@ static void write_next(struct claiming *claiming)
 }
 
 /* Another writer appended first and its claim may conflict, so all claims are read again. */
-static enum phase_result read_again(struct claiming *claiming)
+static enum phase_result reread(struct claiming *claiming)
 {
 	if (++claiming->attempts >= ATTEMPTS_MAX)
 		return rollout_failf(claiming->rollout, FAILURE_REFUSED, "deploy again",
@@ -271,7 +271,7 @@ static enum phase_result take_read(struct claiming *claiming)
 	if (result != PHASE_DONE)
 		return result;
 	if (claiming->state == CLAIMING_VERIFY)
-		return has_own_claims(claiming) ? PHASE_DONE : read_again(claiming);
+		return has_own_claims(claiming) ? PHASE_DONE : reread(claiming);
 	forget_written(claiming);
 	strv_free(claiming->needed);
 	claiming->needed = route_claims_needed(owners, claiming->wanted);
@@ -322,7 +322,7 @@ static enum phase_result poll_write(struct claiming *claiming)
 	case WRITE_SUPERSEDED:
 	case WRITE_CONFLICT:
 		write_clear(&r->write);
-		return read_again(claiming);
+		return reread(claiming);
 	case WRITE_REFUSED:
 	case WRITE_UNKNOWN:
 		return rollout_fail(r, &r->write.failure);

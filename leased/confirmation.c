@@ -1,10 +1,10 @@
-/* Waits until every gateway and resolver that may send traffic has applied the store up to a
+/* Waits until every gateway and resolver that may send traffic has applied the log up to a
  * watermark.
  *
  * The proxy of a daemon that is down may still send traffic to a replaced instance, so nothing is
  * removed until every daemon has answered. The exception is a machine that is unreachable from both
- * the holder and the machines of the replaced instances: its daemons have stopped using those
- * instances, and they check their view against the store when the machine returns. */
+ * the lease holder and the machines that run the replaced instances: its daemons have stopped using
+ * those instances, and they check their view against the store when connectivity is restored. */
 #include "leased/rollout.h"
 
 struct confirming {
@@ -12,7 +12,7 @@ struct confirming {
 	char *machine;
 	struct rpc rpc;
 	bool done;
-	bool silent;	     /* the last completed request got no answer */
+	bool unresponsive;   /* the last completed request got no answer */
 	struct failure last; /* why the daemon's last answer did not confirm the watermark */
 };
 struct confirmation {
@@ -122,31 +122,31 @@ static enum phase_result expired(struct confirmation *confirmation, const struct
  * safely be skipped. The caller frees the list. */
 static char **omitted(const struct confirmation *confirmation)
 {
-	_cleanup_(strv_freep) char **silent = NULL;
+	_cleanup_(strv_freep) char **unresponsive = NULL;
 
 	for (size_t i = 0; i < confirmation->n_items; i++) {
 		const struct confirming *item = &confirmation->items[i];
 
-		if (!item->done && !item->silent)
+		if (!item->done && !item->unresponsive)
 			return NULL;
-		if (!item->done && !strv_contains(silent, item->machine))
-			strv_push(&silent, xstrdup(item->machine));
+		if (!item->done && !strv_contains(unresponsive, item->machine))
+			strv_push(&unresponsive, xstrdup(item->machine));
 	}
-	for (char **machine = silent; machine && *machine; machine++)
-		if (!reaching_may_omit(confirmation->reaching, *machine, silent))
+	for (char **machine = unresponsive; machine && *machine; machine++)
+		if (!reaching_may_omit(confirmation->reaching, *machine, unresponsive))
 			return NULL;
-	return steal(silent);
+	return steal(unresponsive);
 }
 
 /* Whether the clean-up can begin without the daemons that have not confirmed. */
 static bool may_omit(struct confirmation *confirmation)
 {
 	struct rollout *r = confirmation->rollout;
-	bool silent = false;
+	bool unresponsive = false;
 
 	for (size_t i = 0; i < confirmation->n_items; i++)
-		silent |= !confirmation->items[i].done && confirmation->items[i].silent;
-	if (!silent)
+		unresponsive |= !confirmation->items[i].done && confirmation->items[i].unresponsive;
+	if (!unresponsive)
 		return false;
 	if (!confirmation->reaching)
 		confirmation->reaching = reaching_new(r);
@@ -176,8 +176,8 @@ enum phase_result confirmation_poll(struct confirmation *confirmation)
 		else if (item->rpc.state == RPC_FAILED && !is_timeout_after_answer(item))
 			failure_copy(&item->last, &item->rpc.failure);
 		if (item->rpc.state == RPC_ANSWERED || item->rpc.state == RPC_FAILED)
-			item->silent = item->rpc.state == RPC_FAILED &&
-				       failure_is_no_answer(&item->rpc.failure);
+			item->unresponsive = item->rpc.state == RPC_FAILED &&
+					     failure_is_no_answer(&item->rpc.failure);
 		if (item->done)
 			continue;
 		missing = item;

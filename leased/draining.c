@@ -2,7 +2,8 @@
  * until there are none or the grace period is over. */
 #include "leased/rollout.h"
 
-/* Maximum wait per request: a gateway rejects very long waits, and a restart drops the request. */
+/* Maximum wait per request: a gateway rejects very long waits, and loses the request if it
+ * restarts. */
 #define ASK_USEC (30 * 1000000ull)
 
 struct drained_gateway {
@@ -30,8 +31,8 @@ struct draining *draining_new(struct rollout *r, char *const *instances,
 	draining->instances = strv_copy(instances);
 	draining->wanted = *wanted;
 	draining->until_usec = r->now_usec + grace_usec;
-	/* Even a stale machine view lists the last known machines, and the grace period bounds the
-	 * wait. */
+	/* A stale machine view is acceptable here: it lists the last known machines, and the grace
+	 * period bounds the wait. */
 	r->ops->members(r, &machines);
 	for (char **machine = machines; machine && *machine; machine++)
 		if (!strv_contains(r->omitted, *machine))

@@ -1,4 +1,4 @@
-/* Performs a rollout's reads from the store's leader and its compare-and-set appends. */
+/* Performs a rollout's store operations: reads from the leader and compare-and-set appends. */
 #include "leased/leased.h"
 
 /* One pending read: either a single request, or a stream follower that stops once it has caught

@@ -1,6 +1,7 @@
 /* Connects one rollout to the bus, the store, the lease and the machine view.
  *
- * Every answer is written into the model, which is then polled once in the next loop iteration. */
+ * Every reply is recorded in struct rollout, and the rollout is then polled once in the next loop
+ * iteration. */
 #include "leased/leased.h"
 
 static struct execution *of(const struct rollout *r)
@@ -87,9 +88,9 @@ static void lease_take(struct rollout *r)
 					  &wanted, &ops, execution);
 }
 
-static void lease_raise(struct rollout *r, int64_t above)
+static void lease_raise(struct rollout *r, int64_t epoch_floor)
 {
-	held_lease_raise(of(r)->lease, above);
+	held_lease_raise(of(r)->lease, epoch_floor);
 }
 
 static void lease_release(struct rollout *r)
@@ -99,8 +100,8 @@ static void lease_release(struct rollout *r)
 
 /* --- other operations */
 
-/* A deploy must be opened in the store's current generation, which an operator may have just
- * raised. */
+/* A deploy must be opened in the store's current generation, and an operator may have just started
+ * a new generation. */
 static int checking(struct rollout *r, uint64_t since_usec, struct failure *failure)
 {
 	struct projection *view = of(r)->leased->projection;

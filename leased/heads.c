@@ -22,7 +22,8 @@ static void stamp(struct head *head, const struct rollout *rollout, const char *
 	head->generation = rollout->generation;
 }
 
-/* Facts from another store generation may no longer exist, so readers must not wait for them. */
+/* Facts from another store generation may no longer exist, so readers of the head must not wait for
+ * those facts. */
 static int64_t facts_before(const struct rollout *rollout, const struct head *before)
 {
 	return before && before->generation == rollout->generation ? before->facts : 0;

@@ -1,6 +1,6 @@
-/* leased: deploy leases. The holder of a namespace's lease executes a rollout through its phases
- * and commits it. rollout.h declares the model and its decisions; the files declared here carry
- * them out. */
+/* leased: executes deploys under a lease. The holder of a namespace's lease runs the phases of a
+ * rollout and commits it. rollout.h declares the state and the decision logic; the functions
+ * declared here perform the I/O. */
 #ifndef PLOYZ_LEASED_H
 #define PLOYZ_LEASED_H
 
@@ -8,7 +8,7 @@
 
 #include "leased/rollout.h"
 
-#define RECORDS_KEPT 16 /* records of finished deploys kept for a late attach */
+#define RECORDS_KEPT 16 /* finished deploys kept in memory for `deploy attach` */
 /* Maximum attempts to write the final record; after that the outcome is reported without a stored
  * record. */
 #define RECORD_TRIES 10
@@ -50,7 +50,7 @@ struct leased {
 	uint64_t executed; /* number of deploys since the daemon started */
 	/* Directory that holds the failpoint files of a test; NULL: none. */
 	const char *failpoints;
-	sd_event_source *failpoint_watch; /* watches that directory */
+	sd_event_source *failpoint_watch; /* watches the `failpoints` directory */
 };
 
 /* --- leased.c */
@@ -78,8 +78,8 @@ void policy_serve(struct bus_call *call, void *request, void *userdata);
 void policy_writes_free(struct leased *leased);
 /* --- quota.c: checks the storage quota for a namespace's secrets */
 struct quota;
-/* Called once, after quota_check() has returned. `failure` is NULL if the entry fits. The callback
- * may free the quota. */
+/* Called once, after quota_check() has returned. `failure` is NULL if the entry is within the
+ * quota. The callback may free the quota. */
 typedef void (*quota_fn)(const struct failure *failure, void *userdata);
 /* Checks whether the entry `next`, whose encoded length is `size` bytes, fits into the quota.
  * `next` is borrowed only for this call. */
@@ -149,11 +149,11 @@ void progress_send(struct execution *execution, struct progress *progress);
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec);
 
 /* --- readers.c: forwards progress to clients on other machines */
-/* Adds the sender of `call`, if it is on another machine, as a reader of the deploy. `ns` is the
- * namespace for which the request was authorised; NULL: every namespace. */
+/* Subscribes the sender of `call` to the deploy's progress events if the sender is on another
+ * machine. `ns` is the namespace for which the request was authorised; NULL: every namespace. */
 void readers_add(struct leased *leased, const char *deploy, const char *ns,
 		 const struct bus_call *call);
-/* Sends an event to each reader of the deploy that `record` describes. */
+/* Sends an event to each remote client that follows the deploy that `record` describes. */
 void readers_send(const struct leased *leased, const struct deploy *record,
 		  const struct progress *progress);
 /* Removes the readers of `deploy`, or of all deploys if it is NULL. */

@@ -71,7 +71,7 @@ void rollout_free(struct rollout *r)
 	plan_free(r->plan);
 	head_free(r->head);
 	head_free(r->base);
-	head_free(r->trying);
+	head_free(r->pending_head);
 	open_deploy_free(r->orphan);
 	deploy_free(r->previous);
 	deploy_free(r->record);
@@ -80,8 +80,8 @@ void rollout_free(struct rollout *r)
 	pairs_free(&r->pinned);
 	free(r->release_hash);
 	strv_free(r->unserved);
-	strv_free(r->never);
-	strv_free(r->perhaps);
+	strv_free(r->uncommitted);
+	strv_free(r->maybe_committed);
 	failure_clear(&r->failure);
 	failure_clear(&r->lease.failure);
 	free(r->cancelled);

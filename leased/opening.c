@@ -1,5 +1,5 @@
-/* Opens a deploy with a compare-and-set append that fences every earlier holder, using an epoch
- * higher than any known one. */
+/* Opens a deploy by appending an entry with compare-and-set. The entry's epoch exceeds all known
+ * epochs, which fences every earlier lease holder. */
 #include "leased/rollout.h"
 
 /* Maximum attempts to append the opening entry. Retries are needed if an earlier holder's entry
@@ -56,10 +56,10 @@ static void append(struct rollout *r)
 {
 	_cleanup_free_ char *now = r->ops->now_text(r), *nonce = r->ops->nonce(r);
 
-	head_free(r->trying);
-	r->trying = head_opened(r, r->head, r->sequence, now, nonce);
+	head_free(r->pending_head);
+	r->pending_head = head_opened(r, r->head, r->sequence, now, nonce);
 	r->openings++;
-	rollout_append_head(r, r->trying, true);
+	rollout_append_head(r, r->pending_head, true);
 }
 
 static void opened(struct rollout *r)
@@ -71,15 +71,15 @@ static void opened(struct rollout *r)
 		r->orphan = codec_copy(&open_deploy_schema, before);
 	}
 	head_free(r->head);
-	r->head = steal(r->trying);
+	r->head = steal(r->pending_head);
 	r->sequence = r->opened = r->write.sequence;
 	r->record->epoch = r->lease.epoch;
 	r->record->opened = (int64_t)r->opened;
 	write_clear(&r->write);
 }
 
-/* The deploy that was open has committed after all. Its holder recorded no clean-up, so this
- * rollout takes over that clean-up and the one pending from the deploy before it. */
+/* Handles a late commit by the previously open deploy. That deploy recorded no clean-up, so this
+ * rollout cleans up after both that deploy and its predecessor. */
 static void take_late_commit(struct rollout *r)
 {
 	struct deploy *late = codec_new(&deploy_schema), *before = r->previous;
@@ -100,7 +100,7 @@ static void take_late_commit(struct rollout *r)
 
 /* An earlier holder appended first, either the closing entry of an abort or a late commit. This
  * rollout holds the lease, so it continues from that entry. */
-static enum phase_result read_again(struct rollout *r)
+static enum phase_result reread(struct rollout *r)
 {
 	_cleanup_free_ char *subject = NULL, *committed = NULL;
 	enum phase_result result;
@@ -128,16 +128,16 @@ static enum phase_result read_again(struct rollout *r)
 enum phase_result opening_poll(struct rollout *r)
 {
 	bool own = r->head && streq(r->head->writer, r->request->deploy);
-	int64_t above = MAX2(r->above, r->head && !own ? r->head->epoch : 0);
+	int64_t epoch_floor = MAX2(r->epoch_floor, r->head && !own ? r->head->epoch : 0);
 	enum phase_result result;
 
 	if (r->lease.state == HELD_RAISING)
 		return PHASE_WAIT;
 	switch (r->write.state) {
 	case WRITE_IDLE:
-		if (r->lease.epoch <= above) {
+		if (r->lease.epoch <= epoch_floor) {
 			r->lease.state = HELD_RAISING;
-			r->ops->lease_raise(r, above);
+			r->ops->lease_raise(r, epoch_floor);
 			return PHASE_WAIT;
 		}
 		append(r);
@@ -150,7 +150,7 @@ enum phase_result opening_poll(struct rollout *r)
 	case WRITE_SUPERSEDED:
 		return fenced(r, "another deploy has opened its namespace");
 	case WRITE_CONFLICT:
-		result = read_again(r);
+		result = reread(r);
 		if (result != PHASE_DONE)
 			return result;
 		return opening_poll(r);

@@ -1,5 +1,6 @@
-/* Phases abort and resume: end the pre_deploy commands of a deploy that did not commit, remove its
- * candidates and resume the instances that were stopped for them. */
+/* The `abort` and `resume` phases: stop the pre_deploy commands of a deploy that did not commit,
+ * remove its candidates and resume the instances that were stopped to make way for the candidates.
+ */
 #include "leased/rollout.h"
 
 static void remove_run(struct rollout *r, const struct run *run)
@@ -29,7 +30,7 @@ enum phase_result phase_abort_start(struct rollout *r)
 		removal_add(r->removal, c->slot->machine, c->instance, 0, 0);
 		note_aborted(r, c->service);
 	}
-	/* A command whose request was not answered may be running. */
+	/* A pre_deploy command may be running even if the request to start it was not answered. */
 	for (size_t i = 0; i < r->n_runs; i++) {
 		if (r->runs[i]->state != RUN_RUNNING)
 			continue;
@@ -70,7 +71,7 @@ static void ask(struct rollout *r, struct candidate *c)
 	struct agent_ref ref = { .instance = c->slot->old, .grace_ms = -1 };
 
 	rollout_command(r, &ref.command);
-	c->again = false;
+	c->repoll = false;
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_RESUME, candidate_old_machine(c), &ref, AGENT_USEC);
 }
 
@@ -81,8 +82,8 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 	switch (rpc_verdict(&c->rpc, r->now_usec, RESUME_USEC)) {
 	case VERDICT_ANSWER:
 		answer = c->rpc.answer;
-		/* Wait until the instance has settled: gateways queue requests for it only while
-		 * the deploy is open. */
+		/* Wait until the instance has reached a stable state: gateways queue its requests
+		 * only while the deploy is open. */
 		if (answer->instance && !has_settled((enum instance_state)answer->instance->state))
 			break;
 		if (answer->instance && answer->instance->state == INSTANCE_FAILED)
@@ -95,7 +96,7 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 	case VERDICT_ERROR:
 		if (c->rpc.failure.code == FAILURE_FENCED)
 			return rollout_lose(r, &c->rpc.failure);
-		/* agentd resumes the instance when the lock lapses (presumed abort). */
+		/* agentd resumes the instance when the lock expires (presumed abort). */
 		rollout_note(r,
 			     "cannot resume %s on machine %s: %s; agentd resumes it when the lock "
 			     "lapses",
@@ -111,7 +112,7 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 		c->resumed = true;
 		return PHASE_DONE;
 	}
-	if (rpc_is_due(&c->rpc, r->now_usec, c->again))
+	if (rpc_is_due(&c->rpc, r->now_usec, c->repoll))
 		ask(r, c);
 	return PHASE_WAIT;
 }

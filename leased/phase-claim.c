@@ -1,4 +1,4 @@
-/* Phase claim: claims the manifest's routes. */
+/* The `claim` phase: claims the manifest's routes. */
 #include "leased/rollout.h"
 
 static bool has_routes(const struct manifest *manifest)

@@ -1,5 +1,6 @@
-/* Phases confirm and clean: wait until every gateway and resolver has applied the commit, then
- * drain and remove the instances that it replaced and those that earlier deploys left behind. */
+/* The `confirm` and `clean` phases: wait until every gateway and resolver has applied the commit,
+ * then drain and remove the instances that the commit replaced or that earlier deploys left behind.
+ */
 #include "leased/rollout.h"
 
 static bool has_targets(const struct rollout *r)
@@ -26,8 +27,8 @@ enum phase_result phase_confirm_poll(struct rollout *r)
 
 	if (r->confirmation)
 		return confirmation_poll(r->confirmation);
-	/* A machine may have joined since the plan, and its gateway may still serve the previous
-	 * state, so the machine view must be at least as recent as the commit. */
+	/* A machine may have joined since the plan was made, and its gateway may still serve the
+	 * previous state, so the machine view must be at least as recent as the commit. */
 	if (r->ops->checking(r, r->phase_usec, &failure) > 0)
 		return PHASE_WAIT;
 	r->confirmation = confirmation_new(r, &wanted);
@@ -129,10 +130,10 @@ static enum phase_result cleaned(struct rollout *r, size_t n_omitted)
 	return PHASE_DONE;
 }
 
-/* A machine that PHASE_LIST missed may have become reachable since, or its engine may have started.
- * The sweep did not cover that machine, and its instances may be removed only after the gateways
- * and resolvers have confirmed. */
-static void list_again(struct rollout *r)
+/* A machine that PHASE_LIST missed may now be reachable, or its engine may now be running. The
+ * sweep did not cover that machine, and its instances must not be removed until the gateways and
+ * resolvers have confirmed the commit. */
+static void relist(struct rollout *r)
 {
 	const struct agent_list list = { .command = { .ns = (char *)r->ns } };
 
@@ -177,7 +178,7 @@ static enum phase_result remove_all(struct rollout *r, struct failure *failure)
 		if (result != PHASE_DONE || r->relisting)
 			return result;
 		removal_free(steal(r->removal));
-		list_again(r);
+		relist(r);
 	}
 	for (size_t i = 0; i < r->n_participants; i++)
 		if (rpc_await(&r->participants[i]->rpc))
@@ -196,8 +197,8 @@ enum phase_result phase_clean_poll(struct rollout *r)
 
 	if (result == PHASE_WAIT)
 		return result;
-	/* The gateways of the omitted machines have not confirmed and may still use the instances
-	 * on those machines. */
+	/* The gateways on the skipped machines have not confirmed the commit and may still use
+	 * their local instances. */
 	n_omitted = cleaning_left_omitted(r, "its machine does not answer");
 	if (result == PHASE_DONE) {
 		result = cleaned(r, n_omitted);

@@ -1,9 +1,10 @@
-/* Phases close and end: append the entry that closes a deploy without a commit, and report the
- * end. */
+/* The `close` and `end` phases: append the entry that closes an uncommitted deploy, and report the
+ * outcome. */
 #include "leased/rollout.h"
 
-/* Whether this deploy is still the open one. If its lease was broken unnoticed, another holder may
- * have opened the namespace while this rollout was reopening it. */
+/* Whether this deploy is still the namespace's open deploy. If the lease was broken without this
+ * rollout noticing, another holder may have opened a deploy while this rollout was repeating its
+ * opening entry. */
 static bool is_open(const struct rollout *r)
 {
 	return r->opened && !r->committed && r->head && r->head->open &&
@@ -18,13 +19,13 @@ enum phase_result phase_close_start(struct rollout *r)
 		return PHASE_DONE;
 	now = r->ops->now_text(r);
 	nonce = r->ops->nonce(r);
-	r->trying = head_closed(r->head,
-				failure_is_set(&r->failure) ? r->failure.message
-				: r->outcome		    ? r->outcome
-							    : "closed",
-				now, nonce);
+	r->pending_head = head_closed(r->head,
+				      failure_is_set(&r->failure) ? r->failure.message
+				      : r->outcome		  ? r->outcome
+								  : "closed",
+				      now, nonce);
 	/* Do not wait if the disk is full: the next opening entry also closes the deploy. */
-	rollout_append_head(r, r->trying, true);
+	rollout_append_head(r, r->pending_head, true);
 	return PHASE_WAIT;
 }
 
@@ -37,7 +38,7 @@ enum phase_result phase_close_poll(struct rollout *r)
 	case WRITE_DONE:
 	case WRITE_SUPERSEDED:
 		head_free(r->head);
-		r->head = steal(r->trying);
+		r->head = steal(r->pending_head);
 		r->sequence = r->write.sequence;
 		return PHASE_DONE;
 	case WRITE_CONFLICT:

@@ -1,4 +1,4 @@
-/* Phase commit: appends the new head to the namespace's log by compare-and-set. */
+/* The `commit` phase: appends the new head to the namespace's log by compare-and-set. */
 #include "leased/rollout.h"
 
 enum phase_result phase_commit_start(struct rollout *r)
@@ -11,9 +11,9 @@ enum phase_result phase_commit_start(struct rollout *r)
 	rollout_phase(r, DEPLOY_COMMITTING, NULL);
 	now = r->ops->now_text(r);
 	nonce = r->ops->nonce(r);
-	r->trying = head_next(r, now, nonce);
+	r->pending_head = head_next(r, now, nonce);
 	r->committing = true;
-	rollout_append_head(r, r->trying, false);
+	rollout_append_head(r, r->pending_head, false);
 	return PHASE_WAIT;
 }
 

@@ -1,5 +1,4 @@
-/* Phases head and load: read the head and, for a rollback, the stored release that becomes the
- * manifest. */
+/* The `head` and `load` phases: read the head and, for a rollback, the stored release to deploy. */
 #include "leased/rollout.h"
 
 static void read_head(struct rollout *r)
@@ -83,7 +82,8 @@ static enum phase_result take_release(struct rollout *r, int64_t to)
 				  &decoded, NULL) < 0)
 		return not_found(r, to);
 	release = decoded;
-	/* A store that has lost manifests reuses their sequence numbers, so verify the hash. */
+	/* A store that has lost manifests reuses their sequence numbers, so the hash must be
+	 * verified. */
 	hash = manifest_hash(release->manifest);
 	if (!streq(release->ns, r->ns) || (r->release_hash && !streq(hash, r->release_hash)))
 		return not_found(r, to);

@@ -1,4 +1,4 @@
-/* Phases lease and release: take and release the namespace's lease. */
+/* The `lease` and `release` phases: take and release the namespace's lease. */
 #include "leased/rollout.h"
 
 enum phase_result phase_lease_start(struct rollout *r)
@@ -28,7 +28,7 @@ enum phase_result phase_lease_poll(struct rollout *r)
 
 enum phase_result phase_release_start(struct rollout *r)
 {
-	/* A lost lease cannot be released, and the request would never complete. */
+	/* A request to release a lost lease would never complete. */
 	if (r->lease.state == HELD_LOST)
 		return PHASE_DONE;
 	r->lease.state = HELD_RELEASING;

@@ -1,5 +1,5 @@
-/* Phase list: sends agentd.fence with the namespace's epoch to every machine; each machine that
- * answers is fenced and returns its instances. */
+/* The `list` phase: sends agentd.fence with the namespace's epoch to every machine; each machine
+ * that answers is fenced and returns its instances. */
 #include "leased/rollout.h"
 
 /* Largest plausible epoch increase. Without a limit, a faulty machine could exhaust the epoch
@@ -14,7 +14,8 @@ static void ask(struct rollout *r, struct participant *p)
 	rpc_ask(r, &p->list, SUBJECT_AGENT_FENCE, p->machine, &command, AGENT_USEC);
 }
 
-/* Machines may have joined since the preview. The machine view is reloaded after a store outage. */
+/* Uses the current list of machines, because machines may have joined since the preview. After a
+ * store outage, the machine view must be reloaded first. */
 static enum phase_result ask_all(struct rollout *r)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
@@ -86,7 +87,7 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 	}
 	/* After a restore, the store's epoch may be lower than one that a participant has saved. */
 	if (listed->epoch > r->lease.epoch) {
-		r->above = MAX2(r->above, listed->epoch);
+		r->epoch_floor = MAX2(r->epoch_floor, listed->epoch);
 		r->reopening = true;
 		return PHASE_DONE;
 	}

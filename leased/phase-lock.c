@@ -1,5 +1,5 @@
-/* Phases lock and unlock: take the participants' locks in machine order (all or none), and release
- * them. */
+/* The `lock` and `unlock` phases: take the participants' locks in machine order (all or none), and
+ * release them. */
 #include "leased/rollout.h"
 
 /* A deploy that changes nothing needs no participant. */
@@ -66,7 +66,7 @@ static void note_running(struct rollout *r, const struct participant *p)
 	}
 }
 
-static enum phase_result plan_again(struct rollout *r, const char *machine, const char *instance)
+static enum phase_result replan(struct rollout *r, const char *machine, const char *instance)
 {
 	if (r->plans >= PLAN_ATTEMPTS)
 		return rollout_failf(r, FAILURE_FAILED, "deploy again",
@@ -79,7 +79,7 @@ static enum phase_result plan_again(struct rollout *r, const char *machine, cons
 		     instance, machine);
 	for (size_t i = 0; i < r->n_participants; i++)
 		rpc_clear(&r->participants[i]->rpc);
-	planning_again(r);
+	planning_restart(r);
 	return PHASE_WAIT;
 }
 
@@ -106,7 +106,7 @@ static enum phase_result lock_next(struct rollout *r)
 		p->locked_usec = p->rpc.sent_usec;
 		instance = missing(r, p);
 		if (instance)
-			return plan_again(r, p->machine, instance);
+			return replan(r, p->machine, instance);
 		note_running(r, p);
 	}
 	return PHASE_DONE;

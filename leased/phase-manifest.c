@@ -1,5 +1,5 @@
-/* Phase manifest: appends the release that the commit refers to (the manifest with its resolved
- * digests), unless the namespace's last release has the same hash. */
+/* The `manifest` phase: appends the release that the commit refers to (the manifest with its
+ * resolved digests), unless the namespace's last release has the same hash. */
 #include "leased/rollout.h"
 
 static void digests_of(const struct rollout *r, struct pairs *ret)
@@ -82,7 +82,7 @@ static bool is_same(const struct rollout *r, const struct release *last)
 }
 
 /* Failed deploys also append releases, so the stream may be about to drop the committed release. In
- * that case it is appended again, and the namespace's next entry refers to the copy. */
+ * that case the release is appended again, and the namespace's next entry refers to the copy. */
 static bool copy_is_needed(const struct rollout *r, const struct release *last)
 {
 	return r->head && r->head->release &&
@@ -156,7 +156,7 @@ static enum phase_result take_write(struct rollout *r)
 
 /* An earlier holder's release arrived late. This rollout holds the lease, so it appends its release
  * after that one. */
-static enum phase_result read_again(struct rollout *r)
+static enum phase_result reread(struct rollout *r)
 {
 	if (++r->releases >= RELEASES_MAX)
 		return rollout_fail(r, &r->write.failure);
@@ -185,7 +185,7 @@ enum phase_result phase_manifest_poll(struct rollout *r)
 	case WRITE_SUPERSEDED:
 		return take_write(r);
 	case WRITE_CONFLICT:
-		return read_again(r);
+		return reread(r);
 	case WRITE_REFUSED:
 	case WRITE_UNKNOWN:
 		return rollout_fail(r, &r->write.failure);

@@ -1,4 +1,4 @@
-/* Phase open: appends the opening entry. */
+/* The `open` phase: appends the entry that opens the deploy. */
 #include "leased/rollout.h"
 
 enum phase_result phase_open_start(struct rollout *r)

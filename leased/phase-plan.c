@@ -1,11 +1,11 @@
-/* Phase plan: requests the final plan, which is based on the opened head. */
+/* The `plan` phase: requests the final plan, which is based on the deploy's opening entry. */
 #include "leased/rollout.h"
 
 enum phase_result phase_plan_start(struct rollout *r)
 {
 	if (r->nothing || !r->manifest)
 		return PHASE_DONE;
-	planning_again(r);
+	planning_restart(r);
 	return PHASE_WAIT;
 }
 

@@ -1,11 +1,11 @@
-/* Phase prepare: fetches the images on every machine that needs them.
+/* The `prepare` phase: fetches the images on every machine that needs them.
  *
  * Each image name is resolved once. If the plan does not identify the image, the first machine that
- * needs it resolves the name, and the others fetch the same image. */
+ * needs the image resolves the name, and the others fetch the same image. */
 #include "leased/rollout.h"
 
-/* Tests the planned action, not the current one, so that a slot which this phase later decides to
- * keep is still counted for its image. */
+/* Tests the planned action, not the current one, so that the result does not change when this phase
+ * decides to keep the slot's instance. */
 static bool needs_image(const struct candidate *c)
 {
 	return c->service && c->slot->action != SLOT_KEEP;
@@ -29,8 +29,8 @@ static bool same_image(const struct candidate *a, const struct candidate *b)
 	       streq(a->slot->digest, b->slot->digest);
 }
 
-/* Whether candidate `i` is the first that needs its image on its machine. Only that candidate
- * requests the image. */
+/* Whether candidate `i` is the first candidate on its machine to need this image. Only that
+ * candidate requests the image. */
 static bool is_first_of_image(const struct rollout *r, size_t i)
 {
 	if (!needs_image(r->candidates[i]))
@@ -79,8 +79,8 @@ static bool find_source(const struct rollout *r, const struct candidate *c, stru
 	return true;
 }
 
-/* Adds the registry credentials to the request, if there are any for the candidate's machine. They
- * are stored in `login`, whose strings are borrowed from the rollout. */
+/* Adds the registry credentials to the request, if there are any for the candidate's machine. The
+ * credentials are stored in `login`, whose strings are borrowed from the rollout. */
 static void add_login(const struct rollout *r, const struct candidate *c, struct sealed *login,
 		      struct agent_prepare *prepare)
 {
@@ -126,12 +126,12 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 
 	add_login(r, c, &login, &prepare);
 	rollout_command(r, &prepare.command);
-	c->again = false;
+	c->repoll = false;
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_PREPARE, c->slot->machine, &prepare, AGENT_USEC);
 }
 
-/* Keeps the old instance if it is running and already uses the resolved image; otherwise it is
- * replaced. */
+/* Keeps the old instance instead of replacing it if it is running and already uses the resolved
+ * image. */
 static void settle(struct rollout *r, struct candidate *c, const struct agent_prepared *prepared)
 {
 	const char *digest = prepared->digest;
@@ -200,7 +200,7 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 	case VERDICT_PENDING:
 		break;
 	}
-	if (rpc_is_due(&c->rpc, r->now_usec, c->again))
+	if (rpc_is_due(&c->rpc, r->now_usec, c->repoll))
 		ask(r, c, &source);
 	return PHASE_WAIT;
 }

@@ -1,5 +1,5 @@
-/* Phase preview: requests a preliminary plan. A deploy that changes nothing and has nothing to
- * clean up ends here, without appending to the log. */
+/* The `preview` phase: requests a preliminary plan. A deploy that changes nothing and has nothing
+ * to clean up ends here, without appending to the log. */
 #include "leased/rollout.h"
 
 static void read_previous(struct rollout *r)
@@ -116,8 +116,8 @@ static enum phase_result check_plan(struct rollout *r)
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
 	bool clean = is_clean(r), unconfirmed = r->plan->removes_all && !r->request->yes;
 
-	/* The refusal may be caused by instances left over from a crashed deploy, so the sweep runs
-	 * before the plan is rejected. */
+	/* A refusal from placerd may be caused by instances left over from a crashed deploy, so the
+	 * sweep runs before the plan is rejected. */
 	if (r->plan->n_refusals ? clean : unconfirmed)
 		return planning_check(r);
 	if (r->plan->changes && !r->plan->n_refusals)

@@ -1,4 +1,4 @@
-/* Phase query: inspects every candidate once more, just before the commit. */
+/* The `query` phase: inspects every candidate once more, just before the commit. */
 #include "leased/rollout.h"
 
 static bool is_new(const struct candidate *c)
@@ -20,7 +20,7 @@ static char **instances_on(const struct rollout *r, const char *machine)
 static void ask_all(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_candidates; i++)
-		r->candidates[i]->queried = r->candidates[i]->again = false;
+		r->candidates[i]->queried = r->candidates[i]->repoll = false;
 	for (size_t i = 0; i < r->n_participants; i++) {
 		struct participant *p = r->participants[i];
 		_cleanup_(strv_freep) char **instances = instances_on(r, p->machine);
@@ -141,7 +141,7 @@ static enum phase_result take(struct rollout *r, const struct participant *p)
 static bool has_new_progress(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_candidates; i++)
-		if (r->candidates[i]->again)
+		if (r->candidates[i]->repoll)
 			return true;
 	return false;
 }

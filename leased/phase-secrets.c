@@ -1,5 +1,5 @@
-/* Phase secrets: reads each secret that the manifest names, and selects a version where the
- * manifest gives none. */
+/* The `secrets` phase: reads each secret that the manifest names, and selects a version if the
+ * manifest does not specify one. */
 #include "leased/rollout.h"
 
 /* Returns the name of the first secret that has not been read yet, or NULL. */

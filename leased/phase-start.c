@@ -1,5 +1,5 @@
-/* Phase start: runs pre_deploy commands and starts candidates, in depends_on order, on all machines
- * at once. */
+/* The `start` phase: runs pre_deploy commands and starts candidates, in depends_on order, on all
+ * machines at once. */
 #include "leased/rollout.h"
 
 enum phase_result phase_start_start(struct rollout *r)

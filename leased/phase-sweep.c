@@ -1,8 +1,8 @@
-/* Phase sweep: removes instances that the namespace's head does not name.
+/* The `sweep` phase: removes instances that are not listed in the namespace's head.
  *
  * A candidate that was never committed is removed now, before the plan: no gateway has ever sent
- * traffic to it. An instance that an earlier head may have named is removed after the commit, like
- * those that the commit replaces. */
+ * traffic to it. An instance that an earlier head may have listed is removed after the commit,
+ * together with the replaced instances. */
 #include "leased/rollout.h"
 
 static bool is_stray(const struct rollout *r, const struct instance *instance)
@@ -23,8 +23,8 @@ static const char *unknown_deploy(const struct rollout *r)
 			const struct instance *instance = &listed->instances[j];
 
 			if (is_stray(r, instance) && instance->deploy &&
-			    !strv_contains(r->never, instance->deploy) &&
-			    !strv_contains(r->perhaps, instance->deploy))
+			    !strv_contains(r->uncommitted, instance->deploy) &&
+			    !strv_contains(r->maybe_committed, instance->deploy))
 				return instance->deploy;
 		}
 	}
@@ -42,13 +42,13 @@ static void read_record(struct rollout *r, const char *deploy)
 static void take_record(struct rollout *r, const char *deploy)
 {
 	void *record = NULL;
-	bool never = r->read.n_entries &&
-		     codec_parse(&deploy_schema, r->read.entries[0].text, r->read.entries[0].size,
-				 CODEC_LENIENT, &record, NULL) == 0 &&
-		     record_is_void(record);
+	bool is_void = r->read.n_entries &&
+		       codec_parse(&deploy_schema, r->read.entries[0].text, r->read.entries[0].size,
+				   CODEC_LENIENT, &record, NULL) == 0 &&
+		       record_is_void(record);
 
 	deploy_free(record);
-	strv_push(never ? &r->never : &r->perhaps, xstrdup(deploy));
+	strv_push(is_void ? &r->uncommitted : &r->maybe_committed, xstrdup(deploy));
 	read_clear(&r->read);
 }
 
@@ -63,9 +63,9 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 	left->slot = slot;
 }
 
-/* Adds the instances that an earlier clean-up left on machines that did not answer the list
- * request. Only the earlier deploy's record lists these instances, and its clean-up stays pending
- * until the machines answer. */
+/* Adds the instances that an earlier clean-up could not remove, if their machines did not answer
+ * the list request. Only the earlier deploy's record lists these instances, and its clean-up stays
+ * pending until the machines answer. */
 static void add_unlisted(struct rollout *r)
 {
 	for (size_t i = 0; r->previous && i < r->previous->n_left; i++) {
@@ -87,7 +87,7 @@ static void sort(struct rollout *r, const struct participant *p)
 		if (!is_stray(r, instance))
 			continue;
 		/* A pre_deploy container has no slot and never appears in a head. */
-		if (instance->slot >= 0 && !strv_contains(r->never, instance->deploy)) {
+		if (instance->slot >= 0 && !strv_contains(r->uncommitted, instance->deploy)) {
 			add_leftover(r, p->machine, instance->id, instance->service,
 				     instance->slot);
 			continue;
@@ -108,10 +108,10 @@ enum phase_result phase_sweep_start(struct rollout *r)
 			"over",
 			r->orphan->machine ? r->orphan->machine : "(unknown)", r->request->deploy);
 
-		strv_push(&r->never, xstrdup(r->orphan->deploy));
+		strv_push(&r->uncommitted, xstrdup(r->orphan->deploy));
 		r->ops->close_record(r, r->orphan->deploy, DEPLOY_FAILED, note);
 	}
-	strv_push(&r->never, xstrdup(r->request->deploy));
+	strv_push(&r->uncommitted, xstrdup(r->request->deploy));
 	return phase_sweep_poll(r);
 }
 

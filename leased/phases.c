@@ -1,7 +1,7 @@
 /* The table of a rollout's phases, and the dispatcher that makes all transitions.
  *
  * The dispatcher polls the current phase after every answer and every tick. A phase never calls
- * another phase: it returns a result, and its row names the successor. */
+ * another phase: it returns a result, and its table row determines the next phase. */
 #include "leased/rollout.h"
 
 #include <errno.h>
@@ -43,7 +43,7 @@ static void leave(struct rollout *r)
 {
 	read_clear(&r->read);
 	write_clear(&r->write);
-	head_free(steal(r->trying));
+	head_free(steal(r->pending_head));
 	rpc_clear(&r->planning);
 	confirmation_free(steal(r->confirmation));
 	removal_free(steal(r->removal));
@@ -76,7 +76,7 @@ static enum phase_result check(struct rollout *r)
 
 	if (r->phase == PHASE_LEASE || r->phase >= PHASE_RELEASE)
 		return PHASE_WAIT;
-	/* All that remains is to release the locks and the lease, and they are already lost. */
+	/* The remaining phases only release the locks and the lease, which are already lost. */
 	if (r->phase >= PHASE_CLOSE &&
 	    (r->lease.state == HELD_LOST || r->now_usec >= r->lease.deadline_usec))
 		return PHASE_LOST;
@@ -150,7 +150,7 @@ void rollout_poll(struct rollout *r, uint64_t now_usec)
 
 int rollout_cancel(struct rollout *r, const char *operator_)
 {
-	/* The rollout is already being undone. */
+	/* The rollout is already being aborted. */
 	if (failure_is_set(&r->failure) && !r->committed)
 		return 0;
 	if (r->phase >= PHASE_COMMIT)
@@ -200,10 +200,10 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 
 		if ((pull && streq(p->machine, c->slot->machine)) ||
 		    (slot && (streq(p->instance, c->instance) || streq(p->instance, c->slot->old))))
-			c->again = true;
+			c->repoll = true;
 	}
 	for (size_t i = 0; run && i < r->n_runs; i++)
-		r->runs[i]->again = true;
+		r->runs[i]->repoll = true;
 	if (slot && r->removal)
 		removal_on_progress(r->removal, p->instance);
 	if (slot || pull || run)

@@ -28,7 +28,7 @@ enum phase_result planning_poll(struct rollout *r)
 		return PHASE_WAIT;
 	}
 	plan = r->planning.answer;
-	/* leased executes a plan only if it is based on the head that this deploy opened. */
+	/* leased executes a plan only if it is based on this deploy's opening entry. */
 	if ((uint64_t)plan->head != r->sequence)
 		return rollout_failf(r, FAILURE_STALE, "deploy again",
 				     "cannot execute the plan: placerd based it on entry %lld of "
@@ -110,7 +110,7 @@ void planning_take(struct rollout *r)
 	}
 }
 
-void planning_again(struct rollout *r)
+void planning_restart(struct rollout *r)
 {
 	planning_clear(r);
 	plan_free(steal(r->plan));

@@ -1,8 +1,9 @@
 /* Checks whether a new secret entry fits into its namespace's quota.
  *
- * The store keeps earlier entries of each secret, including removed secrets, and all of them count.
- * They are read one by one, because a consumer could be used to deliver secrets to other clients.
- * They are read only if the secrets of all namespaces together exceed the quota. */
+ * The store keeps earlier entries of each secret, even of removed secrets, and all entries count
+ * towards the quota. The entries are read one by one, because a JetStream consumer could be abused
+ * to deliver secrets to other clients. The entries are read only if the secrets of all namespaces
+ * together exceed the quota. */
 #include "leased/leased.h"
 
 #include "lib/streams.h"
@@ -14,7 +15,7 @@ struct quota {
 	size_t size;	    /* size of the new entry */
 	struct policy *policy;
 	uint64_t bytes;	  /* total size of the entries read so far */
-	int64_t replaced; /* number of those entries on `subject` */
+	int64_t replaced; /* number of entries read so far on `subject` */
 	size_t oldest;	  /* size of the oldest entry on `subject` */
 	quota_fn fn;
 	void *userdata;

@@ -1,5 +1,5 @@
-/* Finds the gateways that are unreachable from the holder and from the machines of the replaced
- * instances, according to meshd on those machines. */
+/* Uses meshd's peer lists to find the gateways that are unreachable from both the lease holder and
+ * the machines that run the replaced instances. */
 #include "leased/rollout.h"
 
 struct view {
@@ -86,14 +86,15 @@ static bool lacks(const struct reaching *reaching, const char *from, const char 
 	return view && strv_contains(view->unreached, to);
 }
 
-bool reaching_may_omit(const struct reaching *reaching, const char *machine, char *const *silent)
+bool reaching_may_omit(const struct reaching *reaching, const char *machine,
+		       char *const *unresponsive)
 {
 	if (!lacks(reaching, reaching->rollout->self, machine))
 		return false;
 	for (size_t i = 0; i < reaching->n_views; i++) {
 		const char *from = reaching->views[i].machine;
 
-		if (!strv_contains(silent, from) && !lacks(reaching, from, machine))
+		if (!strv_contains(unresponsive, from) && !lacks(reaching, from, machine))
 			return false;
 	}
 	return true;

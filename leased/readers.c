@@ -1,9 +1,9 @@
-/* Forwards the progress of deploys to the clients on other machines that follow them. Each client
- * has its own key, so each needs its own copy of an event. */
+/* Forwards the progress events of a deploy to subscribed clients on other machines. Each client has
+ * its own key, so each needs its own copy of an event. */
 #include "leased/leased.h"
 
-/* Maximum number of readers; at the limit the oldest is removed. A client that stops receiving
- * progress polls the deploy and thereby becomes a reader again. */
+/* Maximum number of subscribed clients; at the limit, the oldest is removed. A client that no
+ * longer receives events polls the deploy, which subscribes the client again. */
 #define READERS_MAX 256
 
 struct reader {

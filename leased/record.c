@@ -8,7 +8,7 @@
 struct record_writer {
 	struct execution *execution;
 	struct bus_request *request;
-	struct timer *again;
+	struct timer *retry_timer;
 	bool dirty;
 	bool final;	/* the outcome is reported once this record is stored */
 	bool repeating; /* a failure to store the record has been logged */
@@ -23,7 +23,8 @@ static void report_end(struct record_writer *writer)
 	const struct rollout *r = execution->rollout;
 
 	progress_send_end(execution->leased, r->record, r->now_usec - r->began_usec);
-	/* The next poll frees the execution, outside its own callbacks. */
+	/* The execution must not be freed inside one of its own callbacks, so the next poll frees
+	 * it. */
 	execution->reported = true;
 	deferred_schedule(execution->poll);
 }
@@ -37,7 +38,7 @@ static void repeat(struct record_writer *writer, const struct failure *why)
 	if (writer->final && ++writer->tries >= RECORD_TRIES)
 		report_end(writer);
 	else
-		timer_arm(writer->again, CAS_REPEAT_USEC);
+		timer_arm(writer->retry_timer, CAS_REPEAT_USEC);
 }
 
 static void on_recorded(enum stream_outcome outcome, _unused_ uint64_t sequence,
@@ -142,7 +143,7 @@ void record_write(struct execution *execution, bool final)
 	if (!writer) {
 		writer = execution->writer = xcalloc(1, sizeof(*writer));
 		writer->execution = execution;
-		writer->again = timer_new(execution->leased->daemon->loop, send, writer);
+		writer->retry_timer = timer_new(execution->leased->daemon->loop, send, writer);
 	}
 	writer->final = final;
 	/* A deploy that never held the lease changed nothing, so its outcome is reported but not
@@ -152,7 +153,7 @@ void record_write(struct execution *execution, bool final)
 		return;
 	}
 	writer->dirty = true;
-	if (!writer->request && !timer_is_armed(writer->again))
+	if (!writer->request && !timer_is_armed(writer->retry_timer))
 		send(writer);
 }
 
@@ -161,7 +162,7 @@ void record_writer_free(struct record_writer *writer)
 	if (!writer)
 		return;
 	bus_request_cancel(writer->request);
-	timer_free(writer->again);
+	timer_free(writer->retry_timer);
 	free(writer);
 }
 

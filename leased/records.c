@@ -22,8 +22,8 @@ bool record_is_void(const struct deploy *record)
 	       (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED);
 }
 
-/* A list of leftover instances that was recorded before the commit lacks those that the commit
- * replaced. Clearing the list makes the next clean-up query every machine. */
+/* If the list of leftover instances was recorded before the commit, it lacks the instances that the
+ * commit replaced. Clearing the list makes the next clean-up query every machine. */
 static void forget_left(struct deploy *record)
 {
 	struct deploy *forgotten = codec_new(&deploy_schema);

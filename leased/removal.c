@@ -7,7 +7,7 @@ struct removed {
 	uint64_t grace_usec; /* stop grace period; UINT64_MAX: use the service's stop_grace */
 	uint64_t drain_usec; /* time allowed for its connections to drain; 0: do not wait */
 	struct rpc rpc;
-	bool drained, gone, again;
+	bool drained, gone, repoll;
 	struct failure last; /* why the last attempt failed */
 };
 struct removal {
@@ -92,7 +92,7 @@ static void ask(struct removal *removal, struct removed *item)
 	};
 
 	rollout_command(r, &ref.command);
-	item->again = false;
+	item->repoll = false;
 	rpc_ask(r, &item->rpc, SUBJECT_AGENT_REMOVE, item->machine, &ref, AGENT_USEC);
 }
 
@@ -122,20 +122,20 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 		return PHASE_DONE;
 	if (item->last.code == FAILURE_FENCED)
 		return PHASE_LOST;
-	if (item->drained && rpc_is_due(&item->rpc, r->now_usec, item->again))
+	if (item->drained && rpc_is_due(&item->rpc, r->now_usec, item->repoll))
 		ask(removal, item);
 	return PHASE_WAIT;
 }
 
 /* Whether all remaining instances are on machines that already timed out in this deploy and did not
- * answer the removal either. */
+ * answer the removal request either. */
 static bool is_futile(const struct removal *removal)
 {
 	for (size_t i = 0; i < removal->n_items; i++) {
 		const struct removed *item = &removal->items[i];
 		const struct participant *p = rollout_participant(removal->rollout, item->machine);
 
-		if (!item->gone && (!p || !p->silent || !failure_is_set(&item->last) ||
+		if (!item->gone && (!p || !p->unresponsive || !failure_is_set(&item->last) ||
 				    !failure_is_no_answer(&item->last)))
 			return false;
 	}
@@ -195,7 +195,7 @@ void removal_on_progress(struct removal *removal, const char *instance)
 {
 	for (size_t i = 0; i < removal->n_items; i++)
 		if (streq(removal->items[i].instance, instance))
-			removal->items[i].again = true;
+			removal->items[i].repoll = true;
 }
 
 void removal_left(const struct removal *removal, struct deploy *record)

@@ -63,7 +63,7 @@ void rollout_phase(struct rollout *r, enum deploy_phase phase, const char *note)
 enum phase_result rollout_fail(struct rollout *r, const struct failure *failure)
 {
 	/* The first failure determines the outcome; failures that occur while the deploy is being
-	 * undone are only reported. */
+	 * aborted are only reported. */
 	if (failure_is_set(&r->failure))
 		rollout_note(r, "%s", failure->message);
 	else
@@ -86,7 +86,7 @@ enum phase_result rollout_failf(struct rollout *r, enum failure_code code, const
 void rollout_committed(struct rollout *r)
 {
 	head_free(r->head);
-	r->head = steal(r->trying);
+	r->head = steal(r->pending_head);
 	r->sequence = r->write.sequence;
 	r->committed = true;
 	r->record->revision = r->head->revision;
@@ -98,8 +98,8 @@ enum phase_result rollout_lose(struct rollout *r, const struct failure *failure)
 {
 	bool pending = r->committing && !r->committed;
 
-	/* A pending commit may already have been acknowledged. If it has not, its outcome is
-	 * unknown: it may have been stored, or may still be. */
+	/* A pending commit may already have been acknowledged. Otherwise its outcome is unknown:
+	 * the entry may have been stored, or may be stored later. */
 	if (pending && (r->write.state == WRITE_DONE || r->write.state == WRITE_SUPERSEDED))
 		rollout_committed(r);
 	else if (pending && (r->write.state == WRITE_WAITING || r->write.state == WRITE_UNKNOWN))
@@ -115,7 +115,7 @@ enum phase_result rollout_rpc_error(struct rollout *r, const struct rpc *rpc)
 	if (rpc->failure.code == FAILURE_FENCED)
 		return rollout_lose(r, &rpc->failure);
 	if (p && streq(subjects[rpc->subject].owner, "agentd"))
-		p->silent = failure_is_no_answer(&rpc->failure);
+		p->unresponsive = failure_is_no_answer(&rpc->failure);
 	return rollout_fail(r, &rpc->failure);
 }
 
@@ -275,7 +275,8 @@ void rollout_conclude(struct rollout *r)
 	}
 	change_phase(r, end_phase(r), r->failure.message ? r->failure.message : r->outcome);
 	/* Without a commit, the previous deploy remains responsible for the clean-up. After a
-	 * commit the superseded ids stay in the record, because closing their records may fail. */
+	 * commit, this record keeps the ids of the superseded deploys, because closing their
+	 * records may fail. */
 	if (!r->committed && !r->unknown)
 		strv_free(steal(r->record->supersedes));
 }

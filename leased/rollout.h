@@ -1,6 +1,6 @@
-/* The model of one rollout: the state of a deploy and the decisions about it. Nothing declared here
- * uses the bus, a clock or a file: effects go through struct rollout_ops, their answers are written
- * into this model, and the dispatcher (phases.c) then polls the current phase. */
+/* The model of one rollout: the state of a deploy and its decision logic. Nothing declared here
+ * uses the bus, a clock or a file: side effects go through struct rollout_ops, their results are
+ * stored in struct rollout, and the dispatcher (phases.c) then polls the current phase. */
 #ifndef PLOYZ_LEASED_ROLLOUT_H
 #define PLOYZ_LEASED_ROLLOUT_H
 
@@ -18,16 +18,17 @@
 /* Time limit for reading several entries from the leader. */
 #define STORE_READ_USEC (5 * 1000000ull)
 /* Time limit for a reply from a machine that is unreachable from this one. The request is still
- * sent, because it is routed through the store, which may have a connection to that machine. */
+ * sent, because it is routed through the store's server, which may have a connection to that
+ * machine. */
 #define UNREACHED_USEC 1000000ull
-/* How long a request is retried, in case its daemon is restarting. Applies only before any instance
- * has been started. */
+/* How long a request is retried, in case the target daemon is restarting. The limit applies only
+ * before any instance has been started. */
 #define RETRY_LIMIT_USEC (10 * 1000000ull)
 /* An uncommitted deploy fails if an agentd does not answer for this long. The limit is shorter than
  * the lifetime of agentd's lock; when the lock expires, agentd presumes that the deploy was
  * aborted. */
 #define NO_ANSWER_USEC (25 * 1000000ull)
-/* Time limit for one deferred reply from a gateway or resolver. */
+/* Time limit for one `applied` request to a gateway or resolver. */
 #define APPLIED_USEC (2 * 1000000ull)
 /* Time limit for all confirmations; if it expires, the clean-up stays pending. */
 #define CONFIRM_USEC (30 * 1000000ull)
@@ -40,9 +41,9 @@
 	(10 * 1000000ull) /* stop_grace for a service that is not in the head \
 			   */
 /* A machine must be unreachable for this long before a deploy stops waiting for its gateway to
- * confirm. This is more than twice the time that gateways take to withdraw the addresses of an
- * unreachable machine. After a shorter outage they restore the addresses at once
- * (lib/observation.h). */
+ * confirm the commit. The value is more than twice the time that gateways take to withdraw the
+ * addresses of an unreachable machine. After a shorter outage, gateways restore the addresses at
+ * once (lib/observation.h). */
 #define OMIT_USEC (10 * 1000000ull)
 /* Maximum number of plans per rollout: the preview, the first real plan, and up to three more if
  * the reply to a lock request contradicts the plan. */
@@ -53,10 +54,10 @@
 #define HEAD_BYTES_MAX (128 * 1024)
 #define HEAD_BYTES_SLOT 320
 /* Maximum number of route keys that one namespace may have claimed. Past claims count, because the
- * log keeps the last claims on each key. */
+ * log keeps the most recent claims on each key. */
 #define CLAIMS_MAX 2048
-/* Space that the claims of one namespace may use (a quarter of PLOYZ_INTENT), and the size of one
- * claim excluding its key. The key is stored twice: in the entry and in the subject. */
+/* Size limit for all claims of one namespace (a quarter of PLOYZ_INTENT), and the size of one claim
+ * excluding its key. The key is stored twice: in the entry and in the subject. */
 #define CLAIMS_BYTES_MAX (64ull << 20)
 #define CLAIM_BYTES 400
 /* Maximum attempts to append a release. Retries are needed if an earlier holder's release arrives
@@ -79,8 +80,8 @@ struct rpc {
 	struct failure failure; /* set in RPC_FAILED */
 	void *answer;		/* set in RPC_ANSWERED; its type is the subject's reply schema */
 	uint64_t sent_usec;	/* when the last request was sent (boot-time clock) */
-	/* When the last answer arrived or, if there was none, when the first request was sent
-	 * (boot-time clock). */
+	/* When the last answer arrived (boot-time clock); until the first answer, when the first
+	 * request was sent. */
 	uint64_t answered_usec;
 	void *handle; /* private to the ops that send the request */
 };
@@ -124,16 +125,17 @@ struct store_append {
 	const char *text;
 	const char *nonce;
 	uint64_t expected;
-	bool eager; /* the write is optional and fails at once if the store's disk is full */
+	bool eager; /* fail at once if the store's disk is full */
 };
 
 /* --- side effects of the model. Every member except `stopped` is required. */
 
 struct rollout_ops {
-	/* Sends the request; rpc_answer() is called later, never from within this function. */
+	/* Sends the request; rpc_answer() is called asynchronously, never before this function
+	 * returns. */
 	void (*ask)(struct rpc *rpc, const void *request, uint64_t timeout_usec);
 	void (*cancel_rpc)(struct rpc *rpc);
-	/* Each read calls read_done() later, never from within the function. */
+	/* Each read function calls read_done() asynchronously, never before it returns. */
 	void (*read_last)(struct store_read *read, const char *stream, const char *subject);
 	void (*read_at)(struct store_read *read, const char *stream, uint64_t sequence);
 	/* Reads every entry of the subject in PLOYZ_INTENT, oldest first. */
@@ -141,12 +143,12 @@ struct rollout_ops {
 	/* Reads the last entry of each namespace and of each route claim. */
 	void (*read_claims)(struct store_read *read);
 	void (*cancel_read)(struct store_read *read);
-	/* Calls write_done() later, never from within this function. */
+	/* Calls write_done() asynchronously, never before this function returns. */
 	void (*append)(struct store_write *write, const struct store_append *append);
 	void (*cancel_write)(struct store_write *write);
 	/* Lease operations; rollout_lease() stores their results in rollout->lease. */
 	void (*lease_take)(struct rollout *rollout);
-	void (*lease_raise)(struct rollout *rollout, int64_t above);
+	void (*lease_raise)(struct rollout *rollout, int64_t epoch_floor);
 	void (*lease_release)(struct rollout *rollout);
 	/* Checks that the machine view is at least as recent as `since_usec` (boot-time clock; 0
 	 * means the start of the rollout) and that the store has not lost entries. Returns 1 while
@@ -192,7 +194,7 @@ enum phase {
 	PHASE_OPEN,	/* append the opening entry, which fences earlier holders */
 	PHASE_LIST,	/* fence every reachable machine and list its instances */
 	PHASE_SWEEP,	/* remove candidates that were never committed */
-	PHASE_PLAN,	/* plan from the opened head */
+	PHASE_PLAN,	/* request the final plan */
 	PHASE_LOCK,	/* take the participants' locks, all or none */
 	PHASE_CLAIM,	/* claim the routes */
 	PHASE_PREPARE,	/* fetch the images */
@@ -232,18 +234,18 @@ struct candidate {
 	const struct service *service; /* points into the manifest; NULL if the slot is removed */
 	/* enum slot_action; becomes SLOT_KEEP if the image turns out to be unchanged. */
 	int action;
-	char *instance; /* id of the new or of the kept instance */
+	char *instance; /* id of the new or kept instance */
 	char *digest, *hash, *address;
 	char *reference; /* registry reference of its image (NAME@DIGEST), or NULL */
 	enum candidate_state state;
 	struct rpc rpc;	     /* request about the candidate or its old instance */
-	bool again;	     /* a progress event arrived, so the request must be repeated */
+	bool repoll;	     /* a progress event arrived, so the request must be repeated */
 	bool old_runs;	     /* the old instance was running when its machine was locked */
 	bool prepared;	     /* the image is present on the candidate's machine */
 	bool started;	     /* a start request was sent, so the instance may exist */
-	bool queried;	     /* the last query reported it ready */
-	int64_t facts;	     /* sequence of the fact that reported it ready */
-	uint64_t start_usec; /* when its start was requested (boot-time clock) */
+	bool queried;	     /* the last query reported the candidate as ready */
+	int64_t facts;	     /* sequence of the candidate's `ready` fact */
+	uint64_t start_usec; /* when the start was requested (boot-time clock) */
 	uint64_t old_usec;   /* when the drain or stop of the old instance was first requested */
 	bool old_stopped;    /* a command to drain or stop the old instance may have been sent */
 	bool resumed;	     /* the old instance was resumed */
@@ -255,7 +257,7 @@ struct run {
 	const struct candidate *where;
 	enum run_state state;
 	struct rpc rpc;
-	bool again;
+	bool repoll;
 };
 /* A machine that takes part in the rollout, with its instance list and its lock. */
 struct participant {
@@ -263,15 +265,15 @@ struct participant {
 	struct rpc list;    /* list request of PHASE_LIST */
 	struct rpc rpc;	    /* lock, final query or unlock request */
 	struct rpc renewal; /* lock renewal request, sent whenever the lease is renewed */
-	bool listed;	    /* it answered the last list request and is fenced */
-	bool unreachable;   /* it did not answer the list request */
-	bool silent;	    /* the deploy failed because its agentd stopped answering */
+	bool listed;	    /* answered the last list request and is fenced */
+	bool unreachable;   /* did not answer the list request */
+	bool unresponsive;  /* its agentd stopped answering, so the deploy failed */
 	bool needed;	    /* the plan involves this machine */
 	bool locked;
 	bool lock_sent;	      /* a lock request was sent, so the lock may be held */
-	uint64_t locked_usec; /* when the last acknowledged lock request was sent */
+	uint64_t locked_usec; /* send time of the last acknowledged lock request */
 };
-/* A stray instance found by the sweep that may have been part of a committed revision. */
+/* An instance that is not in the head but may have been part of an earlier revision. */
 struct leftover {
 	char *machine, *instance;
 	char *service; /* NULL: not known */
@@ -321,14 +323,14 @@ struct rollout {
 	uint64_t opened;   /* sequence of our opening entry; 0: not opened */
 	struct open_deploy *orphan; /* the open deploy that our opening entry superseded, or NULL */
 	struct deploy *previous;    /* record of the deploy that committed `base`, or NULL */
-	struct head *trying;	    /* the head that is being appended */
+	struct head *pending_head;  /* the head that is being appended */
 
 	struct rpc planning;
 	struct plan *plan;
-	int plans;     /* number of plans made so far */
-	int openings;  /* opening entries sent so far */
-	int64_t above; /* highest epoch reported by a machine; the rollout's epoch must exceed it */
-	bool fencing;  /* PHASE_LIST has sent its requests */
+	int plans;	     /* number of plans made so far */
+	int openings;	     /* opening entries sent so far */
+	int64_t epoch_floor; /* highest epoch reported by a machine; ours must be higher */
+	bool fencing;	     /* PHASE_LIST has sent its requests */
 	bool reopening;
 	/* The deploy has nothing to change and nothing to clean up. */
 	bool nothing;
@@ -342,10 +344,10 @@ struct rollout {
 	size_t n_leftovers;
 	struct claiming *claiming;
 	int releases; /* number of release appends that conflicted with another writer */
-	/* If not 0, re-append the committed release, expecting this last sequence. */
+	/* Expected last sequence for re-appending the committed release; 0: no copy is needed. */
 	uint64_t copy_after;
-	char **never;			 /* deploys that are known not to have committed */
-	char **perhaps;			 /* deploys that may have committed */
+	char **uncommitted;		 /* deploys that are known not to have committed */
+	char **maybe_committed;		 /* deploys that may have committed */
 	int64_t release, release_number; /* sequence and number of the release, for the next head */
 
 	bool committing; /* the commit was sent to the store at least once */
@@ -353,13 +355,13 @@ struct rollout {
 	bool relisting; /* the clean-up has queried the machines that PHASE_LIST missed */
 	bool cleaned;	/* the clean-up has ended; the record lists what was not removed */
 	bool unknown;	/* the commit's outcome is not known */
-	bool lost;	/* the lease or fence is lost: no further appends or commands */
+	bool lost;	/* lease lost or rollout fenced: send no more appends or commands */
 	/* Why the deploy failed or, after the commit, why its clean-up is pending. */
 	struct failure failure;
 	char *outcome; /* outcome text for the closing entry */
 	struct confirmation *confirmation;
-	/* Machines whose gateways and resolvers have not confirmed; their instances are not
-	 * removed. */
+	/* Machines whose gateways and resolvers have not confirmed the commit. Instances on these
+	 * machines are not removed. */
 	char **omitted;
 	struct removal *removal;
 	char **unserved; /* routes that a gateway cannot serve */
@@ -381,8 +383,8 @@ enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code,
 				const char *format, ...) _printf_(4, 5);
 /* Like rollout_fail(), for a failure that ends the rollout at once. Returns PHASE_LOST. */
 enum phase_result rollout_lose(struct rollout *rollout, const struct failure *failure);
-/* Records that this deploy takes over the pending clean-up of the previous one. This is done before
- * the commit, because the holder may crash right after it. */
+/* Records that this deploy takes over the pending clean-up of the previous deploy. Call it before
+ * the commit, because the holder may crash immediately after committing. */
 void rollout_supersede(struct rollout *rollout);
 /* Records that the commit was acknowledged. */
 void rollout_committed(struct rollout *rollout);
@@ -425,7 +427,7 @@ extern const struct phase_row phases[PHASE_COUNT];
 void rollout_poll(struct rollout *rollout, uint64_t now_usec);
 /* Makes the rollout fail at the next poll. Returns -EALREADY once PHASE_COMMIT has been reached. */
 int rollout_cancel(struct rollout *rollout, const char *operator_);
-/* Handles a progress event from agentd by repeating the requests about its instance. */
+/* Handles a progress event from agentd by polling the affected instance again. */
 void rollout_on_progress(struct rollout *rollout, const struct progress *progress);
 /* Records a change in the lease's state; `epoch` and `deadline_usec` are valid only while the lease
  * is held. */
@@ -440,13 +442,14 @@ void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, 
 void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer);
 /* Cancels the request, frees its answer and resets its state to RPC_IDLE. */
 void rpc_clear(struct rpc *rpc);
-/* Whether the request should be sent now: it is idle, or it has completed and either `again` is set
- * or REPEAT_USEC has passed since it was sent. */
-bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool again);
+/* Whether the request should be sent now: true if it is idle, or if it has completed and
+ * REPEAT_USEC has passed since it was sent. `immediately` skips that delay. */
+bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool immediately);
 /* Whether the caller must keep waiting for the answer to an optional request. The request fails
  * after UNREACHED_USEC if its machine is unreachable from this one. */
 bool rpc_await(struct rpc *rpc);
-/* An unanswered request stays VERDICT_PENDING until there has been no answer for `limit_usec`. */
+/* Classifies the request's result. An unanswered request is VERDICT_PENDING until `limit_usec` has
+ * passed without an answer. */
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec);
 
 /* --- store.c: the rollout's reads from and writes to the store */
@@ -491,8 +494,8 @@ bool record_is_void(const struct deploy *record);
 /* --- planning.c: requests plans from placerd and derives the work from them */
 void planning_ask(struct rollout *rollout, bool preview);
 enum phase_result planning_poll(struct rollout *rollout);
-/* Discards the plan and requests a new one based on the opened head. */
-void planning_again(struct rollout *rollout);
+/* Discards the plan and requests a new one based on the deploy's opening entry. */
+void planning_restart(struct rollout *rollout);
 /* Checks whether rollout->plan may be executed and, if so, calls planning_take(). */
 enum phase_result planning_check(struct rollout *rollout);
 /* Creates the candidates, runs and participants for rollout->plan. */
@@ -503,7 +506,7 @@ void planning_clear(struct rollout *rollout);
 /* --- opening.c: raises the epoch above every known one, then appends the opening entry */
 enum phase_result opening_poll(struct rollout *rollout);
 /* Makes the last entry of the namespace the rollout's starting point. Returns PHASE_FAILED if the
- * entry cannot be decoded or the approved plan was made from another entry. */
+ * entry cannot be decoded or the approved plan is based on a different entry. */
 enum phase_result opening_take(struct rollout *rollout, const struct store_read *read);
 
 /* --- participants.c: locks */
@@ -513,7 +516,7 @@ struct reservation *participants_reserve(const struct rollout *rollout, const ch
 /* Called whenever the lease is renewed. Returns PHASE_LOST if a participant has fenced this
  * rollout. */
 enum phase_result participants_renew(struct rollout *rollout);
-/* Whether every needed lock has been acknowledged recently enough to be still valid. If not,
+/* Whether every needed lock has been acknowledged recently enough to still be valid. If not,
  * *ret_machine names a machine whose lock may have expired. */
 bool participants_are_locked(const struct rollout *rollout, const char **ret_machine);
 
@@ -558,9 +561,10 @@ struct reaching *reaching_new(struct rollout *rollout);
  * instances to remove. */
 void reaching_poll(struct reaching *reaching);
 /* Whether `machine` has been unreachable for OMIT_USEC from the holder and from every machine that
- * has an instance to remove. The `silent` machines are ignored, because their instances are not
- * removed. */
-bool reaching_may_omit(const struct reaching *reaching, const char *machine, char *const *silent);
+ * has an instance to remove. The machines in `unresponsive` are ignored, because their instances
+ * are not removed. */
+bool reaching_may_omit(const struct reaching *reaching, const char *machine,
+		       char *const *unresponsive);
 void reaching_free(struct reaching *reaching);
 
 /* --- confirmation.c: waits until gateways and resolvers have applied a watermark */

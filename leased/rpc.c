@@ -68,11 +68,11 @@ bool rpc_await(struct rpc *rpc)
 	return false;
 }
 
-bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool again)
+bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool immediately)
 {
 	if (rpc->state == RPC_WAITING)
 		return false;
-	return rpc->state == RPC_IDLE || again || now_usec - rpc->sent_usec >= REPEAT_USEC;
+	return rpc->state == RPC_IDLE || immediately || now_usec - rpc->sent_usec >= REPEAT_USEC;
 }
 
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec)

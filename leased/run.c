@@ -62,7 +62,7 @@ static void ask(struct rollout *r, struct run *run)
 	};
 
 	rollout_command(r, &request.command);
-	run->again = false;
+	run->repoll = false;
 	rpc_ask(r, &run->rpc, SUBJECT_AGENT_RUN, c->slot->machine, &request, AGENT_USEC);
 }
 
@@ -123,7 +123,7 @@ enum phase_result run_poll(struct rollout *r, struct run *run)
 	case VERDICT_PENDING:
 		break;
 	}
-	if (rpc_is_due(&run->rpc, r->now_usec, run->again))
+	if (rpc_is_due(&run->rpc, r->now_usec, run->repoll))
 		ask(r, run);
 	return PHASE_WAIT;
 }

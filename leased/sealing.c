@@ -1,7 +1,7 @@
 /* Writes secrets, which arrive sealed, to PLOYZ_SECRETS.
  *
- * Each change is applied to the last entry and appended by compare-and-set. After a conflict it is
- * applied again to the new last entry. */
+ * Each change is applied to the last entry and appended by compare-and-set. After a conflict, the
+ * change is applied again to the new last entry. */
 #include "leased/leased.h"
 
 #define WRITE_USEC (10 * 1000000ull) /* allows for a leader election in the store */

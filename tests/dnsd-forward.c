@@ -151,10 +151,10 @@ static void test_order(void)
 		uint32_t refused;
 		const char *order; /* of four attempts; t: also over TCP */
 	} rows[] = {
-		{ "in turn", { { .silent = false } }, 0, "0 1 0t 1t" },
-		{ "a silent one last", { { .silent = true } }, 0, "1 0 1t 0t" },
+		{ "in turn", { { .unresponsive = false } }, 0, "0 1 0t 1t" },
+		{ "a silent one last", { { .unresponsive = true } }, 0, "1 0 1t 0t" },
 		{ "but each once before any twice",
-		  { { .silent = false }, { .silent = true } },
+		  { { .unresponsive = false }, { .unresponsive = true } },
 		  0,
 		  "0 1 0t 1t" },
 		{ "one that answers over TCP only", { { .stream = true } }, 0, "0t 1 0t 1t" },

@@ -45,8 +45,8 @@ static int separate_mounts(void)
 	return 0;
 }
 
-/* The machine's resolv.conf. With systemd-resolved, /etc/resolv.conf is a link to a file in /run,
- * which names a resolver on the host's loopback. In the machine, that file lists the upstream
+/* The machine's resolv.conf. With systemd-resolved, /etc/resolv.conf links to a file in /run that
+ * lists a resolver on the host's loopback address. Inside the machine, that file lists the upstream
  * resolvers instead. */
 struct resolvers {
 	char *path; /* NULL: the file is not in /run */

@@ -194,9 +194,9 @@ static int try_bind(const char *text, int default_port, int type)
 		       : address_try_bind(&address, type);
 }
 
-/* Two `dev` processes that start simultaneously would find the same port free, so each reserves the
- * name with an abstract socket. The socket is closed on exit and, like ports and interfaces, is
- * scoped to the network namespace. */
+/* Two `dev` processes that start simultaneously would find the same port free, so each reserves a
+ * port or name by binding an abstract socket. The socket is closed on exit and, like ports and
+ * interfaces, is scoped to the network namespace. */
 bool dev_reserve(struct dev *dev, const char *kind, const char *name)
 {
 	_cleanup_free_ char *hash = hash_hex(name, strlen(name));
@@ -239,8 +239,8 @@ static int check_loopback(struct dev *dev, int64_t port, const char *user, const
 	return check_port(dev, address, SOCK_STREAM, user, option, failure);
 }
 
-/* Chooses a port for the store. Only meshd needs to know the port, so any free one will do if none
- * was specified. */
+/* Chooses a port for the store. Only meshd needs to know the port, so any free one will do unless
+ * the user specified a port. */
 static int choose_port(struct dev *dev, int64_t *port, int usual, const char *option,
 		       struct failure *failure)
 {

@@ -60,7 +60,7 @@ int dev_configure(struct dev *dev, struct failure *failure)
 }
 
 /* Shows the warnings and errors of nats-server, without the pid prefix. The warning about plaintext
- * passwords is hidden, because only root can read the file. */
+ * passwords is hidden, because only root can read the configuration file. */
 static const char *filter_nats(const char *line)
 {
 	const char *level = strstr(line, "] [");
@@ -142,8 +142,8 @@ static void add_daemon(struct dev *dev, const char *name, const char *also)
 }
 
 /* Adds a one-shot child that runs a daemon with --prepare. For meshd, the child also requests the
- * creation of the streams; this has no effect if an earlier `dev` already created them in this
- * directory. */
+ * creation of the streams; the request has no effect if an earlier `dev` already created the
+ * streams in this directory. */
 static void add_prepare(struct dev *dev, const char *name, const char *daemon, const char *after)
 {
 	struct supervise_child child = {

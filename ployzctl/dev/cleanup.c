@@ -121,7 +121,7 @@ int dev_make_directory(struct dev *dev, const char *path)
 	return 0;
 }
 
-/* A directory is kept if another program has created a file in it. */
+/* Keeps any directory in which another program has created a file. */
 void dev_cleanup_made(const struct dev *dev)
 {
 	for (size_t n = strv_count(dev->made); n > 0; n--)
@@ -147,8 +147,8 @@ void dev_cleanup_run(const struct dev *dev)
 		unmount_below(engine);
 		dev_remove_tree(engine);
 	}
-	/* Remaining containers keep the secrets that they have mounted; agentd decrypts them again
-	 * before it restarts a container. */
+	/* Containers that are still running keep their mounted secrets; agentd decrypts the secrets
+	 * again before it restarts a container. */
 	if (dev->secrets)
 		dev_remove_tree(dev->secrets);
 	/* rmdir leaves directories that are not empty. */

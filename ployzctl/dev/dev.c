@@ -307,8 +307,8 @@ static void on_slow(void *userdata)
 
 static void finish(struct dev *dev)
 {
-	/* A lab machine prints nothing here, because the lab reports the machine's last line of
-	 * output as the reason for a failed start. */
+	/* A lab machine prints nothing here: if its start fails, the lab reports the machine's last
+	 * line of output as the reason. */
 	if (dev->supervise && !dev->config.inside)
 		dev_print(dev, "ended");
 	sd_event_exit(dev->loop, dev->exit_code);
@@ -420,8 +420,8 @@ static int open_supervisor(struct dev *dev, struct failure *failure)
 
 static void start(struct dev *dev)
 {
-	/* From here on, keep the directories after a failed start, because the logs in them show
-	 * the cause. */
+	/* From here on, keep the directories after a failed start, because their logs show the
+	 * cause. */
 	strv_free(steal(dev->made));
 	timer_arm(dev->slow, DEV_SLOW_USEC);
 	supervise_start(dev->supervise);
@@ -587,8 +587,8 @@ int verb_dev(_unused_ struct ployzctl *ctl, int argc, char **argv)
 		return EXIT_USAGE;
 	}
 	dev.colour = isatty(STDOUT_FILENO) && !getenv("NO_COLOR");
-	/* Create the loop first: it handles the signals, so an interrupted start is cleaned up
-	 * too. */
+	/* Create the event loop first, so that a signal during start-up also triggers the clean-up.
+	 */
 	r = open_loop(&dev);
 	if (r < 0) {
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",

@@ -37,8 +37,8 @@ struct dev_config {
 	char *network;
 	char *subnet;
 	int64_t bus_port;
-	int64_t leaf_port;  /* 0: 7422, or any free port */
-	int64_t store_port; /* 0: 7423, or any free port */
+	int64_t leaf_port;  /* 0: 7422 if free, else any free port */
+	int64_t store_port; /* 0: 7423 if free, else any free port */
 	char *gateway_http;
 	char *gateway_address;
 	char **dns_listen;
@@ -59,7 +59,7 @@ struct dev {
 	char *dir;	      /* absolute path of the `dev` directory */
 	char *run;	      /* directory for sockets, with a short path */
 	char *secrets;	      /* directory for decrypted secrets, on a tmpfs */
-	char *programs;	      /* directory of the daemons */
+	char *programs;	      /* directory of the daemon executables */
 	char *engine;	      /* path of the engine's socket */
 	bool engine_own;      /* `dev` starts and stops the engine */
 	char *engine_program; /* program to start instead of dockerd, or NULL */
@@ -84,10 +84,10 @@ struct dev {
 	void (*pinged)(struct dev *dev, const char *error);
 	json_t *networks; /* networks of an engine that was already running, or NULL */
 	void (*cleaned)(struct dev *dev);
-	/* Number of containers removed so far, and its value before the last listing. */
+	/* Containers removed so far, and the same count as of the last container listing. */
 	unsigned removed, removed_before;
 	char *machine;	  /* machine id; NULL until the machine is prepared */
-	unsigned signals; /* number of signals received; 0 at shutdown means a failed start */
+	unsigned signals; /* signals received; 0 at shutdown means that start-up failed */
 	bool colour;	  /* print program names in colour */
 };
 
@@ -100,14 +100,14 @@ int dev_check_ports(struct dev *dev, struct failure *failure);
 /* Reserves a name until this process exits, so that no other `dev` in this network namespace can
  * use it. Returns false if the name is already taken. */
 bool dev_reserve(struct dev *dev, const char *kind, const char *name);
-/* If `why` is NULL, determines the engine's address. Otherwise `why` explains why that engine could
- * not be reached, and the function falls back to starting dockerd if possible. */
+/* If `why` is NULL, determines the engine's address. Otherwise `why` is the error from contacting
+ * that engine, and the function falls back to starting dockerd if possible. */
 int dev_check_engine(struct dev *dev, const char *why, struct failure *failure);
 
 /* --- options.c */
 
-/* Validates option values that would otherwise be rejected later by a daemon. Returns 0, or a
- * negative errno and sets `failure`. */
+/* Validates option values that a daemon would otherwise reject later. Returns 0, or a negative
+ * errno and sets `failure`. */
 int dev_check_options(const struct dev_config *config, struct failure *failure);
 
 /* --- network.c */
@@ -164,7 +164,7 @@ int dev_servers_watch(struct dev *dev);
 
 /* --- podman.c */
 
-/* Called by the lab. Records the mount points that its machines need and that do not exist yet. */
+/* Called by the lab. Records the mount points that the machines need but that do not exist yet. */
 void dev_podman_note(struct dev *dev);
 /* Called by a lab machine. Isolates the machine's Podman from the other machines. Returns 0, or a
  * negative errno and sets `failure`. */

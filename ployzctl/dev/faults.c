@@ -2,7 +2,7 @@
 #include "ployzctl/dev/lab.h"
 
 /* The target of a fault: the link between `a` and `b`. If `b` is NULL, the target is every link of
- * `a`; if both are NULL, it is every machine. */
+ * `a`; if both are NULL, the target is every machine. */
 struct order {
 	struct lab *lab;
 	struct lab_machine *a, *b;

@@ -242,8 +242,8 @@ static void add_invite(struct lab *lab, const struct lab_machine *machine)
 	supervise_add(lab->dev->supervise, &child);
 }
 
-/* Adds a child that waits for the full mesh: a ready machine reaches the store, but not necessarily
- * its peers. */
+/* Adds a child that waits until the mesh is fully connected: a ready machine can reach the store,
+ * but not necessarily the other machines. */
 static void add_mesh(struct lab *lab)
 {
 	struct supervise_child child = { .name = "mesh", .ready = SUPERVISE_EXIT };

@@ -21,7 +21,7 @@ struct lab_machine {
 	char *token; /* FIFO that delivers the join token */
 	char *group_name;
 	int group;   /* descriptor of its cgroup, or -1 */
-	int network; /* descriptor of its network namespace, or of /dev/null while it is off */
+	int network; /* network namespace descriptor; /dev/null while the machine is off */
 	enum lab_state state;
 };
 
@@ -41,7 +41,7 @@ struct lab {
 /* Opens the root of the cgroup2 hierarchy with fsmount(), so the hierarchy need not be mounted. The
  * caller closes the descriptor. */
 int cgroup_hierarchy(void);
-/* Creates and opens a cgroup, after removing any cgroup of that name from an earlier run. */
+/* Creates and opens a cgroup, after removing any cgroup of that name left by an earlier run. */
 int cgroup_make(int hierarchy, const char *name);
 int cgroup_freeze(int group, bool frozen);
 /* Kills the processes in a cgroup, then removes the cgroup and its descendants. */
@@ -78,9 +78,8 @@ void lab_machine_clear(struct lab_machine *machine);
 /* Checks the preconditions of a lab before its directory is created. Returns 0, or a negative errno
  * and sets `failure`. */
 int lab_check(const struct dev *dev, struct failure *failure);
-/* Creates the machines, which are initially off, and the switch, and connects the host to the
- * switch. Returns 0, or a negative errno and sets `failure`. The caller frees dev->lab in either
- * case. */
+/* Creates the switch and the machines (initially off), and connects the host to the switch. Returns
+ * 0, or a negative errno and sets `failure`. The caller frees dev->lab in either case. */
 int lab_new(struct dev *dev, struct failure *failure);
 void lab_free(struct lab *lab);
 /* Adds the machines to dev's children. */

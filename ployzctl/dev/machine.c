@@ -1,4 +1,4 @@
-/* Creates the namespaces of a lab machine, and starts, kills and pauses it. */
+/* Starts, kills and pauses a lab machine, and creates its namespaces. */
 #include "ployzctl/dev/lab.h"
 
 #include <fcntl.h>
@@ -12,8 +12,8 @@
 
 /* --- the init process */
 
-/* Points machine->network at `path`. The descriptor number must not change, because the machine's
- * context file refers to it. */
+/* Reopens the descriptor machine->network on `path`. The descriptor number must not change, because
+ * the machine's context file refers to it. */
 static int note_network(const struct lab_machine *machine, const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);

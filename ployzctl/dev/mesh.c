@@ -1,4 +1,4 @@
-/* `ployzctl dev mesh`: waits until every machine of a lab reaches every other. */
+/* `ployzctl dev mesh`: waits until every machine of a lab can reach all the others. */
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
@@ -25,7 +25,7 @@ static int read_ids(char *const *directories, char ***ids, struct failure *failu
 struct mesh_wait {
 	struct ployzctl *ctl;
 	char **machines;	/* machine ids, starting with m1 */
-	bool old;		/* the lab has run before: an operator may have removed machines */
+	bool old;		/* not the first run, so machines may have been removed */
 	uint64_t until_usec;	/* deadline, in CLOCK_BOOTTIME */
 	struct failure missing; /* error for a link that failed in this round */
 	struct timer *timer;

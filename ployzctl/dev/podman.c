@@ -7,7 +7,7 @@
 /* Podman's default pids limit needs a controller that the machine's cgroup may lack. */
 #define SETTINGS "[containers]\npids_limit = 0\n"
 
-/* Podman has no option to relocate these directories, which hold the allocated addresses and a
+/* Podman has no option to relocate these directories, which hold its IP address allocations and a
  * cache. */
 static const char *const shared[] = { "/var/lib/cni", "/var/lib/containers" };
 

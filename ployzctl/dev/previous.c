@@ -1,4 +1,5 @@
-/* Waits for or kills the programs that a killed `ployzctl dev` left in the same directory. */
+/* Stops the programs left running by an earlier `ployzctl dev` that used the same directory and was
+ * killed. */
 #include <dirent.h>
 #include <poll.h>
 #include <signal.h>
@@ -12,7 +13,7 @@
 #define ENDING_MS 20000
 #define ENVIRONMENT_BYTES (4 << 20)
 
-/* Returns the pid in the file, or 0 if it is missing, invalid or this process's own. */
+/* Returns the pid in the file, or 0 if the pid is missing, invalid or that of this process. */
 static pid_t read_pid(const char *path)
 {
 	_cleanup_free_ char *text = NULL;

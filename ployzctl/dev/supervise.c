@@ -17,7 +17,7 @@
 /* Restart delay after the second consecutive exit; it doubles with each further exit. */
 #define PAUSE_FIRST_USEC 100000ull
 #define PAUSE_MAX_USEC 5000000ull
-/* A child that runs this long has its exit count reset. */
+/* A child's exit count is reset after it has run for this long. */
 #define STEADY_USEC 3000000ull
 /* Start-up fails if a child exits this many times before it is ready. */
 #define START_ATTEMPTS 2
@@ -43,7 +43,7 @@ struct child {
 	char *last;	     /* last complete line of output */
 	struct timer *timer; /* triggers the next probe, the restart or SIGKILL */
 	uint64_t started_usec;
-	unsigned deaths; /* number of consecutive early exits */
+	unsigned exits; /* number of consecutive early exits */
 	bool was_ready;
 	bool wanted_down;
 	bool restarting; /* the exit was requested and is not a failure */
@@ -60,7 +60,7 @@ struct supervise {
 	char *notify_path;
 	struct supervise_notify *notify;
 	struct deferred *next;
-	bool reported; /* ops->ready or ops->failed must not be called again */
+	bool reported; /* ops->ready or ops->failed has been called */
 	bool stopping; /* a stop is in progress; ops->stopped has not been called yet */
 };
 
@@ -76,11 +76,11 @@ static void own_line(struct child *child, const char *format, ...)
 	child->supervise->ops->line(child->spec.name, true, text, child->supervise->userdata);
 }
 
-uint64_t supervise_pause(unsigned deaths)
+uint64_t supervise_pause(unsigned exits)
 {
-	if (deaths <= 1)
+	if (exits <= 1)
 		return 0;
-	return MIN2(PAUSE_FIRST_USEC << MIN2(deaths - 2, 10u), PAUSE_MAX_USEC);
+	return MIN2(PAUSE_FIRST_USEC << MIN2(exits - 2, 10u), PAUSE_MAX_USEC);
 }
 
 static struct child *find(const struct supervise *supervise, const char *name)
@@ -259,9 +259,9 @@ static int spawn(struct child *child)
 	if (r >= 0)
 		r = sd_event_add_child(loop, &child->exit_source, child->pid, WEXITED, on_exit_,
 				       child);
-	/* An sd-event child source is one-shot by default. While the child is traced, waitid() does
-	 * not report its exit, and the single event would be lost. The source must be turned off
-	 * before it can be enabled permanently. */
+	/* An sd-event child source is one-shot by default. While the child is being traced,
+	 * waitid() does not report its exit, so a one-shot source would miss the exit. The source
+	 * must be turned off before it can be enabled permanently. */
 	if (r >= 0)
 		r = sd_event_source_set_enabled(child->exit_source, SD_EVENT_OFF);
 	if (r >= 0)
@@ -290,7 +290,7 @@ static void start(struct child *child)
 	if (r < 0) {
 		own_line(child, "cannot start: %s", strerror(-r));
 		child->state = PAUSING;
-		timer_arm(child->timer, supervise_pause(++child->deaths + 1));
+		timer_arm(child->timer, supervise_pause(++child->exits + 1));
 		return;
 	}
 	write_pid(child);
@@ -356,16 +356,16 @@ static void died(struct child *child, const siginfo_t *info)
 		return;
 	}
 	if (boot_now_usec() - child->started_usec >= STEADY_USEC)
-		child->deaths = 0;
-	child->deaths++;
+		child->exits = 0;
+	child->exits++;
 	child->state = PAUSING;
 	if (!child->was_ready && !child->supervise->reported &&
-	    child->deaths >= (child->spec.start_once ? 1 : START_ATTEMPTS)) {
+	    child->exits >= (child->spec.start_once ? 1 : START_ATTEMPTS)) {
 		child->state = ENDED;
 		fail_start(child, how);
 		return;
 	}
-	pause = supervise_pause(child->deaths);
+	pause = supervise_pause(child->exits);
 	in = duration_human(pause);
 	own_line(child, "%s; starting it again%s%s", how, pause ? " in " : "", pause ? in : "");
 	timer_arm(child->timer, pause);
@@ -518,7 +518,7 @@ void supervise_on(struct supervise *supervise, const char *name)
 	assert(child);
 	if (supervise->stopping || !child->wanted_down)
 		return;
-	child->deaths = 0;
+	child->exits = 0;
 	child->due_start = child->pid != 0;
 	if (child->due_start)
 		return;

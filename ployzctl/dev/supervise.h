@@ -18,12 +18,12 @@ struct supervise_child {
 	char **argv; /* argv[0] is the program's path; the supervisor takes ownership */
 	enum supervise_ready ready;
 	char *address;		 /* may be NULL; the supervisor takes ownership */
-	const char *environment; /* NAME=VALUE to add unless NAME is already set, or NULL */
+	const char *environment; /* NAME=VALUE to add if NAME is unset; may be NULL */
 	const char *after[9];	 /* children that must be ready first */
 	/* If this file is missing, the child is skipped and counts as ready. May be NULL. The
 	 * supervisor takes ownership of the string. */
 	char *file;
-	bool start_once;    /* start-up fails if the child exits once before it is ready */
+	bool start_once;    /* do not retry if the child exits before it is ready */
 	bool optional;	    /* a failure is reported, but start-up continues */
 	uint64_t stop_usec; /* time between SIGTERM and SIGKILL; 0: 5 s */
 	char *tmp;	    /* $TMPDIR, or NULL; the supervisor takes ownership */
@@ -65,8 +65,8 @@ void supervise_free(struct supervise *supervise);
 DEFINE_CLEANUP(struct supervise, supervise_free);
 void supervise_add(struct supervise *supervise, const struct supervise_child *child);
 void supervise_start(struct supervise *supervise);
-/* Stops all children apart from `except` (may be NULL), each after its dependants have exited, and
- * then calls ops->stopped. May be called again afterwards to stop the remaining child. */
+/* Stops all children apart from `except` (may be NULL) in reverse dependency order, then calls
+ * ops->stopped. Call it again afterwards to stop the remaining child. */
 void supervise_stop(struct supervise *supervise, const char *except);
 /* Sends SIGKILL to all children apart from `except` (may be NULL). */
 void supervise_kill(struct supervise *supervise, const char *except);
@@ -83,9 +83,9 @@ char *supervise_waiting(const struct supervise *supervise);
 /* Adds the problems that children report in STATUS=, prefixed with the child's name. */
 void supervise_problems(const struct supervise *supervise, struct problem_list *list);
 
-/* Returns the restart delay in microseconds after `deaths` consecutive exits: 0 at first, then 100
+/* Returns the restart delay in microseconds after `exits` consecutive exits: 0 at first, then 100
  * ms, doubling up to 5 s. */
-uint64_t supervise_pause(unsigned deaths);
+uint64_t supervise_pause(unsigned exits);
 
 /* --- supervise-notify.c */
 
@@ -100,9 +100,9 @@ DEFINE_CLEANUP(struct supervise_notify, supervise_notify_free);
 
 /* --- supervise-spawn.c */
 
-/* Starts the child in a new process group; it receives SIGTERM if the parent dies. *ret_output is a
- * pipe with its output. Returns 0 or a negative errno. If exec fails, the child prints the error
- * and exits with 127. */
+/* Starts the child in a new process group. The child receives SIGTERM if the parent dies.
+ * *ret_output receives a pipe that carries the child's output. Returns 0 or a negative errno. If
+ * exec fails, the child prints the error and exits with 127. */
 int supervise_spawn(const struct supervise_child *child, const char *notify, pid_t *ret_pid,
 		    int *ret_output);
 /* Starts a non-blocking connection to an IPv4 address:port or a Unix socket path. Returns the

@@ -17,7 +17,7 @@ struct uplink {
 	int lock;	     /* lock shared by all labs that need IP forwarding, or -1 */
 };
 
-/* Affects the current network namespace. Returns 0 or a negative errno. */
+/* Sets IPv4 forwarding in the current network namespace. Returns 0 or a negative errno. */
 int uplink_forward(bool on)
 {
 	_cleanup_close_ int fd = open(FORWARD, O_WRONLY | O_CLOEXEC);
