@@ -85,7 +85,7 @@ static void on_resolve(struct bus_call *call, void *data, void *userdata)
 
 	if (!name_write(request->name, wire)) {
 		bus_call_failf(call, FAILURE_INVALID,
-			       "a name consists of labels of at most 63 bytes, joined by dots",
+			       "use labels of at most 63 bytes, separated by dots",
 			       "cannot resolve '%s': not a valid domain name", request->name);
 		return;
 	}

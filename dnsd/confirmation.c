@@ -48,7 +48,7 @@ static bool refuse_unstored(struct waiter *waiter, void *userdata)
 	if (!watermark_reached(&failed->dnsd->saving, waiter->wanted))
 		return false;
 	bus_call_failf(waiter->call, FAILURE_FAILED,
-		       "make sure that its directory is writable and has free space, then repeat "
+		       "make sure that the directory is writable and has free space, then repeat "
 		       "the command",
 		       "cannot store the view in %s: %s", save_path(failed->dnsd->save),
 		       strerror(-failed->error));
@@ -128,7 +128,7 @@ static bool try_answer(struct waiter *waiter, void *userdata)
 	if (waiter->wanted->generation < generation) {
 		text = watermark_text(waiter->wanted);
 		bus_call_failf(waiter->call, FAILURE_NOT_READY, "repeat the command",
-			       "cannot confirm %s: the store's generation is %lld", text,
+			       "cannot confirm %s: the store is already at generation %lld", text,
 			       (long long)generation);
 		return true;
 	}

@@ -112,12 +112,12 @@ static char *listen_error(const char *address, int error)
 {
 	switch (-error) {
 	case EADDRINUSE:
-		return xasprintf("cannot listen on %s: another process uses this port; stop it, or "
-				 "set another address with dns-listen",
+		return xasprintf("cannot listen on %s: another process is using this port; stop "
+				 "that process, or set another address with dns-listen",
 				 address);
 	case EADDRNOTAVAIL:
-		return xasprintf("cannot listen on %s: this machine has no such address; correct "
-				 "dns-listen",
+		return xasprintf("cannot listen on %s: this machine has no such address; set "
+				 "dns-listen to a local address",
 				 address);
 	case EACCES:
 	case EPERM:
@@ -136,8 +136,8 @@ static char *bridge_error(const char *address, int error)
 	if (error != -EADDRINUSE)
 		return listen_error(address, error);
 	return xasprintf(
-		"cannot listen on %s: another process uses this port; stop it, or make it listen "
-		"on other addresses only (`ss -lntup sport = 53` shows the process)",
+		"cannot listen on %s: another process is using this port; find the process with "
+		"`ss -lntup sport = 53`, then stop it or bind it to other addresses",
 		address);
 }
 

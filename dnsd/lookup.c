@@ -290,8 +290,8 @@ static void why_slot(const struct lookup *lookup, const struct zone_slot *slot, 
 			      slot->machine,
 			      slot->observed == OBSERVED_UNREACHABLE
 				      ? "is unreachable from this machine"
-				      : "answers again, but the zone has not been compared with "
-					"the store yet");
+				      : "is reachable again, but the zone has not been checked "
+					"against the store yet");
 }
 
 static char *why_service(const struct lookup *lookup, uint16_t type)
@@ -325,8 +325,8 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 
 	switch ((enum lookup_verdict)lookup->verdict) {
 	case LOOKUP_FORWARD:
-		return xstrdup("forwarded: only names such as web.shop.ployz.internal are resolved "
-			       "by dnsd");
+		return xstrdup("forwarded: dnsd itself resolves only names such as "
+			       "web.shop.ployz.internal");
 	case LOOKUP_APEX:
 	case LOOKUP_REVERSE_ZONE:
 		return xstrdup("the zone's apex");
@@ -356,8 +356,9 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 			return xasprintf("there is no namespace %s", ns);
 		return xasprintf("namespace %s has no service %s", ns, name->service);
 	case LOOKUP_NO_SLOT:
-		return xasprintf("%s in %s has %zu slots, none with number %lld", name->service, ns,
-				 lookup->service->n_slots, (long long)name->slot);
+		return xasprintf("%s in %s has %zu slot%s, but no slot %lld", name->service, ns,
+				 lookup->service->n_slots, lookup->service->n_slots == 1 ? "" : "s",
+				 (long long)name->slot);
 	case LOOKUP_NO_PORT:
 		return xasprintf("%s in %s has no %s port%s%s", name->service, ns,
 				 protocol_names[name->protocol], name->port[0] ? " " : "",
@@ -369,5 +370,5 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 	case LOOKUP_INVALID:
 		break;
 	}
-	return xstrdup("no service can have this name");
+	return xstrdup("not a valid service name");
 }

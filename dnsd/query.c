@@ -54,9 +54,9 @@ static void log_limited(struct share *share, const struct client *client,
 		return;
 	share->logged = now;
 	address = address_format(&client->from);
-	log_warning("refusing queries from %s%s%s: more than %d per second over UDP; %llu refused "
-		    "so far",
-		    address, caller->caller.ns ? ", namespace " : "",
+	log_warning("refusing queries from %s%s%s: the limit of %d UDP queries per second is "
+		    "exceeded; %llu refused so far",
+		    address, caller->caller.ns ? " in namespace " : "",
 		    caller->caller.ns ? caller->caller.ns : "", SHARE_RATE,
 		    (unsigned long long)share->limited);
 }

@@ -28,7 +28,7 @@ static void *write_file(void *arg)
 	save->result = file_write_atomic(save->path, save->text, save->size, 0600);
 	/* The counter cannot overflow: it is read before the next write starts. */
 	if (write(save->event, &one, sizeof(one)) < 0)
-		log_debug("cannot wake the loop: %s", strerror(errno));
+		log_debug("cannot wake the event loop: %s", strerror(errno));
 	return NULL;
 }
 

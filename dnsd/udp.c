@@ -128,5 +128,5 @@ void udp_send(int fd, const struct address *to, const uint8_t *wire, size_t size
 {
 	if (sendto(fd, wire, size, MSG_DONTWAIT, (const struct sockaddr *)&to->socket, to->length) <
 	    0)
-		log_debug("cannot send an answer: %s", strerror(errno));
+		log_debug("cannot send an answer over UDP: %s", strerror(errno));
 }

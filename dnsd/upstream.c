@@ -210,7 +210,7 @@ static void set_loops(struct dnsd *dnsd, size_t at, bool loops)
 			  "another resolver",
 			  text);
 	else if (!loops && upstream->loops)
-		log_info("forwarding to %s again", text);
+		log_info("resumed forwarding to %s", text);
 	upstream->loops = loops;
 }
 
@@ -406,7 +406,7 @@ static size_t from_resolv_conf(struct dnsd *dnsd, struct address **ret)
 			(*ret)[kept++] = (*ret)[i];
 	if (r >= 0 && !kept)
 		log_warning("cannot forward queries: " RESOLV_CONF
-			    " names no other resolver; refusing queries for other zones");
+			    " lists no usable resolver; refusing queries for other zones");
 	return kept;
 }
 
@@ -423,8 +423,8 @@ static int add_configured(struct dnsd *dnsd, const char *text, struct address **
 		return -EINVAL;
 	}
 	if (listen_is_own(dnsd, &address)) {
-		log_error("cannot forward to %s: dnsd itself listens there; set `forward` to "
-			  "another resolver",
+		log_error("cannot forward to %s: dnsd itself listens on that address; set "
+			  "`forward` to another resolver",
 			  text);
 		return -ELOOP;
 	}

@@ -102,8 +102,8 @@ static void on_concluded(enum stream_outcome outcome, _unused_ uint64_t sequence
 	}
 	/* The next attach resolves the outcome again. */
 	if (outcome != STREAM_DONE)
-		log_warning("cannot store the outcome of deploy %s: %s; `ployzctl deploy attach` "
-			    "determines the outcome again",
+		log_warning("cannot store the outcome of deploy %s: %s; run `ployzctl deploy "
+			    "attach` to retry",
 			    a->deploy, failure->message);
 	report_end(a);
 }
@@ -206,9 +206,9 @@ static void entries_gone(struct attaching *a)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	failure_set(&failure, FAILURE_UNKNOWN,
-		    "`ployzctl ns history` shows the revisions that are kept",
-		    "cannot determine whether deploy %s committed: the store no longer has its "
-		    "opening entry %lld of namespace %s",
+		    "run `ployzctl ns history` to list the stored revisions",
+		    "cannot determine whether deploy %s committed: its opening entry (entry %lld "
+		    "of namespace %s) is no longer in the store",
 		    a->deploy, (long long)a->record->opened, a->record->ns);
 	log_warning("%s", failure.message);
 	fail(a, &failure);
@@ -241,7 +241,7 @@ static void on_next(const struct failure *failure, const struct stream_entry *en
 		conclude(a);
 	} else {
 		log_warning("cannot resolve the outcome of deploy %s: %s", a->deploy,
-			    a->fenced ? "the log has no entry after its opening entry"
+			    a->fenced ? "its opening entry is still the last entry in the log"
 				      : "another deploy holds the lease of its namespace");
 		attaching_free(a);
 	}
@@ -320,7 +320,8 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 		return;
 	}
 	if (!entry)
-		failure_set(&broken, FAILURE_NOT_FOUND, "`ployzctl deploy ls` lists the deploys",
+		failure_set(&broken, FAILURE_NOT_FOUND,
+			    "run `ployzctl deploy ls` to list the deploys",
 			    "cannot attach to deploy %s: the store has no record of it", a->deploy);
 	else
 		codec_parse(&deploy_schema, entry->data, entry->size, CODEC_LENIENT, &record,

@@ -11,8 +11,9 @@
 static int check_manifest(const struct deploy_request *request, struct failure *failure)
 {
 	if (!request->manifest || !name_valid(request->manifest->ns))
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "cannot deploy: the manifest names no namespace");
+		return failure_set(
+			failure, FAILURE_INVALID, NULL,
+			"cannot deploy the manifest: its namespace is missing or invalid");
 	return manifest_recheck(request->manifest, failure);
 }
 
@@ -20,9 +21,9 @@ static int check_namespace(const struct deploy_request *request, struct failure 
 {
 	if (request->ns && name_valid(request->ns) && !request->manifest)
 		return 0;
-	return failure_set(
-		failure, FAILURE_INVALID, NULL,
-		"cannot execute the request: it must name a namespace and have no manifest");
+	return failure_set(failure, FAILURE_INVALID, NULL,
+			   "cannot execute the request: it must specify a namespace and must not "
+			   "contain a manifest");
 }
 
 /* Replies with the record, or with an error if `ns` is set and the deploy belongs to another
@@ -105,7 +106,7 @@ static void on_cancel(struct bus_call *call, void *request, void *userdata)
 
 	if (!execution) {
 		bus_call_failf(call, FAILURE_NOT_FOUND,
-			       "`ployzctl deploy show` names the machine that executes it",
+			       "run `ployzctl deploy show` to find the right machine",
 			       "cannot cancel deploy %s: machine %s is not executing it",
 			       ref->deploy, leased->machine);
 		return;
@@ -116,8 +117,8 @@ static void on_cancel(struct bus_call *call, void *request, void *userdata)
 	}
 	if (rollout_cancel(execution->rollout, ref->operator_) < 0) {
 		bus_call_failf(call, FAILURE_INVALID,
-			       "`ployzctl deploy attach` shows the outcome; `ployzctl rollback` "
-			       "restores the previous revision",
+			       "run `ployzctl deploy attach` to see the outcome, or `ployzctl "
+			       "rollback` to restore the previous revision",
 			       "cannot cancel deploy %s: it is already committing or cleaning up",
 			       ref->deploy);
 		return;
@@ -180,8 +181,9 @@ static void on_lease_list(struct bus_call *call, _unused_ void *request, void *u
 
 static void no_lease(struct bus_call *call, const char *ns)
 {
-	bus_call_failf(call, FAILURE_NOT_FOUND, "`ployzctl lease ls` lists the leases",
-		       "cannot find the lease of namespace %s: it has never had one", ns);
+	bus_call_failf(call, FAILURE_NOT_FOUND, "run `ployzctl lease ls` to list the leases",
+		       "cannot find the lease of namespace %s: the namespace has never had a lease",
+		       ns);
 }
 
 static void on_lease_show(struct bus_call *call, void *request, void *userdata)

@@ -77,11 +77,12 @@ static enum phase_result wait_for_old(struct rollout *r, const struct candidate 
 {
 	if (r->now_usec - c->old_usec <= limit_usec)
 		return PHASE_WAIT;
-	return rollout_failf(r, FAILURE_FAILED,
-			     "the machine's engine or the store may be overloaded; deploy again",
-			     "cannot replace %s on machine %s: it is not %s after %llu s",
-			     c->slot->old, candidate_old_machine(c), what,
-			     (unsigned long long)((r->now_usec - c->old_usec) / 1000000));
+	return rollout_failf(
+		r, FAILURE_FAILED,
+		"check whether the machine's engine or the store is overloaded, then deploy again",
+		"cannot replace %s on machine %s: the instance is still not %s after %llu s",
+		c->slot->old, candidate_old_machine(c), what,
+		(unsigned long long)((r->now_usec - c->old_usec) / 1000000));
 }
 
 static enum phase_result ended(struct rollout *r, const struct candidate *c,
@@ -130,7 +131,8 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 	c->state = CANDIDATE_STARTING;
 	if (r->now_usec - c->start_usec > candidate_ready_usec(c) + ENGINE_EXTRA_USEC)
 		return rollout_failf(
-			r, FAILURE_FAILED, "the machine's engine may be overloaded; deploy again",
+			r, FAILURE_FAILED,
+			"check whether the machine's engine is overloaded, then deploy again",
 			"cannot start service %s, slot %lld on machine %s: it is still "
 			"%s after %llu s",
 			c->service->name, (long long)c->slot->slot, c->slot->machine,

@@ -113,10 +113,10 @@ static enum phase_result refuse(struct claiming *claiming, const struct route_ow
 	_cleanup_(route_conflict_clear) struct route_conflict conflict = { NULL, NULL, NULL };
 
 	if (route_conflict(owners, claiming->wanted, &conflict))
-		return rollout_failf(
-			claiming->rollout, FAILURE_REFUSED,
-			"choose another host or path, or have its owner list it under `grants`",
-			"cannot claim route %s: %s", conflict.key, conflict.reason);
+		return rollout_failf(claiming->rollout, FAILURE_REFUSED,
+				     "choose another host or path, or ask the owner to share the "
+				     "route under `grants`",
+				     "cannot claim route %s: %s", conflict.key, conflict.reason);
 	return PHASE_DONE;
 }
 

@@ -92,7 +92,8 @@ static void take(struct confirmation *confirmation, struct confirming *item)
 	} else if (!watermark_reached(&applied->applied, &confirmation->wanted)) {
 		_cleanup_free_ char *text = watermark_text(&applied->applied);
 
-		failure_set(&item->last, FAILURE_NOT_READY, NULL, "it has applied only %s", text);
+		failure_set(&item->last, FAILURE_NOT_READY, NULL,
+			    "it has applied entries only up to %s", text);
 	} else {
 		item->done = true;
 		take_unserved(confirmation->rollout, item, applied);
@@ -111,9 +112,9 @@ static enum phase_result expired(struct confirmation *confirmation, const struct
 
 	return rollout_failf(
 		confirmation->rollout, FAILURE_CLEANUP_PENDING,
-		"`ployzctl status` shows the daemon's error; once that is fixed, the next deploy "
-		"or `ployzctl deploy sweep` of the namespace removes them",
-		"cannot remove the replaced instances: %s of machine %s has not confirmed %s: %s",
+		"fix the error shown by `ployzctl status`, then run `ployzctl deploy sweep` or "
+		"deploy again",
+		"cannot remove the replaced instances: %s on machine %s has not confirmed %s: %s",
 		subjects[item->subject].owner, item->machine, wanted,
 		item->last.message ? item->last.message : "it did not answer");
 }

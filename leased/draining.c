@@ -77,10 +77,10 @@ static void take(struct draining *draining, struct drained_gateway *gateway)
 		return;
 	gateway->done = true;
 	if (drained->connections > 0)
-		rollout_note(
-			draining->rollout,
-			"%lld connections were still open after the grace period on machine %s",
-			(long long)drained->connections, gateway->machine);
+		rollout_note(draining->rollout,
+			     "%lld connection%s still open on machine %s after the grace period",
+			     (long long)drained->connections,
+			     drained->connections == 1 ? " was" : "s were", gateway->machine);
 }
 
 static bool is_unanswered(const struct rpc *rpc)

@@ -278,17 +278,19 @@ struct execution *execution_new(struct leased *leased, const struct deploy_reque
 	_cleanup_free_ char *subject =
 		subject_make(SUBJECT_PROGRESS, leased->machine, request->deploy);
 	struct execution *execution = xcalloc(1, sizeof(*execution));
+	int error;
 
 	execution->leased = leased;
 	execution->began_usec = boot_now_usec();
 	execution->poll = deferred_new(leased->daemon->loop, on_poll, execution);
 	execution->tick = timer_new(leased->daemon->loop, on_tick, execution);
 	execution->rollout = rollout_new(&ops, execution, leased->machine, request);
-	if (bus_subscribe(leased->daemon->bus, subject, on_progress, execution,
-			  &execution->progress) < 0)
-		log_warning("cannot subscribe to the progress of deploy %s; polling its agents "
+	error = bus_subscribe(leased->daemon->bus, subject, on_progress, execution,
+			      &execution->progress);
+	if (error < 0)
+		log_warning("cannot subscribe to the progress of deploy %s: %s; polling the agents "
 			    "once a second",
-			    request->deploy);
+			    request->deploy, strerror(-error));
 	LIST_INSERT_HEAD(&leased->executions, execution, entry);
 	leased->executed++;
 	timer_arm(execution->tick, REPEAT_USEC);

@@ -8,14 +8,17 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 {
 	struct leased *leased = userdata;
 	_cleanup_free_ char *id = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	void *decoded = NULL;
 
 	if (!subject_match(SUBJECT_MEMBER, subject, &id, NULL))
 		return;
-	if (data && codec_parse(&member_schema, data, size, CODEC_LENIENT, &decoded, NULL) < 0) {
+	if (data &&
+	    codec_parse(&member_schema, data, size, CODEC_LENIENT, &decoded, &failure) < 0) {
 		/* Keep the last good state; otherwise the machine would be left out of deploys. */
-		log_warning("cannot decode entry %llu on %s; using its last good entry",
-			    (unsigned long long)sequence, subject);
+		log_warning("cannot decode entry %llu on %s: %s%s%s; using the last good entry",
+			    (unsigned long long)sequence, subject, failure.path ? failure.path : "",
+			    failure.path ? ": " : "", failure.message);
 		return;
 	}
 	if (decoded && member_takes_part(decoded))
@@ -29,7 +32,8 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
 	struct leased *leased = userdata;
 
-	daemon_status(leased->daemon, "%zu machines take part in deploys", leased->members.count);
+	daemon_status(leased->daemon, "%zu machine%s taking part in deploys", leased->members.count,
+		      leased->members.count == 1 ? "" : "s");
 }
 
 /* Polls all executions, because they may be waiting for the machine view or for a machine. */

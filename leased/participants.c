@@ -69,8 +69,8 @@ static enum phase_result take_renewal(struct rollout *r, struct participant *p)
 			return rollout_lose(r, &p->renewal.failure);
 		/* Not fatal yet: participants_are_locked() checks the lock before the commit. */
 		rollout_note(r,
-			     "cannot renew the lock on machine %s: %s; retrying with the next "
-			     "renewal of the lease",
+			     "cannot renew the lock on machine %s: %s; retrying at the next lease "
+			     "renewal",
 			     p->machine, p->renewal.failure.message);
 		rpc_clear(&p->renewal);
 	}

@@ -98,8 +98,8 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 			return rollout_lose(r, &c->rpc.failure);
 		/* agentd resumes the instance when the lock expires (presumed abort). */
 		rollout_note(r,
-			     "cannot resume %s on machine %s: %s; agentd resumes it when the lock "
-			     "lapses",
+			     "cannot resume %s on machine %s: %s; agentd will resume the instance "
+			     "when the lock expires",
 			     c->slot->old, candidate_old_machine(c), c->rpc.failure.message);
 		c->resumed = true;
 		return PHASE_DONE;

@@ -45,8 +45,8 @@ enum phase_result phase_close_poll(struct rollout *r)
 	case WRITE_REFUSED:
 	case WRITE_UNKNOWN:
 		rollout_note(r,
-			     "cannot close deploy %s in the log: %s; the next deploy of the "
-			     "namespace closes it",
+			     "cannot close deploy %s in the log: %s; the namespace's next deploy "
+			     "will close it",
 			     r->request->deploy, r->write.failure.message);
 		return PHASE_DONE;
 	}
@@ -60,7 +60,7 @@ static void count_left(struct rollout *r)
 	if (!r->record->n_left || failure_is_set(&r->failure))
 		return;
 	failure_set(&r->failure, FAILURE_CLEANUP_PENDING,
-		    "the next deploy or `ployzctl deploy sweep` of the namespace removes them",
+		    "run `ployzctl deploy sweep` or deploy again to finish the clean-up",
 		    "cannot remove %s on machine %s: %s", r->record->left[0].instance,
 		    r->record->left[0].machine,
 		    r->record->left[0].reason ? r->record->left[0].reason : "no answer");

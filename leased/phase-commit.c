@@ -39,7 +39,7 @@ enum phase_result phase_commit_poll(struct rollout *r)
 	case WRITE_SUPERSEDED:
 		rollout_committed(r);
 		return fenced(
-			r, "it has committed, but another deploy has opened the namespace since");
+			r, "it has committed, but another deploy has since opened the namespace");
 	case WRITE_CONFLICT:
 		return fenced(r, "another deploy opened the namespace before the commit");
 	case WRITE_REFUSED:

@@ -32,9 +32,9 @@ enum phase_result phase_head_poll(struct rollout *r)
 static enum phase_result not_found(struct rollout *r, int64_t to)
 {
 	return rollout_failf(
-		r, FAILURE_INVALID, "`ployzctl ns history` lists the revisions that are kept",
-		"cannot roll back namespace %s to revision %lld: the store does not have it", r->ns,
-		(long long)to);
+		r, FAILURE_INVALID, "run `ployzctl ns history` to list the stored revisions",
+		"cannot roll back namespace %s to revision %lld: that revision is not in the store",
+		r->ns, (long long)to);
 }
 
 enum phase_result phase_load_start(struct rollout *r)
@@ -45,7 +45,7 @@ enum phase_result phase_load_start(struct rollout *r)
 		return PHASE_DONE;
 	if (!r->base)
 		return rollout_failf(r, FAILURE_INVALID, NULL,
-				     "cannot roll back namespace %s: nothing was ever committed",
+				     "cannot roll back namespace %s: it has no committed revision",
 				     r->ns);
 	subject = subject_make(SUBJECT_NAMESPACE, r->ns, NULL);
 	r->read.state = RPC_WAITING;

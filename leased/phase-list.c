@@ -80,7 +80,7 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 	listed = p->list.answer;
 	if (listed->epoch - r->lease.epoch > EPOCH_LEAP_MAX) {
 		rollout_note(r,
-			     "cannot fence machine %s: it reports the implausibly high epoch %lld",
+			     "cannot fence machine %s: it reports an implausibly high epoch (%lld)",
 			     p->machine, (long long)listed->epoch);
 		p->unreachable = true;
 		return PHASE_DONE;

@@ -71,12 +71,11 @@ static enum phase_result replan(struct rollout *r, const char *machine, const ch
 	if (r->plans >= PLAN_ATTEMPTS)
 		return rollout_failf(r, FAILURE_FAILED, "deploy again",
 				     "cannot execute the plan: instance %s on machine %s, which "
-				     "the plan keeps, has ended",
+				     "the plan keeps, is no longer running",
 				     instance, machine);
-	rollout_note(r,
-		     "instance %s on machine %s has ended since the plan was made; planning "
-		     "again",
-		     instance, machine);
+	rollout_note(
+		r, "instance %s on machine %s has stopped since the plan was made; planning again",
+		instance, machine);
 	for (size_t i = 0; i < r->n_participants; i++)
 		rpc_clear(&r->participants[i]->rpc);
 	planning_restart(r);

@@ -100,13 +100,13 @@ static const char *pull_hint(const struct rollout *r, const struct candidate *c)
 	const struct secret *secret = logins_get(r, c->service);
 
 	if (!secret)
-		return "check the image's name, and that its registry is reachable from that "
-		       "machine; for a private image, run `ployzctl registry login`";
+		return "check the image name and that machine's access to the registry; for a "
+		       "private image, run `ployzctl registry login`";
 	if (!secret_recipient(secret_version(secret, 0), c->slot->machine))
-		return "the registry credentials are not sealed to that machine; run `ployzctl "
-		       "registry login` again";
-	return "check the image's name and the credentials that `ployzctl registry ls` lists, and "
-	       "that the registry is reachable from that machine";
+		return "run `ployzctl registry login` again to seal the credentials to that "
+		       "machine";
+	return "check the image name, the credentials (`ployzctl registry ls`) and that machine's "
+	       "access to the registry";
 }
 
 static void ask(struct rollout *r, struct candidate *c, const struct source *source)

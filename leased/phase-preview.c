@@ -93,7 +93,7 @@ static void note_unlisted(struct rollout *r)
 		if (!listed || (!listed->engine && listed->engine_error))
 			rollout_note(r,
 				     "cannot list the instances on machine %s: %s; repeat the "
-				     "sweep when it answers",
+				     "sweep when the machine is available",
 				     p->machine,
 				     listed ? listed->engine_error : p->list.failure.message);
 	}
@@ -106,7 +106,7 @@ static enum phase_result check_size(struct rollout *r)
 	if (size <= limit)
 		return PHASE_DONE;
 	return rollout_failf(
-		r, FAILURE_REFUSED, "split it into several namespaces, or shorten its routes",
+		r, FAILURE_REFUSED, "split the namespace, or shorten its routes",
 		"cannot deploy namespace %s: its head would take %zu bytes, but the limit is %zu",
 		r->ns, size, limit);
 }

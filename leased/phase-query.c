@@ -65,7 +65,7 @@ static enum phase_result not_ready(struct rollout *r, const struct candidate *c,
 				   const struct instance *instance)
 {
 	return rollout_failf(r, FAILURE_FAILED, "correct the service, then deploy again",
-			     "cannot commit deploy %s: service %s, slot %lld on machine %s was "
+			     "cannot commit deploy %s: service %s (slot %lld) on machine %s was "
 			     "ready but is now %s%s%s",
 			     r->request->deploy, c->service->name, (long long)c->slot->slot,
 			     c->slot->machine,
@@ -76,11 +76,12 @@ static enum phase_result not_ready(struct rollout *r, const struct candidate *c,
 
 static enum phase_result not_stored(struct rollout *r, const struct candidate *c)
 {
-	return rollout_failf(
-		r, FAILURE_FAILED, "`ployzctl store usage` shows whether PLOYZ_FACTS is full",
-		"cannot commit deploy %s: service %s, slot %lld on machine %s is ready, but the "
-		"store has not accepted its state",
-		r->request->deploy, c->service->name, (long long)c->slot->slot, c->slot->machine);
+	return rollout_failf(r, FAILURE_FAILED,
+			     "run `ployzctl store usage` to check whether PLOYZ_FACTS is full",
+			     "cannot commit deploy %s: service %s (slot %lld) on machine %s is "
+			     "ready, but its state has not been stored",
+			     r->request->deploy, c->service->name, (long long)c->slot->slot,
+			     c->slot->machine);
 }
 
 /* Returns PHASE_WAIT if the candidate may still become ready. */

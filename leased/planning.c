@@ -139,8 +139,8 @@ enum phase_result planning_check(struct rollout *r)
 		return refuse(r);
 	if (r->plan->removes_all && !r->request->yes)
 		return rollout_failf(r, FAILURE_REFUSED, "repeat the command with --yes",
-				     "cannot deploy: this manifest removes everything in namespace "
-				     "%s",
+				     "cannot deploy the manifest without confirmation: it removes "
+				     "everything in namespace %s",
 				     r->ns);
 	if (secrets_check(r) == PHASE_FAILED)
 		return PHASE_FAILED;

@@ -35,7 +35,8 @@ static void on_written(enum cas_outcome outcome, uint64_t sequence, const struct
 	const struct policy_changed answer = { .sequence = (int64_t)sequence };
 
 	if (outcome == CAS_CONFLICT) {
-		bus_call_failf(write->call, FAILURE_STALE, "read it again, then repeat the change",
+		bus_call_failf(write->call, FAILURE_STALE,
+			       "read the policy again, then repeat the change",
 			       "cannot set the policy of namespace %s: another writer changed it",
 			       policy->ns);
 	} else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED) {

@@ -102,9 +102,9 @@ static void on_policy(const struct failure *failure, const struct stream_entry *
 	if (!failure && entry &&
 	    codec_parse(&policy_schema, entry->data, entry->size, CODEC_LENIENT, &policy, &broken) <
 		    0) {
-		failure_set(&unread, FAILURE_REFUSED, "set it again with `ployzctl ns policy`",
-			    "cannot decode the policy of namespace %s: %s", quota->ns,
-			    broken.message);
+		failure_set(
+			&unread, FAILURE_REFUSED, "set the policy again with `ployzctl ns policy`",
+			"cannot decode the policy of namespace %s: %s", quota->ns, broken.message);
 		failure = &unread;
 	}
 	if (failure) {

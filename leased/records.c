@@ -5,9 +5,10 @@ int record_check_namespace(const struct deploy *record, const char *ns, struct f
 {
 	if (!ns || streq(record->ns, ns))
 		return 0;
-	return failure_set(failure, FAILURE_INVALID, "`ployzctl deploy ls` lists the deploys",
-			   "cannot use deploy %s for namespace %s: it is a deploy of namespace %s",
-			   record->deploy, ns, record->ns);
+	return failure_set(
+		failure, FAILURE_INVALID, "run `ployzctl deploy ls` to list the deploys",
+		"cannot use deploy %s for namespace %s: the deploy belongs to namespace %s",
+		record->deploy, ns, record->ns);
 }
 
 bool record_is_pending(const struct deploy *record)
@@ -49,7 +50,7 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 		record->sequence = (int64_t)sequence;
 		record->changed = true;
 		failure_set(&failure, FAILURE_CLEANUP_PENDING,
-			    "`ployzctl deploy sweep` finishes the clean-up",
+			    "run `ployzctl deploy sweep` to finish the clean-up",
 			    "deploy %s committed revision %lld, but its clean-up is pending",
 			    record->deploy, (long long)next->revision);
 	} else {
@@ -70,7 +71,7 @@ void record_unopened(struct deploy *record)
 
 	record->phase = DEPLOY_FAILED;
 	failure_set(&failure, FAILURE_FAILED, "deploy again",
-		    "deploy %s did not commit: namespace %s has no log entry from it",
+		    "deploy %s did not commit: it wrote no entry to the log of namespace %s",
 		    record->deploy, record->ns);
 	error_free(record->failure);
 	record->failure = error_from_failure(&failure);

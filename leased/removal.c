@@ -157,7 +157,7 @@ static void describe(const struct removal *removal, struct failure *ret)
 			      item->machine);
 	}
 	failure_set(ret, FAILURE_CLEANUP_PENDING,
-		    "the next deploy or `ployzctl deploy sweep` of the namespace removes them",
+		    "run `ployzctl deploy sweep` or deploy again to finish the clean-up",
 		    "cannot remove %s: %s", names.text ? names.text : "",
 		    last && last->last.message ? last->last.message : "no answer");
 }

@@ -251,8 +251,8 @@ void rollout_supersede(struct rollout *r)
 void rollout_conclude(struct rollout *r)
 {
 	struct failure unknown = FAILURE_INIT;
-	_cleanup_free_ char *hint =
-		xasprintf("`ployzctl deploy attach %s` resolves it", r->request->deploy);
+	_cleanup_free_ char *hint = xasprintf(
+		"run `ployzctl deploy attach %s` to determine the outcome", r->request->deploy);
 
 	if (r->unknown) {
 		failure_set(&unknown, FAILURE_UNKNOWN, hint,
@@ -263,10 +263,9 @@ void rollout_conclude(struct rollout *r)
 	}
 	if (r->failure.code == FAILURE_LEASE_LOST && r->opened && !r->committed && !r->unknown) {
 		free(r->failure.hint);
-		r->failure.hint =
-			xasprintf("run `ployzctl deploy sweep %s` to remove this deploy's "
-				  "instances and close it in the log, or deploy again",
-				  r->ns);
+		r->failure.hint = xasprintf("run `ployzctl deploy sweep %s` to clean up after this "
+					    "deploy, or deploy again",
+					    r->ns);
 	}
 	r->record->unserved = strv_copy(r->unserved);
 	if (failure_is_set(&r->failure)) {

@@ -72,13 +72,13 @@ enum phase_result secrets_check(struct rollout *r)
 			continue;
 		closed = first_unreadable(r, service, slot->machine);
 		if (closed)
-			return rollout_failf(r, FAILURE_REFUSED,
-					     "`ployzctl deploy` seals secrets to every machine; "
-					     "deploy again",
-					     "cannot start service %s on machine %s: version %lld "
-					     "of secret %s/%s is not sealed to that machine",
-					     service->name, slot->machine,
-					     (long long)closed->version, r->ns, closed->secret);
+			return rollout_failf(
+				r, FAILURE_REFUSED,
+				"run `ployzctl deploy` again to seal the secrets to every machine",
+				"cannot start service %s on machine %s: version %lld "
+				"of secret %s/%s is not sealed to that machine",
+				service->name, slot->machine, (long long)closed->version, r->ns,
+				closed->secret);
 	}
 	return PHASE_DONE;
 }

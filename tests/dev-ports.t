@@ -53,11 +53,11 @@ refused() {
 for subnet in 10.1.2.3/24 192.168.0.0/16 10.1.0.0/8 nonsense; do
 	refused 2 "--subnet '$subnet': it must be" --subnet "$subnet"
 done
-refused 2 'for several machines' --subnet 10.1.2.0/24 --machines 2
+refused 2 'when there are several machines' --subnet 10.1.2.0/24 --machines 2
 for option in bridge network wireguard gateway-address forward; do
 	refused 2 "--$option 'a b': it must be" "--$option" 'a b'
 done
-refused 1 'not ADDRESS:PORT' --gateway-http nowhere
+refused 1 'expected ADDRESS:PORT' --gateway-http nowhere
 refused 1 'bridge lo: it belongs to another program' --bridge lo
 
 takes_nothing() { # takes_nothing OWNER

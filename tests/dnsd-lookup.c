@@ -409,7 +409,7 @@ static void test_reasons(void)
 	is_why(zone, false, "_http._tcp.web.ployz.internal",
 	       "web in shop, revision 7: 1 of 3 instances are ready; slot 1: creating; "
 	       "slot 2: no facts");
-	is_why(zone, false, "7.web.ployz.internal", "web in shop has 3 slots, none with number 7");
+	is_why(zone, false, "7.web.ployz.internal", "web in shop has 3 slots, but no slot 7");
 	is_why(zone, false, "_x._tcp.web.ployz.internal", "web in shop has no tcp port x");
 	is_why(zone, false, "nix", "namespace shop has no service nix");
 	is_why(zone, false, "web.nix.ployz.internal", "there is no namespace nix");
@@ -426,8 +426,8 @@ static void test_reasons(void)
 	is_why(zone, false, "50.1.101.10.in-addr.arpa", "slot 0 of app in shop has this address");
 	is_why(zone, false, "99.1.101.10.in-addr.arpa", "no container has this address");
 	is_why(zone, false, "example.org",
-	       "forwarded: only names such as web.shop.ployz.internal are resolved by dnsd");
-	is_why(zone, false, "-.shop.ployz.internal", "no service can have this name");
+	       "forwarded: dnsd itself resolves only names such as web.shop.ployz.internal");
+	is_why(zone, false, "-.shop.ployz.internal", "not a valid service name");
 	type = KNOT_RRTYPE_AAAA;
 	is_why(zone, false, "app",
 	       "app in shop, revision 7: 1 of 1 instances are ready; containers have only IPv4 "

@@ -234,16 +234,20 @@ static const struct {
 	/* rates */
 	{ "a client has 2,000 queries per second; then every second answer says to use TCP",
 	  "2001 * .10 " WEB "; .10 " WEB "; .10 " WEB "; .10 " WEB "; log; counts",
-	  "2001 10.101.7.10; NOERROR tc; -; NOERROR tc; refusing queries from 10.101.7.10:1000, "
-	  "namespace shop: more than 2000 per second over UDP; 1 refused so far; 2001 answered, 0 "
+	  "2001 10.101.7.10; NOERROR tc; -; NOERROR tc; refusing queries from 10.101.7.10:1000 in "
+	  "namespace shop: the limit of 2000 UDP queries per second is exceeded; 1 refused so far; "
+	  "2001 answered, 0 "
 	  "forwarded, 0 dropped, 3 limited" },
 	{ "the log names it once a minute",
 	  "2002 * .10 " WEB "; log; wait 59000; 2002 * .10 " WEB "; log; wait 1000; 2003 * .10 " WEB
 	  "; log",
-	  "2001 10.101.7.10, 1 NOERROR tc; refusing queries from 10.101.7.10:1000, namespace shop: "
-	  "more than 2000 per second over UDP; 1 refused so far; 2001 10.101.7.10, 1 -; ; 2000 "
-	  "10.101.7.10, 1 NOERROR tc, 1 -, 1 NOERROR tc; refusing queries from 10.101.7.10:1000, "
-	  "namespace shop: more than 2000 per second over UDP; 3 refused so far" },
+	  "2001 10.101.7.10, 1 NOERROR tc; refusing queries from 10.101.7.10:1000 in namespace "
+	  "shop: "
+	  "the limit of 2000 UDP queries per second is exceeded; 1 refused so far; 2001 "
+	  "10.101.7.10, 1 -; ; 2000 "
+	  "10.101.7.10, 1 NOERROR tc, 1 -, 1 NOERROR tc; refusing queries from 10.101.7.10:1000 in "
+	  "namespace shop: the limit of 2000 UDP queries per second is exceeded; 3 refused so "
+	  "far" },
 	{ "others are not concerned", "2002 * .10 " WEB "; 10.101.8.9 " WEB "; 127.0.0.1 " WEB,
 	  "2001 10.101.7.10, 1 NOERROR tc; 10.101.7.10; 10.101.7.10" },
 	{ "loopback has no limit", "3000 * 127.0.0.1 " WEB, "3000 10.101.7.10" },
@@ -253,7 +257,7 @@ static const struct {
 	{ "an address of another machine has a rate of its own",
 	  "2002 * 10.101.8.9 " WEB "; 10.101.8.10 " WEB "; 10.101.8.9 " WEB "; log",
 	  "2001 10.101.7.10, 1 NOERROR tc; 10.101.7.10; -; refusing queries from 10.101.8.9:1000: "
-	  "more than 2000 per second over UDP; 1 refused so far" },
+	  "the limit of 2000 UDP queries per second is exceeded; 1 refused so far" },
 	{ "strangers share one", "1001 * 192.0.2.1 " WEB "; 1001 * 192.0.2.2 " WEB,
 	  "1001 REFUSED; 1000 REFUSED, 1 NOERROR tc" },
 };

@@ -124,8 +124,8 @@ static void test_why(void)
 		{ "+-+", "web in shop, revision 1: 3 of 3 instances are ready; slot 1 left out: "
 			 "machine m1 is unreachable from this machine" },
 		{ "+b+", "web in shop, revision 1: 3 of 3 instances are ready; slot 1 left out: "
-			 "machine m1 answers again, but the zone has not been compared with the "
-			 "store yet" },
+			 "machine m1 is reachable again, but the zone has not been checked against "
+			 "the store yet" },
 		{ "---", "web in shop, revision 1: 3 of 3 instances are ready; all of their "
 			 "machines are unreachable, so the answer includes every instance" },
 	};

@@ -529,8 +529,8 @@ static const struct {
 	       "confirm b shop 1 2 2; saved; back",
 	  LOADED
 	  "a FAILED: cannot store the view in state/view: No such file or directory; make sure "
-	  "that its directory is writable and has free space, then repeat the command, b FAILED: "
-	  "cannot store the view in state/view: No such file or directory; make sure that its "
+	  "that the directory is writable and has free space, then repeat the command, b FAILED: "
+	  "cannot store the view in state/view: No such file or directory; make sure that the "
 	  "directory is writable and has free space, then repeat the command" },
 	{ "also when only the head was asked for",
 	  SHOP "head shop 2 2; settle 1 3 1; confirm a shop 1 3 1; confirm b blog 1 3 1; saved; "
@@ -551,8 +551,8 @@ static const struct {
 	  LOADED "a 1/2/1; b 2/2/1; ployz-dnsd-view 1 2 2 1 3" },
 	{ "a generation that has passed is refused, one that has not come waits",
 	  SHOP "confirm a shop 0 2 1; confirm b shop 2 2 1",
-	  LOADED "a NOT_READY: cannot confirm generation 0, intent 2, facts 1: the store's "
-		 "generation is 1; repeat the command" },
+	  LOADED "a NOT_READY: cannot confirm generation 0, intent 2, facts 1: the store is "
+		 "already at generation 1; repeat the command" },
 	{ "an entry that is held back is named for its namespace",
 	  SHOP "bad facts.m1.shop; settle 1 2 2; confirm a shop 1 2 2; saved; confirm b blog 1 2 2",
 	  LOADED "a 1/2/2 held: entry 4 on ployz.v1.facts.m1.shop: not valid JSON at line 1, "
@@ -562,7 +562,7 @@ static const struct {
 	       "confirm c shop 1 2 1; saved; head shop 2 1; settle 1 3 1; saved; file",
 	  LOADED
 	  "a FAILED: cannot store the view in state/view: No such file or directory; make sure "
-	  "that its directory is writable and has free space, then repeat the command; cannot "
+	  "that the directory is writable and has free space, then repeat the command; cannot "
 	  "store the view in state/view; c 1/2/1; b 1/3/1; ployz-dnsd-view 1 1 3 1 3" },
 	{ "256 requests wait; one more replaces the oldest",
 	  SHOP "confirm a shop 1 9 9; crowd 255; status confirmations; confirm b shop 1 9 9; "
@@ -654,13 +654,14 @@ static const struct {
 	  "refuse 10.101.7.1:53 98; member 7; settle 1 1 0; log; status problems; wait 4999; "
 	  "allow; refuse 10.101.7.1:53 99; wait 1; log; wait 5000; log; allow; wait 5000; log; "
 	  "status problems; wait 5000; log; bound",
-	  "cannot listen on 10.101.7.1:53: another process uses this port; stop it, or make it "
-	  "listen on other addresses only (`ss -lntup sport = 53` shows the process); retrying "
+	  "cannot listen on 10.101.7.1:53: another process is using this port; find the process "
+	  "with `ss -lntup sport = 53`, then stop it or bind it to other addresses; retrying "
 	  "every 5 s; [\"containers cannot resolve names: cannot listen on 10.101.7.1:53: another "
-	  "process uses this port; stop it, or make it listen on other addresses only (`ss -lntup "
-	  "sport = 53` shows the process)\",\"the view of the store is stale: it is not loaded "
+	  "process is using this port; find the process with `ss -lntup sport = 53`, then stop it "
+	  "or bind it to other addresses\",\"the view of the store is stale: it is not loaded "
 	  "yet\"]; "
-	  "cannot listen on 10.101.7.1:53: this machine has no such address; correct dns-listen; "
+	  "cannot listen on 10.101.7.1:53: this machine has no such address; set dns-listen to a "
+	  "local address; "
 	  "retrying every 5 s; ; listening on 10.101.7.1:53; [\"the view of the store is stale: it "
 	  "is not "
 	  "loaded yet\"]; ; 127.0.0.1:5353 10.101.7.1:53 before it exists" },
@@ -683,9 +684,10 @@ static const struct {
 	  "caller has none; use SERVICE.NAMESPACE.ployz.internal) at 1/2/1; "
 	  "web.shop.ployz.internal NOERROR [web.shop.ployz.internal. 1 TXT \"deploy=d1\" "
 	  "\"revision=1\" \"ready=1/1\"] (web in shop, revision 1: 1 of 1 instances are ready) at "
-	  "1/2/1; a.org FORWARDED (forwarded: only names such as web.shop.ployz.internal are "
-	  "resolved by dnsd) at 1/2/1; a..b INVALID: cannot resolve 'a..b': not a valid domain "
-	  "name; a name consists of labels of at most 63 bytes, joined by dots; "
+	  "1/2/1; a.org FORWARDED (forwarded: dnsd itself resolves only names such as "
+	  "web.shop.ployz.internal) at 1/2/1; a..b INVALID: cannot resolve 'a..b': not a valid "
+	  "domain "
+	  "name; use labels of at most 63 bytes, separated by dots; "
 	  "web.shop.ployz.internal INVALID: cannot resolve web.shop.ployz.internal: 'X' is not a "
 	  "record type; use A, AAAA, SRV, TXT or PTR" },
 };
@@ -782,15 +784,15 @@ static void test_program(void)
 		  "nothing: cannot listen on '0.0.0.0:53': not a specific IP address; set "
 		  "dns-listen to a value such as 127.0.0.1:53 or [::1]:53" },
 		{ "a port in use", "127.0.0.1:53", "127.0.0.1:53", EADDRINUSE, 1, 1, 0, 1,
-		  "nothing: cannot listen on 127.0.0.1:53: another process uses this port; stop "
-		  "it, or set another address with dns-listen" },
+		  "nothing: cannot listen on 127.0.0.1:53: another process is using this port; "
+		  "stop that process, or set another address with dns-listen" },
 		{ "over TCP", "127.0.0.1:53", "+127.0.0.1:53", EADDRINUSE, 1, 1, 0, 1,
-		  "nothing: cannot listen on 127.0.0.1:53: another process uses this port; stop "
-		  "it, or set another address with dns-listen" },
+		  "nothing: cannot listen on 127.0.0.1:53: another process is using this port; "
+		  "stop that process, or set another address with dns-listen" },
 		{ "another machine's address", "192.0.2.1", "192.0.2.1:53", EADDRNOTAVAIL, 1, 1, 0,
 		  1,
 		  "nothing: cannot listen on 192.0.2.1:53: this machine has no such address; "
-		  "correct dns-listen" },
+		  "set dns-listen to a local address" },
 		{ "a low port", "127.0.0.1:53", "127.0.0.1:53", EACCES, 1, 1, 0, 1,
 		  "nothing: cannot listen on 127.0.0.1:53: ports below 1024 need "
 		  "CAP_NET_BIND_SERVICE; start dnsd through its systemd unit, or set a higher port "

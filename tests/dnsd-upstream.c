@@ -701,7 +701,8 @@ static void test_start(void)
 		  "cannot forward to '0.0.0.0': not an IP address; set `forward` to a value such "
 		  "as 192.0.2.1, 192.0.2.1:53 or `none`" },
 		{ "dnsd's own address", "192.0.2.7 192.0.2.9", NULL, "-40",
-		  "cannot forward to 192.0.2.9: dnsd itself listens there; set `forward` to "
+		  "cannot forward to 192.0.2.9: dnsd itself listens on that address; set `forward` "
+		  "to "
 		  "another resolver" },
 		{ "sixteen",
 		  "1.1.1.1 1.1.1.2 1.1.1.3 1.1.1.4 1.1.1.5 1.1.1.6 1.1.1.7 1.1.1.8 1.1.1.9 "
@@ -739,7 +740,7 @@ static void test_start(void)
 		  "cannot forward to 'fe80::1%nix' listed in /etc/resolv.conf: not a usable IP "
 		  "address; using the other resolvers" },
 		{ "no other resolver there", NULL, "nameserver 192.0.2.9\n", "",
-		  "cannot forward queries: /etc/resolv.conf names no other resolver; refusing "
+		  "cannot forward queries: /etc/resolv.conf lists no usable resolver; refusing "
 		  "queries for "
 		  "other zones" },
 		{ "no such file", NULL, NULL, "",

@@ -202,7 +202,7 @@ facts m1 shop "$(fact shop web 0 a ready 10.101.7.11)" "$(fact shop web 1 a drai
 wait "$pid"
 like "$(cat "$work/applied")" '"facts":2' 'it is answered when the entry is applied'
 ok 'and stored' grep -q '^ployz-dnsd-view 1 1 3 2 4$' "$view"
-like "$(applied shop 3 2 0)" 'NOT_READY.*the store.s generation is 1' 'a generation that has passed is refused'
+like "$(applied shop 3 2 0)" 'NOT_READY.*the store is already at generation 1' 'a generation that has passed is refused'
 is "$(short loop web.shop.ployz.internal A)" '10.101.7.11 ' "a fact's address counts; a draining instance is left out"
 like "$(request resolve '{"name":"web","type":"A","namespace":"shop"}')" '10.101.7.11.*' 'resolve: the answer'
 like "$(request resolve '{"name":"web","type":"A","namespace":"shop"}')" 'slot 1: draining' 'with the reason'
@@ -329,7 +329,7 @@ within 10 grep -q ready "$work/dnsd.log"
 is "$(status loop web.shop.ployz.internal A)" SERVFAIL 'without any view nothing is denied'
 is "$(loop +short good.example A)" 192.0.2.1 'but other names are forwarded'
 like "$(request resolve '{"name":"web.shop.ployz.internal"}')" 'SERVFAIL.*the zone is not loaded yet' 'resolve says why'
-like "$(request resolve '{"name":"good.example"}')" 'FORWARDED.*forwarded: only names such as web.shop.ployz.internal' 'and knows other names'
+like "$(request resolve '{"name":"good.example"}')" 'FORWARDED.*forwarded: dnsd itself resolves only names such as web.shop.ployz.internal' 'and knows other names'
 like "$(request status '{}')" '"serving":"nothing"' 'status says so'
 end_pid "$dnsd_pid"
 dnsd_start
@@ -464,6 +464,6 @@ within 5 sh -c "grep -qi :$(printf %04X "$other") /proc/net/udp"
 run dnsd --config /dev/null --bus "$bus_url" --machine m1 --credentials "$work" --state "$work/other" \
 	--run "$work" --dns-listen "127.0.0.1:$other"
 exits 1 'a port in use'
-like "$err" "cannot listen on 127.0.0.1:$other: another process uses this port" 'is named'
+like "$err" "cannot listen on 127.0.0.1:$other: another process is using this port" 'is named'
 
 done_testing

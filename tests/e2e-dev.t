@@ -226,7 +226,7 @@ within 60 cluster_is_up
 running=$(pids)
 kill -STOP "$(pid_of agentd)"
 kill -TERM "$dev_pid"
-ok 'ending' within 5 said 'ending'
+ok 'ending' within 5 said 'shutting down'
 kill -TERM "$dev_pid"
 # shellcheck disable=SC2086 # a list of pids
 ok 'two signals: at once' within 3 none_alive "$dev_pid" $running

@@ -146,7 +146,7 @@ ends 0
 for ms in 50 200 350 500 650 800; do
 	dev interrupted_after 'dev, with its engine' $ms ployzctl dev
 done
-timeout -k 5 90 terminal -i 'ready in' -i ' ending' ployzctl dev --dir "$dir" >"$said" 2>&1 </dev/null
+timeout -k 5 90 terminal -i 'ready in' -i ' shutting down' ployzctl dev --dir "$dir" >"$said" 2>&1 </dev/null
 nothing_left 'dev, two signals'
 rm -rf "$dir"
 for moment in 'starting dockerd' 'requested the store' 'm2 +meshd +ready' 'ready in [^:]*: 3 machines'; do
@@ -156,7 +156,7 @@ ends 0
 for ms in 100 200 400 800 1600; do
 	dev interrupted_after 'three machines' $ms ployzctl dev --machines 3
 done
-timeout -k 5 90 terminal -i 'ready in [^:]*: 3 machines' -i ' ending' ployzctl dev --machines 3 --dir "$dir" >"$said" 2>&1 </dev/null
+timeout -k 5 90 terminal -i 'ready in [^:]*: 3 machines' -i ' shutting down' ployzctl dev --machines 3 --dir "$dir" >"$said" 2>&1 </dev/null
 nothing_left 'three machines, two signals'
 rm -rf "$dir"
 

@@ -393,7 +393,7 @@ else
 	case_of agentd resume
 	case_of bus close
 fi
-is "$(grep -E 'was killed by SIG|ended with code' "$work/dev.log" | grep -Ev 'SIGKILL|^dev +gateway ended with code 137')" '' \
+is "$(grep -E 'was killed by SIG|exited with status' "$work/dev.log" | grep -Ev 'SIGKILL|^dev +gateway exited with status 137')" '' \
 	'nothing else died'
 is "$(grep -E '^[a-z]+ +error:|has lost' "$work/dev.log")" '' 'and no program reported an error'
 done_testing

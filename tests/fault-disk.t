@@ -126,7 +126,7 @@ gateway_disk() {
 	load_start full.test /
 	deploy "no-files-$1"
 	exits 7 "the disk of the gateway's files is full: the deploy commits, its clean-up is pending"
-	like "$err" 'routed of machine [a-z0-9-]* has not confirmed .* cannot write .*/table.json: No space left on device' 'naming the file'
+	like "$err" 'routed on machine [a-z0-9-]* has not confirmed .* cannot write .*/table.json: No space left on device' 'naming the file'
 	like "$err" 'run `ployzctl deploy sweep full`' 'and the next step'
 	ok 'the new revision is in effect' serves "no-files-$1"
 	is "$(containers full | grep -c -F "$replaced")" 2 'what it replaced is untouched'

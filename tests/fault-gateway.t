@@ -169,7 +169,7 @@ pending_round() {
 		ns=$prefix-$change
 		ended_with mid "$ns" 7
 		[ -z "$(gone_of "$ns")" ] || wrong "removed without its confirmation: $(gone_of "$ns")"
-		grep -q "$1 of machine .* has not confirmed" "$work/mid-$ns" || wrong "$1 is not named: $(cat "$work/mid-$ns")"
+		grep -q "$1 on machine .* has not confirmed" "$work/mid-$ns" || wrong "$1 is not named: $(cat "$work/mid-$ns")"
 		grep -q 'deploy sweep' "$work/mid-$ns" || wrong "no next step: $(cat "$work/mid-$ns")"
 		is_pending "$(id_of "$ns" mid)" || wrong "deploy ls: $(ctl deploy ls 2>&1 | grep "$ns")"
 		case_result "$1 $2, $change: the clean-up is pending" "$work/mid-$ns" "$work/dev.log"

@@ -24,7 +24,7 @@ static void plain(void)
 	like(last(intent, HEAD), "\"generation\":1", "in the store's generation");
 	like(last(leases, LEASE), "\"state\":\"free\",\"epoch\":1", "the lease is free");
 	ok(LIST_EMPTY(&leased->executions), "nothing is executed any more");
-	is(status_text, "2 machines take part in deploys", "its status counts the machines");
+	is(status_text, "2 machines taking part in deploys", "its status counts the machines");
 	is_int((long long)count(&requests, "m2.agentd.unlock"), 1, "the locks are released");
 	pass(30);
 	is_int((long long)written(leases, LEASE), 2, "and the lease is not renewed");
@@ -181,9 +181,9 @@ static void members(void)
 	member_put("m0", "active");
 	store_put(intent, "ployz.v1.intent.member.m2", "{\"id\":7}");
 	pass(0.1);
-	is(status_text, "3 machines take part in deploys", "a machine joins");
-	ok(has(&log_lines,
-	       "4 cannot decode entry 4 on ployz.v1.intent.member.m2; using its last good entry"),
+	is(status_text, "3 machines taking part in deploys", "a machine joins");
+	ok(has(&log_lines, "4 cannot decode entry 4 on ployz.v1.intent.member.m2: ") &&
+		   has(&log_lines, "; using the last good entry"),
 	   "a record that cannot be decoded is reported");
 	ok(leased_members(leased, &found), "the machine view is live");
 	ok(strv_count(found) == 3 && streq(found[0], "m0") && streq(found[1], "m1") &&
@@ -193,7 +193,7 @@ static void members(void)
 	is_int(leased_generation(leased), 1, "it has the store's generation");
 	member_put("m0", "removed");
 	pass(0.1);
-	is(status_text, "2 machines take part in deploys", "one is removed");
+	is(status_text, "2 machines taking part in deploys", "one is removed");
 	/* The view is behind when the deploy begins. */
 	intent->visible = intent->last;
 	member_put("m3", "active");
@@ -201,7 +201,7 @@ static void members(void)
 	ok(!has(&requests, "agentd.list"), "a view that is behind is not used");
 	intent->visible = 0;
 	ended("d1", "cleanup_pending", "but waited for");
-	like(record("d1"), "of machine m3 has not confirmed generation 1, intent 8, facts 1: ",
+	like(record("d1"), "on machine m3 has not confirmed generation 1, intent 8, facts 1: ",
 	     "what has not confirmed the commit is named");
 	like(record("d1"), "of machine m3 did not answer within 2.0 s", "with the reason");
 	ok(has(&requests, "m3.agentd.list"), "a machine that has just joined is asked too");
@@ -281,7 +281,7 @@ static void commit_superseded(void)
 	pass(1);
 	store_put(intent, HEAD, OTHER_HEAD);
 	ended("d1", "cleanup_pending", "a commit that another holder's entry follows is one");
-	like(record("d1"), "it has committed, but another deploy has opened the namespace since",
+	like(record("d1"), "it has committed, but another deploy has since opened the namespace",
 	     "but it is not cleaned up");
 	like(record("d1"), "\"revision\":1,\"sequence\":4", "its place in the log is known");
 }
@@ -304,7 +304,8 @@ static void commit_unknown(void)
 	deploy("d1", "ok:1");
 	ended("d1", "unknown", "after 60 s the outcome is unknown");
 	ok(fake_now > SECONDS(59) && fake_now < SECONDS(64), "not earlier");
-	like(record("d1"), "`ployzctl deploy attach d1` resolves it", "the record says what to do");
+	like(record("d1"), "run `ployzctl deploy attach d1` to determine the outcome",
+	     "the record says what to do");
 	ok(!has(&requests, "agentd.remove"), "nothing is removed");
 	faults_clear();
 	ask("attach", "{'deploy':'d1'}");
@@ -369,7 +370,7 @@ static void rollback(void)
 	ended("d3", "done", "are followed by the first again");
 	like(last(intent, HEAD), "\"revision\":3", "as a new one");
 	ok(has(&requests, "\"digests\":{\"web\":\"sha256:ok:1\"}"), "planned with its images");
-	ok(!has(&events, "connections were still open"), "no connection was cut");
+	ok(!has(&events, "still open on machine"), "no connection was cut");
 	like(last(intent, HEAD), "\"digest\":\"sha256:ok:1\"", "with its image");
 	like(record("d3"), "\"verb\":\"rollback\"", "recorded as what it is");
 	ask("rollback", "{'deploy':'d4','namespace':'shop','to':2}");
@@ -454,7 +455,8 @@ static void deaf(void)
 	fake_deaf = true;
 	deploy("d1", "ok:1");
 	fake_deaf = false;
-	ok(has(&log_lines, "4 cannot subscribe to the progress of deploy d1; polling its agents"),
+	ok(has(&log_lines, "4 cannot subscribe to the progress of deploy d1: Transport endpoint is "
+			   "not connected; polling the agents"),
 	   "a deploy that gets no progress says so");
 	ended("d1", "done", "and asks its agents");
 	ok(fake_now >= SECONDS(1), "once a second");

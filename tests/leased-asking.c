@@ -10,18 +10,19 @@ static const struct {
 } bad[] = {
 	{ "deploy", "{'deploy':'A b','manifest':{'namespace':'shop','services':{}}}", "INVALID",
 	  "'A b' is not a valid name" },
-	{ "deploy", "{'deploy':'d1'}", "INVALID", "the manifest names no namespace" },
+	{ "deploy", "{'deploy':'d1'}", "INVALID", "its namespace is missing or invalid" },
 	{ "deploy", "{'deploy':'d1','namespace':'shop'}", "INVALID",
-	  "the manifest names no namespace" },
+	  "its namespace is missing or invalid" },
 	{ "deploy", "{'deploy':'d1','manifest':{'services':{}}}", "INVALID", "namespace" },
 	{ "deploy", "{'deploy':'d1','manifest':{'namespace':'shop','services':{'web':{}}}}",
 	  "INVALID", "image is missing" },
 	{ "rollback", "{'deploy':'d1'}", "INVALID",
-	  "it must name a namespace and have no manifest" },
+	  "it must specify a namespace and must not contain a manifest" },
 	{ "rollback",
 	  "{'deploy':'d1','namespace':'shop','manifest':{'namespace':'shop','services':{}}}",
-	  "INVALID", "it must name a namespace and have no manifest" },
-	{ "sweep", "{'deploy':'d1'}", "INVALID", "it must name a namespace and have no manifest" },
+	  "INVALID", "it must specify a namespace and must not contain a manifest" },
+	{ "sweep", "{'deploy':'d1'}", "INVALID",
+	  "it must specify a namespace and must not contain a manifest" },
 	{ "sweep", "{'deploy':'','namespace':'shop'}", "INVALID", "deploy '' is not a valid name" },
 	{ "attach", "{'deploy':'A'}", "INVALID", "'A' is not a valid name" },
 	{ "attach", "{'deploy':'none'}", "NOT_FOUND",
@@ -31,7 +32,7 @@ static const struct {
 	  "cannot cancel deploy none: machine m1 is not executing it" },
 	{ "lease.show", "{'namespace':'A'}", "INVALID", "'A' is not a valid name" },
 	{ "lease.show", "{'namespace':'shop'}", "NOT_FOUND",
-	  "lease of namespace shop: it has never had one" },
+	  "lease of namespace shop: the namespace has never had a lease" },
 	{ "lease.break", "{'namespace':'A'}", "INVALID", "'A' is not a valid name" },
 	{ "lease.break", "{'namespace':'shop'}", "NOT_FOUND", "shop" },
 };
@@ -300,8 +301,8 @@ static void attach_resolves(void)
 	     "an opening entry that the record does not have is searched");
 	like(answer, "\"opened\":5", "and then known");
 	ok(has(&log_lines, "4 cannot store the outcome of deploy "), "an end that is not stored");
-	ok(has(&log_lines, "too large (JetStream error 10054); `ployzctl deploy attach` determines "
-			   "the outcome again\n"),
+	ok(has(&log_lines,
+	       "too large (JetStream error 10054); run `ployzctl deploy attach` to retry\n"),
 	   "is reported");
 	ask("attach", "{'deploy':'d2'}");
 	is(phase_of("d2"), "failed", "and stored by the next attach");
@@ -333,7 +334,8 @@ static void attach_unopened(void)
 	put_record("d1", "planning", "");
 	ask("attach", "{'deploy':'d1'}");
 	ok(ends_within(5, "d1"), "a deploy without an entry in the log");
-	like(record("d1"), "did not commit: namespace shop has no log entry from it", "has failed");
+	like(record("d1"), "did not commit: it wrote no entry to the log of namespace shop",
+	     "has failed");
 }
 
 /* The sweep cannot take the lease, so nothing is resolved. */

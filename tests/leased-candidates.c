@@ -172,7 +172,7 @@ static const struct script_row rows[] = {
 	  "lease held\n"
 	  "tick 20\n"
 	  "< m1 stop " STATE("shop.web.0.d1", "draining") "\n"
-	  "fails FAILED it is not stopped after" },
+	  "fails FAILED the instance is still not stopped after" },
 	{ "one whose draining nobody can learn, too",
 	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },
 	  "enter start\n"
@@ -183,7 +183,7 @@ static const struct script_row rows[] = {
 	  "lease held\n"
 	  "tick 6\n"
 	  "< m1 drain {\"instance\":" INSTANCE("shop.web.0.d1", "draining") "}\n"
-	  "fails FAILED it is not reported as draining after\n"
+	  "fails FAILED the instance is still not reported as draining after\n"
 	  "= resume" },
 	{ "a grace of hours is waited for piece by piece",
 	  { .manifest = WEB, .head = HEAD_LONG, .plan = STOP_FIRST },
@@ -502,7 +502,7 @@ static const struct script_row rows[] = {
 	  "< m2 drained {}\n"
 	  "tick 2\n"
 	  "< m1 drained {\"connections\":2}\n"
-	  "notes 2 connections were still open after the grace period on machine m1\n"
+	  "notes 2 connections were still open on machine m1 after the grace period\n"
 	  "> m1 agentd.stop" },
 	{ "a gateway that cannot count them is not waited for longer",
 	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },

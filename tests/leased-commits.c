@@ -116,12 +116,12 @@ static const struct script_row rows[] = {
 	  "< m1 start " STATE("shop.web.1.d2", "ready") "\n"
 	  "enter query\n"
 	  "< m1 probe {\"instances\":[" STATE("shop.web.0.d2", "unready") "," STATE("shop.web.1.d2", "failed") "]}\n"
-	  "fails FAILED slot 1 on machine m1 was ready but is now failed" },
+	  "fails FAILED (slot 1) on machine m1 was ready but is now failed" },
 	{ "one that is absent is",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter query\n"
 	  "< m1 probe {\"instances\":[" STATE("shop.web.0.d2", "ready") "]}\n"
-	  "fails FAILED slot 1 on machine m1 was ready but is now absent" },
+	  "fails FAILED (slot 1) on machine m1 was ready but is now absent" },
 	{ "a machine that refuses the last query fails the deploy",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter query\n"
@@ -236,7 +236,7 @@ static const struct script_row rows[] = {
 	  "lease held\n"
 	  "tick 25\n"
 	  "< m2 probe {\"instances\":[{\"instance\":" INSTANCE("shop.web.1.d2", "ready") "}]}\n"
-	  "fails FAILED the store has not accepted its state" },
+	  "fails FAILED its state has not been stored" },
 	{ "the commit is compare-and-set on the opening entry",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter commit\n"
@@ -712,7 +712,7 @@ static const struct script_row rows[] = {
 	  "= resume\n"
 	  "> m1 agentd.resume\n"
 	  "! m1 resume REFUSED no\n"
-	  "notes cannot resume shop.web.0.d1 on machine m1: no; agentd resumes it when the lock lapses\n"
+	  "notes cannot resume shop.web.0.d1 on machine m1: no; agentd will resume the instance when the lock expires\n"
 	  "= close" },
 	{ "one that does not become ready is not waited for longer than 20 s",
 	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },

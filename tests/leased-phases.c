@@ -57,7 +57,7 @@ static const struct script_row rows[] = {
 	{ "a namespace without a commit cannot be rolled back",
 	  { .verb = "rollback" },
 	  "enter load\n"
-	  "fails INVALID nothing was ever committed\n"
+	  "fails INVALID it has no committed revision\n"
 	  "= release" },
 	{ "a rollback reads the release of the revision before",
 	  { .verb = "rollback", .head = HEAD },
@@ -72,19 +72,19 @@ static const struct script_row rows[] = {
 	  { .verb = "rollback", .head = HEAD },
 	  "enter load\n"
 	  "read 4 " HEAD "\n"
-	  "fails INVALID to revision 2: the store does not have it" },
+	  "fails INVALID to revision 2: that revision is not in the store" },
 	{ "nor one whose release is gone",
 	  { .verb = "rollback", .head = HEAD },
 	  "enter load\n"
 	  "read 2 {\"namespace\":\"shop\",\"revision\":2,\"release\":7}\n"
 	  "read\n"
-	  "fails INVALID the store does not have it" },
+	  "fails INVALID that revision is not in the store" },
 	{ "nor another namespace's release",
 	  { .verb = "rollback", .head = HEAD },
 	  "enter load\n"
 	  "read 2 {\"namespace\":\"shop\",\"revision\":2,\"release\":7}\n"
 	  "read 7 {\"namespace\":\"blog\",\"manifest\":" WEB "}\n"
-	  "fails INVALID the store does not have it" },
+	  "fails INVALID that revision is not in the store" },
 	{ "a history that cannot be read fails a rollback",
 	  { .verb = "rollback", .head = HEAD },
 	  "enter load\n"
@@ -179,7 +179,7 @@ static const struct script_row rows[] = {
 	  "read 2 " REVISION("2", "other") "\n"
 	  "> read at PLOYZ_MANIFESTS 7\n"
 	  "read 7 " RELEASE "\n"
-	  "fails INVALID the store does not have it" },
+	  "fails INVALID that revision is not in the store" },
 	{ "nothing is deployed on a store that has lost entries",
 	  { .manifest = WEB, .head = HEAD },
 	  "members !\n"
@@ -388,7 +388,7 @@ static const struct script_row rows[] = {
 	  "> m1 agentd.fence\n"
 	  "> m2 agentd.fence\n"
 	  "< m1 fence {\"epoch\":9223372036854775807}\n"
-	  "notes cannot fence machine m1: it reports the implausibly high epoch 9223372036854775807\n"
+	  "notes cannot fence machine m1: it reports an implausibly high epoch (9223372036854775807)\n"
 	  "< m2 fence {\"epoch\":4294967299}\n"
 	  "= list\n"
 	  "> lease raise above 4294967299" },
@@ -584,7 +584,7 @@ static const struct script_row rows[] = {
 	  "< m1 lock {}\n"
 	  "< m1 plan " KEEP_AND_START "\n"
 	  "< m1 lock {}\n"
-	  "fails FAILED which the plan keeps, has ended" },
+	  "fails FAILED which the plan keeps, is no longer running" },
 	{ "a lock without an answer may be held, and is released",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
 	  "enter lock\n"

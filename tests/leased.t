@@ -41,7 +41,7 @@ like "$(ask m1 cancel "{\"deploy\":\"$long\"}")" 'INVALID.*cancel: deploy is 300
 like "$(ask m1 sweep "{\"deploy\":\"x\",\"namespace\":\"shop\",\"operator\":\"$long\"}")" 'operator is 300 bytes long, but the limit is 255' 'an operator'
 
 # An id belongs to one namespace, also after leased has forgotten it.
-foreign='cannot use deploy first for namespace other: it is a deploy of namespace shop'
+foreign='cannot use deploy first for namespace other: the deploy belongs to namespace shop'
 foreign_is_refused() { # foreign_is_refused WHEN
 	like "$(deploy m1 first ok:1 other)" "$foreign" "a deploy with another namespace's id is refused $1"
 	like "$(ask m1 sweep '{"deploy":"first","namespace":"other"}')" "$foreign" '  a sweep'
@@ -102,7 +102,7 @@ like "$(head_of later)" '"revision":2,.*"epoch":100' 'is raised above it'
 # A candidate that exits after it was ready is not committed.
 deploy m1 died dies:1 later >"$work/out"
 ok 'a candidate that ends between ready and commit' within 10 ended m1 died failed
-like "$(record m1 died)" 'cannot commit deploy died: service web, slot [01] on machine m[12] was ready but is now failed: it exited with code 3' 'is found by the last query'
+like "$(record m1 died)" 'cannot commit deploy died: service web .slot [01]. on machine m[12] was ready but is now failed: it exited with code 3' 'is found by the last query'
 like "$(head_of later)" '"revision":2,' 'and not committed'
 
 # Rollback, cancel, sweep.
@@ -114,7 +114,7 @@ ok 'to a revision that never was' within 10 ended m1 nowhere refused
 like "$(record m1 nowhere)" 'cannot roll back namespace later to revision 17' 'is refused'
 deploy m1 waiting slow:9 later >"$work/out"
 within 5 grep -q 'deploy waiting of namespace later: starting' "$work/leased-m1.log"
-like "$(ask m1 cancel '{"deploy":"waiting","namespace":"shop"}')" 'it is a deploy of namespace later' "another namespace's deploy is not cancelled"
+like "$(ask m1 cancel '{"deploy":"waiting","namespace":"shop"}')" 'the deploy belongs to namespace later' "another namespace's deploy is not cancelled"
 like "$(ask m1 cancel '{"deploy":"waiting","operator":"boss@desk"}')" '"deploy":"waiting"' 'a deploy that waits is cancelled'
 ok 'and ends as failed' within 10 ended m1 waiting failed
 like "$(record m1 waiting)" 'was cancelled by boss@desk' 'naming who cancelled it'
@@ -229,11 +229,11 @@ record m2 behind >"$work/out"
 ok 'a commit that its record does not know' within 15 ended m2 behind cleanup_pending
 like "$(record m2 behind)" '"revision":2,' 'is found in the log'
 unlike "$(record m2 behind)" '"left"' 'what it left is not known: every machine is asked'
-like "$(record m2 dropped)" 'UNKNOWN.*the store no longer has its opening entry 1 of namespace late' 'a deploy whose entries are gone is not called failed'
+like "$(record m2 dropped)" 'UNKNOWN.*its opening entry .entry 1 of namespace late. is no longer in the store' 'a deploy whose entries are gone is not called failed'
 record m2 early >"$work/out"
 ok 'also where its opening entry is the first one' within 15 ended m2 early cleanup_pending
 record m2 unheard >"$work/out"
 ok 'a deploy that the log does not name' within 20 ended m2 unheard failed
-like "$(record m2 unheard)" 'has no log entry from it' 'has failed'
+like "$(record m2 unheard)" 'it wrote no entry to the log of namespace' 'has failed'
 
 done_testing

@@ -129,13 +129,13 @@ forge "$ada" leased.deploy "$(deploy d6 pay)"
 like "$out" '"ok"' 'a deploy of another namespace'
 forge "$bob" leased.deploy "$(deploy d6 shop)"
 refused 'following a deploy of another namespace as one of the own' 'records of deploys' \
-	'it is a deploy of namespace pay'
+	'the deploy belongs to namespace pay'
 forge "$bob" leased.attach '{"deploy":"d6"}'
 refused 'attaching to a deploy of any namespace' scope 'no scope for every namespace'
 forge "$bob" leased.attach '{"deploy":"d6","namespace":"pay"}'
 refused 'attaching to a deploy of another namespace' scope 'no scope for namespace pay'
 forge "$bob" leased.attach '{"deploy":"d6","namespace":"shop"}'
-refused 'attaching to it as to one of the own' 'records of deploys' 'it is a deploy of namespace pay'
+refused 'attaching to it as to one of the own' 'records of deploys' 'the deploy belongs to namespace pay'
 forge "$bob" leased.attach '{"deploy":"d2","namespace":"shop"}'
 like "$out" '"ok":{"deploy":"d2"' 'attaching to a deploy of the own namespace'
 forge "$bob" leased.deploy "{\"deploy\":\"d3\",\"namespace\":\"shop\",\"manifest\":$(manifest pay)}"

@@ -220,7 +220,7 @@ static void test_failed(void)
 	add(&run, "second", "sleep 60", SUPERVISE_NOTIFY, "first");
 	supervise_start(run.supervise);
 	sd_event_loop(run.loop);
-	is(run.failed, "first ended with code 3 before it was ready: nothing here",
+	is(run.failed, "first exited with status 3 before it was ready: nothing here",
 	   "the message has the name, the exit code and the last line");
 	ok(run.stopped && !run.ready, "never ready");
 	run_free(&run);
@@ -228,8 +228,9 @@ static void test_failed(void)
 	add(&run, "server", "exit 1", SUPERVISE_NOTIFY, NULL);
 	supervise_start(run.supervise);
 	sd_event_loop(run.loop);
-	is(run.failed, "server ended with code 1 before it was ready", "a daemon is started twice");
-	is(run.output, "*server: ended with code 1; starting it again\n", "and that is printed");
+	is(run.failed, "server exited with status 1 before it was ready",
+	   "a daemon is started twice");
+	is(run.output, "*server: exited with status 1; starting it again\n", "and that is printed");
 	run_free(&run);
 	run_new(&run);
 	{

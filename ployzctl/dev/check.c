@@ -40,7 +40,7 @@ static int take_lock(struct dev *dev, struct failure *failure)
 	dev->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (dev->lock < 0)
 		return failure_set(failure, FAILURE_FAILED,
-				   "choose a directory that you own with --dir",
+				   "use --dir to choose a directory that you own",
 				   "cannot open %s: %s", path, strerror(errno));
 	if (flock(dev->lock, LOCK_EX | LOCK_NB) < 0) {
 		strv_free(steal(dev->made)); /* the other `dev` uses these directories */
@@ -78,8 +78,8 @@ static int make_secrets(struct dev *dev, struct failure *failure)
 	r = directory_make(dev->secrets, 0700);
 	if (r >= 0 && is_own(dev->secrets))
 		return 0;
-	return failure_set(failure, FAILURE_FAILED, "remove it", "cannot use %s: %s", dev->secrets,
-			   r < 0 ? strerror(-r) : "another user owns it");
+	return failure_set(failure, FAILURE_FAILED, "remove that path", "cannot use %s: %s",
+			   dev->secrets, r < 0 ? strerror(-r) : "another user owns it");
 }
 
 /* Clients always use <dir>/run. If that path is too long for sockets, it becomes a symbolic link to
@@ -108,10 +108,10 @@ static int make_run(struct dev *dev, struct failure *failure)
 		return 0;
 	if (!is_own(dev->run))
 		return failure_set(failure, FAILURE_FAILED,
-				   "choose a directory with a shorter path with --dir",
+				   "use --dir to choose a directory with a shorter path",
 				   "cannot use %s: another user owns it", dev->run);
 	if (unlink(run) < 0 && errno != ENOENT)
-		return failure_set(failure, FAILURE_FAILED, "remove it",
+		return failure_set(failure, FAILURE_FAILED, "remove that path",
 				   "cannot replace %s with a link: %s", run, strerror(errno));
 	if (symlink(dev->run, run) < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL, "cannot create %s: %s", run,
@@ -143,7 +143,7 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 		r = dev_make_directory(dev, path);
 		if (r < 0)
 			return failure_set(failure, FAILURE_FAILED,
-					   "choose a directory that you own with --dir",
+					   "use --dir to choose a directory that you own",
 					   "cannot create %s: %s", path, strerror(-r));
 	}
 	r = take_lock(dev, failure);
@@ -165,7 +165,7 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 
 		if (access(program, X_OK) < 0)
 			return failure_set(failure, FAILURE_FAILED,
-					   "build all of ployz with `make`, or install it",
+					   "run `make` to build all programs, or install Ployz",
 					   "cannot run daemon %s: %s", program, strerror(errno));
 	}
 	dev->nats_server = programs_find("nats-server");
@@ -215,7 +215,7 @@ static int check_port(struct dev *dev, const char *address, int type, const char
 {
 	_cleanup_free_ char *hint = xasprintf(
 		"stop the program that listens there, or choose another address with %s", option);
-	_cleanup_free_ char *option_hint = xasprintf("use %s", option);
+	_cleanup_free_ char *option_hint = xasprintf("correct the value of %s", option);
 	int r = try_bind(address, ADDRESS_PORT_REQUIRED, type);
 
 	if (r >= 0 && !dev_reserve(dev, type == SOCK_DGRAM ? "udp" : "tcp", address))
@@ -224,7 +224,7 @@ static int check_port(struct dev *dev, const char *address, int type, const char
 		return 0;
 	if (r == -EINVAL)
 		return failure_set(failure, FAILURE_INVALID, option_hint,
-				   "cannot use address '%s' for %s: not ADDRESS:PORT", address,
+				   "cannot use address '%s' for %s: expected ADDRESS:PORT", address,
 				   user);
 	return failure_set(failure, FAILURE_FAILED, hint, "cannot listen on %s (%s) for %s: %s",
 			   address, type == SOCK_DGRAM ? "udp" : "tcp", user,
@@ -337,8 +337,8 @@ static int find_engine(struct dev *dev, const char *wanted, const char *hint,
 
 int dev_check_engine(struct dev *dev, const char *why, struct failure *failure)
 {
-	static const char *const hint =
-		"start it (systemctl start docker), or specify another with --engine unix://PATH";
+	static const char *const hint = "start the engine (`systemctl start docker`), or specify "
+					"another one with --engine unix://PATH";
 	const char *wanted = dev->config.engine ? dev->config.engine : getenv("DOCKER_HOST");
 
 	if (!why) { /* first call: only determine the address */
@@ -356,14 +356,14 @@ int dev_check_engine(struct dev *dev, const char *why, struct failure *failure)
 			dev->dockerd ? "only root can start one" : "dockerd is not installed");
 	if (!dev_has_cgroups())
 		return failure_set(failure, FAILURE_ENGINE,
-				   "mount -t cgroup2 none /sys/fs/cgroup, or specify an engine "
-				   "with --engine unix://PATH",
+				   "run `mount -t cgroup2 none /sys/fs/cgroup`, or specify an "
+				   "engine with --engine unix://PATH",
 				   "cannot reach a container engine at " DEFAULT_ENGINE
 				   ": %s, and dockerd cannot start: no cgroups are mounted",
 				   why);
 	use_own_engine(dev);
 	dev_print(dev,
-		  "no container engine answers at " DEFAULT_ENGINE ": starting dockerd under %s",
+		  "no container engine answers at " DEFAULT_ENGINE "; starting dockerd under %s",
 		  dev->dir);
 	return 0;
 }

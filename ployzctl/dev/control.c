@@ -118,14 +118,14 @@ static int request(const char *dir, const char *text)
 
 	if (size == -ENOENT || size == -ECONNREFUSED || size == 0)
 		return session_refuse(FAILURE_UNREACHABLE,
-				      "start one with `ployzctl dev --machines 3`, or specify its "
-				      "directory with --dir",
+				      "start the machines with `ployzctl dev --machines 3`, or "
+				      "specify their directory with --dir",
 				      "cannot reach the machines in %s: no `ployzctl dev "
 				      "--machines` is using that directory",
 				      dir);
 	if (size < 0)
 		return session_refuse(
-			FAILURE_UNREACHABLE, size == -EACCES ? "run it as root" : NULL,
+			FAILURE_UNREACHABLE, size == -EACCES ? "repeat the command as root" : NULL,
 			"cannot reach the machines in %s: %s", dir, strerror((int)-size));
 	if (!streq(answer, DONE))
 		return session_refuse(str_starts(answer, FAULTS_NO_MACHINE) ? FAILURE_NOT_FOUND

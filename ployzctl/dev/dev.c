@@ -26,13 +26,13 @@ static const struct config_row rows[] = {
 	{ "machines", CONFIG_INT, offsetof(struct dev_config, machines), NULL, "N",
 	  "simulate 1 to 9 machines, each in its own Linux namespaces", 0, 9 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct dev_config, keep_store), NULL, NULL,
-	  "keep the store on the first machine; by default three machines run it", 0, 0 },
+	  "run the store on the first machine only, instead of on three machines", 0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct dev_config, name), NULL, "NAME",
 	  "the machine's name; by default, the host name", 0, 0 },
 	{ "engine", CONFIG_STRING, offsetof(struct dev_config, engine), NULL, "unix://PATH|PROGRAM",
-	  "address of the container engine, or an engine program to start with the socket path as "
-	  "its argument; by default, $DOCKER_HOST, Docker's own socket, or a dockerd that dev "
-	  "starts; with --machines also podman or fake",
+	  "address of the container engine, or a program to run with a socket path as its "
+	  "argument; with --machines, `podman` or `fake`; by default, $DOCKER_HOST, Docker's "
+	  "socket or a private dockerd",
 	  0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct dev_config, wireguard), "none", "KIND",
 	  "type of the mesh device: auto, kernel, userspace, none", 0, 0 },
@@ -45,18 +45,22 @@ static const struct config_row rows[] = {
 	{ "network", CONFIG_STRING, offsetof(struct dev_config, network), "ployz", "NAME",
 	  "name of the engine's network on the bridge", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct dev_config, subnet), "10.101.0.0/16", "NETWORK",
-	  "subnet for containers: 10.B.0.0/16 to claim a free /24 in it, or a specific 10.B.N.0/24",
+	  "subnet for containers: 10.B.0.0/16 to claim a free /24 in that range, or a specific "
+	  "10.B.N.0/24",
 	  0, 0 },
 	{ "bus-port", CONFIG_INT, offsetof(struct dev_config, bus_port), "4222", "PORT",
 	  "loopback port of the bus", 1, 65535 },
 	{ "leaf-port", CONFIG_INT, offsetof(struct dev_config, leaf_port), "0", "PORT",
-	  "loopback port of the store; 0 means 7422 or any free port", 0, 65535 },
+	  "loopback port of the store; 0 selects 7422, or another port if 7422 is in use", 0,
+	  65535 },
 	{ "store-port", CONFIG_INT, offsetof(struct dev_config, store_port), "0", "PORT",
-	  "loopback port for administering the store; 0 means 7423 or any free port", 0, 65535 },
+	  "loopback port for administering the store; 0 selects 7423, or another port if 7423 is "
+	  "in use",
+	  0, 65535 },
 	{ "gateway-http", CONFIG_STRING, offsetof(struct dev_config, gateway_http),
 	  "127.0.0.1:8080", "ADDRESS:PORT", "address on which the gateway listens for HTTP", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct dev_config, gateway_address),
-	  "127.0.0.1", "ADDRESS", "address on which the gateway listens for tcp routes", 0, 0 },
+	  "127.0.0.1", "ADDRESS", "address on which the gateway listens for TCP routes", 0, 0 },
 	{ "dns-listen", CONFIG_STRV, offsetof(struct dev_config, dns_listen), "127.0.0.1:5353",
 	  "ADDRESS:PORT",
 	  "address on which the resolver listens, in addition to the bridge; may be repeated", 0,
@@ -140,7 +144,7 @@ static void show_ready(const struct dev *dev)
 	printf("  image     DOCKER_HOST=unix://%s examples/image\n", dev->engine);
 	printf("  deploy    ployzctl%s%s deploy -f examples/hello.yaml\n", usual ? "" : " --dir ",
 	       usual ? "" : dev->dir);
-	printf("  end       ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
+	printf("  stop      ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
 	fflush(stdout);
 }
 
@@ -377,7 +381,7 @@ static int on_signal(_unused_ sd_event_source *source, const struct signalfd_sig
 		return sd_event_exit(dev->loop, 0);
 	}
 	if (dev->phase < DEV_ENDING) {
-		dev_print(dev, "ending (a second signal kills the daemons)");
+		dev_print(dev, "shutting down (a second signal kills the daemons)");
 		/* Once the cluster is running, a signal is the normal way to stop it, so the exit
 		 * code is 0. */
 		stop(dev, dev->phase == DEV_RUNNING ? EXIT_DONE : EXIT_NO);
@@ -413,8 +417,8 @@ static int open_supervisor(struct dev *dev, struct failure *failure)
 
 	if (r >= 0 && !dev->lab)
 		r = dev_servers_watch(dev);
-	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "cannot listen in %s: %s",
-				   dev->run, strerror(-r))
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL,
+				   "cannot set up the supervisor in %s: %s", dev->run, strerror(-r))
 		     : 0;
 }
 

@@ -35,7 +35,8 @@ static void on_networks(const struct http_answer *answer, void *userdata)
 		return;
 	}
 	dev->networks = json_loadb(answer->body, answer->size, 0, NULL);
-	dev->pinged(dev, json_is_array(dev->networks) ? NULL : "it does not list its networks");
+	dev->pinged(dev,
+		    json_is_array(dev->networks) ? NULL : "it did not return a list of networks");
 }
 
 static void on_ping(const struct http_answer *answer, void *userdata)
@@ -134,12 +135,13 @@ static void on_list(const struct http_answer *answer, void *userdata)
 	size_t i;
 
 	if (answer->error || answer->status != 200)
-		dev_print(dev, "cannot list the containers: %s; not removing them",
+		dev_print(dev, "cannot list the containers: %s; skipping their removal",
 			  answer->error ? answer->text : answer->body);
 	else
 		list = json_loadb(answer->body, answer->size, 0, NULL);
 	if (!dev->signals && json_array_size(list)) {
-		dev_print(dev, "leaving the containers from an earlier run with --keep");
+		dev_print(dev,
+			  "not removing the containers kept by an earlier `ployzctl dev --keep`");
 		cleaned(dev);
 		return;
 	}

@@ -76,7 +76,8 @@ static char *delay(struct order order)
 	uint64_t value;
 
 	if (duration_parse(order.value, &value) < 0 || value > LAN_DELAY_MAX_USEC)
-		return xasprintf("'%s' is not a duration of at most 10s, as in 150ms", order.value);
+		return xasprintf("'%s' is not a duration of at most 10s; use a value such as 150ms",
+				 order.value);
 	each_link(&order, set_delay, value);
 	return NULL;
 }
@@ -90,8 +91,8 @@ static char *pause_one(struct lab_machine *machine, bool paused)
 	if (r == -ESRCH)
 		return xasprintf("%s is off; run `ployzctl dev start %s`", machine->name,
 				 machine->name);
-	return r < 0 ? xasprintf("its processes cannot be %s: %s", paused ? "stopped" : "continued",
-				 strerror(-r))
+	return r < 0 ? xasprintf("the machine's processes cannot be %s: %s",
+				 paused ? "paused" : "resumed", strerror(-r))
 		     : NULL;
 }
 

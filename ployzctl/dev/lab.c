@@ -27,18 +27,18 @@ int lab_check(const struct dev *dev, struct failure *failure)
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		hidden |= str_starts(dev->dir, own[i]);
 	if (geteuid() != 0)
-		return failure_set(failure, FAILURE_FAILED, "run it as root",
+		return failure_set(failure, FAILURE_FAILED, "repeat the command as root",
 				   "cannot run %d machines: only root can create their namespaces",
 				   (int)dev->config.machines);
 	if (dev->config.engine && str_starts(dev->config.engine, "unix://"))
-		return failure_set(
-			failure, FAILURE_INVALID, "omit --engine, or use podman or fake",
-			"cannot use container engine %s for machines: each needs its own",
-			dev->config.engine);
+		return failure_set(failure, FAILURE_INVALID, "omit --engine, or use podman or fake",
+				   "cannot use container engine %s with --machines: each machine "
+				   "needs its own engine",
+				   dev->config.engine);
 	if (!hidden && strlen(dev->dir) <= DIR_MAX)
 		return 0;
 	return failure_set(failure, FAILURE_INVALID, "choose another directory with --dir",
-			   "cannot use directory %s for machines: %s", dev->dir,
+			   "cannot use directory %s with --machines: %s", dev->dir,
 			   hidden ? "each machine mounts a private file system over it"
 				  : "the socket paths in it would be too long");
 }
@@ -85,8 +85,8 @@ static int open_network(struct lab *lab, struct failure *failure)
 
 	if (has_address_in(network))
 		return failure_set(failure, FAILURE_FAILED, "choose another directory with --dir",
-				   "cannot use network 10.199.%u.0/24 for the machines: this "
-				   "machine has an address in it",
+				   "cannot use network 10.199.%u.0/24 for the machines: this host "
+				   "already has an address in that network",
 				   third);
 	lab->ports = ports_new(lab->dev->loop, network);
 	interface = xasprintf("ployz-dev%u", third);
@@ -158,8 +158,9 @@ int lab_new(struct dev *dev, struct failure *failure)
 		return r;
 	r = control_new(lab);
 	if (r < 0)
-		return failure_set(failure, FAILURE_FAILED, NULL, "cannot listen in %s: %s",
-				   dev->run, strerror(-r));
+		return failure_set(failure, FAILURE_FAILED, NULL,
+				   "cannot create the control socket in %s: %s", dev->run,
+				   strerror(-r));
 	return 0;
 }
 
@@ -338,10 +339,10 @@ void lab_show_ready(const struct lab *lab)
 	printf("  status   %s status\n", ctl);
 	printf("  image    DOCKER_HOST=unix://%s examples/image\n", dev->engine);
 	printf("  deploy   %s deploy -f examples/hello.yaml\n", ctl);
-	printf("  ask one  ployzctl --dir %s machine ls\n", last->dir);
+	printf("  query    ployzctl --dir %s machine ls\n", last->dir);
 	printf("  cut      %s dev cut %s\n", ctl, last->name);
 	printf("  heal     %s dev heal\n", ctl);
 	printf("  kill     %s dev kill %s\n", ctl, last->name);
-	printf("  end      ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
+	printf("  stop     ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
 	fflush(stdout);
 }

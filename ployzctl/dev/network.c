@@ -13,10 +13,10 @@ static const char *text_of(const json_t *network, const char *section, const cha
 static int refuse(const char *option, const char *value, const char *owner, const char *removal,
 		  struct failure *failure)
 {
-	_cleanup_free_ char *hint =
-		removal ? xasprintf("choose another with --%s, or run `%s` if it is unused", option,
-				    removal)
-			: xasprintf("choose another with --%s", option);
+	_cleanup_free_ char *hint = removal ? xasprintf("specify a different --%s, or run `%s` if "
+							"the existing one is unused",
+							option, removal)
+					    : xasprintf("specify a different --%s", option);
 
 	return failure_set(failure, FAILURE_FAILED, hint, "cannot use %s %s: it belongs to %s",
 			   option, value, owner);

@@ -54,8 +54,10 @@ int dev_check_options(const struct dev_config *config, struct failure *failure)
 		const char *wanted;
 	} rows[] = {
 		{ "subnet", config->subnet, is_pool, "10.B.0.0/16 or 10.B.N.0/24" },
-		{ "bridge", config->bridge, is_link, "1 to 15 letters, digits, '_', '.' and '-'" },
-		{ "network", config->network, is_network, "letters, digits, '_', '.' and '-'" },
+		{ "bridge", config->bridge, is_link,
+		  "a name of 1 to 15 letters, digits, '_', '.' or '-'" },
+		{ "network", config->network, is_network,
+		  "a name made of letters, digits, '_', '.' or '-'" },
 		{ "wireguard", config->wireguard, is_wireguard, "auto, kernel, userspace or none" },
 		{ "gateway-address", config->gateway_address, is_host,
 		  "*, an IPv4 address, or an IPv6 address in brackets" },
@@ -71,7 +73,7 @@ int dev_check_options(const struct dev_config *config, struct failure *failure)
 			return refuse("forward", *to, "ADDRESS, ADDRESS:PORT or none", failure);
 	if (config->machines > 1 && subnet_pool_parse(config->subnet, &pool) == 0 &&
 	    pool.third >= 0)
-		return refuse("subnet", config->subnet, "10.B.0.0/16 for several machines",
-			      failure);
+		return refuse("subnet", config->subnet,
+			      "10.B.0.0/16 when there are several machines", failure);
 	return 0;
 }

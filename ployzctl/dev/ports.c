@@ -36,7 +36,7 @@ struct ports {
 static void deliver(const struct ports *ports, unsigned to, const void *frame, size_t size)
 {
 	if (ports->ports[to].fd >= 0 && write(ports->ports[to].fd, frame, size) < 0)
-		log_debug("port %u dropped a frame: %s", to, strerror(errno));
+		log_debug("cannot deliver a frame to port %u: %s", to, strerror(errno));
 }
 
 static void arm(struct ports *ports, uint64_t now)

@@ -317,7 +317,7 @@ static void on_timer(void *userdata)
 static char *exit_text(const siginfo_t *info)
 {
 	if (info->si_code == CLD_EXITED)
-		return xasprintf("ended with code %d", info->si_status);
+		return xasprintf("exited with status %d", info->si_status);
 	return xasprintf("was killed by %s%s%s", "SIG", sigabbrev_np(info->si_status),
 			 info->si_code == CLD_DUMPED ? " (core dumped)" : "");
 }

@@ -121,7 +121,7 @@ check_busy
 
 # --- ports
 fault 'port 53 taken' dnsd 'instead_of dnsd stranger udp 53' \
-	'containers cannot resolve names: .*:53: another process uses this port; stop it' 'dismiss'
+	'containers cannot resolve names: .*:53: another process is using this port; find the process' 'dismiss'
 fault 'port 80 taken' routed 'instead_of gateway.socket stranger tcp 80' \
 	'a program running as user nobody is listening on port 80, .*; stop that program' 'dismiss'
 fault 'port of a route taken' routed 'take_route_port' \
@@ -140,7 +140,7 @@ fault 'target disabled' - 'systemctl disable ployz.target' 'ployz.target disable
 fault 'daemon stopped' - 'systemctl stop ployz-placerd' 'placerd of machine m1 unreachable: not running; run'
 slow fault 'daemon frozen' - 'signal STOP ployz-leased' 'leased of machine m1 unreachable: does not answer; run'
 fault 'daemon cannot start' - 'configure "dns-listen = 192.0.2.1:53"; systemctl restart --no-block ployz-dnsd' \
-	'dnsd of machine m1 cannot start: .*no such address; correct dns-listen' 'restore $CONFIG'
+	'dnsd of machine m1 cannot start: .*no such address; set dns-listen to a local address' 'restore $CONFIG'
 slow fault 'bus stopped' - 'systemctl stop ployz-nats' \
 	'cannot connect to the bus .*refused; start nats-server .ployz-nats' 'systemctl start ployz-nats'
 slow fault 'bus frozen' - 'signal STOP ployz-nats' \

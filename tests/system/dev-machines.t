@@ -91,10 +91,10 @@ run ployzctl dev --machines 3 --dir /run/lab
 exits 1 'a directory that each machine has for itself is refused'
 like "$err" 'each machine mounts a private file system over it; choose another directory' 'with the reason'
 run timeout 20 ployzctl dev --machines 3 --dir "$lab" --engine unix:///nowhere
-like "$err" 'for machines: each needs its own; ' 'so is one engine for all machines'
+like "$err" 'with --machines: each machine needs its own engine; ' 'so is one engine for all machines'
 run fault cut m1 m2
 exits 3 'without machines there is nothing to cut'
-like "$err" 'no `ployzctl dev --machines` is using that directory; start one' 'the message has the next step'
+like "$err" 'no `ployzctl dev --machines` is using that directory; start the machines' 'the message has the next step'
 
 # --- Three machines
 
@@ -119,7 +119,7 @@ exits 0 'in which the operator may give commands from each'
 ok 'the machines reach each other' within 15 pings m1 m2
 ok 'also those that have joined' within 15 pings m2 m3
 ok 'in both directions' within 15 pings m1 m3
-for line in status 'ask one' cut heal; do
+for line in status query cut heal; do
 	ok "the command that is printed for '$line'" within 60 sh -c "$(sed -n "s/^  $line  *//p" "$work/lab.log")"
 done
 ok 'and networks beyond this one' inside m2 busybox ping -c 1 -W 2 10.77.0.2

@@ -84,7 +84,7 @@ signed_on_m2() {
 	BUS_SIGN=$lab/m1/etc/credentials/operator.conf bus_of m2 operator request "$@"
 }
 run signed_on_m2 "ployz.v1.$m3.leased.attach" "{\"deploy\":\"$deploy\",\"namespace\":\"none\"}"
-like "$out" 'it is a deploy of namespace slow' 'leased refuses to attach a request that is signed for another namespace'
+like "$out" 'the deploy belongs to namespace slow' 'leased refuses to attach a request that is signed for another namespace'
 run ctl --machine m3 deploy cancel "$deploy"
 for pid in $followers; do
 	within 30 gone "$pid"
