@@ -11,8 +11,8 @@ struct accepting {
 	struct polling *polling;
 	struct operations *operations;
 	int64_t generation; /* the new generation; 0: not decided yet */
-	bool foreign;	 /* an existing store is adopted instead of the one that `init` requested */
-	unsigned checks; /* number of polls since the streams were updated */
+	bool foreign;	    /* adopt an existing store, not the one that `init` requested */
+	unsigned checks;    /* number of polls since the streams were updated */
 	struct timer *timer;
 };
 
@@ -34,8 +34,8 @@ static void finish(struct accepting *accepting, const struct failure *failure)
 	poll_within(meshd, 0);
 }
 
-/* After the update the verdict must be GOOD; the poll in bootstrap.c may have adopted the store
- * already. */
+/* After the update the verdict must be STORE_TAKE, or STORE_GOOD if bootstrap.c has already adopted
+ * the store. */
 static void on_checked(struct poll *result, void *userdata)
 {
 	_cleanup_(poll_freep) struct poll *poll = result;

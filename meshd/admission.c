@@ -11,7 +11,7 @@ struct admission {
 	char *region;
 	struct member *member; /* the record to write next */
 	uint64_t sequence;     /* sequence of the record's last entry; 0: none */
-	uint64_t used;	       /* sequence at which the invite was used */
+	uint64_t used;	       /* sequence of the entry that marked the invite as used */
 	struct subnet_pool pool;
 	unsigned name_attempt, subnet_attempt;
 	struct bus_request *reading;
@@ -50,8 +50,8 @@ static void write_member(struct admission *admission, cas_fn fn)
 	admission->cas = cas_append(admission->meshd->bus, &options, fn, NULL, admission);
 }
 
-/* Returns true if the entry was written. Otherwise the record is being read again, or the admission
- * has ended. */
+/* Returns true if the entry was written. Otherwise it has started to reread the record or has ended
+ * the admission. */
 static bool is_written(struct admission *admission, enum cas_outcome outcome, uint64_t sequence,
 		       const struct failure *failure)
 {

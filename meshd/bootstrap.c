@@ -23,7 +23,7 @@ static void pause_then_poll(struct meshd *meshd)
 	meshd->retry_usec = MIN2(meshd->retry_usec * 2, STORE_RETRY_MAX_USEC);
 }
 
-/* The store starts at the same time as meshd, so a failure to answer is reported only after a
+/* The store starts at the same time as meshd, so an unanswered request is reported only after a
  * delay; a refusal is reported at once. */
 static void report_failing(struct meshd *meshd, struct failing *failing, const char *what,
 			   const struct failure *failure)
@@ -245,7 +245,7 @@ static bool update_streams(struct meshd *meshd)
 
 /* --- acting on the verdict */
 
-/* In a large cluster, machines without a store poll less often, which bounds the stores' load. */
+/* In a large cluster, machines without a store poll less often, to limit the load on the stores. */
 static uint64_t poll_usec(const struct meshd *meshd, uint64_t usec)
 {
 	size_t machines = meshd->mesh && !meshd->has_store ? meshd->mesh->contacts.count : 0;
@@ -341,8 +341,8 @@ static void act_uninitialised(struct meshd *meshd)
 	timer_arm(meshd->timer, STORE_RETRY_MAX_USEC);
 }
 
-/* Reports the error once a second poll confirms it. Nothing is written to the store until an
- * operator intervenes. */
+/* Reports the error only after another poll has confirmed it. Nothing is written to the store until
+ * an operator intervenes. */
 static void act_error(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #define TRIAL_DEVICE "ployz-trial"
-/* This directory is created by wireguard-go. */
+/* The directory in which wireguard-go creates its control sockets. */
 #define SOCKETS "/run/wireguard"
 
 /* --- the configuration file */

@@ -1,4 +1,4 @@
-/* Claims a name or a subnet for a machine, so that each belongs to only one.
+/* Claims a name or a subnet for a machine, so that no two machines share one.
  *
  * The last claim is read, then the claimant's member record. A lapsed claim is replaced by
  * compare-and-set. */
@@ -111,9 +111,9 @@ static void take_pending(struct claim *claim)
 	finish(claim, CLAIM_OTHER, &failure);
 }
 
-/* Whether this is the machine's own claim from before it was removed and readmitted. Another
- * machine may have treated the claim as lapsed in the meantime, so the claim must be written again
- * by compare-and-set. */
+/* Whether the machine made its claim before it was removed and readmitted. Another machine may have
+ * treated the claim as lapsed in the meantime, so the claim must be written again by
+ * compare-and-set. */
 static bool had_lapsed(const struct claim *claim, const struct member *member, uint64_t sequence)
 {
 	return streq(claim->holder, claim->machine) && member && !member->subnet &&

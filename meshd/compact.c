@@ -94,7 +94,7 @@ static void set_limits(struct compaction *compaction, bool lowered, operations_f
 		if (!compaction->keep[i])
 			continue;
 		/* Leave the store unchanged during a migration: writing the polled configuration
-		 * back would unpause the stream. */
+		 * back would unpause its streams. */
 		if (compaction->call && !compaction->meshd->seating->note->next)
 			add_limit(compaction, &compaction->poll->store[i], id, false, limit);
 		if (compaction->poll->mirrors[i].result == POLL_PRESENT)
@@ -267,8 +267,8 @@ static void on_account(const struct failure *failure, struct account *account, v
 
 /* --- compacting only the mirrors */
 
-/* After another machine has compacted the store, a mirror keeps the dropped entries until its own
- * limit is lowered too. */
+/* After another machine has compacted the store, a mirror keeps the dropped entries until the
+ * mirror's limit is lowered too. */
 
 static int64_t excess(const struct poll *poll, enum streams_id id)
 {

@@ -59,8 +59,7 @@ static int without_kernel(const struct device *device, struct failure *failure)
 	return -EOPNOTSUPP;
 }
 
-/* Detects a re-created device, so that its missing peers are not reported as removed by another
- * program. */
+/* Detects a re-created device, to avoid reporting that another program has removed its peers. */
 static void notice_new_link(struct device *device, const struct local_link *link)
 {
 	if (device->index && device->index != link->index) {
@@ -200,7 +199,7 @@ static void report_foreign(const struct device *device, const struct mesh_peers 
 
 /* --- applying the wanted state */
 
-/* Saves what was applied. `moved` is cleared: WireGuard itself updates the endpoint of a peer. */
+/* Saves the applied state. `moved` is cleared, because WireGuard may change endpoints by itself. */
 static void remember(struct device *device, const struct wireguard_device *wanted)
 {
 	struct wireguard_device *applied = &device->applied;

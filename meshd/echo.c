@@ -9,7 +9,7 @@
 
 #define RECEIVE_MAX 256 /* maximum number of replies read per wake-up */
 
-/* `process` is a random number that identifies the replies to this process's requests. */
+/* `process` is a random id by which this process recognises replies to its own requests. */
 struct echo_packet {
 	struct icmp6_hdr header;
 	uint64_t process, asked;

@@ -7,8 +7,8 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <nftables/libnftables.h>
 
-/* Returns the first line of the libnftables error, owned by the caller; the other lines quote the
- * rules. */
+/* Returns the first line of the libnftables error; the rest only quotes the rules. The caller frees
+ * the result. */
 static char *reason_of(struct nft_ctx *nft)
 {
 	const char *text = nft_ctx_get_error_buffer(nft);

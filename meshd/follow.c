@@ -54,7 +54,7 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 	}
 }
 
-/* The store is checked before the change is applied: if it has lost entries, the tunnels to the
+/* Check the store before applying the change: if the store has lost entries, the tunnels to the
  * machines that still have those entries must stay up. */
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {

@@ -121,7 +121,7 @@ char *guest_rules(const char *device, const char *overlay, const struct guests *
 {
 	struct strbuf out = STRBUF_INIT;
 
-	/* Declaring the table first lets the deletion succeed even if the table did not exist. */
+	/* Declare the table first, so that deleting it succeeds even if it did not exist. */
 	strbuf_printf(&out, "table inet %s-guests\ndelete table inet %s-guests\n", device, device);
 	if (!guests || !guests->n_list)
 		return strbuf_steal(&out);

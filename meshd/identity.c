@@ -203,7 +203,7 @@ void identity_public_keys_clear(struct public_keys *keys)
 
 /* --- the seed of the local bus: one line, in nats-server's format */
 
-/* The store identifies this machine by this key, so a damaged file is reported but not replaced. */
+/* This key identifies the machine to the store, so a damaged file is reported but not replaced. */
 static int make_bus_seed(const char *directory, struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" BUS_SEED, directory);
@@ -258,7 +258,7 @@ int identity_mesh_key(const char *directory, struct wireguard_key *ret)
 	return r;
 }
 
-/* Other machines identify this one by this key, so a damaged file is reported but not replaced. */
+/* This key identifies the machine to its peers, so a damaged file is reported but not replaced. */
 static int make_mesh_key(const char *directory, struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" MESH_KEY, directory);
@@ -296,7 +296,7 @@ int private_directory(const char *path, unsigned mode)
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot create the directory %s", path) : 0;
 }
 
-/* The group that may use ployzctl with these credentials; 0: none, as with `ployzctl dev`. */
+/* Returns the group that may use these credentials, or 0 if there is none (`ployzctl dev`). */
 static gid_t operators_group(const char *directory)
 {
 	const struct group *group =

@@ -1,8 +1,8 @@
 /* Serves meshd.invite and meshd.admit, and ends invites.
  *
  * An invite's record is changed from `issued` to `used` by compare-and-set before anything else is
- * done for a new machine. One invite therefore admits one machine, even if several have the
- * token. */
+ * done for a new machine. One invite therefore admits one machine, even if several machines have
+ * the token. */
 #include "meshd/meshd.h"
 
 #include <assert.h>
@@ -11,7 +11,7 @@
 #define REVIEW_USEC 2000000ull
 /* Interval between rewrites of the packet filter table, in case another program has removed it. */
 #define FILTER_USEC 10000000ull
-#define GUESTS_MAX 64 /* applies separately to open and ended invites */
+#define GUESTS_MAX 64 /* limit on open invites and, separately, on ended invites */
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 
 /* A pending meshd.invite or meshd.admit request. */
@@ -251,8 +251,8 @@ static void add_guest(struct inviting *inviting, const char *invite,
 	};
 }
 
-/* The guest is saved before the record is written, so that the issuer knows every invite that it
- * has issued. */
+/* The guest is saved before the record is written, so that every invite in the store is also in
+ * this machine's guest list. */
 static void issue(struct invite_call *call)
 {
 	struct inviting *inviting = call->inviting;
@@ -333,8 +333,8 @@ void invite_serve(struct bus_call *bus_call, void *request, void *userdata)
 
 /* --- meshd.admit */
 
-/* Adds shallow copies of the other machines' member records. Seats are taken from the mesh state,
- * because a machine could forge the seat in its own record. */
+/* Adds shallow copies of the other machines' member records. The seat flags (which machines run a
+ * store) come from the mesh state, because a machine could forge the flag in its own record. */
 static void add_members(struct admitted *admitted, const struct mesh *mesh)
 {
 	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));) {
@@ -527,8 +527,8 @@ static void grow_store(const struct inviting *inviting)
 		planning_grow(inviting->meshd, operator_);
 }
 
-/* Whether growing the quorum must wait until the machine is reachable. A machine can sign in before
- * it answers echo requests, and would then get no seat. */
+/* Whether the quorum must wait for the machine to become reachable before growing. A machine can
+ * sign in before it answers echo requests, and would then not be chosen to run a store. */
 static bool growth_awaits(const struct inviting *inviting, const char *machine)
 {
 	const struct meshd *meshd = inviting->meshd;

@@ -37,7 +37,7 @@ static bool is_empty(const char *path)
 	return empty;
 }
 
-/* A running meshd holds the lock file. */
+/* A running meshd holds a lock on its lock file. */
 bool join_meshd_runs(const struct meshd_config *config)
 {
 	_cleanup_free_ char *path = xasprintf("%s/lock", config->daemon.state);
@@ -123,7 +123,7 @@ void join_files_close(struct join_files *files)
 		directory_remove(files->credentials);
 	if (files->directory)
 		directory_remove(files->directory);
-	/* rmdir() leaves directories that are no longer empty. */
+	/* rmdir() fails harmlessly on directories that are no longer empty. */
 	for (char **path = files->made; path && *path; path++)
 		rmdir(*path);
 	if (files->lock >= 0)

@@ -67,7 +67,7 @@ char *join_proof(const struct admitted *admitted, const struct wireguard_key *pr
 	return hex_text(proof, sizeof(proof));
 }
 
-/* A join checks only one answer, so a comparison that is not constant-time leaks nothing useful. */
+/* A join checks only one answer, so the comparison need not be constant-time. */
 static bool is_proven(const struct admitted *admitted, const struct token *token)
 {
 	_cleanup_free_ char *proof = NULL;

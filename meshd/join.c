@@ -439,7 +439,7 @@ static enum join_result keep(struct join *join)
 
 /* --- the sequence of phases */
 
-/* Child processes are started early, so that their start-up overlaps with other phases. */
+/* Child processes are launched early, so that they start up while other phases run. */
 static const struct {
 	enum join_result (*start)(struct join *join);
 	enum join_result (*poll)(struct join *join); /* NULL: `start` completes the phase */

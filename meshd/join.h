@@ -16,8 +16,8 @@ struct meshd_config;
 #define JOIN_POLL_USEC 10000ull
 /* Start-up timeout of wireguard-go and nats-server. */
 #define JOIN_PROGRAM_USEC 5000000ull
-/* Timeouts for one admit request and for all retries together. TCP can take seconds on a slow,
- * lossy link. */
+/* Timeouts for a single admit request and for all attempts combined. TCP can take seconds on a
+ * slow, lossy link. */
 #define JOIN_ANSWER_USEC 5000000ull
 #define JOIN_ADMISSION_USEC 20000000ull
 
@@ -29,16 +29,17 @@ struct meshd_config;
 bool join_attempt(size_t endpoints, unsigned attempt, size_t *ret_endpoint, uint64_t *ret_usec);
 struct marker;
 struct init_request;
-/* Refuses a machine that belongs to a cluster (`marker`) or will create one (`request`); both may
- * be NULL. Returns 0, or a negative errno with `failure` set. */
+/* Refuses the join if this machine belongs to a cluster (`marker`) or is about to create one
+ * (`request`); either may be NULL. Returns 0, or a negative errno with `failure` set. */
 int join_check(const struct marker *marker, const struct init_request *request, const char *state,
 	       struct failure *failure);
 struct mesh_peers;
 struct wireguard_key;
 /* Computes a MAC over the parts of an admission answer that the new machine trusts regardless of
- * the log. It is needed because nats-server 2.10 lets one guest answer another guest's request.
- * Only the issuer and the guest can compute it, each from its own private and the other's public
- * WireGuard key. The caller owns the result; NULL means that `public_key` is invalid. */
+ * the log. The MAC is needed because nats-server 2.10 lets one guest answer another guest's
+ * request. Only the issuer and the guest can compute it, each from its own private WireGuard key
+ * and the other's public key. The caller owns the result; NULL means that `public_key` is
+ * invalid. */
 char *join_proof(const struct admitted *admitted, const struct wireguard_key *private_key,
 		 const char *public_key);
 /* Returns the other machines in the answer, owned by the caller; `endpoint` is where the inviting
@@ -66,7 +67,7 @@ void child_end(struct child *child);
 
 /* --- choice.c: chooses the kind of mesh if the configuration file does not set one */
 
-/* Applies the value of --choose to `wireguard`. If the configuration file already sets `wireguard`,
+/* Sets `wireguard` to the value of --choose. If the configuration file already sets `wireguard`,
  * `choose` is cleared instead, and the functions below do nothing. */
 void choice_begin(struct meshd_config *config);
 /* For `init`: tries to create a device (blocking for at most 7 s). If that fails with `auto`,

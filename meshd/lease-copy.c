@@ -1,7 +1,7 @@
 /* Keeps a read-only copy of the lease bucket on the local bus, for standard key-value clients. Such
  * clients cannot use the store's bucket, whose subjects begin with SUBJECT_STORED. No daemon reads
- * the copy. It exists only on machines with a store, because each copy needs a consumer on the
- * store. */
+ * the copy. The copy exists only on machines with a store, because each copy needs a consumer on
+ * the store. */
 #include "meshd/meshd.h"
 
 static const struct streams_row *const row = &streams_rows[STREAMS_LEASES];

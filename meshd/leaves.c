@@ -47,7 +47,7 @@ void leaves_of_peers(const struct mesh_peers *peers, const struct leaf *self, st
 	join(&others, self, ret);
 }
 
-/* A removed machine must not be able to return with the same key under another id. */
+/* A removed machine must not be able to rejoin with the same key under another id. */
 static bool is_revoked(const struct map *members, const char *key)
 {
 	for (struct map_item *i = NULL; (i = map_next(members, i));) {

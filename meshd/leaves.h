@@ -19,7 +19,7 @@ struct mesh_peers;
 struct leaf {
 	const char *machine;
 	const char *key; /* nkey with which its local bus authenticates (lib/nkey.h) */
-	bool guest;	 /* `machine` is an invite's id; it may only request admission */
+	bool guest;	 /* `machine` is an invite id; guests may only request admission */
 };
 /* The array `all` is owned; the strings in it are borrowed. */
 struct leaves {
@@ -46,7 +46,7 @@ struct store_config {
 	const struct quorum *quorum;
 	bool closed, unsynced; /* as in struct render_store */
 	const struct leaves *leaves;
-	bool may_run; /* the server may have read the previous configuration */
+	bool may_run; /* the server may be running with the previous configuration */
 };
 /* host:port where the store on this machine accepts leaf links; owned by the caller. */
 char *store_config_listen(const struct meshd_config *config, const char *overlay);
@@ -75,7 +75,7 @@ int store_users_start(struct meshd *meshd);
  * after logging the reason. */
 int store_users_apply(struct meshd *meshd);
 void store_users_free(struct store_users *users);
-/* Applies changes in the log if the last verdict on the store is good. Accepts NULL. */
+/* Applies new log entries if the store passed its last check. Accepts NULL. */
 void store_users_judged(struct store_users *users);
 /* Like store_users_judged(), but called after the guest list has changed. */
 void store_users_changed(struct store_users *users);

@@ -159,7 +159,7 @@ static int on_route(const struct nlmsghdr *header, void *userdata)
 	return MNL_CB_OK;
 }
 
-/* `n` counts the items that `fn` adds; an interrupted dump is restarted. */
+/* `n` points to the number of items that `fn` has added. An interrupted dump is restarted. */
 static int dump(const struct mnl_socket *socket, uint16_t type, netlink_fn fn, struct links *links,
 		size_t *n)
 {
@@ -169,7 +169,7 @@ static int dump(const struct mnl_socket *socket, uint16_t type, netlink_fn fn, s
 	for (int i = 0; r == -EINTR && i < DUMPS_MAX; i++) {
 		struct nlmsghdr *header = mnl_nlmsg_put_header(buffer);
 
-		/* Each of these requests begins with the address family; 0: all. */
+		/* Every dump request begins with the address family; 0 selects all families. */
 		mnl_nlmsg_put_extra_header(header, sizeof(struct ifinfomsg));
 		header->nlmsg_type = type;
 		header->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;

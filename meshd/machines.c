@@ -18,8 +18,8 @@ struct machine_change {
 	struct deferred *next; /* deferred call, run after the membership has been read */
 	struct claim *claim;
 	struct cas *cas;
-	struct batch *revoking;	    /* force_removal()'s requests to the seats */
-	struct bus_request *append; /* force_removal()'s append */
+	struct batch *revoking;	    /* requests from force_removal() to the stores */
+	struct bus_request *append; /* append sent by force_removal() */
 	struct member *member;	    /* the record to write, unless `region` is set */
 	struct region *region;
 	uint64_t expected; /* sequence of the entry that the record replaces */
@@ -102,7 +102,7 @@ static void finish_write(struct machine_change *change)
 	confirm(change, member ? (const void *)member : region);
 }
 
-/* A failed append is harmless: seats that have saved the removal append it themselves once the
+/* A failed append is harmless: the store machines that have saved the removal append it once the
  * store accepts entries again. */
 static void on_forced(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		      const struct failure *failure, void *userdata)
@@ -138,8 +138,8 @@ static void on_revoked(void *userdata)
 }
 
 /* A hostile machine can win every compare-and-set, make its record too large to be extended, or
- * append faster than the store writes. The seats therefore disconnect the machine first, and the
- * append is unconditional. */
+ * append faster than the store writes. The machines that run a store therefore disconnect the
+ * machine first, and the append is unconditional. */
 static void force_removal(struct machine_change *change)
 {
 	struct meshd *meshd = change->meshd;
@@ -218,8 +218,8 @@ static void on_claimed(enum claim_outcome outcome, const struct failure *failure
 
 /* --- the decision */
 
-/* Uses the keys known to the mesh: the stores revoke the keys in a removal record, and a hostile
- * machine could have put other machines' keys into its own record. */
+/* Replaces the record's keys with those known to the mesh. A removal revokes the keys in its
+ * record, and a hostile machine could have put other machines' keys there. */
 static void correct_keys(const struct meshd *meshd, struct member *member)
 {
 	const struct mesh_peers *peers = meshd->mesh->peers;
@@ -287,8 +287,8 @@ static int decide_region(struct machine_change *change, const char *name, int ro
 	return 0;
 }
 
-/* Takes the seats from the mesh state: a machine could forge a seat in its record to avoid
- * removal. */
+/* Takes the seat flags from the mesh state, because a machine could avoid removal by falsely
+ * claiming in its record that it runs a store. */
 static void correct_seats(struct machine_change *change)
 {
 	const struct meshd *meshd = change->meshd;

@@ -211,7 +211,7 @@ int quorum_note_read(const char *state, const char *machine, const char *public_
 		note = codec_new(&quorum_note_schema);
 	if (!note->current)
 		note->current = note_first(peers, machine, public_key);
-	/* A single-machine cluster may have enabled the mesh after the note was written. */
+	/* A single-machine cluster may have enabled the mesh after quorum.json was written. */
 	if (note->current->n_seats == 1 && !note->current->seats[0].public_key)
 		note->current->seats[0].public_key = xstrdup(public_key);
 	*ret = steal(note);
@@ -322,8 +322,7 @@ int init_request_make(const char *state, const char *name)
 	}
 	if (request && streq(request->cluster, name))
 		return 0;
-	/* Keep the store id of an earlier request, because streams with that id may already
-	 * exist. */
+	/* Reuse the store id of any earlier request, because streams with that id may exist. */
 	if (!request) {
 		request = codec_new(&init_request_schema);
 		request->store = id_new();

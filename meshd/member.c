@@ -260,7 +260,7 @@ static int set_fields(const struct membership *membership, const struct machine_
 	return 0;
 }
 
-/* Returns `wanted` as the next record, or frees it and returns NULL if nothing changes. */
+/* Returns `wanted` as the next record; if it equals `actual`, frees it and returns NULL. */
 static struct member *next_record(const struct member *actual, struct member *wanted,
 				  const char *operator_, const char *why)
 {
@@ -349,8 +349,8 @@ static char *find_use(const struct head_row *row, const char *machine, bool remo
 	return xasprintf("it has volume %s of namespace %s", volume, row->ns);
 }
 
-/* A deploy that began before the machine was drained is still open in the log, and one that begins
- * later does not choose the machine. So a drained machine that is empty stays empty. */
+/* A deploy that began before the drain is visible in the log as open, and later deploys do not
+ * choose the machine. A drained machine that is empty therefore stays empty. */
 static int check_empty(const struct membership *membership, const struct member *member, int to,
 		       struct failure *failure)
 {

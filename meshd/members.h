@@ -73,15 +73,15 @@ struct revoked;
 int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
 void revoked_free(struct revoked *revoked);
 /* Whether the id or the key (may be NULL) is revoked. Always false for this machine and for
- * machines with a seat. */
+ * machines that run a store. */
 bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key);
 /* Revokes a machine. Returns 0, or a negative errno with `failure` set if the revocation could not
  * be saved yet. */
 int revoked_add(struct revoked *revoked, const struct member *member, const char *operator_,
 		struct failure *failure);
-/* Revokes the machine if this record from the log removes a peer. */
+/* Revokes the machine if this log record is the removal of a peer. */
 void revoked_learn(struct revoked *revoked, const struct member *member);
-/* Runs on a seat: revokes a machine at the request of another machine that cannot append the
+/* Runs on a machine with a store: revokes a machine at the request of a peer that cannot append the
  * removal. Returns false if the request was refused. */
 struct direct_call;
 bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
@@ -102,8 +102,8 @@ bool claim_binds(enum subject_id kind, const char *token, uint64_t sequence,
 /* A claim on a name expires after this time unless the claimant's member record has been updated to
  * that name. This is longer than the time limit for a change. */
 #define CLAIM_INTERRUPTED_USEC 20000000ull
-/* Whether CLAIM_INTERRUPTED_USEC has passed on the boot-time clock since the claim at `sequence`
- * was first seen (pure). `seen` maps names to struct claim_seen. */
+/* Whether the claim at `sequence` was first seen at least CLAIM_INTERRUPTED_USEC ago on the
+ * boot-time clock (pure). `seen` maps names to struct claim_seen. */
 struct claim_seen {
 	uint64_t sequence, usec;
 };
@@ -119,7 +119,7 @@ enum claim_outcome {
  * an interrupted change. The callback may free the claim. */
 typedef void (*claim_fn)(enum claim_outcome outcome, const struct failure *failure, void *userdata);
 struct claim;
-/* Claims the name or the subnet (SUBJECT_MACHINE_NAME, SUBJECT_SUBNET) `token` for a machine. The
+/* Claims `token`, a name (SUBJECT_MACHINE_NAME) or a subnet (SUBJECT_SUBNET), for a machine. The
  * claim is final only after the machine's member record has been written by compare-and-set against
  * an entry that was read before the claim. `fn` is called once, after claim_take() has returned,
  * unless the claim is freed first. */
@@ -140,7 +140,7 @@ void machines_free(struct meshd *meshd);
 struct guest {
 	char *invite;
 	char *boot;	      /* this machine's boot id; a reboot ends the invite */
-	int64_t expires_usec; /* boot-time clock */
+	int64_t expires_usec; /* expiry time on the boot-time clock */
 	char *public_key;     /* WireGuard key, base64 */
 	char *bus_key;	      /* nkey (lib/nkey.h) */
 	char *region;	      /* region of the new machine */
@@ -148,8 +148,8 @@ struct guest {
 	/* The invite no longer admits a machine. Until `expires_usec` the guest can still connect
 	 * and learn the reason. */
 	bool ended;
-	/* If set, the store is migrated from one replica to three after the join, on behalf of this
-	 * operator. */
+	/* The operator on whose behalf the store grows from one replica to three after the join, or
+	 * NULL. */
 	char *grow_for;
 };
 struct guests {
@@ -196,10 +196,10 @@ char *guest_rules(const char *device, const char *overlay, const struct guests *
 typedef void (*admission_fn)(const struct failure *failure, const struct member *member,
 			     void *userdata);
 struct admission;
-/* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use is
- * replaced by the next free one. Repeating the call for the same machine and keys yields the same
- * record. `used` is the sequence at which the invite was used; a machine that was removed after
- * that point is refused. */
+/* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use
+ * gets a numeric suffix. Repeating the call for the same machine and keys yields the same record.
+ * `used` is the sequence at which the invite was used; a machine that was removed after that point
+ * is refused. */
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
 				  uint64_t used, const char *region, admission_fn fn,
 				  void *userdata);
@@ -209,7 +209,7 @@ void admission_free(struct admission *admission);
 
 /* Time allowed for an admitted machine to sign in with its own keys. */
 #define ARRIVAL_USEC (10 * 60 * 1000000ull)
-/* How long after an invite has ended its guest can still connect and learn why. */
+/* How long a guest can still connect after its invite has ended, to receive the reason. */
 #define ENDED_USEC (10 * 60 * 1000000ull)
 
 struct inviting;

@@ -152,7 +152,7 @@ static bool take_log(struct mesh *mesh)
 	if (!mesh->changed || mesh->meshd->verdict.state != STORE_GOOD)
 		return false;
 	mesh->changed = false;
-	/* Check all removals again: a removal is ignored as long as the machine has a seat. */
+	/* Check all removals again: a removal is ignored while the machine runs a store. */
 	for (struct map_item *i = NULL; (i = map_next(&mesh->members, i));)
 		revoked_learn(mesh->meshd->revoked, i->value);
 	peers = mesh_peers_make(&mesh->members, &mesh->facts, mesh->meshd->machine, mesh->peers,
@@ -174,8 +174,8 @@ void mesh_judged(struct mesh *mesh)
 	if (!mesh)
 		return;
 	changed = take_log(mesh);
-	/* Drop revoked peers regardless of the verdict on the store: damaging the store must not
-	 * prevent a removal. */
+	/* Drop revoked peers even if the store failed its check: a damaged store must not prevent a
+	 * removal. */
 	for (size_t i = mesh->peers ? mesh->peers->n_peers : 0; i-- > 0;) {
 		const struct mesh_peer *peer = &mesh->peers->peers[i];
 
@@ -195,7 +195,7 @@ void mesh_seats(struct mesh *mesh, const struct quorum *quorum)
 	if (!mesh || !mesh->peers)
 		return;
 	note_mark_peers(quorum, mesh->meshd->machine, mesh->peers);
-	/* A removed machine remains a peer until it loses its seat. */
+	/* A removed machine remains a peer for as long as it runs a store. */
 	mesh->changed |= projection_is_live(mesh->projection);
 	observe_peers(mesh);
 	mesh_check_within(mesh, 0);

@@ -11,8 +11,7 @@
 #include "lib/address.h"
 
 #define MESH_KEEPALIVE 25 /* seconds; keeps NAT mappings open */
-/* Leaves room for the 80 bytes that WireGuard over IPv6 adds, on links with an MTU of 1500
- * bytes. */
+/* A link MTU of 1500 bytes minus the 80 bytes of overhead of WireGuard over IPv6. */
 #define MESH_MTU 1420
 
 /* --- wireguard.c: keys, prefixes and the state of a device (pure) */
@@ -40,12 +39,12 @@ char *overlay_text(const struct wireguard_key *public_key);
 
 struct wireguard_peer {
 	struct wireguard_key key;
-	/* For a wanted peer, this is applied only if the device has no endpoint for it or `moved`
-	 * is set. */
+	/* In the wanted state, the endpoint is applied only if `moved` is set or the peer has no
+	 * endpoint on the device. */
 	struct address endpoint;
-	bool moved;	    /* for a wanted peer: replace the device's current endpoint */
+	bool moved;	    /* in the wanted state: replace the peer's current endpoint */
 	int keepalive;	    /* seconds; 0: off */
-	bool preshared;	    /* has a preshared key; never set for a wanted peer */
+	bool preshared;	    /* has a preshared key; never set in the wanted state */
 	uint64_t handshake; /* CLOCK_REALTIME of the last handshake, µs; 0: none */
 	uint64_t received, sent;
 	struct prefix *allowed; /* its allowed IPs */
@@ -118,10 +117,11 @@ int wireguard_decode(const struct nlmsghdr *header, void *device);
 
 /* --- wireguard-text.c: the text protocol of userspace implementations (pure) */
 
-/* It is specified at www.wireguard.com/xplatform, "Cross-platform Userspace Implementation". */
+/* The protocol is specified at www.wireguard.com/xplatform, "Cross-platform Userspace
+ * Implementation". */
 
-/* Returns the request that applies these changes, owned by the caller. It contains the private
- * key. */
+/* Returns the request that applies these changes. The text contains the private key; the caller
+ * frees it. */
 char *wireguard_print_set(const struct wireguard_changes *changes);
 /* Parses the answer to `get=1`. Returns 0, -EBADMSG, or the negative errno in the answer. */
 int wireguard_parse_get(char *text, struct wireguard_device *ret);
@@ -159,7 +159,7 @@ struct local_address {
 };
 struct mesh_route {
 	struct prefix to;
-	struct prefix source; /* family 0: the kernel chooses */
+	struct prefix source; /* source address; family 0: chosen by the kernel */
 };
 struct links {
 	struct local_link *links;
@@ -186,15 +186,15 @@ int link_route_remove(int index, const struct mesh_route *route);
 /* Whether other machines could reach this address; loopback, link-local and overlay addresses are
  * excluded. */
 bool endpoint_is_usable(const struct address *address);
-/* Returns this machine's addresses with the port, private networks first. `reflexive` (may be NULL)
- * is the address that other machines see. The caller owns the list. */
+/* Returns this machine's endpoints (address:port), private addresses first. `reflexive` (may be
+ * NULL) is the address that other machines see. The caller owns the list. */
 char **endpoints_find(const struct links *links, int port, const char *reflexive);
 /* Returns at most `max` endpoints, taken from both ends of the list so that private and public
  * addresses are included. The caller owns the list. */
 char **endpoints_select(char *const *endpoints, size_t max);
 /* Returns the overlay's MTU, derived from the links that have usable addresses. */
 int endpoints_mtu(const struct links *links);
-/* Returns the endpoint to try after `current` (borrowed), or NULL if no other endpoint is usable.
+/* Returns the endpoint (borrowed) to try after `current`, or NULL if no other endpoint is usable.
  * `current` need not be in the list. */
 const char *endpoint_next(char *const *endpoints, const char *current);
 
@@ -209,13 +209,13 @@ struct mesh_peer {
 	char **endpoints; /* endpoints reported by the machine itself */
 	char *endpoint;	  /* last working endpoint, or the one being tried; NULL: none yet */
 	char *bus_key;	  /* nkey with which its local bus authenticates to the store, or NULL */
-	bool seat;	  /* it has a store seat */
+	bool seat;	  /* the machine runs a store */
 };
 /* <state>/peers.json: the data that --prepare needs to bring up the mesh before the bus is
  * running. */
 struct mesh_peers {
 	char *subnet; /* subnet of this machine's containers, or NULL */
-	bool seat;    /* this machine has a store seat */
+	bool seat;    /* this machine runs a store */
 	struct mesh_peer *peers;
 	size_t n_peers;
 };
@@ -228,10 +228,11 @@ bool mesh_has_store(const struct mesh_peers *peers);
  * owns the list. */
 char **mesh_stores(const struct mesh_peers *peers);
 /* Builds the peers from the member records and facts of all machines (machine id → struct member,
- * struct machine_facts). Working endpoints, and the seats with their keys, are taken from `last`.
- * If two machines have the same overlay address or subnet, the one that is not in `last` (or else
- * the later one) is omitted and named in *ret_refused, which the caller owns; if both are in
- * `last`, they keep their previous subnets. Returns NULL if this machine has no record yet. */
+ * struct machine_facts). `last`, the previous peer list, supplies the working endpoints, the seats
+ * and their keys. If two machines have the same overlay address or subnet, the one that is not in
+ * `last` (or the later one, if neither is) is omitted and named in *ret_refused, which the caller
+ * owns; if both are in `last`, they keep their previous subnets. Returns NULL if this machine has
+ * no record yet. */
 struct mesh_peers *mesh_peers_make(const struct map *members, const struct map *facts,
 				   const char *machine, const struct mesh_peers *last,
 				   char ***ret_refused);
@@ -248,8 +249,8 @@ void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *pri
  * that address. */
 size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 		   struct mesh_route **ret);
-/* Lists, as text, the machines whose subnets overlap a local network, or returns NULL. They get no
- * route, because it would divert traffic from that network. */
+/* Lists, as text, the machines whose subnets overlap a local network, or returns NULL. These
+ * machines get no route, because a route would divert traffic from that network. */
 char *mesh_overlaps(const struct mesh_peers *peers, const struct links *links);
 /* Whether `routes` contains an exact match for `route`. */
 bool mesh_has_route(const struct mesh_route *routes, size_t count, const struct mesh_route *route);
@@ -265,7 +266,7 @@ struct device {
 	const struct wireguard_ops *ops; /* NULL: not known yet */
 	int index; /* index of the link when it was last configured; 0: not yet */
 	struct wireguard_device applied; /* the state that was last applied; port 0: unknown */
-	bool settled; /* if set, any difference from `applied` was caused by another program */
+	bool settled; /* any difference from `applied` is now due to another program */
 };
 struct device_wanted {
 	const struct wireguard_device *device;
@@ -293,17 +294,17 @@ struct reach_state {
 	uint64_t asked, answered; /* CLOCK_BOOTTIME of the last echo and answer; 0: none */
 	uint64_t rtt_usec;	  /* round-trip time of the last echo; 0: none */
 	uint64_t began;		  /* CLOCK_BOOTTIME of the first tick */
-	unsigned answers;	  /* number of answers since it became unreachable */
+	unsigned answers;	  /* answers since the machine became unreachable */
 	bool reachable;
-	bool known; /* it has answered, or has had enough time to answer */
+	bool known; /* the machine has answered, or has had time to answer */
 };
 /* Whether an echo is due. Unanswered echoes are repeated at a shorter interval. */
 bool reach_due(const struct reach_state *reach, uint64_t now);
 /* Records the answer to the echo sent at `asked`. Returns true if the machine has become
  * reachable. */
 bool reach_answered(struct reach_state *reach, uint64_t asked, uint64_t now);
-/* Returns true if the machine has become unreachable. `late` is the scheduling delay of this
- * process before this call. */
+/* Returns true if the machine has become unreachable. `late` is how long the scheduler delayed this
+ * process before the call. */
 bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late);
 /* Returns the microseconds since the machine's last answer or, if it has never answered, since the
  * first echo; 0 if it is reachable. */
@@ -325,11 +326,11 @@ void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now);
  * unreachable machine. The interval is below 5 s, so that the new endpoint is set before WireGuard
  * repeats its handshake. */
 #define MESH_CHECK_USEC 4500000ull
-/* Multiplied by the number of members, this gives the minimum interval between polls triggered by
- * changed records. Every machine sees each change, so the whole cluster makes at most 40 polls a
- * second. */
+/* Polls triggered by changed records are at least this interval times the number of members apart.
+ * Every machine sees each change, so the whole cluster makes at most 40 polls a second. */
 #define MESH_JUDGE_USEC 25000ull
-/* Delay before addresses are read after a change, since several addresses often change together. */
+/* Delay between an address change and reading the addresses, because several often change
+ * together. */
 #define MESH_ADDRESSES_USEC 300000ull
 /* Interval between queries for this machine's address as other machines see it. */
 #define MESH_REFLEXIVE_USEC (600 * 1000000ull)
@@ -374,7 +375,7 @@ struct mesh {
 	struct map claims;    /* `10-101-7` → the machine that has claimed this subnet */
 	bool changed;	      /* the records have changed since they were last applied */
 	char *overlaps;	      /* result of mesh_overlaps(), for problem reports; may be NULL */
-	char *refused;	      /* the omitted members that were last logged; may be NULL */
+	char *refused;	      /* the last logged list of omitted members, or NULL */
 
 	struct timer *judge;  /* triggers a poll of the store after a change */
 	uint64_t judge_after; /* earliest time of the next poll (CLOCK_BOOTTIME) */
@@ -397,7 +398,7 @@ int mesh_prepare(const struct meshd_config *config);
  * reason. */
 int mesh_new(struct meshd *meshd, struct mesh **ret);
 void mesh_free(struct mesh *mesh);
-/* Applies the changes in the log if the last verdict on the store is good. Accepts NULL. */
+/* Applies new log entries if the store passed its last check. Accepts NULL. */
 void mesh_judged(struct mesh *mesh);
 /* Marks the peers that have a seat in the quorum. Accepts NULL. */
 void mesh_seats(struct mesh *mesh, const struct quorum *quorum);

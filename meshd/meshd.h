@@ -27,7 +27,7 @@
 #define STORE_RETRY_USEC 50000ull
 #define STORE_RETRY_MAX_USEC 1000000ull
 #define STORE_ASK_USEC 2000000ull /* time limit for one answer from the store or the local bus */
-/* Time limit for the administrator's connection; the store is on loopback and has just answered. */
+/* Timeout for connecting as the administrator; the store is on loopback and has just answered. */
 #define ADMIN_CONNECT_USEC 500000ull
 /* Poll intervals after the bootstrap: the normal one, and the one used while the store, a server or
  * a disk has a problem. */
@@ -54,16 +54,16 @@
 #define SERVER_RESTARTS_MAX 3
 /* A store that does not answer is reported after this time. */
 #define STORE_UNREACHABLE_USEC 5000000ull
-/* How long meshd delays readiness while a new cluster's store does not answer; until the first
- * bootstrap is complete, the cluster has neither operators nor local mirrors. systemd's start
- * timeout is 90 s. */
+/* How long meshd delays readiness while a new cluster's store does not answer. The cluster has no
+ * operators or local mirrors until the first bootstrap is complete. systemd's start timeout is 90
+ * s. */
 #define STORE_CREATE_USEC 60000000ull
 /* Time limits for store.usage and for each step of store.compact. */
 #define USAGE_USEC 15000000ull
 #define COMPACT_USEC 30000000ull
 #define COMPACT_POLL_USEC 200000ull
-/* Extra manifests that a compaction keeps as a margin, because deploys that abort during the
- * compaction append further manifests. */
+/* Number of extra manifests that a compaction keeps, because deploys may append manifests and then
+ * abort while it runs. */
 #define COMPACT_MARGIN 4
 
 struct meshd_config {
@@ -76,7 +76,7 @@ struct meshd_config {
 	char *name;	 /* machine name if there is no member record yet; NULL: host name */
 	char *region;	 /* region to use if there is no member record yet */
 	char *leaf_listen;  /* the store's address:port for leaf links if there is no mesh */
-	char *store_listen; /* loopback address:port for the store's administrator */
+	char *store_listen; /* loopback address:port for admin connections to the store */
 	char *bus_data;	    /* the local bus's JetStream directory */
 	char *store_data;   /* the store's JetStream directory */
 	char *nats_server;  /* name or path of the nats-server program */
@@ -99,8 +99,8 @@ struct permissions {
 };
 /* The users of the local bus, NULL-terminated: one for each daemon, and the operator. */
 extern const char *const permission_users[];
-/* Returns the permissions of a user of this machine's local bus: its endpoints, the verbs that it
- * may request, the subjects that it appends to and the streams that it reads. */
+/* Returns the permissions of a user of this machine's local bus: its endpoints, the requests that
+ * it may send, the subjects that it appends to and the streams that it reads. */
 void permissions_local(const char *user, const char *machine, struct permissions *ret);
 /* Returns the permissions of a machine's leaf link at the store: the union of its users'
  * permissions, restricted to that machine. */
@@ -109,10 +109,10 @@ void permissions_leaf(const char *machine, struct permissions *ret);
  * guest's nats-server is named after the invite's id and has a single user. */
 #define GUEST_USER "meshd"
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret);
-/* The store's administrator. Only meshd on the same machine has its password. The administrator
- * creates and updates the store's streams and moves their leaders. While a store is `closed` (until
- * the outcome of a migration is decided), the administrator may also restore streams and append
- * intent and secrets. */
+/* The store's administrative user, whose password is known only to meshd on the same machine. The
+ * administrator creates and updates the store's streams and moves their leaders. While a store is
+ * `closed` (until the outcome of a migration is decided), the administrator may also restore
+ * streams and append intent and secrets. */
 #define USER_ADMIN "admin"
 void permissions_admin(bool closed, struct permissions *ret);
 /* The administrator's counterpart in the system account. It has the same password and manages the
@@ -123,7 +123,8 @@ void permissions_admin(bool closed, struct permissions *ret);
 #define SYSTEM_STEP_DOWN "$JS.API.META.LEADER.STEPDOWN"
 #define SYSTEM_REMOVE "$JS.API.SERVER.REMOVE"
 void permissions_system(struct permissions *ret);
-/* The user for standard NATS clients. It has the operator's password and an account of its own. */
+/* The user for standard NATS clients. It shares the operator's password but has a separate
+ * account. */
 #define USER_READER "reader"
 void permissions_reader(struct permissions *ret);
 void permissions_clear(struct permissions *permissions);
@@ -147,13 +148,13 @@ struct render_bus {
 };
 struct render_store {
 	const char *machine; /* the machine on which this store runs */
-	const char *listen;  /* loopback host:port for its administrator */
+	const char *listen;  /* loopback host:port for admin connections */
 	const char *admin_password;
 	const char *data;
 	const char *leaf;	     /* host:port where it accepts leaf links */
 	const struct quorum *quorum; /* the quorum, which includes a seat for `machine` */
-	bool unsynced;		     /* while closed: do not sync each entry to disk */
-	bool closed;		     /* its migration is undecided, so no machine may connect */
+	bool unsynced;		     /* with `closed`: do not sync each entry to disk */
+	bool closed;		     /* no machine may connect until the migration commits */
 	const struct leaves *leaves; /* the machines that may connect */
 };
 /* These functions return a nats-server configuration as text, owned by the caller. */
@@ -245,8 +246,8 @@ void identity_public_keys_clear(struct public_keys *keys);
 int identity_mesh_key(const char *directory, struct wireguard_key *ret);
 /* --- operator-key.c */
 
-/* Generates the private key of this machine's first operator in <credentials>/operator.conf, unless
- * the key already exists, and saves the record that meshd later writes to the store. `name` (NULL:
+/* Writes a private key for this machine's first operator to <credentials>/operator.conf, unless the
+ * file already has one, and saves the record that meshd later writes to the store. `name` (NULL:
  * `operator`) is used only for a new key. Returns 0, or a negative errno after logging the
  * reason. */
 int operator_key_make(const char *credentials, const char *state, const char *name);
@@ -290,12 +291,12 @@ struct facts_note {
 };
 DEFINE_MODEL(facts_note);
 
-/* These set *ret to NULL if the file does not exist. They return 0, or a negative errno with
- * `failure` set if it cannot be read. */
+/* These functions set *ret to NULL if the file does not exist. They return 0, or a negative errno
+ * with `failure` set if the file cannot be read. */
 int marker_read(const char *state, struct marker **ret, struct failure *failure);
 int init_request_read(const char *state, struct init_request **ret, struct failure *failure);
 int facts_note_read(const char *state, struct facts_note **ret, struct failure *failure);
-/* These return 0 or a negative errno. */
+/* These functions return 0 or a negative errno. */
 int marker_write(const char *state, const struct marker *marker);
 int init_request_write(const char *state, const struct init_request *request);
 int facts_note_write(const char *state, const struct facts_note *note);
@@ -346,7 +347,7 @@ struct poll {
 	/* The store's PLOYZ_INTENT entry at the marker's sequence; 0 if it was dropped or not
 	 * read. */
 	struct seen marked;
-	struct failure unanswered; /* why a stream of the store is POLL_UNANSWERED */
+	struct failure unanswered; /* the error behind a POLL_UNANSWERED result */
 };
 void poll_free(struct poll *poll);
 DEFINE_CLEANUP(struct poll, poll_free);
@@ -374,7 +375,7 @@ enum store_state {
 	STORE_UNKNOWN,	     /* not polled yet */
 	STORE_UNREACHABLE,   /* the store does not answer */
 	STORE_UNINITIALISED, /* no streams, no marker, no request to create them */
-	STORE_CREATE,	     /* requested streams are missing */
+	STORE_CREATE,	     /* the streams that `init` requested do not exist yet */
 	STORE_TAKE,	     /* good, but the marker is missing or has an older generation */
 	STORE_GOOD,
 	/* Errors: nothing is written to the store until an operator intervenes. */
@@ -383,7 +384,7 @@ enum store_state {
 	STORE_OTHER,	/* not the store that this machine belongs to */
 	STORE_MIXED,	/* its streams have different generations */
 	STORE_OLDER,	/* a lower generation than this machine has seen */
-	STORE_BEHIND,	/* a stream ends before the last entry that was seen */
+	STORE_BEHIND,	/* a stream ends before the last previously seen entry */
 	STORE_DIVERGED, /* an entry differs from the one that was seen */
 };
 extern const char *const store_state_names[];
@@ -418,13 +419,13 @@ int64_t store_accept_generation(const struct marker *known, const struct poll *p
 bool stream_alarm(uint64_t bytes, uint64_t max_bytes);
 /* Whether a stream will soon refuse changes: it is nearly full and does not drop old entries. */
 bool stream_refuses(enum streams_id id, const struct polled_stream *stream);
-/* The action that a local mirror needs, given a good store and marker. */
+/* The action to take on a local mirror once the store and marker have been verified. */
 enum mirror_step {
 	MIRROR_LEAVE,
-	MIRROR_CREATE,	/* missing, and the stream is empty */
-	MIRROR_DELETE,	/* outdated, and the stream is empty */
-	MIRROR_UPDATE,	/* its per-subject limit is wrong */
-	MIRROR_REBUILD, /* missing, outdated or stalled, and the stream has entries */
+	MIRROR_CREATE,	/* the mirror is missing; the stream is empty */
+	MIRROR_DELETE,	/* the mirror is outdated; the stream is empty */
+	MIRROR_UPDATE,	/* the mirror's per-subject limit is wrong */
+	MIRROR_REBUILD, /* the mirror of a non-empty stream is missing, outdated or stalled */
 };
 enum mirror_step mirror_decide(const struct polled_stream *mirror,
 			       const struct polled_stream *stream, const struct marker *marker,
@@ -442,7 +443,7 @@ struct account *account_new(void);
 void account_free(struct account *account);
 /* Counts one entry of a stream: its subject and the size of its payload. */
 void account_entry(struct account *account, const char *subject, int64_t sequence, size_t size);
-/* These functions add the last entry of a namespace's head or of a route claim. */
+/* These functions add a namespace's current head or a current route claim to the account. */
 void account_head(struct account *account, const struct head *head);
 void account_claim(struct account *account, const char *subject, const char *ns);
 /* Fills `usage` with the namespaces, sorted by name. */
@@ -486,8 +487,8 @@ void operator_rm_serve(struct bus_call *call, void *request, void *userdata);
 /* Writes the record of this machine's first operator if the store has none; the last step of
  * records.c. */
 void operators_first(struct meshd *meshd);
-/* Returns the first operator's record for the guard. It is read from the state directory each time,
- * because `init` may write it at any time. */
+/* Returns the first operator's record, for authorising requests. The record is read from the state
+ * directory on every call, because `init` may write it at any time. */
 struct operator_record *operators_local(const char *name, void *userdata);
 void operators_free(struct meshd *meshd);
 
@@ -532,7 +533,8 @@ int snapshot_file(const char *directory, struct failure *failure);
  * the server refused the request. */
 json_t *snapshot_answer(int error, const struct bus_message *reply, struct failure *failure);
 struct snapshot_copy;
-/* `state` is the stream's StreamState, borrowed. Called once, from the loop; may free the copy. */
+/* `state` is the stream's StreamState, borrowed. The callback runs once, from the loop, and may
+ * free the copy. */
 typedef void (*snapshot_copy_fn)(const struct failure *failure, json_t *state, void *userdata);
 /* `fd` is borrowed until the copy is freed. */
 struct snapshot_copy *snapshot_save(struct bus *bus, const char *domain, const char *stream, int fd,
@@ -587,7 +589,7 @@ struct failing {
 };
 
 enum bootstrap_step {
-	BOOTSTRAP_POLL,	   /* the store has not been judged yet, or does not answer */
+	BOOTSTRAP_POLL,	   /* the store has not been checked yet, or does not answer */
 	BOOTSTRAP_WAIT,	   /* waiting for `ployzctl init` */
 	BOOTSTRAP_CREATE,  /* creating the streams of the store */
 	BOOTSTRAP_MIRRORS, /* updating the local mirrors and repairing limits */
@@ -637,11 +639,11 @@ struct meshd {
 	uint64_t retry_usec;	    /* the next retry delay during the bootstrap */
 	struct failing unreachable; /* the store does not answer */
 	struct failing failing;	    /* a bootstrap step is being retried */
-	bool creating;		    /* this process has found a request for a new cluster */
+	bool creating;		    /* this process has read an `init` request */
 	bool settled;		    /* the start-up wait is over; meshd may report readiness */
 	bool marker_failed;	    /* a failure to write the marker has been logged */
 	uint64_t lowered_since;	    /* CLOCK_BOOTTIME when a limit was first found too low, or 0 */
-	bool started;		    /* the first complete bootstrap is done */
+	bool started;		    /* the bootstrap has completed at least once */
 
 	struct lease_copy lease_copy;
 	struct rebuilding *rebuilding; /* the rebuild in progress; NULL: none */
@@ -688,7 +690,7 @@ struct meshd {
 	struct accepting *accepting;
 
 	struct mesh *mesh;		 /* NULL if this machine has no mesh */
-	struct seating *seating;	 /* the quorum */
+	struct seating *seating;	 /* tracks which machines run the store */
 	struct revoked *revoked;	 /* machines that operators have removed */
 	struct store_users *store_users; /* NULL: this machine has no store */
 
@@ -726,7 +728,7 @@ int require_good_store(const struct meshd *meshd, struct failure *failure);
 int require_local_store(const struct meshd *meshd, struct failure *failure);
 
 /* --- records.c */
-/* Notes that this machine's facts have changed; they are written once the store is good. */
+/* Notes that this machine's facts have changed; they are written once the store is usable. */
 void records_changed(struct meshd *meshd);
 struct records_ops {
 	/* Called when all records have been written. */
@@ -773,7 +775,7 @@ json_t *servers_status(const struct meshd *meshd);
 void servers_check(const struct meshd *meshd, struct problem_list *list);
 /* What to do about a server's error, as decided by server_decide() (pure). */
 enum server_step {
-	SERVER_LEAVE,	/* healthy, disk still full, or recently restarted */
+	SERVER_LEAVE,	/* do nothing: healthy, disk still full, or just restarted */
 	SERVER_RESTART, /* ask the supervisor to restart the server */
 	SERVER_GIVE_UP, /* the limit on restarts was reached */
 };

@@ -52,7 +52,7 @@ static void on_done(const struct failure *failure, void *userdata)
 	if (!failure)
 		log_info("%s %s%s", done_texts[operation->verb],
 			 operation->mirror ? "the local mirror of " : "", name);
-	/* Call `fn` from the loop, because it may free the operations. */
+	/* Defer `fn` to the event loop, because the callback may free `operations`. */
 	if (--operations->left == 0)
 		timer_arm(operations->finish, 0);
 }

@@ -3,8 +3,8 @@
  * Records are never deleted; a removed operator's record has no key. */
 #include "meshd/meshd.h"
 
-/* A pending change to an operator. The records of both operators are read, scope_check_change()
- * decides, and the new record is written by compare-and-set. */
+/* A pending change to an operator. The records of the requesting and the affected operator are
+ * read, scope_check_change() decides, and the new record is written by compare-and-set. */
 struct operator_change {
 	LIST_ENTRY(operator_change) entry;
 	struct meshd *meshd;

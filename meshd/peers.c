@@ -1,5 +1,5 @@
-/* Derives the other machines of the mesh from their member records and facts, and the device and
- * routes from those machines (pure). */
+/* Derives the peer list from member records and facts, and derives the WireGuard configuration and
+ * routes from that list (pure). */
 #include "meshd/leaves.h"
 #include "meshd/mesh.h"
 
@@ -166,7 +166,7 @@ struct source {
 	const struct mesh_peers *last;
 };
 
-/* Whether the subnet belongs to this machine, or to one that is or remains a peer. */
+/* Whether the subnet belongs to this machine, or to a machine that is or will remain a peer. */
 static bool is_held(const char *subnet, const struct mesh_peers *peers, const struct source *source)
 {
 	for (size_t i = 0; i < peers->n_peers; i++)
@@ -226,8 +226,8 @@ static void add_peers(struct mesh_peers *peers, const struct source *source, boo
 }
 
 /* Machines that run a store remain peers regardless of their records. Every machine can write
- * member records, and removing such a machine or changing its key would cut all others off from the
- * store. */
+ * member records, and a record that removed a store machine or changed its key would cut all others
+ * off from the store. */
 static void keep_stores(struct mesh_peers *peers, const struct source *source, char ***refused)
 {
 	for (size_t i = 0; source->last && i < source->last->n_peers; i++) {
@@ -244,7 +244,7 @@ static void keep_stores(struct mesh_peers *peers, const struct source *source, c
 	}
 }
 
-/* Seats are taken from the previous peers; a later member record cannot grant one. */
+/* Seat flags are copied from the previous peer list; a later member record cannot set the flag. */
 static void mark_stores(struct mesh_peers *peers, const struct source *source)
 {
 	peers->seat = source->last ? source->last->seat : source->self->seat;
@@ -307,7 +307,7 @@ void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
 		const struct mesh_peer *before = mesh_peers_find(last, peer->machine);
 		const char *claimant = claimant_of(peer->subnet, claims);
 
-		/* A later claim never takes a subnet from a peer. */
+		/* A peer keeps its subnet even if another machine claims it later. */
 		if (!peer->subnet || streq(claimant, peer->machine) ||
 		    (before && streq(before->subnet, peer->subnet)))
 			continue;

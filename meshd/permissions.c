@@ -1,7 +1,7 @@
 /* Defines the subjects that each user of the bus may publish and subscribe to (pure).
  *
- * No user may delete or purge a stream of the store, or delete its entries. Rollups are not covered
- * by permissions, so the streams themselves refuse them. */
+ * No user may delete or purge a stream of the store, or delete its entries. Permissions cannot
+ * restrict rollups, so the streams are configured to refuse them. */
 #include "meshd/meshd.h"
 
 /* A user's permissions, in addition to the requests listed in lib/askers.def. Each stream is
@@ -28,7 +28,7 @@ static const char letters[STREAMS_COUNT + 1] = {
 /* Manifests contain environment variables and files, so only leased, placerd and operators may read
  * them. Secrets are sealed, and are read by leased and operators. meshd reads both only to count
  * their sizes, and only from the store. A consumer can deliver to subjects on which its creator may
- * not publish, so a user may create one only where reading entry by entry is not enough. */
+ * not publish, so users may create consumers only where reading single entries is not enough. */
 static const struct user users[] = {
 	{ .name = "meshd",
 	  .reads = "",
@@ -65,9 +65,10 @@ const char *const permission_users[] = { "meshd", "leased", "placerd",	   "route
  * the stream. */
 static const char *const reading[] = { "STREAM.INFO.%s", "STREAM.MSG.GET.%s", NULL };
 static const char *const following[] = { "CONSUMER.CREATE.%s.>", "CONSUMER.DELETE.%s.*", NULL };
-/* Other requests that standard clients send. Daemons and mirrors use direct consumers, which are
- * not listed; their random names protect these consumers from CONSUMER.DELETE. CONSUMER.MSG.NEXT is
- * left out: the server would deliver to any reply subject, including one that deletes a stream. */
+/* Other requests that standard clients send. The direct consumers of daemons and mirrors do not
+ * appear in consumer lists and have random names, which protects them from CONSUMER.DELETE.
+ * CONSUMER.MSG.NEXT is left out: the server would deliver to any reply subject, including one that
+ * deletes a stream. */
 static const char *const browsing[] = { "INFO",
 					"STREAM.NAMES",
 					"STREAM.LIST",
@@ -80,8 +81,8 @@ static const char *const unnamed[] = { "CONSUMER.CREATE.%s", NULL };
 static const char *const managing[] = { "STREAM.INFO.%s",	 "STREAM.CREATE.%s",
 					"STREAM.UPDATE.%s",	 "STREAM.LEADER.STEPDOWN.%s",
 					"STREAM.PEER.REMOVE.%s", NULL };
-/* A local mirror, in the machine's own domain, is replaced by a snapshot of the store if the mirror
- * has an earlier generation or has stalled. */
+/* Requests in the machine's own domain that manage a local mirror. An outdated or stalled mirror is
+ * replaced with a snapshot of the store. */
 static const char *const mirroring[] = { "STREAM.INFO.%s",
 					 "STREAM.CREATE.%s",
 					 "STREAM.UPDATE.%s",
@@ -209,7 +210,8 @@ static bool asks(const char *user, const char *daemon)
 }
 
 /* A daemon may reply to the inboxes of the users that may send it requests. nats-server's
- * allow_responses is not used, because it also stores the reply subject of every stream entry. */
+ * allow_responses is not used, because the server would then also keep the reply subject of every
+ * stream entry. */
 static void add_answering(char ***publish, const char *daemon)
 {
 	for (const char *const *user = permission_users; *user; user++)
@@ -234,8 +236,8 @@ static const struct user *user_find(const char *name)
 	return NULL;
 }
 
-/* Adds the subjects for messages to the store and to other machines. They apply both to a local
- * user and to the leaf link. */
+/* Adds the subjects for messages to the store and to other machines. These permissions apply both
+ * to a local user and to the leaf link. */
 static void add_outgoing(char ***publish, const struct user *user, const char *machine)
 {
 	if (user->reports)
@@ -279,7 +281,7 @@ void permissions_local(const char *name, const char *machine, struct permissions
 }
 
 /* nats-server 2.15 enforces these permissions; 2.10 sends them to the other end of the link and
- * relies on the server there. */
+ * relies on that server to enforce them. */
 void permissions_leaf(const char *machine, struct permissions *ret)
 {
 	*ret = (struct permissions){ 0 };
@@ -287,14 +289,14 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 		if (!streq(users[i].name, USER_OPERATOR))
 			add_endpoints(&ret->subscribe, users[i].name, machine);
 		add_outgoing(&ret->publish, &users[i], machine);
-		/* Exclude the daemons' longer inbox subjects, on which only the store publishes:
-		 * the store announces each subscription to every leaf that may publish to its
+		/* Exclude the daemons' longer inbox subjects. Only the store publishes on them, and
+		 * it would announce each subscription to every leaf that may publish to its
 		 * subject. */
 		add(&ret->publish, xasprintf("_INBOX.%s.%s", users[i].name,
 					     streq(users[i].name, USER_OPERATOR) ? ">" : "*.*.*"));
 	}
 	/* nats-server sends a stream's subscription to the leaf only if a permitted subject falls
-	 * under that subscription, and it overlooks subjects that end with two wildcards. */
+	 * under that subscription, and this check misses subjects that end with two wildcards. */
 	add(&ret->publish, subject_to_store(STATUS_ALL));
 	add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	add(&ret->subscribe, xasprintf("_INBOX.*.%s.>", machine));
@@ -307,14 +309,14 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	add(&ret->subscribe, xstrdup("$JSC.R.>"));
 	add(&ret->subscribe, xstrdup("$JS.M.>"));
 	add(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */
-	/* Messages within a machine are not encrypted. The machine's own server keeps them off the
-	 * link, whatever subscriptions the store announces. */
+	/* Messages within a machine are not encrypted. The local server therefore never sends them
+	 * over the link, even if the store subscribes to them. */
 	add(&ret->withheld, xasprintf(SUBJECT_PREFIX "%s.>", machine));
 	add(&ret->withheld, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	add(&ret->withheld, xasprintf("_INBOX.*.%s.>", machine));
 }
 
-/* The reader has access to the same local streams as an operator, and may use pull consumers. */
+/* USER_READER has access to the same local streams as an operator, and may use pull consumers. */
 void permissions_reader(struct permissions *ret)
 {
 	static const char *const pulling[] = { "CONSUMER.MSG.NEXT.%s.*", NULL };

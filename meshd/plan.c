@@ -43,7 +43,7 @@ char *plan_name_attempt(const char *name, unsigned attempt)
 	return xasprintf("%.*s%s", (int)length, name, suffix);
 }
 
-/* 0 and 255 are not used as the third octet, because people would mistake them for errors. */
+/* 0 and 255 are not used as the third octet, because such subnets look like mistakes. */
 #define SUBNET_FIRST 1
 #define SUBNET_COUNT 254
 
@@ -163,7 +163,7 @@ struct member *plan_member(const struct member *actual, const struct plan_machin
 		wanted->seat = machine->seat;
 		strbuf_puts(&why, "first record");
 	}
-	/* Another machine admitted this one, which has now reached the store with its own keys. */
+	/* This machine was admitted by a peer and has now reached the store with its own keys. */
 	if (wanted->life_cycle == MACHINE_JOINING) {
 		wanted->life_cycle = MACHINE_ACTIVE;
 		strbuf_puts(&why, "arrived");

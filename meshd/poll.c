@@ -173,7 +173,7 @@ static void on_marked(_unused_ const struct failure *failure, const struct strea
 	struct polling *polling = userdata;
 
 	polling->marked_request = NULL;
-	/* If a later entry is returned, the marked one was dropped. */
+	/* If a later entry is returned, the entry named in the marker has been dropped. */
 	if (entry && (int64_t)entry->sequence == polling->marked.sequence)
 		polling->poll->marked = (struct seen){
 			.sequence = polling->marked.sequence,

@@ -49,7 +49,7 @@ static bool is_written(const char *path, const char *text, gid_t group)
 	       file_read(path, RENDERED_MAX, &last, NULL) == 0 && streq(last, text);
 }
 
-/* The file contains passwords. Its group is set before the rename, which triggers the server's
+/* The file contains passwords. Its group is set first, because the rename triggers the server's
  * reload. */
 static int write_rendered(const char *directory, const char *name, char *text)
 {

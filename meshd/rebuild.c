@@ -1,10 +1,9 @@
 /* Rebuilds a local mirror from a snapshot of the store's stream.
  *
- * nats-server 2.10 also checks an entry's compare-and-set header in a mirror, against the mirror's
- * own content. If the mirror lacks an earlier entry that the stream has dropped, the mirror stops
- * permanently at that point. A mirror of a non-empty stream is therefore restored from a snapshot,
- * after which it follows the stream again. The old mirror is deleted only after the snapshot is
- * complete. */
+ * In nats-server 2.10, a mirror checks each entry's compare-and-set header against its own content.
+ * If the mirror lacks an earlier entry that the stream has dropped, the mirror stops permanently at
+ * that point. A mirror of a non-empty stream is therefore restored from a snapshot, after which it
+ * follows the stream again. The old mirror is deleted only after the snapshot is complete. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -35,8 +34,8 @@ void rebuild_free(struct meshd *meshd)
 	free(rebuilding);
 }
 
-/* nats-server makes one snapshot of a stream at a time and refuses the others. After a migration
- * all machines request one at once, so their retries must be spread out. */
+/* nats-server makes one snapshot of a stream at a time and refuses concurrent requests. After a
+ * migration all machines request one at once, so their retries must be spread out. */
 static uint64_t retry_usec(void)
 {
 	crypto_prepare();
@@ -56,7 +55,7 @@ static void finish(const struct failure *failure, _unused_ json_t *state, void *
 	else
 		log_info("rebuilt the local mirror of %s from the store", name);
 	rebuild_free(meshd);
-	/* Cancel a poll that may have seen the mirror as absent; it would trigger another
+	/* Cancel a poll that may have seen the mirror as absent; its result would trigger another
 	 * rebuild. */
 	if (!failure)
 		poll_cancel(steal(meshd->polling));

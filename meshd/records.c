@@ -1,6 +1,6 @@
 /* Writes this machine's facts, member record, name, subnet and region.
  *
- * Each is read from the stream's leader and written by compare-and-set, but only if it has
+ * Each record is read from the stream's leader and written by compare-and-set, but only if it has
  * changed. */
 #include "meshd/meshd.h"
 
@@ -220,7 +220,7 @@ static void write_facts(struct meshd *meshd, const struct machine_facts *actual,
 	free(steal(meshd->wanted_why));
 	meshd->facts_wanted = plan_facts(actual, &machine, &meshd->wanted_why);
 	if (!meshd->facts_wanted) {
-		/* The facts are unchanged. This implies that an entry exists. */
+		/* The facts are unchanged, so an entry must exist. */
 		if (note_confirm(meshd, actual ? actual->nonce : NULL) == 0)
 			step(meshd, RECORD_MEMBER);
 	} else if (note_pending(meshd, actual) == 0) {
@@ -267,7 +267,7 @@ static void on_check(_unused_ const struct failure *failure, const struct stream
 
 	meshd->facts_check = NULL;
 	facts = decode(&machine_facts_schema, entry, &why);
-	/* A leader that has just been replaced may answer with an earlier entry. */
+	/* A former leader that has just been replaced may answer with an earlier entry. */
 	if (facts && entry->sequence > meshd->facts_sequence && !is_own(meshd, facts))
 		report_clone(meshd, facts, entry->sequence);
 }
@@ -288,7 +288,8 @@ void records_removed(struct meshd *meshd, const struct member *member)
 	poll_within(meshd, WATCH_ERROR_USEC);
 }
 
-/* Adopts the record from the log. Returns false with `failure` set if it cannot be decoded. */
+/* Adopts the record from the log. Returns false with `failure` set if the record cannot be
+ * decoded. */
 static bool take_member(struct meshd *meshd, const struct stream_entry *entry,
 			struct failure *failure)
 {

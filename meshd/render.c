@@ -1,7 +1,7 @@
 /* Renders the configurations of the two nats-servers (pure). */
 #include "meshd/meshd.h"
 
-/* Subjects on which the reader's push consumers deliver. */
+/* Subjects on which the push consumers of USER_READER deliver. */
 #define READER_INBOXES "\"_INBOX." USER_READER ".>\""
 
 /* Strings in nats-server's configuration are quoted as in JSON. */
@@ -108,8 +108,8 @@ static void accounts_end(struct strbuf *out)
 	strbuf_puts(out, "\t\t]\n\t}\n}\n");
 }
 
-/* Without this limit, JetStream uses three quarters of the disk's free space at start-up, and would
- * refuse to create its streams on a nearly full disk. */
+/* Without this limit, JetStream would set its limit to three quarters of the free disk space at
+ * start-up, and would refuse to create its streams on a nearly full disk. */
 static void file_store(struct strbuf *out)
 {
 	strbuf_printf(out, "\tmax_file_store: %llu\n", FILE_STORE_MAX_BYTES);
@@ -242,7 +242,7 @@ static void cluster(struct strbuf *out, const struct quorum *quorum, const struc
 		return;
 	name = xasprintf("ployz-%lld-%s", (long long)quorum->generation, quorum->cluster);
 	listen = seat_address(own, ROUTE_PORT);
-	/* A migration places the first replica of a stream by this tag. */
+	/* A migration uses this tag to place the first replica of each stream. */
 	row(out, 0, "server_tags", own->machine);
 	strbuf_puts(out, "cluster {\n");
 	row(out, 1, "name", name);
@@ -290,9 +290,9 @@ static void leaf_users(struct strbuf *out, const struct render_store *store, boo
 			permissions_guest(store->machine, leaf->machine, &may);
 		else
 			permissions_leaf(leaf->machine, &may);
-		/* Without any key, nats-server would bind a leaf to its default account and keep it
-		 * there. A closed store therefore lists the keys, but only for a connection type
-		 * that it does not offer. */
+		/* If no keys were listed, nats-server would permanently bind a leaf to the default
+		 * account. A closed store therefore lists the keys, but only for a connection type
+		 * that the store does not accept. */
 		user(out, &who, store->closed ? "WEBSOCKET" : "LEAFNODE", &may);
 	}
 }
@@ -300,8 +300,8 @@ static void leaf_users(struct strbuf *out, const struct render_store *store, boo
 /* Ends the members' account and begins the guests' account. A leaf link can ignore permissions, but
  * cannot leave its account. All guests share one account, which exists even without guests, because
  * imports do not work in an account that a reload adds. Every account has the server's own
- * services, and nats-server 2.10 lets a request to them name another account; the mappings discard
- * such requests. */
+ * services, and nats-server 2.10 lets a request to these services specify another account; the
+ * mappings discard such requests. */
 static void guests_begin(struct strbuf *out, const char *machine)
 {
 	_cleanup_free_ char *admit = subject_make(SUBJECT_ADMIT, machine, NULL);
@@ -335,8 +335,8 @@ char *render_store(const struct render_store *store)
 	/* With compression enabled, nats-server 2.10 executes commands before the link has
 	 * authenticated, and crashes. */
 	strbuf_puts(&out, "\tcompression: off\n");
-	/* nats-server 2.10 accepts a link that names neither key nor user, and binds it to this
-	 * account. */
+	/* nats-server 2.10 accepts a link that presents neither a key nor a user, and binds it to
+	 * this account. */
 	strbuf_puts(&out, "\tauthorization { account: ANONYMOUS }\n}\n");
 	cluster(&out, store->quorum, own);
 	accounts_begin(&out, STORE_DOMAIN, own->id ? store->admin_password : NULL);

@@ -7,9 +7,9 @@
 
 #include <sodium.h>
 
-#define REVOKED_MAX 1024 /* bounds the file; the oldest is dropped */
-/* Delay before a seat appends a removal again. Other machines add a random delay, so that few of
- * them write. */
+#define REVOKED_MAX 1024 /* maximum removals saved; the oldest is dropped first */
+/* Delay before a store machine appends a removal again. Other machines add a random delay, so that
+ * only a few of them append it too. */
 #define REPAIR_USEC 500000u
 #define REPAIR_SPREAD_USEC 5000000u
 
@@ -91,9 +91,9 @@ void revoked_learn(struct revoked *revoked, const struct member *member)
 		log_failure(&failure);
 }
 
-/* Only a seat with a working store accepts this request, because the sender could append the
- * removal to that store anyway. Any other machine may have been offline and may still have a
- * removed machine as a peer. */
+/* Only a machine with a working store accepts this request, because the sender could append the
+ * removal to that store anyway. Other machines refuse it: they may have been offline, so the sender
+ * may itself be a removed machine. */
 bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request)
 {
 	const struct member *removal = request;

@@ -1,14 +1,14 @@
 /* Watches the machine's two nats-servers and their disks.
  *
  * After a failed write, a server may store nothing until it is restarted, even if there is free
- * space again. meshd then asks the supervisor to restart it. Each restart is reported, and their
- * number is limited. */
+ * space again. meshd then asks the supervisor to restart it. Each restart is reported, and the
+ * number of restarts is limited. */
 #include "meshd/meshd.h"
 
 #include <sys/statvfs.h>
 
-/* Since 2.14 a server keeps reporting the error of the failed write. Earlier versions disable
- * JetStream, which the rendered configurations always enable, and report only that. */
+/* nats-server 2.14 and later keep reporting the write error. Earlier versions report only that
+ * JetStream is not enabled, although the rendered configurations always enable it. */
 static bool stores_nothing(const char *error)
 {
 	return stream_disk_full(error, NULL, NULL) || strstr(error, "JetStream not enabled");
@@ -30,7 +30,7 @@ bool server_has_room(const struct watched_server *server, uint64_t bytes)
 	return !server->size || server->room >= 2 * bytes + DISK_ROOM_BYTES;
 }
 
-/* The supervisor watches the directory: ployz-restart@.path, or `ployzctl dev`. */
+/* The supervisor (ployz-restart@.path or `ployzctl dev`) watches the directory. */
 static int request_restart(const struct meshd_config *config, const char *name)
 {
 	_cleanup_free_ char *directory = xasprintf("%s/" SERVERS_RESTART, config->daemon.run);
@@ -100,8 +100,8 @@ static void poll_disk(struct watched_server *server)
 	report_disk(server);
 }
 
-/* A store that was removed from the quorum disables JetStream, as it does on a full disk. If it
- * were restarted, nats-server 2.10 could count it as a member again. */
+/* A store that was removed from the quorum disables JetStream, just as a store with a full disk
+ * does. If the removed store were restarted, nats-server 2.10 could count it as a member again. */
 static bool is_leaving(const struct watched_server *server)
 {
 	const struct meshd *meshd = server->meshd;
@@ -117,7 +117,7 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 
 	server->request = NULL;
 	if (failure)
-		return; /* a failure to answer is reported by the stream poll */
+		return; /* the stream poll reports a server that does not answer */
 	/* nats-server 2.10 renames a stream's directory while deleting it, and then mistakes the
 	 * renamed directory for a stream; ignore that error. */
 	if (error && strstr(error, "stream 'PLOYZ > ."))

@@ -1,4 +1,4 @@
-/* Copies a stream into a file, and from a file into a server (nats-server 2.10: STREAM.SNAPSHOT,
+/* Saves a stream to a file, and restores a stream from a file (nats-server 2.10: STREAM.SNAPSHOT,
  * STREAM.RESTORE). */
 #include "meshd/meshd.h"
 

@@ -13,8 +13,8 @@ static char *path_of(const struct meshd_config *config)
 	return xasprintf("%s/store/store.conf", config->daemon.run);
 }
 
-/* systemd misses configuration changes made during a reload. If this file exists after the reload,
- * the server is reloaded again. */
+/* systemd misses configuration changes made during a reload. If the file at this path exists after
+ * the reload, the server is reloaded again. */
 static char *reload_request_path(const struct meshd_config *config)
 {
 	return xasprintf("%s/store/reload", config->daemon.run);
@@ -150,8 +150,8 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 			   : map_remove(&users->members, machine));
 }
 
-/* As with the mesh, the store is checked first: if it has lost entries, the machines that still
- * have them must stay connected. */
+/* Check the store first, as for the mesh: if the store has lost entries, the machines that still
+ * have those entries must stay connected. */
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
 	struct store_users *users = userdata;

@@ -57,7 +57,7 @@ bool stream_refuses(enum streams_id id, const struct polled_stream *stream)
 	return !streams_rows[id].discard_old && stream_alarm(stream->bytes, stream->max_bytes);
 }
 
-/* Since 2.11, nats-server adds this key to a stream's metadata. */
+/* nats-server 2.11 and later add an API level to each stream's metadata. */
 static bool has_api_level(const struct polled_stream *stream)
 {
 	return json_object_get(json_object_get(stream->config, "metadata"), "_nats.level");
@@ -224,8 +224,8 @@ static struct store_verdict judge_content(const struct marker *marker, const str
 		    seen->time_usec && stream->last_time_usec != seen->time_usec)
 			return verdict_of(STORE_DIVERGED, i, seen->sequence, seen->sequence);
 	}
-	/* A mirror may have followed the store past the marked entry, so only the marker still has
-	 * that entry's original timestamp. */
+	/* A mirror may have followed the store past the entry named in the marker, so only the
+	 * marker still has that entry's original timestamp. */
 	if (intent && marked->sequence && marked->sequence == intent->sequence &&
 	    intent->time_usec && marked->time_usec != intent->time_usec)
 		return verdict_of(STORE_DIVERGED, STREAMS_INTENT, intent->sequence,

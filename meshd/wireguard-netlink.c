@@ -154,8 +154,8 @@ struct nlmsghdr *wireguard_encode_set(void *buffer, size_t size, uint16_t family
 
 /* --- decoding the state of a device */
 
-/* Each function handles one attribute at its nesting level. Lengths are checked although they come
- * from the kernel. */
+/* Each function handles one attribute at its nesting level. Lengths are checked even though the
+ * messages come from the kernel. */
 
 static bool copy(const struct nlattr *attr, void *to, size_t size)
 {

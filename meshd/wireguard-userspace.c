@@ -11,10 +11,10 @@
 
 #define DIRECTORY "/run/wireguard"
 #define SOCKET_PATH DIRECTORY "/%s.sock"
-/* The socket exists a moment before the program accepts connections. */
+/* The socket is created shortly before the program starts accepting connections. */
 #define ACCEPT_MS 20
-/* The program answers from memory, so the timeout is short. A timeout is reported, and the request
- * is repeated later. */
+/* The program needs no I/O to answer, so the timeout is short. A timeout is reported, and the
+ * request is repeated later. */
 #define ANSWER_SECONDS 1
 #define ANSWER_MAX (4u << 20) /* the answer for 200 peers takes 60 KiB */
 #define GET "get=1\n\n"

@@ -4,9 +4,8 @@
 #include <unistd.h>
 
 #define REPEAT_USEC 100000ull /* interval between attempts at a step */
-#define REPEAT_SLOW_USEC                                                        \
-	1000000ull /* longer interval, used once the step has run for STEP_USEC \
-		    */
+/* Longer interval, used once the step has run for STEP_USEC. */
+#define REPEAT_SLOW_USEC 1000000ull
 #define ELECTION_ASK_USEC 250000ull
 
 /* clang-format off */
@@ -189,7 +188,7 @@ static void on_answered(void *userdata)
 	}
 }
 
-/* While the directory PLOYZ_FAILPOINT has a file _cluster.STEP, a change waits before that step. */
+/* A change pauses before STEP as long as the file $PLOYZ_FAILPOINT/_cluster.STEP exists. */
 static bool is_stopped(struct change *change)
 {
 	const char *directory = getenv("PLOYZ_FAILPOINT"), *name = (*change->step)->name;
@@ -204,8 +203,8 @@ static bool is_stopped(struct change *change)
 	return true;
 }
 
-/* A Raft group drops requests during an election, and writers are blocked while the steps that use
- * this timeout run. The timeout therefore starts short, and grows to allow for slow servers. */
+/* A Raft group drops requests during an election, and the steps that use this timeout block
+ * writers. The timeout therefore starts short, and grows to allow for slow servers. */
 static uint64_t election_usec(const struct change *change)
 {
 	uint64_t usec = ELECTION_ASK_USEC + (boot_now_usec() - change->began) / 8;
@@ -277,7 +276,8 @@ static bool replaces_empty_store(const struct meshd *meshd, const struct quorum_
 	       !meshd->marker->seen[STREAMS_MANIFESTS].sequence;
 }
 
-/* A failed change may wait forever for a store that never returns, so a recovery may replace it. */
+/* A failed change may wait forever for a store that never comes back, so a recovery may supersede
+ * the change. */
 static int check_order(const struct meshd *meshd, const struct quorum_order *order,
 		       struct failure *failure)
 {

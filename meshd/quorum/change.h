@@ -9,8 +9,8 @@
 #include "meshd/meshd.h"
 
 #define STEP_USEC 30000000ull /* long enough for a server start and two elections */
-/* A reconfiguration takes effect some time after it is acknowledged, so it is not repeated within
- * this interval. */
+/* Minimum interval between reconfiguration requests, which take effect only some time after they
+ * are acknowledged. */
 #define ORDER_USEC 1000000ull
 
 enum step_result { STEP_DONE, STEP_REPEAT, STEP_FAILED };
@@ -63,7 +63,7 @@ struct change {
 	struct held_lease *lease;
 	struct lease_watch *leases; /* watch on the lease bucket, kept for one step only */
 	enum prune_order pruning;   /* the next action of step_prune */
-	/* The new servers are filled with fsync disabled, then restarted. */
+	/* The new servers load the data without fsync and are then restarted. */
 	bool unsynced;
 	bool needs_lease; /* losing the lease ends the change */
 	uint64_t paused;  /* when the store was paused (boot-time clock); 0: not paused */
@@ -75,7 +75,7 @@ struct change {
 	uint64_t scaled;
 	/* When a reconfiguration of the servers was last requested (boot-time clock). */
 	uint64_t ordered;
-	char **newcomers; /* machines that get a seat */
+	char **newcomers; /* machines that join the quorum */
 	char **attached;  /* machines that have connected to the new store */
 	json_t *meta;	  /* ClusterInfo of the JetStream meta group, or NULL */
 	int64_t amended;  /* bytes of UPLOAD_RECORDS that the store has accepted */
@@ -96,16 +96,16 @@ enum step_result step_wait(struct change *change, const char *format, ...) _prin
 enum step_result step_answered(struct change *change);
 /* Stores the answers to the batch_streams() requests, which must come first in the batch. */
 enum step_result step_take_streams(struct change *change);
-/* Returns STEP_DONE if this Raft group has a leader and every awaited seat (see step_awaits()) is
- * current in it. */
+/* Returns STEP_DONE if this Raft group has a leader and is up to date on every machine for which
+ * step_awaits() is true. */
 enum step_result step_current(struct change *change, const char *what, const json_t *cluster);
-/* Sends JSZ to the server of each awaited seat. */
+/* Sends JSZ to the store on each machine for which step_awaits() is true. */
 void step_ask_servers(struct change *change);
-/* Saves a modified copy of the note as the current note. */
+/* Replaces this machine's quorum note with a modified copy, and saves it. */
 enum step_result step_update(struct change *change, struct quorum_note *note);
-/* Exchanges notes with every machine that is reachable. */
+/* Exchanges quorum notes with every reachable machine. */
 void step_sync_all(struct change *change);
-/* Returns STEP_DONE if every other awaited seat is running its server. */
+/* Returns STEP_DONE if the store runs on every other machine for which step_awaits() is true. */
 enum step_result step_servers_run(struct change *change);
 /* Whether steps must wait for this seat. With METHOD_SEATS, they do not wait for existing seats
  * that are unreachable. */

@@ -37,7 +37,7 @@ static const struct store_probe *probe_of(const struct quorum_plan *plan, const 
 	return view ? view->probe : NULL;
 }
 
-/* Returns the first current seat that answers and remains in `quorum`, or NULL. */
+/* Returns the first current store machine that answers and remains in `quorum`, or NULL. */
 static const char *first_answering(const struct quorum_plan *plan, const struct quorum *quorum)
 {
 	for (size_t i = 0; i < quorum->n_seats; i++)
@@ -74,7 +74,7 @@ static const char *zone_neighbour(const struct quorum_plan *plan, const struct q
 	return NULL;
 }
 
-/* Why the machine cannot get a seat even with --force, or NULL. */
+/* Returns why the machine cannot run a store even with --force, or NULL if it can. */
 static char *obstacle(const struct quorum_plan *plan, const struct probed_machine *view)
 {
 	if (!view->probe)
@@ -120,7 +120,7 @@ static bool is_listed(const struct choice *choice, const struct probed_machine *
 	       strv_contains(with, view->name);
 }
 
-/* Sets `unfit` for every machine without a seat. Returns the first machine that is suitable for
+/* Sets `unfit` for every machine without a store. Returns the first machine that is suitable for
  * `quorum`, or NULL; *ret_forced receives the first that would be suitable with --force. */
 static struct probed_machine *judge_candidates(struct choice *choice, const struct quorum *quorum,
 					       struct probed_machine **ret_forced)
@@ -402,8 +402,8 @@ static bool is_empty(const struct quorum_plan *plan)
 	       !plan->streams[STREAMS_SECRETS].sequence;
 }
 
-/* A backup may replace either the store that it was made from, provided that store is lost, or the
- * empty store of a cluster with the same name. */
+/* A backup may replace either its original store, if that store is lost, or the empty store of a
+ * cluster with the same name. */
 static int require_replaceable(struct choice *choice, const struct backup_ref *backup)
 {
 	const struct quorum_plan *plan = choice->plan;

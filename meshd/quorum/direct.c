@@ -3,8 +3,9 @@
  * A TCP connection carries one request and one answer. Each consists of a length (4 bytes, big
  * endian), a nonce and a crypto_secretbox of JSON: {"verb", "body"} for the request, and {"ok"} or
  * {"code", "message", "hint"} for the answer. WireGuard authenticates only the machine; the
- * encryption keys prove that the sender is its meshd and not another program. They are derived from
- * the two machines' WireGuard keys, and the answer's key also depends on the request's nonce. */
+ * encryption keys prove that the sender is meshd and not another program on that machine. The keys
+ * are derived from the two machines' WireGuard keys, and the answer's key also depends on the
+ * request's nonce. */
 #include "meshd/meshd.h"
 
 #include <sodium.h>
@@ -269,7 +270,7 @@ static void call_new(struct direct *direct, int fd, const struct contact *peer)
 		call_free(call);
 }
 
-/* Any program on a machine can connect. At the limit, the oldest idle connection is closed. */
+/* Any program on a peer can connect, so at the limit the oldest idle connection is closed. */
 static bool make_room(struct direct *direct, const char *machine)
 {
 	struct direct_call *call, *idle = NULL;

@@ -1,5 +1,5 @@
-/* Loads a stream's snapshot into this machine's store of the next generation, and flushes the
- * store's files to disk. */
+/* Loads a stream's snapshot into this machine's next-generation store, and flushes the store's
+ * files to disk. */
 #include "meshd/meshd.h"
 
 #include <fcntl.h>
@@ -237,7 +237,7 @@ static int start_flush(const char *directory, int result)
 	return error;
 }
 
-/* After a power cut, the server may have only part of what it had received. */
+/* After a power cut, the server may have lost some of the entries that it received. */
 static bool is_uninterrupted(const struct seating *seating, struct direct_call *call)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

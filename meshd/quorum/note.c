@@ -159,8 +159,8 @@ static bool merge_current(struct quorum_note *note, const struct map *operators,
 	return true;
 }
 
-/* The quorum that results from a join is unsigned. A machine that has also missed the preceding
- * change first adopts the signed quorum from that change, to learn which machines have a seat. */
+/* The quorum that results from a join is unsigned. If a machine has also missed the preceding
+ * change, it first adopts that change's signed quorum to learn which machines run a store. */
 static bool merge_quorums(struct quorum_note *note, const char *store, const struct map *operators,
 			  const char *from, const struct quorum_sync *sync)
 {
@@ -175,7 +175,7 @@ static bool merge_quorums(struct quorum_note *note, const char *store, const str
 	return true;
 }
 
-/* A machine ignores announcements while it is executing a change itself. */
+/* A machine ignores announced migrations while it is executing a change itself. */
 static bool merge_next(struct quorum_note *note, const char *store, const char *from,
 		       const struct quorum *sent)
 {
@@ -210,8 +210,8 @@ bool note_merge(struct quorum_note *note, const char *store, const struct map *o
 
 /* --- values and rules derived from a quorum */
 
-/* Comparing revisions is not enough, because a recovery on a machine that has missed a change
- * reuses a revision. */
+/* Comparing revisions is not enough, because a recovery reuses a revision number if its machine has
+ * missed a change. */
 bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
 		     int64_t generation)
 {
@@ -244,7 +244,7 @@ char *note_rules(const char *device, const char *overlay, const struct quorum *q
 {
 	struct strbuf out = STRBUF_INIT;
 
-	/* Declaring the table first lets the deletion succeed even if the table did not exist. */
+	/* Declare the table first, so that deleting it succeeds even if it did not exist. */
 	strbuf_printf(&out, "table inet %s-stores\ndelete table inet %s-stores\n", device, device);
 	if (!quorum)
 		return strbuf_steal(&out);

@@ -6,7 +6,7 @@
 
 #define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
-/* Limit on concurrent calls per verb. Any operator may send them, and they share the direct
+/* Limit on concurrent calls per verb. Any operator may make these calls, which share the direct
  * connections with quorum changes. */
 #define REQUESTS_MAX 8
 
@@ -147,7 +147,7 @@ static struct quorum_plan *observed(const struct planning *planning)
 	return plan;
 }
 
-/* Adds what choose.c leaves out: random ids, and the seats' keys and endpoints. */
+/* Adds the fields that choose.c leaves unset: random ids, and the seats' keys and endpoints. */
 static void complete(struct quorum_order *order, const struct meshd *meshd)
 {
 	const struct mesh *mesh = meshd->mesh;
@@ -191,7 +191,7 @@ static void decide(struct planning *planning)
 	planning_end(planning, r < 0 ? &failure : NULL, plan);
 }
 
-/* With outdated member records, a machine that was just removed could get a seat. */
+/* With outdated member records, a machine that was just removed could be chosen to run a store. */
 static bool lacks_members(const struct planning *planning)
 {
 	const struct meshd *meshd = planning->meshd;

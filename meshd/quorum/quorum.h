@@ -1,10 +1,11 @@
 /* Determines which machines run the store (the seats of the quorum), and changes that set.
  *
  * Changing between three and five stores, or replacing one of them, adds servers to the running
- * cluster and removes others. Every other change is a migration to the next generation. One side of
- * a migration is always a single store, and its machine is the coordinator: it alone decides the
- * outcome, with one write of its note. This costs no availability, because the cluster depends on
- * this machine just before or just after the migration anyway. */
+ * cluster and removes others. Every other change is a migration to the next generation. A migration
+ * always starts or ends with a single store, whose machine is the coordinator. The coordinator
+ * alone decides the outcome, with one write to quorum.json. A single coordinator costs no
+ * availability, because the cluster depends on this machine just before or just after the migration
+ * anyway. */
 #ifndef PLOYZ_MESHD_QUORUM_H
 #define PLOYZ_MESHD_QUORUM_H
 
@@ -34,7 +35,7 @@ struct quorum_note {
 	struct quorum *current;
 	/* The last signed quorum, if `current` is unsigned; may be NULL. */
 	struct quorum *last_signed;
-	struct quorum *next; /* target of an undecided migration; NULL: none */
+	struct quorum *next; /* target of an uncommitted migration; NULL: none */
 	char *coordinator;   /* coordinator of that migration */
 	bool unsynced;	   /* the servers of `next` are being filled and do not fsync each entry */
 	int64_t announced; /* highest generation ever announced in `next` */
@@ -43,7 +44,7 @@ struct quorum_note {
 	bool bus_outdated;
 };
 DEFINE_MODEL(quorum_note);
-/* The part of the note that machines exchange with each other. */
+/* The part of struct quorum_note that machines exchange. */
 struct quorum_sync {
 	struct quorum *current;
 	struct quorum *last_signed;
@@ -60,8 +61,8 @@ struct quorum *note_first(const struct mesh_peers *peers, const char *machine,
 			  const char *public_key);
 /* Marks the peers that have a seat, and adds a peer for each seat that is not in the list. */
 void note_mark_peers(const struct quorum *quorum, const char *machine, struct mesh_peers *peers);
-/* Returns a copy for the machine `to` (NULL: an operator), with the password only if that machine
- * has a seat. The caller owns it. Returns NULL if `quorum` is NULL. */
+/* Returns a copy of `quorum` to send to machine `to` (NULL: an operator); it includes the password
+ * only if that machine has a seat. The caller owns the copy. Returns NULL if `quorum` is NULL. */
 struct quorum *note_share(const struct quorum *quorum, const char *to);
 /* Merges the note that machine `from` has sent. A newer quorum is accepted if it comes from a seat
  * or was signed by an operator with the cluster scope (`operators`: name → struct operator_record).
@@ -74,14 +75,14 @@ void note_announce(struct quorum_note *note, const struct quorum *next, const ch
 void note_withdraw(struct quorum_note *note);
 /* Replaces the note's current quorum with a copy of `quorum`. */
 void note_adopt(struct quorum_note *note, const struct quorum *quorum);
-/* Whether the machine has a seat, and everything it needs to run its server. */
+/* Whether the machine has a seat in `quorum` and all the data needed to run its store. */
 bool note_serves(const struct quorum *quorum, const char *machine);
 /* Returns the quorum whose server runs on `machine` (borrowed), or NULL. `switched` is as in struct
  * seating. */
 const struct quorum *note_served(const struct quorum_note *note, const char *machine,
 				 bool switched);
-/* Whether a local bus that lists the stores of `old` must be restarted for `quorum`: it would find
- * no store, or could find one of an earlier generation. */
+/* Whether a local bus that lists the stores of `old` must be restarted for `quorum`, because the
+ * bus would otherwise reach no store, or a store of an earlier generation. */
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
 /* Whether another change has superseded the order, that is, `current` is neither the order's result
  * nor its starting quorum. `generation` is the generation of that starting quorum. */
@@ -107,8 +108,8 @@ void replicas_stream(const char *stream, const json_t *info, const struct quorum
  * not have the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);
 /* Returns the Raft peer id (borrowed) of a follower that has no seat in `quorum`, or NULL. An
- * offline follower is preferred, because the online ones may be needed for the majority that
- * approves the removal. */
+ * offline follower is preferred, because the online followers may be needed to commit the
+ * removal. */
 const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
 /* Checks one server's answer to RAFTZ. Returns the name (borrowed) of a stream's Raft group or of
  * the meta group if that group is still catching up, or if its members on that server are not
@@ -119,7 +120,7 @@ char *replicas_peer_server(const struct quorum *quorum, const char *peer);
 
 /* --- choose.c: chooses the change that fulfils a request (pure) */
 
-/* Maximum round-trip time to a seat; a longer one would slow down every write. */
+/* Maximum round-trip time to a store machine; higher latency would slow down every write. */
 #define SEAT_RTT_MAX_USEC 250000
 /* Maximum number of entries by which a candidate's mirror may be behind. */
 #define SEAT_LAG_MAX 1000
@@ -139,7 +140,7 @@ int choose_check(const struct quorum *current, const struct quorum_order *order,
 
 /* --- direct.c: requests to meshd on another machine over the mesh */
 
-/* The bus cannot carry these requests, because it connects machines through the store. */
+/* These requests must work without the store, so they cannot use the bus, which depends on it. */
 
 enum direct_verb {
 	DIRECT_SYNC,
@@ -169,7 +170,7 @@ int direct_listen(struct direct *direct);
 void direct_free(struct direct *direct);
 const struct codec_schema *direct_answer_schema(const struct direct *direct, enum direct_verb verb);
 /* `fn` is called once, after direct_ask() has returned, unless the request is cancelled. `fn` owns
- * the answer. `machine` may be this one. */
+ * the answer. `machine` may be the local machine. */
 struct direct_request *direct_ask(struct direct *direct, const char *machine, enum direct_verb verb,
 				  const void *body, uint64_t timeout_usec, bus_answer_fn fn,
 				  void *userdata);
@@ -207,7 +208,7 @@ struct batch *batch_new(struct meshd *meshd, loop_fn done, void *userdata);
 void batch_free(struct batch *batch);
 void batch_ask(struct batch *batch, const char *machine, enum direct_verb verb, const void *body,
 	       uint64_t timeout_usec);
-/* Exchanges notes with a machine. */
+/* Exchanges quorum notes with a machine. */
 void batch_sync(struct batch *batch, const char *machine);
 /* Sends a request to a nats-server and takes ownership of `body` (may be NULL). The request fails
  * if `bus` is NULL. */
@@ -237,7 +238,7 @@ struct seating {
 	/* This machine is the coordinator and has switched its server to `next`. */
 	bool switched;
 	char *server;	     /* name of the store server as last configured; NULL: none */
-	bool loads_unsynced; /* the coordinator's new store runs without fsync until it is loaded */
+	bool loads_unsynced; /* the coordinator's new store loads its data without fsync */
 	bool unsynced;	     /* the server is configured not to fsync each entry */
 	bool server_runs;    /* the configured server has been seen running */
 	uint64_t restarted;  /* when a restart of the server was last requested (boot-time clock) */
@@ -246,7 +247,7 @@ struct seating {
 	bool reattached;     /* a poll has reached the store since the current quorum was adopted */
 	uint64_t announced;  /* when the coordinator last confirmed `next` (boot-time clock) */
 	uint64_t synced;     /* when notes were last exchanged (boot-time clock) */
-	int64_t inherited;   /* the last generation that was announced before meshd started */
+	int64_t inherited;   /* the last generation announced before meshd started */
 	size_t turn;	     /* round-robin index of the next peer to ask */
 	size_t reachable;    /* number of reachable machines at the last tick */
 	struct batch *syncing;
@@ -254,7 +255,8 @@ struct seating {
 	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
 	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
 	bool behind_confirmed;
-	/* When the last local replica fell behind (boot-time clock); 0 if any is current. */
+	/* When all local replicas were first found to be behind (boot-time clock); 0 if at least
+	 * one is up to date. */
 	uint64_t isolated_since;
 	unsigned isolated_restarts;
 	struct failure error; /* error from applying the note, if any */
@@ -267,11 +269,11 @@ struct seating {
 	char *incarnation;
 	char *not_grown; /* why the last join did not start a migration, or NULL */
 };
-/* Reads the note. Returns 0, or a negative errno after logging the reason. */
+/* Reads quorum.json. Returns 0, or a negative errno after logging the reason. */
 int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
 void seating_free(struct meshd *meshd);
-/* Saves and applies a changed copy of the note, and takes ownership of it. Returns 0, or a negative
- * errno with `failure` set, in which case the current note is unchanged. */
+/* Saves and applies a changed copy of the note, and takes ownership of the copy. Returns 0, or a
+ * negative errno with `failure` set, in which case the current note is unchanged. */
 int seating_update(struct seating *seating, struct quorum_note *note, struct failure *failure);
 void seating_apply(struct seating *seating);
 /* The quorum whose server runs on this machine, borrowed, or NULL. */
@@ -291,7 +293,7 @@ int seating_require_writable(const struct meshd *meshd, struct failure *failure)
 int seating_ask_server(const struct seating *seating, char **ret_version, char **ret_name);
 /* Call this after each poll of the store. */
 void seating_polled(struct seating *seating);
-/* Restarts this machine's store when a seat requests it during a change. */
+/* Restarts this machine's store at the request of another store machine during a change. */
 void seating_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
 json_t *seating_status(const struct seating *seating);
 /* Adds any problem with the quorum to the list. */
@@ -301,7 +303,7 @@ void seating_check(const struct seating *seating, struct problem_list *list);
 
 /* Both return 0, or a negative errno with `failure` set. */
 int ports_reserve(const struct mesh *mesh, struct failure *failure);
-/* Used at boot, before the store starts; also applies note_rules(). */
+/* Like ports_reserve(), but for boot, before the store starts; also applies note_rules(). */
 int ports_prepare(const struct mesh *mesh, struct failure *failure);
 
 /* --- probe.c */
@@ -380,7 +382,7 @@ void change_serve(struct bus_call *call, void *request, void *userdata);
 void change_serve_progress(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Returns 0, or a negative errno with `failure` set. */
 int change_begin(struct meshd *meshd, const struct quorum_order *order, struct failure *failure);
-/* Finishes or undoes the change recorded in the note after a restart of meshd interrupted it. */
+/* Finishes or undoes a change that was interrupted by a restart of meshd. */
 void change_resume(struct meshd *meshd);
 void change_free_all(struct seating *seating);
 

@@ -12,9 +12,9 @@ char *replicas_server(const struct seat *seat)
 			 seat->id ? seat->id : "");
 }
 
-/* A leader does not know the name of a server that has been down ever since the leader started,
- * only its peer id. The peer id is derived from the name: each leading byte of the name's SHA-256
- * hash becomes one base-62 digit. */
+/* If a server has been down since the leader started, the leader knows only its peer id, not its
+ * name. The peer id is derived from the name: each leading byte of the name's SHA-256 hash becomes
+ * one base-62 digit. */
 static bool has_peer_id(const char *server, const char *peer)
 {
 	static const char digits[] =

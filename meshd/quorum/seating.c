@@ -1,21 +1,21 @@
-/* Keeps this machine's note current by exchanging it with other machines, and configures its
- * servers and packet filter accordingly. */
+/* Tracks the quorum by exchanging quorum notes with other machines, and configures this machine's
+ * servers and packet filter to match. */
 #include "meshd/meshd.h"
 
 #include "lib/lease.h"
 
 #define TICK_USEC 1000000ull
-/* Interval between note exchanges while the store is usable. While it is not, notes are exchanged
- * at every tick. */
+/* Interval between note exchanges while the store is usable. Otherwise notes are exchanged at every
+ * tick. */
 #define SYNC_USEC 30000000ull
-/* Minimum interval between exchanges; it is multiplied by the number of machines. This limits the
- * load when a store is lost and all machines ask at once. */
+/* The minimum interval between exchanges is this value times the number of machines, which limits
+ * the load when a store is lost and all machines ask at once. */
 #define SYNC_PER_MACHINE_USEC 100000ull
-/* An announcement is dropped when its coordinator has been silent for this long. That is safe,
- * because the coordinator alone decides. */
+/* An announced migration is forgotten if its coordinator has not confirmed it for this long. This
+ * is safe, because only the coordinator decides the outcome. */
 #define ANNOUNCEMENT_USEC 15000000ull
-/* The local bus discovers new stores through the store that it is connected to. If it reaches no
- * store within this time, it is restarted with the current list. */
+/* The local bus discovers new stores through the store that it is connected to. If the bus cannot
+ * reach any store within this time, it is restarted with the current list. */
 #define REATTACH_USEC 10000000ull
 #define ISOLATED_USEC 30000000ull
 #define RESTART_AGAIN_USEC 5000000ull
@@ -400,8 +400,8 @@ static void restart_isolated(struct seating *seating, bool isolated)
 	servers_restart(seating->meshd->config, "store");
 }
 
-/* Each seat reports on its own replicas. A follower lags briefly after every write, so a problem is
- * reported only if two consecutive polls find a lagging replica. */
+/* Each store machine reports on its own replicas. A follower lags briefly after every write, so a
+ * problem is reported only if two consecutive polls find a lagging replica. */
 void seating_polled(struct seating *seating)
 {
 	const struct meshd *meshd = seating->meshd;

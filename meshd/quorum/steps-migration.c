@@ -45,7 +45,7 @@ static enum step_result announce(struct change *change)
 	return step_update(change, note);
 }
 
-/* The watch of an earlier change may not have noticed yet that its consumer is gone. */
+/* Use a new watch, because the consumer of an earlier change's watch may no longer exist. */
 static void watch_leases(struct change *change)
 {
 	if (!change->leases)
@@ -135,7 +135,7 @@ static void ask_pause(struct change *change)
 }
 
 /* Appends that a stream received just before the pause may still be acknowledged. An append that is
- * designed to fail is queued behind them, and its error reports the final sequence. */
+ * designed to fail is queued behind those appends, and its error reports the final sequence. */
 static void ask_settle(struct change *change)
 {
 	static const struct bus_headers impossible = {
@@ -247,7 +247,7 @@ static enum step_result switch_server(struct change *change)
 }
 
 /* Streams start with one replica, because nats-server 2.10 reports a stream as permanently
- * unhealthy after restoring it with several. */
+ * unhealthy after restoring it with several replicas. */
 static json_t *next_config(const struct change *change, enum streams_id id)
 {
 	const struct quorum *next = change->order->next;
@@ -255,12 +255,13 @@ static json_t *next_config(const struct change *change, enum streams_id id)
 	json_t *limit =
 		json_object_get(json_object_get(change->streams[id].info, "config"), "max_bytes");
 
-	/* nats-server 2.10 applies no defaults here, and later refuses to change this value. */
+	/* nats-server 2.10 applies no defaults on restore, and later refuses to change this
+	 * value. */
 	json_object_set_new(config, "max_consumers", json_integer(-1));
 	if (json_integer_value(limit) > (json_int_t)streams_rows[id].max_bytes)
 		json_object_set(config, "max_bytes", limit);
-	/* Place the first replica on this machine: it becomes the leader, and step_restart does not
-	 * restart this store. */
+	/* Place the first replica on this machine: that replica becomes the leader, and
+	 * step_restart does not restart this store. */
 	if (change->unsynced)
 		json_object_set_new(config, "placement",
 				    json_pack("{s:[s]}", "tags", change->meshd->machine));

@@ -14,7 +14,7 @@ static enum step_result lacks(struct change *change, const char *part)
 	return STEP_FAILED;
 }
 
-/* The leases start empty, as after a recovery: their holders belong to an earlier generation. */
+/* The leases start empty, as after a recovery: the old leases belong to an earlier generation. */
 static enum step_result take_uploads(struct change *change)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {

@@ -1,6 +1,6 @@
 /* Steps that add servers to a running quorum and remove others. Each attempt acts on the server
- * state read by the previous attempt and reads it again, so any seat can finish an interrupted
- * change. */
+ * state read by the previous attempt and reads it again, so any store machine can finish an
+ * interrupted change. */
 #include "meshd/quorum/change.h"
 
 #define META_GROUP "the JetStream meta group"
@@ -120,7 +120,7 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
 
 	replicas_read(cluster, change->order->next, view);
-	/* Moving the leaders off the stores that will restart avoids an election of 4 to 9 s. */
+	/* Move the leaders off the stores that will restart, to avoid a 4 to 9 s election. */
 	if (*change->step == &step_lead)
 		return !streq(view->leader, change->meshd->machine);
 	return !quorum_seat(change->order->next, view->leader) ||

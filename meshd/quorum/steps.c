@@ -226,7 +226,7 @@ static int64_t leader_sequence(const struct change_stream *stream)
 		json_object_get(json_object_get(stream->info, "state"), "last_seq"));
 }
 
-/* When a stream grows from one replica to several, nats-server 2.10 may elect an empty one as
+/* When a stream grows from one replica to several, nats-server 2.10 may elect an empty replica as
  * leader. The new replicas receive the entries only once the original replica is the leader. */
 static void replace_empty_leaders(struct change *change)
 {
