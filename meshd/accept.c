@@ -157,7 +157,7 @@ void accept_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (require_local_store(meshd, &failure) < 0 ||
-	    seating_require_writable(meshd, &failure) < 0) {
+	    tracker_require_writable(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}

@@ -212,7 +212,7 @@ static bool may_raise_limits(struct meshd *meshd)
 
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		lowered |= is_lowered(&meshd->poll->store[i], (enum streams_id)i);
-	if (!lowered || meshd->compaction || !meshd->has_store || meshd->seating->note->next) {
+	if (!lowered || meshd->compaction || !meshd->has_store || meshd->tracker->note->next) {
 		meshd->lowered_since = 0;
 		return false;
 	}
@@ -256,7 +256,7 @@ static uint64_t poll_usec(const struct meshd *meshd, uint64_t usec)
 static void watch_on(struct meshd *meshd)
 {
 	timer_arm(meshd->timer, servers_error(meshd) || poll_is_paused(meshd->poll) ||
-						meshd->seating->behind ||
+						meshd->tracker->behind ||
 						failure_is_set(&meshd->excluded)
 					? WATCH_ERROR_USEC
 					: poll_usec(meshd, WATCH_USEC));
@@ -412,7 +412,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	if (before != meshd->verdict.state)
 		meshd->since = time_now_usec();
 	watch_report(meshd);
-	seating_polled(meshd->seating);
+	tracker_polled(meshd->tracker);
 	mesh_judged(meshd->mesh);
 	store_users_judged(meshd->store_users);
 	revoked_polled(meshd->revoked);

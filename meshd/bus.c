@@ -12,7 +12,7 @@ static void on_store_check(struct bus_call *call, _unused_ void *request, void *
 	if (store_is_error(meshd->verdict.state)) {
 		store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, &failure);
 		bus_call_fail(call, &failure);
-	} else if (seating_require_writable(meshd, &failure) < 0) {
+	} else if (tracker_require_writable(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 	} else {
 		bus_call_ok(call, NULL);
@@ -49,7 +49,7 @@ static void on_revoke(struct meshd *meshd, struct direct_call *call, const void 
 }
 
 const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {
-	[DIRECT_SYNC] = { "sync", &quorum_sync_schema, &quorum_sync_schema, seating_serve },
+	[DIRECT_SYNC] = { "sync", &quorum_sync_schema, &quorum_sync_schema, tracker_serve },
 	[DIRECT_PROBE] = { "probe", &empty_schema, &store_probe_schema, probe_serve },
 	[DIRECT_PROGRESS] = { "progress", &change_ref_schema, &quorum_change_schema,
 			      change_serve_progress },
@@ -57,7 +57,7 @@ const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {
 	[DIRECT_READ] = { "read", &read_request_schema, &saved_chunk_schema, saved_serve_read },
 	[DIRECT_LOAD] = { "load", &load_request_schema, &stream_view_schema, load_serve },
 	[DIRECT_FLUSH] = { "flush", &empty_schema, &empty_schema, load_serve_flush },
-	[DIRECT_RESTART] = { "restart", &empty_schema, &empty_schema, seating_serve_restart },
+	[DIRECT_RESTART] = { "restart", &empty_schema, &empty_schema, tracker_serve_restart },
 	[DIRECT_REVOKE] = { "revoke", &member_schema, &empty_schema, on_revoke },
 };
 
@@ -78,8 +78,8 @@ static json_t *status(void *userdata)
 	}
 	json_object_set_new(json, "time", json_string(now));
 	json_object_set_new(json, "store", watch_status(meshd));
-	json_object_set_new(json, "quorum", seating_status(meshd->seating));
-	planning_status(meshd->seating, json_object_get(json, "quorum"));
+	json_object_set_new(json, "quorum", tracker_status(meshd->tracker));
+	planning_status(meshd->tracker, json_object_get(json, "quorum"));
 	if (meshd->mesh)
 		json_object_set_new(json, "mesh", mesh_status(meshd->mesh));
 	return json;

@@ -95,7 +95,7 @@ static void set_limits(struct compaction *compaction, bool lowered, operations_f
 			continue;
 		/* Leave the store unchanged during a migration: writing the polled configuration
 		 * back would unpause its streams. */
-		if (compaction->call && !compaction->meshd->seating->note->next)
+		if (compaction->call && !compaction->meshd->tracker->note->next)
 			add_limit(compaction, &compaction->poll->store[i], id, false, limit);
 		if (compaction->poll->mirrors[i].result == POLL_PRESENT)
 			add_limit(compaction, &compaction->poll->mirrors[i], id, true, limit);

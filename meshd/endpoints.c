@@ -91,7 +91,7 @@ static const struct local_link *uplink_of(const struct links *links,
 {
 	const struct local_link *link = link_of(links, address->link);
 
-	return address->lasting && link && link->up && !link->loopback && link != links->device &&
+	return address->stable && link && link->up && !link->loopback && link != links->device &&
 			       !is_container_bridge(links, link)
 		       ? link
 		       : NULL;

@@ -534,7 +534,7 @@ static bool growth_awaits(const struct inviting *inviting, const char *machine)
 	const struct meshd *meshd = inviting->meshd;
 
 	return inviting->guests->list[inviting->next].grow_for && planning_may_grow(meshd) &&
-	       !seating_reaches(meshd->seating, machine);
+	       !tracker_reaches(meshd->tracker, machine);
 }
 
 static void on_ended(enum cas_outcome outcome, _unused_ uint64_t sequence,

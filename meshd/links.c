@@ -100,8 +100,8 @@ static int on_address(const struct nlmsghdr *header, void *userdata)
 	mnl_attr_parse(header, sizeof(*message), on_address_value, &raw);
 	/* On a point-to-point link, IFA_ADDRESS is the address of the other end. */
 	attr = raw.local ? raw.local : raw.address;
-	address.lasting = !(raw.flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE |
-					 IFA_F_DADFAILED));
+	address.stable = !(raw.flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE |
+					IFA_F_DADFAILED));
 	if (attr && prefix_set(&address.prefix, message->ifa_family, mnl_attr_get_payload(attr),
 			       mnl_attr_get_payload_len(attr),
 			       (int)prefix_address_bytes(message->ifa_family) * 8) == 0)

@@ -143,7 +143,7 @@ static void on_revoked(void *userdata)
 static void force_removal(struct machine_change *change)
 {
 	struct meshd *meshd = change->meshd;
-	const struct quorum *quorum = meshd->seating->note->current;
+	const struct quorum *quorum = meshd->tracker->note->current;
 	const struct member removal = short_removal(change->member);
 	bool other = meshd->mesh && !streq(removal.id, meshd->machine);
 

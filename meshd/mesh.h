@@ -154,8 +154,8 @@ struct local_link {
 struct local_address {
 	int link;
 	struct prefix prefix;
-	int network;  /* prefix length of its network */
-	bool lasting; /* not temporary, deprecated or tentative */
+	int network; /* prefix length of its network */
+	bool stable; /* not temporary, deprecated or tentative */
 };
 struct mesh_route {
 	struct prefix to;

@@ -89,11 +89,11 @@ void meshd_free(struct meshd *meshd)
 {
 	if (!meshd)
 		return;
-	if (meshd->seating) {
-		change_free_all(meshd->seating);
-		planning_free_all(meshd->seating);
+	if (meshd->tracker) {
+		change_free_all(meshd->tracker);
+		planning_free_all(meshd->tracker);
 	}
-	seating_free(meshd);
+	tracker_free(meshd);
 	store_users_free(meshd->store_users);
 	mesh_free(meshd->mesh);
 	revoked_free(meshd->revoked);
@@ -225,7 +225,7 @@ static int run(int argc, char **argv)
 	if (r >= 0)
 		r = mesh_new(meshd, &meshd->mesh);
 	if (r >= 0)
-		r = seating_start(meshd, direct_endpoints);
+		r = tracker_start(meshd, direct_endpoints);
 	if (r >= 0)
 		r = store_users_start(meshd);
 	if (r >= 0)

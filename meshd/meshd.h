@@ -690,7 +690,7 @@ struct meshd {
 	struct accepting *accepting;
 
 	struct mesh *mesh;		 /* NULL if this machine has no mesh */
-	struct seating *seating;	 /* tracks which machines run the store */
+	struct tracker *tracker;	 /* tracks which machines run the store */
 	struct revoked *revoked;	 /* machines that operators have removed */
 	struct store_users *store_users; /* NULL: this machine has no store */
 

@@ -13,7 +13,7 @@ static void check_store(const struct meshd *meshd, struct problem_list *list)
 	problem_add_failure(list, &meshd->error);
 	problem_add_failure(list, &meshd->unreachable.reported);
 	problem_add_failure(list, &meshd->failing.reported);
-	seating_check(meshd->seating, list);
+	tracker_check(meshd->tracker, list);
 }
 
 static bool device_is_missing(const struct mesh *mesh)

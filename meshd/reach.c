@@ -4,11 +4,11 @@
 bool reach_due(const struct reach_state *reach, uint64_t now)
 {
 	uint64_t since = now - reach->asked;
-	bool hurry = reach->reachable ? reach->asked > reach->answered : reach->answers > 0;
+	bool fast = reach->reachable ? reach->asked > reach->answered : reach->answers > 0;
 
 	/* A tick may come a little early. */
 	return !reach->asked ||
-	       since + REACH_TICK_USEC / 2 >= (hurry ? REACH_TICK_USEC : REACH_ECHO_USEC);
+	       since + REACH_TICK_USEC / 2 >= (fast ? REACH_TICK_USEC : REACH_ECHO_USEC);
 }
 
 bool reach_answered(struct reach_state *reach, uint64_t asked, uint64_t now)

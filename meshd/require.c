@@ -7,7 +7,7 @@ int require_good_store(const struct meshd *meshd, struct failure *failure)
 {
 	if (failure_is_set(&meshd->error)) {
 		failure_copy(failure, &meshd->error);
-	} else if (seating_require_writable(meshd, failure) < 0) {
+	} else if (tracker_require_writable(meshd, failure) < 0) {
 		failure->code = FAILURE_NO_QUORUM; /* makes a joining machine retry its request */
 	} else if (!meshd->poll) {
 		failure_set(failure, FAILURE_NO_QUORUM, "repeat the command in 2 s",

@@ -26,7 +26,7 @@ struct revoked {
 static bool is_exempt(const struct meshd *meshd, const char *machine)
 {
 	return streq(machine, meshd->machine) ||
-	       quorum_seat(meshd->seating->note->current, machine);
+	       quorum_seat(meshd->tracker->note->current, machine);
 }
 
 bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key)

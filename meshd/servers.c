@@ -105,7 +105,7 @@ static void poll_disk(struct watched_server *server)
 static bool is_leaving(const struct watched_server *server)
 {
 	const struct meshd *meshd = server->meshd;
-	const struct seat *seat = quorum_seat(meshd->seating->note->current, meshd->machine);
+	const struct seat *seat = quorum_seat(meshd->tracker->note->current, meshd->machine);
 
 	return server == &meshd->servers[0] && seat && seat->leaving;
 }
@@ -163,7 +163,7 @@ void servers_poll(struct meshd *meshd)
 		poll_disk(server);
 		if (!server->request)
 			stream_health_of(meshd->bus, server->domain,
-					 i == 0 ? meshd->seating->server : NULL, STORE_ASK_USEC,
+					 i == 0 ? meshd->tracker->server : NULL, STORE_ASK_USEC,
 					 on_health, server, &server->request);
 	}
 }

@@ -122,7 +122,7 @@ struct store_users {
 
 static const struct quorum *served_quorum(const struct meshd *meshd)
 {
-	return note_served(meshd->seating->note, meshd->machine, meshd->seating->switched);
+	return note_served(meshd->tracker->note, meshd->machine, meshd->tracker->switched);
 }
 
 static void on_entry(const char *subject, _unused_ uint64_t sequence, const char *data, size_t size,
@@ -201,9 +201,9 @@ static int write_users(const struct store_users *users, bool judged)
 		.admin_password = users->admin_password,
 		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
 		.quorum = served,
-		.unsynced = meshd->seating->unsynced,
+		.unsynced = meshd->tracker->unsynced,
 		.may_run = true,
-		.closed = served == meshd->seating->note->next,
+		.closed = served == meshd->tracker->note->next,
 		.leaves = &leaves,
 	};
 

@@ -99,8 +99,7 @@ static void drop(struct wireguard_changes *changes, const struct wireguard_peer 
 
 /* After a handshake attempt without an endpoint, WireGuard waits 5 s before it retries. Removing
  * and re-adding the peer starts a handshake at once. */
-static bool must_begin_again(const struct wireguard_peer *wanted,
-			     const struct wireguard_peer *actual)
+static bool must_recreate(const struct wireguard_peer *wanted, const struct wireguard_peer *actual)
 {
 	return wanted->endpoint.length && !actual->endpoint.length && !actual->handshake;
 }
@@ -120,7 +119,7 @@ static void compare_peers(const struct wireguard_device *wanted,
 			add(changes, w[i++]);
 		else if (order > 0)
 			drop(changes, a[j++]);
-		else if (must_begin_again(w[i], a[j]))
+		else if (must_recreate(w[i], a[j]))
 			drop(changes, a[j++]); /* the next iteration adds it again */
 		else
 			update(changes, w[i++], a[j++]);

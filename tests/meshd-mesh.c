@@ -17,7 +17,7 @@ static void read_addresses(struct links *links, int index, char *text)
 			*mark = '\0';
 		address->link = index;
 		address->network = strchr(*at, ':') ? 64 : 24;
-		address->lasting = !mark;
+		address->stable = !mark;
 		if (prefix_parse(*at, &address->prefix) < 0)
 			abort();
 	}

@@ -58,7 +58,7 @@ void backup_serve_save(struct bus_call *call, void *request, void *userdata)
 	struct saved *saved = NULL;
 
 	if (streams_find(save->stream) && !save->mirror)
-		saved = saved_new(meshd->seating, "/backup", save->stream, &failure);
+		saved = saved_new(meshd->tracker, "/backup", save->stream, &failure);
 	else
 		failure_set(&failure, FAILURE_INVALID, NULL,
 			    "cannot save %.64s: it is not a stream of the store", save->stream);
@@ -75,9 +75,9 @@ void backup_serve_read(struct bus_call *call, void *request, void *userdata)
 {
 	struct meshd *meshd = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *data = saved_read(meshd->seating, request, &failure);
+	_cleanup_free_ char *data = saved_read(meshd->tracker, request, &failure);
 
-	saved_renew(meshd->seating);
+	saved_renew(meshd->tracker);
 	if (data)
 		bus_call_ok(call, &(struct saved_chunk){ .data = data });
 	else
@@ -90,20 +90,20 @@ static char *upload_owner(const char *operator_, const char *upload)
 	return xasprintf("/%s/%s", operator_ ? operator_ : "", upload);
 }
 
-const struct saved *backup_uploaded(const struct seating *seating, const struct quorum_order *order,
+const struct saved *backup_uploaded(const struct tracker *tracker, const struct quorum_order *order,
 				    const char *part)
 {
 	_cleanup_free_ char *owner = upload_owner(order->operator_, order->backup->upload);
-	const struct saved *saved = saved_get(seating, owner, part);
+	const struct saved *saved = saved_get(tracker, owner, part);
 
 	return saved && saved->state ? saved : NULL;
 }
 
-static int take_chunk(struct seating *seating, const struct upload_request *upload,
+static int take_chunk(struct tracker *tracker, const struct upload_request *upload,
 		      struct failure *failure)
 {
 	_cleanup_free_ char *owner = upload_owner(upload->operator_, upload->upload);
-	struct saved *saved = saved_get(seating, owner, upload->part);
+	struct saved *saved = saved_get(tracker, owner, upload->part);
 	size_t size = 0;
 	_cleanup_free_ void *bytes = upload->data ? saved_decode(upload->data, &size) : NULL;
 	int r;
@@ -113,7 +113,7 @@ static int take_chunk(struct seating *seating, const struct upload_request *uplo
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "cannot upload %s: it is not part of a backup", upload->part);
 	if (!saved)
-		saved = saved_new(seating, owner, upload->part, failure);
+		saved = saved_new(tracker, owner, upload->part, failure);
 	if (!saved)
 		return -EIO;
 	if (saved->state || saved_describe(saved, NULL).size != upload->offset)
@@ -124,10 +124,10 @@ static int take_chunk(struct seating *seating, const struct upload_request *uplo
 		saved_free(saved);
 		return failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
 				   "cannot upload %s to %s: %s", upload->part,
-				   seating->meshd->config->daemon.state, strerror(-r));
+				   tracker->meshd->config->daemon.state, strerror(-r));
 	}
 	saved->state = json_incref(upload->state);
-	saved_renew(seating);
+	saved_renew(tracker);
 	return 0;
 }
 
@@ -136,7 +136,7 @@ void backup_serve_upload(struct bus_call *call, void *request, void *userdata)
 	struct meshd *meshd = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (take_chunk(meshd->seating, request, &failure) < 0)
+	if (take_chunk(meshd->tracker, request, &failure) < 0)
 		bus_call_fail(call, &failure);
 	else
 		bus_call_ok(call, NULL);

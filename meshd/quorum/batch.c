@@ -57,7 +57,7 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 	if (failure)
 		failure_copy(&item->failure, failure);
 	else if (item->verb == DIRECT_SYNC)
-		seating_take(item->batch->meshd->seating, item->key, answer);
+		tracker_take(item->batch->meshd->tracker, item->key, answer);
 	item->batch->left--;
 	batch_run(item->batch);
 }
@@ -69,15 +69,15 @@ void batch_ask(struct batch *batch, const char *machine, enum direct_verb verb, 
 
 	batch->left++;
 	item->verb = verb;
-	item->schema = direct_answer_schema(batch->meshd->seating->direct, verb);
-	item->direct = direct_ask(batch->meshd->seating->direct, machine, verb, body, timeout_usec,
+	item->schema = direct_answer_schema(batch->meshd->tracker->direct, verb);
+	item->direct = direct_ask(batch->meshd->tracker->direct, machine, verb, body, timeout_usec,
 				  on_answer, item);
 }
 
 void batch_sync(struct batch *batch, const char *machine)
 {
 	_cleanup_(quorum_sync_freep) struct quorum_sync *sync =
-		seating_offer(batch->meshd->seating, machine);
+		tracker_offer(batch->meshd->tracker, machine);
 
 	batch_ask(batch, machine, DIRECT_SYNC, sync, DIRECT_USEC);
 }
@@ -147,6 +147,6 @@ void batch_others(struct batch *batch, void (*ask)(struct batch *batch, const ch
 	const struct mesh *mesh = batch->meshd->mesh;
 
 	for (struct map_item *i = NULL; mesh && (i = map_next(&mesh->contacts, i));)
-		if (seating_reaches(batch->meshd->seating, i->key))
+		if (tracker_reaches(batch->meshd->tracker, i->key))
 			ask(batch, i->key);
 }

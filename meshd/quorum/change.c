@@ -65,7 +65,7 @@ static bool needs_replicas(const struct step *step)
 static bool is_skipped(const struct change *change, const struct step *step)
 {
 	if (step == &step_reopen)
-		return !change->seating->loads_unsynced;
+		return !change->tracker->loads_unsynced;
 	if (step == &step_lead || step == &step_restart || step == &step_verify)
 		return !change->unsynced;
 	return needs_replicas(step) && change->order->next->n_seats == 1;
@@ -105,9 +105,9 @@ static void change_free(struct change *change)
 	free(change);
 }
 
-void change_free_all(struct seating *seating)
+void change_free_all(struct tracker *tracker)
 {
-	change_free(steal(seating->change));
+	change_free(steal(tracker->change));
 }
 
 /* --- the dispatcher */
@@ -138,7 +138,7 @@ static void fail(struct change *change, const char *what, const struct step *con
 
 static void finish(struct change *change)
 {
-	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
 
 	quorum_order_free(steal(note->order));
 	if (step_update(change, note) != STEP_DONE) {
@@ -153,7 +153,7 @@ static void finish(struct change *change)
 
 static bool is_superseded(const struct change *change)
 {
-	return note_supersedes(change->seating->note->current, change->order, change->generation);
+	return note_supersedes(change->tracker->note->current, change->order, change->generation);
 }
 
 static void on_answered(void *userdata)
@@ -254,13 +254,13 @@ static struct change *change_new(struct meshd *meshd)
 	struct change *change = xcalloc(1, sizeof(*change));
 	struct quorum_change *record = codec_new(&quorum_change_schema);
 
-	change_free_all(meshd->seating);
-	meshd->seating->change = change;
+	change_free_all(meshd->tracker);
+	meshd->tracker->change = change;
 	change->meshd = meshd;
-	change->seating = meshd->seating;
-	change->order = codec_copy(&quorum_order_schema, meshd->seating->note->order);
+	change->tracker = meshd->tracker;
+	change->order = codec_copy(&quorum_order_schema, meshd->tracker->note->order);
 	change->timer = timer_new(meshd->loop, dispatch, change);
-	change->generation = meshd->seating->note->current->generation;
+	change->generation = meshd->tracker->note->current->generation;
 	change->record = record;
 	record->id = xstrdup(change->order->id);
 	record->method = change->order->method;
@@ -281,10 +281,10 @@ static bool replaces_empty_store(const struct meshd *meshd, const struct quorum_
 static int check_order(const struct meshd *meshd, const struct quorum_order *order,
 		       struct failure *failure)
 {
-	const struct seating *seating = meshd->seating;
+	const struct tracker *tracker = meshd->tracker;
 
-	if (seating->note->order &&
-	    !(order->method == METHOD_RECOVERY && seating->change->record->error))
+	if (tracker->note->order &&
+	    !(order->method == METHOD_RECOVERY && tracker->change->record->error))
 		return failure_set(failure, FAILURE_STALE,
 				   "repeat the command when it has finished",
 				   "cannot change the quorum: another change is running");
@@ -301,7 +301,7 @@ static int check_order(const struct meshd *meshd, const struct quorum_order *ord
 	    !poll_is_paused(meshd->poll) && !replaces_empty_store(meshd, order))
 		return failure_set(failure, FAILURE_REFUSED, "run `ployzctl status`",
 				   "cannot recover the store: it has a quorum again");
-	return choose_check(seating->note->current, order, meshd->machine, failure);
+	return choose_check(tracker->note->current, order, meshd->machine, failure);
 }
 
 int change_begin(struct meshd *meshd, const struct quorum_order *order, struct failure *failure)
@@ -313,7 +313,7 @@ int change_begin(struct meshd *meshd, const struct quorum_order *order, struct f
 
 	if (r < 0)
 		return r;
-	note = codec_copy(&quorum_note_schema, meshd->seating->note);
+	note = codec_copy(&quorum_note_schema, meshd->tracker->note);
 	quorum_order_free(note->order);
 	note->order = codec_copy(&quorum_order_schema, order);
 	next = note->order->next;
@@ -321,7 +321,7 @@ int change_begin(struct meshd *meshd, const struct quorum_order *order, struct f
 	next->password = streq(next->cluster, note->current->cluster)
 				 ? xstrdup(note->current->password)
 				 : xasprintf("p%s", random);
-	r = seating_update(meshd->seating, note, failure);
+	r = tracker_update(meshd->tracker, note, failure);
 	if (r < 0)
 		return r;
 	log_notice("change %s of the quorum (%s) for operator %s: %s", order->id,
@@ -333,7 +333,7 @@ int change_begin(struct meshd *meshd, const struct quorum_order *order, struct f
 
 void change_resume(struct meshd *meshd)
 {
-	const struct quorum_note *note = meshd->seating->note;
+	const struct quorum_note *note = meshd->tracker->note;
 	struct change *change;
 
 	if (!note->order)
@@ -355,12 +355,12 @@ void change_serve(struct bus_call *call, void *request, void *userdata)
 	if (change_begin(meshd, request, &failure) < 0)
 		bus_call_fail(call, &failure);
 	else
-		bus_call_ok(call, meshd->seating->change->record);
+		bus_call_ok(call, meshd->tracker->change->record);
 }
 
 void change_serve_progress(struct meshd *meshd, struct direct_call *call, const void *request)
 {
-	const struct change *change = meshd->seating->change;
+	const struct change *change = meshd->tracker->change;
 	const struct change_ref *ref = request;
 
 	if (change && streq(change->record->id, ref->id))

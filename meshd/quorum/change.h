@@ -48,7 +48,7 @@ struct change_stream {
 };
 struct change {
 	struct meshd *meshd;
-	struct seating *seating;
+	struct tracker *tracker;
 	struct quorum_order *order;
 	int64_t generation; /* generation of the quorum when the change began */
 	struct quorum_change *record;

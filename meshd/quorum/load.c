@@ -27,10 +27,10 @@ struct loading {
 };
 
 /* Only the coordinator may load data into a store, and only while that store is not in use yet. */
-static bool is_permitted(struct seating *seating, struct direct_call *call)
+static bool is_permitted(struct tracker *tracker, struct direct_call *call)
 {
-	if (streq(direct_call_machine(call), seating->note->coordinator) &&
-	    seating_served(seating) == seating->note->next && seating_server_runs(seating))
+	if (streq(direct_call_machine(call), tracker->note->coordinator) &&
+	    tracker_served(tracker) == tracker->note->next && tracker_server_runs(tracker))
 		return true;
 	direct_call_refuse(call, "it does not run a store of the next generation");
 	return false;
@@ -128,15 +128,15 @@ static void on_chunk(const struct failure *failure, void *answer, void *userdata
 
 static void read_more(struct loading *loading)
 {
-	struct seating *seating = loading->meshd->seating;
+	struct tracker *tracker = loading->meshd->tracker;
 	const struct saved_stream *saved = loading->load->saved;
 
 	if (saved && loading->size < saved->size)
 		loading->reading = direct_ask(
-			seating->direct, saved->machine, DIRECT_READ,
+			tracker->direct, saved->machine, DIRECT_READ,
 			&(struct read_request){ .id = saved->id, .offset = loading->size },
 			PROBE_USEC, on_chunk, loading);
-	else if (is_permitted(seating, loading->call))
+	else if (is_permitted(tracker, loading->call))
 		create_stream(loading);
 }
 
@@ -148,7 +148,7 @@ void load_serve(struct meshd *meshd, struct direct_call *call, const void *reque
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct loading *loading;
 
-	if (!is_permitted(meshd->seating, call))
+	if (!is_permitted(meshd->tracker, call))
 		return;
 	if (!row) {
 		direct_call_refuse(call, "the request does not name one of the store's streams");
@@ -238,11 +238,11 @@ static int start_flush(const char *directory, int result)
 }
 
 /* After a power cut, the server may have lost some of the entries that it received. */
-static bool is_uninterrupted(const struct seating *seating, struct direct_call *call)
+static bool is_uninterrupted(const struct tracker *tracker, struct direct_call *call)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (seating->note->next->generation != seating->inherited)
+	if (tracker->note->next->generation != tracker->inherited)
 		return true;
 	failure_set(&failure, FAILURE_STALE, NULL,
 		    "it was restarted during the migration and may have lost entries");
@@ -255,7 +255,7 @@ void load_serve_flush(struct meshd *meshd, struct direct_call *call, _unused_ co
 	sd_event_source *source = NULL;
 	int pair[2], error;
 
-	if (!is_permitted(meshd->seating, call) || !is_uninterrupted(meshd->seating, call))
+	if (!is_permitted(meshd->tracker, call) || !is_uninterrupted(meshd->tracker, call))
 		return;
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) {
 		end_flush(call, errno);

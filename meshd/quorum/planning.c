@@ -30,7 +30,7 @@ static struct planning *planning_new(struct meshd *meshd, struct bus_call *call,
 	planning->began = boot_now_usec();
 	planning->timer = timer_new(meshd->loop, done, planning);
 	planning->batch = batch_new(meshd, done, planning);
-	LIST_INSERT_HEAD(&meshd->seating->plannings, planning, entry);
+	LIST_INSERT_HEAD(&meshd->tracker->plannings, planning, entry);
 	return planning;
 }
 
@@ -43,11 +43,11 @@ static void planning_free(struct planning *planning)
 	free(planning);
 }
 
-static void refuse_growth(struct seating *seating, const struct failure *failure)
+static void refuse_growth(struct tracker *tracker, const struct failure *failure)
 {
 	log_notice("%s; run `ployzctl quorum set 3` later", failure->message);
-	free(seating->not_grown);
-	seating->not_grown = xstrdup(failure->message);
+	free(tracker->not_grown);
+	tracker->not_grown = xstrdup(failure->message);
 }
 
 static void planning_end(struct planning *planning, const struct failure *failure,
@@ -58,7 +58,7 @@ static void planning_end(struct planning *planning, const struct failure *failur
 	else if (planning->call)
 		bus_call_ok(planning->call, answer);
 	else if (failure)
-		refuse_growth(planning->meshd->seating, failure);
+		refuse_growth(planning->meshd->tracker, failure);
 	planning_free(planning);
 }
 
@@ -69,7 +69,7 @@ static bool admit(const struct meshd *meshd, struct bus_call *call)
 	const struct planning *planning;
 	size_t count = 0;
 
-	LIST_FOREACH (planning, &meshd->seating->plannings, entry)
+	LIST_FOREACH (planning, &meshd->tracker->plannings, entry)
 		count += planning->call && bus_call_subject(planning->call) == subject;
 	if (count < REQUESTS_MAX)
 		return true;
@@ -79,10 +79,10 @@ static bool admit(const struct meshd *meshd, struct bus_call *call)
 	return false;
 }
 
-void planning_free_all(struct seating *seating)
+void planning_free_all(struct tracker *tracker)
 {
-	while (!LIST_EMPTY(&seating->plannings))
-		planning_free(LIST_FIRST(&seating->plannings));
+	while (!LIST_EMPTY(&tracker->plannings))
+		planning_free(LIST_FIRST(&tracker->plannings));
 }
 
 /* --- building the plan from the answers */
@@ -134,7 +134,7 @@ static struct quorum_plan *observed(const struct planning *planning)
 		plan->cluster = xstrdup(meshd->marker->cluster);
 		plan->store = xstrdup(meshd->marker->store);
 	}
-	plan->current = note_share(meshd->seating->note->current, NULL);
+	plan->current = note_share(meshd->tracker->note->current, NULL);
 	add_machine(plan, planning, meshd->machine, meshd->name);
 	for (size_t i = 0; peers && i < peers->n_peers; i++)
 		add_machine(plan, planning, peers->peers[i].machine, peers->peers[i].name);
@@ -249,27 +249,27 @@ bool planning_may_grow(const struct meshd *meshd)
 {
 	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
 
-	return peers && peers->n_peers >= 2 && meshd->seating->note->current->n_seats == 1;
+	return peers && peers->n_peers >= 2 && meshd->tracker->note->current->n_seats == 1;
 }
 
 void planning_grow(struct meshd *meshd, const char *operator_)
 {
-	free(steal(meshd->seating->not_grown));
+	free(steal(meshd->tracker->not_grown));
 	if (planning_may_grow(meshd))
 		observe(meshd, NULL)->operator_ = xstrdup(operator_);
 }
 
 /* True from the moment a machine is admitted until the migration triggered by its join has
  * ended. */
-static bool is_growing(const struct seating *seating)
+static bool is_growing(const struct tracker *tracker)
 {
-	const struct guests *guests = seating->meshd->guests;
-	const struct quorum_note *note = seating->note;
+	const struct guests *guests = tracker->meshd->guests;
+	const struct quorum_note *note = tracker->note;
 	const struct planning *planning;
 
 	if (note->order)
 		return note->order->method == METHOD_MIGRATION && note->order->next->n_seats > 1;
-	LIST_FOREACH (planning, &seating->plannings, entry)
+	LIST_FOREACH (planning, &tracker->plannings, entry)
 		if (!planning->call)
 			return true;
 	for (size_t i = 0; note->current->n_seats == 1 && guests && i < guests->n_list; i++)
@@ -278,15 +278,15 @@ static bool is_growing(const struct seating *seating)
 	return false;
 }
 
-void planning_status(const struct seating *seating, json_t *status)
+void planning_status(const struct tracker *tracker, json_t *status)
 {
-	const char *reason = seating->not_grown;
+	const char *reason = tracker->not_grown;
 
-	if (!reason && seating->change)
-		reason = seating->change->record->error;
-	if (is_growing(seating))
+	if (!reason && tracker->change)
+		reason = tracker->change->record->error;
+	if (is_growing(tracker))
 		json_object_set_new(status, "growing", json_true());
-	else if (reason && seating->note->current->n_seats == 1)
+	else if (reason && tracker->note->current->n_seats == 1)
 		json_object_set_new(status, "not_grown", json_utf8(reason));
 }
 

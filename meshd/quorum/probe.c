@@ -88,7 +88,7 @@ static void on_polled(struct poll *result, void *userdata)
 	_cleanup_(poll_freep) struct poll *poll = result;
 	struct probing *probing = userdata;
 	struct meshd *meshd = probing->meshd;
-	const struct quorum_note *note = meshd->seating->note;
+	const struct quorum_note *note = meshd->tracker->note;
 	struct store_probe *probe = probing->probe;
 	_cleanup_(marker_freep) struct marker *known = store_known(meshd->marker, poll);
 	enum store_state state = store_judge(meshd->marker, known, NULL, poll).state;
@@ -96,7 +96,7 @@ static void on_polled(struct poll *result, void *userdata)
 	bool paused = poll_is_paused(poll);
 	/* While the local bus is reconnecting, the coordinator probes often and does not need the
 	 * subjects of recent entries. */
-	bool attaches = note->bus_outdated && !meshd->seating->reattached;
+	bool attaches = note->bus_outdated && !meshd->tracker->reattached;
 
 	probing->polling = NULL;
 	if (state != meshd->verdict.state || paused != poll_is_paused(meshd->poll))

@@ -78,7 +78,7 @@ void note_adopt(struct quorum_note *note, const struct quorum *quorum);
 /* Whether the machine has a seat in `quorum` and all the data needed to run its store. */
 bool note_serves(const struct quorum *quorum, const char *machine);
 /* Returns the quorum whose server runs on `machine` (borrowed), or NULL. `switched` is as in struct
- * seating. */
+ * tracker. */
 const struct quorum *note_served(const struct quorum_note *note, const char *machine,
 				 bool switched);
 /* Whether a local bus that lists the stores of `old` must be restarted for `quorum`, because the
@@ -229,9 +229,9 @@ const struct failure *batch_failure(const struct batch *batch);
 /* Returns the first answer (borrowed) from `machine` to this verb, or NULL. */
 void *batch_answer(const struct batch *batch, const char *machine, enum direct_verb verb);
 
-/* --- seating.c: keeps this machine's note current and applies it to the servers */
+/* --- tracker.c: keeps this machine's note current and applies it to the servers */
 
-struct seating {
+struct tracker {
 	struct meshd *meshd;
 	struct quorum_note *note;
 	struct direct *direct;
@@ -270,34 +270,34 @@ struct seating {
 	char *not_grown; /* why the last join did not start a migration, or NULL */
 };
 /* Reads quorum.json. Returns 0, or a negative errno after logging the reason. */
-int seating_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
-void seating_free(struct meshd *meshd);
+int tracker_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
+void tracker_free(struct meshd *meshd);
 /* Saves and applies a changed copy of the note, and takes ownership of the copy. Returns 0, or a
  * negative errno with `failure` set, in which case the current note is unchanged. */
-int seating_update(struct seating *seating, struct quorum_note *note, struct failure *failure);
-void seating_apply(struct seating *seating);
+int tracker_update(struct tracker *tracker, struct quorum_note *note, struct failure *failure);
+void tracker_apply(struct tracker *tracker);
 /* The quorum whose server runs on this machine, borrowed, or NULL. */
-const struct quorum *seating_served(const struct seating *seating);
+const struct quorum *tracker_served(const struct tracker *tracker);
 /* Whether the configured store server is running and answers; blocks for at most 0.5 s. */
-bool seating_server_runs(struct seating *seating);
+bool tracker_server_runs(struct tracker *tracker);
 /* Returns the note's contents to send to machine `to`; the caller owns the result. */
-struct quorum_sync *seating_offer(struct seating *seating, const char *to);
-void seating_take(struct seating *seating, const char *from, const struct quorum_sync *sync);
-void seating_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+struct quorum_sync *tracker_offer(struct tracker *tracker, const char *to);
+void tracker_take(struct tracker *tracker, const char *from, const struct quorum_sync *sync);
+void tracker_serve(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Whether `machine` is the local machine or answers echo probes. */
-bool seating_reaches(const struct seating *seating, const char *machine);
+bool tracker_reaches(const struct tracker *tracker, const char *machine);
 /* Checks that the store is writable, which it is not during a migration. Returns 0, or a negative
  * errno with `failure` set. */
-int seating_require_writable(const struct meshd *meshd, struct failure *failure);
+int tracker_require_writable(const struct meshd *meshd, struct failure *failure);
 /* Calls bus_server_version() for the store server on this machine. */
-int seating_ask_server(const struct seating *seating, char **ret_version, char **ret_name);
+int tracker_ask_server(const struct tracker *tracker, char **ret_version, char **ret_name);
 /* Call this after each poll of the store. */
-void seating_polled(struct seating *seating);
+void tracker_polled(struct tracker *tracker);
 /* Restarts this machine's store at the request of another store machine during a change. */
-void seating_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
-json_t *seating_status(const struct seating *seating);
+void tracker_serve_restart(struct meshd *meshd, struct direct_call *call, const void *request);
+json_t *tracker_status(const struct tracker *tracker);
 /* Adds any problem with the quorum to the list. */
-void seating_check(const struct seating *seating, struct problem_list *list);
+void tracker_check(const struct tracker *tracker, struct problem_list *list);
 
 /* --- ports.c: restricts the store's ports to the store's user */
 
@@ -313,7 +313,7 @@ void probe_serve(struct meshd *meshd, struct direct_call *call, const void *requ
 /* --- saved.c: snapshots of streams, kept until they have been read */
 
 struct saved {
-	struct seating *seating;
+	struct tracker *tracker;
 	char *key, *id;
 	int fd;
 	struct timer *expiry;
@@ -326,21 +326,21 @@ struct saved {
 };
 /* Creates an empty snapshot with an expiry time, replacing the owner's earlier snapshot of this
  * stream. Returns NULL with `failure` set on error. */
-struct saved *saved_new(struct seating *seating, const char *owner, const char *stream,
+struct saved *saved_new(struct tracker *tracker, const char *owner, const char *stream,
 			struct failure *failure);
 void saved_free(void *userdata);
 /* Returns the snapshot (borrowed), or NULL. */
-struct saved *saved_get(const struct seating *seating, const char *owner, const char *stream);
+struct saved *saved_get(const struct tracker *tracker, const char *owner, const char *stream);
 /* Postpones the expiry of all snapshots. */
-void saved_renew(struct seating *seating);
+void saved_renew(struct tracker *tracker);
 /* The members of the result are borrowed. */
 struct saved_stream saved_describe(const struct saved *saved, json_t *state);
 /* Returns the `data` of a chunk, owned by the caller, or NULL with `failure` set. */
-char *saved_read(const struct seating *seating, const struct read_request *request,
+char *saved_read(const struct tracker *tracker, const struct read_request *request,
 		 struct failure *failure);
 void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void *request);
 void saved_serve_read(struct meshd *meshd, struct direct_call *call, const void *request);
-void saved_free_all(struct seating *seating);
+void saved_free_all(struct tracker *tracker);
 
 /* --- backup.c: meshd.backup.origin, save, read and upload */
 
@@ -350,7 +350,7 @@ void backup_serve_read(struct bus_call *call, void *request, void *userdata);
 void backup_serve_upload(struct bus_call *call, void *request, void *userdata);
 /* Returns a part (borrowed) of the upload named in the order, or NULL if that part is missing or
  * incomplete. */
-const struct saved *backup_uploaded(const struct seating *seating, const struct quorum_order *order,
+const struct saved *backup_uploaded(const struct tracker *tracker, const struct quorum_order *order,
 				    const char *part);
 
 /* --- load.c: fills the store of the next generation on this machine */
@@ -373,8 +373,8 @@ bool planning_may_grow(const struct meshd *meshd);
 /* Migrates a single store to three machines, as the last step of a join. */
 void planning_grow(struct meshd *meshd, const char *operator_);
 /* Adds `growing` and `not_grown`, which `ployzctl join` polls, to the status of the quorum. */
-void planning_status(const struct seating *seating, json_t *status);
-void planning_free_all(struct seating *seating);
+void planning_status(const struct tracker *tracker, json_t *status);
+void planning_free_all(struct tracker *tracker);
 
 /* --- change.c: meshd.quorum.change; change.h declares its steps */
 
@@ -384,7 +384,7 @@ void change_serve_progress(struct meshd *meshd, struct direct_call *call, const 
 int change_begin(struct meshd *meshd, const struct quorum_order *order, struct failure *failure);
 /* Finishes or undoes a change that was interrupted by a restart of meshd. */
 void change_resume(struct meshd *meshd);
-void change_free_all(struct seating *seating);
+void change_free_all(struct tracker *tracker);
 
 /* --- ../bus.c */
 

@@ -16,7 +16,7 @@ void saved_free(void *userdata)
 	if (saved->bus_call)
 		bus_call_failf(saved->bus_call, FAILURE_FAILED, "repeat the command",
 			       "cannot back up the store: the snapshot was cancelled");
-	map_remove(&saved->seating->saved, saved->key);
+	map_remove(&saved->tracker->saved, saved->key);
 	snapshot_copy_free(saved->copy);
 	timer_free(saved->expiry);
 	close(saved->fd);
@@ -26,51 +26,51 @@ void saved_free(void *userdata)
 	free(saved);
 }
 
-void saved_free_all(struct seating *seating)
+void saved_free_all(struct tracker *tracker)
 {
-	for (struct map_item *i = NULL; (i = map_next(&seating->saved, i));)
+	for (struct map_item *i = NULL; (i = map_next(&tracker->saved, i));)
 		saved_free(i->value);
-	map_clear(&seating->saved, NULL);
+	map_clear(&tracker->saved, NULL);
 }
 
-struct saved *saved_new(struct seating *seating, const char *owner, const char *stream,
+struct saved *saved_new(struct tracker *tracker, const char *owner, const char *stream,
 			struct failure *failure)
 {
-	int fd = snapshot_file(seating->meshd->config->daemon.state, failure);
+	int fd = snapshot_file(tracker->meshd->config->daemon.state, failure);
 	struct saved *saved;
 
 	if (fd < 0)
 		return NULL;
 	saved = xcalloc(1, sizeof(*saved));
-	saved->seating = seating;
+	saved->tracker = tracker;
 	saved->key = xasprintf("%s %s", owner, stream);
 	saved->id = id_new();
 	saved->fd = fd;
-	saved->expiry = timer_new(seating->meshd->loop, saved_free, saved);
+	saved->expiry = timer_new(tracker->meshd->loop, saved_free, saved);
 	timer_arm(saved->expiry, KEEP_USEC);
-	if (map_get(&seating->saved, saved->key))
-		saved_free(map_get(&seating->saved, saved->key));
-	map_put(&seating->saved, saved->key, saved);
+	if (map_get(&tracker->saved, saved->key))
+		saved_free(map_get(&tracker->saved, saved->key));
+	map_put(&tracker->saved, saved->key, saved);
 	return saved;
 }
 
-struct saved *saved_get(const struct seating *seating, const char *owner, const char *stream)
+struct saved *saved_get(const struct tracker *tracker, const char *owner, const char *stream)
 {
 	_cleanup_free_ char *key = xasprintf("%s %s", owner, stream);
 
-	return map_get(&seating->saved, key);
+	return map_get(&tracker->saved, key);
 }
 
-void saved_renew(struct seating *seating)
+void saved_renew(struct tracker *tracker)
 {
-	for (struct map_item *i = NULL; (i = map_next(&seating->saved, i));)
+	for (struct map_item *i = NULL; (i = map_next(&tracker->saved, i));)
 		timer_arm(((struct saved *)i->value)->expiry, KEEP_USEC);
 }
 
 struct saved_stream saved_describe(const struct saved *saved, json_t *state)
 {
 	return (struct saved_stream){
-		.machine = (char *)saved->seating->meshd->machine,
+		.machine = (char *)saved->tracker->meshd->machine,
 		.id = saved->id,
 		.size = lseek(saved->fd, 0, SEEK_END),
 		.state = state,
@@ -113,7 +113,7 @@ void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void 
 			call, "other machines may request snapshots only of the local mirrors");
 		return;
 	}
-	saved = saved_new(meshd->seating, direct_call_machine(call), row->name, &failure);
+	saved = saved_new(meshd->tracker, direct_call_machine(call), row->name, &failure);
 	if (!saved) {
 		direct_call_end(call, &failure, NULL);
 		return;
@@ -124,18 +124,18 @@ void saved_serve_save(struct meshd *meshd, struct direct_call *call, const void 
 	direct_call_own(call, on_cancelled, saved);
 }
 
-static struct saved *find_saved(const struct seating *seating, const char *id)
+static struct saved *find_saved(const struct tracker *tracker, const char *id)
 {
-	for (struct map_item *i = NULL; (i = map_next(&seating->saved, i));)
+	for (struct map_item *i = NULL; (i = map_next(&tracker->saved, i));)
 		if (streq(((struct saved *)i->value)->id, id))
 			return i->value;
 	return NULL;
 }
 
-char *saved_read(const struct seating *seating, const struct read_request *request,
+char *saved_read(const struct tracker *tracker, const struct read_request *request,
 		 struct failure *failure)
 {
-	const struct saved *saved = find_saved(seating, request->id);
+	const struct saved *saved = find_saved(tracker, request->id);
 	_cleanup_free_ unsigned char *bytes = xmalloc(SAVED_CHUNK_BYTES);
 	ssize_t size = saved ? pread(saved->fd, bytes, SAVED_CHUNK_BYTES, request->offset) : 0;
 
@@ -151,7 +151,7 @@ char *saved_read(const struct seating *seating, const struct read_request *reque
 void saved_serve_read(struct meshd *meshd, struct direct_call *call, const void *request)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *data = saved_read(meshd->seating, request, &failure);
+	_cleanup_free_ char *data = saved_read(meshd->tracker, request, &failure);
 
 	direct_call_end(call, data ? NULL : &failure, &(struct saved_chunk){ .data = data });
 }

@@ -26,22 +26,22 @@ static bool is_large(const struct poll *poll)
 }
 
 /* nats-server 2.10 unpacks the files of a snapshot; 2.15 stores its entries one by one. */
-static bool restores_by_entry(const struct seating *seating)
+static bool restores_by_entry(const struct tracker *tracker)
 {
 	_cleanup_free_ char *version = NULL;
 
-	return seating_ask_server(seating, &version, NULL) < 0 || !str_starts(version, "2.10.");
+	return tracker_ask_server(tracker, &version, NULL) < 0 || !str_starts(version, "2.10.");
 }
 
 static enum step_result announce(struct change *change)
 {
-	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
 
-	change->seating->switched = false;
+	change->tracker->switched = false;
 	note_announce(note, change->order->next, change->meshd->machine);
 	change->unsynced = change->order->next->n_seats > 1 && is_large(change->meshd->poll);
 	note->unsynced = change->unsynced;
-	change->seating->loads_unsynced = change->unsynced && restores_by_entry(change->seating);
+	change->tracker->loads_unsynced = change->unsynced && restores_by_entry(change->tracker);
 	return step_update(change, note);
 }
 
@@ -82,7 +82,7 @@ static enum step_result judge_idle(struct change *change)
  * Wait for it here, before the writers are paused. */
 static enum step_result judge_started(struct change *change)
 {
-	if (change->seating->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
+	if (change->tracker->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
 		return step_wait(change, "they are waiting for their next leader election");
 	return step_servers_run(change);
 }
@@ -237,11 +237,11 @@ static enum step_result judge_saved(struct change *change)
 
 static enum step_result switch_server(struct change *change)
 {
-	if (!change->seating->switched) {
-		change->seating->switched = true;
-		seating_apply(change->seating);
+	if (!change->tracker->switched) {
+		change->tracker->switched = true;
+		tracker_apply(change->tracker);
 	}
-	if (seating_server_runs(change->seating))
+	if (tracker_server_runs(change->tracker))
 		return STEP_DONE;
 	return step_wait(change, "the store on machine %s has not started", change->meshd->machine);
 }
@@ -386,9 +386,9 @@ static enum step_result judge_reopened(struct change *change)
 {
 	const struct quorum *next = change->order->next;
 
-	if (change->seating->loads_unsynced) {
-		change->seating->loads_unsynced = false;
-		seating_apply(change->seating);
+	if (change->tracker->loads_unsynced) {
+		change->tracker->loads_unsynced = false;
+		tracker_apply(change->tracker);
 	}
 	return judge_syncs(change,
 			   (size_t)(quorum_seat(next, change->meshd->machine) - next->seats));
@@ -404,7 +404,7 @@ const struct step step_reopen = {
 
 static void ask_synced(struct change *change)
 {
-	if (change->seating->note->unsynced)
+	if (change->tracker->note->unsynced)
 		return;
 	step_ask_servers(change);
 	step_sync_all(change);
@@ -415,8 +415,8 @@ static enum step_result judge_synced(struct change *change)
 	const struct quorum *next = change->order->next;
 	struct quorum_note *note;
 
-	if (change->seating->note->unsynced) {
-		note = codec_copy(&quorum_note_schema, change->seating->note);
+	if (change->tracker->note->unsynced) {
+		note = codec_copy(&quorum_note_schema, change->tracker->note);
 		note->unsynced = false;
 		return step_update(change, note) == STEP_DONE
 			       ? step_wait(change, "they are restarting")
@@ -440,7 +440,7 @@ const struct step step_restart = {
 
 static enum step_result revert(struct change *change)
 {
-	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
 
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		json_decref(steal(change->streams[i].info));
@@ -460,7 +460,7 @@ static bool is_paused(const struct change *change, size_t id)
 
 static void ask_resume(struct change *change)
 {
-	bool runs = seating_server_runs(change->seating);
+	bool runs = tracker_server_runs(change->tracker);
 
 	batch_streams(change->batch, runs ? step_admin(change) : NULL);
 	for (size_t i = 0; runs && i < STREAMS_COUNT; i++)

@@ -19,7 +19,7 @@ static enum step_result take_uploads(struct change *change)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		const struct saved *saved =
-			backup_uploaded(change->seating, change->order, streams_rows[i].name);
+			backup_uploaded(change->tracker, change->order, streams_rows[i].name);
 		struct saved_stream stream;
 
 		if (i == STREAMS_LEASES)
@@ -50,7 +50,7 @@ static bool append_line(struct change *change, const char *line, size_t size)
  * the complete state of its subject and the store has no other writer yet. */
 static void ask_amend(struct change *change)
 {
-	const struct saved *saved = backup_uploaded(change->seating, change->order, UPLOAD_RECORDS);
+	const struct saved *saved = backup_uploaded(change->tracker, change->order, UPLOAD_RECORDS);
 	_cleanup_free_ char *text = xmalloc(RECORDS_MAX_BYTES);
 	ssize_t size = saved ? pread(saved->fd, text, RECORDS_MAX_BYTES, change->amended) : 0;
 
@@ -67,7 +67,7 @@ static void ask_amend(struct change *change)
 
 static enum step_result judge_amended(struct change *change)
 {
-	const struct saved *saved = backup_uploaded(change->seating, change->order, UPLOAD_RECORDS);
+	const struct saved *saved = backup_uploaded(change->tracker, change->order, UPLOAD_RECORDS);
 
 	if (step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;

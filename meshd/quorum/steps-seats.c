@@ -9,7 +9,7 @@
 
 static enum step_result begin_transition(struct change *change)
 {
-	const struct quorum *current = change->seating->note->current, *next = change->order->next;
+	const struct quorum *current = change->tracker->note->current, *next = change->order->next;
 	_cleanup_(quorum_freep) struct quorum *both = note_transition(current, next);
 	struct quorum_note *note;
 
@@ -20,7 +20,7 @@ static enum step_result begin_transition(struct change *change)
 	for (size_t i = 0; i < next->n_seats; i++)
 		if (!quorum_seat(current, next->seats[i].machine))
 			strv_push(&change->newcomers, xstrdup(next->seats[i].machine));
-	note = codec_copy(&quorum_note_schema, change->seating->note);
+	note = codec_copy(&quorum_note_schema, change->tracker->note);
 	note_adopt(note, both);
 	return step_update(change, note);
 }
@@ -247,7 +247,7 @@ static void order_size(struct change *change, size_t id, size_t size)
 static void order_replica(struct change *change, size_t id)
 {
 	const char *peer = replicas_unseated(cluster_of(change, id), change->order->next);
-	_cleanup_free_ char *server = replicas_peer_server(change->seating->note->current, peer);
+	_cleanup_free_ char *server = replicas_peer_server(change->tracker->note->current, peer);
 
 	log_notice("%s lacks a replica; requesting one", streams_rows[id].name);
 	if (server)

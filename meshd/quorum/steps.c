@@ -38,7 +38,7 @@ enum step_result step_answered(struct change *change)
 
 enum step_result step_update(struct change *change, struct quorum_note *note)
 {
-	return seating_update(change->seating, note, &change->why) < 0 ? STEP_REPEAT : STEP_DONE;
+	return tracker_update(change->tracker, note, &change->why) < 0 ? STEP_REPEAT : STEP_DONE;
 }
 
 void step_sync_all(struct change *change)
@@ -49,7 +49,7 @@ void step_sync_all(struct change *change)
 bool step_awaits(const struct change *change, const char *machine)
 {
 	return change->order->method != METHOD_SEATS || strv_contains(change->newcomers, machine) ||
-	       seating_reaches(change->seating, machine);
+	       tracker_reaches(change->tracker, machine);
 }
 
 bool step_may_order(struct change *change)
@@ -99,23 +99,23 @@ static bool executes(const char *id, void *userdata)
 static void take_lease(struct change *change)
 {
 	static const struct held_lease_ops ops = { .changed = on_lease, .executes = executes };
-	struct seating *seating = change->seating;
+	struct tracker *tracker = change->tracker;
 	_cleanup_free_ char *now = time_format(time_now_usec());
 	const struct lease holder = {
 		.ns = (char *)LEASE_CLUSTER,
 		.machine = (char *)change->meshd->machine,
-		.incarnation = seating->incarnation,
+		.incarnation = tracker->incarnation,
 		.operator_ = change->order->operator_,
 		.deploy = change->order->id,
 		.verb = (char *)"quorum",
 		.since = now,
 	};
 
-	if (!seating->leases)
-		seating->leases = lease_watch_new(change->meshd->bus, NULL, NULL);
+	if (!tracker->leases)
+		tracker->leases = lease_watch_new(change->meshd->bus, NULL, NULL);
 	if (!change->lease)
 		change->lease =
-			held_lease_new(change->meshd->bus, seating->leases, &holder, &ops, change);
+			held_lease_new(change->meshd->bus, tracker->leases, &holder, &ops, change);
 }
 
 static enum step_result judge_lease(struct change *change)
@@ -138,8 +138,8 @@ static void retake_lease(struct change *change)
 {
 	if (change->lease && held_lease_state(change->lease) == HELD_LOST) {
 		held_lease_free(steal(change->lease));
-		free(change->seating->incarnation);
-		change->seating->incarnation = id_new();
+		free(change->tracker->incarnation);
+		change->tracker->incarnation = id_new();
 	}
 	take_lease(change);
 }
@@ -333,7 +333,7 @@ const struct step step_verify = {
 
 static enum step_result decide(struct change *change)
 {
-	struct quorum_note *note = codec_copy(&quorum_note_schema, change->seating->note);
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
 
 	note_adopt(note, change->order->next);
 	if (step_update(change, note) != STEP_DONE)
@@ -350,7 +350,7 @@ static enum step_result judge_spread(struct change *change)
 
 		if (!sync)
 			return step_wait(change, "%s", item->failure.message);
-		if (quorum_compare(sync->current, change->seating->note->current) < 0)
+		if (quorum_compare(sync->current, change->tracker->note->current) < 0)
 			return step_wait(change, "machine %s has not accepted the new quorum",
 					 item->key);
 	}
@@ -359,7 +359,7 @@ static enum step_result judge_spread(struct change *change)
 
 static void probe_machine(struct batch *batch, const char *machine)
 {
-	if (!strv_contains(batch->meshd->seating->change->attached, machine))
+	if (!strv_contains(batch->meshd->tracker->change->attached, machine))
 		batch_ask(batch, machine, DIRECT_PROBE, NULL, PROBE_USEC);
 }
 
