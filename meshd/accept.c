@@ -143,11 +143,12 @@ static void on_polled(struct poll *result, void *userdata)
 	}
 	accepting->foreign = verdict.state == STORE_FOREIGN;
 	accepting->generation = store_accept_generation(known, poll);
-	log_notice("accepting the store as generation %lld at the request of %s%s%s%s: %s",
+	log_notice("accepting the store as generation %lld at the request of %s%s%s%s %s%s",
 		   (long long)accepting->generation,
 		   request->operator_ ? request->operator_ : "an operator",
 		   request->why ? " (reason: " : "", request->why ? request->why : "",
-		   request->why ? ")" : "", forced ? "forced" : failure.message);
+		   request->why ? ")" : "",
+		   forced ? "with --force" : "despite this error: ", forced ? "" : failure.message);
 	update(accepting, poll, store_accept_id(known, meshd->init, poll));
 }
 
@@ -162,8 +163,9 @@ void accept_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 		return;
 	}
 	if (meshd->accepting || meshd->compaction) {
-		bus_call_failf(call, FAILURE_REFUSED, "repeat the command when it has finished",
-			       "cannot accept the store: another %s is running",
+		bus_call_failf(call, FAILURE_REFUSED,
+			       "wait for it to finish, then repeat the command",
+			       "cannot accept the store: `%s` is already running",
 			       meshd->accepting ? "store accept" : "store compact");
 		return;
 	}

@@ -114,11 +114,11 @@ static void refuse_subnet(struct admission *admission)
 	failure_set(&admission->refusal, FAILURE_REFUSED,
 		    "remove machines that no longer exist, and create another token with `ployzctl "
 		    "machine invite`",
-		    "cannot admit machine %s: no subnet of 10.%d.0.0/16 is left",
+		    "cannot admit machine %s: 10.%d.0.0/16 has no free subnet",
 		    admission->request->name, admission->pool.base);
 	member->life_cycle = MACHINE_REMOVED;
 	free(member->why);
-	member->why = xstrdup("no subnet is left for it");
+	member->why = xstrdup("no subnet was available");
 	write_member(admission, on_withdrawn);
 }
 
@@ -220,10 +220,11 @@ static void begin(struct admission *admission, struct member *current)
 		finish(admission, &failure);
 	} else if (!streq(member->public_key, request->public_key) ||
 		   !streq(member->bus_key, request->bus_key)) {
-		failure_set(&failure, FAILURE_REFUSED,
-			    "remove its credentials directory so that it gets a new id",
-			    "cannot admit machine %s: machine %s already has the id %s",
-			    request->name, member_name(member), member->id);
+		failure_set(
+			&failure, FAILURE_REFUSED,
+			"remove the new machine's credentials directory so that it gets a new id",
+			"cannot admit machine %s: machine %s already has the id %s", request->name,
+			member_name(member), member->id);
 		finish(admission, &failure);
 	} else if (member->subnet) {
 		finish(admission, NULL);

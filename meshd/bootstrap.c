@@ -39,7 +39,7 @@ static void report_failing(struct meshd *meshd, struct failing *failing, const c
 		return;
 	failure_set(&failing->reported, FAILURE_FAILED, failure->hint, "cannot %s: %s", what,
 		    failure->message);
-	log_warning("cannot %s: %s; retrying, running containers are not affected%s%s", what,
+	log_warning("cannot %s: %s; retrying (running containers are not affected)%s%s", what,
 		    failure->message, failure->hint ? "; " : "",
 		    failure->hint ? failure->hint : "");
 }
@@ -60,7 +60,7 @@ static void retry(struct meshd *meshd, const char *what, const struct failure *f
 
 static void succeeded(struct meshd *meshd)
 {
-	recovered(&meshd->failing, "this machine's streams and records are complete");
+	recovered(&meshd->failing, "this machine's streams and records are up to date");
 	meshd->retry_usec = STORE_RETRY_USEC;
 }
 
@@ -177,7 +177,8 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 		    !server_has_room(&meshd->servers[1], stream->bytes))
 			break;
 		if (stalled)
-			log_notice("the local mirror of %s has stopped at entry %lld of %lld",
+			log_notice("the local mirror of %s has stalled at entry %lld of %lld; "
+				   "rebuilding it",
 				   streams_rows[id].name, (long long)mirror->last_sequence,
 				   (long long)stream->last_sequence);
 		meshd->stalls[id] = (struct stall){ .since = 0 };
@@ -356,7 +357,8 @@ static void act_error(struct meshd *meshd)
 	}
 	store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, &failure);
 	if (!streq(failure.message, meshd->error.message))
-		log_error("%s; meshd writes nothing to it; %s", failure.message, failure.hint);
+		log_error("%s; meshd will not write to the store; %s", failure.message,
+			  failure.hint);
 	failure_move(&meshd->error, &failure);
 	set_step(meshd, BOOTSTRAP_ERROR);
 	meshd->settled = true;
@@ -368,7 +370,7 @@ static void act(struct meshd *meshd)
 	enum store_state state = meshd->verdict.state;
 
 	if (state != STORE_UNREACHABLE)
-		recovered(&meshd->unreachable, "the store answers again");
+		recovered(&meshd->unreachable, "the store is reachable again");
 	if (!store_is_error(state) && state != STORE_UNREACHABLE) {
 		meshd->suspected = STORE_UNKNOWN;
 		if (failure_is_set(&meshd->error))

@@ -37,7 +37,8 @@ void choice_begin(struct meshd_config *config)
 	_cleanup_free_ char *value = config->choose ? configured(config) : NULL;
 
 	if (value) {
-		log_info("mesh set by %s: wireguard = %s", config->daemon.config, value);
+		log_info("keeping the mesh setting in %s: wireguard = %s", config->daemon.config,
+			 value);
 		free(steal(config->choose));
 	} else if (config->choose) {
 		choose(config, config->choose);
@@ -52,7 +53,7 @@ int choice_record(const struct meshd_config *config, struct failure *failure)
 
 	if (r >= 0)
 		return 0;
-	hint = xasprintf("add the line `wireguard = %s` to it before starting ployz.target",
+	hint = xasprintf("add the line `wireguard = %s` to that file before starting ployz.target",
 			 config->wireguard);
 	failure_set(failure, FAILURE_FAILED, hint, "cannot change %s: %s", path, strerror(-r));
 	return r;
@@ -200,9 +201,9 @@ int choice_make(struct meshd_config *config)
 		continue_without(config, &failure);
 		return 0;
 	}
-	log_info("mesh available for adding machines: %s", label);
+	log_info("machines can be added: the mesh will use %s", label);
 	if (join_meshd_runs(config))
-		log_warning(
-			"meshd is running without this mesh; run `systemctl restart ployz.target`");
+		log_warning("the running meshd does not use the mesh yet; run `systemctl restart "
+			    "ployz.target`");
 	return 0;
 }

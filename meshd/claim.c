@@ -171,8 +171,9 @@ static void on_entry(const struct failure *failure, const struct stream_entry *e
 	}
 	if (codec_parse(&machine_claim_schema, entry->data, entry->size, CODEC_LENIENT,
 			(void **)&last, &why) < 0) {
-		log_warning("cannot decode entry %llu on %s: %s; treating it as taken",
-			    (unsigned long long)entry->sequence, entry->subject, why.message);
+		log_warning(
+			"cannot decode entry %llu on %s: %s; treating the name or subnet as taken",
+			(unsigned long long)entry->sequence, entry->subject, why.message);
 		finish(claim, CLAIM_OTHER, NULL);
 		return;
 	}

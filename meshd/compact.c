@@ -113,7 +113,7 @@ static void on_restored(const struct failure *failure, void *userdata)
 		compaction->polling = poll_start(meshd, on_polled_after, compaction);
 		return;
 	}
-	log_warning("cannot restore the limits after store compact: %s; retrying",
+	log_warning("cannot restore the stream limits after compaction: %s; retrying",
 		    failure->message);
 	meshd->lowered_since = 1; /* a time long ago: the next poll raises the limits */
 	fail(compaction, failure);
@@ -192,11 +192,12 @@ static void check_dropped(struct compaction *compaction)
 	} else if (boot_now_usec() < compaction->deadline_usec) {
 		timer_arm(compaction->timer, COMPACT_POLL_USEC);
 	} else {
-		failure_set(&failure, FAILURE_TIMEOUT,
-			    "repeat the command; `ployzctl store usage` shows the streams",
-			    "cannot compact the store: its old entries were not dropped within "
-			    "%llu s",
-			    (unsigned long long)(COMPACT_USEC / 1000000));
+		failure_set(
+			&failure, FAILURE_TIMEOUT,
+			"run `ployzctl store usage` to check the streams, then repeat the command",
+			"cannot compact the store: its old entries were not dropped within "
+			"%llu s",
+			(unsigned long long)(COMPACT_USEC / 1000000));
 		fail(compaction, &failure);
 		restore(compaction);
 	}
@@ -255,7 +256,7 @@ static void on_account(const struct failure *failure, struct account *account, v
 	keep(compaction, STREAMS_FACTS, request->keep);
 	keep(compaction, STREAMS_MANIFESTS, manifests);
 	keep(compaction, STREAMS_SECRETS, request->keep);
-	log_notice("compacting the store to %lld entries per subject, for %s",
+	log_notice("compacting the store to %lld entries per subject at the request of %s",
 		   (long long)request->keep,
 		   request->operator_ ? request->operator_ : "an operator");
 	if (compaction->keep[STREAMS_INTENT] || compaction->keep[STREAMS_FACTS] ||
@@ -360,8 +361,9 @@ void compact_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	struct compaction *compaction;
 
 	if (meshd->accepting || meshd->compaction) {
-		bus_call_failf(call, FAILURE_REFUSED, "repeat the command when it has finished",
-			       "cannot compact the store: another %s is running",
+		bus_call_failf(call, FAILURE_REFUSED,
+			       "wait for it to finish, then repeat the command",
+			       "cannot compact the store: `%s` is already running",
 			       meshd->accepting ? "store accept" : "store compact");
 		return;
 	}

@@ -36,7 +36,7 @@ void device_clear(struct device *device)
 static int refused(const struct device *device, struct failure *failure, int r, const char *verb)
 {
 	failure_set(failure, FAILURE_FAILED,
-		    r == -EPERM ? "meshd needs CAP_NET_ADMIN" : "retrying in 5 s",
+		    r == -EPERM ? "give meshd CAP_NET_ADMIN" : "retrying in 5 s",
 		    "cannot %s %s: %s", verb, device->name, strerror(-r));
 	return r;
 }
@@ -124,8 +124,8 @@ static void report_address(const struct links *links, const struct prefix *addre
 {
 	_cleanup_free_ char *text = prefix_text(address);
 
-	log_warning("%s had the address %s, which is not this machine's; removed it",
-		    links->device->name, text);
+	log_warning("%s had the unexpected address %s, which has been removed", links->device->name,
+		    text);
 }
 
 static int apply_addresses(const struct links *links, const struct prefix *overlay)
@@ -184,7 +184,7 @@ static void report_foreign(const struct device *device, const struct mesh_peers 
 		return;
 	wireguard_compare(&device->applied, actual, &changes);
 	if (changes.set_key || changes.set_port || changes.clear_mark)
-		log_warning("another program has changed the %s of %s; restoring it",
+		log_warning("another program has changed the %s of %s; reverting the change",
 			    changes.set_key    ? "private key"
 			    : changes.set_port ? "port"
 					       : "packet mark",
@@ -192,8 +192,8 @@ static void report_foreign(const struct device *device, const struct mesh_peers 
 	for (size_t i = 0; i < changes.n_peers; i++) {
 		_cleanup_free_ char *name = name_of(peers, &changes.peers[i].key);
 
-		log_warning("another program has changed %s: %s was %s; restoring it", device->name,
-			    name, wireguard_change_reverts(&changes.peers[i]));
+		log_warning("another program has changed %s: %s was %s; reverting the change",
+			    device->name, name, wireguard_change_reverts(&changes.peers[i]));
 	}
 }
 

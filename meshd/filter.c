@@ -34,9 +34,10 @@ int filter_apply(const char *rules, const char *what, struct failure *failure)
 	nft_ctx_buffer_output(nft);
 	if (nft_run_cmd_from_buffer(nft, rules) != 0) {
 		reason = reason_of(nft);
-		r = failure_set(failure, FAILURE_FAILED,
-				"meshd needs CAP_NET_ADMIN, and a kernel with nf_tables",
-				"cannot restrict %s in the packet filter: %s", what, reason);
+		r = failure_set(
+			failure, FAILURE_FAILED,
+			"check that meshd has CAP_NET_ADMIN and that the kernel supports nf_tables",
+			"cannot restrict %s in the packet filter: %s", what, reason);
 	}
 	nft_ctx_free(nft);
 	daemon_keep_memory(false);

@@ -1,7 +1,7 @@
 /* Decides what the holder of an invite may do in each state of the invite (pure). */
 #include "meshd/meshd.h"
 
-#define NEXT "create another one with `ployzctl machine invite`"
+#define NEXT "create another token with `ployzctl machine invite`"
 
 static const struct codec_field guest_fields[] = {
 	FIELD(struct guest, invite, CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -47,7 +47,7 @@ int guest_check(const struct guest *guest, const char *fingerprint,
 {
 	if (!guest)
 		return refuse(failure, request,
-			      "the invite has ended, or it was issued by another machine");
+			      "the invite is no longer valid, or it was issued by another machine");
 	if (!admit_is_signed(request, guest->bus_key))
 		return refuse(failure, request, "the request is not signed with the token's key");
 	if (!streq(request->fingerprint, fingerprint))
@@ -68,7 +68,7 @@ enum admit_step guest_admit(const struct guest *guest, const struct invite *reco
 	const char *why;
 
 	if (!guest)
-		why = "the invite has ended";
+		why = "the invite is no longer valid";
 	else if (!record)
 		why = "the store has no record of the invite";
 	else if (record->state == INVITE_USED && !has_used(record, request))

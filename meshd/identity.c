@@ -103,7 +103,8 @@ static int read_credential(const char *path, const char *user, struct credential
 		return 0;
 	if (r == 0 && plain(ret->password) && streq(ret->user, user))
 		return 1;
-	log_error("cannot read the password of user %s from %s: %s; remove it to get a new one",
+	log_error("cannot read the password of user %s from %s: %s; remove the file to generate a "
+		  "new password",
 		  user, path,
 		  failure.message ? failure.message
 				  : "it must have the lines `user` and `password`");
@@ -223,7 +224,7 @@ static int make_bus_seed(const char *directory, struct identity *identity)
 	identity->bus_key = nkey_public(text);
 	if (!identity->bus_key) {
 		log_error("cannot read the key of the local bus from %s: it contains no seed; "
-			  "restore the file, or remove it to get a new one",
+			  "restore the file, or remove it to generate a new key",
 			  path);
 		return -EINVAL;
 	}
@@ -250,8 +251,8 @@ int identity_mesh_key(const char *directory, struct wireguard_key *ret)
 	int r = read_mesh_key(path, ret);
 
 	if (r == -EINVAL)
-		log_error("cannot read this machine's key from %s: it contains no key; restore "
-			  "the file, or remove it to get a new one",
+		log_error("cannot read this machine's key from %s: it contains no key; restore the "
+			  "file, or remove it to generate a new key",
 			  path);
 	else if (r < 0)
 		log_errno(LOG_ERR, r, "cannot read this machine's key from %s", path);

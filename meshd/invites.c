@@ -299,9 +299,9 @@ static int check_invite(const struct meshd *meshd, const struct invite_request *
 				   "mesh",
 				   meshd->name);
 	if (count_guests(meshd->inviting, false) >= GUESTS_MAX)
-		return failure_set(failure, FAILURE_REFUSED, "wait until some have expired",
-				   "cannot issue an invite: %d invites are already open",
-				   GUESTS_MAX);
+		return failure_set(
+			failure, FAILURE_REFUSED, "wait until an invite is used or expires",
+			"cannot issue an invite: %d invites are already open", GUESTS_MAX);
 	for (size_t i = 0; i < guests->n_list; i++)
 		if (streq(guests->list[i].public_key, request->public_key) ||
 		    streq(guests->list[i].bus_key, request->bus_key))

@@ -111,8 +111,8 @@ int join_files_keep(struct join_files *files, const struct mesh_peers *peers,
 		rename(config->credentials, files->credentials);
 	if (r < 0)
 		return failure_set(failure, FAILURE_FAILED,
-				   "the cluster removes this machine's record in 10 min; create "
-				   "another token with `ployzctl machine invite`",
+				   "create another token with `ployzctl machine invite` (the "
+				   "cluster will remove this machine's record in 10 min)",
 				   "cannot write %s: %s", path, strerror(-r));
 	return 0;
 }

@@ -21,8 +21,8 @@ int join_check(const struct marker *marker, const struct init_request *request, 
 	_cleanup_free_ char *hint = NULL;
 
 	if (marker) {
-		hint = xasprintf("to make it a new machine, remove it from that cluster with "
-				 "`ployzctl machine rm`, stop ployz.target and remove %s",
+		hint = xasprintf("to join as a new machine, remove this machine from that cluster "
+				 "with `ployzctl machine rm`, stop ployz.target and remove %s",
 				 state);
 		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "cannot join a cluster: this machine belongs to %s%s",
@@ -30,7 +30,7 @@ int join_check(const struct marker *marker, const struct init_request *request, 
 				   marker->cluster ? marker->cluster : marker->store);
 	}
 	if (request) {
-		hint = xasprintf("to join another one, stop ployz.target and remove %s", state);
+		hint = xasprintf("to join another cluster, stop ployz.target and remove %s", state);
 		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "cannot join a cluster: `ployzctl init` has already made this "
 				   "the first machine of cluster %s",

@@ -241,7 +241,7 @@ static enum join_result refuse_handshake(struct join *join)
 
 	failure_set(
 		&join->failure, FAILURE_UNREACHABLE,
-		"check that this UDP port is open to this machine, or create another token with "
+		"check that no firewall blocks that UDP port, or create another token with "
 		"`ployzctl machine invite`",
 		"cannot reach the inviting machine at %s: it does not answer, or the token is no "
 		"longer valid",
@@ -386,8 +386,8 @@ static enum join_result refuse_unanswered(struct join *join)
 		failure_set(
 			&join->failure, FAILURE_UNKNOWN,
 			"check that ployz-meshd is running there, and create another token with "
-			"`ployzctl machine invite`; if this machine was admitted, the cluster "
-			"removes it in 10 min",
+			"`ployzctl machine invite`; if this machine was admitted, the cluster will "
+			"remove it in 10 min",
 			"cannot join the cluster: the inviting machine did not answer the request");
 	else
 		failure_set(&join->failure, FAILURE_UNREACHABLE,
@@ -482,7 +482,7 @@ static int run(struct join *join)
 	r = sd_event_loop(join->daemon->loop);
 	if (join->phase < ARRAY_SIZE(phases) && !failure_is_set(&join->failure))
 		failure_set(&join->failure, FAILURE_FAILED, REPEAT,
-			    "cannot join the cluster: interrupted");
+			    "cannot join the cluster: interrupted by a signal");
 	return r;
 }
 

@@ -89,8 +89,8 @@ static void finish_write(struct machine_change *change)
 	const struct region *region = change->region;
 
 	if (member)
-		log_notice("machine %s changed from %s to %s %s by %s%s%s", member->id, change->was,
-			   member_name(member), life_cycle_names[member->life_cycle],
+		log_notice("machine %s was changed from %s to %s (%s) by %s%s%s", member->id,
+			   change->was, member_name(member), life_cycle_names[member->life_cycle],
 			   member->operator_, member->why ? ": " : "",
 			   member->why ? member->why : "");
 	else
@@ -257,7 +257,7 @@ static int decide_machine(struct machine_change *change, const char *machine,
 	if (removal_of(change) && change->meshd->mesh)
 		correct_keys(change->meshd, change->member);
 	free(change->was);
-	change->was = xasprintf("%s %s", member_name(row->member),
+	change->was = xasprintf("%s (%s)", member_name(row->member),
 				life_cycle_names[row->member->life_cycle]);
 	if (streq(change->member->name, row->member->name))
 		write_record(change);

@@ -119,23 +119,25 @@ static int write_object(const char *state, const char *file, const struct codec_
 
 int marker_read(const char *state, struct marker **ret, struct failure *failure)
 {
-	return read_object(state, MARKER_FILE, &marker_schema,
-			   "restore it; without it, this machine adopts whatever store it finds",
-			   (void **)ret, failure);
+	return read_object(
+		state, MARKER_FILE, &marker_schema,
+		"restore the file; without it, this machine will adopt any store that it finds",
+		(void **)ret, failure);
 }
 
 int init_request_read(const char *state, struct init_request **ret, struct failure *failure)
 {
 	return read_object(state, REQUEST_FILE, &init_request_schema,
-			   "remove it and run `ployzctl init NAME` again", (void **)ret, failure);
+			   "remove the file and run `ployzctl init NAME` again", (void **)ret,
+			   failure);
 }
 
 int facts_note_read(const char *state, struct facts_note **ret, struct failure *failure)
 {
-	return read_object(
-		state, NOTE_FILE, &facts_note_schema,
-		"remove it; this machine then accepts the last entry of its facts as its own",
-		(void **)ret, failure);
+	return read_object(state, NOTE_FILE, &facts_note_schema,
+			   "remove the file (this machine will then assume that it wrote its last "
+			   "facts entry)",
+			   (void **)ret, failure);
 }
 
 int marker_write(const char *state, const struct marker *marker)
@@ -161,9 +163,10 @@ int first_operator_read(const char *state, struct operator_record **ret, struct 
 
 int guests_read(const char *state, struct guests **ret, struct failure *failure)
 {
-	return read_object(state, GUESTS_FILE, &guests_schema,
-			   "remove it, which cancels the invites that this machine has issued",
-			   (void **)ret, failure);
+	return read_object(
+		state, GUESTS_FILE, &guests_schema,
+		"remove the file (this cancels the invites that this machine has issued)",
+		(void **)ret, failure);
 }
 
 int guests_write(const char *state, const struct guests *guests)
@@ -174,7 +177,8 @@ int guests_write(const char *state, const struct guests *guests)
 int removals_read(const char *state, struct removals **ret, struct failure *failure)
 {
 	return read_object(state, REVOKED_FILE, &removals_schema,
-			   "copy it from another machine, or remove it", (void **)ret, failure);
+			   "copy the file from another machine, or remove it", (void **)ret,
+			   failure);
 }
 
 int removals_write(const char *state, const struct removals *removals)
@@ -185,8 +189,8 @@ int removals_write(const char *state, const struct removals *removals)
 int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure)
 {
 	return read_object(state, PEERS_FILE, &mesh_peers_schema,
-			   "restore it, or remove it if this machine has the store, so that meshd "
-			   "writes it again",
+			   "restore the file or, if this machine runs a store, remove it so that "
+			   "meshd re-creates it",
 			   (void **)ret, failure);
 }
 
@@ -201,7 +205,8 @@ int quorum_note_read(const char *state, const char *machine, const char *public_
 	_cleanup_(quorum_note_freep) struct quorum_note *note = NULL;
 	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
 	int r = read_object(state, QUORUM_FILE, &quorum_note_schema,
-			    "copy it from a machine that has a store", (void **)&note, failure);
+			    "copy the file from a machine that has a store", (void **)&note,
+			    failure);
 
 	if (r >= 0)
 		r = mesh_peers_read(state, &peers, failure);
@@ -334,8 +339,8 @@ int init_request_make(const char *state, const char *name)
 	if (r >= 0)
 		r = give_to_owner(state, REQUEST_FILE);
 	if (r < 0)
-		return log_errno(LOG_ERR, r, "cannot write the request to create cluster %s to %s",
+		return log_errno(LOG_ERR, r, "cannot save the init request for cluster %s in %s",
 				 name, state);
-	log_info("requested the store of cluster %s; meshd will create it", name);
+	log_info("cluster %s requested; meshd will create its store", name);
 	return 0;
 }

@@ -127,7 +127,8 @@ const struct member_row *membership_find(const struct membership *membership, co
 	const struct member_row *found = membership_row(membership, machine);
 
 	if (!found)
-		failure_set(failure, FAILURE_NOT_FOUND, "`ployzctl machine ls` lists the machines",
+		failure_set(failure, FAILURE_NOT_FOUND,
+			    "run `ployzctl machine ls` to list the machines",
 			    "cannot find machine %s: no machine has this name or id", machine);
 	if (found && found->error) {
 		failure_set(failure, FAILURE_FAILED, "check that all machines run the same version",
@@ -173,12 +174,12 @@ static int check_region(const struct membership *membership, const struct member
 {
 	const struct region_row *row = membership_region(membership, region);
 	_cleanup_free_ char *hint =
-		xasprintf("`ployzctl region set %s compute` creates it", region);
+		xasprintf("create it with `ployzctl region set %s compute`", region);
 
 	if (row && !row->region->removed)
 		return 0;
 	return failure_set(failure, FAILURE_NOT_FOUND, hint,
-			   "cannot put machine %s into region %s: it does not exist",
+			   "cannot put machine %s into region %s: the region does not exist",
 			   member_name(member), region);
 }
 
@@ -225,7 +226,8 @@ static int set_labels(struct member *member, const struct pairs *changes, struct
 	}
 	if (member->labels.count > LABELS_MAX)
 		return failure_set(
-			failure, FAILURE_TOO_LARGE, "remove some with KEY=",
+			failure, FAILURE_TOO_LARGE,
+			"remove a label by passing KEY= without a value",
 			"cannot label machine %s: it would have %zu labels, but the limit "
 			"is %d",
 			member_name(member), member->labels.count, LABELS_MAX);
@@ -245,7 +247,7 @@ static int set_fields(const struct membership *membership, const struct machine_
 		r = failure_set(
 			failure, FAILURE_INVALID,
 			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
-			"cannot put machine %s into zone '%s': not a valid name",
+			"cannot put machine %s into zone '%s': the zone name is not valid",
 			member_name(member), request->zone);
 	if (r >= 0)
 		r = set_labels(member, &request->labels, failure);
@@ -330,22 +332,23 @@ static char *find_use(const struct head_row *row, const char *machine, bool remo
 
 	if (!head) {
 		*ret_hint = xstrdup("check that all machines run the same version");
-		return xasprintf("the entry of namespace %s cannot be decoded", row->ns);
+		return xasprintf("the state of namespace %s cannot be decoded", row->ns);
 	}
 	if (head->open) {
 		*ret_hint = xasprintf(
-			"wait until it has finished, or run `ployzctl deploy sweep %s`", row->ns);
-		return xasprintf("deploy %s of namespace %s may use it", head->open->deploy,
-				 row->ns);
+			"wait until the deploy has finished, or run `ployzctl deploy sweep %s`",
+			row->ns);
+		return xasprintf("deploy %s of namespace %s is still open and may use the machine",
+				 head->open->deploy, row->ns);
 	}
 	if (instances) {
-		*ret_hint = xasprintf("deploy namespace %s again to move them", row->ns);
+		*ret_hint = xasprintf("deploy namespace %s again to move its instances", row->ns);
 		return xasprintf("it has %zu instance%s of namespace %s", instances,
 				 instances == 1 ? "" : "s", row->ns);
 	}
 	if (!volume)
 		return NULL;
-	*ret_hint = xstrdup("use --force if you accept losing its data");
+	*ret_hint = xstrdup("use --force if you accept losing the volume's data");
 	return xasprintf("it has volume %s of namespace %s", volume, row->ns);
 }
 
@@ -387,7 +390,7 @@ static int check_removal(const struct membership *membership, const struct membe
 	}
 	if (!others)
 		return failure_set(failure, FAILURE_REFUSED,
-				   "add another one with `ployzctl machine invite` first",
+				   "add another machine with `ployzctl machine invite` first",
 				   "cannot remove machine %s: it is the only machine of the "
 				   "cluster",
 				   member_name(member));
@@ -439,7 +442,8 @@ int member_state(const struct membership *membership, const struct machine_state
 		r = check_empty(membership, row->member, to, failure);
 		break;
 	case REFUSE:
-		r = failure_set(failure, FAILURE_REFUSED, "`ployzctl machine ls` lists the states",
+		r = failure_set(failure, FAILURE_REFUSED,
+				"run `ployzctl machine ls` to see each machine's state",
 				"%s: it is %s", what, life_cycle_names[row->member->life_cycle]);
 		break;
 	}
@@ -468,8 +472,9 @@ static int check_unused(const struct membership *membership, const char *name,
 
 		if (is_removed(row) || !streq(row->member->region, name))
 			continue;
-		hint = xasprintf("`ployzctl machine label %s --region REGION` moves it",
-				 member_name(row->member));
+		hint = xasprintf(
+			"move the machine with `ployzctl machine label %s --region REGION`",
+			member_name(row->member));
 		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "cannot remove region %s: machine %s is in it", name,
 				   member_name(row->member));
@@ -487,7 +492,7 @@ int member_region(const struct membership *membership, const char *name, int rol
 
 	if (removal && !actual)
 		return failure_set(failure, FAILURE_NOT_FOUND,
-				   "`ployzctl region ls` lists the regions",
+				   "run `ployzctl region ls` to list the regions",
 				   "cannot remove region %s: it does not exist", name);
 	if (removal) {
 		int r = check_unused(membership, name, failure);

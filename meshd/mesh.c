@@ -272,9 +272,10 @@ int mesh_prepare(const struct meshd_config *config)
 	if (r >= 0)
 		r = apply(mesh, &links, &actual);
 	if (r >= 0)
-		log_info("device %s (%s) has address %s, peers: %zu", mesh->device.name,
+		log_info("device %s (%s) has address %s and %zu peer%s", mesh->device.name,
 			 mesh->device.ops->label, mesh->overlay,
-			 mesh->peers ? mesh->peers->n_peers : 0);
+			 mesh->peers ? mesh->peers->n_peers : 0,
+			 mesh->peers && mesh->peers->n_peers == 1 ? "" : "s");
 	mesh_free(mesh);
 	return r;
 }

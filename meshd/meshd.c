@@ -11,7 +11,7 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct meshd_config, daemon, "meshd"),
 	{ "prepare", CONFIG_BOOL, offsetof(struct meshd_config, prepare), NULL, NULL,
-	  "write identity, credentials and the servers' configuration, and exit", 0, 0 },
+	  "write the identity, credentials and server configuration, and exit", 0, 0 },
 	{ "mesh", CONFIG_BOOL, offsetof(struct meshd_config, mesh), NULL, NULL,
 	  "bring up the mesh device (as --prepare does), and exit", 0, 0 },
 	{ "join", CONFIG_BOOL, offsetof(struct meshd_config, join), NULL, NULL,
@@ -25,16 +25,17 @@ static const struct config_row rows[] = {
 	{ "region", CONFIG_STRING, offsetof(struct meshd_config, region), "default", "REGION",
 	  "region of this machine, if it has no member record yet", 0, 0 },
 	{ "leaf-listen", CONFIG_STRING, offsetof(struct meshd_config, leaf_listen), "127.0.0.1:423",
-	  "ADDRESS:PORT", "where the store accepts leaf links if this machine has no mesh", 0, 0 },
+	  "ADDRESS:PORT",
+	  "address on which the store accepts leaf links if this machine has no mesh", 0, 0 },
 	{ "store-listen", CONFIG_STRING, offsetof(struct meshd_config, store_listen),
 	  "127.0.0.1:424", "ADDRESS:PORT",
 	  "loopback address for administrative connections to the store", 0, 0 },
 	{ "bus-data", CONFIG_STRING, offsetof(struct meshd_config, bus_data), "/var/lib/ployz/bus",
-	  "DIR", "directory of the local bus's data", 0, 0 },
+	  "DIR", "data directory of the local bus", 0, 0 },
 	{ "store-data", CONFIG_STRING, offsetof(struct meshd_config, store_data),
-	  "/var/lib/ployz/store", "DIR", "directory of the store's data", 0, 0 },
+	  "/var/lib/ployz/store", "DIR", "data directory of the store", 0, 0 },
 	{ "nats-server", CONFIG_STRING, offsetof(struct meshd_config, nats_server), "nats-server",
-	  "PROGRAM", "the nats-server whose version --prepare checks", 0, 0 },
+	  "PROGRAM", "nats-server binary whose version --prepare checks", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct meshd_config, subnet), "10.101.0.0/16",
 	  "NETWORK",
 	  "network for containers: 10.B.0.0/16 to claim any free /24, or a specific 10.B.N.0/24", 0,
@@ -42,8 +43,7 @@ static const struct config_row rows[] = {
 	{ "wireguard", CONFIG_STRING, offsetof(struct meshd_config, wireguard), "none", "KIND",
 	  "kind of mesh device: auto, kernel, userspace or none", 0, 0 },
 	{ "choose", CONFIG_STRING, offsetof(struct meshd_config, choose), NULL, "KIND",
-	  "with --init or --join: value to use and save if the configuration lacks `wireguard`", 0,
-	  0 },
+	  "with --init or --join: `wireguard` value to use and save if none is configured", 0, 0 },
 	{ "no-device", CONFIG_BOOL, offsetof(struct meshd_config, no_device), NULL, NULL,
 	  "with --prepare: do not bring up the mesh device", 0, 0 },
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct meshd_config, wireguard_device),
@@ -157,7 +157,8 @@ static int run_userspace(const struct meshd_config *config)
 	/* Suppresses wireguard-go's banner, which claims that the kernel supports WireGuard. */
 	setenv("WG_PROCESS_FOREGROUND", "1", 1);
 	execlp("wireguard-go", "wireguard-go", "-f", config->wireguard_device, (char *)NULL);
-	return log_errno(LOG_ERR, errno, "cannot run wireguard-go for %s; install it",
+	return log_errno(LOG_ERR, errno,
+			 "cannot run wireguard-go for %s; check that it is installed",
 			 config->wireguard_device);
 }
 

@@ -235,7 +235,7 @@ static void on_reflexive(_unused_ const char *machine, _unused_ const struct fai
 	if (!endpoint || strv_contains(mesh->endpoints, endpoint) ||
 	    address_parse(endpoint, 0, &address) < 0 || !endpoint_is_usable(&address))
 		return;
-	log_info("machine %s reaches this one at %s", machine, endpoint);
+	log_info("machine %s sees this machine's address as %s", machine, endpoint);
 	free(mesh->reflexive);
 	mesh->reflexive = xstrdup(endpoint);
 	timer_arm_within(mesh->check, 0);

@@ -72,7 +72,7 @@ int operator_key_make(const char *credentials, const char *state, const char *na
 	record->key = signature_public_key(key.private_key);
 	if (!record->key || !name_valid(record->name)) {
 		log_error("cannot use the operator's key in %s: it is damaged; remove the lines "
-			  "`operator` and `signing-key` to get a new one",
+			  "`operator` and `signing-key` to generate a new key",
 			  path);
 		return -EINVAL;
 	}

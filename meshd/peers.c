@@ -195,7 +195,7 @@ static void keep_peer(struct mesh_peers *peers, const struct source *source,
 	    is_held(member->subnet, peers, source)) {
 		kept.subnet = last->subnet;
 		strv_push(refused,
-			  xasprintf("%s: it has the subnet of another machine", member->id));
+			  xasprintf("machine %s has the subnet of another machine", member->id));
 	}
 	add_peer(peers, &kept, map_get(source->facts, member->id), last);
 }
@@ -217,7 +217,7 @@ static void add_peers(struct mesh_peers *peers, const struct source *source, boo
 		}
 		what = taken(peers, source->self, member);
 		if (what)
-			strv_push(refused, xasprintf("%s: it has the %s of another machine",
+			strv_push(refused, xasprintf("machine %s has the %s of another machine",
 						     member->id, what));
 		else
 			add_peer(peers, member, map_get(source->facts, member->id),
@@ -237,10 +237,9 @@ static void keep_stores(struct mesh_peers *peers, const struct source *source, c
 		if (!last->seat || (member && is_in_mesh(member) && was_peer(member, source->last)))
 			continue;
 		codec_copy_into(&mesh_peer_schema, array_add(peers->peers, peers->n_peers), last);
-		strv_push(
-			refused,
-			xasprintf("%s: it runs a store, so it cannot be removed or change its key",
-				  last->machine));
+		strv_push(refused, xasprintf("machine %s runs a store, so it cannot be removed or "
+					     "change its key",
+					     last->machine));
 	}
 }
 
@@ -311,8 +310,8 @@ void mesh_peers_check(struct mesh_peers *peers, const struct map *claims,
 		if (!peer->subnet || streq(claimant, peer->machine) ||
 		    (before && streq(before->subnet, peer->subnet)))
 			continue;
-		strv_push(refused, xasprintf("%s: %s machine has claimed its subnet", peer->machine,
-					     claimant ? "another" : "no"));
+		strv_push(refused, xasprintf("machine %s uses a subnet that %s machine has claimed",
+					     peer->machine, claimant ? "another" : "no"));
 		free(steal(peer->subnet));
 		if (before && !is_used(peers, before->subnet))
 			peer->subnet = xstrdup(before->subnet);

@@ -170,7 +170,7 @@ int meshd_prepare(const struct meshd_config *config)
 		r = mesh_prepare(config);
 	if (r < 0)
 		return r;
-	log_info("prepared %s: the configuration of its nats-servers is in %s", identity.machine,
-		 config->daemon.run);
+	log_info("prepared machine %s: the configuration of its nats-servers is in %s",
+		 identity.machine, config->daemon.run);
 	return 0;
 }

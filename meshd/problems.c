@@ -7,8 +7,8 @@
 static void check_store(const struct meshd *meshd, struct problem_list *list)
 {
 	if (meshd->step == BOOTSTRAP_WAIT)
-		problem_add(list, "this machine belongs to no cluster; run `ployzctl init NAME` or "
-				  "`ployzctl join TOKEN`");
+		problem_add(list, "this machine does not belong to a cluster; run `ployzctl init "
+				  "NAME` or `ployzctl join TOKEN`");
 	problem_add_failure(list, &meshd->excluded);
 	problem_add_failure(list, &meshd->error);
 	problem_add_failure(list, &meshd->unreachable.reported);

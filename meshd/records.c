@@ -121,8 +121,8 @@ static void report_clone(struct meshd *meshd, const struct machine_facts *facts,
 
 	if (failure_is_set(&meshd->excluded))
 		return;
-	hint = xasprintf("give the other machine an id of its own (remove %s/machine and its state "
-			 "there); if this machine was restored from a backup, remove "
+	hint = xasprintf("give the other machine a new id (remove %s/machine and the state "
+			 "directory there) or, if this machine was restored from a backup, remove "
 			 "%s/facts.json here; then restart meshd",
 			 meshd->config->daemon.credentials, meshd->config->daemon.state);
 	failure_set(&meshd->excluded, FAILURE_REFUSED, hint,
@@ -189,8 +189,8 @@ static void on_facts_written(enum cas_outcome outcome, uint64_t sequence,
 	written(meshd);
 	switch (outcome) {
 	case CAS_DONE:
-		log_info("this machine's facts are entry %llu: %s", (unsigned long long)sequence,
-			 meshd->wanted_why);
+		log_info("wrote this machine's facts as entry %llu: %s",
+			 (unsigned long long)sequence, meshd->wanted_why);
 		meshd->facts_sequence = sequence;
 		if (note_confirm(meshd, meshd->nonce) == 0)
 			step(meshd, RECORD_MEMBER);
@@ -430,7 +430,7 @@ static void claim_subnet(struct meshd *meshd)
 	if (third < 0) {
 		failure_set(&failure, FAILURE_REFUSED,
 			    "remove machines that no longer exist, or change --subnet",
-			    "no subnet of %s is left: other machines have claimed them all",
+			    "other machines have claimed every subnet of %s",
 			    meshd->config->subnet);
 		meshd->subnet_attempt = 0;
 		retry(meshd, &failure);
@@ -450,7 +450,7 @@ static void on_admitted(enum cas_outcome outcome, uint64_t sequence, const struc
 	written(meshd);
 	switch (outcome) {
 	case CAS_DONE:
-		log_info("this machine's member record is entry %llu: %s",
+		log_info("wrote this machine's member record as entry %llu: %s",
 			 (unsigned long long)sequence, meshd->wanted_why);
 		member_free(meshd->member);
 		meshd->member = steal(meshd->member_wanted);

@@ -16,7 +16,8 @@ int require_good_store(const struct meshd *meshd, struct failure *failure)
 		store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, failure);
 		if (!failure_is_set(failure))
 			failure_set(failure, FAILURE_NO_QUORUM, "repeat the command in 2 s",
-				    "cannot use the store: %s", watch_step_text(meshd));
+				    "cannot use the store: meshd is not ready (%s)",
+				    watch_step_text(meshd));
 	}
 	return failure_is_set(failure) ? -EAGAIN : 0;
 }

@@ -103,10 +103,11 @@ bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *re
 	if (!meshd->has_store || meshd->verdict.state != STORE_GOOD ||
 	    is_exempt(meshd, removal->id)) {
 		direct_call_refuse(
-			call, "it has no working store, or the machine to be revoked has a seat");
+			call,
+			"no working store runs there, or the machine to be revoked runs a store");
 		return false;
 	}
-	log_notice("machine %s is revoked at the request of machine %s", removal->id,
+	log_notice("revoking machine %s at the request of machine %s", removal->id,
 		   direct_call_machine(call));
 	r = revoked_add(meshd->revoked, removal, removal->operator_, &failure);
 	direct_call_end(call, r < 0 ? &failure : NULL, NULL);
@@ -166,9 +167,9 @@ static void repair(void *userdata)
 	revoked->repairing = removal && projection_is_live(revoked->meshd->mesh->projection);
 	if (!revoked->repairing)
 		return;
-	log_warning(
-		"machine %s was removed, but its last record differs; appending the removal again",
-		removal->id);
+	log_warning("machine %s was removed, but its last record does not show the removal; "
+		    "appending the removal again",
+		    removal->id);
 	revoked_append(revoked->meshd->bus, removal, on_appended, revoked, &revoked->append);
 }
 

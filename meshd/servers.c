@@ -72,8 +72,8 @@ static void report_disk(struct watched_server *server)
 	_cleanup_free_ char *room = size_human(server->room), *size = size_human(server->size);
 
 	if (full && !server->full)
-		log_error("the disk of %s is full (%s: %s of %s left): changes are refused, "
-			  "running containers continue; free up space on that disk",
+		log_error("the disk of %s is full (%s: %s of %s left): changes are refused, but "
+			  "running containers are not affected; free up space on that disk",
 			  server->label, server->data, room, size);
 	else if (low && !server->low && !full)
 		log_warning("the disk of %s is nearly full (%s: %s of %s left): once it is full, "
@@ -140,7 +140,7 @@ static void on_health(const struct failure *failure, _unused_ const char *name, 
 		restart(server);
 		break;
 	case SERVER_GIVE_UP:
-		log_error("%s still cannot write after %d restarts; read its log", server->label,
+		log_error("%s still cannot write after %d restarts; check its log", server->label,
 			  SERVER_RESTARTS_MAX);
 		server->restart_usec = boot_now_usec();
 		break;

@@ -150,7 +150,8 @@ static struct snapshot_copy *copy_new(struct bus *bus, int fd, snapshot_copy_fn 
 static void check_format(struct snapshot_copy *copy)
 {
 	if (copy->failure.message && strstr(copy->failure.message, "archive/tar"))
-		failure_set(&copy->failure, FAILURE_INVALID, "upgrade nats-server on that machine",
+		failure_set(&copy->failure, FAILURE_INVALID,
+			    "upgrade nats-server on the machine that loads the snapshot",
 			    "nats-server cannot read a snapshot made by a newer version");
 }
 

@@ -182,10 +182,10 @@ static void close_removed(const struct store_users *users)
 	closed = count ? connections_close(removed, count, STORE_PORT) : 0;
 	if (closed < 0)
 		log_errno(LOG_WARNING, closed,
-			  "cannot close the connections of removed machines to the store; they "
-			  "time out after 6 s");
+			  "cannot disconnect removed machines from the store; their connections "
+			  "will time out in 6 s");
 	else if (closed)
-		log_notice("closed %d connections of removed machines to the store", closed);
+		log_notice("closed %d store connections from removed machines", closed);
 }
 
 /* If `judged` is set, the member records can be trusted; otherwise the peers of the mesh are

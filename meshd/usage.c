@@ -58,7 +58,7 @@ static void on_deadline(void *userdata)
 	struct accounting *accounting = userdata;
 
 	failure_set(&accounting->failure, FAILURE_TIMEOUT,
-		    "repeat the command; `ployzctl status` shows the state of the store",
+		    "run `ployzctl status` to check the store, then repeat the command",
 		    "cannot measure the usage of the store: timed out after %llu s",
 		    (unsigned long long)(USAGE_USEC / 1000000));
 	timer_arm(accounting->finish, 0);
@@ -233,7 +233,7 @@ static void on_polled(struct poll *result, void *userdata)
 			failure_copy(&failure, &poll->unanswered);
 		else
 			failure_set(&failure, FAILURE_NOT_FOUND,
-				    "`ployzctl status` shows the state of the store",
+				    "run `ployzctl status` to check the store",
 				    "cannot measure the usage of the store: %s does not exist",
 				    streams_rows[i].name);
 	}

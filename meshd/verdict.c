@@ -279,7 +279,7 @@ void store_failure(const struct store_verdict *verdict, const struct marker *kno
 	case STORE_FOREIGN:
 		failure_set(ret, FAILURE_REFUSED,
 			    "run `ployzctl store accept` to use the existing store",
-			    "cannot initialise cluster %s: %s of store %s already exists",
+			    "cannot initialise cluster %s: stream %s of store %s already exists",
 			    request->cluster, stream, id ? id : "(no id)");
 		return;
 	case STORE_MISSING:
@@ -295,9 +295,10 @@ void store_failure(const struct store_verdict *verdict, const struct marker *kno
 			    stream, id ? id : "(no id)", known ? known->store : "(none)");
 		return;
 	case STORE_MIXED:
-		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
-			    "cannot use the store: %s has generation %lld, %s has %lld", stream, is,
-			    streams_rows[0].name, seen);
+		failure_set(
+			ret, FAILURE_REFUSED, ACCEPT_HINT,
+			"cannot use the store: %s has generation %lld, but %s has generation %lld",
+			stream, is, streams_rows[0].name, seen);
 		return;
 	case STORE_OLDER:
 		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
@@ -319,7 +320,7 @@ void store_failure(const struct store_verdict *verdict, const struct marker *kno
 		return;
 	case STORE_UNINITIALISED:
 		failure_set(ret, FAILURE_NOT_FOUND, "run `ployzctl init NAME`",
-			    "cannot find a cluster: %s does not exist", stream);
+			    "cannot find a cluster: stream %s does not exist", stream);
 		return;
 	case STORE_UNREACHABLE:
 		failure_copy(ret, &poll->unanswered);

@@ -26,12 +26,12 @@ static void report_usage(struct meshd *meshd, enum streams_id id)
 	if (over && !meshd->alarmed[id]) {
 		used = size_human(stream->bytes);
 		limit = size_human(stream->max_bytes);
-		log_warning(
-			"%s is over %d %% full (%s of %s): when it is full, %s; `ployzctl store "
-			"usage` lists its namespaces, `ployzctl store compact` drops old entries",
-			streams_rows[id].name, STREAM_ALARM_PERCENT, used, limit,
-			streams_rows[id].discard_old ? "its oldest entries are dropped"
-						     : "changes are refused");
+		log_warning("%s is over %d %% full (%s of %s): when it is full, %s; run `ployzctl "
+			    "store usage` to see usage by namespace, or `ployzctl store compact` "
+			    "to drop old entries",
+			    streams_rows[id].name, STREAM_ALARM_PERCENT, used, limit,
+			    streams_rows[id].discard_old ? "its oldest entries will be dropped"
+							 : "changes will be refused");
 	}
 	meshd->alarmed[id] = over;
 }

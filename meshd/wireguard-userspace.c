@@ -100,7 +100,8 @@ void wireguard_userspace_wait(const char *device, uint64_t usec)
 		if (fd >= 0)
 			return;
 		if (now + usec == end)
-			log_info("waiting for the program that creates %s", device);
+			log_info("waiting for the userspace WireGuard program to create %s",
+				 device);
 		poll(&changed, 1, fd == -ECONNREFUSED ? ACCEPT_MS : (int)((end - now) / 1000 + 1));
 		while (read(events, unread, sizeof(unread)) > 0)
 			;

@@ -149,7 +149,7 @@ done
 timeout -k 5 90 terminal -i 'ready in' -i ' shutting down' ployzctl dev --dir "$dir" >"$said" 2>&1 </dev/null
 nothing_left 'dev, two signals'
 rm -rf "$dir"
-for moment in 'starting dockerd' 'requested the store' 'm2 +meshd +ready' 'ready in [^:]*: 3 machines'; do
+for moment in 'starting dockerd' 'will create its store' 'm2 +meshd +ready' 'ready in [^:]*: 3 machines'; do
 	dev interrupted "three machines at '$moment'" "$moment" ployzctl dev --machines 3
 done
 ends 0

@@ -200,7 +200,7 @@ key=$(guest key)
 # Like a machine that joins, it repeats a request that the store has not finished.
 refused_late() {
 	admit mgggggggggg late "$key"
-	printf '%s' "$out" | grep -Eq 'cannot admit machine late: (no subnet of 10\.101\.0\.0/16|it was removed: no subnet) is left'
+	printf '%s' "$out" | grep -Eq 'cannot admit machine late: (10\.101\.0\.0/16 has no free subnet|it was removed: no subnet was available)'
 }
 ok 'without a free subnet a machine is refused' within 100 refused_late
 log_of member mgggggggggg

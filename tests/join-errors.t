@@ -84,7 +84,7 @@ rm -r "$work/2/lib"
 
 # --- the inviting machine
 ip link set port2 down
-refused 'an inviting machine that is cut off' 3 "$token" 'cannot reach the inviting machine at 10\.9\.0\.1:51820' 'UDP port is open'
+refused 'an inviting machine that is cut off' 3 "$token" 'cannot reach the inviting machine at 10\.9\.0\.1:51820' 'no firewall blocks that UDP port'
 joining 2 "$token" >"$work/interrupted" 2>&1 &
 joining_pid=$!
 runs() {
@@ -94,7 +94,7 @@ within 10 runs
 pkill -INT -f 'meshd --join'
 wait "$joining_pid"
 is $? 6 'an interrupted join'
-like "$(cat "$work/interrupted")" 'cannot join the cluster: interrupted; run the command again' '  reports it'
+like "$(cat "$work/interrupted")" 'cannot join the cluster: interrupted by a signal; run the command again' '  reports it'
 is "$(left 2)" '' '  nothing is left'
 ip link set port2 up
 end_pid "$meshd_pid"

@@ -97,7 +97,7 @@ ctl machine label beta
 exits 2 'no label at all'
 ctl machine label beta --region eu
 exits 1 'a region that does not exist'
-like "$err" 'it does not exist; .ployzctl region set eu compute. creates it' 'names the next step'
+like "$err" 'the region does not exist; create it with .ployzctl region set eu compute' 'names the next step'
 ctl region set eu compute
 exits 0 'region set'
 ctl machine label beta --region eu

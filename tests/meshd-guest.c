@@ -42,7 +42,7 @@ static const struct {
 	{ "used by one with this id and another key", true, INVITE_USED, "ma", "b1", 999, TOKEN,
 	  "ma", OTHER_KEY, ADMIT_REFUSE, "another machine has used the invite" },
 	{ "of another machine, or ended", false, INVITE_ISSUED, NULL, "b1", 999, TOKEN, "ma", KEY,
-	  ADMIT_REFUSE, "the invite has ended, or it was issued by another machine" },
+	  ADMIT_REFUSE, "the invite is no longer valid, or it was issued by another machine" },
 	{ "lost by the store", true, -1, NULL, "b1", 999, TOKEN, "ma", KEY, ADMIT_REFUSE,
 	  "the store has no record of the invite" },
 	{ "without its token", true, INVITE_ISSUED, NULL, "b1", 999, OTHER_TOKEN, "ma", KEY,

@@ -32,7 +32,7 @@ echo "request 100 ^_R_.ployz.v1.facts.$machine" >"$work/tell"
 meshd_start --bus "nats://127.0.0.1:$relay_port"
 ok 'the first write of the facts is lost' within 20 grep -q '^request.*v1.facts' "$work/relay.log"
 meshd_restart
-ok 'the entry before it is not taken for that of a clone' within 20 says "this machine's facts are entry .*version 8 → "
+ok 'the entry before it is not taken for that of a clone' within 20 says "wrote this machine's facts as entry .*version 8 → "
 within 20 says ': ready'
 
 # A cloned machine writes with the same id.
@@ -42,7 +42,7 @@ ok 'a cloned machine id is reported' within 20 \
 	says "cannot write the records of machine $machine: another machine with the same id has written entry $out of its facts at yesterday; give the other"
 status
 like "$(json 'join "\n", map $_->{what}, @{$j->{ok}{problems}}')" 'another machine with the same id' 'in the status too'
-like "$(json 'join "\n", map $_->{next}, @{$j->{ok}{problems}}')" 'id of its own' 'with the next step'
+like "$(json 'join "\n", map $_->{next}, @{$j->{ok}{problems}}')" 'give the other machine a new id' 'with the next step'
 written=$(all_last)
 meshd_restart --name cloned
 ok 'the next start finds it too' within 10 says 'another machine with the same id'
@@ -51,14 +51,14 @@ is "$(all_last)" "$written" 'and writes nothing'
 end_pid "$meshd_pid"
 rm "$state/facts.json"
 meshd_start
-ok 'taken for its own: written again' within 10 says "this machine's facts are entry .*version 9 → "
+ok 'taken for its own: written again' within 10 says "wrote this machine's facts as entry .*version 9 → "
 ok 'and done' within 10 status_says '$j->{ok}{bootstrap}' '^done$'
 # Two clones that write in turn: meshd also recognises the nonce of its own unconfirmed write.
 end_pid "$meshd_pid"
 printf '{"written":"old","pending":["other","stranger"]}\n' >"$state/facts.json"
 run as meshd append "ployz.v1.facts.$machine" "$facts" any
 meshd_start
-ok 'a write whose answer was lost is recognised' within 10 says "this machine's facts are entry"
+ok 'a write whose answer was lost is recognised' within 10 says "wrote this machine's facts as entry"
 unlike "$(cat "$work/meshd.log")" 'another machine' 'as this machine'\''s'
 
 # While the link is cut, the stream drops entries that the mirror has not seen: nats-server 2.10 stops at the next one.

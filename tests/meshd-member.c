@@ -88,23 +88,27 @@ static const struct {
 	{ "eps", MACHINE_ACTIVE, false, NULL,
 	  "{'id':'me','name':'eps','life_cycle':'active','operator':'ada','why':'disk'}" },
 	{ "eps", MACHINE_DRAINING, false, NULL,
-	  "cannot drain machine eps: it is standby; `ployzctl machine ls` lists the states" },
+	  "cannot drain machine eps: it is standby; run `ployzctl machine ls` to see each "
+	  "machine's state" },
 	{ "jot", MACHINE_ACTIVE, false, NULL,
-	  "cannot activate machine jot: it is joining; `ployzctl machine ls` lists the states" },
+	  "cannot activate machine jot: it is joining; run `ployzctl machine ls` to see each "
+	  "machine's state" },
 	{ "jot", MACHINE_REMOVED, false, NULL,
 	  "{'id':'mj','name':'jot','life_cycle':'removed','operator':'ada','why':'disk'}" },
 	{ "gamma", MACHINE_JOINING, false, NULL,
-	  "cannot admit machine gamma: it is draining; `ployzctl machine ls` lists the states" },
+	  "cannot admit machine gamma: it is draining; run `ployzctl machine ls` to see each "
+	  "machine's state" },
 	{ "md", MACHINE_ACTIVE, false, NULL,
-	  "cannot activate machine delta: it is removed; `ployzctl machine ls` lists the states" },
+	  "cannot activate machine delta: it is removed; run `ployzctl machine ls` to see each "
+	  "machine's state" },
 	{ "md", MACHINE_REMOVED, false, NULL, "same" },
 	{ "mx", MACHINE_REMOVED, true, NULL,
 	  "{'id':'mx','life_cycle':'removed','operator':'ada','why':'disk'}" },
 	{ "liar", MACHINE_REMOVED, true, NULL,
 	  "{'id':'ml','name':'liar','life_cycle':'removed','operator':'ada','why':'disk'}" },
 	{ "delta", MACHINE_REMOVED, false, NULL,
-	  "cannot find machine delta: no machine has this name or id; `ployzctl machine ls` lists "
-	  "the machines" },
+	  "cannot find machine delta: no machine has this name or id; run `ployzctl machine ls` to "
+	  "list the machines" },
 	{ "mx", MACHINE_DRAINING, false, NULL,
 	  "cannot decode the record of machine mx: not valid JSON at line 1, column 3: '[' or '{' "
 	  "expected near 'not'; check "
@@ -126,22 +130,21 @@ static const struct {
 	  "{'namespace':'more','services':[{'name':'a','slots':[{'slot':0,'instance':'i','machine':"
 	  "'mc'},{'slot':1,'instance':'j','machine':'mc'}]}]}",
 	  "cannot remove machine gamma: it has 2 instances of namespace more; deploy namespace "
-	  "more again to move them" },
+	  "more again to move its instances" },
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
 	  "cannot remove machine gamma: it has volume db of namespace more; use --force if you "
-	  "accept losing its data" },
+	  "accept losing the volume's data" },
 	{ "gamma", MACHINE_STANDBY, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
 	  "{'id':'mc','name':'gamma','region':'us','life_cycle':'standby','operator':'ada','why':"
 	  "'disk'}" },
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','open':{'deploy':'d7','epoch':1,'generation':1}}",
-	  "cannot remove machine gamma: deploy d7 of namespace more may use it; wait until it has "
-	  "finished, "
-	  "or run `ployzctl deploy sweep more`" },
+	  "cannot remove machine gamma: deploy d7 of namespace more is still open and may use the "
+	  "machine; wait until the deploy has finished, or run `ployzctl deploy sweep more`" },
 	{ "gamma", MACHINE_REMOVED, false, "[]",
-	  "cannot remove machine gamma: the entry of namespace more cannot be decoded; check that "
+	  "cannot remove machine gamma: the state of namespace more cannot be decoded; check that "
 	  "all machines run the same version" },
 	{ "gamma", MACHINE_REMOVED, true, "[]",
 	  "{'id':'mc','name':'gamma','region':'us','life_cycle':'removed','operator':'ada','why':"
@@ -223,14 +226,14 @@ static const struct {
 	  "{'id':'mb','name':'beta','region':'us','zone':'rack-1','labels':{'disk':'ssd'},"
 	  "'life_cycle':'active','operator':'ada'}" },
 	{ NULL, "asia", NULL, NULL, NULL,
-	  "cannot put machine beta into region asia: it does not exist; `ployzctl region set "
-	  "asia compute` creates it" },
+	  "cannot put machine beta into region asia: the region does not exist; create it with "
+	  "`ployzctl region set asia compute`" },
 	{ NULL, "old", NULL, NULL, NULL,
-	  "cannot put machine beta into region old: it does not exist; `ployzctl region set "
-	  "old compute` creates it" },
+	  "cannot put machine beta into region old: the region does not exist; create it with "
+	  "`ployzctl region set old compute`" },
 	{ NULL, NULL, "Rack 1", NULL, NULL,
-	  "cannot put machine beta into zone 'Rack 1': not a valid name; use 1 to 63 characters "
-	  "from a-z, 0-9 and '-', starting with a letter" },
+	  "cannot put machine beta into zone 'Rack 1': the zone name is not valid; use 1 to 63 "
+	  "characters from a-z, 0-9 and '-', starting with a letter" },
 	{ NULL, NULL, NULL, "gpu", "a100",
 	  "{'id':'mb','name':'beta','region':'eu','labels':{'disk':'ssd','gpu':'a100'},"
 	  "'life_cycle':'active','operator':'ada'}" },
@@ -304,15 +307,15 @@ static void test_regions(void)
 		{ "asia", REGION_HOME_DATA, "{'name':'asia','role':'home_data'}" },
 		{ "old", REGION_COMPUTE, "{'name':'old','role':'compute'}" },
 		{ "eu", -1,
-		  "cannot remove region eu: machine alpha is in it; `ployzctl machine label alpha "
-		  "--region REGION` moves it" },
+		  "cannot remove region eu: machine alpha is in it; move the machine with "
+		  "`ployzctl machine label alpha --region REGION`" },
 		{ "spare", -1, "{'name':'spare','role':'disabled','removed':true}" },
 		{ "old", -1,
-		  "cannot remove region old: it does not exist; `ployzctl region ls` lists the "
-		  "regions" },
+		  "cannot remove region old: it does not exist; run `ployzctl region ls` to list "
+		  "the regions" },
 		{ "asia", -1,
-		  "cannot remove region asia: it does not exist; `ployzctl region ls` lists the "
-		  "regions" },
+		  "cannot remove region asia: it does not exist; run `ployzctl region ls` to list "
+		  "the regions" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

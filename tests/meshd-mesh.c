@@ -304,7 +304,7 @@ static void test_stores(const struct map *facts, const struct mesh_peers *last)
 		   "the machine with the store keeps its key: %s", rows[i].name);
 		ok(mesh_peers_find(peers, "m4")->seat && !mesh_peers_find(peers, "m2")->seat,
 		   "and alone has it");
-		ok(strv_count(refused) && strstr(refused[0], "m4: it runs a store"),
+		ok(strv_count(refused) && strstr(refused[0], "machine m4 runs a store"),
 		   "with a report");
 		strv_free(refused);
 		mesh_peers_free(peers);
@@ -368,8 +368,9 @@ static void test_peers(void)
 	free(text);
 	text = strv_join(refused, "; ");
 	is(text,
-	   "m5: it has the key of another machine; m6: it has the subnet of another machine; "
-	   "m7: it has the key of another machine; n1: it has the key of another machine",
+	   "machine m5 has the key of another machine; machine m6 has the subnet of another "
+	   "machine; machine m7 has the key of another machine; machine n1 has the key of another "
+	   "machine",
 	   "which are named");
 	free(text);
 	strv_free(refused);
@@ -394,7 +395,7 @@ static void test_peers(void)
 	   "a new machine with a subnet that another one has claimed is left out");
 	free(text);
 	text = strv_join(refused, "; ");
-	is(text, "m4: another machine has claimed its subnet", "and named");
+	is(text, "machine m4 uses a subnet that another machine has claimed", "and named");
 	free(text);
 	strv_free(steal(refused));
 	mesh_peers_free(again);
@@ -405,7 +406,7 @@ static void test_peers(void)
 	again->peers[0].subnet = xstrdup("10.101.77.0/24");
 	mesh_peers_check(again, &claims, peers, &refused);
 	is(again->peers[0].subnet, "10.101.2.0/24", "without a claim a peer keeps its subnet");
-	is(refused[0], "m2: no machine has claimed its subnet", "and is named");
+	is(refused[0], "machine m2 uses a subnet that no machine has claimed", "and is named");
 	mesh_peers_check(again, &claims, NULL, &refused);
 	ok(!again->peers[0].subnet, "without a claim a new machine gets no subnet");
 	strv_free(steal(refused));

@@ -60,7 +60,7 @@ exits 1 'which a machine without a mesh does not'
 two mkdir /run/wireguard
 start "$work/2/early.log" two meshd --config "$work/2/ployz.conf" --mesh
 early=$started
-ok 'the mesh waits for a program that is being started' within 5 grep -q 'waiting for the program' "$work/2/early.log"
+ok 'the mesh waits for a program that is being started' within 5 grep -q 'waiting for the userspace WireGuard program' "$work/2/early.log"
 wireguard_start "$work/2/wireguard.log" two || bail "no WireGuard there: $(cat "$work/2/wireguard.log")"
 wait "$early"
 is $? 0 'and comes up with it'
@@ -152,20 +152,20 @@ is "$(wg_show dump | cut -f 1-5)" "$before" 'handshake and endpoint are the same
 
 wg set "$device" peer "$key2" allowed-ips 0.0.0.0/0
 ok 'other addresses are noticed' within 10 \
-	says 'another program has changed ployz-mesh: machine web-02 was given different allowed IPs; restoring'
+	says 'another program has changed ployz-mesh: machine web-02 was given different allowed IPs; reverting the change'
 like "$(wg_show allowed-ips)" "$overlay2/128 10\.101\.[0-9]*\.0/24" 'and restored'
 wg set "$device" peer "$key2" remove
-ok 'a removed peer too' within 10 says 'machine web-02 was removed; restoring'
+ok 'a removed peer too' within 10 says 'machine web-02 was removed; reverting the change'
 is "$(wg_show peers)" "$key2" 'and restored'
 stranger=$(wg genkey | wg pubkey)
 wg set "$device" peer "$stranger" allowed-ips 10.101.0.0/16
-ok 'and a stranger' within 10 says "the peer .* was added; restoring"
+ok 'and a stranger' within 10 says "the peer .* was added; reverting the change"
 is "$(wg_show peers)" "$key2" 'who is removed'
 wg set "$device" listen-port 4711
 ok 'and another port' within 10 says 'another program has changed the port of ployz-mesh'
 is "$(wg_show listen-port)" 51820 'which is restored'
 ip addr add 10.101.9.9/32 dev "$device"
-ok 'and another address' within 10 says 'had the address 10.101.9.9/32'
+ok 'and another address' within 10 says 'had the unexpected address 10.101.9.9/32'
 
 # --- wireguard-go exits and is restarted.
 

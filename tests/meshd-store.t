@@ -38,7 +38,7 @@ ask store.accept '{}'
 like "$out" 'NO_QUORUM' 'a store that does not answer cannot be accepted'
 cp -a "$work/store" "$work/backup"
 store_start
-ok 'and so is its return' within 30 says 'the store answers again'
+ok 'and so is its return' within 30 says 'the store is reachable again'
 ask store.accept '{}'
 like "$out" 'it has no error to override.*store accept --force' 'a good store is not accepted again'
 
@@ -50,7 +50,7 @@ put_back() {
 	store_start
 }
 errs() { # errs STATE REGEX: checks that the log and the status report the error with the next step, and that nothing is written.
-	ok "the store is $1: reported" within 30 says "error: cannot use the store: .*$2.*writes nothing to it.*ployzctl store accept"
+	ok "the store is $1: reported" within 30 says "error: cannot use the store: .*$2.*will not write to the store.*ployzctl store accept"
 	status
 	is "$(json '$j->{ok}{store}{state}')" "$1" 'the status has the state'
 	like "$(json '$j->{ok}{store}{error}')" "$2" 'the error'
@@ -67,7 +67,7 @@ errs() { # errs STATE REGEX: checks that the log and the status report the error
 accepts() { # accepts GENERATION: checks that the machine and its mirrors continue with this generation.
 	ask store.accept '{"operator":"anna","why":"restored"}'
 	is "$out" "{\"ok\":{\"generation\":$1}}" "accepted as generation $1"
-	ok 'it is logged, with the operator and why' says "accepting the store as generation $1 at the request of operator .reason: restored.: cannot use the store"
+	ok 'it is logged, with the operator and why' says "accepting the store as generation $1 at the request of operator .reason: restored. despite this error: cannot use the store"
 	ok 'the records are written' within 15 status_says '$j->{ok}{bootstrap}' '^done$'
 	for stream in $all; do
 		is "$(generation_of "$stream") $(store_id_of "$stream")" "$1 $request" "$stream has generation and id"
@@ -142,7 +142,7 @@ meshd_start
 errs older 'its generation is 3, but this machine has seen generation 5'
 accepts 6
 edit PLOYZ_STATUS ployz '$c->{metadata}{"ployz.generation"} = "7"'
-errs mixed 'PLOYZ_STATUS has generation 7, PLOYZ_INTENT has 6'
+errs mixed 'PLOYZ_STATUS has generation 7, but PLOYZ_INTENT has generation 6'
 accepts 8
 
 # Accepted on another machine, whose meshd knows the same store.
@@ -182,7 +182,7 @@ done
 prepare --init fresh
 meshd_start
 ok 'init finds a store that exists' within 10 \
-	says "cannot initialise cluster fresh: PLOYZ_INTENT of store $request already exists.*store accept"
+	says "cannot initialise cluster fresh: stream PLOYZ_INTENT of store $request already exists.*store accept"
 status
 is "$(json '$j->{ok}{store}{state}')" foreign 'the status says so'
 ask store.accept '{}'
@@ -201,7 +201,7 @@ cp "$state/store.json" "$work/store.json"
 echo '{"store":' >"$state/store.json"
 run meshd --config "$work/ployz.conf" --state "$state"
 exits 1 'a damaged marker'
-like "$err" "cannot decode $state/store.json.*restore it" 'is named'
+like "$err" "cannot decode $state/store.json.*restore the file" 'is named'
 prepare --init another
 exits 1 'init does not overwrite it'
 cp "$work/store.json" "$state/store.json"

@@ -230,10 +230,10 @@ static void test_texts(void)
 	static const struct {
 		const char *marker, *request, *poll, *message, *hint;
 	} texts[] = {
-		{ NULL, NULL, "", "cannot find a cluster: PLOYZ_INTENT does not exist",
+		{ NULL, NULL, "", "cannot find a cluster: stream PLOYZ_INTENT does not exist",
 		  "ployzctl init NAME" },
 		{ NULL, "s", "all=t:1:9",
-		  "cannot initialise cluster prod: PLOYZ_INTENT of store t already exists",
+		  "cannot initialise cluster prod: stream PLOYZ_INTENT of store t already exists",
 		  "store accept" },
 		{ "s:1 intent=7@3", NULL, "",
 		  "cannot use the store: PLOYZ_INTENT does not exist, but this machine has seen "
@@ -249,7 +249,8 @@ static void test_texts(void)
 		  "store s",
 		  "store accept" },
 		{ "s:1", NULL, "all=s:1:0 facts=s:2:0",
-		  "cannot use the store: PLOYZ_FACTS has generation 2, PLOYZ_INTENT has 1",
+		  "cannot use the store: PLOYZ_FACTS has generation 2, but PLOYZ_INTENT has "
+		  "generation 1",
 		  "store accept" },
 		{ "s:4", NULL, "all=s:3:0",
 		  "cannot use the store: its generation is 3, but this machine has seen generation "

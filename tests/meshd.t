@@ -61,7 +61,7 @@ cp "$credentials/dnsd.conf" "$work/dnsd.conf"
 echo 'user = dnsd' >"$credentials/dnsd.conf"
 prepare
 exits 1 'a damaged credential'
-like "$err" 'dnsd\.conf.*remove it' 'is named'
+like "$err" 'dnsd\.conf.*remove the file' 'is named'
 is "$(cat "$credentials/dnsd.conf")" 'user = dnsd' 'and left alone'
 cp "$work/dnsd.conf" "$credentials/dnsd.conf"
 prepare
@@ -72,14 +72,14 @@ ok 'no state without --init' test ! -e "$state"
 meshd_start
 ok 'waits for the bus' within 5 says 'retrying until the bus answers'
 local_start
-ok 'reports a store that does not answer' within 10 says 'cannot reach the store: .*retrying, running containers are not affected'
+ok 'reports a store that does not answer' within 10 says 'cannot reach the store: .*retrying .running containers are not affected'
 ok 'and is ready all the same' within 5 says ': ready'
 status
 is "$(json '$j->{ok}{store}{state}')" unreachable 'the status says so'
 
 # Without a request no stream is ever created.
 store_start
-ok 'without init nothing is created' within 10 says 'cannot find a cluster: PLOYZ_INTENT does not exist; run .ployzctl init NAME.'
+ok 'without init nothing is created' within 10 says 'cannot find a cluster: stream PLOYZ_INTENT does not exist; run .ployzctl init NAME.'
 info PLOYZ_INTENT
 like "$out" 'stream not found' 'there is no stream'
 status
@@ -112,7 +112,7 @@ as admin stream "{\"name\":\"PLOYZ_FACTS\",\"subjects\":[\"_R_.ployz.v1.facts.>\
 	\"metadata\":{\"ployz.generation\":\"1\",\"ployz.store\":\"$request\"}}" ployz
 rm "$state/init.json"
 meshd_start
-ok 'a part of a store is not taken' within 10 says 'cannot find a cluster: PLOYZ_INTENT does not exist'
+ok 'a part of a store is not taken' within 10 says 'cannot find a cluster: stream PLOYZ_INTENT does not exist'
 cp "$work/init.json" "$state/init.json"
 ok 'the request is found' within 10 says "this machine belongs to cluster production, store $request, generation 1"
 ok 'the rest was created' within 10 says 'region default: role compute'
@@ -187,12 +187,12 @@ run as meshd append ployz.v1.intent.subnet.10-102-7 '{"machine":"another"}' 0
 exits 0 'a claim of another machine'
 run as meshd append ployz.v1.intent.member.another '{"id":"another","life_cycle":"active"}' 0
 meshd_start --subnet 10.102.7.0/24
-ok 'its subnet is not taken' within 10 says 'cannot claim a subnet: no subnet of 10\.102\.7\.0/24 is left.*change --subnet'
+ok 'its subnet is not taken' within 10 says 'cannot claim a subnet: other machines have claimed every subnet of 10\.102\.7\.0/24.*change --subnet'
 run as meshd append ployz.v1.intent.member.another '{"id":"another","life_cycle":"removed"}' any
 ok 'until it is removed' within 10 says 'claimed subnet 10\.102\.7\.0/24'
 run as operator last PLOYZ_INTENT ployz.v1.intent.subnet.10-102-7
 like "$out" "\"machine\":\"$machine\"" 'then it is this machine'\''s'
-ok 'and the records are complete' within 10 says 'streams and records are complete'
+ok 'and the records are complete' within 10 says 'streams and records are up to date'
 meshd_restart --subnet 10.102.8.0/24
 ok 'a free one is taken at once' within 10 says 'claimed subnet 10\.102\.8\.0/24'
 meshd_restart
@@ -300,7 +300,7 @@ is "$(cat "$work/usage.1")" "$(cat "$work/usage.2")" 'two askers at once get the
 info PLOYZ_MANIFESTS
 bytes=$(json '$j->{state}{bytes}')
 edit PLOYZ_MANIFESTS ployz "\$c->{max_bytes} = $bytes + 10"
-ok 'a stream over its alarm is reported' within 15 says 'PLOYZ_MANIFESTS is over 80 % full .*changes are refused.*store compact'
+ok 'a stream over its alarm is reported' within 15 says 'PLOYZ_MANIFESTS is over 80 % full .*changes will be refused.*store compact'
 status
 is "$(json 'join " ", map { $_->{stream} } grep { $_->{alarm} } @{$j->{ok}{store}{streams}}')" PLOYZ_MANIFESTS \
 	'and is in the status'
@@ -327,7 +327,7 @@ ok 'the mirrors have followed' within 10 mirrored
 ask store.compact '{"keep":10,"operator":"anna"}'
 is "$(json '$j->{ok}{messages_before} - $j->{ok}{messages_after}')" 36 'compact drops 30 heads and 6 manifests'
 is "$(json '$j->{ok}{bytes_before} > $j->{ok}{bytes_after}')" 1 'and their bytes'
-ok 'it is logged, with the operator who signed it' says 'compacting the store to 10 entries per subject, for operator'
+ok 'it is logged, with the operator who signed it' says 'compacting the store to 10 entries per subject at the request of operator'
 count_of() { # count_of SUBJECT STREAM [DOMAIN]
 	run as meshd request "\$JS.${3:-ployz}.API.STREAM.INFO.$2" '{"subjects_filter":">"}'
 	json "\$j->{state}{subjects}{\"_R_.$1\"}"

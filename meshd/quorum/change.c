@@ -49,8 +49,8 @@ static const struct {
 	[METHOD_MIGRATION] = { migration, undo_migration,
 			       "the store is unchanged; fix the cause and repeat the command" },
 	[METHOD_SEATS] = { seats, closing,
-			   "`ployzctl quorum show` shows what was done; repeat the command to "
-			   "finish it" },
+			   "run `ployzctl quorum show` to see what was done, then repeat the "
+			   "command to finish the change" },
 	[METHOD_STEP_DOWN] = { leaders, closing, "run `ployzctl quorum show`" },
 	[METHOD_RECOVERY] = { recovery, undo_recovery, "nothing has changed; repeat the command" },
 };
@@ -147,8 +147,8 @@ static void finish(struct change *change)
 	}
 	held_lease_free(steal(change->lease));
 	change->record->ended = true;
-	log_notice("change %s of the quorum %s", change->order->id,
-		   change->record->error ? "failed" : "done");
+	log_notice("quorum change %s %s", change->order->id,
+		   change->record->error ? "failed" : "succeeded");
 }
 
 static bool is_superseded(const struct change *change)
@@ -165,7 +165,7 @@ static void on_answered(void *userdata)
 	enum step_result result = STEP_REPEAT;
 
 	if (is_superseded(change))
-		step_wait(change, "another change has replaced it");
+		step_wait(change, "another quorum change has superseded this one");
 	else
 		result = step->judge ? step->judge(change) : step_answered(change);
 	if (result == STEP_REPEAT && (!step->limit_usec || stalled < step->limit_usec)) {
@@ -235,10 +235,10 @@ static void dispatch(void *userdata)
 	if (!*change->step) {
 		finish(change);
 	} else if (is_superseded(change)) {
-		step_wait(change, "another change has replaced it");
-		fail(change, "finish the change of the quorum", nothing);
+		step_wait(change, "another quorum change has superseded this one");
+		fail(change, "finish the quorum change", nothing);
 	} else if (change->needs_lease && boot_now_usec() >= held_lease_deadline(change->lease)) {
-		step_wait(change, "the lease of the cluster was lost");
+		step_wait(change, "the cluster lease was lost");
 		fail(change, (*change->step)->what, methods[change->order->method].undo);
 	} else if (is_stopped(change)) {
 		timer_arm(change->timer, REPEAT_USEC);
@@ -286,11 +286,11 @@ static int check_order(const struct meshd *meshd, const struct quorum_order *ord
 	if (tracker->note->order &&
 	    !(order->method == METHOD_RECOVERY && tracker->change->record->error))
 		return failure_set(failure, FAILURE_STALE,
-				   "repeat the command when it has finished",
+				   "wait for it to finish, then repeat the command",
 				   "cannot change the quorum: another change is running");
 	if (meshd->compaction || meshd->accepting)
 		return failure_set(failure, FAILURE_STALE,
-				   "repeat the command when it has finished",
+				   "wait for it to finish, then repeat the command",
 				   "cannot change the quorum: `store %s` is running",
 				   meshd->accepting ? "accept" : "compact");
 	if (!meshd->marker || !streq(order->next->store, meshd->marker->store))
@@ -324,8 +324,8 @@ int change_begin(struct meshd *meshd, const struct quorum_order *order, struct f
 	r = tracker_update(meshd->tracker, note, failure);
 	if (r < 0)
 		return r;
-	log_notice("change %s of the quorum (%s) for operator %s: %s", order->id,
-		   quorum_method_names[order->method],
+	log_notice("starting quorum change %s (%s) at the request of operator %s; stores: %s",
+		   order->id, quorum_method_names[order->method],
 		   order->operator_ ? order->operator_ : "(unknown)", machines);
 	enter(change_new(meshd), order->backup ? restore : methods[order->method].steps);
 	return 0;
@@ -344,7 +344,7 @@ void change_resume(struct meshd *meshd)
 		return;
 	}
 	step_wait(change, "meshd on machine %s was restarted", meshd->machine);
-	fail(change, "finish the change of the quorum", methods[note->order->method].undo);
+	fail(change, "finish the quorum change", methods[note->order->method].undo);
 }
 
 void change_serve(struct bus_call *call, void *request, void *userdata)
@@ -366,5 +366,5 @@ void change_serve_progress(struct meshd *meshd, struct direct_call *call, const 
 	if (change && streq(change->record->id, ref->id))
 		direct_call_end(call, NULL, change->record);
 	else
-		direct_call_refuse(call, "it is not executing change %s", ref->id);
+		direct_call_refuse(call, "meshd is not executing change %s", ref->id);
 }

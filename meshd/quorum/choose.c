@@ -167,7 +167,7 @@ static int refuse_candidates(struct choice *choice, bool force_helps)
 			      "add a machine with `ployzctl machine invite`",
 			      "no other machine is available to run a store");
 	return refuse(choice, FAILURE_REFUSED,
-		      force_helps ? "fix the cause, or accept it with --force"
+		      force_helps ? "fix the cause, or skip this check with --force"
 				  : "fix the cause, or add another machine",
 		      "%s", why.text);
 }
@@ -324,7 +324,7 @@ static int require_seat(struct choice *choice)
 {
 	if (quorum_seat(choice->plan->current, choice->named->machine))
 		return 0;
-	return refuse(choice, FAILURE_REFUSED, "`ployzctl quorum show` lists the stores",
+	return refuse(choice, FAILURE_REFUSED, "run `ployzctl quorum show` to list the stores",
 		      "it has no store");
 }
 
@@ -407,8 +407,9 @@ static bool is_empty(const struct quorum_plan *plan)
 static int require_replaceable(struct choice *choice, const struct backup_ref *backup)
 {
 	const struct quorum_plan *plan = choice->plan;
-	_cleanup_free_ char *hint = xasprintf(
-		"run `ployzctl init %s` on a new machine, and restore it there", backup->cluster);
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl init %s` on a new machine, and restore the backup there",
+			  backup->cluster);
 
 	if (streq(backup->store, plan->store))
 		return require_lost(choice, hint);
@@ -537,7 +538,8 @@ int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 			machine);
 	if (choice.self->life_cycle == MACHINE_REMOVED && request->verb != QUORUM_SHOW)
 		return failure_set(
-			failure, FAILURE_REFUSED, "run the command on a member",
+			failure, FAILURE_REFUSED,
+			"run the command on a machine that is still in the cluster",
 			"cannot change the store: machine %s was removed from the cluster",
 			choice.self->name);
 	/* A recovery may be the only way to end a change that cannot continue. */

@@ -32,7 +32,7 @@ static bool is_permitted(struct tracker *tracker, struct direct_call *call)
 	if (streq(direct_call_machine(call), tracker->note->coordinator) &&
 	    tracker_served(tracker) == tracker->note->next && tracker_server_runs(tracker))
 		return true;
-	direct_call_refuse(call, "it does not run a store of the next generation");
+	direct_call_refuse(call, "no store of the next generation is running");
 	return false;
 }
 
@@ -245,7 +245,7 @@ static bool is_uninterrupted(const struct tracker *tracker, struct direct_call *
 	if (tracker->note->next->generation != tracker->inherited)
 		return true;
 	failure_set(&failure, FAILURE_STALE, NULL,
-		    "it was restarted during the migration and may have lost entries");
+		    "meshd was restarted during the migration, so the store may have lost entries");
 	direct_call_end(call, &failure, NULL);
 	return false;
 }

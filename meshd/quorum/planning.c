@@ -74,7 +74,7 @@ static bool admit(const struct meshd *meshd, struct bus_call *call)
 	if (count < REQUESTS_MAX)
 		return true;
 	bus_call_failf(call, FAILURE_REFUSED, "repeat the command",
-		       "cannot request %s: %zu such requests are still running",
+		       "cannot serve request %s: %zu requests of this kind are still running",
 		       subject_verb(subject), count);
 	return false;
 }

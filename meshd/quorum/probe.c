@@ -135,7 +135,7 @@ void probe_serve(struct meshd *meshd, struct direct_call *call, _unused_ const v
 	    bus_server_version(meshd->config->daemon.bus, ADMIN_CONNECT_USEC, &version, NULL) < 0) {
 		direct_call_refuse(call, "%s",
 				   meshd->marker ? "the local bus does not answer"
-						 : "it does not belong to a cluster yet");
+						 : "the machine does not belong to a cluster yet");
 		return;
 	}
 	probing = xcalloc(1, sizeof(*probing));

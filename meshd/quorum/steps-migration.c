@@ -83,7 +83,7 @@ static enum step_result judge_idle(struct change *change)
 static enum step_result judge_started(struct change *change)
 {
 	if (change->tracker->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
-		return step_wait(change, "they are waiting for their next leader election");
+		return step_wait(change, "the stores are waiting for their next leader election");
 	return step_servers_run(change);
 }
 
@@ -162,7 +162,7 @@ static enum step_result judge_settled(struct change *change)
 		if (!at ||
 		    int_parse(at + strlen(refusal), 0, INT64_MAX, &change->streams[i].last) < 0)
 			return step_wait(change, "%s: %s", streams_rows[i].name,
-					 message ? message : "it is not paused");
+					 message ? message : "the stream is not paused");
 	}
 	return STEP_DONE;
 }
@@ -419,7 +419,7 @@ static enum step_result judge_synced(struct change *change)
 		note = codec_copy(&quorum_note_schema, change->tracker->note);
 		note->unsynced = false;
 		return step_update(change, note) == STEP_DONE
-			       ? step_wait(change, "they are restarting")
+			       ? step_wait(change, "the stores are still restarting")
 			       : STEP_REPEAT;
 	}
 	for (size_t i = 0; i < next->n_seats; i++)

@@ -27,7 +27,7 @@ static enum step_result begin_transition(struct change *change)
 
 const struct step step_transition = {
 	.name = "transition",
-	.what = "announce the new seats",
+	.what = "announce the new set of stores",
 	.judge = begin_transition,
 	.limit_usec = ORDER_USEC,
 };

@@ -159,13 +159,13 @@ static enum step_result release_lease(struct change *change)
 
 const struct step step_lease = {
 	.name = "lease",
-	.what = "take the lease of the cluster",
+	.what = "take the cluster lease",
 	.ask = take_lease,
 	.judge = judge_lease,
 };
 const struct step step_release = {
 	.name = "release",
-	.what = "release the lease of the cluster",
+	.what = "release the cluster lease",
 	.judge = release_lease,
 	.limit_usec = STEP_USEC,
 	.optional = true,
@@ -401,7 +401,7 @@ static void append_record(struct change *change)
 
 const struct step step_decide = {
 	.name = "decide",
-	.what = "make the new quorum the current one",
+	.what = "activate the new quorum",
 	.judge = decide,
 	.limit_usec = SPREAD_USEC,
 };

@@ -114,7 +114,7 @@ static void apply_server(struct tracker *tracker, struct failure *failure)
 
 	tracker->unsynced = unsynced;
 	if (store_users_apply(meshd) < 0)
-		failure_set(failure, FAILURE_FAILED, "read the log of meshd",
+		failure_set(failure, FAILURE_FAILED, "see the log: journalctl -u ployz-meshd",
 			    "cannot configure the store of this machine");
 	/* Request the restart now, because tracker_server_runs() cannot detect an old server that
 	 * is still starting. */
@@ -161,7 +161,8 @@ void tracker_apply(struct tracker *tracker)
 		apply_filter(tracker, &failure);
 		apply_server(tracker, &failure);
 		if (meshd->mesh && store_config_remotes(meshd->config, current) < 0)
-			failure_set(&failure, FAILURE_FAILED, "read the log of meshd",
+			failure_set(&failure, FAILURE_FAILED,
+				    "see the log: journalctl -u ployz-meshd",
 				    "cannot write the list of stores for the local bus");
 	}
 	report(tracker, &failure);
@@ -450,17 +451,18 @@ static void find_problem(const struct tracker *tracker, struct failure *failure)
 			    "a change of the quorum is not finished");
 	} else if (has_rival(tracker)) {
 		failure_set(failure, FAILURE_FAILED,
-			    "keep one store: remove the machines that use the other store, then "
-			    "have them rejoin",
-			    "the store was recovered twice: machine %s uses another one",
+			    "choose one store, remove the machines that use the other, then have "
+			    "them rejoin",
+			    "the store was recovered twice: machine %s uses a different store",
 			    tracker->rival);
 	} else if (tracker->meshd->bus_too_old) {
-		failure_set(failure, FAILURE_FAILED, "upgrade nats-server on that machine",
+		failure_set(failure, FAILURE_FAILED,
+			    "upgrade the local nats-server to the same version",
 			    "cannot rebuild the local mirrors: the store runs a newer nats-server");
 	} else if (tracker->behind_confirmed) {
 		failure_set(failure, FAILURE_FAILED,
-			    "read the log of its store, or move the store with `ployzctl quorum "
-			    "replace`",
+			    "move the store with `ployzctl quorum replace`, or see its log: "
+			    "journalctl -u ployz-store",
 			    "the replica of %s on this machine is not current", tracker->behind);
 	}
 }

@@ -289,7 +289,7 @@ allowed_of() { # allowed_of MACHINE OVERLAY: prints the allowed IPs of the peer 
 record1=$(record "$m1")
 ok "it writes that the machine with the store has the subnet of a third one" \
 	within 20 appends "ployz.v1.intent.member.$m1" "$(printf %s "$record1" | sed "s|$network1\.0/24|$network3.0/24|")"
-ok 'which reports it' within 20 grep -q "^m3 .* $m1: it has the subnet of another machine" "$work/lab.log"
+ok 'which reports it' within 20 grep -q "^m3 .* machine $m1 has the subnet of another machine" "$work/lab.log"
 like "$(allowed_of m3 "$overlay1")" "$network1\.0/24" \
 	'refused: it puts a machine out of the mesh by a subnet (peers keep their subnets)'
 within 20 appends "ployz.v1.intent.member.$m1" "$record1"
@@ -297,10 +297,10 @@ ok 'it writes that it has the store' within 20 appends "ployz.v1.intent.member.$
 like "$(record "$m2")" '"seat":true' 'which is in the log'
 ok 'and another key for the machine that has it' within 20 appends "ployz.v1.intent.member.$m1" \
 	"$(record "$m1" | sed "s|\"public_key\":\"[^\"]*\"|\"public_key\":\"$(cat "$work/random")\"|")"
-ok 'others report it' within 20 grep -q "^m3 .* $m1: it runs a store, so it cannot be removed or change its key" "$work/lab.log"
+ok 'others report it' within 20 grep -q "^m3 .* machine $m1 runs a store, so it cannot be removed or change its key" "$work/lab.log"
 ok 'it writes that its containers have the addresses of the network between the machines' \
 	within 20 appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s|\"subnet\":\"[^\"]*\"|\"subnet\":\"${lan1%.*}.0/24\"|")"
-ok 'others report that it has no claim' within 20 grep -q "^m3 .* $m2: no machine has claimed its subnet" "$work/lab.log"
+ok 'others report that it has no claim' within 20 grep -q "^m3 .* machine $m2 uses a subnet that no machine has claimed" "$work/lab.log"
 unlike "$(allowed_of m3 "$overlay2")" "${lan1%.*}\.0/24" 'refused: it takes a subnet without a claim (claims)'
 within 20 appends "ployz.v1.intent.subnet.$(echo "${lan1%.*}" | tr . -)" "{\"machine\":\"$m2\"}"
 ok "refused: it has the others' own network routed to it (own networks)" within 20 \

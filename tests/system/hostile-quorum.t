@@ -167,7 +167,7 @@ for i in $(seq 12); do
 	plans="$plans $!"
 done
 ok 'refused: an operator of a namespace overloads meshd with plans (8 at a time)' \
-	within 20 grep -q '8 such requests are still running' "$work/plans"
+	within 20 grep -q '8 requests of this kind are still running' "$work/plans"
 tell_meshd CONT
 # shellcheck disable=SC2086 # a list of pids
 wait $plans

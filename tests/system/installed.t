@@ -39,7 +39,7 @@ done
 machine=m1
 run on $machine ployzctl init test
 exits 0 'init'
-like "$err" 'mesh available for adding machines: ' 'prints which mesh there is'
+like "$err" 'machines can be added: the mesh will use ' 'prints which mesh there is'
 is "$(on $machine grep wireguard $file)" 'wireguard = auto' 'and records it'
 run on $machine ip link show ployz-trial
 exits 1 'the device on trial is gone'

@@ -70,7 +70,7 @@ done
 machine_new 5
 join 5 "$(cat "$work/token.3")"
 exits 6 'a stolen token that was used'
-like "$err" '^meshd: .*: another machine has used the invite; create another one with .ployzctl machine invite' 'is refused with the reason'
+like "$err" '^meshd: .*: another machine has used the invite; create another token with .ployzctl machine invite' 'is refused with the reason'
 is "$(left 5)" '' 'and leaves nothing'
 
 # --- what a guest can reach, with its keys in a device that the test creates
