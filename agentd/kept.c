@@ -6,7 +6,7 @@
 #include <endian.h>
 #include <sys/stat.h>
 
-#define CUT " … (line cut)"
+#define CUT " … (line truncated)"
 
 /* The header that precedes each chunk of the engine's output. */
 struct frame {
