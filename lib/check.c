@@ -123,7 +123,7 @@ void check_disk(struct problem_list *list, const char *label, const char *path)
 	const char *state = statvfs(path, &disk) == 0 ? disk_state(&disk) : NULL;
 
 	if (state)
-		problem_add(list, "the disk of %s %s (%s); free up space on that disk", label,
+		problem_add(list, "the disk used by %s %s (%s); free up space on that disk", label,
 			    state, path);
 }
 

@@ -38,7 +38,7 @@ struct stream_follow {
 	char *domain, *stream;
 	char **filters; /* NULL: all */
 	enum stream_from from;
-	uint64_t start; /* first wanted sequence; 0: unknown, or any */
+	uint64_t start; /* first sequence to deliver; 0 if not known yet, or no lower bound */
 	uint64_t heartbeat_usec;
 	bool once;
 	bool headers_only;

@@ -562,7 +562,8 @@ struct lease_copy {
 	bool failed;		     /* the last attempt failed and was logged */
 };
 
-/* Creates the copy if it is missing, or deletes an obsolete one. Needs meshd->marker. */
+/* Creates the local bus's mirror of the lease bucket if it is missing, or deletes an obsolete one.
+ * meshd->marker must be set. */
 void lease_copy_update(struct meshd *meshd);
 
 /* --- meshd.c: the daemon's state */

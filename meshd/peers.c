@@ -237,8 +237,8 @@ static void keep_stores(struct mesh_peers *peers, const struct source *source, c
 		if (!last->seat || (member && is_in_mesh(member) && was_peer(member, source->last)))
 			continue;
 		codec_copy_into(&mesh_peer_schema, array_add(peers->peers, peers->n_peers), last);
-		strv_push(refused, xasprintf("machine %s runs a store, so it cannot be removed or "
-					     "change its key",
+		strv_push(refused, xasprintf("machine %s runs a store, so it cannot be removed and "
+					     "its key cannot be changed",
 					     last->machine));
 	}
 }

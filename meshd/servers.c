@@ -72,15 +72,17 @@ static void report_disk(struct watched_server *server)
 	_cleanup_free_ char *room = size_human(server->room), *size = size_human(server->size);
 
 	if (full && !server->full)
-		log_error("the disk of %s is full (%s: %s of %s left): changes are refused, but "
-			  "running containers are not affected; free up space on that disk",
-			  server->label, server->data, room, size);
+		log_error(
+			"the disk used by %s is full (%s: %s of %s left): changes are refused, but "
+			"running containers are not affected; free up space on that disk",
+			server->label, server->data, room, size);
 	else if (low && !server->low && !full)
-		log_warning("the disk of %s is nearly full (%s: %s of %s left): once it is full, "
-			    "changes will be refused; free up space on that disk",
-			    server->label, server->data, room, size);
+		log_warning(
+			"the disk used by %s is nearly full (%s: %s of %s left): once it is full, "
+			"changes will be refused; free up space on that disk",
+			server->label, server->data, room, size);
 	else if (!full && server->full)
-		log_notice("the disk of %s has free space again (%s: %s)", server->label,
+		log_notice("the disk used by %s has free space again (%s: %s)", server->label,
 			   server->data, room);
 	server->full = full;
 	server->low = low;

@@ -16,16 +16,16 @@ static void store_problems(const struct status *status, struct problem_list *pro
 	for (char **error = snapshot->errors; error && *error; error++)
 		problem_add(problems, "%s; its last good entry stays in effect", *error);
 	if (status->records_error)
-		problem_add(problems, "deploy records unreadable: %s; " NEXT_LOG("store"),
+		problem_add(problems, "cannot read the deploy records: %s; " NEXT_LOG("store"),
 			    status->records_error);
 	for (char **error = status->records ? status->records->errors : NULL; error && *error;
 	     error++)
 		problem_add(problems, "%s", *error);
 	if (status->leases_error && !status->lacks_key)
-		problem_add(problems, "leases unreadable: %s; " NEXT_LOG("leased"),
+		problem_add(problems, "cannot read the leases: %s; " NEXT_LOG("leased"),
 			    status->leases_error);
 	if (status->usage_error && !status->lacks_key)
-		problem_add(problems, "store usage unreadable: %s; " NEXT_LOG("meshd"),
+		problem_add(problems, "cannot read the store's usage: %s; " NEXT_LOG("meshd"),
 			    status->usage_error);
 	for (size_t i = 0; status->usage && i < status->usage->n_streams; i++) {
 		const struct stream_usage *stream = &status->usage->streams[i];

@@ -66,10 +66,10 @@ store_disk() { # store_disk VERSION
 	exits 6 "$1, the store's disk is full: the deploy is refused, nothing has changed"
 	like "$out$err" "the store's disk.* is full: .*$cluster_dir/state/store/.*: no space left on device" 'naming the disk'
 	like "$out$err" 'free up space on that disk|lease of namespace full' 'and the next step'
-	ok 'status reports the disk' within 20 status_says "the disk of the store is full ($cluster_dir/state/store"
+	ok 'status reports the disk' within 20 status_says "the disk used by the store is full ($cluster_dir/state/store"
 	run ctl status
 	exits 1 'with exit code 1'
-	ok 'meshd logs it' within 20 grep -Eq 'meshd +error: the disk of the store is full' "$work/dev.log"
+	ok 'meshd logs it' within 20 grep -Eq 'meshd +error: the disk used by the store is full' "$work/dev.log"
 	empty "$cluster_dir/state/store"
 	goes_on "room-$1"
 	load_end
@@ -96,7 +96,7 @@ bus_disk() {
 	deploy "no-mirror-$1"
 	exits 0 "the local bus's disk is full: a deploy needs the store alone"
 	serves "no-mirror-$1"
-	ok 'status reports it' within 20 status_says "the disk of the local bus is full ($cluster_dir/state/bus"
+	ok 'status reports it' within 20 status_says "the disk used by the local bus is full ($cluster_dir/state/bus"
 	empty "$cluster_dir/state/bus"
 	goes_on "mirror-$1"
 	mirrors_follow() {

@@ -421,7 +421,7 @@ static const struct script_row rows[] = {
 	  "tick 10\n"
 	  "! m1 fence UNREACHABLE gone\n"
 	  "= plan\n"
-	  "notes cannot fence machine m1: gone" },
+	  "notes cannot fence machine m1: gone; treating it as unreachable" },
 	{ "also while the store, whose head it has to read, elects a leader",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
 	  "enter list\n"

@@ -276,7 +276,7 @@ static void policies(void)
 	} plans[] = {
 		{ "{'namespace':'shop','instances':2}", WEB(",'replicas':2"), NULL },
 		{ "{'namespace':'shop','instances':2}", WEB(",'replicas':3"),
-		  "namespace shop would have 3 instances, but its quota is 2" },
+		  "cannot deploy namespace shop: it would have 3 instances, but its quota is 2" },
 		{ "{'namespace':'shop','instances':2}", WEB(",'replicas':'global'"), NULL },
 		{ "{'namespace':'shop','instances':1}", WEB(",'replicas':'global'"),
 		  "would have 2 instances" },

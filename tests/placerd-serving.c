@@ -487,7 +487,7 @@ static const struct {
 	  "eu is disabled" },
 	{ "the policy applies", "plan-two; " M1 "policy 1; live; agentd",
 	  "plan of entry 0, commit 0, start web.0 on m1, start web.1 on m1, refused: namespace "
-	  "shop would have 2 instances, but its quota is 1" },
+	  "shop: it would have 2 instances, but its quota is 1" },
 
 	/* entries that cannot be decoded */
 	{ "the namespace's own head", "plan; " M1 "head shop 0 0; bad namespace.shop; live",

@@ -140,8 +140,8 @@ static int exceeds(const struct policy *policy, const char *setting, const char 
 		policy->ns, setting);
 
 	failure_set(failure, FAILURE_REFUSED, hint,
-		    "namespace %s would have %s%s, but its quota is %s", policy->ns, wanted, what,
-		    limit);
+		    "cannot deploy namespace %s: it would have %s%s, but its quota is %s",
+		    policy->ns, wanted, what, limit);
 	return -EDQUOT;
 }
 

@@ -297,7 +297,7 @@ ok 'it writes that it has the store' within 20 appends "ployz.v1.intent.member.$
 like "$(record "$m2")" '"seat":true' 'which is in the log'
 ok 'and another key for the machine that has it' within 20 appends "ployz.v1.intent.member.$m1" \
 	"$(record "$m1" | sed "s|\"public_key\":\"[^\"]*\"|\"public_key\":\"$(cat "$work/random")\"|")"
-ok 'others report it' within 20 grep -q "^m3 .* machine $m1 runs a store, so it cannot be removed or change its key" "$work/lab.log"
+ok 'others report it' within 20 grep -q "^m3 .* machine $m1 runs a store, so it cannot be removed and its key cannot be changed" "$work/lab.log"
 ok 'it writes that its containers have the addresses of the network between the machines' \
 	within 20 appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s|\"subnet\":\"[^\"]*\"|\"subnet\":\"${lan1%.*}.0/24\"|")"
 ok 'others report that it has no claim' within 20 grep -q "^m3 .* machine $m2 uses a subnet that no machine has claimed" "$work/lab.log"

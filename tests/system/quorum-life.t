@@ -175,7 +175,7 @@ disks() {
 	case_begin
 	inside m2 mount -o remount,size=16m "$disk"
 	inside m2 dd if=/dev/zero of="$disk/filler" bs=4k 2>/dev/null
-	within 40 reports 'machine m2: the disk of the store is full' || wrong "status says: $(problems_of m4)"
+	within 40 reports 'machine m2: the disk used by the store is full' || wrong "status says: $(problems_of m4)"
 	within 120 counts_beyond m4 $(($(counted acked m4) + 20)) || wrong 'the other stores take no entries'
 	next_deploy m4
 	inside m2 mount -o remount,size=2g "$disk"
