@@ -3,6 +3,7 @@
 #include "agentd/agentd.h"
 
 #define PULL_LINE_MAX (64 * 1024)
+#define HUB "docker.io/"
 
 /* A job that fetches one image for one deploy; a repeated request returns the job's progress.
  * Services that use the same image may have different `pull` settings. */
@@ -200,19 +201,40 @@ static void inspect(struct image_job *job, const char *image, engine_fn fn)
 		   &job->request);
 }
 
+/* Returns the repository of an image name in a form that is equal for all of its spellings, such as
+ * `nginx` and `docker.io/library/nginx`. The caller frees the result. */
+static char *repository_key(const char *name)
+{
+	_cleanup_free_ char *repository = NULL, *tag = NULL;
+	const char *path;
+
+	images_split(name, &repository, &tag);
+	if (str_starts(repository, HUB))
+		path = repository + strlen(HUB);
+	else if (!registry_in_image(repository))
+		path = repository;
+	else
+		return steal(repository);
+	return xasprintf(HUB "%s%s", strchr(path, '/') ? "" : "library/", path);
+}
+
+static bool same_repository(const char *a, const char *b)
+{
+	_cleanup_free_ char *x = repository_key(a), *y = repository_key(b);
+
+	return streq(x, y);
+}
+
 char *images_reference(const json_t *image, const char *name)
 {
 	const json_t *all = json_object_get(image, "RepoDigests"), *item;
 	const char *first = json_string_value(json_array_get(all, 0));
-	_cleanup_free_ char *repository = NULL, *tag = NULL;
 	size_t i;
 
-	images_split(name, &repository, &tag);
 	json_array_foreach (all, i, item) {
 		const char *reference = json_string_value(item);
-		size_t n = reference ? strcspn(reference, "@") : 0;
 
-		if (n && n == strlen(repository) && strncmp(reference, repository, n) == 0)
+		if (reference && same_repository(reference, name))
 			return xstrdup(reference);
 	}
 	return xstrdup(first);
@@ -326,6 +348,21 @@ static void not_pulled(struct image_job *job, const char *why)
 	fail(job, reason);
 }
 
+/* On a different architecture, the same digest resolves to a different image id. Such an image is
+ * accepted only from the repository that the manifest names: any namespace can add a reference to
+ * an image by pulling it from its own registry, and controls the other architectures there. */
+static void take_by_digest(struct image_job *job, const json_t *image, const char *id)
+{
+	_cleanup_free_ char *why = NULL;
+
+	if (streq(id, job->wanted) || same_repository(job->fetched, job->image)) {
+		name_it(job, image);
+		return;
+	}
+	why = xasprintf("its id is %s, and its repository is not that of %s", id, job->image);
+	not_pulled(job, why);
+}
+
 static void on_inspected_after(const struct engine_answer *answer, void *userdata)
 {
 	struct image_job *job = userdata;
@@ -335,8 +372,7 @@ static void on_inspected_after(const struct engine_answer *answer, void *userdat
 	if (!engine_ok(answer) || !id)
 		not_pulled(job, job->layers.error ? job->layers.error : answer->message);
 	else if (job->fetched != job->image)
-		/* On a different architecture, the same digest resolves to a different image id. */
-		name_it(job, answer->json);
+		take_by_digest(job, answer->json, id);
 	else if (job->wanted && !streq(id, job->wanted))
 		fail(job, xasprintf("cannot use image %s: its id is now %s, not %s", job->image, id,
 				    job->wanted));

@@ -138,8 +138,41 @@ static void known_images(void)
 	world_end();
 }
 
+/* The pull by digest yields another id than the wanted one, as on another architecture. */
+static void other_architecture(void)
+{
+	static const struct {
+		const char *image, *repository;
+		bool accepted;
+	} rows[] = {
+		{ "nginx:1", "nginx", true },
+		{ "nginx:1", "docker.io/library/nginx", true },
+		{ "docker.io/ada/app", "ada/app", true },
+		{ "nginx:1", "a.test/nginx", false },
+		{ "nginx:1", "eve/nginx", false },
+		{ "a.test/app", "docker.io/a.test/app", false },
+		{ "a.test/app", "a.test/library/app", false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		world_with_deploy(&d1);
+		engine.no_image = true;
+		for (int n = 0; n < 2; n++)
+			ask(SUBJECT_AGENT_PREPARE,
+			    "{%s,'image':'%s','digest':'sha256:2','reference':'%s@sha256:r'}",
+			    command(&d1), rows[i].image, rows[i].repository);
+		ok(strstr(answer.text, rows[i].accepted ? "\"ready\"" : "its id is sha256:1"),
+		   "%s from %s: %s", rows[i].image, rows[i].repository, answer.text);
+		is_asked("/tag?", rows[i].accepted, "  only an accepted image is tagged");
+		world_end();
+	}
+}
+
 static void references(void)
 {
+	_cleanup_json_ json_t *hub = json_pack("{s:[s, s]}", "RepoDigests", "a.test/shop@sha256:1",
+					       "docker.io/library/shop@sha256:2");
+	_cleanup_free_ char *expanded = images_reference(hub, "shop:3");
 	_cleanup_json_ json_t *image =
 		json_pack("{s:[s, s]}", "RepoDigests", "a/shop@sha256:1", "b:5000/shop@sha256:2");
 	_cleanup_json_ json_t *local = json_pack("{s:[]}", "RepoDigests");
@@ -150,6 +183,7 @@ static void references(void)
 	is(own, "b:5000/shop@sha256:2", "an image in the registry that its name has");
 	is(other, "a/shop@sha256:1", "  in another one");
 	is(none, NULL, "  in none");
+	is(expanded, "docker.io/library/shop@sha256:2", "a short name matches its full form");
 }
 
 static void commands(void)
@@ -851,6 +885,7 @@ int main(void)
 	owners();
 	images();
 	known_images();
+	other_architecture();
 	references();
 	commands();
 	output();

@@ -110,19 +110,33 @@ static char *normalize(const char *path)
 	return strbuf_steal(&normal);
 }
 
-static bool file_path_valid(const char *path)
+/* Returns why the path cannot be used in a mount, or NULL if it can. Podman joins the fields of a
+ * mount with commas or colons, without quoting, and then parses the result. A target such as
+ * `/x,source=/` would therefore mount the machine's root directory. */
+static const char *file_path_error(const char *path)
 {
+	static const char not_absolute[] = "is not an absolute path below / without `..`";
 	_cleanup_free_ char *normal = normalize(path);
 
 	if (path[0] != '/' || !normal[1])
-		return false;
+		return not_absolute;
 	for (const char *p = path; *p; p++)
-		if (iscntrl((unsigned char)*p) || *p == ':')
-			return false;
+		if (iscntrl((unsigned char)*p) || strchr(",:\"", *p))
+			return "must not contain a comma, colon, double quote or control character";
 	for (const char *p = strstr(path, "/.."); p; p = strstr(p + 1, "/.."))
 		if (p[3] == '\0' || p[3] == '/')
-			return false;
-	return true;
+			return not_absolute;
+	return NULL;
+}
+
+/* Takes ownership of `path`, the path of the field. */
+static void check_file_path(struct check *c, char *path, const char *file)
+{
+	_cleanup_free_ char *owned = path;
+	const char *error = file_path_error(file);
+
+	if (error)
+		refuse(c, steal(owned), "'%s' %s", file, error);
 }
 
 /* Checks a route key. Returns false after reporting an error. */
@@ -248,7 +262,7 @@ static void check_ready(struct check *c, const struct service *s)
 		       "must have at most one of http, tcp, exec or running");
 	if (ready->http) {
 		resolve_port(c, s, ready->http->port, PROTOCOL_TCP, AT_KEY(s, "ready.http.port"));
-		if (!route_path_valid(ready->http->path, "?"))
+		if (!route_path_valid(ready->http->path, "?\"'{};|"))
 			refuse(c, AT_KEY(s, "ready.http.path"), "'%s' is not a valid URL path",
 			       ready->http->path);
 		if (ready->http->host && !authority_valid(ready->http->host))
@@ -287,11 +301,9 @@ static void check_mount(struct check *c, const struct service *s, size_t i)
 	if (m->tmpfs && (size_parse(m->tmpfs, &bytes) < 0 || !bytes))
 		refuse(c, AT(s, "mounts[%zu].tmpfs", i), "must be a size such as 64M, not '%s'",
 		       m->tmpfs);
-	if (m->bind && !file_path_valid(m->bind) && !streq(m->bind, "/"))
-		refuse(c, AT(s, "mounts[%zu].bind", i), "'%s' is not an absolute path", m->bind);
-	if (!file_path_valid(m->target))
-		refuse(c, AT(s, "mounts[%zu].target", i),
-		       "'%s' is not an absolute path in the container", m->target);
+	if (m->bind && !streq(m->bind, "/"))
+		check_file_path(c, AT(s, "mounts[%zu].bind", i), m->bind);
+	check_file_path(c, AT(s, "mounts[%zu].target", i), m->target);
 	if (m->tmpfs)
 		check_access(c, AT(s, "mounts[%zu]", i), m->owner, m->perm);
 	else if (m->owner || m->perm || m->exec)
@@ -347,7 +359,7 @@ static void check_targets(struct check *c, const struct service *s)
 	size_t count = 0;
 
 	for (size_t i = 0; i < s->n_mounts + s->files.count; i++)
-		if (target_text(s, i) && file_path_valid(target_text(s, i)))
+		if (target_text(s, i) && !file_path_error(target_text(s, i)))
 			*array_add(targets, count) =
 				(struct target){ normalize(target_text(s, i)), i };
 	if (count)
@@ -378,9 +390,7 @@ static void check_texts(struct check *c, const struct service *s)
 			refuse(c, AT(s, "env.%s", s->env.items[i].key),
 			       "a variable's name must not be empty or contain =");
 	for (size_t i = 0; i < s->files.count; i++)
-		if (!file_path_valid(s->files.items[i].key))
-			refuse(c, AT(s, "files.%s", s->files.items[i].key),
-			       "is not an absolute path in the container");
+		check_file_path(c, AT(s, "files.%s", s->files.items[i].key), s->files.items[i].key);
 	if (s->hostname &&
 	    (!hostname_valid(s->hostname) || s->hostname[0] == '*' || strlen(s->hostname) > 63))
 		refuse(c, AT_KEY(s, "hostname"), "'%s' is not a host name", s->hostname);

@@ -20,13 +20,17 @@ char *registry_secret(const char *registry)
 }
 
 /* As in Docker, the first component is a host only if it cannot be a Docker Hub user name. */
-char *registry_secret_of_image(const char *image)
+bool registry_in_image(const char *image)
 {
 	size_t length = strcspn(image, "/");
-	bool has_host = image[length] && (strcspn(image, ".:ABCDEFGHIJKLMNOPQRSTUVWXYZ") < length ||
-					  str_starts(image, "localhost/"));
 
-	return registry_secret(has_host ? image : DOCKER_HUB);
+	return image[length] && (strcspn(image, ".:ABCDEFGHIJKLMNOPQRSTUVWXYZ") < length ||
+				 str_starts(image, "localhost/"));
+}
+
+char *registry_secret_of_image(const char *image)
+{
+	return registry_secret(registry_in_image(image) ? image : DOCKER_HUB);
 }
 
 const char *registry_host(const char *secret)

@@ -16,6 +16,8 @@
 char *registry_secret(const char *registry);
 /* Like registry_secret(), for the registry in the name of an image. */
 char *registry_secret_of_image(const char *image);
+/* Returns true if the image name begins with the host of a registry. */
+bool registry_in_image(const char *image);
 /* Returns the `HOST[:PORT]` part of a registry secret's name (borrowed), or NULL for any other
  * secret. */
 const char *registry_host(const char *secret);
