@@ -64,27 +64,30 @@ static void test_replicas(void)
 static void test_members(void)
 {
 	static const struct {
-		const char *name, *raftz, *stale;
+		const char *name, *raftz;
+		size_t seated;
 	} groups[] = {
-		{ "the members are the seats", GROUP("S-x", "'size':3", SEATS), NULL },
+		{ "the members are the seats", GROUP("S-x", "'size':3", SEATS), 1 },
 		{ "a former store is an additional member",
-		  GROUP("S-x", "'size':3", SEATS "," KNOWN("old")), "S-x" },
+		  GROUP("S-x", "'size':3", SEATS "," KNOWN("old")), 0 },
 		{ "a former store takes the place of a seat",
-		  GROUP("_meta_", "'size':3", KNOWN("9YGcpRXe") "," KNOWN("old")), "_meta_" },
-		{ "a seat is missing", GROUP("S-x", "'size':3", KNOWN("9YGcpRXe")), "S-x" },
-		{ "the size is wrong", GROUP("S-x", "'size':4", SEATS), "S-x" },
+		  GROUP("_meta_", "'size':3", KNOWN("9YGcpRXe") "," KNOWN("old")), 0 },
+		{ "a seat is missing", GROUP("S-x", "'size':3", KNOWN("9YGcpRXe")), 0 },
+		{ "the size is wrong", GROUP("S-x", "'size':4", SEATS), 0 },
 		{ "a peer that was only seen is ignored",
-		  GROUP("S-x", "'size':3", SEATS ",'old':{'known':false}"), NULL },
+		  GROUP("S-x", "'size':3", SEATS ",'old':{'known':false}"), 1 },
 		{ "a replica that is catching up may still apply old members",
-		  GROUP("S-x", "'size':3,'catching_up':true", SEATS), "S-x" },
-		{ "a consumer's group is ignored", GROUP("C-x", "'size':4", SEATS), NULL },
+		  GROUP("S-x", "'size':3,'catching_up':true", SEATS), 0 },
+		{ "a consumer's group is ignored", GROUP("C-x", "'size':3", SEATS), 0 },
+		{ "a server without groups", "{'data':{}}", 0 },
 	};
 	_cleanup_(quorum_freep) struct quorum *quorum = quorum_of("abc", 2, 4);
 
 	for (size_t i = 0; i < ARRAY_SIZE(groups); i++) {
 		_cleanup_json_ json_t *raftz = parse(groups[i].raftz);
 
-		is(replicas_stale_group(raftz, quorum), groups[i].stale, groups[i].name);
+		is_int((long long)replicas_count_seated(raftz, quorum), (long long)groups[i].seated,
+		       groups[i].name);
 	}
 }
 

@@ -25,8 +25,8 @@ static const struct step *const restore[] = {
 };
 static const struct step *const seats[] = {
 	&step_lease, &step_transition, &step_add, &step_join, &step_down, &step_remove,
-	&step_scale, &step_replicas,
-	&step_prune, &step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
+	&step_scale, &step_replicas, &step_prune,
+	&step_decide, &step_spread, &step_attach, &step_confirm, &step_record, &step_release, NULL,
 };
 static const struct step *const leaders[] = {
 	&step_lease, &step_down, &step_record, &step_release, NULL,
@@ -97,6 +97,7 @@ static void change_free(struct change *change)
 		saved_stream_free(change->streams[i].saved);
 	}
 	json_decref(change->meta);
+	free(change->deposed);
 	strv_free(change->newcomers);
 	strv_free(change->attached);
 	failure_clear(&change->why);

@@ -26,7 +26,7 @@ struct step {
 	bool urgent;	     /* writers are paused, so reconfigurations are repeated sooner */
 };
 
-/* The actions of step_prune, in order. */
+/* The actions of step_prune and step_confirm, in order. */
 enum prune_order {
 	/* A stream update resets each replica's Raft members to the assigned servers. */
 	PRUNE_UPDATE,
@@ -37,6 +37,9 @@ enum prune_order {
 	/* New stream leaders write the members to the Raft logs, which are replayed after a
 	 * restart. This must follow the verification, because any replica can be elected. */
 	PRUNE_ELECT_STREAMS,
+	/* Like PRUNE_VERIFY, for step_confirm. An old store that missed its removal can become a
+	 * member again, until the other stores have closed their ports to it. */
+	PRUNE_CONFIRM,
 	PRUNE_DONE,
 };
 
@@ -63,6 +66,7 @@ struct change {
 	struct held_lease *lease;
 	struct lease_watch *leases; /* watch on the lease bucket, kept for one step only */
 	enum prune_order pruning;   /* the next action of step_prune */
+	char *deposed;		    /* the server that PRUNE_ELECT_META has asked to step down */
 	/* The new servers load the data without fsync and are then restarted. */
 	bool unsynced;
 	bool needs_lease; /* losing the lease ends the change */
@@ -126,6 +130,6 @@ extern const struct step step_uploads, step_amend;
 /* --- steps-seats.c */
 
 extern const struct step step_transition, step_add, step_join, step_down, step_lead, step_remove,
-	step_prune, step_scale;
+	step_prune, step_confirm, step_scale;
 
 #endif

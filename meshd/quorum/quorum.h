@@ -111,10 +111,9 @@ int64_t replicas_sequence(const json_t *jsz, const char *stream);
  * offline follower is preferred, because the online followers may be needed to commit the
  * removal. */
 const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
-/* Checks one server's answer to RAFTZ. Returns the name (borrowed) of a stream's Raft group or of
- * the meta group if that group is still catching up, or if its members on that server are not
- * exactly the seats of `quorum`. Returns NULL if there is no such group. */
-const char *replicas_stale_group(const json_t *raftz, const struct quorum *quorum);
+/* Counts the Raft groups, in one server's answer to RAFTZ, whose members are exactly the seats of
+ * `quorum`. Groups of consumers, and groups that are still catching up, are not counted. */
+size_t replicas_count_seated(const json_t *raftz, const struct quorum *quorum);
 /* The name of the server with this Raft peer id, owned by the caller; NULL if it has no seat. */
 char *replicas_peer_server(const struct quorum *quorum, const char *peer);
 

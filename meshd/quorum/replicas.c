@@ -113,18 +113,18 @@ static bool has_only_seats(const json_t *group, const struct quorum *quorum)
 	       json_integer_value(json_object_get(group, "size")) == (json_int_t)members;
 }
 
-const char *replicas_stale_group(const json_t *raftz, const struct quorum *quorum)
+size_t replicas_count_seated(const json_t *raftz, const struct quorum *quorum)
 {
 	const char *account, *name;
 	json_t *groups, *group;
+	size_t count = 0;
 
 	json_object_foreach (json_object_get(raftz, "data"), account, groups)
 		json_object_foreach (groups, name, group)
-			if (!str_starts(name, CONSUMER_GROUP_PREFIX) &&
-			    (json_is_true(json_object_get(group, "catching_up")) ||
-			     !has_only_seats(group, quorum)))
-				return name;
-	return NULL;
+			count += !str_starts(name, CONSUMER_GROUP_PREFIX) &&
+				 !json_is_true(json_object_get(group, "catching_up")) &&
+				 has_only_seats(group, quorum);
+	return count;
 }
 
 char *replicas_peer_server(const struct quorum *quorum, const char *peer)

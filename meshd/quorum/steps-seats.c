@@ -309,9 +309,13 @@ const struct step step_scale = {
  * leader does not persist the removal of a member. A majority could then require servers that no
  * longer exist. */
 
+static const struct {
+	const char *name;
+	size_t groups;
+} accounts[] = { { "SYS", 1 }, { "PLOYZ", STREAMS_COUNT } };
+
 static void ask_members(struct change *change)
 {
-	static const char *const accounts[] = { "SYS", "PLOYZ" };
 	const struct quorum *next = change->order->next;
 
 	for (size_t i = 0; i < next->n_seats; i++) {
@@ -322,26 +326,37 @@ static void ask_members(struct change *change)
 		for (size_t k = 0; k < ARRAY_SIZE(accounts); k++)
 			batch_request(change->batch, step_system(change), SYSTEM_RAFTZ, NULL,
 				      json_pack("{s:s, s:s}", "server_name", server, "account",
-						accounts[k]));
+						accounts[k].name));
 	}
 }
 
-/* Evaluates the answers to ask_members(). */
-static bool has_stale_group(const struct change *change)
+static const char *meta_leader(const struct change *change)
 {
-	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++) {
-		const json_t *raftz = change->batch->items[i]->json;
-		const char *group = replicas_stale_group(raftz, change->order->next);
-		const char *server = json_string_value(
-			json_object_get(json_object_get(raftz, "server"), "name"));
+	return json_string_value(json_object_get(change->meta, "leader"));
+}
 
-		if (group) {
-			log_notice("Raft group %s has outdated members on %s; resetting them",
-				   group, server ? server : "a store");
+/* Evaluates the answers to ask_members(), all of which have arrived. */
+static bool has_outdated_members(const struct change *change)
+{
+	for (size_t i = STREAMS_COUNT + 1, k = 0; i < change->batch->count; i++, k++) {
+		if (replicas_count_seated(change->batch->items[i]->json, change->order->next) <
+		    accounts[k % ARRAY_SIZE(accounts)].groups) {
+			log_notice("a Raft group has outdated members; resetting them");
 			return true;
 		}
 	}
 	return false;
+}
+
+static bool is_verifying(const struct change *change)
+{
+	return change->pruning == PRUNE_VERIFY || change->pruning == PRUNE_CONFIRM;
+}
+
+/* The first action that the current step does not perform. */
+static enum prune_order pruning_end(const struct change *change)
+{
+	return *change->step == &step_prune ? PRUNE_CONFIRM : PRUNE_DONE;
 }
 
 static void order_pruning(struct change *change)
@@ -355,13 +370,15 @@ static void order_pruning(struct change *change)
 	} else if (change->pruning == PRUNE_UPDATE) {
 		for (size_t i = 0; i < STREAMS_COUNT; i++)
 			order_size(change, i, next->n_seats);
-	} else if (change->pruning == PRUNE_VERIFY) {
+	} else if (is_verifying(change)) {
 		ask_members(change);
 	} else if (change->pruning == PRUNE_ELECT_STREAMS) {
 		for (size_t i = 0; i < STREAMS_COUNT; i++)
 			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
 				     (enum streams_id)i, NULL);
 	} else {
+		free(change->deposed);
+		change->deposed = xstrdup(meta_leader(change));
 		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
 	}
 }
@@ -369,7 +386,7 @@ static void order_pruning(struct change *change)
 static void ask_prune(struct change *change)
 {
 	ask_all(change);
-	if (change->pruning != PRUNE_DONE && step_may_order(change))
+	if (change->pruning != pruning_end(change) && step_may_order(change))
 		order_pruning(change);
 }
 
@@ -383,20 +400,30 @@ static bool orders_succeeded(const struct change *change)
 	return has_orders(change);
 }
 
+static enum prune_order pruning_next(const struct change *change)
+{
+	if (replicas_unseated(change->meta, change->order->next))
+		return PRUNE_UPDATE;
+	if (!orders_succeeded(change))
+		return change->pruning;
+	if (is_verifying(change) && has_outdated_members(change))
+		return PRUNE_UPDATE;
+	/* The former leader saves the members only when it receives them from another leader. */
+	if (change->pruning == PRUNE_VERIFY && streq(meta_leader(change), change->deposed))
+		return PRUNE_ELECT_META;
+	return change->pruning + 1;
+}
+
 static enum step_result judge_pruned(struct change *change)
 {
 	const struct quorum *next = change->order->next;
 
-	if (replicas_unseated(change->meta, next) ||
-	    (change->pruning == PRUNE_VERIFY && has_stale_group(change)))
-		change->pruning = PRUNE_UPDATE;
-	else if (orders_succeeded(change))
-		change->pruning++;
+	change->pruning = pruning_next(change);
 	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;
 	if (replicas_unseated(change->meta, next))
 		return step_wait(change, "an old store is still a member");
-	if (change->pruning != PRUNE_DONE || has_orders(change))
+	if (change->pruning != pruning_end(change) || has_orders(change))
 		return step_wait(change, "the stores have not saved the new membership yet");
 	return STEP_DONE;
 }
@@ -407,4 +434,12 @@ const struct step step_prune = {
 	.ask = ask_prune,
 	.judge = judge_pruned,
 	.limit_usec = 2 * STEP_USEC,
+};
+const struct step step_confirm = {
+	.name = "confirm",
+	.what = "confirm the members of the quorum on every store",
+	.ask = ask_prune,
+	.judge = judge_pruned,
+	.limit_usec = STEP_USEC,
+	.optional = true,
 };

@@ -157,19 +157,27 @@ agree() {
 store_setting() { # store_setting MACHINE KEY
 	sed -n "s/^\t*$2: \"\(.*\)\"/\1/p" "$lab/$1/run/store/store.conf"
 }
-# Prints the distinct member lists of the stores' Raft groups. No API returns the list of a follower, so this reads
-# nats-server's peers.idx: the size of the group, a count, and that many ids of 8 bytes.
+# Prints a line for each Raft group of each store: its size, its members' ids, and the file. This reads nats-server's
+# peers.idx, which a store loads when it starts: the size, a count, and that many ids of 8 bytes.
 raft_members() {
 	for member in $agreed; do
 		find "$(store_setting "$member" store_dir)" -name peers.idx -exec perl -0777 -ne '
 			my ($size, @ids) = unpack "V V/(a8)", $_;
-			print join(" ", $size, scalar @ids, sort(@ids), $ARGV), "\n"' {} +
-	done | sort -u
+			print "$size ", join(",", sort @ids), " $ARGV\n"' {} +
+	done
+}
+# Prints the Raft ids of the seats: the first 8 bytes of the SHA-256 of each server's name, as base-62 digits.
+seat_ids() {
+	for member in $agreed; do
+		store_setting "$member" server_name
+	done | perl -MDigest::SHA=sha256 -lne '
+		push @ids, join "", map { (0 .. 9, "A" .. "Z", "a" .. "z")[$_ % 62] } unpack "C8", sha256($_);
+		END { print join ",", sort @ids }'
 }
 # A store that counts a former member needs more than a majority of the seats.
 count_only_seats() {
 	set -- "$(echo "$agreed" | wc -w)"
-	[ "$1" -eq 1 ] || [ "$(raft_members | cut -d " " -f 1,2 | sort -u)" = "$1 $1" ]
+	[ "$1" -eq 1 ] || [ "$(raft_members | cut -d ' ' -f 1,2 | sort -u)" = "$1 $(seat_ids)" ]
 }
 
 case_begin() {

@@ -11,7 +11,7 @@
 
 DEPLOY='lease head preview open list sweep plan lock claim prepare start manifest query commit confirm clean unlock release'
 JOIN='invited admitted'
-REMOVAL='lease transition add join step-down remove scale replicas prune decide spread attach record release'
+REMOVAL='lease transition add join step-down remove scale replicas prune decide spread attach confirm record release'
 GROWTH='lease announce start idle inspect pause settle save switch join load scale replicas flush decide spread attach record release'
 SHRINKING='lease announce start idle inspect pause settle save switch load flush decide spread attach record release'
 LARGE='load scale step-down restart verify decide' # the new stores do not sync until they are restarted

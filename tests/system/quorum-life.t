@@ -223,7 +223,16 @@ replaced() {
 	manifest_next "$work/mid.yaml"
 	must m6 deploy -f "$work/mid.yaml"
 	fault heal
-	case_end 'two new stores are a majority without the third'
+	case_end 'two new stores are a majority without the third' || return
+
+	case_begin
+	for restarted in $(seats); do
+		fault kill "$restarted"
+	done
+	for restarted in $agreed; do
+		fault start "$restarted"
+	done
+	case_end 'the stores replay their logs, and no former store becomes a member'
 }
 
 # Two meshd processes claim subnets at the same time. `case_end` checks that both machines are active.
