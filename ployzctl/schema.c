@@ -138,7 +138,7 @@ static void add_field(struct table *table, const struct codec_field *field)
 
 static void print_table(const struct codec_schema *schema)
 {
-	static const char *const heading[] = { "FIELD", "TYPE", "NEEDED", "NOTE", NULL };
+	static const char *const heading[] = { "FIELD", "TYPE", "REQUIRED", "NOTE", NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	printf("%s\n", schema->name);

@@ -179,7 +179,7 @@ page_fields() {
 
 schema_fields() {
 	awk -F '  +' 'NF == 1 {s = $1} NF == 4 && $1 != "FIELD" {
-		print s, $1, $2 ($3 == "yes" ? ", needed" : "") ($4 == "-" ? "" : "; " $4)}'
+		print s, $1, $2 ($3 == "yes" ? ", required" : "") ($4 == "-" ? "" : "; " $4)}'
 }
 
 run ployzctl schema
