@@ -147,6 +147,87 @@ static const struct row details[] = {
 	      "refused services.web: run `ployzctl region set REGION compute`\n") },
 };
 
+#define TCP(port) ",'routes':[{'tcp':{'port':'http','listen':" #port "}}]"
+#define AT(address) ",'publish':[{'port':'http','host_port':8080,'address':'" address "'}]"
+#define VOLUME(mounts, fields) WEB(",'mounts':[" mounts "]}},'volumes':{'data':{" fields)
+#define MOUNT "{'volume':'data','target':'/d'}"
+#define TMPFS "{'tmpfs':'1M','target':'/t'}"
+
+/* `expected` is a part of plan_text; after `!`, it must be absent. */
+static const struct row parts[] = {
+	{ ROW("a tmpfs is not a reason to prefer a region for data",
+	      "m1 region=a; m2 region=b; region a=home_data; region b=compute", NULL, NULL,
+	      WEB(",'mounts':[" TMPFS "]"), "start web.0 m2") },
+	{ ROW("a volume after a tmpfs is",
+	      "m1 region=a; m2 region=b; region a=compute; region b=home_data", NULL, NULL,
+	      VOLUME(TMPFS "," MOUNT, ""), "volume data m2 new") },
+	{ ROW("a machine without a known number of cores has no free capacity", "m1 cpus=0; m2",
+	      NULL, NULL, WEB(""), "start web.0 m2") },
+	{ ROW("nor has one without known memory", "m1 mem=0; m2", NULL, NULL, WEB(""),
+	      "start web.0 m2") },
+	{ ROW("a difference of one twentieth of the memory counts", "m1 free=3890M; m2 free=3892M",
+	      NULL, NULL, WEB(""), "start web.0 m2") },
+	{ ROW("a published port conflicts with a tcp route", "m1 gateway=10.0.0.1", NULL, NULL,
+	      WEB(PORTS AT("10.0.0.1")), "tcp/8080"),
+	  .other = OTHER(PORTS TCP(8080)) },
+	{ ROW("but not on another address", "m1 gateway=10.0.0.1", NULL, NULL,
+	      WEB(PORTS AT("10.0.0.2")), "!refused"),
+	  .other = OTHER(PORTS TCP(8080)) },
+	{ ROW("or with another port", "m1", NULL, NULL, WEB(PORTS PUBLISH), "!refused"),
+	  .other = OTHER(PORTS TCP(8081)) },
+	{ ROW("no cpus are available on an overcommitted machine", "m1 cpus=1", NULL, NULL,
+	      WEB(CPUS(1)), " 0 "),
+	  .other = OTHER(CPUS(2)), .other_running = "blog.0@m1=ready" },
+	{ ROW("a cluster without machines refuses a slot", "", NULL, NULL, WEB(""), "slot 0") },
+	{ ROW("and a global service", "", NULL, NULL, WEB(GLOBAL), "refused services.web: ") },
+	{ ROW("a route's port is taken on one machine", "m1 port=9:a/b; m2", NULL, NULL,
+	      WEB(PORTS TCP(9)), "machine m1\n") },
+	{ ROW("on two", "m1 port=9:a/b; m2 port=9:a/b", NULL, NULL, WEB(PORTS TCP(9)),
+	      "1 other machine)") },
+	{ ROW("on three", "m1 port=9:a/b; m2 port=9:a/b; m3 port=9:a/b", NULL, NULL,
+	      WEB(PORTS TCP(9)), "2 other machines)") },
+	{ ROW("a refusal names the route with that port", "m1 port=9:a/b", NULL, NULL,
+	      WEB(PORTS ",'routes':[{'tcp':{'port':'http','listen':8}},{'tcp':{'port':'http','"
+			"listen':9}}]"),
+	      "routes[1].tcp.listen") },
+	{ ROW("a driver may be named", "m1", VOLUME(MOUNT, ""), "web.0@m1=ready",
+	      VOLUME(MOUNT, "'driver':'dir'"), "!refused") },
+	{ ROW("one service may mount an exclusive volume twice", "m1", NULL, NULL,
+	      VOLUME(MOUNT ",{'volume':'data','target':'/e'}", ""), "!refused") },
+	{ ROW("a volume that was never created is dropped without a warning", "m1", VOLUME("", ""),
+	      "web.0@m1=ready", WEB(""), "!warning") },
+	{ ROW("a removed service on an unreachable machine has no row", "m1; m2 unreachable",
+	      TWO("", ""), "web.0@m1=ready api.0@m2=ready", WEB(""), "!remove api") },
+	{ ROW("a repeated slot number is kept once", "m1; m2; m3", WEB(REPLICAS(2)),
+	      "web.0@m1=ready web.0@m1=ready", WEB(REPLICAS(2)), "unchanged\nstart web.1") },
+	{ ROW("also if one of the slots is lost", "m1; m2 unreachable", WEB(REPLICAS(2)),
+	      "web.0@m1=ready web.0@m2=ready", WEB(REPLICAS(2)), "unchanged\nstart web.1") },
+	{ ROW("lost slots are placed in the order of their numbers", "m1; m2 unreachable",
+	      WEB(REPLICAS(3)), "web.4@m2=ready web.2@m2=ready web.3@m2=ready", WEB(""),
+	      "start web.2") },
+	{ ROW("a slot that must move is kept last", "m1 life=draining; m2", WEB(REPLICAS(2)),
+	      "web.0@m1=ready web.1@m2=ready", WEB(""), "keep web.1") },
+	{ ROW("in any order", "m1; m2 life=draining", WEB(REPLICAS(2)),
+	      "web.1@m1=ready web.0@m2=ready", WEB(""), "keep web.1") },
+	{ ROW("a removed slot keeps its port without the committed manifest", "m1; m2; missing",
+	      TWO(PORTS PUBLISH REPLICAS(2), REPLICAS(0)), "web.0@m1=ready web.1@m2=ready",
+	      TWO(PORTS PUBLISH, PORTS PUBLISH), "refused services.api.publish") },
+	{ ROW("an id is shortened to 12 digits", "m1 image=web:1@sha256:0123456789abcdef", WEB(""),
+	      "web.0@m1=ready", WEB(""), "→ 0123456789ab)") },
+};
+
+static void try_part(const struct row *row)
+{
+	struct world world = { .n_machines = 0 };
+	_cleanup_(plan_freep) struct plan *plan = plan_of(&world, row);
+	_cleanup_free_ char *text = plan_text(plan);
+	bool absent = *row->expected == '!';
+
+	if (!ok(!strstr(text, row->expected + absent) == absent, "%s", row->name))
+		tap_show("got", text);
+	end_world(&world);
+}
+
 /* Compared with plan_text. */
 static const struct row rows[] = {
 	/* regions, placement */
@@ -396,13 +477,45 @@ static void never_committed(void)
 	end_world(&world);
 }
 
+static void open_deploys(void)
+{
+	struct world world = { .n_machines = 0 };
+	_cleanup_(manifest_freep) struct manifest *manifest = from_text(&manifest_schema, NS "{}}");
+	struct open_deploy open = { .deploy = (char *)"d1",
+				    .since = (char *)"noon",
+				    .machine = (char *)"m7",
+				    .operator_ = (char *)"ada" };
+
+	make_world(&world, "m1");
+	commit(&world, NS "{}}", NULL);
+	world.head->open = &open;
+	for (int own = 0; own <= 1; own++) {
+		struct plan_input input = input_of(&world, manifest);
+		_cleanup_(plan_freep) struct plan *plan = NULL;
+		const char *warning;
+
+		input.deploy = own ? "d1" : NULL;
+		plan = plan_make(&input);
+		warning = plan->warnings ? plan->warnings[0] : "";
+		is_int(strstr(warning, "noon") && strstr(warning, "m7") && strstr(warning, "ada"),
+		       !own, "only another open deploy is described in a warning");
+		ok(plan->head == 43 && plan->sequence == 41 && plan->revision == 3,
+		   "  the plan names the state that it is based on");
+	}
+	world.head->open = NULL;
+	end_world(&world);
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(details); i++)
 		try_details(&details[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+		try_part(&parts[i]);
 	try_rows(rows, ARRAY_SIZE(rows));
 	own_image();
 	reserved_ports();
 	never_committed();
+	open_deploys();
 	return tap_done();
 }

@@ -76,6 +76,37 @@ static const struct {
 	{ "nan 0 0\n", 0 },
 };
 
+/* The probe already has a container's 127.0.0.1:80/tcp. */
+static void single_lines(void)
+{
+	static const struct {
+		const char *name, *line;
+		enum protocol protocol;
+		bool added;
+	} rows[] = {
+		{ "the container's own socket", "0: 0100007F:0050 00000000:0000 0A", PROTOCOL_TCP,
+		  false },
+		{ "another address", "0: 0200007F:0050 00000000:0000 0A", PROTOCOL_TCP, true },
+		{ "another protocol", "0: 0100007F:0050 00000000:0000 07", PROTOCOL_UDP, true },
+		{ "a connected udp socket", "0: 0100007F:0050 0100007F:0001 07", PROTOCOL_UDP,
+		  false },
+		{ "an unbound one", "0: 0100007F:0000 00000000:0000 07", PROTOCOL_UDP, false },
+		{ "an address of two words", "0: 0100007F0100007F:0051 00000000:0000 0A",
+		  PROTOCOL_TCP, false },
+		{ "a line without a state", "0: 0100007F:0051 00000000:0000", PROTOCOL_TCP, false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(probe_freep) struct probe *probe = codec_new(&probe_schema);
+
+		*array_add(probe->host_ports, probe->n_host_ports) = (struct host_port){
+			.port = 80, .owner = xstrdup("a/b"), .address = xstrdup("127.0.0.1")
+		};
+		proc_listeners(rows[i].line, rows[i].protocol, probe);
+		is_int((long long)probe->n_host_ports - 1, rows[i].added, rows[i].name);
+	}
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(memory); i++)
@@ -88,5 +119,6 @@ int main(void)
 	}
 	listeners();
 	many_connections();
+	single_lines();
 	return tap_done();
 }

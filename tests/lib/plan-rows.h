@@ -3,6 +3,9 @@
 #ifndef PLOYZ_TESTS_PLAN_ROWS_H
 #define PLOYZ_TESTS_PLAN_ROWS_H
 
+#define BLOCKS_GUARDED
+#include "tests/lib/blocks.h"
+
 #include "tests/lib/world.h"
 #include "tests/tap.h"
 
@@ -102,8 +105,13 @@ static void try_row(const struct row *row)
 
 static void try_rows(const struct row *rows, size_t count)
 {
+	long blocks;
+
+	blocks_begin();
+	blocks = blocks_live;
 	for (size_t i = 0; i < count; i++)
 		try_row(&rows[i]);
+	is_int(blocks_live, blocks, "no memory is leaked");
 }
 
 #endif
