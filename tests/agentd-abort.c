@@ -530,6 +530,68 @@ static void unsaved(void)
 	world_end();
 }
 
+/* The states of the record after each step, as the status shows them. */
+static void is_record(const char *state, const char *name)
+{
+	_cleanup_free_ char *expected =
+		state ? xasprintf("[{\"instance\":\"" OLD "\",\"deploy\":\"d1\",\"state\":\"%s\"}]",
+				  state)
+		      : xstrdup("\"out_of_service\":[]");
+
+	has_part(status_now(), expected, name);
+}
+
+static void record_states(void)
+{
+	updated();
+	is_record("held", "a stopped instance has one record");
+	store.away = true;
+	pass(LOCK_TERM_USEC);
+	is_record("doubt", "it is in doubt without the lock");
+	is_logged("held → doubt", 1, "the transition is logged");
+	store.away = false;
+	pass(5 * SECOND);
+	is_logged("aborted → aborted", 0, "an unchanged state is not");
+	engine.hold = "/start";
+	write_head(&d1, false, "d1", NAMES_NEW);
+	pass(5 * SECOND);
+	is_record("reversed", "a reversal lasts until the candidate runs");
+	engine.hold = NULL;
+	pass(5 * SECOND);
+	is_record(NULL, "then the record is dropped");
+	world_end();
+
+	updated();
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	engine_remove(OLD);
+	write_head(&d1, false, "d1", NAMES_NEW);
+	pass(5 * SECOND);
+	is_state(NEW, "ready", "a reversal does not need the old instance");
+	is_record(NULL, "  to be complete");
+	world_end();
+
+	updated();
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	engine.hold = "DELETE";
+	open_deploy(&d2, "d0", "");
+	pass(5 * SECOND);
+	is_record("swept", "a sweep lasts until the candidate is removed");
+	engine.hold = NULL;
+	pass(SECOND);
+	is_record(NULL, "then the record is dropped");
+	world_end();
+
+	updated();
+	engine_remove(OLD);
+	settle();
+	agentd_restart();
+	open_deploy(&d2, "d0", NAMES_OLD);
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	is_state(NEW, "gone", "a candidate is removed even if the old instance is lost");
+	is_record(NULL, "  and the record is dropped");
+	world_end();
+}
+
 int main(void)
 {
 	holder_dies();
@@ -555,5 +617,6 @@ int main(void)
 	drained();
 	port_moves();
 	unsaved();
-	return tap_done();
+	record_states();
+	return surroundings_done();
 }

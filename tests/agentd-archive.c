@@ -177,6 +177,166 @@ static void judge_layers(void)
 	is_int(layers_request_parse("/etc/passwd 0", &digest, &offset), -EINVAL, "  no path");
 }
 
+/* Offsets of the ustar format. */
+enum {
+	MODE = 100,
+	UID = 108,
+	GID = 116,
+	SIZE = 124,
+	TIME = 136,
+	CHECKSUM = 148,
+	TYPE = 156,
+	MAGIC = 257
+};
+
+static void set_checksum(unsigned char *header)
+{
+	unsigned sum = 0;
+
+	memset(header + CHECKSUM, ' ', 8);
+	for (size_t i = 0; i < TAR_BLOCK; i++)
+		sum += header[i];
+	snprintf((char *)header + CHECKSUM, 8, "%06o", sum & 0777777);
+}
+
+static void written_headers(void)
+{
+	static const char file[] = "0000644\0"
+				   "0000000\0"
+				   "0000000\0"
+				   "00000000012\0"
+				   "00000000000";
+	static const char directory[] = "0002750\0"
+					"7777777\0"
+					"\x80\0\0\0\0\x20\0\0"
+					"00000000000";
+	unsigned char header[TAR_BLOCK], expected[TAR_BLOCK] = "name";
+
+	memcpy(expected + MODE, file, sizeof(file));
+	memcpy(expected + MAGIC,
+	       "ustar\0"
+	       "00",
+	       8);
+	expected[TYPE] = '0';
+	set_checksum(expected);
+	tar_header("name", 10, header);
+	ok(memcmp(header, expected, TAR_BLOCK) == 0, "the header of a file, byte for byte");
+	memcpy(expected, "/\0\0", 4);
+	memcpy(expected + MODE, directory, sizeof(directory));
+	expected[TYPE] = '5';
+	set_checksum(expected);
+	tar_directory(&(struct file_access){ 07777777, 010000000, 02750 }, header);
+	ok(memcmp(header, expected, TAR_BLOCK) == 0,
+	   "that of a directory, with both forms of an id");
+}
+
+/* Each row changes one field of a valid header. */
+static void header_fields(void)
+{
+	static const struct {
+		size_t at;
+		const char *value, *file; /* what the reader reports; NULL: the header is invalid */
+		int directory;		  /* result of tar_read_directory, if the type is 5 */
+	} rows[] = {
+		{ SIZE, "        2 ", "[2]ab;", 0 },
+		{ SIZE, "000000000002", "[2]ab;", 0 },
+		{ SIZE, "00000000008", NULL, 0 },
+		{ SIZE, "            ", NULL, 0 },
+		{ SIZE, "0000000002x", NULL, 0 },
+		{ TYPE, "", "[1]a;", 0 },
+		{ TYPE, "1", NULL, 0 },
+		{ TYPE, "6", NULL, 0 },
+		{ TYPE, "7", "", 0 },
+		{ UID, "00000007", "[1]a;", 0 },
+		{ UID, "x", "[1]a;", -EINVAL },
+		{ GID, "x", "[1]a;", -EINVAL },
+		{ MODE, "x", "[1]a;", -EINVAL },
+		{ MODE, "0000000", "[1]a;", 0 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		unsigned char archive[2 * TAR_BLOCK] = { [TAR_BLOCK] = 'a', 'b' };
+		struct seen seen = { STRBUF_INIT, 0 };
+		struct tar_reader reader = { .ops = &ops, .userdata = &seen };
+		struct file_access access;
+		int r;
+
+		tar_header("name", 1, archive);
+		memcpy(archive + rows[i].at, rows[i].value, MAX2(strlen(rows[i].value), 1u));
+		set_checksum(archive);
+		r = tar_feed(&reader, archive, sizeof(archive));
+		ok(rows[i].file
+			   ? r == 0 && streq(seen.text.size ? seen.text.text : "", rows[i].file)
+			   : r == -EINVAL,
+		   "'%s' at offset %zu", rows[i].value, rows[i].at);
+		archive[TYPE] = '5';
+		set_checksum(archive);
+		is_int(tar_read_directory(archive, TAR_BLOCK, &access), rows[i].directory,
+		       "  in a directory's header");
+		archive[0]++;
+		is_int(tar_read_directory(archive, TAR_BLOCK, &access), -EINVAL,
+		       "  with a wrong checksum");
+		strbuf_clear(&seen.text);
+	}
+}
+
+static bool refuse_begin(_unused_ uint64_t size, _unused_ void *userdata)
+{
+	return false;
+}
+
+static bool refuse_end(_unused_ void *userdata)
+{
+	return false;
+}
+
+static void short_files(void)
+{
+	static const struct tar_ops refusing[] = { { refuse_begin, on_data, on_end },
+						   { on_begin, on_data, refuse_end } };
+	unsigned char archive[TAR_BLOCK + 1] = { [TAR_BLOCK] = 'a' };
+
+	for (size_t size = 0; size < ARRAY_SIZE(refusing); size++) {
+		struct seen seen = { STRBUF_INIT, 0 };
+		struct tar_reader reader = { .ops = &refusing[size], .userdata = &seen };
+		_cleanup_free_ char *text = NULL;
+
+		tar_header("name", size, archive);
+		text = tar_text(archive, TAR_BLOCK + size);
+		is(text, size ? "a" : "", "a file's text needs no padding");
+		is_int(tar_feed(&reader, archive, sizeof(archive)), -ECANCELED,
+		       "the caller may stop at the start or end of a file");
+		strbuf_clear(&seen.text);
+	}
+}
+
+static void layer_limits(void)
+{
+	char *digest = NULL;
+	int64_t offset = -1;
+
+	for (size_t n = 1000; n <= 1001; n++) {
+		_cleanup_(strbuf_clear) struct strbuf config = STRBUF_INIT;
+		_cleanup_free_ char *hash = NULL, *id = NULL;
+		_cleanup_(strv_freep) char **layers = NULL;
+		const char *why;
+
+		for (size_t i = 0; i < n; i++)
+			strbuf_printf(&config, "%s\"" ONE "\"",
+				      i ? "," : "{\"rootfs\":{\"diff_ids\":[");
+		strbuf_puts(&config, "]}}");
+		hash = hash_hex(config.text, config.size);
+		id = xasprintf("sha256:%s", hash);
+		layers = layers_read(id, config.text, config.size, &why);
+		is_int((long long)strv_count(layers), n == 1000 ? 1000 : 0,
+		       "an image may have 1000 layers");
+	}
+	ok(!layers_digest_valid(L("1111111g")), "a digest is hexadecimal");
+	ok(layers_request_parse(ONE " 0", &digest, &offset) == 0 && offset == 0,
+	   "an offset may be 0");
+	free(digest);
+}
+
 int main(void)
 {
 	crypto_prepare();
@@ -184,5 +344,9 @@ int main(void)
 	refuse_archives();
 	read_layers();
 	judge_layers();
+	written_headers();
+	header_fields();
+	short_files();
+	layer_limits();
 	return tap_done();
 }

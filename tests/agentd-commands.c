@@ -526,5 +526,5 @@ int main(void)
 	before_adoption();
 	capacity();
 	invalid();
-	return tap_done();
+	return surroundings_done();
 }

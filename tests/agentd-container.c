@@ -55,6 +55,7 @@ static void config(void)
 		"\"ployz.slot\":\"1\"",
 		"\"ployz.machine\":\"m1\"",
 		"\"ployz.run\":\"\"",
+		"\"ployz.address\":\"10.101.7.9\"",
 		"\"my.label\":\"mine\"",
 		"\"NanoCpus\":500000000",
 		"\"Memory\":67108864",
@@ -359,6 +360,7 @@ static void pre_deploy(void)
 		"\"Cmd\":[]",
 		"\"RestartPolicy\":{\"Name\":\"no\"}",
 		"\"ployz.run\":\"shop.web.-1.d1\"",
+		"\"LogConfig\":{",
 		"\"ployz.instance\":\"\"",
 		"\"Dns\":[\"10.101.7.1\"]",
 	};
@@ -571,6 +573,142 @@ static void owners(void)
 	rmdir(directory);
 }
 
+#define TWO_PORTS ",'ports':{'a':{'port':80},'b':{'port':53,'protocol':'udp'}}"
+#define HOST_NETWORK TWO_PORTS ",'host_network':true"
+
+static char *replace(char *text, char from, char to)
+{
+	for (char *p = text; p && (p = strchr(p, from));)
+		*p = to;
+	return text;
+}
+
+/* Compares one field of the body, or of its HostConfig, with JSON; NULL: the field is absent. */
+static void fields(void)
+{
+	static const struct {
+		const char *service, *key, *expected;
+		bool podman, no_limits;
+	} rows[] = {
+		{ "", "User", .expected = NULL },
+		{ ",'user':'7'", "User", .expected = "'7'" },
+		{ "", "Hostname", .expected = NULL },
+		{ ",'hostname':'h'", "Hostname", .expected = "'h'" },
+		{ "", "StopSignal", .expected = NULL },
+		{ ",'stop_signal':'SIGINT'", "StopSignal", .expected = "'SIGINT'" },
+		{ ",'stop_grace':'2s'", "StopTimeout", .expected = "2" },
+		{ ",'stop_grace':'2001ms'", "StopTimeout", .expected = "3" },
+		{ "", "Cmd", .expected = NULL },
+		{ "", "Entrypoint", .expected = NULL },
+		{ "", "Sysctls", .expected = NULL },
+		{ ",'sysctls':{'net.a':'1','net.b':'2'}", "Sysctls",
+		  .expected = "{'net.a':'1','net.b':'2'}" },
+		{ "", "Privileged", .expected = NULL },
+		{ ",'privileged':true", "Privileged", .expected = "true" },
+		{ "", "CapAdd", .expected = NULL },
+		{ "", "NanoCpus", .expected = NULL },
+		{ "", "ShmSize", .expected = NULL },
+		{ "", "Memory", .expected = "4294967296" },
+		{ "", "Memory", NULL, .no_limits = true },
+		{ "", "PidsLimit", NULL, .no_limits = true },
+		{ ",'resources':{'pids':99}", "PidsLimit", "99", .no_limits = true },
+		{ "", "Ulimits", "[{'Name':'nofile','Soft':65536,'Hard':65536}]",
+		  .no_limits = true },
+		{ "", "LogConfig", NULL, .podman = true },
+		{ ",'env':{'A':'1','B':{'secret':'s','version':1}}", "Env", .expected = "['A=1']" },
+		{ HOST_NETWORK, "NetworkMode", .expected = "'host'" },
+		{ HOST_NETWORK, "Dns", .expected = NULL },
+		{ HOST_NETWORK, "ExposedPorts", .expected = NULL },
+		{ TWO_PORTS, "ExposedPorts", .expected = "{'80/tcp':{},'53/udp':{}}" },
+		{ TWO_PORTS
+		  ",'publish':[{'port':'a','host_port':1},{'port':'b','host_port':2},{'port':"
+		  "'a','host_port':3,'address':'0.0.0.0'}]",
+		  "PortBindings",
+		  .expected =
+			  "{'80/tcp':[{'HostIp':'127.0.0.1','HostPort':'1'},{'HostIp':'0.0.0.0',"
+			  "'HostPort':'3'}],'53/udp':[{'HostIp':'127.0.0.1','HostPort':'2'}]}" },
+		{ ",'mounts':[{'tmpfs':'1K','target':'/t','readonly':true}]", "Tmpfs",
+		  "{'/t':'ro,size=1024,noexec'}", .podman = true },
+		{ ",'mounts':[{'bind':'/a','target':'/etc/resolv.conf'}]", "Mounts",
+		  .expected = "[{'Type':'bind','Source':'/a','Target':'/etc/"
+			      "resolv.conf','ReadOnly':false}]" },
+		{ ",'files':{'/etc/resolv.conf':'x'}", "Mounts",
+		  .expected =
+			  "[{'Type':'bind','Source':'/state/files/x/0','Target':'/etc/resolv.conf',"
+			  "'ReadOnly':true}]" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *service = xasprintf("'replicas':1%s", rows[i].service),
+				    *got = NULL;
+		_cleanup_(agent_start_freep) struct agent_start *order =
+			order_of("system", replace(service, '\'', '"'), "");
+		struct container_context own = context;
+		_cleanup_json_ json_t *body = NULL;
+		const json_t *value;
+
+		own.podman = rows[i].podman;
+		if (rows[i].no_limits) {
+			own.limits_memory = own.limits_pids = false;
+			own.nofile = 0;
+		}
+		ok(container_config(order, &own, &body, NULL) == 0, "%s of {%s}", rows[i].key,
+		   service);
+		value = json_object_get(json_object_get(body, "HostConfig"), rows[i].key);
+		got = json_dumps(value ? value : json_object_get(body, rows[i].key),
+				 JSON_COMPACT | JSON_ENCODE_ANY);
+		is(replace(got, '"', '\''), rows[i].expected, "  its value");
+	}
+}
+
+static void refused_commands(void)
+{
+	static const struct {
+		const char *service, *volumes;
+		bool accepted;
+	} rows[] = {
+		{ "", "", true },
+		{ "", "'data':{'driver':'btrfs'}", false },
+		{ "," TMPFS, "", false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *service =
+			xasprintf("'pre_deploy':{'command':['x']}%s", rows[i].service);
+		_cleanup_free_ char *volumes = xstrdup(rows[i].volumes);
+		_cleanup_(agent_start_freep) struct agent_start *start =
+			order_of("shop", replace(service, '\'', '"'), replace(volumes, '\'', '"'));
+		const struct agent_run run = { .command = start->command,
+					       .service = start->service,
+					       .volumes = start->volumes,
+					       .n_volumes = start->n_volumes };
+		struct container_context own = context;
+		_cleanup_json_ json_t *body = NULL;
+
+		own.podman = true;
+		is_int(container_run_config(&run, &own, &body, NULL) == 0 && body, rows[i].accepted,
+		       "a pre_deploy command is checked like an instance");
+	}
+}
+
+static void missing_labels(void)
+{
+	_cleanup_json_ json_t *json = json_pack(
+		"{s:s, s:{s:s, s:s, s:s, s:s, s:s}, s:[{s:i, s:s}]}", "Name", "plain", "Labels",
+		"ployz.namespace", "a", "ployz.service", "b", "ployz.instance", "c", "ployz.slot",
+		"-1", "ployz.address", "10.101.7.9", "Ports", "PublicPort", 1, "IP", "nonsense");
+	struct container_seen seen;
+
+	container_read(json, "ployz", &seen);
+	ok(seen.instance && !seen.instance->slot && !seen.instance->epoch &&
+		   !seen.instance->restarts,
+	   "missing and invalid numbers are 0");
+	is(seen.name, "plain", "a name needs no slash");
+	is(seen.address, "10.101.7.9", "a stopped container has the address of its label");
+	ok(seen.n_host_ports == 1 && !seen.host_ports[0].address, "an invalid address means all");
+	container_clear(&seen);
+}
+
 int main(void)
 {
 	config();
@@ -586,5 +724,8 @@ int main(void)
 	policies();
 	ports();
 	owners();
+	fields();
+	refused_commands();
+	missing_labels();
 	return tap_done();
 }

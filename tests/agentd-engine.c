@@ -907,5 +907,5 @@ int main(void)
 	earlier_run_in_creation();
 	removed_run();
 	created_late();
-	return tap_done();
+	return surroundings_done();
 }

@@ -3,7 +3,6 @@
 #include "tests/lib/surroundings.h"
 
 #include <arpa/inet.h>
-#include <sys/stat.h>
 
 #define RUN "shop.web.-1.d1"
 #define DIGEST "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
@@ -11,13 +10,6 @@
 #define PUBLISH "'ports':{'http':{'port':80}},'publish':[{'port':'http','host_port':8080}]"
 
 static struct deploy_of d1;
-
-static void has_reason(const char *part, const char *name)
-{
-	_cleanup_free_ char *reason = published_field("shop", WEB, "reason");
-
-	has_part(reason, part, name);
-}
 
 static void ask_run(const char *more)
 {
@@ -32,18 +24,6 @@ static void world_with_web(const char *more)
 	world_with_deploy(&d1);
 	ask_start(&d1, "web", 0, more);
 	pass(3 * SECOND);
-}
-
-/* Makes writes to a path in the state directory fail, by putting the wrong kind of file there. */
-static void block(const char *name, bool with_directory)
-{
-	_cleanup_free_ char *path = xasprintf("%s/%s", state_directory, name);
-
-	unlink(path);
-	if ((with_directory ? mkdir(path, 0700) : file_write_atomic(path, "", 0, 0600)) < 0) {
-		printf("Bail out! cannot create %s\n", path);
-		exit(1);
-	}
 }
 
 static void invalid_requests(void)
@@ -133,7 +113,7 @@ static void refused_steps(void)
 		world_with_deploy(&d1);
 		engine.refuse = rows[i].refuse;
 		if (rows[i].block)
-			block(rows[i].block, rows[i].directory);
+			state_replace(rows[i].block, rows[i].directory ? NULL : "");
 		ask_start(&d1, "web", 0, RUNNING);
 		pass(SECOND);
 		is_state(WEB, "failed", rows[i].instance);
@@ -339,7 +319,7 @@ static void engine_problems(void)
 	has_part(problems_after(0),
 		 "No such file or directory; run `systemctl restart docker.socket docker`",
 		 "the engine's socket is gone");
-	block("socket", false);
+	state_replace("socket", "");
 	socket_file = agentd->engine->socket;
 	agentd->engine->socket = xasprintf("%s/socket", state_directory);
 	is(problems_after(5), "[]", "a healthy machine has no problems");
@@ -660,5 +640,5 @@ int main(void)
 	full_network();
 	abandoned_pull();
 	locks();
-	return tap_done();
+	return surroundings_done();
 }

@@ -539,6 +539,8 @@ static void pre_deploy_endless(void)
 	ask_run();
 	ok(strstr(answer.text, "did not finish within 60 s"), "and the limit holds: %s",
 	   answer.text);
+	engine.hold = NULL;
+	settle();
 	world_end();
 }
 
@@ -728,5 +730,5 @@ int main(void)
 	pre_deploy_restarts();
 	pre_deploy_sweep();
 	pre_deploy_ends();
-	return tap_done();
+	return surroundings_done();
 }

@@ -441,6 +441,83 @@ static void test_packets(void)
 	}
 }
 
+#define IPV6(next)                           \
+	"\x60\0\0\0\0\0" next "\x40"         \
+	"\xfd\0\0\0\0\0\0\0\0\0\0\0\0\0\0\1" \
+	"\xfd\0\0\0\0\0\0\0\0\0\0\0\0\0\0\2"
+#define IPV4(first, protocol) first "\0\0\0\0\0\0\0\x40" protocol "\0\0\1\2\3\4\5\6\7\x08"
+#define ARP(header)           \
+	header "\0\1"         \
+	       "\0\0\0\0\0\0" \
+	       "\1\2\3\4"     \
+	       "\0\0\0\0\0\0" \
+	       "\5\6\7\x08"
+
+static void test_packet_fields(void)
+{
+	static const struct {
+		const char *bytes;
+		size_t size;
+		const char *fields, *service; /* NULL: the packet cannot be parsed */
+	} rows[] = {
+		{ IPV6("\x11") "\0\0\1\2", 44, "fd00::1 fd00::2 17 258", " udp port 258 " },
+		{ IPV6("\x06") "\0\0\1\2", 43, "fd00::1 fd00::2 6 -1", " tcp to " },
+		{ IPV6("\x3a"), 40, "fd00::1 fd00::2 58 -1", " icmp6 to " },
+		{ IPV6("\x3a"), 39, NULL, NULL },
+		{ IPV4("\x45", "\x2f") "\0\0\1\2", 24, "1.2.3.4 5.6.7.8 47 -1", " protocol 47 " },
+		{ IPV4("\x46", "\x06") "\1\1\1\1\1\1\0\0", 28, "1.2.3.4 5.6.7.8 6 0",
+		  " tcp port 0 " },
+		{ IPV4("\x44", "\x06"), 20, NULL, NULL },
+		{ ARP("\0\1\x08\0\6\4"), 28, "1.2.3.4 5.6.7.8 256 -1", " arp to " },
+		{ ARP("\0\1\x08\0\6\4"), 27, NULL, NULL },
+		{ ARP("\0\1\x08\0\6\5"), 28, NULL, NULL },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *fields = NULL, *text = NULL;
+		struct filter_packet packet;
+
+		if (filter_packet_parse(rows[i].bytes, rows[i].size, &packet)) {
+			fields = xasprintf("%s %s %d %d", packet.from, packet.to, packet.protocol,
+					   packet.port);
+			text = filter_packet_refusal(&packet, "new protection", NULL, "blog/db");
+		}
+		is(fields, rows[i].fields, "the addresses, protocol and port of a packet");
+		if (rows[i].service)
+			ok(text && strstr(text, rows[i].service) && strstr(text, "blog/db") &&
+				   strstr(text, ": new protection"),
+			   "  %s", text);
+	}
+}
+
+static void test_variants(void)
+{
+	static const struct filter_link stale = { 9, "10.101.1.9" };
+	struct words *words = words_new("ployz0", "10.101.1.1", NULL);
+	_cleanup_free_ char *rules = NULL;
+
+	add_word(words, "shop/web/10.101.1.2/7");
+	add_word(words, "shop/db/@10.101.2.2");
+	add_word(words, "blog/db/@10.101.2.3");
+	add_word(words, "shop/web:8080");
+	add_word(words, "shop/web:8080/192.0.2.1");
+	words->links[words->model.n_links++] = stale;
+	words->model.mesh = "wg";
+	words->model.group = 0;
+	rules = filter_rules(&words->model);
+	ok(strstr(rules, "size 1\n\t\telements = { 7 }"),
+	   "a port without a container is not bound");
+	ok(strstr(rules, "elements = { tcp . 8080 }"), "a port on two addresses is opened once");
+	ok(!strstr(rules, " log "), "nothing is logged without a group");
+	ok(!strstr(rules, "02:42:0a:65:02:02") && !strstr(rules, "of-blog") &&
+		   strstr(rules, "elements = { 10.101.1.1, 10.101.1.2 }"),
+	   "the bridge table has only local containers");
+	ok(strstr(rules, "{ broadcast, multicast } drop"),
+	   "broadcasts are dropped without the bridge");
+	ok(strstr(rules, "== 02:42:0a:65:01:00 ether type ip6 drop"), "the subnet's MAC addresses");
+	words_free(words);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc > 4 && streq(argv[1], "rules"))
@@ -453,5 +530,7 @@ int main(int argc, char **argv)
 	test_machine_ports();
 	test_view();
 	test_packets();
+	test_packet_fields();
+	test_variants();
 	return tap_done();
 }

@@ -619,5 +619,5 @@ int main(void)
 	removed_outside();
 	unsent();
 	volumes();
-	return tap_done();
+	return surroundings_done();
 }

@@ -8,6 +8,7 @@
 #include <nftables/libnftables.h>
 #include <sched.h>
 #include <spawn.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 
 #define FORWARDING(link) "/proc/sys/net/ipv4/conf/" link "/forwarding"
@@ -544,6 +545,193 @@ static void podman_bridge(void)
 	world_end();
 }
 
+static void access_rules(void)
+{
+	static const char subnet[] = "{'id':'m2','life_cycle':'active','subnet':'10.101.2.0/24'}";
+	struct filter_view view = { 0 };
+	static const char facts[] =
+		"{\"machine\":\"m2\",\"namespace\":\"blog\",\"instances\":[{\"id\":\"a\","
+		"\"namespace\":"
+		"\"blog\",\"service\":\"db\",\"state\":\"ready\",\"address\":\"10.101.2.5\"}]}";
+	_cleanup_free_ char *owner = NULL, *unknown = NULL;
+
+	begin();
+	start_web(RUNNING);
+	log_entry("ployz.v1.intent.member.m2", subnet);
+	log_entry("ployz.v1.intent.member.m3", "{'id':'m3','life_cycle':'joining'}");
+	log_entry("ployz.v1.facts.m2.blog", facts);
+	ok(!nft("list set inet ployz0 to-blog"), "another namespace cannot connect");
+	log_entry("ployz.v1.intent.namespace.shop",
+		  "{'namespace':'shop','services':[{'name':'web','reachable_from':['blog']}]}");
+	has_part(nft("list set inet ployz0 to-blog"), "10.101.1.2", "until the head permits it");
+	log_entry("ployz.v1.intent.member.m2", "{'id':7}");
+	is_logged("member.m2", 1, "an invalid member record is logged");
+	filter_view_take(&view, "ployz.v1.facts.m2.blog", facts, strlen(facts));
+	owner = filter_owner(agentd, &view, "10.101.2.5");
+	unknown = filter_owner(agentd, &view, "10.101.2.6");
+	ok(streq(owner, "blog/db") && !unknown, "a refusal can name a remote container");
+	filter_view_clear(&view);
+	state_replace("filter.nft", NULL);
+	log_entry("ployz.v1.intent.namespace.shop", "{'namespace':'shop'}");
+	is_logged("filter.nft", 1, "a failure to save the tables is logged");
+	world_end();
+}
+
+static void mesh_failures(void)
+{
+	struct nft_ctx *owner;
+
+	config_.wireguard = (char *)"auto";
+	config_.isolation = (char *)FILTER_OFF;
+	begin();
+	is_logged("not isolated", 1, "disabled isolation is logged");
+	has_part(nft("list table inet ployz0"), "snat", "the mesh still gets its rule");
+	ip("link add mesh0 index 50 type veth peer name peer0");
+	ip("link delete mesh0");
+	ip("link add mesh0 index 50 type veth peer name peer0");
+	ok(is_on(FORWARDING("mesh0")), "a new mesh device with the same index is configured again");
+	set_sysctl(FORWARDING("mesh0"), "0");
+	ip("link set mesh0 up");
+	has_part(problems_after(2), "off on mesh0", "but only once; a later change is a problem");
+	owner = nft_ctx_new(NFT_CTX_DEFAULT);
+	nft_run_cmd_from_buffer(owner, "table ip filter { flags owner; chain FORWARD { }; }");
+	pass(FILTER_FORWARD_USEC + FILTER_RETRY_USEC);
+	is_logged("chain FORWARD", 2, "a refused change of the engine's chain is retried");
+	nft_ctx_free(owner);
+	change_rules("add table ip filter; add chain ip filter FORWARD");
+	free(steal(log_lines));
+	agentd_restart();
+	pass(SECOND);
+	is_logged("chain FORWARD", 0, "existing rules are not added again");
+	world_end();
+	is_int((long long)count(nft("list chain ip filter FORWARD"), "accept"), 2,
+	       "the rules stay when agentd exits");
+	config_.wireguard = NULL;
+	config_.isolation = (char *)FILTER_CLOSED;
+}
+
+static void lose_facts(void)
+{
+	const struct failure failure = { .code = FAILURE_TIMEOUT, .message = (char *)"no answer" };
+	const struct stream_follow *follow = store.follows;
+
+	while (!streq(follow->stream, STREAM_FACTS))
+		follow = follow->next;
+	follow->ops->lost(&failure, follow->userdata);
+}
+
+static void temporary_tables(void)
+{
+	begin();
+	agentd_kill();
+	config_.temporary_filter = true;
+	agentd_begin();
+	log_ops->settled(NULL, log_userdata);
+	start_web(RUNNING);
+	has_part(nft("list table inet ployz0"), "owner", "temporary tables replace permanent ones");
+	agentd_kill();
+	ok(!nft("list table bridge ployz0"), "and end with agentd");
+	for (int temporary = 0; temporary <= 1; temporary++) {
+		config_.temporary_filter = temporary;
+		nft("add table inet ployz0; add table bridge ployz0");
+		HOLDS(agentd_new(&daemon_, &config_, &agentd) == 0 && agentd_start(agentd) == 0);
+		lose_facts();
+		is_int(!!nft("list chain inet ployz0 input"), temporary,
+		       "without the store, only temporary tables are loaded from the file");
+		if (temporary) {
+			pass(SECOND);
+			ok(nft("list chain inet ployz0 input"), "they stay until the log is read");
+		}
+		agentd_kill();
+	}
+	config_.temporary_filter = false;
+	world_end();
+}
+
+static void command_without_tables(void)
+{
+	begin();
+	agentd_restart();
+	ask(SUBJECT_AGENT_RUN,
+	    "{%s,'service':{'name':'web','image':'x','pre_deploy':{'command':['x']}}}",
+	    command(&d1));
+	is_asked("/start", 0, "no pre_deploy command starts before the tables are up to date");
+	has_part(log_lines, "shop/web: failed", "it fails");
+	world_end();
+}
+
+static void on_links(_unused_ void *userdata)
+{
+}
+
+/* Lets the first or the second socket fail. */
+static void without_descriptors(void)
+{
+	static const struct filter_events_ops ops = { 0 };
+	int lowest = dup(0), before;
+	struct rlimit usual;
+
+	close(lowest);
+	before = files_open();
+	HOLDS(getrlimit(RLIMIT_NOFILE, &usual) == 0);
+	for (int spare = 0; spare <= 1; spare++) {
+		struct filter_events *events = NULL;
+		struct filter_links *links = NULL;
+		unsigned group = 1;
+		int r[2];
+
+		HOLDS(setrlimit(RLIMIT_NOFILE,
+				&(struct rlimit){ (rlim_t)(lowest + spare), usual.rlim_max }) == 0);
+		r[0] = filter_links_new(socket_loop, "ployz0", NULL, on_links, NULL, &links);
+		r[1] = filter_events_new(socket_loop, "ployz0", &group, &ops, NULL, &events);
+		HOLDS(setrlimit(RLIMIT_NOFILE, &usual) == 0);
+		ok(r[0] == -EMFILE && r[1] == -EMFILE && !links && !events,
+		   "the monitors fail with %d spare descriptors", spare);
+		is_int(files_open(), before, "  and close their sockets");
+	}
+}
+
+static bool keeps_memory;
+
+void daemon_keep_memory(bool keep)
+{
+	keeps_memory = keep;
+}
+
+static void updates(void)
+{
+	begin();
+	pass(FILTER_IDLE_USEC);
+	ok(!keeps_memory, "memory is released while the tables do not change");
+	filter_touch(agentd->filter);
+	pass(0);
+	ok(!keeps_memory, "unchanged rules are not installed again");
+	ask_start(&d1, "web", 0,
+		  RUNNING "," PORT
+			  ",'publish':[{'port':'http','host_port':8080,'address':'0.0.0.0'}]");
+	ok(keeps_memory, "memory is kept after a change");
+	has_part(nft("list map bridge ployz0 addresses"), MAC,
+		 "which is applied after the release too");
+	pass(4 * SECOND);
+	ask_ref(SUBJECT_AGENT_DRAIN, &d1, WEB);
+	pass(SECOND);
+	has_part(nft("list set inet ployz0 published"), "8080",
+		 "a draining instance keeps its port");
+	if (!strstr(log_lines, "nfnetlink_log"))
+		has_part(nft("list chain inet ployz0 refuse-machine"), "group 20481",
+			 "the nflog group follows from the subnet");
+	ip("link set ployz0 address 02:01:02:03:04:06");
+	has_part(nft("list chain bridge ployz0 other"), "02:01:02:03:04:06",
+		 "a new MAC address of the bridge is followed");
+	ask_start(&d1, "web", 1, RUNNING);
+	agentd_kill();
+	nft("flush ruleset");
+	filter_restore(&config_);
+	has_part(nft("list map bridge ployz0 addresses"), "10.101.1.3",
+		 "a pending save is made at exit");
+	world_end();
+}
+
 int main(void)
 {
 	if (unshare(CLONE_NEWNET) < 0 || sd_event_new(&socket_loop) < 0 ||
@@ -566,6 +754,13 @@ int main(void)
 	tcp_probe();
 	bridge_problems();
 	podman_bridge();
+	access_rules();
+	mesh_failures();
+	temporary_tables();
+	command_without_tables();
+	without_descriptors();
+	updates();
 	sd_event_unref(socket_loop);
+	is_int(files_open(), files_at_start, "no file descriptor is leaked");
 	return tap_done();
 }

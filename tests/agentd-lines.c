@@ -136,11 +136,50 @@ static void bridges(void)
 	}
 }
 
+static void on_measured(const char *stream, _unused_ const char *line, size_t size, bool cut,
+			void *said)
+{
+	strbuf_printf(said, "%s %zu%s;", stream, size, cut ? " cut" : "");
+}
+
+/* Each row has a frame header, followed by that many bytes and a newline. */
+static void frame_headers(void)
+{
+	static const struct {
+		const char *name, header[9];
+		size_t size;
+		const char *expected;
+	} rows[] = {
+		{ "stream 0 is stdout", "\0\0\0\0\0\0\0\2", 1, "stdout 1;" },
+		{ "stream 3 is not a frame", "\3\0\0\0\0\0\0\2", 1, "stdout 9;" },
+		{ "nor is a second byte", "\2\1\0\0\0\0\0\2", 1, "stdout 9;" },
+		{ "or a third", "\2\0\1\0\0\0\0\2", 1, "stdout 9;" },
+		{ "or a fourth", "\2\0\0\1\0\0\0\2", 1, "stdout 9;" },
+		{ "the longest line", "\2\0\0\0\0\0\x40\1", 16384, "stderr 16384;" },
+		{ "one byte more", "\2\0\0\0\0\0\x40\2", 16385, "stderr 16384 cut;" },
+		{ "a size of four bytes", "\2\0\0\0\1\1\1\1", 0x01010100, "stderr 16384 cut;" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(strbuf_clear) struct strbuf said = STRBUF_INIT;
+		_cleanup_(lines_clear) struct lines lines = { .fn = on_measured,
+							      .userdata = &said };
+		_cleanup_free_ char *data = xcalloc(1, rows[i].size + 1);
+
+		data[rows[i].size] = '\n';
+		lines_feed(&lines, rows[i].header, 8);
+		lines_feed(&lines, data, rows[i].size + 1);
+		is(said.text, rows[i].expected, rows[i].name);
+		is_int((long long)lines.left, 0, "  the frame has ended");
+	}
+}
+
 int main(void)
 {
 	frames();
 	references();
 	pulls();
 	bridges();
+	frame_headers();
 	return tap_done();
 }

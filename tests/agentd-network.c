@@ -192,5 +192,5 @@ int main(void)
 	unused();
 	used();
 	strange();
-	return tap_done();
+	return surroundings_done();
 }

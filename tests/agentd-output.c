@@ -251,6 +251,8 @@ static void rate_limit(void)
 	ask_run();
 	has_part(answer.text, "\"failed\"",
 		 "an engine that never sends them does not block the result");
+	engine.hold = NULL;
+	settle();
 	world_end();
 }
 
@@ -263,5 +265,5 @@ int main(void)
 	throttling();
 	saved();
 	rate_limit();
-	return tap_done();
+	return surroundings_done();
 }

@@ -286,5 +286,5 @@ int main(void)
 	oom_of_candidate();
 	oom_of_committed();
 	oom_of_command();
-	return tap_done();
+	return surroundings_done();
 }

@@ -428,16 +428,16 @@ static void network_request(struct http_request *request)
 		engine.network ? engine.network
 			       : "{'IPAM':{'Config':[{'Subnet':'10.101.1.0/24'}]},'Options':{"
 				 "'com.docker.network.bridge.name':'ployz0'}}");
+	bool missing = engine.no_network;
 
 	for (char *p = text; *p; p++)
 		if (*p == '\'')
 			*p = '"';
-	if (engine.no_network)
+	engine.no_network |= streq(request->method, "DELETE");
+	if (missing)
 		respond_message(request, 404, "no such network");
 	else
 		respond(request, 200, json_loads(text, 0, NULL));
-	if (streq(request->method, "DELETE"))
-		engine.no_network = true;
 }
 
 /* Returns false if the request is not answered now. */

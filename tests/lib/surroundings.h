@@ -13,6 +13,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#define BLOCKS_GUARDED
+#include "tests/lib/blocks.h"
+
 #include "agentd/agentd.h"
 #include "tests/fuzz/fake/loop.h"
 #include "tests/lib/fake-daemon.h"
@@ -584,16 +587,17 @@ static struct http_request *pending(const char *part)
 	return request;
 }
 
+static struct strbuf progress_text;
+static char *problems_text, *status_answer;
+
 /* The text of all progress since the last call; borrowed until the next call. */
 static const char *progress_take(void)
 {
-	static struct strbuf all;
-
-	strbuf_clear(&all);
+	strbuf_clear(&progress_text);
 	for (size_t i = 0; i < n_progress; i++)
-		strbuf_printf(&all, "%s %s\n", progress[i].id, progress[i].text);
+		strbuf_printf(&progress_text, "%s %s\n", progress[i].id, progress[i].text);
 	progress_clear();
-	return all.text ? all.text : "";
+	return progress_text.text ? progress_text.text : "";
 }
 
 static bool lacks_part(const char *text, const char *part, const char *name)
@@ -608,7 +612,6 @@ static bool lacks_part(const char *text, const char *part, const char *name)
 /* Runs the health polls, and returns the problems as a JSON array; borrowed until the next call. */
 static const char *problems_after(int polls)
 {
-	static char *text;
 	_cleanup_json_ json_t *found = NULL;
 
 	while (polls-- > 0) {
@@ -616,20 +619,19 @@ static const char *problems_after(int polls)
 		settle();
 	}
 	found = problems_found(&agentd_health);
-	free(text);
-	text = json_text(found);
-	return text;
+	free(problems_text);
+	problems_text = json_text(found);
+	return problems_text;
 }
 
 /* The answer to a status request; borrowed until the next call. */
 static const char *status_now(void)
 {
-	static char *text;
 	_cleanup_json_ json_t *json = status_fn(agentd);
 
-	free(text);
-	text = json_text(json);
-	return text;
+	free(status_answer);
+	status_answer = json_text(json);
+	return status_answer;
 }
 
 static void is_asked(const char *what, size_t times, const char *name)
@@ -638,6 +640,95 @@ static void is_asked(const char *what, size_t times, const char *name)
 
 	if (!ok(n == times, "%s: %s %zu times", name, what, times))
 		tap_show("asked", engine.asked.text);
+}
+
+/* Like pending(), but the test cannot continue without the request. */
+static struct http_request *awaited(const char *part)
+{
+	struct http_request *request = pending(part);
+
+	if (!request) {
+		printf("Bail out! agentd has not requested %s\n", part);
+		exit(1);
+	}
+	return request;
+}
+
+/* Answers a held request with a status and JSON (' for ", or NULL). A negative `status` is the
+ * errno of a failed connection. */
+static void answer_held(const char *part, int status, const char *body)
+{
+	if (status < 0)
+		fake_end(awaited(part), status, 0);
+	else
+		respond(awaited(part), status, body ? json_of(body) : NULL);
+	settle();
+}
+
+static void has_reason(const char *part, const char *name)
+{
+	_cleanup_free_ char *reason = published_field("shop", WEB, "reason");
+
+	has_part(reason, part, name);
+}
+
+static void is_logged(const char *part, size_t times, const char *name)
+{
+	if (!ok(count(log_lines, part) == times, "%s", name))
+		tap_show("log", log_lines);
+}
+
+/* The path of a file in the state directory; borrowed until the next call. */
+static const char *state_path(const char *name)
+{
+	static char path[256];
+
+	snprintf(path, sizeof(path), "%s/%s", state_directory, name);
+	return path;
+}
+
+static bool state_exists(const char *name)
+{
+	return access(state_path(name), F_OK) == 0;
+}
+
+/* Replaces a file in the state directory; with a directory if `text` is NULL. */
+static void state_replace(const char *name, const char *text)
+{
+	const char *path = state_path(name);
+
+	nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+	if ((text ? file_write_atomic(path, text, strlen(text), 0600)
+		  : directory_make(path, 0700)) < 0) {
+		printf("Bail out! cannot create %s\n", path);
+		exit(1);
+	}
+}
+
+/* --- leaks */
+
+static long blocks_at_start;
+static int files_at_start;
+
+static void __attribute__((constructor)) count_resources(void)
+{
+	blocks_begin();
+	files_at_start = files_open();
+	blocks_at_start = blocks_live;
+}
+
+/* Like tap_done(), but first checks that the test's agentds have released all memory and file
+ * descriptors. Not for tests that kill agentd during a request that has no owner. */
+static int surroundings_done(void)
+{
+	reply_clear(&answer);
+	strbuf_clear(&progress_text);
+	free(problems_text);
+	free(status_answer);
+	free(log_lines);
+	is_int(blocks_live, blocks_at_start, "no memory is leaked");
+	is_int(files_open(), files_at_start, "no file descriptor is leaked");
+	return tap_done();
 }
 
 #endif

@@ -18,6 +18,8 @@ struct http_request {
 	struct http *http;
 	struct http_request *next, **link;
 	char *method, *url, *body;
+	char *header;		     /* the first additional header, or NULL */
+	struct http_options options; /* as passed by the caller; its pointers may be invalid */
 	http_body_fn on_body;
 	http_done_fn done;
 	void *userdata;
@@ -48,6 +50,7 @@ static void request_free(struct http_request *request)
 	free(request->method);
 	free(request->url);
 	free(request->body);
+	free(request->header);
 	free(request);
 }
 
@@ -68,17 +71,19 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 	if (fake_url_max && strlen(options->url) > fake_url_max)
 		return -EINVAL;
 	request = xcalloc(1, sizeof(*request));
-	*request =
-		(struct http_request){ .http = http,
-				       .next = http->requests,
-				       .link = &http->requests,
-				       .method = xstrdup(options->method ? options->method : "GET"),
-				       .url = xstrdup(options->url),
-				       .body = options->body ? xmemdup(options->body, options->size)
-							     : NULL,
-				       .on_body = options->on_body,
-				       .done = options->done,
-				       .userdata = options->userdata };
+	*request = (struct http_request){
+		.http = http,
+		.next = http->requests,
+		.link = &http->requests,
+		.method = xstrdup(options->method ? options->method : "GET"),
+		.url = xstrdup(options->url),
+		.body = options->body ? xmemdup(options->body, options->size) : NULL,
+		.header = xstrdup(options->headers ? *options->headers : NULL),
+		.options = *options,
+		.on_body = options->on_body,
+		.done = options->done,
+		.userdata = options->userdata
+	};
 	if (request->next)
 		request->next->link = &request->next;
 	http->requests = request;
