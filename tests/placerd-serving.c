@@ -486,7 +486,8 @@ static const struct {
 	  "plan of entry 0, commit 0, refused: cannot place slot 0 of service web: m1: its region "
 	  "eu is disabled" },
 	{ "the policy applies", "plan-two; " M1 "policy 1; live; agentd",
-	  "plan of entry 0, commit 0, start web.0 on m1, start web.1 on m1, refused: namespace "
+	  "plan of entry 0, commit 0, start web.0 on m1, start web.1 on m1, refused: cannot deploy "
+	  "namespace "
 	  "shop: it would have 2 instances, but its quota is 1" },
 
 	/* entries that cannot be decoded */
