@@ -115,8 +115,6 @@ static json_t *field_encode(const struct codec_field *field, const void *object)
 		if (*codec_count(field, object) == 0 && !(field->flags & CODEC_REQUIRED))
 			return NULL;
 		return encode_items(field, object);
-	case CODEC_JSON:
-		return json_incref(*(json_t *const *)at);
 	case CODEC_CUSTOM:
 		return field->custom->encode(at);
 	}

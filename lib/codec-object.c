@@ -64,9 +64,6 @@ static void field_clear(const struct codec_field *field, void *object)
 		*count = 0;
 		break;
 	}
-	case CODEC_JSON:
-		json_decref(steal(*(json_t **)at));
-		break;
 	case CODEC_CUSTOM:
 		if (field->custom->free)
 			field->custom->free(at);
@@ -118,7 +115,6 @@ void codec_field_init(const struct codec_field *field, void *object)
 	case CODEC_POINTER:
 	case CODEC_LIST:
 	case CODEC_MAP:
-	case CODEC_JSON:
 		break; /* the zeroed member is the empty value */
 	}
 }
@@ -217,9 +213,6 @@ static void field_copy(const struct codec_field *field, void *copy, const void *
 	case CODEC_LIST:
 	case CODEC_MAP:
 		copy_items(field, copy, object);
-		break;
-	case CODEC_JSON:
-		*(json_t **)to = json_incref(*(json_t **)from);
 		break;
 	case CODEC_CUSTOM:
 		assert(!field->custom->copy == !field->custom->free);

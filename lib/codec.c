@@ -345,9 +345,6 @@ static int decode_field(const struct codec_field *field, const struct codec_valu
 	case CODEC_LIST:
 	case CODEC_MAP:
 		return decode_items(field, value, object);
-	case CODEC_JSON:
-		*(json_t **)at = json_incref((json_t *)value->json);
-		return 0;
 	case CODEC_CUSTOM:
 		return field->custom->decode(value, at);
 	}

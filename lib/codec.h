@@ -23,7 +23,6 @@ enum codec_type {
 	CODEC_POINTER,	/* a pointer to a struct of `schema`; NULL if absent or null */
 	CODEC_LIST,	/* an array of structs of `schema`, with a size_t at `count_offset` */
 	CODEC_MAP,	/* like CODEC_LIST, but encoded as a JSON object keyed by name */
-	CODEC_JSON,	/* json_t *, an owned reference to an uninterpreted value */
 	CODEC_CUSTOM,	/* handled by the functions in `custom` */
 };
 

@@ -79,7 +79,6 @@ char *schema_type(const struct codec_field *field)
 		[CODEC_POINTER] = "object ",
 		[CODEC_LIST] = "list of ",
 		[CODEC_MAP] = "map of ",
-		[CODEC_JSON] = "any",
 		[CODEC_CUSTOM] = "",
 	};
 	struct strbuf text = STRBUF_INIT;

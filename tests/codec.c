@@ -2,6 +2,7 @@
 #include <malloc.h>
 
 #include "lib/codec.h"
+#include "lib/model/backup.h"
 #include "lib/str.h"
 
 #include "tests/tap.h"
@@ -57,7 +58,7 @@ static const struct codec_field thing_fields[] = {
 	FIELD_LIST(struct thing, parts, n_parts, CODEC_MAP, &part_schema),
 	FIELD_LIST(struct thing, list, n_list, CODEC_LIST, &part_schema),
 	FIELD(struct thing, one, CODEC_POINTER, .schema = &part_schema),
-	FIELD(struct thing, raw, CODEC_JSON),
+	FIELD(struct thing, raw, CODEC_CUSTOM, .custom = &verbatim_custom),
 	FIELD_KEY(struct thing, short_, "short", CODEC_STRING, .max = 4),
 	FIELD_END,
 };

@@ -9,6 +9,35 @@
 /* The limit leaves room for further generations after a restore. */
 #define GENERATION_MAX (EPOCH_MAX / 2)
 
+static void verbatim_copy(void *to, const void *from)
+{
+	*(json_t **)to = json_incref(*(json_t *const *)from);
+}
+
+static int verbatim_decode(const struct codec_value *value, void *at)
+{
+	*(json_t **)at = json_incref((json_t *)value->json);
+	return 0;
+}
+
+static json_t *verbatim_encode(const void *at)
+{
+	return json_incref(*(json_t *const *)at);
+}
+
+static void verbatim_free(void *at)
+{
+	json_decrefp(at);
+}
+
+const struct codec_custom verbatim_custom = {
+	.type = "any",
+	.decode = verbatim_decode,
+	.encode = verbatim_encode,
+	.copy = verbatim_copy,
+	.free = verbatim_free,
+};
+
 static const struct codec_field save_request_fields[] = {
 	FIELD(struct save_request, stream, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct save_request, mirror, CODEC_BOOL),
@@ -20,7 +49,8 @@ static const struct codec_field saved_stream_fields[] = {
 	FIELD(struct saved_stream, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct saved_stream, id, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct saved_stream, size, CODEC_INT, .max = SAVED_MAX_BYTES),
-	FIELD(struct saved_stream, state, CODEC_JSON, .flags = CODEC_REQUIRED),
+	FIELD(struct saved_stream, state, CODEC_CUSTOM, .custom = &verbatim_custom,
+	      .flags = CODEC_REQUIRED),
 	FIELD_END,
 };
 const struct codec_schema saved_stream_schema = SCHEMA(saved_stream);
@@ -53,7 +83,8 @@ const struct codec_schema backup_origin_schema = SCHEMA(backup_origin);
 
 static const struct codec_field backup_record_fields[] = {
 	FIELD(struct backup_record, subject, CODEC_STRING, .flags = CODEC_REQUIRED),
-	FIELD(struct backup_record, value, CODEC_JSON, .flags = CODEC_REQUIRED),
+	FIELD(struct backup_record, value, CODEC_CUSTOM, .custom = &verbatim_custom,
+	      .flags = CODEC_REQUIRED),
 	FIELD_END,
 };
 const struct codec_schema backup_record_schema = SCHEMA(backup_record);
@@ -65,7 +96,7 @@ static const struct codec_field upload_request_fields[] = {
 	      .max = NAME_LENGTH_MAX, .note = "name of a stream, or " UPLOAD_RECORDS),
 	FIELD(struct upload_request, offset, CODEC_INT, .max = SAVED_MAX_BYTES),
 	FIELD(struct upload_request, data, CODEC_STRING, .note = "base64"),
-	FIELD(struct upload_request, state, CODEC_JSON,
+	FIELD(struct upload_request, state, CODEC_CUSTOM, .custom = &verbatim_custom,
 	      .note = "state of the stream; sent only in the last request of a part"),
 	FIELD_KEY(struct upload_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),

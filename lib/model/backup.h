@@ -7,6 +7,10 @@
 /* Small enough for a base64-encoded chunk to fit into an operator's request. */
 #define SAVED_CHUNK_BYTES (320u * 1024)
 
+/* The codec of a `json_t *` member. A backup must preserve stored entries and JetStream's own
+ * objects unchanged, including the keys that this version does not know. */
+extern const struct codec_custom verbatim_custom;
+
 struct save_request { /* meshd.backup.save */
 	char *stream;
 	bool mirror; /* save this machine's mirror instead of the store's stream */

@@ -7,7 +7,8 @@
 #include <unistd.h>
 
 static const struct codec_field load_request_fields[] = {
-	FIELD(struct load_request, config, CODEC_JSON, .flags = CODEC_REQUIRED),
+	FIELD(struct load_request, config, CODEC_CUSTOM, .custom = &verbatim_custom,
+	      .flags = CODEC_REQUIRED),
 	FIELD(struct load_request, saved, CODEC_POINTER, .schema = &saved_stream_schema),
 	FIELD_END,
 };

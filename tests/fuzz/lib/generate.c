@@ -158,7 +158,6 @@ static json_t *make_field(struct cursor *c, const struct codec_field *field, int
 	case CODEC_STRUCT:
 	case CODEC_POINTER:
 		return make_object(c, field->schema, depth + 1);
-	case CODEC_JSON:
 	case CODEC_CUSTOM:
 		break;
 	}
