@@ -1,7 +1,7 @@
 /* Build (pure): builds the routing table from a view. */
 #include "routed/routed.h"
 
-#include "lib/model/route-path.h"
+#include "lib/model/path.h"
 
 #include <assert.h>
 

@@ -6,8 +6,8 @@
 
 #include "lib/address.h"
 #include "lib/map.h"
+#include "lib/model/path.h"
 #include "lib/model/privileges.h"
-#include "lib/model/route-path.h"
 #include "lib/model/route.h"
 #include "lib/str.h"
 
@@ -89,44 +89,6 @@ static const struct port *resolve_port(struct check *c, const struct service *s,
 	else
 		free(path);
 	return port;
-}
-
-/* Returns the path with empty and `.` segments removed and a trailing slash added. The caller frees
- * the result. */
-static char *normalize(const char *path)
-{
-	struct strbuf normal = STRBUF_INIT;
-
-	strbuf_puts(&normal, "/");
-	while (*(path += strspn(path, "/"))) {
-		size_t length = strcspn(path, "/");
-
-		if (length != 1 || *path != '.') {
-			strbuf_add(&normal, path, length);
-			strbuf_puts(&normal, "/");
-		}
-		path += length;
-	}
-	return strbuf_steal(&normal);
-}
-
-/* Returns why the path cannot be used in a mount, or NULL if it can. Podman joins the fields of a
- * mount with commas or colons, without quoting, and then parses the result. A target such as
- * `/x,source=/` would therefore mount the machine's root directory. */
-static const char *file_path_error(const char *path)
-{
-	static const char not_absolute[] = "is not an absolute path below / without `..`";
-	_cleanup_free_ char *normal = normalize(path);
-
-	if (path[0] != '/' || !normal[1])
-		return not_absolute;
-	for (const char *p = path; *p; p++)
-		if (iscntrl((unsigned char)*p) || strchr(",:\"", *p))
-			return "must not contain a comma, colon, double quote or control character";
-	for (const char *p = strstr(path, "/.."); p; p = strstr(p + 1, "/.."))
-		if (p[3] == '\0' || p[3] == '/')
-			return not_absolute;
-	return NULL;
 }
 
 /* Takes ownership of `path`, the path of the field. */
@@ -262,7 +224,7 @@ static void check_ready(struct check *c, const struct service *s)
 		       "must have at most one of http, tcp, exec or running");
 	if (ready->http) {
 		resolve_port(c, s, ready->http->port, PROTOCOL_TCP, AT_KEY(s, "ready.http.port"));
-		if (!route_path_valid(ready->http->path, "?\"'{};|"))
+		if (!path_valid(ready->http->path, PATH_PROBE))
 			refuse(c, AT_KEY(s, "ready.http.path"), "'%s' is not a valid URL path",
 			       ready->http->path);
 		if (ready->http->host && !authority_valid(ready->http->host))
@@ -361,7 +323,7 @@ static void check_targets(struct check *c, const struct service *s)
 	for (size_t i = 0; i < s->n_mounts + s->files.count; i++)
 		if (target_text(s, i) && !file_path_error(target_text(s, i)))
 			*array_add(targets, count) =
-				(struct target){ normalize(target_text(s, i)), i };
+				(struct target){ path_normalize(target_text(s, i)), i };
 	if (count)
 		qsort(targets, count, sizeof(*targets), compare_targets);
 	for (size_t i = 1; i < count; i++)

@@ -3,6 +3,7 @@
 
 #include <strings.h>
 
+#include "lib/model/path.h"
 #include "lib/str.h"
 
 #define CAPABILITY_PREFIX "CAP_"
@@ -73,36 +74,15 @@ static bool sysctl_permitted(const char *name)
 	return false;
 }
 
-/* Returns the next path segment that is neither empty nor `.`, or NULL at the end. */
-static const char *segment(const char **path, size_t *ret_length)
-{
-	const char *begin;
-
-	do {
-		*path += strspn(*path, "/");
-		begin = *path;
-		*ret_length = strcspn(begin, "/");
-		*path += *ret_length;
-	} while (*ret_length == 1 && *begin == '.');
-	return *ret_length ? begin : NULL;
-}
-
-static bool segment_is(const char *begin, size_t length, const char *name)
-{
-	return begin && length == strlen(name) && strncmp(begin, name, length) == 0;
-}
-
 /* The engine masks parts of /proc, /sys and /dev, and a mount there could remove the masking.
  * /dev/shm is permitted because it is private to the container. */
 static bool target_permitted(const char *path)
 {
-	size_t first_length, second_length;
-	const char *first = segment(&path, &first_length), *second = segment(&path, &second_length);
+	_cleanup_free_ char *normal = path_normalize(path);
 
-	if (segment_is(first, first_length, "dev"))
-		return segment_is(second, second_length, "shm");
-	return first && !segment_is(first, first_length, "proc") &&
-	       !segment_is(first, first_length, "sys");
+	if (str_starts(normal, "/dev/"))
+		return str_starts(normal, "/dev/shm/");
+	return normal[1] && !str_starts(normal, "/proc/") && !str_starts(normal, "/sys/");
 }
 
 static void _printf_(3, 4) refuse(const struct privileges *p, char *path, const char *format, ...)

@@ -1,7 +1,7 @@
 /* Fuzzes the parser of JSON manifests.
  *
  * covers: lib/document.c lib/codec.c lib/codec-encode.c lib/model/manifest.c
- * lib/model/manifest-parse.c lib/model/manifest-check.c lib/model/route-path.c */
+ * lib/model/manifest-parse.c lib/model/manifest-check.c lib/model/path.c */
 #include "tests/fuzz/manifest.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -1,10 +1,10 @@
 /* Fuzzes the checks of route paths and load balancer addresses. An accepted value must be a single
  * word in HAProxy's configuration, and a suggested path must itself be accepted.
  *
- * covers: lib/model/route-path.c
+ * covers: lib/model/path.c
  *
  * options: -max_len=200 */
-#include "lib/model/route-path.h"
+#include "lib/model/path.h"
 #include "routed/routed.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -15,7 +15,7 @@ static void holds_path(const char *path)
 	_cleanup_free_ char *error = route_path_error(path);
 	const char *proposed = error ? strstr(error, PROPOSED) : NULL;
 
-	if (!route_path_valid(path, "")) {
+	if (!path_valid(path, PATH_ROUTE)) {
 		HOLDS(error);
 	} else if (proposed) {
 		_cleanup_free_ char *again = route_path_error(proposed + strlen(PROPOSED));

@@ -1,21 +1,58 @@
-/* Validates route paths and suggests corrections. The gateway compares route paths byte by byte
- * with normalized request paths. */
-#include "lib/model/route-path.h"
+/* Validates paths, and suggests corrections for route paths, which the gateway compares byte by
+ * byte with normalized request paths. */
+#include "lib/model/path.h"
 
 #include <ctype.h>
 #include <stdlib.h>
 
 #include "lib/str.h"
 
-bool route_path_valid(const char *path, const char *allowed)
+char *path_normalize(const char *path)
 {
-	if (path[0] != '/')
+	struct strbuf normal = STRBUF_INIT;
+
+	strbuf_puts(&normal, "/");
+	while (*(path += strspn(path, "/"))) {
+		size_t length = strcspn(path, "/");
+
+		if (length != 1 || *path != '.') {
+			strbuf_add(&normal, path, length);
+			strbuf_puts(&normal, "/");
+		}
+		path += length;
+	}
+	return strbuf_steal(&normal);
+}
+
+bool path_valid(const char *path, enum path_kind kind)
+{
+	/* Podman joins the fields of a mount with commas or colons, without quoting, and then
+	 * parses the result, so a target such as `/x,source=/` would mount the machine's root
+	 * directory. In a URL, the characters are special in a request or in the gateway's
+	 * configuration. */
+	static const char *const special[] = {
+		[PATH_FILE] = ",:\"",
+		[PATH_ROUTE] = " \\#<>?\"'{};|",
+		[PATH_PROBE] = " \\#<>",
+	};
+
+	if (path[0] != '/' || strpbrk(path, special[kind]))
 		return false;
-	for (const char *p = path; *p; p++)
-		if ((unsigned char)*p <= ' ' || (unsigned char)*p >= 0x7f ||
-		    (strchr("\"'\\#?<>{};|", *p) && !strchr(allowed, *p)))
+	for (const unsigned char *p = (const unsigned char *)path; *p; p++)
+		if (iscntrl(*p) || (kind != PATH_FILE && !isascii(*p)))
 			return false;
 	return true;
+}
+
+const char *file_path_error(const char *path)
+{
+	_cleanup_free_ char *normal = path_normalize(path);
+
+	if (path[0] == '/' && !path_valid(path, PATH_FILE))
+		return "must not contain a comma, colon, double quote or control character";
+	if (path[0] != '/' || !normal[1] || strstr(normal, "/../"))
+		return "is not an absolute path below / without `..`";
+	return NULL;
 }
 
 /* The byte that the %XX at `p` encodes, or -1. */
@@ -93,7 +130,7 @@ char *route_path_error(const char *path)
 {
 	_cleanup_free_ char *simple = NULL, *decoded = NULL;
 
-	if (!route_path_valid(path, ""))
+	if (!path_valid(path, PATH_ROUTE))
 		return xasprintf("'%s' is not a path: it must begin with / and must not contain "
 				 "spaces, quotes, ?, #, ; or |",
 				 path);
