@@ -272,7 +272,7 @@ void facts_state(struct facts *facts, struct instance *instance, enum instance_s
 	report->progress.service = xstrdup(instance->service);
 	report->progress.slot = instance->slot;
 	report->progress.instance = xstrdup(instance->id);
-	report->progress.state = xstrdup(instance_state_names[state]);
+	report->progress.state = PROGRESS_STATE_OF(state);
 	/* `reason` may point to the old instance->reason, which was freed above. */
 	report->progress.message = xstrdup(instance->reason);
 }

@@ -167,6 +167,11 @@ static void sum(const struct image_job *job, int64_t *ret_done, int64_t *ret_tot
 
 static void report(struct image_job *job, const char *message)
 {
+	static const enum progress_state states[] = {
+		[PREPARED_PULLING] = PROGRESS_PULLING,
+		[PREPARED_READY] = PROGRESS_READY,
+		[PREPARED_FAILED] = PROGRESS_FAILED,
+	};
 	struct progress progress;
 
 	job->reported = boot_now_usec();
@@ -176,7 +181,7 @@ static void report(struct image_job *job, const char *message)
 	progress.kind = PROGRESS_PULL;
 	progress.ns = xstrdup(job->ns);
 	progress.slot = -1;
-	progress.state = xstrdup(prepared_state_names[job->state]);
+	progress.state = states[job->state];
 	progress.message = xstrdup(message);
 	sum(job, &progress.done_bytes, &progress.total_bytes);
 	progress_send(job->images->agentd, job->deploy, &progress);

@@ -258,7 +258,7 @@ static void begin(struct rollout *r, struct candidate *c)
 		c->state = CANDIDATE_DRAINING;
 		c->old_stopped = true;
 		c->old_usec = r->now_usec;
-		rollout_slot(r, c, "stopping", "the old instance is stopped first");
+		rollout_slot(r, c, PROGRESS_STOPPING, "the old instance is stopped first");
 		ask_old(r, c, SUBJECT_AGENT_DRAIN);
 	} else {
 		enter_starting(r, c);

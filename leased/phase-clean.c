@@ -53,7 +53,7 @@ static void report_draining(struct rollout *r, const struct cleaning_target *tar
 		.service = (char *)target->service,
 		.slot = target->slot,
 		.instance = (char *)target->instance,
-		.state = (char *)instance_state_names[INSTANCE_DRAINING],
+		.state = PROGRESS_DRAINING,
 	};
 
 	if (target->drain_usec && target->service)

@@ -152,7 +152,7 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 	c->state = CANDIDATE_READY;
 	free(c->instance);
 	c->instance = xstrdup(c->slot->old);
-	rollout_slot(r, c, "ready", "the image has not changed, so the instance is kept");
+	rollout_slot(r, c, PROGRESS_READY, "the image has not changed, so the instance is kept");
 }
 
 static enum phase_result take(struct rollout *r, struct candidate *c)

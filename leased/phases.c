@@ -178,22 +178,16 @@ void rollout_lease(struct rollout *r, enum held_state state, int64_t epoch, uint
 
 /* Only readiness and termination trigger a request. Intermediate states change nothing for the
  * rollout, and extra requests slow down an engine that is starting containers. */
-static bool is_in_progress(const char *state)
+static bool is_in_progress(enum progress_state state)
 {
-	static const enum instance_state states[] = { INSTANCE_PULLING, INSTANCE_CREATED,
-						      INSTANCE_STARTING };
-
-	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
-		if (streq(state, instance_state_names[states[i]]))
-			return true;
-	return false;
+	return state == PROGRESS_PULLING || state == PROGRESS_CREATED || state == PROGRESS_STARTING;
 }
 
 void rollout_on_progress(struct rollout *r, const struct progress *p)
 {
 	bool slot = p->kind == PROGRESS_SLOT && p->instance && !is_in_progress(p->state);
-	bool pull = p->kind == PROGRESS_PULL && p->state && !streq(p->state, "pulling");
-	bool run = p->kind == PROGRESS_LINE && p->state;
+	bool pull = p->kind == PROGRESS_PULL &&
+		    (p->state == PROGRESS_READY || p->state == PROGRESS_FAILED);
 
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		struct candidate *c = r->candidates[i];
@@ -202,10 +196,8 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		    (slot && (streq(p->instance, c->instance) || streq(p->instance, c->slot->old))))
 			c->repoll = true;
 	}
-	for (size_t i = 0; run && i < r->n_runs; i++)
-		r->runs[i]->repoll = true;
 	if (slot && r->removal)
 		removal_on_progress(r->removal, p->instance);
-	if (slot || pull || run)
+	if (slot || pull)
 		r->ops->schedule(r);
 }

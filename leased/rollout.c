@@ -19,7 +19,7 @@ void rollout_note(struct rollout *r, const char *format, ...)
 	r->ops->progress(r, &progress);
 }
 
-void rollout_slot(struct rollout *r, const struct candidate *c, const char *state,
+void rollout_slot(struct rollout *r, const struct candidate *c, enum progress_state state,
 		  const char *message)
 {
 	struct progress progress = {
@@ -28,7 +28,7 @@ void rollout_slot(struct rollout *r, const struct candidate *c, const char *stat
 		.service = c->slot->service,
 		.slot = c->slot->slot,
 		.instance = c->instance,
-		.state = (char *)state,
+		.state = state,
 		.message = (char *)message,
 	};
 

@@ -257,7 +257,6 @@ struct run {
 	const struct candidate *where;
 	enum run_state state;
 	struct rpc rpc;
-	bool repoll;
 };
 /* A machine that takes part in the rollout, with its instance list and its lock. */
 struct participant {
@@ -402,8 +401,8 @@ enum phase_result rollout_poll_read(struct rollout *rollout);
 void rollout_note(struct rollout *rollout, const char *format, ...) _printf_(2, 3);
 /* Sets and reports the record's phase. */
 void rollout_phase(struct rollout *rollout, enum deploy_phase phase, const char *note);
-void rollout_slot(struct rollout *rollout, const struct candidate *candidate, const char *state,
-		  const char *message);
+void rollout_slot(struct rollout *rollout, const struct candidate *candidate,
+		  enum progress_state state, const char *message);
 void rollout_command(const struct rollout *rollout, struct agent_command *ret);
 /* Adds the machine unless it is already a participant; the list stays sorted. */
 void rollout_add_participant(struct rollout *rollout, const char *machine);

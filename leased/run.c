@@ -62,7 +62,6 @@ static void ask(struct rollout *r, struct run *run)
 	};
 
 	rollout_command(r, &request.command);
-	run->repoll = false;
 	rpc_ask(r, &run->rpc, SUBJECT_AGENT_RUN, c->slot->machine, &request, AGENT_USEC);
 }
 
@@ -123,7 +122,7 @@ enum phase_result run_poll(struct rollout *r, struct run *run)
 	case VERDICT_PENDING:
 		break;
 	}
-	if (rpc_is_due(&run->rpc, r->now_usec, run->repoll))
+	if (rpc_is_due(&run->rpc, r->now_usec, false))
 		ask(r, run);
 	return PHASE_WAIT;
 }

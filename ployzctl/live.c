@@ -8,7 +8,7 @@ struct live_slot {
 	char *key;  /* the instance id, or else "service/slot" */
 	char *name; /* "service/slot" */
 	char *machine;
-	char *state;
+	int state; /* enum progress_state */
 	char *message;
 	uint64_t since_usec; /* CLOCK_BOOTTIME of the last state change */
 };
@@ -35,12 +35,11 @@ struct live *live_new(FILE *to, bool animated, bool plan)
 	return live;
 }
 
-/* Progress events carry states as names, not as enum values. */
-static const char *live_state(const char *state)
+static const char *live_state(enum progress_state state)
 {
-	return streq(state, instance_state_names[INSTANCE_PULLING])
-		       ? instance_state_label(INSTANCE_PULLING)
-		       : state;
+	if (state == PROGRESS_PULLING)
+		return instance_state_label(INSTANCE_PULLING);
+	return state == PROGRESS_NO_STATE ? "?" : progress_state_names[state];
 }
 
 static char *pull_line(const struct progress *p)
@@ -67,7 +66,7 @@ char *live_line(const struct progress *p)
 		break;
 	case PROGRESS_SLOT:
 		line = xasprintf("%s/%lld %s on %s%s%s", p->service ? p->service : "?",
-				 (long long)p->slot, p->state ? live_state(p->state) : "?",
+				 (long long)p->slot, live_state(p->state),
 				 p->machine ? p->machine : "?", more ? ": " : "", more ? more : "");
 		break;
 	case PROGRESS_PULL:
@@ -115,9 +114,9 @@ static void draw(struct live *live)
 	for (size_t i = 0; i < live->n_slots && live->drawn < BLOCK_MAX; i++) {
 		const struct live_slot *slot = &live->slots[i];
 		_cleanup_free_ char *age = duration_human(now - slot->since_usec);
-		_cleanup_free_ char *line =
-			xasprintf("  %-20s %-10s %-12s %8s  %s", slot->name, slot->state,
-				  slot->machine, age, slot->message ? slot->message : "");
+		_cleanup_free_ char *line = xasprintf("  %-20s %-10s %-12s %8s  %s", slot->name,
+						      live_state(slot->state), slot->machine, age,
+						      slot->message ? slot->message : "");
 
 		draw_line(live, line);
 	}
@@ -175,7 +174,6 @@ static struct live_slot *slot_of(struct live *live, const struct progress *p)
 	slot->key = xstrdup(key);
 	slot->name = terminal_text(name);
 	slot->machine = terminal_text(p->machine);
-	slot->state = xstrdup("");
 	return slot;
 }
 
@@ -183,13 +181,11 @@ static struct live_slot *slot_of(struct live *live, const struct progress *p)
 static bool slot_changed(struct live *live, const struct progress *p)
 {
 	struct live_slot *slot = slot_of(live, p);
-	_cleanup_free_ char *state = terminal_text(live_state(p->state));
 
-	if (streq(slot->state, state))
+	if (slot->state == p->state)
 		return false;
-	free(slot->state);
 	free(slot->message);
-	slot->state = steal(state);
+	slot->state = p->state;
 	slot->message = p->message ? terminal_text(p->message) : NULL;
 	slot->since_usec = boot_now_usec();
 	return true;
@@ -256,7 +252,8 @@ static void show(struct live *live, const struct progress *p)
 
 static bool is_failure(const struct progress *p)
 {
-	return (p->kind == PROGRESS_SLOT || p->kind == PROGRESS_PULL) && streq(p->state, "failed");
+	return (p->kind == PROGRESS_SLOT || p->kind == PROGRESS_PULL) &&
+	       p->state == PROGRESS_FAILED;
 }
 
 void live_progress(struct live *live, const struct progress *p)
@@ -292,7 +289,6 @@ void live_free(struct live *live)
 		free(live->slots[i].key);
 		free(live->slots[i].name);
 		free(live->slots[i].machine);
-		free(live->slots[i].state);
 		free(live->slots[i].message);
 	}
 	free(live->slots);

@@ -186,13 +186,13 @@ static const struct {
 	  { .kind = PROGRESS_SLOT,
 	    .service = (char *)"web",
 	    .slot = 1,
-	    .state = (char *)"ready",
+	    .state = PROGRESS_READY,
 	    .machine = (char *)"m1" },
 	  "web/1 ready on m1" },
 	{ "a slot with a reason",
 	  { .kind = PROGRESS_SLOT,
 	    .service = (char *)"web",
-	    .state = (char *)"failed",
+	    .state = PROGRESS_FAILED,
 	    .machine = (char *)"m1",
 	    .message = (char *)"exits with 7\nbye" },
 	  "web/0 failed on m1: exits with 7\\u000abye" },
@@ -220,6 +220,9 @@ static void test_progress(void)
 
 		is(line, events[i].expected, events[i].what);
 	}
+	for (int state = 0; instance_state_names[state]; state++)
+		is(progress_state_names[PROGRESS_STATE_OF(state)], instance_state_names[state],
+		   "progress and facts use the same name for a state");
 }
 
 /* leased and agentd both report a slot; its state is printed once. */
@@ -228,7 +231,7 @@ static void test_live(void)
 	static const struct progress twice = {
 		.kind = PROGRESS_SLOT,
 		.service = (char *)"web",
-		.state = (char *)"ready",
+		.state = PROGRESS_READY,
 		.machine = (char *)"m1",
 		.instance = (char *)"i",
 	};
@@ -257,7 +260,7 @@ static void test_reasons(void)
 		live_progress(live, &(struct progress){ .kind = PROGRESS_SLOT,
 							.service = (char *)"web",
 							.slot = (int64_t)i,
-							.state = (char *)"failed",
+							.state = PROGRESS_FAILED,
 							.machine = (char *)"m1",
 							.message = (char *)reasons[i] });
 	live_end(live, "cannot start service web: exit 3");

@@ -19,6 +19,10 @@ const char *const progress_kind_names[] = {
 	[PROGRESS_PLAN] = "plan",   [PROGRESS_LINE] = "line",
 	[PROGRESS_END] = "end",	    NULL,
 };
+const char *const progress_state_names[] = {
+	"none",	    "pulling", "created", "starting", "ready",	  "unready",
+	"draining", "stopped", "gone",	  "failed",   "stopping", NULL,
+};
 
 bool deploy_phase_is_end(enum deploy_phase phase)
 {
@@ -162,7 +166,8 @@ static const struct codec_field progress_fields[] = {
 	FIELD(struct progress, slot, CODEC_INT, .min = -1, .max = INT64_MAX, .initial = -1),
 	FIELD(struct progress, instance, CODEC_STRING),
 	FIELD(struct progress, phase, CODEC_ENUM, .names = deploy_phase_names),
-	FIELD(struct progress, state, CODEC_STRING),
+	FIELD(struct progress, state, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = progress_state_names),
 	FIELD(struct progress, message, CODEC_STRING),
 	FIELD(struct progress, stream, CODEC_STRING,
 	      .note = "source of a line of output: stdout or stderr"),

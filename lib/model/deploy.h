@@ -111,6 +111,25 @@ enum progress_kind {
 };
 extern const char *const progress_kind_names[];
 
+/* The state of an instance or a pull; a pull is only pulling, ready or failed. */
+enum progress_state {
+	PROGRESS_NO_STATE,
+	PROGRESS_PULLING,
+	PROGRESS_CREATED,
+	PROGRESS_STARTING,
+	PROGRESS_READY,
+	PROGRESS_UNREADY,
+	PROGRESS_DRAINING,
+	PROGRESS_STOPPED,
+	PROGRESS_GONE,
+	PROGRESS_FAILED,
+	PROGRESS_STOPPING, /* the instance waits until the one that it replaces has stopped */
+};
+extern const char *const progress_state_names[];
+/* Converts an enum instance_state. */
+#define PROGRESS_STATE_OF(instance_state) (PROGRESS_PULLING + (int)(instance_state))
+_Static_assert(PROGRESS_STATE_OF(INSTANCE_FAILED) == PROGRESS_FAILED, "the orders must match");
+
 /* ployz.v1.progress.<machine>.<id> */
 struct progress {
 	int kind;
@@ -120,8 +139,8 @@ struct progress {
 	char *service;
 	int64_t slot; /* slot number; -1: none */
 	char *instance;
-	int phase;   /* enum deploy_phase */
-	char *state; /* name of an instance state or pull state, or NULL */
+	int phase; /* enum deploy_phase */
+	int state; /* enum progress_state */
 	char *message;
 	char *stream;	    /* source of a line of output: stdout or stderr */
 	char *bytes;	    /* the line in base64 if it is not valid UTF-8, or NULL */

@@ -45,7 +45,7 @@ static void tell(struct neighbours *n, const struct instance *instance, const ch
 		.service = instance->service,
 		.slot = instance->slot,
 		.instance = instance->id,
-		.state = (char *)instance_state_names[instance->state],
+		.state = PROGRESS_STATE_OF(instance->state),
 	};
 
 	bus_event(n->bus, SUBJECT_PROGRESS, "m1", deploy, &progress);

@@ -174,9 +174,9 @@ static void progress(struct rollout *r, struct progress *p)
 	if (p->kind == PROGRESS_NOTE)
 		strv_push(&of(r)->notes, xstrdup(p->message));
 	else if (p->kind == PROGRESS_SLOT)
-		strv_push(&of(r)->notes,
-			  xasprintf("%s on machine %s: %s/%lld is %s", p->instance, p->machine,
-				    p->service, (long long)p->slot, p->state));
+		strv_push(&of(r)->notes, xasprintf("%s on machine %s: %s/%lld is %s", p->instance,
+						   p->machine, p->service, (long long)p->slot,
+						   progress_state_names[p->state]));
 }
 
 static void record(_unused_ struct rollout *r, _unused_ bool final)
@@ -410,13 +410,12 @@ static void line_members(struct script *s, char *line)
 static void line_progress(struct script *s, char *line)
 {
 	char *instance = word(&line);
-	const struct progress p = {
-		.kind = PROGRESS_SLOT,
-		.instance = instance,
-		.state = line,
-		.machine = (char *)"m1",
-	};
+	struct progress p = { .kind = PROGRESS_SLOT,
+			      .instance = instance,
+			      .machine = (char *)"m1" };
 
+	while (strcmp(progress_state_names[p.state], line) != 0)
+		p.state++;
 	rollout_on_progress(s->rollout, &p);
 	poll_rollout(s);
 }
