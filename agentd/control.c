@@ -168,6 +168,7 @@ bool control_event(struct control *control, enum event event, const char *reason
 			  "%s: %s → %s (%s)%s%s", fact->id, instance_state_names[state],
 			  instance_state_names[move.next], event_names[event], reason ? ": " : "",
 			  reason ? reason : "");
+		fact->lost = event == EVENT_LOST;
 		facts_state(agentd->facts, fact, move.next, reason, control->subscriber);
 		if (move.next == INSTANCE_READY)
 			control_allow_restarts(control);

@@ -76,8 +76,7 @@ static void mark_used(struct instance *fact, void *userdata)
 	struct watched_image *image;
 
 	if (!fact->image || fact->slot == INSTANCE_RUN_SLOT ||
-	    (fact->state == INSTANCE_GONE && !streq(fact->reason, REASON_REMOVED) &&
-	     !streq(fact->reason, REASON_MISSING)))
+	    (fact->state == INSTANCE_GONE && !fact->lost))
 		return;
 	image = map_get(&watch->images, fact->image);
 	if (!image) {

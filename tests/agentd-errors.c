@@ -420,6 +420,8 @@ static void image_problems(void)
 	image_event();
 	engine_remove(WEB);
 	has_part(problems_after(2), missing, "a lost container still needs its image");
+	agentd_restart();
+	has_part(problems_after(2), missing, "the stored fact records that the container was lost");
 	lacks_part(log_lines, "seen-images", "no error is logged");
 	world_end();
 

@@ -42,6 +42,8 @@ static const struct codec_field instance_fields[] = {
 	      .note = "hash of the service definition that the instance was created from"),
 	FIELD(struct instance, reason, CODEC_STRING,
 	      .note = "why the instance is in state unready, failed or gone"),
+	FIELD(struct instance, lost, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the instance is gone because its container disappeared"),
 	FIELD(struct instance, exit_code, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = 255,
 	      .initial = -1, .note = "-1: none"),
 	FIELD(struct instance, restarts, CODEC_INT, .flags = CODEC_OMIT),

@@ -40,6 +40,7 @@ struct instance {
 	char *digest;	   /* id of the running image */
 	char *hash;	   /* service_hash() when the instance was created */
 	char *reason;	   /* reason for the state unready, failed or gone */
+	bool lost;	   /* the instance is gone because its container disappeared */
 	int64_t exit_code; /* -1: none */
 	int64_t restarts;
 	/* How the process last exited, kept across restarts; NULL if it never exited. */

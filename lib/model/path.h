@@ -19,7 +19,7 @@ char *path_normalize(const char *path);
 const char *file_path_error(const char *path);
 
 /* Returns NULL if the gateway can match the path literally. Otherwise returns a message with the
- * reason and a corrected path, which the caller frees. */
+ * reason and a corrected path. The caller frees the message. */
 char *route_path_error(const char *path);
 /* Counts the non-empty segments: 2 for /a/b. */
 int route_path_segments(const char *path);
