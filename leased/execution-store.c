@@ -91,7 +91,7 @@ static void on_deadline(void *userdata)
 {
 	_cleanup_(failure_clear) struct failure late = FAILURE_INIT;
 
-	failure_set(&late, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
+	failure_set(&late, FAILURE_NO_QUORUM, NEXT_STATUS,
 		    "cannot read " STREAM_INTENT ": the store did not answer within %llu s",
 		    (unsigned long long)(STORE_READ_USEC / 1000000));
 	finish(userdata, &late);

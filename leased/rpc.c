@@ -62,8 +62,8 @@ bool rpc_await(struct rpc *rpc)
 		return true;
 	forget(rpc);
 	rpc->state = RPC_FAILED;
-	failure_set(&rpc->failure, FAILURE_UNREACHABLE, "run `ployzctl status` to find the cause",
-		    "machine %s does not answer", rpc->machine);
+	failure_set(&rpc->failure, FAILURE_UNREACHABLE, NEXT_STATUS, "machine %s does not answer",
+		    rpc->machine);
 	return false;
 }
 

@@ -60,8 +60,7 @@ static void finish(struct cas *cas, enum cas_outcome outcome, uint64_t sequence,
 static void finish_unknown(struct cas *cas)
 {
 	if (!cas->in_doubt)
-		failure_set(&cas->last, FAILURE_NO_QUORUM,
-			    "run `ployzctl status` to check the store",
+		failure_set(&cas->last, FAILURE_NO_QUORUM, NEXT_STATUS,
 			    "cannot append to %s: the deadline passed before the first attempt",
 			    cas->subject);
 	finish(cas, cas->in_doubt ? CAS_UNKNOWN : CAS_REFUSED, 0, &cas->last);

@@ -364,7 +364,8 @@ static int check_key(const struct codec_value *value, void *fields)
 	}
 	nearest = str_nearest(value->key, names);
 	return codec_refuse(value, NULL,
-			    nearest ? "unknown key (did you mean '%s'?)" : "unknown key", nearest);
+			    nearest ? CODEC_UNKNOWN_KEY " (did you mean '%s'?)" : CODEC_UNKNOWN_KEY,
+			    nearest);
 }
 
 static int decode_members(const struct codec_schema *schema, const struct codec_value *value,

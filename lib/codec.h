@@ -126,6 +126,9 @@ struct codec_schema {
 #define SCHEMA(name_, ...) \
 	{ .name = #name_, .size = sizeof(struct name_), .fields = name_##_fields, __VA_ARGS__ }
 
+/* The error message for an unknown key begins with this text. */
+#define CODEC_UNKNOWN_KEY "unknown key"
+
 enum codec_mode {
 	CODEC_LENIENT, /* ignores unknown keys; used on the bus */
 	CODEC_STRICT,  /* refuses unknown keys and suggests a similar key; used for manifests */

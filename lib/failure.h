@@ -64,6 +64,9 @@ struct failure {
 	char *path;    /* path of the invalid field (`services.web.image`), or NULL */
 };
 
+/* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */
+#define NEXT_STATUS "run `ployzctl status` to find the cause"
+
 #define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL }
 
 /* Wire names of the codes, indexed by enum failure_code, NULL-terminated; [0] is "NONE". */

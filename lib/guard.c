@@ -140,7 +140,7 @@ static void not_read(struct checking *c, const struct failure *why)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	failure_set(&failure, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
+	failure_set(&failure, FAILURE_NO_QUORUM, NEXT_STATUS,
 		    "cannot authorise request %s: cannot read the record of operator %s: %s",
 		    verb_of(c->call), c->operator_, why->message);
 	log_warning("%s", failure.message);

@@ -170,9 +170,8 @@ static void on_silence(void *userdata)
 	struct stream_follow *f = userdata;
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
-	failure_set(&why, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
-		    "no heartbeat from %s for %llu s", f->stream,
-		    (unsigned long long)(f->heartbeat_usec * 5 / 2 / 1000000));
+	failure_set(&why, FAILURE_NO_QUORUM, NEXT_STATUS, "no heartbeat from %s for %llu s",
+		    f->stream, (unsigned long long)(f->heartbeat_usec * 5 / 2 / 1000000));
 	f->retry_usec = 0;
 	lost(f, &why);
 }

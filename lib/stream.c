@@ -51,7 +51,7 @@ static void transport_failure(int error, const char *what, struct failure *failu
 {
 	switch (error) {
 	case -EHOSTUNREACH:
-		failure_set(failure, FAILURE_NO_QUORUM, "run `ployzctl status` to find the cause",
+		failure_set(failure, FAILURE_NO_QUORUM, NEXT_STATUS,
 			    "cannot use %s: the store does not answer", what);
 		return;
 	case -ETIMEDOUT:

@@ -232,8 +232,7 @@ static void on_polled(struct poll *result, void *userdata)
 		else if (poll->store[i].result == POLL_UNANSWERED)
 			failure_copy(&failure, &poll->unanswered);
 		else
-			failure_set(&failure, FAILURE_NOT_FOUND,
-				    "run `ployzctl status` to check the store",
+			failure_set(&failure, FAILURE_NOT_FOUND, NEXT_STATUS,
 				    "cannot measure the usage of the store: %s does not exist",
 				    streams_rows[i].name);
 	}

@@ -228,8 +228,7 @@ static void on_deadline(void *userdata)
 	else if (failure_is_set(&reading->lost))
 		failure_copy(&failure, &reading->lost);
 	else
-		failure_set(&failure, FAILURE_NO_QUORUM,
-			    "run `ployzctl status` to find the cause, then retry",
+		failure_set(&failure, FAILURE_NO_QUORUM, NEXT_STATUS ", then retry",
 			    "cannot read " STREAM_INTENT ": timed out after %llu s",
 			    (unsigned long long)(SNAPSHOT_USEC / 1000000));
 	finish(s, &failure);

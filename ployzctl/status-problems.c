@@ -228,7 +228,7 @@ static void add_unanswered(const struct status *status, const struct observed *o
 static void add_reported(const struct observed *o, const struct problem *problem,
 			 struct problem_list *problems)
 {
-	bool useful = problem->next && !str_starts(problem->next, "run `ployzctl status`");
+	bool useful = problem->next && !str_starts(problem->next, NEXT_STATUS);
 	_cleanup_free_ char *log = xasprintf(NEXT_LOG("%s"), o->daemon);
 
 	problem_date(problem_add(problems, "%s of machine %s: %s; %s", o->daemon, o->machine,

@@ -371,7 +371,7 @@ static const struct {
 	  "{\"problems\":[{\"what\":\"one\",\"next\":\"do it\"},{\"what\":\"two\"}]}",
 	  "routed of machine m1: one; do it / routed of machine m1: two; " NEXT_LOG("routed") },
 	{ "a next step that is this verb", nothing, IDLE,
-	  "{\"problems\":[{\"what\":\"stale\",\"next\":\"run `ployzctl status` now\"}]}",
+	  "{\"problems\":[{\"what\":\"stale\",\"next\":\"" NEXT_STATUS "\"}]}",
 	  "routed of machine m1: stale; " NEXT_LOG("routed") },
 	{ "other keys are not problems", nothing, IDLE, "{\"problems\":[],\"error\":\"x\"}", "" },
 	{ "a daemon without a list", nothing, IDLE, "{}", OLDER },

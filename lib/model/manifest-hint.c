@@ -6,7 +6,6 @@
 #include "lib/map.h"
 #include "lib/str.h"
 
-#define UNKNOWN_KEY "unknown key"
 #define COMMAND_MAX 200 /* longest command, in bytes, that a hint quotes */
 
 /* The path patterns are extended regular expressions in which slashes separate the keys. */
@@ -176,12 +175,12 @@ void manifest_hint(const json_t *value, struct failure *failure)
 {
 	if (!failure->path || failure->hint)
 		return;
-	if (!str_starts(failure->message, UNKNOWN_KEY)) {
+	if (!str_starts(failure->message, CODEC_UNKNOWN_KEY)) {
 		failure->hint = shape_hint(value, failure->path);
 		return;
 	}
 	failure->hint = hint_of(keys, failure->path);
 	/* The key is not a typo, so drop the misleading suggestion of a similar key. */
 	if (failure->hint)
-		failure->message[strlen(UNKNOWN_KEY)] = '\0';
+		failure->message[strlen(CODEC_UNKNOWN_KEY)] = '\0';
 }
