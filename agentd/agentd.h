@@ -158,6 +158,11 @@ static inline bool engine_ok(const struct engine_answer *answer)
 {
 	return answer->error == 0 && answer->status >= 200 && answer->status < 400;
 }
+/* Whether the request failed for a reason other than that agentd stopped reading the answer. */
+static inline bool engine_unreachable(const struct engine_answer *answer)
+{
+	return answer->error < 0 && answer->error != -EFBIG && answer->error != -ECANCELED;
+}
 /* Whether a create request failed because the name is in use. Podman 4 reports this with status
  * 500. */
 static inline bool engine_name_taken(const struct engine_answer *answer)
@@ -221,9 +226,10 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 		   http_body_fn on_body, http_done_fn done, void *userdata,
 		   struct engine_request **ret);
 void engine_resume(struct engine_request *request);
-/* Sends a request with the method, headers, body, timeouts and callbacks of `options`. */
+/* Sends a request as described by `options`. If `fn` is not NULL, it receives the answer as in
+ * engine_ask, and `options->done` is not used. */
 void engine_http(struct engine *engine, const char *path, const struct http_options *options,
-		 struct engine_request **ret);
+		 engine_fn fn, struct engine_request **ret);
 /* POSTs the first `size` bytes of a tar archive. The caller owns `file` and keeps it open. */
 void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
 		   engine_fn fn, void *userdata, struct engine_request **ret);

@@ -112,7 +112,7 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	/* Invoke the callback before marking the engine as unreachable, so that the request's owner
 	 * can save the state it needs after reconnecting. */
 	fn(&answer, data);
-	if (answer.error < 0 && answer.error != -EFBIG && engine->up)
+	if (engine_unreachable(&answer) && engine->up)
 		engine_lost(engine, message);
 	if (!engine->creating)
 		engine->ops->idle(engine->agentd);
@@ -234,7 +234,7 @@ void engine_stream(struct engine *engine, const char *method, const char *path, 
 }
 
 void engine_http(struct engine *engine, const char *path, const struct http_options *options,
-		 struct engine_request **ret)
+		 engine_fn fn, struct engine_request **ret)
 {
 	struct engine_request *request = xcalloc(1, sizeof(*request));
 	struct http_options own = *options;
@@ -242,10 +242,11 @@ void engine_http(struct engine *engine, const char *path, const struct http_opti
 	request->engine = engine;
 	request->on_body = options->on_body;
 	request->done = options->done;
+	request->fn = fn;
 	request->userdata = options->userdata;
 	own.fresh = true;
 	own.on_body = options->on_body ? on_stream_body : NULL;
-	own.done = on_stream_end;
+	own.done = fn ? on_answer : on_stream_end;
 	start_request(request, options->method, path, NULL, &own);
 	*ret = request;
 }
@@ -253,23 +254,18 @@ void engine_http(struct engine *engine, const char *path, const struct http_opti
 void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
 		   engine_fn fn, void *userdata, struct engine_request **ret)
 {
-	struct engine_request *request = xcalloc(1, sizeof(*request));
-	struct http_options options = {
+	const struct http_options options = {
+		.method = "POST",
 		.timeout_usec = usec,
 		.max = ENGINE_ANSWER_MAX,
-		.fresh = true,
 		.type = "application/x-tar",
 		.upload = true,
 		.file = file,
 		.file_size = size,
-		.done = on_answer,
+		.userdata = userdata,
 	};
 
-	request->engine = engine;
-	request->fn = fn;
-	request->userdata = userdata;
-	start_request(request, "POST", path, NULL, &options);
-	*ret = request;
+	engine_http(engine, path, &options, fn, ret);
 }
 
 void engine_resume(struct engine_request *request)

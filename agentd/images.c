@@ -473,7 +473,7 @@ static void pull(struct image_job *job, const char *what)
 	escaped = http_escape(tag, NULL);
 	path = xasprintf("/images/create?fromImage=%s&tag=%s", from, escaped);
 	report(job, message);
-	engine_http(job->images->agentd->engine, path, &options, &job->pulling);
+	engine_http(job->images->agentd->engine, path, &options, NULL, &job->pulling);
 }
 
 /* --- local images */

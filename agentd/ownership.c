@@ -56,21 +56,22 @@ static bool has_work(const struct service *service, const struct volume_set *vol
 	return false;
 }
 
-static void fail(struct ownership *o, int error, const char *why)
+static void fail(struct ownership *o, const struct engine_answer *answer, const char *why)
 {
 	_cleanup_free_ char *reason =
 		xasprintf("cannot set the owner and mode of its volumes: %s", why);
 
-	o->fn(error, reason, o->userdata);
+	o->fn(engine_unreachable(answer) ? -EAGAIN : -EIO, reason, o->userdata);
 }
 
-/* Returns false after reporting a failed request. */
-static bool answered(struct ownership *o, const struct engine_answer *answer, bool may_be_missing)
+/* Returns false after reporting a failed request. An `optional` file may be missing or too large.
+ */
+static bool answered(struct ownership *o, const struct engine_answer *answer, bool optional)
 {
 	*o->request = NULL;
-	if (engine_ok(answer) || (may_be_missing && answer->status == 404))
+	if (engine_ok(answer) || (optional && (answer->status == 404 || answer->error == -EFBIG)))
 		return true;
-	fail(o, answer->error < 0 && answer->error != -EFBIG ? -EAGAIN : -EIO, answer->message);
+	fail(o, answer, answer->message);
 	return false;
 }
 
@@ -85,26 +86,22 @@ static char *archive_path(const struct ownership *o, const char *path, const cha
 
 static void read_next(struct ownership *o);
 
-static void fail_archive(struct ownership *o, const struct http_answer *answer)
+static void fail_archive(struct ownership *o, const struct engine_answer *answer)
 {
-	_cleanup_json_ json_t *json = json_bounded(answer->body, answer->size, 0, NULL);
-	const char *message = json_string_value(json_object_get(json, "message"));
+	bool invalid = answer->status / 100 == 2 || answer->error == -ECANCELED;
 	_cleanup_free_ char *why =
 		xasprintf("volume %s: %.400s", o->service->mounts[o->next].volume,
-			  message ? message
-			  : answer->error < 0 && answer->error != -ECANCELED
-				  ? answer->text
-				  : "the engine's answer is invalid");
+			  invalid ? "the engine's answer is invalid" : answer->message);
 
-	fail(o, -EIO, why);
+	fail(o, answer, why);
 }
 
-static void on_written(const struct http_answer *answer, void *userdata)
+static void on_written(const struct engine_answer *answer, void *userdata)
 {
 	struct ownership *o = userdata;
 
 	*o->request = NULL;
-	if (answer->error < 0 || answer->status >= 300) {
+	if (answer->status / 100 != 2) {
 		fail_archive(o, answer);
 		return;
 	}
@@ -124,12 +121,11 @@ static void write_directory(struct ownership *o, const struct file_access *acces
 		.body = archive,
 		.size = sizeof(archive),
 		.timeout_usec = ENGINE_USEC,
-		.done = on_written,
 		.userdata = o,
 	};
 
 	tar_directory(access, archive);
-	engine_http(o->engine, path, &options, o->request);
+	engine_http(o->engine, path, &options, on_written, o->request);
 }
 
 /* Only the header is needed; the rest of the archive is the volume's content. */
@@ -145,7 +141,7 @@ static enum http_flow on_header(_unused_ int status, const char *data, size_t si
 		       : HTTP_END;
 }
 
-static void on_read(const struct http_answer *answer, void *userdata)
+static void on_read(const struct engine_answer *answer, void *userdata)
 {
 	struct ownership *o = userdata;
 	const struct volume *volume =
@@ -172,9 +168,9 @@ static void on_read(const struct http_answer *answer, void *userdata)
 
 static void read_next(struct ownership *o)
 {
-	const struct http_options options = {
-		.timeout_usec = ENGINE_USEC, .on_body = on_header, .done = on_read, .userdata = o
-	};
+	const struct http_options options = { .timeout_usec = ENGINE_USEC,
+					      .on_body = on_header,
+					      .userdata = o };
 	const struct mount *mounts = o->service->mounts;
 	_cleanup_free_ char *path = NULL;
 
@@ -189,7 +185,7 @@ static void read_next(struct ownership *o)
 	/* Docker follows a symbolic link only if the path ends in "/.". With that suffix, Podman
 	 * omits the directory itself. */
 	path = archive_path(o, mounts[o->next].target, o->engine->podman ? "" : "/.");
-	engine_http(o->engine, path, &options, o->request);
+	engine_http(o->engine, path, &options, on_read, o->request);
 }
 
 static void on_initialized(const struct engine_answer *answer, void *userdata)
@@ -216,8 +212,11 @@ static void begin_volumes(struct ownership *o)
 static void read_file(struct ownership *o, const char *file, engine_fn fn)
 {
 	_cleanup_free_ char *path = archive_path(o, file, "");
+	const struct http_options options = { .timeout_usec = ENGINE_USEC,
+					      .max = HEADER_MAX + TAR_TEXT_MAX,
+					      .userdata = o };
 
-	engine_ask(o->engine, "GET", path, NULL, ENGINE_USEC, fn, o, o->request);
+	engine_http(o->engine, path, &options, fn, o->request);
 }
 
 static void on_group(const struct engine_answer *answer, void *userdata)

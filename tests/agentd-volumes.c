@@ -30,6 +30,7 @@ static void send_file(struct http_request *request, const char *text)
 {
 	unsigned char archive[2 * TAR_BLOCK] = { 0 };
 
+	HOLDS(request->options.max > TAR_TEXT_MAX && request->options.max < 2 * TAR_TEXT_MAX);
 	tar_header("file", strlen(text), archive);
 	memcpy(archive + TAR_BLOCK, text, strlen(text) + 1);
 	fake_piece(request, 200, (const char *)archive, sizeof(archive));
@@ -129,21 +130,22 @@ static const struct row rows[] = {
 	  .reason = "refusal" },
 	{ "an unreachable engine", DATA, OWNED, INSPECT "retry", .fault = "/json",
 	  .status = -EPIPE },
-	{ "an oversized /etc/passwd", DATA, NEW, INSPECT "GET archive?path=/etc/passwd; failed",
-	  .user = "app", .fault = "passwd", .status = -EFBIG },
+	{ "an oversized /etc/passwd is ignored", DATA, NEW,
+	  INSPECT USERS READ WRITE("1:0 755") "done", .user = "1", .fault = "passwd",
+	  .status = -EFBIG },
 	{ "an unreadable /etc/group", DATA, NEW, INSPECT USERS "failed", .user = "app",
 	  .fault = "group", .status = 500 },
 	{ "a refused initialization", DATA, OWNED, INSPECT "POST init; failed", .podman = true,
 	  .fault = "/init", .status = 404 },
 	{ "a refused read", DATA, OWNED, INSPECT READ "failed", .fault = "/d/.", .status = 500,
 	  .reason = "data: refusal" },
-	{ "a broken read", DATA, OWNED, INSPECT READ "failed", .fault = "/d/.", .status = -EPIPE,
+	{ "a broken read", DATA, OWNED, INSPECT READ "retry", .fault = "/d/.", .status = -EPIPE,
 	  .reason = "data: it broke off" },
 	{ "an answer that is not an archive", DATA, OWNED, INSPECT READ "failed", .fault = "/d/.",
 	  .status = 200, .reason = "invalid" },
 	{ "a refused write", DATA, OWNED, INSPECT READ WRITE("1:2 755") "failed", .fault = "UIDGID",
 	  .status = 300, .reason = "data: refusal" },
-	{ "a broken write", DATA, OWNED, INSPECT READ WRITE("1:2 755") "failed", .fault = "UIDGID",
+	{ "a broken write", DATA, OWNED, INSPECT READ WRITE("1:2 755") "retry", .fault = "UIDGID",
 	  .status = -EPERM, .reason = "data: it broke off" },
 };
 
@@ -252,6 +254,9 @@ static void engine_outage(void)
 	engine.hold = "/archive";
 	pass(SECOND);
 	is_state(WEB, "created", "an outage of the engine does not fail the instance");
+	answer_held("/archive", -EPIPE, NULL);
+	pass(5 * SECOND);
+	is_state(WEB, "created", "nor does an outage while the volume's directory is read");
 	send_directory(awaited("/archive"));
 	answer_held("/archive", 200, NULL);
 	is(engine_state(WEB), "running", "the change is repeated afterwards");
