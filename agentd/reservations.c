@@ -2,6 +2,8 @@
  * instances of other namespaces. */
 #include "agentd/agentd.h"
 
+#include "lib/address.h"
+
 static bool shares(char *const *a, char *const *b, const char **ret)
 {
 	for (; a && *a; a++)
@@ -67,11 +69,9 @@ static int published(const struct reservation *want, const struct instance_use *
 }
 
 /* A candidate is already included in its deploy's reservation. */
-static bool is_reserved(const struct locks *locks, const struct instance_use *use)
+static bool is_reserved(const struct locks *locks, const struct instance_use *use, uint64_t now)
 {
-	const struct lock *lock = map_get(&locks->map, use->ns);
-
-	return lock && lock->held && streq(lock->deploy, use->deploy);
+	return locks_held(locks_get(locks, use->ns), use->deploy, now);
 }
 
 struct tally {
@@ -117,6 +117,17 @@ static int within_capacity(const struct reservation *want, const struct capacity
 	return 0;
 }
 
+/* Unlike port_in(), a port on one address does not match the same port on all addresses. */
+static bool has_port(const struct reservation *reserve, const struct host_port *port)
+{
+	for (size_t i = 0; i < reserve->n_host_ports; i++)
+		if (host_ports_overlap(&reserve->host_ports[i], port) &&
+		    (address_is_any(reserve->host_ports[i].address) ||
+		     !address_is_any(port->address)))
+			return true;
+	return false;
+}
+
 static bool contains(char *const *all, char *const *some)
 {
 	for (; some && *some; some++)
@@ -128,7 +139,7 @@ static bool contains(char *const *all, char *const *some)
 /* Whether the request only renews a reservation. A renewal must not be checked again. Another
  * namespace may have reserved more in the meantime, and its old instances would be counted here
  * although they were excluded when its reservation was checked. */
-static bool is_held(const struct locks *locks, const struct agent_lock *want, uint64_t now)
+static bool is_renewal(const struct locks *locks, const struct agent_lock *want, uint64_t now)
 {
 	const struct lock *lock = locks_get(locks, want->command.ns);
 	const struct reservation *more = &want->reserve;
@@ -137,7 +148,7 @@ static bool is_held(const struct locks *locks, const struct agent_lock *want, ui
 	    more->cpus > lock->reserve.cpus)
 		return false;
 	for (size_t i = 0; i < more->n_host_ports; i++)
-		if (!port_in(&lock->reserve, &more->host_ports[i]))
+		if (!has_port(&lock->reserve, &more->host_ports[i]))
 			return false;
 	return contains(lock->reserve.volumes, more->volumes) &&
 	       contains(lock->reserve.routes, more->routes);
@@ -149,7 +160,7 @@ int reservations_fit(const struct locks *locks, const struct agent_lock *want,
 	struct tally used = { 0, 0, NULL, 0 };
 	int r = 0;
 
-	if (is_held(locks, want, now))
+	if (is_renewal(locks, want, now))
 		return 0;
 	for (struct map_item *i = NULL; (i = map_next(&locks->map, i)) && r == 0;) {
 		const struct lock *other = i->value;
@@ -163,7 +174,7 @@ int reservations_fit(const struct locks *locks, const struct agent_lock *want,
 		const struct instance_use *use = &capacity->uses[i];
 
 		/* Instances in the requesting namespace do not count: the plan may replace them. */
-		if (streq(use->ns, want->command.ns) || is_reserved(locks, use))
+		if (streq(use->ns, want->command.ns) || is_reserved(locks, use, now))
 			continue;
 		count(&used, use->ns, use->memory, use->cpus);
 		r = published(&want->reserve, use, failure);

@@ -366,6 +366,9 @@ static void reservations(void)
 	b.reserve.memory = 100;
 	is_int(reservations_fit(&locks, &b, &capacity, 0, NULL), 0,
 	       "a candidate is counted in its deploy's reservation");
+	b.reserve.memory = 401;
+	ok(reservations_fit(&locks, &b, &capacity, LOCK_TERM_USEC, NULL) < 0,
+	   "and by itself once that reservation has expired");
 	/* The next deploy of c replaces that candidate. */
 	e.command.deploy = (char *)"d10";
 	e.reserve.memory = 300;
@@ -378,6 +381,12 @@ static void reservations(void)
 	refused(&locks, &a, &capacity, "of memory");
 	a.reserve.memory = 300;
 	a.reserve.host_ports = &other;
+	refused(&locks, &a, &capacity, "of memory");
+	other.address = (char *)"10.0.0.1";
+	locks_take(&locks, &a, 0);
+	is_int(reservations_fit(&locks, &a, &capacity, 0, NULL), 0,
+	       "a port on one address is renewed");
+	other.address = NULL;
 	refused(&locks, &a, &capacity, "of memory");
 	locks_clear(&locks);
 }
