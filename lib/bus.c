@@ -584,6 +584,13 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	bus->user = xstrdup(options->user);
 	bus->sealer = sealer_new(server ? server : "local");
 	bus->inbox = sealer_inbox(bus->sealer, options->user ? options->user : "anyone");
+	wildcard = xasprintf("%s.*", bus->inbox);
+	if (subject_check(wildcard) < 0)
+		return failure_set(
+			failure, FAILURE_INVALID, "correct the user name",
+			"cannot sign in to the bus at %s as user '%.64s': the name is too long, or "
+			"contains a space or a control character",
+			options->url, bus->user ? bus->user : "");
 	s = nats_Open(-1);
 	IFOK(s, nats_SetMessageDeliveryPoolSize(1));
 	IFOK(s, natsStatistics_Create(&bus->statistics));
@@ -599,12 +606,13 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	bus->connected = true;
 	r = sd_event_add_io(loop, &bus->source, handoff_event(bus->handoff), EPOLLIN, on_handoff,
 			    bus);
-	if (r < 0)
+	if (r >= 0)
+		r = bus_subscribe(bus, wildcard, on_reply, bus, NULL);
+	if (r < 0) {
+		failure_set(failure, FAILURE_UNREACHABLE, "try again",
+			    "cannot receive from the bus at %s: %s", options->url, strerror(-r));
 		return r;
-	wildcard = xasprintf("%s.*", bus->inbox);
-	r = bus_subscribe(bus, wildcard, on_reply, bus, NULL);
-	if (r < 0)
-		return r;
+	}
 	*ret = steal(bus);
 	return 0;
 }

@@ -640,6 +640,10 @@ static void test_open(void)
 	}
 	memcpy(url, right, sizeof(url));
 	server_start(NULL);
+	bus = open_as("a b", "p", &r, &message);
+	ok(!bus && r == -EINVAL && message && strstr(message, "as user 'a b'"),
+	   "a user name that cannot be part of a subject is refused with a reason");
+	free(steal(message));
 	bus = open_as(NULL, NULL, &r, &message);
 	ok(bus && r == 0 && !message && bus_loop(bus) == loop, "with a server it is opened");
 }
