@@ -1,5 +1,6 @@
 /* Tests that the packet filter's tables are replaced promptly after a change but at a limited rate,
  * and tests the networks in them. */
+#include "tests/fuzz/fake/projection.h"
 #include "tests/lib/surroundings.h"
 
 #include <nftables/libnftables.h>
@@ -75,22 +76,6 @@ void filter_events_free(_unused_ struct filter_events *events)
 
 /* --- the log */
 
-static const struct projection_ops *log_ops;
-static void *log_userdata;
-
-struct projection *projection_new(_unused_ struct bus *bus,
-				  _unused_ const struct projection_options *options,
-				  const struct projection_ops *ops, void *userdata)
-{
-	log_ops = ops;
-	log_userdata = userdata;
-	return NULL;
-}
-
-void projection_free(_unused_ struct projection *projection)
-{
-}
-
 /* A container on another machine has changed its address. */
 static void change(void)
 {
@@ -103,8 +88,8 @@ static void change(void)
 			  "\"address\":\"10.101.2.%d\"}]}",
 			  2 + last++ % 200);
 
-	log_ops->entry(subject, 1, text, strlen(text), log_userdata);
-	log_ops->settled(NULL, log_userdata);
+	fake_entry(agentd->projection, subject, 1, text);
+	fake_settled(agentd->projection);
 	pass(0);
 	/* pass() returns at its deadline, regardless of how long the tables took. */
 	fake_now = MAX2(fake_now, replaced_usec);

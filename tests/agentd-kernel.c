@@ -1,5 +1,6 @@
 /* agentd against the kernel, in a network namespace of its own: the bridge and its ports, the
  * packet filter's tables, forwarding rules, TCP probes, and the health checks of the network. */
+#include "tests/fuzz/fake/projection.h"
 #include "tests/lib/surroundings.h"
 
 #include <arpa/inet.h>
@@ -16,29 +17,13 @@
 #define PORT "'ports':{'http':{'port':8000}}"
 
 static struct deploy_of d1;
-static const struct projection_ops *log_ops;
-static void *log_userdata;
-
-struct projection *projection_new(_unused_ struct bus *bus,
-				  _unused_ const struct projection_options *options,
-				  const struct projection_ops *ops, void *userdata)
-{
-	log_ops = ops;
-	log_userdata = userdata;
-	return NULL;
-}
-
-void projection_free(_unused_ struct projection *projection)
-{
-}
-
 static void log_entry(const char *subject, const char *text)
 {
 	_cleanup_json_ json_t *json = json_of(text);
 	_cleanup_free_ char *data = json_text(json);
 
-	log_ops->entry(subject, 7, data, strlen(data), log_userdata);
-	log_ops->settled(NULL, log_userdata);
+	fake_entry(agentd->projection, subject, 7, data);
+	fake_settled(agentd->projection);
 	pass(2 * SECOND);
 }
 
@@ -118,7 +103,7 @@ static void begin(void)
 	ip("address add 10.101.1.1/24 dev ployz0");
 	ip("link set ployz0 up");
 	world_with_deploy(&d1);
-	log_ops->settled(NULL, log_userdata);
+	fake_settled(agentd->projection);
 	pass(2 * SECOND);
 }
 
@@ -151,7 +136,7 @@ static void ports(void)
 	has_part(nft(links), "\"port0\" . " MAC " . 10.101.1.2",
 		 "a port is bound to its container's addresses");
 	agentd_restart();
-	log_ops->settled(NULL, log_userdata);
+	fake_settled(agentd->projection);
 	pass(2 * SECOND);
 	has_part(nft(links), "\"port0\"", "a restarted agentd finds the port");
 	ip("link set port0 nomaster");
@@ -308,7 +293,7 @@ static void published_ports(void)
 		store_put(STREAM_INTENT, "ployz.v1.intent.policy.shop",
 			  "{\"namespace\":\"shop\",\"ports\":[\"8080\"]}");
 		agentd_restart();
-		log_ops->settled(NULL, log_userdata);
+		fake_settled(agentd->projection);
 		start_web(more);
 		is_state(WEB, "ready", rows[i].publish);
 		if (rows[i].element)
@@ -626,7 +611,7 @@ static void temporary_tables(void)
 	agentd_kill();
 	config_.temporary_filter = true;
 	agentd_begin();
-	log_ops->settled(NULL, log_userdata);
+	fake_settled(agentd->projection);
 	start_web(RUNNING);
 	has_part(nft("list table inet ployz0"), "owner", "temporary tables replace permanent ones");
 	agentd_kill();

@@ -7,9 +7,8 @@
 . tests/lib/apart.sh
 
 version=${NATS_VERSION-2.10.27}
-command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
-[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
-[ -x "$BUILD/nats/$version/nats-server" ] || skip_all "tests/setup/nats-servers $BUILD/nats fetches nats-server $version"
+need_wireguard
+need_nats "$version"
 apart "$0"
 PATH=$BUILD/nats/$version:$PATH
 . tests/lib/meshd.sh

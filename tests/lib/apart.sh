@@ -19,3 +19,14 @@ apart() {
 		. tests/lib/engine.sh && engine_in_place sh "$1"' sh "$1"
 	exit
 }
+
+# Skips the test unless WireGuard can run in user space.
+need_wireguard() {
+	command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+	[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+}
+
+# need_nats VERSION: skips the test unless that version of nats-server has been fetched.
+need_nats() {
+	[ -x "$BUILD/nats/$1/nats-server" ] || skip_all "tests/setup/nats-servers $BUILD/nats fetches nats-server $1"
+}

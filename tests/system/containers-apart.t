@@ -6,8 +6,7 @@
 . tests/lib/engine.sh
 . tests/lib/apart.sh
 
-command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
-[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+need_wireguard
 apart "$0"
 . tests/lib/pair.sh
 

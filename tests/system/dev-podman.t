@@ -4,9 +4,8 @@
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
-command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+need_wireguard
 command -v podman >/dev/null || skip_all 'podman is not installed'
-[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
 apart "$0"
 . tests/lib/lab.sh
 

@@ -6,10 +6,9 @@
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
-command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
-[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+need_wireguard
 # 2.10 does not limit what a leaf link publishes.
-[ -x "$BUILD/nats/2.15.1/nats-server" ] || skip_all "tests/setup/nats-servers $BUILD/nats fetches nats-server 2.15.1"
+need_nats 2.15.1
 apart "$0"
 PATH=$BUILD/nats/2.15.1:$PATH
 

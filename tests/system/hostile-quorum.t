@@ -5,8 +5,7 @@
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
-command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
-[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
+need_wireguard
 apart "$0"
 . tests/lib/cluster.sh
 . tests/lib/crash.sh

@@ -6,9 +6,8 @@
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
-command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
+need_wireguard
 command -v dockerd >/dev/null || skip_all 'there is no dockerd'
-[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
 apart "$0"
 . tests/lib/engine.sh
 . tests/lib/cluster.sh

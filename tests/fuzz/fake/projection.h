@@ -26,6 +26,17 @@ void projection_free(struct projection *projection)
 	free(projection);
 }
 
+static inline void fake_entry(const struct projection *projection, const char *subject,
+			      uint64_t sequence, const char *text)
+{
+	projection->ops->entry(subject, sequence, text, strlen(text), projection->userdata);
+}
+
+static inline void fake_settled(const struct projection *projection)
+{
+	projection->ops->settled(NULL, projection->userdata);
+}
+
 const struct watermark *projection_applied(const struct projection *projection)
 {
 	return &projection->applied;
