@@ -59,17 +59,16 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 {
 	struct run_output *output = userdata;
 	_cleanup_free_ char *text = str_valid(line, size);
-	char *message = xasprintf("%s%s", text, cut ? " … (line truncated)" : "");
+	_cleanup_free_ char *message = xasprintf("%s%s", text, cut ? " … (line truncated)" : "");
 
 	timer_disarm(output->hold);
 	free(output->last);
 	output->last = str_cut(message, REASON_MAX);
 	if (output->window_lines < WINDOW_LINES) {
 		output->window_lines++;
-		forward(output, stream, message);
+		forward(output, stream, steal(message));
 	} else {
 		output->left_out++;
-		free(message);
 	}
 }
 

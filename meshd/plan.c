@@ -8,7 +8,7 @@
 char *plan_name(const char *hostname)
 {
 	struct strbuf name = STRBUF_INIT;
-	char *made;
+	_cleanup_free_ char *made = NULL;
 	size_t n;
 
 	for (const char *p = hostname; *p && *p != '.' && name.size < 63; p++) {
@@ -26,11 +26,7 @@ char *plan_name(const char *hostname)
 	n = strlen(made);
 	while (n > 0 && made[n - 1] == '-')
 		made[--n] = '\0';
-	if (!name_valid(made)) {
-		free(made);
-		made = xstrdup("machine");
-	}
-	return made;
+	return name_valid(made) ? steal(made) : xstrdup("machine");
 }
 
 char *plan_name_attempt(const char *name, unsigned attempt)

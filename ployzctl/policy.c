@@ -31,14 +31,12 @@ struct policy_task {
 static json_t *value_of(const char *key, const char *text)
 {
 	_cleanup_(strv_freep) char **ports = NULL;
-	json_t *value, *list;
+	json_t *list;
 
 	if (!streq(key, "ports")) {
-		value = json_loads(text, JSON_DECODE_ANY, NULL);
-		if (json_is_number(value))
-			return value;
-		json_decref(value);
-		return json_utf8(text);
+		_cleanup_json_ json_t *value = json_loads(text, JSON_DECODE_ANY, NULL);
+
+		return json_is_number(value) ? steal(value) : json_utf8(text);
 	}
 	ports = strv_split(text, ",");
 	list = json_array();

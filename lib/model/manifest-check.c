@@ -62,14 +62,11 @@ static void claim(struct check *c, char *key, char *path, const char *what)
 
 static const char *nearest_port(const struct service *s, const char *name)
 {
-	const char *nearest;
-	const char **names = xcalloc(s->n_ports + 1, sizeof(*names));
+	_cleanup_free_ const char **names = xcalloc(s->n_ports + 1, sizeof(*names));
 
 	for (size_t i = 0; i < s->n_ports; i++)
 		names[i] = s->ports[i].name;
-	nearest = str_nearest(name, names);
-	free(names);
-	return nearest;
+	return str_nearest(name, names);
 }
 
 /* Resolves a port name, and reports an unknown name or a wrong protocol (-1 accepts both). Returns
