@@ -109,7 +109,7 @@ expired() {
 	leave m3
 	reinstall m3
 	within $((short_since + 62 - $(uptime_s))) false
-	refused 'has expired' 'expired|ended' m3 "$(cat "$work/short")"
+	refused 'has expired' '(invite has expired|(invite|token) is no longer valid)' m3 "$(cat "$work/short")"
 	invite "$store" >"$lab/m3/token"
 	arrives m3
 	finish 'm3 joins with a new token'
