@@ -592,6 +592,97 @@ static void record_states(void)
 	world_end();
 }
 
+static void lock_lapses(void)
+{
+	pass(LOCK_TERM_USEC);
+}
+
+static void deploy_resumes(void)
+{
+	ask_ref(SUBJECT_AGENT_STOP, &d1, NEW);
+	ask_ref(SUBJECT_AGENT_RESUME, &d1, OLD);
+}
+
+static void deploy_is_closed(void)
+{
+	open_deploy(&d2, "d0", NAMES_OLD);
+	ask_unlock(&d1);
+}
+
+static void commit_is_late(void)
+{
+	engine.hold = NULL;
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	engine.hold = "/start";
+	write_head(&d1, false, "d1", NAMES_NEW);
+	pass(ABORT_TICK_USEC);
+}
+
+/* agentd exits while the engine has not executed a start; the fact already shows it. */
+static void interrupted_starts(void)
+{
+	static const struct {
+		void (*cause)(void);
+		const char *state, *instance, *after;
+	} rows[] = {
+		{ lock_lapses, "aborted", OLD, "aborted" },
+		{ deploy_resumes, "resumed", OLD, NULL },
+		{ deploy_is_closed, "closed", OLD, NULL },
+		{ commit_is_late, "reversed", NEW, NULL },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		updated();
+		engine.hold = "/start";
+		rows[i].cause();
+		is_record(rows[i].state, rows[i].state);
+		ok(pending("/start"), "  the start is requested at once");
+		agentd_kill();
+		engine.hold = NULL;
+		agentd_begin();
+		is(engine_state(rows[i].instance), "running",
+		   "  a restarted agentd repeats it at once");
+		pass(3 * SECOND);
+		is_record(rows[i].after, "  only an open deploy's presumed abort keeps the record");
+		world_end();
+	}
+}
+
+/* agentd exits before it has completed a command of the deploy. */
+static void interrupted_commands(void)
+{
+	static const struct {
+		enum subject_id command;
+		const char *container;
+	} rows[] = { { SUBJECT_AGENT_STOP, "exited" }, { SUBJECT_AGENT_DRAIN, "running" } };
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		one_committed();
+		open_deploy(&d1, "d0", NAMES_OLD);
+		take_lock(&d1);
+		engine.hold = "/stop";
+		ask_ref(rows[i].command, &d1, OLD);
+		agentd_kill();
+		engine.hold = NULL;
+		agentd_begin();
+		is(engine_state(OLD), rows[i].container,
+		   "a restarted agentd repeats a stop, and only a stop");
+		world_end();
+	}
+	updated();
+	ask_ref(SUBJECT_AGENT_STOP, &d1, NEW);
+	engine.hold = "/start";
+	store.full = true;
+	ask_ref(SUBJECT_AGENT_RESUME, &d1, OLD);
+	is_state(OLD, "stopped", "a resume that is not in the facts");
+	agentd_kill();
+	engine.hold = NULL;
+	store.full = false;
+	agentd_begin();
+	is_state(OLD, "unready", "is repeated from the record");
+	world_end();
+}
+
 int main(void)
 {
 	holder_dies();
@@ -618,5 +709,7 @@ int main(void)
 	port_moves();
 	unsaved();
 	record_states();
+	interrupted_starts();
+	interrupted_commands();
 	return surroundings_done();
 }

@@ -537,6 +537,113 @@ static void command_without_container(void)
 	world_end();
 }
 
+static void command_events(void)
+{
+	static const struct {
+		const char *action, *state;
+		bool copy; /* the event is about another container with the same labels */
+	} rows[] = {
+		{ "rename", "starting", false }, { "die", "stopped", false },
+		{ "destroy", NULL, false },	 { "die", "starting", true },
+		{ "destroy", "starting", true },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		world_with_deploy(&d1);
+		ask_run();
+		engine_event(rows[i].copy ? engine_make("copy", engine_find(RUN)->labels)
+					  : engine_find(RUN),
+			     rows[i].action);
+		settle();
+		is_state(RUN, rows[i].state, rows[i].action);
+		world_end();
+	}
+}
+
+static void cancelled_commands(void)
+{
+	static const char *const holds[] = { "/volumes/", "/containers/create" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(holds); i++) {
+		world_with_deploy(&d1);
+		strv_push(&engine.volumes, xstrdup("ployz.shop.data"));
+		engine.hold = holds[i];
+		for (int again = 0; again <= 1; again++) {
+			take_lock(&d1);
+			ask(SUBJECT_AGENT_RUN,
+			    "{%s,'volumes':{'data':{}},'service':{'name':'web','image':'x','pre_"
+			    "deploy':{"
+			    "'command':['x']},'mounts':[{'volume':'data','target':'/d'}]}}",
+			    command(&d1));
+			has_part(answer.text,
+				 again ? "\"failed\",\"exit_code\":-1," : "\"running\"",
+				 "a command whose lock ends before its start fails");
+			ask_unlock(&d1);
+			release();
+		}
+		is_asked("/start", 0, "  and is not started");
+		world_end();
+	}
+}
+
+static void probes_end(void)
+{
+	static const enum subject_id commands[] = { SUBJECT_AGENT_DRAIN, SUBJECT_AGENT_STOP };
+
+	for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+		world_with_web(HTTP ",'path':'/'}}");
+		engine.hold = "http://10.";
+		ask_ref(commands[i], &d1, WEB);
+		for (int second = 0; second < 10 && !pending("http://10."); second++)
+			pass(SECOND);
+		ok(!pending("http://10."), "an instance that is out of service is not probed");
+		world_end();
+	}
+}
+
+static void failed_instances(void)
+{
+	static const struct {
+		int status;
+		size_t warnings;
+		bool repeated;
+	} rows[] = { { 204, 0, false }, { 404, 0, false }, { 500, 1, false }, { -EPERM, 0, true } };
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		engine.sick = true;
+		engine.hold = "/stop";
+		world_with_web(HTTP ",'path':'/'}}");
+		answer_held("/stop", rows[i].status, NULL);
+		is_logged(WEB, rows[i].warnings,
+			  "only a refused stop of a failed instance is logged");
+		pass(SECOND);
+		is_int(!!pending("/stop"), rows[i].repeated,
+		       "  only an unanswered one is repeated");
+		world_end();
+	}
+}
+
+static void lost_before_start(void)
+{
+	world_with_deploy(&d1);
+	engine.hold = "/containers/create";
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(SECOND);
+	agentd_restart();
+	is_state(WEB, "pulling", "a restart keeps an instance that has no container yet");
+	engine.hold = NULL;
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(3 * SECOND);
+	is_state(WEB, "ready", "a repeated request starts it");
+	is_field("address", "\"10.101.1.2\"", "with its address");
+	agentd_kill();
+	engine_remove(WEB);
+	agentd_begin();
+	is_state(WEB, "gone", "a container that was removed while agentd was down is gone");
+	is_field("container", NULL, "and its id is dropped");
+	world_end();
+}
+
 int main(void)
 {
 	events();
@@ -555,5 +662,10 @@ int main(void)
 	command_limits();
 	other_namespaces();
 	command_without_container();
+	command_events();
+	cancelled_commands();
+	probes_end();
+	failed_instances();
+	lost_before_start();
 	return surroundings_done();
 }

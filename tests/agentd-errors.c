@@ -123,7 +123,7 @@ static void refused_steps(void)
 			pass(SECOND);
 			ask_run("");
 			has_part(answer.text, rows[i].run, "  a pre_deploy command fails too");
-			lacks_part(answer.text, "\"exit_code\":0", "  without an exit code");
+			has_part(answer.text, "\"exit_code\":-1,", "  without an exit code");
 			is(engine_state(RUN), "none", "  and leaves no container");
 			ok(!published("shop", RUN), "  and no fact");
 		}
@@ -174,6 +174,7 @@ static void refused_ends(void)
 	ask_run("");
 	has_part(answer.text, "did not create is already named " RUN,
 		 "a foreign container has a command's name");
+	has_part(answer.text, "\"exit_code\":-1,", "the command has no exit code");
 	is(engine_state(RUN), "created", "it is left alone");
 	world_end();
 
@@ -557,6 +558,7 @@ static void full_network(void)
 	ask_run("");
 	ask_run("");
 	has_part(answer.text, network_full, "so does a pre_deploy command");
+	has_part(answer.text, "\"exit_code\":-1,", "without an exit code");
 	is_asked("/containers/create", 0, "no container is created");
 	world_end();
 }

@@ -710,6 +710,39 @@ static void pre_deploy_ends(void)
 	world_end();
 }
 
+/* An append is stored, but its answer is lost. */
+static void lose_answer(void)
+{
+	world_with_deploy(&d1);
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(3 * SECOND);
+	store.lost = true;
+	store.appends = 0;
+	ask_ref(SUBJECT_AGENT_DRAIN, &d1, WEB);
+	store.lost = false;
+}
+
+static void unknown_outcomes(void)
+{
+	lose_answer();
+	store.away = true;
+	pass(FACTS_APPEND_USEC);
+	store_time_out();
+	pass(0);
+	store.away = false;
+	pass(5 * SECOND);
+	ok(facts_sequence(agentd->facts, facts_get(agentd->facts, WEB)) == store.facts,
+	   "an append is recognised even after its deadline");
+	is_int((long long)store.appends, 1, "and is not repeated");
+	world_end();
+
+	lose_answer();
+	foreign_entry("other");
+	pass(5 * SECOND);
+	ok(facts_refused(agentd->facts, NULL), "another machine's entry after it reveals a clone");
+	world_end();
+}
+
 int main(void)
 {
 	query();
@@ -730,5 +763,6 @@ int main(void)
 	pre_deploy_restarts();
 	pre_deploy_sweep();
 	pre_deploy_ends();
+	unknown_outcomes();
 	return surroundings_done();
 }

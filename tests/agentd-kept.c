@@ -79,6 +79,25 @@ static int remove_one(const char *path, _unused_ const struct stat *st, _unused_
 	return remove(path);
 }
 
+static void line_limits(void)
+{
+	static char line[2049];
+
+	memset(line, 'x', sizeof(line));
+	for (size_t size = 2048; size <= 2049; size++) {
+		_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
+
+		last_lines_add(size == 2048 ? "stdout" : "stderr", line, size, false, &last);
+		is_int((long long)last.frames.size, 8 + 2048 + 1, "a line is kept with 2048 bytes");
+		is_int(last.frames.text[8 + 2047] == 'x', size == 2048,
+		       "  a longer one ends with a mark");
+		is_int(last.frames.text[0], size == 2048 ? 1 : 2, "  its frame has its stream");
+		for (int i = 0; i < 200; i++)
+			last_lines_add("stdout", "", 0, false, &last);
+		is_int((long long)last.frames.size, 200 * (8 + 1), "  200 lines are kept");
+	}
+}
+
 int main(void)
 {
 	if (!mkdtemp(state))
@@ -88,5 +107,6 @@ int main(void)
 	last_lines_clear(&small);
 	last_lines_clear(&large);
 	nftw(state, remove_one, 4, FTW_DEPTH | FTW_PHYS);
+	line_limits();
 	return tap_done();
 }

@@ -16,17 +16,29 @@ static void test_users(void)
 	static const struct {
 		const char *user, *expected; /* NULL: unknown */
 	} rows[] = {
-		{ "app", "1000:100 0" },    { "1000", "1000:100 0" },
-		{ "5", "5:0 0" },	    { "5:6", "5:6 0" },
-		{ "app:web", "1000:33 0" }, { "app:", "1000:100 0" },
-		{ ":web", "0:33 0" },	    { "ap", NULL },
-		{ "app:none", NULL },	    { "bad", NULL },
+		{ "app", "1000:100 0" },
+		{ "1000", "1000:100 0" },
+		{ "5", "5:0 0" },
+		{ "5:6", "5:6 0" },
+		{ "app:web", "1000:33 0" },
+		{ "app:", "1000:100 0" },
+		{ ":web", "0:33 0" },
+		{ "ap", NULL },
+		{ "app:none", NULL },
+		{ "bad", NULL },
 		{ "short", NULL },
+		{ "0:0", "0:0 0" },
+		{ "root", "0:0 0" },
+		{ "root:root", "0:0 0" },
+		{ "4294967294", "4294967294:0 0" },
+		{ "4294967295", NULL },
+		{ "-1", NULL },
+		{ "5:-1", NULL },
 	};
 	struct file_access ids = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		if (user_resolve(rows[i].user, passwd, "web:x:33:app\n", &ids) == 0)
+		if (user_resolve(rows[i].user, passwd, "web:x:33:app\nroot:x:0", &ids) == 0)
 			is_access(ids, rows[i].expected, rows[i].user);
 		else
 			is(NULL, rows[i].expected, rows[i].user);
@@ -47,6 +59,7 @@ static void test_volumes(void)
 		{ "or the image sets an owner", NULL, NULL, &user, { 9, 9, 0755 }, "9:9 755" },
 		{ "or all users can write", NULL, NULL, &user, { 0, 0, 01777 }, "0:0 1777" },
 		{ "or the user's group can write", NULL, NULL, &user, { 0, 6, 0775 }, "0:6 775" },
+		{ "not only read", NULL, NULL, &user, { 0, 6, 0755 }, "5:6 755" },
 		{ "another group does not count", NULL, NULL, &user, { 0, 7, 0775 }, "5:6 775" },
 		{ "owner overrides the user", "1:2", NULL, &user, { 0, 0, 0700 }, "1:2 700" },
 		{ "perm keeps the owner", NULL, "2750", NULL, { 0, 3, 0755 }, "0:3 2750" },

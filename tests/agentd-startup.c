@@ -2,6 +2,7 @@
  * containers that agentd starts after a reboot. */
 #include "tests/lib/surroundings.h"
 
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 static struct deploy_of d1;
@@ -427,6 +428,19 @@ static void with_key(void)
 	directory_remove(directory);
 }
 
+/* A hard limit cannot be raised again, so this test is the last one. */
+static void inherited_limits(void)
+{
+	struct container_context context;
+
+	world_begin();
+	HOLDS(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ 100, 200 }) == 0);
+	container_context_fill(agentd, &context);
+	is_int((long long)context.nofile, 200,
+	       "containers get at most agentd's hard limit of files");
+	world_end();
+}
+
 int main(void)
 {
 	umask(022);
@@ -439,5 +453,6 @@ int main(void)
 	saved_records();
 	reboots();
 	with_key();
+	inherited_limits();
 	return surroundings_done();
 }

@@ -291,6 +291,7 @@ static void refused_sizes(void)
 	} rows[] = {
 		{ "no configuration", -1, 0, 1ull << 40, "configuration" },
 		{ "an oversized configuration", (1 << 20) + 1, 0, 1ull << 40, "configuration" },
+		{ "the smallest configuration", 1, 0, 1ull << 40, NULL },
 		{ "the largest configuration", 1 << 20, 0, 1ull << 40, NULL },
 		{ "a missing layer", 0, -1, 1ull << 40, "8 GiB" },
 		{ "an oversized layer", 0, 8ll << 30, 1ull << 40, "8 GiB" },
@@ -307,7 +308,7 @@ static void refused_sizes(void)
 			    rows[i].config ? rows[i].config : (int64_t)strlen(config),
 			    rows[i].top ? rows[i].top : (int64_t)strlen(TOP));
 		fd = accept_copy();
-		if (!result)
+		if (!rows[i].config)
 			serve_config(fd);
 		if (rows[i].error) {
 			has_part(result, rows[i].error, rows[i].name);

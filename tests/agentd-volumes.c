@@ -219,6 +219,8 @@ static void before_start(bool run)
 	is_asked("/start", 0, "and prevents the start");
 	order(run, OWNED);
 	has_part(answer.text, "data: refusal", "the deploy gets the reason");
+	if (run)
+		has_part(answer.text, "\"exit_code\":-1,", "and no exit code");
 	world_end();
 
 	begin("/archive");
@@ -233,6 +235,8 @@ static void before_start(bool run)
 	order(run, OWNED);
 	order(run, OWNED);
 	has_part(answer.text, "ployz.shop.data", "a missing volume is named");
+	if (run)
+		has_part(answer.text, "\"exit_code\":-1,", "without an exit code");
 	is_asked("/containers/create", 0, "and no container is created");
 	world_end();
 

@@ -178,6 +178,8 @@ static const struct row parts[] = {
 	{ ROW("no cpus are available on an overcommitted machine", "m1 cpus=1", NULL, NULL,
 	      WEB(CPUS(1)), " 0 "),
 	  .other = OTHER(CPUS(2)), .other_running = "blog.0@m1=ready" },
+	{ ROW("a replacement uses capacity too", "m1", WEB(MEMORY("1G")), "web.0@m1=ready",
+	      WEB(MEMORY("2G") REPLICAS(2)), "refused services.web.resources.memory") },
 	{ ROW("a cluster without machines refuses a slot", "", NULL, NULL, WEB(""), "slot 0") },
 	{ ROW("and a global service", "", NULL, NULL, WEB(GLOBAL), "refused services.web: ") },
 	{ ROW("a route's port is taken on one machine", "m1 port=9:a/b; m2", NULL, NULL,
