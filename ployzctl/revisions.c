@@ -41,6 +41,11 @@ static int not_kept(const struct revision_list *list, const char *ns, int64_t wa
 				   "cannot find a revision of namespace %s before revision %lld: "
 				   "the store has no earlier revision",
 				   ns, (long long)last);
+	if (first == last)
+		return failure_set(
+			failure, FAILURE_NOT_FOUND, hint,
+			"cannot find revision %lld of namespace %s: only revision %lld is kept",
+			(long long)wanted, ns, (long long)last);
 	return failure_set(
 		failure, FAILURE_NOT_FOUND, hint,
 		"cannot find revision %lld of namespace %s: only revisions %lld to %lld are kept",
