@@ -24,7 +24,7 @@ stranger=$started
 within 10 grep bound "$work/stranger.log" || bail "$(cat "$work"/*.log)"
 
 cluster_start
-like "$(cat "$work/dev.log")" 'running, but not ready: dnsd: containers cannot resolve names: .*; stop it' \
+like "$(cat "$work/dev.log")" 'running, but not ready: dnsd: containers cannot resolve names: .*; find the process' \
 	'with port 53 taken, dev prints the problem'
 unlike "$(cat "$work/dev.log")" '^ready' 'and is not ready'
 since=$(since_of 'cannot resolve')

@@ -230,7 +230,7 @@ sizes() {
 	for file in objects nested; do
 		run as operator request "ployz.v1.$machine.meshd.store.compact" "@$work/$file"
 		refused "operator: a request of $(wc -c <"$work/$file") bytes, $file" 'counted before it is decoded' \
-			expr "$out" : '.*cannot decode request store.compact: the request is larger than'
+			expr "$out" : '.*cannot decode request store.compact: the request \(is larger\|has more\) than'
 		ok "$version: the log of meshd names who and what" within 5 says \
 			"refused store.compact from user operator on machine $machine: "
 	done

@@ -145,7 +145,7 @@ refused 'cancelling a deploy of any namespace' scope 'no scope for every namespa
 perl -e 'printf q({"manifest":{"namespace":"shop","services":{"web":{"image":"x","ports":{"a":{"port":80}},
 	"routes":[{"http":{"port":"a","hosts":[%s]}}]}}}}), join ",", map { "\"h$_.test\"" } 1 .. 60000' >"$work/hosts"
 run env BUS_SIGN="$bob" bus "$url" "operator:$(secret operator)" request "ployz.v1.$machine.placerd.plan" "@$work/hosts" 3
-refused '60000 hosts that make placerd stand still' 'limits of a manifest' 'more than|limit'
+refused '60000 hosts that make placerd stand still' 'limits of a manifest' 'larger than|more than|limit'
 ctl "$bob" store compact --yes
 refused 'store compact' scope 'operator bob has no scope for the cluster'
 exits 6 'with the exit code of a refusal'

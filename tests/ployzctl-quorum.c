@@ -29,7 +29,7 @@ static const struct {
 	{ quorum_machines_table, "abcd", "abc", "c:down",
 	  "|c unknown - - - - does not answer|d - " },
 	{ quorum_streams_table, "abc", "bca", "", "|PLOYZ_INTENT 5000 b 3 3 0|" },
-	{ upgrade_table, "abcd", "abc", "", "UPGRADE|d 1 2.10 - -|b 1 2.10 follower " },
+	{ upgrade_table, "abcd", "abc", "", "UPGRADING|d 1 2.10 - -|b 1 2.10 follower " },
 	{ upgrade_table, "abc", "abc", "", "quorum step-down c|a 1 2.10 leader " },
 	{ upgrade_table, "ab", "a", "b:down",
 	  "|b - - - start it|a 1 2.10 leader let running deploys finish" },

@@ -223,7 +223,7 @@ static void test_hosts(void)
 		{ "system=debian\nrelease=9\nsystemd=252\napt=yes\n", "Debian 9 is too old" },
 		{ "system=ubuntu\nrelease=22.04\nsystemd=249\napt=yes\n", "systemd 252" },
 		{ "", "systemd 252" },
-		{ "systemd=252\nversion=0.1.9\n", "Ployz 0.1.9 is too old" },
+		{ "systemd=252\nversion=0.1.9\n", "version 0.1.9 is too old" },
 		{ "systemd=252\n", "neither Ployz nor apt-get" },
 		{ "systemd=252\nversion=0.2.0\nmachine=abc\n", "another cluster" },
 	};
