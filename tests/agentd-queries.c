@@ -615,6 +615,23 @@ static void stream_ends(void)
 	world_end();
 }
 
+static void without_lock(void)
+{
+	struct deploy_of d2 = { "d2", 6, 0 };
+
+	world_with_deploy(&d1);
+	ask_unlock(&d1);
+	ask(SUBJECT_AGENT_PROBE, "{%s,'instances':['a']}", command(&d1));
+	is_answer("ok", "a probe needs no lock");
+	engine.hold = "/images/x";
+	ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'x'}", command(&d1));
+	ok(pending("/images/x"), "nor does the inspection of an image");
+	open_deploy(&d2, NULL, "");
+	take_lock(&d2);
+	ok(!pending("/images/x"), "which the next deploy cancels");
+	world_end();
+}
+
 int main(void)
 {
 	engine_description();
@@ -638,5 +655,6 @@ int main(void)
 	repeated_entries();
 	shutdown_waits();
 	stream_ends();
+	without_lock();
 	return surroundings_done();
 }
