@@ -6,12 +6,9 @@
  * Docker reserves for user rules. Without that chain they go into FORWARD, whose policy may be
  * DROP. The tables of filter-rules.c have already enforced isolation at that point. */
 #include "agentd/agentd.h"
-
-#include <nftables/libnftables.h>
+#include "lib/nftables.h"
 
 #define TABLE "ip filter"
-
-DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
 
 static const char *const chains[] = { "DOCKER-USER", "FORWARD" };
 
@@ -110,13 +107,9 @@ static int change(struct nft_ctx *nft, const char *chain, const json_t *list, co
 
 int forward_set(const char *bridge, const char *mesh, bool permit)
 {
-	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nftables_new();
 	int r = 0;
 
-	if (!nft)
-		mem_exhausted();
-	nft_ctx_buffer_error(nft);
-	nft_ctx_buffer_output(nft);
 	nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_HANDLE);
 	for (size_t i = 0; i < ARRAY_SIZE(chains); i++) {
 		_cleanup_json_ json_t *list = list_chain(nft, chains[i]);

@@ -2,15 +2,13 @@
  * machine's containers. The tables remain when agentd exits. */
 #include "agentd/agentd.h"
 #include "lib/address.h"
+#include "lib/nftables.h"
 
-#include <nftables/libnftables.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #define GROUP_BASE 0x5000u /* base nflog group; the subnet's third octet is added */
 #define NEEDS "give agentd CAP_NET_ADMIN, or set `isolation = off`"
-
-DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
 
 struct filter {
 	struct agentd *agentd;
@@ -56,19 +54,6 @@ static void on_idle(void *userdata)
 	daemon_keep_memory(false);
 }
 
-/* Returns the first line of the libnftables error, without the quoted rules; owned by the
- * caller. */
-static char *nft_reason(struct nft_ctx *nft)
-{
-	const char *text = nft_ctx_get_error_buffer(nft);
-	const char *error = text ? strstr(text, "Error: ") : NULL;
-
-	if (!error)
-		return xstrdup("the kernel rejected the rules");
-	error += strlen("Error: ");
-	return xstrndup(error, strcspn(error, "\n"));
-}
-
 static void set_error(struct filter *filter, char *error)
 {
 	_cleanup_free_ char *old = steal(filter->error);
@@ -106,7 +91,7 @@ static void install(struct filter *filter, const char *rules)
 	}
 	free(steal(filter->rules));
 	filter->touched = true;
-	reason = nft_reason(filter->nft);
+	reason = nftables_reason(filter->nft);
 	set_error(filter, xasprintf("cannot change the packet filter's tables %s: %s; " NEEDS,
 				    bridge, reason));
 }
@@ -133,17 +118,6 @@ static void save(void *userdata)
 		log_errno(LOG_WARNING, r, "cannot write %s; retrying after the next change", path);
 }
 
-static struct nft_ctx *nft_new(void)
-{
-	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
-
-	if (!nft)
-		mem_exhausted();
-	nft_ctx_buffer_error(nft);
-	nft_ctx_buffer_output(nft);
-	return nft;
-}
-
 /* Returns 0, even if the file does not exist, or a negative errno after logging the reason. */
 static int load(struct nft_ctx *nft, const struct agentd_config *config)
 {
@@ -155,14 +129,14 @@ static int load(struct nft_ctx *nft, const struct agentd_config *config)
 	}
 	if (nft_run_cmd_from_filename(nft, path) == 0)
 		return 0;
-	reason = nft_reason(nft);
+	reason = nftables_reason(nft);
 	log_error("cannot restore the packet filter from %s: %s", path, reason);
 	return -EIO;
 }
 
 int filter_restore(const struct agentd_config *config)
 {
-	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nft_new();
+	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nftables_new();
 
 	return load(nft, config);
 }
@@ -391,7 +365,7 @@ int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filte
 	filter->save = timer_new(agentd->daemon->loop, save, filter);
 	filter->retry = timer_new(agentd->daemon->loop, update, filter);
 	filter->idle = timer_new(agentd->daemon->loop, on_idle, filter);
-	filter->nft = nft_new();
+	filter->nft = nftables_new();
 	if (agentd_mesh(config)) {
 		filter->forward = timer_new(agentd->daemon->loop, permit_forward, filter);
 		timer_arm(filter->forward, 0);

@@ -9,6 +9,7 @@
  *   file        small files read and written whole
  *   address     IPv4 or IPv6 address and port
  *   netlink     requests to the kernel
+ *   nftables    contexts and errors of libnftables
  *   terminal    output without characters that control a terminal
  *   log         journal fields, or a line on stderr
  *   secret      values encrypted for chosen recipients

@@ -1,39 +1,22 @@
 /* Replaces one of meshd's tables in the packet filter. */
 #include "meshd/meshd.h"
+#include "lib/nftables.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
-#include <nftables/libnftables.h>
-
-/* Returns the first line of the libnftables error; the rest only quotes the rules. The caller frees
- * the result. */
-static char *reason_of(struct nft_ctx *nft)
-{
-	const char *text = nft_ctx_get_error_buffer(nft);
-	const char *error = text ? strstr(text, "Error: ") : NULL;
-
-	if (!error)
-		return xstrdup("the kernel rejected the rules");
-	error += strlen("Error: ");
-	return xstrndup(error, strcspn(error, "\n"));
-}
 
 /* libnftables allocates several megabytes; this function returns that memory to the kernel when it
  * is done. */
 int filter_apply(const char *rules, const char *what, struct failure *failure)
 {
-	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	struct nft_ctx *nft = nftables_new();
 	_cleanup_free_ char *reason = NULL;
 	int r = 0;
 
-	if (!nft)
-		mem_exhausted();
-	nft_ctx_buffer_error(nft);
-	nft_ctx_buffer_output(nft);
 	if (nft_run_cmd_from_buffer(nft, rules) != 0) {
-		reason = reason_of(nft);
+		reason = nftables_reason(nft);
 		r = failure_set(
 			failure, FAILURE_FAILED,
 			"check that meshd has CAP_NET_ADMIN and that the kernel supports nf_tables",

@@ -3,11 +3,11 @@
 #include <libmnl/libmnl.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
-#include <nftables/libnftables.h>
 #include <unistd.h>
 
 #include "lib/netlink.h"
 #include "ployzctl/setup/setup.h"
+#include "lib/nftables.h"
 
 #define WIREGUARD_SOCKETS "/run/wireguard"
 
@@ -50,18 +50,12 @@ char *rules_removal(const json_t *ruleset, const struct site_config *settings)
 	return strbuf_steal(&commands);
 }
 
-DEFINE_CLEANUP(struct nft_ctx, nft_ctx_free);
-
 int remove_rules(const struct site_config *settings, struct failure *failure)
 {
-	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nftables_new();
 	_cleanup_json_ json_t *ruleset = NULL;
 	_cleanup_free_ char *commands = NULL;
 
-	if (!nft)
-		mem_exhausted();
-	nft_ctx_buffer_error(nft);
-	nft_ctx_buffer_output(nft);
 	nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_HANDLE);
 	if (nft_run_cmd_from_buffer(nft, "list ruleset") == 0)
 		ruleset = json_loads(nft_ctx_get_output_buffer(nft), 0, NULL);
