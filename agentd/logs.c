@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <sodium.h>
 
 /* One client's stream: the output of a set of instances, each with its own request to the
  * engine. */
@@ -119,14 +118,6 @@ static void on_term(void *userdata)
 	deferred_schedule(stream->finish);
 }
 
-static char *base64(const char *data, size_t size)
-{
-	size_t capacity = sodium_base64_ENCODED_LEN(size, sodium_base64_VARIANT_ORIGINAL);
-
-	return sodium_bin2base64(xmalloc(capacity), capacity, (const unsigned char *)data, size,
-				 sodium_base64_VARIANT_ORIGINAL);
-}
-
 static void on_line(const char *name, const char *line, size_t size, bool cut, void *userdata)
 {
 	struct log_tail *tail = userdata;
@@ -142,7 +133,7 @@ static void on_line(const char *name, const char *line, size_t size, bool cut, v
 	progress.stream = xstrdup(name);
 	progress.message = str_valid(line, size);
 	if (strlen(progress.message) != size || memcmp(progress.message, line, size) != 0)
-		progress.bytes = base64(line, size);
+		progress.bytes = base64_text(line, size);
 	if (cut) {
 		char *more = xasprintf("%s … (line truncated at %d KiB)", progress.message,
 				       LINE_MAX_BYTES / 1024);

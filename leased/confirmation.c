@@ -74,12 +74,8 @@ static void ask(struct confirmation *confirmation, struct confirming *item)
 static void take_unserved(struct rollout *r, const struct confirming *item,
 			  const struct applied *applied)
 {
-	for (char **route = applied->unserved; route && *route; route++) {
-		_cleanup_free_ char *text = xasprintf("%s (machine %s)", *route, item->machine);
-
-		if (!strv_contains(r->unserved, text))
-			strv_push(&r->unserved, steal(text));
-	}
+	for (char **route = applied->unserved; route && *route; route++)
+		strv_push_unique(&r->unserved, xasprintf("%s (machine %s)", *route, item->machine));
 }
 
 static void take(struct confirmation *confirmation, struct confirming *item)

@@ -16,15 +16,10 @@ static void reserve_ports(const struct rollout *r, const struct service *service
 static void reserve_volumes(const struct rollout *r, const struct service *service,
 			    struct reservation *reserve)
 {
-	for (size_t i = 0; i < service->n_mounts; i++) {
-		_cleanup_free_ char *volume = NULL;
-
-		if (!service->mounts[i].volume)
-			continue;
-		volume = xasprintf("%s/%s", r->ns, service->mounts[i].volume);
-		if (!strv_contains(reserve->volumes, volume))
-			strv_push(&reserve->volumes, steal(volume));
-	}
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (service->mounts[i].volume)
+			strv_push_unique(&reserve->volumes,
+					 xasprintf("%s/%s", r->ns, service->mounts[i].volume));
 }
 
 struct reservation *participants_reserve(const struct rollout *r, const char *machine)

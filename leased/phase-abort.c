@@ -15,8 +15,7 @@ static void remove_run(struct rollout *r, const struct run *run)
 /* `ployzctl logs` uses this list to find the retained output of the removed instances. */
 static void note_aborted(struct rollout *r, const struct service *service)
 {
-	if (!strv_contains(r->record->aborted, service->name))
-		strv_push(&r->record->aborted, xstrdup(service->name));
+	strv_push_unique(&r->record->aborted, xstrdup(service->name));
 }
 
 enum phase_result phase_abort_start(struct rollout *r)

@@ -16,14 +16,6 @@ _Static_assert(SECRET_KEY_BYTES == crypto_box_SECRETKEYBYTES &&
 		       SECRET_KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES,
 	       "all keys must have the same length");
 
-static char *encode(const unsigned char *bytes, size_t size)
-{
-	size_t length = sodium_base64_encoded_len(size, sodium_base64_VARIANT_ORIGINAL);
-	char *text = xmalloc(length);
-
-	return sodium_bin2base64(text, length, bytes, size, sodium_base64_VARIANT_ORIGINAL);
-}
-
 /* Returns false if the text is not valid base64 or decodes to more than `max` bytes. */
 static bool decode(const char *text, unsigned char *bytes, size_t max, size_t *ret_size)
 {
@@ -49,7 +41,7 @@ char *secret_private_key(void)
 
 	crypto_prepare();
 	randombytes_buf(key, sizeof(key));
-	text = encode(key, sizeof(key));
+	text = base64_text(key, sizeof(key));
 	sodium_memzero(key, sizeof(key));
 	return text;
 }
@@ -62,7 +54,7 @@ char *secret_public_key(const char *private_key)
 	crypto_prepare();
 	if (decode_exactly(private_key, secret, sizeof(secret)) &&
 	    crypto_scalarmult_base(public, secret) == 0)
-		text = encode(public, sizeof(public));
+		text = base64_text(public, sizeof(public));
 	sodium_memzero(secret, sizeof(secret));
 	return text;
 }
@@ -89,7 +81,7 @@ char *secret_seal(const struct secret_about *about, const void *value, size_t si
 	crypto_aead_xchacha20poly1305_ietf_encrypt(sealed + NONCE_BYTES, &length, value, size,
 						   (const unsigned char *)data, strlen(data), NULL,
 						   sealed, ret_key->bytes);
-	return encode(sealed, NONCE_BYTES + length);
+	return base64_text(sealed, NONCE_BYTES + length);
 }
 
 int secret_open(const struct secret_about *about, const char *sealed,
@@ -123,7 +115,7 @@ char *secret_wrap(const struct secret_value_key *key, const char *public_key)
 	if (!decode_exactly(public_key, public, sizeof(public)) ||
 	    crypto_box_seal(wrapped, key->bytes, sizeof(key->bytes), public) < 0)
 		return NULL;
-	return encode(wrapped, sizeof(wrapped));
+	return base64_text(wrapped, sizeof(wrapped));
 }
 
 int secret_unwrap(const char *wrapped, const char *private_key, struct secret_value_key *ret)

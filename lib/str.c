@@ -384,6 +384,14 @@ char *hex_text(const void *bytes, size_t size)
 	return sodium_bin2hex(text, 2 * size + 1, bytes, size);
 }
 
+char *base64_text(const void *bytes, size_t size)
+{
+	size_t length = sodium_base64_encoded_len(size, sodium_base64_VARIANT_ORIGINAL);
+
+	return sodium_bin2base64(xmalloc(length), length, bytes, size,
+				 sodium_base64_VARIANT_ORIGINAL);
+}
+
 char *hex_random(size_t size)
 {
 	_cleanup_free_ unsigned char *bytes = xmalloc(size);
@@ -442,6 +450,14 @@ void strv_push(char ***v, char *s)
 	*v = xrealloc(*v, n + 2, sizeof(char *));
 	(*v)[n] = s;
 	(*v)[n + 1] = NULL;
+}
+
+void strv_push_unique(char ***v, char *s)
+{
+	if (strv_contains(*v, s))
+		free(s);
+	else
+		strv_push(v, s);
 }
 
 void strv_add(char ***v, size_t *count, char *s)

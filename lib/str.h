@@ -69,6 +69,8 @@ char *id_new(void);
 char *hash_hex(const void *data, size_t size);
 /* Encodes the bytes as 2 * `size` hex digits; the caller owns the result. */
 char *hex_text(const void *bytes, size_t size);
+/* Encodes the bytes as standard base64 with padding; the caller owns the result. */
+char *base64_text(const void *bytes, size_t size);
 /* Returns `size` random bytes as hex digits, for a new key or password. */
 char *hex_random(size_t size);
 /* Call this before any other use of libsodium. It aborts if there is no source of random numbers,
@@ -86,6 +88,8 @@ bool strv_contains(char *const *v, const char *s);
 char **strv_copy(char *const *v);
 /* Takes ownership of `s`. */
 void strv_push(char ***v, char *s);
+/* Like strv_push(), but frees `s` instead if the list already contains it. */
+void strv_push_unique(char ***v, char *s);
 /* Like strv_push(), in amortised constant time. The list must have been built only with this
  * function; *count is its length. */
 void strv_add(char ***v, size_t *count, char *s);

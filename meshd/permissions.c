@@ -92,22 +92,14 @@ static const char *const mirroring[] = { "STREAM.INFO.%s",
 					 NULL };
 static const char *const snapshot[] = { "STREAM.SNAPSHOT.%s", NULL };
 
-static void add(char ***list, char *subject)
-{
-	if (strv_contains(*list, subject))
-		free(subject);
-	else
-		strv_push(list, subject);
-}
-
 static void add_api(char ***publish, const char *prefix, const char *const *verbs,
 		    const char *stream)
 {
 	for (; *verbs; verbs++) {
 		const char *hole = strstr(*verbs, "%s");
 
-		add(publish, xasprintf("%s.%.*s%s%s", prefix, (int)(hole - *verbs), *verbs, stream,
-				       hole + 2));
+		strv_push_unique(publish, xasprintf("%s.%.*s%s%s", prefix, (int)(hole - *verbs),
+						    *verbs, stream, hole + 2));
 	}
 }
 
@@ -122,13 +114,13 @@ static void add_following(char ***publish, const char *prefix, const char *strea
 	add_api(publish, prefix, following, stream);
 	/* A consumer with flow control stalls until its reader replies to the flow control
 	 * message. */
-	add(publish, xasprintf("$JS.FC.%s.>", stream));
+	strv_push_unique(publish, xasprintf("$JS.FC.%s.>", stream));
 }
 
 static void add_browsing(char ***publish, const char *prefix, const char *streams)
 {
 	for (const char *const *verb = browsing; *verb; verb++)
-		add(publish, xasprintf("%s.%s", prefix, *verb));
+		strv_push_unique(publish, xasprintf("%s.%s", prefix, *verb));
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has(streams, i))
 			add_api(publish, prefix, unnamed, streams_rows[i].name);
@@ -146,7 +138,8 @@ static void add_streams(char ***publish, const struct user *user)
 		if (user->manages) {
 			add_api(publish, "$JS." STORE_DOMAIN ".API", snapshot,
 				streams_rows[i].name);
-			add(publish, xasprintf("$JS.SNAPSHOT.ACK.%s.>", streams_rows[i].name));
+			strv_push_unique(publish,
+					 xasprintf("$JS.SNAPSHOT.ACK.%s.>", streams_rows[i].name));
 		}
 	}
 }
@@ -182,7 +175,7 @@ static void add_appending(char ***publish, const char *user, const char *machine
 		if (!subject_stream(subject->kind) || !streq(subject->owner, user))
 			continue;
 		entry = subject_make((enum subject_id)i, own ? machine : "*", "*");
-		add(publish, subject_to_store(entry));
+		strv_push_unique(publish, subject_to_store(entry));
 	}
 }
 
@@ -192,13 +185,13 @@ static void add_asking(char ***publish, const char *user)
 {
 	for (size_t i = 0; i < SUBJECT_COUNT; i++)
 		if (subject_user_in(subjects[i].askers, user))
-			add(publish, subject_filter((enum subject_id)i));
+			strv_push_unique(publish, subject_filter((enum subject_id)i));
 	if (!streq(user, USER_OPERATOR))
 		return;
 	for (const char *const *daemon = permission_users; *daemon; daemon++)
 		if (!streq(*daemon, USER_OPERATOR))
-			add(publish, subject_status("*", *daemon));
-	add(publish, xstrdup("$SRV.>"));
+			strv_push_unique(publish, subject_status("*", *daemon));
+	strv_push_unique(publish, xstrdup("$SRV.>"));
 }
 
 static bool asks(const char *user, const char *daemon)
@@ -216,16 +209,16 @@ static void add_answering(char ***publish, const char *daemon)
 {
 	for (const char *const *user = permission_users; *user; user++)
 		if (asks(*user, daemon))
-			add(publish, xasprintf("_INBOX.%s.>", *user));
+			strv_push_unique(publish, xasprintf("_INBOX.%s.>", *user));
 }
 
 /* Adds a daemon's endpoints, both the subjects for its own machine and those addressed to all
  * machines. */
 static void add_endpoints(char ***subscribe, const char *user, const char *machine)
 {
-	add(subscribe, subject_endpoints(machine, user));
-	add(subscribe, subject_endpoints(NULL, user));
-	add(subscribe, xstrdup("$SRV.>"));
+	strv_push_unique(subscribe, subject_endpoints(machine, user));
+	strv_push_unique(subscribe, subject_endpoints(NULL, user));
+	strv_push_unique(subscribe, xstrdup("$SRV.>"));
 }
 
 static const struct user *user_find(const char *name)
@@ -241,18 +234,18 @@ static const struct user *user_find(const char *name)
 static void add_outgoing(char ***publish, const struct user *user, const char *machine)
 {
 	if (user->reports)
-		add(publish, subject_filter(SUBJECT_PROGRESS));
+		strv_push_unique(publish, subject_filter(SUBJECT_PROGRESS));
 	add_asking(publish, user->name);
 	add_appending(publish, user->name, machine);
 	if (streq(user->name, subjects[SUBJECT_ADMIT].owner))
-		add(publish, xstrdup(SUBJECT_GUEST_REPLIES));
+		strv_push_unique(publish, xstrdup(SUBJECT_GUEST_REPLIES));
 	if (user->leases) {
 		_cleanup_free_ char *keys = xasprintf("$KV." BUCKET_LEASES ".%s", user->leases);
 
-		add(publish, subject_to_store(keys));
+		strv_push_unique(publish, subject_to_store(keys));
 	}
 	if (user->health)
-		add(publish, stream_health_subject(STORE_DOMAIN));
+		strv_push_unique(publish, stream_health_subject(STORE_DOMAIN));
 	add_streams(publish, user);
 }
 
@@ -261,21 +254,21 @@ void permissions_local(const char *name, const char *machine, struct permissions
 	const struct user *user = user_find(name);
 
 	*ret = (struct permissions){ 0 };
-	add(&ret->subscribe, xasprintf("_INBOX.%s.%s.>", name, machine));
+	strv_push_unique(&ret->subscribe, xasprintf("_INBOX.%s.%s.>", name, machine));
 	if (!streq(name, USER_OPERATOR)) {
 		add_endpoints(&ret->subscribe, name, machine);
 		add_answering(&ret->publish, name);
 	}
 	if (user->tracks)
-		add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
+		strv_push_unique(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
 	if (user->observes)
-		add(&ret->subscribe, subject_make(SUBJECT_REACH, machine, NULL));
+		strv_push_unique(&ret->subscribe, subject_make(SUBJECT_REACH, machine, NULL));
 	if (streq(name, subjects[SUBJECT_REACH].owner))
-		add(&ret->publish, subject_make(SUBJECT_REACH, machine, NULL));
+		strv_push_unique(&ret->publish, subject_make(SUBJECT_REACH, machine, NULL));
 	add_outgoing(&ret->publish, user, machine);
 	if (user->manages) {
-		add(&ret->publish, stream_health_subject(machine));
-		add(&ret->publish, xstrdup("$JS.SNAPSHOT.RESTORE.>"));
+		strv_push_unique(&ret->publish, stream_health_subject(machine));
+		strv_push_unique(&ret->publish, xstrdup("$JS.SNAPSHOT.RESTORE.>"));
 	}
 	add_mirrors(&ret->publish, user, machine);
 }
@@ -292,28 +285,29 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 		/* Exclude the daemons' longer inbox subjects. Only the store publishes on them, and
 		 * it would announce each subscription to every leaf that may publish to its
 		 * subject. */
-		add(&ret->publish, xasprintf("_INBOX.%s.%s", users[i].name,
-					     streq(users[i].name, USER_OPERATOR) ? ">" : "*.*.*"));
+		strv_push_unique(&ret->publish,
+				 xasprintf("_INBOX.%s.%s", users[i].name,
+					   streq(users[i].name, USER_OPERATOR) ? ">" : "*.*.*"));
 	}
 	/* nats-server sends a stream's subscription to the leaf only if a permitted subject falls
 	 * under that subscription, and this check misses subjects that end with two wildcards. */
-	add(&ret->publish, subject_to_store(STATUS_ALL));
-	add(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
-	add(&ret->subscribe, xasprintf("_INBOX.*.%s.>", machine));
+	strv_push_unique(&ret->publish, subject_to_store(STATUS_ALL));
+	strv_push_unique(&ret->subscribe, subject_make(SUBJECT_PROGRESS, machine, "*"));
+	strv_push_unique(&ret->subscribe, xasprintf("_INBOX.*.%s.>", machine));
 	/* For a local mirror, nats-server receives the reply to its consumer request on $JSC.R and
 	 * the entries on $JS.M. */
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (streams_rows[i].mirrored)
 			add_api(&ret->publish, "$JS." STORE_DOMAIN ".API", unnamed,
 				streams_rows[i].name);
-	add(&ret->subscribe, xstrdup("$JSC.R.>"));
-	add(&ret->subscribe, xstrdup("$JS.M.>"));
-	add(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */
+	strv_push_unique(&ret->subscribe, xstrdup("$JSC.R.>"));
+	strv_push_unique(&ret->subscribe, xstrdup("$JS.M.>"));
+	strv_push_unique(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */
 	/* Messages within a machine are not encrypted. The local server therefore never sends them
 	 * over the link, even if the store subscribes to them. */
-	add(&ret->withheld, xasprintf(SUBJECT_PREFIX "%s.>", machine));
-	add(&ret->withheld, subject_make(SUBJECT_PROGRESS, machine, "*"));
-	add(&ret->withheld, xasprintf("_INBOX.*.%s.>", machine));
+	strv_push_unique(&ret->withheld, xasprintf(SUBJECT_PREFIX "%s.>", machine));
+	strv_push_unique(&ret->withheld, subject_make(SUBJECT_PROGRESS, machine, "*"));
+	strv_push_unique(&ret->withheld, xasprintf("_INBOX.*.%s.>", machine));
 }
 
 /* USER_READER has access to the same local streams as an operator, and may use pull consumers. */
@@ -323,7 +317,7 @@ void permissions_reader(struct permissions *ret)
 	const char *streams = user_find(USER_OPERATOR)->mirrors;
 
 	*ret = (struct permissions){ 0 };
-	add(&ret->subscribe, xstrdup("_INBOX.>"));
+	strv_push_unique(&ret->subscribe, xstrdup("_INBOX.>"));
 	add_browsing(&ret->publish, "$JS.API", streams);
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has(streams, i)) {
@@ -335,8 +329,8 @@ void permissions_reader(struct permissions *ret)
 void permissions_guest(const char *machine, const char *invite, struct permissions *ret)
 {
 	*ret = (struct permissions){ 0 };
-	add(&ret->publish, subject_make(SUBJECT_ADMIT, machine, NULL));
-	add(&ret->subscribe, xasprintf("_INBOX." GUEST_USER ".%s.>", invite));
+	strv_push_unique(&ret->publish, subject_make(SUBJECT_ADMIT, machine, NULL));
+	strv_push_unique(&ret->subscribe, xasprintf("_INBOX." GUEST_USER ".%s.>", invite));
 }
 
 /* The administrator connects directly to the store, which maps the subjects of its own domain as
@@ -344,27 +338,27 @@ void permissions_guest(const char *machine, const char *invite, struct permissio
 void permissions_admin(bool closed, struct permissions *ret)
 {
 	*ret = (struct permissions){ 0 };
-	add(&ret->subscribe, xstrdup("_INBOX." USER_ADMIN ".>"));
+	strv_push_unique(&ret->subscribe, xstrdup("_INBOX." USER_ADMIN ".>"));
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		add_api(&ret->publish, "$JS.API", managing, streams_rows[i].name);
-		add(&ret->publish, streams_paused_subject((enum streams_id)i));
+		strv_push_unique(&ret->publish, streams_paused_subject((enum streams_id)i));
 	}
 	if (!closed)
 		return;
-	add(&ret->publish, subject_to_store(INTENT_ALL));
-	add(&ret->publish, subject_to_store(SECRETS_ALL));
-	add(&ret->publish, xstrdup("$JS.API.STREAM.RESTORE.*"));
-	add(&ret->publish, xstrdup("$JS.SNAPSHOT.RESTORE.>"));
+	strv_push_unique(&ret->publish, subject_to_store(INTENT_ALL));
+	strv_push_unique(&ret->publish, subject_to_store(SECRETS_ALL));
+	strv_push_unique(&ret->publish, xstrdup("$JS.API.STREAM.RESTORE.*"));
+	strv_push_unique(&ret->publish, xstrdup("$JS.SNAPSHOT.RESTORE.>"));
 }
 
 void permissions_system(struct permissions *ret)
 {
 	*ret = (struct permissions){ 0 };
-	add(&ret->subscribe, xstrdup("_INBOX." USER_SYSTEM ".>"));
-	add(&ret->publish, xstrdup(SYSTEM_JSZ));
-	add(&ret->publish, xstrdup(SYSTEM_RAFTZ));
-	add(&ret->publish, xstrdup(SYSTEM_STEP_DOWN));
-	add(&ret->publish, xstrdup(SYSTEM_REMOVE));
+	strv_push_unique(&ret->subscribe, xstrdup("_INBOX." USER_SYSTEM ".>"));
+	strv_push_unique(&ret->publish, xstrdup(SYSTEM_JSZ));
+	strv_push_unique(&ret->publish, xstrdup(SYSTEM_RAFTZ));
+	strv_push_unique(&ret->publish, xstrdup(SYSTEM_STEP_DOWN));
+	strv_push_unique(&ret->publish, xstrdup(SYSTEM_REMOVE));
 }
 
 void permissions_clear(struct permissions *permissions)

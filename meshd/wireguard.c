@@ -29,11 +29,7 @@ bool wireguard_key_equal(const struct wireguard_key *a, const struct wireguard_k
 
 char *wireguard_key_text(const struct wireguard_key *key)
 {
-	size_t length =
-		sodium_base64_encoded_len(sizeof(key->bytes), sodium_base64_VARIANT_ORIGINAL);
-
-	return sodium_bin2base64(xmalloc(length), length, key->bytes, sizeof(key->bytes),
-				 sodium_base64_VARIANT_ORIGINAL);
+	return base64_text(key->bytes, sizeof(key->bytes));
 }
 
 int wireguard_key_parse(const char *text, struct wireguard_key *ret)

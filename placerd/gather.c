@@ -172,12 +172,6 @@ static void on_manifests(const struct failure *failure, void *userdata)
 	part_done(g);
 }
 
-static void push_new(char ***list, const char *item)
-{
-	if (!strv_contains(*list, item))
-		strv_push(list, xstrdup(item));
-}
-
 /* A pinned image is also requested by id, because its tag may have been removed or moved. */
 static void list_images(struct gathering *g)
 {
@@ -186,9 +180,9 @@ static void list_images(struct gathering *g)
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		const char *pinned = pairs_get(&g->request->digests, manifest->services[i].name);
 
-		push_new(&g->images, manifest->services[i].image);
+		strv_push_unique(&g->images, xstrdup(manifest->services[i].image));
 		if (pinned)
-			push_new(&g->images, pinned);
+			strv_push_unique(&g->images, xstrdup(pinned));
 	}
 }
 

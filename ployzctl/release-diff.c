@@ -134,12 +134,6 @@ static json_t *reach_json(const struct release *release)
 	return json;
 }
 
-static void push_new(char ***names, const char *name)
-{
-	if (!strv_contains(*names, name))
-		strv_push(names, xstrdup(name));
-}
-
 void release_diff(const struct release *from, const struct release *to, struct differences *ret)
 {
 	_cleanup_(strv_freep) char **services = NULL, **volumes = NULL;
@@ -149,9 +143,9 @@ void release_diff(const struct release *from, const struct release *to, struct d
 
 	for (size_t i = 0; i < ARRAY_SIZE(both); i++) {
 		for (size_t j = 0; both[i] && j < both[i]->manifest->n_services; j++)
-			push_new(&services, both[i]->manifest->services[j].name);
+			strv_push_unique(&services, xstrdup(both[i]->manifest->services[j].name));
 		for (size_t j = 0; both[i] && j < both[i]->manifest->n_volumes; j++)
-			push_new(&volumes, both[i]->manifest->volumes[j].name);
+			strv_push_unique(&volumes, xstrdup(both[i]->manifest->volumes[j].name));
 	}
 	for (char **name = services; name && *name; name++) {
 		_cleanup_free_ char *part = xasprintf("services.%s", *name);

@@ -313,14 +313,6 @@ static void on_logins(_unused_ struct secret **secrets, size_t count, void *user
 		snapshot_read(sharing->ctl, on_logins_snapshot, sharing);
 }
 
-static void add_login(char ***logins, const char *ns, const char *name)
-{
-	_cleanup_free_ char *subject = secret_subject(ns, name);
-
-	if (!strv_contains(*logins, subject))
-		strv_push(logins, steal(subject));
-}
-
 void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 			  const struct plan *plan, loop_fn fn, void *userdata)
 {
@@ -337,8 +329,8 @@ void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 
 		if (!name)
 			continue;
-		add_login(&sharing->logins, manifest->ns, name);
-		add_login(&sharing->logins, SYSTEM_NAMESPACE, name);
+		strv_push_unique(&sharing->logins, secret_subject(manifest->ns, name));
+		strv_push_unique(&sharing->logins, secret_subject(SYSTEM_NAMESPACE, name));
 	}
 	if (sharing->logins)
 		read_subjects(ctl, (const char *const *)sharing->logins, on_logins, sharing);

@@ -188,8 +188,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 
 	/* If the store belongs to another cluster, it has no member record of this machine. Query
 	 * the machine anyway, so that its meshd can report the mismatch. */
-	if (!strv_contains(machines, ctl->machine))
-		strv_push(&machines, xstrdup(ctl->machine));
+	strv_push_unique(&machines, xstrdup(ctl->machine));
 	status->snapshot = snapshot;
 	status->begun_usec = boot_now_usec();
 	status->asked_usec = time_now_usec();

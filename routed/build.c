@@ -267,8 +267,7 @@ static void add_claimants(const struct build *build, const char *token, struct t
 	if (claim) {
 		const struct route_claim *last = claim->object;
 
-		if (!strv_contains(held->namespaces, last->ns))
-			strv_push(&held->namespaces, xstrdup(last->ns));
+		strv_push_unique(&held->namespaces, xstrdup(last->ns));
 	}
 }
 

@@ -121,9 +121,7 @@ int64_t saved_number(const struct saved_stream *saved, const char *key)
 
 char *saved_encode(const void *bytes, size_t size)
 {
-	size_t room = sodium_base64_encoded_len(size, sodium_base64_VARIANT_ORIGINAL);
-
-	return sodium_bin2base64(xmalloc(room), room, bytes, size, sodium_base64_VARIANT_ORIGINAL);
+	return base64_text(bytes, size);
 }
 
 void *saved_decode(const char *data, size_t *ret_size)

@@ -111,8 +111,7 @@ static int add_namespace(const struct codec_value *value, void *at)
 	if (!ns || !name_valid(ns))
 		return codec_refuse(value, NULL, "'%s' is not the name of a namespace",
 				    ns ? ns : "");
-	if (!strv_contains(*namespaces, ns))
-		strv_push(namespaces, xstrdup(ns));
+	strv_push_unique(namespaces, xstrdup(ns));
 	return 0;
 }
 

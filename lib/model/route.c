@@ -102,14 +102,6 @@ bool route_host_covers(const char *host, const char *other)
 	return length > suffix && strcasecmp(other + length - suffix, host + 1) == 0;
 }
 
-static void push_new(char ***keys, char *key)
-{
-	if (strv_contains(*keys, key))
-		free(key);
-	else
-		strv_push(keys, key);
-}
-
 char **route_claim_keys(const struct head *head)
 {
 	char **keys = NULL;
@@ -121,11 +113,11 @@ char **route_claim_keys(const struct head *head)
 			_cleanup_free_ char *whole = route_key_http(route->host, NULL);
 
 			/* Strip the slash from the key `host/` to get the lower-case host. */
-			push_new(&keys, xstrndup(whole, strlen(whole) - 1));
+			strv_push_unique(&keys, xstrndup(whole, strlen(whole) - 1));
 			if (streq(whole, route->key))
 				continue;
 		}
-		push_new(&keys, xstrdup(route->key));
+		strv_push_unique(&keys, xstrdup(route->key));
 	}
 	return keys;
 }
