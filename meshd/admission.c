@@ -34,20 +34,9 @@ static void finish(struct admission *admission, const struct failure *failure)
 static void write_member(struct admission *admission, cas_fn fn)
 {
 	struct member *member = admission->member;
-	_cleanup_free_ char *subject = subject_make(SUBJECT_MEMBER, member->id, NULL);
-	_cleanup_free_ char *text = NULL;
-	struct cas_options options = {
-		.stream = STREAM_INTENT,
-		.key = subject,
-		.expected = admission->sequence,
-		.deadline_usec = boot_now_usec() + RECORD_USEC,
-	};
 
-	free(member->nonce);
-	member->nonce = id_new();
-	options.nonce = member->nonce;
-	options.text = text = codec_print(&member_schema, member);
-	admission->cas = cas_append(admission->meshd->bus, &options, fn, NULL, admission);
+	admission->cas = intent_write(admission->meshd, SUBJECT_MEMBER, member->id, &member_schema,
+				      member, &member->nonce, admission->sequence, fn, admission);
 }
 
 /* Returns true if the entry was written. Otherwise it has started to reread the record or has ended
@@ -253,11 +242,8 @@ static void on_member(const struct failure *failure, const struct stream_entry *
 
 static void read_member(struct admission *admission)
 {
-	_cleanup_free_ char *subject =
-		subject_make(SUBJECT_MEMBER, admission->request->machine, NULL);
-
-	stream_last(admission->meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC,
-		    on_member, admission, &admission->reading);
+	intent_read(admission->meshd, SUBJECT_MEMBER, admission->request->machine, on_member,
+		    admission, &admission->reading);
 }
 
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,

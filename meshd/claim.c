@@ -157,7 +157,6 @@ static void on_entry(const struct failure *failure, const struct stream_entry *e
 	struct claim *claim = userdata;
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	_cleanup_(machine_claim_freep) struct machine_claim *last = NULL;
-	_cleanup_free_ char *subject = NULL;
 
 	claim->request = NULL;
 	if (failure) {
@@ -179,9 +178,7 @@ static void on_entry(const struct failure *failure, const struct stream_entry *e
 	}
 	free(claim->holder);
 	claim->holder = steal(last->machine);
-	subject = subject_make(SUBJECT_MEMBER, claim->holder, NULL);
-	stream_last(claim->meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC,
-		    on_holder, claim, &claim->request);
+	intent_read(claim->meshd, SUBJECT_MEMBER, claim->holder, on_holder, claim, &claim->request);
 }
 
 static void read_entry(struct claim *claim)

@@ -178,41 +178,13 @@ static struct invite_call *call_new(struct meshd *meshd, struct bus_call *bus_ca
 	return call;
 }
 
-static struct cas *write_record(const struct inviting *inviting, enum subject_id subject,
-				const char *id, const struct codec_schema *schema, void *record,
-				char **nonce, uint64_t expected, cas_fn fn, void *userdata)
-{
-	_cleanup_free_ char *key = subject_make(subject, id, NULL), *text = NULL;
-	struct cas_options options = {
-		.stream = STREAM_INTENT,
-		.key = key,
-		.expected = expected,
-		.deadline_usec = boot_now_usec() + RECORD_USEC,
-	};
-
-	free(*nonce);
-	*nonce = id_new();
-	options.nonce = *nonce;
-	options.text = text = codec_print(schema, record);
-	return cas_append(inviting->meshd->bus, &options, fn, NULL, userdata);
-}
-
 static struct cas *write_invite(const struct inviting *inviting, struct invite *record,
 				uint64_t expected, cas_fn fn, void *userdata)
 {
 	free(record->since);
 	record->since = time_format(time_now_usec());
-	return write_record(inviting, SUBJECT_INVITE_RECORD, record->id, &invite_schema, record,
-			    &record->nonce, expected, fn, userdata);
-}
-
-static void read_invite(const struct inviting *inviting, const char *id, stream_entry_fn fn,
-			void *userdata, struct bus_request **request)
-{
-	_cleanup_free_ char *subject = subject_make(SUBJECT_INVITE_RECORD, id, NULL);
-
-	stream_last(inviting->meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC, fn,
-		    userdata, request);
+	return intent_write(inviting->meshd, SUBJECT_INVITE_RECORD, record->id, &invite_schema,
+			    record, &record->nonce, expected, fn, userdata);
 }
 
 /* --- meshd.invite */
@@ -480,7 +452,8 @@ static void read_used(struct invite_call *call)
 {
 	const struct admit_request *request = bus_call_request(call->call);
 
-	read_invite(call->inviting, request->invite, on_invite, call, &call->reading);
+	intent_read(call->inviting->meshd, SUBJECT_INVITE_RECORD, request->invite, on_invite, call,
+		    &call->reading);
 }
 
 /* A request without the token is refused before anything is read. */
@@ -575,8 +548,8 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 		free(member->why);
 		member->why = xstrdup("it did not sign in after being admitted");
 		inviting->cas =
-			write_record(inviting, SUBJECT_MEMBER, member->id, &member_schema, member,
-				     &member->nonce, entry->sequence, on_ended, inviting);
+			intent_write(inviting->meshd, SUBJECT_MEMBER, member->id, &member_schema,
+				     member, &member->nonce, entry->sequence, on_ended, inviting);
 		return;
 	}
 	/* The machine's admission may still be in progress, even if the machine was removed
@@ -677,7 +650,6 @@ static void end_review(struct inviting *inviting)
 static void review(void *userdata)
 {
 	struct inviting *inviting = userdata;
-	_cleanup_free_ char *subject = NULL;
 	const struct guest *guest;
 
 	if (inviting->reading || inviting->cas)
@@ -689,13 +661,12 @@ static void review(void *userdata)
 	}
 	guest = &inviting->guests->list[inviting->next];
 	inviting->arriving = guest->machine;
-	if (!inviting->arriving) {
-		read_invite(inviting, guest->invite, on_record, inviting, &inviting->reading);
-		return;
-	}
-	subject = subject_make(SUBJECT_MEMBER, guest->machine, NULL);
-	stream_last(inviting->meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC,
-		    on_record, inviting, &inviting->reading);
+	if (inviting->arriving)
+		intent_read(inviting->meshd, SUBJECT_MEMBER, guest->machine, on_record, inviting,
+			    &inviting->reading);
+	else
+		intent_read(inviting->meshd, SUBJECT_INVITE_RECORD, guest->invite, on_record,
+			    inviting, &inviting->reading);
 }
 
 /* --- start and shutdown */

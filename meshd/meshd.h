@@ -479,6 +479,17 @@ struct accepting;
 void accept_serve(struct bus_call *call, void *request, void *userdata);
 void accept_free(struct meshd *meshd);
 
+/* --- intent.c: `id` fills the wildcard of `subject` */
+
+/* Reads the last entry of a subject, like stream_last(). */
+void intent_read(struct meshd *meshd, enum subject_id subject, const char *id, stream_entry_fn fn,
+		 void *userdata, struct bus_request **ret);
+/* Appends `record` if the subject's last sequence is `expected`, like cas_append(). `nonce` points
+ * to the record's nonce field, which is given a new value first. */
+struct cas *intent_write(struct meshd *meshd, enum subject_id subject, const char *id,
+			 const struct codec_schema *schema, void *record, char **nonce,
+			 uint64_t expected, cas_fn fn, void *userdata);
+
 /* --- operators.c: operator.add, operator.rm */
 
 struct operator_change;

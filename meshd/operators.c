@@ -44,34 +44,13 @@ static struct operator_record *decode(const struct failure *failure,
 	return record;
 }
 
-static void read_record(struct meshd *meshd, const char *name, stream_entry_fn fn, void *userdata,
-			struct bus_request **request)
-{
-	_cleanup_free_ char *subject = subject_make(SUBJECT_OPERATOR, name, NULL);
-
-	stream_last(meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC, fn, userdata,
-		    request);
-}
-
 static struct cas *write_record(struct meshd *meshd, struct operator_record *record,
 				uint64_t expected, cas_fn fn, void *userdata)
 {
-	_cleanup_free_ char *subject = subject_make(SUBJECT_OPERATOR, record->name, NULL);
-	_cleanup_free_ char *text = NULL;
-	struct cas_options options = {
-		.stream = STREAM_INTENT,
-		.key = subject,
-		.expected = expected,
-		.deadline_usec = boot_now_usec() + RECORD_USEC,
-	};
-
 	free(record->since);
 	record->since = time_format(time_now_usec());
-	free(record->nonce);
-	record->nonce = id_new();
-	options.nonce = record->nonce;
-	options.text = text = codec_print(&operator_record_schema, record);
-	return cas_append(meshd->bus, &options, fn, NULL, userdata);
+	return intent_write(meshd, SUBJECT_OPERATOR, record->name, &operator_record_schema, record,
+			    &record->nonce, expected, fn, userdata);
 }
 
 /* --- operator.add, operator.rm */
@@ -131,8 +110,8 @@ static void on_by(const struct failure *failure, const struct stream_entry *entr
 	if (failure_is_set(&why))
 		change_fail(change, &why);
 	else
-		read_record(change->meshd, change->wanted->name, on_target, change,
-			    &change->request);
+		intent_read(change->meshd, SUBJECT_OPERATOR, change->wanted->name, on_target,
+			    change, &change->request);
 }
 
 static void change_start(struct meshd *meshd, struct bus_call *call, struct operator_record *wanted)
@@ -143,7 +122,7 @@ static void change_start(struct meshd *meshd, struct bus_call *call, struct oper
 	change->call = call;
 	change->wanted = wanted;
 	LIST_INSERT_HEAD(&meshd->operator_changes, change, entry);
-	read_record(meshd, wanted->operator_, on_by, change, &change->request);
+	intent_read(meshd, SUBJECT_OPERATOR, wanted->operator_, on_by, change, &change->request);
 }
 
 void operator_add_serve(struct bus_call *call, void *request, void *userdata)
@@ -224,7 +203,8 @@ void operators_first(struct meshd *meshd)
 	if (first_operator_read(meshd->config->daemon.state, &meshd->first_operator, &failure) < 0)
 		log_failure(&failure);
 	if (meshd->first_operator)
-		read_record(meshd, meshd->first_operator->name, on_first, meshd, &meshd->request);
+		intent_read(meshd, SUBJECT_OPERATOR, meshd->first_operator->name, on_first, meshd,
+			    &meshd->request);
 	else
 		meshd->records_ops->done(meshd);
 }

@@ -328,14 +328,6 @@ static void on_member(const struct failure *failure, const struct stream_entry *
 	step(meshd, RECORD_NAME);
 }
 
-static void read_member(struct meshd *meshd, stream_entry_fn fn, struct bus_request **request)
-{
-	_cleanup_free_ char *subject = subject_make(SUBJECT_MEMBER, meshd->machine, NULL);
-
-	stream_last(meshd->bus, STORE_DOMAIN, STREAM_INTENT, subject, STORE_ASK_USEC, fn, meshd,
-		    request);
-}
-
 /* Operators can rename or remove a machine while its meshd is running. */
 static void on_member_check(_unused_ const struct failure *failure,
 			    const struct stream_entry *entry, void *userdata)
@@ -359,7 +351,8 @@ void records_check(struct meshd *meshd)
 	if (!meshd->facts_check)
 		read_facts(meshd, on_check, &meshd->facts_check);
 	if (!meshd->member_check)
-		read_member(meshd, on_member_check, &meshd->member_check);
+		intent_read(meshd, SUBJECT_MEMBER, meshd->machine, on_member_check, meshd,
+			    &meshd->member_check);
 }
 
 /* --- claiming a name and a subnet; if one is taken, the next is tried */
@@ -566,7 +559,8 @@ static void step(struct meshd *meshd, enum record_step to)
 		read_facts(meshd, on_facts, &meshd->request);
 		break;
 	case RECORD_MEMBER:
-		read_member(meshd, on_member, &meshd->request);
+		intent_read(meshd, SUBJECT_MEMBER, meshd->machine, on_member, meshd,
+			    &meshd->request);
 		break;
 	case RECORD_NAME:
 		claim_name(meshd);
