@@ -27,7 +27,6 @@ struct control {
 
 static void control_clear(struct control *control)
 {
-
 	follow_free(control->follow);
 	records_read_free(control->read);
 	deferred_free(control->next);
@@ -39,6 +38,25 @@ static void on_ended(int exit_code, _unused_ const struct deploy *record, void *
 	struct control *control = userdata;
 
 	session_end(control->ctl, exit_code);
+}
+
+/* Runs a verb whose argument is a deploy id; `fn` receives the record of that deploy. */
+static int find_deploy(struct ployzctl *ctl, const char *verb, int argc, char **argv, records_fn fn)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(control_clear) struct control control = { .ctl = ctl };
+	int code =
+		arguments_take(ctl, verb, rows, shorts, &control.options, argc, argv, 1, 1, &words);
+
+	if (!code)
+		code = deploy_argument(words[0]);
+	if (!code)
+		code = session_open(ctl);
+	if (code)
+		return MAX2(code, 0);
+	control.deploy = words[0];
+	control.read = records_read(ctl, NULL, control.deploy, fn, &control);
+	return session_run(ctl);
 }
 
 /* --- attach */
@@ -63,20 +81,7 @@ static void on_attach_found(_unused_ const struct failure *failure, const struct
 
 int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(control_clear) struct control control = { .ctl = ctl };
-	int code = arguments_take(ctl, "deploy attach", rows, shorts, &control.options, argc, argv,
-				  1, 1, &words);
-
-	if (!code)
-		code = deploy_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	if (code)
-		return MAX2(code, 0);
-	control.deploy = words[0];
-	control.read = records_read(ctl, NULL, control.deploy, on_attach_found, &control);
-	return session_run(ctl);
+	return find_deploy(ctl, "deploy attach", argc, argv, on_attach_found);
 }
 
 /* --- cancel */
@@ -185,20 +190,7 @@ static void on_found(const struct failure *failure, const struct records *record
 
 int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(control_clear) struct control control = { .ctl = ctl };
-	int code = arguments_take(ctl, "deploy cancel", rows, shorts, &control.options, argc, argv,
-				  1, 1, &words);
-
-	if (!code)
-		code = deploy_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	if (code)
-		return MAX2(code, 0);
-	control.deploy = words[0];
-	control.read = records_read(ctl, NULL, control.deploy, on_found, &control);
-	return session_run(ctl);
+	return find_deploy(ctl, "deploy cancel", argc, argv, on_found);
 }
 
 /* --- sweep, one namespace at a time */

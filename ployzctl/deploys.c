@@ -71,12 +71,8 @@ int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv)
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(records_read_freep) struct records_read *read = NULL;
 	struct listing listing = { .ctl = ctl };
-	int code = arguments_take(ctl, "deploy ls", NULL, NULL, NULL, argc, argv, 0, 1, &words);
+	int code = session_begin(ctl, "deploy ls", argc, argv, 0, 1, namespace_argument, &words);
 
-	if (!code && words)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	listing.ns = words ? words[0] : NULL;
@@ -172,12 +168,8 @@ int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv)
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(records_read_freep) struct records_read *read = NULL;
 	struct listing listing = { .ctl = ctl };
-	int code = arguments_take(ctl, "deploy show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	int code = session_begin(ctl, "deploy show", argc, argv, 1, 1, deploy_argument, &words);
 
-	if (!code)
-		code = deploy_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	listing.deploy = words[0];

@@ -42,21 +42,13 @@ static void end_one(struct push *push)
 		session_end(push->ctl, push->code);
 }
 
-static void show_json(const struct copying *c, const struct agent_prepared *answer)
-{
-	json_t *json = codec_encode(&agent_prepared_schema, answer);
-
-	json_object_set_new(json, "machine", json_string(c->machine));
-	session_json_value(json);
-}
-
 static void show_end(const struct copying *c, const struct agent_prepared *answer)
 {
 	_cleanup_free_ char *size = size_human((uint64_t)answer->done_bytes);
 	_cleanup_free_ char *took = duration_human(boot_now_usec() - c->begun_usec);
 
 	if (c->push->ctl->options.json)
-		show_json(c, answer);
+		session_json_from(c->machine, &agent_prepared_schema, answer);
 	else if (answer->total_bytes)
 		terminal_line(stdout, "machine %s: copied from machine %s, %s in %s", c->machine,
 			      c->push->from, size, took);

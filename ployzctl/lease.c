@@ -60,11 +60,8 @@ static void on_list(const struct failure *failure, void *answer, void *userdata)
 
 int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, "lease ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = session_begin(ctl, "lease ls", argc, argv, 0, 0, NULL, NULL);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	bus_ask(ctl->bus, SUBJECT_LEASE_LIST, ctl->machine, NULL, REQUEST_USEC, on_list, ctl, NULL);
@@ -160,12 +157,8 @@ int verb_lease_show(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct lease_ref ref = { 0 };
-	int code = arguments_take(ctl, "lease show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	int code = session_begin(ctl, "lease show", argc, argv, 1, 1, namespace_argument, &words);
 
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	ref.ns = words[0];

@@ -238,12 +238,8 @@ int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
 	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
 	_cleanup_free_ char *subject = NULL;
 	int code =
-		arguments_take(ctl, "machine inspect", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+		session_begin(ctl, "machine inspect", argc, argv, 1, 1, machine_argument, &words);
 
-	if (!code)
-		code = machine_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	task.machine = words[0];

@@ -111,12 +111,9 @@ int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
 	static const char *const heading[] = { "NAMESPACE",   "REVISION", "SERVICES",
 					       "SLOTS",	      "WHO",	  "AGE",
 					       "OPEN-DEPLOY", "WHY",	  NULL };
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(ns_view_clear) struct ns_view view = { .ctl = ctl };
-	int code = arguments_take(ctl, "ns ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = session_begin(ctl, "ns ls", argc, argv, 0, 0, NULL, NULL);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	table_init(&view.table, heading);
@@ -227,12 +224,8 @@ int verb_ns_show(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(ns_view_clear) struct ns_view view = { .ctl = ctl };
-	int code = arguments_take(ctl, "ns show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	int code = session_begin(ctl, "ns show", argc, argv, 1, 1, namespace_argument, &words);
 
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	view.ns = words[0];
@@ -246,15 +239,10 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 {
 	struct ns_view *view = userdata;
 	_cleanup_free_ char *revision = NULL, *services = NULL, *slots = NULL, *sequence = NULL;
-	_cleanup_(head_freep) struct head *head = NULL;
+	_cleanup_(head_freep) struct head *head = revision_head(entry);
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			NULL) < 0) {
-		session_refuse(FAILURE_INVALID, "skipping the entry",
-			       "cannot decode entry %llu on %s: not a valid head",
-			       (unsigned long long)entry->sequence, entry->subject);
+	if (!head)
 		return;
-	}
 	view->exists = true;
 	/* A deploy's opening and closing entries repeat the number of the last committed
 	 * revision. */
@@ -323,12 +311,8 @@ static int history(struct ployzctl *ctl, const char *ns)
 int verb_ns_history(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, "ns history", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	int code = session_begin(ctl, "ns history", argc, argv, 1, 1, namespace_argument, &words);
 
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	return code ? MAX2(code, 0) : history(ctl, words[0]);
 }
 

@@ -236,12 +236,9 @@ int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv)
 		.from = STREAM_FROM_LAST_PER_SUBJECT,
 		.once = true,
 	};
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl };
-	int code = arguments_take(ctl, "operator ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = session_begin(ctl, "operator ls", argc, argv, 0, 0, NULL, NULL);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	table_init(&task.table, heading);
@@ -272,12 +269,8 @@ int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct operator_ref ref = { .name = NULL };
-	int code = arguments_take(ctl, "operator rm", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	int code = session_begin(ctl, "operator rm", argc, argv, 1, 1, name_argument, &words);
 
-	if (!code)
-		code = name_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	ref.name = words[0];

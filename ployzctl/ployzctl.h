@@ -157,6 +157,8 @@ void session_end(struct ployzctl *ctl, int exit_code);
  * `json`. */
 void session_json_value(json_t *json);
 void session_json(const struct codec_schema *schema, const void *object);
+/* Like session_json, but adds the key `machine` to the object. */
+void session_json_from(const char *machine, const struct codec_schema *schema, const void *object);
 /* Returns the name of the invoking user, who becomes the first operator of a new cluster. The
  * caller owns the result. */
 char *session_operator(void);
@@ -169,6 +171,11 @@ int session_loop(struct ployzctl *ctl);
 /* Reads the context, creates the loop and connects to the bus. Returns 0, or an exit code after
  * printing an error. */
 int session_open(struct ployzctl *ctl);
+/* Starts a verb that has no options of its own: calls arguments_take, validates the first argument
+ * (if any) with `check`, and calls session_open. `check` and `ret_words` may be NULL. Returns the
+ * same values as arguments_take. */
+int session_begin(struct ployzctl *ctl, const char *name, int argc, char **argv, size_t min,
+		  size_t max, int (*check)(const char *word), char ***ret_words);
 /* Runs the loop until session_end; returns the exit code. */
 int session_run(struct ployzctl *ctl);
 void session_close(struct ployzctl *ctl);
@@ -333,6 +340,9 @@ typedef void (*snapshot_fn)(const struct snapshot *snapshot, void *userdata);
 /* Reads a snapshot and calls `fn` once; a failure ends the session. The snapshot remains valid
  * until the program exits. */
 void snapshot_read(struct ployzctl *ctl, snapshot_fn fn, void *userdata);
+/* Returns the decoded entry, which the caller owns, or NULL after adding a message to `errors`. */
+void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,
+		      char ***errors);
 /* Like snapshot_read, but falls back to the local mirrors if the store does not answer within
  * `usec`. */
 void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata);
@@ -361,6 +371,8 @@ typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *use
  * the session. The revisions remain valid until the program exits. */
 void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
 		    revisions_fn fn, void *userdata);
+/* Returns the decoded head, which the caller owns, or NULL after printing an error. */
+struct head *revision_head(const struct stream_entry *entry);
 
 /* --- invite.c */
 /* Generates keys, requests an invite from the session's machine and runs the loop until the answer

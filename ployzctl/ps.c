@@ -258,12 +258,8 @@ int verb_ps(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(listing_clear) struct listing listing = { .ctl = ctl };
-	int code = arguments_take(ctl, "ps", NULL, NULL, NULL, argc, argv, 0, 1, &words);
+	int code = session_begin(ctl, "ps", argc, argv, 0, 1, namespace_argument, &words);
 
-	if (!code && words)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	listing.ns = words ? words[0] : NULL;

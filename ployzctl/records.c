@@ -53,17 +53,9 @@ bool record_left_open(const struct records *records, const struct deploy *record
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct records_read *read = userdata;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	void *record = NULL;
+	struct deploy *record = snapshot_decode(&deploy_schema, entry, &read->records.errors);
 
-	if (codec_parse(&deploy_schema, entry->data, entry->size, CODEC_LENIENT, &record,
-			&failure) < 0)
-		strv_push(&read->records.errors,
-			  xasprintf("cannot decode entry %llu on %s: %s%s%s",
-				    (unsigned long long)entry->sequence, entry->subject,
-				    failure.path ? failure.path : "", failure.path ? " " : "",
-				    failure.message));
-	else
+	if (record)
 		*array_add(read->records.items, read->records.count) = record;
 }
 

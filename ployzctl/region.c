@@ -40,11 +40,8 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 
 int verb_region_ls(struct ployzctl *ctl, int argc, char **argv)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, "region ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = session_begin(ctl, "region ls", argc, argv, 0, 0, NULL, NULL);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	snapshot_read(ctl, on_list, ctl);
@@ -116,12 +113,8 @@ int verb_region_rm(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct region_ref request = { .name = NULL };
-	int code = arguments_take(ctl, "region rm", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	int code = session_begin(ctl, "region rm", argc, argv, 1, 1, region_argument, &words);
 
-	if (!code)
-		code = region_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	request.name = words[0];

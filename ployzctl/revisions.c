@@ -159,18 +159,23 @@ static void next_release(void)
 
 /* --- the namespace's entries */
 
-static void on_head(const struct stream_entry *entry, _unused_ void *userdata)
+struct head *revision_head(const struct stream_entry *entry)
 {
-	_cleanup_(head_freep) struct head *head = NULL;
+	void *head = NULL;
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			NULL) < 0) {
+	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &head, NULL) < 0)
 		session_refuse(FAILURE_INVALID, "skipping the entry",
 			       "cannot decode entry %llu on %s: not a valid head",
 			       (unsigned long long)entry->sequence, entry->subject);
-		return;
-	}
-	revision_list_add(&reading.list, head);
+	return head;
+}
+
+static void on_head(const struct stream_entry *entry, _unused_ void *userdata)
+{
+	_cleanup_(head_freep) struct head *head = revision_head(entry);
+
+	if (head)
+		revision_list_add(&reading.list, head);
 }
 
 static void on_heads_live(_unused_ uint64_t sequence, _unused_ void *userdata)

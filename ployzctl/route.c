@@ -81,14 +81,6 @@ static void add_route(struct routes *routes, const char *machine, const struct r
 					    route->key, service, machine, route->error));
 }
 
-static void print_list(const char *machine, const struct route_list *list)
-{
-	json_t *json = codec_encode(&route_list_schema, list);
-
-	json_object_set_new(json, "machine", json_string(machine));
-	session_json_value(json);
-}
-
 static void on_routes(const char *machine, const struct failure *failure, void *answer,
 		      void *userdata)
 {
@@ -115,7 +107,7 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 					    "gateway"),
 				    machine, list->proxy_error));
 	if (routes->ctl->options.json)
-		print_list(machine, list);
+		session_json_from(machine, &route_list_schema, list);
 	for (size_t i = 0; i < list->n_routes; i++)
 		add_route(routes, machine, list, &list->routes[i]);
 }
@@ -140,12 +132,9 @@ int verb_route_ls(struct ployzctl *ctl, int argc, char **argv)
 {
 	static const char *const heading[] = { "ROUTE", "KIND",	   "SERVICE", "PORT", "READY",
 					       "STATE", "GATEWAY", "SERVERS", NULL };
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(routes_clear) struct routes routes = { .ctl = ctl };
-	int code = arguments_take(ctl, "route ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = session_begin(ctl, "route ls", argc, argv, 0, 0, NULL, NULL);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	table_init(&routes.table, heading);

@@ -47,14 +47,6 @@ static void print_table(const struct rtt_task *task)
 	table_print(&table);
 }
 
-static void print_json(const char *machine, const struct peer_list *list)
-{
-	json_t *json = codec_encode(&peer_list_schema, list);
-
-	json_object_set_new(json, "machine", json_string(machine));
-	session_json_value(json);
-}
-
 static void on_peers(const char *machine, const struct failure *failure, void *answer,
 		     void *userdata)
 {
@@ -77,7 +69,7 @@ static void on_peers(const char *machine, const struct failure *failure, void *a
 		if (!list->peers[i].reachable)
 			task->code = EXIT_NO;
 	if (task->ctl->options.json)
-		print_json(machine, list);
+		session_json_from(machine, &peer_list_schema, list);
 	else
 		map_put(&task->answers, machine, codec_copy(&peer_list_schema, list));
 }
@@ -115,10 +107,8 @@ int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(rtt_task_clear) struct rtt_task task = { .ctl = ctl };
-	int code = arguments_take(ctl, "machine rtt", NULL, NULL, NULL, argc, argv, 0, 1, &words);
+	int code = session_begin(ctl, "machine rtt", argc, argv, 0, 1, NULL, &words);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	task.machine = words ? words[0] : NULL;

@@ -267,13 +267,9 @@ int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv)
 {
 	struct listing listing = { .ctl = ctl, .registries = registries };
 	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, registries ? "registry ls" : "secret ls", NULL, NULL, NULL,
-				  argc, argv, 0, 1, &words);
+	int code = session_begin(ctl, registries ? "registry ls" : "secret ls", argc, argv, 0, 1,
+				 namespace_argument, &words);
 
-	if (!code && words && words[0])
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	listing.ns = words ? words[0] : NULL;

@@ -89,6 +89,14 @@ void session_json(const struct codec_schema *schema, const void *object)
 	session_json_value(codec_encode(schema, object));
 }
 
+void session_json_from(const char *machine, const struct codec_schema *schema, const void *object)
+{
+	json_t *json = codec_encode(schema, object);
+
+	json_object_set_new(json, "machine", json_string(machine));
+	session_json_value(json);
+}
+
 char *session_operator(void)
 {
 	const char *name = getenv("SUDO_USER");
@@ -376,6 +384,21 @@ int session_open(struct ployzctl *ctl)
 	r = ctl->writes ? check_migration(ctl) : 0;
 	/* A signal may have ended the loop during these requests. */
 	return sd_event_get_state(ctl->loop) == SD_EVENT_FINISHED ? ctl->exit_code : r;
+}
+
+int session_begin(struct ployzctl *ctl, const char *name, int argc, char **argv, size_t min,
+		  size_t max, int (*check)(const char *word), char ***ret_words)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	int code = arguments_take(ctl, name, NULL, NULL, NULL, argc, argv, min, max, &words);
+
+	if (!code && check && words)
+		code = check(words[0]);
+	if (!code)
+		code = session_open(ctl);
+	if (!code && ret_words)
+		*ret_words = steal(words);
+	return code;
 }
 
 int session_run(struct ployzctl *ctl)

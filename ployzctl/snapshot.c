@@ -14,24 +14,24 @@ static struct {
 	void *userdata;
 } reading;
 
-static void *decode(const struct codec_schema *schema, const struct stream_entry *entry)
+void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,
+		      char ***errors)
 {
 	void *object = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, &failure) < 0)
-		strv_push(&reading.snapshot.errors,
-			  xasprintf("cannot decode entry %llu on %s: %s%s%s",
-				    (unsigned long long)entry->sequence, entry->subject,
-				    failure.path ? failure.path : "", failure.path ? " " : "",
-				    failure.message));
+		strv_push(errors, xasprintf("cannot decode entry %llu on %s: %s%s%s",
+					    (unsigned long long)entry->sequence, entry->subject,
+					    failure.path ? failure.path : "",
+					    failure.path ? " " : "", failure.message));
 	return object;
 }
 
 /* Takes the id from the subject and ignores the id in the entry, as meshd does. */
 static void take_member(struct snapshot *snapshot, const struct stream_entry *entry)
 {
-	struct member *member = decode(&member_schema, entry);
+	struct member *member = snapshot_decode(&member_schema, entry, &reading.snapshot.errors);
 
 	if (!member)
 		return;
@@ -46,23 +46,23 @@ static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
 	void *object;
 
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
-		object = decode(&head_schema, entry);
+		object = snapshot_decode(&head_schema, entry, &reading.snapshot.errors);
 		if (object)
 			*array_add(snapshot->heads, snapshot->n_heads) =
 				(struct snapshot_head){ object, entry->sequence, entry->time_usec };
 	} else if (subject_match(SUBJECT_MEMBER, entry->subject, NULL, NULL)) {
 		take_member(snapshot, entry);
 	} else if (subject_match(SUBJECT_REGION, entry->subject, NULL, NULL)) {
-		object = decode(&region_schema, entry);
+		object = snapshot_decode(&region_schema, entry, &reading.snapshot.errors);
 		if (object)
 			*array_add(snapshot->regions, snapshot->n_regions) = object;
 	} else if (subject_match(SUBJECT_INSTANCES, entry->subject, NULL, NULL)) {
-		object = decode(&instances_schema, entry);
+		object = snapshot_decode(&instances_schema, entry, &reading.snapshot.errors);
 		if (object)
 			*array_add(snapshot->instances, snapshot->n_instances) =
 				(struct snapshot_facts){ object, entry->sequence };
 	} else if (subject_match(SUBJECT_MACHINE_FACTS, entry->subject, NULL, NULL)) {
-		object = decode(&machine_facts_schema, entry);
+		object = snapshot_decode(&machine_facts_schema, entry, &reading.snapshot.errors);
 		if (object)
 			*array_add(snapshot->machine_facts, snapshot->n_machine_facts) = object;
 	}

@@ -101,11 +101,8 @@ static void on_usage(const struct failure *failure, void *answer, void *userdata
 
 int verb_store_usage(struct ployzctl *ctl, int argc, char **argv)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, "store usage", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = session_begin(ctl, "store usage", argc, argv, 0, 0, NULL, NULL);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	bus_ask(ctl->bus, SUBJECT_STORE_USAGE, ctl->machine, NULL, STORE_CHANGE_USEC, on_usage, ctl,

@@ -93,11 +93,8 @@ int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(wait_clear) struct mesh_wait wait = { .ctl = ctl };
 	_cleanup_(strv_freep) char **words = NULL;
-	int code =
-		arguments_take(ctl, "dev mesh", NULL, NULL, NULL, argc, argv, 2, SIZE_MAX, &words);
+	int code = session_begin(ctl, "dev mesh", argc, argv, 2, SIZE_MAX, NULL, &words);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	if (read_ids(words + 1, &wait.machines, &wait.missing) < 0) {
