@@ -393,9 +393,12 @@ int container_permit(const char *ns, const struct service *service, const struct
 
 /* Sets the fields that instances and pre_deploy commands have in common. */
 static int common(const struct service *service, const char *ns, const struct volume_set *volumes,
-		  const struct container_context *context, json_t *body, json_t *host,
-		  struct failure *failure)
+		  const struct container_context *context, json_t *body, struct failure *failure)
 {
+	json_t *host = json_object_get(body, "HostConfig");
+
+	set_no_restart(host);
+	set_log(service, context, host);
 	label(json_object_get(body, "Labels"), "spec", spec_text(service, volumes));
 	json_object_set_new(body, "Env", env_of(&service->env, context->opened));
 	/* agentd runs its own probes; the image's health check would only add load. */
@@ -507,26 +510,23 @@ int container_config(const struct agent_start *order, const struct container_con
 {
 	const struct service *service = order->service;
 	_cleanup_json_ json_t *body = NULL;
-	json_t *host, *labels;
+	json_t *labels;
 	int r = check(&order->command, service, order->volumes, order->n_volumes, failure);
 
 	if (r < 0)
 		return r;
 	body = begin(service, &order->command, order->digest, context);
-	host = json_object_get(body, "HostConfig");
 	labels = json_object_get(body, "Labels");
 	label(labels, "instance", xstrdup(order->instance));
 	label(labels, "slot", xasprintf("%lld", (long long)order->slot));
 	r = set_command(service, context->image, body, failure);
 	if (r < 0)
 		return r;
-	set_no_restart(host);
-	set_log(service, context, host);
-	r = common(service, order->command.ns, VOLUME_SET(order), context, body, host, failure);
+	r = common(service, order->command.ns, VOLUME_SET(order), context, body, failure);
 	if (r < 0)
 		return r;
 	if (!service->host_network)
-		set_ports(service, context, body, host);
+		set_ports(service, context, body, json_object_get(body, "HostConfig"));
 	*ret = steal(body);
 	return 0;
 }
@@ -536,21 +536,16 @@ int container_run_config(const struct agent_run *order, const struct container_c
 {
 	const struct service *service = order->service;
 	_cleanup_json_ json_t *body = NULL;
-	json_t *host, *labels;
 	int r = check(&order->command, service, order->volumes, order->n_volumes, failure);
 
 	if (r < 0)
 		return r;
 	body = begin(service, &order->command, order->digest, context);
-	host = json_object_get(body, "HostConfig");
-	labels = json_object_get(body, "Labels");
-	label(labels, "run", container_run_name(order));
+	label(json_object_get(body, "Labels"), "run", container_run_name(order));
 	/* The manifest gives the whole command line: the image's entrypoint is left out. */
 	json_object_set_new(body, "Entrypoint", strings(service->pre_deploy->command));
 	json_object_set_new(body, "Cmd", json_array());
-	set_no_restart(host);
-	set_log(service, context, host);
-	r = common(service, order->command.ns, VOLUME_SET(order), context, body, host, failure);
+	r = common(service, order->command.ns, VOLUME_SET(order), context, body, failure);
 	if (r < 0)
 		return r;
 	*ret = steal(body);

@@ -62,7 +62,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_START, c->slot->machine, &request, AGENT_USEC);
 }
 
-static void ask_old(struct rollout *r, struct candidate *c, enum subject_id subject)
+void candidate_ask_old(struct rollout *r, struct candidate *c, enum subject_id subject)
 {
 	struct agent_ref ref = { .instance = c->slot->old, .grace_ms = -1 };
 
@@ -175,7 +175,7 @@ static void enter_stopping(struct rollout *r, struct candidate *c)
 	rpc_clear(&c->rpc);
 	c->state = CANDIDATE_STOPPING;
 	c->old_usec = r->now_usec;
-	ask_old(r, c, SUBJECT_AGENT_STOP);
+	candidate_ask_old(r, c, SUBJECT_AGENT_STOP);
 }
 
 static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
@@ -202,7 +202,7 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 		break;
 	}
 	if (rpc_is_due(&c->rpc, r->now_usec, c->repoll))
-		ask_old(r, c, SUBJECT_AGENT_STOP);
+		candidate_ask_old(r, c, SUBJECT_AGENT_STOP);
 	return PHASE_WAIT;
 }
 
@@ -248,7 +248,7 @@ static enum phase_result poll_drain(struct rollout *r, struct candidate *c)
 		break;
 	}
 	if (rpc_is_due(&c->rpc, r->now_usec, c->repoll))
-		ask_old(r, c, SUBJECT_AGENT_DRAIN);
+		candidate_ask_old(r, c, SUBJECT_AGENT_DRAIN);
 	return PHASE_WAIT;
 }
 
@@ -259,7 +259,7 @@ static void begin(struct rollout *r, struct candidate *c)
 		c->old_stopped = true;
 		c->old_usec = r->now_usec;
 		rollout_slot(r, c, PROGRESS_STOPPING, "the old instance is stopped first");
-		ask_old(r, c, SUBJECT_AGENT_DRAIN);
+		candidate_ask_old(r, c, SUBJECT_AGENT_DRAIN);
 	} else {
 		enter_starting(r, c);
 	}

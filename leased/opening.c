@@ -42,16 +42,6 @@ enum phase_result opening_take(struct rollout *r, const struct store_read *read)
 	return check_plan(r, head);
 }
 
-static enum phase_result fenced(struct rollout *r, const char *why)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	failure_set(&failure, FAILURE_FENCED,
-		    "run `ployzctl ns history` to find the other deploy, then deploy again",
-		    "cannot continue deploy %s: %s", r->request->deploy, why);
-	return rollout_lose(r, &failure);
-}
-
 static void append(struct rollout *r)
 {
 	_cleanup_free_ char *now = r->ops->now_text(r), *nonce = r->ops->nonce(r);
@@ -106,7 +96,7 @@ static enum phase_result reread(struct rollout *r)
 	enum phase_result result;
 
 	if (r->openings >= OPENINGS_MAX)
-		return fenced(r, "other deploys keep changing its namespace");
+		return rollout_fenced(r, "other deploys keep changing its namespace");
 	if (r->read.state == RPC_IDLE) {
 		subject = subject_make(SUBJECT_NAMESPACE, r->ns, NULL);
 		r->read.state = RPC_WAITING;
@@ -148,7 +138,7 @@ enum phase_result opening_poll(struct rollout *r)
 		opened(r);
 		return PHASE_DONE;
 	case WRITE_SUPERSEDED:
-		return fenced(r, "another deploy has opened its namespace");
+		return rollout_fenced(r, "another deploy has opened its namespace");
 	case WRITE_CONFLICT:
 		result = reread(r);
 		if (result != PHASE_DONE)

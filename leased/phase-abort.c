@@ -65,15 +65,6 @@ static bool has_settled(enum instance_state state)
 	return state == INSTANCE_READY || state == INSTANCE_FAILED || state == INSTANCE_GONE;
 }
 
-static void ask(struct rollout *r, struct candidate *c)
-{
-	struct agent_ref ref = { .instance = c->slot->old, .grace_ms = -1 };
-
-	rollout_command(r, &ref.command);
-	c->repoll = false;
-	rpc_ask(r, &c->rpc, SUBJECT_AGENT_RESUME, candidate_old_machine(c), &ref, AGENT_USEC);
-}
-
 static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 {
 	const struct agent_instance *answer;
@@ -112,7 +103,7 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 		return PHASE_DONE;
 	}
 	if (rpc_is_due(&c->rpc, r->now_usec, c->repoll))
-		ask(r, c);
+		candidate_ask_old(r, c, SUBJECT_AGENT_RESUME);
 	return PHASE_WAIT;
 }
 

@@ -17,16 +17,6 @@ enum phase_result phase_commit_start(struct rollout *r)
 	return PHASE_WAIT;
 }
 
-static enum phase_result fenced(struct rollout *r, const char *what)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	failure_set(&failure, FAILURE_FENCED,
-		    "run `ployzctl ns history` to find the other deploy, then deploy again",
-		    "cannot continue deploy %s: %s", r->request->deploy, what);
-	return rollout_lose(r, &failure);
-}
-
 enum phase_result phase_commit_poll(struct rollout *r)
 {
 	switch (r->write.state) {
@@ -38,10 +28,10 @@ enum phase_result phase_commit_poll(struct rollout *r)
 		return PHASE_DONE;
 	case WRITE_SUPERSEDED:
 		rollout_committed(r);
-		return fenced(
+		return rollout_fenced(
 			r, "it has committed, but another deploy has since opened the namespace");
 	case WRITE_CONFLICT:
-		return fenced(r, "another deploy opened the namespace before the commit");
+		return rollout_fenced(r, "another deploy opened the namespace before the commit");
 	case WRITE_REFUSED:
 		return rollout_fail(r, &r->write.failure);
 	case WRITE_UNKNOWN:

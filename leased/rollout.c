@@ -108,6 +108,16 @@ enum phase_result rollout_lose(struct rollout *r, const struct failure *failure)
 	return PHASE_LOST;
 }
 
+enum phase_result rollout_fenced(struct rollout *r, const char *why)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	failure_set(&failure, FAILURE_FENCED,
+		    "run `ployzctl ns history` to find the other deploy, then deploy again",
+		    "cannot continue deploy %s: %s", r->request->deploy, why);
+	return rollout_lose(r, &failure);
+}
+
 enum phase_result rollout_rpc_error(struct rollout *r, const struct rpc *rpc)
 {
 	struct participant *p = rollout_participant(r, rpc->machine);

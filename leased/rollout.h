@@ -382,6 +382,8 @@ enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code,
 				const char *format, ...) _printf_(4, 5);
 /* Like rollout_fail(), for a failure that ends the rollout at once. Returns PHASE_LOST. */
 enum phase_result rollout_lose(struct rollout *rollout, const struct failure *failure);
+/* Like rollout_lose(), for a rollout that another deploy has superseded. */
+enum phase_result rollout_fenced(struct rollout *rollout, const char *why);
 /* Records that this deploy takes over the pending clean-up of the previous deploy. Call it before
  * the commit, because the holder may crash immediately after committing. */
 void rollout_supersede(struct rollout *rollout);
@@ -523,6 +525,9 @@ bool participants_are_locked(const struct rollout *rollout, const char **ret_mac
 void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);
+/* Sends a drain, stop or resume request for the instance that the candidate replaces. */
+void candidate_ask_old(struct rollout *rollout, struct candidate *candidate,
+		       enum subject_id subject);
 /* Returns how long the candidate may take to become ready after it is started, in µs. */
 uint64_t candidate_ready_usec(const struct candidate *candidate);
 
