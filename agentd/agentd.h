@@ -552,7 +552,6 @@ bool control_died(struct control *control, int64_t exit_code);
 void control_next(struct control *control);
 /* Resumes pending work after an outage of the engine, the network or agentd. */
 void control_continue(struct control *control);
-void control_set_service(struct control *control, const struct service *service);
 void control_set_container(struct control *control, const char *id);
 
 /* --- control-engine.c: engine requests for instance control */

@@ -347,6 +347,13 @@ static void set_network(const struct service *service, const char *ns,
 				      endpoint(context, body)));
 }
 
+/* An instance gets no restart policy until it first becomes ready, so a process that exits before
+ * then is not restarted. */
+static void set_no_restart(json_t *host)
+{
+	json_object_set_new(host, "RestartPolicy", json_pack("{s:s}", "Name", "no"));
+}
+
 /* Limits the size of a container's log, because all containers share the disk. */
 static void set_log(const struct service *service, const struct container_context *context,
 		    json_t *host)
@@ -456,13 +463,6 @@ static json_t *begin(const struct service *service, const struct agent_command *
 	return json_pack("{s:{}, s:s, s:o}", "HostConfig", "Image",
 			 digest ? digest : service->image, "Labels",
 			 labels_of(service, command, digest, context));
-}
-
-/* An instance gets no restart policy until it first becomes ready, so a process that exits before
- * then is not restarted. */
-static void set_no_restart(json_t *host)
-{
-	json_object_set_new(host, "RestartPolicy", json_pack("{s:s}", "Name", "no"));
 }
 
 static bool is_cleared(char *const *list)

@@ -46,7 +46,7 @@ void control_free(struct control *control)
 	free(control);
 }
 
-void control_set_service(struct control *control, const struct service *service)
+static void control_set_service(struct control *control, const struct service *service)
 {
 	service_free(control->service);
 	control->service = codec_copy(&service_schema, service);

@@ -20,7 +20,7 @@ static char **instances_on(const struct rollout *r, const char *machine)
 static void ask_all(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_candidates; i++)
-		r->candidates[i]->queried = r->candidates[i]->repoll = false;
+		r->candidates[i]->repoll = false;
 	for (size_t i = 0; i < r->n_participants; i++) {
 		struct participant *p = r->participants[i];
 		_cleanup_(strv_freep) char **instances = instances_on(r, p->machine);
@@ -98,7 +98,6 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 		if (!answer->sequence)
 			return r->now_usec - r->phase_usec <= FACT_USEC ? PHASE_WAIT
 									: not_stored(r, c);
-		c->queried = true;
 		c->facts = answer->sequence;
 		free(c->address);
 		c->address = xstrdup(instance->address);

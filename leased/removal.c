@@ -39,11 +39,6 @@ void removal_add(struct removal *removal, const char *machine, const char *insta
 	item->drained = drain_usec == 0;
 }
 
-bool removal_is_empty(const struct removal *removal)
-{
-	return removal->n_items == 0;
-}
-
 void removal_free(struct removal *removal)
 {
 	if (!removal)

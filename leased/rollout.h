@@ -243,7 +243,6 @@ struct candidate {
 	bool old_runs;	     /* the old instance was running when its machine was locked */
 	bool prepared;	     /* the image is present on the candidate's machine */
 	bool started;	     /* a start request was sent, so the instance may exist */
-	bool queried;	     /* the last query reported the candidate as ready */
 	int64_t facts;	     /* sequence of the candidate's `ready` fact */
 	uint64_t start_usec; /* when the start was requested (boot-time clock) */
 	uint64_t old_usec;   /* when the drain or stop of the old instance was first requested */
@@ -371,7 +370,6 @@ struct rollout {
 struct rollout *rollout_new(const struct rollout_ops *ops, void *userdata, const char *self,
 			    const struct deploy_request *request);
 void rollout_free(struct rollout *rollout);
-DEFINE_CLEANUP(struct rollout, rollout_free);
 
 /* --- rollout.c: the model */
 /* The namespace of a request; borrowed. */
@@ -613,7 +611,6 @@ struct removal *removal_new(struct rollout *rollout);
  * `grace_usec` of UINT64_MAX selects the service's stop_grace. */
 void removal_add(struct removal *removal, const char *machine, const char *instance,
 		 uint64_t grace_usec, uint64_t drain_usec);
-bool removal_is_empty(const struct removal *removal);
 /* Returns PHASE_FAILED at the deadline; `ret` then names the remaining instances and the reason. */
 enum phase_result removal_poll(struct removal *removal, struct failure *ret);
 void removal_on_progress(struct removal *removal, const char *instance);

@@ -107,7 +107,6 @@ typedef void (*bus_message_fn)(const struct bus_message *message, void *userdata
 int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void *userdata,
 		  struct bus_subscription **ret);
 void bus_subscription_free(struct bus_subscription *subscription);
-DEFINE_CLEANUP(struct bus_subscription, bus_subscription_free);
 
 /* A pending request. `fn` is called exactly once unless the request is cancelled: with 0 and the
  * reply, or with NULL and -EHOSTUNREACH (immediately, if there is no subscriber), -ETIMEDOUT or an
@@ -148,7 +147,6 @@ void bus_scatter(struct bus *bus, enum subject_id subject, char *const *machines
 		 const void *request, uint64_t timeout_usec, bus_gather_fn fn, void *userdata,
 		 struct bus_scatter **ret);
 void bus_scatter_cancel(struct bus_scatter *scatter);
-DEFINE_CLEANUP(struct bus_scatter, bus_scatter_cancel);
 
 /* A request to this daemon. It is freed when it is answered or dropped, possibly long after the
  * handler has returned. */

@@ -43,6 +43,5 @@ struct cas *cas_append(struct bus *bus, const struct cas_options *options, cas_f
  * attempt. */
 void cas_extend(struct cas *cas, uint64_t deadline_usec);
 void cas_free(struct cas *cas);
-DEFINE_CLEANUP(struct cas, cas_free);
 
 #endif

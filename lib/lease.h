@@ -33,7 +33,6 @@ struct lease_seen {
 typedef void (*lease_changed_fn)(const struct lease *lease, uint64_t revision, void *userdata);
 struct lease_watch *lease_watch_new(struct bus *bus, lease_changed_fn changed, void *userdata);
 void lease_watch_free(struct lease_watch *watch);
-DEFINE_CLEANUP(struct lease_watch, lease_watch_free);
 bool lease_watch_is_live(const struct lease_watch *watch);
 /* Returns how long (in µs) the lease's revision has been unchanged while the watch was live, or 0
  * if unknown. */
@@ -106,6 +105,5 @@ typedef void (*lease_broken_fn)(const struct failure *failure, const struct leas
 struct lease_breaking *lease_break(struct bus *bus, const char *key, const char *operator_,
 				   lease_broken_fn fn, void *userdata);
 void lease_breaking_free(struct lease_breaking *breaking);
-DEFINE_CLEANUP(struct lease_breaking, lease_breaking_free);
 
 #endif

@@ -33,11 +33,5 @@ struct deferred;
 struct deferred *deferred_new(sd_event *loop, loop_fn fn, void *userdata);
 void deferred_schedule(struct deferred *deferred);
 void deferred_free(struct deferred *deferred);
-DEFINE_CLEANUP(struct deferred, deferred_free);
-
-static inline void event_source_unrefp(sd_event_source **source)
-{
-	sd_event_source_disable_unref(*source);
-}
 
 #endif

@@ -14,7 +14,6 @@ _Static_assert(NKEY_BYTES == crypto_sign_SEEDBYTES && NKEY_BYTES == crypto_sign_
 #define TYPE_SEED (18 << 3) /* S; the type of the key follows in the next eight bits */
 
 #define CHECKSUM_BYTES 2
-#define KEY_SIZE (1 + NKEY_BYTES + CHECKSUM_BYTES)
 #define SEED_SIZE (2 + NKEY_BYTES + CHECKSUM_BYTES)
 
 static const unsigned char key_type[] = { TYPE_USER };

@@ -35,7 +35,6 @@ struct projection_options {
 struct projection *projection_new(struct bus *bus, const struct projection_options *options,
 				  const struct projection_ops *ops, void *userdata);
 void projection_free(struct projection *projection);
-DEFINE_CLEANUP(struct projection, projection_free);
 /* Records that another process has seen entries up to `wanted`. If they do not arrive within 0.25
  * s, the projection reattaches instead of waiting for a missed heartbeat. */
 void projection_expect(struct projection *projection, const struct watermark *wanted);

@@ -57,7 +57,8 @@ const struct scope_row *scope_of(enum subject_id subject)
 	return rows[subject].scope == SCOPE_NOBODY ? &daemons_only : &rows[subject];
 }
 
-bool scope_has_namespace(const struct operator_record *record, const char *ns)
+/* Whether the operator may use namespace `ns`, or every namespace if `ns` is NULL. */
+static bool scope_has_namespace(const struct operator_record *record, const char *ns)
 {
 	bool every = strv_contains(record->namespaces, EVERY_NAMESPACE);
 

@@ -48,8 +48,6 @@ struct store_config {
 	const struct leaves *leaves;
 	bool may_run; /* the server may be running with the previous configuration */
 };
-/* host:port where the store on this machine accepts leaf links; owned by the caller. */
-char *store_config_listen(const struct meshd_config *config, const char *overlay);
 /* Creates the configuration directory, which only the store's server and meshd can read. Returns 0,
  * or a negative errno after logging the reason. */
 int store_config_directory(const struct meshd_config *config);

@@ -145,7 +145,7 @@ int marker_write(const char *state, const struct marker *marker)
 	return write_object(state, MARKER_FILE, &marker_schema, marker);
 }
 
-int init_request_write(const char *state, const struct init_request *request)
+static int init_request_write(const char *state, const struct init_request *request)
 {
 	return write_object(state, REQUEST_FILE, &init_request_schema, request);
 }

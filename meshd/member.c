@@ -121,8 +121,10 @@ const struct member_row *membership_row(const struct membership *membership, con
 	return found;
 }
 
-const struct member_row *membership_find(const struct membership *membership, const char *machine,
-					 struct failure *failure)
+/* Like membership_row(), but returns NULL with `failure` set if the machine is unknown or its
+ * record cannot be decoded. */
+static const struct member_row *membership_find(const struct membership *membership,
+						const char *machine, struct failure *failure)
 {
 	const struct member_row *found = membership_row(membership, machine);
 

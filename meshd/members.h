@@ -40,10 +40,6 @@ void membership_clear(struct membership *membership);
 /* Returns the machine with this id or name (borrowed), or NULL. A removed machine is found only by
  * its id. */
 const struct member_row *membership_row(const struct membership *membership, const char *machine);
-/* Like membership_row(), but returns NULL with `failure` set if the machine is unknown or its
- * record cannot be decoded. */
-const struct member_row *membership_find(const struct membership *membership, const char *machine,
-					 struct failure *failure);
 const struct region_row *membership_region(const struct membership *membership, const char *name);
 /* These functions build the record that results from a request, without a nonce; the caller owns
  * the record. *ret is NULL if nothing changes. They return 0, or a negative errno with `failure`

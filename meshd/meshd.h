@@ -298,7 +298,6 @@ int init_request_read(const char *state, struct init_request **ret, struct failu
 int facts_note_read(const char *state, struct facts_note **ret, struct failure *failure);
 /* These functions return 0 or a negative errno. */
 int marker_write(const char *state, const struct marker *marker);
-int init_request_write(const char *state, const struct init_request *request);
 int facts_note_write(const char *state, const struct facts_note *note);
 void init_request_remove(const char *state);
 /* Records the request to create the store of cluster `name`; does nothing if this machine's marker

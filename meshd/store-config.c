@@ -20,7 +20,8 @@ static char *reload_request_path(const struct meshd_config *config)
 	return xasprintf("%s/store/reload", config->daemon.run);
 }
 
-char *store_config_listen(const struct meshd_config *config, const char *overlay)
+/* host:port where the store on this machine accepts leaf links; owned by the caller. */
+static char *store_config_listen(const struct meshd_config *config, const char *overlay)
 {
 	return overlay ? xasprintf("[%s]:%d", overlay, STORE_PORT) : xstrdup(config->leaf_listen);
 }

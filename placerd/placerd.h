@@ -103,7 +103,6 @@ typedef void (*snapshot_fn)(const struct failure *failure, void *userdata);
 struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
 			       snapshot_fn fn, void *userdata);
 void snapshot_free(struct snapshot *snapshot);
-DEFINE_CLEANUP(struct snapshot, snapshot_free);
 /* Returns the namespace's entry (borrowed), or NULL if it has no decodable entry. */
 struct namespace_entry *snapshot_namespace(const struct snapshot *snapshot, const char *ns);
 
@@ -115,7 +114,6 @@ typedef void (*manifests_fn)(const struct failure *failure, void *userdata);
 struct manifests *manifests_read(struct placerd *placerd, struct snapshot *snapshot,
 				 manifests_fn fn, void *userdata);
 void manifests_free(struct manifests *manifests);
-DEFINE_CLEANUP(struct manifests, manifests_free);
 
 /* --- gather.c */
 

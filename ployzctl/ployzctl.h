@@ -87,7 +87,6 @@ struct short_option {
 extern const struct config_row global_rows[];
 extern const struct verb verbs[];
 extern const size_t n_verbs;
-void verbs_help(FILE *to);
 /* Prints the help for one verb on stdout. `rows` are its options and may be NULL. */
 void verbs_usage(const struct verb *verb, const struct config_row *rows);
 /* Returns the verb of `family` whose second word is most similar to `word`, or NULL. */
@@ -309,7 +308,6 @@ typedef void (*follow_fn)(int exit_code, const struct deploy *record, void *user
 struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
 			  void *userdata);
 void follow_free(struct follow *follow);
-DEFINE_CLEANUP(struct follow, follow_free);
 
 /* --- snapshot.c: the last entry of each subject of intent and facts, read once */
 struct snapshot_head {
@@ -503,8 +501,6 @@ struct quorum_task {
 };
 /* Starts the task in an open session. A failure ends the session. */
 void quorum_task_start(struct quorum_task *task);
-/* Signs and sends a change request (an order), then follows the progress of the change. */
-void quorum_task_order(struct quorum_task *task, struct quorum_order *order);
 /* Opens the session, runs the task and clears it; returns the exit code. */
 int quorum_task_run(struct quorum_task *task);
 void quorum_task_clear(struct quorum_task *task);

@@ -128,7 +128,8 @@ static void on_ordered(const struct failure *failure, void *answer, void *userda
 		on_progress(failure, answer, task);
 }
 
-void quorum_task_order(struct quorum_task *task, struct quorum_order *order)
+/* Signs and sends a change request (an order), then follows the progress of the change. */
+static void quorum_task_order(struct quorum_task *task, struct quorum_order *order)
 {
 	const struct context *context = &task->ctl->context;
 	_cleanup_free_ char *text = NULL;

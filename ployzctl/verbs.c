@@ -177,7 +177,7 @@ static void print_verb(const struct verb *verb, FILE *to)
 		fprintf(to, "  %-*s %s\n", USAGE_COLUMN, left, verb->summary);
 }
 
-void verbs_help(FILE *to)
+static void verbs_help(FILE *to)
 {
 	fprintf(to, "ployzctl: command-line client of a Ployz cluster\n"
 		    "\n"

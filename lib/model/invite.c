@@ -7,7 +7,7 @@
 
 #define MINUTE_USEC (60 * 1000000ll)
 
-const char *const invite_state_names[] = {
+static const char *const invite_state_names[] = {
 	[INVITE_ISSUED] = "issued",
 	[INVITE_USED] = "used",
 	[INVITE_EXPIRED] = "expired",

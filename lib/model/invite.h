@@ -9,7 +9,6 @@
 #define INVITE_MAX_USEC (24 * 3600000000ll)
 
 enum invite_state { INVITE_ISSUED, INVITE_USED, INVITE_EXPIRED };
-extern const char *const invite_state_names[];
 
 /* ployz.v1.intent.invite.<id> */
 struct invite {

@@ -15,9 +15,10 @@
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
 const char *const update_order_names[] = { "default", "start-first", "stop-first", NULL };
-const char *const restart_policy_names[] = { "unless-stopped", "always", "on-failure", "no", NULL };
+static const char *const restart_policy_names[] = { "unless-stopped", "always", "on-failure", "no",
+						    NULL };
 const char *const pull_policy_names[] = { "missing", "always", "never", NULL };
-const char *const spread_names[] = { "zone", "machine", NULL };
+static const char *const spread_names[] = { "zone", "machine", NULL };
 const char *const volume_mode_names[] = { "exclusive", "shared", "colocated", NULL };
 const char *const volume_driver_names[] = { "auto", "btrfs", "zfs", "dir", NULL };
 

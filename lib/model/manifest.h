@@ -74,7 +74,6 @@ enum update_order { UPDATE_DEFAULT, UPDATE_START_FIRST, UPDATE_STOP_FIRST };
 enum restart_policy { RESTART_UNLESS_STOPPED, RESTART_ALWAYS, RESTART_ON_FAILURE, RESTART_NO };
 enum pull_policy { PULL_MISSING, PULL_ALWAYS, PULL_NEVER };
 extern const char *const update_order_names[];
-extern const char *const restart_policy_names[];
 extern const char *const pull_policy_names[];
 
 struct mount {
@@ -101,7 +100,6 @@ struct resources {
 	struct ulimits ulimits; /* `nofile` overrides open_files */
 };
 enum spread { SPREAD_ZONE, SPREAD_MACHINE };
-extern const char *const spread_names[];
 struct placement {
 	char **machines, **regions, **zones;
 	struct pairs labels;

@@ -6,7 +6,6 @@
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/dev/lan.h"
 
-#define LAB_MACHINES_MAX 9
 /* Time allowed for a machine to remove its containers and stop its engine before it is killed. */
 #define LAB_STOP_USEC 90000000ull
 

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "lib/netlink.h"
-#include "ployzctl/setup/setup.h"
 #include "lib/nftables.h"
+#include "ployzctl/setup/setup.h"
 
 #define WIREGUARD_SOCKETS "/run/wireguard"
 

@@ -58,7 +58,7 @@ int main(int argc, char **argv)
 {
 	_cleanup_(sd_event_unrefp) sd_event *loop = NULL;
 	_cleanup_(bus_freep) struct bus *bus = NULL;
-	_cleanup_(event_source_unrefp) sd_event_source *iteration = NULL;
+	_cleanup_(sd_event_source_disable_unrefp) sd_event_source *iteration = NULL;
 	struct failure failure = FAILURE_INIT;
 	int r;
 	struct bus_options options = { .name = "follow" };
