@@ -69,8 +69,9 @@ struct change {
 	char *deposed;		    /* the server that PRUNE_ELECT_META has asked to step down */
 	/* The new servers load the data without fsync and are then restarted. */
 	bool unsynced;
-	bool needs_lease; /* losing the lease ends the change */
-	uint64_t paused;  /* when the store was paused (boot-time clock); 0: not paused */
+	int first_replicas; /* number of replicas with which the streams are loaded */
+	bool needs_lease;   /* losing the lease ends the change */
+	uint64_t paused;    /* when the store was paused (boot-time clock); 0: not paused */
 	struct change_stream streams[STREAMS_COUNT];
 	int64_t copied; /* sum of the sequences that the replicas have reached */
 	/* When `copied` last increased (boot-time clock); the step's time limit runs from then. */

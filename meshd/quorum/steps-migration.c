@@ -33,6 +33,20 @@ static bool restores_by_entry(const struct tracker *tracker)
 	return tracker_ask_server(tracker, &version, NULL) < 0 || !str_starts(version, "2.10.");
 }
 
+/* nats-server 2.10 reports a stream as permanently unhealthy after restoring it with several
+ * replicas, so the stream starts with one. That is avoided with 2.15, where the stream's Raft log
+ * would begin with a group of one member: a store that lost the rest of that log would elect
+ * itself. A large store always starts with one replica, so that its leaders are known. */
+static int first_replicas(const struct change *change)
+{
+	_cleanup_free_ char *version = NULL;
+
+	if (change->unsynced || tracker_ask_server(change->tracker, &version, NULL) < 0 ||
+	    str_starts(version, "2.10."))
+		return 1;
+	return (int)change->order->next->n_seats;
+}
+
 static enum step_result announce(struct change *change)
 {
 	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
@@ -41,6 +55,7 @@ static enum step_result announce(struct change *change)
 	note_announce(note, change->order->next, change->meshd->machine);
 	change->unsynced = change->order->next->n_seats > 1 && is_large(change->meshd->poll);
 	note->unsynced = change->unsynced;
+	change->first_replicas = first_replicas(change);
 	change->tracker->loads_unsynced = change->unsynced && restores_by_entry(change->tracker);
 	return step_update(change, note);
 }
@@ -246,12 +261,10 @@ static enum step_result switch_server(struct change *change)
 	return step_wait(change, "the store on machine %s has not started", change->meshd->machine);
 }
 
-/* Streams start with one replica, because nats-server 2.10 reports a stream as permanently
- * unhealthy after restoring it with several replicas. */
 static json_t *next_config(const struct change *change, enum streams_id id)
 {
 	const struct quorum *next = change->order->next;
-	json_t *config = streams_config(id, 1, next->generation, next->store);
+	json_t *config = streams_config(id, change->first_replicas, next->generation, next->store);
 	json_t *limit =
 		json_object_get(json_object_get(change->streams[id].info, "config"), "max_bytes");
 

@@ -7,6 +7,8 @@
 . tests/lib/quorum.sh
 
 remove() { # remove THROUGH MACHINE
+	# The stores reload their configuration after a removal, and may drop the first read of the next command.
+	within 30 on "$1" ns ls >/dev/null 2>&1
 	must "$1" machine rm --force --yes "$2"
 	members=$(others "$2")
 }
@@ -52,6 +54,7 @@ held_lease() {
 	ctl_start "$work/mid.out" deploy -f "$work/mid.yaml"
 	within 30 held commit "$work/mid.out" || wrong 'the deploy does not reach its commit'
 	rejoin m3
+	within 60 says 'quorum change .* failed' || wrong 'the third join does not give up its migration'
 	refuses 4 'a deploy holds the lease of namespace shop' m2 quorum set 3
 	on m1 status | grep -q 'ployzctl quorum set 3' || wrong 'status does not name the command'
 	rm "$PLOYZ_FAILPOINT/shop.commit"
@@ -166,6 +169,28 @@ recovered_twice() {
 	case_end 'two recoveries do not merge, and status reports them' may-lose
 }
 
+# lose_ends MACHINE: the machine loses its power, and its store loses the second half of each block file.
+lose_ends() {
+	fault kill "$1"
+	within 10 eval "! boot_pid $1"
+	find "$lab/$1/state/store" -name '*.blk' | while read -r file; do
+		truncate -s $(($(stat -c %s "$file") / 2)) "$file"
+	done
+	fault start "$1"
+	all_write
+}
+
+# The Raft log of an empty stream is short, so only its first entries remain. They must not describe a group whose only
+# member is the store that received the stream in the migration.
+first_entries() {
+	quorum_lab 4 m4
+	must m4 quorum set 3 --with m2 --with m3
+	victim=$(awk '$1 == "PLOYZ_SECRETS" { print $3 }' "$work/must.out")
+	case_begin
+	lose_ends "$victim"
+	case_end 'a leader has lost the end of each file just after a migration'
+}
+
 disks() {
 	quorum_lab 4 m4
 	disk=$lab/m2/state/store
@@ -182,13 +207,7 @@ disks() {
 	case_end 'the disk of a store is full for a while' || return
 
 	case_begin
-	fault kill m3
-	within 10 eval '! boot_pid m3'
-	find "$lab/m3/state/store" -name '*.blk' | while read -r file; do
-		truncate -s $(($(stat -c %s "$file") / 2)) "$file"
-	done
-	fault start m3
-	all_write
+	lose_ends m3
 	# The damaged store also becomes the leader once.
 	for attempt in $(seq 12); do
 		[ "$(leader)" != m3 ] || break
@@ -260,7 +279,7 @@ two_issuers() {
 upgrade() {
 	quorum_lab 4 m4
 	must m4 quorum set 3 --with m2 --with m3
-	must m4 upgrade plan
+	eventually m4 upgrade plan
 	for upgraded in $(grep -o '^m[0-9]' "$work/must.out"); do
 		[ "$upgraded" = m4 ] || eventually m4 quorum step-down "$upgraded"
 		case_begin
@@ -276,8 +295,8 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice disks large replaced two_issuers upgrade' ;;
-*) stories='down_and_up minority away mirrors disks large replaced' ;;
+*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice first_entries disks large replaced two_issuers upgrade' ;;
+*) stories='down_and_up minority away mirrors first_entries disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do
 	"$story"
