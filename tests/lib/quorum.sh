@@ -154,7 +154,7 @@ agree() {
 }
 
 store_setting() { # store_setting MACHINE KEY
-	sed -n "s/^\t*$2: \"\(.*\)\"/\1/p" "$lab/$1/run/store/store.conf"
+	sed -n "s/^\t*$2: \"\(.*\)\"/\1/p" "$lab/$1/run/store/store.conf" | head -n 1
 }
 # Prints a line for each Raft group of each store: its size, its members' ids, and the file. This reads nats-server's
 # peers.idx, which a store loads when it starts: the size, a count, and that many ids of 8 bytes.
