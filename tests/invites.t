@@ -42,7 +42,7 @@ exits 6 'machine invite without a mesh'
 like "$err" 'cannot issue an invite: machine web-01 has no mesh; set .wireguard = auto. in '"$work"'/ployz.conf, and run .systemctl restart ployz\.target.' 'is refused with the next step'
 end_pid "$meshd_pid"
 start "$work/wireguard.log" wireguard-go -f ployz-mesh
-within 5 wg show ployz-mesh || bail "no WireGuard here: $(cat "$work/wireguard.log")"
+within 5 wireguard_answers ployz-mesh || bail "no WireGuard here: $(cat "$work/wireguard.log")"
 echo 'wireguard = auto' >>"$work/ployz.conf"
 end_pid "$nats_pid"
 store_end

@@ -30,3 +30,12 @@ need_wireguard() {
 need_nats() {
 	[ -x "$BUILD/nats/$1/nats-server" ] || skip_all "tests/setup/nats-servers $BUILD/nats fetches nats-server $1"
 }
+
+# wireguard_answers DEVICE [COMMAND…]: whether wireguard-go serves the device, with COMMAND as a prefix. wg deletes a
+# socket that refuses its connection, which ends a wireguard-go that was about to listen, so perl connects first.
+wireguard_answers() {
+	answering=$1
+	shift
+	"$@" perl -MIO::Socket::UNIX -e 'exit !IO::Socket::UNIX->new($ARGV[0])' "/run/wireguard/$answering.sock" &&
+		"$@" wg show "$answering"
+}

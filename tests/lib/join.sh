@@ -74,7 +74,7 @@ first_begin() {
 machine_start() {
 	eval "at_pid=\$pid_$1"
 	start "$work/$1/wireguard.log" nsenter -t "$at_pid" -n -m wireguard-go -f "$device"
-	within 10 at "$1" wg show "$device"
+	within 10 wireguard_answers "$device" at "$1"
 	run at "$1" meshd --config "$work/$1/ployz.conf" --prepare
 	start "$work/$1/nats.log" nsenter -t "$at_pid" -n -m nats-server -c "$work/$1/run/nats.conf"
 	start "$work/$1/meshd.log" nsenter -t "$at_pid" -n -m meshd --config "$work/$1/ployz.conf"

@@ -90,7 +90,7 @@ as_on() {
 
 first_begin() {
 	start_on 1 wireguard wireguard-go -f "$device"
-	within 5 wg show "$device" || return 1
+	within 5 wireguard_answers "$device" || return 1
 	echo 'wireguard = userspace' >>"$work/ployz.conf"
 	cluster_begin
 	within 30 says ': ready' || return 1
@@ -113,7 +113,7 @@ machine_join() {
 	printf '{"peers":[{"machine":"%s","name":"web-01","public_key":"%s","endpoint":"10.9.0.1:51820","seat":true}]}\n' \
 		"$machine" "$(wg pubkey <"$credentials/wireguard.key")" >"$work/$1/state/peers.json"
 	start_on "$1" wireguard wireguard-go -f "$device"
-	within 5 on "$1" wg show "$device" || return 1
+	within 5 wireguard_answers "$device" on "$1" || return 1
 	on "$1" meshd --config "$work/$1/ployz.conf" --state "$work/$1/state" --prepare 2>"$work/$1/prepare.log" || return 1
 	as meshd append "ployz.v1.intent.member.$(id_of "$1")" "$(printf \
 		'{"id":"%s","name":"web-0%s","region":"default","public_key":"%s","bus_key":"%s","life_cycle":"active"}' \

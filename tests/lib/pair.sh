@@ -109,7 +109,7 @@ mesh_configure() {
 	END
 	on "$1" mkdir -p /run/wireguard
 	start "$work/$1/wireguard.log" on "$1" wireguard-go -f "$mesh"
-	within 10 on "$1" wg show "$mesh" || bail "no WireGuard on machine $1: $(cat "$work/$1/wireguard.log")"
+	within 10 wireguard_answers "$mesh" on "$1" || bail "no WireGuard on machine $1: $(cat "$work/$1/wireguard.log")"
 	meshd_prepare "$1"
 }
 

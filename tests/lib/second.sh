@@ -43,7 +43,7 @@ wireguard_start() { # wireguard_start LOG [COMMAND…]: starts wireguard-go, wit
 	shift
 	start "$wireguard_log" "$@" wireguard-go -f "$device"
 	wireguard_pid=$started
-	within 5 "$@" wg show "$device"
+	within 5 wireguard_answers "$device" "$@"
 }
 
 # Writes the peers file that a join would leave on the second machine. It lists the first machine, which runs the store.

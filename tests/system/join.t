@@ -80,7 +80,7 @@ field() {
 }
 start "$work/5/wireguard.log" nsenter -t "$pid_5" -n -m wireguard-go -f guest
 guest_pid=$started
-within 5 at 5 wg show guest
+within 5 wireguard_answers guest at 5
 field secret >"$work/5/secret"
 at 5 wg set guest private-key "$work/5/secret" peer "$(field key)" endpoint 10.9.0.1:51820 allowed-ips ::/0 persistent-keepalive 25
 at 5 ip -6 addr add "$(guest address "$(wg pubkey <"$work/5/secret")")/128" dev guest
