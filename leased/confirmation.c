@@ -126,8 +126,8 @@ static char **omitted(const struct confirmation *confirmation)
 
 		if (!item->done && !item->unresponsive)
 			return NULL;
-		if (!item->done && !strv_contains(unresponsive, item->machine))
-			strv_push(&unresponsive, xstrdup(item->machine));
+		if (!item->done)
+			strv_push_unique(&unresponsive, xstrdup(item->machine));
 	}
 	for (char **machine = unresponsive; machine && *machine; machine++)
 		if (!reaching_may_omit(confirmation->reaching, *machine, unresponsive))

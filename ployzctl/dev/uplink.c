@@ -1,9 +1,9 @@
 /* Gives the machines of a lab access to other networks through NAT on the host. */
 #include <fcntl.h>
-#include <nftables/libnftables.h>
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "lib/nftables.h"
 #include "ployzctl/dev/lab.h"
 
 #define FORWARD "/proc/sys/net/ipv4/ip_forward"
@@ -78,10 +78,7 @@ int uplink_new(const char *interface, const char *address, struct uplink **ret,
 
 	*ret = uplink;
 	uplink->lock = -1;
-	uplink->nft = nft_ctx_new(NFT_CTX_DEFAULT);
-	if (!uplink->nft)
-		mem_exhausted();
-	nft_ctx_buffer_error(uplink->nft);
+	uplink->nft = nftables_new();
 	if (nft_run_cmd_from_buffer(uplink->nft, rules) != 0)
 		return refuse(uplink->nft, failure);
 	r = begin_forwarding(uplink);
