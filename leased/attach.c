@@ -21,7 +21,7 @@ struct attaching {
 	uint64_t searched;   /* last sequence searched for the opening entry */
 	bool found;	     /* the opening entry was found; the next entry decides the outcome */
 	char *sweep;	     /* id of the sweep that settles the outcome; NULL: none needed */
-	/* The sweep acquired the lease, so the deploy is no longer running anywhere. */
+	/* The sweep acquired the lease, so the deploy is not running on any machine. */
 	bool fenced;
 	struct bus_request *reading; /* pending read, or the write of the final record */
 	struct timer *retry_timer;
@@ -208,7 +208,7 @@ static void entries_gone(struct attaching *a)
 	failure_set(&failure, FAILURE_UNKNOWN,
 		    "run `ployzctl ns history` to list the stored revisions",
 		    "cannot determine whether deploy %s committed: its opening entry (entry %lld "
-		    "of namespace %s) is no longer in the store",
+		    "of namespace %s) has been dropped from the store",
 		    a->deploy, (long long)a->record->opened, a->record->ns);
 	log_warning("%s", failure.message);
 	fail(a, &failure);

@@ -34,7 +34,7 @@ static bool runs(const struct instance *instance)
 	return false;
 }
 
-/* Returns an instance on this machine that the plan keeps but that is no longer running, or
+/* Returns an instance on this machine that the plan keeps but that has stopped, or
  * NULL. */
 static const char *missing(const struct rollout *r, const struct participant *p)
 {
@@ -71,7 +71,7 @@ static enum phase_result replan(struct rollout *r, const char *machine, const ch
 	if (r->plans >= PLAN_ATTEMPTS)
 		return rollout_failf(r, FAILURE_FAILED, "deploy again",
 				     "cannot execute the plan: instance %s on machine %s, which "
-				     "the plan keeps, is no longer running",
+				     "the plan keeps, has stopped running",
 				     instance, machine);
 	rollout_note(
 		r, "instance %s on machine %s has stopped since the plan was made; planning again",

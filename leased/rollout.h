@@ -353,7 +353,7 @@ struct rollout {
 	bool relisting; /* the clean-up has queried the machines that PHASE_LIST missed */
 	bool cleaned;	/* the clean-up has ended; the record lists what was not removed */
 	bool unknown;	/* the commit's outcome is not known */
-	bool lost;	/* lease lost or rollout fenced: send no more appends or commands */
+	bool lost;	/* lease lost or rollout fenced: stop sending appends and commands */
 	/* Why the deploy failed or, after the commit, why its clean-up is pending. */
 	struct failure failure;
 	char *outcome; /* outcome text for the closing entry */

@@ -584,7 +584,7 @@ static const struct script_row rows[] = {
 	  "< m1 lock {}\n"
 	  "< m1 plan " KEEP_AND_START "\n"
 	  "< m1 lock {}\n"
-	  "fails FAILED which the plan keeps, is no longer running" },
+	  "fails FAILED which the plan keeps, has stopped running" },
 	{ "a lock without an answer may be held, and is released",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
 	  "enter lock\n"

@@ -229,7 +229,7 @@ record m2 behind >"$work/out"
 ok 'a commit that its record does not know' within 15 ended m2 behind cleanup_pending
 like "$(record m2 behind)" '"revision":2,' 'is found in the log'
 unlike "$(record m2 behind)" '"left"' 'what it left is not known: every machine is asked'
-like "$(record m2 dropped)" 'UNKNOWN.*its opening entry .entry 1 of namespace late. is no longer in the store' 'a deploy whose entries are gone is not called failed'
+like "$(record m2 dropped)" 'UNKNOWN.*its opening entry .entry 1 of namespace late. has been dropped from the store' 'a deploy whose entries are gone is not called failed'
 record m2 early >"$work/out"
 ok 'also where its opening entry is the first one' within 15 ended m2 early cleanup_pending
 record m2 unheard >"$work/out"

@@ -104,7 +104,7 @@ size_t head_instances_on(const struct head *head, const char *machine);
 /* Returns the port with the given name (borrowed), or NULL. */
 const struct port *head_service_port(const struct head_service *service, const char *name);
 /* Looks up a volume on `machine`, or on any machine if `machine` is NULL. Returns a borrowed
- * pointer, or NULL if there is no such volume. */
+ * pointer, or NULL if the volume does not exist. */
 const struct head_volume *head_volume(const struct head *head, const char *name,
 				      const char *machine);
 const struct head_route *head_route(const struct head *head, const char *key);

@@ -8,7 +8,7 @@
 #include "lib/str.h"
 
 /* A route key and the namespace that owns it. The owner is the namespace with a valid claim or, if
- * there is no valid claim, a namespace whose head contains the route. */
+ * none has a valid claim, a namespace whose head contains the route. */
 struct owned {
 	const char *ns;
 	const char *key;
