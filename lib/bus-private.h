@@ -48,6 +48,7 @@ struct bus {
 	struct handoff *handoff; /* queue from nats.c's threads */
 	sd_event_source *source; /* event source for the queue's eventfd */
 	bool connected;		 /* as of the last event that the loop has processed */
+	bool resends;		 /* as in struct bus_options */
 	char *user;		 /* the authenticated user, or NULL */
 	char *inbox;		 /* this connection's private inbox prefix */
 	uint64_t next_request;
@@ -79,6 +80,9 @@ struct bus {
 /* `destroy` frees the request's userdata when the request is cancelled before it has been
  * answered. */
 void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata));
+/* Declares that the request may be sent several times; see `resends` in struct bus_options.
+ * `subject` and `text` must be those of the request, and are copied. */
+void bus_request_idempotent(struct bus_request *request, const char *subject, const char *text);
 void bus_services_free(struct bus *bus);
 
 /* --- bus-seal.c */

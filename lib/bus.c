@@ -14,6 +14,7 @@
 #include "lib/str.h"
 
 #define CONNECT_USEC 2000000ull
+#define RESEND_USEC 1500000ull /* interval between the transmissions of an idempotent request */
 /* The reconnect delay is short, because a killed local server is restarted within two seconds. */
 #define RECONNECT_WAIT_MSEC 100
 #define PING_INTERVAL_MSEC 10000 /* a frozen server is noticed after two unanswered pings */
@@ -50,6 +51,8 @@ struct bus_request {
 	int error; /* reported when the timer expires: -ETIMEDOUT or the send error */
 	struct timer *timer;
 	struct signed_message *signed_; /* NULL: not signed */
+	struct timer *resend;		/* NULL: the request is sent only once */
+	char *subject, *text;		/* what `resend` sends */
 	bus_reply_fn fn;
 	void *userdata;
 	void (*destroy)(void *userdata); /* frees `userdata` on cancellation; may be NULL */
@@ -113,6 +116,9 @@ void bus_request_cancel(struct bus_request *request)
 		return;
 	LIST_REMOVE(request, link);
 	timer_free(request->timer);
+	timer_free(request->resend);
+	free(request->subject);
+	free(request->text);
 	signed_message_free(request->signed_);
 	if (request->destroy)
 		request->destroy(request->userdata);
@@ -414,6 +420,29 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 		*ret = request;
 }
 
+static void on_resend(void *userdata)
+{
+	struct bus_request *request = userdata;
+	_cleanup_free_ char *reply = xasprintf("%s.%s", request->bus->inbox, request->token);
+	int r = bus_publish(request->bus, request->subject, reply, NULL, request->text,
+			    strlen(request->text));
+
+	if (r < 0)
+		request_finish(request, r, NULL);
+	else
+		timer_arm(request->resend, RESEND_USEC);
+}
+
+void bus_request_idempotent(struct bus_request *request, const char *subject, const char *text)
+{
+	if (!request->bus->resends)
+		return;
+	request->subject = xstrdup(subject);
+	request->text = xstrdup(text);
+	request->resend = timer_new(request->bus->loop, on_resend, request);
+	timer_arm(request->resend, RESEND_USEC);
+}
+
 const char *bus_header(const struct bus_message *message, const char *key)
 {
 	const char *value = NULL;
@@ -582,6 +611,7 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	bus->handoff = handoff_new();
 	bus->loop = sd_event_ref(loop);
 	bus->user = xstrdup(options->user);
+	bus->resends = options->resends;
 	bus->sealer = sealer_new(server ? server : "local");
 	bus->inbox = sealer_inbox(bus->sealer, options->user ? options->user : "anyone");
 	wildcard = xasprintf("%s.*", bus->inbox);

@@ -431,6 +431,7 @@ static void create(struct stream_follow *f)
 	timer_arm(f->silence, f->heartbeat_usec * 5 / 2);
 	bus_request(f->bus, api, NULL, text, strlen(text), ATTACH_USEC, on_created, f,
 		    &f->creation);
+	bus_request_idempotent(f->creation, api, text);
 }
 
 static void begin(struct stream_follow *f)

@@ -347,7 +347,7 @@ static int check_migration(const struct ployzctl *ctl)
 int session_open(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct bus_options options = { .name = "ployzctl" };
+	struct bus_options options = { .name = "ployzctl", .resends = true };
 	int r = find_context(ctl, &failure);
 
 	if (r < 0)

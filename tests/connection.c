@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/bus.h"
+#include "lib/bus-private.h"
 #include "lib/loop.h"
 #include "lib/str.h"
 #include "tests/fuzz/fake/log.h"
@@ -431,6 +431,38 @@ static void on_nothing(_unused_ const struct bus_message *message, _unused_ void
 {
 }
 
+/* Ignores the first request. */
+static void on_lossy(const struct bus_message *message, void *userdata)
+{
+	size_t *received = userdata;
+
+	if (++*received > 1)
+		bus_publish(bus, message->reply, NULL, NULL, message->data, message->size);
+}
+
+static void test_resend(void)
+{
+	struct bus_subscription *lossy = NULL;
+	size_t received = 0;
+	struct asked asked;
+
+	HOLDS(bus_subscribe(bus, "q.lossy", on_lossy, &received, &lossy) == 0);
+	count = 0;
+	request(&asked, "q.lossy", "read", 2000000);
+	bus_request_idempotent(asked.handle, "q.lossy", "read");
+	ok(until(1) && asked.error == -ETIMEDOUT && received == 1,
+	   "an idempotent request is sent once by default");
+	bus->resends = true;
+	count = received = 0;
+	request(&asked, "q.lossy", "read", PATIENCE_USEC);
+	bus_request_idempotent(asked.handle, "q.lossy", "read");
+	ok(until(1) && streq(asked.data, "read") && received == 2,
+	   "with `resends`, it is sent again until it is answered");
+	bus->resends = false;
+	count = 0;
+	bus_subscription_free(lossy);
+}
+
 static void test_requests(void)
 {
 	static struct asked many[200];
@@ -827,6 +859,7 @@ int main(void)
 	test_native();
 	test_messages();
 	test_many();
+	test_resend();
 	test_requests();
 	test_loss();
 	test_free();

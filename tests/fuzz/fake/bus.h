@@ -154,6 +154,11 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 		*ret = request;
 }
 
+void bus_request_idempotent(_unused_ struct bus_request *request, _unused_ const char *subject,
+			    _unused_ const char *text)
+{
+}
+
 void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata))
 {
 	request->destroy = destroy;
