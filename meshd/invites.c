@@ -506,8 +506,12 @@ static bool growth_awaits(const struct inviting *inviting, const char *machine)
 {
 	const struct meshd *meshd = inviting->meshd;
 
-	return inviting->guests->list[inviting->next].grow_for && planning_may_grow(meshd) &&
-	       !tracker_reaches(meshd->tracker, machine);
+	if (!inviting->guests->list[inviting->next].grow_for)
+		return false;
+	/* The read of the machine's record can overtake the projection that lists the peers. */
+	if (meshd->mesh && !mesh_peers_find(meshd->mesh->peers, machine))
+		return true;
+	return planning_may_grow(meshd) && !tracker_reaches(meshd->tracker, machine);
 }
 
 static void on_ended(enum cas_outcome outcome, _unused_ uint64_t sequence,

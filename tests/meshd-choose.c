@@ -159,8 +159,25 @@ static void test_sources(const struct row *row)
 	is(text, row->expected, name);
 }
 
+static void test_may_improve(const char *conditions, bool expected)
+{
+	static const struct quorum_request three = SET(3);
+	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = plan_of("abc", "a", conditions);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	ok(choose_order(plan, &three, "a", &failure) < 0 && choose_may_improve(plan) == expected,
+	   "a refusal for [%s] is %s", conditions, expected ? "temporary" : "final");
+}
+
 int main(void)
 {
+	test_may_improve("c:down", true);
+	test_may_improve("c:joining", true);
+	test_may_improve("c:cut", true);
+	test_may_improve("b:behind", true);
+	test_may_improve("c:full", false);
+	test_may_improve("c:draining", false);
+	test_may_improve("bc:zone", false);
 	for (size_t i = 0; i < ARRAY_SIZE(orders); i++)
 		test_order(&orders[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(refusals); i++)

@@ -91,6 +91,18 @@ static char *obstacle(const struct quorum_plan *plan, const struct probed_machin
 	return NULL;
 }
 
+bool choose_may_improve(const struct quorum_plan *plan)
+{
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+
+		if (view->unfit && (!view->probe || view->life_cycle == MACHINE_JOINING ||
+				    !view->probe->usable || is_behind(plan, view)))
+			return true;
+	}
+	return false;
+}
+
 /* Returns why the machine needs --force to join `quorum`, or NULL if it does not. */
 static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
 		       const struct probed_machine *view)

@@ -6,6 +6,9 @@
 
 #define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
+/* After a join, the plan is repeated for this long while a candidate is still starting. */
+#define GROWTH_USEC 15000000ull
+#define GROWTH_POLL_USEC 1000000ull
 /* Limit on concurrent calls per verb. Any operator may make these calls, which share the direct
  * connections with quorum changes. */
 #define REQUESTS_MAX 8
@@ -17,6 +20,7 @@ struct planning {
 	struct bus_call *call;
 	char *operator_; /* the operator who invited the joining machine */
 	uint64_t began;	 /* when planning began (boot-time clock) */
+	uint64_t joined; /* when the join ended (boot-time clock) */
 	struct timer *timer;
 	struct batch *batch;
 };
@@ -173,6 +177,37 @@ static void complete(struct quorum_order *order, const struct meshd *meshd)
 	}
 }
 
+/* Whether a machine whose join will trigger a plan has been admitted but has not finished. */
+static bool has_arriving_guest(const struct guests *guests)
+{
+	for (size_t i = 0; guests && i < guests->n_list; i++)
+		if (guests->list[i].grow_for && guests->list[i].machine && !guests->list[i].ended)
+			return true;
+	return false;
+}
+
+static struct planning *observe(struct meshd *meshd, struct bus_call *call);
+
+static void plan_growth(struct meshd *meshd, const char *operator_, uint64_t joined)
+{
+	struct planning *planning;
+
+	if (!planning_may_grow(meshd))
+		return;
+	planning = observe(meshd, NULL);
+	planning->operator_ = xstrdup(operator_);
+	planning->joined = joined;
+}
+
+static void repeat_growth(void *userdata)
+{
+	struct planning *planning = userdata;
+
+	if (!has_arriving_guest(planning->meshd->guests))
+		plan_growth(planning->meshd, planning->operator_, planning->joined);
+	planning_free(planning);
+}
+
 static void decide(struct planning *planning)
 {
 	static const struct quorum_request three = { .verb = QUORUM_SET, .count = 3 };
@@ -182,6 +217,14 @@ static void decide(struct planning *planning)
 	int r = choose_order(plan, planning->call ? bus_call_request(planning->call) : &three,
 			     meshd->machine, &failure);
 
+	if (r < 0 && !planning->call && choose_may_improve(plan) &&
+	    boot_now_usec() - planning->joined < GROWTH_USEC) {
+		log_info("%s; retrying", failure.message);
+		timer_free(planning->timer);
+		planning->timer = timer_new(meshd->loop, repeat_growth, planning);
+		timer_arm(planning->timer, GROWTH_POLL_USEC);
+		return;
+	}
 	if (r >= 0 && plan->order)
 		complete(plan->order, meshd);
 	if (r >= 0 && plan->order && !planning->call) {
@@ -255,15 +298,13 @@ bool planning_may_grow(const struct meshd *meshd)
 void planning_grow(struct meshd *meshd, const char *operator_)
 {
 	free(steal(meshd->tracker->not_grown));
-	if (planning_may_grow(meshd))
-		observe(meshd, NULL)->operator_ = xstrdup(operator_);
+	plan_growth(meshd, operator_, boot_now_usec());
 }
 
 /* True from the moment a machine is admitted until the migration triggered by its join has
  * ended. */
 static bool is_growing(const struct tracker *tracker)
 {
-	const struct guests *guests = tracker->meshd->guests;
 	const struct quorum_note *note = tracker->note;
 	const struct planning *planning;
 
@@ -272,10 +313,7 @@ static bool is_growing(const struct tracker *tracker)
 	LIST_FOREACH (planning, &tracker->plannings, entry)
 		if (!planning->call)
 			return true;
-	for (size_t i = 0; note->current->n_seats == 1 && guests && i < guests->n_list; i++)
-		if (guests->list[i].grow_for && guests->list[i].machine && !guests->list[i].ended)
-			return true;
-	return false;
+	return note->current->n_seats == 1 && has_arriving_guest(tracker->meshd->guests);
 }
 
 void planning_status(const struct tracker *tracker, json_t *status)

@@ -132,6 +132,8 @@ char *replicas_peer_server(const struct quorum *quorum, const char *peer);
  * set. */
 int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 		 const char *machine, struct failure *failure);
+/* Whether choose_order() has rejected a machine for a reason that is normal just after a join. */
+bool choose_may_improve(const struct quorum_plan *plan);
 /* Whether `machine` may execute an order on this quorum. Returns 0, or a negative errno with
  * `failure` set. */
 int choose_check(const struct quorum *current, const struct quorum_order *order,

@@ -166,6 +166,11 @@ static void print_store(struct ployzctl *ctl)
 		session_report(&failure);
 		return;
 	}
+	/* Only the inviting machine knows why the store was not migrated. */
+	if (plan->current->n_seats == 1 && plan->n_machines >= 3) {
+		growth_await(ctl, ctl->machine, plan->n_machines);
+		return;
+	}
 	summary = quorum_plan_summary(plan, NULL);
 	terminal_line(ctl->options.json ? stderr : stdout, "%s", summary);
 }

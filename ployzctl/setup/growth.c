@@ -1,4 +1,5 @@
-/* The last step of `ployzctl join`: waits for the inviting machine to migrate the store. */
+/* The last step of `join` and `machine add`: waits for the inviting machine to migrate the store.
+ */
 #include "ployzctl/setup/setup.h"
 
 #define STATUS_USEC 250000ull
@@ -70,7 +71,6 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, ask_status, &task);
 
 	ctl->interrupted = NULL;
-	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
 	task.timer = timer;
 	ask_status(&task);
 	return session_run(ctl);

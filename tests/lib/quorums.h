@@ -78,6 +78,8 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 
 	if (streq(condition, "down"))
 		store_probe_free(steal(view->probe));
+	else if (streq(condition, "joining"))
+		view->life_cycle = MACHINE_JOINING;
 	else if (streq(condition, "draining"))
 		view->life_cycle = MACHINE_DRAINING;
 	else if (streq(condition, "removed"))
