@@ -11,8 +11,8 @@
 /* clang-format off */
 static const struct step *const migration[] = {
 	&step_lease, &step_announce, &step_start, &step_idle, &step_inspect, &step_pause,
-	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_reopen,
-	&step_scale, &step_replicas, &step_lead, &step_restart, &step_verify, &step_flush,
+	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_scale, &step_replicas,
+	&step_lead, &step_restart, &step_verify, &step_vacate, &step_reopen, &step_recheck, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
 };
 static const struct step *const recovery[] = {
@@ -55,18 +55,27 @@ static const struct {
 	[METHOD_RECOVERY] = { recovery, undo_recovery, "nothing has changed; repeat the command" },
 };
 
+static bool restarts_others(const struct step *step)
+{
+	return step == &step_lead || step == &step_restart || step == &step_verify;
+}
+
+static bool restarts_coordinator(const struct step *step)
+{
+	return step == &step_vacate || step == &step_reopen || step == &step_recheck;
+}
+
 static bool needs_replicas(const struct step *step)
 {
-	return step == &step_join || step == &step_reopen || step == &step_lead ||
-	       step == &step_scale || step == &step_replicas || step == &step_restart ||
-	       step == &step_verify;
+	return step == &step_join || step == &step_scale || step == &step_replicas ||
+	       restarts_others(step) || restarts_coordinator(step);
 }
 
 static bool is_skipped(const struct change *change, const struct step *step)
 {
-	if (step == &step_reopen)
-		return !change->tracker->loads_unsynced;
-	if (step == &step_lead || step == &step_restart || step == &step_verify)
+	if (restarts_coordinator(step))
+		return !change->reopens;
+	if (restarts_others(step))
 		return !change->unsynced;
 	return needs_replicas(step) && change->order->next->n_seats == 1;
 }

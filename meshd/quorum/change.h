@@ -69,6 +69,7 @@ struct change {
 	char *deposed;		    /* the server that PRUNE_ELECT_META has asked to step down */
 	/* The new servers load the data without fsync and are then restarted. */
 	bool unsynced;
+	bool reopens; /* the same is true for the coordinator's server, which is restarted last */
 	int first_replicas; /* number of replicas with which the streams are loaded */
 	bool needs_lease;   /* losing the lease ends the change */
 	uint64_t paused;    /* when the store was paused (boot-time clock); 0: not paused */
@@ -89,8 +90,8 @@ struct change {
 
 /* --- steps.c: the steps shared by all kinds of change */
 
-extern const struct step step_lease, step_inspect, step_replicas, step_verify, step_decide,
-	step_spread, step_attach, step_record, step_release;
+extern const struct step step_lease, step_inspect, step_replicas, step_verify, step_recheck,
+	step_decide, step_spread, step_attach, step_record, step_release;
 /* Both return a connection to the store, as USER_ADMIN and USER_SYSTEM respectively, or NULL if the
  * store does not answer. */
 struct bus *step_admin(struct change *change);
@@ -104,7 +105,10 @@ enum step_result step_take_streams(struct change *change);
 /* Returns STEP_DONE if this Raft group has a leader and is up to date on every machine for which
  * step_awaits() is true. */
 enum step_result step_current(struct change *change, const char *what, const json_t *cluster);
-/* Sends JSZ to the store on each machine for which step_awaits() is true. */
+/* Sends a system request with the members of `body` (borrowed) to the store on each machine for
+ * which step_awaits() is true. */
+void step_ask_each(struct change *change, const char *subject, const json_t *body);
+/* Calls step_ask_each() with JSZ. */
 void step_ask_servers(struct change *change);
 /* Replaces this machine's quorum note with a modified copy, and saves it. */
 enum step_result step_update(struct change *change, struct quorum_note *note);
@@ -130,7 +134,7 @@ extern const struct step step_uploads, step_amend;
 
 /* --- steps-seats.c */
 
-extern const struct step step_transition, step_add, step_join, step_down, step_lead, step_remove,
-	step_prune, step_confirm, step_scale;
+extern const struct step step_transition, step_add, step_join, step_down, step_lead, step_vacate,
+	step_remove, step_prune, step_confirm, step_scale;
 
 #endif

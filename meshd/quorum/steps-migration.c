@@ -25,38 +25,40 @@ static bool is_large(const struct poll *poll)
 	return entries >= UNSYNCED_ENTRIES;
 }
 
-/* nats-server 2.10 unpacks the files of a snapshot; 2.15 stores its entries one by one. */
-static bool restores_by_entry(const struct tracker *tracker)
+/* Chooses how the streams reach several new stores.
+ *
+ * nats-server 2.10 reports a stream as permanently unhealthy after restoring it with several
+ * replicas, so the stream starts with one. A large store always starts with one replica, so that
+ * its leaders are known. 2.10 unpacks the files of a snapshot, but later versions store its entries
+ * one by one, so there the coordinator's store is loaded without fsync too. */
+static enum step_result choose_loading(struct change *change)
 {
 	_cleanup_free_ char *version = NULL;
+	bool unpacks;
 
-	return tracker_ask_server(tracker, &version, NULL) < 0 || !str_starts(version, "2.10.");
-}
-
-/* nats-server 2.10 reports a stream as permanently unhealthy after restoring it with several
- * replicas, so the stream starts with one. That is avoided with 2.15, where the stream's Raft log
- * would begin with a group of one member: a store that lost the rest of that log would elect
- * itself. A large store always starts with one replica, so that its leaders are known. */
-static int first_replicas(const struct change *change)
-{
-	_cleanup_free_ char *version = NULL;
-
-	if (change->unsynced || tracker_ask_server(change->tracker, &version, NULL) < 0 ||
-	    str_starts(version, "2.10."))
-		return 1;
-	return (int)change->order->next->n_seats;
+	if (tracker_ask_server(change->tracker, &version, NULL) < 0)
+		return step_wait(change, "the store on machine %s does not answer",
+				 change->meshd->machine);
+	unpacks = str_starts(version, "2.10.");
+	change->unsynced = is_large(change->meshd->poll);
+	change->reopens = change->unsynced && !unpacks;
+	if (!change->unsynced && !unpacks)
+		change->first_replicas = (int)change->order->next->n_seats;
+	return STEP_DONE;
 }
 
 static enum step_result announce(struct change *change)
 {
-	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
+	struct quorum_note *note;
 
-	change->tracker->switched = false;
+	change->first_replicas = 1;
+	if (change->order->next->n_seats > 1 && choose_loading(change) != STEP_DONE)
+		return STEP_REPEAT;
+	note = codec_copy(&quorum_note_schema, change->tracker->note);
 	note_announce(note, change->order->next, change->meshd->machine);
-	change->unsynced = change->order->next->n_seats > 1 && is_large(change->meshd->poll);
 	note->unsynced = change->unsynced;
-	change->first_replicas = first_replicas(change);
-	change->tracker->loads_unsynced = change->unsynced && restores_by_entry(change->tracker);
+	change->tracker->switched = false;
+	change->tracker->loads_unsynced = change->reopens;
 	return step_update(change, note);
 }
 
@@ -97,7 +99,7 @@ static enum step_result judge_idle(struct change *change)
  * Wait for it here, before the writers are paused. */
 static enum step_result judge_started(struct change *change)
 {
-	if (change->tracker->loads_unsynced && boot_now_usec() - change->began < REELECTION_USEC)
+	if (change->reopens && boot_now_usec() - change->began < REELECTION_USEC)
 		return step_wait(change, "the stores are waiting for their next leader election");
 	return step_servers_run(change);
 }
@@ -394,7 +396,10 @@ static enum step_result judge_syncs(struct change *change, size_t seat)
 			 change->order->next->seats[seat].machine);
 }
 
-/* A stream with one replica needs no election after the restart. */
+/* The restart must follow step_scale. In nats-server 2.15, the Raft state of a stream that began
+ * with one replica lists this store as the only member, and the other members are only entries of
+ * the log. If the disk lost those entries, the store would elect itself. A clean stop saves the
+ * current members. */
 static enum step_result judge_reopened(struct change *change)
 {
 	const struct quorum *next = change->order->next;
@@ -436,7 +441,8 @@ static enum step_result judge_synced(struct change *change)
 			       : STEP_REPEAT;
 	}
 	for (size_t i = 0; i < next->n_seats; i++)
-		if (judge_syncs(change, i) != STEP_DONE)
+		if (!streq(next->seats[i].machine, change->meshd->machine) &&
+		    judge_syncs(change, i) != STEP_DONE)
 			return STEP_REPEAT;
 	return STEP_DONE;
 }

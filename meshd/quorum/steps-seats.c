@@ -123,6 +123,8 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 	/* Move the leaders off the stores that will restart, to avoid a 4 to 9 s election. */
 	if (*change->step == &step_lead)
 		return !streq(view->leader, change->meshd->machine);
+	if (*change->step == &step_vacate)
+		return !view->leader || streq(view->leader, change->meshd->machine);
 	return !quorum_seat(change->order->next, view->leader) ||
 	       streq(view->leader, change->order->machine);
 }
@@ -174,6 +176,16 @@ const struct step step_lead = {
 	.name = "step-down",
 	.urgent = true,
 	.what = "move the leaders",
+	.ask = ask_down,
+	.judge = judge_down,
+	.limit_usec = STEP_USEC,
+};
+
+/* The opposite of step_lead, before the coordinator's store is restarted. */
+const struct step step_vacate = {
+	.name = "vacate",
+	.urgent = true,
+	.what = "move the leaders to the restarted stores",
 	.ask = ask_down,
 	.judge = judge_down,
 	.limit_usec = STEP_USEC,
@@ -316,17 +328,10 @@ static const struct {
 
 static void ask_members(struct change *change)
 {
-	const struct quorum *next = change->order->next;
+	for (size_t i = 0; i < ARRAY_SIZE(accounts); i++) {
+		_cleanup_json_ json_t *body = json_pack("{s:s}", "account", accounts[i].name);
 
-	for (size_t i = 0; i < next->n_seats; i++) {
-		_cleanup_free_ char *server = replicas_server(&next->seats[i]);
-
-		if (!step_awaits(change, next->seats[i].machine))
-			continue;
-		for (size_t k = 0; k < ARRAY_SIZE(accounts); k++)
-			batch_request(change->batch, step_system(change), SYSTEM_RAFTZ, NULL,
-				      json_pack("{s:s, s:s}", "server_name", server, "account",
-						accounts[k].name));
+		step_ask_each(change, SYSTEM_RAFTZ, body);
 	}
 }
 
@@ -338,9 +343,12 @@ static const char *meta_leader(const struct change *change)
 /* Evaluates the answers to ask_members(), all of which have arrived. */
 static bool has_outdated_members(const struct change *change)
 {
-	for (size_t i = STREAMS_COUNT + 1, k = 0; i < change->batch->count; i++, k++) {
-		if (replicas_count_seated(change->batch->items[i]->json, change->order->next) <
-		    accounts[k % ARRAY_SIZE(accounts)].groups) {
+	struct batch_item *const *answers = change->batch->items + STREAMS_COUNT + 1;
+	size_t count = change->batch->count - (STREAMS_COUNT + 1);
+
+	for (size_t i = 0; i < count; i++) {
+		if (replicas_count_seated(answers[i]->json, change->order->next) <
+		    accounts[i * ARRAY_SIZE(accounts) / count].groups) {
 			log_notice("a Raft group has outdated members; resetting them");
 			return true;
 		}

@@ -237,18 +237,27 @@ static void replace_empty_leaders(struct change *change)
 				     (enum streams_id)i, NULL);
 }
 
-void step_ask_servers(struct change *change)
+void step_ask_each(struct change *change, const char *subject, const json_t *body)
 {
 	const struct quorum *next = change->order->next;
 
 	for (size_t i = 0; i < next->n_seats; i++) {
 		_cleanup_free_ char *server = replicas_server(&next->seats[i]);
+		json_t *request;
 
-		if (step_awaits(change, next->seats[i].machine))
-			batch_request(change->batch, step_system(change), SYSTEM_JSZ, NULL,
-				      json_pack("{s:s, s:b, s:b}", "server_name", server,
-						"accounts", 1, "streams", 1));
+		if (!step_awaits(change, next->seats[i].machine))
+			continue;
+		request = json_deep_copy(body);
+		json_object_set_new(request, "server_name", json_string(server));
+		batch_request(change->batch, step_system(change), subject, NULL, request);
 	}
+}
+
+void step_ask_servers(struct change *change)
+{
+	_cleanup_json_ json_t *body = json_pack("{s:b, s:b}", "accounts", 1, "streams", 1);
+
+	step_ask_each(change, SYSTEM_JSZ, body);
 }
 
 /* The leader reports a follower as current once the follower has the Raft log, even while it is
@@ -324,6 +333,13 @@ const struct step step_replicas = {
 const struct step step_verify = {
 	.name = "verify",
 	.what = "verify the replicas",
+	.ask = ask_replicas,
+	.judge = judge_replicas,
+	.limit_usec = 2 * STEP_USEC,
+};
+const struct step step_recheck = {
+	.name = "recheck",
+	.what = "verify the replicas of the restarted store",
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,

@@ -107,9 +107,9 @@ static void apply_server(struct tracker *tracker, struct failure *failure)
 	struct meshd *meshd = tracker->meshd;
 	const struct seat *seat = quorum_seat(tracker_served(tracker), meshd->machine);
 	char *server = seat ? replicas_server(seat) : NULL;
-	bool unsynced = tracker->note->unsynced &&
-			(!coordinates(tracker) || tracker->loads_unsynced) &&
-			tracker_served(tracker) == tracker->note->next;
+	bool unsynced =
+		(coordinates(tracker) ? tracker->loads_unsynced : tracker->note->unsynced) &&
+		tracker_served(tracker) == tracker->note->next;
 	bool other = !streq(server, tracker->server) || (tracker->unsynced && !unsynced);
 
 	tracker->unsynced = unsynced;

@@ -15,7 +15,7 @@ REMOVAL='lease transition add join step-down remove scale replicas prune decide 
 GROWTH='lease announce start idle inspect pause settle save switch join load scale replicas flush decide spread attach record release'
 SHRINKING='lease announce start idle inspect pause settle save switch load flush decide spread attach record release'
 LARGE='load scale step-down restart verify decide' # the new stores do not sync until they are restarted
-[ "$version" = 2.10.27 ] || LARGE="$LARGE reopen"
+[ "$version" = 2.10.27 ] || LARGE="$LARGE vacate reopen recheck"
 RECOVERY='announce save switch load flush decide spread attach record'
 ABSENCE_S=8 # longer than the servers need to detect a fault
 

@@ -7,8 +7,6 @@
 . tests/lib/quorum.sh
 
 remove() { # remove THROUGH MACHINE
-	# The stores reload their configuration after a removal, and may drop the first read of the next command.
-	within 30 on "$1" ns ls >/dev/null 2>&1
 	must "$1" machine rm --force --yes "$2"
 	members=$(others "$2")
 }
@@ -67,6 +65,18 @@ held_lease() {
 	rm "$PLOYZ_FAILPOINT/_cluster.save"
 	expect_seats m1 m2 m3
 	case_end 'a deploy excludes a migration, and a migration a deploy'
+}
+
+late_candidate() {
+	quorum_lab 3 m1
+	case_begin
+	remove m1 m3
+	fault cut m2
+	rejoin m3
+	within 30 says 'machine m2 does not answer; retrying' || wrong 'the third join does not wait for m2'
+	fault heal
+	expect_seats m1 m2 m3
+	case_end 'the third join waits for a candidate that answers late'
 }
 
 has_no_quorum() {
@@ -182,13 +192,19 @@ lose_ends() {
 
 # The Raft log of an empty stream is short, so only its first entries remain. They must not describe a group whose only
 # member is the store that received the stream in the migration.
-first_entries() {
+first_entries() { # first_entries [large]
 	quorum_lab 4 m4
+	[ -z "${1-}" ] || fill_store
 	must m4 quorum set 3 --with m2 --with m3
 	victim=$(awk '$1 == "PLOYZ_SECRETS" { print $3 }' "$work/must.out")
+	# The first store of a large migration always receives the streams.
+	[ -z "${1-}" ] || victim=m1
 	case_begin
 	lose_ends "$victim"
-	case_end 'a leader has lost the end of each file just after a migration'
+	case_end "a store has lost the end of each file just after a ${1:+large }migration"
+}
+first_entries_large() {
+	first_entries large
 }
 
 disks() {
@@ -295,8 +311,8 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease minority away mirrors recovered_twice first_entries disks large replaced two_issuers upgrade' ;;
-*) stories='down_and_up minority away mirrors first_entries disks large replaced' ;;
+*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors recovered_twice first_entries first_entries_large disks large replaced two_issuers upgrade' ;;
+*) stories='down_and_up minority away mirrors first_entries first_entries_large disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do
 	"$story"
