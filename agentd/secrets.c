@@ -85,7 +85,7 @@ static int open_variable(const struct agentd *agentd, const struct sealed_list *
 	size_t size = 0;
 	int r = open_value(agentd, from, setting, &value, &size, failure);
 
-	if (r == 0 && strlen(value) != size)
+	if (value && strlen(value) != size)
 		r = failure_set(
 			failure, FAILURE_INVALID, "mount the secret under `files` instead",
 			"cannot set variable %s to secret %s/%s: the value contains a NUL byte",
@@ -246,7 +246,7 @@ int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *
 	r = open_value(agentd, &from,
 		       &(struct setting){ .secret = login->name, .version = login->version },
 		       &value, &size, failure);
-	if (r < 0)
+	if (!value)
 		return r;
 	*ret_header = login_header(registry_host(login->name), value);
 	secret_value_free(value, size);

@@ -167,8 +167,7 @@ static struct connection *surplus(const struct dnsd *dnsd)
 {
 	struct connection *c, *found = NULL;
 
-	TAILQ_FOREACH_REVERSE(c, &dnsd->connections, connection_list, by_use)
-	{
+	TAILQ_FOREACH_REVERSE (c, &dnsd->connections, connection_list, by_use) {
 		if (!found || c->share->connections > found->share->connections)
 			found = c;
 	}

@@ -242,7 +242,7 @@ static bool has_own_claims(const struct claiming *claiming)
 
 		if (claim_sequence(claiming, claiming->written[i].key, &claim) !=
 			    claiming->written[i].sequence ||
-		    !streq(claim->deploy, claiming->rollout->request->deploy))
+		    !claim || !streq(claim->deploy, claiming->rollout->request->deploy))
 			return false;
 	}
 	return true;

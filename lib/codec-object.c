@@ -156,7 +156,7 @@ static char **copy_strv(char *const *from)
 	size_t count = strv_count(from);
 	char **to = from ? xcalloc(count + 1, sizeof(*to)) : NULL;
 
-	for (size_t i = 0; i < count; i++)
+	for (size_t i = 0; from && i < count; i++)
 		to[i] = xstrdup(from[i]);
 	return to;
 }

@@ -203,7 +203,7 @@ static int decode_unit(const struct codec_field *field, const struct codec_value
 {
 	const char *s = json_string_value(value->json);
 	bool size = field->type == CODEC_SIZE;
-	uint64_t number;
+	uint64_t number = 0;
 
 	if (size && json_is_integer(value->json) && json_integer_value(value->json) >= 0)
 		number = (uint64_t)json_integer_value(value->json);

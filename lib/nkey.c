@@ -6,7 +6,9 @@
 
 #include "lib/str.h"
 
-_Static_assert(NKEY_BYTES == crypto_sign_SEEDBYTES && NKEY_BYTES == crypto_sign_PUBLICKEYBYTES,
+_Static_assert(NKEY_BYTES == crypto_sign_SEEDBYTES,
+	       "seeds and public keys must have the same length");
+_Static_assert(NKEY_BYTES == crypto_sign_PUBLICKEYBYTES,
 	       "seeds and public keys must have the same length");
 
 /* The top five bits of a type byte encode the key's prefix letter in base32. */

@@ -11,9 +11,9 @@
 #define WRAPPED_BYTES (SECRET_KEY_BYTES + crypto_box_SEALBYTES)
 #define SEALED_MAX (NONCE_BYTES + SECRET_VALUE_MAX + TAG_BYTES)
 
-_Static_assert(SECRET_KEY_BYTES == crypto_box_SECRETKEYBYTES &&
-		       SECRET_KEY_BYTES == crypto_box_PUBLICKEYBYTES &&
-		       SECRET_KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES,
+_Static_assert(SECRET_KEY_BYTES == crypto_box_SECRETKEYBYTES, "all keys must have the same length");
+_Static_assert(SECRET_KEY_BYTES == crypto_box_PUBLICKEYBYTES, "all keys must have the same length");
+_Static_assert(SECRET_KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES,
 	       "all keys must have the same length");
 
 /* Returns false if the text is not valid base64 or decodes to more than `max` bytes. */

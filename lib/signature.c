@@ -5,8 +5,9 @@
 
 #include "lib/str.h"
 
-_Static_assert(SIGNATURE_KEY_LENGTH == 2 * crypto_sign_SEEDBYTES &&
-		       SIGNATURE_KEY_LENGTH == 2 * crypto_sign_PUBLICKEYBYTES,
+_Static_assert(SIGNATURE_KEY_LENGTH == 2 * crypto_sign_SEEDBYTES,
+	       "public and private keys must have the same length");
+_Static_assert(SIGNATURE_KEY_LENGTH == 2 * crypto_sign_PUBLICKEYBYTES,
 	       "public and private keys must have the same length");
 
 struct key_pair {

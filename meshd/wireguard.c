@@ -4,8 +4,9 @@
 #include <arpa/inet.h>
 #include <sodium.h>
 
-_Static_assert(WIREGUARD_KEY_BYTES == crypto_scalarmult_SCALARBYTES &&
-		       WIREGUARD_KEY_BYTES == crypto_scalarmult_BYTES,
+_Static_assert(WIREGUARD_KEY_BYTES == crypto_scalarmult_SCALARBYTES,
+	       "WireGuard keys must be X25519 keys");
+_Static_assert(WIREGUARD_KEY_BYTES == crypto_scalarmult_BYTES,
 	       "WireGuard keys must be X25519 keys");
 
 void wireguard_key_make(struct wireguard_key *ret)

@@ -58,7 +58,7 @@ int policy_apply(struct policy **policy, char *const *changes, struct failure *f
 		_cleanup_free_ char *key =
 			xstrndup(*changes, equals ? (size_t)(equals - *changes) : 0);
 
-		if (!strv_contains((char *const *)keys, key))
+		if (!equals || !strv_contains((char *const *)keys, key))
 			return failure_set(
 				failure, FAILURE_INVALID,
 				"set instances, memory, cpus, log, secrets or ports, as in "

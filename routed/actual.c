@@ -108,7 +108,7 @@ int actual_read_servers(struct actual *actual, const char *reply)
 
 		if ((*line)[0] == '#' || (words && words[1] && streq(words[1], SUCCESSOR)))
 			continue;
-		if (strv_count(words) < 19 || !is_word(words[1]) || !is_word(words[3]) ||
+		if (!words || strv_count(words) < 19 || !is_word(words[1]) || !is_word(words[3]) ||
 		    int_parse(words[6], 0, 255, &admin) < 0 ||
 		    int_parse(words[9], 0, INT64_MAX, &server.changed_s) < 0 ||
 		    int_parse(words[18], 0, 65535, &server.port) < 0)

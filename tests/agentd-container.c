@@ -77,8 +77,8 @@ static void config(void)
 		"\"Ulimits\":[{\"Name\":\"nofile\",\"Soft\":65536,\"Hard\":65536}]",
 		"\"OomScoreAdj\":500",
 		"\"MacAddress\":\"02:42:0a:65:07:09\",",
-		"{\"ployz\":{\"IPAMConfig\":{\"IPv4Address\":\"10.101.7.9\"},"
-		"\"MacAddress\":\"02:42:0a:65:07:09\"}}",
+		("{\"ployz\":{\"IPAMConfig\":{\"IPv4Address\":\"10.101.7.9\"},"
+		 "\"MacAddress\":\"02:42:0a:65:07:09\"}}"),
 	};
 	struct agent_start *order = order_of(
 		"shop",
@@ -578,8 +578,9 @@ static void owners(void)
 
 static char *replace(char *text, char from, char to)
 {
-	for (char *p = text; p && (p = strchr(p, from));)
-		*p = to;
+	for (char *p = text; p && *p; p++)
+		if (*p == from)
+			*p = to;
 	return text;
 }
 

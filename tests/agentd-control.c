@@ -34,7 +34,7 @@ static void send_event(const char *action, const char *code, uint64_t usec)
 {
 	_cleanup_json_ json_t *event =
 		json_pack("{s:s, s:I, s:{s:s, s:{s:s, s:s*}}}", "Action", action, "timeNano",
-			  (json_int_t)(usec * 1000), "Actor", "ID", engine_find(WEB)->id,
+			  (json_int_t)usec * 1000, "Actor", "ID", engine_find(WEB)->id,
 			  "Attributes", "ployz.instance", WEB, "exitCode", code);
 
 	adopt_engine_event(agentd, event);

@@ -567,7 +567,8 @@ static void events(void)
 	for (struct http_request *r = agentd->http->requests; r; r = r->next)
 		if (strstr(r->url, "/events"))
 			stream = r;
-	for (size_t i = 0; stream && i < ARRAY_SIZE(pieces); i++) {
+	assert(stream);
+	for (size_t i = 0; i < ARRAY_SIZE(pieces); i++) {
 		const char *hole = strstr(pieces[i], "%s");
 		_cleanup_free_ char *text =
 			hole ? xasprintf("%.*s%s%s", (int)(hole - pieces[i]), pieces[i],

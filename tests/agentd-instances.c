@@ -312,6 +312,7 @@ static void late_event(void)
 	for (struct http_request *r = agentd->http->requests; r; r = r->next)
 		if (strstr(r->url, "/events"))
 			stream = r;
+	assert(stream);
 	text = xasprintf("{\"Action\":\"die\",\"timeNano\":1000,\"Actor\":{\"ID\":\"%s\","
 			 "\"Attributes\":{\"ployz.instance\":\"" WEB "\",\"exitCode\":\"1\"}}}\n",
 			 engine_find(WEB)->id);

@@ -243,7 +243,7 @@ static void is_archive(const struct http_options *upload)
 	static const struct tar_ops ops = { on_member, on_data, on_member_end };
 	_cleanup_(strbuf_clear) struct strbuf sizes = STRBUF_INIT;
 	struct tar_reader reader = { .ops = &ops, .userdata = &sizes };
-	char data[ARCHIVE_BYTES + 1];
+	char data[ARCHIVE_BYTES + 1] = "";
 
 	ok(upload->upload && upload->file_size == ARCHIVE_BYTES &&
 		   pread(upload->file, data, sizeof(data), 0) == ARCHIVE_BYTES &&

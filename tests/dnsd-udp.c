@@ -94,8 +94,8 @@ static void test_socket(struct dnsd *dnsd, int fd, const char *address, const ch
 	clients[0] = open_client(address, &to);
 	clients[1] = open_client(other, &to);
 	size = dns_query("localhost A", query);
-	for (uint16_t i = 0; i < QUERIES; i++) {
-		knot_wire_set_id(query, i / 2);
+	for (int i = 0; i < QUERIES; i++) {
+		knot_wire_set_id(query, (uint16_t)(i / 2));
 		if (send(clients[i % 2], query, size, 0) < 0)
 			abort();
 	}

@@ -308,7 +308,7 @@ int main(int argc, char **argv)
 	for (uint64_t i = 0; i < MAX2(runs, 1u); i++) {
 		run(first + i);
 		if (violation[0] && ++violations <= 20)
-			printf("# seed %llu: %s\n", (unsigned long long)(first + i), violation);
+			printf("# seed %llu: %s\n", (unsigned long long)first + i, violation);
 	}
 	ok(!violations, "%llu random histories, %zu violations", (unsigned long long)runs,
 	   violations);

@@ -272,7 +272,7 @@ static void test_runs(uint64_t runs, uint64_t first)
 		struct world *w = run(first + i, NULL, false);
 
 		if (w->violation[0] && ++violations <= 10)
-			diag("seed %llu: %s", (unsigned long long)(first + i), w->violation);
+			diag("seed %llu: %s", (unsigned long long)first + i, w->violation);
 		for (int j = 1; j < HOLDERS; j++) {
 			const struct deploy *record = w->holders[j].record;
 

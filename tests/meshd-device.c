@@ -132,7 +132,7 @@ static long differing(const struct mesh_peers *peers)
 	long count;
 
 	mesh_device(peers, &private_key, 51820, &wanted);
-	if (device.ops->get(DEVICE, &actual) < 0)
+	if (!device.ops || device.ops->get(DEVICE, &actual) < 0)
 		return -1;
 	wireguard_compare(&wanted, &actual, &changes);
 	count = changes.set_key || changes.set_port || changes.clear_mark ? -2
@@ -238,6 +238,7 @@ static void test_device(void)
 	struct mesh_peers *peers = make_peers(PEERS), *fewer = make_peers(PEERS - 1);
 
 	applies(peers, "200 peers are set");
+	assert(device.ops);
 	printf("# the device is of the %s\n", device.ops->label);
 	test_link(PEERS);
 	applies(peers, "once more");
@@ -333,6 +334,7 @@ static uint64_t time_set(const struct mesh_peers *peers)
 	uint64_t began = boot_now_usec();
 
 	mesh_device(peers, &private_key, 51820, &wanted);
+	assert(device.ops);
 	need(device.ops->get(DEVICE, &actual), "read the device");
 	wireguard_compare(&wanted, &actual, &changes);
 	need(device.ops->set(DEVICE, &changes), "change the device");

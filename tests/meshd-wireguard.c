@@ -262,12 +262,13 @@ static void apply_peer(struct wireguard_device *model, const struct nlattr *nest
 
 	memcpy(key.bytes, mnl_attr_get_payload(find(nest, WGPEER_A_PUBLIC_KEY)), WG_KEY_LEN);
 	peer = wireguard_find(model, &key);
-	if (!peer && (flags & (WGPEER_F_REMOVE_ME | WGPEER_F_UPDATE_ONLY)))
-		return;
 	if (flags & WGPEER_F_REMOVE_ME) {
-		remove_peer(model, peer);
+		if (peer)
+			remove_peer(model, peer);
 		return;
 	}
+	if (!peer && (flags & WGPEER_F_UPDATE_ONLY))
+		return;
 	if (!peer) {
 		peer = array_add(model->peers, model->n_peers);
 		peer->key = key;
