@@ -37,7 +37,9 @@ works_in() { # works_in GENERATION
 	next_deploy "$host"
 	expect_revision 2
 	becomes_whole
-	within 30 mirrors_follow "$1" || wrong "the mirrors do not follow generation $1"
+	# If a reload of the store drops a mirror's request, nats-server repeats it after 40 s; meshd waits up to 50 s.
+	within 70 mirrors_follow "$1" ||
+		wrong "the mirrors do not follow generation $1: $(on "$host" --json quorum show; grep mirror "$lab"/m*/log/*.log)"
 }
 
 lab_store='' host=m3 store=m3 cluster_dir=$lab/m3
