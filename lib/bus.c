@@ -14,7 +14,7 @@
 #include "lib/str.h"
 
 #define CONNECT_USEC 2000000ull
-#define RESEND_USEC 1500000ull /* interval between the transmissions of an idempotent request */
+#define RESEND_USEC 1500000ull /* resend interval of an idempotent request */
 /* The reconnect delay is short, because a killed local server is restarted within two seconds. */
 #define RECONNECT_WAIT_MSEC 100
 #define PING_INTERVAL_MSEC 10000 /* a frozen server is noticed after two unanswered pings */

@@ -264,7 +264,9 @@ static void message_get(struct bus *bus, const char *domain, const char *stream,
 
 	call->fn.entry = fn;
 	bus_request(bus, api, NULL, text, strlen(text), timeout_usec, on_message, call, &handle);
-	bus_request_idempotent(handle, api, text);
+	/* Duplicates of a large manifest could saturate a slow link. */
+	if (!streq(stream, STREAM_MANIFESTS))
+		bus_request_idempotent(handle, api, text);
 	bus_request_own(handle, js_call_free);
 	if (ret)
 		*ret = handle;

@@ -140,6 +140,7 @@ static void end_guest(struct inviting *inviting, size_t at)
 		if (guests->list[i].ended)
 			remove_guest(inviting, i--);
 	guests_update(inviting);
+	planning_invite_ended(inviting->meshd);
 }
 
 /* --- calls */
@@ -486,29 +487,13 @@ static void review_next(struct inviting *inviting)
 	review(inviting);
 }
 
-/* Starts the store migration only if no other join is in progress, because the migration would
- * interrupt that join. */
-static void grow_store(const struct inviting *inviting)
-{
-	const struct guests *guests = inviting->guests;
-	const char *operator_ = guests->list[inviting->next].grow_for;
-
-	for (size_t i = 0; i < guests->n_list; i++)
-		if (i != inviting->next && guests->list[i].machine && !guests->list[i].ended)
-			return;
-	if (operator_)
-		planning_grow(inviting->meshd, operator_);
-}
-
 /* Whether the quorum must wait for the machine to become reachable before growing. A machine can
  * sign in before it answers echo requests, and would then not be chosen to run a store. */
-static bool growth_awaits(const struct inviting *inviting, const char *machine)
+static bool growth_awaits(const struct meshd *meshd, const char *machine)
 {
-	const struct meshd *meshd = inviting->meshd;
-
-	if (!inviting->guests->list[inviting->next].grow_for)
+	if (meshd->tracker->note->current->n_seats != 1)
 		return false;
-	/* The read of the machine's record can overtake the projection that lists the peers. */
+	/* The peer list may not include the machine yet, because the projection can lag. */
 	if (meshd->mesh && !mesh_peers_find(meshd->mesh->peers, machine))
 		return true;
 	return planning_may_grow(meshd) && !tracker_reaches(meshd->tracker, machine);
@@ -535,6 +520,7 @@ static void on_ended(enum cas_outcome outcome, _unused_ uint64_t sequence,
 static void review_machine(struct inviting *inviting, const struct stream_entry *entry,
 			   enum guest_step step)
 {
+	const char *grow_for = inviting->guests->list[inviting->next].grow_for;
 	_cleanup_(member_freep) struct member *member = NULL;
 
 	if (entry)
@@ -562,12 +548,13 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 		review_next(inviting);
 		return;
 	}
-	if (member && step == GUEST_KEEP && growth_awaits(inviting, member->id)) {
+	if (member && step == GUEST_KEEP && grow_for &&
+	    growth_awaits(inviting->meshd, member->id)) {
 		review_next(inviting);
 		return;
 	}
-	if (member && member_takes_part(member))
-		grow_store(inviting);
+	if (member && member_takes_part(member) && grow_for)
+		planning_request_growth(inviting->meshd, grow_for);
 	end_guest(inviting, inviting->next);
 	review(inviting);
 }

@@ -69,7 +69,8 @@ struct change {
 	char *deposed;		    /* the server that PRUNE_ELECT_META has asked to step down */
 	/* The new servers load the data without fsync and are then restarted. */
 	bool unsynced;
-	bool reopens; /* the same is true for the coordinator's server, which is restarted last */
+	/* The coordinator's server also loads without fsync, and is restarted last. */
+	bool reopens;
 	int first_replicas; /* number of replicas with which the streams are loaded */
 	bool needs_lease;   /* losing the lease ends the change */
 	uint64_t paused;    /* when the store was paused (boot-time clock); 0: not paused */
@@ -105,7 +106,7 @@ enum step_result step_take_streams(struct change *change);
 /* Returns STEP_DONE if this Raft group has a leader and is up to date on every machine for which
  * step_awaits() is true. */
 enum step_result step_current(struct change *change, const char *what, const json_t *cluster);
-/* Sends a system request with the members of `body` (borrowed) to the store on each machine for
+/* Sends a system request with the fields of `body` (borrowed) to the store on each machine for
  * which step_awaits() is true. */
 void step_ask_each(struct change *change, const char *subject, const json_t *body);
 /* Calls step_ask_each() with JSZ. */

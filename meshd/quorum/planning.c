@@ -6,7 +6,7 @@
 
 #define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
-/* After a join, the plan is repeated for this long while a candidate is still starting. */
+/* After a join, planning is retried for this long while a candidate is not ready. */
 #define GROWTH_USEC 15000000ull
 #define GROWTH_POLL_USEC 1000000ull
 /* Limit on concurrent calls per verb. Any operator may make these calls, which share the direct
@@ -177,34 +177,40 @@ static void complete(struct quorum_order *order, const struct meshd *meshd)
 	}
 }
 
-/* Whether a machine whose join will trigger a plan has been admitted but has not finished. */
-static bool has_arriving_guest(const struct guests *guests)
+/* Whether a join is in progress; with `growing`, only a join that will trigger a plan counts. */
+static bool has_arriving_guest(const struct guests *guests, bool growing)
 {
 	for (size_t i = 0; guests && i < guests->n_list; i++)
-		if (guests->list[i].grow_for && guests->list[i].machine && !guests->list[i].ended)
+		if (guests->list[i].machine && !guests->list[i].ended &&
+		    (!growing || guests->list[i].grow_for))
 			return true;
 	return false;
 }
 
 static struct planning *observe(struct meshd *meshd, struct bus_call *call);
 
-static void plan_growth(struct meshd *meshd, const char *operator_, uint64_t joined)
+/* A migration would interrupt a join, so the plan waits until the last join has ended. */
+static void plan_growth(struct meshd *meshd, uint64_t joined)
 {
+	struct tracker *tracker = meshd->tracker;
 	struct planning *planning;
 
-	if (!planning_may_grow(meshd))
+	if (!tracker->grow_for || has_arriving_guest(meshd->guests, false))
 		return;
-	planning = observe(meshd, NULL);
-	planning->operator_ = xstrdup(operator_);
-	planning->joined = joined;
+	if (planning_may_grow(meshd)) {
+		planning = observe(meshd, NULL);
+		planning->operator_ = xstrdup(tracker->grow_for);
+		planning->joined = joined;
+	}
+	free(steal(tracker->grow_for));
 }
 
 static void repeat_growth(void *userdata)
 {
 	struct planning *planning = userdata;
 
-	if (!has_arriving_guest(planning->meshd->guests))
-		plan_growth(planning->meshd, planning->operator_, planning->joined);
+	planning_request_growth(planning->meshd, planning->operator_);
+	plan_growth(planning->meshd, planning->joined);
 	planning_free(planning);
 }
 
@@ -219,7 +225,7 @@ static void decide(struct planning *planning)
 
 	if (r < 0 && !planning->call && choose_may_improve(plan) &&
 	    boot_now_usec() - planning->joined < GROWTH_USEC) {
-		log_info("%s; retrying", failure.message);
+		log_info("%s; retrying in 1 s", failure.message);
 		timer_free(planning->timer);
 		planning->timer = timer_new(meshd->loop, repeat_growth, planning);
 		timer_arm(planning->timer, GROWTH_POLL_USEC);
@@ -295,10 +301,18 @@ bool planning_may_grow(const struct meshd *meshd)
 	return peers && peers->n_peers >= 2 && meshd->tracker->note->current->n_seats == 1;
 }
 
-void planning_grow(struct meshd *meshd, const char *operator_)
+void planning_request_growth(struct meshd *meshd, const char *operator_)
 {
-	free(steal(meshd->tracker->not_grown));
-	plan_growth(meshd, operator_, boot_now_usec());
+	struct tracker *tracker = meshd->tracker;
+
+	free(steal(tracker->not_grown));
+	free(tracker->grow_for);
+	tracker->grow_for = xstrdup(operator_);
+}
+
+void planning_invite_ended(struct meshd *meshd)
+{
+	plan_growth(meshd, boot_now_usec());
 }
 
 /* True from the moment a machine is admitted until the migration triggered by its join has
@@ -313,7 +327,8 @@ static bool is_growing(const struct tracker *tracker)
 	LIST_FOREACH (planning, &tracker->plannings, entry)
 		if (!planning->call)
 			return true;
-	return note->current->n_seats == 1 && has_arriving_guest(tracker->meshd->guests);
+	return note->current->n_seats == 1 &&
+	       (tracker->grow_for || has_arriving_guest(tracker->meshd->guests, true));
 }
 
 void planning_status(const struct tracker *tracker, json_t *status)

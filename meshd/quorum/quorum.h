@@ -132,7 +132,7 @@ char *replicas_peer_server(const struct quorum *quorum, const char *peer);
  * set. */
 int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 		 const char *machine, struct failure *failure);
-/* Whether choose_order() has rejected a machine for a reason that is normal just after a join. */
+/* Whether choose_order() has rejected a machine for a reason that may be temporary. */
 bool choose_may_improve(const struct quorum_plan *plan);
 /* Whether `machine` may execute an order on this quorum. Returns 0, or a negative errno with
  * `failure` set. */
@@ -268,6 +268,7 @@ struct tracker {
 	/* Watch on the lease bucket, created by the first change. */
 	struct lease_watch *leases;
 	char *incarnation;
+	char *grow_for;	 /* the operator whose migration waits for other joins, or NULL */
 	char *not_grown; /* why the last join did not start a migration, or NULL */
 };
 /* Reads quorum.json. Returns 0, or a negative errno after logging the reason. */
@@ -371,8 +372,10 @@ void planning_serve(struct bus_call *call, void *request, void *userdata);
 void planning_serve_progress(struct bus_call *call, void *request, void *userdata);
 /* Whether the cluster has a single store and at least three machines. */
 bool planning_may_grow(const struct meshd *meshd);
-/* Migrates a single store to three machines, as the last step of a join. */
-void planning_grow(struct meshd *meshd, const char *operator_);
+/* Requests the migration of a single store to three machines, as the last step of a join. It starts
+ * in planning_invite_ended(), once no join is in progress. `operator_` is copied. */
+void planning_request_growth(struct meshd *meshd, const char *operator_);
+void planning_invite_ended(struct meshd *meshd);
 /* Adds `growing` and `not_grown`, which `ployzctl join` polls, to the status of the quorum. */
 void planning_status(const struct tracker *tracker, json_t *status);
 void planning_free_all(struct tracker *tracker);

@@ -28,9 +28,10 @@ static bool is_large(const struct poll *poll)
 /* Chooses how the streams reach several new stores.
  *
  * nats-server 2.10 reports a stream as permanently unhealthy after restoring it with several
- * replicas, so the stream starts with one. A large store always starts with one replica, so that
- * its leaders are known. 2.10 unpacks the files of a snapshot, but later versions store its entries
- * one by one, so there the coordinator's store is loaded without fsync too. */
+ * replicas, so the stream starts with one. With later versions, a small store starts with all
+ * replicas; see judge_reopened(). A large store always starts with one replica, so that its leaders
+ * are known. Version 2.10 unpacks the files of a snapshot. Later versions store its entries one by
+ * one, so the coordinator's store is then also loaded without fsync. */
 static enum step_result choose_loading(struct change *change)
 {
 	_cleanup_free_ char *version = NULL;
@@ -397,7 +398,7 @@ static enum step_result judge_syncs(struct change *change, size_t seat)
 }
 
 /* The restart must follow step_scale. In nats-server 2.15, the Raft state of a stream that began
- * with one replica lists this store as the only member, and the other members are only entries of
+ * with one replica lists this store as the only member, and the other members are recorded only in
  * the log. If the disk lost those entries, the store would elect itself. A clean stop saves the
  * current members. */
 static enum step_result judge_reopened(struct change *change)
@@ -414,7 +415,7 @@ static enum step_result judge_reopened(struct change *change)
 
 const struct step step_reopen = {
 	.name = "reopen",
-	.what = "restart the loaded store",
+	.what = "restart the coordinator's store",
 	.ask = step_ask_servers,
 	.judge = judge_reopened,
 	.limit_usec = STEP_USEC,

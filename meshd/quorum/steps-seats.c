@@ -181,7 +181,7 @@ const struct step step_lead = {
 	.limit_usec = STEP_USEC,
 };
 
-/* The opposite of step_lead, before the coordinator's store is restarted. */
+/* Moves the leaders off the coordinator's store before that store is restarted. */
 const struct step step_vacate = {
 	.name = "vacate",
 	.urgent = true,

@@ -339,7 +339,7 @@ const struct step step_verify = {
 };
 const struct step step_recheck = {
 	.name = "recheck",
-	.what = "verify the replicas of the restarted store",
+	.what = "verify the replicas again",
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,

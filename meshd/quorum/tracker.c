@@ -537,6 +537,7 @@ void tracker_free(struct meshd *meshd)
 	failure_clear(&tracker->error);
 	free(tracker->incarnation);
 	free(tracker->rival);
+	free(tracker->grow_for);
 	free(tracker->not_grown);
 	free(tracker->server);
 	free(tracker->rules);

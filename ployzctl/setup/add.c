@@ -156,8 +156,18 @@ static const char *choose_issuer(const struct ployzctl *ctl, const struct quorum
 	return ctl->machine;
 }
 
-static void print_store(struct ployzctl *ctl)
+/* Whether a host has joined with an invite that permits a migration of the store. */
+static bool may_have_grown(const struct remote *remote)
 {
+	for (size_t i = 0; i < remote->n_hosts; i++)
+		if (remote->hosts[i].token && remote->hosts[i].facts.machine)
+			return !remote->options.keep_store;
+	return false;
+}
+
+static void print_store(const struct remote *remote)
+{
+	struct ployzctl *ctl = remote->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
 	_cleanup_free_ char *summary = NULL;
@@ -167,8 +177,9 @@ static void print_store(struct ployzctl *ctl)
 		return;
 	}
 	/* Only the inviting machine knows why the store was not migrated. */
-	if (plan->current->n_seats == 1 && plan->n_machines >= 3) {
-		growth_await(ctl, ctl->machine, plan->n_machines);
+	if (plan->current->n_seats == 1 && plan->n_machines >= 3 && may_have_grown(remote) &&
+	    !ctl->signalled) {
+		growth_report(ctl, ctl->machine, plan->n_machines);
 		return;
 	}
 	summary = quorum_plan_summary(plan, NULL);
@@ -199,7 +210,7 @@ static int add(struct remote *remote, char *const *destinations)
 	for (size_t i = 0; i < remote->n_hosts; i += REMOTE_PARALLEL)
 		add_batch(remote, remote->hosts + i, MIN2(remote->n_hosts - i, REMOTE_PARALLEL));
 	code = remote_report(remote);
-	print_store(remote->ctl);
+	print_store(remote);
 	return code;
 }
 

@@ -1,5 +1,4 @@
-/* The last step of `join` and `machine add`: waits for the inviting machine to migrate the store.
- */
+/* Reports where the store runs after a join, which may have migrated the store. */
 #include "ployzctl/setup/setup.h"
 
 #define STATUS_USEC 250000ull
@@ -11,7 +10,7 @@ struct growth_task {
 	const char *issuer;
 	size_t machines;
 	struct timer *timer;
-	uint64_t deadline; /* CLOCK_BOOTTIME */
+	uint64_t deadline; /* CLOCK_BOOTTIME; 0: report without waiting for the migration */
 };
 
 static void report(const struct growth_task *task, const json_t *status)
@@ -37,7 +36,7 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	const json_t *answer = json_object_get(json, "ok");
 	const json_t *status = json_object_get(answer, "quorum");
 
-	if (answer && !json_is_true(json_object_get(status, "growing"))) {
+	if (answer && (!task->deadline || !json_is_true(json_object_get(status, "growing")))) {
 		report(task, status);
 		session_end(task->ctl, EXIT_DONE);
 	} else if (boot_now_usec() < task->deadline) {
@@ -60,13 +59,13 @@ static void ask_status(void *userdata)
 	bus_request(task->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_status, task, NULL);
 }
 
-int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
+static int run(struct ployzctl *ctl, const char *issuer, size_t machines, uint64_t deadline)
 {
 	struct growth_task task = {
 		.ctl = ctl,
 		.issuer = issuer,
 		.machines = machines,
-		.deadline = boot_now_usec() + MIGRATION_USEC,
+		.deadline = deadline,
 	};
 	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, ask_status, &task);
 
@@ -74,4 +73,15 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 	task.timer = timer;
 	ask_status(&task);
 	return session_run(ctl);
+}
+
+int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
+{
+	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
+	return run(ctl, issuer, machines, boot_now_usec() + MIGRATION_USEC);
+}
+
+int growth_report(struct ployzctl *ctl, const char *issuer, size_t machines)
+{
+	return run(ctl, issuer, machines, 0);
 }

@@ -49,10 +49,7 @@ static int finish(const struct setup *setup)
 		setup_print_result(setup);
 	}
 	fflush(stdout);
-	if (!plan_starts(setup))
-		return EXIT_DONE;
-	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
-	return growth_await(setup->ctl, issuer, (size_t)machines);
+	return plan_starts(setup) ? growth_await(setup->ctl, issuer, (size_t)machines) : EXIT_DONE;
 }
 
 static int join(struct setup *setup, char *text)
