@@ -403,6 +403,9 @@ void held_lease_release(struct held_lease *held)
 		/* Nothing was written, so this process does not hold the lease. */
 		bus_request_cancel(steal(held->reading));
 		timer_arm(held->next, 0);
+	} else if (held->state != HELD_TAKING) {
+		/* The release needs the revision of the pending write, so allow time to read it. */
+		cas_extend(held->write, boot_now_usec() + 2 * CAS_STORE_USEC);
 	}
 	held->state = HELD_RELEASING;
 }

@@ -604,6 +604,21 @@ static void test_release(void)
 	ok(is_state(HELD_RELEASED), "for releasing there are 15 s then too");
 	end();
 
+	/* The store returns just before the deadline of a renewal whose answer was lost. */
+	begin();
+	take();
+	store_run();
+	store_appends = STORE_LOSES_ACK;
+	store_reads = STORE_SILENT;
+	store_pass(S(27) - 1);
+	store_appends = store_reads = STORE_ANSWERS;
+	held_lease_release(held);
+	store_pass(S(5));
+	ok(is_state(HELD_RELEASED) && stored_is(LEASE_FREE, 1, "d1") &&
+		   !failure_is_set(held_lease_failure(held)),
+	   "the release does not conflict with the holder's own renewal");
+	end();
+
 	/* While it is being taken. */
 	begin();
 	store_n_reads = 0;
