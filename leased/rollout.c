@@ -131,9 +131,10 @@ enum phase_result rollout_rpc_error(struct rollout *r, const struct rpc *rpc)
 
 bool rollout_may_retry(struct rollout *r, const struct failure *failure)
 {
-	if (!failure_is_transient(failure))
-		return false;
-	if (r->now_usec - r->phase_usec > RETRY_LIMIT_USEC)
+	uint64_t limit =
+		failure->code == FAILURE_NO_QUORUM ? STORE_RETRY_LIMIT_USEC : RETRY_LIMIT_USEC;
+
+	if (!failure_is_transient(failure) || r->now_usec - r->phase_usec > limit)
 		return false;
 	if (!r->repeating)
 		rollout_note(r, "%s; retrying", failure->message);
