@@ -34,7 +34,8 @@ bool stream_alarm(uint64_t bytes, uint64_t max_bytes)
 
 bool mirror_outdated(const struct polled_stream *mirror, const struct marker *marker)
 {
-	return mirror->generation != marker->generation || !streq(mirror->store, marker->store);
+	return streams_takes_appends(mirror->config) || mirror->generation != marker->generation ||
+	       !streq(mirror->store, marker->store);
 }
 
 bool mirror_stalled(struct stall *stall, const struct polled_stream *mirror,
@@ -73,6 +74,9 @@ enum mirror_step mirror_decide(const struct polled_stream *mirror,
 		return MIRROR_LEAVE;
 	if (mirror->result == POLL_ABSENT)
 		return empty ? MIRROR_CREATE : MIRROR_REBUILD;
+	/* A rebuild would keep such a mirror until the snapshot is complete. */
+	if (streams_takes_appends(mirror->config))
+		return MIRROR_DELETE;
 	if (mirror_outdated(mirror, marker))
 		return empty ? MIRROR_DELETE : MIRROR_REBUILD;
 	/* During an upgrade, a stalled mirror is kept, because nats-server 2.10 could not read the

@@ -7,6 +7,7 @@
  * tests/system/kernel.t runs it with a kernel that has WireGuard. */
 #include "meshd/meshd.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>

@@ -128,6 +128,8 @@ static const struct {
 	{ "{\"error\":{\"code\":400}}", STREAM_REFUSED, FAILURE_REFUSED, "no reason given" },
 	{ "{\"error\":{\"code\":404,\"err_code\":10059,\"description\":\"stream not found\"}}",
 	  STREAM_REFUSED, FAILURE_NOT_FOUND, "stream not found" },
+	{ "{\"domain\":\"m1\",\"seq\":7}", STREAM_UNKNOWN, FAILURE_NO_QUORUM,
+	  "damaged local mirror" },
 	{ "{\"seq\":0}", STREAM_UNKNOWN, FAILURE_NO_QUORUM, "cannot decode the store's answer" },
 	{ "what", STREAM_UNKNOWN, FAILURE_NO_QUORUM, "cannot decode the store's answer" },
 };

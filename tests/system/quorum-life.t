@@ -232,6 +232,22 @@ disks() {
 	case_end "a store has lost the end of each file, and leads after $attempt elections"
 }
 
+# nats-server 2.10 restores a mirror's files, including the store's configuration, before it applies the mirror's own.
+# The test gives the mirror the subjects that it would keep after a power cut between the two.
+half_restored() {
+	quorum_lab 2 m1
+	case_begin
+	within 60 mirror_beyond m2 "$(sequence)"
+	fault kill m2
+	within 10 eval "! boot_pid m2"
+	from=$(find "$lab/m1/state/store" -path '*/streams/PLOYZ_INTENT')
+	to=$(find "$lab/m2/state/bus" -path '*/streams/PLOYZ_INTENT')
+	cp "$from/meta.inf" "$from/meta.sum" "$to" || wrong 'cannot copy the configuration'
+	fault start m2
+	within 30 grep -q 'deleted the local mirror of PLOYZ_INTENT' "$lab/m2/log/meshd.log" || wrong 'the mirror is kept'
+	case_end 'a power cut leaves a mirror with the subjects of the store'
+}
+
 large() {
 	quorum_lab 3 m3
 	fill_store
@@ -311,7 +327,7 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors recovered_twice first_entries first_entries_large disks large replaced two_issuers upgrade' ;;
+*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors recovered_twice first_entries first_entries_large disks half_restored large replaced two_issuers upgrade' ;;
 *) stories='down_and_up minority away mirrors first_entries first_entries_large disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do
