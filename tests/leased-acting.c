@@ -393,8 +393,8 @@ static void rollback_unread(void)
 	ended("d3", "failed", "a history that cannot be read fails the rollback");
 	like(record("d3"), "cannot read PLOYZ_INTENT: the store did not answer within 5 s",
 	     "with the reason");
-	ok(fake_now - began >= SECONDS(15) && fake_now - began < SECONDS(15.5),
-	   "after three reads of 5 s each");
+	ok(fake_now - began >= SECONDS(25) && fake_now - began < SECONDS(25.5),
+	   "after five reads of 5 s each");
 	store_mute = false;
 	store_refusal =
 		"{\"error\":{\"code\":500,\"err_code\":10002,\"description\":\"no consumers\"}}";

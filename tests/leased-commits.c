@@ -570,7 +570,7 @@ static const struct script_row rows[] = {
 	  "members -\n"
 	  "write done 6\n"
 	  ">\n"
-	  "tick 9\n"
+	  "tick 19\n"
 	  "= confirm\n"
 	  "tick 3\n"
 	  "= release\n"

@@ -34,11 +34,11 @@ static const struct script_row rows[] = {
 	  "> read last\n"
 	  "read 4 " HEAD "\n"
 	  "= preview" },
-	{ "and no longer than 10 s",
+	{ "and no longer than 20 s",
 	  { .manifest = WEB },
 	  "enter head\n"
 	  "> read last\n"
-	  "tick 11\n"
+	  "tick 21\n"
 	  "read! NO_QUORUM\n"
 	  "= release\n"
 	  "fails NO_QUORUM no answer" },
@@ -136,7 +136,7 @@ static const struct script_row rows[] = {
 	  "> read last\n"
 	  ">\n"
 	  "read\n"
-	  "tick 9\n"
+	  "tick 19\n"
 	  "= preview\n"
 	  "tick 2\n"
 	  "= release\n"
@@ -361,7 +361,7 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
 	  "members -\n"
 	  "enter list\n"
-	  "tick 11\n"
+	  "tick 21\n"
 	  "= close\n"
 	  "fails NO_QUORUM cannot fence the machines of namespace shop: the list of machines is not up to date" },
 	{ "a deploy that is cancelled while it is opened again closes the new entry",
