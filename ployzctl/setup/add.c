@@ -178,10 +178,8 @@ static void print_store(const struct remote *remote)
 	}
 	/* Only the inviting machine knows why the store was not migrated. */
 	if (plan->current->n_seats == 1 && plan->n_machines >= 3 && may_have_grown(remote) &&
-	    !ctl->signalled) {
-		growth_report(ctl, ctl->machine, plan->n_machines);
-		return;
-	}
+	    !ctl->signalled)
+		growth_explain(ctl, ctl->machine);
 	summary = quorum_plan_summary(plan, NULL);
 	terminal_line(ctl->options.json ? stderr : stdout, "%s", summary);
 }

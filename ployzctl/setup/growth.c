@@ -10,20 +10,26 @@ struct growth_task {
 	const char *issuer;
 	size_t machines;
 	struct timer *timer;
-	uint64_t deadline; /* CLOCK_BOOTTIME; 0: report without waiting for the migration */
+	uint64_t deadline; /* CLOCK_BOOTTIME; 0: ask once, and print only a refusal */
 };
+
+static void print_refusal(const json_t *status)
+{
+	const char *refusal = json_string_value(json_object_get(status, "not_grown"));
+
+	if (refusal)
+		terminal_line(stderr, "%s", refusal);
+}
 
 static void report(const struct growth_task *task, const json_t *status)
 {
-	const char *refusal = json_string_value(json_object_get(status, "not_grown"));
 	_cleanup_(quorum_freep) struct quorum *quorum = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *summary = NULL;
 
 	if (codec_decode_new(&quorum_schema, status, CODEC_LENIENT, (void **)&quorum, &failure) < 0)
 		return; /* older versions do not report a quorum */
-	if (refusal && quorum->n_seats == 1)
-		terminal_line(stderr, "%s", refusal);
+	print_refusal(status);
 	summary = quorum_summary(quorum, task->machines);
 	terminal_line(task->ctl->options.json ? stderr : stdout, "%s", summary);
 }
@@ -36,7 +42,10 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	const json_t *answer = json_object_get(json, "ok");
 	const json_t *status = json_object_get(answer, "quorum");
 
-	if (answer && (!task->deadline || !json_is_true(json_object_get(status, "growing")))) {
+	if (!task->deadline) {
+		print_refusal(status);
+		session_end(task->ctl, EXIT_DONE);
+	} else if (answer && !json_is_true(json_object_get(status, "growing"))) {
 		report(task, status);
 		session_end(task->ctl, EXIT_DONE);
 	} else if (boot_now_usec() < task->deadline) {
@@ -81,7 +90,7 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 	return run(ctl, issuer, machines, boot_now_usec() + MIGRATION_USEC);
 }
 
-int growth_report(struct ployzctl *ctl, const char *issuer, size_t machines)
+void growth_explain(struct ployzctl *ctl, const char *issuer)
 {
-	return run(ctl, issuer, machines, 0);
+	run(ctl, issuer, 0, 0);
 }

@@ -188,7 +188,8 @@ int remove_tree(const char *path, char *const *kept, struct failure *failure);
  * runs. `machines` is the cluster size, including this machine. Ends the open session and returns
  * the exit code. */
 int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines);
-/* Like growth_await(), but does not wait. */
-int growth_report(struct ployzctl *ctl, const char *issuer, size_t machines);
+/* Prints why the last join did not migrate the store, if `issuer` answers and knows a reason. Ends
+ * the open session. */
+void growth_explain(struct ployzctl *ctl, const char *issuer);
 
 #endif
