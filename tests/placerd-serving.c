@@ -247,10 +247,9 @@ static bool send_plan(const char *verb, const char *head)
 static void put(char *subject, char *data)
 {
 	const struct bus_request *follow = pending_get("snapshot");
-	const struct stream_entry entry = {
-		.subject = subject, .sequence = ++sequence, .data = data, .size = strlen(data)
-	};
+	struct stream_entry entry = { .subject = subject, .data = data, .size = strlen(data) };
 
+	entry.sequence = ++sequence;
 	follow->ops->entry(&entry, follow->userdata);
 	free(subject);
 	free(data);

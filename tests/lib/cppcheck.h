@@ -12,6 +12,7 @@
 #define STAILQ_FOREACH(v, head, field) for (v = (head)->stqh_first; v; v = v->field.stqe_next)
 #define TAILQ_FOREACH(v, head, field) for (v = (head)->tqh_first; v; v = v->field.tqe_next)
 #define TAILQ_FOREACH_REVERSE(v, head, name, field) TAILQ_FOREACH (v, head, field)
+#define SLIST_HEAD(name, type) LIST_HEAD(name, type)
 #define STAILQ_HEAD(name, type) LIST_HEAD(name, type)
 #define TAILQ_HEAD(name, type) LIST_HEAD(name, type)
 #define TAILQ_HEAD_INITIALIZER(head) { 0 }
