@@ -1,4 +1,4 @@
-/* readers: follows the store with as many consumers as routed, dnsd and leased of one
+/* readers: follows the store with as many consumers as routed, dnsd, agentd and leased of one
  * machine have, and reports the entries of tests/tool/writer.c, which stand in for heads.
  *
  *   readers CREDENTIALS MACHINE
@@ -11,7 +11,7 @@
 #include "lib/projection.h"
 #include "tests/tool/signin.h"
 
-#define HEAD_READERS 2 /* routed and dnsd */
+#define HEAD_READERS 3 /* routed, dnsd, agentd */
 
 struct reader {
 	json_int_t sent_ms; /* of its latest entry */
