@@ -493,7 +493,7 @@ static void test_older_mirror(bool attached_first)
 	stream_follow_kick(follow);
 	store_run();
 	ok(stream_follow_is_live(follow),
-	   "a mirror of an earlier generation, read %s the store, is no evidence of a loss",
+	   "a mirror of an earlier generation, read %s the store, does not indicate a loss",
 	   attached_first ? "after" : "before");
 	strbuf_clear(&heard);
 	follow_end();
