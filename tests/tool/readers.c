@@ -11,13 +11,14 @@
 #include "lib/projection.h"
 #include "tests/tool/signin.h"
 
-#define HEAD_READERS 3 /* routed, dnsd, agentd */
+/* The daemons before LEASED follow the heads. */
+enum { ROUTED, DNSD, AGENTD, LEASED, READERS };
 
 struct reader {
 	json_int_t sent_ms; /* of its latest entry */
 	bool live;
 };
-static struct reader readers[HEAD_READERS + 1];
+static struct reader readers[READERS];
 
 static void on_entry(_unused_ const char *subject, _unused_ uint64_t sequence, const char *data,
 		     size_t size, void *userdata)
@@ -29,7 +30,7 @@ static void on_entry(_unused_ const char *subject, _unused_ uint64_t sequence, c
 	if (sent_ms <= reader->sent_ms)
 		return;
 	reader->sent_ms = sent_ms;
-	for (size_t i = 0; i < HEAD_READERS; i++)
+	for (size_t i = 0; i < LEASED; i++)
 		if (readers[i].sent_ms < sent_ms)
 			return;
 	printf("seen %lld %llu\n", sent_ms, (unsigned long long)boot_now_usec() / 1000);
@@ -45,29 +46,62 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	reader->live = true;
 }
 
-int main(int argc, char **argv)
+static void ignore_entry(_unused_ const struct stream_entry *entry, _unused_ void *userdata)
+{
+}
+
+static void follow_plainly(struct bus *bus, const char *stream, const char *const *filters)
+{
+	static const struct stream_follow_ops ops = { .entry = ignore_entry };
+	const struct stream_follow_options options = { .domain = STORE_DOMAIN,
+						       .stream = stream,
+						       .filters = filters,
+						       .from = STREAM_FROM_LAST_PER_SUBJECT };
+
+	stream_follow_new(bus, &options, &ops, NULL);
+}
+
+/* agentd also follows its member record with the policies, and its own instances. */
+static void follow_own_records(struct bus *bus, const char *machine)
+{
+	_cleanup_free_ char *member = subject_make(SUBJECT_MEMBER, machine, NULL);
+	_cleanup_free_ char *policies = subject_filter(SUBJECT_POLICY);
+	_cleanup_free_ char *instances = subject_make(SUBJECT_INSTANCES, machine, "*");
+
+	follow_plainly(bus, STREAM_INTENT, (const char *const[]){ member, policies, NULL });
+	follow_plainly(bus, STREAM_FACTS, (const char *const[]){ instances, NULL });
+}
+
+static void follow_cluster(struct bus *bus, const char *machine)
 {
 	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
 	_cleanup_free_ char *written = subject_filter(SUBJECT_INVITE_RECORD);
+	_cleanup_free_ char *claims = subject_filter(SUBJECT_ROUTE);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *instances = subject_filter(SUBJECT_INSTANCES);
-	const char *const intent[] = { written, members, NULL }, *const facts[] = { instances,
-										    NULL };
+	const char *const intent[] = { claims, written, members, NULL };
+	const char *const facts[] = { instances, NULL };
+	const struct projection_options options[] = {
+		[ROUTED] = { .machine = machine, .intent = intent, .facts = facts },
+		[DNSD] = { .machine = machine, .intent = intent + 1, .facts = facts },
+		[AGENTD] = { .machine = machine, .intent = intent + 1, .facts = facts },
+		[LEASED] = { .machine = machine, .intent = intent + 2 },
+	};
+
+	for (size_t i = 0; i < READERS; i++)
+		projection_new(bus, &options[i], &ops, &readers[i]);
+}
+
+int main(int argc, char **argv)
+{
 	struct bus *bus;
 
 	if (argc != 3)
 		errx(2, "usage: readers CREDENTIALS MACHINE");
 	setlinebuf(stdout);
 	bus = signin(argv[1]);
-	for (size_t i = 0; i < ARRAY_SIZE(readers); i++) {
-		const struct projection_options options = {
-			.machine = argv[2],
-			.intent = i < HEAD_READERS ? intent : intent + 1,
-			.facts = i < HEAD_READERS ? facts : NULL,
-		};
-
-		projection_new(bus, &options, &ops, &readers[i]);
-	}
+	follow_cluster(bus, argv[2]);
+	follow_own_records(bus, argv[2]);
 	lease_watch_new(bus, NULL, NULL);
 	return sd_event_loop(bus_loop(bus)) < 0;
 }
