@@ -261,13 +261,18 @@ static void on_target(const struct failure *failure, const struct stream_entry *
 	check_complete(f);
 }
 
-/* Records `now` as the stream's known state, then requests the leader's last entries for the
- * filters, so that every entry up to `head` is covered. */
-static void ask_targets(struct stream_follow *f)
+/* Records `now` as the stream's known state. */
+static void take_head(struct stream_follow *f)
 {
 	stream_seen_copy(&f->seen, &f->now);
 	f->head = f->now.sequence;
 	f->target = 0;
+}
+
+/* Requests the leader's last entries for the filters, so that every entry up to `head` is
+ * covered. */
+static void ask_targets(struct stream_follow *f)
+{
 	f->targets_pending = n_targets(f);
 	for (size_t i = 0; i < n_targets(f); i++)
 		stream_last(f->bus, f->domain, f->stream,
@@ -287,10 +292,16 @@ static void on_check_info(const struct failure *failure, const json_t *info, voi
 	stream_seen_clear(&f->now);
 	stream_seen_parse(info, &f->now);
 	/* If the stream has changed, reattach; attaching handles every kind of change. */
-	if (stream_seen_compare(&f->seen, &f->now, f->stream, NULL) == STREAM_SAME)
-		ask_targets(f);
-	else
+	if (stream_seen_compare(&f->seen, &f->now, f->stream, NULL) != STREAM_SAME) {
 		stream_follow_kick(f);
+		return;
+	}
+	take_head(f);
+	/* The check of an idle stream needs no further requests. */
+	if (f->head <= MAX2(f->reached, f->last))
+		check_complete(f);
+	else
+		ask_targets(f);
 }
 
 static void on_verify(void *userdata)
@@ -438,6 +449,7 @@ static void begin(struct stream_follow *f)
 {
 	if (f->from == STREAM_FROM_NEW && !f->start)
 		f->start = f->now.sequence + 1;
+	take_head(f);
 	ask_targets(f);
 	create(f);
 }

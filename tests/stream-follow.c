@@ -254,11 +254,19 @@ static void test_verify(void)
 	follow_end();
 
 	follow_begin();
-	start(STREAM_FROM_ALL, NULL);
+	fill();
+	start(STREAM_FROM_LAST_PER_SUBJECT, members);
 	store_run();
+	forget();
 	store_reads = STORE_GONE;
 	store_pass(S(30));
-	ok(losses > 0, "one that answers half too");
+	ok(has_heard("R5 ") && losses == 0, "no entry is read if the stream has not grown");
+	put(A);
+	store_pass(S(30));
+	ok(has_heard("6 R6 ") && losses == 0, "or if its last entry was delivered");
+	put(D);
+	store_pass(S(30));
+	ok(losses > 0, "otherwise a leader that does not answer the read is lost");
 	follow_end();
 }
 
