@@ -50,26 +50,21 @@ static void ignore_entry(_unused_ const struct stream_entry *entry, _unused_ voi
 {
 }
 
-static void follow_plainly(struct bus *bus, const char *stream, const char *const *filters)
+/* agentd also follows its member record and the policies. Its read of its own instances is left
+ * out, because that consumer exists only while agentd starts. */
+static void follow_machine(struct bus *bus, const char *machine)
 {
 	static const struct stream_follow_ops ops = { .entry = ignore_entry };
-	const struct stream_follow_options options = { .domain = STORE_DOMAIN,
-						       .stream = stream,
-						       .filters = filters,
-						       .from = STREAM_FROM_LAST_PER_SUBJECT };
-
-	stream_follow_new(bus, &options, &ops, NULL);
-}
-
-/* agentd also follows its member record with the policies, and its own instances. */
-static void follow_own_records(struct bus *bus, const char *machine)
-{
 	_cleanup_free_ char *member = subject_make(SUBJECT_MEMBER, machine, NULL);
 	_cleanup_free_ char *policies = subject_filter(SUBJECT_POLICY);
-	_cleanup_free_ char *instances = subject_make(SUBJECT_INSTANCES, machine, "*");
+	const struct stream_follow_options options = {
+		.domain = STORE_DOMAIN,
+		.stream = STREAM_INTENT,
+		.filters = (const char *const[]){ member, policies, NULL },
+		.from = STREAM_FROM_LAST_PER_SUBJECT,
+	};
 
-	follow_plainly(bus, STREAM_INTENT, (const char *const[]){ member, policies, NULL });
-	follow_plainly(bus, STREAM_FACTS, (const char *const[]){ instances, NULL });
+	stream_follow_new(bus, &options, &ops, NULL);
 }
 
 static void follow_cluster(struct bus *bus, const char *machine)
@@ -101,7 +96,7 @@ int main(int argc, char **argv)
 	setlinebuf(stdout);
 	bus = signin(argv[1]);
 	follow_cluster(bus, argv[2]);
-	follow_own_records(bus, argv[2]);
+	follow_machine(bus, argv[2]);
 	lease_watch_new(bus, NULL, NULL);
 	return sd_event_loop(bus_loop(bus)) < 0;
 }
