@@ -123,6 +123,8 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	query->request = NULL;
 	if (!failure) {
 		read_info(stream, info);
+		if (query->mirror && streams_takes_appends(stream->config))
+			stream->result = POLL_DAMAGED;
 	} else if (failure->code == FAILURE_NOT_FOUND) {
 		stream->result = POLL_ABSENT;
 	} else if (may_repeat(query)) {
@@ -148,7 +150,6 @@ static void ask(struct query *query)
 
 static void ask_all(struct polling *polling, bool mirror, void (*next)(struct polling *polling))
 {
-
 	polling->next = next;
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		polling->left += !mirror || streams_rows[i].mirrored;

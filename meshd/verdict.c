@@ -34,8 +34,7 @@ bool stream_alarm(uint64_t bytes, uint64_t max_bytes)
 
 bool mirror_outdated(const struct polled_stream *mirror, const struct marker *marker)
 {
-	return streams_takes_appends(mirror->config) || mirror->generation != marker->generation ||
-	       !streq(mirror->store, marker->store);
+	return mirror->generation != marker->generation || !streq(mirror->store, marker->store);
 }
 
 bool mirror_stalled(struct stall *stall, const struct polled_stream *mirror,
@@ -74,8 +73,8 @@ enum mirror_step mirror_decide(const struct polled_stream *mirror,
 		return MIRROR_LEAVE;
 	if (mirror->result == POLL_ABSENT)
 		return empty ? MIRROR_CREATE : MIRROR_REBUILD;
-	/* A rebuild would keep such a mirror until the snapshot is complete. */
-	if (streams_takes_appends(mirror->config))
+	/* A rebuild would keep a damaged mirror until the snapshot is complete. */
+	if (mirror->result == POLL_DAMAGED)
 		return MIRROR_DELETE;
 	if (mirror_outdated(mirror, marker))
 		return empty ? MIRROR_DELETE : MIRROR_REBUILD;

@@ -529,16 +529,14 @@ static void test_mirror(void)
 
 static void test_interrupted_rebuild(void)
 {
-	_cleanup_json_ json_t *config = streams_config(STREAMS_INTENT, 1, 2, "s");
 	_cleanup_(marker_freep) struct marker *marker = make_marker("s:2");
 	struct polled_stream mirror = { .store = NULL }, stream = { .store = NULL };
 
 	set_stream(&mirror, "s:2:5@1");
 	set_stream(&stream, "s:2:5@1");
-	mirror.config = config;
-	ok(mirror_outdated(&mirror, marker), "a mirror with the store's subjects is not trusted");
+	mirror.result = POLL_DAMAGED;
 	is_int(mirror_decide(&mirror, &stream, marker, 256, false), MIRROR_DELETE,
-	       "and is deleted at once");
+	       "a damaged mirror is deleted at once");
 	free(mirror.store);
 	free(stream.store);
 }

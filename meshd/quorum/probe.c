@@ -73,8 +73,7 @@ static void add_mirrors(struct store_probe *probe, const struct poll *poll, cons
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		const struct polled_stream *mirror = &poll->mirrors[i];
 
-		if (mirror->result == POLL_PRESENT && streq(mirror->store, store) &&
-		    !streams_takes_appends(mirror->config))
+		if (mirror->result == POLL_PRESENT && streq(mirror->store, store))
 			*array_add(probe->mirrors, probe->n_mirrors) = (struct mirror_view){
 				.stream = xstrdup(streams_rows[i].name),
 				.generation = mirror->generation,
