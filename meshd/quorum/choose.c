@@ -74,30 +74,46 @@ static const char *zone_neighbour(const struct quorum_plan *plan, const struct q
 	return NULL;
 }
 
-/* Returns why the machine cannot run a store even with --force, or NULL if it can. */
-static char *obstacle(const struct quorum_plan *plan, const struct probed_machine *view)
+/* Returns why the machine cannot run a store until an operator acts, or NULL. */
+static char *lasting_obstacle(const struct probed_machine *view)
 {
-	if (!view->probe)
-		return xstrdup("does not answer");
-	if (view->life_cycle != MACHINE_ACTIVE && view->life_cycle != MACHINE_STANDBY)
+	if (view->life_cycle != MACHINE_ACTIVE && view->life_cycle != MACHINE_STANDBY &&
+	    view->life_cycle != MACHINE_JOINING)
 		return xasprintf("is %s", life_cycle_names[view->life_cycle]);
-	if (!view->probe->usable)
-		return xstrdup("cannot use the store");
-	if (is_behind(plan, view))
-		return xstrdup("has a local mirror that is behind");
-	if (view->probe->room < FILE_STORE_MAX_BYTES)
+	if (view->probe && view->probe->room < FILE_STORE_MAX_BYTES)
 		return xasprintf("has less than %llu MiB of free disk space",
 				 FILE_STORE_MAX_BYTES >> 20);
 	return NULL;
+}
+
+/* Returns why the machine cannot run a store at the moment, or NULL. */
+static const char *temporary_obstacle(const struct quorum_plan *plan,
+				      const struct probed_machine *view)
+{
+	if (!view->probe)
+		return "does not answer";
+	if (view->life_cycle == MACHINE_JOINING)
+		return "is joining";
+	if (!view->probe->usable)
+		return "cannot use the store";
+	return is_behind(plan, view) ? "has a local mirror that is behind" : NULL;
+}
+
+/* Returns why the machine cannot run a store even with --force, or NULL if it can. */
+static char *obstacle(const struct quorum_plan *plan, const struct probed_machine *view)
+{
+	char *lasting = lasting_obstacle(view);
+
+	return lasting ? lasting : xstrdup(temporary_obstacle(plan, view));
 }
 
 bool choose_may_improve(const struct quorum_plan *plan)
 {
 	for (size_t i = 0; i < plan->n_machines; i++) {
 		const struct probed_machine *view = &plan->machines[i];
+		_cleanup_free_ char *lasting = lasting_obstacle(view);
 
-		if (view->unfit && (!view->probe || view->life_cycle == MACHINE_JOINING ||
-				    !view->probe->usable || is_behind(plan, view)))
+		if (view->unfit && !lasting && temporary_obstacle(plan, view))
 			return true;
 	}
 	return false;
