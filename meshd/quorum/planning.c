@@ -22,6 +22,7 @@ struct planning {
 	uint64_t began;	 /* when planning began (boot-time clock) */
 	uint64_t joined; /* when the join ended (boot-time clock) */
 	struct timer *timer;
+	struct timer *repeat; /* plans again after a join; otherwise NULL */
 	struct batch *batch;
 };
 
@@ -43,6 +44,7 @@ static void planning_free(struct planning *planning)
 	LIST_REMOVE(planning, entry);
 	batch_free(planning->batch);
 	timer_free(planning->timer);
+	timer_free(planning->repeat);
 	free(planning->operator_);
 	free(planning);
 }
@@ -226,9 +228,8 @@ static void decide(struct planning *planning)
 	if (r < 0 && !planning->call && choose_may_improve(plan) &&
 	    boot_now_usec() - planning->joined < GROWTH_USEC) {
 		log_info("%s; retrying in 1 s", failure.message);
-		timer_free(planning->timer);
-		planning->timer = timer_new(meshd->loop, repeat_growth, planning);
-		timer_arm(planning->timer, GROWTH_POLL_USEC);
+		planning->repeat = timer_new(meshd->loop, repeat_growth, planning);
+		timer_arm(planning->repeat, GROWTH_POLL_USEC);
 		return;
 	}
 	if (r >= 0 && plan->order)

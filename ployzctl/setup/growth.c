@@ -10,7 +10,7 @@ struct growth_task {
 	const char *issuer;
 	size_t machines;
 	struct timer *timer;
-	uint64_t deadline; /* CLOCK_BOOTTIME; 0: ask once, and print only a refusal */
+	uint64_t deadline; /* CLOCK_BOOTTIME */
 };
 
 static void print_refusal(const json_t *status)
@@ -42,10 +42,7 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	const json_t *answer = json_object_get(json, "ok");
 	const json_t *status = json_object_get(answer, "quorum");
 
-	if (!task->deadline) {
-		print_refusal(status);
-		session_end(task->ctl, EXIT_DONE);
-	} else if (answer && !json_is_true(json_object_get(status, "growing"))) {
+	if (answer && !json_is_true(json_object_get(status, "growing"))) {
 		report(task, status);
 		session_end(task->ctl, EXIT_DONE);
 	} else if (boot_now_usec() < task->deadline) {
@@ -68,29 +65,37 @@ static void ask_status(void *userdata)
 	bus_request(task->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_status, task, NULL);
 }
 
-static int run(struct ployzctl *ctl, const char *issuer, size_t machines, uint64_t deadline)
+int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 {
 	struct growth_task task = {
 		.ctl = ctl,
 		.issuer = issuer,
 		.machines = machines,
-		.deadline = deadline,
+		.deadline = boot_now_usec() + MIGRATION_USEC,
 	};
 	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, ask_status, &task);
 
+	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
 	ctl->interrupted = NULL;
 	task.timer = timer;
 	ask_status(&task);
 	return session_run(ctl);
 }
 
-int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
+static void on_explained(int error, const struct bus_message *reply, void *userdata)
 {
-	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
-	return run(ctl, issuer, machines, boot_now_usec() + MIGRATION_USEC);
+	_cleanup_json_ json_t *json =
+		error ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
+
+	print_refusal(json_object_get(json_object_get(json, "ok"), "quorum"));
+	session_end(userdata, EXIT_DONE);
 }
 
 void growth_explain(struct ployzctl *ctl, const char *issuer)
 {
-	run(ctl, issuer, 0, 0);
+	_cleanup_free_ char *subject = subject_status(issuer, "meshd");
+
+	ctl->interrupted = NULL;
+	bus_request(ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_explained, ctl, NULL);
+	session_run(ctl);
 }
