@@ -55,29 +55,19 @@ static const struct {
 	[METHOD_RECOVERY] = { recovery, undo_recovery, "nothing has changed; repeat the command" },
 };
 
-static bool restarts_others(const struct step *step)
-{
-	return step == &step_lead || step == &step_restart || step == &step_verify;
-}
-
-static bool restarts_coordinator(const struct step *step)
-{
-	return step == &step_vacate || step == &step_reopen || step == &step_recheck;
-}
-
-static bool needs_replicas(const struct step *step)
-{
-	return step == &step_join || step == &step_scale || step == &step_replicas ||
-	       restarts_others(step) || restarts_coordinator(step);
-}
-
 static bool is_skipped(const struct change *change, const struct step *step)
 {
-	if (restarts_coordinator(step))
-		return !change->reopens;
-	if (restarts_others(step))
+	switch (step->condition) {
+	case STEP_IF_REPLICATED:
+		return change->order->next->n_seats == 1;
+	case STEP_IF_UNSYNCED:
 		return !change->unsynced;
-	return needs_replicas(step) && change->order->next->n_seats == 1;
+	case STEP_IF_REOPENING:
+		return !change->reopens;
+	case STEP_ALWAYS:
+		break;
+	}
+	return false;
 }
 
 static void enter(struct change *change, const struct step *const *step)
@@ -231,7 +221,7 @@ static void attempt(struct change *change)
 		strv_push(&change->record->steps, xstrdup(step->what));
 	}
 	change->batch = batch_new(change->meshd, on_answered, change);
-	if (change->paused && needs_replicas(step))
+	if (change->paused && step->condition >= STEP_IF_REPLICATED)
 		change->batch->server_usec = election_usec(change);
 	if (step->ask)
 		step->ask(change);

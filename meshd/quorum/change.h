@@ -14,6 +14,13 @@
 #define ORDER_USEC 1000000ull
 
 enum step_result { STEP_DONE, STEP_REPEAT, STEP_FAILED };
+/* When a step is executed; otherwise it is skipped. Each condition implies the one before it. */
+enum step_condition {
+	STEP_ALWAYS,
+	STEP_IF_REPLICATED, /* the new quorum has several stores */
+	STEP_IF_UNSYNCED,   /* see `unsynced` in struct change */
+	STEP_IF_REOPENING,  /* see `reopens` in struct change */
+};
 struct step {
 	const char *name;		    /* name of its failpoint */
 	const char *what;		    /* verb phrase for the error message "cannot …" */
@@ -22,8 +29,9 @@ struct step {
 	 * done when every request has succeeded. */
 	enum step_result (*judge)(struct change *change);
 	uint64_t limit_usec; /* time limit; 0: repeat until done */
-	bool optional;	     /* if the step fails, the failure is logged and the change continues */
-	bool urgent;	     /* writers are paused, so reconfigurations are repeated sooner */
+	enum step_condition condition;
+	bool optional; /* if the step fails, the failure is logged and the change continues */
+	bool urgent;   /* writers are paused, so reconfigurations are repeated sooner */
 };
 
 /* The actions of step_prune and step_confirm, in order. */

@@ -419,6 +419,7 @@ const struct step step_reopen = {
 	.ask = step_ask_servers,
 	.judge = judge_reopened,
 	.limit_usec = STEP_USEC,
+	.condition = STEP_IF_REOPENING,
 };
 
 static void ask_synced(struct change *change)
@@ -454,6 +455,7 @@ const struct step step_restart = {
 	.ask = ask_synced,
 	.judge = judge_synced,
 	.limit_usec = STEP_USEC,
+	.condition = STEP_IF_UNSYNCED,
 };
 
 /* --- after a failure */

@@ -328,6 +328,7 @@ const struct step step_replicas = {
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,
+	.condition = STEP_IF_REPLICATED,
 };
 
 const struct step step_verify = {
@@ -336,6 +337,7 @@ const struct step step_verify = {
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,
+	.condition = STEP_IF_UNSYNCED,
 };
 const struct step step_recheck = {
 	.name = "recheck",
@@ -343,6 +345,7 @@ const struct step step_recheck = {
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,
+	.condition = STEP_IF_REOPENING,
 };
 
 /* --- committing to the new quorum, and the steps after that */
