@@ -56,6 +56,7 @@ const struct direct_endpoint direct_endpoints[DIRECT_VERBS] = {
 	[DIRECT_SAVE] = { "save", &save_request_schema, &saved_stream_schema, saved_serve_save },
 	[DIRECT_READ] = { "read", &read_request_schema, &saved_chunk_schema, saved_serve_read },
 	[DIRECT_LOAD] = { "load", &load_request_schema, &stream_view_schema, load_serve },
+	[DIRECT_INSPECT] = { "inspect", &empty_schema, &load_report_schema, load_serve_inspect },
 	[DIRECT_FLUSH] = { "flush", &empty_schema, &empty_schema, load_serve_flush },
 	[DIRECT_RESTART] = { "restart", &empty_schema, &empty_schema, tracker_serve_restart },
 	[DIRECT_REVOKE] = { "revoke", &member_schema, &empty_schema, on_revoke },

@@ -164,6 +164,16 @@ static void on_last_chunk(int error, const struct bus_message *reply, void *user
 	end(copy);
 }
 
+/* nats-server 2.10 refuses a chunk with plain text, and later versions with an API error. */
+static void fail_refused(struct snapshot_copy *copy, const struct bus_message *reply)
+{
+	_cleanup_json_ json_t *json = parse(reply);
+	const char *reason =
+		json_string_value(json_object_get(json_object_get(json, "error"), "description"));
+
+	fail(copy, "nats-server refused the snapshot: %.200s", reason ? reason : reply->data);
+}
+
 static void on_chunk_sent(int error, const struct bus_message *reply, void *userdata)
 {
 	struct snapshot_copy *copy = userdata;
@@ -176,7 +186,7 @@ static void on_chunk_sent(int error, const struct bus_message *reply, void *user
 	else if (error < 0)
 		fail(copy, "cannot send the snapshot to nats-server: %s", strerror(-error));
 	else if (reply->size)
-		fail(copy, "nats-server refused the snapshot: %.200s", reply->data);
+		fail_refused(copy, reply);
 	else
 		send_chunk(copy);
 	check_format(copy);

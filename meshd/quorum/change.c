@@ -12,16 +12,17 @@
 static const struct step *const migration[] = {
 	&step_lease, &step_announce, &step_start, &step_idle, &step_inspect, &step_pause,
 	&step_settle, &step_save, &step_switch, &step_join, &step_load, &step_scale, &step_replicas,
-	&step_lead, &step_restart, &step_verify, &step_vacate, &step_reopen, &step_recheck, &step_flush,
+	&step_lead, &step_restart, &step_verify, &step_vacate, &step_reopen, &step_recheck,
+	&step_restart_single, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, &step_release, NULL,
 };
 static const struct step *const recovery[] = {
-	&step_announce, &step_save, &step_switch, &step_load, &step_flush,
+	&step_announce, &step_save, &step_switch, &step_load, &step_restart_single, &step_flush,
 	&step_decide, &step_spread, &step_attach, &step_record, NULL,
 };
 static const struct step *const restore[] = {
-	&step_uploads, &step_announce, &step_switch, &step_load, &step_amend, &step_flush,
-	&step_decide, &step_spread, &step_attach, &step_record, NULL,
+	&step_uploads, &step_announce, &step_switch, &step_load, &step_restart_single, &step_amend,
+	&step_flush, &step_decide, &step_spread, &step_attach, &step_record, NULL,
 };
 static const struct step *const seats[] = {
 	&step_lease, &step_transition, &step_add, &step_join, &step_down, &step_remove,
@@ -57,17 +58,13 @@ static const struct {
 
 static bool is_skipped(const struct change *change, const struct step *step)
 {
-	switch (step->condition) {
-	case STEP_IF_REPLICATED:
-		return change->order->next->n_seats == 1;
-	case STEP_IF_UNSYNCED:
-		return !change->unsynced;
-	case STEP_IF_REOPENING:
-		return !change->reopens;
-	case STEP_ALWAYS:
-		break;
-	}
-	return false;
+	unsigned holding = change->order->next->n_seats == 1 ? STEP_IF_SINGLE : STEP_IF_REPLICATED;
+
+	if (change->unsynced)
+		holding |= STEP_IF_UNSYNCED;
+	if (change->reopens)
+		holding |= STEP_IF_REOPENING;
+	return (step->conditions & ~holding) != 0;
 }
 
 static void enter(struct change *change, const struct step *const *step)
@@ -221,7 +218,7 @@ static void attempt(struct change *change)
 		strv_push(&change->record->steps, xstrdup(step->what));
 	}
 	change->batch = batch_new(change->meshd, on_answered, change);
-	if (change->paused && step->condition >= STEP_IF_REPLICATED)
+	if (change->paused && (step->conditions & STEP_IF_REPLICATED))
 		change->batch->server_usec = election_usec(change);
 	if (step->ask)
 		step->ask(change);

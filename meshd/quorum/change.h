@@ -14,12 +14,12 @@
 #define ORDER_USEC 1000000ull
 
 enum step_result { STEP_DONE, STEP_REPEAT, STEP_FAILED };
-/* When a step is executed; otherwise it is skipped. Each condition implies the one before it. */
+/* The conditions under which a step is executed; all of a step's conditions must hold. */
 enum step_condition {
-	STEP_ALWAYS,
-	STEP_IF_REPLICATED, /* the new quorum has several stores */
-	STEP_IF_UNSYNCED,   /* see `unsynced` in struct change */
-	STEP_IF_REOPENING,  /* see `reopens` in struct change */
+	STEP_IF_SINGLE = 1 << 0,     /* the new quorum has one store */
+	STEP_IF_REPLICATED = 1 << 1, /* the new quorum has several stores */
+	STEP_IF_UNSYNCED = 1 << 2,   /* see `unsynced` in struct change */
+	STEP_IF_REOPENING = 1 << 3,  /* see `reopens` in struct change */
 };
 struct step {
 	const char *name;		    /* name of its failpoint */
@@ -29,9 +29,9 @@ struct step {
 	 * done when every request has succeeded. */
 	enum step_result (*judge)(struct change *change);
 	uint64_t limit_usec; /* time limit; 0: repeat until done */
-	enum step_condition condition;
-	bool optional; /* if the step fails, the failure is logged and the change continues */
-	bool urgent;   /* writers are paused, so reconfigurations are repeated sooner */
+	unsigned conditions; /* a set of enum step_condition */
+	bool optional;	     /* if the step fails, the failure is logged and the change continues */
+	bool urgent;	     /* writers are paused, so reconfigurations are repeated sooner */
 };
 
 /* The actions of step_prune and step_confirm, in order. */
@@ -135,7 +135,8 @@ bool step_may_order(struct change *change);
 /* --- steps-migration.c */
 
 extern const struct step step_announce, step_start, step_idle, step_pause, step_settle, step_save,
-	step_switch, step_load, step_reopen, step_restart, step_flush, step_revert, step_resume;
+	step_switch, step_load, step_reopen, step_restart, step_restart_single, step_flush,
+	step_revert, step_resume;
 
 /* --- steps-restore.c */
 

@@ -1,5 +1,5 @@
-/* Loads a stream's snapshot into this machine's next-generation store, and flushes the store's
- * files to disk. */
+/* Loads a stream's snapshot into this machine's next-generation store, reports that store's
+ * state, and flushes its files to disk. */
 #include "meshd/meshd.h"
 
 #include <fcntl.h>
@@ -168,6 +168,67 @@ void load_serve(struct meshd *meshd, struct direct_call *call, const void *reque
 		direct_call_end(call, &failure, NULL);
 	else
 		read_more(loading);
+}
+
+/* --- inspecting */
+
+static const struct codec_field load_report_fields[] = {
+	FIELD(struct load_report, syncs, CODEC_BOOL),
+	FIELD_LIST(struct load_report, streams, n_streams, CODEC_LIST, &stream_view_schema),
+	FIELD_END,
+};
+const struct codec_schema load_report_schema = SCHEMA(load_report);
+
+struct inspection {
+	struct direct_call *call;
+	struct bus *store;
+	struct batch *batch;
+};
+
+static void inspection_free(void *userdata)
+{
+	struct inspection *inspection = userdata;
+
+	batch_free(inspection->batch);
+	bus_free(inspection->store);
+	free(inspection);
+}
+
+static void on_inspected(void *userdata)
+{
+	struct inspection *inspection = userdata;
+	const json_t *jsz = inspection->batch->items[0]->json;
+	_cleanup_(load_report_freep) struct load_report *report = codec_new(&load_report_schema);
+
+	report->syncs = replicas_syncs(jsz);
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		int64_t sequence = replicas_sequence(jsz, streams_rows[i].name);
+
+		if (sequence >= 0)
+			*array_add(report->streams, report->n_streams) = (struct stream_view){
+				.stream = xstrdup(streams_rows[i].name),
+				.sequence = sequence,
+			};
+	}
+	direct_call_end(inspection->call, batch_failure(inspection->batch), report);
+}
+
+void load_serve_inspect(struct meshd *meshd, struct direct_call *call, _unused_ const void *request)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct inspection *inspection;
+
+	if (!is_permitted(meshd->tracker, call))
+		return;
+	inspection = xcalloc(1, sizeof(*inspection));
+	inspection->call = call;
+	direct_call_own(call, inspection_free, inspection);
+	if (operations_connect(meshd, USER_SYSTEM, &inspection->store, &failure) < 0) {
+		direct_call_end(call, &failure, NULL);
+		return;
+	}
+	inspection->batch = batch_new(meshd, on_inspected, inspection);
+	batch_request(inspection->batch, inspection->store, SYSTEM_JSZ, NULL, replicas_request());
 }
 
 /* --- flushing */

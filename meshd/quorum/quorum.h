@@ -104,6 +104,10 @@ void replicas_read(const json_t *cluster, const struct quorum *quorum, struct st
 /* Fills the whole view from an answer to STREAM.INFO. */
 void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
 		     struct stream_view *ret);
+/* Returns a new JSZ request whose answer suits the next two functions. */
+json_t *replicas_request(void);
+/* Whether the server that sent this JSZ answer syncs each entry to disk. */
+bool replicas_syncs(const json_t *jsz);
 /* Returns the last sequence of a stream from one server's answer to JSZ, or -1 if the server does
  * not have the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);
@@ -150,6 +154,7 @@ enum direct_verb {
 	DIRECT_SAVE,
 	DIRECT_READ,
 	DIRECT_LOAD,
+	DIRECT_INSPECT,
 	DIRECT_FLUSH,
 	DIRECT_RESTART,
 	DIRECT_REVOKE,
@@ -291,8 +296,6 @@ bool tracker_reaches(const struct tracker *tracker, const char *machine);
 /* Checks that the store is writable, which it is not during a migration. Returns 0, or a negative
  * errno with `failure` set. */
 int tracker_require_writable(const struct meshd *meshd, struct failure *failure);
-/* Calls bus_server_version() for the store server on this machine. */
-int tracker_ask_server(const struct tracker *tracker, char **ret_version, char **ret_name);
 /* Call this after each poll of the store. */
 void tracker_polled(struct tracker *tracker);
 /* Restarts this machine's store at the request of another store machine during a change. */
@@ -363,6 +366,15 @@ struct load_request {
 };
 DEFINE_MODEL(load_request);
 void load_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+/* The state of a store's server, as reported by the server itself. */
+struct load_report {
+	bool syncs; /* the server syncs each entry to disk */
+	/* Only `stream` and `sequence` are set. A stream that the server lacks is left out. */
+	struct stream_view *streams;
+	size_t n_streams;
+};
+DEFINE_MODEL(load_report);
+void load_serve_inspect(struct meshd *meshd, struct direct_call *call, const void *request);
 /* Replies once the store's files have been flushed to disk. */
 void load_serve_flush(struct meshd *meshd, struct direct_call *call, const void *request);
 

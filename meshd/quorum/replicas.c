@@ -147,6 +147,18 @@ void replicas_stream(const char *stream, const json_t *info, const struct quorum
 	replicas_read(json_object_get(info, "cluster"), quorum, ret);
 }
 
+json_t *replicas_request(void)
+{
+	return json_pack("{s:b, s:b}", "accounts", 1, "streams", 1);
+}
+
+bool replicas_syncs(const json_t *jsz)
+{
+	const json_t *config = json_object_get(json_object_get(jsz, "data"), "config");
+
+	return json_is_true(json_object_get(config, "sync_always"));
+}
+
 int64_t replicas_sequence(const json_t *jsz, const char *stream)
 {
 	const json_t *accounts = json_object_get(json_object_get(jsz, "data"), "account_details");

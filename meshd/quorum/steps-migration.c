@@ -28,23 +28,36 @@ static bool is_large(const struct poll *poll)
 /* Chooses how the streams reach several new stores.
  *
  * nats-server 2.10 reports a stream as permanently unhealthy after restoring it with several
- * replicas, so the stream starts with one. With later versions, a small store starts with all
- * replicas; see judge_reopened(). A large store always starts with one replica, so that its leaders
- * are known. Version 2.10 unpacks the files of a snapshot. Later versions store its entries one by
- * one, so the coordinator's store is then also loaded without fsync. */
+ * replicas, so each stream is restored with one replica and scaled up afterwards. With later
+ * versions, the streams of a small store are restored with all their replicas; see
+ * judge_reopened(). The streams of a large store are always restored with one replica, so that
+ * their leaders are known. */
+static void choose_replication(struct change *change, bool unpacks)
+{
+	change->unsynced = is_large(change->meshd->poll);
+	if (!change->unsynced && !unpacks)
+		change->first_replicas = (int)change->order->next->n_seats;
+}
+
+/* nats-server 2.10 unpacks the files of a snapshot. Later versions store its entries one by one,
+ * sync each of them if the stream has one replica, and give up if one chunk of the snapshot takes 5
+ * s. Such a stream is therefore loaded without fsync. */
 static enum step_result choose_loading(struct change *change)
 {
 	_cleanup_free_ char *version = NULL;
 	bool unpacks;
 
-	if (tracker_ask_server(change->tracker, &version, NULL) < 0)
-		return step_wait(change, "the store on machine %s does not answer",
+	if (bus_server_version(change->meshd->config->daemon.bus, ADMIN_CONNECT_USEC, &version,
+			       NULL) < 0)
+		return step_wait(change, "the local bus of machine %s does not answer",
 				 change->meshd->machine);
 	unpacks = str_starts(version, "2.10.");
-	change->unsynced = is_large(change->meshd->poll);
+	change->first_replicas = 1;
+	if (change->order->next->n_seats > 1)
+		choose_replication(change, unpacks);
+	else
+		change->unsynced = !unpacks;
 	change->reopens = change->unsynced && !unpacks;
-	if (!change->unsynced && !unpacks)
-		change->first_replicas = (int)change->order->next->n_seats;
 	return STEP_DONE;
 }
 
@@ -52,8 +65,7 @@ static enum step_result announce(struct change *change)
 {
 	struct quorum_note *note;
 
-	change->first_replicas = 1;
-	if (change->order->next->n_seats > 1 && choose_loading(change) != STEP_DONE)
+	if (choose_loading(change) != STEP_DONE)
 		return STEP_REPEAT;
 	note = codec_copy(&quorum_note_schema, change->tracker->note);
 	note_announce(note, change->order->next, change->meshd->machine);
@@ -100,7 +112,8 @@ static enum step_result judge_idle(struct change *change)
  * Wait for it here, before the writers are paused. */
 static enum step_result judge_started(struct change *change)
 {
-	if (change->reopens && boot_now_usec() - change->began < REELECTION_USEC)
+	if (change->reopens && change->order->next->n_seats > 1 &&
+	    boot_now_usec() - change->began < REELECTION_USEC)
 		return step_wait(change, "the stores are waiting for their next leader election");
 	return step_servers_run(change);
 }
@@ -278,7 +291,7 @@ static json_t *next_config(const struct change *change, enum streams_id id)
 		json_object_set(config, "max_bytes", limit);
 	/* Place the first replica on this machine: that replica becomes the leader, and
 	 * step_restart does not restart this store. */
-	if (change->unsynced)
+	if (change->unsynced && next->n_seats > 1)
 		json_object_set_new(config, "placement",
 				    json_pack("{s:[s]}", "tags", change->meshd->machine));
 	return config;
@@ -385,16 +398,39 @@ const struct step step_flush = {
 
 /* --- servers that were filled with fsync disabled */
 
+static enum step_result wait_for_syncing(struct change *change, size_t seat)
+{
+	return step_wait(change, "the store on machine %s is not syncing its entries to disk",
+			 change->order->next->seats[seat].machine);
+}
+
+/* Restarts the coordinator's new store, if it has one that does not sync. */
+static void sync_own_store(struct change *change)
+{
+	if (!change->tracker->loads_unsynced)
+		return;
+	change->tracker->loads_unsynced = false;
+	tracker_apply(change->tracker);
+}
+
+/* Makes the other machines restart their new stores, after the next exchange of notes. Never
+ * returns STEP_DONE. */
+static enum step_result sync_other_stores(struct change *change)
+{
+	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
+
+	note->unsynced = false;
+	if (step_update(change, note) != STEP_DONE)
+		return STEP_REPEAT;
+	return step_wait(change, "the stores are still restarting");
+}
+
 /* Evaluates one seat's answer to step_ask_servers(). */
 static enum step_result judge_syncs(struct change *change, size_t seat)
 {
-	const json_t *data = json_object_get(change->batch->items[seat]->json, "data");
-
 	bus_free(steal(change->system));
-	if (json_is_true(json_object_get(json_object_get(data, "config"), "sync_always")))
-		return STEP_DONE;
-	return step_wait(change, "the store on machine %s is not syncing its entries to disk",
-			 change->order->next->seats[seat].machine);
+	return replicas_syncs(change->batch->items[seat]->json) ? STEP_DONE
+								: wait_for_syncing(change, seat);
 }
 
 /* The restart must follow step_scale. In nats-server 2.15, the Raft state of a stream that began
@@ -405,10 +441,7 @@ static enum step_result judge_reopened(struct change *change)
 {
 	const struct quorum *next = change->order->next;
 
-	if (change->tracker->loads_unsynced) {
-		change->tracker->loads_unsynced = false;
-		tracker_apply(change->tracker);
-	}
+	sync_own_store(change);
 	return judge_syncs(change,
 			   (size_t)(quorum_seat(next, change->meshd->machine) - next->seats));
 }
@@ -419,7 +452,7 @@ const struct step step_reopen = {
 	.ask = step_ask_servers,
 	.judge = judge_reopened,
 	.limit_usec = STEP_USEC,
-	.condition = STEP_IF_REOPENING,
+	.conditions = STEP_IF_REPLICATED | STEP_IF_REOPENING,
 };
 
 static void ask_synced(struct change *change)
@@ -433,15 +466,9 @@ static void ask_synced(struct change *change)
 static enum step_result judge_synced(struct change *change)
 {
 	const struct quorum *next = change->order->next;
-	struct quorum_note *note;
 
-	if (change->tracker->note->unsynced) {
-		note = codec_copy(&quorum_note_schema, change->tracker->note);
-		note->unsynced = false;
-		return step_update(change, note) == STEP_DONE
-			       ? step_wait(change, "the stores are still restarting")
-			       : STEP_REPEAT;
-	}
+	if (change->tracker->note->unsynced)
+		return sync_other_stores(change);
 	for (size_t i = 0; i < next->n_seats; i++)
 		if (!streq(next->seats[i].machine, change->meshd->machine) &&
 		    judge_syncs(change, i) != STEP_DONE)
@@ -455,7 +482,58 @@ const struct step step_restart = {
 	.ask = ask_synced,
 	.judge = judge_synced,
 	.limit_usec = STEP_USEC,
-	.condition = STEP_IF_UNSYNCED,
+	.conditions = STEP_IF_REPLICATED | STEP_IF_UNSYNCED,
+};
+
+/* A single store may be on another machine, where only its own meshd can query it. */
+static void ask_single(struct change *change)
+{
+	if (change->tracker->note->unsynced)
+		return;
+	batch_ask(change->batch, change->order->next->seats[0].machine, DIRECT_INSPECT, NULL,
+		  PROBE_USEC);
+	step_sync_all(change);
+}
+
+static bool has_entry(const struct load_report *report, const char *stream, int64_t sequence)
+{
+	for (size_t i = 0; i < report->n_streams; i++)
+		if (streq(report->streams[i].stream, stream))
+			return report->streams[i].sequence >= sequence;
+	return false;
+}
+
+/* The sequences are checked again, because the server may have crashed before the restart. */
+static enum step_result judge_single(struct change *change)
+{
+	const struct load_report *report;
+
+	sync_own_store(change);
+	if (change->tracker->note->unsynced)
+		return sync_other_stores(change);
+	report = change->batch->items[0]->answer;
+	if (!report)
+		return step_answered(change);
+	if (!report->syncs)
+		return wait_for_syncing(change, 0);
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		if (has_entry(report, streams_rows[i].name,
+			      saved_number(change->streams[i].saved, "last_seq")))
+			continue;
+		step_wait(change, "the copy of %s is incomplete after the restart",
+			  streams_rows[i].name);
+		return STEP_FAILED;
+	}
+	return STEP_DONE;
+}
+
+const struct step step_restart_single = {
+	.name = "restart",
+	.what = "restart the new store",
+	.ask = ask_single,
+	.judge = judge_single,
+	.limit_usec = STEP_USEC,
+	.conditions = STEP_IF_SINGLE | STEP_IF_UNSYNCED,
 };
 
 /* --- after a failure */

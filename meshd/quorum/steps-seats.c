@@ -87,7 +87,7 @@ const struct step step_join = {
 	.ask = ask_joined,
 	.judge = judge_joined,
 	.limit_usec = 2 * STEP_USEC,
-	.condition = STEP_IF_REPLICATED,
+	.conditions = STEP_IF_REPLICATED,
 };
 
 static void ask_all(struct change *change)
@@ -180,7 +180,7 @@ const struct step step_lead = {
 	.ask = ask_down,
 	.judge = judge_down,
 	.limit_usec = STEP_USEC,
-	.condition = STEP_IF_UNSYNCED,
+	.conditions = STEP_IF_REPLICATED | STEP_IF_UNSYNCED,
 };
 
 /* Moves the leaders off the coordinator's store before that store is restarted. */
@@ -191,7 +191,7 @@ const struct step step_vacate = {
 	.ask = ask_down,
 	.judge = judge_down,
 	.limit_usec = STEP_USEC,
-	.condition = STEP_IF_REOPENING,
+	.conditions = STEP_IF_REPLICATED | STEP_IF_REOPENING,
 };
 
 /* --- membership; nats-server moves a removed server's replicas to a server that has none */
@@ -316,7 +316,7 @@ const struct step step_scale = {
 	.ask = ask_scale,
 	.judge = judge_scaled,
 	.limit_usec = 2 * STEP_USEC,
-	.condition = STEP_IF_REPLICATED,
+	.conditions = STEP_IF_REPLICATED,
 };
 
 /* --- Raft members */

@@ -255,7 +255,7 @@ void step_ask_each(struct change *change, const char *subject, const json_t *bod
 
 void step_ask_servers(struct change *change)
 {
-	_cleanup_json_ json_t *body = json_pack("{s:b, s:b}", "accounts", 1, "streams", 1);
+	_cleanup_json_ json_t *body = replicas_request();
 
 	step_ask_each(change, SYSTEM_JSZ, body);
 }
@@ -328,7 +328,7 @@ const struct step step_replicas = {
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,
-	.condition = STEP_IF_REPLICATED,
+	.conditions = STEP_IF_REPLICATED,
 };
 
 const struct step step_verify = {
@@ -337,7 +337,7 @@ const struct step step_verify = {
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,
-	.condition = STEP_IF_UNSYNCED,
+	.conditions = STEP_IF_REPLICATED | STEP_IF_UNSYNCED,
 };
 const struct step step_recheck = {
 	.name = "recheck",
@@ -345,7 +345,7 @@ const struct step step_recheck = {
 	.ask = ask_replicas,
 	.judge = judge_replicas,
 	.limit_usec = 2 * STEP_USEC,
-	.condition = STEP_IF_REOPENING,
+	.conditions = STEP_IF_REPLICATED | STEP_IF_REOPENING,
 };
 
 /* --- committing to the new quorum, and the steps after that */

@@ -41,20 +41,14 @@ const struct quorum *tracker_served(const struct tracker *tracker)
 
 /* --- the servers */
 
-int tracker_ask_server(const struct tracker *tracker, char **ret_version, char **ret_name)
-{
-	_cleanup_free_ char *url = xasprintf("nats://%s", tracker->meshd->config->store_listen);
-
-	return bus_server_version(url, ADMIN_CONNECT_USEC, ret_version, ret_name);
-}
-
 /* Returns the name of the store server running on this machine, or NULL. The caller frees it. */
 static char *running_server(const struct tracker *tracker)
 {
+	_cleanup_free_ char *url = xasprintf("nats://%s", tracker->meshd->config->store_listen);
 	_cleanup_free_ char *version = NULL;
 	char *name = NULL;
 
-	return tracker_ask_server(tracker, &version, &name) < 0 ? NULL : name;
+	return bus_server_version(url, ADMIN_CONNECT_USEC, &version, &name) < 0 ? NULL : name;
 }
 
 /* A reload cannot change a server's name or directory, so a restart is needed. The restart is

@@ -17,6 +17,7 @@ SHRINKING='lease announce start idle inspect pause settle save switch load flush
 LARGE='load scale step-down restart verify decide' # the new stores do not sync until they are restarted
 [ "$version" = 2.10.27 ] || LARGE="$LARGE vacate reopen recheck"
 RECOVERY='announce save switch load flush decide spread attach record'
+[ "$version" = 2.10.27 ] || SHRINKING="$SHRINKING restart" RECOVERY="$RECOVERY restart"
 ABSENCE_S=8 # longer than the servers need to detect a fault
 
 lab_of= adjective=

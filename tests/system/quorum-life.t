@@ -255,7 +255,28 @@ large() {
 	must m3 quorum set 3
 	grep -q 'restart the new stores' "$work/must.out" || wrong "the stores were not restarted: $(cat "$work/must.out")"
 	[ "$(cat "$lab"/m?/run/store/store.conf | grep -c 'sync_interval: always')" -eq 3 ] || wrong 'a store does not sync'
-	case_end 'a large store is copied without syncs, and syncs afterwards'
+	case_end 'a large store is copied without syncs, and syncs afterwards' || return
+
+	case_begin
+	to_single_store m3 quorum set 1 --with m1
+	case_end 'a large store is migrated to one of its machines' || return
+	case_begin
+	to_single_store m3 quorum replace m1 --with m2
+	case_end 'a large single store is moved to another machine' || return
+	case_begin
+	within 70 mirrors_are_current m3 || wrong 'the mirrors do not reach the store'
+	fault kill m2
+	to_single_store m3 recover --yes
+	fault start m2
+	case_end 'a large store is recovered' may-lose
+}
+# to_single_store MACHINE VERB…: nats-server 2.15 gives up on a snapshot if it syncs each entry to a slow disk.
+to_single_store() {
+	eventually "$@"
+	[ "$version" = 2.10.27 ] || grep -q 'restart the new store$' "$work/must.out" ||
+		wrong "the store was loaded with syncs: $(cat "$work/must.out")"
+	single=$(on "$1" quorum show | sed -n 's/^the store runs on \(m[0-9]\).*/\1/p')
+	grep -q 'sync_interval: always' "$lab/$single/run/store/store.conf" || wrong 'the store does not sync'
 }
 
 # The leader of PLOYZ_INTENT stays while the other stores are replaced, and is lost afterwards. The stores that were
