@@ -338,8 +338,6 @@ static bool mirror_is_usable(const struct part *part, const struct stream_seen *
 {
 	int64_t served = part->projection->served_generation;
 
-	if (mirror->takes_appends)
-		return false;
 	if (mirror->generation && served && mirror->generation != served)
 		return mirror->generation > served;
 	/* A mirror that was behind when the store was reverted may since have received entries from

@@ -18,7 +18,6 @@ void stream_seen_parse(const json_t *info, struct stream_seen *ret)
 		.store = xstrdup(streams_store(info)),
 		.generation = streams_generation(info),
 		.sequence = sequence > 0 ? (uint64_t)sequence : 0,
-		.takes_appends = streams_takes_appends(json_object_get(info, "config")),
 	};
 	/* The creation time of a stream restored by a migration differs between replicas and
 	 * changes after a restart. */

@@ -13,7 +13,6 @@ struct stream_seen {
 	int64_t generation; /* generation of the store; 0: unknown */
 	uint64_t sequence;  /* highest known sequence; 0: none */
 	uint64_t time_usec; /* when that entry was stored, CLOCK_REALTIME; 0: unknown */
-	bool takes_appends; /* see streams_takes_appends() */
 };
 
 enum stream_verdict {

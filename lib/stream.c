@@ -164,7 +164,6 @@ static void on_appended(int error, const struct bus_message *reply, void *userda
 	enum stream_outcome outcome = STREAM_DONE;
 	int code = stream_answer(error, reply, call->what, &json, &failure);
 	uint64_t sequence = (uint64_t)json_integer_value(json_object_get(json, "seq"));
-	const char *domain = json_string_value(json_object_get(json, "domain"));
 
 	if (code == JS_ERR_WRONG_LAST_SEQUENCE || code == JS_ERR_WRONG_LAST_SEQUENCE_CONSTANT) {
 		outcome = STREAM_CONFLICT;
@@ -180,13 +179,6 @@ static void on_appended(int error, const struct bus_message *reply, void *userda
 		failure_set(&failure, FAILURE_NO_QUORUM, "read the store's log",
 			    "cannot decode the store's answer for %s: it has no sequence number",
 			    call->what);
-	} else if (domain && !streq(domain, STORE_DOMAIN)) {
-		/* See streams_takes_appends(). The store may have received the entry too. */
-		outcome = STREAM_UNKNOWN;
-		failure_set(
-			&failure, FAILURE_NO_QUORUM, NEXT_STATUS,
-			"cannot append to %s: a damaged local mirror answered instead of the store",
-			call->what);
 	}
 	call->fn.append(outcome, sequence, outcome == STREAM_DONE ? NULL : &failure,
 			call->userdata);

@@ -138,11 +138,6 @@ void streams_pause(json_t *config, enum streams_id id, bool paused)
 	json_object_set_new(config, "subjects", json_pack("[s]", subject));
 }
 
-bool streams_takes_appends(const json_t *config)
-{
-	return json_array_size(json_object_get(config, "subjects")) > 0;
-}
-
 bool streams_is_paused(const json_t *config)
 {
 	const char *subject =

@@ -52,9 +52,6 @@ void streams_mark(json_t *config, int64_t generation, const char *store);
  * subject that no writer uses, so appends get no responder and are retried. */
 void streams_pause(json_t *config, enum streams_id id, bool paused);
 bool streams_is_paused(const json_t *config);
-/* Whether the stream listens on subjects. A mirror must not, but does if nats-server 2.10 was
- * killed while restoring it: the mirror then keeps the store's configuration from the snapshot. */
-bool streams_takes_appends(const json_t *config);
 /* Returns the subject of a paused stream; the caller owns it. */
 char *streams_paused_subject(enum streams_id id);
 /* Reads the metadata from a STREAM.INFO answer: the generation (0: none) and the store's id (NULL:

@@ -326,12 +326,7 @@ int first_operator_write(const char *state, const struct operator_record *record
 
 /* --- poll.c: reads the state of the store's streams and the local mirrors */
 
-enum poll_result {
-	POLL_UNANSWERED,
-	POLL_ABSENT,
-	POLL_PRESENT,
-	POLL_DAMAGED, /* a mirror that has the store's subjects; see streams_takes_appends() */
-};
+enum poll_result { POLL_UNANSWERED, POLL_ABSENT, POLL_PRESENT };
 struct polled_stream {
 	enum poll_result result;
 	int64_t generation; /* generation in its metadata; 0: none */

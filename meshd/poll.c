@@ -123,8 +123,6 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	query->request = NULL;
 	if (!failure) {
 		read_info(stream, info);
-		if (query->mirror && streams_takes_appends(stream->config))
-			stream->result = POLL_DAMAGED;
 	} else if (failure->code == FAILURE_NOT_FOUND) {
 		stream->result = POLL_ABSENT;
 	} else if (may_repeat(query)) {

@@ -73,9 +73,6 @@ enum mirror_step mirror_decide(const struct polled_stream *mirror,
 		return MIRROR_LEAVE;
 	if (mirror->result == POLL_ABSENT)
 		return empty ? MIRROR_CREATE : MIRROR_REBUILD;
-	/* A rebuild would keep a damaged mirror until the snapshot is complete. */
-	if (mirror->result == POLL_DAMAGED)
-		return MIRROR_DELETE;
 	if (mirror_outdated(mirror, marker))
 		return empty ? MIRROR_DELETE : MIRROR_REBUILD;
 	/* During an upgrade, a stalled mirror is kept, because nats-server 2.10 could not read the

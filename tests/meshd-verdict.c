@@ -527,20 +527,6 @@ static void test_mirror(void)
 	}
 }
 
-static void test_interrupted_rebuild(void)
-{
-	_cleanup_(marker_freep) struct marker *marker = make_marker("s:2");
-	struct polled_stream mirror = { .store = NULL }, stream = { .store = NULL };
-
-	set_stream(&mirror, "s:2:5@1");
-	set_stream(&stream, "s:2:5@1");
-	mirror.result = POLL_DAMAGED;
-	is_int(mirror_decide(&mirror, &stream, marker, 256, false), MIRROR_DELETE,
-	       "a damaged mirror is deleted at once");
-	free(mirror.store);
-	free(stream.store);
-}
-
 static void test_newer_store(void)
 {
 	_cleanup_json_ json_t *newer = json_pack("{s:{s:s}}", "metadata", "_nats.level", "3");
@@ -603,7 +589,6 @@ int main(void)
 	test_alarm();
 	test_outdated();
 	test_mirror();
-	test_interrupted_rebuild();
 	test_newer_store();
 	test_stall();
 	return tap_done();

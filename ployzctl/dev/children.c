@@ -176,7 +176,7 @@ static void add_server(struct dev *dev, const char *name, const char *file, int 
 		.environment = NATS_ENVIRONMENT,
 		.after = { after },
 		.file = xasprintf("%s/%s", dev->run, file),
-		.prepare = dev_remove_consumers,
+		.prepare = dev_prepare_server,
 		.filter = filter_nats,
 	};
 

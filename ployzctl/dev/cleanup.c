@@ -10,6 +10,7 @@
 #include "ployzctl/dev/dev.h"
 
 #define MOUNTS "/proc/self/mounts"
+#define STREAM_CONFIG_MAX (64u << 10) /* size limit for meta.inf, a stream's configuration */
 
 /* Files to remove from <dir>/run. They are listed by name, because other programs may also use the
  * directory. The servers' configuration files contain passwords. */
@@ -98,12 +99,28 @@ static int remove_consumer(const char *path, const struct stat *st, int kind, st
 	return remove_one(path, st, kind, where);
 }
 
-void dev_remove_consumers(const char *server, void *userdata)
+static int remove_damaged_mirror(const char *path, _unused_ const struct stat *st, int kind,
+				 _unused_ struct FTW *where)
+{
+	_cleanup_free_ char *meta = NULL, *config = NULL;
+
+	if (kind != FTW_D || fnmatch("*/jetstream/*/streams/*", path, 0) != 0)
+		return FTW_CONTINUE;
+	meta = xasprintf("%s/meta.inf", path);
+	if (file_read(meta, STREAM_CONFIG_MAX, &config, NULL) == 0 &&
+	    strstr(config, "\"subjects\""))
+		dev_remove_tree(path);
+	return FTW_SKIP_SUBTREE;
+}
+
+void dev_prepare_server(const char *server, void *userdata)
 {
 	const struct dev *dev = userdata;
 	_cleanup_free_ char *data = xasprintf("%s/state/%s", dev->dir, server);
 
 	nftw(data, remove_consumer, 16, FTW_DEPTH | FTW_PHYS);
+	if (streq(server, "bus"))
+		nftw(data, remove_damaged_mirror, 16, FTW_PHYS | FTW_ACTIONRETVAL);
 }
 
 int dev_make_directory(struct dev *dev, const char *path)

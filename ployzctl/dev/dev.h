@@ -137,9 +137,9 @@ int dev_make_directory(struct dev *dev, const char *path);
 void dev_cleanup_made(const struct dev *dev);
 /* Removes a directory recursively, without crossing mount points. */
 void dev_remove_tree(const char *path);
-/* Removes the stale consumers of a server ("bus" or "store") before the server starts, as
- * ExecStartPre= does in the server's unit. */
-void dev_remove_consumers(const char *server, void *userdata);
+/* Removes the stale consumers and damaged mirrors of a server ("bus" or "store") before the server
+ * starts, as ExecStartPre= does in the server's unit. */
+void dev_prepare_server(const char *server, void *userdata);
 /* Removes sockets, pid files, generated configuration and the engine's leftovers. Call it after all
  * children have exited. */
 void dev_cleanup_run(const struct dev *dev);

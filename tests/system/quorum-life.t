@@ -243,8 +243,9 @@ half_restored() {
 	from=$(find "$lab/m1/state/store" -path '*/streams/PLOYZ_INTENT')
 	to=$(find "$lab/m2/state/bus" -path '*/streams/PLOYZ_INTENT')
 	cp "$from/meta.inf" "$from/meta.sum" "$to" || wrong 'cannot copy the configuration'
+	: >"$to/marked"
 	fault start m2
-	within 30 grep -q 'deleted the local mirror of PLOYZ_INTENT' "$lab/m2/log/meshd.log" || wrong 'the mirror is kept'
+	[ ! -e "$to/marked" ] || wrong 'the local bus starts with the damaged mirror'
 	case_end 'a power cut leaves a mirror with the subjects of the store'
 }
 
@@ -264,7 +265,7 @@ large() {
 	to_single_store m3 quorum replace m1 --with m2
 	case_end 'a large single store is moved to another machine' || return
 	case_begin
-	within 70 mirrors_are_current m3 || wrong 'the mirrors do not reach the store'
+	within 70 mirror_beyond m3 "$(sequence)" || wrong 'the mirror does not reach the store'
 	fault kill m2
 	to_single_store m3 recover --yes
 	fault start m2
@@ -275,7 +276,7 @@ to_single_store() {
 	eventually "$@"
 	[ "$version" = 2.10.27 ] || grep -q 'restart the new store$' "$work/must.out" ||
 		wrong "the store was loaded with syncs: $(cat "$work/must.out")"
-	single=$(on "$1" quorum show | sed -n 's/^the store runs on \(m[0-9]\).*/\1/p')
+	single=$(seats "$1")
 	grep -q 'sync_interval: always' "$lab/$single/run/store/store.conf" || wrong 'the store does not sync'
 }
 
