@@ -331,7 +331,39 @@ static const struct stream_follow_ops store_ops = {
 	.lost = on_store_lost,
 };
 
+/* Follows the store from the beginning. The state of the local mirror (may be NULL) is used as a
+ * baseline: if the store lacks an entry that the mirror has, the store has lost entries. */
+static void follow_store(struct part *part, const struct stream_seen *mirror)
+{
+	struct stream_seen seen = part->known;
+	const struct stream_follow_options options = {
+		.domain = STORE_DOMAIN,
+		.stream = part->stream,
+		.filters = (const char *const *)part->filters,
+		.from = STREAM_FROM_LAST_PER_SUBJECT,
+		.seen = &seen,
+	};
+
+	if (mirror) {
+		seen.generation = MAX2(seen.generation, mirror->generation);
+		seen.sequence = mirror->sequence;
+		seen.time_usec = mirror->time_usec;
+		seen.store = mirror->store;
+	}
+	stream_follow_free(part->store);
+	on_store_restart(part);
+	part->store = stream_follow_new(part->projection->bus, &options, &store_ops, part);
+}
+
 /* --- the local mirror */
+
+/* Sequences of different generations are unrelated. */
+static bool mirror_is_ahead(const struct stream_seen *mirror, const struct stream_seen *store)
+{
+	if (mirror->generation && mirror->generation != store->generation)
+		return mirror->generation > store->generation;
+	return mirror->sequence > store->sequence;
+}
 
 /* Whether the mirror is at least as new as the view that is served. */
 static bool mirror_is_usable(const struct part *part, const struct stream_seen *mirror)
@@ -375,7 +407,9 @@ static void on_mirror_live(uint64_t sequence, void *userdata)
 			   part->stream, (unsigned long long)sequence);
 		part->generation =
 			seen->generation ? seen->generation : part->projection->served_generation;
-		stream_follow_learn(part->store, seen);
+		/* Otherwise the pending load could replace the view with an older one. */
+		if (mirror_is_ahead(seen, stream_follow_seen(part->store)))
+			follow_store(part, seen);
 		take_over(part, &part->mirrored, true, sequence);
 	}
 	mirror_end(part);
@@ -425,41 +459,17 @@ static void on_expect(void *userdata)
 			stream_follow_check(part->store);
 }
 
-static void follow_store(struct part *part, const struct stream_seen *seen)
-{
-	const struct stream_follow_options options = {
-		.domain = STORE_DOMAIN,
-		.stream = part->stream,
-		.filters = (const char *const *)part->filters,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-		.seen = seen,
-	};
-
-	part->store = stream_follow_new(part->projection->bus, &options, &store_ops, part);
-	timer_arm_within(part->projection->mirror_timer, MIRROR_AFTER_USEC);
-}
-
-/* Follows the store using the mirror's state as a baseline: if the store lacks an entry that the
- * mirror has, the store has lost entries. */
 static void on_probe(const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct part *part = userdata;
-	struct stream_seen seen = { 0 }, mirror = { 0 };
+	struct stream_seen mirror = { 0 };
 
 	part->probe = NULL;
-	stream_seen_copy(&seen, &part->known);
 	if (!failure)
 		stream_seen_parse(info, &mirror);
-	if (!failure && mirror_is_usable(part, &mirror)) {
-		seen.generation = MAX2(seen.generation, mirror.generation);
-		seen.sequence = mirror.sequence;
-		seen.time_usec = mirror.time_usec;
-		free(seen.store);
-		seen.store = steal(mirror.store);
-	}
-	follow_store(part, &seen);
+	follow_store(part, !failure && mirror_is_usable(part, &mirror) ? &mirror : NULL);
+	timer_arm_within(part->projection->mirror_timer, MIRROR_AFTER_USEC);
 	stream_seen_clear(&mirror);
-	stream_seen_clear(&seen);
 }
 
 /* `seen` is the result of projection_seen, possibly from an earlier process or version. */

@@ -615,15 +615,3 @@ const struct stream_seen *stream_follow_seen(const struct stream_follow *f)
 {
 	return &f->seen;
 }
-
-void stream_follow_learn(struct stream_follow *f, const struct stream_seen *seen)
-{
-	/* Sequences of different generations are unrelated. */
-	if (!f->seen.generation)
-		f->seen.generation = seen->generation;
-	if (seen->sequence <= f->seen.sequence ||
-	    (seen->generation && seen->generation < f->seen.generation))
-		return;
-	f->seen.sequence = seen->sequence;
-	f->seen.time_usec = seen->time_usec;
-}

@@ -169,8 +169,5 @@ uint64_t stream_follow_checked(const struct stream_follow *follow);
 bool stream_follow_is_live(const struct stream_follow *follow);
 /* Returns the last seen state of the stream; borrowed. */
 const struct stream_seen *stream_follow_seen(const struct stream_follow *follow);
-/* Records that the reader got the entries up to seen->sequence from a local mirror. A mirror of
- * an earlier generation is ignored. */
-void stream_follow_learn(struct stream_follow *follow, const struct stream_seen *seen);
 
 #endif

@@ -424,11 +424,82 @@ static void test_saved(void)
 	saved_end();
 }
 
+/* The saved view has generation 1, the first request to the mirror times out, and the mirror then
+ * serves entry 4 of `generation`. The store has three entries and is unreachable. */
+static void serve_late_mirror(int64_t generation)
+{
+	begin();
+	put(intent, A, "old");
+	put(intent, A, "old");
+	mirror = store_stream("m1", "PLOYZ_INTENT", 256, generation);
+	mirrored_facts = store_stream("m1", "PLOYZ_FACTS", 1, generation);
+	copy_entries(mirror, intent);
+	put(mirror, A, "new");
+	put(mirror, A, "new");
+	options.served = (struct watermark){ 1, 2, 0 };
+	store_vanishes();
+	store_infos = STORE_SILENT;
+	start();
+	store_pass(S(1) - 1);
+	store_infos = STORE_ANSWERS;
+	store_pass(S(2));
+	put(intent, B, "old");
+}
+
+static void test_late_mirror(void)
+{
+	static const struct {
+		int64_t mirror, store; /* generations */
+		bool accepted;
+		const char *name;
+	} rows[] = {
+		{ 2, 1, false, "a store of an earlier generation than the mirror is refused" },
+		{ 2, 2, false, "a store that lacks an entry of the mirror is refused" },
+		{ 1, 2, true, "a shorter store of a later generation is accepted" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		serve_late_mirror(rows[i].mirror);
+		intent->generation = facts->generation = rows[i].store;
+		store_returns();
+		store_pass(S(6));
+		ok(projection_is_live(projection) == rows[i].accepted &&
+			   projection_applied(projection)->intent == (rows[i].accepted ? 3 : 4),
+		   "%s", rows[i].name);
+		end();
+	}
+}
+
+static void test_overtaken_load(void)
+{
+	begin();
+	put(intent, B, "b");
+	put(intent, A, "old");
+	mirrors();
+	mirror->generation = mirrored_facts->generation = 1;
+	intent->visible = 1;
+	start();
+	store_pass(S(0.5));
+	put(intent, A, "new");
+	mirrors();
+	store_pass(S(0.6));
+	intent->visible = 2;
+	store_pass(S(0.2));
+	is_int(projection_applied(projection)->intent, 3,
+	       "a slow load from the store does not replace the mirror's newer view");
+	intent->visible = 0;
+	store_pass(S(2));
+	ok(projection_is_live(projection), "the view is live once the store has caught up");
+	end();
+}
+
 int main(void)
 {
 	blocks_begin();
 	fake_published = store_published;
 	test_mirror();
 	test_saved();
+	test_late_mirror();
+	test_overtaken_load();
 	return tap_done();
 }

@@ -488,25 +488,6 @@ static void test_flow_control(void)
 	follow_end();
 }
 
-/* The mirror is ahead of the store from which the next generation was recovered. */
-static void test_older_mirror(bool attached_first)
-{
-	follow_begin();
-	fill();
-	intent->generation = 2;
-	start(STREAM_FROM_LAST_PER_SUBJECT, members);
-	if (attached_first)
-		store_run();
-	stream_follow_learn(follow, &(struct stream_seen){ .generation = 1, .sequence = 9 });
-	stream_follow_kick(follow);
-	store_run();
-	ok(stream_follow_is_live(follow),
-	   "a mirror of an earlier generation, read %s the store, does not indicate a loss",
-	   attached_first ? "after" : "before");
-	strbuf_clear(&heard);
-	follow_end();
-}
-
 int main(void)
 {
 	blocks_begin();
@@ -517,7 +498,5 @@ int main(void)
 	test_check();
 	test_silence();
 	test_flow_control();
-	test_older_mirror(false);
-	test_older_mirror(true);
 	return tap_done();
 }

@@ -409,18 +409,6 @@ static void test_identity(void)
 	store_run();
 	ok(has_heard("2 3 4 5 L5 "), "or that is gone: nothing was handed over yet");
 	follow_end();
-
-	follow_begin();
-	fill();
-	start(STREAM_FROM_LAST_PER_SUBJECT, NULL);
-	seen = (struct stream_seen){ .sequence = 9, .time_usec = 7 };
-	stream_follow_learn(follow, &seen);
-	store_run();
-	ok(losses == 1 && strstr(why, "9 was seen"), "what is learned elsewhere counts");
-	seen = (struct stream_seen){ .sequence = 2, .time_usec = 7 };
-	stream_follow_learn(follow, &seen);
-	ok(stream_follow_seen(follow)->sequence == 9, "if it is newer");
-	follow_end();
 }
 
 int main(void)
