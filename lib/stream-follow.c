@@ -56,6 +56,7 @@ struct stream_follow {
 	bool attached;		    /* the server has confirmed the consumer's creation */
 	bool live;
 	bool checking;		/* a request to the leader is pending while live */
+	bool requested;		/* the reader has requested a check that has not completed */
 	uint64_t asked_usec;	/* when the leader was last asked for its state */
 	uint64_t checked_usec;	/* `asked_usec` of the last check that completed */
 	uint64_t head;		/* the stream's last sequence when the leader answered */
@@ -207,7 +208,7 @@ static void check_complete(struct stream_follow *f)
 	timer_disarm(f->lag);
 	timer_arm(f->verify, VERIFY_USEC);
 	f->live = true;
-	f->checking = false;
+	f->checking = f->requested = false;
 	f->checked_usec = f->asked_usec;
 	f->reached = reached;
 	f->retry_usec = 0;
@@ -297,11 +298,15 @@ static void on_check_info(const struct failure *failure, const json_t *info, voi
 		return;
 	}
 	take_head(f);
-	/* The check of an idle stream needs no further requests. */
-	if (f->head <= MAX2(f->reached, f->last))
-		check_complete(f);
-	else
+	if (f->requested || f->head > MAX2(f->reached, f->last)) {
 		ask_targets(f);
+		return;
+	}
+	/* The periodic check of an idle stream reads no entries, to limit the load on the store. It
+	 * does not advance `checked_usec`, because a leader that is cut off describes its stream
+	 * for longer than it serves reads. */
+	f->asked_usec = f->checked_usec;
+	check_complete(f);
 }
 
 static void on_verify(void *userdata)
@@ -548,6 +553,7 @@ void stream_follow_kick(struct stream_follow *f)
 
 void stream_follow_check(struct stream_follow *f)
 {
+	f->requested = true;
 	if (timer_is_armed(f->retry)) {
 		timer_arm(f->retry, 0);
 	} else if (f->live && !f->checking) {

@@ -189,6 +189,8 @@ static void test_lag(void)
 /* While it is live, the leader is asked every 30 s. */
 static void test_verify(void)
 {
+	uint64_t checked;
+
 	follow_begin();
 	fill();
 	start(STREAM_FROM_LAST_PER_SUBJECT, members);
@@ -259,8 +261,10 @@ static void test_verify(void)
 	store_run();
 	forget();
 	store_reads = STORE_GONE;
+	checked = stream_follow_checked(follow);
 	store_pass(S(30));
 	ok(has_heard("R5 ") && losses == 0, "no entry is read if the stream has not grown");
+	ok(stream_follow_checked(follow) == checked, "such a check does not count as confirmation");
 	put(A);
 	store_pass(S(30));
 	ok(has_heard("6 R6 ") && losses == 0, "or if its last entry was delivered");
@@ -273,6 +277,15 @@ static void test_verify(void)
 /* Checks that the reader requests. */
 static void test_check(void)
 {
+	follow_begin();
+	start(STREAM_FROM_ALL, NULL);
+	store_run();
+	store_reads = STORE_GONE;
+	stream_follow_check(follow);
+	store_run();
+	ok(losses > 0, "a requested check reads an entry even if the stream is idle");
+	follow_end();
+
 	follow_begin();
 	start(STREAM_FROM_ALL, NULL);
 	store_run();
