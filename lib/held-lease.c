@@ -404,8 +404,9 @@ void held_lease_release(struct held_lease *held)
 		bus_request_cancel(steal(held->reading));
 		timer_arm(held->next, 0);
 	} else if (held->state != HELD_TAKING) {
-		/* The release needs the revision of the pending write, so allow time to read it. */
-		cas_extend(held->write, boot_now_usec() + 2 * CAS_STORE_USEC);
+		/* The release needs the revision of the pending write, so allow time for an
+		 * election and a read. */
+		cas_extend(held->write, boot_now_usec() + LEASE_TAKE_USEC);
 	}
 	held->state = HELD_RELEASING;
 }

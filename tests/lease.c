@@ -604,15 +604,17 @@ static void test_release(void)
 	ok(is_state(HELD_RELEASED), "for releasing there are 15 s then too");
 	end();
 
-	/* The store returns just before the deadline of a renewal whose answer was lost. */
+	/* The store elects a leader at the deadline of a renewal whose answer was lost. */
 	begin();
 	take();
 	store_run();
 	store_appends = STORE_LOSES_ACK;
 	store_reads = STORE_SILENT;
 	store_pass(S(27) - 1);
-	store_appends = store_reads = STORE_ANSWERS;
+	store_appends = STORE_SILENT;
 	held_lease_release(held);
+	store_pass(S(9));
+	store_appends = store_reads = STORE_ANSWERS;
 	store_pass(S(5));
 	ok(is_state(HELD_RELEASED) && stored_is(LEASE_FREE, 1, "d1") &&
 		   !failure_is_set(held_lease_failure(held)),
