@@ -692,10 +692,10 @@ static void test_release(void)
 	held_lease_release(held);
 	store_pass(S(10));
 	ok(is_state(HELD_RELEASING) && changes == 1, "the holder's deadline does not end that");
-	store_pass(S(12) - 1);
-	ok(is_state(HELD_RELEASING), "15 s after the renewal that it waited for");
+	store_pass(S(20) - 1);
+	ok(is_state(HELD_RELEASING), "the pending renewal and the release get 15 s each");
 	store_pass(1);
-	ok(is_state(HELD_RELEASED), "it ends");
+	ok(is_state(HELD_RELEASED), "the release ends after both time limits");
 	end();
 
 	begin();
