@@ -153,6 +153,7 @@ struct render_store {
 	const char *data;
 	const char *leaf;	     /* host:port where it accepts leaf links */
 	const struct quorum *quorum; /* the quorum, which includes a seat for `machine` */
+	const char *latecomer;	     /* a machine that is left out of the routes, or NULL */
 	bool unsynced;		     /* with `closed`: do not sync each entry to disk */
 	bool closed;		     /* no machine may connect until the migration commits */
 	const struct leaves *leaves; /* the machines that may connect */

@@ -234,8 +234,9 @@ char *render_guest(const struct render_bus *bus)
 
 /* A single store has no cluster block; with only a route to itself, it would elect no leader and
  * serve nothing. */
-static void cluster(struct strbuf *out, const struct quorum *quorum, const struct seat *own)
+static void cluster(struct strbuf *out, const struct render_store *store, const struct seat *own)
 {
+	const struct quorum *quorum = store->quorum;
 	_cleanup_free_ char *name = NULL, *listen = NULL;
 
 	if (quorum->n_seats < 2)
@@ -261,6 +262,8 @@ static void cluster(struct strbuf *out, const struct quorum *quorum, const struc
 		_cleanup_free_ char *url =
 			xasprintf("nats-route://store:%s@%s", quorum->password, address);
 
+		if (streq(quorum->seats[i].machine, store->latecomer))
+			continue;
 		strbuf_puts(out, "\t\t");
 		quoted(out, url);
 		strbuf_puts(out, "\n");
@@ -338,7 +341,7 @@ char *render_store(const struct render_store *store)
 	/* nats-server 2.10 accepts a link that presents neither a key nor a user, and binds it to
 	 * this account. */
 	strbuf_puts(&out, "\tauthorization { account: ANONYMOUS }\n}\n");
-	cluster(&out, store->quorum, own);
+	cluster(&out, store, own);
 	accounts_begin(&out, STORE_DOMAIN, own->id ? store->admin_password : NULL);
 	/* The administrator connects from this machine; leaf links come from other machines. */
 	administrator(&out, store);

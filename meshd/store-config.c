@@ -81,6 +81,7 @@ int store_config_write(const struct meshd_config *config, const struct store_con
 		.quorum = store->quorum,
 		.closed = store->closed,
 		.unsynced = store->unsynced,
+		.latecomer = store->latecomer,
 		.leaves = store->leaves,
 	};
 	_cleanup_free_ char *path = path_of(config), *text = render_store(&render);
@@ -203,6 +204,7 @@ static int write_users(const struct store_users *users, bool judged)
 		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
 		.quorum = served,
 		.unsynced = meshd->tracker->unsynced,
+		.latecomer = note_latecomer(meshd->tracker->note, meshd->machine),
 		.may_run = true,
 		.closed = served == meshd->tracker->note->next,
 		.leaves = &leaves,

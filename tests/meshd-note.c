@@ -180,6 +180,22 @@ static void test_transition(void)
 	   "the marks follow the quorum");
 }
 
+static void test_latecomer(void)
+{
+	_cleanup_(quorum_note_freep) struct quorum_note *note = codec_new(&quorum_note_schema);
+	_cleanup_(quorum_freep) struct quorum *next = quorum_of("abc", 2, 2);
+
+	note->current = quorum_of("a", 1, 0);
+	next->password = xstrdup("p");
+	note_announce(note, next, "a");
+	is(note_latecomer(note, "b"), NULL, "a new store normally has routes to all seats");
+	note->joins_late = true;
+	is(note_latecomer(note, "b"), "a", "a new store omits a coordinator that joins late");
+	is(note_latecomer(note, "a"), NULL, "the coordinator's store has routes to all seats");
+	note_adopt(note, next);
+	is(note_latecomer(note, "b"), NULL, "the route is added after the decision");
+}
+
 int main(void)
 {
 	_cleanup_free_ char *key = NULL;
@@ -193,6 +209,7 @@ int main(void)
 	for (size_t i = 0; i < ARRAY_SIZE(announcements); i++)
 		test_announcement(&announcements[i]);
 	test_password();
+	test_latecomer();
 	test_missed_recovery(SIGNED, "d", 4);
 	test_missed_recovery(SIGNED, "e", 3);
 	test_missed_recovery(ALTERED, "d", 2);

@@ -8,6 +8,7 @@ static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, next, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_note, coordinator, CODEC_NAME),
 	FIELD(struct quorum_note, unsynced, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct quorum_note, joins_late, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, announced, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, order, CODEC_POINTER, .schema = &quorum_order_schema),
 	FIELD(struct quorum_note, bus_outdated, CODEC_BOOL, .flags = CODEC_OMIT),
@@ -21,6 +22,7 @@ static const struct codec_field quorum_sync_fields[] = {
 	FIELD(struct quorum_sync, last_signed, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_sync, next, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_sync, unsynced, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct quorum_sync, joins_late, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_sync, change, CODEC_NAME),
 	FIELD(struct quorum_sync, server, CODEC_STRING),
 	FIELD_END,
@@ -84,7 +86,7 @@ void note_withdraw(struct quorum_note *note)
 {
 	quorum_free(steal(note->next));
 	free(steal(note->coordinator));
-	note->unsynced = false;
+	note->unsynced = note->joins_late = false;
 }
 
 void note_announce(struct quorum_note *note, const struct quorum *next, const char *coordinator)
@@ -198,13 +200,14 @@ bool note_merge(struct quorum_note *note, const char *store, const struct map *o
 
 	if (merge_next(note, store, from, sync->next)) {
 		note->unsynced = note->next && sync->unsynced;
+		note->joins_late = note->next && sync->joins_late;
 		return true;
 	}
 	/* A merge may clear `unsynced` but never sets it, so a delayed message cannot turn it back
 	 * on. */
 	if (!note->unsynced || sync->unsynced || !streq(from, note->coordinator))
 		return changed;
-	note->unsynced = false;
+	note->unsynced = note->joins_late = false;
 	return true;
 }
 
@@ -275,6 +278,13 @@ const struct quorum *note_served(const struct quorum_note *note, const char *mac
 	    (streq(note->coordinator, machine) ? switched : !seated))
 		return note_serves(note->next, machine) ? note->next : NULL;
 	return note_serves(note->current, machine) ? note->current : NULL;
+}
+
+const char *note_latecomer(const struct quorum_note *note, const char *machine)
+{
+	bool omits = note->joins_late && note_served(note, machine, false) == note->next;
+
+	return omits ? note->coordinator : NULL;
 }
 
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum)

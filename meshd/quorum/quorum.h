@@ -37,8 +37,10 @@ struct quorum_note {
 	struct quorum *last_signed;
 	struct quorum *next; /* target of an uncommitted migration; NULL: none */
 	char *coordinator;   /* coordinator of that migration */
-	bool unsynced;	   /* the servers of `next` are being filled and do not fsync each entry */
-	int64_t announced; /* highest generation ever announced in `next` */
+	bool unsynced; /* the servers of `next` are being filled and do not fsync each entry */
+	/* The other servers of `next` elect a leader without the coordinator's server. */
+	bool joins_late;
+	int64_t announced;	    /* highest generation ever announced in `next` */
 	struct quorum_order *order; /* the order that this machine is executing, or NULL */
 	/* The local bus may be running with an outdated list of stores. */
 	bool bus_outdated;
@@ -49,9 +51,9 @@ struct quorum_sync {
 	struct quorum *current;
 	struct quorum *last_signed;
 	struct quorum *next; /* target of a migration; set only if the sender is the coordinator */
-	bool unsynced;	     /* as in the sender's note */
-	char *change;	     /* id of the change that the sender is executing, or NULL */
-	char *server;	     /* name of the store server running on the sender, or NULL */
+	bool unsynced, joins_late; /* as in the sender's note */
+	char *change;		   /* id of the change that the sender is executing, or NULL */
+	char *server;		   /* name of the store server running on the sender, or NULL */
 };
 DEFINE_MODEL(quorum_sync);
 
@@ -81,6 +83,8 @@ bool note_serves(const struct quorum *quorum, const char *machine);
  * tracker. */
 const struct quorum *note_served(const struct quorum_note *note, const char *machine,
 				 bool switched);
+/* Returns the machine (borrowed) that the store on `machine` leaves out of its routes, or NULL. */
+const char *note_latecomer(const struct quorum_note *note, const char *machine);
 /* Whether a local bus that lists the stores of `old` must be restarted for `quorum`, because the
  * bus would otherwise reach no store, or a store of an earlier generation. */
 bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);

@@ -2,7 +2,6 @@
  * Those servers accept no machines until the coordinator has decided the outcome. */
 #include "meshd/quorum/change.h"
 
-#define REELECTION_USEC 3500000ull
 #define IDLE_USEC 5000000ull /* time allowed for running deploys to finish */
 
 /* A new replica fsyncs each entry that it fetches. With at least this many entries, it is faster to
@@ -31,9 +30,13 @@ static bool is_large(const struct poll *poll)
  * replicas, so each stream is restored with one replica and scaled up afterwards. With later
  * versions, the streams of a small store are restored with all their replicas; see
  * judge_reopened(). The streams of a large store are always restored with one replica, so that
- * their leaders are known. */
+ * their leaders are known.
+ *
+ * In version 2.15, a new group needs the votes of all its servers to elect its first leader. The
+ * coordinator's server can start only after the writers are paused, so it joins the group later. */
 static void choose_replication(struct change *change, bool unpacks)
 {
+	change->joins_late = !unpacks;
 	change->unsynced = is_large(change->meshd->poll);
 	if (!change->unsynced && !unpacks)
 		change->first_replicas = (int)change->order->next->n_seats;
@@ -70,6 +73,7 @@ static enum step_result announce(struct change *change)
 	note = codec_copy(&quorum_note_schema, change->tracker->note);
 	note_announce(note, change->order->next, change->meshd->machine);
 	note->unsynced = change->unsynced;
+	note->joins_late = change->joins_late;
 	change->tracker->switched = false;
 	change->tracker->loads_unsynced = change->reopens;
 	return step_update(change, note);
@@ -107,17 +111,6 @@ static enum step_result judge_idle(struct change *change)
 	return STEP_DONE;
 }
 
-/* In nats-server 2.15, a new group needs the votes of all servers to elect its first leader. The
- * first election on the other stores therefore fails, and the next one starts at least 4 s later.
- * Wait for it here, before the writers are paused. */
-static enum step_result judge_started(struct change *change)
-{
-	if (change->reopens && change->order->next->n_seats > 1 &&
-	    boot_now_usec() - change->began < REELECTION_USEC)
-		return step_wait(change, "the stores are waiting for their next leader election");
-	return step_servers_run(change);
-}
-
 const struct step step_announce = {
 	.name = "announce",
 	.what = "announce the next generation",
@@ -128,7 +121,7 @@ const struct step step_start = {
 	.name = "start",
 	.what = "start the new stores",
 	.ask = step_sync_all,
-	.judge = judge_started,
+	.judge = step_servers_run,
 	.limit_usec = STEP_USEC,
 };
 const struct step step_idle = {
@@ -419,7 +412,7 @@ static enum step_result sync_other_stores(struct change *change)
 {
 	struct quorum_note *note = codec_copy(&quorum_note_schema, change->tracker->note);
 
-	note->unsynced = false;
+	note->unsynced = note->joins_late = false;
 	if (step_update(change, note) != STEP_DONE)
 		return STEP_REPEAT;
 	return step_wait(change, "the stores are still restarting");

@@ -5,6 +5,7 @@
 
 #define META_GROUP "the JetStream meta group"
 #define REASSIGN_USEC 4000000ull /* time for nats-server to move a removed server's replicas */
+#define PREFER_USEC 2000000ull	 /* how long step-down requests name the next leader */
 #define JOIN_USEC 8000000ull	 /* time limit for the leader to list a new server */
 
 static enum step_result begin_transition(struct change *change)
@@ -130,17 +131,32 @@ static bool has_wrong_leader(const struct change *change, const json_t *cluster)
 	       streq(view->leader, change->order->machine);
 }
 
+/* Returns the body of a step-down request, or NULL if any server may become the leader. nats-server
+ * 2.10 refuses a preferred server, and may still run on the other stores, so later requests omit
+ * it. */
+static json_t *successor(const struct change *change)
+{
+	_cleanup_free_ char *server = NULL;
+
+	if (*change->step != &step_lead || !change->reopens ||
+	    boot_now_usec() - change->began >= PREFER_USEC)
+		return NULL;
+	server = replicas_server(quorum_seat(change->order->next, change->meshd->machine));
+	return json_pack("{s:{s:s}}", "placement", "preferred", server);
+}
+
 /* Returns whether a request was sent. */
 static bool order_step_down(struct change *change)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		if (has_wrong_leader(change, cluster_of(change, i)))
 			batch_stream(change->batch, step_admin(change), "LEADER.STEPDOWN",
-				     (enum streams_id)i, NULL);
+				     (enum streams_id)i, successor(change));
 	/* Stream requests fail while the meta group is electing a leader, so its leader steps down
 	 * last. */
 	if (!has_orders(change) && has_wrong_leader(change, change->meta))
-		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL, NULL);
+		batch_request(change->batch, step_system(change), SYSTEM_STEP_DOWN, NULL,
+			      successor(change));
 	return has_orders(change);
 }
 

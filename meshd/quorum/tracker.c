@@ -214,6 +214,7 @@ struct quorum_sync *tracker_offer(struct tracker *tracker, const char *to)
 	sync->last_signed = note_share(note->last_signed, to);
 	sync->next = coordinates(tracker) ? note_share(note->next, to) : NULL;
 	sync->unsynced = note->unsynced;
+	sync->joins_late = note->joins_late;
 	sync->change = note->order ? xstrdup(note->order->id) : NULL;
 	sync->server = tracker->server_runs ? xstrdup(tracker->server) : NULL;
 	return sync;
