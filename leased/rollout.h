@@ -24,8 +24,8 @@
 /* How long a request is retried, in case the target daemon is restarting. The limit applies only
  * before any instance has been started. */
 #define RETRY_LIMIT_USEC (10 * 1000000ull)
-/* The same limit for the store: an election takes up to 9 s, and a read that was sent just before
- * its end fails only after STORE_READ_USEC. */
+/* How long a request to the store is retried. An election takes up to 9 s, and a read sent just
+ * before the election ends fails only after STORE_READ_USEC. */
 #define STORE_RETRY_LIMIT_USEC (20 * 1000000ull)
 /* An uncommitted deploy fails if an agentd does not answer for this long. The limit is shorter than
  * the lifetime of agentd's lock; when the lock expires, agentd presumes that the deploy was

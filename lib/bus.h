@@ -22,9 +22,9 @@ struct bus_options {
 	const char *password;
 	uint64_t connect_usec; /* how long bus_open may wait for a first answer; 0: 2 s */
 	const char *service;   /* the server's systemd service and Unix user; NULL: ployz-nats */
-	/* Resend stream reads until they are answered or time out. The store drops requests
-	 * during a reload or an election. Daemons leave this off, because they retry with a
-	 * backoff. */
+	/* Resend idempotent requests (most stream reads, and the creation of consumers) until they
+	 * are answered or time out. The store drops requests during a reload or an election.
+	 * Daemons leave this off, because they retry with a backoff. */
 	bool resends;
 };
 

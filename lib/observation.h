@@ -44,7 +44,7 @@ enum observed_state observation_of(const struct observation *observation, const 
  * observation_judge(). */
 bool observation_is_lost(const struct observation *observation, const char *machine);
 /* Returns the earliest time at which a report that marks a machine as unreachable expires, or 0 if
- * such a report does not exist. */
+ * no report marks a machine as unreachable. */
 uint64_t observation_expires(const struct observation *observation, uint64_t now);
 /* The machines in this state, in the order of their first reports; owned by the caller. */
 char **observation_list(const struct observation *observation, enum observed_state state);

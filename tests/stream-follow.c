@@ -10,90 +10,93 @@ static void test_policies(void)
 	store_run();
 	ok(has_heard("2 3 4 5 L5 ") && stream_follow_is_live(follow),
 	   "the last entry of each subject, then it is live");
-	ok(strstr(store_last_creation, "\"filter_subject\":\"_R_.>\""), "that needs a filter");
+	ok(strstr(store_last_creation, "\"filter_subject\":\"_R_.>\""),
+	   "last-per-subject delivery uses a filter for all subjects");
 	put(A);
 	store_run();
-	ok(has_heard("6 "), "then what follows");
+	ok(has_heard("6 "), "a live follower receives new entries");
 	follow_end();
 
 	follow_begin();
 	fill();
 	start(STREAM_FROM_ALL, NULL);
 	store_run();
-	ok(has_heard("1 2 3 4 5 L5 ") && !strstr(store_last_creation, "filter"), "everything");
+	ok(has_heard("1 2 3 4 5 L5 ") && !strstr(store_last_creation, "filter"),
+	   "STREAM_FROM_ALL delivers every entry without a filter");
 	follow_end();
 
 	follow_begin();
 	fill();
 	start(STREAM_FROM_SEQUENCE, NULL);
 	store_run();
-	ok(has_heard("3 4 5 L5 "), "from a sequence on");
+	ok(has_heard("3 4 5 L5 "), "STREAM_FROM_SEQUENCE starts at the given sequence");
 	follow_end();
 
 	follow_begin();
 	put(A);
 	start(STREAM_FROM_SEQUENCE, NULL);
 	store_run();
-	ok(has_heard("L1 "), "which may not be there yet");
+	ok(has_heard("L1 "), "the follower is live even if its start sequence does not exist yet");
 	put(A);
 	put(A);
 	store_run();
-	ok(has_heard("3 "), "until it is");
+	ok(has_heard("3 "), "delivery begins when the stream reaches the start sequence");
 	follow_end();
 
 	follow_begin();
 	fill();
 	start(STREAM_FROM_NEW, NULL);
 	store_run();
-	ok(has_heard("L5 "), "only what follows");
+	ok(has_heard("L5 "), "STREAM_FROM_NEW skips existing entries");
 	store_forget_consumers();
 	put(A);
 	store_infos = STORE_GONE;
 	store_pass(S(15));
 	store_infos = STORE_ANSWERS;
 	store_pass(S(6));
-	ok(has_heard("6 L6 "), "what comes while it is away too");
+	ok(has_heard("6 L6 "), "entries appended while the follower is detached are delivered");
 	intent->generation++;
 	put(A);
 	stream_follow_check(follow);
 	store_run();
-	ok(has_heard("restart L7 "), "of a higher generation only what follows");
+	ok(has_heard("restart L7 "),
+	   "STREAM_FROM_NEW skips the existing entries of a new generation");
 	put(A);
 	store_run();
-	ok(has_heard("8 "), "that");
+	ok(has_heard("8 "), "later entries of the new generation are delivered");
 	follow_end();
 
 	follow_begin();
 	fill();
 	start(STREAM_FROM_LAST_PER_SUBJECT, members);
 	store_run();
-	ok(has_heard("3 4 L5 "), "of one filter; live as of the stream's last entry");
+	ok(has_heard("3 4 L5 "), "a filtered follower is live as of the stream's last entry");
 	ok(strstr(store_last_creation, "\"filter_subject\":\"_R_.ployz.v1.intent.member.*\""),
-	   "which the server is told");
+	   "one filter is sent as filter_subject");
 	follow_end();
 
 	follow_begin();
 	fill();
 	start(STREAM_FROM_LAST_PER_SUBJECT, two);
 	store_run();
-	ok(has_heard("2 3 4 L5 "), "of two");
+	ok(has_heard("2 3 4 L5 "), "entries that match either of two filters are delivered");
 	ok(strstr(store_last_creation, "\"filter_subjects\":[\"_R_.ployz.v1.intent.member.*\","
 				       "\"_R_.ployz.v1.intent.namespace.*\"]") &&
 		   !strstr(store_last_creation, "\"filter_subject\":"),
-	   "which the server is told in another field");
+	   "two filters are sent as filter_subjects");
 	follow_end();
 
 	follow_begin();
 	start(STREAM_FROM_LAST_PER_SUBJECT, NULL);
 	store_run();
-	ok(has_heard("L0 "), "of an empty stream it is live at once");
+	ok(has_heard("L0 "), "a follower of an empty stream is live at once");
 	ok(strstr(store_last_creation,
 		  "\"ack_policy\":\"none\",\"deliver_policy\":\"last_per_subject\""),
 	   "the consumer is ephemeral and wants no acknowledgements");
 	ok(strstr(store_last_creation, "\"flow_control\":false,\"idle_heartbeat\":5000000000,"
 				       "\"inactive_threshold\":60000000000,\"max_deliver\":1,"
 				       "\"mem_storage\":true"),
-	   "has heartbeats and ends by itself");
+	   "the consumer has heartbeats and expires when inactive");
 	follow_end();
 }
 
@@ -109,11 +112,12 @@ static void test_lag(void)
 	   "on a replica that is behind it is not live");
 	intent->visible = 3;
 	store_pass(S(0.5));
-	ok(has_heard("3 ") && !stream_follow_is_live(follow), "while it catches up neither");
+	ok(has_heard("3 ") && !stream_follow_is_live(follow),
+	   "the follower is not live while the replica catches up");
 	intent->visible = 4;
 	store_pass(S(0.4));
-	ok(has_heard("4 L5 "), "when it has caught up it is");
-	is_int((long long)losses, 0, "and was never lost");
+	ok(has_heard("4 L5 "), "the follower is live once the replica has caught up");
+	is_int((long long)losses, 0, "no loss is reported while the replica catches up");
 	follow_end();
 
 	follow_begin();
@@ -126,12 +130,13 @@ static void test_lag(void)
 	ok(losses == 1 &&
 		   strstr(why,
 			  "is behind: it delivered entries up to 2, but the leader is at entry 5"),
-	   "for a whole second without a delivery");
+	   "a loss is reported after a full second without a delivery");
 	intent->visible = 0;
 	store_pass(S(0.1));
 	ok(has_heard("1 2 3 4 5 L5 ") && store_n_creations == 2,
 	   "then another consumer continues, perhaps on another replica");
-	ok(strstr(store_last_creation, "\"opt_start_seq\":3"), "from where it was");
+	ok(strstr(store_last_creation, "\"opt_start_seq\":3"),
+	   "the new consumer starts after the last delivered entry");
 	follow_end();
 
 	follow_begin();
@@ -180,9 +185,9 @@ static void test_lag(void)
 	store_reads = STORE_ANSWERS;
 	store_release("");
 	store_answer(store_oldest());
-	ok(has_heard("1 2 3 4 "), "one answer of two is not enough");
+	ok(has_heard("1 2 3 4 "), "the follower is not live until both filters are answered");
 	store_run();
-	ok(has_heard("L5 "), "both are");
+	ok(has_heard("L5 "), "the follower is live after both answers");
 	follow_end();
 }
 
@@ -198,14 +203,15 @@ static void test_verify(void)
 	forget();
 	put(D);
 	store_pass(S(30) - 1);
-	is_int((long long)store_n_infos, 1, "for 30 s it is not asked");
+	is_int((long long)store_n_infos, 1, "the leader is not queried for 30 s");
 	store_pass(1);
-	ok(has_heard("R6 ") && store_n_infos == 2, "then it is: everything was handed over");
+	ok(has_heard("R6 ") && store_n_infos == 2,
+	   "after 30 s, a check confirms that every entry was delivered");
 	put(D);
 	put(A);
 	store_pass(S(30));
-	ok(has_heard("8 R8 "), "and again");
-	is_int((long long)store_n_creations, 1, "by the same consumer");
+	ok(has_heard("8 R8 "), "the check is repeated after another 30 s");
+	is_int((long long)store_n_creations, 1, "checks do not create a new consumer");
 	follow_end();
 
 	/* The consumer's replica is cut off from the leader, and still sends heartbeats. */
@@ -221,7 +227,7 @@ static void test_verify(void)
 	ok(stream_follow_is_live(follow) && has_heard(""),
 	   "an entry that is missing is waited for");
 	store_pass(S(1) - 1);
-	ok(losses == 0, "for a second");
+	ok(losses == 0, "no loss is reported during the first second");
 	store_pass(1);
 	ok(losses == 1 &&
 		   strstr(why,
@@ -242,9 +248,10 @@ static void test_verify(void)
 	store_pass(S(30.5));
 	intent->visible = 0;
 	store_run();
-	ok(has_heard("6 R6 ") && losses == 0, "one that comes meanwhile is enough");
+	ok(has_heard("6 R6 ") && losses == 0,
+	   "a missing entry that arrives in time completes the check");
 	store_pass(S(29));
-	is_int((long long)store_n_infos, 2, "and the next question is in 30 s");
+	is_int((long long)store_n_infos, 2, "the next check is not started early");
 	follow_end();
 
 	follow_begin();
@@ -267,14 +274,15 @@ static void test_verify(void)
 	ok(stream_follow_checked(follow) == checked, "such a check does not count as confirmation");
 	put(A);
 	store_pass(S(30));
-	ok(has_heard("6 R6 ") && losses == 0, "or if its last entry was delivered");
+	ok(has_heard("6 R6 ") && losses == 0,
+	   "no entry is read if the stream's last entry was delivered");
 	put(D);
 	store_pass(S(30));
-	ok(losses > 0, "otherwise a leader that does not answer the read is lost");
+	ok(losses > 0, "a loss is reported if the leader does not answer a necessary read");
 	follow_end();
 }
 
-/* Checks that the reader requests. */
+/* Tests the checks requested with stream_follow_check(). */
 static void test_check(void)
 {
 	follow_begin();
@@ -298,7 +306,7 @@ static void test_check(void)
 	   "a delivery does not complete a check that the leader has not answered");
 	stream_follow_check(follow);
 	store_run();
-	is_int((long long)store_n_infos, 2, "so no second check runs beside it");
+	is_int((long long)store_n_infos, 2, "no second check starts while one is pending");
 	follow_end();
 
 	/* The leader is queried at once. */
@@ -312,20 +320,20 @@ static void test_check(void)
 	stream_follow_check(follow);
 	stream_follow_check(follow);
 	store_run();
-	ok(has_heard("R6 ") && store_n_infos == 2, "asked twice, it asks once");
+	ok(has_heard("R6 ") && store_n_infos == 2, "two requests for a check cause one query");
 	store_pass(S(29.9));
 	store_infos = STORE_SILENT;
 	stream_follow_check(follow);
 	store_pass(S(1));
-	is_int((long long)store_n_infos, 3, "and not when its time would have come");
+	is_int((long long)store_n_infos, 3, "a requested check replaces the periodic one");
 	store_infos = STORE_ANSWERS;
 	store_release("");
 	store_run();
-	ok(has_heard("R6 "), "until it is answered");
+	ok(has_heard("R6 "), "the check completes when the leader answers");
 	store_pass(S(30) - 1);
-	ok(store_n_infos == 4, "and then again");
+	ok(store_n_infos == 4, "no periodic check starts within the next 30 s");
 	store_pass(1);
-	ok(store_n_infos == 5, "after 30 s");
+	ok(store_n_infos == 5, "the next periodic check starts after 30 s");
 	store_infos = STORE_GONE;
 	stream_follow_kick(follow);
 	store_pass(S(20));
@@ -333,7 +341,7 @@ static void test_check(void)
 	put(A);
 	stream_follow_check(follow);
 	store_run();
-	ok(stream_follow_is_live(follow), "one that waits to retry retries at once");
+	ok(stream_follow_is_live(follow), "a requested check ends the retry delay");
 	follow_end();
 
 	follow_begin();
@@ -361,14 +369,15 @@ static void test_silence(void)
 	store_mute = true;
 	store_infos = STORE_GONE;
 	store_pass(S(8));
-	ok(losses == 0 || why, "a missing heartbeat");
+	ok(losses == 0 || why, "any loss after one missed heartbeat has a reason");
 	store_pass(S(5));
-	ok(losses > 0 && strstr(why, "does not answer"), "or two");
+	ok(losses > 0 && strstr(why, "does not answer"),
+	   "a loss is reported after two missed heartbeats");
 	store_pass(S(60));
 	ok(losses < 30, "it retries less and less often (%zu)", losses);
 	losses = 0;
 	store_pass(S(30));
-	is_int((long long)losses, 6, "down to every 5 s");
+	is_int((long long)losses, 6, "the retry interval is capped at 5 s");
 	store_mute = false;
 	store_infos = STORE_ANSWERS;
 	put(A);
@@ -379,7 +388,7 @@ static void test_silence(void)
 	store_forget_consumers();
 	losses = 0;
 	store_pass(S(12.5) - 1);
-	ok(losses == 0, "without its consumer");
+	ok(losses == 0, "a deleted consumer is not detected before the heartbeat timeout");
 	store_pass(1);
 	ok(losses == 1 && strstr(why, "no heartbeat from PLOYZ_INTENT for 12 s"),
 	   "it is lost after two and a half heartbeats");
@@ -393,18 +402,18 @@ static void test_silence(void)
 	store_infos = STORE_GONE;
 	start(STREAM_FROM_ALL, NULL);
 	store_run();
-	ok(losses == 1 && store_n_infos == 1, "a store that does not answer");
+	ok(losses == 1 && store_n_infos == 1, "a loss is reported if the store does not answer");
 	store_pass(S(0.1) - 1);
-	ok(store_n_infos == 1, "is asked again");
+	ok(store_n_infos == 1, "no retry is sent within 100 ms");
 	store_pass(1);
-	ok(store_n_infos == 2, "after 100 ms");
+	ok(store_n_infos == 2, "the first retry is sent after 100 ms");
 	store_pass(S(0.2));
-	ok(store_n_infos == 3, "200 ms");
+	ok(store_n_infos == 3, "the second retry is sent after 200 ms");
 	store_pass(S(0.4) - 1);
-	ok(store_n_infos == 3, "and twice that");
+	ok(store_n_infos == 3, "the third retry is not sent within 400 ms");
 	store_infos = STORE_ANSWERS;
 	store_pass(1);
-	ok(stream_follow_is_live(follow), "until it answers");
+	ok(stream_follow_is_live(follow), "the follower is live once the store answers");
 	store_infos = STORE_GONE;
 	losses = 0;
 	stream_follow_kick(follow);
@@ -422,7 +431,8 @@ static void test_silence(void)
 	store_infos = STORE_SILENT;
 	stream_follow_kick(follow);
 	store_pass(S(12.4));
-	ok(losses == 2 && store_n_infos == 4, "neither its heartbeat nor its next question");
+	ok(losses == 2 && store_n_infos == 4,
+	   "reattaching cancels the old heartbeat and check timers");
 	store_infos = STORE_ANSWERS;
 	intent->visible = 5;
 	put(A);
@@ -432,7 +442,7 @@ static void test_silence(void)
 	stream_follow_kick(follow);
 	store_infos = STORE_SILENT;
 	store_pass(S(4));
-	ok(losses == 0, "nor its waiting for a replica");
+	ok(losses == 0, "reattaching cancels the wait for a lagging replica");
 	intent->visible = 0;
 	follow_end();
 
@@ -441,15 +451,17 @@ static void test_silence(void)
 	store_creations = STORE_SILENT;
 	start(STREAM_FROM_ALL, NULL);
 	store_pass(S(5) - 1);
-	ok(losses == 0 && !stream_follow_is_live(follow), "a consumer that is not created");
+	ok(losses == 0 && !stream_follow_is_live(follow),
+	   "the follower waits 5 s for its consumer to be created");
 	store_pass(1);
-	ok(losses == 1 && strstr(why, "did not answer in time"), "is given up after 5 s");
+	ok(losses == 1 && strstr(why, "did not answer in time"),
+	   "an unanswered consumer creation fails after 5 s");
 	store_creations = STORE_REFUSES;
 	store_pass(S(0.2));
-	ok(losses > 1 && strstr(why, "exceeds maximum"), "or when it is refused");
+	ok(losses > 1 && strstr(why, "exceeds maximum"), "a refused consumer creation is reported");
 	store_creations = STORE_ANSWERS;
 	store_pass(S(5));
-	ok(has_heard("L0 "), "and tried again");
+	ok(has_heard("L0 "), "a failed consumer creation is retried");
 	follow_end();
 
 	follow_begin();
@@ -459,7 +471,7 @@ static void test_silence(void)
 	ok(store_n_creations == 0 && losses == 0, "without a subscription nothing is created");
 	fake_deaf = false;
 	store_pass(S(0.1));
-	ok(has_heard("L0 "), "and that is tried again");
+	ok(has_heard("L0 "), "a failed subscription is retried");
 	follow_end();
 
 	follow_begin();
@@ -469,10 +481,12 @@ static void test_silence(void)
 						     .heartbeat_usec = S(1) };
 	follow = stream_follow_new(&fake_bus, &often, &follow_ops, NULL);
 	store_run();
-	ok(strstr(store_last_creation, "\"idle_heartbeat\":1000000000"), "other heartbeats");
+	ok(strstr(store_last_creation, "\"idle_heartbeat\":1000000000"),
+	   "the heartbeat interval is configurable");
 	store_mute = true;
 	store_pass(S(2.5));
-	ok(losses == 1 && strstr(why, "for 2 s"), "are missed earlier");
+	ok(losses == 1 && strstr(why, "for 2 s"),
+	   "a shorter heartbeat interval detects a loss sooner");
 	follow_end();
 }
 

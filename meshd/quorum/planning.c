@@ -22,7 +22,7 @@ struct planning {
 	uint64_t began;	 /* when planning began (boot-time clock) */
 	uint64_t joined; /* when the join ended (boot-time clock) */
 	struct timer *timer;
-	struct timer *repeat; /* plans again after a join; otherwise NULL */
+	struct timer *repeat; /* retries the planning that follows a join, or NULL */
 	struct batch *batch;
 };
 

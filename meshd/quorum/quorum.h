@@ -277,7 +277,7 @@ struct tracker {
 	/* Watch on the lease bucket, created by the first change. */
 	struct lease_watch *leases;
 	char *incarnation;
-	char *grow_for;	 /* the operator whose migration waits for other joins, or NULL */
+	char *grow_for;	 /* the operator for whom a migration starts after the last join, or NULL */
 	char *not_grown; /* why the last join did not start a migration, or NULL */
 };
 /* Reads quorum.json. Returns 0, or a negative errno after logging the reason. */

@@ -73,10 +73,10 @@ late_candidate() {
 	remove m1 m3
 	fault cut m2
 	rejoin m3
-	within 30 says 'machine m2 does not answer; retrying' || wrong 'the third join does not wait for m2'
+	within 30 says 'machine m2 does not answer; retrying' || wrong 'the migration after the join does not wait for m2'
 	fault heal
 	expect_seats m1 m2 m3
-	case_end 'the third join waits for a candidate that answers late'
+	case_end 'the migration after a join waits for a machine that answers late'
 }
 
 has_no_quorum() {
@@ -197,7 +197,7 @@ first_entries() { # first_entries [large]
 	[ -z "${1-}" ] || fill_store
 	must m4 quorum set 3 --with m2 --with m3
 	victim=$(awk '$1 == "PLOYZ_SECRETS" { print $3 }' "$work/must.out")
-	# The first store of a large migration always receives the streams.
+	# A large migration always loads the streams into the coordinator's store.
 	[ -z "${1-}" ] || victim=m1
 	case_begin
 	lose_ends "$victim"

@@ -11,7 +11,7 @@
 #include "lib/projection.h"
 #include "tests/tool/signin.h"
 
-/* The daemons before LEASED follow the heads. */
+/* The readers listed before LEASED follow the namespace heads. */
 enum { ROUTED, DNSD, AGENTD, LEASED, READERS };
 
 struct reader {
