@@ -31,8 +31,9 @@ need_nats() {
 	[ -x "$BUILD/nats/$1/nats-server" ] || skip_all "tests/setup/nats-servers $BUILD/nats fetches nats-server $1"
 }
 
-# wireguard_answers DEVICE [COMMAND…]: whether wireguard-go serves the device, with COMMAND as a prefix. wg deletes a
-# socket that refuses its connection, which ends a wireguard-go that was about to listen, so perl connects first.
+# wireguard_answers DEVICE [COMMAND…]: whether wireguard-go serves the device; the checks run under COMMAND. wg deletes
+# the socket if the connection is refused, and a wireguard-go that is not listening yet then exits. perl therefore tests
+# the socket first.
 wireguard_answers() {
 	answering=$1
 	shift

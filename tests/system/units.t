@@ -242,6 +242,16 @@ done')
 END
 is "$units" "$(on m1 sh -c 'ls /usr/lib/systemd/system/ployz-*.service' | grep -vc podman)" 'every unit has an exposure'
 
+# --- A mirror has the store's configuration, as after a power cut during its restore.
+
+streams=/var/lib/ployz/bus/jetstream/PLOYZ/streams
+on m1 systemctl stop ployz-nats
+on m1 sh -ec "cp /var/lib/ployz/store/jetstream/PLOYZ/streams/PLOYZ_INTENT/meta.* $streams/PLOYZ_INTENT
+	touch $streams/PLOYZ_INTENT/marked $streams/PLOYZ_FACTS/marked"
+on m1 systemctl start ployz-nats
+is "$(on m1 find $streams -name marked)" $streams/PLOYZ_FACTS/marked 'only the damaged mirror is removed before the bus starts'
+ok 'meshd rebuilds the mirror' within 60 on m1 test -e $streams/PLOYZ_INTENT/meta.inf
+
 # --- Another program listens on the port of the bus.
 
 on m1 systemctl stop ployz-nats
