@@ -213,7 +213,9 @@ static void print_leases(const struct status *status)
 			      lease->verb ? lease->verb : "deploy",
 			      lease->deploy ? lease->deploy : "-", age ? age : "-");
 	}
-	if (!held)
+	if (!held && status->snapshot->mirror)
+		puts("  leases: unknown, because the store is unreachable");
+	else if (!held)
 		puts("  leases: none held");
 }
 

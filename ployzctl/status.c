@@ -109,6 +109,16 @@ struct question {
 	size_t index; /* index into `observed`, which may be reallocated while requests are sent */
 };
 
+/* Requests to other machines pass through the store, so without it they have no responder. */
+static const char *error_text(const struct status *status, const char *machine, int error)
+{
+	if (error != -EHOSTUNREACH)
+		return error == -ETIMEDOUT ? "does not answer" : strerror(-error);
+	if (status->snapshot->mirror && !streq(machine, status->ctl->local))
+		return "unknown (the store is unreachable)";
+	return "not running";
+}
+
 static void on_status(int error, const struct bus_message *reply, void *userdata)
 {
 	_cleanup_free_ struct question *question = userdata;
@@ -118,9 +128,7 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 
 	observed->took_ms = (int64_t)((boot_now_usec() - status->begun_usec) / 1000);
 	if (error < 0) {
-		observed->error = xstrdup(error == -EHOSTUNREACH ? "not running"
-					  : error == -ETIMEDOUT	 ? "does not answer"
-								 : strerror(-error));
+		observed->error = xstrdup(error_text(status, observed->machine, error));
 		if (error == -EHOSTUNREACH && streq(observed->machine, status->ctl->local))
 			observed->logged = status_last_error(status->ctl, observed->daemon);
 	} else {

@@ -480,7 +480,8 @@ int main(void)
 	test_summary("abc", true, true, NULL, "this machine cannot use it");
 	test_summary("abc", true, false, "not current", "see its problems below");
 	test_summary("a", true, false, NULL, "run `ployzctl quorum set 3`");
-	test_summary("a", false, false, NULL, "add a third machine to remove this limitation");
+	test_summary("a", false, false, NULL,
+		     "add or start a third machine to remove this limitation");
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_(strv_freep) char **texts = NULL;
 		_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
