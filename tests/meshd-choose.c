@@ -55,6 +55,7 @@ static const struct row {
 	{ "abc", "a", "c:slow", SET(3), "round-trip time of 251 ms" },
 	{ "abc", "a", "bc:zone", SET(3), "machine c shares zone z with b" },
 	{ "abc", "a", "", SET(3, WITH("b")), "--with names too few" },
+	{ "abc", "a", "", SET(1, WITH("b")), "--with has no effect" },
 	{ "abc", "a", "", SET(3, WITH("x")), "cannot find machine x" },
 	{ "abc", "abc", "a:cut", SET(1), "machine a cannot use the store" },
 	{ "abc", "abc", "a:down", SET(1), "the local bus of machine a" },

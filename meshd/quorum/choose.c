@@ -334,6 +334,17 @@ static bool is_size(int64_t count)
 	return count == 1 || count == 3 || count == QUORUM_MAX;
 }
 
+static bool lists_a_seat(const struct choice *choice)
+{
+	const struct quorum_plan *plan = choice->plan;
+
+	for (size_t i = 0; i < plan->n_machines; i++)
+		if (quorum_seat(plan->current, plan->machines[i].machine) &&
+		    is_listed(choice, &plan->machines[i]))
+			return true;
+	return false;
+}
+
 static int choose_set(struct choice *choice)
 {
 	int64_t count = choice->request->count;
@@ -345,6 +356,10 @@ static int choose_set(struct choice *choice)
 			      count == 2 || count == 4 ? "an even number tolerates no more "
 							 "failures than the odd number below it"
 						       : "that number is not supported");
+	if ((size_t)count == choice->plan->current->n_seats && !lists_a_seat(choice))
+		return refuse(choice, FAILURE_REFUSED,
+			      "move a store with `ployzctl quorum replace MACHINE --with OTHER`",
+			      "the number of stores would not change, so --with has no effect");
 	return choose_seats(choice, (size_t)count, NULL);
 }
 
@@ -481,7 +496,11 @@ static int choose_recover(struct choice *choice)
 	if (choice->request->backup)
 		return choose_restore(choice, choice->request->backup);
 	choice->what = xstrdup("recover the store");
-	if (require_lost(choice, "replace a lost store with `ployzctl quorum replace MACHINE`") < 0)
+	if (require_lost(choice,
+			 choice->plan->current->n_seats == 1
+				 ? "run `ployzctl status`"
+				 : "replace a lost store with `ployzctl quorum replace MACHINE`") <
+	    0)
 		return -EINVAL;
 	order = make_recovery(choice);
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
