@@ -55,13 +55,13 @@ struct stream_follow {
 	uint64_t consumer_sequence; /* consumer sequence of the last delivery */
 	bool attached;		    /* the server has confirmed the consumer's creation */
 	bool live;
-	bool checking;		/* a request to the leader is pending while live */
-	bool requested;		/* the reader has requested a check that has not completed */
-	uint64_t asked_usec;	/* when the leader was last asked for its state */
-	uint64_t checked_usec;	/* `asked_usec` of the last check that completed */
-	uint64_t head;		/* the stream's last sequence when the leader answered */
-	uint64_t target;	/* the leader's last sequence for the filters */
-	size_t targets_pending; /* filters whose last entry is not known yet */
+	bool checking;		 /* a request to the leader is pending while live */
+	uint64_t requested_usec; /* when the reader last requested a check */
+	uint64_t asked_usec;	 /* when the leader was last asked for its state */
+	uint64_t checked_usec;	 /* `asked_usec` of the last check that completed */
+	uint64_t head;		 /* the stream's last sequence when the leader answered */
+	uint64_t target;	 /* the leader's last sequence for the filters */
+	size_t targets_pending;	 /* filters whose last entry is not known yet */
 	struct target *targets;
 	uint64_t lag_last; /* `last` when the lag timer was armed */
 	int lags;	   /* lagging consumers replaced so far; used only with `once` */
@@ -208,7 +208,7 @@ static void check_complete(struct stream_follow *f)
 	timer_disarm(f->lag);
 	timer_arm(f->verify, VERIFY_USEC);
 	f->live = true;
-	f->checking = f->requested = false;
+	f->checking = false;
 	f->checked_usec = f->asked_usec;
 	f->reached = reached;
 	f->retry_usec = 0;
@@ -298,7 +298,7 @@ static void on_check_info(const struct failure *failure, const json_t *info, voi
 		return;
 	}
 	take_head(f);
-	if (f->requested || f->head > MAX2(f->reached, f->last)) {
+	if (f->requested_usec >= f->checked_usec || f->head > MAX2(f->reached, f->last)) {
 		ask_targets(f);
 		return;
 	}
@@ -553,7 +553,7 @@ void stream_follow_kick(struct stream_follow *f)
 
 void stream_follow_check(struct stream_follow *f)
 {
-	f->requested = true;
+	f->requested_usec = boot_now_usec();
 	if (timer_is_armed(f->retry)) {
 		timer_arm(f->retry, 0);
 	} else if (f->live && !f->checking) {

@@ -285,6 +285,22 @@ static void test_verify(void)
 /* Tests the checks requested with stream_follow_check(). */
 static void test_check(void)
 {
+	uint64_t requested;
+
+	follow_begin();
+	fill();
+	intent->visible = 1;
+	start(STREAM_FROM_ALL, NULL);
+	store_pass(S(0.5));
+	requested = boot_now_usec();
+	stream_follow_check(follow);
+	intent->visible = 0;
+	store_run();
+	store_pass(S(30));
+	ok(stream_follow_checked(follow) > requested,
+	   "a check that is requested during a load is made by the next periodic check");
+	follow_end();
+
 	follow_begin();
 	start(STREAM_FROM_ALL, NULL);
 	store_run();
