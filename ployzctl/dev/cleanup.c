@@ -108,7 +108,7 @@ static int remove_damaged_mirror(const char *path, _unused_ const struct stat *s
 		return FTW_CONTINUE;
 	meta = xasprintf("%s/meta.inf", path);
 	if (file_read(meta, STREAM_CONFIG_MAX, &config, NULL) == 0 &&
-	    strstr(config, "\"subjects\""))
+	    strstr(config, "\"subjects\":["))
 		dev_remove_tree(path);
 	return FTW_SKIP_SUBTREE;
 }

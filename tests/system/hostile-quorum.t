@@ -85,6 +85,7 @@ like "$(echo | leaf "$overlay2" sign)" 'Authorization Violation' 'refused: it si
 like "$(echo '"verbose":false' | leaf "$overlay2" sign)" 'Authorization Violation' \
 	'refused: it opens an anonymous leaf link before the decision (closed store)'
 like "$(ask m2 load '{"config":{"name":"PLOYZ_INTENT"}}')" REFUSED 'refused: it fills a new store (only the coordinator)'
+like "$(ask m2 inspect '{}')" REFUSED 'refused: it reads the state of a new store (only the coordinator)'
 like "$(ask m2 flush '{}')" REFUSED 'refused: it makes a machine sync its disk (only the coordinator)'
 like "$(ask m2 sync "{\"current\":$(note m4 '{current}')}")" '"server":' 'refused: it withdraws an announcement (only the coordinator)'
 is "$(ask m1 sync "{\"current\":$announced}" | edit '$j->{ok}{current}{generation}')" 1 \

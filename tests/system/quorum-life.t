@@ -245,7 +245,7 @@ half_restored() {
 	cp "$from/meta.inf" "$from/meta.sum" "$to" || wrong 'cannot copy the configuration'
 	: >"$to/marked"
 	fault start m2
-	[ ! -e "$to/marked" ] || wrong 'the local bus starts with the damaged mirror'
+	within 20 test ! -e "$to/marked" || wrong 'the local bus starts with the damaged mirror'
 	case_end 'a power cut leaves a mirror with the subjects of the store'
 }
 
