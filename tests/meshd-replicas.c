@@ -118,6 +118,23 @@ static void test_pause(enum streams_id id)
 	ok(json_equal(config, original), "resuming restores its configuration");
 }
 
+static void test_server_state(void)
+{
+	json_t *streams = json_array();
+	_cleanup_json_ json_t *jsz = json_pack("{s:{s:{s:b}, s:{s:s}, s:[{s:o}]}}", "data",
+					       "config", "sync_always", 1, "meta_cluster", "leader",
+					       "a", "account_details", "stream_detail", streams);
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		json_array_append_new(streams,
+				      json_pack("{s:s, s:{s:s}}", "name", streams_rows[i].name,
+						"cluster", "leader", "a"));
+	ok(replicas_syncs(jsz) && !replicas_syncs(NULL), "a server syncs only if it reports so");
+	ok(replicas_know_leaders(jsz), "a server knows the leaders if every group has one");
+	json_object_clear(json_object_get(json_array_get(streams, STREAMS_COUNT - 1), "cluster"));
+	ok(!replicas_know_leaders(jsz), "a stream without a leader is noticed");
+}
+
 int main(void)
 {
 	test_replicas();
@@ -125,5 +142,6 @@ int main(void)
 	test_sequence();
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		test_pause((enum streams_id)i);
+	test_server_state();
 	return tap_done();
 }

@@ -108,10 +108,12 @@ void replicas_read(const json_t *cluster, const struct quorum *quorum, struct st
 /* Fills the whole view from an answer to STREAM.INFO. */
 void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
 		     struct stream_view *ret);
-/* Returns a new JSZ request whose answer suits the next two functions. */
+/* Returns a new JSZ request whose answer suits the next three functions. */
 json_t *replicas_request(void);
 /* Whether the server that sent this JSZ answer syncs each entry to disk. */
 bool replicas_syncs(const json_t *jsz);
+/* Whether that server knows the leaders of the meta group and of every stream. */
+bool replicas_know_leaders(const json_t *jsz);
 /* Returns the last sequence of a stream from one server's answer to JSZ, or -1 if the server does
  * not have the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);

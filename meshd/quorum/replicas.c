@@ -159,7 +159,8 @@ bool replicas_syncs(const json_t *jsz)
 	return json_is_true(json_object_get(config, "sync_always"));
 }
 
-int64_t replicas_sequence(const json_t *jsz, const char *stream)
+/* Returns the stream's part (borrowed) of an answer to JSZ, or NULL. */
+static const json_t *stream_detail(const json_t *jsz, const char *stream)
 {
 	const json_t *accounts = json_object_get(json_object_get(jsz, "data"), "account_details");
 
@@ -167,13 +168,30 @@ int64_t replicas_sequence(const json_t *jsz, const char *stream)
 		const json_t *streams =
 			json_object_get(json_array_get(accounts, i), "stream_detail");
 
-		for (size_t k = 0; k < json_array_size(streams); k++) {
-			const json_t *detail = json_array_get(streams, k);
-
-			if (streq(text_of(detail, "name"), stream))
-				return (int64_t)json_number_value(json_object_get(
-					json_object_get(detail, "state"), "last_seq"));
-		}
+		for (size_t k = 0; k < json_array_size(streams); k++)
+			if (streq(text_of(json_array_get(streams, k), "name"), stream))
+				return json_array_get(streams, k);
 	}
-	return -1;
+	return NULL;
+}
+
+int64_t replicas_sequence(const json_t *jsz, const char *stream)
+{
+	const json_t *state = json_object_get(stream_detail(jsz, stream), "state");
+
+	return state ? (int64_t)json_number_value(json_object_get(state, "last_seq")) : -1;
+}
+
+static bool has_leader(const json_t *cluster)
+{
+	return json_string_length(json_object_get(cluster, "leader")) > 0;
+}
+
+bool replicas_know_leaders(const json_t *jsz)
+{
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		if (!has_leader(
+			    json_object_get(stream_detail(jsz, streams_rows[i].name), "cluster")))
+			return false;
+	return has_leader(json_object_get(json_object_get(jsz, "data"), "meta_cluster"));
 }

@@ -315,6 +315,19 @@ static enum step_result judge_replicas(struct change *change)
 	return STEP_DONE;
 }
 
+/* A restarted store that has not heard from a leader yet may miss the transfer of leadership in
+ * step_vacate, which would cost a full election. */
+static enum step_result judge_verified(struct change *change)
+{
+	if (judge_replicas(change) != STEP_DONE)
+		return STEP_REPEAT;
+	for (size_t k = STREAMS_COUNT; change->reopens && k < change->batch->count; k++)
+		if (!replicas_know_leaders(change->batch->items[k]->json))
+			return step_wait(change,
+					 "a restarted store does not know every leader yet");
+	return STEP_DONE;
+}
+
 const struct step step_inspect = {
 	.name = "inspect",
 	.what = "read the configuration of the streams",
@@ -335,7 +348,7 @@ const struct step step_verify = {
 	.name = "verify",
 	.what = "verify the replicas",
 	.ask = ask_replicas,
-	.judge = judge_replicas,
+	.judge = judge_verified,
 	.limit_usec = 2 * STEP_USEC,
 	.conditions = STEP_IF_REPLICATED | STEP_IF_UNSYNCED,
 };
