@@ -315,7 +315,7 @@ static enum step_result judge_replicas(struct change *change)
 	return STEP_DONE;
 }
 
-/* A restarted store that has not heard from a leader yet may miss the transfer of leadership in
+/* A restarted store that does not know a leader yet may miss the transfer of leadership in
  * step_vacate, which would cost a full election. */
 static enum step_result judge_verified(struct change *change)
 {
