@@ -50,11 +50,17 @@ static json_t *parse(const struct bus_message *reply)
 	return json ? json : json_bounded(reply->data, reply->size, JSON_DECODE_INT_AS_REAL, NULL);
 }
 
+/* Returns the description (borrowed) of the API error in an answer, or NULL. */
+static const char *error_description(const json_t *json)
+{
+	return json_string_value(json_object_get(json_object_get(json, "error"), "description"));
+}
+
 json_t *snapshot_answer(int error, const struct bus_message *reply, struct failure *failure)
 {
 	json_t *json = error < 0 ? NULL : parse(reply);
 	const json_t *refusal = json_object_get(json, "error");
-	const char *reason = json_string_value(json_object_get(refusal, "description"));
+	const char *reason = error_description(json);
 
 	if (error < 0)
 		failure_set(failure, FAILURE_NO_QUORUM, NULL, "nats-server does not answer%s",
@@ -168,8 +174,7 @@ static void on_last_chunk(int error, const struct bus_message *reply, void *user
 static void fail_refused(struct snapshot_copy *copy, const struct bus_message *reply)
 {
 	_cleanup_json_ json_t *json = parse(reply);
-	const char *reason =
-		json_string_value(json_object_get(json_object_get(json, "error"), "description"));
+	const char *reason = error_description(json);
 
 	fail(copy, "nats-server refused the snapshot: %.200s", reason ? reason : reply->data);
 }

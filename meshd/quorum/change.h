@@ -79,7 +79,6 @@ struct change {
 	bool unsynced;
 	/* The coordinator's server also loads without fsync, and is restarted last. */
 	bool reopens;
-	bool joins_late;    /* as in struct quorum_note */
 	int first_replicas; /* number of replicas with which the streams are loaded */
 	bool needs_lease;   /* losing the lease ends the change */
 	uint64_t paused;    /* when the store was paused (boot-time clock); 0: not paused */

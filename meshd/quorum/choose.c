@@ -491,16 +491,15 @@ static int choose_restore(struct choice *choice, const struct backup_ref *backup
 
 static int choose_recover(struct choice *choice)
 {
+	const char *hint = choice->plan->current->n_seats == 1
+				   ? "run `ployzctl status`"
+				   : "replace a lost store with `ployzctl quorum replace MACHINE`";
 	struct quorum_order *order;
 
 	if (choice->request->backup)
 		return choose_restore(choice, choice->request->backup);
 	choice->what = xstrdup("recover the store");
-	if (require_lost(choice,
-			 choice->plan->current->n_seats == 1
-				 ? "run `ployzctl status`"
-				 : "replace a lost store with `ployzctl quorum replace MACHINE`") <
-	    0)
+	if (require_lost(choice, hint) < 0)
 		return -EINVAL;
 	order = make_recovery(choice);
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {

@@ -24,30 +24,29 @@ static bool is_large(const struct poll *poll)
 	return entries >= UNSYNCED_ENTRIES;
 }
 
-/* Chooses how the streams reach several new stores.
+/* Chooses how the streams reach the new stores.
  *
- * nats-server 2.10 reports a stream as permanently unhealthy after restoring it with several
- * replicas, so each stream is restored with one replica and scaled up afterwards. With later
- * versions, the streams of a small store are restored with all their replicas; see
- * judge_reopened(). The streams of a large store are always restored with one replica, so that
- * their leaders are known.
+ * nats-server 2.10 unpacks the files of a snapshot. Later versions store its entries one by one,
+ * sync each of them if the stream has one replica, and give up if one chunk of the snapshot takes
+ * 5 s. Such a stream is therefore loaded without fsync.
  *
- * In version 2.15, a new group needs the votes of all its servers to elect its first leader. The
- * coordinator's server can start only after the writers are paused, so it joins the group later. */
-static void choose_replication(struct change *change, bool unpacks)
+ * Version 2.10 reports a stream as permanently unhealthy after restoring it with several replicas,
+ * so each stream is restored with one replica and scaled up afterwards. With later versions, the
+ * streams of a small store are restored with all their replicas; see judge_reopened(). The streams
+ * of a large store are always restored with one replica, so that their leaders are known. */
+static void choose_loading(struct change *change, bool unpacks)
 {
-	change->joins_late = !unpacks;
-	change->unsynced = is_large(change->meshd->poll);
-	if (!change->unsynced && !unpacks)
-		change->first_replicas = (int)change->order->next->n_seats;
+	size_t seats = change->order->next->n_seats;
+
+	change->unsynced = seats > 1 ? is_large(change->meshd->poll) : !unpacks;
+	change->reopens = change->unsynced && !unpacks;
+	change->first_replicas = change->unsynced || unpacks ? 1 : (int)seats;
 }
 
-/* nats-server 2.10 unpacks the files of a snapshot. Later versions store its entries one by one,
- * sync each of them if the stream has one replica, and give up if one chunk of the snapshot takes 5
- * s. Such a stream is therefore loaded without fsync. */
-static enum step_result choose_loading(struct change *change)
+static enum step_result announce(struct change *change)
 {
 	_cleanup_free_ char *version = NULL;
+	struct quorum_note *note;
 	bool unpacks;
 
 	if (bus_server_version(change->meshd->config->daemon.bus, ADMIN_CONNECT_USEC, &version,
@@ -55,25 +54,13 @@ static enum step_result choose_loading(struct change *change)
 		return step_wait(change, "the local bus of machine %s does not answer",
 				 change->meshd->machine);
 	unpacks = str_starts(version, "2.10.");
-	change->first_replicas = 1;
-	if (change->order->next->n_seats > 1)
-		choose_replication(change, unpacks);
-	else
-		change->unsynced = !unpacks;
-	change->reopens = change->unsynced && !unpacks;
-	return STEP_DONE;
-}
-
-static enum step_result announce(struct change *change)
-{
-	struct quorum_note *note;
-
-	if (choose_loading(change) != STEP_DONE)
-		return STEP_REPEAT;
+	choose_loading(change, unpacks);
 	note = codec_copy(&quorum_note_schema, change->tracker->note);
 	note_announce(note, change->order->next, change->meshd->machine);
 	note->unsynced = change->unsynced;
-	note->joins_late = change->joins_late;
+	/* In version 2.15, a new group needs the votes of all its servers to elect its first
+	 * leader, but the coordinator's server can start only after the writers are paused. */
+	note->joins_late = change->order->next->n_seats > 1 && !unpacks;
 	change->tracker->switched = false;
 	change->tracker->loads_unsynced = change->reopens;
 	return step_update(change, note);

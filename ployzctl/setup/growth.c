@@ -13,6 +13,14 @@ struct growth_task {
 	uint64_t deadline; /* CLOCK_BOOTTIME */
 };
 
+static void request_status(struct ployzctl *ctl, const char *issuer, bus_reply_fn fn,
+			   void *userdata)
+{
+	_cleanup_free_ char *subject = subject_status(issuer, "meshd");
+
+	bus_request(ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, fn, userdata, NULL);
+}
+
 static void print_refusal(const json_t *status)
 {
 	const char *refusal = json_string_value(json_object_get(status, "not_grown"));
@@ -60,9 +68,8 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 static void ask_status(void *userdata)
 {
 	struct growth_task *task = userdata;
-	_cleanup_free_ char *subject = subject_status(task->issuer, "meshd");
 
-	bus_request(task->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_status, task, NULL);
+	request_status(task->ctl, task->issuer, on_status, task);
 }
 
 int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
@@ -93,9 +100,7 @@ static void on_explained(int error, const struct bus_message *reply, void *userd
 
 void growth_explain(struct ployzctl *ctl, const char *issuer)
 {
-	_cleanup_free_ char *subject = subject_status(issuer, "meshd");
-
 	ctl->interrupted = NULL;
-	bus_request(ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_explained, ctl, NULL);
+	request_status(ctl, issuer, on_explained, ctl);
 	session_run(ctl);
 }
