@@ -88,6 +88,8 @@ struct change {
 	uint64_t advanced;
 	/* When a change to a stream's replicas was last requested (boot-time clock). */
 	uint64_t scaled;
+	/* A stream's leader lists a server that the meta group has already replaced. */
+	bool stale_assignment;
 	/* When a reconfiguration of the servers was last requested (boot-time clock). */
 	uint64_t ordered;
 	char **newcomers; /* machines that join the quorum */

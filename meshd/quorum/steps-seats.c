@@ -297,25 +297,51 @@ static void ask_scale(struct change *change)
 	if (!step_may_order(change))
 		return;
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
-		if (has_wrong_size(change, i))
+		if (has_wrong_size(change, i) ||
+		    (change->stale_assignment && lacks_replica(change, i)))
 			order_size(change, i, change->order->next->n_seats);
 		else if (overdue && lacks_replica(change, i))
 			order_replica(change, i);
 	}
+	change->stale_assignment = false;
 	if (has_orders(change))
 		change->scaled = now;
 }
 
+/* If the meta group does not count a server that a stream's leader still lists, that leader has not
+ * applied the new assignment. In nats-server 2.15, the server that restored a stream with several
+ * replicas ignores its reassignment by a meta leader that joined after the restore. An update of
+ * the stream makes it apply the assignment. */
+static void take_refusals(struct change *change)
+{
+	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++) {
+		const struct batch_item *item = change->batch->items[i];
+		const json_t *error = json_object_get(item->json, "error");
+
+		if (!error)
+			continue;
+		log_notice("%s: %s", item->key, item->failure.message);
+		if (json_integer_value(json_object_get(error, "err_code")) ==
+		    JS_ERR_PEER_NOT_MEMBER)
+			change->stale_assignment = true;
+	}
+}
+
 static enum step_result judge_scaled(struct change *change)
 {
+	take_refusals(change);
 	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;
 	if (has_orders(change))
 		return step_wait(change, "the last reconfiguration has not taken effect yet");
-	for (size_t i = 0; i < STREAMS_COUNT; i++)
-		if (has_wrong_size(change, i) || lacks_replica(change, i))
-			return step_wait(change, "%s has the wrong number of replicas",
-					 streams_rows[i].name);
+	for (size_t i = 0; i < STREAMS_COUNT; i++) {
+		const char *name = streams_rows[i].name;
+
+		if (has_wrong_size(change, i))
+			return step_wait(change, "%s has the wrong number of replicas", name);
+		if (lacks_replica(change, i))
+			return step_wait(change, "%s has no replica on one of the stores", name);
+	}
 	return STEP_DONE;
 }
 

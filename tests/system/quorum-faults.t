@@ -198,11 +198,38 @@ unassigned() {
 	case_end "a stream lacks a replica at $1 of a replacement"
 }
 loses_replica() {
-	inside "$first" bus "nats://$(store_setting "$first" listen)" \
-		"admin:$(sed -n 's/^password = //p' "$lab/$first/etc/credentials/admin.conf")" \
-		request '$JS.ployz.API.STREAM.PEER.REMOVE.PLOYZ_INTENT' \
-		"{\"peer\":\"$(store_setting "$replacement" server_name)\"}" >"$work/must.out" 2>&1
+	ask_store "$first" admin '$JS.ployz.API.STREAM.PEER.REMOVE.PLOYZ_INTENT' \
+		"{\"peer\":\"$(store_setting "$replacement" server_name)\"}"
 	grep -Eq 'peer remap failed|peer not a member' "$work/must.out"
+}
+# ask_store MACHINE USER SUBJECT BODY: writes the answer of this machine's store to $work/must.out.
+ask_store() {
+	inside "$1" bus "nats://$(store_setting "$1" listen)" \
+		"$2:$(sed -n 's/^password = //p' "$lab/$1/etc/credentials/admin.conf")" \
+		request "$3" "$4" >"$work/must.out" 2>&1
+}
+
+# The new store leads the meta group when the old one is removed. With nats-server 2.15, the streams' first leaders then
+# ignore the reassignment, unless the streams were updated after the migration; so this case needs a new lab.
+newcomer() {
+	lab_of=
+	prepare 5 3
+	first=$(seats | cut -d ' ' -f 1) replacement=$(spare)
+	hold "_cluster.$1" m1 quorum replace "$(seats | cut -d ' ' -f 3)" --with "$replacement"
+	within 30 leads_meta_group "$replacement" || wrong "$replacement is not elected: $(cat "$work/must.out")"
+	rm "$holding"
+	wait "$hand" || wrong "the change ends with $?"
+	case_end "the new store leads the meta group at $1 of a replacement"
+}
+# Requests the election of this machine's store unless it is the leader. nats-server 2.10 cannot prefer a server.
+leads_meta_group() {
+	server=$(store_setting "$1" server_name)
+	placement="{\"placement\":{\"preferred\":\"$server\"}}"
+	[ "$version" != 2.10.27 ] || placement=
+	ask_store "$first" system '$SYS.REQ.SERVER.PING.JSZ' '{"leader_only":true}' || return
+	! grep -q "\"leader\":\"$server\"" "$work/must.out" || return 0
+	ask_store "$first" system '$JS.API.META.LEADER.STEPDOWN' "$placement"
+	return 1
 }
 
 # A coordinator returns and undoes its migration while that of another machine has paused the store.
@@ -273,7 +300,7 @@ matrix() {
 cases() {
 	case ${FAULTS-}:$version in
 	:2.10.27) echo growth/decide/power/1 deploy/commit/kill/1 ;;
-	:*) echo removal/remove/kill/3 ;;
+	:*) echo newcomer/remove removal/remove/kill/3 ;;
 	*)
 		matrix growth "$GROWTH" 3 kill pause cut power
 		matrix shrinking "$SHRINKING" 3 kill pause cut power
@@ -283,6 +310,7 @@ cases() {
 		matrix removal "$REMOVAL" 4 kill pause cut
 		matrix join "$JOIN" 3 kill pause cut
 		[ "$version" != 2.10.27 ] || echo unassigned/scale
+		echo newcomer/remove
 		matrix large "$LARGE" 3 kill power
 		;;
 	esac | sed -n "$(echo "${PART-1/1}" | tr / '~')p"
