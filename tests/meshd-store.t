@@ -167,7 +167,7 @@ meshd_start
 ok 'a store that the mirrors contradict' within 10 says 'cannot use the store: .*this machine has seen.*store accept'
 prepare --init production
 ok 'not even with a request' sh -c "sleep 3; ! grep -q created '$work/meshd.log'"
-is "$(marked generation)" '' 'no marker is written'
+ok 'no marker is written' test ! -e "$state/store.json"
 ask store.accept '{"operator":"anna"}'
 is "$out" '{"ok":{"generation":10}}' 'until an operator accepts it'
 ok 'then it is' within 15 status_says '$j->{ok}{bootstrap}' '^done$'
