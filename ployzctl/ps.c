@@ -210,6 +210,16 @@ static void finish(struct listing *listing)
 	session_end(listing->ctl, listing->code);
 }
 
+/* Requests to other machines pass through the store, so without it they have no responder. */
+static const char *failure_reason(const struct listing *listing, const char *machine,
+				  const struct failure *failure)
+{
+	if (failure->code == FAILURE_UNREACHABLE && listing->snapshot->mirror &&
+	    !streq(machine, listing->ctl->local))
+		return "the store is unreachable";
+	return failure->message;
+}
+
 static void on_listed(const char *machine, const struct failure *failure, void *answer,
 		      void *userdata)
 {
@@ -223,7 +233,7 @@ static void on_listed(const char *machine, const struct failure *failure, void *
 	if (failure || !listed->engine) {
 		session_refuse(FAILURE_UNREACHABLE, "showing the last known state",
 			       "cannot list the instances of machine %s: %s", machine,
-			       failure		      ? failure->message
+			       failure		      ? failure_reason(listing, machine, failure)
 			       : listed->engine_error ? listed->engine_error
 						      : "its engine does not answer");
 		listing->code = EXIT_NO;

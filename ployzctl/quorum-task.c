@@ -11,6 +11,16 @@ static void ask_plan(struct quorum_task *task, const struct quorum_request *requ
 		task, NULL);
 }
 
+static void suggest_removals(const struct quorum_plan *plan)
+{
+	for (size_t i = 0; i < plan->n_machines; i++)
+		if (!plan->machines[i].probe)
+			terminal_line(stderr,
+				      "machine %s does not answer; if it is lost, run `ployzctl "
+				      "machine rm --force %s`",
+				      plan->machines[i].name, plan->machines[i].name);
+}
+
 static void print_result(const struct quorum_task *task, const struct failure *failure,
 			 const struct quorum_plan *plan)
 {
@@ -26,6 +36,9 @@ static void print_result(const struct quorum_task *task, const struct failure *f
 
 		fputs(streams, stdout);
 		terminal_line(stdout, "%s", summary);
+		fflush(stdout);
+		if (task->request.verb == QUORUM_RECOVER && !task->request.backup)
+			suggest_removals(plan);
 	}
 }
 

@@ -95,6 +95,7 @@ minority() {
 	manifest_next "$work/mid.yaml"
 	refuses 8 'store' m1 deploy -f "$work/mid.yaml"
 	refuses 1 'no quorum|cannot reach any other machine' m1 status
+	refuses 1 'cannot list the instances of machine m2: the store is unreachable' m1 ps
 	eventually m2 region set north compute
 	[ "$(counted acked m1)" -eq "$written" ] || wrong 'the minority acknowledges writes'
 	fault heal
@@ -151,6 +152,8 @@ mirrors() {
 	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries available on m3: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
 	refuses 1 '^INTENT .generation [1-9].*local mirrors' m4 status
 	must m4 recover --yes
+	[ "$(grep -o 'machine rm --force m[0-9]' "$work/must.out" | sed 's/.* //' | sort | xargs)" = 'm1 m2' ] ||
+		wrong "recover does not suggest removing exactly the lost machines: $(cat "$work/must.out")"
 	must m4 machine inspect m1
 	! grep -q '^store ' "$work/must.out" || wrong 'machine inspect shows the lost store'
 	fault heal
