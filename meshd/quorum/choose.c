@@ -74,6 +74,36 @@ static const char *zone_neighbour(const struct quorum_plan *plan, const struct q
 	return NULL;
 }
 
+/* Returns the length of "MAJOR.MINOR" in a version. */
+static size_t series_length(const char *version)
+{
+	size_t major = strcspn(version, ".");
+
+	return version[major] ? major + 1 + strcspn(version + major + 1, ".") : major;
+}
+
+/* Returns a machine in `quorum` whose nats-server has a different major or minor version, or NULL.
+ * Such servers replicate the streams that they already have, but cannot add a replica: 2.10 and
+ * 2.15 reassign streams in different ways, and an empty 2.15 replica does not catch up with a 2.10
+ * leader. */
+static const struct probed_machine *other_series(const struct quorum_plan *plan,
+						 const struct quorum *quorum,
+						 const struct store_probe *probe)
+{
+	size_t length = series_length(probe->nats_version);
+
+	for (size_t i = 0; i < quorum->n_seats; i++) {
+		const struct probed_machine *other =
+			quorum_plan_machine(plan, quorum->seats[i].machine);
+		const char *version = other && other->probe ? other->probe->nats_version : NULL;
+
+		if (version && (series_length(version) != length ||
+				strncmp(version, probe->nats_version, length) != 0))
+			return other;
+	}
+	return NULL;
+}
+
 /* Returns why the machine cannot run a store until an operator acts, or NULL. */
 static char *lasting_obstacle(const struct probed_machine *view)
 {
@@ -99,11 +129,17 @@ static const char *temporary_obstacle(const struct quorum_plan *plan,
 	return is_behind(plan, view) ? "has a local mirror that is behind" : NULL;
 }
 
-/* Returns why the machine cannot run a store even with --force, or NULL if it can. */
-static char *obstacle(const struct quorum_plan *plan, const struct probed_machine *view)
+/* Returns why the machine cannot join `quorum` even with --force, or NULL if it can. */
+static char *obstacle(const struct quorum_plan *plan, const struct quorum *quorum,
+		      const struct probed_machine *view)
 {
+	const struct probed_machine *other =
+		view->probe ? other_series(plan, quorum, view->probe) : NULL;
 	char *lasting = lasting_obstacle(view);
 
+	if (!lasting && other)
+		return xasprintf("runs nats-server %s instead of %s", view->probe->nats_version,
+				 other->probe->nats_version);
 	return lasting ? lasting : xstrdup(temporary_obstacle(plan, view));
 }
 
@@ -123,7 +159,9 @@ bool choose_may_improve(const struct quorum_plan *plan)
 static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
 		       const struct probed_machine *view)
 {
-	const struct store_probe *store = probe_of(plan, first_answering(plan, plan->current));
+	const char *kept = first_answering(plan, quorum);
+	const struct store_probe *store =
+		probe_of(plan, kept ? kept : first_answering(plan, plan->current));
 	const char *neighbour = zone_neighbour(plan, quorum, view);
 
 	if (store && !streq(view->probe->version, store->version))
@@ -164,7 +202,7 @@ static struct probed_machine *judge_candidates(struct choice *choice, const stru
 		if (quorum_seat(plan->current, view->machine) ||
 		    quorum_seat(quorum, view->machine) || !is_listed(choice, view))
 			continue;
-		view->unfit = obstacle(plan, view);
+		view->unfit = obstacle(plan, quorum, view);
 		if (view->unfit)
 			continue;
 		view->unfit = objection(plan, quorum, view);
@@ -308,6 +346,24 @@ static int refuse_silent_seats(struct choice *choice)
 		      "meshd does not answer on the machines that run the store");
 }
 
+/* Refuses the request if the stores that are kept cannot add a replica; see other_series(). */
+static int require_one_series(struct choice *choice)
+{
+	const struct quorum_plan *plan = choice->plan;
+	const char *kept = first_answering(plan, choice->next);
+	const struct probed_machine *view = kept ? quorum_plan_machine(plan, kept) : NULL,
+				    *other = view ? other_series(plan, choice->next, view->probe)
+						  : NULL;
+
+	if (!other)
+		return 0;
+	return refuse(choice, FAILURE_REFUSED,
+		      "install the same version on both machines, or run `ployzctl quorum set 1` "
+		      "first",
+		      "machine %s runs nats-server %s, but machine %s runs %s", view->name,
+		      view->probe->nats_version, other->name, other->probe->nats_version);
+}
+
 /* Chooses `count` seats, none of them on the machine `except` (may be NULL). */
 static int choose_seats(struct choice *choice, size_t count, const char *except)
 {
@@ -318,7 +374,9 @@ static int choose_seats(struct choice *choice, size_t count, const char *except)
 	if (r < 0 || (count == current->n_seats && !except && !current->unfinished))
 		return r;
 	keep_seats(choice, count, except);
-	r = add_seats(choice, count);
+	r = require_one_series(choice);
+	if (r == 0)
+		r = add_seats(choice, count);
 	if (r < 0)
 		return r;
 	coordinator = first_answering(choice->plan, current->n_seats == 1 ? current : choice->next);

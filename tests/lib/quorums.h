@@ -29,7 +29,7 @@ static inline struct store_probe *healthy_probe(void)
 	struct store_probe *probe = codec_new(&store_probe_schema);
 
 	probe->version = xstrdup("1");
-	probe->nats_version = xstrdup("2.10");
+	probe->nats_version = xstrdup("2.10.1");
 	probe->room = 4ull << 30;
 	probe->generation = 2;
 	probe->usable = true;
@@ -94,6 +94,8 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 		probe->version[0] = '2';
 	else if (streq(condition, "nats"))
 		probe->nats_version[3] = '5';
+	else if (streq(condition, "patch"))
+		probe->nats_version[5] = '2';
 	else if (streq(condition, "cut"))
 		probe->usable = false;
 	else if (streq(condition, "silent"))

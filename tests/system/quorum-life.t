@@ -345,6 +345,9 @@ upgrade() {
 			[ ! -e "$lab/$upgraded/run/$server.pid" ] || inside "$upgraded" kill "$(cat "$lab/$upgraded/run/$server.pid")"
 		done
 		within 30 eval "on m4 upgrade plan | grep -q '^$upgraded .* 2.15.1'" || wrong 'the plan does not show the new version'
+		[ "$(on m4 upgrade plan | grep -cE '^m[1-3] .* 2\.15\.1')" -ne 1 ] ||
+			refuses 6 'runs nats-server 2\.1.*, but machine m[1-3] runs 2\.1' \
+				m4 quorum replace "$(seats | tr ' ' '\n' | grep -vm 1 "$upgraded")" --force
 		case_end "$upgraded gets nats-server 2.15.1" || return
 	done
 }
