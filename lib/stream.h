@@ -6,7 +6,7 @@
 #include "lib/bus.h"
 #include "lib/stream-seen.h"
 
-/* JetStream's error codes that Ployz distinguishes (server/errors.json). */
+/* JetStream's error codes that this library distinguishes (server/errors.json). */
 #define JS_ERR_WRONG_LAST_SEQUENCE 10071
 #define JS_ERR_WRONG_LAST_SEQUENCE_CONSTANT 10164
 #define JS_ERR_UNAVAILABLE 10008
@@ -15,7 +15,6 @@
 #define JS_ERR_STREAM_NOT_FOUND 10059
 #define JS_ERR_STORE_FAILED 10077
 #define JS_ERR_ENTRY_TOO_LARGE 10054
-#define JS_ERR_PEER_NOT_MEMBER 10040
 
 enum stream_outcome {
 	STREAM_DONE,	 /* stored at `sequence` */

@@ -80,6 +80,7 @@ struct change {
 	/* The coordinator's server also loads without fsync, and is restarted last. */
 	bool reopens;
 	int first_replicas; /* number of replicas with which the streams are loaded */
+	bool needs_update;  /* step_scale must update every stream; see choose_loading() */
 	bool needs_lease;   /* losing the lease ends the change */
 	uint64_t paused;    /* when the store was paused (boot-time clock); 0: not paused */
 	struct change_stream streams[STREAMS_COUNT];
@@ -88,8 +89,6 @@ struct change {
 	uint64_t advanced;
 	/* When a change to a stream's replicas was last requested (boot-time clock). */
 	uint64_t scaled;
-	/* A stream's leader lists a server that the meta group has already replaced. */
-	bool stale_assignment;
 	/* When a reconfiguration of the servers was last requested (boot-time clock). */
 	uint64_t ordered;
 	char **newcomers; /* machines that join the quorum */

@@ -33,7 +33,11 @@ static bool is_large(const struct poll *poll)
  * Version 2.10 reports a stream as permanently unhealthy after restoring it with several replicas,
  * so each stream is restored with one replica and scaled up afterwards. With later versions, the
  * streams of a small store are restored with all their replicas; see judge_reopened(). The streams
- * of a large store are always restored with one replica, so that their leaders are known. */
+ * of a large store are always restored with one replica, so that their leaders are known.
+ *
+ * Every stream on several stores must be updated once after its restore. Until then, the 2.15
+ * server that restored it ignores reassignments by a meta leader that joined later, so a store
+ * could not be replaced. */
 static void choose_loading(struct change *change, bool unpacks)
 {
 	size_t seats = change->order->next->n_seats;
@@ -41,6 +45,7 @@ static void choose_loading(struct change *change, bool unpacks)
 	change->unsynced = seats > 1 ? is_large(change->meshd->poll) : !unpacks;
 	change->reopens = change->unsynced && !unpacks;
 	change->first_replicas = change->unsynced || unpacks ? 1 : (int)seats;
+	change->needs_update = change->first_replicas > 1;
 }
 
 static enum step_result announce(struct change *change)

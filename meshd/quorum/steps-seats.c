@@ -103,6 +103,16 @@ static bool has_orders(const struct change *change)
 	return change->batch->count > STREAMS_COUNT + 1;
 }
 
+/* Checks only the reconfiguration requests: reads in the same batch may fail because of the
+ * elections that those requests trigger. */
+static bool orders_succeeded(const struct change *change)
+{
+	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++)
+		if (failure_is_set(&change->batch->items[i]->failure))
+			return false;
+	return has_orders(change);
+}
+
 static enum step_result take_all(struct change *change)
 {
 	enum step_result meta = take_meta(change, STREAMS_COUNT);
@@ -297,41 +307,26 @@ static void ask_scale(struct change *change)
 	if (!step_may_order(change))
 		return;
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
-		if (has_wrong_size(change, i) ||
-		    (change->stale_assignment && lacks_replica(change, i)))
+		if (has_wrong_size(change, i) || change->needs_update)
 			order_size(change, i, change->order->next->n_seats);
 		else if (overdue && lacks_replica(change, i))
 			order_replica(change, i);
 	}
-	change->stale_assignment = false;
 	if (has_orders(change))
 		change->scaled = now;
 }
 
-/* If the meta group does not count a server that a stream's leader still lists, that leader has not
- * applied the new assignment. In nats-server 2.15, the server that restored a stream with several
- * replicas ignores its reassignment by a meta leader that joined after the restore. An update of
- * the stream makes it apply the assignment. */
-static void take_refusals(struct change *change)
-{
-	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++) {
-		const struct batch_item *item = change->batch->items[i];
-		const json_t *error = json_object_get(item->json, "error");
-
-		if (!error)
-			continue;
-		log_notice("%s: %s", item->key, item->failure.message);
-		if (json_integer_value(json_object_get(error, "err_code")) ==
-		    JS_ERR_PEER_NOT_MEMBER)
-			change->stale_assignment = true;
-	}
-}
-
 static enum step_result judge_scaled(struct change *change)
 {
-	take_refusals(change);
+	if (orders_succeeded(change))
+		change->needs_update = false;
+	else if (has_orders(change))
+		log_notice("cannot change the replicas: %s; retrying",
+			   batch_failure(change->batch)->message);
 	if (take_all(change) != STEP_DONE || step_answered(change) != STEP_DONE)
 		return STEP_REPEAT;
+	if (change->needs_update)
+		return step_wait(change, "the restored streams have not been updated yet");
 	if (has_orders(change))
 		return step_wait(change, "the last reconfiguration has not taken effect yet");
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
@@ -340,7 +335,7 @@ static enum step_result judge_scaled(struct change *change)
 		if (has_wrong_size(change, i))
 			return step_wait(change, "%s has the wrong number of replicas", name);
 		if (lacks_replica(change, i))
-			return step_wait(change, "%s has no replica on one of the stores", name);
+			return step_wait(change, "one of the stores has no replica of %s", name);
 	}
 	return STEP_DONE;
 }
@@ -442,16 +437,6 @@ static void ask_prune(struct change *change)
 	ask_all(change);
 	if (change->pruning != pruning_end(change) && step_may_order(change))
 		order_pruning(change);
-}
-
-/* Checks only the reconfiguration requests: reads in the same batch may fail because of the
- * elections that those requests trigger. */
-static bool orders_succeeded(const struct change *change)
-{
-	for (size_t i = STREAMS_COUNT + 1; i < change->batch->count; i++)
-		if (failure_is_set(&change->batch->items[i]->failure))
-			return false;
-	return has_orders(change);
 }
 
 static enum prune_order pruning_next(const struct change *change)

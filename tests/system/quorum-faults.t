@@ -202,26 +202,27 @@ loses_replica() {
 		"{\"peer\":\"$(store_setting "$replacement" server_name)\"}"
 	grep -Eq 'peer remap failed|peer not a member' "$work/must.out"
 }
-# ask_store MACHINE USER SUBJECT BODY: writes the answer of this machine's store to $work/must.out.
+# ask_store MACHINE USER SUBJECT BODY: writes the answer of MACHINE's store to $work/must.out.
 ask_store() {
 	inside "$1" bus "nats://$(store_setting "$1" listen)" \
 		"$2:$(sed -n 's/^password = //p' "$lab/$1/etc/credentials/admin.conf")" \
 		request "$3" "$4" >"$work/must.out" 2>&1
 }
 
-# The new store leads the meta group when the old one is removed. With nats-server 2.15, the streams' first leaders then
-# ignore the reassignment, unless the streams were updated after the migration; so this case needs a new lab.
+# The new store leads the meta group when the old one is removed. With nats-server 2.15, a store that restored a stream
+# would ignore this reassignment if the migration had not updated the stream. Every replacement updates the streams too,
+# so this case needs a new lab.
 newcomer() {
 	lab_of=
 	prepare 5 3
 	first=$(seats | cut -d ' ' -f 1) replacement=$(spare)
 	hold "_cluster.$1" m1 quorum replace "$(seats | cut -d ' ' -f 3)" --with "$replacement"
-	within 30 leads_meta_group "$replacement" || wrong "$replacement is not elected: $(cat "$work/must.out")"
+	within 30 leads_meta_group "$replacement" || wrong "$replacement does not become the meta leader"
 	rm "$holding"
 	wait "$hand" || wrong "the change ends with $?"
 	case_end "the new store leads the meta group at $1 of a replacement"
 }
-# Requests the election of this machine's store unless it is the leader. nats-server 2.10 cannot prefer a server.
+# Succeeds if MACHINE's store leads the meta group; otherwise requests its election. Version 2.10 cannot prefer a server.
 leads_meta_group() {
 	server=$(store_setting "$1" server_name)
 	placement="{\"placement\":{\"preferred\":\"$server\"}}"
