@@ -671,8 +671,8 @@ void facts_state(struct facts *facts, struct instance *instance, enum instance_s
 		 const char *reason, const char *subscriber);
 /* Removes the namespace's instances that are in a terminal state and not in `controls`. */
 void facts_forget(struct facts *facts, const char *ns, const struct map *controls);
-/* Records the store's generation, as read from a head. If the generation has increased, all facts
- * are sent again, because the new store may lack the latest entries. */
+/* Records the store's generation. If it has increased, all facts are sent again, because the new
+ * store may lack the latest entries. */
 void facts_generation(struct facts *facts, int64_t generation);
 /* Returns the sequence of the PLOYZ_FACTS entry with the instance's current state, or 0 if that
  * state is not acknowledged yet. */

@@ -45,7 +45,7 @@ struct facts {
 	struct timer *retry;
 	struct stream_follow *follow; /* reads the previous process's facts */
 	bool loaded;
-	int64_t generation;	/* the store's generation in the last head; 0: unknown */
+	int64_t generation;	/* highest known generation of the store; 0: unknown */
 	bool failing;		/* the current store error has been logged */
 	struct failure refused; /* set if the store refuses all facts, e.g. its disk is full */
 	struct failure cloned;	/* set if another machine has the same id */
@@ -163,8 +163,10 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
 	struct facts *facts = userdata;
+	int64_t generation = stream_follow_seen(facts->follow)->generation;
 
 	stream_follow_free(steal(facts->follow));
+	facts->generation = generation;
 	facts->loaded = true;
 	facts->failing = false;
 	records_write_facts(facts->agentd->records);

@@ -25,6 +25,7 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	struct agentd *agentd = userdata;
 
 	network_start(&agentd->network);
+	facts_generation(agentd->facts, stream_follow_seen(agentd->follow)->generation);
 }
 
 /* One consumer reads both the member record and the policies, because each consumer adds load to

@@ -8,12 +8,15 @@
 #include "lib/map.h"
 #include "lib/str.h"
 #include "lib/streams.h"
+#include "lib/subjects.h"
 
 /* How long to wait for the store before using the local mirror. */
 #define MIRROR_AFTER_USEC 1000000ull
 #define MIRROR_RETRY_USEC 5000000ull
 #define PROBE_USEC 1000000ull /* time limit for one answer from the local bus */
 #define EXPECT_USEC 250000ull /* how long projection_expect() waits */
+/* How long agentd may need to reach a new store and send its facts again. */
+#define WITHHOLD_USEC 60000000ull
 
 /* The entry last delivered to the reader for a subject. */
 struct item {
@@ -24,7 +27,7 @@ struct item {
 struct pending {
 	uint64_t sequence, time_usec;
 	size_t size;
-	char *data;
+	char *data; /* NULL: the subject has no entry */
 };
 
 /* State of one of the two followed streams. */
@@ -38,6 +41,7 @@ struct part {
 	struct map items;	      /* subject → struct item */
 	struct map arrived;	      /* subject → struct pending, from the store */
 	struct map mirrored;	      /* subject → struct pending, from the mirror */
+	struct map withheld;	      /* subject → struct pending; see withholds() */
 	bool loaded;		      /* the reader has a complete view of the stream */
 	bool replacing;		      /* `arrived` will replace the whole view */
 	uint64_t ready;	    /* every entry up to this sequence is in `items` or in `arrived` */
@@ -59,7 +63,7 @@ struct projection {
 	uint64_t stale_since; /* CLOCK_REALTIME; 0: live */
 	bool stale_reported;
 	char *reason;
-	struct timer *mirror_timer, *expect_timer;
+	struct timer *mirror_timer, *expect_timer, *withhold_timer;
 	struct deferred *settle;
 };
 
@@ -162,6 +166,12 @@ static void hand_over(struct part *part, const char *subject, const struct pendi
 	struct projection *p = part->projection;
 	struct item *item = map_get(&part->items, subject);
 
+	pending_free(map_remove(&part->withheld, subject));
+	if (!entry->data) {
+		free(map_remove(&part->items, subject));
+		p->ops->entry(subject, entry->sequence, NULL, 0, p->userdata);
+		return;
+	}
 	/* The same sequence in a different store is a different entry, so the time is compared
 	 * too. */
 	if (item && item->sequence == entry->sequence && item->time_usec &&
@@ -174,6 +184,51 @@ static void hand_over(struct part *part, const char *subject, const struct pendi
 	item->sequence = entry->sequence;
 	item->time_usec = entry->time_usec;
 	p->ops->entry(subject, entry->sequence, entry->data, entry->size, p->userdata);
+}
+
+/* A recovered store can lack the latest facts of a machine although it has the head that depends on
+ * them. Going back to its older facts would take running instances out of service until agentd has
+ * sent the facts again, so the reader keeps its newer ones for up to WITHHOLD_USEC. */
+static bool withholds(const struct part *part, const char *subject, const struct pending *entry)
+{
+	const struct item *item = map_get(&part->items, subject);
+
+	if (!item || !subject_match(SUBJECT_INSTANCES, subject, NULL, NULL))
+		return false;
+	return !entry->data ||
+	       (entry->sequence < item->sequence && entry->time_usec < item->time_usec);
+}
+
+/* Delivers or withholds the subject's last entry in a stream that was read from the beginning. */
+static void replace(struct part *part, const char *subject, const struct pending *entry)
+{
+	struct pending *copy;
+
+	if (!withholds(part, subject, entry)) {
+		hand_over(part, subject, entry);
+		return;
+	}
+	copy = xmalloc(sizeof(*copy));
+	*copy = *entry;
+	copy->data = entry->data ? xmemdup(entry->data, entry->size) : NULL;
+	pending_free(map_put(&part->withheld, subject, copy));
+	timer_arm(part->projection->withhold_timer, WITHHOLD_USEC);
+}
+
+static void on_withheld(void *userdata)
+{
+	struct projection *p = userdata;
+
+	for (struct part *part = NULL; (part = next_part(p, part));) {
+		struct map withheld = part->withheld;
+
+		part->withheld = (struct map){ 0 };
+		for (struct map_item *i = NULL; (i = map_next(&withheld, i));)
+			hand_over(part, i->key, i->value);
+		if (withheld.count)
+			deferred_schedule(p->settle);
+		map_clear(&withheld, pending_free);
+	}
 }
 
 static void collect(struct map *map, const struct stream_entry *e)
@@ -191,17 +246,18 @@ static void collect(struct map *map, const struct stream_entry *e)
  * removed. */
 static void take_over(struct part *part, struct map *map, bool whole, uint64_t sequence)
 {
-	struct projection *p = part->projection;
+	const struct pending none = { .sequence = sequence };
 
 	for (struct map_item *i = NULL; (i = map_next(map, i));)
-		hand_over(part, i->key, i->value);
+		if (whole)
+			replace(part, i->key, i->value);
+		else
+			hand_over(part, i->key, i->value);
 	for (struct map_item *i = NULL; whole && (i = map_next(&part->items, i));) {
 		_cleanup_free_ char *subject = xstrdup(i->key);
 
-		if (map_get(map, subject))
-			continue;
-		free(map_remove(&part->items, subject));
-		p->ops->entry(subject, sequence, NULL, 0, p->userdata);
+		if (!map_get(map, subject))
+			replace(part, subject, &none);
 	}
 	map_clear(map, pending_free);
 	part->loaded = true;
@@ -519,6 +575,7 @@ struct projection *projection_new(struct bus *bus, const struct projection_optio
 	p->settle = deferred_new(bus_loop(bus), on_settle, p);
 	p->mirror_timer = timer_new(bus_loop(bus), start_mirrors, p);
 	p->expect_timer = timer_new(bus_loop(bus), on_expect, p);
+	p->withhold_timer = timer_new(bus_loop(bus), on_withheld, p);
 	p->parts[0] = (struct part){ .stream = STREAM_INTENT,
 				     .served = options->served.intent,
 				     .applied = &p->applied.intent,
@@ -543,12 +600,14 @@ void projection_free(struct projection *p)
 		map_clear(&part->items, free);
 		map_clear(&part->arrived, pending_free);
 		map_clear(&part->mirrored, pending_free);
+		map_clear(&part->withheld, pending_free);
 		stream_seen_clear(&part->known);
 		strv_free(part->filters);
 		free(part->why);
 	}
 	timer_free(p->mirror_timer);
 	timer_free(p->expect_timer);
+	timer_free(p->withhold_timer);
 	deferred_free(p->settle);
 	free(p->machine);
 	free(p->reason);

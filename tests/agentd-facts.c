@@ -394,6 +394,20 @@ static void reverted(void)
 	world_end();
 }
 
+static void recovered(void)
+{
+	world_with_deploy(&d1);
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(3 * SECOND);
+	store_revert_facts();
+	store.migrations++;
+	for (struct stream_follow *follow = store.follows; follow; follow = follow->next)
+		follow->live = false;
+	pass(3 * SECOND);
+	is_state(WEB, "ready", "the facts are stored again in a new generation, without a deploy");
+	world_end();
+}
+
 static void judged(void)
 {
 	static const struct {
@@ -757,6 +771,7 @@ int main(void)
 	read_back();
 	lost();
 	reverted();
+	recovered();
 	judged();
 	pre_deploy();
 	pre_deploy_endless();

@@ -411,7 +411,7 @@ static void test_gate(void)
 	store_pass(S(1));
 	ok(told(""), "nor what follows");
 	intent->generation = facts->generation = 2;
-	store_pass(S(31));
+	store_pass(S(91));
 	ok(projection_is_live(projection) && strstr(seen.text, "a=0!") &&
 		   strstr(seen.text, "fa=4older") && strstr(seen.text, "fb=4!") &&
 		   strstr(seen.text, "[2 0 4]"),
@@ -491,6 +491,59 @@ static void test_attach_again(void)
 	end();
 }
 
+/* The reader has F and G from entries 3 and 2; a recovery leaves only the first entry of F. */
+static void lose_facts(void)
+{
+	uint64_t stored;
+
+	begin();
+	put(intent, A, "x");
+	put(facts, F, "old");
+	stored = facts->entries[0].time_usec;
+	put(facts, G, "lost");
+	put(facts, F, "lost");
+	start();
+	store_run();
+	store_vanishes();
+	store_pass(S(15));
+	forget();
+	store_stream_clear(facts);
+	put(facts, F, "old");
+	facts->entries[0].time_usec = stored;
+	intent->generation = facts->generation = 2;
+}
+
+static void test_lost_facts(void)
+{
+	lose_facts();
+	store_returns();
+	store_pass(S(10));
+	ok(!strchr(seen.text, '=') && told_settled("[2 1 1] "),
+	   "the reader keeps its facts if a new generation has older ones or none");
+	put(facts, F, "again");
+	store_run();
+	ok(told("fa=2again [2 1 2] "), "facts that are sent again replace them at once");
+	store_pass(S(40));
+	ok(told(""), "the other facts are kept for 60 s");
+	store_pass(S(30));
+	ok(told("fb=1! [2 1 2] "), "then the store's state applies, but only to those facts");
+	end();
+
+	lose_facts();
+	put(facts, F, "again");
+	store_returns();
+	store_pass(S(10));
+	ok(strstr(seen.text, "fa=2again"),
+	   "newer facts are delivered although their sequence is lower");
+	end();
+
+	lose_facts();
+	store_returns();
+	store_pass(S(80));
+	ok(strstr(seen.text, "fa=1old"), "the older facts are delivered if none are sent again");
+	end();
+}
+
 int main(void)
 {
 	blocks_begin();
@@ -500,6 +553,7 @@ int main(void)
 	test_store_away();
 	test_expect();
 	test_generations();
+	test_lost_facts();
 	test_gate();
 	test_status();
 	test_reason();

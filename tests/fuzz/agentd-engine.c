@@ -203,6 +203,13 @@ void stream_follow_free(struct stream_follow *follow)
 	free(follow);
 }
 
+const struct stream_seen *stream_follow_seen(_unused_ const struct stream_follow *follow)
+{
+	static const struct stream_seen seen = { .generation = 1 };
+
+	return &seen;
+}
+
 void daemon_status(_unused_ struct daemon *daemon, const char *format, ...)
 {
 	_cleanup_free_ char *text = NULL;

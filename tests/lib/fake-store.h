@@ -32,6 +32,7 @@ static struct {
 	struct bus_request *requests;
 	struct stream_follow *follows;
 	uint64_t intent, facts; /* last sequences */
+	int64_t migrations;	/* the store's generation is one more */
 	bool away;		/* requests wait */
 	bool lost;		/* appends are stored, and their answers lost */
 	bool full;		/* appends are refused */
@@ -195,6 +196,14 @@ void stream_follow_free(struct stream_follow *follow)
 	strv_free(follow->filters);
 	free(follow->stream);
 	free(follow);
+}
+
+const struct stream_seen *stream_follow_seen(_unused_ const struct stream_follow *follow)
+{
+	static struct stream_seen seen;
+
+	seen.generation = 1 + store.migrations;
+	return &seen;
 }
 
 /* Whether the filter, which may end with `*`, matches the subject. */

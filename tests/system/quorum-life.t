@@ -165,6 +165,29 @@ mirrors() {
 	case_end 'a recovery takes the freshest mirror; the old store and a mirror that is ahead return' may-lose
 }
 
+# m2's mirrors have the last head, but not the facts of its instances. The gateways must serve without another deploy.
+older_facts() {
+	quorum_lab 3 m3
+	within 60 mirror_beyond m2 "$(sequence)"
+	facts=$(find "$lab/m2/state/bus" -path '*/streams/PLOYZ_FACTS')
+	cp -a "$facts" "$work/older-facts"
+	next_deploy m3
+	case_begin
+	within 60 mirror_beyond m2 "$(sequence)"
+	for member in m1 m2; do
+		fault kill $member
+		within 10 eval "! boot_pid $member"
+	done
+	rm -r "$facts"
+	mv "$work/older-facts" "$facts"
+	fault start m2
+	eventually m2 recover --from m2 --yes
+	fault start m1
+	expect_seats m2
+	becomes_whole 45
+	case_end 'a recovery loses the facts of the running instances, and traffic continues' may-lose
+}
+
 reports() {
 	problems_of "$host" | grep -Eq "$1"
 }
@@ -354,9 +377,9 @@ upgrade() {
 
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
-:*) stories=mirrors ;;
-*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors recovered_twice first_entries first_entries_large disks half_restored large replaced two_issuers upgrade' ;;
-*) stories='down_and_up minority away mirrors first_entries first_entries_large disks large replaced' ;;
+:*) stories='mirrors older_facts' ;;
+*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors older_facts recovered_twice first_entries first_entries_large disks half_restored large replaced two_issuers upgrade' ;;
+*) stories='down_and_up minority away mirrors older_facts first_entries first_entries_large disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do
 	"$story"
