@@ -101,6 +101,17 @@ static void reconcile(struct control *control)
 		control_event(control, EVENT_LOST, REASON_MISSING);
 }
 
+/* A recovered store may have the facts from before an instance was resumed. agentd would then stop
+ * the instance, or leave it out of service. */
+static void resume_again(struct control *control)
+{
+	const struct instance *fact = control->fact;
+
+	if ((fact->state == INSTANCE_STOPPED || fact->state == INSTANCE_DRAINING) &&
+	    records_resumed(control->agentd->records, fact->id))
+		control_command(control, EVENT_RESUME, -1, NULL);
+}
+
 /* Removes the start requests and files of instances that ended while agentd was not running. */
 static void forget_orders(const struct agentd *agentd)
 {
@@ -135,6 +146,8 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 	filter_touch(agentd->filter);
 	/* Saved presumed-abort decisions take precedence over the containers' states. */
 	abort_begin(agentd->aborts);
+	for (struct map_item *i = NULL; first && (i = map_next(&agentd->controls, i));)
+		resume_again(i->value);
 	runs_unlocked(agentd->runs);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		reconcile(i->value);

@@ -342,6 +342,10 @@ void records_forget(struct records *records, const char *ns);
  * reboot. */
 void records_set_restart(struct records *records, const char *name, bool restart);
 bool records_restart(const struct records *records, const char *name);
+/* Setter and getter for whether the last command for the instance was a resume. A change is saved
+ * at once. */
+void records_set_resumed(struct records *records, const char *name, bool resumed);
+bool records_resumed(const struct records *records, const char *name);
 /* Returns the container id recorded for this name, borrowed; NULL: unknown. */
 const char *records_id(const struct records *records, const char *name);
 /* Whether agentd created this container. Compares the recorded id or, if the id was never received,
@@ -851,6 +855,10 @@ int64_t logs_serve(struct logs *logs, const struct agent_logs *request, const ch
 
 /* --- policies.c: the resource policies, in a map keyed by namespace */
 void policies_clear(struct map *policies);
+/* Called before and after the store is read from the beginning. A policy that is not delivered in
+ * between stays in effect until the second call, which drops it. */
+void policies_reload(struct map *policies);
+void policies_reloaded(struct map *policies);
 /* Stores a policy entry; returns false if the entry is not a policy. */
 bool policies_take(struct map *policies, const struct stream_entry *entry);
 /* Checks that the namespace's policy permits another container of this service. Returns 0, or a

@@ -553,6 +553,7 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	if (event == EVENT_REMOVE &&
 	    (streq(subscriber, control->fact->deploy) || control->fact->state == INSTANCE_FAILED))
 		control->keep_output = true;
+	records_set_resumed(control->agentd->records, control->fact->id, event == EVENT_RESUME);
 	control->want = want_after(control->want, event);
 	if (control->want != WANT_RUN)
 		control->start_wanted = false;

@@ -24,15 +24,25 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
 	struct agentd *agentd = userdata;
 
+	policies_reloaded(&agentd->policies);
 	network_start(&agentd->network);
 	facts_generation(agentd->facts, stream_follow_seen(agentd->follow)->generation);
+}
+
+static void on_restart(void *userdata)
+{
+	struct agentd *agentd = userdata;
+
+	policies_reload(&agentd->policies);
 }
 
 /* One consumer reads both the member record and the policies, because each consumer adds load to
  * the store. */
 static void follow_machine(struct agentd *agentd)
 {
-	static const struct stream_follow_ops ops = { .entry = on_entry, .live = on_live };
+	static const struct stream_follow_ops ops = { .entry = on_entry,
+						      .live = on_live,
+						      .restart = on_restart };
 	_cleanup_free_ char *member =
 		subject_make(SUBJECT_MEMBER, agentd->config->daemon.machine, NULL);
 	_cleanup_free_ char *policies = subject_filter(SUBJECT_POLICY);

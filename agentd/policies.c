@@ -5,6 +5,7 @@
 struct policy_seen {
 	struct policy *policy; /* NULL: the policy cannot be decoded */
 	char *error;	       /* the decoding error */
+	bool outdated;	       /* the store is being read again, and has not delivered it yet */
 };
 
 static void seen_free(void *p)
@@ -21,6 +22,19 @@ static void seen_free(void *p)
 void policies_clear(struct map *policies)
 {
 	map_clear(policies, seen_free);
+}
+
+void policies_reload(struct map *policies)
+{
+	for (struct map_item *i = NULL; (i = map_next(policies, i));)
+		((struct policy_seen *)i->value)->outdated = true;
+}
+
+void policies_reloaded(struct map *policies)
+{
+	for (struct map_item *i = NULL; (i = map_next(policies, i));)
+		if (((struct policy_seen *)i->value)->outdated)
+			seen_free(map_remove(policies, i->key));
 }
 
 bool policies_take(struct map *policies, const struct stream_entry *entry)

@@ -11,6 +11,7 @@
 struct record {
 	char *id;	/* container id; NULL: unknown */
 	bool restart;	/* agentd, not the engine, starts the container after a reboot */
+	bool resumed;	/* the last command for the instance was a resume */
 	bool saved;	/* the name is in the file */
 	bool uncertain; /* an unanswered request may have created the container, or still may */
 	bool used;	/* this process has requested the container and not removed it */
@@ -51,7 +52,7 @@ void records_free(struct records *records)
 
 static json_t *encode(const struct records *records)
 {
-	json_t *containers = json_object(), *restart = json_array();
+	json_t *containers = json_object(), *restart = json_array(), *resumed = json_array();
 
 	for (struct map_item *i = NULL; (i = map_next(&records->map, i));) {
 		const struct record *record = i->value;
@@ -59,10 +60,12 @@ static json_t *encode(const struct records *records)
 		json_object_set_new(containers, i->key, json_string(record->id ? record->id : ""));
 		if (record->restart)
 			json_array_append_new(restart, json_string(i->key));
+		if (record->resumed)
+			json_array_append_new(resumed, json_string(i->key));
 	}
-	return json_pack("{s:s*, s:o, s:o}", "incarnation",
+	return json_pack("{s:s*, s:o, s:o, s:o}", "incarnation",
 			 records->writes ? records->incarnation : records->previous, "containers",
-			 containers, "restart", restart);
+			 containers, "restart", restart, "resumed", resumed);
 }
 
 static int save(struct records *records)
@@ -92,7 +95,7 @@ static int load(struct records *records)
 	_cleanup_free_ char *text = NULL;
 	_cleanup_json_ json_t *json = NULL;
 	const char *name;
-	json_t *id, *restart;
+	json_t *id, *listed;
 	size_t size = 0, i;
 	int r = file_read(records->path, RECORDS_MAX_BYTES, &text, &size);
 
@@ -117,11 +120,17 @@ static int load(struct records *records)
 		record->uncertain = true;
 		map_put(&records->map, name, record);
 	}
-	json_array_foreach (json_object_get(json, "restart"), i, restart) {
-		struct record *record = map_get(&records->map, json_string_value(restart));
+	json_array_foreach (json_object_get(json, "restart"), i, listed) {
+		struct record *record = map_get(&records->map, json_string_value(listed));
 
 		if (record)
 			record->restart = true;
+	}
+	json_array_foreach (json_object_get(json, "resumed"), i, listed) {
+		struct record *record = map_get(&records->map, json_string_value(listed));
+
+		if (record)
+			record->resumed = true;
 	}
 	return 0;
 }
@@ -257,6 +266,24 @@ bool records_restart(const struct records *records, const char *name)
 	const struct record *record = map_get(&records->map, name);
 
 	return record && record->restart;
+}
+
+void records_set_resumed(struct records *records, const char *name, bool resumed)
+{
+	struct record *record = map_get(&records->map, name);
+
+	if (!record || record->resumed == resumed)
+		return;
+	record->resumed = resumed;
+	if (save(records) < 0)
+		deferred_schedule(records->save);
+}
+
+bool records_resumed(const struct records *records, const char *name)
+{
+	const struct record *record = map_get(&records->map, name);
+
+	return record && record->resumed;
 }
 
 const char *records_id(const struct records *records, const char *name)

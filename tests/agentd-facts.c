@@ -400,11 +400,58 @@ static void recovered(void)
 	ask_start(&d1, "web", 0, RUNNING);
 	pass(3 * SECOND);
 	store_revert_facts();
-	store.migrations++;
-	for (struct stream_follow *follow = store.follows; follow; follow = follow->next)
-		follow->live = false;
+	store_migrate();
 	pass(3 * SECOND);
 	is_state(WEB, "ready", "the facts are stored again in a new generation, without a deploy");
+	world_end();
+}
+
+/* agentd restarts and loads the fact that `command` caused, although it has resumed the instance.
+ */
+static void resume_lost(enum subject_id command)
+{
+	static const char subject[] = "ployz.v1.facts.m1.shop";
+	_cleanup_free_ char *older = NULL;
+
+	world_with_deploy(&d1);
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(3 * SECOND);
+	ask_ref(command, &d1, WEB);
+	pass(3 * SECOND);
+	older = xstrdup(store_last(STREAM_FACTS, subject)->data);
+	ask_ref(SUBJECT_AGENT_RESUME, &d1, WEB);
+	pass(3 * SECOND);
+	write_head(&d1, false, "d1", "web/0/" WEB "/d1");
+	ask_unlock(&d1);
+	pass(3 * SECOND);
+	agentd_kill();
+	store_put(STREAM_FACTS, subject, older);
+	agentd_begin();
+	pass(10 * SECOND);
+	is_state(WEB, "ready", "an outdated fact does not take a resumed instance out of service");
+	world_end();
+}
+
+static void policy_lost(void)
+{
+	static const char subject[] = "ployz.v1.intent.policy.shop";
+	struct entry *entry;
+
+	world_with_deploy(&d1);
+	store_put(STREAM_INTENT, subject, "{\"namespace\":\"shop\",\"instances\":1}");
+	entry = store.entries;
+	store_migrate();
+	settle();
+	store_migrate();
+	settle();
+	ask_start(&d1, "web", 0, RUNNING);
+	ask_start(&d1, "web", 1, RUNNING);
+	is_answer("REFUSED", "a policy stays in effect in a new generation that has it");
+	entry->subject[0] = '?';
+	store_migrate();
+	settle();
+	ask_start(&d1, "web", 1, RUNNING);
+	is_answer("ok", "a policy is dropped in a new generation that lacks it");
 	world_end();
 }
 
@@ -772,6 +819,9 @@ int main(void)
 	lost();
 	reverted();
 	recovered();
+	resume_lost(SUBJECT_AGENT_STOP);
+	resume_lost(SUBJECT_AGENT_DRAIN);
+	policy_lost();
 	judged();
 	pre_deploy();
 	pre_deploy_endless();

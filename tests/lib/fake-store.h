@@ -32,7 +32,7 @@ static struct {
 	struct bus_request *requests;
 	struct stream_follow *follows;
 	uint64_t intent, facts; /* last sequences */
-	int64_t migrations;	/* the store's generation is one more */
+	int64_t migrations;	/* the store's generation minus 1 */
 	bool away;		/* requests wait */
 	bool lost;		/* appends are stored, and their answers lost */
 	bool full;		/* appends are refused */
@@ -222,6 +222,17 @@ static bool any_covers(char *const *filters, const char *subject)
 		if (covers(*filters, subject))
 			return true;
 	return false;
+}
+
+/* Raises the generation; every follower then reads its stream from the beginning. */
+static inline void store_migrate(void)
+{
+	store.migrations++;
+	for (struct stream_follow *follow = store.follows; follow; follow = follow->next) {
+		follow->live = false;
+		if (follow->ops->restart)
+			follow->ops->restart(follow->userdata);
+	}
 }
 
 static bool follow_answer(void)
