@@ -428,6 +428,7 @@ struct secret_input {
 	char *value; /* wiped and freed by secret_input_clear() */
 	size_t size;
 	int64_t version;
+	const struct snapshot *snapshot;
 };
 void secret_input_clear(struct secret_input *set);
 /* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code

@@ -107,9 +107,9 @@ static void on_set(const struct failure *failure, void *answer, void *userdata)
 	session_end(ctl, EXIT_DONE);
 }
 
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+static void send_version(const struct secret_input *set)
 {
-	const struct secret_input *set = userdata;
+	const struct snapshot *snapshot = set->snapshot;
 	const struct secret_about about = { set->ns, set->name, set->version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
 	_cleanup_free_ char *sealed = secret_seal(&about, set->value, set->size, &key);
@@ -135,6 +135,40 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	for (size_t i = 0; i < request.n_recipients; i++)
 		codec_clear(&recipient_schema, &request.recipients[i]);
 	free(request.recipients);
+}
+
+/* A recovery can lose a version that the running instances use. If its number were assigned again,
+ * the next deploy would consider them unchanged, and they would keep the old value. */
+static void on_release(const struct failure *failure, const struct stream_entry *entry,
+		       void *userdata)
+{
+	struct secret_input *set = userdata;
+	_cleanup_(release_freep) struct release *release = NULL;
+
+	if (failure) {
+		session_fail(set->ctl, failure);
+		return;
+	}
+	/* A release that was dropped or cannot be decoded must not prevent a rotation. */
+	if (entry)
+		codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&release, NULL);
+	if (release && release->manifest && streq(release->ns, set->ns))
+		set->version = MAX2(set->version, secret_pinned(release->manifest, set->name) + 1);
+	send_version(set);
+}
+
+static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+{
+	struct secret_input *set = userdata;
+	const struct snapshot_head *found = snapshot_head(snapshot, set->ns);
+
+	set->snapshot = snapshot;
+	if (found && found->head->release)
+		stream_at(set->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS,
+			  (uint64_t)found->head->release, REQUEST_USEC, on_release, set, NULL);
+	else
+		send_version(set);
 }
 
 static void on_before(struct secret **secrets, size_t count, void *userdata)

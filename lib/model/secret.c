@@ -151,6 +151,17 @@ const struct recipient *secret_recipient(const struct secret_version *version, c
 	return NULL;
 }
 
+int64_t secret_pinned(const struct manifest *manifest, const char *name)
+{
+	int64_t highest = 0;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL; (at = service_secret(&manifest->services[i], at));)
+			if (streq(at->secret, name))
+				highest = MAX2(highest, at->version);
+	return highest;
+}
+
 int secret_choose(struct manifest *manifest, const char *name, const struct secret *secret,
 		  struct failure *failure)
 {
@@ -231,7 +242,7 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 
 	/* The ciphertext is bound to the version number, so the value cannot be stored under
 	 * another number. */
-	if (set->version != secret->last + 1)
+	if (set->version <= secret->last)
 		return failure_set(failure, FAILURE_STALE, "repeat the command",
 				   "cannot store version %lld of secret %s/%s: the secret has "
 				   "changed, and its next version is %lld",

@@ -80,6 +80,8 @@ char *recipient_operator(const char *machine);
  * version. */
 const struct secret_version *secret_version(const struct secret *secret, int64_t version);
 const struct recipient *secret_recipient(const struct secret_version *version, const char *to);
+/* Returns the highest version of the secret that the manifest refers to, or 0. */
+int64_t secret_pinned(const struct manifest *manifest, const char *name);
 /* Finds the manifest's references to a secret, pins unversioned references to the latest version,
  * and checks that explicit versions exist. `secret` is NULL if the store has no secret of this
  * name. Returns 0, or a negative errno with `failure` set. */

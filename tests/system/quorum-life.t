@@ -165,26 +165,34 @@ mirrors() {
 	case_end 'a recovery takes the freshest mirror; the old store and a mirror that is ahead return' may-lose
 }
 
-# m2's mirrors have the last head, but not the facts of its instances. The gateways must serve without another deploy.
+# m2's mirrors have the last head, but neither the facts of its instances nor their secret. The gateways must serve
+# without another deploy.
 older_facts() {
 	quorum_lab 3 m3
 	within 60 mirror_beyond m2 "$(sequence)"
-	facts=$(find "$lab/m2/state/bus" -path '*/streams/PLOYZ_FACTS')
-	cp -a "$facts" "$work/older-facts"
-	next_deploy m3
+	streams=$(dirname "$(find "$lab/m2/state/bus" -path '*/streams/PLOYZ_FACTS')")
+	mkdir "$work/older"
+	cp -a "$streams/PLOYZ_FACTS" "$streams/PLOYZ_SECRETS" "$work/older"
+	echo value >"$work/value"
+	must m3 secret set shop/db --file "$work/value"
+	manifest_next "$work/mid.yaml"
+	echo '    env: {PASSWORD: {secret: db}}' >>"$work/mid.yaml"
+	must m3 deploy -f "$work/mid.yaml"
 	case_begin
 	within 60 mirror_beyond m2 "$(sequence)"
 	for member in m1 m2; do
 		fault kill $member
 		within 10 eval "! boot_pid $member"
 	done
-	rm -r "$facts"
-	mv "$work/older-facts" "$facts"
+	rm -r "$streams/PLOYZ_FACTS" "$streams/PLOYZ_SECRETS"
+	mv "$work"/older/* "$streams"
 	fault start m2
 	eventually m2 recover --from m2 --yes
 	fault start m1
 	expect_seats m2
 	becomes_whole 45
+	must m3 secret set shop/db --file "$work/value"
+	grep -q 'version 2 stored' "$work/must.out" || wrong "a lost version is assigned again: $(cat "$work/must.out")"
 	case_end 'a recovery loses the facts of the running instances, and traffic continues' may-lose
 }
 
