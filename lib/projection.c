@@ -15,7 +15,7 @@
 #define MIRROR_RETRY_USEC 5000000ull
 #define PROBE_USEC 1000000ull /* time limit for one answer from the local bus */
 #define EXPECT_USEC 250000ull /* how long projection_expect() waits */
-/* How long agentd may need to reach a new store and send its facts again. */
+/* Time allowed for agentd to reach a new store and send its facts again. */
 #define WITHHOLD_USEC 60000000ull
 
 /* The entry last delivered to the reader for a subject. */
@@ -187,8 +187,8 @@ static void hand_over(struct part *part, const char *subject, const struct pendi
 }
 
 /* A recovered store can lack the latest facts of a machine although it has the head that depends on
- * them. Going back to its older facts would take running instances out of service until agentd has
- * sent the facts again, so the reader keeps its newer ones for up to WITHHOLD_USEC. */
+ * them. Going back to the store's older facts would take running instances out of service until
+ * agentd has sent the facts again, so the reader keeps its newer ones for up to WITHHOLD_USEC. */
 static bool withholds(const struct part *part, const char *subject, const struct pending *entry)
 {
 	const struct item *item = map_get(&part->items, subject);
@@ -212,7 +212,7 @@ static void replace(struct part *part, const char *subject, const struct pending
 	*copy = *entry;
 	copy->data = entry->data ? xmemdup(entry->data, entry->size) : NULL;
 	pending_free(map_put(&part->withheld, subject, copy));
-	timer_arm(part->projection->withhold_timer, WITHHOLD_USEC);
+	timer_arm_within(part->projection->withhold_timer, WITHHOLD_USEC);
 }
 
 static void on_withheld(void *userdata)

@@ -10,9 +10,8 @@
 struct projection;
 struct projection_ops {
 	/* Reports the subject's new last entry. `data` is borrowed and NUL-terminated; it is NULL
-	 * if the subject no longer has an entry. If a new generation of the store lacks the latest
-	 * facts of some instances, the older ones are reported only after 60 s without a new entry.
-	 */
+	 * if the subject no longer has an entry. If a new generation has older instance facts or
+	 * none, that is reported only after 60 s, unless a new entry arrives first. */
 	void (*entry)(const char *subject, uint64_t sequence, const char *data, size_t size,
 		      void *userdata);
 	/* All entries up to `applied` have been delivered; called when a load is complete and then

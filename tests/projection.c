@@ -526,7 +526,7 @@ static void test_lost_facts(void)
 	store_pass(S(40));
 	ok(told(""), "the other facts are kept for 60 s");
 	store_pass(S(30));
-	ok(told("fb=1! [2 1 2] "), "then the store's state applies, but only to those facts");
+	ok(told("fb=1! [2 1 2] "), "then only those facts revert to the store's state");
 	end();
 
 	lose_facts();

@@ -83,9 +83,9 @@ static size_t series_length(const char *version)
 }
 
 /* Returns a machine in `quorum` whose nats-server has a different major or minor version, or NULL.
- * Such servers replicate the streams that they already have, but cannot add a replica: 2.10 and
- * 2.15 reassign streams in different ways, and an empty 2.15 replica does not catch up with a 2.10
- * leader. */
+ * Servers of different series replicate the streams that they already have, but cannot add a
+ * replica: 2.10 and 2.15 reassign streams in different ways, and an empty 2.15 replica does not
+ * catch up with a 2.10 leader. */
 static const struct probed_machine *other_series(const struct quorum_plan *plan,
 						 const struct quorum *quorum,
 						 const struct store_probe *probe)
@@ -358,8 +358,7 @@ static int require_one_series(struct choice *choice)
 	if (!other)
 		return 0;
 	return refuse(choice, FAILURE_REFUSED,
-		      "install the same version on both machines, or run `ployzctl quorum set 1` "
-		      "first",
+		      "install the same version of nats-server on both machines",
 		      "machine %s runs nats-server %s, but machine %s runs %s", view->name,
 		      view->probe->nats_version, other->name, other->probe->nats_version);
 }

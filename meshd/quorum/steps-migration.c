@@ -35,7 +35,7 @@ static bool is_large(const struct poll *poll)
  * streams of a small store are restored with all their replicas; see judge_reopened(). The streams
  * of a large store are always restored with one replica, so that their leaders are known.
  *
- * Every stream on several stores must be updated once after its restore. Until then, the 2.15
+ * Every replicated stream must be updated once after its restore. Until then, the 2.15
  * server that restored it ignores reassignments by a meta leader that joined later, so a store
  * could not be replaced. */
 static void choose_loading(struct change *change, bool unpacks)
