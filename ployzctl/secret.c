@@ -8,6 +8,8 @@
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
+/* More versions of one secret than a recovery can plausibly lose. */
+#define VERSIONS_SKIPPED 1000
 
 /* Splits `NS/NAME` in place; the results point into `word`. Returns 0, or an exit code after
  * printing an error. */
@@ -137,6 +139,20 @@ static void send_version(const struct secret_input *set)
 	free(request.recipients);
 }
 
+/* Returns the head's release, which the caller frees, or NULL if `entry` is not that release. A
+ * store that has lost manifests reuses their sequences. */
+static struct release *committed_release(const struct head *head, const struct stream_entry *entry)
+{
+	_cleanup_(release_freep) struct release *release = NULL;
+	_cleanup_free_ char *hash = NULL;
+
+	if (!entry || codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT,
+				  (void **)&release, NULL) < 0)
+		return NULL;
+	hash = manifest_hash(release->manifest);
+	return streq(hash, head->hash) ? steal(release) : NULL;
+}
+
 /* A recovery can lose a version that the running instances use. If its number were assigned again,
  * the next deploy would consider them unchanged, and they would keep the old value. */
 static void on_release(const struct failure *failure, const struct stream_entry *entry,
@@ -149,12 +165,11 @@ static void on_release(const struct failure *failure, const struct stream_entry 
 		session_fail(set->ctl, failure);
 		return;
 	}
-	/* A release that was dropped or cannot be decoded must not prevent a rotation. */
-	if (entry)
-		codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT,
-			    (void **)&release, NULL);
-	if (release && release->manifest && streq(release->ns, set->ns))
+	release = committed_release(snapshot_head(set->snapshot, set->ns)->head, entry);
+	if (release)
 		set->version = MAX2(set->version, secret_pinned(release->manifest, set->name) + 1);
+	else
+		set->version += VERSIONS_SKIPPED;
 	send_version(set);
 }
 

@@ -165,14 +165,16 @@ mirrors() {
 	case_end 'a recovery takes the freshest mirror; the old store and a mirror that is ahead return' may-lose
 }
 
-# m2's mirrors have the last head, but neither the facts of its instances nor their secret. The gateways must serve
-# without another deploy.
-older_facts() {
+# older_mirrors VERSION STREAM…: m2's mirrors have the last head, but these streams are from before its deploy. The
+# gateways must serve without another deploy, and the lost secret must continue with this version.
+older_mirrors() {
+	next_version=$1
+	shift
 	quorum_lab 3 m3
 	within 60 mirror_beyond m2 "$(sequence)"
 	streams=$(dirname "$(find "$lab/m2/state/bus" -path '*/streams/PLOYZ_FACTS')")
-	mkdir "$work/older"
-	cp -a "$streams/PLOYZ_FACTS" "$streams/PLOYZ_SECRETS" "$work/older"
+	mkdir -p "$work/older"
+	(cd "$streams" && cp -a "$@" "$work/older")
 	echo value >"$work/value"
 	must m3 secret set shop/db --file "$work/value"
 	manifest_next "$work/mid.yaml"
@@ -184,7 +186,7 @@ older_facts() {
 		fault kill $member
 		within 10 eval "! boot_pid $member"
 	done
-	rm -r "$streams/PLOYZ_FACTS" "$streams/PLOYZ_SECRETS"
+	(cd "$streams" && rm -r "$@")
 	mv "$work"/older/* "$streams"
 	fault start m2
 	eventually m2 recover --from m2 --yes
@@ -192,8 +194,14 @@ older_facts() {
 	expect_seats m2
 	becomes_whole 45
 	must m3 secret set shop/db --file "$work/value"
-	grep -q 'version 2 stored' "$work/must.out" || wrong "a lost version is assigned again: $(cat "$work/must.out")"
-	case_end 'a recovery loses the facts of the running instances, and traffic continues' may-lose
+	grep -q "version $next_version stored" "$work/must.out" || wrong "the secret has another version: $(cat "$work/must.out")"
+	case_end "a recovery loses the last entries of $*, and traffic continues" may-lose
+}
+older_facts() {
+	older_mirrors 2 PLOYZ_FACTS PLOYZ_SECRETS
+}
+older_manifests() {
+	older_mirrors 1001 PLOYZ_MANIFESTS PLOYZ_SECRETS
 }
 
 reports() {
@@ -386,7 +394,7 @@ upgrade() {
 case ${FAULTS-}:$version in
 :2.10.27) stories=down_and_up ;;
 :*) stories='mirrors older_facts' ;;
-*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors older_facts recovered_twice first_entries first_entries_large disks half_restored large replaced two_issuers upgrade' ;;
+*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors older_facts older_manifests recovered_twice first_entries first_entries_large disks half_restored large replaced two_issuers upgrade' ;;
 *) stories='down_and_up minority away mirrors older_facts first_entries first_entries_large disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do
