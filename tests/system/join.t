@@ -33,8 +33,9 @@ is "$(grep -rlF -e "$secret" -e "$token" "$work")" '' 'the secret of the token i
 machine_start 2
 ok 'it starts' within 30 machine_says 2 ': ready' || diag "$(tail -n 20 "$work/2/meshd.log" "$work/2/nats.log")"
 ok 'and is active' within 10 is_active 2
-ok 'it reaches the first machine over the mesh' within 10 machine_says 2 'machine web-01 is reachable'
-ok 'and the first one reaches it' within 10 says 'machine web is reachable'
+# meshd logs the id of a machine that answers before its name is known.
+ok 'it reaches the first machine over the mesh' within 10 machine_says 2 "machine (web-01|$machine) is reachable"
+ok 'and the first one reaches it' within 10 says "machine (web|$(id_of 2)) is reachable"
 like "$(BUS_SIGN=$credentials/operator.conf at 2 bus nats://127.0.0.1:10422 \
 	"operator:$(sed -n 's/^password = //p' "$work/2/etc/credentials/operator.conf")" \
 	last PLOYZ_INTENT "ployz.v1.intent.member.$machine")" '"name":"web-01"' 'its users read the store'
@@ -62,7 +63,7 @@ machine_start 3
 machine_start 4
 for i in 3 4; do
 	ok "machine $i is active" within 30 is_active $i
-	ok 'and reaches the second one, which has no store' within 20 machine_says $i 'machine web is reachable'
+	ok 'and reaches the second one, which has no store' within 20 machine_says $i "machine (web|$(id_of 2)) is reachable"
 done
 
 # --- a token that another machine has used
