@@ -102,7 +102,8 @@ is "$(lines '^gone')" 2 'nothing more is dropped'
 ok 'its generation is raised' streams_make 1 second 3
 ok 'then it is taken' within 10 printed '^settled 3 6 0'
 is "$(lines "^entry $member.n")" 6 'with its entries'
-is "$(lines '^gone')" 9 'and without those of the old one'
+is "$(lines "^gone $member")" 8 'and without those of the old one'
+is "$(lines '^gone ployz.v1.facts')" 0 'but the facts of instances are kept until agentd has had time to send them again'
 
 # A lower generation.
 store_kill
