@@ -27,19 +27,6 @@ void abort_free(struct aborts *aborts)
 	free(aborts);
 }
 
-static bool is_out_of_service(const struct control *control)
-{
-	return control && control->want != WANT_REMOVE &&
-	       (control->fact->state == INSTANCE_STOPPED ||
-		control->fact->state == INSTANCE_DRAINING);
-}
-
-static void resume(struct control *control)
-{
-	if (is_out_of_service(control))
-		control_command(control, EVENT_RESUME, -1, NULL);
-}
-
 /* Starts an instance that should be running. Its fact may show it as resumed even though the
  * previous agentd process exited before starting it. */
 static void start_again(struct control *control)
@@ -96,7 +83,7 @@ static void stop_candidate(struct control *control, _unused_ const struct stoppe
  * removes all other candidates. */
 static void remove_candidate(struct control *control, _unused_ const struct stopped *stopped)
 {
-	if (is_out_of_service(control))
+	if (control_is_out_of_service(control))
 		control_command(control, EVENT_REMOVE, -1, NULL);
 }
 
@@ -115,7 +102,7 @@ static void reverse(struct agentd *agentd, const struct lock *lock, const struct
 		if (streq(other->fact->ns, lock->ns) &&
 		    aborting_is_candidate(stopped, other->fact) &&
 		    head_instance(seen->head, other->fact->id, NULL))
-			resume(other);
+			control_resume(other);
 	}
 }
 
@@ -130,15 +117,15 @@ static void execute(struct agentd *agentd, const struct lock *lock, const struct
 		break;
 	case ABORTING_RESTORE:
 		each_conflicting(agentd, lock, stopped, stop_candidate);
-		resume(control_get(agentd, stopped->instance));
+		control_resume(control_get(agentd, stopped->instance));
 		break;
 	case ABORTING_RESTORE_ONLY:
-		resume(control_get(agentd, stopped->instance));
+		control_resume(control_get(agentd, stopped->instance));
 		break;
 	case ABORTING_RESTORE_AND_REMOVE:
 		each_conflicting(agentd, lock, stopped, stop_candidate);
 		each_conflicting(agentd, lock, stopped, remove_candidate);
-		resume(control_get(agentd, stopped->instance));
+		control_resume(control_get(agentd, stopped->instance));
 		break;
 	case ABORTING_REMOVE:
 		each_conflicting(agentd, lock, stopped, remove_candidate);
@@ -344,8 +331,8 @@ static bool is_stored(const struct control *control)
 
 static bool is_restored(const struct control *control)
 {
-	return !control ||
-	       (!is_out_of_service(control) && !control->start_wanted && is_stored(control));
+	return !control || (!control_is_out_of_service(control) && !control->start_wanted &&
+			    is_stored(control));
 }
 
 static bool candidates_gone(const struct agentd *agentd, const struct lock *lock,
@@ -356,7 +343,7 @@ static bool candidates_gone(const struct agentd *agentd, const struct lock *lock
 
 		if (streq(other->fact->ns, lock->ns) &&
 		    aborting_is_candidate(stopped, other->fact) &&
-		    (is_out_of_service(other) || other->want == WANT_REMOVE))
+		    (control_is_out_of_service(other) || other->want == WANT_REMOVE))
 			return false;
 	}
 	return true;
@@ -460,7 +447,8 @@ static void start_candidates(const struct agentd *agentd, const struct lock *loc
 		struct control *other = i->value;
 
 		if (streq(other->fact->ns, lock->ns) &&
-		    aborting_is_candidate(stopped, other->fact) && !is_out_of_service(other))
+		    aborting_is_candidate(stopped, other->fact) &&
+		    !control_is_out_of_service(other))
 			start_again(other);
 	}
 }

@@ -105,11 +105,8 @@ static void reconcile(struct control *control)
  * the instance, or leave it out of service. */
 static void resume_again(struct control *control)
 {
-	const struct instance *fact = control->fact;
-
-	if ((fact->state == INSTANCE_STOPPED || fact->state == INSTANCE_DRAINING) &&
-	    records_resumed(control->agentd->records, fact->id))
-		control_command(control, EVENT_RESUME, -1, NULL);
+	if (records_resumed(control->agentd->records, control->fact->id))
+		control_resume(control);
 }
 
 /* Removes the start requests and files of instances that ended while agentd was not running. */

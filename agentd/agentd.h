@@ -546,6 +546,10 @@ void control_order(struct control *control, const struct agent_start *order);
  * is kept. */
 bool control_command(struct control *control, enum event event, int64_t grace_ms,
 		     const char *subscriber);
+/* Whether the instance is draining or stopped, and is not being removed. `control` may be NULL. */
+bool control_is_out_of_service(const struct control *control);
+/* Resumes the instance if it is out of service. `control` may be NULL. */
+void control_resume(struct control *control);
 /* Whether this exit may be an OOM kill that only an inspection can reveal. */
 bool control_may_hide_oom(const struct control *control, int64_t exit_code);
 /* Handles the engine's OOM event, which may arrive before or after the exit event. */

@@ -565,6 +565,19 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	return control_event(control, event, NULL);
 }
 
+bool control_is_out_of_service(const struct control *control)
+{
+	return control && control->want != WANT_REMOVE &&
+	       (control->fact->state == INSTANCE_STOPPED ||
+		control->fact->state == INSTANCE_DRAINING);
+}
+
+void control_resume(struct control *control)
+{
+	if (control_is_out_of_service(control))
+		control_command(control, EVENT_RESUME, -1, NULL);
+}
+
 void control_next(struct control *control)
 {
 	if (control->request)
