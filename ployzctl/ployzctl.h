@@ -344,6 +344,10 @@ void *snapshot_decode(const struct codec_schema *schema, const struct stream_ent
 /* Like snapshot_read, but falls back to the local mirrors if the store does not answer within
  * `usec`. */
 void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata);
+/* Whether requests to `machine` have no responder because the store is unreachable: requests to
+ * other machines pass through the store. */
+bool snapshot_is_cut_off(const struct ployzctl *ctl, const struct snapshot *snapshot,
+			 const char *machine);
 /* These lookups return a pointer into the snapshot, or NULL if there is no match. */
 const struct snapshot_head *snapshot_head(const struct snapshot *snapshot, const char *ns);
 const struct instance *snapshot_instance(const struct snapshot *snapshot, const char *machine,

@@ -210,12 +210,11 @@ static void finish(struct listing *listing)
 	session_end(listing->ctl, listing->code);
 }
 
-/* Requests to other machines pass through the store, so without it they have no responder. */
 static const char *failure_reason(const struct listing *listing, const char *machine,
 				  const struct failure *failure)
 {
-	if (failure->code == FAILURE_UNREACHABLE && listing->snapshot->mirror &&
-	    !streq(machine, listing->ctl->local))
+	if (failure->code == FAILURE_UNREACHABLE &&
+	    snapshot_is_cut_off(listing->ctl, listing->snapshot, machine))
 		return "the store is unreachable";
 	return failure->message;
 }

@@ -210,6 +210,12 @@ void snapshot_read(struct ployzctl *ctl, snapshot_fn fn, void *userdata)
 	snapshot_read_within(ctl, REQUEST_USEC, fn, userdata);
 }
 
+bool snapshot_is_cut_off(const struct ployzctl *ctl, const struct snapshot *snapshot,
+			 const char *machine)
+{
+	return snapshot->mirror && !streq(machine, ctl->local);
+}
+
 const struct snapshot_head *snapshot_head(const struct snapshot *snapshot, const char *ns)
 {
 	for (size_t i = 0; i < snapshot->n_heads; i++)

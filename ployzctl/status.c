@@ -109,12 +109,11 @@ struct question {
 	size_t index; /* index into `observed`, which may be reallocated while requests are sent */
 };
 
-/* Requests to other machines pass through the store, so without it they have no responder. */
 static const char *error_text(const struct status *status, const char *machine, int error)
 {
 	if (error != -EHOSTUNREACH)
 		return error == -ETIMEDOUT ? "does not answer" : strerror(-error);
-	if (status->snapshot->mirror && !streq(machine, status->ctl->local))
+	if (snapshot_is_cut_off(status->ctl, status->snapshot, machine))
 		return "unknown (the store is unreachable)";
 	return "not running";
 }
