@@ -411,11 +411,12 @@ static void test_gate(void)
 	store_pass(S(1));
 	ok(told(""), "nor what follows");
 	intent->generation = facts->generation = 2;
-	store_pass(S(91));
+	store_pass(S(31));
 	ok(projection_is_live(projection) && strstr(seen.text, "a=0!") &&
-		   strstr(seen.text, "fa=4older") && strstr(seen.text, "fb=4!") &&
-		   strstr(seen.text, "[2 0 4]"),
+		   strstr(seen.text, "fa=4older") && strstr(seen.text, "[2 0 4]"),
 	   "until the whole store is accepted");
+	store_pass(S(60));
+	ok(strstr(seen.text, "fb=4!"), "the facts that it lacks are dropped 60 s later");
 	end();
 }
 
