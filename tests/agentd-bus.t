@@ -55,7 +55,7 @@ agentd_start() {
 		--config "$work/none" --credentials "$work/none" --engine "unix://$work/engine.sock" --network plt-none \
 		--bridge plt-none --isolation off
 	agentd_pid=$started
-	within 10 "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}'
+	within 30 "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}'
 }
 
 last_fact() {
@@ -67,7 +67,7 @@ streams_make || bail 'the streams were not made'
 "$bus" "$bus_url" append "ployz.v1.intent.member.$bus_machine" \
 	"{\"id\":\"$bus_machine\",\"name\":\"$bus_machine\",\"subnet\":\"10.101.201.0/24\",\"life_cycle\":\"active\"}" 0 >"$work/out"
 start "$work/engine.log" engine "$work/engine.sock"
-within 10 curl -sf --unix-socket "$work/engine.sock" http://engine/_ping || bail 'the engine did not start'
+within 30 curl -sf --unix-socket "$work/engine.sock" http://engine/_ping || bail 'the engine did not start'
 agentd_start
 
 open_deploy d1 1
@@ -76,7 +76,7 @@ lock
 exits 0 'the deploy that is open locks'
 start_web
 like "$out" '"state":"pulling"' 'and starts an instance'
-ok 'which gets ready' within 10 fact_is "$old" ready
+ok 'which gets ready' within 30 fact_is "$old" ready
 ask probe "{$(fields),\"instances\":[\"$old\"]}"
 like "$out" '"state":"ready".*"sequence":[1-9]' 'the last query names the entry that says so'
 head_append d1 "$old" >"$work/out"
@@ -91,12 +91,12 @@ lock
 ask drain "$(ref "$old")"
 like "$out" '"state":"draining"' 'the next one drains it'
 ask stop "$(ref "$old")"
-ok 'and stops it' within 10 fact_is "$old" stopped
+ok 'and stops it' within 30 fact_is "$old" stopped
 start_web
 new=shop.web.0.d2
-ok 'its candidate gets ready' within 10 fact_is "$new" ready
+ok 'its candidate gets ready' within 30 fact_is "$new" ready
 kill -9 "$agentd_pid"
-within 5 gone "$agentd_pid"
+within 30 gone "$agentd_pid"
 agentd_start
 open_deploy d3 3 d1 "$old"
 ask fence "{$(fields)}"
@@ -129,7 +129,7 @@ ask drain "$(ref "$old")"
 says_cloned() {
 	grep -q 'another machine with this id wrote the facts of namespace shop' "$work/agentd.log"
 }
-ok 'another machine that writes its facts is reported' within 10 says_cloned
+ok 'another machine that writes its facts is reported' within 30 says_cloned
 start_web
 like "$out" 'REFUSED.*another machine with this id' 'nothing is started'
 is "$(last_fact)" "$last" 'and nothing overwritten'

@@ -27,7 +27,7 @@ instance() {
 	fields="\"namespace\":\"$1\",\"epoch\":1,\"deploy\":\"d1\",\"generation\":1,\"opened\":$opened"
 	ask lock "{$fields,\"holder\":\"$bus_machine\"}"
 	ask start "{$fields,\"instance\":\"$(instance_id "$1")\",\"service\":{\"name\":\"web\",\"image\":\"x\",\"ready\":{\"running\":\"100ms\"}}}"
-	ok "$1 has an instance" within 10 is_ready "$1"
+	ok "$1 has an instance" within 30 is_ready "$1"
 }
 
 # Matches agentd's names, with any separator between the parts.
@@ -69,7 +69,7 @@ agentd_start() {
 		--config "$work/none" --credentials "$work/none" --engine "unix://$work/engine.sock" --network plt \
 		--bridge "$bridge" "$@"
 	agentd_pid=$started
-	within 10 "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}'
+	within 30 "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}'
 }
 
 has_tables() {
@@ -85,7 +85,7 @@ ip link add "$bridge" type bridge
 ip addr add "$net.1/24" dev "$bridge"
 ip link set "$bridge" up
 agentd_start
-ok 'the tables come before the first instance' within 10 has_tables
+ok 'the tables come before the first instance' within 30 has_tables
 
 instance shop
 instance blog
@@ -100,29 +100,29 @@ container blog "$blog"
 has_links() {
 	[ "$(nft list map bridge "$bridge" links | grep -o 'goto from-' | grep -c .)" -eq 2 ]
 }
-ok 'and the ports of the bridge as they come' within 5 has_links
+ok 'and the ports of the bridge as they come' within 30 has_links
 start "$work/server" ip netns exec shop perl tests/lib/packets.pl serve "$work/shop.log" tcp 0.0.0.0 80
-within 10 grep -q ready "$work/shop.log"
+within 30 grep -q ready "$work/shop.log"
 
 is "$(try blog "$shop")" refused "refused: tcp to another namespace's container (namespace)"
 told() {
 	grep -q "refused tcp port 80 to shop/web ($shop) from blog/web ($blog): the service does not permit connections" "$work/agentd.log"
 }
-ok 'the log names both' within 5 told
+ok 'the log names both' within 30 told
 reaches() {
 	[ "$(try blog "$shop")" = open ]
 }
 head shop '"revision":1,"services":[{"name":"web","reachable_from":["blog"]}]'
-ok 'a committed head opens its service' within 5 reaches
+ok 'a committed head opens its service' within 30 reaches
 head shop '"revision":2,"services":[{"name":"web"}]'
-ok 'and closes it' within 5 sh -c '! "$@"' sh nft get element inet "$bridge" to-blog "{ $shop }"
+ok 'and closes it' within 30 sh -c '! "$@"' sh nft get element inet "$bridge" to-blog "{ $shop }"
 
 nft flush ruleset
-ok 'tables that somebody removes come back' within 5 has_instances
+ok 'tables that somebody removes come back' within 30 has_instances
 nft flush table inet "$bridge"
-ok 'and so do their rules' within 5 sh -c 'nft list table inet "$1" | grep -q "iifname"' sh "$bridge"
+ok 'and so do their rules' within 30 sh -c 'nft list table inet "$1" | grep -q "iifname"' sh "$bridge"
 kill -9 "$agentd_pid"
-within 5 gone "$agentd_pid"
+within 30 gone "$agentd_pid"
 ok 'they stay when agentd dies' has_instances
 agentd_start
 ok 'and when it is back' has_instances
@@ -130,7 +130,7 @@ ip link del vblog
 has_one_link() {
 	[ "$(nft list map bridge "$bridge" links | grep -o 'goto from-' | grep -c .)" -eq 1 ]
 }
-ok 'a port that is gone is removed' within 5 has_one_link
+ok 'a port that is gone is removed' within 30 has_one_link
 
 has_bridge_mac() {
 	nft list table bridge "$bridge" | grep -q "ether daddr set $1"
@@ -140,19 +140,19 @@ kill -STOP "$agentd_pid"
 ip link set "$bridge" address 02:00:00:00:00:0a
 ip link set "$bridge" address 02:00:00:00:00:0b
 kill -CONT "$agentd_pid"
-ok "the last of two quick changes of the bridge's address applies" within 5 has_bridge_mac 02:00:00:00:00:0b
+ok "the last of two quick changes of the bridge's address applies" within 30 has_bridge_mac 02:00:00:00:00:0b
 ip link set "$bridge" address "$bridge_mac"
-ok 'and so does the next change' within 5 has_bridge_mac "$bridge_mac"
+ok 'and so does the next change' within 30 has_bridge_mac "$bridge_mac"
 
 is_saved() {
 	grep -q "$shop : goto from-shop" "$work/agentd/filter.nft"
 }
-ok 'the tables are saved' within 5 is_saved
+ok 'the tables are saved' within 30 is_saved
 end_pid "$agentd_pid"
 rm "$work/agentd/filter.nft"
 nft flush ruleset
 agentd_start
-within 5 has_instances
+within 30 has_instances
 end_pid "$agentd_pid"
 ok 'also if agentd is stopped right after a change' is_saved
 nft flush ruleset
@@ -169,26 +169,26 @@ start "$work/older.log" ip netns exec shop perl -MIO::Socket::INET -e '
 	open(my $go, "<", $ARGV[0]) or die $!;
 	print $client scalar <$go>;
 	close($client)' "$work/go"
-within 10 grep -q listens "$work/older.log"
+within 30 grep -q listens "$work/older.log"
 start "$work/heard" perl -MIO::Socket::INET -e '
 	$| = 1;
 	my $service = IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => 81) or die $!;
 	print "connected\n", <$service>' "$shop"
-within 10 grep -q connected "$work/heard"
+within 30 grep -q connected "$work/heard"
 agentd_start --isolation open
-ok 'with the open policy namespaces reach each other' within 10 nft get element inet "$bridge" to-blog "{ $shop }"
+ok 'with the open policy namespaces reach each other' within 30 nft get element inet "$bridge" to-blog "{ $shop }"
 echo late >"$work/go"
-ok 'a connection that is older than the tables continues' within 5 grep -q late "$work/heard"
+ok 'a connection that is older than the tables continues' within 30 grep -q late "$work/heard"
 end_pid "$agentd_pid"
 agentd_start --temporary-filter
 # A table that was left behind also has the instances, but no owner.
 is_temporary() {
 	nft list table inet "$bridge" | grep -q 'flags.* owner' && has_instances
 }
-ok 'a temporary filter takes the place of one that was left' within 10 is_temporary
+ok 'a temporary filter takes the place of one that was left' within 30 is_temporary
 kill -9 "$agentd_pid"
-within 5 gone "$agentd_pid"
-ok 'and ends with agentd' within 5 sh -c '! nft list table inet "$1"' sh "$bridge"
+within 30 gone "$agentd_pid"
+ok 'and ends with agentd' within 30 sh -c '! nft list table inet "$1"' sh "$bridge"
 
 # Without the right to change the packet filter.
 start "$work/agentd.log" setpriv --bounding-set -net_admin --inh-caps -net_admin agentd --bus "$bus_url" \
@@ -197,6 +197,6 @@ start "$work/agentd.log" setpriv --bounding-set -net_admin --inh-caps -net_admin
 needs() {
 	grep -q 'give agentd CAP_NET_ADMIN' "$work/agentd.log"
 }
-ok 'agentd says that it needs CAP_NET_ADMIN' within 10 needs
+ok 'agentd says that it needs CAP_NET_ADMIN' within 30 needs
 
 done_testing

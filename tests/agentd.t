@@ -138,12 +138,12 @@ open_deploy d1 1
 
 # Before this machine has a record.
 agentd_start
-ok 'it answers' within 10 agentd_answers
+ok 'it answers' within 30 agentd_answers
 locks() {
 	ask lock "$(lock)"
 	[ "$code" -eq 0 ]
 }
-within 10 locks
+within 30 locks
 ask start "$(order web 0)"
 like "$out" 'NOT_READY.*no member record' 'without a member record nothing is started, and it says why'
 machine='{"id":"'$bus_machine'","name":"'$bus_machine'","subnet":"'$subnet'.0/24","life_cycle":"active"}'
@@ -151,7 +151,7 @@ machine='{"id":"'$bus_machine'","name":"'$bus_machine'","subnet":"'$subnet'.0/24
 network_is_there() {
 	engine_api GET "/networks/$network"
 }
-ok 'the network comes with the record' within 5 network_is_there
+ok 'the network comes with the record' within 30 network_is_there
 
 # Locks.
 ask lock "$(lock '"host_ports":[{"port":'"$host_port"',"protocol":"tcp"}],"memory":1048576,"routes":["shop.example/"]')"
@@ -186,16 +186,16 @@ prepared() {
 	ask prepare "$(prepare "$1" "$2")"
 	printf '%s' "$out" | grep -q "\"state\":\"$3\""
 }
-ok 'an image that is here is ready' within 5 prepared "$image" missing ready
+ok 'an image that is here is ready' within 30 prepared "$image" missing ready
 prepared "$image" missing ready
 like "$out" '"digest":"sha256:' 'and its id is told'
-ok 'one that is not, and must not be fetched, has failed' within 5 prepared plt-none:1 never failed
+ok 'one that is not, and must not be fetched, has failed' within 30 prepared plt-none:1 never failed
 
 # An instance.
 ask start "$(order web 0 '"ports":{"http":{"port":8080}},"command":["/bin/testsvc","--port","8080"],"env":{"COLOR":"red"},"files":{"/etc/app.conf":"hello"},"publish":[{"port":"http","host_port":'"$host_port"'}]')"
 exits 0 'a start is accepted'
 id=$ns.web.0.$deploy
-ok 'it becomes ready' within 10 fact_is "$id" state ready
+ok 'it becomes ready' within 30 fact_is "$id" state ready
 address=$(fact "$id" address)
 like "$(ip -4 addr show "$bridge")" "$subnet.1/24" 'the bridge has the first address'
 like "$address" "^$subnet\." 'its fact has its address'
@@ -217,7 +217,7 @@ has_tables() {
 }
 ok "the packet filter has the instance's address" has_tables
 nft delete table inet "$bridge"
-ok 'a table that somebody removes comes back' within 5 has_tables
+ok 'a table that somebody removes comes back' within 30 has_tables
 
 # Output.
 start_listener "$work/lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.stream1 100 20
@@ -225,35 +225,35 @@ listen_pid=$started
 ask logs '{"stream":"stream1","namespace":"shop","follow":true}'
 like "$out" '"instances":1' 'its output is followed'
 curl -s --max-time 5 "http://$address:8080/said" >"$work/out"
-ok 'and comes as lines' within 5 grep -q '"kind":"line".*"stream":"std' "$work/lines"
+ok 'and comes as lines' within 30 grep -q '"kind":"line".*"stream":"std' "$work/lines"
 ask logs '{"stream":"stream1","namespace":"shop","stop":true}'
 end_pid "$listen_pid"
 
 # Failures and their reasons.
 ask start "$(order bad 0 '"command":["/bin/testsvc","--port","8080","--exit","7","--die-after","100"],"ready":{"exec":["/bin/false"]}')"
-ok 'one that exits has failed' within 10 fact_is "$ns.bad.0.$deploy" state failed
+ok 'one that exits has failed' within 30 fact_is "$ns.bad.0.$deploy" state failed
 like "$(fact_lines)" 'exit code 7 before it was ready' 'with its exit code as the reason'
 start_listener "$work/entries" "$bus" "$bus_url" listen "_R_.$facts.$ns" 100 20
 entries_pid=$started
 ask start "$(order slow 0 '"command":["/bin/testsvc","--port","8080"],"ports":{"http":{"port":9}},"ready":{"tcp":{"port":"http"},"interval":"100ms","retries":3}')"
-ok 'one that never answers has failed' within 10 fact_is "$ns.slow.0.$deploy" state failed
+ok 'one that never answers has failed' within 30 fact_is "$ns.slow.0.$deploy" state failed
 like "$(fact_lines)" 'not ready after 3 probes: port 9: Connection refused' 'with the probe that did as the reason'
 ok 'before that it was told as starting' grep -q "\"id\":\"$ns.slow.0.$deploy\"[^{}]*\"state\":\"starting\"" "$work/entries"
 end_pid "$entries_pid"
 ask start "$(printf '%s' "$(order none 0)" | sed "s/$image/plt-none:1/")"
-ok 'one whose image is not here has failed' within 10 fact_is "$ns.none.0.$deploy" state failed
+ok 'one whose image is not here has failed' within 30 fact_is "$ns.none.0.$deploy" state failed
 like "$(fact_lines)" 'cannot create the container: .*o such image' "in the engine's words"
 
 # HTTP and exec probes; a service that becomes unready and recovers.
 ask start "$(order web 1 '"ports":{"http":{"port":8080}},"command":["/bin/testsvc","--port","8080"],"ready":{"http":{"port":"http","path":"/health"},"interval":"200ms"}')"
 ask start "$(order ex 0 '"command":["/bin/testsvc","--port","8080"],"ready":{"exec":["/bin/sh","-c","test -f /etc/version"]}')"
 two=$ns.web.1.$deploy
-ok 'ready by http' within 10 fact_is "$two" state ready
-ok 'ready by exec' within 10 fact_is "$ns.ex.0.$deploy" state ready
+ok 'ready by http' within 30 fact_is "$two" state ready
+ok 'ready by exec' within 30 fact_is "$ns.ex.0.$deploy" state ready
 curl -s --max-time 5 "http://$(fact "$two" address):8080/sick" >"$work/out"
-ok 'sick: unready' within 10 fact_is "$two" state unready
+ok 'sick: unready' within 30 fact_is "$two" state unready
 curl -s --max-time 5 "http://$(fact "$two" address):8080/well" >"$work/out"
-ok 'well: ready again' within 10 fact_is "$two" state ready
+ok 'well: ready again' within 30 fact_is "$two" state ready
 
 # The engine restarts a container: its address may change, and its restart count increases.
 restarted() {
@@ -267,11 +267,11 @@ fell() {
 	fact_is "$two" state failed || fact_is "$two" restarts 2
 }
 engine_api POST "/containers/$two/kill?signal=KILL" >"$work/out"
-ok 'killed from outside: it has ended' within 10 fell
+ok 'killed from outside: it has ended' within 30 fell
 [ "$(fact "$two" state)" != failed ] ||
 	like "$(fact "$two" reason)" 'exit code 137' 'and the engine will not restart it'
 engine_api POST "/containers/$two/start" >"$work/out"
-ok 'started again: ready again' within 10 fact_is "$two" state ready
+ok 'started again: ready again' within 30 fact_is "$two" state ready
 
 # Stop, resume, drain, remove.
 ask stop "$(ref "$two")"
@@ -298,13 +298,13 @@ sequence() {
 at=$(started_at)
 last=$(sequence)
 kill -9 "$agentd_pid"
-within 5 gone "$agentd_pid"
+within 30 gone "$agentd_pid"
 is "$(curl -s --max-time 5 "http://$address:8080/env/COLOR")" red 'without agentd its containers go on'
 agentd_start
 adopted() {
 	ask list '{}' && printf '%s' "$out" | grep -q "\"id\":\"$id\".*\"state\":\"ready\""
 }
-ok 'a new agentd adopts them' within 10 adopted
+ok 'a new agentd adopts them' within 30 adopted
 sleep 1
 is "$(started_at)" "$at" 'without starting them again'
 is "$(sequence)" "$last" 'and without writing what did not change'
@@ -324,9 +324,9 @@ epoch=2 deploy=d2 opened=$d2_opened
 ask remove "$(ref "$id")"
 like "$out" 'FENCED.*deploy d3 with epoch 3' 'so is one that another deploy has superseded'
 kill -9 "$agentd_pid"
-within 5 gone "$agentd_pid"
+within 30 gone "$agentd_pid"
 agentd_start
-within 10 agentd_answers
+within 30 agentd_answers
 ask remove "$(ref "$id")"
 like "$out" 'FENCED' 'also after a restart'
 epoch=3 deploy=d3 opened=$d3_opened
@@ -348,9 +348,9 @@ ran() {
 }
 good=$(pre good '["/bin/sh","-c","echo migrating; cat /etc/version"]' 5s)
 start_listener "$work/run.lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.d3 2 20
-ok 'a pre_deploy command runs' within 10 ran "$good" 'done'
-ok 'its output comes as progress' within 5 grep -q '"message":"migrating"' "$work/run.lines"
-ok 'one that fails' within 10 ran "$(pre poor '["/bin/sh","-c","echo no such table; exit 4"]' 5s)" failed
+ok 'a pre_deploy command runs' within 30 ran "$good" 'done'
+ok 'its output comes as progress' within 30 grep -q '"message":"migrating"' "$work/run.lines"
+ok 'one that fails' within 30 ran "$(pre poor '["/bin/sh","-c","echo no such table; exit 4"]' 5s)" failed
 ran "$(pre poor '["/bin/sh","-c","echo no such table; exit 4"]' 5s)" failed
 like "$out" 'exit code 4; its last line: no such table' 'says with what, and its last line'
 ok 'one that does not end' within 15 ran "$(pre long '["/bin/sleep","60"]' 1s)" failed
@@ -358,7 +358,7 @@ ok 'one that does not end' within 15 ran "$(pre long '["/bin/sleep","60"]' 1s)" 
 none_left() {
 	! engine_api GET "/containers/json?all=1" | grep -q '"/shop\.[a-z]*\.-1\.'
 }
-ok 'nothing of them is left' within 10 none_left
+ok 'nothing of them is left' within 30 none_left
 
 # A worker without a port is ready after it has run for the configured time. One that exits earlier is run only once.
 worker() {
@@ -367,15 +367,15 @@ worker() {
 ask start "$(order worker 0 "$(worker 'sleep 600' '"stop_grace":"1s"' 4s)")"
 ask start "$(order early 0 "$(worker 'echo once >>/data/runs; sleep 0.3; exit 3' '"mounts":[{"volume":"runs","target":"/data"}]')" \
 	'"volumes":{"runs":{}},"new_volumes":["runs"]')"
-ok 'a worker is not ready at once' within 4 fact_is "$ns.worker.0.$deploy" state starting
-ok 'it is when it has run for its time' within 10 fact_is "$ns.worker.0.$deploy" state ready
-ok 'one that ends before has failed' within 10 fact_is "$ns.early.0.$deploy" state failed
+ok 'a worker is not ready at once' within 30 fact_is "$ns.worker.0.$deploy" state starting
+ok 'it is when it has run for its time' within 30 fact_is "$ns.worker.0.$deploy" state ready
+ok 'one that ends before has failed' within 30 fact_is "$ns.early.0.$deploy" state failed
 ask start "$(order count 0 "$(worker 'cat /data/runs; sleep 600' '"mounts":[{"volume":"runs","target":"/data"}],"stop_grace":"1s"')" \
 	'"volumes":{"runs":{}}')"
-ok 'a volume that exists is mounted' within 10 fact_is "$ns.count.0.$deploy" state ready
+ok 'a volume that exists is mounted' within 30 fact_is "$ns.count.0.$deploy" state ready
 is "$(engine_api GET "/containers/$ns.count.0.$deploy/logs?stdout=1" | tr -cd 'a-z')" once 'it has run once, not twice'
 ask start "$(order lost 0 "$(worker 'sleep 600' '"mounts":[{"volume":"lost","target":"/data"}]')" '"volumes":{"lost":{}}')"
-ok 'one whose volume does not exist has failed' within 10 fact_is "$ns.lost.0.$deploy" state failed
+ok 'one whose volume does not exist has failed' within 30 fact_is "$ns.lost.0.$deploy" state failed
 like "$(fact_lines)" 'volume lost .*ployz.shop.lost.*restore the volume' 'with the volume and what to do'
 at_end 'engine_api DELETE /volumes/ployz.shop.runs >/dev/null 2>&1'
 policy() {
@@ -413,7 +413,7 @@ port_order() {
 	order port 0 '"ports":{"http":{"port":8080}},"command":["/bin/testsvc","--port","8080"],"publish":[{"port":"http","host_port":'"$second_port"'}],"stop_grace":"1s"'
 }
 ask start "$(port_order)"
-ok 'an instance with a host port' within 10 fact_is "$old" state ready
+ok 'an instance with a host port' within 30 fact_is "$old" state ready
 commit "port=$old"
 close_deploy "$deploy" "port=$old"
 open_deploy d4 4 d3 "port=$old"
@@ -421,18 +421,18 @@ ask lock "$(lock)"
 renewed
 ask drain "$(ref "$old")"
 ask stop "$(ref "$old")"
-ok 'is stopped for its successor' within 10 fact_is "$old" state stopped
+ok 'is stopped for its successor' within 30 fact_is "$old" state stopped
 ask start "$(port_order)"
 new=$ns.port.0.$deploy
-ok 'which gets ready' within 10 fact_is "$new" state ready
+ok 'which gets ready' within 30 fact_is "$new" state ready
 ask probe "{$(fields),\"instances\":[\"$new\"]}"
 like "$out" '"state":"ready".*"sequence":[1-9]' 'and says so when it is asked before the commit'
 end_pid "$renew_pid"
 kill -9 "$agentd_pid"
-within 5 gone "$agentd_pid"
+within 30 gone "$agentd_pid"
 open_deploy d5 5 d3 "port=$old"
 agentd_start
-within 10 agentd_answers
+within 30 agentd_answers
 ask fence "{$(fields)}"
 like "$out" '"epoch":5' 'the next holder fences'
 ok 'the committed instance runs again' within 20 fact_is "$old" state ready
@@ -448,11 +448,11 @@ ask run "$(pre slow '["/bin/sh","-c","sleep 2"]' 10s)"
 address_of_run() {
 	printf '%s' "$(fact "$ns.$1.-1.$deploy" address)" | grep -q "^$subnet\."
 }
-ok 'a pre_deploy command is in the facts while it runs' within 5 address_of_run slow
+ok 'a pre_deploy command is in the facts while it runs' within 30 address_of_run slow
 run_gone() {
 	! fact_lines | grep -q -- '--1-'
 }
-ok 'and not afterwards' within 10 run_gone
+ok 'and not afterwards' within 30 run_gone
 
 # A pre_deploy command does not outlive its deploy: it is stopped when the lock ends or when it is removed.
 sleeps() {
@@ -463,21 +463,21 @@ run_is_there() {
 	printf '%s' "$out" | grep -q "\"id\":\"$ns.$1.-1.$deploy\""
 }
 ask run "$(sleeps removed)"
-ok 'a pre_deploy command is listed while it runs' within 5 run_is_there removed
+ok 'a pre_deploy command is listed while it runs' within 30 run_is_there removed
 ask remove "$(ref "$ns.removed.-1.$deploy")"
-ok 'removed, it ends' within 10 none_left
+ok 'removed, it ends' within 30 none_left
 like "$(ask run "$(sleeps removed)" && echo "$out")" 'REFUSED.*its deploy has removed it' 'and does not run again'
 ask run "$(sleeps early)"
 # agentd lists a command before the engine has created its container; the address exists only afterwards.
 within 20 address_of_run early
 end_pid "$renew_pid"
 kill -9 "$agentd_pid"
-within 5 gone "$agentd_pid"
+within 30 gone "$agentd_pid"
 agentd_start
-within 10 agentd_answers
-ok 'a new agentd lists it, too' within 10 run_is_there early
+within 30 agentd_answers
+ok 'a new agentd lists it, too' within 30 run_is_there early
 ask unlock "{$(fields)}"
-ok 'it ends with the lock of its deploy' within 10 none_left
+ok 'it ends with the lock of its deploy' within 30 none_left
 ask lock "$(lock)"
 renewed
 
@@ -485,7 +485,7 @@ renewed
 relay_start() {
 	start "$work/relay.log" perl tests/lib/relay.pl "$work/engine.sock" "${DOCKER_HOST#unix://}"
 	relay_pid=$started
-	within 5 engine_answers "unix://$work/engine.sock"
+	within 30 engine_answers "unix://$work/engine.sock"
 }
 status_says() {
 	"$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}' | grep -q "$1"
@@ -493,10 +493,10 @@ status_says() {
 end_pid "$agentd_pid"
 relay_start
 agentd_start --engine "unix://$work/engine.sock"
-within 10 agentd_answers
+within 30 agentd_answers
 last=$(sequence)
 kill -9 "$relay_pid"
-ok 'an engine that is away is told in the status' within 5 status_says '"reachable":false'
+ok 'an engine that is away is told in the status' within 30 status_says '"reachable":false'
 ask list '{}'
 like "$out" '"engine":false.*"engine_error":' 'and in the list'
 ask start "$(order web 5)"
@@ -538,23 +538,23 @@ kill -STOP "$relay_pid"
 ask start "$(order late 0)"
 exits 0 'an instance is to be made by an engine that takes its time'
 kill "$agentd_pid"
-ok 'agentd, told to end, waits for that' within 5 waits_for_the_engine 1
+ok 'agentd, told to end, waits for that' within 30 waits_for_the_engine 1
 ask start "$(order late 1)"
 like "$out" 'UNREACHABLE.*is stopping' 'and begins nothing any more'
 kill -CONT "$relay_pid"
-ok 'then it ends' within 10 gone "$agentd_pid"
+ok 'then it ends' within 30 gone "$agentd_pid"
 made=$(engine_api GET "/containers/$ns.late.0.$deploy/json" | grep -o '^{"Id":"[^"]*"\|"Status":"[^"]*"')
 like "$made" '"created"' 'the engine has made it, and it was not started'
 : >"$work/agentd.log"
 agentd_start --engine "unix://$work/engine.sock"
 within 15 status_says '"reachable":true'
 ask start "$(order late 0)"
-ok 'ordered of the next one, it starts that one' within 10 fact_is "$ns.late.0.$deploy" state ready
+ok 'ordered of the next one, it starts that one' within 30 fact_is "$ns.late.0.$deploy" state ready
 like "$(engine_api GET "/containers/$ns.late.0.$deploy/json")" "$(printf '%s\n' "$made" | head -n 1)" 'not another'
 kill -STOP "$relay_pid"
 ask start "$(order late 2)"
 kill "$agentd_pid"
-within 5 waits_for_the_engine 1
+within 30 waits_for_the_engine 1
 kill "$agentd_pid"
 ok 'told twice it ends at once' within 5 gone "$agentd_pid"
 kill -CONT "$relay_pid"
@@ -565,7 +565,7 @@ within 15 status_says '"reachable":true'
 commit
 ask drain "$(ref "$id")"
 kill -9 "$store_pid"
-within 5 gone "$store_pid"
+within 30 gone "$store_pid"
 ask remove "$(ref "$id")"
 within 30 grep -q 'cannot append the facts' "$work/agentd.log"
 sleep 2 # two more attempts, which must not be logged

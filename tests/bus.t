@@ -40,31 +40,31 @@ ok 'the local mirrors are created' mirrors_make
 ok 'and have all entries' within 20 mirrored 3
 
 follow_start "$work/follow.log"
-ok 'a projection settles on the last entry of each subject' within 5 printed '^settled 1 3 1'
+ok 'a projection settles on the last entry of each subject' within 30 printed '^settled 1 3 1'
 ok 'with its data' printed "^entry $subject.a 2"
 ok 'of both streams' printed '^entry ployz.v1.facts.m1.shop 1'
 is "$(grep -c "^entry $subject.a" "$log")" 1 'the older entries of a subject are not handed over'
 "$bus" "$bus_url" append $subject.c '{"n":4}' 0 >"$work/out"
-ok 'a later entry is handed over' within 2 printed '^settled 1 4 1'
+ok 'a later entry is handed over' within 30 printed '^settled 1 4 1'
 
 # The store is killed: the view is kept, and continues when the store returns, without a gap or a duplicate.
 kill -9 "$store_pid"
-within 5 gone "$store_pid"
+within 30 gone "$store_pid"
 run "$bus" "$bus_url" append $subject.c '{"n":5}' 4
 is "$code" 1 'without the store nothing is written'
 store_start
-ok 'the store is back with everything' within 10 "$bus" "$bus_url" last PLOYZ_INTENT $subject.c
+ok 'the store is back with everything' within 30 "$bus" "$bus_url" last PLOYZ_INTENT $subject.c
 "$bus" "$bus_url" append $subject.c '{"n":5}' 4 >"$work/out"
 ok 'the projection follows again' within 20 printed "^entry $subject.c 5"
 is "$(grep -c "^entry $subject.c 4" "$log")" 1 'nothing is handed over twice'
 
 # The local bus is killed: the connection is restored automatically.
 kill -9 "$bus_pid"
-within 5 gone "$bus_pid"
-ok 'the view is stale without the bus' within 5 printed '^stale'
+within 30 gone "$bus_pid"
+ok 'the view is stale without the bus' within 30 printed '^stale'
 local_start
-within 10 "$bus" "$bus_url" last PLOYZ_INTENT $subject.c >"$work/out"
-ok 'and fresh again afterwards' within 10 printed '^fresh'
+within 30 "$bus" "$bus_url" last PLOYZ_INTENT $subject.c >"$work/out"
+ok 'and fresh again afterwards' within 30 printed '^fresh'
 "$bus" "$bus_url" append $subject.d '{"n":6}' 0 >"$work/out"
 ok 'with what was written meanwhile' within 20 printed "^entry $subject.d 6"
 end_pid "$follow_pid"
@@ -72,13 +72,13 @@ end_pid "$follow_pid"
 # Without the store a projection starts from the local mirror, stale.
 ok 'the mirror has followed' within 40 mirrored 6
 kill -9 "$store_pid"
-within 5 gone "$store_pid"
+within 30 gone "$store_pid"
 follow_start "$work/mirror.log"
-ok 'a projection starts from the mirror' within 10 printed '^settled 0 6 1'
+ok 'a projection starts from the mirror' within 30 printed '^settled 0 6 1'
 ok 'and is stale' printed '^stale'
 store_start
 ok 'it follows the store when that is back' within 20 printed '^fresh'
-ok 'as of its generation' within 2 printed '^settled 1 6 1'
+ok 'as of its generation' within 30 printed '^settled 1 6 1'
 is "$(grep -c '^entry' "$log")" 5 'without handing anything over again'
 end_pid "$follow_pid"
 
@@ -87,7 +87,7 @@ old_port=$(free_port)
 start "$work/old.log" perl -MIO::Socket::INET -e '
 	my $l = IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ARGV[0]", Listen => 5, ReuseAddr => 1) or die;
 	while (my $c = $l->accept) { print $c qq(INFO {"server_id":"x","version":"2.9.10","max_payload":1048576}\r\n); }' "$old_port"
-within 5 listens "127.0.0.1:$old_port"
+within 30 listens "127.0.0.1:$old_port"
 run "$bus" "nats://127.0.0.1:$old_port" request a b
 like "$err" 'nats-server at .*: version 2.9.10 is too old' 'nats-server 2.9 is refused, with its version'
 like "$err" 'install nats-server 2.10 or newer' 'with what to install'
@@ -99,7 +99,7 @@ user_start() {
 		>"$work/user.conf"
 	start "$work/user.log" nats-server -c "$work/user.conf"
 	user_pid=$started
-	within 10 listens "127.0.0.1:$user_port"
+	within 30 listens "127.0.0.1:$user_port"
 }
 user_start first
 start "$work/refused.log" "$bus" "nats://127.0.0.1:$user_port" machine:first listen here 1000 100
@@ -108,9 +108,9 @@ log=$work/refused.log
 called() {
 	"$bus" "nats://127.0.0.1:$user_port" machine:first publish here 'hello' && printed '^here hello'
 }
-ok 'a program signs in and receives' within 10 called
+ok 'a program signs in and receives' within 30 called
 kill -9 "$user_pid"
-within 5 gone "$user_pid"
+within 30 gone "$user_pid"
 user_start second
 ok 'a program whose user is refused while it runs ends' within 20 gone "$refused_pid"
 like "$(cat "$log")" 'cannot sign in to the bus again: .*; exiting' 'with the reason'

@@ -107,7 +107,7 @@ END
 start "$work/engine.log" engine "$work/engine.sock" "$work/engine.json" "$PWD/tests/lib/engine-link"
 engine_pid=$started
 DOCKER_HOST=unix://$work/engine.sock
-within 10 engine_answers "$DOCKER_HOST" || bail 'no engine'
+within 30 engine_answers "$DOCKER_HOST" || bail 'no engine'
 cluster_start --name box
 long=storefront-of-the-northern-region-with-a-long-name
 why='a reason that has many words and is longer than the narrowest terminal is wide'

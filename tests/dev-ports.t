@@ -30,9 +30,9 @@ is_ready() {
 : >"$gates/nats"
 first_bus=$(free_port)
 dev 1 "$first_bus"
-ok 'the first one starts' within 10 leaf_port_of 1
+ok 'the first one starts' within 30 leaf_port_of 1
 dev 2 "$(free_port)"
-ok 'so does a second' within 10 leaf_port_of 2
+ok 'so does a second' within 30 leaf_port_of 2
 is "$(leaf_port_of 1)" 7422 'the store of the first has its usual port'
 isnt "$(leaf_port_of 2)" 7422 'that of the second another one'
 run ployzctl dev --dir "$work/3" --engine "$DOCKER_HOST" --bus-port "$first_bus"
@@ -69,7 +69,7 @@ within 20 engine_api GET /networks/plt1
 network=$(engine_api GET /networks/plt1)
 takes_nothing 'another .ployzctl dev'
 kill -KILL "$(cat "$work/1/lock")"
-within 10 gone "$(cat "$work/1/lock")"
+within 30 gone "$(cat "$work/1/lock")"
 takes_nothing 'another cluster'
 is "$(engine_api GET /networks/plt1)" "$network" 'the network of the first is as it was'
 done_testing

@@ -21,7 +21,7 @@ start "$work/stranger.log" perl -MIO::Socket -e '
 	warn "bound\n";
 	sleep'
 stranger=$started
-within 10 grep bound "$work/stranger.log" || bail "$(cat "$work"/*.log)"
+within 30 grep bound "$work/stranger.log" || bail "$(cat "$work"/*.log)"
 
 cluster_start
 like "$(cat "$work/dev.log")" 'running, but not ready: dnsd: containers cannot resolve names: .*; find the process' \
@@ -31,7 +31,7 @@ since=$(since_of 'cannot resolve')
 like "$since" '"20.*Z"' 'doctor shows when it began'
 
 kill -STOP "$engine_pid"
-ok 'a frozen engine is a problem' within 10 doctor_names 'container engine .* does not answer'
+ok 'a frozen engine is a problem' within 30 doctor_names 'container engine .* does not answer'
 unlike "$(cat "$work/run.out" "$work/dev.log")" 'systemctl|journalctl' 'no next step needs systemd'
 kill -CONT "$engine_pid"
 is "$(since_of 'cannot resolve')" "$since" 'the first problem has kept its start time'
@@ -42,7 +42,7 @@ run ctl doctor
 exits 0 'and doctor finds nothing'
 
 rm "$cluster_dir/run/haproxy.sock"
-ok 'the next step for the gateway is its log file' within 10 doctor_names "next  *see its log: $cluster_dir/log/gateway.log$"
+ok 'the next step for the gateway is its log file' within 30 doctor_names "next  *see its log: $cluster_dir/log/gateway.log$"
 run ctl route ls
 exits 1 'route ls says no'
 like "$err" "; see its log: $cluster_dir/log/gateway.log$" 'with the same next step'

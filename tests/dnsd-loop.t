@@ -55,7 +55,8 @@ if nft "add table ip alias; add chain ip alias output { type nat hook output pri
 	ok 'an alias of its own address is found' within 20 grep -q 'it sends queries back to dnsd' "$work/three.log"
 	is "$(asked "$two" c.example)" REFUSED 'names are refused'
 else
-	skip 'an alias of its own address' "$(head -n 1 "$work/nft")"
+	diag "$(cat "$work/nft")"
+	skip 'an alias of its own address' 'the kernel cannot redirect packets'
 fi
 
 done_testing

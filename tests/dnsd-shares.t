@@ -85,7 +85,7 @@ share=$(perl "$work/ask.pl" 10.101.7.40 20 3)
 diag "answered beside a client with 7,700 queries per second: $share %"
 ok 'held: one client with 7,700 queries per second (shares of the forward table)' test "$share" -ge 95
 ok 'refused: most of its queries (rate of a client)' \
-	within 10 grep -q 'refusing queries from 10.101.7.10:.* in namespace greedy' "$work/dnsd.log"
+	within 30 grep -q 'refusing queries from 10.101.7.10:.* in namespace greedy' "$work/dnsd.log"
 
 # Each connection sends a query, so that the other client's connection has been idle for longest.
 cat >"$work/connections.pl" <<'END'

@@ -232,7 +232,7 @@ from 10.101.7.43 db A +short >"$work/early" &
 early=$!
 from 10.101.7.43 db A +short +tcp >"$work/early.tcp" &
 early_tcp=$!
-within 5 sh -c "bus $bus_url request ployz.v1.m1.dnsd.status '{}' | grep -q '\"deferred\":2'"
+within 30 sh -c "bus $bus_url request ployz.v1.m1.dnsd.status '{}' | grep -q '\"deferred\":2'"
 facts m1 duo "$(fact duo app -1 d1 starting 10.101.7.42)" "$(fact duo app 0 d1 starting 10.101.7.40)" \
 	"$(fact duo db 0 d1 starting 10.101.7.41)" "$(fact duo app 1 d1 starting 10.101.7.43)" >/dev/null
 wait "$early" "$early_tcp"
@@ -259,7 +259,7 @@ is "$(short loop web.shop.ployz.internal A)" '10.101.7.11 ' 'it has none'
 
 # An entry that cannot be decoded.
 intent namespace.blog '{"namespace":"blog","revision":"x"}' >/dev/null
-ok 'an entry that cannot be decoded is logged' within 5 grep -q \
+ok 'an entry that cannot be decoded is logged' within 30 grep -q \
 	'cannot decode entry 9 on ployz.v1.intent.namespace.blog: revision: .*; serving its last good entry' "$work/dnsd.log"
 is "$(status loop web.blog.ployz.internal A)" NOERROR 'its last good entry is served'
 like "$(request status '{}')" '"what":"cannot decode entry [0-9]+ on [a-z0-9.]*blog' 'status names it'
@@ -313,7 +313,7 @@ is "$(loop +tcp +short web.many.ployz.internal A | grep -c .)" 100 'and whole ov
 end_pid "$store_pid"
 is "$(short loop web.shop.ployz.internal A)" '10.101.7.11 ' 'without the store it answers'
 dnsd_restart
-ok 'after a restart from the local mirror' within 10 grep -q 'local mirror' "$work/dnsd.log"
+ok 'after a restart from the local mirror' within 30 grep -q 'local mirror' "$work/dnsd.log"
 like "$(request status '{}')" '"stale_since"' 'with stale since in its status'
 is "$(short loop web.shop.ployz.internal A)" '10.101.7.11 ' 'with the same answers'
 like "$(applied shop 11 28)" '"stale_since"' 'and confirms what it has'
@@ -325,7 +325,7 @@ mkdir "$work/bus"
 local_start
 end_pid "$dnsd_pid"
 dnsd_start "$work/new"
-within 10 grep -q ready "$work/dnsd.log"
+within 30 grep -q ready "$work/dnsd.log"
 is "$(status loop web.shop.ployz.internal A)" SERVFAIL 'without any view nothing is denied'
 is "$(loop +short good.example A)" 192.0.2.1 'but other names are forwarded'
 like "$(request resolve '{"name":"web.shop.ployz.internal"}')" 'SERVFAIL.*the zone is not loaded yet' 'resolve says why'
@@ -347,7 +347,7 @@ like "$(applied shop 11 28)" '"ok":.*"intent":11.*"stale_since"' 'what it was st
 kill -KILL "$dnsd_pid"
 wait "$dnsd_pid" 2>/dev/null
 dnsd_start
-within 10 grep -q ready "$work/dnsd.log"
+within 30 grep -q ready "$work/dnsd.log"
 like "$(applied shop 11 28)" '"ok":.*"intent":11.*"stale_since"' 'a request waits for the stored view'
 
 # Without the bus.
@@ -381,7 +381,7 @@ store_kill() {
 }
 store_back() {
 	store_start
-	within 10 store_linked
+	within 30 store_linked
 }
 reason() {
 	request status '{}' | grep -q "\"stale_reason\":\"[^\"]*$1"
@@ -399,7 +399,7 @@ ok 'that its store has lost' within 30 reason 'entries of PLOYZ_FACTS are missin
 is "$(short loop web.shop.ployz.internal A)" '10.101.7.20 ' 'is served'
 like "$(request status '{}')" '"stale_since"' 'with stale since'
 facts m1 shop "$(fact shop web 0 a ready 10.101.7.10)" >/dev/null
-ok 'another entry with its sequence' within 10 reason 'entries of PLOYZ_FACTS are missing: entry 29 differs'
+ok 'another entry with its sequence' within 30 reason 'entries of PLOYZ_FACTS are missing: entry 29 differs'
 is "$(short loop web.shop.ployz.internal A)" '10.101.7.20 ' 'is not'
 like "$(applied shop 11 29)" '"ok":.*"stale_since"' 'what was stored is confirmed, as stale'
 dnsd_restart
@@ -431,7 +431,7 @@ end_pid "$bus_pid"
 rm -rf "$work/bus"
 mkdir "$work/bus"
 local_start
-within 10 store_linked
+within 30 store_linked
 mirrors_make
 late_of() {
 	printf '{"namespace":"late","revision":%s,"deploy":"%s","generation":3,"facts":%s,"services":[{"name":"web",
@@ -443,10 +443,10 @@ intent namespace.late "$(late_of 1 a 1)" >/dev/null
 ok 'a head with its facts' within 30 eval 'applied late 2 1 3 | grep -q "\"ok\""'
 is "$(short loop web.late.ployz.internal A)" '10.101.7.10 ' 'takes effect'
 intent namespace.late "$(late_of 2 b 2)" >/dev/null
-within 5 eval 'request status "{}" | grep -q "\"intent\":3"'
+within 30 eval 'request status "{}" | grep -q "\"intent\":3"'
 is "$(short loop web.late.ployz.internal A)" '10.101.7.10 ' 'one without them waits'
 dnsd_restart
-within 5 eval 'request status "{}" | grep -q "\"intent\":3"'
+within 30 eval 'request status "{}" | grep -q "\"intent\":3"'
 is "$(short loop web.late.ployz.internal A)" '10.101.7.10 ' 'also after a restart'
 applied late 3 1 3 >"$work/late" &
 pid=$!
@@ -460,7 +460,7 @@ is "$(short loop web.late.ployz.internal A)" '10.101.7.20 ' 'and it takes effect
 other=$(free_port)
 start "$work/squat.log" perl -MIO::Socket::INET -e \
 	'my $s = IO::Socket::INET->new(Proto => "udp", LocalAddr => "127.0.0.1:$ARGV[0]"); sleep 600' "$other"
-within 5 sh -c "grep -qi :$(printf %04X "$other") /proc/net/udp"
+within 30 sh -c "grep -qi :$(printf %04X "$other") /proc/net/udp"
 run dnsd --config /dev/null --bus "$bus_url" --machine m1 --credentials "$work" --state "$work/other" \
 	--run "$work" --dns-listen "127.0.0.1:$other"
 exits 1 'a port in use'

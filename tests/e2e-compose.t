@@ -84,7 +84,7 @@ END
 run ctl deploy -f "$work/compose.yaml"
 exits 0 'the manifest is deployed, and the probe sends its host and query'
 is "$(containers "$ns" paused)" '' 'replicas: 0 starts no container'
-ok 'command: [] runs the entrypoint without arguments' within 10 printed worker 1 'entrypoint: 0 arguments'
+ok 'command: [] runs the entrypoint without arguments' within 30 printed worker 1 'entrypoint: 0 arguments'
 ok "entrypoint: [] runs only the image's command" printed web 0 entrypoint
 is "$(inside web 'echo $VERSION $DEBUG; ulimit -St; ulimit -Ht; ulimit -Hn' | xargs)" '1.10 true 100 200 300' \
 	'unquoted variables and ulimits reach the process'

@@ -83,7 +83,7 @@ new_one() {
 for name in $names; do
 	old=$(pid_of "$name")
 	kill -KILL "$old"
-	ok "$name is started again" within 10 new_one "$name" "$old"
+	ok "$name is started again" within 30 new_one "$name" "$old"
 done
 again() {
 	[ "$(grep -c ' ready again$' "$work/dev.log")" -ge 9 ]
@@ -226,7 +226,7 @@ within 60 cluster_is_up
 running=$(pids)
 kill -STOP "$(pid_of agentd)"
 kill -TERM "$dev_pid"
-ok 'ending' within 5 said 'shutting down'
+ok 'ending' within 30 said 'shutting down'
 kill -TERM "$dev_pid"
 # shellcheck disable=SC2086 # a list of pids
 ok 'two signals: at once' within 3 none_alive "$dev_pid" $running

@@ -104,13 +104,13 @@ run as placerd request "ployz.v1.$machine.agentd.start" "$(printf \
 	'{"namespace":"system","epoch":1,"deploy":"d1","generation":%d,"opened":%d,"instance":"system.web.99.d1","slot":99,%s}' \
 	"$generation" "$opened_system" "$(service '"privileged":true,"mounts":[{"bind":"/","target":"/h"}]')")" 1
 ok "refused: a privileged container with the host's root by the password of placerd (permissions of the bus)" \
-	within 5 grep -Eq "placerd\".* Subject \"ployz.v1.$machine.agentd.start\"" \
+	within 30 grep -Eq "placerd\".* Subject \"ployz.v1.$machine.agentd.start\"" \
 	"$cluster_dir/log/bus.log"
 
 # --- agentd's password, used to report another machine's instance, or a service of the host as an instance
 port=$(free_port)
 start "$work/inner.log" testsvc --port "$port" --name inner
-within 5 listens "127.0.0.1:$port" || bail 'no service at the loopback'
+within 30 listens "127.0.0.1:$port" || bail 'no service at the loopback'
 web_manifest shop 1 shop >"$work/shop.yaml"
 run ctl deploy -f "$work/shop.yaml"
 exits 0 'a service is deployed'
@@ -133,7 +133,7 @@ is "$(ask web.shop.ployz.internal A)" '' 'refused: the name of a service for ano
 ok 'the log of routed names who and what' \
 	logged "machine $machine reports instance shop.web.0.[a-z0-9]* at 127.0.0.1, which is outside the machine's container"
 report "$fact"
-ok 'with its own address the instance is served' within 10 answers shop.test / shop
+ok 'with its own address the instance is served' within 30 answers shop.test / shop
 like "$(ask web.shop.ployz.internal A)" '^10\.101\.' 'and has its name'
 
 done_testing

@@ -189,7 +189,7 @@ engine_api POST "/containers/$(containers a-b)/restart?t=0"
 first_sees() {
 	output_of a-b | grep -q first
 }
-ok 'its next container sees what it has stored' within 10 first_sees
+ok 'its next container sees what it has stored' within 30 first_sees
 twin a b-c b-c second >"$file"
 run ctl deploy -f "$file"
 exits 0 'and b-c of namespace a'

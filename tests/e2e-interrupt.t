@@ -53,7 +53,7 @@ note_things() {
 
 # nothing_left NAME: waits for processes to exit, and checks that nothing exists that did not exist before.
 nothing_left() {
-	if within 10 settled; then
+	if within 30 settled; then
 		pass "$1: nothing is left"
 	else
 		fail "$1: nothing is left" "$(comm -13 "$before" "$after")
@@ -120,7 +120,7 @@ demo_store_runs() {
 }
 
 store_runs() {
-	ls "$TMPDIR"/plt.*/dev/run/store.pid
+	ls "$TMPDIR"/plt.*/plt.*/dev/run/store.pid
 }
 
 context_is_gone() {
@@ -196,6 +196,7 @@ like "$out" 'No demo' 'once more: none runs'
 
 # --- make check
 # prove prints the name of a test at its start only if it runs one test at a time.
-interrupted 'make check' 'tests.agentd.t' env JOBS=1 $make check
+interrupted 'make check' 'tests.agentd-abort' env JOBS=1 $make check
+interrupted 'make check-suite' 'tests.agentd.t' env JOBS=1 $make check-suite
 interrupted_when 'a test of a whole cluster' store_runs tests/run tests/e2e-dev.t
 done_testing

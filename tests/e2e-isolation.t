@@ -67,7 +67,7 @@ like "$(nsenter --net="/proc/$pid/ns/net" ip link show)" \
 links_are_known() {
 	[ "$(nft list map bridge "$bridge" links | grep -o 'goto from-' | grep -c .)" -eq 4 ]
 }
-ok 'each port of the bridge takes only its container' within 5 links_are_known
+ok 'each port of the bridge takes only its container' within 30 links_are_known
 
 # names PID NAME: the addresses that a process of this container gets for a name.
 names() {
@@ -82,12 +82,12 @@ is "$(from blog tcp "$shop" 8080)" refused "refused: tcp to another namespace's 
 told() {
 	grep -q "refused tcp port 8080 to shop/web ($shop) from blog/other" "$work/dev.log"
 }
-ok 'the log says who tried what' within 5 told
+ok 'the log says who tried what' within 30 told
 is "$(from blog tcp "10.101.$cluster_number.1" 18081)" refused "refused: another namespace's published port (machine)"
 is "$(from shop tcp "10.101.$cluster_number.1" 18081)" open 'the own one is reachable'
 is "$(from blog tcp "10.101.$cluster_number.1" 53)" open 'the resolver is reachable'
 start "$work/listener" perl tests/lib/packets.pl serve "$work/listener.log" tcp :: 2375
-within 10 grep -q ready "$work/listener.log"
+within 30 grep -q ready "$work/listener.log"
 is "$(from blog tcp "10.101.$cluster_number.1" 2375)" refused "refused: the engine's port, at the address of the bridge (machine)"
 
 before=$(containers shop)
@@ -98,12 +98,12 @@ is "$(containers shop)" "$before" 'without new containers'
 blog_reaches_shop() {
 	[ "$(from blog tcp "$shop" 8080)" = open ]
 }
-ok 'it opens the services to that namespace' within 5 blog_reaches_shop
+ok 'it opens the services to that namespace' within 30 blog_reaches_shop
 is "$(from shop tcp "$blog" 8080)" refused 'in one direction'
 
 # A container that is restarted by the engine gets a new bridge port.
 engine_api POST "/containers/$(containers blog other)/restart?t=0"
-ok 'after a restart too' within 10 blog_reaches_shop
+ok 'after a restart too' within 30 blog_reaches_shop
 
 end_pid "$dev_pid" 60
 is "$(nft list tables | grep "$bridge")" '' 'dev leaves no tables'

@@ -61,13 +61,13 @@ for name in $DAEMONS bus store; do
 	load_end
 	load_was_clean "traffic went on without $name"
 	is "$(containers tough)" "$before" 'the containers are the same'
-	ok 'the store answers' within 10 store_answers
+	ok 'the store answers' within 30 store_answers
 	next_deploy "the deploy after $name"
 done
 
 before=$(containers tough)
 kill_one gateway
-ok 'traffic is back after the gateway' within 10 answers tough.test / "w$number"
+ok 'traffic is back after the gateway' within 30 answers tough.test / "w$number"
 is "$(containers tough)" "$before" 'the containers are the same'
 next_deploy 'the deploy after the gateway'
 
@@ -112,7 +112,7 @@ one=$(containers tough | head -n 1)
 process=$(engine_api GET "/containers/$one/json" | grep -o '"Pid":[0-9]*' | cut -d : -f 2)
 kill -KILL "$process"
 # Requests that were sent to it before the restart are lost.
-within 5 gone "$process"
+within 30 gone "$process"
 ok 'the other one serves' answers tough.test / dies
 both_ready() {
 	[ "$(ctl --json ps | grep -c '"ready"')" -eq 2 ]

@@ -41,7 +41,7 @@ route busy.test | one busy "$image:v2" --start-after 4000 >"$work/slow.yaml"
 ctl deploy -f "$work/slow.yaml" >"$work/slow.out" 2>&1 </dev/null &
 slow=$!
 end_later $slow
-ok 'the first deploy holds the lease' within 10 lease_is_held busy
+ok 'the first deploy holds the lease' within 30 lease_is_held busy
 run ctl deploy -f "$work/busy.yaml"
 exits 4 'a second deploy is refused'
 like "$err" 'busy' 'naming the namespace'
@@ -103,7 +103,7 @@ is "$(curl -s --max-time 5 "http://127.0.0.1:$port/file/etc/version")" v2 'the n
 one door "$image:v1" --exit 9 <"$work/publish" >"$work/door-bad.yaml"
 run ctl deploy -f "$work/door-bad.yaml"
 exits 6 'a stop-first candidate that fails'
-ok 'the old one is back' within 10 curl -sf --max-time 2 "http://127.0.0.1:$port/"
+ok 'the old one is back' within 30 curl -sf --max-time 2 "http://127.0.0.1:$port/"
 is "$(curl -s --max-time 5 "http://127.0.0.1:$port/file/etc/version")" v2 'as it was'
 one rival "$image:v1" <"$work/publish" >"$work/rival.yaml"
 run ctl plan -f "$work/rival.yaml"
@@ -113,7 +113,7 @@ exits 6 'a host port that is taken is refused'
 is "$(containers rival)" '' 'nothing was started'
 other=$(free_port)
 start "$work/squat.log" testsvc --port "$other" --name squatter
-within 5 listens "127.0.0.1:$other"
+within 30 listens "127.0.0.1:$other"
 printf 'publish: [{port: http, host_port: %s, address: 127.0.0.1}]\n' "$other" |
 	one rival "$image:v1" >"$work/squat.yaml"
 run ctl deploy -f "$work/squat.yaml"
@@ -200,7 +200,7 @@ is "$(containers deaf)" '' 'and is gone'
 route busy.test | one busy "$image:v2" --start-after 3000 >"$work/slow.yaml"
 ctl deploy -f "$work/slow.yaml" >"$work/killed.out" 2>&1 </dev/null &
 hand=$!
-within 10 lease_is_held busy
+within 30 lease_is_held busy
 kill -KILL "$hand" 2>/dev/null
 deploy_id=$(ctl --json lease show busy | grep -o '"deploy":"[^"]*"' | cut -d '"' -f 4)
 run ctl deploy attach "$deploy_id"

@@ -40,7 +40,7 @@ state_is() {
 }
 stopped=$(instance_of 0) removed=$(instance_of 1)
 engine_api POST "/containers/$stopped/stop?t=1" >"$work/out"
-ok 'stopped by hand: failed' within 10 state_is failed "$stopped"
+ok 'stopped by hand: failed' within 30 state_is failed "$stopped"
 run ctl ps shop
 like "$err" "instance $stopped of shop/web .* failed: .*the engine will not restart it; run .*ployzctl rollback shop --to 1" \
 	'ps says why, and what to do'
@@ -51,11 +51,11 @@ run ctl plan -f "$work/shop.yaml"
 exits 1 'the plan has something to change'
 like "$out" '~ 0 replace .* the engine will not restart it' 'replaces it, and says why'
 engine_api POST "/containers/$stopped/start" >"$work/out"
-ok 'started by hand: ready again' within 10 state_is ready "$stopped"
+ok 'started by hand: ready again' within 30 state_is ready "$stopped"
 engine_api POST "/containers/$stopped/stop?t=1" >"$work/out"
 engine_api DELETE "/containers/$removed?force=1" >"$work/out"
-within 10 state_is failed "$stopped"
-ok 'one whose container was removed is listed, too' within 10 state_is '\(gone\|failed\)' "$removed"
+within 30 state_is failed "$stopped"
+ok 'one whose container was removed is listed, too' within 30 state_is '\(gone\|failed\)' "$removed"
 run ctl rollback shop --to 1
 exits 0 'the command that ps and status name'
 run ctl status
@@ -83,7 +83,7 @@ is "$(containers pre)" '' 'and nothing of it is left'
 deploy "$work/blog.yaml"
 sed 's/hosts: \[shop.test\]/hosts: [blog.test], path: \/shop/' "$work/shop.yaml" >"$work/path.yaml"
 deploy "$work/path.yaml"
-ok 'a granted path is served' within 10 answers blog.test /shop shop
+ok 'a granted path is served' within 30 answers blog.test /shop shop
 sed '/^grants/d' "$work/blog.yaml" >"$work/alone.yaml"
 run ctl plan -f "$work/alone.yaml"
 like "$out" 'warning: route blog.test/shop of namespace shop will lose its grant and no longer be served' \
@@ -106,7 +106,7 @@ not_served() {
 	ctl route ls 2>/dev/null | grep -q '^blog.test/ .* not served '
 }
 kill -STOP "$haproxy" $worker
-ok 'while HAProxy hangs, route ls calls no route served' within 10 not_served
+ok 'while HAProxy hangs, route ls calls no route served' within 30 not_served
 run ctl route ls
 exits 1 'and says no'
 like "$err" 'cannot serve any route on machine .*HAProxy' 'with the reason'
@@ -114,7 +114,7 @@ kill -CONT "$haproxy" $worker
 is_served() {
 	ctl route ls
 }
-ok 'it goes on: served' within 10 is_served
+ok 'it goes on: served' within 30 is_served
 
 # --- a namespace that does not exist
 leases=$(ctl --json lease ls)

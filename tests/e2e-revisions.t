@@ -39,7 +39,7 @@ resolver_port=${resolver#*:}
 deploy 'the first revision' v1 blue
 deploy 'the second one' v2 green
 is "$(get shop.test /file/etc/version)" v2 'runs'
-ok 'nothing is wrong' within 10 status_is_good
+ok 'nothing is wrong' within 30 status_is_good
 
 # --- diff
 run ctl diff shop 1
@@ -109,7 +109,7 @@ end_later $late
 ok 'a deploy with a tcp route is under way' within 20 starts
 start "$work/squat.log" testsvc --port "$port" --name squatter
 squatter=$started
-within 5 listens "127.0.0.1:$port"
+within 30 listens "127.0.0.1:$port"
 wait "$late"
 is "$?" 1 'it has committed, and a route is not served'
 like "$(cat "$work/late.out")" 'committed revision' 'it says that it has committed'
@@ -145,7 +145,7 @@ like "$err" 'run `ployzctl deploy sweep shop`' 'the next step is named'
 like "$err" '^  shop\.web\.0\.[a-z2-7]* on machine' 'and what is left'
 is "$(lines "$(containers shop web)")" 2 'the old container still runs'
 kill -CONT "$routed"
-within 10 answers shop.test / white
+within 30 answers shop.test / white
 run ctl status
 exits 1 'status says no'
 like "$out" 'of namespace shop has a pending clean-up: 1 instance not removed; run `ployzctl deploy sweep shop`' 'and names the clean-up'

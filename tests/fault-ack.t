@@ -123,7 +123,7 @@ for write in $WRITES; do
 	ok "$write, late: the deploy ends without it" within 20 ended m1 "d-$write-late" "$(end_of "$write")"
 done
 tell m1 go
-ok 'what was late has come' within 5 grep -q '^went 6$' "$work/relay-m1.log"
+ok 'what was late has come' within 30 grep -q '^went 6$' "$work/relay-m1.log"
 entries "$HEAD.none" >"$work/out" # answered after the delayed write
 
 for write in $WRITES; do

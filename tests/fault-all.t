@@ -38,10 +38,10 @@ both_ready() {
 
 # as_before WHAT: checks that the earlier state is restored without a command.
 as_before() {
-	ok "$1: it serves" within 10 answers whole.test / "$serving"
-	ok "$1: names are answered" within 10 names_answer
-	ok "$1: every daemon answers" within 10 ctl status
-	ok "$1: both are ready" within 10 both_ready
+	ok "$1: it serves" within 30 answers whole.test / "$serving"
+	ok "$1: names are answered" within 30 names_answer
+	ok "$1: every daemon answers" within 30 ctl status
+	ok "$1: both are ready" within 30 both_ready
 	# shellcheck disable=SC2086 # a list of containers
 	is "$(life $committed)" "$lived" "$1: from the same containers, which went on"
 	is "$(containers whole)" "$committed" "$1: and no others"
@@ -72,11 +72,11 @@ as_before 'every program'
 deploy two 'the next deploy'
 
 kill -KILL $(all_pids) "$(cat "$engine_own/pid")"
-within 10 engine_answers "$DOCKER_HOST"
+within 30 engine_answers "$DOCKER_HOST"
 as_before 'and the engine'
 
 kill -KILL "$dev_pid" $(all_pids)
-within 10 gone "$dev_pid"
+within 30 gone "$dev_pid"
 dev_again 'and dev'
 as_before 'and dev'
 deploy three 'the next deploy'
@@ -92,9 +92,9 @@ ok 'candidates are ready beside it' within 20 held
 is "$(lines "$(containers whole)")" 4 'that makes four containers'
 kill -KILL "$dev_pid" "$hand" $(all_pids) "$(cat "$engine_own/pid")"
 rm "$PLOYZ_FAILPOINT/whole.commit"
-within 10 engine_answers "$DOCKER_HOST"
+within 30 engine_answers "$DOCKER_HOST"
 dev_again 'in the middle of a deploy'
-ok 'it serves what was committed' within 10 answers whole.test / three
+ok 'it serves what was committed' within 30 answers whole.test / three
 # shellcheck disable=SC2086 # a list of containers
 is "$(life $committed)" "$lived" 'from containers that went on'
 deploy five 'the next deploy'

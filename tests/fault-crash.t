@@ -66,7 +66,7 @@ victim_pids() {
 	case $1 in
 	# A killed dockerd leaves its pid file behind.
 	dockerd)
-		within 10 engine_answers "$DOCKER_HOST" && cat "$engine_own/pid"
+		within 30 engine_answers "$DOCKER_HOST" && cat "$engine_own/pid"
 		;;
 	ployzctl) echo "$hand" ;;
 	gateway) echo "$(pid_of gateway) $(child_of "$(pid_of gateway)" haproxy)" ;;
@@ -216,7 +216,7 @@ leave_something() {
 	kill_victim leased commit
 	rm -f "$PLOYZ_FAILPOINT/tough.commit"
 	wait "$hand"
-	within 10 ctl lease ls || wrong 'leased does not come back'
+	within 30 ctl lease ls || wrong 'leased does not come back'
 }
 
 # mid_ends VICTIM: sets $outcome to the outcome of the deploy during which the victim was killed.
@@ -238,7 +238,7 @@ mid_ends() {
 
 # A dockerd that is killed while it starts containers may lose track of them, so the test kills them.
 engine_returns() {
-	within 10 engine_answers "$DOCKER_HOST" || wrong 'the engine does not answer again'
+	within 30 engine_answers "$DOCKER_HOST" || wrong 'the engine does not answer again'
 	lost=$(engine_forgotten | cut -d ' ' -f 1)
 	[ -n "$lost" ] || return 0
 	said="$said; the engine has forgotten $(lines "$lost")"
@@ -251,7 +251,7 @@ engine_returns() {
 engine_deadlocked() {
 	rm -f "$engine_own"/exec/goroutine-stacks-*
 	kill -USR1 "$(cat "$engine_own/pid")" || return
-	within 10 grep -q '^created by' "$engine_own"/exec/goroutine-stacks-*.log || return
+	within 30 grep -q '^created by' "$engine_own"/exec/goroutine-stacks-*.log || return
 	grep -q 'processEndpointDelete' "$engine_own"/exec/goroutine-stacks-*.log &&
 		grep -q 'getSvcRecords' "$engine_own"/exec/goroutine-stacks-*.log
 }

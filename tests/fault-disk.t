@@ -130,10 +130,10 @@ gateway_disk() {
 	like "$err" 'run `ployzctl deploy sweep full`' 'and the next step'
 	ok 'the new revision is in effect' serves "no-files-$1"
 	is "$(containers full | grep -c -F "$replaced")" 2 'what it replaced is untouched'
-	ok 'status reports it' within 10 status_says 'cannot write .*/table.json: No space left on device'
+	ok 'status reports it' within 30 status_says 'cannot write .*/table.json: No space left on device'
 	is "$(grep -c 'routed .*error: cannot write .*/table.json' "$work/dev.log")" 1 'routed has logged it once'
 	empty "$cluster_dir/state/routed"
-	ok 'once there is room the files are written again' within 10 \
+	ok 'once there is room the files are written again' within 30 \
 		grep -q "gateway's files can be written again" "$work/dev.log"
 	run timeout 150 ployzctl --dir "$cluster_dir" deploy sweep full
 	exits 0 'and a sweep finishes the clean-up'

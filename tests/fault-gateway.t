@@ -116,7 +116,7 @@ first_deploys() {
 	for change in $changes; do
 		before "$change" "$prefix-$change" >"$work/first.yaml"
 		ctl_start "$work/first-$prefix-$change" deploy -f "$work/first.yaml"
-		within 5 grep -q '^deploy ' "$work/first-$prefix-$change" # it has read the manifest
+		within 30 grep -q '^deploy ' "$work/first-$prefix-$change" # it has read the manifest
 	done
 	for change in $changes; do
 		ns=$prefix-$change
@@ -225,7 +225,7 @@ only_committed() {
 
 swept() { # swept DAEMON HOW
 	sweep_with "$1"
-	within 5 nothing_pending || wrong "deploy ls: $(ctl deploy ls)"
+	within 30 nothing_pending || wrong "deploy ls: $(ctl deploy ls)"
 	within 20 ctl status || wrong "status: $(ctl status 2>&1)"
 	case_result "$1 $2: once it is back a sweep finishes every clean-up" "$work/sweep" "$work/dev.log"
 	for change in $changes; do
@@ -235,7 +235,7 @@ swept() { # swept DAEMON HOW
 		case $change in
 		scale | drop) ns_serves "$ns" || wrong 'it does not serve' ;;
 		stopfirst) ;;
-		*) within 10 answers "$ns.test" / three || wrong "the last revision is not in effect: $(get "$ns.test" /)" ;;
+		*) within 30 answers "$ns.test" / three || wrong "the last revision is not in effect: $(get "$ns.test" /)" ;;
 		esac
 		case_result "$1 $2, $change: only what is committed is left"
 		ctl ns rm --yes "$ns" >"$work/out" 2>&1

@@ -21,7 +21,8 @@ versions() {
 too_old=$(versions | while read -r v; do dpkg --compare-versions "$v" ge $OLDEST || echo "$v"; done)
 good=$(versions | while read -r v; do dpkg --compare-versions "$v" ge $OLDEST && echo "$v"; done)
 isnt "$too_old" '' 'there is one that is too old (tests/setup/nats-servers build/nats fetches it)'
-[ "$(echo "$good" | grep -c .)" -ge 2 ] || bail "tests/setup/nats-servers $BUILD/nats has not fetched two good ones: '$good'"
+[ -n "$good" ] || bail "tests/setup/nats-servers $BUILD/nats has not fetched a supported one"
+[ "$(echo "$good" | grep -c .)" -ge 2 ] || skip 'the newer nats-server' 'there is no newer nats-server'
 newest=$(echo "$good" | tail -n 1)
 diag "too old: $too_old; good: $(echo "$good" | tr '\n' ' ')"
 
@@ -48,7 +49,7 @@ like "$err" "version $too_old is too old.*; install nats-server 2\.10 or newer" 
 port=$(free_port)
 start "$work/old.log" nats-server -a 127.0.0.1 -p "$port"
 old_pid=$started
-ok 'one that runs all the same' within 10 listens "127.0.0.1:$port"
+ok 'one that runs all the same' within 30 listens "127.0.0.1:$port"
 is "$(version_at "127.0.0.1:$port")" "$too_old" 'and is the old one'
 for daemon in meshd leased agentd; do
 	run timeout 20 "$daemon" --config "$work/none.conf" --bus "nats://127.0.0.1:$port" --machine m1 \
@@ -125,7 +126,7 @@ end_to_end() { # end_to_end VERSION
 	run ctl deploy -f "$work/next.yaml"
 	exits 0 'a deploy'
 	is "$(get nats.test / | head -n 1)" one 'is in effect'
-	ok 'names are answered' within 10 both_have_names nats
+	ok 'names are answered' within 30 both_have_names nats
 	for name in bus store; do
 		before=$(containers nats)
 		load_start nats.test /

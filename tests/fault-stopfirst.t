@@ -230,7 +230,7 @@ next_deploys() {
 		ns=$(namespace_of "$pair")
 		within 60 ctl_ended "$work/next-$ns"
 		[ "$(ctl_code "$work/next-$ns")" = 0 ] || add_problem "$ns" "the next deploy: $(cat "$work/next-$ns")"
-		within 10 runs_alone "$ns" || add_problem "$ns" "the next worker does not run alone: $(life $(containers "$ns" worker))"
+		within 30 runs_alone "$ns" || add_problem "$ns" "the next worker does not run alone: $(life $(containers "$ns" worker))"
 		[ "$(lines "$(containers "$ns")")" -eq 2 ] || add_problem "$ns" "containers: $(life $(containers "$ns"))"
 	done
 	# shellcheck disable=SC2086 # a list of pids

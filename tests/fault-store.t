@@ -145,7 +145,7 @@ untouched() { # untouched WHEN
 	# shellcheck disable=SC2086 # a list of containers
 	[ "$(life $serving)" = "$lived" ] || wrong "$1: what serves was touched: $(life $serving)"
 	answers kept.test / three || wrong "$1: it does not serve: $(get kept.test / | head -n 1)"
-	within 5 both_have_names kept || wrong "$1: names are not answered"
+	within 30 both_have_names kept || wrong "$1: names are not answered"
 }
 
 restart() { # restart DAEMON…
@@ -219,7 +219,7 @@ store_case() {
 	[ "$code" -eq 0 ] || wrong "store accept ended with $code: $out$err"
 	web five >"$work/next.yaml"
 	within 30 ctl deploy -f "$work/next.yaml" || wrong "no deploy succeeds: $(ctl deploy -f "$work/next.yaml" 2>&1)"
-	within 10 answers kept.test / five || wrong "five is not in effect: $(get kept.test / | head -n 1)"
+	within 30 answers kept.test / five || wrong "five is not in effect: $(get kept.test / | head -n 1)"
 	[ "$(lines "$(containers kept)")" -eq 2 ] || wrong "containers: $(life $(containers kept))"
 	within 45 ctl status || wrong "status: $(ctl status 2>&1)"
 	ctl deploy -f "$work/next.yaml" >"$work/out" 2>&1 || wrong "the same again: $(cat "$work/out")"

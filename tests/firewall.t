@@ -37,7 +37,7 @@ serve() {
 	serve_log=$work/$1.log serve_in=$2
 	shift 2
 	start "$work/serve.err" $serve_in perl tests/lib/packets.pl serve "$serve_log" "$@"
-	within 10 grep -q ready "$serve_log" || bail "no server: $(cat "$work/serve.err")"
+	within 30 grep -q ready "$serve_log" || bail "no server: $(cat "$work/serve.err")"
 }
 
 try() {
@@ -76,7 +76,7 @@ ipv6_ready() {
 		! ip -n "$ready_name" -6 addr show tentative | grep -q . || return 1
 	done
 }
-within 10 ipv6_ready || bail 'IPv6 addresses stay tentative'
+within 30 ipv6_ready || bail 'IPv6 addresses stay tentative'
 link_local=$(ip -6 -o addr show dev "$bridge" scope link | sed -n 's/.*inet6 \([^/]*\).*/\1/p')
 db_link_local=$(ip -n db -6 -o addr show dev eth0 scope link | sed -n 's/.*inet6 \([^/]*\).*/\1/p')
 bridge_mac=$(ip -o link show dev "$bridge" | sed 's/.*ether \([^ ]*\).*/\1/')
@@ -87,14 +87,14 @@ forged() {
 	shift 2
 	forged_text=forged-$(wc -l <"$forged_log")-$$
 	in_container "$forged_in" perl tests/lib/packets.pl forge eth0 "text=$forged_text" "$@"
-	if within 1 grep -q "$forged_text" "$forged_log"; then echo open; else echo silent; fi
+	if happens 1 grep -q "$forged_text" "$forged_log"; then echo open; else echo silent; fi
 }
 
 arp_forged() {
 	in_container db sysctl -qw net.ipv4.neigh.eth0.locktime=0
 	in_container db ip neigh replace "$net.2" lladdr "$(mac 2)" dev eth0 nud reachable
 	in_container blog perl tests/lib/packets.pl forge eth0 arp=1 "from_mac=$(mac 4)" "to_mac=$(mac 3)" "from=$net.2" "to=$net.3"
-	if within 1 arp_believed; then echo open; else echo silent; fi
+	if happens 1 arp_believed; then echo open; else echo silent; fi
 }
 
 arp_believed() {

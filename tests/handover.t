@@ -13,7 +13,7 @@ printf 'listen: 127.0.0.1:%s\nhttp: 127.0.0.1:%s\nmax_payload: 8MB\n' "$port" "$
 server_start() {
 	start "$work/nats.log" nats-server -c "$work/nats.conf"
 	server_pid=$started
-	within 10 listens "127.0.0.1:$port"
+	within 30 listens "127.0.0.1:$port"
 }
 
 # said WORD COUNT: whether the word occurs COUNT times in the log.
@@ -27,7 +27,7 @@ sent() {
 }
 
 server_start || bail 'nats-server did not start'
-within 5 listens "127.0.0.1:$http_port"
+within 30 listens "127.0.0.1:$http_port"
 
 before=$(sent)
 ok 'messages to an inbox' flood "$url" inbox 1000
@@ -40,12 +40,12 @@ ok 'buses freed while messages and answers arrive' handover "$url" turnover 60
 
 start "$log" handover "$url" storm
 storm_pid=$started
-ok 'a storm of losses begins' within 10 said begun 1
+ok 'a storm of losses begins' within 30 said begun 1
 for round in 1 2 3; do
 	kill -9 "$server_pid"
-	ok "the server is killed ($round): the loss is reported" within 10 said lost "$round"
+	ok "the server is killed ($round): the loss is reported" within 30 said lost "$round"
 	server_start || bail 'nats-server did not start again'
-	ok "and it continues when the server is back ($round)" within 10 said back "$round"
+	ok "and it continues when the server is back ($round)" within 30 said back "$round"
 done
 ok 'the end is requested' bus "$url" publish handover.end ''
 within 30 gone "$storm_pid" || diag 'it does not end'

@@ -1,5 +1,5 @@
 #!/bin/sh
 # tests/hostile-bus.t with the newer of the two versions of nats-server.
-NATS_VERSIONS=2.15.1
-export NATS_VERSIONS
+NATS_VERSION=newer
+export NATS_VERSION
 exec "$(dirname "$0")/hostile-bus.t" "$@"

@@ -3,10 +3,11 @@
 # cover. Each kind of attempt is a result `refused: WHAT (PROTECTION)`.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
+. tests/lib/nats.sh
 . tests/lib/meshd.sh
 
+need_nats "${NATS_VERSION-oldest}"
 users='meshd leased placerd routed dnsd agentd operator'
-plain_path=$PATH
 
 # refused WHAT PROTECTION COMMAND…: the command verifies that the attempt had no effect.
 refused() {
@@ -40,7 +41,7 @@ unrestricted() {
 	END
 	start "$work/open.log" nats-server -c "$work/open.conf"
 	open=$started
-	within 10 listens "127.0.0.1:$open_port"
+	within 30 listens "127.0.0.1:$open_port"
 	for user in $users; do
 		run hostile 127.0.0.1 "$open_port" "$user" open "$machine"
 		is "$(printf '%s\n' "$out" | grep -c allowed) $(printf '%s\n' "$out" | grep refused)" \
@@ -149,7 +150,7 @@ consumers() {
 	consumer "$machine" literal ployz.v1.all.meshd.store.usage
 	ok "$version: a consumer delivers a request" within 20 received "$work/literal.log" 1
 	ok "$version: meshd runs" alive "$meshd_pid"
-	refused 'a consumer sends a request to meshd' 'its reply subject is no inbox' within 5 says \
+	refused 'a consumer sends a request to meshd' 'its reply subject is no inbox' within 30 says \
 		"cannot accept a message on (_R_.ployz.v1.facts.$machine|ployz.v1.all.meshd.store.usage): its reply subject '(.JS.ACK.*)?' is not"
 }
 
@@ -173,7 +174,7 @@ answers() {
 		test "$(all_last) $(as operator last PLOYZ_INTENT ployz.v1.intent.operator.operator)" = "$state_before"
 	state_before=$(last_of PLOYZ_INTENT)
 	as agentd publish "_R_.ployz.v1.facts.$machine.shop" '{}' ployz.v1.intent.operator.operator
-	ok "$version: agentd's entry is there" within 5 as operator last PLOYZ_FACTS "ployz.v1.facts.$machine.shop"
+	ok "$version: agentd's entry is there" within 30 as operator last PLOYZ_FACTS "ployz.v1.facts.$machine.shop"
 	refused 'agentd: the acknowledgement of an entry becomes an entry' 'streams listen on no subject that can be replied to' \
 		test "$(last_of PLOYZ_INTENT)" = "$state_before"
 	# nats-server 2.11 or newer sends the traces of a message to the subject in one of its headers.
@@ -231,7 +232,7 @@ sizes() {
 		run as operator request "ployz.v1.$machine.meshd.store.compact" "@$work/$file"
 		refused "operator: a request of $(wc -c <"$work/$file") bytes, $file" 'counted before it is decoded' \
 			expr "$out" : '.*cannot decode request store.compact: the request \(is larger\|has more\) than'
-		ok "$version: the log of meshd names who and what" within 5 says \
+		ok "$version: the log of meshd names who and what" within 30 says \
 			"refused store.compact from user operator on machine $machine: "
 	done
 	grown=$(($(resident_kib) - before))
@@ -243,31 +244,25 @@ sizes() {
 	refused 'leased: a lease of 200 kB' 'the stream limits an entry' expr "$err" : '.*message size exceeds maximum'
 }
 
-for version in ${NATS_VERSIONS-2.10.27}; do
-	if [ ! -x "$BUILD/nats/$version/nats-server" ]; then
-		skip "nats-server $version" "tests/setup/nats-servers $BUILD/nats fetches it"
-		continue
-	fi
-	PATH=$BUILD/nats/$version:$plain_path
-	servers_start
-	for user in $users; do
-		tries "$user" "$user" "$bus_port" "$(secret "$user")"
-		ok "$version: the log of the bus names $user and the subject" within 5 logged "$user" "$work/nats.log"
-	done
-	tries admin "the store's administrator" "$store_port" "$(secret admin)"
-	case $version in
-	2.10.*) skip "$version: the leaf link may do what the tables say" 'this version leaves that to the other end of the link' ;;
-	*) tries "$machine" 'the leaf link' "$leaf_port" "$(cat "$credentials/bus.seed")" ;;
-	esac
-	unrestricted
-	as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":1}' 0 >/dev/null
-	as leased append ployz.v1.manifest.shop '{"namespace":"shop"}' 0 >/dev/null
-	rollups
-	consumers
-	answers
-	leaf_link
-	endless
-	sizes
-	servers_end
+PATH=$BUILD/nats/$version:$PATH
+servers_start
+for user in $users; do
+	tries "$user" "$user" "$bus_port" "$(secret "$user")"
+	ok "$version: the log of the bus names $user and the subject" within 30 logged "$user" "$work/nats.log"
 done
+tries admin "the store's administrator" "$store_port" "$(secret admin)"
+case $version in
+2.10.*) skip "$version: the leaf link may do what the tables say" 'this version leaves that to the other end of the link' ;;
+*) tries "$machine" 'the leaf link' "$leaf_port" "$(cat "$credentials/bus.seed")" ;;
+esac
+unrestricted
+as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":1}' 0 >/dev/null
+as leased append ployz.v1.manifest.shop '{"namespace":"shop"}' 0 >/dev/null
+rollups
+consumers
+answers
+leaf_link
+endless
+sizes
+servers_end
 done_testing

@@ -1,5 +1,5 @@
 #!/bin/sh
 # tests/hostile-guest.t with the newer of the two versions of nats-server.
-NATS_VERSION=2.15.1
+NATS_VERSION=newer
 export NATS_VERSION
 exec "$(dirname "$0")/hostile-guest.t" "$@"

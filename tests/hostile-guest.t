@@ -4,11 +4,11 @@
 # do in the same way.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
+. tests/lib/nats.sh
 . tests/lib/apart.sh
 
-version=${NATS_VERSION-2.10.27}
 need_wireguard
-need_nats "$version"
+need_nats "${NATS_VERSION-oldest}"
 apart "$0"
 PATH=$BUILD/nats/$version:$PATH
 . tests/lib/meshd.sh
@@ -50,7 +50,7 @@ is_deleted() {
 	as meshd request "\$JS.ployz.API.STREAM.INFO.$1" '' | grep -q 'stream not found'
 }
 never() {
-	! within 1 "$@"
+	! happens 1 "$@"
 }
 admit=ployz.v1.$machine.meshd.admit
 
@@ -97,14 +97,14 @@ ok "refused: it deletes a stream in the name of the members' account (mappings o
 # --- a member
 
 sends member _R_.ployz.v1.intent.operator.member "$inbox" '{"name":"member"}'
-ok 'as ployz(8) says: a member appends every entry' within 10 has_entry operator.member
+ok 'as ployz(8) says: a member appends every entry' within 30 has_entry operator.member
 hears member member overhear '_INBOX.>'
 overhears() {
 	as meshd publish _INBOX.operator.mother.a.b '{}'
 	grep -q mother "$work/member"
 }
 case $version in
-2.10.*) ok 'as ployz(8) says: it reads answers to other machines' within 10 overhears ;;
+2.10.*) ok 'as ployz(8) says: it reads answers to other machines' within 30 overhears ;;
 *) ok 'it does not read answers to other machines' never overhears ;;
 esac
 # An acknowledgement is answered by an empty message, on any subject.
@@ -114,7 +114,7 @@ deletes() {
 	sends member '$JS.ACK.PLOYZ_FACTS.c.1.1.1.1.0' '$JS.API.STREAM.DELETE.PLOYZ_MANIFESTS' +WPI
 	is_deleted PLOYZ_MANIFESTS
 }
-ok 'as ployz(8) says: it deletes a stream' within 10 deletes
+ok 'as ployz(8) says: it deletes a stream' within 30 deletes
 
 # --- without a key
 

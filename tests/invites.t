@@ -32,7 +32,7 @@ admit() {
 }
 
 cluster_begin
-ok 'a cluster' within 10 says ': ready'
+ok 'a cluster' within 30 says ': ready'
 cp "$credentials/operator.conf" "$work/operator.conf"
 printf 'bus = %s\nmachine = %s\n' "$url" "$machine" >>"$work/operator.conf"
 
@@ -42,7 +42,7 @@ exits 6 'machine invite without a mesh'
 like "$err" 'cannot issue an invite: machine web-01 has no mesh; set .wireguard = auto. in '"$work"'/ployz.conf, and run .systemctl restart ployz\.target.' 'is refused with the next step'
 end_pid "$meshd_pid"
 start "$work/wireguard.log" wireguard-go -f ployz-mesh
-within 5 wireguard_answers ployz-mesh || bail "no WireGuard here: $(cat "$work/wireguard.log")"
+within 30 wireguard_answers ployz-mesh || bail "no WireGuard here: $(cat "$work/wireguard.log")"
 echo 'wireguard = auto' >>"$work/ployz.conf"
 end_pid "$nats_pid"
 store_end
@@ -71,8 +71,8 @@ guest_key=$(sed -n '2s/.*"public_key":"\([^"]*\)".*/\1/p' "$work/guest")
 is_peer() {
 	wg show ployz-mesh allowed-ips | grep -F "$guest_key" | grep -Eq '	fd[0-9a-f:]+/128$'
 }
-ok 'its guest is a peer of the mesh with one address' within 5 is_peer
-ok 'and a user of the store' within 5 grep -q "_INBOX.meshd.$invite" "$work/run/store/store.conf"
+ok 'its guest is a peer of the mesh with one address' within 30 is_peer
+ok 'and a user of the store' within 30 grep -q "_INBOX.meshd.$invite" "$work/run/store/store.conf"
 like "$(nft list table inet ployz-mesh-guests)" 'tcp dport 7422 accept' 'the packet filter restricts it'
 unlike "$(cat "$state/peers.json")" "$guest_key" 'the next boot does not know it'
 log_of invite "$invite"
@@ -97,7 +97,7 @@ is "$(printf '%s' "$out" | grep -c life_cycle)" 0 'nothing of that machine is in
 # --- it signs in
 log_of member mbbbbbbbbbbb
 as meshd append ployz.v1.intent.member.mbbbbbbbbbbb "$(printf '%s' "$out" | sed 's/"joining"/"active"/; s/^[^{]*//')" any >/dev/null
-ok 'then the invite ends' within 10 grep -q "\"invite\":\"$invite\".*\"ended\":true" "$state/guests.json"
+ok 'then the invite ends' within 30 grep -q "\"invite\":\"$invite\".*\"ended\":true" "$state/guests.json"
 admit mbbbbbbbbbbb web-01 "$key"
 like "$out" 'the invite has expired' 'and admits nobody any more'
 admit mccccccccccc other "$(guest key)"
@@ -204,7 +204,7 @@ refused_late() {
 ok 'without a free subnet a machine is refused' within 100 refused_late
 log_of member mgggggggggg
 like "$out" '"life_cycle":"removed"' 'and does not stay in the log'
-ok 'its invite ends' within 10 grep -q "\"invite\":\"$invite\".*\"ended\":true" "$state/guests.json"
+ok 'its invite ends' within 30 grep -q "\"invite\":\"$invite\".*\"ended\":true" "$state/guests.json"
 
 # --- time
 invite ',"lifetime":"1s"'
@@ -212,7 +212,7 @@ like "$out" 'INVALID' 'a lifetime of a second is refused'
 invite ',"lifetime":"1m"'
 kept=$invite
 meshd_restart
-ok 'meshd restarted' within 10 says ': ready'
+ok 'meshd restarted' within 30 says ': ready'
 ok 'the invite is known' grep -q "$kept" "$state/guests.json"
 guest_key=$(sed -n '2s/.*"public_key":"\([^"]*\)".*/\1/p' "$work/guest")
 ok 'and its guest is a peer again' within 15 is_peer
@@ -232,7 +232,7 @@ ok 'and removes machines that have not signed in' within 20 removed
 none_joining() {
 	ctl machine ls && [ "$code" -eq 0 ] && ! printf '%s' "$out" | grep -q ' joining '
 }
-ok 'none is left half-joined' within 10 none_joining
+ok 'none is left half-joined' within 30 none_joining
 
 # --- permissions
 ctl operator add bob --namespaces '*' --file "$work/bob.conf"

@@ -3,6 +3,7 @@
 # leaves the machine unchanged.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
+. tests/lib/nats.sh
 . tests/lib/apart.sh
 
 need_wireguard
@@ -46,15 +47,16 @@ refused 'one of another version' 2 "ployz-2${token#ployz-1}" 'it is from a diffe
 # --- this machine
 printf 'wireguard = none\n' >>"$conf"
 refused 'a machine without a mesh' 6 "$token" 'does not enable the mesh' 'set .wireguard = auto.'
-printf 'nats-server = %s/nats/2.9.10/nats-server\n' "$BUILD" >>"$conf"
-refused 'an old nats-server' 6 "$token" '2\.9\.10' '2\.10'
+too_old=$(nats_version too-old) || bail 'there is no too-old nats-server; run `make setup-check`'
+printf 'nats-server = %s/nats/%s/nats-server\n' "$BUILD" "$too_old" >>"$conf"
+refused 'an old nats-server' 6 "$token" "$too_old" '2\.10'
 start "$work/engine.log" perl -MIO::Socket::UNIX -e '
 	my $listener = IO::Socket::UNIX->new(Local => $ARGV[0], Listen => 1) or die "$!\n";
 	my $client = $listener->accept;
 	1 while <$client> =~ /\S/;
 	print $client "HTTP/1.0 400 Bad Request\r\n\r\n",
 		q({"message":"client version 1.41 is too new. Maximum supported API version is 1.40"})' "$work/old.sock"
-within 5 test -S "$work/old.sock"
+within 30 test -S "$work/old.sock"
 printf 'engine = unix://%s/old.sock\n' "$work" >>"$conf"
 refused 'an old container engine' 6 "$token" 'its version is not supported .*1\.40' 'install Docker 20\.10'
 # hidden PATH: makes the path unusable on machine 2.
@@ -74,7 +76,7 @@ refused 'a directory that cannot be made' 6 "$token" 'cannot create /proc/nowher
 mkdir -p "$work/2/lib/meshd"
 start "$work/lock" flock "$work/2/lib/meshd/lock" sleep 100
 lock_pid=$started
-within 5 sh -c '! flock -n "$1" true' sh "$work/2/lib/meshd/lock"
+within 30 sh -c '! flock -n "$1" true' sh "$work/2/lib/meshd/lock"
 join 2 "$token"
 exits 6 'a meshd that runs'
 like "$err" 'meshd is running on this machine; run .systemctl stop ployz.target' '  is named'
@@ -89,7 +91,7 @@ joining_pid=$!
 runs() {
 	pgrep -f 'wireguard-go -f ployz-join'
 }
-within 10 runs
+within 30 runs
 pkill -INT -f 'meshd --join'
 wait "$joining_pid"
 is $? 6 'an interrupted join'
@@ -110,13 +112,13 @@ refused 'an expired token' 6 "$token" 'the invite has expired' 'ployzctl machine
 ip link set port2 down
 joining 2 "$token" >"$work/killed" 2>&1 &
 joining_pid=$!
-within 10 runs
+within 30 runs
 pkill -KILL -f 'meshd --join'
 wait "$joining_pid"
 none_runs() {
 	! runs
 }
-ok 'the programs of a killed join end' within 5 none_runs
+ok 'the programs of a killed join end' within 30 none_runs
 ip link set port2 up
 join 2 "$(invite)"
 exits 0 'the next join works' || diag "$err"

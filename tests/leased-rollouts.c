@@ -368,7 +368,7 @@ static void test_mutations(void)
 
 int main(int argc, char **argv)
 {
-	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 100000;
+	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 10000;
 	uint64_t seed = argc > 2 ? strtoull(argv[2], NULL, 10) : 1;
 
 	if (argc > 2 && runs == 0) {

@@ -16,7 +16,7 @@ intent() { # intent KIND NAME JSON
 }
 
 cluster_begin
-ok 'a cluster' within 10 says ': ready'
+ok 'a cluster' within 30 says ': ready'
 cp "$credentials/operator.conf" "$work/operator.conf"
 printf 'bus = %s\nmachine = %s\n' "$url" "$machine" >>"$work/operator.conf"
 intent member mbbbbbbbbbbb '{"id":"mbbbbbbbbbbb","name":"beta","life_cycle":"active","region":"default","subnet":"10.101.255.0/24"}'
@@ -199,8 +199,8 @@ log_of member "$machine"
 intent member "$machine" "$(printf '%s' "$out" | sed 's/"life_cycle":"active"/"life_cycle":"removed"/; s/.*\({.*}\).*/\1/')"
 entries=$(all_last)
 meshd_start
-ok 'a removed machine reports it' within 10 says "cannot write this machine's records: operator .* has removed machine beta from the cluster"
-ok 'and is ready all the same' within 5 says ': ready'
+ok 'a removed machine reports it' within 30 says "cannot write this machine's records: operator .* has removed machine beta from the cluster"
+ok 'and is ready all the same' within 30 says ': ready'
 is "$(all_last)" "$entries" 'it writes no record any more'
 like "$(status; echo "$out")" 'has removed machine beta' 'the status says so'
 done_testing

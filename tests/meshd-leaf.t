@@ -43,7 +43,7 @@ has_user() {
 	grep -qF "$bus_key2" "$store_conf"
 }
 ok 'the store has a user for it at once' within 2 has_user
-ok 'it is a peer' within 5 has_peer
+ok 'it is a peer' within 30 has_peer
 second_start
 ok 'its records are complete' within 60 two_says 'machine [a-z0-9]* \(web-02\), subnet' ||
 	diag "$(tail -n 20 "$work/2/meshd.log" "$work/2/nats.log" "$work/store.log")"
@@ -81,7 +81,7 @@ rogue_pid=$started
 rogue() {
 	two bus "nats://127.0.0.1:$rogue_port" "$@"
 }
-within 10 rogue publish rogue.started '{}' || diag "$(cat "$work/2/rogue.log")"
+within 30 rogue publish rogue.started '{}' || diag "$(cat "$work/2/rogue.log")"
 start "$work/asked" as operator listen "ployz.v1.progress.$machine.*" 100 60
 for subject in 'ployz.v1.progress.>' "ployz.v1.progress.$machine.output" "ployz.v1.progress.$machine2.*" '_INBOX.>'; do
 	start "$work/2/heard.$subject" rogue listen "$subject" 100 60
@@ -110,7 +110,7 @@ is "$(sha256sum <"$store_conf")" "$before" 'prepared again: the same users'
 reached() {
 	as_two meshd request '$JS.ployz.API.STREAM.INFO.PLOYZ_INTENT' '' 1
 }
-ok 'it reaches the store' within 10 reached
+ok 'it reaches the store' within 30 reached
 closings() {
 	grep -c 'Leafnode connection closed' "$work/store.log"
 }
@@ -148,7 +148,7 @@ refused_key() {
 }
 ok 'even from inside the mesh the store refuses its key' within 60 refused_key || diag "$(tail "$work/store.log" "$work/2/nats.log")"
 meshd_start
-ok 'meshd ends that' within 10 eval '! has_peer'
+ok 'meshd ends that' within 30 eval '! has_peer'
 is "$(grep -rlF "$(cat "$work/2/credentials/bus.seed")" "$work" | xargs -n 1 basename | sort | xargs)" 'bus.seed nats.conf' \
 	'the seed is nowhere else'
 done_testing

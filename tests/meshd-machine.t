@@ -5,18 +5,18 @@
 . tests/lib/meshd.sh
 
 cluster_begin
-ok 'a cluster' within 10 says ': ready'
+ok 'a cluster' within 30 says ': ready'
 as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","release":1}' 0 >/dev/null
 as leased append ployz.v1.manifest.shop '{"namespace":"shop"}' 0 >/dev/null
 as leased append '$KV.PLOYZ_LEASES.shop' '{"namespace":"shop"}' 0 >/dev/null
 as leased append ployz.v1.status.deploy.shop.d1 '{"deploy":"d1"}' 0 >/dev/null
-ok 'the mirrors have all' within 10 mirrored
+ok 'the mirrors have all' within 30 mirrored
 
 # The last step of the start is repeated like every other one.
 relay_port=$(free_port)
 mkfifo "$work/tell"
 start "$work/relay.log" sh -c 'exec perl tests/lib/relay-nats.pl "$1" "$2" <>"$3"' sh "$relay_port" "$bus_port" "$work/tell"
-within 5 grep -q ready "$work/relay.log"
+within 30 grep -q ready "$work/relay.log"
 echo 'request 1 MSG.GET.*intent.operator' >"$work/tell"
 meshd_restart --bus "nats://127.0.0.1:$relay_port"
 ok "the request for the operator's record is lost" within 20 grep -q '^request' "$work/relay.log"
@@ -45,20 +45,20 @@ like "$(json 'join "\n", map $_->{what}, @{$j->{ok}{problems}}')" 'another machi
 like "$(json 'join "\n", map $_->{next}, @{$j->{ok}{problems}}')" 'give the other machine a new id' 'with the next step'
 written=$(all_last)
 meshd_restart --name cloned
-ok 'the next start finds it too' within 10 says 'another machine with the same id'
-ok 'ready all the same' within 5 says ': ready'
+ok 'the next start finds it too' within 30 says 'another machine with the same id'
+ok 'ready all the same' within 30 says ': ready'
 is "$(all_last)" "$written" 'and writes nothing'
 end_pid "$meshd_pid"
 rm "$state/facts.json"
 meshd_start
-ok 'taken for its own: written again' within 10 says "wrote this machine's facts as entry .*version 9 → "
-ok 'and done' within 10 status_says '$j->{ok}{bootstrap}' '^done$'
+ok 'taken for its own: written again' within 30 says "wrote this machine's facts as entry .*version 9 → "
+ok 'and done' within 30 status_says '$j->{ok}{bootstrap}' '^done$'
 # Two clones that write in turn: meshd also recognises the nonce of its own unconfirmed write.
 end_pid "$meshd_pid"
 printf '{"written":"old","pending":["other","stranger"]}\n' >"$state/facts.json"
 run as meshd append "ployz.v1.facts.$machine" "$facts" any
 meshd_start
-ok 'a write whose answer was lost is recognised' within 10 says "wrote this machine's facts as entry"
+ok 'a write whose answer was lost is recognised' within 30 says "wrote this machine's facts as entry"
 unlike "$(cat "$work/meshd.log")" 'another machine' 'as this machine'\''s'
 
 # While the link is cut, the stream drops entries that the mirror has not seen: nats-server 2.10 stops at the next one.

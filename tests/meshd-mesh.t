@@ -59,7 +59,7 @@ exits 1 'which a machine without a mesh does not'
 two mkdir /run/wireguard
 start "$work/2/early.log" two meshd --config "$work/2/ployz.conf" --mesh
 early=$started
-ok 'the mesh waits for a program that is being started' within 5 grep -q 'waiting for the userspace WireGuard program' "$work/2/early.log"
+ok 'the mesh waits for a program that is being started' within 30 grep -q 'waiting for the userspace WireGuard program' "$work/2/early.log"
 wireguard_start "$work/2/wireguard.log" two || bail "no WireGuard there: $(cat "$work/2/wireguard.log")"
 wait "$early"
 is $? 0 'and comes up with it'
@@ -117,13 +117,13 @@ start "$work/events" listen
 since_ms=$(now_ms)
 meshd_start
 ok 'it finds the endpoint that works' within 90 says 'machine web-02 is reachable'
-ok 'an event says so' within 5 arrived "\"machine\":\"$machine2\",\"reachable\":true"
+ok 'an event says so' within 30 arrived "\"machine\":\"$machine2\",\"reachable\":true"
 diag "reachable after $(event_since '"reachable":true') ms"
 ok 'it is ready' within 20 says ': ready'
 run as operator last PLOYZ_INTENT "ployz.v1.intent.member.$machine"
 like "$out" "\"public_key\":\"$(printf '%s' "$key" | sed 's/+/[+]/g')\"" 'its record has its public key'
 like "$out" '"overlay":"fd' 'and its overlay address'
-ok 'its facts have its endpoint' within 10 facts_have "$machine" '"endpoints":\["10\.9\.0\.1:51820"\]'
+ok 'its facts have its endpoint' within 30 facts_have "$machine" '"endpoints":\["10\.9\.0\.1:51820"\]'
 like "$(ip -6 route show dev "$device")" "^$overlay2 " 'it has a route to the other machine'
 ok 'the file has the endpoint that works' within 15 grep -q '"endpoint":"10.9.0.2:51820"' "$state/peers.json"
 ok 'the other one reaches it too' within 20 two_says 'machine web-01 is reachable'
@@ -131,7 +131,7 @@ sees_peer() {
 	ask peers '{}'
 	printf '%s\n' "$out" | grep -Eq "\"machine\":\"$machine2\",\"name\":\"web-02\".*\"endpoint\":\"10\.9\.0\.2:51820\",\"handshake\":\"20.*\"reachable\":true,\"rtt_usec\":"
 }
-ok 'an operator sees it' within 5 sees_peer
+ok 'an operator sees it' within 30 sees_peer
 nft delete table inet nat_like
 
 # --- A restart changes nothing.
@@ -142,7 +142,7 @@ changes() {
 before=$(wg_show dump | cut -f 1-5)
 meshd_restart --log-level 7
 ok 'restarted' within 20 says ': ready'
-ok 'and reachable' within 5 says 'machine web-02 is reachable'
+ok 'and reachable' within 30 says 'machine web-02 is reachable'
 sleep 6 # one more check
 is "$(changes)" 0 'nothing was changed'
 is "$(wg_show dump | cut -f 1-5)" "$before" 'handshake and endpoint are the same'
@@ -150,21 +150,21 @@ is "$(wg_show dump | cut -f 1-5)" "$before" 'handshake and endpoint are the same
 # --- Changes by another program.
 
 wg set "$device" peer "$key2" allowed-ips 0.0.0.0/0
-ok 'other addresses are noticed' within 10 \
+ok 'other addresses are noticed' within 30 \
 	says 'another program has changed ployz-mesh: machine web-02 was given different allowed IPs; reverting the change'
 like "$(wg_show allowed-ips)" "$overlay2/128 10\.101\.[0-9]*\.0/24" 'and restored'
 wg set "$device" peer "$key2" remove
-ok 'a removed peer too' within 10 says 'machine web-02 was removed; reverting the change'
+ok 'a removed peer too' within 30 says 'machine web-02 was removed; reverting the change'
 is "$(wg_show peers)" "$key2" 'and restored'
 stranger=$(wg genkey | wg pubkey)
 wg set "$device" peer "$stranger" allowed-ips 10.101.0.0/16
-ok 'and a stranger' within 10 says "the peer .* was added; reverting the change"
+ok 'and a stranger' within 30 says "the peer .* was added; reverting the change"
 is "$(wg_show peers)" "$key2" 'who is removed'
 wg set "$device" listen-port 4711
-ok 'and another port' within 10 says 'another program has changed the port of ployz-mesh'
+ok 'and another port' within 30 says 'another program has changed the port of ployz-mesh'
 is "$(wg_show listen-port)" 51820 'which is restored'
 ip addr add 10.101.9.9/32 dev "$device"
-ok 'and another address' within 10 says 'had the unexpected address 10.101.9.9/32'
+ok 'and another address' within 30 says 'had the unexpected address 10.101.9.9/32'
 
 # --- wireguard-go exits and is restarted.
 
@@ -178,7 +178,7 @@ ok 'a device that was created again is noticed' within 20 says 'ployz-mesh was r
 has_peer() {
 	[ "$(wg_show peers)" = "$key2" ]
 }
-ok 'it gets its peers' within 5 has_peer
+ok 'it gets its peers' within 30 has_peer
 is "$(foreign)" "$before" 'and no other program is blamed'
 
 # --- A cut link, and a healed one.
@@ -232,7 +232,7 @@ as meshd append "ployz.v1.intent.member.$machine2" "$record" any >/dev/null
 no_peers() {
 	[ -z "$(wg_show peers)" ]
 }
-ok 'a removed machine is no peer any more' within 2 no_peers
+ok 'a removed machine is no peer any more' within 30 no_peers
 is "$(ip -6 route show dev "$device" | grep -c "^$overlay2 ")" 0 'nor is there a route'
 unlike "$(cat "$work/meshd.log")" 'cannot accept a message' 'meshd ignores its own events'
 

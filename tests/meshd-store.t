@@ -18,12 +18,12 @@ store_start
 ok 'until the store answers' within 30 says ': ready'
 like "$(sed '/: ready/q' "$work/meshd.log")" 'operator .* has full access' 'and has the first operator'
 meshd_restart
-ok 'a cluster' within 10 says ': ready'
+ok 'a cluster' within 30 says ': ready'
 as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","release":1}' 0 >/dev/null
 as leased append ployz.v1.manifest.shop '{"namespace":"shop"}' 0 >/dev/null
 as leased append '$KV.PLOYZ_LEASES.shop' '{"namespace":"shop"}' 0 >/dev/null
 as leased append ployz.v1.status.deploy.shop.d1 '{"deploy":"d1"}' 0 >/dev/null
-ok 'the mirrors have all' within 10 mirrored
+ok 'the mirrors have all' within 30 mirrored
 
 # The store stops and returns.
 store_end
@@ -60,8 +60,8 @@ errs() { # errs STATE REGEX: checks that the log and the status report the error
 	like "$out" "\"code\":\"REFUSED\",\"message\":\"cannot use the store: .*$2" 'it is not compacted'
 	# With another subnet there would be something to write.
 	meshd_restart --subnet "10.$((${#1} + 102)).0.0/16"
-	ok "$1: found again at the next start" within 10 says "error: cannot use the store: .*$2"
-	ok 'ready all the same' within 5 says ': ready'
+	ok "$1: found again at the next start" within 30 says "error: cannot use the store: .*$2"
+	ok 'ready all the same' within 30 says ': ready'
 	is "$(all_last)" "$written" 'and nothing was written'
 }
 accepts() { # accepts GENERATION: checks that the machine and its mirrors continue with this generation.
@@ -85,7 +85,7 @@ accepts() { # accepts GENERATION: checks that the machine and its mirrors contin
 	ask store.accept '{}'
 	like "$out" 'it has no error to override' 'once'
 	meshd_restart
-	ok 'started again' within 10 says ': ready'
+	ok 'started again' within 30 says ': ready'
 	unlike "$(cat "$work/meshd.log")" 'error|belongs to' 'it knows this store'
 }
 
@@ -155,16 +155,16 @@ ok 'and the facts name it' within 15 says 'generation 8 → 9'
 end_pid "$meshd_pid"
 rm -r "$state"
 meshd_start
-ok 'a store that the mirrors fit' within 10 says "this machine belongs to store $request, generation 9"
+ok 'a store that the mirrors fit' within 30 says "this machine belongs to store $request, generation 9"
 # … and no other.
 as leased append ployz.v1.intent.namespace.mirrored '{"namespace":"mirrored"}' any >/dev/null
-ok 'the mirrors have followed' within 10 mirrored
+ok 'the mirrors have followed' within 30 mirrored
 end_pid "$meshd_pid"
 rm -r "$state"
 put_back "$work/backup"
 within 15 linked
 meshd_start
-ok 'a store that the mirrors contradict' within 10 says 'cannot use the store: .*this machine has seen.*store accept'
+ok 'a store that the mirrors contradict' within 30 says 'cannot use the store: .*this machine has seen.*store accept'
 prepare --init production
 ok 'not even with a request' sh -c "sleep 3; ! grep -q created '$work/meshd.log'"
 ok 'no marker is written' test ! -e "$state/store.json"
@@ -181,7 +181,7 @@ for stream in $mirrors; do
 done
 prepare --init fresh
 meshd_start
-ok 'init finds a store that exists' within 10 \
+ok 'init finds a store that exists' within 30 \
 	says "cannot initialise cluster fresh: stream PLOYZ_INTENT of store $request already exists.*store accept"
 status
 is "$(json '$j->{ok}{store}{state}')" foreign 'the status says so'
@@ -206,7 +206,7 @@ prepare --init another
 exits 1 'init does not overwrite it'
 cp "$work/store.json" "$state/store.json"
 meshd_start
-ok 'restored' within 10 says ': ready'
+ok 'restored' within 30 says ': ready'
 
 end_pid "$meshd_pid"
 done_testing

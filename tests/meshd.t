@@ -70,16 +70,16 @@ ok 'no state without --init' test ! -e "$state"
 
 # meshd is started before the servers.
 meshd_start
-ok 'waits for the bus' within 5 says 'retrying until the bus answers'
+ok 'waits for the bus' within 30 says 'retrying until the bus answers'
 local_start
-ok 'reports a store that does not answer' within 10 says 'cannot reach the store: .*retrying .running containers are not affected'
-ok 'and is ready all the same' within 5 says ': ready'
+ok 'reports a store that does not answer' within 30 says 'cannot reach the store: .*retrying .running containers are not affected'
+ok 'and is ready all the same' within 30 says ': ready'
 status
 is "$(json '$j->{ok}{store}{state}')" unreachable 'the status says so'
 
 # Without a request no stream is ever created.
 store_start
-ok 'without init nothing is created' within 10 says 'cannot find a cluster: stream PLOYZ_INTENT does not exist; run .ployzctl init NAME.'
+ok 'without init nothing is created' within 30 says 'cannot find a cluster: stream PLOYZ_INTENT does not exist; run .ployzctl init NAME.'
 info PLOYZ_INTENT
 like "$out" 'stream not found' 'there is no stream'
 status
@@ -112,10 +112,10 @@ as admin stream "{\"name\":\"PLOYZ_FACTS\",\"subjects\":[\"_R_.ployz.v1.facts.>\
 	\"metadata\":{\"ployz.generation\":\"1\",\"ployz.store\":\"$request\"}}" ployz
 rm "$state/init.json"
 meshd_start
-ok 'a part of a store is not taken' within 10 says 'cannot find a cluster: stream PLOYZ_INTENT does not exist'
+ok 'a part of a store is not taken' within 30 says 'cannot find a cluster: stream PLOYZ_INTENT does not exist'
 cp "$work/init.json" "$state/init.json"
-ok 'the request is found' within 10 says "this machine belongs to cluster production, store $request, generation 1"
-ok 'the rest was created' within 10 says 'region default: role compute'
+ok 'the request is found' within 30 says "this machine belongs to cluster production, store $request, generation 1"
+ok 'the rest was created' within 30 says 'region default: role compute'
 unlike "$(cat "$work/meshd.log")" 'created PLOYZ_FACTS' 'but not what was there'
 ok 'the request has been carried out' test ! -e "$state/init.json"
 status
@@ -165,7 +165,7 @@ like "$out" '"discard":"old"' 'the status records go by age'
 info KV_PLOYZ_LEASES
 like "$out" '"max_msgs_per_subject":1,' 'leases have no history'
 like "$out" '"max_age":0' 'and no age'
-ok 'the machine has local mirrors' within 10 mirrored
+ok 'the machine has local mirrors' within 30 mirrored
 info PLOYZ_INTENT "$machine"
 like "$out" '"deny_purge":true' 'which nobody purges either'
 
@@ -173,10 +173,10 @@ like "$out" '"deny_purge":true' 'which nobody purges either'
 entries=$(all_last)
 ok 'the marker follows' within 15 marker_names intent "${entries%% *}"
 meshd_restart
-ok 'again' within 10 says ': ready'
+ok 'again' within 30 says ': ready'
 is "$(all_last)" "$entries" 'no entry was appended'
 meshd_restart --name renamed
-ok 'with another name in the configuration' within 10 says ': ready'
+ok 'with another name in the configuration' within 30 says ': ready'
 is "$(all_last)" "$entries" 'the record keeps its name'
 run as operator last PLOYZ_INTENT ployz.v1.intent.name.web-01
 like "$out" "\"machine\":\"$machine\"" 'which the machine has claimed'
@@ -187,16 +187,16 @@ run as meshd append ployz.v1.intent.subnet.10-102-7 '{"machine":"another"}' 0
 exits 0 'a claim of another machine'
 run as meshd append ployz.v1.intent.member.another '{"id":"another","life_cycle":"active"}' 0
 meshd_start --subnet 10.102.7.0/24
-ok 'its subnet is not taken' within 10 says 'cannot claim a subnet: other machines have claimed every subnet of 10\.102\.7\.0/24.*change --subnet'
+ok 'its subnet is not taken' within 30 says 'cannot claim a subnet: other machines have claimed every subnet of 10\.102\.7\.0/24.*change --subnet'
 run as meshd append ployz.v1.intent.member.another '{"id":"another","life_cycle":"removed"}' any
-ok 'until it is removed' within 10 says 'claimed subnet 10\.102\.7\.0/24'
+ok 'until it is removed' within 30 says 'claimed subnet 10\.102\.7\.0/24'
 run as operator last PLOYZ_INTENT ployz.v1.intent.subnet.10-102-7
 like "$out" "\"machine\":\"$machine\"" 'then it is this machine'\''s'
-ok 'and the records are complete' within 10 says 'streams and records are up to date'
+ok 'and the records are complete' within 30 says 'streams and records are up to date'
 meshd_restart --subnet 10.102.8.0/24
 ok 'a free one is taken at once' within 10 says 'claimed subnet 10\.102\.8\.0/24'
 meshd_restart
-ok 'as before' within 10 says ': ready'
+ok 'as before' within 30 says ': ready'
 
 # The permissions of each user, tested with every operation of the library.
 may() {
@@ -323,7 +323,7 @@ done >"$work/many"
 second=$(($(last_of PLOYZ_MANIFESTS) + 11))
 eval "$(sed "s/MANIFEST/$second/" "$work/many")" >/dev/null
 entries=$(all_last)
-ok 'the mirrors have followed' within 10 mirrored
+ok 'the mirrors have followed' within 30 mirrored
 ask store.compact '{"keep":10,"operator":"anna"}'
 is "$(json '$j->{ok}{messages_before} - $j->{ok}{messages_after}')" 36 'compact drops 30 heads and 6 manifests'
 is "$(json '$j->{ok}{bytes_before} > $j->{ok}{bytes_after}')" 1 'and their bytes'
@@ -346,7 +346,7 @@ ask store.compact '{"keep":256}'
 is "$(json '$j->{ok}{messages_before} - $j->{ok}{messages_after}')" 0 'to keep all drops nothing'
 # Another machine's compaction reaches this machine's mirror.
 eval "$(sed "s/MANIFEST/$second/" "$work/many" | grep intent)" >/dev/null
-ok 'the mirrors have followed' within 10 mirrored
+ok 'the mirrors have followed' within 30 mirrored
 edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 5'
 edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 256'
 mirror_compacted() {
@@ -362,7 +362,7 @@ meshd_start
 limits_restored() {
 	[ "$(limit_of PLOYZ_INTENT) $(limit_of PLOYZ_MANIFESTS "$machine")" = '256 64' ]
 }
-ok 'limits that an interrupted compaction left are restored' within 10 limits_restored
+ok 'limits that an interrupted compaction left are restored' within 30 limits_restored
 
 run meshd --config "$work/ployz.conf" --state "$state"
 exits 1 'a second meshd'

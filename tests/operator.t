@@ -51,7 +51,7 @@ local_start
 store_start
 meshd_start
 ok 'meshd writes the record' within 20 says 'operator ada-lovelace has full access'
-ok 'and the local mirrors' within 10 says ': ready'
+ok 'and the local mirrors' within 30 says ': ready'
 daemon_start leased
 daemon_start placerd
 daemon_start agentd --engine "unix://$work/none.sock"
@@ -66,7 +66,7 @@ forge "$work/none" leased.lease.list '{}' headers=none
 refused 'reading the leases unsigned' signature 'REFUSED.*not signed'
 forge "$work/none" leased.deploy "$(deploy d1 shop)" headers=none reply=_INBOX.leased.x
 ok 'refused: an unsigned deploy with the reply subject of a daemon (signature)' \
-	within 5 logged 'refused deploy from an unknown operator: ' leased
+	within 30 logged 'refused deploy from an unknown operator: ' leased
 sed 's/^signing-key = .*/signing-key = 9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60/' "$ada" >"$work/forged.conf"
 forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)"
 refused 'a deploy signed with another key' signature 'the signature does not match the key of operator ada-lovelace'
@@ -194,7 +194,7 @@ like "$out" 'ada-lovelace removed operator bob' 'and who removed an operator'
 
 # --- without the store
 request=$(marked store)
-ok 'the mirrors have followed' within 10 mirrored
+ok 'the mirrors have followed' within 30 mirrored
 store_end
 ctl "$bob" lease ls
 refused 'a removed operator while the store is down' signature 'operator bob does not exist'

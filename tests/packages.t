@@ -72,7 +72,7 @@ exits 0 'again'
 is "$out$err" '' 'says nothing: all are there'
 
 begin
-within 10 has fetch
+within 30 has fetch
 kill -USR1 "$started"
 ended
 is "$code" 130 'interrupted while it fetches: ends'
@@ -82,9 +82,9 @@ ok 'no policy-rc.d stays' test ! -e "$policy"
 
 begin
 touch "$work/fetch.may"
-within 10 has install
+within 30 has install
 kill -USR1 "$started"
-ok 'interrupted while it installs: says so' within 10 grep -q 'interrupted: ending' "$work/said"
+ok 'interrupted while it installs: says so' within 30 grep -q 'interrupted: ending' "$work/said"
 kill -USR1 "$started"
 ok 'and waits' alive "$started"
 touch "$work/install.may"

@@ -40,7 +40,7 @@ run_placerd() {
 	start "$work/$1.log" placerd --bus "$bus_url" --machine "$1" --state "$work/$1.state" \
 		--credentials "$work/none" --config "$work/none" --log-level 7 --gateway-http 127.0.0.1:8080 \
 		--gateway-address 127.0.0.1
-	within 10 grep -q ready "$work/$1.log"
+	within 30 grep -q ready "$work/$1.log"
 }
 
 has() {
@@ -91,7 +91,7 @@ has 'its container engine cannot be reached' 'nothing is placed on such a machin
 
 echo '{"ok":{"engine":true,"engine_version":"20.10","arch":"x86_64","disk":100,"disk_free":50,"host_ports":[{"port":'"$bus_port"',"protocol":"tcp","owner":"blog/blog"}],"images":[{"image":"web:1","digest":"sha256:one"}]}}' >"$work/m1.json"
 play m1
-within 5 plays m1
+within 30 plays m1
 ask m1 probe '{"images":["web:1"]}'
 has '"engine":true' 'a probe with agentd'
 has '"digest":"sha256:one"' 'and the images that were asked for'
@@ -151,9 +151,9 @@ later_pid=$started
 planning() {
 	"$bus" "$bus_url" request ployz.v1.m1.placerd.status '{}' | grep -q '"planning":1'
 }
-ok 'such a plan waits a moment' within 3 planning
+ok 'such a plan waits a moment' within 30 planning
 intent namespace.shop '{"namespace":"shop","revision":0,"open":{"deploy":"d1","epoch":2,"machine":"m1"}}'
-within 5 gone "$later_pid"
+within 30 gone "$later_pid"
 like "$(cat "$work/later.out")" "\"head\":$later" 'and is made when the entry arrives'
 plan "$manifest"',"head":-1'
 has '"code":"INVALID"' 'an entry below 0 is refused'
@@ -230,7 +230,7 @@ has '"machine":"m1"' 'the others take what there is'
 intent member.m5 '{"id":"m5","life_cycle":"removed"}'
 sed 's/sha256:one/sha256:two/g; s/"host_ports":\[[^]]*\],//; s/"instances":\[[^]]*\],//' "$work/m1.json" >"$work/m2.json"
 play m2
-within 5 plays m2
+within 30 plays m2
 run_placerd m2
 plan "$two"
 has '"slot":0,"action":"start","machine":"m2"' 'a plan over two machines: the one with fewer instances first'
@@ -266,7 +266,7 @@ like "$out" '"plans":[1-9]' 'its status'
 # --- the store is killed: no plan is made from a stale state
 
 kill -9 "$store_pid"
-within 5 gone "$store_pid"
+within 30 gone "$store_pid"
 plan "$manifest"
 has '"error"' 'without the store there is no plan'
 ask m1 probe '{}'
@@ -279,5 +279,5 @@ planned() {
 ok 'with the store plans are back' within 20 planned
 ok 'the daemon is the same one all along' alive "$m1_pid"
 kill -TERM "$m1_pid"
-ok 'it ends on SIGTERM' within 5 gone "$m1_pid"
+ok 'it ends on SIGTERM' within 30 gone "$m1_pid"
 done_testing

@@ -16,7 +16,7 @@ answer() {
 	printf '%s' "$2" >"$answers/$1"
 	[ ! -e "$requests/$1" ] || return 0
 	start "$requests/$1" "$bus" "$bus_url" answer "ployz.v1.m1.$1" "$answers/$1"
-	within 5 asked "$1"
+	within 30 asked "$1"
 	: >"$requests/$1"
 }
 
@@ -63,7 +63,7 @@ in_background() {
 	: >"$requests/leased.$verb"
 	start "$work/background" ployzctl --bus "$bus_url" --machine m1 "$@"
 	pid=$started
-	within 10 is_submitted "$verb"
+	within 30 is_submitted "$verb"
 	id=$(submitted "$verb")
 	isnt "$id" '' "$1: submitted"
 }
@@ -234,7 +234,7 @@ like "$err" 'failed before the commit, nothing changed: leased on machine box ex
 answer leased.attach "{\"ok\":{\"deploy\":\"dx\",\"record\":$(record shop dx unknown)}}"
 start "$work/background" ployzctl --bus "$bus_url" --machine m1 deploy attach dx
 pid=$started
-within 10 grep -q 'waiting for leased to resolve the outcome' "$work/background"
+within 30 grep -q 'waiting for leased to resolve the outcome' "$work/background"
 like "$("$bus" "$bus_url" request '$JS.ployz.API.CONSUMER.NAMES.PLOYZ_STATUS' '')" '"total": *0,' 'the records are read once'
 answer leased.attach "{\"ok\":{\"deploy\":\"dx\",\"record\":$(record shop dx done ',"revision":3,"sequence":20,"changed":true')}}"
 ended 0 'attach waits until an unknown outcome is resolved'
@@ -316,7 +316,7 @@ ends "$id" "$(record shop "$id" cleanup_pending ',"failure":{"code":"CLEANUP_PEN
 another() {
 	[ "$(submitted sweep)" != "$first_id" ]
 }
-within 10 another
+within 30 another
 ends "$(submitted sweep)" "$(record wiki "$(submitted sweep)" done ',"verb":"sweep"')"
 ended 7 'of two namespaces one keeps its clean-up'
 in_background sweep deploy sweep blog
@@ -471,9 +471,9 @@ run ctl events
 like "$out" 'machine +box reports version 1\.2\.3' 'without a namespace, the machines too'
 start "$work/background" ployzctl --bus "$bus_url" --machine m1 events -f shop
 pid=$started
-within 10 grep -q 'committed revision 2' "$work/background"
+within 30 grep -q 'committed revision 2' "$work/background"
 facts_of unready
-ok 'followed: what changes is shown' within 10 grep -q 'web/0 ready, then unready on box' "$work/background"
+ok 'followed: what changes is shown' within 30 grep -q 'web/0 ready, then unready on box' "$work/background"
 kill -TERM "$pid"
 ended 0 'a signal ends it'
 

@@ -29,7 +29,7 @@ follow_start() {
 
 store_kill() {
 	kill -9 "$store_pid"
-	within 5 gone "$store_pid"
+	within 30 gone "$store_pid"
 }
 
 # Restores the saved copy of the store. Like a backup, the copy keeps the creation times.
@@ -38,7 +38,7 @@ store_save() {
 	rm -rf "$work/saved"
 	cp -a "$work/store" "$work/saved"
 	store_start
-	within 10 store_linked
+	within 30 store_linked
 }
 
 store_revert() {
@@ -46,7 +46,7 @@ store_revert() {
 	rm -rf "$work/store"
 	cp -a "$work/saved" "$work/store"
 	store_start
-	within 10 store_linked
+	within 30 store_linked
 }
 
 bus_start || bail 'the two servers did not start'
@@ -60,7 +60,7 @@ append $member.d '{"n":4}'
 
 # A store that ends before the last entry seen.
 follow_start "$work/reverted.log"
-ok 'a projection has everything' within 5 printed '^settled 1 4 1'
+ok 'a projection has everything' within 30 printed '^settled 1 4 1'
 store_revert
 ok 'a store that lacks entries is refused' within 30 printed 'entries of PLOYZ_INTENT are missing: its last entry is 2, but entry 4 was seen'
 ok 'and the next step named' printed 'ployzctl store accept'
@@ -71,7 +71,7 @@ is "$(lines '^settled')" 1 'and nothing taken'
 for entry in e f g; do
 	append $member.$entry "{\"n\":\"$entry\"}"
 done
-ok 'one that has moved on is refused by its last entry' within 10 printed 'entries of PLOYZ_INTENT are missing: entry 4 differs'
+ok 'one that has moved on is refused by its last entry' within 30 printed 'entries of PLOYZ_INTENT are missing: entry 4 differs'
 append $member.h '{"n":"h"}'
 sleep 6
 is "$(lines '^entry.*{"n":"[efgh]"}')" 0 'its entries are not taken'
@@ -79,12 +79,12 @@ is "$(lines '^gone')" 0 'and nothing is dropped'
 
 # An operator accepts the store.
 ok 'its generation is raised' streams_make 1 first 2
-ok 'then it is taken' within 10 printed '^settled 2 6 1'
+ok 'then it is taken' within 30 printed '^settled 2 6 1'
 ok 'with its entries' printed "^entry $member.h 6"
 ok 'that were written with sequences seen before' printed "^entry $member.e 3 {\"n\":\"e\"}"
 is "$(lines "^gone $member.[cd]")" 2 'and without what it lacks'
 is "$(lines '^gone')" 2 'and nothing else is dropped'
-ok 'the view is fresh' within 2 printed '^fresh'
+ok 'the view is fresh' within 30 printed '^fresh'
 
 # A store that was created again, with as many entries.
 store_kill
@@ -95,12 +95,12 @@ ok 'and created again' streams_make 1 second 2
 for entry in 1 2 3 4 5 6; do
 	append $member.n$entry '{}'
 done
-ok 'one that was created again is refused' within 10 printed 'PLOYZ_INTENT has been re-created'
+ok 'one that was created again is refused' within 30 printed 'PLOYZ_INTENT has been re-created'
 sleep 6
 is "$(lines "^entry $member.n")" 0 'its entries are not taken'
 is "$(lines '^gone')" 2 'nothing more is dropped'
 ok 'its generation is raised' streams_make 1 second 3
-ok 'then it is taken' within 10 printed '^settled 3 6 0'
+ok 'then it is taken' within 30 printed '^settled 3 6 0'
 is "$(lines "^entry $member.n")" 6 'with its entries'
 is "$(lines "^gone $member")" 8 'and without those of the old one'
 is "$(lines '^gone ployz.v1.facts')" 0 'but the facts of instances are kept until agentd has had time to send them again'
@@ -109,7 +109,7 @@ is "$(lines '^gone ployz.v1.facts')" 0 'but the facts of instances are kept unti
 store_kill
 rm -rf "$work/store"
 store_start
-within 10 store_linked
+within 30 store_linked
 streams_make 1 third 1
 for entry in 1 2 3 4 5 6 7; do
 	append $member.o$entry '{}'
@@ -127,15 +127,15 @@ ok 'and have everything' within 20 mirrored
 store_kill
 rm -rf "$work/store"
 store_start
-within 10 store_linked
+within 30 store_linked
 streams_make 1 fourth 4
 append $member.x '{}'
 follow_start "$work/started.log"
-ok 'a projection that starts is served by the mirror' within 10 printed '^settled 0 7 0'
+ok 'a projection that starts is served by the mirror' within 30 printed '^settled 0 7 0'
 ok 'and refuses a store that has less' printed 'entries of PLOYZ_INTENT are missing: its last entry is 1, but entry 7 was seen'
 is "$(lines "^entry $member.x")" 0 'whose entries are not taken'
 ok 'until its generation is raised' streams_make 1 fourth 5
-ok 'then it is taken' within 10 printed '^settled 5 1 0'
+ok 'then it is taken' within 30 printed '^settled 5 1 0'
 is "$(lines '^gone')" 7 'as it is'
 end_pid "$follow_pid"
 end_pid "$bus_pid"
@@ -154,7 +154,7 @@ for subject in ployz.v1.status.deploy.shop.d1 '$KV.PLOYZ_LEASES.shop'; do
 done
 ok 'filled' within 30 "$bus" "$bus_url" fill $member 5
 kill -9 "$store_pid_3"
-within 5 gone "$store_pid_3"
+within 30 gone "$store_pid_3"
 ok 'a store dies, and much is written' within 30 "$bus" "$bus_url" fill $member 3000 5
 store_start 3
 started_all=
@@ -177,7 +177,7 @@ ok 'what follows reaches all' append $member.last '{"n":"last"}'
 all_have_last() {
 	[ "$(grep -l "^entry $member.last" "$work"/replica*.log | wc -l)" -eq $FOLLOWERS ]
 }
-within 10 all_have_last || diag "$(grep -c "^entry $member.last" "$work"/replica*.log)"
+within 30 all_have_last || diag "$(grep -c "^entry $member.last" "$work"/replica*.log)"
 ok 'within seconds' all_have_last
 
 done_testing

@@ -184,7 +184,7 @@ end_pid "$dev_pid" 30
 mine=$gateway
 start "$work/squat.log" testsvc --port "${mine#*:}" --name squatter
 squatter=$started
-within 5 listens "$mine"
+within 30 listens "$mine"
 refuses_to_start() {
 	name=$1
 	within 30 gone "$dev_pid"

@@ -91,12 +91,12 @@ perl -MIO::Socket::INET -e '
 	}' "$gateway" "$work/go" >"$work/idle.out" &
 idle=$!
 end_later $idle
-within 5 test -s "$work/idle.out"
+within 30 test -s "$work/idle.out"
 change "$CHANGES" && change $((CHANGES + 1)) || fail 'a port comes' "$(applied)"
 end_pid "$shop_pid"
 app_port=$(free_port)
 start "$work/testsvc.log" testsvc --port "$app_port" --name shop
-within 5 listens "127.0.0.3:$app_port"
+within 30 listens "127.0.0.3:$app_port"
 deploy_at shop 2 shop.test 127.0.0.3
 ok 'a service moves' is_applied
 echo >"$work/go"

@@ -46,7 +46,7 @@ get() {
 answers() {
 	[ "$(get "$@")" = yes ]
 }
-ok 'a request' within 10 answers greedy / 2
+ok 'a request' within 30 answers greedy / 2
 # A request that is just finishing still counts, so a refused request is retried.
 for from in 3 4 5; do
 	start "$work/held.$from" curl -s --retry 9 --retry-delay 1 --max-time 60 --interface "127.0.0.$from" \
@@ -55,7 +55,7 @@ done
 refuses() {
 	get greedy / 6 | grep -q 'namespace greedy has 3 requests in progress, which is its limit'
 }
-ok 'refused: a fourth request to a namespace that holds three (limit of a namespace)' within 10 refuses
+ok 'refused: a fourth request to a namespace that holds three (limit of a namespace)' within 30 refuses
 ok 'held: requests to another namespace (limit of a namespace)' answers modest / 6
 
 # HAProxy's threads accept concurrently, so any of the four requests may be the one over the limit.

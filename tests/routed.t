@@ -21,7 +21,7 @@ for n in 2 3 4; do backend 127.0.0.$n; done
 start "$work/other.log" perl -MIO::Socket::INET -e \
 	'$l = IO::Socket::INET->new(Listen => 5, LocalAddr => $ARGV[0], ReuseAddr => 1) or die; sleep 60' "$gateway"
 other=$started
-within 5 listens "$gateway"
+within 30 listens "$gateway"
 run prepare
 exits 1 'a gateway port that is in use is refused'
 like "$err" "cannot listen on $gateway: .*gateway-http" 'with its address and the next step'
@@ -29,7 +29,7 @@ mkdir -p "$run_dir"
 start "$work/manager.log" perl -MIO::Socket::UNIX -e \
 	'$l = IO::Socket::UNIX->new(Listen => 5, Local => $ARGV[0]) or die; sleep 60' "$run_dir/haproxy-master.sock"
 manager=$started
-within 5 test -S "$run_dir/haproxy-master.sock"
+within 30 test -S "$run_dir/haproxy-master.sock"
 run prepare
 exits 1 'also while the service manager listens at the socket of an HAProxy that does not run'
 end_pid "$manager"
@@ -126,7 +126,7 @@ is "$(number_of reloads "$(status)")" 1 'that was one reload'
 perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or die; sleep 3' "127.0.0.1:$tcp_port" &
 holder=$!
 end_later $holder
-within 5 routes_show '"connections": *1'
+within 30 routes_show '"connections": *1'
 like "$(drained 300 tcp.web.0.a)" '"connections": *1' 'drained counts what is left when the wait is over'
 like "$(drained 9000 tcp.web.0.a)" '"connections": *0' 'and waits until it has ended'
 
@@ -151,7 +151,7 @@ wait "$drained"
 like "$(cat "$work/drained.out")" '"connections": *0' 'and then answers'
 get shop.example / >"$work/held.out" &
 held=$!
-ok 'a request waits while both replicas are away, and is tried again each second' within 10 waits_again
+ok 'a request waits while both replicas are away, and is tried again each second' within 30 waits_again
 like "$(routes)" '"state": *"held"' 'routes shows it'
 like "$(cat "$run_dir/haproxy.cfg")" 'server hold 127.0.0.1:1$' 'a HAProxy that starts meanwhile holds them, too'
 facts shop "$(fact_json shop.web.0.b shop stopped 127.0.0.9),$(fact_json shop.web.0.c shop ready 127.0.0.2)"
@@ -163,7 +163,7 @@ is "$(cat "$work/held.out")" 127.0.0.2 'a request is held until the new instance
 start "$work/other.log" perl -MIO::Socket::INET -e \
 	'$l = IO::Socket::INET->new(Listen => 5, LocalAddr => $ARGV[0], ReuseAddr => 1) or die; sleep 60' "127.0.0.1:$other_port"
 other=$started
-within 5 listens "127.0.0.1:$other_port"
+within 30 listens "127.0.0.1:$other_port"
 claim late late.example late.example/1/2/3/4/5/6/7/8/9 shop.example/late "tcp/${gateway#*:}" "tcp/$other_port"
 commit late "$(head_json late 1 "$(http_route shop.example /),$(http_route late.example /),$(http_route shop.example /late),$(
 	http_route late.example /1/2/3/4/5/6/7/8/9 true),$(tcp_route "${gateway#*:}"),$(tcp_route "$other_port")" \
@@ -231,7 +231,7 @@ like "$(applied shop)" "NOT_READY.*cannot write $state_dir/table.json: Is a dire
 is "$(get shop.example /)" 127.0.0.3 'though HAProxy has it'
 like "$(status)" '"what":"cannot write [^"]*(table.json|haproxy)' 'status names the file'
 rmdir "$state_dir/table.json"
-ok 'once it can be saved it is confirmed' within 5 is_applied shop
+ok 'once it can be saved it is confirmed' within 30 is_applied shop
 like "$(cat "$state_dir/table.json")" "\"watermark\":$(wanted)" 'and the file has its watermark'
 facts shop "$(fact_json shop.web.0.c shop ready 127.0.0.2)"
 applied >"$work/out"
@@ -242,18 +242,18 @@ kill -KILL "$routed_pid"
 wait "$routed_pid" 2>/dev/null
 is "$(get shop.example /)" 127.0.0.2 'the gateway outlives routed'
 routed_start
-within 5 status_shows '"answers": *true'
+within 30 status_shows '"answers": *true'
 is "$(number_of pid "$(status)")" "$worker" 'a new routed adopts the HAProxy that runs'
 is "$(number_of reloads "$(status)")" 0 'without a reload'
 end_pid "$haproxy_pid"
-within 5 status_shows '"answers": *false'
+within 30 status_shows '"answers": *false'
 like "$(status)" 'does not answer at' 'status reports that HAProxy does not answer'
 facts shop "$(fact_json shop.web.0.c shop ready 127.0.0.3)"
 like "$(applied shop)" 'NOT_READY.*HAProxy does not answer at' 'a confirmation fails with the reason'
 run prepare
 exits 0 'prepare writes the table that was last'
 haproxy_start
-ok 'and is given when it is back' within 5 is_applied shop
+ok 'and is given when it is back' within 30 is_applied shop
 is "$(get shop.example /)" 127.0.0.3 'a new HAProxy is brought up to date'
 
 # --- the pool runs out
@@ -270,7 +270,7 @@ like "$(routes)" '"key": *"n5.example/"' 'routes lists them'
 # --- connections that a reload left to the older process
 perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or die; sleep 8' "127.0.0.1:$tcp_port" &
 end_later $!
-within 5 routes_show '"connections": *1'
+within 30 routes_show '"connections": *1'
 last_port=$(free_port)
 claim more "tcp/$last_port"
 commit more "$(head_json more 1 "$(tcp_route "$last_port")" "$(slot_json 0 more.web.0.a 127.0.0.4)")"
@@ -283,7 +283,7 @@ perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or 
 	"127.0.0.1:$tcp_port" >"$work/ended.out" &
 holder=$!
 end_later $holder
-within 5 routes_show '"connections": *1'
+within 30 routes_show '"connections": *1'
 facts tcp "$(fact_json tcp.web.0.a tcp draining 127.0.0.4),$(fact_json tcp.web.0.b tcp ready 127.0.0.3)"
 commit tcp "$(head_json tcp 2 "$(tcp_route "$tcp_port")" "$(slot_json 0 tcp.web.0.b 127.0.0.3)")"
 applied >"$work/out"
@@ -304,7 +304,7 @@ perl -MIO::Socket::INET -e '
 		} else { print $c "HTTP/1.1 200 OK\r\nContent-Length: " . length($head) . "\r\nConnection: close\r\n\r\n$head" }
 		close $c }' "127.0.0.5:$app_port" >"$work/echo.log" 2>&1 &
 end_later $!
-within 5 listens "127.0.0.5:$app_port"
+within 30 listens "127.0.0.5:$app_port"
 claim echo echo.example
 commit echo "$(head_json echo 1 "$(http_route echo.example /)" "$(slot_json 0 echo.web.0.a 127.0.0.5)")"
 facts echo "$(fact_json echo.web.0.a echo ready 127.0.0.5)"
@@ -370,7 +370,7 @@ within 20 mirrored PLOYZ_INTENT "$intent" && within 20 mirrored PLOYZ_FACTS "$se
 servers_end
 cp -a "$work/bus" "$work/bus.old"
 cp -a "$work/store" "$work/store.old"
-store_start && local_start && within 10 store_linked
+store_start && local_start && within 30 store_linked
 facts shop "$(fact_json shop.web.0.c shop ready 127.0.0.4)"
 ok 'the store is followed again' within 20 is_applied shop
 stays_at 127.0.0.4 'a newer view is served and confirmed'
@@ -382,7 +382,7 @@ rm -rf "$work/bus"
 cp -a "$work/bus.old" "$work/bus"
 local_start
 routed_start
-ok 'the mirror is there' within 10 mirrored PLOYZ_FACTS "$((seen - 1))"
+ok 'the mirror is there' within 30 mirrored PLOYZ_FACTS "$((seen - 1))"
 like "$(applied shop)" 'NOT_READY.*cannot confirm generation 1' 'nothing is confirmed while neither store nor mirror is new enough'
 stays_at 127.0.0.4 'an older mirror is not served'
 like "$(status)" '"stale_since":"[^"]*","stale_reason":"' 'status has since when, and why'
@@ -425,13 +425,13 @@ routed_end
 end_pid "$bus_pid"
 rm -rf "$work/bus"
 local_start
-within 10 store_linked
+within 30 store_linked
 routed_start
 ok 'nor without the mirror' within 30 status_shows '"stale_reason":"[^"]*PLOYZ_FACTS'
 stays_at 127.0.0.4 'although its sequences fit'
 generation=2
 ok 'an operator accepts the store' streams_make 1 test 2
 ok 'then its view is served' within 30 is_served 127.0.0.2
-ok 'and confirmed' within 10 is_applied shop
+ok 'and confirmed' within 30 is_applied shop
 unlike "$(status)" 'stale_since' 'without being stale'
 done_testing

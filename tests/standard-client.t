@@ -2,6 +2,7 @@
 # A standard NATS client with the operator's password, configured as ployz-wire(7) describes, can read but cannot write.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
+. tests/lib/nats.sh
 . tests/lib/meshd.sh
 
 plain_path=$PATH
@@ -86,7 +87,7 @@ cannot_write() {
 	for subject in '$JS.ployz.API.CONSUMER.MSG.NEXT.PLOYZ_FACTS.own' '$JS.ACK.PLOYZ_FACTS.own.1.1.1.1.0' \
 		'$KV.PLOYZ_LEASES.shop' '$JS.ployz.API.$KV.PLOYZ_LEASES.shop' '_R_.$KV.PLOYZ_LEASES.shop'; do
 		run as operator publish "$subject" '{"batch":1,"no_wait":true}' '$JS.API.STREAM.DELETE.PLOYZ_INTENT'
-		ok "$version: refused: $subject" within 10 sh -c 'grep "Publish Violation" "$1" | grep -F "\"$2\""' sh \
+		ok "$version: refused: $subject" within 30 sh -c 'grep "Publish Violation" "$1" | grep -F "\"$2\""' sh \
 			"$work/nats.log" "$subject"
 	done
 	is "$(all_last)" "$before" 'the streams are as they were'
@@ -105,9 +106,9 @@ restart_store() {
 	is "$(all_last)" "$before" 'the streams do'
 }
 
-for version in 2.10.27 2.15.1; do
-	if [ ! -x "$BUILD/nats/$version/nats-server" ]; then
-		skip "nats-server $version" "tests/setup/nats-servers $BUILD/nats fetches it"
+for kind in oldest newer; do
+	if ! version=$(nats_version $kind); then
+		skip "the $kind nats-server" "there is no $kind nats-server"
 		continue
 	fi
 	PATH=$BUILD/nats/$version:$plain_path

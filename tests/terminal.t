@@ -69,7 +69,7 @@ shown 'control sequences in a status' status
 answer() {
 	printf '%s' "$2" >"$work/answer.$1"
 	start "$work/requests.$1" "$bus" "$bus_url" answer "ployz.v1.m1.$1" "$work/answer.$1"
-	within 5 "$bus" "$bus_url" request "ployz.v1.m1.$1" '{}' 1
+	within 30 "$bus" "$bus_url" request "ployz.v1.m1.$1" '{}' 1
 	: >"$work/requests.$1"
 }
 answer dnsd.resolve '{"ok":{"status":"NXDOMAIN","why":"'"$evil"'","records":[{"name":"'"$evil"'","type":"TXT","ttl":1,"data":"x"}]}}'

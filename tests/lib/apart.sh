@@ -5,30 +5,36 @@
 # script's status. The host's engine has its bridges in another network namespace, so the test starts its own engine.
 apart() {
 	[ -z "${APART-}" ] || return 0
-	[ "$(id -u)" -eq 0 ] || skip_all 'namespaces of its own are for root'
-	signals_hold
-	apart_disk=$(trap '' INT TERM HUP; mktemp -d /var/tmp/plt.XXXXXX) || exit 1
-	at_end "rm -rf $apart_disk"
-	signals_take
-	# In a chroot, / is neither a mount point nor the root of the mount namespace. engine_in_place makes it the root
-	# and mounts the cgroups, which container engines need.
-	env -u DOCKER_HOST -u ENGINE_PRIVATE APART=yes TMPDIR="$work" ENGINE_TMPDIR="$apart_disk" \
-		unshare --mount --propagation unchanged --pid --net --ipc --fork --kill-child sh -c '
-		nsenter --mount=/proc/self/ns/mnt mount --make-rprivate / && mount -t proc proc /proc &&
-		mount -t tmpfs -o mode=755 tmpfs /run && ip link set lo up &&
-		. tests/lib/engine.sh && engine_in_place sh "$1"' sh "$1"
+	unshare --mount --propagation unchanged --pid --net --ipc --fork true 2>/dev/null ||
+		skip_all 'cannot create namespaces'
+	tests/contain 0 sh "$1"
 	exit
+}
+
+# contained_track: records the tests that this script starts through tests/contain, and stops them when it ends.
+contained_track() {
+	CONTAINED=$work/contained
+	export CONTAINED
+	mkdir "$CONTAINED"
+	at_end contained_end
+}
+
+# Stops the recorded tests that still run, all at once, and waits until they have cleaned up.
+contained_end() {
+	contained_pids=
+	for contained in "$CONTAINED"/*; do
+		[ -s "$contained" ] && [ "$(born "${contained##*/}")" = "$(cat "$contained")" ] || continue
+		kill -TERM "${contained##*/}" && contained_pids="$contained_pids ${contained##*/}"
+	done
+	for contained in $contained_pids; do
+		within 90 gone "$contained"
+	done
 }
 
 # Skips the test unless WireGuard can run in user space.
 need_wireguard() {
 	command -v wireguard-go >/dev/null || skip_all 'wireguard-go is not installed'
 	[ -e /dev/net/tun ] || skip_all 'there is no /dev/net/tun'
-}
-
-# need_nats VERSION: skips the test unless that version of nats-server has been fetched.
-need_nats() {
-	[ -x "$BUILD/nats/$1/nats-server" ] || skip_all "tests/setup/nats-servers $BUILD/nats fetches nats-server $1"
 }
 
 # wireguard_answers DEVICE [COMMAND…]: whether wireguard-go serves the device; the checks run under COMMAND. wg deletes

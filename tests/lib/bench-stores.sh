@@ -4,6 +4,7 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
+. tests/lib/nats.sh
 apart "$0"
 . tests/lib/cluster.sh
 . tests/lib/crash.sh
@@ -16,9 +17,8 @@ bench_machine
 
 # stores_lab COUNT [VERSION]: a new lab, with the store on m1.
 stores_lab() {
-	version=${2:-${NATS_VERSION:-2.10.27}}
-	[ -x "$BUILD/nats/$version/nats-server" ] ||
-		bench_fail "cannot find nats-server $version; run tests/setup/nats-servers $BUILD/nats"
+	set -- "$1" "${2:-${NATS_VERSION:-oldest}}"
+	version=$(nats_version "$2") || bench_fail "cannot find the $2 nats-server; run tests/setup/nats-servers $BUILD/nats"
 	PATH=$BUILD/nats/$version:$PATH
 	[ -z "$lab_pid" ] || end_pid "$lab_pid" 60
 	rm -rf "$lab"

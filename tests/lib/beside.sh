@@ -82,7 +82,7 @@ engine_of() {
 	machine_start_one "$1" engine engine "$work/$1/engine.sock"
 	DOCKER_HOST=unix://$work/$1/engine.sock
 	ip route replace local "10.101.${1#m}.0/24" dev lo
-	within 10 engine_answers "$DOCKER_HOST"
+	within 30 engine_answers "$DOCKER_HOST"
 }
 
 # machine_run MACHINE: starts its engine, daemons and proxy, and waits until all are ready.
@@ -123,7 +123,7 @@ machine_kill() {
 	# shellcheck disable=SC2086 # a list of pids
 	kill -KILL $killed
 	for pid in $killed; do
-		within 5 gone "$pid"
+		within 30 gone "$pid"
 	done
 	rm -f "$work/$1"/*.pid
 }

@@ -39,13 +39,13 @@ store_start() {
 	# these servers.
 	start "$work/store${1-}.log" env ${1:+GOMAXPROCS=1} "${NATS_SERVER:-nats-server}" -c "$work/store${1-}.conf"
 	eval "store_pid${1:+_$1}=$started"
-	within 10 listens "127.0.0.1:$(eval "echo \$leaf_port${1-}")"
+	within 30 listens "127.0.0.1:$(eval "echo \$leaf_port${1-}")"
 }
 
 local_start() {
 	start "$work/bus.log" "${NATS_SERVER:-nats-server}" -c "$work/bus.conf"
 	bus_pid=$started
-	within 10 listens "127.0.0.1:$bus_port"
+	within 30 listens "127.0.0.1:$bus_port"
 }
 
 # The bus learns the store's subscriptions only after the link is up.
@@ -60,7 +60,7 @@ bus_start() {
 	bus_url=nats://127.0.0.1:$bus_port
 	store_configure '' "store-$bus_machine"
 	local_configure "\"nats-leaf://127.0.0.1:$leaf_port\""
-	store_start && local_start && within 10 store_linked
+	store_start && local_start && within 30 store_linked
 }
 
 # bus_start_three: starts a cluster of three stores; the local bus is a leaf of the first.

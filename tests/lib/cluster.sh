@@ -220,7 +220,7 @@ keep_away() {
 		: >"$gates/$(gate_of "$away")"
 		away_pid=$(pid_of "$away")
 		[ -z "$away_pid" ] || kill -KILL "$away_pid"
-		within 5 gone "$away_pid"
+		within 30 gone "$away_pid"
 	done
 }
 

@@ -1,13 +1,9 @@
 # Shared functions of the cluster's fault tests: timing in centiseconds, the problems of a case, and the state of a
 # namespace in the log. Sourced after fixture.sh, engine.sh and cluster.sh.
 
-centiseconds() {
-	read -r up _ </proc/uptime
-	echo "${up%.*}${up#*.}"
-}
-
 # soon CENTISECONDS COMMAND…: like `within`, with the finer resolution that measurements need.
 soon() {
+	local soon_deadline
 	soon_deadline=$(($(centiseconds) + $1))
 	shift
 	until "$@" >/dev/null 2>&1; do

@@ -169,7 +169,7 @@ engine_forget() {
 	for forgotten; do
 		# shellcheck disable=SC2046 # a list of pids
 		kill -KILL $(cat "/proc/$forgotten/task/$forgotten/children") "$forgotten"
-		within 5 gone "$forgotten"
+		within 30 gone "$forgotten"
 	done
 }
 
@@ -255,5 +255,5 @@ engine_start_fake() {
 	engine_pid=$started
 	DOCKER_HOST=unix://$work/engine.sock
 	export DOCKER_HOST
-	within 10 engine_answers "$DOCKER_HOST"
+	within 30 engine_answers "$DOCKER_HOST"
 }

@@ -17,7 +17,7 @@ $endings"
 
 fixture_end() {
 	fixture_code=$?
-	trap '' INT TERM HUP
+	trap '' INT TERM HUP PIPE
 	while read -r ending <&9; do
 		eval "$ending"
 	done 9<<-END >/dev/null 2>&1
@@ -53,6 +53,8 @@ signals_take() {
 
 trap fixture_end EXIT
 trap fixture_told INT TERM HUP
+# SIGPIPE would end the shell without its clean-up when the reader of its output has exited.
+trap 'exit 141' PIPE
 # The path is short, because socket paths are limited to 107 bytes. mktemp ignores ^C, so that it cannot create the
 # directory and exit without printing its name.
 work=$(trap '' INT TERM HUP; mktemp -d "${TMPDIR:-/tmp}/plt.XXXXXX") || exit 1
@@ -86,14 +88,34 @@ uptime_s() {
 	echo "${up%.*}"
 }
 
-# within SECONDS COMMAND…: retries the command until it succeeds, and fails at the deadline.
+centiseconds() {
+	read -r up _ </proc/uptime
+	echo "${up%.*}${up#*.}"
+}
+
+# within SECONDS COMMAND…: retries the command until it succeeds. It fails only after an attempt that began at the
+# deadline or later, and then prints that attempt's output to standard error. The command runs in this shell, and may
+# itself call `within`. A wait for something that must happen allows 30 s or more, unless the time is what is tested.
 within() {
-	deadline=$(($(uptime_s) + $1))
+	local within_s="$1" within_end within_now within_out
 	shift
-	until "$@" >/dev/null 2>&1; do
-		[ "$(uptime_s)" -lt "$deadline" ] || return 1
+	within_end=$(($(centiseconds) + within_s * 100))
+	within_out=$(mktemp "$work/within.XXXXXX" 2>/dev/null) || within_out=/dev/null
+	while within_now=$(centiseconds) && ! "$@" >"$within_out" 2>&1; do
+		if [ "$within_now" -ge "$within_end" ]; then
+			{ echo "not within $within_s s: $*" && tail -n 20 "$within_out"; } | sed 's/^/#   /' >&2
+			[ "$within_out" = /dev/null ] || rm -f "$within_out"
+			return 1
+		fi
 		sleep 0.1
 	done
+	[ "$within_out" = /dev/null ] || rm -f "$within_out"
+	return 0
+}
+
+# happens SECONDS COMMAND…: like `within`, for an event that may or must stay away. It prints nothing.
+happens() {
+	within "$@" 2>/dev/null
 }
 
 # A process exists while any of its threads is not a zombie. The main thread may be a zombie while others still hold its
@@ -109,7 +131,7 @@ gone() {
 # end_pid PID [SECONDS]: sends SIGTERM, and SIGKILL if the process still exists after that time.
 end_pid() {
 	kill -TERM "$1" 2>/dev/null || return 0
-	within "${2:-15}" gone "$1" || kill -KILL "$1" 2>/dev/null
+	happens "${2:-15}" gone "$1" || kill -KILL "$1" 2>/dev/null
 	wait "$1" 2>/dev/null
 	return 0
 }

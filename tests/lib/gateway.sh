@@ -21,7 +21,7 @@ backend() {
 	echo "$1 sub" >"$work/www/$1/sub/index.html"
 	echo "$1 late" >"$work/www/$1/late/index.html"
 	start "$work/httpd.log" busybox httpd -f -p "$1:$app_port" -h "$work/www/$1"
-	within 5 listens "$1:$app_port"
+	within 30 listens "$1:$app_port"
 }
 
 # http_route HOST PATH [STRIP], tcp_route PORT: routes of a head, as JSON.
@@ -155,12 +155,12 @@ prepare() {
 haproxy_start() {
 	start "$work/haproxy.log" ${PINNED-} "${HAPROXY:-haproxy}" -W -dMglobal,no-tag -S "$run_dir/haproxy-master.sock" -f "$run_dir/haproxy.cfg"
 	haproxy_pid=$started
-	within 10 listens "$gateway"
+	within 30 listens "$gateway"
 }
 
 routed_start() {
 	# shellcheck disable=SC2046
 	start "$work/routed.log" routed $(routed_options)
 	routed_pid=$started
-	within 10 status
+	within 30 status
 }

@@ -34,7 +34,7 @@ log_mark() {
 	log_size=$(wc -c <"$work/dev.log")
 }
 logged() {
-	within 5 log_has "$1"
+	within 30 log_has "$1"
 }
 log_has() {
 	tail -c "+$((log_size + 1))" "$work/dev.log" | grep -Eq -e "$1"

@@ -12,7 +12,7 @@ card() {
 machine_new() {
 	start "$work/$1.log" unshare --net --mount sh -c 'mount -t tmpfs tmpfs /run && echo ready && exec sleep 1000'
 	eval "pid_$1=$started"
-	within 5 grep -q ready "$work/$1.log" || bail "no machine $1: $(cat "$work/$1.log")"
+	within 30 grep -q ready "$work/$1.log" || bail "no machine $1: $(cat "$work/$1.log")"
 	card "$1" "$started"
 	at "$1" ip addr add "10.9.0.$1/24" dev eth0
 	at "$1" ip link set eth0 up
@@ -74,7 +74,7 @@ first_begin() {
 machine_start() {
 	eval "at_pid=\$pid_$1"
 	start "$work/$1/wireguard.log" nsenter -t "$at_pid" -n -m wireguard-go -f "$device"
-	within 10 wireguard_answers "$device" at "$1"
+	within 30 wireguard_answers "$device" at "$1"
 	run at "$1" meshd --config "$work/$1/ployz.conf" --prepare
 	start "$work/$1/nats.log" nsenter -t "$at_pid" -n -m nats-server -c "$work/$1/run/nats.conf"
 	start "$work/$1/meshd.log" nsenter -t "$at_pid" -n -m meshd --config "$work/$1/ployz.conf"

@@ -33,7 +33,7 @@ leased_start() { # leased_start MACHINE [BUS]: sets leased_MACHINE to its pid
 	start "$work/leased-$1.log" "$BUILD/bin/leased" --config "$work/none.conf" --bus "${2-$bus_url}" --machine "$1" \
 		--credentials "$work/etc" --state "$work/leased-$1"
 	eval "leased_$1=$started"
-	within 10 grep -q 'leased: ready' "$work/leased-$1.log"
+	within 30 grep -q 'leased: ready' "$work/leased-$1.log"
 }
 
 machine_start() { # Writes the member record of a machine, and starts its placerd and its simulated daemons.
@@ -41,9 +41,9 @@ machine_start() { # Writes the member record of a machine, and starts its placer
 		"{\"id\":\"$1\",\"name\":\"$1\",\"region\":\"default\",\"zone\":\"$1\",\"life_cycle\":\"active\",\"subnet\":\"10.101.1.0/24\"}" any >"$work/out"
 	start "$work/placerd-$1.log" "$BUILD/bin/placerd" --config "$work/none.conf" --bus "$bus_url" --machine "$1" \
 		--credentials "$work/etc" --state "$work/placerd-$1"
-	within 10 grep -q 'placerd: ready' "$work/placerd-$1.log"
+	within 30 grep -q 'placerd: ready' "$work/placerd-$1.log"
 	start "$work/neighbours-$1.log" "$BUILD/tool/neighbours" "$bus_url" "$1"
-	within 10 grep -q ready "$work/neighbours-$1.log"
+	within 30 grep -q ready "$work/neighbours-$1.log"
 }
 
 leased_world() {
@@ -74,7 +74,7 @@ relay_start() {
 	# The FIFO is opened for reading and writing, so the open does not block and the reader never sees end of file.
 	start "$work/relay-$1.log" sh -c 'exec perl tests/lib/relay-nats.pl "$1" "$2" <>"$3"' sh "$relay_port" "$bus_port" \
 		"$work/tell-$1"
-	within 5 grep -q ready "$work/relay-$1.log" || bail "no relay: $(cat "$work/relay-$1.log")"
+	within 30 grep -q ready "$work/relay-$1.log" || bail "no relay: $(cat "$work/relay-$1.log")"
 }
 
 commands_done() { # commands_done MACHINE

@@ -29,7 +29,7 @@ start_on() {
 machines_begin() {
 	start "$work/switch.log" unshare --net sh -c 'echo ready && exec sleep 10000'
 	switch_pid=$started
-	within 5 grep -q ready "$work/switch.log" || return 1
+	within 30 grep -q ready "$work/switch.log" || return 1
 	nsenter -t "$switch_pid" -n ip link add switch type bridge
 	nsenter -t "$switch_pid" -n ip link set switch up
 	for number in $(seq "$1"); do
@@ -38,7 +38,7 @@ machines_begin() {
 			start "$work/$number/machine.log" unshare --net --mount sh -c \
 				'mount -t tmpfs tmpfs /run && mkdir /run/wireguard && ip link set lo up && echo ready && exec sleep 10000'
 			echo "$started" >"$work/$number/pid"
-			within 5 grep -q ready "$work/$number/machine.log" || return 1
+			within 30 grep -q ready "$work/$number/machine.log" || return 1
 		fi
 		on "$number" ip link add eth0 type veth peer name "port$number" netns "$switch_pid"
 		on "$number" ip addr add "10.9.0.$number/24" dev eth0
@@ -90,7 +90,7 @@ as_on() {
 
 first_begin() {
 	start_on 1 wireguard wireguard-go -f "$device"
-	within 5 wireguard_answers "$device" || return 1
+	within 30 wireguard_answers "$device" || return 1
 	echo 'wireguard = userspace' >>"$work/ployz.conf"
 	cluster_begin
 	within 30 says ': ready' || return 1
@@ -113,7 +113,7 @@ machine_join() {
 	printf '{"peers":[{"machine":"%s","name":"web-01","public_key":"%s","endpoint":"10.9.0.1:51820","seat":true}]}\n' \
 		"$machine" "$(wg pubkey <"$credentials/wireguard.key")" >"$work/$1/state/peers.json"
 	start_on "$1" wireguard wireguard-go -f "$device"
-	within 5 wireguard_answers "$device" on "$1" || return 1
+	within 30 wireguard_answers "$device" on "$1" || return 1
 	on "$1" meshd --config "$work/$1/ployz.conf" --state "$work/$1/state" --prepare 2>"$work/$1/prepare.log" || return 1
 	as meshd append "ployz.v1.intent.member.$(id_of "$1")" "$(printf \
 		'{"id":"%s","name":"web-0%s","region":"default","public_key":"%s","bus_key":"%s","life_cycle":"active"}' \

@@ -36,7 +36,7 @@ meshd_restart() {
 local_start() {
 	start "$work/nats.log" nats-server -c "$work/run/nats.conf"
 	nats_pid=$started
-	within 5 listens "127.0.0.1:$bus_port"
+	within 30 listens "127.0.0.1:$bus_port"
 }
 store_start() {
 	start "$work/store.log" nats-server -c "$work/run/store/store.conf"

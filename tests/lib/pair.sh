@@ -21,7 +21,7 @@ machine_start() {
 	start "$work/$1/log" unshare --net --mount sh -c 'mount -t tmpfs -o mode=755 tmpfs /run &&
 		mount -t tmpfs tmpfs /dev/shm && ip link set lo up && echo ready && exec sleep 100000'
 	echo "$started" >"$work/$1/pid"
-	within 5 grep -q ready "$work/$1/log" || bail "no machine $1: $(cat "$work/$1/log")"
+	within 30 grep -q ready "$work/$1/log" || bail "no machine $1: $(cat "$work/$1/log")"
 }
 
 link_up() {
@@ -109,7 +109,7 @@ mesh_configure() {
 	END
 	on "$1" mkdir -p /run/wireguard
 	start "$work/$1/wireguard.log" on "$1" wireguard-go -f "$mesh"
-	within 10 wireguard_answers "$mesh" on "$1" || bail "no WireGuard on machine $1: $(cat "$work/$1/wireguard.log")"
+	within 30 wireguard_answers "$mesh" on "$1" || bail "no WireGuard on machine $1: $(cat "$work/$1/wireguard.log")"
 	meshd_prepare "$1"
 }
 

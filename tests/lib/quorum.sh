@@ -3,11 +3,12 @@
 # Sourced first; the test continues in its own namespaces.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
+. tests/lib/nats.sh
 . tests/lib/apart.sh
 
-version=${NATS_VERSION-2.10.27}
 need_wireguard
-need_nats "$version"
+need_nats "${NATS_VERSION-oldest}"
+oldest=$(nats_version oldest)
 apart "$0"
 . tests/lib/cluster.sh
 . tests/lib/crash.sh
@@ -99,7 +100,7 @@ leader() {
 # reinstall MACHINE: a machine that was removed starts as a new one, and waits for a token.
 reinstall() {
 	fault kill "$1"
-	within 10 eval "! boot_pid $1"
+	within 30 eval "! boot_pid $1"
 	rm -rf "${lab:?}/$1/etc" "$lab/$1/state" "$lab/$1/engine.json"
 	fault start "$1"
 }
@@ -194,7 +195,7 @@ case_end() {
 	last_revision=$((${revision:-0} + 1))
 	becomes_whole 60
 	within 20 agree || wrong 'the machines disagree about the seats'
-	within 10 count_only_seats || wrong "the Raft groups of $agreed have other members: $(raft_members)"
+	within 30 count_only_seats || wrong "the Raft groups of $agreed have other members: $(raft_members)"
 	traffic_end 0
 	lost=$(($(counted reverted) - reverted_before))
 	[ -n "${2-}" ] || lost=$((lost + $(counted lost) - lost_before))

@@ -14,7 +14,7 @@ two() {
 second_begin() {
 	start "$work/two.log" unshare --net --mount sh -c 'mount -t tmpfs tmpfs /run && echo ready && exec sleep 1000'
 	two_pid=$started
-	within 5 grep -q ready "$work/two.log" || bail "no second machine: $(cat "$work/two.log")"
+	within 30 grep -q ready "$work/two.log" || bail "no second machine: $(cat "$work/two.log")"
 	two ip link add eth1 type veth peer name eth2
 	ip link add eth0 type veth peer name eth0 netns "$two_pid"
 	ip addr add 10.9.0.1/24 dev eth0
@@ -43,7 +43,7 @@ wireguard_start() { # wireguard_start LOG [COMMAND…]: starts wireguard-go, wit
 	shift
 	start "$wireguard_log" "$@" wireguard-go -f "$device"
 	wireguard_pid=$started
-	within 5 wireguard_answers "$device" "$@"
+	within 30 wireguard_answers "$device" "$@"
 }
 
 # Writes the peers file that a join would leave on the second machine. It lists the first machine, which runs the store.

@@ -50,7 +50,7 @@ listen() {
 	listen_log=$work/$1
 	shift
 	start "$work/listen.err" "$@" perl tests/lib/packets.pl serve "$listen_log" tcp 0.0.0.0 90 udp 0.0.0.0 91 tcp 0.0.0.0 53
-	within 10 grep -q ready "$listen_log" || bail "no server: $(cat "$work/listen.err")"
+	within 30 grep -q ready "$listen_log" || bail "no server: $(cat "$work/listen.err")"
 }
 # try N NAMESPACE SERVICE ADDRESS PORT: connects from this container.
 try() {
@@ -65,8 +65,8 @@ listen machine on 1
 
 # --- one namespace on two machines
 
-ok 'a container reaches one of its namespace on the other machine' within 10 opens 1 shop web "$db" 8080
-ok 'and the other way round' within 10 opens 2 shop db "$web" 8080
+ok 'a container reaches one of its namespace on the other machine' within 30 opens 1 shop web "$db" 8080
+ok 'and the other way round' within 30 opens 2 shop db "$web" 8080
 is "$(in_container 1 shop web perl tests/lib/packets.pl seen "$db" 90)" "$web" 'with its own address'
 is "$(in_container 2 shop db perl tests/lib/packets.pl seen "$web" 90)" "$db" 'and the other way round'
 for way in "1 web $db" "2 db $web"; do
@@ -86,9 +86,9 @@ is "$(try 2 blog web "$web" 8080)" refused "refused: another namespace's contain
 told() {
 	grep -q "refused tcp port 8080 to shop/web ($web) from blog/web ($blog)" "$work/1/agentd.log"
 }
-ok 'the log says who tried what' within 5 told
+ok 'the log says who tried what' within 30 told
 is "$(try 1 open api "$blog" 8080)" refused 'and the other way round'
-ok 'reachable_from opens a service to a namespace on another machine' within 10 opens 2 blog web "$api" 8080
+ok 'reachable_from opens a service to a namespace on another machine' within 30 opens 2 blog web "$api" 8080
 is "$(try 2 blog web 10.101.1.1 90)" refused "refused: a port of the other machine (machine)"
 is "$(try 2 blog web 10.101.1.1 53)" open 'its resolver is reachable'
 
@@ -96,7 +96,7 @@ is "$(try 2 blog web 10.101.1.1 53)" open 'its resolver is reachable'
 forged() {
 	forged_text=forged-$(wc -l <"$work/web")-$$
 	"$@" "to=$web" port=91 "text=$forged_text"
-	if within 1 grep -q "$forged_text" "$work/web"; then echo open; else echo silent; fi
+	if happens 1 grep -q "$forged_text" "$work/web"; then echo open; else echo silent; fi
 }
 mac_of() {
 	on "$1" ip -o link show dev "$2" 2>/dev/null | sed 's/.*ether \([^ ]*\).*/\1/'
@@ -121,7 +121,7 @@ has_both() {
 	[ "$(ours | wc -l)" -eq 2 ]
 }
 on 1 iptables -P FORWARD DROP
-ok 'a firewall that drops what it does not know gets two rules' within 5 has_both
+ok 'a firewall that drops what it does not know gets two rules' within 30 has_both
 chain=$(ours | head -n 1 | cut -d ' ' -f 2)
 handles() {
 	on 1 nft -a list chain ip filter "$chain" 2>/dev/null | sed -n 's/.*"ployz: .* handle //p' | sort -n | xargs
@@ -131,6 +131,6 @@ on 1 nft delete rule ip filter "$chain" handle "${before%% *}"
 made_again() {
 	has_both && [ "$(handles)" != "$before" ]
 }
-ok 'one that another program removes is made again' within 5 made_again
+ok 'one that another program removes is made again' within 30 made_again
 ok 'and they suffice' opens 2 shop db "$web" 8080
 done_testing

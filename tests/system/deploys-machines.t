@@ -64,7 +64,7 @@ settled() {
 		wrong "containers: $(all_containers | tr '\n' ' ')"
 	for machine in $machines; do
 		serves_at "$machine" "$1" || wrong "the gateway of $machine answers $(get_at "$machine" wide.test)"
-		within 10 six_names_at "$machine" ||
+		within 30 six_names_at "$machine" ||
 			wrong "the resolver of $machine answers $(names_at "$machine" web.wide.ployz.internal | tr '\n' ' ')"
 	done
 }

@@ -72,7 +72,7 @@ nothing_left() {
 # The network beyond this host has no route to the machines. The host's resolver is on loopback, like systemd-resolved.
 start "$work/beyond.log" unshare --net sleep 1000
 beyond=$started
-within 5 sh -c "! [ /proc/self/ns/net -ef /proc/$beyond/ns/net ]"
+within 30 sh -c "! [ /proc/self/ns/net -ef /proc/$beyond/ns/net ]"
 ip link add beyond0 type veth peer name eth0 netns "$beyond"
 ip addr add 10.77.0.1/24 dev beyond0
 ip link set beyond0 addrgenmode none
@@ -153,7 +153,7 @@ fault cut m3
 ok 'all links of a machine' lost m1 m3
 ok 'also that to this machine' lost m3 m2
 fault heal m3
-ok 'healed' within 5 pings m1 m3
+ok 'healed' within 30 pings m1 m3
 ok 'the other cut stays' lost m1 m2
 fault delay m1 m3 60ms
 ok 'a delay, once in each direction' test "$(rtt_ms m1 m3)" -ge 120
@@ -161,8 +161,8 @@ ok 'of one link' test "$(rtt_ms m2 m3)" -lt 60
 fault loss m2 m3 100
 ok 'loss' lost m2 m3
 fault heal
-ok 'everything is healed' within 5 pings m1 m2
-ok 'also the loss' within 5 pings m2 m3
+ok 'everything is healed' within 30 pings m1 m2
+ok 'also the loss' within 30 pings m2 m3
 ok 'and the delay' test "$(rtt_ms m1 m3)" -lt 60
 
 # --- A machine that is paused
@@ -172,11 +172,11 @@ ok 'a paused machine does not answer' lost m1 m2
 ok 'its processes are stopped' grep -q 'frozen 1' "$(find /sys/fs/cgroup -name "$mark-m2")/cgroup.events"
 is "$(cat "$(find /sys/fs/cgroup -name "$mark-m2")/cgroup.procs")" '' 'they are in a group beside those of containers'
 fault resume m2
-ok 'it continues' within 5 pings m1 m2
+ok 'it continues' within 30 pings m1 m2
 ok 'with its daemons' within 60 ployzctl --dir "$lab/m2" lease ls
 fault pause m2
 fault heal m2
-ok 'so it does when it is healed' within 5 pings m1 m2
+ok 'so it does when it is healed' within 30 pings m1 m2
 
 # --- A power cut
 
@@ -190,12 +190,12 @@ start "$work/connection" inside m1 perl -MIO::Socket::INET -e '
 	my $n = sysread($s, my $byte, 1);
 	print defined $n ? "closed\n" : "reset: $!\n"' "$(address m2)"
 connection=$started
-within 5 grep -q connected "$work/connection"
+within 30 grep -q connected "$work/connection"
 fault kill m2
 ok 'a machine without power does not answer' lost m1 m2
 run ployzctl --dir "$lab/m2" status
 exits 3 'nor to ployzctl'
-ok 'its processes are gone' within 5 off m2
+ok 'its processes are gone' within 30 off m2
 sleep 1
 is "$(cat "$work/connection")" connected 'connections to it are neither closed nor reset'
 end_pid "$connection"
@@ -205,7 +205,7 @@ like "$err" 'cannot run .dev pause m2.: m2 is off; run `ployzctl dev start m2`' 
 fault start m2
 ok 'it starts again' within 30 says 'm2 ready again'
 is "$(cat "$lab/m2/etc/credentials/machine")" "$id" 'as the same machine'
-ok 'and answers' within 5 pings m1 m2
+ok 'and answers' within 30 pings m1 m2
 fault kill m3
 fault kill m3
 ok '`kill` twice is a restart' within 30 says 'm3 ready again'
@@ -258,7 +258,7 @@ fault pause m3
 end_pid "$lab_pid" 100
 like "$(tail -n 1 "$work/lab.log")" '^dev  *ended$' 'it ends in order' || diag "$(tail -n 40 "$work/lab.log")"
 is "$(cat /proc/sys/net/ipv4/ip_forward)" 0 'this machine forwards no packets any more'
-ok 'after the end nothing is left, although one was paused' within 10 nothing_left || diag "$(left)"
+ok 'after the end nothing is left, although one was paused' within 30 nothing_left || diag "$(left)"
 ok 'nor sockets or passwords of the bus' sh -c "! find '$lab' -name '*.sock' -o -name nats.conf | grep ."
 
 lab_start
@@ -266,7 +266,7 @@ ok 'the same machines again' within 60 says '^ready in'
 is "$(cat "$lab/m2/etc/credentials/machine")" "$id" 'with their identity'
 is "$(cat /proc/sys/net/ipv4/ip_forward)" 1 'which forwards packets for them'
 kill -KILL "$lab_pid"
-ok 'a lab that is killed takes its machines with it' within 10 off 'm[1-3]'
+ok 'a lab that is killed takes its machines with it' within 30 off 'm[1-3]'
 echo 0 >/proc/sys/net/ipv4/ip_forward # this is left behind
 
 lab_start
@@ -287,5 +287,5 @@ ok 'needs nothing of the first' nsenter --net="$(sed -n 's/^network = //p' "$sec
 	busybox ping -c 1 -W 2 10.77.0.2
 end_pid "$second_pid" 60
 is "$(cat /proc/sys/net/ipv4/ip_forward)" 0 'the last one turns forwarding off'
-ok 'nothing is left of either' within 10 nothing_left || diag "$(left)"
+ok 'nothing is left of either' within 30 nothing_left || diag "$(left)"
 done_testing

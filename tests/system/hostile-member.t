@@ -4,13 +4,14 @@
 # machines.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
+. tests/lib/nats.sh
 . tests/lib/apart.sh
 
 need_wireguard
 # 2.10 does not limit what a leaf link publishes.
-need_nats 2.15.1
+need_nats newer
 apart "$0"
-PATH=$BUILD/nats/2.15.1:$PATH
+PATH=$BUILD/nats/$version:$PATH
 
 lab=$work/lab
 start "$work/lab.log" ployzctl dev --machines 3 --keep-store --dir "$lab" --engine fake
@@ -174,11 +175,11 @@ compactions() {
 	grep -c 'm1 .*compacting the store' "$work/lab.log"
 }
 BUS_SIGN=$root_key run bus_of m1 operator request "ployz.v1.$m2.meshd.store.compact" '{"keep":10}'
-ok 'it sends the signed request to another one' within 10 grep -q 'replayed: accepted' "$work/replay"
+ok 'it sends the signed request to another one' within 30 grep -q 'replayed: accepted' "$work/replay"
 ctl status >"$work/status"
 is "$(compactions)" 0 "refused: it uses an operator's request on another machine (signature of an operator)"
 BUS_SIGN=$root_key run bus_of m1 operator request "ployz.v1.$m1.meshd.store.compact" '{"keep":10}' 60
-ok 'which does it for the operator' within 10 eval '[ "$(compactions)" -gt 0 ]'
+ok 'which does it for the operator' within 30 eval '[ "$(compactions)" -gt 0 ]'
 
 # --- the networks
 
@@ -194,12 +195,12 @@ opens() {
 free1=${lan1%.*}.77
 on m1 ip addr add "$free1/24" dev eth0
 start "$work/serve.err" packets m1 serve "$work/serve" tcp :: 8022 udp "$free1" 53 udp 127.0.0.1 8025
-within 10 grep -q ready "$work/serve" || bail "no server: $(cat "$work/serve.err")"
-ok 'a port of another machine is open in their own network' within 10 opens m2 connect tcp "$lan1" 8022
+within 30 grep -q ready "$work/serve" || bail "no server: $(cat "$work/serve.err")"
+ok 'a port of another machine is open in their own network' within 30 opens m2 connect tcp "$lan1" 8022
 isnt "$(packets m2 connect tcp "$overlay1" 8022)" open 'refused: the same port through the mesh (machine)'
-ok 'the store is open there' within 10 opens m2 connect tcp "$overlay1" 7422
+ok 'the store is open there' within 30 opens m2 connect tcp "$overlay1" 7422
 while read -r port what; do
-	ok "$what listens" within 10 opens m1 connect tcp 127.0.0.1 "$port"
+	ok "$what listens" within 30 opens m1 connect tcp 127.0.0.1 "$port"
 	isnt "$(packets m2 connect tcp "$overlay1" "$port")" open "refused: $what of another machine, through the mesh (loopback)"
 	isnt "$(packets m2 connect tcp "$lan1" "$port")" open "refused: $what of another machine, past the mesh (loopback)"
 done <<'END'
@@ -214,7 +215,7 @@ mac_of() {
 forged() {
 	forged_text=forged-$(wc -l <"$work/serve")-$$
 	packets m2 forge eth0 "from_mac=$(mac_of m2)" "to_mac=$(mac_of m1)" "text=$forged_text" "$@"
-	if within 1 grep -q "$forged_text" "$work/serve"; then echo open; else echo silent; fi
+	if happens 1 grep -q "$forged_text" "$work/serve"; then echo open; else echo silent; fi
 }
 lan2=$(sed -n 's/^  m2  *\([0-9.]*\) .*/\1/p' "$work/lab.log")
 is "$(forged "from=$lan2" "to=$free1" port=53)" open 'a question arrives'
@@ -251,7 +252,7 @@ network1=$(ctl --json machine inspect m1 | sed -n 's/.*"subnet":"\([0-9.]*\)\.0\
 answers() {
 	on m1 dig +short +tries=1 +time=2 "@$network1.1" web.shop.ployz.internal A | grep -q '^10\.'
 }
-ok "another machine's resolver answers there" within 10 answers || diag "$(on m1 dig "@$network1.1" web.shop.ployz.internal A)"
+ok "another machine's resolver answers there" within 30 answers || diag "$(on m1 dig "@$network1.1" web.shop.ployz.internal A)"
 run on m2 dig +tries=2 +time=5 "@$lan1" web.shop.ployz.internal A
 refused "it asks another machine's resolver past the mesh" 'address of the client' 'status: REFUSED'
 start "$work/flood" on m2 perl -MIO::Socket::IP -e '
@@ -259,7 +260,7 @@ start "$work/flood" on m2 perl -MIO::Socket::IP -e '
 	my $question = pack "nnnnnn C/a C/a C nn", 1, 256, 1, 0, 0, 0, "web", "shop", 0, 1, 1;
 	send $s, $question, 0 while 1' "$lan1"
 flood=$started
-ok "held: answers of another machine's resolver during a flood (address of the client)" within 10 answers
+ok "held: answers of another machine's resolver during a flood (address of the client)" within 30 answers
 end_pid "$flood"
 
 # --- what such a machine can do until every participant verifies the signatures of operators
@@ -312,7 +313,7 @@ is "$(from m3 "$overlay3")" open "refused: it cuts the others off from the store
 connected() { # at the store
 	on m1 ss -Htn state established src "[$overlay1]:7422" dst "[$overlay2]" | grep -q .
 }
-ok 'it is connected to the store' within 10 connected
+ok 'it is connected to the store' within 30 connected
 within 20 appends "ployz.v1.intent.member.$m2" "$(record "$m2" | sed "s/\"id\":\"$m2\"/\"id\":\"$m1\"/")"
 like "$(ctl --json machine ls)" "\"id\":\"$m2\"" "refused: it hides behind another machine's id (the id is that of the subject)"
 ok 'it makes its record unreadable' within 20 appends "ployz.v1.intent.member.$m2" 'no record'

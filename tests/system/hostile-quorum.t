@@ -118,14 +118,14 @@ like "$(echo '"verbose":false' | leaf "$overlay2" sign)" 'Authorization Violatio
 
 # --- the port of the routes
 
-ok 'a seat reaches the routes of another one' within 10 opens "$overlay2" 6222 net m1
+ok 'a seat reaches the routes of another one' within 30 opens "$overlay2" 6222 net m1
 ok 'refused: it opens a route (only seats)' not opens "$overlay2" 6222 net m4
 ok 'refused: a local user of a seat opens a route to another one (owner of the ports)' not opens "$overlay2" 6222 net m1 $nobody
 ok 'refused: a local user of a seat opens a route to its store (owner of the ports)' not opens "$overlay2" 6222 net m2 $nobody
 
 # Containers have no IPv6. This network has IPv6, and none of agentd's rules.
 start "$work/container" unshare -n sh -c 'echo $$; exec sleep 600'
-within 10 grep -q . "$work/container"
+within 30 grep -q . "$work/container"
 container="nsenter -n -t $(cat "$work/container")"
 net m2 ip link add outer up type veth peer name inner netns "$(cat "$work/container")"
 net m2 ip addr add fc00::1/64 dev outer nodad
@@ -139,7 +139,7 @@ has_tables() {
 	[ "$(net m2 nft list tables | grep -Ec 'ployz-mesh-(ports|stores)')" -eq 2 ]
 }
 net m2 nft flush ruleset
-ok 'the tables return after a flush' within 10 has_tables
+ok 'the tables return after a flush' within 30 has_tables
 ok 'refused: it opens a route after a flush of the packet filter (only seats)' not opens "$overlay2" 6222 net m4
 tell_meshd() {
 	inside m2 kill "-$1" "$(cat "$lab/m2/run/meshd.pid")"

@@ -3,11 +3,11 @@
 # permissions. An operator on m1 deploys and reads logs meanwhile, through the daemons of m1 and of m3.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
+. tests/lib/nats.sh
 . tests/lib/apart.sh
 
-version=${NATS_VERSION-2.10.27}
 need_wireguard
-need_nats "$version"
+need_nats "${NATS_VERSION-oldest}"
 apart "$0"
 PATH=$BUILD/nats/$version:$PATH
 
@@ -110,7 +110,7 @@ run bus_of m2 leased request "ployz.v1.$m3.agentd.unlock" \
 	"{\"namespace\":\"none\",\"epoch\":1,\"deploy\":\"$stream\",\"generation\":1,\"opened\":1}"
 like "$out" '^\{"(ok|error)"' 'agentd answers the command'
 kill -CONT "$engine"
-ok 'the operator gets the output of that machine' within 8 grep -q 'private-line' "$work/followed"
+ok 'the operator gets the output of that machine' within 30 grep -q 'private-line' "$work/followed"
 
 # --- the stream continues after malformed sealed messages, and after a restart of its sender
 

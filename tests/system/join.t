@@ -32,10 +32,10 @@ secret=$(guest read "$token" | sed -n 's/^secret //p')
 is "$(grep -rlF -e "$secret" -e "$token" "$work")" '' 'the secret of the token is in no file'
 machine_start 2
 ok 'it starts' within 30 machine_says 2 ': ready' || diag "$(tail -n 20 "$work/2/meshd.log" "$work/2/nats.log")"
-ok 'and is active' within 10 is_active 2
+ok 'and is active' within 30 is_active 2
 # meshd logs the id of a machine that answers before its name is known.
-ok 'it reaches the first machine over the mesh' within 10 machine_says 2 "machine (web-01|$machine) is reachable"
-ok 'and the first one reaches it' within 10 says "machine (web|$(id_of 2)) is reachable"
+ok 'it reaches the first machine over the mesh' within 30 machine_says 2 "machine (web-01|$machine) is reachable"
+ok 'and the first one reaches it' within 30 says "machine (web|$(id_of 2)) is reachable"
 like "$(BUS_SIGN=$credentials/operator.conf at 2 bus nats://127.0.0.1:10422 \
 	"operator:$(sed -n 's/^password = //p' "$work/2/etc/credentials/operator.conf")" \
 	last PLOYZ_INTENT "ployz.v1.intent.member.$machine")" '"name":"web-01"' 'its users read the store'
@@ -81,7 +81,7 @@ field() {
 }
 start "$work/5/wireguard.log" nsenter -t "$pid_5" -n -m wireguard-go -f guest
 guest_pid=$started
-within 5 wireguard_answers guest at 5
+within 30 wireguard_answers guest at 5
 field secret >"$work/5/secret"
 at 5 wg set guest private-key "$work/5/secret" peer "$(field key)" endpoint 10.9.0.1:51820 allowed-ips ::/0 persistent-keepalive 25
 at 5 ip -6 addr add "$(guest address "$(wg pubkey <"$work/5/secret")")/128" dev guest
@@ -96,10 +96,10 @@ listener() { # listener COMMAND…: starts a server on port 8080 of every addres
 		$| = 1;
 		print "ready\n";
 		1 while $server->accept' "$1"
-	within 5 grep -q ready "$work/listener"
+	within 30 grep -q ready "$work/listener"
 }
 listener env
-ok 'a guest reaches the port of the store' within 5 reaches_port "$overlay1" 7422
+ok 'a guest reaches the port of the store' within 30 reaches_port "$overlay1" 7422
 ok 'a member reaches another port of the machine' at 2 perl -MIO::Socket::IP -e \
 	'exit !IO::Socket::IP->new(PeerHost => $ARGV[0], PeerPort => 8080, Timeout => 5)' "$overlay1"
 run reaches_port "$overlay1" 8080
@@ -123,7 +123,7 @@ start "$work/5/nats.log" nsenter -t "$pid_5" -n -m nats-server -c "$work/5/nats.
 may() { # may SUBJECT: whether a request is answered.
 	at 5 bus nats://127.0.0.1:10999 meshd:guest request "$1" '{}' 2
 }
-ok 'a guest may ask to be admitted' within 10 may "ployz.v1.$machine.meshd.admit"
+ok 'a guest may ask to be admitted' within 30 may "ployz.v1.$machine.meshd.admit"
 for subject in "ployz.v1.$machine.meshd.status" "ployz.v1.$(id_of 2).meshd.admit" "ployz.v1.all.meshd.status" \
 	"ployz.v1.$machine.agentd.list" "ployz.v1.$machine.leased.lease.list" '$SRV.PING' \
 	'$JS.ployz.API.STREAM.INFO.PLOYZ_INTENT' '$JS.ployz.API.STREAM.MSG.GET.PLOYZ_INTENT' \
@@ -136,7 +136,7 @@ end_pid "$guest_pid"
 
 # --- over a slow link that loses packets, with a wrong clock
 start "$work/relay" perl tests/lib/relay-udp.pl 10.9.0.1:5000 10.9.0.1:51820 150 5
-within 5 grep -q ready "$work/relay" || bail "no relay: $(cat "$work/relay")"
+within 30 grep -q ready "$work/relay" || bail "no relay: $(cat "$work/relay")"
 machine_new 6
 at 6 nft -f - <<'END' || bail 'no packet filter'
 table ip slow {

@@ -7,7 +7,7 @@
 kernel=$BUILD/kernel
 command -v qemu-system-x86_64 >/dev/null || skip_all 'qemu is not installed'
 [ "$(uname -m)" = x86_64 ] || skip_all 'the kernel is for x86_64'
-tests/setup/kernel -l "$BUILD/setup.log" "$kernel" || bail 'no kernel'
+[ -s "$kernel/vmlinuz" ] || bail 'there is no kernel; run `make check-kernel`'
 
 root=$work/root
 mkdir -p "$root/bin" "$root/modules" "$root/proc" "$root/sys" "$root/dev" "$root/run" "$root/tmp"

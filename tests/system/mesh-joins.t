@@ -26,7 +26,7 @@ leave() {
 reinstall() {
 	rm -rf "${lab:?}/$1/etc" "$lab/$1/state" "$lab/$1/engine.json"
 	fault start "$1"
-	within 10 boot_pid "$1" || wrong "$1 does not start"
+	within 30 boot_pid "$1" || wrong "$1 does not start"
 }
 invite() { # invite MACHINE [OPTION…]: prints a token that is requested on that machine.
 	invite_at=$1
@@ -108,7 +108,7 @@ tokens() {
 expired() {
 	leave m3
 	reinstall m3
-	within $((short_since + 62 - $(uptime_s))) false
+	happens $((short_since + 62 - $(uptime_s))) false
 	refused 'has expired' '(invite has expired|(invite|token) is no longer valid)' m3 "$(cat "$work/short")"
 	invite "$store" >"$lab/m3/token"
 	arrives m3

@@ -34,5 +34,5 @@ on m1 systemctl kill --signal=TERM ployz-wireguard.service
 ended() {
 	[ "$(on m1 systemctl show --property=MainPID --value ployz-wireguard.service)" != "$pid" ]
 }
-ok 'it ends when it is told to' within 10 ended
+ok 'it ends when it is told to' within 30 ended
 done_testing

@@ -97,18 +97,22 @@ result 'a lost store is restored, the other machine follows, and a removed opera
 
 end_pid "$lab_pid" 60
 rm -rf "$lab"
-echo 2.10.27 >"$work/version-m1"
+if ! newer=$(nats_version newer); then
+	skip 'a backup is restored by a newer nats-server' 'there is no newer nats-server'
+	newer=$oldest
+fi
+echo "$oldest" >"$work/version-m1"
 host=m1 store=m1 cluster_dir=$lab/m1
 lab_start 1 --engine "$work/engine"
 generation=4
-if [ "$version" != 2.10.27 ]; then
+if [ "$version" != "$oldest" ]; then
 	refuses 6 'made by a newer version; upgrade' m1 restore "$file" --key "$key" --yes
 	result 'an older nats-server cannot take the backup'
 	generation=5
 fi
-echo 2.15.1 >"$work/version-m1"
+echo "$newer" >"$work/version-m1"
 inside m1 kill "$(pid_of bus)" "$(pid_of store)"
-within 30 eval 'on m1 quorum show >"$work/must.out" && grep -q 2.15.1 "$work/must.out"' || wrong 'm1 is not upgraded'
+within 30 eval 'on m1 quorum show >"$work/must.out" && grep -qF "$newer" "$work/must.out"' || wrong 'm1 is not upgraded'
 refuses 2 'confirmation is required' m1 restore "$file" --key "$key"
 : >"$work/hold/_cluster.decide"
 on m1 restore "$file" --key "$key" --yes >"$work/held.out" 2>&1 </dev/null &

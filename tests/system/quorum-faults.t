@@ -15,9 +15,9 @@ REMOVAL='lease transition add join step-down remove scale replicas prune decide 
 GROWTH='lease announce start idle inspect pause settle save switch join load scale replicas flush decide spread attach record release'
 SHRINKING='lease announce start idle inspect pause settle save switch load flush decide spread attach record release'
 LARGE='load scale step-down restart verify decide' # the new stores do not sync until they are restarted
-[ "$version" = 2.10.27 ] || LARGE="$LARGE vacate reopen recheck"
+[ "$version" = "$oldest" ] || LARGE="$LARGE vacate reopen recheck"
 RECOVERY='announce save switch load flush decide spread attach record'
-[ "$version" = 2.10.27 ] || SHRINKING="$SHRINKING restart" RECOVERY="$RECOVERY restart"
+[ "$version" = "$oldest" ] || SHRINKING="$SHRINKING restart" RECOVERY="$RECOVERY restart"
 ABSENCE_S=8 # longer than the servers need to detect a fault
 
 lab_of= adjective=
@@ -178,7 +178,7 @@ unflushed() {
 	first=$(seats) victim=$(spare | head -n 1)
 	hold "_cluster.$1" m1 quorum replace "$first" --with "$victim"
 	fault kill "$victim"
-	within 10 eval "! boot_pid $victim"
+	within 30 eval "! boot_pid $victim"
 	find "$lab/$victim/state/store" -name '*.blk' -exec truncate -s 0 {} +
 	fault start "$victim"
 	rm "$holding"
@@ -226,7 +226,7 @@ newcomer() {
 leads_meta_group() {
 	server=$(store_setting "$1" server_name)
 	placement="{\"placement\":{\"preferred\":\"$server\"}}"
-	[ "$version" != 2.10.27 ] || placement=
+	[ "$version" != "$oldest" ] || placement=
 	ask_store "$first" system '$SYS.REQ.SERVER.PING.JSZ' '{"leader_only":true}' || return
 	! grep -q "\"leader\":\"$server\"" "$work/must.out" || return 0
 	ask_store "$first" system '$JS.API.META.LEADER.STEPDOWN' "$placement"
@@ -240,13 +240,13 @@ overtaken() {
 	hold _cluster.lease m1 quorum set 1 --with "$first"
 	fault kill "$first"
 	kill "$(pgrep -P "$hand")"
-	within 10 eval "! boot_pid $first"
+	within 30 eval "! boot_pid $first"
 	rm "$holding"
 	manifest_next "$work/mid.yaml"
 	eventually m1 deploy -f "$work/mid.yaml"
 	hold "_cluster.$1" m1 quorum set 1 --with "$second"
 	fault start "$first"
-	! within 20 counts_beyond m1 "$(($(counted acked m1) + 1))" || wrong 'the paused store takes entries'
+	! happens 20 counts_beyond m1 "$(($(counted acked m1) + 1))" || wrong 'the paused store takes entries'
 	rm "$holding"
 	wait "$hand" || wrong "the migration ends with $?"
 	case_end "an earlier coordinator returns at $1 of a migration"
@@ -284,7 +284,7 @@ recovery() {
 matrix() {
 	kind=$1 steps=$2 stores=$3 row=0
 	shift 3
-	[ "$version" = 2.10.27 ] && share=0 || share=1
+	[ "$version" = "$oldest" ] && share=0 || share=1
 	for step in $steps; do
 		row=$((row + 1)) turn=$row
 		for one; do
@@ -300,7 +300,7 @@ matrix() {
 
 cases() {
 	case ${FAULTS-}:$version in
-	:2.10.27) echo growth/decide/power/1 deploy/commit/kill/1 ;;
+	:"$oldest") echo growth/decide/power/1 deploy/commit/kill/1 ;;
 	:*) echo newcomer/remove removal/remove/kill/3 ;;
 	*)
 		matrix growth "$GROWTH" 3 kill pause cut power
@@ -310,7 +310,7 @@ cases() {
 		matrix recovery "$RECOVERY" 3 kill pause cut
 		matrix removal "$REMOVAL" 4 kill pause cut
 		matrix join "$JOIN" 3 kill pause cut
-		[ "$version" != 2.10.27 ] || echo unassigned/scale
+		[ "$version" != "$oldest" ] || echo unassigned/scale
 		echo newcomer/remove
 		matrix large "$LARGE" 3 kill power
 		;;

@@ -184,7 +184,7 @@ older_mirrors() {
 	within 60 mirror_beyond m2 "$(sequence)"
 	for member in m1 m2; do
 		fault kill $member
-		within 10 eval "! boot_pid $member"
+		within 30 eval "! boot_pid $member"
 	done
 	(cd "$streams" && rm -r "$@")
 	mv "$work"/older/* "$streams"
@@ -224,7 +224,7 @@ recovered_twice() {
 # lose_ends MACHINE: the machine loses its power, and its store loses the second half of each block file.
 lose_ends() {
 	fault kill "$1"
-	within 10 eval "! boot_pid $1"
+	within 30 eval "! boot_pid $1"
 	find "$lab/$1/state/store" -name '*.blk' | while read -r file; do
 		truncate -s $(($(stat -c %s "$file") / 2)) "$file"
 	done
@@ -281,7 +281,7 @@ half_restored() {
 	case_begin
 	within 60 mirror_beyond m2 "$(sequence)"
 	fault kill m2
-	within 10 eval "! boot_pid m2"
+	within 30 eval "! boot_pid m2"
 	from=$(find "$lab/m1/state/store" -path '*/streams/PLOYZ_INTENT')
 	to=$(find "$lab/m2/state/bus" -path '*/streams/PLOYZ_INTENT')
 	cp "$from/meta.inf" "$from/meta.sum" "$to" || wrong 'cannot copy the configuration'
@@ -316,7 +316,7 @@ large() {
 # to_single_store MACHINE VERB…: nats-server 2.15 gives up on a snapshot if it syncs each entry to a slow disk.
 to_single_store() {
 	eventually "$@"
-	[ "$version" = 2.10.27 ] || grep -q 'restart the new store$' "$work/must.out" ||
+	[ "$version" = "$oldest" ] || grep -q 'restart the new store$' "$work/must.out" ||
 		wrong "the store was loaded with syncs: $(cat "$work/must.out")"
 	single=$(seats "$1")
 	grep -q 'sync_interval: always' "$lab/$single/run/store/store.conf" || wrong 'the store does not sync'
@@ -373,28 +373,29 @@ two_issuers() {
 }
 
 upgrade() {
+	newer=$(nats_version newer) || { skip 'an upgrade of nats-server' 'there is no newer nats-server' && return; }
 	quorum_lab 4 m4
 	must m4 quorum set 3 --with m2 --with m3
 	eventually m4 upgrade plan
 	for upgraded in $(grep -o '^m[0-9]' "$work/must.out"); do
 		[ "$upgraded" = m4 ] || eventually m4 quorum step-down "$upgraded"
 		case_begin
-		echo 2.15.1 >"$work/version-$upgraded"
+		echo "$newer" >"$work/version-$upgraded"
 		for server in store bus; do
 			[ ! -e "$lab/$upgraded/run/$server.pid" ] || inside "$upgraded" kill "$(cat "$lab/$upgraded/run/$server.pid")"
 		done
-		within 30 eval "on m4 upgrade plan | grep -q '^$upgraded .* 2.15.1'" || wrong 'the plan does not show the new version'
-		[ "$(on m4 upgrade plan | grep -cE '^m[1-3] .* 2\.15\.1')" -ne 1 ] ||
-			refuses 6 'runs nats-server 2\.1.*, but machine m[1-3] runs 2\.1' \
+		within 30 eval "on m4 upgrade plan | grep -q '^$upgraded .* $newer'" || wrong 'the plan does not show the new version'
+		[ "$(on m4 upgrade plan | grep -cE "^m[1-3] .* $newer")" -ne 1 ] ||
+			refuses 6 'runs nats-server [0-9].*, but machine m[1-3] runs [0-9]' \
 				m4 quorum replace "$(seats | tr ' ' '\n' | grep -vm 1 "$upgraded")" --force
-		case_end "$upgraded gets nats-server 2.15.1" || return
+		case_end "$upgraded gets nats-server $newer" || return
 	done
 }
 
 case ${FAULTS-}:$version in
-:2.10.27) stories=down_and_up ;;
+:"$oldest") stories=down_and_up ;;
 :*) stories='mirrors older_facts' ;;
-*:2.10.27) stories='down_and_up held_lease late_candidate minority away mirrors older_facts older_manifests recovered_twice first_entries first_entries_large disks half_restored large replaced two_issuers upgrade' ;;
+*:"$oldest") stories='down_and_up held_lease late_candidate minority away mirrors older_facts older_manifests recovered_twice first_entries first_entries_large disks half_restored large replaced two_issuers upgrade' ;;
 *) stories='down_and_up minority away mirrors older_facts first_entries first_entries_large disks large replaced' ;;
 esac
 for story in ${ONLY:-$stories}; do

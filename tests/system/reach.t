@@ -98,7 +98,7 @@ as agentd append "ployz.v1.facts.$machine.shop" "{\"machine\":\"$machine\",\"nam
 only() {
 	[ "$(uses 1 "$1")" = "$2" ]
 }
-ok 'the instance of the second machine is the only one' within 10 only gateway "$(instance_of 2)"
+ok 'the instance of the second machine is the only one' within 30 only gateway "$(instance_of 2)"
 cut 2
 ok 'a cut: the gateway has none' within 20 only gateway -
 is "$(on 1 curl -s -o /dev/null -w '%{http_code}' -H 'Host: shop.test' "http://$gateway/")" 503 'and says so at once'

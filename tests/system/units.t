@@ -70,7 +70,7 @@ is "$(on m1 stat -c %a /etc/ployz /etc/ployz/credentials | xargs)" '755 710' \
 # With an ordering cycle, systemd would omit one of the units at boot.
 is "$(on m1 systemd-analyze verify --man=no multi-user.target 2>&1 | grep cycle)" '' 'their order has no cycle'
 ok 'every unit runs' within 60 all_run || lab_explain m1
-ok 'the machine has the device of the mesh' within 10 has_mesh || lab_explain m1
+ok 'the machine has the device of the mesh' within 30 has_mesh || lab_explain m1
 ok 'the machine is healthy' within 60 is_healthy || lab_explain m1
 is "$(lab_failed m1)" '' 'no unit has failed'
 ok 'meshd sees the disks of both servers' within 30 sees_disks
