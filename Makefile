@@ -7,14 +7,20 @@
 #   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
 #   make lint            run the static checks of tests/lint; CHECKS= and FILES= select some
+#   make lint-new        run them on the files that were added after the release 6075a18a
 #   make format          rewrite the C sources, or FILES, with clang-format
 #
-#   make check           install the dependencies of the tests, build, and run every test in tests/
+#   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
+#                        a deploy on one machine and a deploy over three
+#   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers and check-real
+#   make check-suite     run every test in tests/
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
 #                        (WireGuard in the kernel) and check-machines (several machines)
 #   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
 #   make check-hostile   run the attack tests, and print the protection that stops each attempt
+#   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
+#   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
 #   make check-thread    run the bus and the daemons under ThreadSanitizer
 #   make check-rollouts  run random rollouts; RUNS=1000000
 #   make check-mesh      test joins, and every fault of a machine in every phase of a deploy
@@ -77,7 +83,8 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
-	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz
+	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
+	check-all check-suite check-sanitizers check-real lint-new setup-gate
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -185,18 +192,30 @@ $(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(a
 setup:
 	@tests/setup/packages -l $(LOG) build run
 
-setup-check:
-	@tests/setup/packages -l $(LOG) build run check fuzz
+setup-gate:
+	@tests/setup/packages -l $(LOG) build run check
 	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
 
+setup-check: setup-gate
+	@tests/setup/packages -l $(LOG) fuzz
+
 demo: setup
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all $(BUILD)/tool/load
 	@BUILD=$(BUILD) KEEP=$(KEEP) tests/demo
 
 demo-end:
 	@BUILD=$(BUILD) tests/demo end
 
-check: setup-check
+check: setup-gate
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
+	@BUILD=$(BUILD) tests/run gate
+
+# The parts run one after the other, also after one has failed.
+check-all:
+	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
+		check-suite check-rollouts check-system check-sanitizers check-real
+
+check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
 	@BUILD=$(BUILD) tests/run
 
@@ -238,6 +257,7 @@ check-units: lab-deb
 # Tests the mesh device in a virtual machine whose kernel has WireGuard.
 check-kernel:
 	@tests/setup/packages -l $(LOG) build check kernel
+	@[ "$$(uname -m)" != x86_64 ] || tests/setup/kernel -l $(LOG) $(BUILD)/kernel
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/meshd-device
 	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
 
@@ -253,7 +273,13 @@ check-thread:
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=thread BUILD=build-thread all tools
 	@BUILD=build-thread tests/run $(THREAD_TESTS)
 
-# Runs RUNS random rollouts in a simulated cluster (make check runs 100,000).
+# Runs the same tests and the deploys of the gate with ASan and UBSan, in a separate build. Each report fails a test.
+check-sanitizers:
+	@tests/setup/packages -l $(LOG) build run check
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=address,undefined BUILD=build-address-undefined all tools
+	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/e2e-deploy.t tests/system/three-machines.t
+
+# Runs RUNS random rollouts in a simulated cluster (make check runs 10,000).
 RUNS ?= 1000000
 check-rollouts: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/leased-rollouts
@@ -266,7 +292,7 @@ check-crash: setup-check
 
 # Tests each daemon on several machines, and `ployzctl dev --machines`.
 MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
-	dev-podman deploys-machines)
+	dev-podman deploys-machines three-machines)
 check-machines:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
@@ -325,6 +351,9 @@ bench-%: tests/bench/%
 lint:
 	@tests/setup/packages -l $(LOG) build lint
 	@$(MAKE) --no-print-directory lint-files
+
+lint-new:
+	@$(MAKE) --no-print-directory lint CHECKS='new $(CHECKS)'
 
 # $(CPPFLAGS) contains nested quotes (-D…='"…"'), which are preserved only if it is passed in the environment.
 lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) -std=gnu11
