@@ -173,8 +173,9 @@ within 30 grep -q listens "$work/older.log"
 start "$work/heard" perl -MIO::Socket::INET -e '
 	$| = 1;
 	my $service = IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => 81) or die $!;
-	print "connected\n", <$service>' "$shop"
-within 30 grep -q connected "$work/heard"
+	print "connected\n";
+	print <$service>' "$shop"
+within 30 grep -q connected "$work/heard" || bail "no connection: $(cat "$work/heard")"
 agentd_start --isolation open
 ok 'with the open policy namespaces reach each other' within 30 nft get element inet "$bridge" to-blog "{ $shop }"
 echo late >"$work/go"

@@ -6,6 +6,7 @@
 . tests/lib/tap.sh
 . tests/lib/bus.sh
 
+need_priority
 ip link set lo up
 for number in 1 10 11 20 40 41 42 43 44 99; do
 	ip addr add "10.101.7.$number/32" dev lo

@@ -5,6 +5,7 @@
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
+need_priority
 need_wireguard
 apart "$0"
 . tests/lib/meshd.sh

@@ -123,11 +123,18 @@ applied >"$work/out"
 is "$(curl -s --max-time 5 "http://127.0.0.1:$tcp_port/")" 127.0.0.4 'a tcp route listens, after a reload'
 is "$(get shop.example /)" 127.0.0.3 'and the others are as they were'
 is "$(number_of reloads "$(status)")" 1 'that was one reload'
-perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or die; sleep 3' "127.0.0.1:$tcp_port" &
-holder=$!
-end_later $holder
+# hold_connection: connects to the tcp route, and disconnects a second after $holder has got SIGUSR1.
+hold_connection() {
+	start "$work/holder.log" perl -MIO::Socket::INET -e '
+		$SIG{USR1} = sub { sleep 1; exit };
+		$s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or die;
+		sleep 1 while 1' "127.0.0.1:$tcp_port"
+	holder=$started
+}
+hold_connection
 within 30 routes_show '"connections": *1'
 like "$(drained 300 tcp.web.0.a)" '"connections": *1' 'drained counts what is left when the wait is over'
+kill -USR1 "$holder"
 like "$(drained 9000 tcp.web.0.a)" '"connections": *0' 'and waits until it has ended'
 
 # --- no instance is ready; requests are held during a stop-first update
@@ -268,14 +275,14 @@ is "$(get n1.example /)$(get n5.example /)$(get shop.example /)" 127.0.0.2127.0.
 like "$(routes)" '"key": *"n5.example/"' 'routes lists them'
 
 # --- connections that a reload left to the older process
-perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(PeerAddr => $ARGV[0]) or die; sleep 8' "127.0.0.1:$tcp_port" &
-end_later $!
+hold_connection
 within 30 routes_show '"connections": *1'
 last_port=$(free_port)
 claim more "tcp/$last_port"
 commit more "$(head_json more 1 "$(tcp_route "$last_port")" "$(slot_json 0 more.web.0.a 127.0.0.4)")"
 applied >"$work/out"
 like "$(drained 300 tcp.web.0.a)" '"connections": *1' 'a connection of the process before the reload counts'
+kill -USR1 "$holder"
 like "$(drained 9000 tcp.web.0.a)" '"connections": *0' 'and is waited for'
 
 # --- a connection to an exited instance that never sends a FIN

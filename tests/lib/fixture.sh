@@ -118,6 +118,12 @@ happens() {
 	within "$@" 2>/dev/null
 }
 
+# Raises the priority of this test and of the processes that it starts from now on. A test that checks a rate or a
+# response time calls it first, so that the tests beside it do not delay its programs. Only root can do this.
+need_priority() {
+	[ "$(id -u)" -ne 0 ] || renice -n -15 -p $$ >/dev/null
+}
+
 # A process exists while any of its threads is not a zombie. The main thread may be a zombie while others still hold its
 # files.
 alive() {

@@ -6,6 +6,7 @@
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
+need_priority
 need_wireguard
 command -v haproxy >/dev/null || skip_all 'there is no haproxy'
 apart "$0"
