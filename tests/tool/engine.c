@@ -8,11 +8,11 @@
  * 10.101.N.0/24 dev LINK`. Every image exists. Requests that are not implemented, such as exec, are
  * refused. The output of a container is the value of its variable OUTPUT; without that variable,
  * requests for its output are refused. A volume exists once a container that mounts it has been
- * created.
+ * created. A pre_deploy command succeeds at once.
  *
- * FILE stores the networks and containers; running containers run again after a restart. PROGRAM is
- * run as `PROGRAM BRIDGE GATEWAY SUBNET` to create the link of each network, also after a
- * restart. */
+ * FILE stores the networks, volumes and containers; running containers run again after a restart.
+ * PROGRAM is run as `PROGRAM BRIDGE GATEWAY SUBNET` to create the link of each network, also after
+ * a restart. */
 #include <arpa/inet.h>
 #include <curl/curl.h>
 #include <errno.h>
@@ -386,6 +386,14 @@ static void stop(struct connection *c, struct container *container, bool remove)
 	strbuf_puts(&c->out, DONE);
 }
 
+/* Only a pre_deploy command is waited for; it succeeds at once. */
+static void wait_for(struct connection *c, struct container *container)
+{
+	if (streq(container->state, "running"))
+		container_end(container, 0);
+	answer_json(c, 200, json_pack("{s:I}", "StatusCode", (json_int_t)container->exit_code));
+}
+
 static void make_volumes(struct engine *engine, const json_t *body)
 {
 	const json_t *mounts = json_object_get(json_object_get(body, "HostConfig"), "Mounts"),
@@ -507,6 +515,8 @@ static void containers(struct connection *c, const struct request *request, cons
 		start(c, container);
 	else if (post && streq(verb, "stop"))
 		stop(c, container, false);
+	else if (post && streq(verb, "wait"))
+		wait_for(c, container);
 	else if (post && streq(verb, "update"))
 		update(c, container, request->body);
 	else if (get && streq(verb, "logs") && output_of(container))
@@ -570,11 +580,22 @@ static void list_networks(struct connection *c)
 	answer_json(c, 200, all);
 }
 
-static void image(struct connection *c, const char *name)
+/* Whether the text is the 64 hexadecimal digits of an image id. */
+static bool is_image_id(const char *text)
 {
-	_cleanup_free_ char *hash = hash_hex(name, strlen(name));
+	return strlen(text) == 64 && strspn(text, "0123456789abcdef") == 64;
+}
 
-	answer_json(c, 200, json_pack("{s:s+}", "Id", "sha256:", hash));
+/* /images/WORD/VERB. As on a real engine, an image is found by its name and by its id. */
+static void image(struct connection *c, const char *path)
+{
+	const char *rest = path + strlen("/images/"), *verb = strrchr(rest, '/');
+	_cleanup_free_ char *word = unescape(rest, verb ? (size_t)(verb - rest) : strlen(rest));
+	_cleanup_free_ char *hash = hash_hex(path, strlen(path));
+	const char *digits = str_starts(word, "sha256:") ? word + strlen("sha256:") : word;
+
+	answer_json(c, 200,
+		    json_pack("{s:s+}", "Id", "sha256:", is_image_id(digits) ? digits : hash));
 }
 
 static void serve(struct connection *c, const struct request *request)
@@ -616,7 +637,8 @@ static void serve(struct connection *c, const struct request *request)
 
 static void save(const struct engine *engine)
 {
-	_cleanup_json_ json_t *all = json_pack("{s:{}, s:[]}", "networks", "containers");
+	_cleanup_json_ json_t *all =
+		json_pack("{s:{}, s:[], s:[]}", "networks", "containers", "volumes");
 	_cleanup_free_ char *text = NULL;
 
 	if (!engine->file)
@@ -632,6 +654,8 @@ static void save(const struct engine *engine)
 						c->address, "exit_code", (json_int_t)c->exit_code,
 						"body", c->body));
 	}
+	for (char **name = engine->volumes; name && *name; name++)
+		json_array_append_new(json_object_get(all, "volumes"), json_string(*name));
 	text = json_text(all);
 	if (file_write_atomic(engine->file, text, strlen(text), 0600) < 0)
 		fprintf(stderr, "engine: cannot write %s\n", engine->file);
@@ -675,6 +699,9 @@ static int load(struct engine *engine)
 		map_put(&engine->networks, name, json_incref(item));
 		link_make(engine, item);
 	}
+	json_array_foreach (json_object_get(all, "volumes"), n, item)
+		if (json_is_string(item))
+			strv_push(&engine->volumes, xstrdup(json_string_value(item)));
 	json_array_foreach (json_object_get(all, "containers"), n, item) {
 		r = container_load(engine, item);
 		if (r < 0)
