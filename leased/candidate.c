@@ -20,6 +20,11 @@ void candidate_free(struct candidate *c)
 	free(c);
 }
 
+bool candidate_stops_first(const struct candidate *c)
+{
+	return c->action == SLOT_REPLACE && c->slot->update == UPDATE_STOP_FIRST && c->slot->old;
+}
+
 const char *candidate_old_machine(const struct candidate *c)
 {
 	return c->slot->from ? c->slot->from : c->slot->machine;
@@ -106,6 +111,8 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 
 	if (!instance)
 		return ended(r, c, NULL);
+	c->ran |= instance->state == INSTANCE_STARTING || instance->state == INSTANCE_READY ||
+		  instance->state == INSTANCE_UNREADY || instance->ended;
 	switch ((enum instance_state)instance->state) {
 	case INSTANCE_FAILED:
 	case INSTANCE_GONE:
@@ -254,7 +261,7 @@ static enum phase_result poll_drain(struct rollout *r, struct candidate *c)
 
 static void begin(struct rollout *r, struct candidate *c)
 {
-	if (c->action == SLOT_REPLACE && c->slot->update == UPDATE_STOP_FIRST && c->slot->old) {
+	if (candidate_stops_first(c)) {
 		c->state = CANDIDATE_DRAINING;
 		c->old_stopped = true;
 		c->old_usec = r->now_usec;

@@ -113,14 +113,65 @@ static void add_service(const struct rollout *rollout, struct head *head,
 		service->digest = xstrdup(before->digest);
 }
 
+static void add_new_volumes(const struct rollout *rollout, struct head *head)
+{
+	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {
+		const struct plan_volume *planned = &rollout->plan->volumes[i];
+
+		if (!planned->new_ || head_volume(head, planned->name, planned->machine))
+			continue;
+		*array_add(head->uncommitted, head->n_uncommitted) = (struct head_volume){
+			.name = xstrdup(planned->name),
+			.machine = xstrdup(planned->machine),
+			.mode = planned->mode,
+			.driver = planned->driver,
+			.generation = planned->generation,
+			.uncommitted = xstrdup(rollout->request->deploy),
+		};
+	}
+}
+
+struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce)
+{
+	struct head *head = codec_copy(&head_schema, rollout->head);
+
+	add_new_volumes(rollout, head);
+	stamp(head, NULL, now, nonce);
+	return head;
+}
+
+/* Moves the uncommitted volumes that the plan's instances mount to the committed ones. */
+static void commit_volumes(const struct rollout *rollout, struct head *head)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < head->n_uncommitted; i++) {
+		struct head_volume volume = head->uncommitted[i];
+
+		if (volumes_use(rollout, volume.name, volume.machine) == VOLUME_UNUSED) {
+			head->uncommitted[kept++] = volume;
+			continue;
+		}
+		free(steal(volume.uncommitted));
+		*array_add(head->volumes, head->n_volumes) = volume;
+	}
+	head->n_uncommitted = kept;
+}
+
 /* A volume stays in the head even after the service that mounted it is removed. */
 static void add_volumes(const struct rollout *rollout, struct head *head)
 {
-	const struct head *base = rollout->base;
+	const struct head *base = rollout->base, *last = rollout->head;
 
 	for (size_t i = 0; base && i < base->n_volumes; i++)
 		codec_copy_into(&head_volume_schema, array_add(head->volumes, head->n_volumes),
 				&base->volumes[i]);
+	for (size_t i = 0; last && i < last->n_uncommitted; i++)
+		codec_copy_into(&head_volume_schema,
+				array_add(head->uncommitted, head->n_uncommitted),
+				&last->uncommitted[i]);
+	add_new_volumes(rollout, head);
+	commit_volumes(rollout, head);
 	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {
 		const struct plan_volume *planned = &rollout->plan->volumes[i];
 		struct head_volume *volume =
@@ -129,14 +180,6 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 		/* An existing volume keeps its location, but its mode may have changed. */
 		if (volume)
 			volume->mode = planned->mode;
-		if (volume || !planned->new_)
-			continue;
-		volume = array_add(head->volumes, head->n_volumes);
-		volume->name = xstrdup(planned->name);
-		volume->machine = xstrdup(planned->machine);
-		volume->mode = planned->mode;
-		volume->driver = planned->driver;
-		volume->generation = planned->generation;
 	}
 }
 

@@ -78,6 +78,7 @@ void rollout_free(struct rollout *r)
 	manifest_free(r->manifest);
 	secrets_clear(r);
 	pairs_free(&r->pinned);
+	pairs_free(&r->swept);
 	free(r->release_hash);
 	strv_free(r->unserved);
 	strv_free(r->uncommitted);

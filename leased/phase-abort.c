@@ -65,6 +65,15 @@ static bool has_settled(enum instance_state state)
 	return state == INSTANCE_READY || state == INSTANCE_FAILED || state == INSTANCE_GONE;
 }
 
+static enum effect_result resumption_of(const struct instance *instance)
+{
+	if (!instance || instance->state == INSTANCE_FAILED || instance->state == INSTANCE_GONE)
+		return EFFECT_FAILED;
+	if (instance->state == INSTANCE_STOPPED || instance->state == INSTANCE_DRAINING)
+		return EFFECT_POSSIBLE;
+	return instance->state == INSTANCE_READY ? EFFECT_DONE : EFFECT_UNFINISHED;
+}
+
 static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 {
 	const struct agent_instance *answer;
@@ -72,6 +81,7 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 	switch (rpc_verdict(&c->rpc, r->now_usec, RESUME_USEC)) {
 	case VERDICT_ANSWER:
 		answer = c->rpc.answer;
+		c->resumption = resumption_of(answer->instance);
 		/* Wait until the instance has reached a stable state: gateways queue its requests
 		 * only while the deploy is open. */
 		if (answer->instance && !has_settled((enum instance_state)answer->instance->state))

@@ -22,7 +22,8 @@ const struct phase_row phases[PHASE_COUNT] = {
 	[PHASE_PLAN]     = { ROW(plan),     PHASE_LOCK,     PHASE_CLOSE },
 	[PHASE_LOCK]     = { ROW(lock),     PHASE_CLAIM,    PHASE_CLOSE },
 	[PHASE_CLAIM]    = { ROW(claim),    PHASE_PREPARE,  PHASE_CLOSE },
-	[PHASE_PREPARE]  = { ROW(prepare),  PHASE_START,    PHASE_CLOSE },
+	[PHASE_PREPARE]  = { ROW(prepare),  PHASE_VOLUMES,  PHASE_CLOSE },
+	[PHASE_VOLUMES]  = { ROW(volumes),  PHASE_START,    PHASE_CLOSE },
 	[PHASE_START]    = { ROW(start),    PHASE_MANIFEST, PHASE_ABORT },
 	[PHASE_MANIFEST] = { ROW(manifest), PHASE_QUERY,    PHASE_ABORT },
 	[PHASE_QUERY]    = { ROW(query),    PHASE_COMMIT,   PHASE_ABORT },
@@ -92,10 +93,11 @@ static enum phase_result check(struct rollout *r)
 			    r->request->deploy, r->ns);
 		return rollout_lose(r, &failure);
 	}
-	/* Defer the cancellation while the opening entry is being appended, so that the deploy can
-	 * be closed afterwards. */
+	/* Defer the cancellation while an entry of the open deploy is being appended, so that the
+	 * deploy can be closed afterwards. */
 	if (r->cancelled && !failure_is_set(&r->failure) &&
-	    !((r->phase == PHASE_OPEN || r->reopening) && r->write.state != WRITE_IDLE))
+	    !((r->phase == PHASE_OPEN || r->phase == PHASE_VOLUMES || r->reopening) &&
+	      r->write.state != WRITE_IDLE))
 		return rollout_failf(r, FAILURE_FAILED, NULL, "deploy %s was cancelled by %s",
 				     r->request->deploy, r->cancelled);
 	return r->renewed ? participants_renew(r) : PHASE_WAIT;

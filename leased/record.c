@@ -266,8 +266,10 @@ static void change(struct record_closing *closing, struct deploy *record)
 		failure_set(&failure, FAILURE_LEASE_LOST, NULL, "%s", closing->note);
 		record->failure = error_from_failure(&failure);
 	}
-	if (closing->phase == DEPLOY_DONE)
+	if (closing->phase == DEPLOY_DONE) {
 		record->n_left = 0;
+		deploy_clear_effects(record);
+	}
 	change->phase = record->phase;
 	change->at = xstrdup(record->at);
 	change->machine = xstrdup(closing->execution->leased->machine);

@@ -46,6 +46,7 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 	    streq(next->writer, record->deploy) && !next->committed) {
 		record->phase = DEPLOY_CLEANUP_PENDING;
 		forget_left(record);
+		deploy_clear_effects(record);
 		record->revision = next->revision;
 		record->sequence = (int64_t)sequence;
 		record->changed = true;
@@ -70,6 +71,8 @@ void record_unopened(struct deploy *record)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	record->phase = DEPLOY_FAILED;
+	deploy_clear_effects(record);
+	record->effects_known = true;
 	failure_set(&failure, FAILURE_FAILED, "deploy again",
 		    "deploy %s did not commit: it wrote no entry to the log of namespace %s",
 		    record->deploy, record->ns);

@@ -113,6 +113,8 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 		take(item);
 	else if (item->rpc.state == RPC_FAILED)
 		failure_copy(&item->last, &item->rpc.failure);
+	if (item->gone && r->phase != PHASE_ABORT)
+		pairs_add(&r->swept, item->instance, item->machine);
 	if (item->gone)
 		return PHASE_DONE;
 	if (item->last.code == FAILURE_FENCED)

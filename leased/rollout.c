@@ -42,6 +42,7 @@ static void change_phase(struct rollout *r, enum deploy_phase phase, const char 
 	free(r->record->at);
 	r->record->at = r->ops->now_text(r);
 	r->record->phase = (int)phase;
+	effects_update(r, phase);
 	change->phase = (int)phase;
 	change->at = xstrdup(r->record->at);
 	change->machine = xstrdup(r->self);
@@ -215,8 +216,8 @@ struct watermark rollout_watermark(const struct rollout *r)
 	return wanted;
 }
 
-/* Returns the failure code that determines ployzctl's exit status. Before the commit, a failure
- * means that nothing changed; after the commit, it means that the clean-up is pending. */
+/* Returns the failure code that determines ployzctl's exit status. After the commit, a failure
+ * means that the clean-up is pending. */
 static enum failure_code end_code(const struct rollout *r)
 {
 	enum failure_code code = (enum failure_code)r->failure.code;

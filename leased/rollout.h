@@ -201,6 +201,7 @@ enum phase {
 	PHASE_LOCK,	/* take the participants' locks, all or none */
 	PHASE_CLAIM,	/* claim the routes */
 	PHASE_PREPARE,	/* fetch the images */
+	PHASE_VOLUMES,	/* record the machines of the new volumes */
 	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
 	PHASE_MANIFEST, /* store the release that the commit refers to */
 	PHASE_QUERY,	/* check every candidate once more */
@@ -251,6 +252,8 @@ struct candidate {
 	uint64_t old_usec;   /* when the drain or stop of the old instance was first requested */
 	bool old_stopped;    /* a command to drain or stop the old instance may have been sent */
 	bool resumed;	     /* the old instance was resumed */
+	bool ran;	     /* agentd has reported that the new instance's process was started */
+	enum effect_result resumption; /* result of resuming the old instance */
 	struct draining *draining;
 };
 /* State of a service's pre_deploy command. */
@@ -258,6 +261,9 @@ enum run_state { RUN_WAITING, RUN_RUNNING, RUN_DONE };
 struct run {
 	const struct candidate *where;
 	enum run_state state;
+	bool sent;   /* a request was sent, so the command may have run */
+	bool exited; /* agentd has reported the command's exit */
+	enum effect_result result;
 	struct rpc rpc;
 };
 /* A machine that takes part in the rollout, with its instance list and its lock. */
@@ -343,6 +349,7 @@ struct rollout {
 	size_t n_runs;
 	struct leftover *leftovers;
 	size_t n_leftovers;
+	struct pairs swept; /* removed instances of earlier deploys: instance → machine */
 	struct claiming *claiming;
 	int releases; /* number of release appends that conflicted with another writer */
 	/* Expected last sequence for re-appending the committed release; 0: no copy is needed. */
@@ -474,10 +481,28 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 			 uint64_t sequence, const char *now, const char *nonce);
 struct head *head_closed(const struct head *opened, const char *outcome, const char *now,
 			 const char *nonce);
+/* Returns the open head with the plan's new volumes, which are marked as uncommitted. */
+struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce);
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);
 /* Returns the largest encoded size that the result of head_next() can reach once all candidates are
  * ready. Stores the size limit in *ret_limit. */
 size_t head_size(struct rollout *rollout, size_t *ret_limit);
+
+/* --- effects.c: what a deploy leaves changed if it does not commit */
+/* Replaces the record's effects when it enters `phase`. In DEPLOY_STARTING they are the possible
+ * effects of the plan, because the holder may exit before it stores another record. */
+void effects_update(struct rollout *rollout, enum deploy_phase phase);
+
+/* --- phase-volumes.c */
+enum volume_use {
+	VOLUME_UNUSED,	  /* no slot of the plan mounts the volume on this machine */
+	VOLUME_PLANNED,	  /* no container that mounts it has been requested */
+	VOLUME_REQUESTED, /* a container that mounts it may exist */
+	VOLUME_MOUNTED,	  /* a container that mounts it has run */
+};
+enum volume_use volumes_use(const struct rollout *rollout, const char *volume, const char *machine);
+/* Removes from `head` the volumes that this deploy recorded and cannot have created. */
+void volumes_drop_unused(const struct rollout *rollout, struct head *head);
 
 /* --- records.c: interprets the records of other deploys */
 /* Returns 0 if the deploy belongs to `ns` or `ns` is NULL; otherwise sets `failure` and returns a
@@ -525,6 +550,8 @@ bool participants_are_locked(const struct rollout *rollout, const char **ret_mac
 /* --- candidate.c */
 void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
+/* Whether the old instance is stopped before the candidate starts. */
+bool candidate_stops_first(const struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);
 /* Sends a drain, stop or resume request for the instance that the candidate replaces. */
 void candidate_ask_old(struct rollout *rollout, struct candidate *candidate,
@@ -537,7 +564,7 @@ void run_free(struct run *run);
 enum phase_result run_poll(struct rollout *rollout, struct run *run);
 struct run *run_of(const struct rollout *rollout, const char *service);
 /* Returns the volumes that a service mounts, for a request to agentd. The caller frees the array;
- * its items are borrowed. *ret_new receives the names of the volumes that the plan creates on
+ * its items are borrowed. *ret_new receives the names of the volumes that may be created on
  * `machine`; the caller frees that list too. */
 struct volume *volumes_of(const struct rollout *rollout, const struct service *service,
 			  const char *machine, size_t *ret_count, char ***ret_new);
@@ -643,6 +670,7 @@ PHASE(phase_plan);
 PHASE(phase_lock);
 PHASE(phase_claim);
 PHASE(phase_prepare);
+PHASE(phase_volumes);
 PHASE(phase_start);
 PHASE(phase_manifest);
 PHASE(phase_query);

@@ -32,7 +32,7 @@ struct volume *volumes_of(const struct rollout *r, const struct service *service
 		for (size_t j = 0; volume && j < r->plan->n_volumes; j++) {
 			const struct plan_volume *planned = &r->plan->volumes[j];
 
-			if (planned->new_ && streq(planned->name, name) &&
+			if ((planned->new_ || planned->uncommitted) && streq(planned->name, name) &&
 			    streq(planned->machine, machine))
 				strv_push(ret_new, xstrdup(name));
 		}
@@ -62,6 +62,7 @@ static void ask(struct rollout *r, struct run *run)
 	};
 
 	rollout_command(r, &request.command);
+	run->sent = true;
 	rpc_ask(r, &run->rpc, SUBJECT_AGENT_RUN, c->slot->machine, &request, AGENT_USEC);
 }
 
@@ -78,6 +79,12 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	const struct agent_ran *ran = run->rpc.answer;
 	const char *service = run->where->service->name;
 
+	run->exited = ran->state == RAN_DONE || ran->exit_code >= 0;
+	/* A failure without an exit code does not show whether the command was started. */
+	if (ran->state == RAN_FAILED)
+		run->result = run->exited ? EFFECT_FAILED : EFFECT_POSSIBLE;
+	else
+		run->result = ran->state == RAN_DONE ? EFFECT_DONE : EFFECT_UNFINISHED;
 	if (ran->state == RAN_FAILED)
 		return rollout_failf(r, FAILURE_FAILED,
 				     "correct the command or the image, then deploy again",

@@ -317,9 +317,11 @@ static char *cannot(int to, const struct member *member)
 
 static const char *volume_on(const struct head *head, const char *machine)
 {
-	for (size_t i = 0; i < head->n_volumes; i++)
-		if (streq(head->volumes[i].machine, machine))
-			return head->volumes[i].name;
+	const struct head_volume *volume;
+
+	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
+		if (streq(volume->machine, machine))
+			return volume->name;
 	return NULL;
 }
 

@@ -81,6 +81,7 @@ static void add_row(struct planning *planning, const struct volume *volume,
 							  : volume->driver,
 		.generation = record ? record->generation : 1,
 		.new_ = !record,
+		.uncommitted = xstrdup(record ? record->uncommitted : NULL),
 	};
 }
 
@@ -123,12 +124,13 @@ void volumes_plan(struct planning *planning)
 		for (size_t j = 0; j < manifest->services[i].n_mounts; j++) {
 			const struct volume *volume =
 				mounted(planning, &manifest->services[i].mounts[j]);
+			const struct head_volume *record;
 
-			for (size_t k = 0; volume && head && k < head->n_volumes; k++)
-				if (streq(head->volumes[k].name, volume->name) &&
-				    !planned(planning, volume->name, head->volumes[k].machine))
-					add_row(planning, volume, &head->volumes[k],
-						head->volumes[k].machine);
+			for (size_t k = 0; volume && head && (record = head_volume_at(head, k));
+			     k++)
+				if (streq(record->name, volume->name) &&
+				    !planned(planning, volume->name, record->machine))
+					add_row(planning, volume, record, record->machine);
 		}
 	if (plan->n_volumes)
 		qsort(plan->volumes, plan->n_volumes, sizeof(*plan->volumes), compare_rows);

@@ -86,6 +86,13 @@ int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv)
 
 /* --- cancel */
 
+static void report_cancelled(const struct deploy *record)
+{
+	terminal_line(stdout, "deploy %s of namespace %s: cancelled%s", record->deploy, record->ns,
+		      deploy_has_effects(record) ? "" : ", nothing changed");
+	outcome_effects(stdout, record);
+}
+
 /* The cancellation succeeded if the deploy ended without committing. */
 static void on_cancel_ended(int exit_code, const struct deploy *record, void *userdata)
 {
@@ -96,9 +103,7 @@ static void on_cancel_ended(int exit_code, const struct deploy *record, void *us
 		session_end(ctl, exit_code);
 	} else if (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED) {
 		if (!ctl->options.json)
-			terminal_line(stdout,
-				      "deploy %s of namespace %s: cancelled, nothing changed",
-				      record->deploy, record->ns);
+			report_cancelled(record);
 		session_end(ctl, EXIT_DONE);
 	} else if (record->phase == DEPLOY_UNKNOWN) {
 		session_end(ctl, outcome_report(stderr, record, false));

@@ -1,5 +1,6 @@
 /* `ployzctl deploy ls` and `deploy show`: print the deploy records of the last 90 days. */
 #include "ployzctl/ployzctl.h"
+#include "ployzctl/pure.h"
 
 struct listing {
 	struct ployzctl *ctl;
@@ -96,6 +97,10 @@ static void print_phases(const struct deploy *record)
 
 static void print_rest(const struct deploy *record)
 {
+	_cleanup_(strv_freep) char **effects = effect_lines(record);
+
+	for (char **line = effects; line && *line; line++)
+		terminal_line(stdout, "effect     %s", *line);
 	for (size_t i = 0; i < record->n_left; i++) {
 		const struct left *left = &record->left[i];
 		const char *reason = outcome_detail(record, left->reason);

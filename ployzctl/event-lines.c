@@ -32,10 +32,31 @@ static size_t count_slots(const struct head *head)
 
 /* A head is written when a deploy opens, when it commits, and when it is closed without a commit.
  */
+/* Returns whether the entry is the one in which the open deploy records its new volumes. */
+static bool volume_lines(const struct head *head, char ***lines)
+{
+	bool found = false;
+
+	for (size_t i = 0; head->open && i < head->n_uncommitted; i++) {
+		const struct head_volume *volume = &head->uncommitted[i];
+		struct strbuf text = STRBUF_INIT;
+
+		if (!streq(volume->uncommitted, head->open->deploy))
+			continue;
+		strbuf_printf(&text, "deploy %s placed the new volume %s on %s",
+			      volume->uncommitted, volume->name, volume->machine);
+		add_line(lines, &text);
+		found = true;
+	}
+	return found;
+}
+
 static void head_lines(const struct head *head, char ***lines)
 {
 	struct strbuf text = STRBUF_INIT;
 
+	if (volume_lines(head, lines))
+		return;
 	if (head->open) {
 		strbuf_printf(&text, "%s opened %s %s, executed by %s, epoch %lld",
 			      or_else(head->open->operator_, "unknown operator"),

@@ -155,6 +155,8 @@ static void show_slots(const struct snapshot *snapshot, const struct head *head,
 
 static void show_head(const struct head *head, uint64_t sequence)
 {
+	const struct head_volume *volume;
+
 	terminal_line(stdout, "namespace  %s", head->ns);
 	if (head->revision) {
 		terminal_line(stdout, "revision   %lld, committed at sequence %llu, %s",
@@ -181,11 +183,12 @@ static void show_head(const struct head *head, uint64_t sequence)
 	for (size_t i = 0; i < head->n_routes; i++)
 		terminal_line(stdout, "route      %s to %s", head->routes[i].key,
 			      head->routes[i].service);
-	for (size_t i = 0; i < head->n_volumes; i++)
-		terminal_line(stdout, "volume     %s on machine %s (%s, generation %lld)",
-			      head->volumes[i].name, head->volumes[i].machine,
-			      volume_driver_names[head->volumes[i].driver],
-			      (long long)head->volumes[i].generation);
+	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
+		terminal_line(stdout, "volume     %s on machine %s (%s, generation %lld)%s%s",
+			      volume->name, volume->machine, volume_driver_names[volume->driver],
+			      (long long)volume->generation,
+			      volume->uncommitted ? ", from uncommitted deploy " : "",
+			      volume->uncommitted ? volume->uncommitted : "");
 }
 
 /* The head contains only image digests; the image names come from the release. */

@@ -8,8 +8,13 @@ void outcome_log_add(struct outcome_log *log, const struct head *head, uint64_t 
 {
 	if (!log->first)
 		log->first = sequence;
-	if (head->revision && streq(head->deploy, log->deploy))
+	if (head->revision && streq(head->deploy, log->deploy)) {
 		log->found = OUTCOME_COMMITTED;
+		log->revision = head->revision;
+		log->sequence = (int64_t)head_committed(head, sequence);
+	}
+	if (!log->opened && streq(head->open ? head->open->deploy : head->writer, log->deploy))
+		log->opened = (int64_t)sequence;
 	if (log->found == OUTCOME_COMMITTED)
 		return;
 	if (head->open && streq(head->open->deploy, log->deploy))
@@ -28,7 +33,30 @@ enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t op
 	return log->found;
 }
 
+void outcome_log_apply(const struct outcome_log *log, struct deploy *record)
+{
+	if (!record->opened)
+		record->opened = log->opened;
+	if (log->found == OUTCOME_CLOSED)
+		return;
+	deploy_clear_effects(record);
+	record->effects_known = log->found == OUTCOME_ABSENT;
+	record->changed = log->found == OUTCOME_COMMITTED;
+	record->revision = log->revision;
+	record->sequence = log->sequence;
+}
+
 /* --- the report */
+
+void outcome_effects(FILE *to, const struct deploy *record)
+{
+	_cleanup_(strv_freep) char **lines = effect_lines(record);
+
+	if (lines)
+		terminal_line(to, "effects of deploy %s:", record->deploy);
+	for (char **line = lines; line && *line; line++)
+		terminal_line(to, "  %s", *line);
+}
 
 const char *outcome_detail(const struct deploy *record, const char *text)
 {
@@ -55,21 +83,25 @@ static void print_phases(FILE *to, const struct deploy *record)
 static int report_failure(const struct deploy *record)
 {
 	static const char *const states[] = {
-		[DEPLOY_FAILED] = "failed before the commit, nothing changed",
+		[DEPLOY_FAILED] = "failed before the commit",
 		[DEPLOY_CLEANUP_PENDING] = "committed, clean-up pending",
-		[DEPLOY_REFUSED] = "refused, nothing changed",
+		[DEPLOY_REFUSED] = "refused",
 		[DEPLOY_UNKNOWN] = "outcome unknown",
 	};
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *next = NULL;
 	const char *state = states[record->phase];
+	bool unchanged = !deploy_has_effects(record) &&
+			 (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED);
 	int code;
 
 	if (record->failure)
 		error_to_failure(record->failure, &failure);
 	/* Only a sweep fails with this code; a sweep has no commit to report. */
-	if (record->phase == DEPLOY_FAILED && failure.code == FAILURE_CLEANUP_PENDING)
+	if (record->phase == DEPLOY_FAILED && failure.code == FAILURE_CLEANUP_PENDING) {
 		state = "did not finish the clean-up";
+		unchanged = false;
+	}
 	if (record->phase == DEPLOY_UNKNOWN)
 		next = xasprintf("run `ployzctl deploy attach %s`", record->deploy);
 	else if (failure.code == FAILURE_CLEANUP_PENDING || record->phase == DEPLOY_CLEANUP_PENDING)
@@ -79,9 +111,11 @@ static int report_failure(const struct deploy *record)
 				 failure.hint ? failure.hint : "", failure.hint ? "; " : "",
 				 record->deploy);
 	code = session_refuse(failure.code ? (enum failure_code)failure.code : FAILURE_FAILED,
-			      next ? next : failure.hint, "deploy %s of namespace %s %s: %s",
+			      next ? next : failure.hint, "deploy %s of namespace %s %s%s: %s",
 			      record->deploy, record->ns, state,
+			      unchanged ? ", nothing changed" : "",
 			      failure.message ? failure.message : "no reason given");
+	outcome_effects(stderr, record);
 	switch ((enum deploy_phase)record->phase) {
 	case DEPLOY_UNKNOWN:
 		return EXIT_UNKNOWN;

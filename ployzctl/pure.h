@@ -15,13 +15,26 @@ enum outcome_found {
 struct outcome_log {
 	const char *deploy;
 	enum outcome_found found;
-	uint64_t first; /* sequence of the first entry that was read; 0: none */
+	uint64_t first;		    /* sequence of the first entry that was read; 0: none */
+	int64_t opened;		    /* sequence of the deploy's opening entry; 0: none */
+	int64_t revision, sequence; /* of the deploy's commit; 0: none */
 };
 /* Adds an entry. Entries must be added in sequence order. */
 void outcome_log_add(struct outcome_log *log, const struct head *head, uint64_t sequence);
 /* Returns the outcome. `opened` is the sequence of the opening entry according to the deploy's
  * record, or 0. */
 enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t opened);
+/* Adds what the log shows to the last record of a deploy whose outcome the log has decided. */
+void outcome_log_apply(const struct outcome_log *log, struct deploy *record);
+/* Prints what a deploy that did not commit has changed, if anything. */
+void outcome_effects(FILE *to, const struct deploy *record);
+
+/* --- effect-lines.c */
+
+/* Returns one line for each change that a failed or refused deploy has made or may have made. NULL
+ * means that nothing was restarted or written, or that the deploy has not failed. The caller owns
+ * the list. */
+char **effect_lines(const struct deploy *record);
 
 /* --- machine.c */
 

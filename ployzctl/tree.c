@@ -68,8 +68,13 @@ static void volumes(const struct plan *plan, struct strbuf *to)
 	for (size_t i = 0; i < plan->n_volumes; i++) {
 		const struct plan_volume *volume = &plan->volumes[i];
 
-		strbuf_printf(to, "    %s %s on %s%s\n", volume->new_ ? "+" : "=", volume->name,
+		strbuf_printf(to, "    %s %s on %s%s", volume->new_ ? "+" : "=", volume->name,
 			      volume->machine, volume->new_ ? ": new, empty" : "");
+		if (volume->uncommitted)
+			strbuf_printf(to,
+				      ": existing, kept from deploy %s, which has not committed",
+				      volume->uncommitted);
+		strbuf_puts(to, "\n");
 	}
 }
 

@@ -67,6 +67,72 @@ static const struct codec_schema left_schema = {
 	.fields = left_fields,
 };
 
+const char *const effect_kind_names[] = {
+	[EFFECT_DRAIN] = "drain",
+	[EFFECT_STOP] = "stop",
+	[EFFECT_START] = "start",
+	[EFFECT_PRE_DEPLOY] = "pre_deploy",
+	[EFFECT_VOLUME] = "volume",
+	[EFFECT_REMOVE] = "remove",
+	NULL,
+};
+const char *const effect_result_names[] = {
+	[EFFECT_POSSIBLE] = "possible",
+	[EFFECT_UNFINISHED] = "unfinished",
+	[EFFECT_DONE] = "done",
+	[EFFECT_FAILED] = "failed",
+	NULL,
+};
+static const struct codec_field effect_fields[] = {
+	FIELD(struct effect, kind, CODEC_ENUM, .flags = CODEC_REQUIRED, .names = effect_kind_names),
+	FIELD(struct effect, result, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = effect_result_names,
+	      .note = "for drain and stop: the result of resuming the instance"),
+	FIELD(struct effect, machine, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct effect, service, CODEC_STRING),
+	FIELD(struct effect, instance, CODEC_STRING),
+	FIELD(struct effect, volumes, CODEC_STRV,
+	      .note = "the volume that was created, or the writable volumes and host paths"),
+	FIELD_END,
+};
+static const struct codec_schema effect_schema = {
+	.name = "effect",
+	.size = sizeof(struct effect),
+	.fields = effect_fields,
+};
+
+void deploy_clear_effects(struct deploy *record)
+{
+	for (size_t i = 0; i < record->n_effects; i++)
+		codec_clear(&effect_schema, &record->effects[i]);
+	free(steal(record->effects));
+	record->n_effects = 0;
+	record->effects_known = false;
+}
+
+/* Whether a record without a list of effects proves that the deploy started nothing. The record of
+ * a holder that exited may lag behind its actions. Such a record was either resolved from its
+ * opening entry, or closed by the next holder, which gives no hint. */
+static bool ended_early(const struct deploy *record)
+{
+	const struct error *failure = record->failure;
+	bool taken_over = failure && failure->code == FAILURE_LEASE_LOST && !failure->hint;
+
+	for (size_t i = 0; i < record->n_phases; i++)
+		if (record->phases[i].phase == DEPLOY_STARTING)
+			return false;
+	if (record->aborted)
+		return false;
+	return record->phase == DEPLOY_REFUSED || (!record->opened && !taken_over);
+}
+
+bool deploy_has_effects(const struct deploy *record)
+{
+	if (record->phase != DEPLOY_FAILED && record->phase != DEPLOY_REFUSED)
+		return false;
+	return record->n_effects || (!record->effects_known && !ended_early(record));
+}
+
 static const struct codec_field deploy_fields[] = {
 	FIELD(struct deploy, deploy, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct deploy, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -83,7 +149,7 @@ static const struct codec_field deploy_fields[] = {
 	      .note = "revision that the deploy committed; 0: none"),
 	FIELD(struct deploy, sequence, CODEC_INT,
 	      .note = "sequence of the commit in the log; 0: none"),
-	FIELD(struct deploy, changed, CODEC_BOOL),
+	FIELD(struct deploy, changed, CODEC_BOOL, .note = "the deploy committed a revision"),
 	FIELD(struct deploy, opened, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "sequence of the log entry that opened the deploy"),
 	FIELD_LIST(struct deploy, left, n_left, CODEC_LIST, &left_schema,
@@ -95,6 +161,10 @@ static const struct codec_field deploy_fields[] = {
 	      .note = "routes that a gateway cannot serve, with the reason"),
 	FIELD(struct deploy, aborted, CODEC_STRV,
 	      .note = "services that the deploy started before it failed; their output is kept"),
+	FIELD_LIST(struct deploy, effects, n_effects, CODEC_LIST, &effect_schema,
+		   .note = "changes that remain if the deploy does not commit"),
+	FIELD(struct deploy, effects_known, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the list of effects is complete"),
 	FIELD_LIST(struct deploy, phases, n_phases, CODEC_LIST, &phase_change_schema),
 	FIELD(struct deploy, failure, CODEC_POINTER, .schema = &error_schema),
 	FIELD(struct deploy, at, CODEC_STRING),

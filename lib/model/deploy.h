@@ -43,6 +43,34 @@ struct left {
 	char *reason;
 };
 
+enum effect_kind {
+	EFFECT_DRAIN,	   /* a committed instance was drained, and not stopped */
+	EFFECT_STOP,	   /* a committed instance was stopped */
+	EFFECT_START,	   /* a new instance was started with writable volumes */
+	EFFECT_PRE_DEPLOY, /* a pre_deploy command was started */
+	EFFECT_VOLUME,	   /* a volume was created */
+	EFFECT_REMOVE,	   /* an instance that an earlier deploy had left was removed */
+};
+extern const char *const effect_kind_names[];
+/* For EFFECT_DRAIN and EFFECT_STOP, the result is that of resuming the instance. */
+enum effect_result {
+	EFFECT_POSSIBLE, /* planned or requested, and not confirmed */
+	EFFECT_UNFINISHED,
+	EFFECT_DONE,
+	EFFECT_FAILED,
+	EFFECT_RESULTS,
+};
+extern const char *const effect_result_names[];
+/* A change that remains although the deploy did not commit. */
+struct effect {
+	int kind;   /* enum effect_kind */
+	int result; /* enum effect_result */
+	char *machine;
+	char *service;
+	char *instance;
+	char **volumes; /* the volume that was created, or the writable volumes and host paths */
+};
+
 /* ployz.v1.status.deploy.<ns>.<deploy> */
 struct deploy {
 	char *deploy;
@@ -56,7 +84,7 @@ struct deploy {
 	int phase;
 	int64_t revision;  /* revision that the deploy committed; 0: none */
 	int64_t sequence;  /* sequence of the commit in the log; 0: none */
-	bool changed;	   /* false: there was nothing to change */
+	bool changed;	   /* the deploy committed a revision */
 	int64_t opened;	   /* sequence of the log entry that opened the deploy; 0: none */
 	struct left *left; /* in cleanup_pending: instances not yet removed */
 	size_t n_left;
@@ -65,12 +93,19 @@ struct deploy {
 	char **unserved; /* routes of this deploy that a gateway cannot serve, with the reason */
 	/* Services that the deploy started before it failed; their output is kept. */
 	char **aborted;
+	struct effect *effects;
+	size_t n_effects;
+	bool effects_known; /* the deploy had no effect that `effects` does not list */
 	struct phase_change *phases;
 	size_t n_phases;
 	struct error *failure;
 	char *at; /* when this record was written */
 };
 DEFINE_MODEL(deploy);
+/* Empties the list of effects and clears `effects_known`. */
+void deploy_clear_effects(struct deploy *record);
+/* Whether the deploy ended without a commit, and may have restarted or written something. */
+bool deploy_has_effects(const struct deploy *record);
 
 /* leased.deploy, leased.rollback, leased.sweep */
 struct deploy_request {

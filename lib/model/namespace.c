@@ -66,6 +66,8 @@ static const struct codec_field head_volume_fields[] = {
 	      .names = volume_driver_names),
 	FIELD(struct head_volume, generation, CODEC_INT, .min = 1, .max = INT64_MAX, .initial = 1,
 	      .note = "incremented when the data is moved or restored"),
+	FIELD(struct head_volume, uncommitted, CODEC_STRING,
+	      .note = "deploy that recorded the volume; absent once a commit has mounted it"),
 	FIELD_END,
 };
 const struct codec_schema head_volume_schema = {
@@ -121,6 +123,8 @@ static const struct codec_field head_fields[] = {
 	FIELD_LIST(struct head, routes, n_routes, CODEC_LIST, &head_route_schema),
 	FIELD_LIST(struct head, grants, n_grants, CODEC_LIST, &grant_schema),
 	FIELD_LIST(struct head, volumes, n_volumes, CODEC_LIST, &head_volume_schema),
+	FIELD_LIST(struct head, uncommitted, n_uncommitted, CODEC_LIST, &head_volume_schema,
+		   .note = "volumes that deploys have placed and no commit has mounted"),
 	FIELD(struct head, open, CODEC_POINTER, .schema = &open_deploy_schema,
 	      .note = "the deploy in progress; absent: none"),
 	FIELD(struct head, outcome, CODEC_STRING,
@@ -177,13 +181,22 @@ const struct port *head_service_port(const struct head_service *service, const c
 	return NULL;
 }
 
+const struct head_volume *head_volume_at(const struct head *head, size_t index)
+{
+	if (index < head->n_volumes)
+		return &head->volumes[index];
+	index -= head->n_volumes;
+	return index < head->n_uncommitted ? &head->uncommitted[index] : NULL;
+}
+
 const struct head_volume *head_volume(const struct head *head, const char *name,
 				      const char *machine)
 {
-	for (size_t i = 0; i < head->n_volumes; i++)
-		if (streq(head->volumes[i].name, name) &&
-		    (!machine || streq(head->volumes[i].machine, machine)))
-			return &head->volumes[i];
+	const struct head_volume *volume;
+
+	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
+		if (streq(volume->name, name) && (!machine || streq(volume->machine, machine)))
+			return volume;
 	return NULL;
 }
 

@@ -42,6 +42,9 @@ struct head_volume {
 	int mode;	    /* enum volume_mode */
 	int driver;	    /* enum volume_driver */
 	int64_t generation; /* starts at 1; incremented when the data is moved or restored */
+	/* The deploy that recorded the volume, until a commit mounts it; otherwise NULL. That
+	 * deploy may have ended before it created the volume. */
+	char *uncommitted;
 };
 struct open_deploy {
 	char *deploy;
@@ -83,6 +86,10 @@ struct head {
 	size_t n_grants;
 	struct head_volume *volumes;
 	size_t n_volumes;
+	/* Volumes that no commit has mounted. They have their own list because earlier versions
+	 * expect every entry of `volumes` to exist and to belong to a revision. */
+	struct head_volume *uncommitted;
+	size_t n_uncommitted;
 	struct open_deploy *open; /* NULL: none */
 	char *outcome;		  /* outcome of the deploy that this entry closes, if any */
 };
@@ -103,6 +110,8 @@ const struct slot *head_instance(const struct head *head, const char *instance,
 size_t head_instances_on(const struct head *head, const char *machine);
 /* Returns the port with the given name (borrowed), or NULL. */
 const struct port *head_service_port(const struct head_service *service, const char *name);
+/* Iterates over the committed volumes, then the uncommitted ones. Returns NULL at the end. */
+const struct head_volume *head_volume_at(const struct head *head, size_t index);
 /* Looks up a volume on `machine`, or on any machine if `machine` is NULL. Returns a borrowed
  * pointer, or NULL if the volume does not exist. */
 const struct head_volume *head_volume(const struct head *head, const char *name,

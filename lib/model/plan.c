@@ -174,6 +174,8 @@ static const struct codec_field plan_volume_fields[] = {
 	FIELD(struct plan_volume, generation, CODEC_INT, .min = 1, .max = INT64_MAX, .initial = 1),
 	FIELD_KEY(struct plan_volume, new_, "new", CODEC_BOOL, .flags = CODEC_OMIT,
 		  .note = "the deploy creates the volume on this machine"),
+	FIELD(struct plan_volume, uncommitted, CODEC_STRING,
+	      .note = "deploy that left the volume without committing"),
 	FIELD_END,
 };
 static const struct codec_schema plan_volume_schema = {

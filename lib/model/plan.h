@@ -85,6 +85,7 @@ struct plan_volume {
 	int driver;	    /* enum volume_driver */
 	int64_t generation; /* as recorded in the head; 1 for a new volume */
 	bool new_;	    /* `new` on the wire: the deploy creates the volume on this machine */
+	char *uncommitted;  /* as recorded in the head */
 };
 /* The image that all instances of a service run. */
 struct plan_image {

@@ -461,6 +461,28 @@ static void line_enter(struct script *s, const char *line)
 	poll_rollout(s);
 }
 
+static char *effects_text(const struct deploy *record)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_puts(&text, record->effects_known ? "known" : "unknown");
+	for (size_t i = 0; i < record->n_effects; i++)
+		strbuf_printf(&text, " %s:%s", effect_kind_names[record->effects[i].kind],
+			      effect_result_names[record->effects[i].result]);
+	return strbuf_steal(&text);
+}
+
+static char *volumes_text(const struct head *head)
+{
+	struct strbuf text = STRBUF_INIT;
+	const struct head_volume *volume;
+
+	for (size_t i = 0; head && (volume = head_volume_at(head, i)); i++)
+		strbuf_printf(&text, "%s%s@%s:%s", i ? " " : "", volume->name, volume->machine,
+			      i < head->n_volumes ? "committed" : volume->uncommitted);
+	return text.size ? strbuf_steal(&text) : xstrdup("none");
+}
+
 static void line_state(struct script *s, char *line)
 {
 	const struct rollout *r = s->rollout;
@@ -489,6 +511,10 @@ static void line_state(struct script *s, char *line)
 		value = xstrdup(r->unserved ? r->unserved[0] : "none");
 	else if (streq(field, "record"))
 		value = xstrdup(deploy_phase_names[r->record->phase]);
+	else if (streq(field, "effects"))
+		value = effects_text(r->record);
+	else if (streq(field, "volumes"))
+		value = volumes_text(r->pending_head);
 	if (!streq(value, line))
 		wrong(s, "%s is %s, not %s", field, value ? value : "no field", line);
 }

@@ -18,7 +18,8 @@
  * second = PHASE                the current phase fails CODE TEXT        the failure has this code,
  * and its message contains the text notes TEXT             a progress note since the last `notes`
  * contains the text state FIELD VALUE      committed, unknown, lost, opened, left, unserved of the
- * rollout; record phase; supersedes: the first id in the record */
+ * rollout; record phase; supersedes: the first id in the record; effects: those of the record;
+ * volumes: those of the head that is being appended */
 #ifndef PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 #define PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 
