@@ -287,17 +287,30 @@ static void take_record(struct attaching *a)
 static void execute(struct attaching *a)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct execution *execution = execution_find(a->leased, a->deploy);
+	const struct deploy *record = execution_record(a->leased, a->deploy);
 
-	if (!execution)
-		execution = execution_new(a->leased, a->request);
-	if (record_check_namespace(execution->rollout->record, a->ns, &failure) < 0) {
+	if (!record)
+		record = execution_new(a->leased, a->request)->rollout->record;
+	if (record_check_namespace(record, a->ns, &failure) < 0) {
 		fail(a, &failure);
 		return;
 	}
-	a->record = codec_copy(&deploy_schema, execution->rollout->record);
+	a->record = codec_copy(&deploy_schema, record);
 	answer(a);
 	attaching_free(a);
+}
+
+/* Whether a request to execute the deploy is waiting for the store, or has begun to execute while
+ * the record was being read. */
+static bool is_submitted(const struct attaching *a)
+{
+	const struct deploy *record = execution_record(a->leased, a->deploy);
+	const struct attaching *other;
+
+	LIST_FOREACH (other, &a->leased->attachings, entry)
+		if (other->request && streq(other->deploy, a->deploy))
+			return true;
+	return record && record->phase != DEPLOY_UNKNOWN;
 }
 
 static void on_record(const struct failure *failure, const struct stream_entry *entry,
@@ -317,6 +330,12 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	}
 	if (!entry && a->request) {
 		execute(a);
+		return;
+	}
+	/* An answer without a record makes the client ask again. */
+	if (!entry && a->call && is_submitted(a)) {
+		bus_call_ok(steal(a->call), &(struct deploy_accepted){ .deploy = a->deploy });
+		attaching_free(a);
 		return;
 	}
 	if (!entry)

@@ -7,6 +7,7 @@
 struct ask {
 	enum subject_id subject;
 	char *machine; /* NULL if the subject has no machine */
+	char *doubt;   /* next step if the outcome is unknown; NULL: the request changes nothing */
 	uint64_t timeout_usec;
 	bus_answer_fn fn;
 	void *userdata;
@@ -18,6 +19,7 @@ static void ask_free(void *p)
 	struct ask *ask = p;
 
 	free(ask->machine);
+	free(ask->doubt);
 	free(ask);
 }
 
@@ -40,6 +42,11 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 		hint = xasprintf("see the daemon's log: journalctl -u ployz-%s", owner);
 		failure_set(failure, FAILURE_TIMEOUT, hint,
 			    "%s of machine %s did not answer within %s", owner, machine, waited);
+		return;
+	case -ECONNRESET:
+		failure_set(failure, FAILURE_UNREACHABLE, "start nats-server on this machine",
+			    "the local bus was disconnected before %s of machine %s answered",
+			    owner, machine);
 		return;
 	case -EMSGSIZE:
 		failure_set(
@@ -107,6 +114,10 @@ static void on_answer(int error, const struct bus_message *reply, void *userdata
 		transport_failure(ask, error, &failure);
 	else
 		answer_decode(ask->subject, reply, &answer, &failure);
+	/* A missing or undecodable answer does not show that the request had no effect. */
+	if (ask->doubt &&
+	    (error == -ECONNRESET || error == -ETIMEDOUT || failure.code == FAILURE_BUG))
+		doubt_set(&failure, ask->subject, ask->doubt, failure.message);
 	ask->fn(failure_is_set(&failure) ? &failure : NULL, answer, ask->userdata);
 	codec_destroy(subjects[ask->subject].reply, answer);
 	ask_free(ask);
@@ -123,6 +134,7 @@ void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, cons
 
 	ask->subject = subject;
 	ask->machine = xstrdup(machine);
+	ask->doubt = doubt_hint(subject, request);
 	ask->timeout_usec = timeout_usec;
 	ask->fn = fn;
 	ask->userdata = userdata;

@@ -105,6 +105,15 @@ char *sealer_open(struct sealer *sealer, struct bus_message *message);
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text);
 
+/* --- bus-doubt.c: changes whose outcome is unknown */
+
+/* Returns the next step for an operator who does not know whether this request took effect, or NULL
+ * if the request changes nothing. `request` may be NULL. The caller owns the result. */
+char *doubt_hint(enum subject_id subject, const void *request);
+/* Sets `failure` to FAILURE_UNKNOWN. `reason` may be the failure's current message. */
+void doubt_set(struct failure *failure, enum subject_id subject, const char *hint,
+	       const char *reason);
+
 /* --- bus-sign.c: the operator's side of lib/guard */
 
 #define HEADER_OPERATOR "Ployz-Operator"

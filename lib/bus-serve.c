@@ -151,7 +151,7 @@ static void log_refused(const struct bus_call *call, const struct failure *failu
 			    failure->message);
 }
 
-void bus_call_fail(struct bus_call *call, const struct failure *failure)
+static void answer_error(struct bus_call *call, const struct failure *failure)
 {
 	/* The Services protocol counts a reply with these headers as an error. */
 	struct bus_headers headers = { .keys = { HEADER_ERROR, HEADER_ERROR "-Code" }, .count = 2 };
@@ -179,6 +179,19 @@ void bus_call_fail(struct bus_call *call, const struct failure *failure)
 	}
 	/* A header cannot contain a line break, so a multi-line error is sent only in the body. */
 	answer(call, "error", error, strpbrk(headers.values[0], "\r\n") ? NULL : &headers);
+}
+
+void bus_call_fail(struct bus_call *call, const struct failure *failure)
+{
+	_cleanup_(failure_clear) struct failure unknown = FAILURE_INIT;
+	_cleanup_free_ char *hint =
+		failure->in_doubt && call->endpoint
+			? doubt_hint(bus_call_subject(call), bus_call_request(call))
+			: NULL;
+
+	if (hint)
+		doubt_set(&unknown, bus_call_subject(call), hint, failure->message);
+	answer_error(call, hint ? &unknown : failure);
 }
 
 void bus_call_failf(struct bus_call *call, enum failure_code code, const char *hint,

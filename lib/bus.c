@@ -180,7 +180,8 @@ static void fail_pending(struct bus *bus)
 
 		while (r) {
 			if (r->number < newest) {
-				request_finish(r, -ENOTCONN, NULL);
+				request_finish(r, r->error == -ETIMEDOUT ? -ECONNRESET : r->error,
+					       NULL);
 				r = LIST_FIRST(&bus->requests[i]);
 			} else {
 				r = LIST_NEXT(r, link);

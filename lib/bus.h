@@ -113,9 +113,10 @@ int bus_subscribe(struct bus *bus, const char *subject, bus_message_fn fn, void 
 void bus_subscription_free(struct bus_subscription *subscription);
 
 /* A pending request. `fn` is called exactly once unless the request is cancelled: with 0 and the
- * reply, or with NULL and -EHOSTUNREACH (immediately, if there is no subscriber), -ETIMEDOUT or an
- * error from bus_publish(). `fn` is never called before bus_request() has returned. *ret (`ret` may
- * be NULL) is valid until `fn` is called. */
+ * reply, or with NULL and -EHOSTUNREACH (immediately, if there is no subscriber), -ETIMEDOUT,
+ * -ECONNRESET (the connection was lost after the request was sent) or an error from bus_publish().
+ * `fn` is never called before bus_request() has returned. *ret (`ret` may be NULL) is valid until
+ * `fn` is called. */
 struct bus_request;
 typedef void (*bus_reply_fn)(int error, const struct bus_message *reply, void *userdata);
 void bus_request(struct bus *bus, const char *subject, const struct bus_headers *headers,
@@ -136,7 +137,8 @@ int bus_sign_as(struct bus *bus, const char *operator_, const char *private_key)
  * `{}`) and decodes the answer with its reply schema. `fn` gets either a failure or the decoded
  * answer, which is freed after `fn` returns. If the daemon does not answer, the failure names the
  * daemon, its machine and the next step. `machine` is NULL if the subject has no machine; it must
- * not be "all". */
+ * not be "all". A request that changes the cluster and may have been delivered fails with
+ * FAILURE_UNKNOWN if it has no valid answer. */
 typedef void (*bus_answer_fn)(const struct failure *failure, void *answer, void *userdata);
 void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, const void *request,
 	     uint64_t timeout_usec, bus_answer_fn fn, void *userdata, struct bus_request **ret);

@@ -53,6 +53,7 @@ static void finish(struct cas *cas, enum cas_outcome outcome, uint64_t sequence,
 	timer_disarm(cas->pause);
 	if (failure)
 		failure_copy(&kept, failure);
+	kept.in_doubt = outcome == CAS_UNKNOWN;
 	cas->fn(outcome, sequence, failure ? &kept : NULL, cas->userdata);
 }
 

@@ -76,7 +76,7 @@ void failure_move(struct failure *to, struct failure *from)
 void failure_copy(struct failure *to, const struct failure *from)
 {
 	struct failure copy = { from->code, xstrdup(from->message), xstrdup(from->hint),
-				xstrdup(from->path) };
+				xstrdup(from->path), from->in_doubt };
 
 	failure_clear(to);
 	*to = copy;

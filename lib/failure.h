@@ -8,19 +8,19 @@
 
 /* Exit codes of ployzctl, the same for every verb, with their descriptions for --help and the
  * manual. */
-#define EXIT_CODES(X)                                                          \
-	X(EXIT_DONE, 0, "done")                                                \
-	X(EXIT_NO, 1, "negative result")                                       \
-	X(EXIT_USAGE, 2, "usage error or invalid manifest")                    \
-	X(EXIT_UNREACHABLE, 3, "cannot reach the bus or the machine")          \
-	X(EXIT_LEASE_HELD, 4, "refused: lease held")                           \
-	X(EXIT_STALE, 5, "refused: the plan is out of date")                   \
-	X(EXIT_FAILED, 6, "failed before the commit, nothing changed")         \
-	X(EXIT_CLEANUP_PENDING, 7, "committed, clean-up pending")              \
-	X(EXIT_NO_QUORUM, 8, "no quorum")                                      \
-	X(EXIT_UNKNOWN, 9, "outcome unknown: the commit was not acknowledged") \
-	X(EXIT_BUG, 70, "a bug")                                               \
-	X(EXIT_MEMORY, MEM_EXIT_CODE, "out of memory")                         \
+#define EXIT_CODES(X)                                                           \
+	X(EXIT_DONE, 0, "done")                                                 \
+	X(EXIT_NO, 1, "negative result")                                        \
+	X(EXIT_USAGE, 2, "usage error or invalid manifest")                     \
+	X(EXIT_UNREACHABLE, 3, "cannot reach the bus or the machine")           \
+	X(EXIT_LEASE_HELD, 4, "refused: lease held")                            \
+	X(EXIT_STALE, 5, "refused: the plan is out of date")                    \
+	X(EXIT_FAILED, 6, "failed before the commit")                           \
+	X(EXIT_CLEANUP_PENDING, 7, "committed, clean-up pending")               \
+	X(EXIT_NO_QUORUM, 8, "no quorum")                                       \
+	X(EXIT_UNKNOWN, 9, "outcome unknown: the change may still take effect") \
+	X(EXIT_BUG, 70, "a bug")                                                \
+	X(EXIT_MEMORY, MEM_EXIT_CODE, "out of memory")                          \
 	X(EXIT_INTERRUPTED, 130, "interrupted")
 
 enum exit_code {
@@ -62,12 +62,15 @@ struct failure {
 	char *message; /* what was refused and why; owned */
 	char *hint;    /* the next command or step to try, or NULL; owned */
 	char *path;    /* path of the invalid field (`services.web.image`), or NULL */
+	/* A write failed, but may have taken effect, or may still do so. bus_call_fail() reports
+	 * this to an operator as FAILURE_UNKNOWN. */
+	bool in_doubt;
 };
 
 /* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */
 #define NEXT_STATUS "run `ployzctl status` to find the cause"
 
-#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL }
+#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false }
 
 /* Wire names of the codes, indexed by enum failure_code, NULL-terminated; [0] is "NONE". */
 extern const char *const failure_code_names[];

@@ -180,6 +180,7 @@ static void on_appended(int error, const struct bus_message *reply, void *userda
 			    "cannot decode the store's answer for %s: it has no sequence number",
 			    call->what);
 	}
+	failure.in_doubt = outcome == STREAM_UNKNOWN;
 	call->fn.append(outcome, sequence, outcome == STREAM_DONE ? NULL : &failure,
 			call->userdata);
 	js_call_free(call);

@@ -61,6 +61,7 @@ static void on_checked(struct poll *result, void *userdata)
 	} else {
 		store_failure(&verdict, known, meshd->init, poll, &failure);
 	}
+	failure.in_doubt = true; /* the streams have been updated */
 	finish(accepting, failure_is_set(&failure) ? &failure : NULL);
 }
 
@@ -74,14 +75,19 @@ static void check(void *userdata)
 static void on_updated(const struct failure *failure, void *userdata)
 {
 	struct accepting *accepting = userdata;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
+	if (failure) {
+		failure_copy(&why, failure);
+		why.in_doubt = failure_is_transient(failure);
+	}
 	operations_free(steal(accepting->operations));
 	if (!failure && accepting->foreign) {
 		init_request_remove(accepting->meshd->config->daemon.state);
 		init_request_free(steal(accepting->meshd->init));
 	}
 	if (failure)
-		finish(accepting, failure);
+		finish(accepting, &why);
 	else
 		check(accepting);
 }

@@ -73,6 +73,8 @@ static void fail(struct compaction *compaction, const struct failure *failure)
 {
 	if (!failure_is_set(&compaction->failure))
 		failure_copy(&compaction->failure, failure);
+	/* Entries may be dropped once the limits have been sent to the store. */
+	compaction->failure.in_doubt = compaction->deadline_usec != 0;
 }
 
 static void add_limit(struct compaction *compaction, const struct polled_stream *stream,

@@ -73,10 +73,12 @@ static void confirm(struct machine_change *change, const void *record)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (removal &&
-	    revoked_add(change->meshd->revoked, record, removal->operator_, &failure) < 0)
+	    revoked_add(change->meshd->revoked, record, removal->operator_, &failure) < 0) {
+		failure.in_doubt = true; /* the store already has the removal */
 		change_fail(change, &failure);
-	else
+	} else {
 		change_ok(change, record);
+	}
 }
 
 static void read_membership(struct machine_change *change);
@@ -108,12 +110,18 @@ static void on_forced(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		      const struct failure *failure, void *userdata)
 {
 	struct machine_change *change = userdata;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
 	change->append = NULL;
-	if (outcome == STREAM_DONE || (change->revoking->count && !batch_failure(change->revoking)))
+	if (outcome == STREAM_DONE ||
+	    (change->revoking->count && !batch_failure(change->revoking))) {
 		finish_write(change);
-	else
-		change_fail(change, failure);
+		return;
+	}
+	failure_copy(&why, failure);
+	/* Some of the store machines may have saved the removal. */
+	why.in_doubt |= change->revoking->count > 0;
+	change_fail(change, &why);
 }
 
 /* Returns a record with only the fields that a removal needs; they are borrowed. */

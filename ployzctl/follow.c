@@ -15,6 +15,7 @@ struct follow {
 	char *machine;	       /* machine whose leased receives the requests */
 	struct deploy *record; /* the last record received */
 	bool submitted;	       /* this process submitted the deploy */
+	bool in_doubt;	       /* this process submitted or cancelled the deploy */
 	bool report;	       /* print the outcome */
 	bool verbose;
 	bool ended;
@@ -79,13 +80,40 @@ static void note(struct follow *f, const char *text)
 
 /* --- waiting for leased to resolve an unknown outcome */
 
+/* Returns the last record with an outcome that leased did not report. The caller owns it. */
+static struct deploy *record_with(const struct follow *f, enum deploy_phase phase,
+				  const struct failure *failure)
+{
+	struct deploy *record =
+		f->record ? codec_copy(&deploy_schema, f->record) : codec_new(&deploy_schema);
+
+	if (!f->record) {
+		record->deploy = xstrdup(f->deploy);
+		record->ns = xstrdup(f->ns);
+	}
+	record->phase = (int)phase;
+	error_free(record->failure);
+	record->failure = error_from_failure(failure);
+	return record;
+}
+
 static void finish_unknown(struct follow *f, const char *reason)
 {
-	_cleanup_free_ char *hint = xasprintf("run `ployzctl deploy attach %s`", f->deploy);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(deploy_freep) struct deploy *record = NULL;
+	/* Until the deploy has a record, only the leased that got the request knows of it. */
+	bool remote = !f->record && !streq(f->machine, f->ctl->local);
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl deploy attach %s%s%s`", f->deploy,
+			  remote ? " --machine " : "", remote ? f->machine : "");
 
-	finish(f,
-	       session_refuse(FAILURE_UNKNOWN, hint,
-			      "cannot determine the outcome of deploy %s: %s", f->deploy, reason));
+	failure_set(&failure, FAILURE_UNKNOWN, hint,
+		    "cannot determine the outcome of deploy %s: %s", f->deploy, reason);
+	record = record_with(f, DEPLOY_UNKNOWN, &failure);
+	if (f->ctl->options.json && record->ns)
+		session_json(&deploy_schema, record);
+	deploy_free(steal(f->record));
+	finish(f, session_report(&failure));
 }
 
 static void wait_unresolved(struct follow *f, const char *reason)
@@ -137,33 +165,28 @@ static void on_log_end(void *userdata)
 {
 	struct follow *f = userdata;
 	const char *machine = f->record->machine ? f->record->machine : f->machine;
-	_cleanup_free_ char *hint = NULL;
+	enum outcome_found found =
+		f->log_failed ? OUTCOME_OPEN
+			      : outcome_log_result(&f->found, (uint64_t)f->record->opened);
+	bool committed = found == OUTCOME_COMMITTED;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(deploy_freep) struct deploy *record = NULL;
 
 	stream_follow_free(steal(f->log));
 	if (f->ended)
 		return;
-	switch (f->log_failed ? OUTCOME_OPEN
-			      : outcome_log_result(&f->found, (uint64_t)f->record->opened)) {
-	case OUTCOME_COMMITTED:
-		hint = xasprintf("run `ployzctl deploy sweep %s`", f->record->ns);
-		finish(f, session_refuse(FAILURE_CLEANUP_PENDING, hint,
-					 "deploy %s of namespace %s committed, clean-up pending: "
-					 "leased on machine %s exited",
-					 f->deploy, f->record->ns, machine));
-		return;
-	case OUTCOME_CLOSED:
-	case OUTCOME_ABSENT:
-		finish(f, session_refuse(FAILURE_FAILED, "deploy again",
-					 "deploy %s of namespace %s failed before the commit, "
-					 "nothing changed: leased on machine %s exited",
-					 f->deploy, f->record->ns, machine));
-		return;
-	case OUTCOME_OPEN:
-		hint = xasprintf("leased on machine %s exited before reporting the outcome",
-				 machine);
-		wait_unresolved(f, hint);
+	if (found == OUTCOME_OPEN) {
+		_cleanup_free_ char *reason = xasprintf(
+			"leased on machine %s exited before reporting the outcome", machine);
+
+		wait_unresolved(f, reason);
 		return;
 	}
+	failure_set(&failure, committed ? FAILURE_CLEANUP_PENDING : FAILURE_FAILED,
+		    committed ? NULL : "deploy again", "leased on machine %s exited", machine);
+	record = record_with(f, committed ? DEPLOY_CLEANUP_PENDING : DEPLOY_FAILED, &failure);
+	outcome_log_apply(&f->found, record);
+	finish_record(f, record);
 }
 
 static void read_log(struct follow *f)
@@ -197,7 +220,7 @@ static void no_answer(struct follow *f, const struct failure *failure)
 		f->silent_since = boot_now_usec();
 		note(f, failure->message);
 	} else if (boot_now_usec() - f->silent_since > SILENT_USEC) {
-		if (f->submitted)
+		if (f->in_doubt)
 			finish_unknown(f, failure->message);
 		else
 			finish(f, session_report(failure));
@@ -206,11 +229,14 @@ static void no_answer(struct follow *f, const struct failure *failure)
 	timer_arm(f->quiet, POLL_USEC);
 }
 
+/* A missing record does not show that a submitted deploy has failed: leased may execute the request
+ * later. */
 static void attach_failed(struct follow *f, const struct failure *failure)
 {
 	if (failure->code == FAILURE_NOT_FOUND && f->record)
 		read_log(f);
-	else if (failure->code == FAILURE_NOT_FOUND || failure->code == FAILURE_INVALID)
+	else if ((failure->code == FAILURE_NOT_FOUND && !f->in_doubt) ||
+		 (failure->code == FAILURE_INVALID && !f->submitted))
 		finish(f, session_report(failure));
 	else
 		no_answer(f, failure);
@@ -307,8 +333,8 @@ static void on_accepted(const struct failure *failure, void *answer, void *userd
 	f->request = NULL;
 	if (f->ended)
 		return;
-	/* A timeout is not a refusal: the rollout may be running, so poll for its state. */
-	if (failure && failure->code != FAILURE_TIMEOUT) {
+	/* A missing answer is not a refusal: the rollout may be running, so poll for its state. */
+	if (failure && failure->code != FAILURE_UNKNOWN && failure->code != FAILURE_TIMEOUT) {
 		finish(f, session_report(failure));
 		return;
 	}
@@ -364,6 +390,9 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->ns = xstrdup(options->ns);
 	f->machine = xstrdup(options->machine);
 	f->submitted = options->request != NULL;
+	f->in_doubt = f->submitted || !options->report;
+	if (f->in_doubt)
+		ctl->exit_code = EXIT_UNKNOWN;
 	f->report = options->report;
 	f->verbose = options->verbose;
 	f->quiet = timer_new(ctl->loop, poll_record, f);

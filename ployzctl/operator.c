@@ -81,7 +81,12 @@ static void on_added(const struct failure *failure, void *answer, void *userdata
 	_cleanup_free_ char *scopes = NULL;
 
 	if (failure) {
-		if (task->private_key)
+		/* The file has the only copy of the private key. */
+		if (task->private_key && failure->code == FAILURE_UNKNOWN)
+			terminal_line(stderr,
+				      "context %s is kept; delete it if operator %s was not added",
+				      task->path, task->name);
+		else if (task->private_key)
 			unlink(task->path);
 		session_fail(task->ctl, failure);
 		return;

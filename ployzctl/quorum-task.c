@@ -60,6 +60,7 @@ static void report_end(struct quorum_task *task, const struct quorum_change *cha
 	_cleanup_free_ char *paused = duration_human((uint64_t)change->paused_ms * 1000);
 
 	task->ctl->interrupted = NULL;
+	task->ctl->exit_code = EXIT_DONE;
 	if (task->waits) {
 		quorum_task_start(task);
 		return;
@@ -67,8 +68,8 @@ static void report_end(struct quorum_task *task, const struct quorum_change *cha
 	if (task->ctl->options.json && !task->quiet)
 		session_json(&quorum_change_schema, change);
 	if (change->error) {
-		session_fail(task->ctl,
-			     &(struct failure){ change->code, change->error, change->hint, NULL });
+		session_fail(task->ctl, &(struct failure){ change->code, change->error,
+							   change->hint, NULL, false });
 		return;
 	}
 	if (change->paused_ms)
@@ -130,12 +131,12 @@ static void follow_change(struct quorum_task *task, const char *coordinator, con
 	task->ctl->interrupted_data = task;
 }
 
-/* After a timeout the order may still have been accepted, so its progress is polled. */
+/* Without an answer the order may still have been accepted, so its progress is polled. */
 static void on_ordered(const struct failure *failure, void *answer, void *userdata)
 {
 	struct quorum_task *task = userdata;
 
-	if (failure && failure->code != FAILURE_TIMEOUT)
+	if (failure && failure->code != FAILURE_UNKNOWN && failure->code != FAILURE_TIMEOUT)
 		session_fail(task->ctl, failure);
 	else
 		on_progress(failure, answer, task);
@@ -155,6 +156,7 @@ static void quorum_task_order(struct quorum_task *task, struct quorum_order *ord
 		order->next->signature = signature_make(context->signing_key, text);
 	}
 	follow_change(task, order->coordinator, order->id, false);
+	task->ctl->exit_code = EXIT_UNKNOWN;
 	bus_ask(task->ctl->bus, SUBJECT_QUORUM_CHANGE, order->coordinator, order, REQUEST_USEC,
 		on_ordered, task, NULL);
 }

@@ -405,6 +405,10 @@ int session_run(struct ployzctl *ctl)
 {
 	int r = sd_event_loop(ctl->loop);
 
+	/* A verb sets this exit code while it follows a change that it has submitted. */
+	if (r < 0 && ctl->exit_code == EXIT_UNKNOWN)
+		return session_refuse(FAILURE_UNKNOWN, "run `ployzctl status` to see the outcome",
+				      "cannot follow the change: %s", strerror(-r));
 	if (r == -EACCES) /* the bus rejected the login; lib/bus has logged the error */
 		return EXIT_UNREACHABLE;
 	if (r < 0)

@@ -404,6 +404,43 @@ static void attach_waits(void)
 	ok(!LIST_EMPTY(&leased->attachings), "leased ends while a record is read");
 }
 
+static void attach_submitted(void)
+{
+	fault("MSG.GET.PLOYZ_STATUS", NULL, STORE_SILENT, 1);
+	deploy("d1", "ok:1");
+	ask("attach", "{'deploy':'d1'}");
+	is(answer, "{\"ok\":{\"deploy\":\"d1\"}}",
+	   "a deploy that waits for the store is not reported as missing");
+	ended("d1", "done", "and commits");
+}
+
+static void unacknowledged(void)
+{
+	static const struct {
+		const char *verb, *request, *append, *step;
+	} writes[] = {
+		{ "policy.set", "{'policy':{'namespace':'shop'}}", "intent.policy.shop",
+		  "`ployzctl ns policy shop`" },
+		{ "lease.break", "{'namespace':'shop'}", "PLOYZ_LEASES.shop",
+		  "`ployzctl lease show shop`" },
+	};
+
+	store_put(leases, LEASE,
+		  "{\"namespace\":\"shop\",\"state\":\"held\",\"machine\":\"m2\",\"epoch\":1}");
+	for (size_t i = 0; i < ARRAY_SIZE(writes); i++) {
+		fault(writes[i].append, NULL, STORE_SILENT, -1);
+		ask(writes[i].verb, "%s", writes[i].request);
+		pass(25);
+		like(answer, "\"code\":\"UNKNOWN\"", "an unacknowledged append is not a failure");
+		like(answer, writes[i].step, "the next step shows the outcome");
+		faults_clear();
+	}
+	fault("MSG.GET", NULL, STORE_SILENT, -1);
+	ask("lease.break", "{'namespace':'shop'}");
+	pass(25);
+	like(answer, "\"code\":\"NO_QUORUM\"", "a request that appended nothing is a failure");
+}
+
 int main(void)
 {
 	blocks_begin();
@@ -421,6 +458,8 @@ int main(void)
 	in_world("attach: never opened", attach_unopened);
 	in_world("attach: unresolved", attach_unresolved);
 	in_world("attach: at the end of the deploy", attach_at_the_end);
+	in_world("attach: a submitted deploy", attach_submitted);
+	in_world("unacknowledged appends", unacknowledged);
 	in_world("attach: late answers", attach_waits);
 	return tap_done();
 }

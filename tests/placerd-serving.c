@@ -208,7 +208,7 @@ void bus_call_fail(struct bus_call *call, const struct failure *failure)
 
 /* --- the script */
 
-static const struct failure timeout = { FAILURE_TIMEOUT, (char *)"no answer", NULL, NULL };
+static const struct failure timeout = { .code = FAILURE_TIMEOUT, .message = (char *)"no answer" };
 static uint64_t sequence;
 
 #define MANIFEST(ns, more)  \
