@@ -135,6 +135,7 @@ void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, cons
 	ask->subject = subject;
 	ask->machine = xstrdup(machine);
 	ask->doubt = doubt_hint(subject, request);
+	bus->asked_change |= ask->doubt != NULL;
 	ask->timeout_usec = timeout_usec;
 	ask->fn = fn;
 	ask->userdata = userdata;
@@ -142,6 +143,11 @@ void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, cons
 	bus_request_own(handle, ask_free);
 	if (ret)
 		*ret = handle;
+}
+
+bool bus_asked_change(const struct bus *bus)
+{
+	return bus && bus->asked_change;
 }
 
 struct scatter_part {

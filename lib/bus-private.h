@@ -49,6 +49,7 @@ struct bus {
 	sd_event_source *source; /* event source for the queue's eventfd */
 	bool connected;		 /* as of the last event that the loop has processed */
 	bool resends;		 /* as in struct bus_options */
+	bool asked_change;	 /* see bus_asked_change() */
 	char *user;		 /* the authenticated user, or NULL */
 	char *inbox;		 /* this connection's private inbox prefix */
 	uint64_t next_request;

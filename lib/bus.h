@@ -142,6 +142,8 @@ int bus_sign_as(struct bus *bus, const char *operator_, const char *private_key)
 typedef void (*bus_answer_fn)(const struct failure *failure, void *answer, void *userdata);
 void bus_ask(struct bus *bus, enum subject_id subject, const char *machine, const void *request,
 	     uint64_t timeout_usec, bus_answer_fn fn, void *userdata, struct bus_request **ret);
+/* Whether bus_ask() has sent a request that changes the cluster. `bus` may be NULL. */
+bool bus_asked_change(const struct bus *bus);
 
 /* Sends the same request to several machines at once. `fn` is called once per machine, with a
  * failure or an answer, and a final time with `machine` set to NULL. Cancelling frees all pending

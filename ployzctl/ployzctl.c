@@ -11,14 +11,28 @@ static int run(struct ployzctl *ctl, int argc, char **argv)
 	return verbs_run(ctl, argc - 1, argv + 1);
 }
 
+/* The exit code must not report a change that was made as a failure. */
+static int flush_output(const struct ployzctl *ctl)
+{
+	if (fflush(stdout) == 0)
+		return EXIT_DONE;
+	if (bus_asked_change(ctl->bus))
+		return session_refuse(FAILURE_UNKNOWN,
+				      "the change was made; run `ployzctl events` to see it",
+				      "cannot write the output: %s", strerror(errno));
+	return errno == EPIPE ? EXIT_FAILED
+			      : session_refuse(FAILURE_FAILED, NULL, "cannot write the output: %s",
+					       strerror(errno));
+}
+
 int main(int argc, char **argv)
 {
 	struct ployzctl ctl = { 0 };
 	int code = run(&ctl, argc, argv);
 
+	if (code == EXIT_DONE)
+		code = flush_output(&ctl);
 	session_close(&ctl);
 	config_clear(global_rows, &ctl.options);
-	if (fflush(stdout) != 0 && code == EXIT_DONE)
-		code = EXIT_FAILED;
 	return code;
 }

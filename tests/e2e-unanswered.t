@@ -36,6 +36,10 @@ region rm us
 deploy cancel abc
 END
 
+# --- the output is lost
+on m1 region set asia compute >/dev/full 2>"$work/out"
+is "$? $(on m1 region ls | grep -c '^asia ')" '9 1' 'a change whose output cannot be written is not reported as failed'
+
 # --- the daemons stall
 signal STOP leased
 signal STOP meshd
