@@ -370,6 +370,8 @@ install: all
 	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS)) $(DESTDIR)$(PREFIX)/lib/ployz/
 	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -m 755 examples/image $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds $(wildcard examples/feeds/*.*)
+	install -m 755 examples/feeds/image examples/feeds/start-postgres $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds/
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install -m 644 $(UNITS) $(DESTDIR)$(PREFIX)/lib/systemd/system/
 	cd $(DESTDIR)$(PREFIX)/lib/systemd/system && sed -i 's,=/usr/lib/ployz/,=$(PREFIX)/lib/ployz/,' $(notdir $(UNITS))
