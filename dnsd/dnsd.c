@@ -63,6 +63,8 @@ int dnsd_start(struct dnsd *dnsd)
 		r = upstream_start(dnsd, query_answered);
 	if (r >= 0)
 		r = confirmation_start(dnsd);
+	if (r >= 0)
+		listen_bridge(dnsd);
 	return r;
 }
 

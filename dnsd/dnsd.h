@@ -316,6 +316,8 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 /* Returns the instance with this address, or NULL. If several match, ready instances take
  * precedence, followed by committed instances and candidates. */
 const struct zone_host *zone_host(const struct zone *zone, uint32_t address);
+/* Whether the instance is stopped or failed; it then has no PTR record. */
+bool zone_host_has_ended(const struct zone_host *host);
 /* Whether the address (host order) is in the subnet of any member, or of the given machine. */
 bool zone_is_inside(const struct zone *zone, uint32_t address);
 bool zone_is_on(const struct zone *zone, const char *machine, uint32_t address);

@@ -11,6 +11,7 @@ struct listener {
 	uint64_t id;
 	struct address address;
 	bool bridge;
+	bool enabled; /* of the bridge: its queries are read */
 	int udp, tcp;
 	sd_event_source *udp_source, *tcp_source;
 };
@@ -190,16 +191,56 @@ static void close_bridge(struct dnsd *dnsd)
 	memo_clear(dnsd->memo);
 }
 
-void listen_bridge(struct dnsd *dnsd)
+/* Leaves the queries in the bridge's sockets until a zone is served. */
+static void enable_bridge(const struct dnsd *dnsd)
+{
+	bool served = served_zone(dnsd) != NULL;
+
+	for (size_t i = 0; i < dnsd->n_listeners; i++) {
+		struct listener *listener = dnsd->listeners[i];
+		_cleanup_free_ char *formatted = NULL;
+
+		if (!listener->bridge || listener->enabled)
+			continue;
+		listener->enabled = served;
+		sd_event_source_set_enabled(listener->udp_source,
+					    served ? SD_EVENT_ON : SD_EVENT_OFF);
+		sd_event_source_set_enabled(listener->tcp_source,
+					    served ? SD_EVENT_ON : SD_EVENT_OFF);
+		formatted = address_format(&listener->address);
+		if (served)
+			log_info("listening on %s", formatted);
+	}
+}
+
+/* Until a zone is served, the address comes from the stored view: after a boot, containers may
+ * already be running, and a query to a closed port would fail at once. */
+static bool find_bridge(const struct dnsd *dnsd, uint32_t *ret)
 {
 	const struct zone *zone = served_zone(dnsd);
+	_cleanup_free_ char *subject = NULL;
+	_cleanup_(zone_freep) struct zone *stored = NULL;
+	const struct stored_entry *member;
+
+	if (zone || !dnsd->saved || !dnsd->machine)
+		return zone && zone_bridge(zone, dnsd->machine, ret);
+	subject = subject_make(SUBJECT_MEMBER, dnsd->machine, NULL);
+	member = stored_view_get(dnsd->saved, subject);
+	stored = zone_new();
+	return member && zone_entry(stored, subject, 0, member->data, member->size) > 0 &&
+	       zone_bridge(stored, dnsd->machine, ret);
+}
+
+void listen_bridge(struct dnsd *dnsd)
+{
 	struct address address = { .length = sizeof(struct sockaddr_in) };
 	struct sockaddr_in *v4 = (struct sockaddr_in *)&address.socket;
 	_cleanup_free_ char *formatted = NULL, *message = NULL;
 	uint32_t bridge;
 	int r;
 
-	if (!zone || !zone_bridge(zone, dnsd->machine, &bridge) || bridge == dnsd->bridge)
+	enable_bridge(dnsd);
+	if (!find_bridge(dnsd, &bridge) || bridge == dnsd->bridge)
 		return;
 	close_bridge(dnsd);
 	v4->sin_family = AF_INET;
@@ -209,8 +250,8 @@ void listen_bridge(struct dnsd *dnsd)
 	r = listen_is_own(dnsd, &address) ? 0 : listener_add(dnsd, &address, true);
 	if (r == 0) {
 		dnsd->bridge = bridge;
+		enable_bridge(dnsd);
 		free(steal(dnsd->bridge_error));
-		log_info("listening on %s", formatted);
 		return;
 	}
 	message = bridge_error(formatted, r);

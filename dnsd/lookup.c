@@ -196,7 +196,7 @@ static int lookup_reverse(const struct zone *zone, const struct name *name, stru
 	if (name->kind == NAME_REVERSE_ZONE)
 		return LOOKUP_REVERSE_ZONE;
 	ret->host = name->kind == NAME_REVERSE ? zone_host(zone, name->address) : NULL;
-	if (!ret->host)
+	if (!ret->host || zone_host_has_ended(ret->host))
 		return LOOKUP_NO_HOST;
 	/* A pre_deploy container has no DNS name. */
 	return ret->host->slot < 0 ? LOOKUP_EMPTY : LOOKUP_REVERSE;

@@ -279,8 +279,9 @@ static void build_host(struct zone *zone, struct zone_namespace *ns, const struc
 	uint32_t address = ipv4_parse(fact->address);
 	struct zone_host *host;
 
-	if (!address || fact->state == INSTANCE_GONE || fact->state == INSTANCE_FAILED ||
-	    fact->state == INSTANCE_STOPPED)
+	/* A stopped or failed instance keeps its address, and sends its first query after a restart
+	 * before its fact has changed. */
+	if (!address || fact->state == INSTANCE_GONE)
 		return;
 	host = xcalloc(1, sizeof(*host));
 	host->address = address;
@@ -470,10 +471,17 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 	return NULL;
 }
 
+bool zone_host_has_ended(const struct zone_host *host)
+{
+	return host->state == INSTANCE_STOPPED || host->state == INSTANCE_FAILED;
+}
+
 /* Several instances can have the same address, because an unreachable machine's facts are kept even
  * if its addresses are reassigned. */
 static int rank(const struct zone_host *host)
 {
+	if (zone_host_has_ended(host))
+		return -1;
 	return (host->state == INSTANCE_READY ? 2 : 0) + (host->role != ZONE_OTHER ? 1 : 0);
 }
 

@@ -238,6 +238,19 @@ static char *ask(const char *name, bool tcp)
 		       : xstrndup(text, strcspn(text, " "));
 }
 
+/* Sends a query over UDP, and does not wait for the answer. */
+static void send_query(const char *name)
+{
+	_cleanup_free_ char *query = xasprintf("%s A", name);
+	_cleanup_close_ int fd = socket(AF_INET, SOCK_DGRAM, 0);
+	uint8_t wire[DNSD_UDP_MAX];
+	size_t size = dns_query(query, wire);
+
+	if (sendto(fd, wire, size, 0, (const struct sockaddr *)&places[0].socket,
+		   places[0].length) < 0)
+		abort();
+}
+
 /* --- dnsd */
 
 static struct dnsd_config config;
@@ -353,9 +366,10 @@ static void say(struct strbuf *said, const char *text)
 /* Others: `reach` and `lose` (m1), `settle GENERATION INTENT FACTS`, `fresh`, `stale`, `saved`
  * (waits for the disk), `file` (its first line), `away` and `back` (of the state directory),
  * `damage`, `spoil` (an entry), `restart [unconnected]`, `connect`, `bus` (it does not answer),
- * `wait MS`, `ask NAME`, `tcp NAME`, `refuse ADDRESS ERRNO`, `allow`, `bound`, `sockets` (of the
- * listeners 1 to 3), `log`, `followed`, `expected`, `activity`, `crowd N`, `loops` (the first
- * upstream does). The output of each command ends with the requests that were answered. */
+ * `wait MS`, `ask NAME`, `tcp NAME`, `send NAME`, `queries` (read over UDP), `refuse ADDRESS
+ * ERRNO`, `allow`, `bound`, `sockets` (of the listeners 1 to 3), `log`, `followed`, `expected`,
+ * `activity`, `crowd N`, `loops` (the first upstream does). The output of each command ends with
+ * the requests that were answered. */
 static void command(const char *text, struct strbuf *said)
 {
 	_cleanup_(strv_freep) char **words = strv_split(text, " ");
@@ -407,6 +421,13 @@ static void command(const char *text, struct strbuf *said)
 		_cleanup_free_ char *got = ask(words[1], *verb == 't');
 
 		say(said, got);
+	} else if (streq(verb, "send")) {
+		send_query(words[1]);
+	} else if (streq(verb, "queries")) {
+		while (sd_event_run(dnsd->loop, 0) > 0)
+			;
+		say(said, "");
+		strbuf_printf(said, "%llu", (unsigned long long)dnsd->counts.udp);
 	} else if (streq(verb, "refuse")) {
 		static char address[64];
 
@@ -572,11 +593,12 @@ static const struct {
 
 	/* the stored view */
 	{ "after a restart the stored view is served when nothing else has come for 2 s",
-	  SHOP "confirm a shop 1 2 1; saved; restart; followed; log; wait 1999; ask " WEB
-	       "; wait 1; ask " WEB "; log; activity; status serving; bus",
+	  SHOP "confirm a shop 1 2 1; saved; restart; followed; log; send " WEB
+	       "; wait 1999; queries; wait 1; queries; ask " WEB
+	       "; log; activity; status serving; bus",
 	  LOADED "a 1/2/1; ployz.v1.intent.namespace.* ployz.v1.intent.member.* ployz.v1.facts.*.* "
 		 "of m1, served generation 1, intent 2, facts 1, seen {\"a\":1}; listening on "
-		 "127.0.0.1:5353; SERVFAIL; 10.101.7.10; cannot load the zone: neither the store "
+		 "127.0.0.1:5353; 0; 1; 10.101.7.10; cannot load the zone: neither the store "
 		 "nor the local mirror answers; serving the stored view as of generation 1, intent "
 		 "2, facts 1 | listening on 10.101.7.1:53; 1 namespaces, generation 1, intent 2, "
 		 "facts 1, stale; \"stored view\"; serves" },

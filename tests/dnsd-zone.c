@@ -182,6 +182,10 @@ static void test_facts(struct zone *zone)
 	is_int(zone_slot(web(zone), 0)->address, 0x0a650107, "the address of the fact");
 	is_int((long long)ready(zone), 1, "without an address it is not ready");
 	ok(!zone_host(zone, 0x0a650102), "the old address is free");
+	take(zone, FACTS_M1,
+	     FACTS(FACT(0, "a", "stopped", "10.101.1.7") "," FACT(1, "b", "failed", "10.101.1.8")));
+	ok(zone_host(zone, 0x0a650107) && zone_host(zone, 0x0a650108) && ready(zone) == 0,
+	   "an instance that may be started again is known by its address");
 	take(zone, FACTS_M1, FACTS(FACT(0, "a", "gone", "10.101.1.7")));
 	ok(!zone_host(zone, 0x0a650107) && ready(zone) == 0, "an instance that is gone");
 	ok(zone_bridge(zone, "m1", &bridge) && bridge == 0x0a650101,
