@@ -50,6 +50,7 @@ static void update_status(struct agentd *agentd)
  * either. */
 static void on_resource_ready(struct agentd *agentd)
 {
+	applied_poll(agentd, NULL);
 	if (!agentd->adopted)
 		return;
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
@@ -91,6 +92,7 @@ static void on_facts_changed(struct agentd *agentd)
 
 static void on_facts_stored(struct agentd *agentd)
 {
+	announce_stored(agentd);
 	deferred_schedule(agentd->changed);
 }
 
@@ -214,11 +216,14 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->lapse = timer_new(daemon->loop, locks_expire, agentd);
 	agentd->end = timer_new(daemon->loop, on_end, agentd);
 	agentd->changed = deferred_new(daemon->loop, on_changed, agentd);
+	applied_begin(agentd);
 	daemon->may_end = may_end;
 	daemon->may_end_userdata = agentd;
 	r = records_new(daemon->loop, config->daemon.state, on_recorded, agentd, &agentd->records);
 	if (r >= 0)
 		r = locks_load(agentd);
+	if (r >= 0)
+		r = unconfirmed_load(agentd);
 	if (r < 0)
 		return r;
 	agentd->heads = heads_new(agentd, on_head);
@@ -246,8 +251,10 @@ void agentd_free(struct agentd *agentd)
 {
 	if (!agentd)
 		return;
+	applied_end(agentd);
 	follow_stop(agentd);
 	filter_free(steal(agentd->filter));
+	map_clear(&agentd->unconfirmed, free);
 	commands_free(agentd->commands);
 	queries_free(agentd->queries);
 	abort_free(agentd->aborts);

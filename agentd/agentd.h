@@ -47,8 +47,7 @@
 #define NETWORK_RETRY_USEC (30 * 1000000ull)
 /* After an update of the packet filter, agentd waits this many times the update's duration. */
 #define FILTER_PAUSE_FACTOR 20
-/* Maximum pause between packet filter updates; connections from new containers are refused until
- * the next update. */
+/* Maximum pause between packet filter updates that no container is waiting for. */
 #define FILTER_UPDATE_USEC 1000000ull
 /* Memory held by libnftables is released after this long without an update. */
 #define FILTER_IDLE_USEC 2000000ull
@@ -509,6 +508,8 @@ struct control {
 	struct engine_request *request; /* the pending engine request; at most one */
 	struct volume_check *volumes;
 	struct ownership *ownership;
+	/* The first start waits for it; NULL: not begun, or not needed. */
+	struct announcement *announcement;
 	bool volumes_owned;	       /* the owner and mode of its volumes are set */
 	struct engine_request *policy; /* pending update of the restart policy */
 	bool engine_restarts;	       /* the container has a restart policy */
@@ -704,6 +705,7 @@ enum facts_verdict facts_judge(const struct instances *entry, uint64_t sequence,
 			       const char *sent_nonce, const char *incarnation,
 			       const char *previous);
 
+#include "agentd/announce.h"
 #include "agentd/filter.h"
 #include "agentd/participant.h"
 #include "agentd/watch.h"
@@ -1051,6 +1053,9 @@ struct agentd {
 	struct image_watch image_watch;
 	struct locks locks;
 	struct aborts *aborts;
+	struct announcements announcements;
+	struct applied_queue applied;
+	struct map unconfirmed;	  /* machine id → uint64_t; see unconfirmed.c */
 	struct map controls;	  /* instance id → struct control */
 	struct deferred *changed; /* scheduled whenever an instance changes */
 	bool adopted;		  /* the engine's containers have been listed and adopted */

@@ -560,6 +560,11 @@ ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
 ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
 ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
 
+static void on_applied(struct bus_call *call, _unused_ void *object, void *userdata)
+{
+	applied_add(userdata, call);
+}
+
 static json_t *lock_status(const struct lock *lock)
 {
 	return json_pack("{s:I, s:b, s:s*, s:o}", "epoch", (json_int_t)lock->epoch, "held",
@@ -594,7 +599,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_RESUME, on_resume },	 { SUBJECT_AGENT_REMOVE, on_remove },
 		{ SUBJECT_AGENT_FENCE, on_fence },	 { SUBJECT_AGENT_LIST, on_list },
 		{ SUBJECT_AGENT_LOGS, on_logs },	 { SUBJECT_IMAGE_COPY, on_image_copy },
-		{ SUBJECT_IMAGE_OFFER, on_image_offer },
+		{ SUBJECT_IMAGE_OFFER, on_image_offer }, { SUBJECT_AGENT_APPLIED, on_applied },
 	};
 
 	agentd->daemon->health_ops = &agentd_health;

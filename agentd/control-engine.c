@@ -150,15 +150,33 @@ static bool begin_ownership(struct control *control)
 	return control->ownership;
 }
 
+static void on_announced(void *userdata)
+{
+	struct control *control = userdata;
+
+	if (control->start_wanted)
+		control_next(control);
+}
+
+/* A container keeps its address, so only its first start needs an announcement. */
+static void announce(struct control *control)
+{
+	if (control->order && control->fact->address && !control->announcement)
+		control->announcement = announce_new(control->agentd, &control->order->command,
+						     control->fact->id, on_announced, control);
+}
+
 void control_start(struct control *control)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *path = NULL;
 
 	control->start_wanted = true;
+	announce(control);
 	if (control->request || !control->container || !control->agentd->engine->up ||
 	    control->agentd->daemon->stopping || boot_now_usec() < control->start_after ||
-	    is_blocked(control) || !filter_ensure(control->agentd->filter))
+	    is_blocked(control) || !announce_is_done(control->announcement) ||
+	    !filter_ensure(control->agentd->filter))
 		return;
 	if (secrets_open_again(control->agentd, control->fact->id, control->service, &failure) <
 	    0) {
@@ -305,6 +323,7 @@ static bool assign_address(struct control *control)
 
 	if (control->order->service->host_network || address_is_on(network->address, fact->address))
 		return true;
+	announce_free(steal(control->announcement));
 	free(fact->address);
 	fact->address = network_assign_address(network);
 	facts_touch(control->agentd->facts, fact);
@@ -333,7 +352,9 @@ static void ask_create(struct control *control, const json_t *image)
 	}
 	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, control,
 		   &control->request);
-	/* Save the start request while the engine creates the container. */
+	/* Announce the address and save the start request while the engine creates the
+	 * container. */
+	announce(control);
 	control->unsaved = order_save(agentd, control->order);
 }
 

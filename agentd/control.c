@@ -35,6 +35,7 @@ void control_free(struct control *control)
 	engine_cancel(control->policy);
 	volume_check_free(control->volumes);
 	ownership_free(control->ownership);
+	announce_free(control->announcement);
 	prober_free(control->prober);
 	timer_free(control->restart);
 	service_free(control->service);

@@ -20,6 +20,7 @@ struct gathered {
 	struct map macs;      /* MAC address → address of a local container, borrowed */
 	const char *bridge;   /* the bridge's address */
 	const struct filter_view *view;
+	const struct map *unconfirmed;
 };
 
 static void gathered_clear(struct gathered *all)
@@ -50,7 +51,7 @@ static void add_local(const char *ns, const char *service, const char *address, 
 		return;
 	mac = address_mac(address);
 	map_put(&all->macs, mac, (void *)(uintptr_t)address);
-	add_container(all, (struct filter_container){ ns, service, address, true });
+	add_container(all, (struct filter_container){ ns, service, address, true, false });
 }
 
 /* Local containers are taken from agentd's own state, which is newer than the store. Another
@@ -65,6 +66,8 @@ static bool is_remote(const struct gathered *all, const struct filter_entry *ent
 
 static void add_entry(const struct filter_entry *entry, const char *machine, struct gathered *all)
 {
+	bool guarded = entry->machine && map_get(all->unconfirmed, entry->machine);
+
 	for (size_t i = 0; i < entry->n_items; i++) {
 		const struct filter_seen *item = &entry->items[i];
 
@@ -72,8 +75,9 @@ static void add_entry(const struct filter_entry *entry, const char *machine, str
 			*array_add(all->services, all->n_services) =
 				(struct filter_service){ entry->ns, item->service, &item->reach };
 		else if (is_remote(all, entry, item, machine))
-			add_container(all, (struct filter_container){ entry->ns, item->service,
-								      item->address, false });
+			add_container(all,
+				      (struct filter_container){ entry->ns, item->service,
+								 item->address, false, guarded });
 	}
 }
 
@@ -192,7 +196,8 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 {
 	const struct agentd_config *config = agentd->config;
 	_cleanup_(gathered_clear) struct gathered all = { .bridge = agentd->network.address,
-							  .view = view };
+							  .view = view,
+							  .unconfirmed = &agentd->unconfirmed };
 	_cleanup_free_ char *pool = pools_of(agentd->network.subnet, view);
 	struct filter_model model = {
 		.bridge = config->bridge,
@@ -204,6 +209,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 		.off = streq(config->isolation, FILTER_OFF),
 		.open = streq(config->isolation, FILTER_OPEN),
 		.temporary = config->temporary_filter,
+		.booting = !links,
 	};
 
 	network_each_address(&agentd->network, add_local, &all);

@@ -94,14 +94,15 @@ static void targets_clear(struct targets *targets)
 	free(targets->items);
 }
 
-static struct targets local_targets(const struct filter_model *model)
+/* Returns the containers whose incoming connections this machine checks. */
+static struct targets checked_targets(const struct filter_model *model)
 {
 	struct targets targets = { 0 };
 
 	for (size_t i = 0; i < model->n_containers; i++) {
 		const struct filter_container *container = &model->containers[i];
 
-		if (container->local)
+		if (container->local || container->guarded)
 			*array_add(targets.items, targets.n_items) =
 				(struct target){ container, reach_of(model, container->ns,
 								     container->service) };
@@ -121,7 +122,7 @@ static void put_reachable(const struct filter_model *model, const struct targets
 }
 
 /* Writes the namespace's set and chain. Returns false, and writes nothing, if the namespace may not
- * connect to any local container. */
+ * connect to any of the targets. */
 static bool put_namespace(const struct filter_model *model, const struct targets *targets,
 			  const char *ns, struct strbuf *rules)
 {
@@ -142,7 +143,7 @@ static bool put_namespace(const struct filter_model *model, const struct targets
 static void put_namespaces(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements sources = { 0 };
-	_cleanup_(targets_clear) struct targets targets = local_targets(model);
+	_cleanup_(targets_clear) struct targets targets = checked_targets(model);
 	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
 	_cleanup_(map_clear_keys) struct map chains = MAP_INIT;
 
@@ -156,6 +157,26 @@ static void put_namespaces(const struct filter_model *model, struct strbuf *rule
 			element(&sources, "%s : goto from-%s", from->address, from->ns);
 	}
 	put_set(rules, "map", "sources", "ipv4_addr : verdict", &sources);
+}
+
+/* Checks the connections to the containers of unconfirmed machines before they leave this
+ * machine. */
+static void put_guard(const struct filter_model *model, struct strbuf *rules)
+{
+	struct elements guarded = { 0 };
+
+	for (size_t i = 0; i < model->n_containers; i++)
+		if (model->containers[i].guarded)
+			element(&guarded, "%s", model->containers[i].address);
+	if (!guarded.count)
+		return;
+	put_set(rules, "set", "guarded", "ipv4_addr", &guarded);
+	strbuf_printf(rules,
+		      "\tchain guard {\n"
+		      "\t\ttype filter hook forward priority -6; policy accept;\n"
+		      "\t\tiifname \"%s\" ip daddr @guarded goto connection\n"
+		      "\t}\n",
+		      model->bridge);
 }
 
 /* --- ports of the machine */
@@ -395,6 +416,27 @@ static void put_machines(const struct filter_model *model, struct strbuf *rules)
 			   "\t}\n");
 }
 
+/* After a boot, containers may start before the resolver listens and before the mesh has its
+ * routes. Their packets then get no error and take no other route, so that they are sent again. */
+static void put_boot(const struct filter_model *model, const char *network, struct strbuf *rules)
+{
+	strbuf_printf(rules,
+		      "\tchain boot-errors {\n"
+		      "\t\ttype filter hook output priority -5; policy accept;\n"
+		      "\t\toifname \"%s\" icmp type destination-unreachable "
+		      "icmp code { net-unreachable, port-unreachable } drop\n"
+		      "\t}\n",
+		      model->bridge);
+	if (model->mesh)
+		strbuf_printf(
+			rules,
+			"\tchain boot-routes {\n"
+			"\t\ttype filter hook forward priority -6; policy accept;\n"
+			"\t\tiifname \"%s\" oifname != \"%s\" ip daddr %s ip daddr != %s drop\n"
+			"\t}\n",
+			model->bridge, model->mesh, model->pool, network);
+}
+
 static void put_inet(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
 	/* The interfaces on which packets from containers arrive. */
@@ -405,8 +447,13 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 	put_refusal(model, rules, "refuse-source", FILTER_SOURCE, false);
 	put_refusal(model, rules, "refuse-loopback", FILTER_LOOPBACK, false);
 	put_refusal(model, rules, "refuse-machine", FILTER_MACHINE, true);
-	put_refusal(model, rules, "refuse-namespace", FILTER_NAMESPACE, true);
+	/* Saved tables lack the containers that have started since, and a client repeats a packet
+	 * that gets no answer. */
+	put_refusal(model, rules, "refuse-namespace", FILTER_NAMESPACE, !model->booting);
 	put_namespaces(model, rules);
+	put_guard(model, rules);
+	if (model->booting)
+		put_boot(model, network, rules);
 	put_ports(model, rules);
 	put_published(model, rules);
 	/* The network has no IPv6, so any IPv6 packet targets a link-local address of the host or

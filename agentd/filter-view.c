@@ -120,6 +120,43 @@ bool filter_view_has(const struct filter_view *view, const char *machine, const 
 	return member_has_container(map_get(&view->members, machine), address);
 }
 
+char **filter_view_machines(const struct filter_view *view)
+{
+	char **machines = NULL;
+
+	for (struct map_item *i = NULL; (i = map_next(&view->members, i));)
+		if (((const struct member *)i->value)->life_cycle != MACHINE_REMOVED)
+			strv_push(&machines, xstrdup(i->key));
+	return machines;
+}
+
+/* Returns the access rule of a committed service, or NULL. */
+static const struct reach *reach_of(const struct filter_view *view, const char *ns,
+				    const char *service)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);
+	const struct filter_entry *head = map_get(&view->entries, subject);
+
+	for (size_t i = 0; head && i < head->n_items; i++)
+		if (streq(head->items[i].service, service))
+			return &head->items[i].reach;
+	return NULL;
+}
+
+bool filter_view_has_target(const struct filter_view *view, const char *machine, const char *from,
+			    bool open)
+{
+	for (struct map_item *i = NULL; (i = map_next(&view->entries, i));) {
+		const struct filter_entry *entry = i->value;
+
+		for (size_t j = 0; streq(entry->machine, machine) && j < entry->n_items; j++)
+			if (filter_permits(reach_of(view, entry->ns, entry->items[j].service), open,
+					   entry->ns, from))
+				return true;
+	}
+	return false;
+}
+
 void filter_view_clear(struct filter_view *view)
 {
 	map_clear(&view->entries, entry_free);

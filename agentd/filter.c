@@ -425,6 +425,17 @@ bool filter_ready(const struct filter *filter)
 	return !filter || filter->rules;
 }
 
+char **filter_machines(const struct filter *filter)
+{
+	return filter_view_machines(&filter->view);
+}
+
+bool filter_has_target(const struct filter *filter, const char *machine, const char *from)
+{
+	return filter_view_has_target(&filter->view, machine, from,
+				      !streq(filter->agentd->config->isolation, FILTER_CLOSED));
+}
+
 const char *filter_problem(const struct filter *filter)
 {
 	return filter ? filter->error : NULL;

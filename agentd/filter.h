@@ -9,6 +9,8 @@ struct filter_container {
 	const char *ns, *service;
 	const char *address;
 	bool local; /* on this machine's bridge */
+	/* On an unconfirmed machine, so this machine checks the connections to it. */
+	bool guarded;
 };
 struct filter_service { /* a committed service; unlisted services have the default policy */
 	const char *ns, *service;
@@ -38,6 +40,7 @@ struct filter_model {
 	bool off;	     /* refuse nothing; generate only the rules that the mesh needs */
 	bool open;	     /* namespaces may connect to each other unless reachable_from is set */
 	bool temporary;	     /* the kernel removes the tables when this process ends */
+	bool booting;	     /* the tables will be loaded after a boot, before agentd runs */
 	const struct filter_container *containers;
 	size_t n_containers;
 	const struct filter_service *services;
@@ -83,6 +86,11 @@ int filter_view_take(struct filter_view *view, const char *subject, const char *
 bool filter_view_is_current(const struct filter_view *view, const struct filter_entry *entry);
 /* Whether this address is in the machine's container subnet. */
 bool filter_view_has(const struct filter_view *view, const char *machine, const char *address);
+/* Returns the ids of the machines that have not been removed; owned by the caller. */
+char **filter_view_machines(const struct filter_view *view);
+/* Whether the machine has a container that those of namespace `from` may connect to. */
+bool filter_view_has_target(const struct filter_view *view, const char *machine, const char *from,
+			    bool open);
 void filter_view_clear(struct filter_view *view);
 
 /* --- filter-packet.c (pure): a refused packet */
@@ -174,6 +182,9 @@ bool filter_ready(const struct filter *filter);
 /* Loads the saved tables unless the kernel already has them; used to start containers without the
  * bus. Returns whether the tables exist. */
 bool filter_load_saved(struct filter *filter);
+/* filter_view_machines and filter_view_has_target for the filter's own view. */
+char **filter_machines(const struct filter *filter);
+bool filter_has_target(const struct filter *filter, const char *machine, const char *from);
 /* Returns why the tables cannot be created, borrowed, or NULL if there is no error. */
 const char *filter_problem(const struct filter *filter);
 /* Loads the saved tables. Returns 0, even if none are saved, or a negative errno after logging the
@@ -187,6 +198,7 @@ json_t *filter_status(const struct filter *filter);
 #define FILTER_OFF "off"
 
 /* --- filter-model.c: builds the model from agentd's state */
+/* `links` is NULL for the tables that are saved for the next boot. */
 char *filter_collect(const struct agentd *agentd, const struct filter_view *view,
 		     const struct filter_links *links, unsigned group);
 /* Parses `5432`, `5432/tcp` or `53/udp`. Returns 0 or a negative errno. */

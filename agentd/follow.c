@@ -58,14 +58,19 @@ static void follow_machine(struct agentd *agentd)
 }
 
 static void on_filter_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
-			    void *filter)
+			    void *userdata)
 {
-	filter_take(filter, subject, sequence, data, size);
+	const struct agentd *agentd = userdata;
+
+	filter_take(agentd->filter, subject, sequence, data, size);
 }
 
-static void on_filter_settled(_unused_ const struct watermark *applied, void *filter)
+static void on_filter_settled(const struct watermark *applied, void *userdata)
 {
-	filter_settled(filter);
+	struct agentd *agentd = userdata;
+
+	filter_settled(agentd->filter);
+	applied_poll(agentd, applied);
 }
 
 static void follow_cluster(struct agentd *agentd)
@@ -80,7 +85,7 @@ static void follow_cluster(struct agentd *agentd)
 						    .intent = intent,
 						    .facts = facts };
 
-	agentd->projection = projection_new(agentd->daemon->bus, &options, &ops, agentd->filter);
+	agentd->projection = projection_new(agentd->daemon->bus, &options, &ops, agentd);
 }
 
 void follow_start(struct agentd *agentd)

@@ -20,6 +20,8 @@ struct run {
 	bool record_wanted; /* creation waits until the name is recorded on disk */
 	struct volume_check *volumes;
 	struct ownership *ownership; /* kept even after the ownership change has finished */
+	struct announcement *announcement;
+	bool announcing; /* the container exists, and its start waits for the announcement */
 	struct engine_request *request;
 	struct run_output *output;
 	struct timer *limit;
@@ -59,6 +61,7 @@ static void run_free(void *p)
 	run_output_free(run->output);
 	volume_check_free(run->volumes);
 	ownership_free(run->ownership);
+	announce_free(run->announcement);
 	timer_free(run->limit);
 	agent_run_free(run->order);
 	free(run->name);
@@ -78,6 +81,7 @@ void runs_free(struct runs *runs)
 
 /* --- facts */
 
+/* The fact keeps its address if `address` is NULL. */
 static void publish(struct run *run, const char *address)
 {
 	struct facts *facts = run->runs->agentd->facts;
@@ -98,8 +102,10 @@ static void publish(struct run *run, const char *address)
 	}
 	free(fact->container);
 	fact->container = xstrdup(run->container);
-	free(fact->address);
-	fact->address = xstrdup(address);
+	if (address) {
+		free(fact->address);
+		fact->address = xstrdup(address);
+	}
 	facts_state(facts, fact, INSTANCE_STARTING, NULL, NULL);
 }
 
@@ -199,6 +205,7 @@ static void end(struct run *run, enum ran_state state, int64_t exit_code, char *
 
 	timer_disarm(run->limit);
 	run_output_free(steal(run->output));
+	announce_free(steal(run->announcement));
 	run->state = state;
 	run->exit_code = exit_code;
 	run->reason = reason;
@@ -367,6 +374,17 @@ static void on_ownership(int error, const char *reason, void *userdata)
 		start(run);
 }
 
+static void on_announced(void *userdata)
+{
+	struct run *run = userdata;
+
+	if (!run->announcing)
+		return;
+	run->announcing = false;
+	timer_arm(run->limit, run->order->service->pre_deploy->timeout);
+	start(run);
+}
+
 static void start(struct run *run)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", run->container);
@@ -374,6 +392,12 @@ static void start(struct run *run)
 
 	if (run->cancelled) {
 		end(run, RAN_FAILED, -1, xstrdup(CANCELLED));
+		return;
+	}
+	/* The wait does not count against the command's timeout. */
+	if (!announce_is_done(run->announcement)) {
+		run->announcing = true;
+		timer_disarm(run->limit);
 		return;
 	}
 	if (!filter_ensure(filter)) {
@@ -447,6 +471,25 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	}
 }
 
+/* Takes the address in the fact, which an earlier agentd process may have given to the container,
+ * or else a free one. Returns false if no address is free. */
+static bool assign_address(struct run *run)
+{
+	struct agentd *agentd = run->runs->agentd;
+	const struct instance *fact = fact_of(run->runs, run->name);
+
+	run->address = fact && address_is_on(agentd->network.address, fact->address)
+			       ? xstrdup(fact->address)
+			       : network_assign_address(&agentd->network);
+	if (!run->address)
+		return false;
+	map_put(&agentd->network.commands, run->address, run->order);
+	publish(run, run->address);
+	run->announcement =
+		announce_new(agentd, &run->order->command, run->name, on_announced, run);
+	return true;
+}
+
 static void create(struct run *run)
 {
 	struct agentd *agentd = run->runs->agentd;
@@ -459,14 +502,9 @@ static void create(struct run *run)
 		end(run, RAN_FAILED, -1, xstrdup(CANCELLED));
 		return;
 	}
-	if (!run->address && !run->order->service->host_network) {
-		run->address = network_assign_address(&agentd->network);
-		if (!run->address) {
-			end(run, RAN_FAILED, -1, xstrdup(network_full));
-			return;
-		}
-		map_put(&agentd->network.commands, run->address, run->order);
-		filter_touch(agentd->filter);
+	if (!run->address && !run->order->service->host_network && !assign_address(run)) {
+		end(run, RAN_FAILED, -1, xstrdup(network_full));
+		return;
 	}
 	creation.address = run->address;
 	body = creation_body(agentd, &creation, &failure);
@@ -558,7 +596,9 @@ static void cancel(struct run *run)
 	if (run->cancelled || run->state != RAN_RUNNING)
 		return;
 	run->cancelled = true;
-	if (run->started && !run->ended)
+	if (run->announcing)
+		end(run, RAN_FAILED, -1, xstrdup(CANCELLED));
+	else if (run->started && !run->ended)
 		stop(run);
 }
 
@@ -661,8 +701,12 @@ void runs_found(struct runs *runs, struct container_seen *seen)
 		fact->container = xstrdup(seen->id);
 		facts_touch(facts, fact);
 	}
-	if (!seen->running && !seen->created)
+	if (!seen->running && !seen->created) {
 		publish_end(facts, fact);
+	} else if (!fact->address && seen->address) {
+		fact->address = xstrdup(seen->address);
+		facts_touch(facts, fact);
+	}
 }
 
 struct lost {

@@ -1,78 +1,7 @@
 /* Tests that the packet filter's tables are replaced promptly after a change but at a limited rate,
  * and tests the networks in them. */
-#include "tests/fuzz/fake/projection.h"
+#include "tests/lib/fake-filter.h"
 #include "tests/lib/surroundings.h"
-
-#include <nftables/libnftables.h>
-
-/* --- the fake kernel: the test sets how long replacing the tables takes */
-
-static size_t updates;
-static uint64_t takes_usec, replaced_usec;
-
-struct nft_ctx *nft_ctx_new(_unused_ uint32_t flags)
-{
-	static char context;
-
-	return (struct nft_ctx *)&context;
-}
-
-void nft_ctx_free(_unused_ struct nft_ctx *context)
-{
-}
-
-int nft_ctx_buffer_error(_unused_ struct nft_ctx *context)
-{
-	return 0;
-}
-
-int nft_ctx_buffer_output(_unused_ struct nft_ctx *context)
-{
-	return 0;
-}
-
-void nft_ctx_set_dry_run(_unused_ struct nft_ctx *context, _unused_ bool dry)
-{
-}
-
-int nft_run_cmd_from_buffer(_unused_ struct nft_ctx *context, const char *rules)
-{
-	if (!*rules)
-		return 0;
-	if (str_starts(rules, "delete table inet ployz0") && !strchr(rules, '\n'))
-		return 0;
-	if (str_starts(rules, "delete table bridge ployz0") && !strchr(rules, '\n'))
-		return 0;
-	updates++;
-	replaced_usec = fake_now += takes_usec;
-	return 0;
-}
-
-int filter_links_new(_unused_ sd_event *loop, _unused_ const char *bridge,
-		     _unused_ const char *mesh, _unused_ void (*changed)(void *userdata),
-		     _unused_ void *userdata, struct filter_links **ret)
-{
-	*ret = NULL;
-	return 0;
-}
-
-void filter_links_free(_unused_ struct filter_links *links)
-{
-}
-
-int filter_events_new(_unused_ sd_event *loop, _unused_ const char *table, _unused_ unsigned *group,
-		      _unused_ const struct filter_events_ops *ops, _unused_ void *userdata,
-		      struct filter_events **ret)
-{
-	static char events;
-
-	*ret = (struct filter_events *)&events;
-	return 0;
-}
-
-void filter_events_free(_unused_ struct filter_events *events)
-{
-}
 
 /* --- the log */
 

@@ -6,7 +6,8 @@
  * NAMESPACE/SERVICE/ADDRESS[/INDEX] (of its link) or, of another machine,
  * NAMESPACE/SERVICE/@ADDRESS; NAMESPACE/SERVICE+OTHER makes the service reachable from OTHER,
  * NAMESPACE/SERVICE:PORT publishes a port of the machine. NAMESPACES further namespaces have one
- * remote container each and may connect to the first container. */
+ * remote container each and may connect to the first container. With the MAC `boot`, the
+ * tables are those that are saved for a boot, with the mesh device mesh0. */
 #include <stdio.h>
 
 #include "agentd/agentd.h"
@@ -43,7 +44,7 @@ static void add_container(struct words *words, char **parts)
 	const char *address = local ? parts[2] : parts[2] + 1;
 
 	words->containers[model->n_containers++] =
-		(struct filter_container){ parts[0], parts[1], address, local };
+		(struct filter_container){ parts[0], parts[1], address, local, false };
 	if (parts[3])
 		words->links[model->n_links++] = (struct filter_link){ atoi(parts[3]), address };
 }
@@ -122,6 +123,11 @@ static int print_rules(int argc, char **argv)
 	_cleanup_free_ char *rules = NULL;
 	int64_t count = 0;
 
+	if (streq(argv[4], "boot")) {
+		words->model.mac = NULL;
+		words->model.mesh = "mesh0";
+		words->model.booting = true;
+	}
 	for (int i = 5; i < argc; i++)
 		if (!streq(argv[i], "--"))
 			add_word(words, argv[i]);

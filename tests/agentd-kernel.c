@@ -1,6 +1,7 @@
 /* agentd against the kernel, in a network namespace of its own: the bridge and its ports, the
  * packet filter's tables, forwarding rules, TCP probes, and the health checks of the network. */
 #include "tests/fuzz/fake/projection.h"
+#include "tests/lib/fake-ask.h"
 #include "tests/lib/surroundings.h"
 
 #include <arpa/inet.h>
@@ -694,6 +695,7 @@ static void updates(void)
 	ask_start(&d1, "web", 0,
 		  RUNNING "," PORT
 			  ",'publish':[{'port':'http','host_port':8080,'address':'0.0.0.0'}]");
+	pass(FACTS_GATHER_USEC);
 	ok(keeps_memory, "memory is kept after a change");
 	has_part(nft("list map bridge ployz0 addresses"), MAC,
 		 "which is applied after the release too");
@@ -709,6 +711,7 @@ static void updates(void)
 	has_part(nft("list chain bridge ployz0 other"), "02:01:02:03:04:06",
 		 "a new MAC address of the bridge is followed");
 	ask_start(&d1, "web", 1, RUNNING);
+	pass(FACTS_GATHER_USEC);
 	agentd_kill();
 	nft("flush ruleset");
 	filter_restore(&config_);

@@ -80,6 +80,7 @@ static const char *const bus_golden =
 	"\t\t\t\tpermissions: {\n"
 	"\t\t\t\t\tpublish: [\n"
 	"\t\t\t\t\t\t\"_INBOX.leased.>\"\n"
+	"\t\t\t\t\t\t\"_INBOX.agentd.>\"\n"
 	"\t\t\t\t\t\t\"_INBOX.operator.>\"\n"
 	"\t\t\t\t\t\t\"$JS.ployz.API.STREAM.INFO.PLOYZ_INTENT\"\n"
 	"\t\t\t\t\t\t\"$JS.ployz.API.STREAM.MSG.GET.PLOYZ_INTENT\"\n"

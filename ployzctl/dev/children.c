@@ -218,6 +218,9 @@ static void add_dockerd(struct dev *dev)
 		.stop_usec = ENGINE_STOP_USEC,
 		/* When a hung containerd is killed, it writes a stack dump to $TMPDIR. */
 		.tmp = xstrdup(directory),
+		/* dockerd restarts a machine's containers, which need the mesh and the resolver at
+		 * once. An installed machine has the saved packet filter for this. */
+		.after = { dev_has_cluster(dev->dir) ? "dnsd" : NULL },
 		.filter = filter_dockerd,
 	};
 

@@ -406,8 +406,8 @@ static bool needs(const struct child *child, const char *name)
 	return false;
 }
 
-/* Sends SIGTERM to each child that must stop and has no running dependants. Returns whether any
- * child remains to be stopped. */
+/* Sends SIGTERM to each child that must stop and has no dependants that must stop first. Returns
+ * whether any child remains to be stopped. */
 static bool stop_more(struct supervise *supervise)
 {
 	bool left = false;
@@ -421,7 +421,8 @@ static bool stop_more(struct supervise *supervise)
 		left = true;
 		for (size_t k = 0; k < supervise->n_children; k++)
 			needed |= needs(supervise->children[k], child->spec.name) &&
-				  supervise->children[k]->pid;
+				  supervise->children[k]->pid &&
+				  supervise->children[k]->wanted_down;
 		if (needed || child->state == STOPPING)
 			continue;
 		child->state = STOPPING;

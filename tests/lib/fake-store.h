@@ -18,6 +18,7 @@ struct bus_request {
 	bool append;
 	stream_append_fn appended;
 	stream_entry_fn entry;
+	bus_answer_fn answered; /* of a request to a daemon */
 	void *userdata;
 };
 struct stream_follow {
@@ -34,6 +35,7 @@ static struct {
 	uint64_t intent, facts; /* last sequences */
 	int64_t migrations;	/* the store's generation minus 1 */
 	bool away;		/* requests wait */
+	bool daemons_wait;	/* the test answers the requests to daemons */
 	bool lost;		/* appends are stored, and their answers lost */
 	bool full;		/* appends are refused */
 	size_t largest;		/* maximum bytes of an entry; 0: no limit */
@@ -310,7 +312,8 @@ static bool store_answer(void)
 {
 	struct bus_request *request = store.requests, copy;
 
-	while (request && !request->append && !request->entry)
+	while (request && !request->append && !request->entry &&
+	       (!request->answered || store.daemons_wait))
 		request = request->next;
 	if (store.away || !request)
 		return false;
@@ -319,6 +322,8 @@ static bool store_answer(void)
 	bus_request_cancel(request);
 	if (copy.append)
 		answer_append(&copy);
+	else if (copy.answered)
+		copy.answered(NULL, &(struct applied){ .held = NULL }, copy.userdata);
 	else
 		answer_read(&copy);
 	free(copy.stream);
