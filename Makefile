@@ -273,6 +273,12 @@ check-thread:
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=thread BUILD=build-thread all tools
 	@BUILD=build-thread tests/run $(THREAD_TESTS)
 
+# Runs the example application on three machines with real engines. The last line has the totals.
+check-real:
+	@tests/setup/packages -l $(LOG) build run check example
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) tests/real/run
+
 # Runs the same tests and the deploys of the gate with ASan and UBSan, in a separate build. Each report fails a test.
 check-sanitizers:
 	@tests/setup/packages -l $(LOG) build run check
