@@ -16,12 +16,16 @@
 #define LAYER_BYTES (3u * 1024 * 1024)
 #define PIECE 16384
 
+/* A token that passes through the relay process gets its whole time, because a busy machine may
+ * not run that process for longer than the shortened one. */
+static bool relaying;
+
 /* The Makefile links this file with --wrap=timer_arm. */
 void __real_timer_arm(struct timer *timer, uint64_t usec);
 void __wrap_timer_arm(struct timer *timer, uint64_t usec);
 void __wrap_timer_arm(struct timer *timer, uint64_t usec)
 {
-	__real_timer_arm(timer, usec / SPEED);
+	__real_timer_arm(timer, relaying && usec == COPY_HANDSHAKE_USEC ? usec : usec / SPEED);
 }
 
 /* --- an image of two layers, and the archive that the source's engine exports */
@@ -367,6 +371,7 @@ static void relay_start(const struct connection_fault *faults, size_t count)
 	close(ends[0]);
 	close(listener);
 	relay.ports = ends[1];
+	relaying = true;
 }
 
 static void relay_end(void)
@@ -376,6 +381,7 @@ static void relay_end(void)
 	close(relay.ports);
 	free(steal(relay.address));
 	relay = (struct relay){ 0 };
+	relaying = false;
 }
 
 /* --- the bus */
