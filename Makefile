@@ -248,7 +248,8 @@ lab-deb:
 check-lab-short: export LAB_SHORT := yes
 check-lab check-lab-short: lab-deb
 	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
-	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); }
+	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); \
+		examples/feeds/image --tar >/dev/null; }
 	@BUILD=$(BUILD) tests/lab/run $(RELEASES)
 
 check-units: lab-deb
@@ -298,7 +299,7 @@ check-crash: setup-check
 
 # Tests each daemon on several machines, and `ployzctl dev --machines`.
 MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
-	dev-podman deploys-machines three-machines first-packet)
+	dev-podman deploys-machines three-machines first-packet peers)
 check-machines:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools

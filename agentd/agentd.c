@@ -1,5 +1,6 @@
 /* agentd: options, startup, shutdown, and the dispatch of events from the lower layers. */
 #include "agentd/agentd.h"
+#include "agentd/reseal.h"
 
 #define SUMMARY "controls this machine's containers"
 
@@ -278,6 +279,7 @@ void agentd_free(struct agentd *agentd)
 	deferred_free(agentd->changed);
 	timer_free(agentd->lapse);
 	timer_free(agentd->end);
+	reseal_free_all();
 	secret_text_free(agentd->key);
 	free(agentd);
 }

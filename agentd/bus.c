@@ -1,5 +1,6 @@
 /* Bus: the requests that agentd serves. */
 #include "agentd/agentd.h"
+#include "agentd/reseal.h"
 
 static void answer_instance(struct bus_call *call, const struct agentd *agentd, const char *id)
 {
@@ -600,6 +601,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_FENCE, on_fence },	 { SUBJECT_AGENT_LIST, on_list },
 		{ SUBJECT_AGENT_LOGS, on_logs },	 { SUBJECT_IMAGE_COPY, on_image_copy },
 		{ SUBJECT_IMAGE_OFFER, on_image_offer }, { SUBJECT_AGENT_APPLIED, on_applied },
+		{ SUBJECT_AGENT_RESEAL, reseal_serve },
 	};
 
 	agentd->daemon->health_ops = &agentd_health;

@@ -5,6 +5,7 @@
  * routed.applied, routed.drained and dnsd.applied. It writes intent.namespace.*, intent.route.*,
  * intent.policy.*, manifest.*, secret.sealed.*.*, status.deploy.*.* and the leases. */
 #include "leased/leased.h"
+#include "leased/sharing.h"
 
 #include "lib/health.h"
 
@@ -307,12 +308,19 @@ static const struct health_ops leased_health = { .check = check };
 int leased_serve(struct leased *leased)
 {
 	static const struct bus_endpoint verbs[] = {
-		{ SUBJECT_DEPLOY, on_deploy },	       { SUBJECT_ROLLBACK, on_rollback },
-		{ SUBJECT_SWEEP, on_sweep },	       { SUBJECT_ATTACH, on_attach },
-		{ SUBJECT_CANCEL, on_cancel },	       { SUBJECT_LEASE_LIST, on_lease_list },
-		{ SUBJECT_LEASE_SHOW, on_lease_show }, { SUBJECT_LEASE_BREAK, on_lease_break },
-		{ SUBJECT_POLICY_SET, policy_serve },  { SUBJECT_SECRET_SET, on_secret_set },
+		{ SUBJECT_DEPLOY, on_deploy },
+		{ SUBJECT_ROLLBACK, on_rollback },
+		{ SUBJECT_SWEEP, on_sweep },
+		{ SUBJECT_ATTACH, on_attach },
+		{ SUBJECT_CANCEL, on_cancel },
+		{ SUBJECT_LEASE_LIST, on_lease_list },
+		{ SUBJECT_LEASE_SHOW, on_lease_show },
+		{ SUBJECT_LEASE_BREAK, on_lease_break },
+		{ SUBJECT_POLICY_SET, policy_serve },
+		{ SUBJECT_SECRET_SET, on_secret_set },
 		{ SUBJECT_SECRET_RM, on_secret_rm },
+		{ SUBJECT_SECRET_SEAL, sealing_share },
+		{ SUBJECT_SECRET_EXTEND, sealing_share },
 	};
 
 	leased->daemon->health_ops = &leased_health;

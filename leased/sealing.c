@@ -2,7 +2,7 @@
  *
  * Each change is applied to the last entry and appended by compare-and-set. After a conflict, the
  * change is applied again to the new last entry. */
-#include "leased/leased.h"
+#include "leased/sharing.h"
 
 #define WRITE_USEC (10 * 1000000ull) /* allows for a leader election in the store */
 #define ATTEMPTS_MAX 8
@@ -15,7 +15,9 @@ struct sealing {
 	LIST_ENTRY(sealing) entry;
 	struct leased *leased;
 	struct bus_call *call;
-	change_fn change;
+	change_fn change; /* NULL: the secret is sealed to every member */
+	struct sharing *sharing;
+	struct failure unsealed; /* reported after the other versions have been written */
 	char *ns, *subject;
 	bool begun;
 	struct secret *next; /* the entry that is being written */
@@ -52,6 +54,8 @@ static void sealing_free(struct sealing *sealing)
 
 	LIST_REMOVE(sealing, entry);
 	bus_request_cancel(sealing->read);
+	sharing_free(sealing->sharing);
+	failure_clear(&sealing->unsealed);
 	quota_free(sealing->quota);
 	cas_free(sealing->write);
 	secret_free(sealing->next);
@@ -74,20 +78,29 @@ static void fail(struct sealing *sealing, const struct failure *failure)
 	sealing_free(sealing);
 }
 
+static void answer(struct sealing *sealing, uint64_t sequence)
+{
+	const struct secret_version *last = secret_version(sealing->next, 0);
+	const struct secret_stored stored = { sealing->next->ns, sealing->next->name,
+					      last ? last->version : 0, (int64_t)sequence };
+
+	if (failure_is_set(&sealing->unsealed))
+		bus_call_fail(sealing->call, &sealing->unsealed);
+	else
+		bus_call_ok(sealing->call, &stored);
+	sealing_free(sealing);
+}
+
 static void on_written(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
 		       void *userdata)
 {
 	struct sealing *sealing = userdata;
-	const struct secret_version *last = secret_version(sealing->next, 0);
-	const struct secret_stored stored = { sealing->next->ns, sealing->next->name,
-					      last ? last->version : 0, (int64_t)sequence };
 
 	if (outcome == CAS_CONFLICT && ++sealing->attempts < ATTEMPTS_MAX) {
 		cas_free(steal(sealing->write));
 		begin(sealing);
 	} else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED) {
-		bus_call_ok(sealing->call, &stored);
-		sealing_free(sealing);
+		answer(sealing, sequence);
 	} else {
 		fail(sealing, failure);
 	}
@@ -119,6 +132,47 @@ static void on_quota(const struct failure *failure, void *userdata)
 		append(sealing);
 }
 
+/* The quota does not apply, because the cluster, not the namespace, has added the recipients. */
+static void on_shared(struct secret *next, const struct failure *unsealed, void *userdata)
+{
+	struct sealing *sealing = userdata;
+
+	sharing_free(steal(sealing->sharing));
+	failure_clear(&sealing->unsealed);
+	if (unsealed)
+		failure_copy(&sealing->unsealed, unsealed);
+	if (!next) {
+		answer(sealing, sealing->expected);
+		return;
+	}
+	secret_free(sealing->next);
+	sealing->next = next;
+	free(next->nonce);
+	next->nonce = id_new();
+	free(sealing->text);
+	sealing->text = codec_print(&secret_schema, next);
+	sealing->deadline_usec = boot_now_usec() + WRITE_USEC;
+	append(sealing);
+}
+
+/* Takes ownership of `stored`, which may be NULL. */
+static void share(struct sealing *sealing, struct secret *stored)
+{
+	const struct secret_seal *request = bus_call_request(sealing->call);
+
+	sealing->next = stored;
+	if (stored && secret_version(stored, request->version)) {
+		sealing->sharing = sharing_start(sealing->leased, stored, request->version,
+						 on_shared, sealing);
+		return;
+	}
+	bus_call_failf(sealing->call, FAILURE_NOT_FOUND,
+		       "run `ployzctl secret ls` to list the secrets",
+		       "cannot seal secret %s/%s: %s does not exist", request->ns, request->name,
+		       request->version ? "that version" : "it");
+	sealing_free(sealing);
+}
+
 static void on_last(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct sealing *sealing = userdata;
@@ -136,6 +190,11 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 		return;
 	}
 	secret_free(sealing->next);
+	sealing->expected = entry ? entry->sequence : 0;
+	if (!sealing->change) {
+		share(sealing, before);
+		return;
+	}
 	sealing->next = sealing->change(before, bus_call_request(sealing->call), nonce, &broken);
 	secret_free(before);
 	if (!sealing->next) {
@@ -144,7 +203,6 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 	}
 	free(sealing->text);
 	sealing->text = codec_print(&secret_schema, sealing->next);
-	sealing->expected = entry ? entry->sequence : 0;
 	if (sealing->next->n_versions)
 		sealing->quota = quota_check(sealing->leased->daemon->bus, sealing->next,
 					     strlen(sealing->text), on_quota, sealing);
@@ -199,4 +257,11 @@ void sealing_remove(struct leased *leased, struct bus_call *call)
 	const struct secret_ref *request = bus_call_request(call);
 
 	sealing_new(leased, call, request->ns, request->name, drop);
+}
+
+void sealing_share(struct bus_call *call, void *request, void *userdata)
+{
+	const struct secret_seal *seal = request;
+
+	sealing_new(userdata, call, seal->ns, seal->name, NULL);
 }

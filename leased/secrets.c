@@ -67,18 +67,21 @@ enum phase_result secrets_check(struct rollout *r)
 		const struct plan_slot *slot = &r->plan->slots[i];
 		const struct service *service = manifest_service(r->manifest, slot->service);
 		const struct setting *closed;
+		_cleanup_free_ char *hint = NULL;
 
 		if (slot->action == SLOT_KEEP || slot->action == SLOT_REMOVE || !service)
 			continue;
 		closed = first_unreadable(r, service, slot->machine);
-		if (closed)
-			return rollout_failf(
-				r, FAILURE_REFUSED,
-				"run `ployzctl deploy` again to seal the secrets to every machine",
-				"cannot start service %s on machine %s: version %lld "
-				"of secret %s/%s is not sealed to that machine",
-				service->name, slot->machine, (long long)closed->version, r->ns,
-				closed->secret);
+		if (!closed)
+			continue;
+		hint = xasprintf("run `ployzctl secret seal %s/%s`, or store the value again with "
+				 "`ployzctl secret set %s/%s`, and then deploy again",
+				 r->ns, closed->secret, r->ns, closed->secret);
+		return rollout_failf(r, FAILURE_REFUSED, hint,
+				     "cannot start service %s on machine %s: version %lld "
+				     "of secret %s/%s is not sealed to that machine",
+				     service->name, slot->machine, (long long)closed->version,
+				     r->ns, closed->secret);
 	}
 	return PHASE_DONE;
 }

@@ -19,6 +19,7 @@
 #define UNSIGNED_HINT                                                   \
 	"use a context with an operator's key (--context), or run the " \
 	"command on the machine where `ployzctl init` created the first operator"
+#define GRANT_HINT "run `ployzctl operator grant %s` on a machine that has one"
 /* Limits on the number and total size of the requests that are being checked. Reading an operator's
  * record from the store may take seconds. */
 #define CHECKS_MAX 1024
@@ -98,6 +99,14 @@ static void refuse_unsigned(struct guard *guard, struct bus_call *call)
 
 static int check(struct checking *c, const struct operator_record *record, struct failure *failure)
 {
+	_cleanup_free_ char *grant = NULL;
+
+	if ((!record || !record->key) && streq(c->operator_, c->guard->machine)) {
+		grant = xasprintf(GRANT_HINT, c->operator_);
+		return failure_set(failure, FAILURE_REFUSED, grant,
+				   "cannot authorise request %s: machine %s has no operator",
+				   verb_of(c->call), c->operator_);
+	}
 	if (!record || !record->key)
 		return failure_set(failure, FAILURE_REFUSED,
 				   "run `ployzctl operator ls` to list the operators",

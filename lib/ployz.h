@@ -31,6 +31,7 @@
  *   handoff     messages from the threads of nats.c to the loop
  *   bus         the NATS connection: requests, subscriptions, endpoints, services protocol
  *   stream      JetStream: append, read, follow
+ *   keyring     which machines hold an operator's key, and which can decrypt a secret
  *   bucket      key-value with compare-and-set
  *   guard       who may send requests to a daemon
  *   cas         an append that is repeated until its outcome is known
@@ -56,6 +57,7 @@
 #include "lib/file.h"
 #include "lib/guard.h"
 #include "lib/http.h"
+#include "lib/keyring.h"
 #include "lib/lease.h"
 #include "lib/log.h"
 #include "lib/loop.h"

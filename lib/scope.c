@@ -19,6 +19,9 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_LEASE_BREAK] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SECRET_SET] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SECRET_RM] = { SCOPE_NAMESPACE, false },
+	/* The request names no recipient and returns no key. Every namespace may need the registry
+	 * credentials of namespace `system`. */
+	[SUBJECT_SECRET_SEAL] = { SCOPE_ANY, false },
 	/* A namespace's operator must not be able to raise that namespace's limits. */
 	[SUBJECT_POLICY_SET] = { SCOPE_CLUSTER, false },
 	[SUBJECT_PLAN] = { SCOPE_NAMESPACE, true },

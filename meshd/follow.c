@@ -51,6 +51,8 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 		object = data ? decode(&operator_record_schema, subject, data, size) : NULL;
 		operator_record_free(object ? map_put(&mesh->operators, machine, object)
 					    : map_remove(&mesh->operators, machine));
+		if (object && streq(machine, mesh->meshd->machine))
+			operators_save(mesh->meshd, object);
 	}
 }
 

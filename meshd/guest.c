@@ -12,6 +12,7 @@ static const struct codec_field guest_fields[] = {
 	FIELD(struct guest, region, CODEC_STRING),
 	FIELD(struct guest, machine, CODEC_STRING),
 	FIELD(struct guest, grow_for, CODEC_STRING),
+	FIELD(struct guest, scopes_of, CODEC_STRING),
 	FIELD(struct guest, ended, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
@@ -90,6 +91,28 @@ enum guest_step guest_decide(const struct guest *guest, const char *boot, uint64
 	if (guest->ended)
 		return GUEST_DROP;
 	return guest->machine ? GUEST_ABANDON : GUEST_EXPIRE;
+}
+
+/* An invite never replaces a record: the machine chooses its id and its facts, and could name
+ * another operator in either. */
+struct operator_record *guest_operator(const struct keyring *keyring, const char *machine,
+				       const char *inviter, struct failure *failure)
+{
+	const struct operator_record *by = keyring_operator(keyring, inviter);
+	_cleanup_free_ char *grant = xasprintf("run `ployzctl operator grant %s`", machine);
+	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
+
+	if (map_get(&keyring->operators, machine))
+		return NULL;
+	if (!by || !by->cluster) {
+		failure_set(failure, FAILURE_REFUSED, grant,
+			    "cannot give machine %s an operator: operator %s, who invited it, no "
+			    "longer has the scope for the cluster",
+			    machine, inviter);
+		return NULL;
+	}
+	record = keyring_grant(keyring, machine, by, failure);
+	return record && streq(record->name, machine) ? steal(record) : NULL;
 }
 
 /* --- what a guest can reach */

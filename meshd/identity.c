@@ -161,7 +161,7 @@ char *identity_admin_password(const char *directory)
 
 /* Writes the public keys to a separate file, because meshd publishes them but is not allowed to
  * read the private keys. */
-static int write_public_keys(const char *directory, const struct identity *identity)
+int identity_publish(const char *directory, const struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" PUBLIC_KEYS, directory);
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
@@ -172,6 +172,7 @@ static int write_public_keys(const char *directory, const struct identity *ident
 			strbuf_printf(&text, "%s = %s\n", identity->users[i].name,
 				      identity->users[i].public_key);
 	strbuf_printf(&text, "bus = %s\n", identity->bus_key);
+	operator_key_publish(directory, &text);
 	r = file_write_atomic(path, text.text, text.size, FILE_MODE);
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
 }
@@ -181,6 +182,8 @@ static const struct config_row public_rows[] = {
 	{ USER_OPERATOR, CONFIG_STRING, offsetof(struct public_keys, operator_), NULL, NULL, NULL,
 	  0, 0 },
 	{ "bus", CONFIG_STRING, offsetof(struct public_keys, bus), NULL, NULL, NULL, 0, 0 },
+	{ "signer", CONFIG_STRING, offsetof(struct public_keys, signer), NULL, NULL, NULL, 0, 0 },
+	{ "signing", CONFIG_STRING, offsetof(struct public_keys, signing), NULL, NULL, NULL, 0, 0 },
 	CONFIG_END,
 };
 
@@ -362,7 +365,7 @@ int identity_open(const char *path, struct identity *ret)
 		r = credential(path, user->name, user->name, &user->password, &user->public_key);
 	}
 	if (r >= 0)
-		r = write_public_keys(path, &identity);
+		r = identity_publish(path, &identity);
 	if (r >= 0)
 		r = make_mesh_key(path, &identity);
 	if (r < 0) {

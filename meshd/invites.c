@@ -9,6 +9,10 @@
 
 /* Interval for checking whether an invite has expired or its machine has signed in. */
 #define REVIEW_USEC 2000000ull
+#define ARRIVING_USEC 250000ull /* the same interval while a join is waiting for the check */
+/* Time after which a join ends although its machine lacks its operator or a secret. It is longer
+ * than a migration of the store, and shorter than the wait of `ployzctl join`. */
+#define WELCOME_USEC 120000000ull
 /* Interval between rewrites of the packet filter table, in case another program has removed it. */
 #define FILTER_USEC 10000000ull
 #define GUESTS_MAX 64 /* limit on open invites and, separately, on ended invites */
@@ -38,6 +42,7 @@ struct inviting {
 	bool arriving; /* reading the member record rather than the invite */
 	struct bus_request *reading;
 	struct cas *cas;
+	struct welcome *welcome;
 };
 
 /* --- saving and applying the guest list */
@@ -103,6 +108,7 @@ static void guest_clear(struct guest *guest)
 	free(guest->bus_key);
 	free(guest->region);
 	free(guest->grow_for);
+	free(guest->scopes_of);
 	free(guest->machine);
 }
 
@@ -221,6 +227,7 @@ static void add_guest(struct inviting *inviting, const char *invite,
 		.bus_key = xstrdup(request->bus_key),
 		.region = xstrdup(region),
 		.grow_for = request->keep_store ? NULL : xstrdup(request->operator_),
+		.scopes_of = request->no_operator ? NULL : xstrdup(request->operator_),
 	};
 }
 
@@ -378,6 +385,7 @@ static void admit(struct invite_call *call, uint64_t used)
 		guest->expires_usec = (int64_t)(boot_now_usec() + ARRIVAL_USEC);
 		guest->ended = false;
 		guests_update(call->inviting);
+		timer_arm_within(call->inviting->timer, ARRIVING_USEC);
 	}
 	call->admission = admission_start(call->inviting->meshd, request, used,
 					  guest ? guest->region : NULL, on_admitted, call);
@@ -515,6 +523,32 @@ static void on_ended(enum cas_outcome outcome, _unused_ uint64_t sequence,
 	}
 }
 
+static void on_welcomed(const struct failure *failure, void *userdata)
+{
+	struct inviting *inviting = userdata;
+	struct guest *guest = &inviting->guests->list[inviting->next];
+
+	guest->welcomed = !failure || boot_now_usec() >= guest->welcome_usec + WELCOME_USEC;
+	if (failure)
+		log_write(guest->welcomed ? LOG_WARNING : LOG_DEBUG, NULL,
+			  "cannot complete the join of machine %s: %s; %s", guest->machine,
+			  failure->message, guest->welcomed ? "run `ployzctl doctor`" : "retrying");
+	welcome_free(steal(inviting->welcome));
+	if (guest->welcomed)
+		review(inviting);
+	else
+		review_next(inviting);
+}
+
+static void welcome(struct inviting *inviting)
+{
+	struct guest *guest = &inviting->guests->list[inviting->next];
+
+	if (!guest->welcome_usec)
+		guest->welcome_usec = boot_now_usec();
+	inviting->welcome = welcome_start(inviting->meshd, guest, on_welcomed, inviting);
+}
+
 /* An invite ends when its machine has signed in with its own keys. A machine that has not done so
  * in time is removed. */
 static void review_machine(struct inviting *inviting, const struct stream_entry *entry,
@@ -546,6 +580,11 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 	 * earlier. */
 	if ((!member || member->life_cycle == MACHINE_REMOVED) && step == GUEST_KEEP) {
 		review_next(inviting);
+		return;
+	}
+	if (member && member_takes_part(member) &&
+	    !inviting->guests->list[inviting->next].welcomed) {
+		welcome(inviting);
 		return;
 	}
 	if (member && step == GUEST_KEEP && grow_for &&
@@ -628,14 +667,27 @@ static void repeat_filter(struct inviting *inviting)
 		log_failure(&failure);
 }
 
+json_t *invites_arriving(const struct meshd *meshd)
+{
+	const struct guests *guests = meshd->inviting ? meshd->inviting->guests : NULL;
+	json_t *machines = json_array();
+
+	for (size_t i = 0; guests && i < guests->n_list; i++)
+		if (guests->list[i].machine && !guests->list[i].ended && !guests->list[i].welcomed)
+			json_array_append_new(machines, json_string(guests->list[i].machine));
+	return machines;
+}
+
 static void end_review(struct inviting *inviting)
 {
+	_cleanup_json_ json_t *arriving = invites_arriving(inviting->meshd);
+
 	inviting->next = 0;
 	if (!inviting->guests->n_list)
 		return;
 	if (boot_now_usec() > inviting->applied_usec + FILTER_USEC)
 		repeat_filter(inviting);
-	timer_arm(inviting->timer, REVIEW_USEC);
+	timer_arm(inviting->timer, json_array_size(arriving) ? ARRIVING_USEC : REVIEW_USEC);
 }
 
 static void review(void *userdata)
@@ -643,7 +695,7 @@ static void review(void *userdata)
 	struct inviting *inviting = userdata;
 	const struct guest *guest;
 
-	if (inviting->reading || inviting->cas)
+	if (inviting->reading || inviting->cas || inviting->welcome)
 		return;
 	inviting->next = next_guest(inviting);
 	if (inviting->next >= inviting->guests->n_list) {
@@ -702,6 +754,7 @@ void invites_free(struct meshd *meshd)
 		call_free(LIST_FIRST(&inviting->calls));
 	bus_request_cancelp(&inviting->reading);
 	cas_free(inviting->cas);
+	welcome_free(inviting->welcome);
 	timer_free(inviting->timer);
 	meshd->guests = NULL;
 	guests_free(inviting->guests);

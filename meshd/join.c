@@ -431,7 +431,10 @@ static enum join_result keep(struct join *join)
 		join_peers(admitted, join->token, &join->request,
 			   join->token->endpoints[join->endpoint], &join->failure);
 
-	return peers && join_files_keep(&join->files, peers, &marker, &join->failure) >= 0 &&
+	return peers &&
+			       operator_key_renew(join->files.credentials, join->identity.machine,
+						  &join->failure) >= 0 &&
+			       join_files_keep(&join->files, peers, &marker, &join->failure) >= 0 &&
 			       choice_record(join->config, &join->failure) >= 0
 		       ? JOIN_DONE
 		       : JOIN_FAILED;

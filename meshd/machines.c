@@ -18,9 +18,12 @@ struct machine_change {
 	struct deferred *next; /* deferred call, run after the membership has been read */
 	struct claim *claim;
 	struct cas *cas;
-	struct batch *revoking;	    /* requests from force_removal() to the stores */
-	struct bus_request *append; /* append sent by force_removal() */
-	struct member *member;	    /* the record to write, unless `region` is set */
+	struct batch *revoking;	       /* requests from force_removal() to the stores */
+	struct bus_request *append;    /* append sent by force_removal() */
+	struct bus_request *dismissal; /* append sent by dismiss() */
+	char *dismissed;	       /* the operator that this append removes */
+	bool lingers;		       /* that append has failed */
+	struct member *member;	       /* the record to write, unless `region` is set */
 	struct region *region;
 	uint64_t expected; /* sequence of the entry that the record replaces */
 	char *was;	   /* the machine's previous name and state, for the log */
@@ -35,6 +38,8 @@ static void change_free(struct machine_change *change)
 	cas_free(change->cas);
 	batch_free(change->revoking);
 	bus_request_cancelp(&change->append);
+	bus_request_cancelp(&change->dismissal);
+	free(change->dismissed);
 	membership_clear(&change->membership);
 	failure_clear(&change->lost);
 	member_free(change->member);
@@ -85,6 +90,38 @@ static void read_membership(struct machine_change *change);
 
 /* --- the write */
 
+/* Appends the removal of the machine's operator. The append is unconditional, so that a hostile
+ * machine cannot prevent it. */
+static void dismiss(struct machine_change *change, stream_append_fn fn)
+{
+	_cleanup_free_ char *since = time_format(time_now_usec());
+	const struct operator_record record = { .name = change->dismissed,
+						.operator_ = change->member->operator_,
+						.since = since };
+	_cleanup_free_ char *subject = subject_make(SUBJECT_OPERATOR, record.name, NULL);
+	_cleanup_free_ char *text = codec_print(&operator_record_schema, &record);
+	const struct stream_append append = { .subject = subject,
+					      .data = text,
+					      .size = strlen(text),
+					      .expected = STREAM_ANY,
+					      .timeout_usec = STORE_ASK_USEC };
+
+	stream_append(change->meshd->bus, &append, fn, change, &change->dismissal);
+}
+
+static void on_dismissed_late(enum stream_outcome outcome, _unused_ uint64_t sequence,
+			      const struct failure *failure, void *userdata)
+{
+	struct machine_change *change = userdata;
+
+	change->dismissal = NULL;
+	if (outcome != STREAM_DONE)
+		log_warning("cannot remove operator %s of the removed machine: %s; run `ployzctl "
+			    "operator rm %s`",
+			    change->dismissed, failure->message, change->dismissed);
+	confirm(change, change->member);
+}
+
 static void finish_write(struct machine_change *change)
 {
 	const struct member *member = change->member;
@@ -101,7 +138,10 @@ static void finish_write(struct machine_change *change)
 			   region->who);
 	/* This machine's own record may have changed. */
 	records_check(change->meshd);
-	confirm(change, member ? (const void *)member : region);
+	if (change->lingers)
+		dismiss(change, on_dismissed_late);
+	else
+		confirm(change, member ? (const void *)member : region);
 }
 
 /* A failed append is harmless: the store machines that have saved the removal append it once the
@@ -208,6 +248,39 @@ static void write_record(struct machine_change *change)
 	change->cas = cas_append(change->meshd->bus, &options, on_written, NULL, change);
 }
 
+/* A store that a hostile machine floods may not acknowledge the append until that machine has been
+ * disconnected, so a forced removal continues and repeats the append afterwards. */
+static void on_dismissed(enum stream_outcome outcome, _unused_ uint64_t sequence,
+			 const struct failure *failure, void *userdata)
+{
+	struct machine_change *change = userdata;
+
+	change->dismissal = NULL;
+	change->lingers = outcome != STREAM_DONE;
+	if (!change->lingers)
+		log_notice("operator %s removed with machine %s by %s", change->dismissed,
+			   change->member->id, change->member->operator_);
+	if (change->lingers && !is_forced_removal(change))
+		change_fail(change, failure);
+	else
+		write_record(change);
+}
+
+/* The operator is removed first, because a machine that has removed itself cannot write. */
+static void write_removal(struct machine_change *change)
+{
+	const struct operator_record *record =
+		keyring_operator_of(&change->membership.keyring, change->member->id);
+
+	if (!record) {
+		write_record(change);
+		return;
+	}
+	free(change->dismissed);
+	change->dismissed = xstrdup(record->name);
+	dismiss(change, on_dismissed);
+}
+
 static void on_claimed(enum claim_outcome outcome, const struct failure *failure, void *userdata)
 {
 	struct machine_change *change = userdata;
@@ -267,7 +340,9 @@ static int decide_machine(struct machine_change *change, const char *machine,
 	free(change->was);
 	change->was = xasprintf("%s (%s)", member_name(row->member),
 				life_cycle_names[row->member->life_cycle]);
-	if (streq(change->member->name, row->member->name))
+	if (removal_of(change))
+		write_removal(change);
+	else if (streq(change->member->name, row->member->name))
 		write_record(change);
 	else
 		change->claim =
@@ -327,6 +402,15 @@ static void recall_records(struct machine_change *change)
 	}
 }
 
+static void add_facts(struct machine_change *change)
+{
+	const struct mesh *mesh = change->meshd->mesh;
+
+	for (struct map_item *i = NULL; mesh && (i = map_next(&mesh->facts, i));)
+		map_put(&change->membership.keyring.facts, i->key,
+			codec_copy(&machine_facts_schema, i->value));
+}
+
 /* Called when the membership has been read. */
 static void decide(void *userdata)
 {
@@ -345,6 +429,7 @@ static void decide(void *userdata)
 	}
 	recall_records(change);
 	correct_seats(change);
+	add_facts(change);
 	member_free(steal(change->member));
 	region_free(steal(change->region));
 	switch (bus_call_subject(change->call)) {
@@ -406,7 +491,8 @@ static void read_membership(struct machine_change *change)
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *regions = subject_filter(SUBJECT_REGION);
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
-	const char *const filters[] = { members, regions, heads, NULL };
+	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
+	const char *const filters[] = { members, regions, heads, operators, NULL };
 	const struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,
 		.stream = STREAM_INTENT,

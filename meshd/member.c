@@ -60,6 +60,7 @@ void membership_take(struct membership *membership, const struct stream_entry *e
 	_cleanup_free_ char *name = NULL;
 	void *object = NULL;
 
+	keyring_take(&membership->keyring, entry);
 	if (subject_match(SUBJECT_MEMBER, entry->subject, &name, NULL)) {
 		codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT, &object,
 			    &failure);
@@ -91,6 +92,7 @@ void membership_clear(struct membership *membership)
 	free(membership->members);
 	free(membership->regions);
 	free(membership->heads);
+	keyring_clear(&membership->keyring);
 	*membership = (struct membership){ .members = NULL };
 }
 
@@ -379,8 +381,34 @@ static int check_empty(const struct membership *membership, const struct member 
 	return 0;
 }
 
-/* These conditions apply even with --force: the cluster must keep its store and at least one other
- * machine. */
+/* The next step names a machine that can get an operator. */
+static int check_operator(const struct keyring *keyring, const struct member *member,
+			  struct failure *failure)
+{
+	const struct operator_record *record = keyring_operator_of(keyring, member->id);
+	_cleanup_free_ char *hint = NULL;
+
+	if (!record || keyring_can_spare(keyring, record))
+		return 0;
+	for (struct map_item *i = NULL; !hint && (i = map_next(&keyring->members, i));) {
+		_cleanup_(operator_record_freep) struct operator_record *next =
+			streq(i->key, member->id) ? NULL
+						  : keyring_grant(keyring, i->key, record, NULL);
+
+		if (next)
+			hint = xasprintf("run `ployzctl operator grant %s` on machine %s first",
+					 member_name(i->value), member_name(member));
+	}
+	return failure_set(failure, FAILURE_REFUSED,
+			   hint ? hint
+				: "upgrade Ployz on the other machines, and repeat the command",
+			   "cannot remove machine %s: its operator would be removed too, and no "
+			   "other operator has all its scopes",
+			   member_name(member));
+}
+
+/* These conditions apply even with --force: the cluster must keep its store, an operator and at
+ * least one other machine. */
 static int check_removal(const struct membership *membership, const struct member *member,
 			 struct failure *failure)
 {
@@ -398,7 +426,7 @@ static int check_removal(const struct membership *membership, const struct membe
 				   "cannot remove machine %s: it is the only machine of the "
 				   "cluster",
 				   member_name(member));
-	return 0;
+	return check_operator(&membership->keyring, member, failure);
 }
 
 enum step { NOP, SET, EMPTY, REMOVE, REFUSE };

@@ -33,6 +33,7 @@ struct membership {
 	size_t n_regions;
 	struct head_row *heads;
 	size_t n_heads;
+	struct keyring keyring; /* without secrets; the caller adds the facts */
 };
 /* Adds an entry of PLOYZ_INTENT; it replaces any earlier entry on the same subject. */
 void membership_take(struct membership *membership, const struct stream_entry *entry);
@@ -86,6 +87,16 @@ void revoked_append(struct bus *bus, const struct member *removal, stream_append
 		    void *userdata, struct bus_request **ret);
 /* Call this after each poll of the store. */
 void revoked_polled(struct revoked *revoked);
+
+/* --- welcome.c: gives a new member its operator and the secrets */
+
+struct welcome;
+struct guest;
+/* After a failure, the welcome must be repeated. Called once, from the loop; may free it. */
+typedef void (*welcome_fn)(const struct failure *failure, void *userdata);
+struct welcome *welcome_start(struct meshd *meshd, const struct guest *guest, welcome_fn fn,
+			      void *userdata);
+void welcome_free(struct welcome *welcome);
 
 /* --- claim.c: claims on names and subnets */
 
@@ -147,12 +158,23 @@ struct guest {
 	/* The operator on whose behalf the store grows from one replica to three after the join, or
 	 * NULL. */
 	char *grow_for;
+	char *scopes_of; /* the operator whose scopes the machine's operator gets, or NULL */
+	/* Not saved: whether the machine has its operator and the secrets, and when that was first
+	 * tried (CLOCK_BOOTTIME). */
+	bool welcomed;
+	uint64_t welcome_usec;
 };
 struct guests {
 	struct guest *list;
 	size_t n_list;
 };
 DEFINE_MODEL(guests);
+
+/* Returns the record of the operator that a new machine gets, owned by the caller: it has the
+ * scopes that `inviter` has now. Returns NULL if the machine gets none, with `failure` set unless
+ * it already has a record. */
+struct operator_record *guest_operator(const struct keyring *keyring, const char *machine,
+				       const char *inviter, struct failure *failure);
 
 enum admit_step {
 	ADMIT_CONSUME,	/* the invite is marked as used, then the machine is admitted */
@@ -213,6 +235,8 @@ void invite_serve(struct bus_call *call, void *request, void *userdata);
 void admit_serve(struct bus_call *call, void *request, void *userdata);
 /* Returns 0, or a negative errno after logging the reason. */
 int invites_start(struct meshd *meshd);
+/* Returns the ids of the admitted machines whose join is not complete, as a new reference. */
+json_t *invites_arriving(const struct meshd *meshd);
 void invites_free(struct meshd *meshd);
 
 #endif

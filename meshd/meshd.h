@@ -192,6 +192,9 @@ struct plan_machine {
 	const char *arch;
 	const char *version;
 	const char *agentd_key, *operator_key;
+	/* The operator in operator.conf and its public key, or NULL. */
+	const char *operator_, *signing_key;
+	bool own_operator; /* that key was generated on this machine */
 	/* WireGuard key and overlay address; NULL without a mesh. */
 	const char *public_key, *overlay;
 	const char *bus_key;
@@ -239,7 +242,11 @@ char *identity_admin_password(const char *directory);
 #define PUBLIC_KEYS "public-keys"
 struct public_keys {
 	char *agentd, *operator_, *bus; /* NULL if unknown; the reason was logged */
+	char *signer, *signing;		/* name and key of the operator in operator.conf, or NULL */
 };
+/* Writes that file again, after operator.conf has changed. Returns 0, or a negative errno after
+ * logging the reason. */
+int identity_publish(const char *directory, const struct identity *identity);
 void identity_public_keys(const char *directory, struct public_keys *ret);
 void identity_public_keys_clear(struct public_keys *keys);
 /* Reads this machine's WireGuard private key, which --prepare has written. Returns 0, or a negative
@@ -252,6 +259,15 @@ int identity_mesh_key(const char *directory, struct wireguard_key *ret);
  * `operator`) is used only for a new key. Returns 0, or a negative errno after logging the
  * reason. */
 int operator_key_make(const char *credentials, const char *state, const char *name);
+/* Like operator_key_make(), for a machine that has joined. The operator is named after the
+ * machine's id, and has no record until the invite or another operator grants one. */
+int operator_key_make_joined(const char *credentials, const char *machine);
+/* Gives a machine that has been admitted a key of its own if operator.conf names another operator,
+ * such as that of an earlier cluster. Returns 0, or a negative errno with `failure` set. */
+int operator_key_renew(const char *credentials, const char *machine, struct failure *failure);
+/* Appends the name and the public key of the operator in <credentials>/operator.conf, if it has
+ * one, to the text of PUBLIC_KEYS. */
+void operator_key_publish(const char *credentials, struct strbuf *text);
 /* Creates the directory with `mode`, and any missing parents with mode 0755. Returns 0, or a
  * negative errno after logging the reason. */
 int private_directory(const char *path, unsigned mode);
@@ -501,6 +517,14 @@ void operators_first(struct meshd *meshd);
 /* Returns the first operator's record, for authorising requests. The record is read from the state
  * directory on every call, because `init` may write it at any time. */
 struct operator_record *operators_local(const char *name, void *userdata);
+/* Sets the fields of `machine` that describe the operator in operator.conf. They are borrowed from
+ * `meshd`. */
+void operators_describe(const struct meshd *meshd, struct plan_machine *machine);
+/* Reads meshd->first_operator from the state directory; a failure is logged. */
+void operators_load(struct meshd *meshd);
+/* Saves an entry of the operator that is named after this machine, so that this operator, like the
+ * first one, can act even if the store has lost its record. */
+void operators_save(const struct meshd *meshd, const struct operator_record *record);
 void operators_free(struct meshd *meshd);
 
 /* --- operations.c: runs several stream changes and waits for all of them */

@@ -1,5 +1,4 @@
-/* Generates the key of this machine's first operator for `init` and `dev`, so that a single user
- * needs no further setup.
+/* Generates the key of this machine's operator, so that root on the machine needs no further setup.
  *
  * The private key stays in the operator's credentials; meshd writes the record with the public key
  * to the store. */
@@ -82,4 +81,44 @@ int operator_key_make(const char *credentials, const char *state, const char *na
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write the record of operator %s to %s",
 				 record->name, state)
 		     : 0;
+}
+
+int operator_key_make_joined(const char *credentials, const char *machine)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" USER_OPERATOR ".conf", credentials);
+	_cleanup_(key_clear) struct operator_key key = { NULL, NULL };
+
+	return key_open(path, machine, &key);
+}
+
+/* The earlier lines stay, because they may be the only copy of a key; the last ones take effect. */
+int operator_key_renew(const char *credentials, const char *machine, struct failure *failure)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" USER_OPERATOR ".conf", credentials);
+	_cleanup_(key_clear) struct operator_key key = { NULL, NULL };
+	int r = config_read(rows, &key, path, true, failure);
+
+	if (r < 0 || !key.name || streq(key.name, machine))
+		return r;
+	key_clear(&key);
+	key.name = xstrdup(machine);
+	key.private_key = signature_private_key();
+	r = key_append(path, &key);
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
+				   "cannot write %s: %s", path, strerror(-r))
+		     : 0;
+}
+
+/* A damaged key is not published; ployzctl reports it when it is used. */
+void operator_key_publish(const char *credentials, struct strbuf *text)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" USER_OPERATOR ".conf", credentials);
+	_cleanup_(key_clear) struct operator_key key = { NULL, NULL };
+	_cleanup_free_ char *public_key = NULL;
+
+	if (config_read(rows, &key, path, true, NULL) < 0 || !key.name || !key.private_key)
+		return;
+	public_key = signature_public_key(key.private_key);
+	if (public_key && name_valid(key.name))
+		strbuf_printf(text, "signer = %s\nsigning = %s\n", key.name, public_key);
 }

@@ -164,7 +164,9 @@ static void on_first_written(enum cas_outcome outcome, _unused_ uint64_t sequenc
 		first_retry(meshd, failure);
 		return;
 	}
-	if (outcome == CAS_DONE)
+	if (outcome == CAS_DONE && streq(meshd->first_operator->name, meshd->machine))
+		log_notice("wrote the record of operator %s again", meshd->first_operator->name);
+	else if (outcome == CAS_DONE)
 		log_notice("operator %s has full access to this cluster",
 			   meshd->first_operator->name);
 	meshd->records_ops->done(meshd);
@@ -195,13 +197,46 @@ struct operator_record *operators_local(const char *name, void *userdata)
 	return record && streq(record->name, name) ? steal(record) : NULL;
 }
 
-void operators_first(struct meshd *meshd)
+void operators_load(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	operator_record_free(steal(meshd->first_operator));
 	if (first_operator_read(meshd->config->daemon.state, &meshd->first_operator, &failure) < 0)
 		log_failure(&failure);
+}
+
+/* The public keys lack the operator if `init` ran after this meshd had started. */
+void operators_describe(const struct meshd *meshd, struct plan_machine *machine)
+{
+	const struct operator_record *first = meshd->first_operator;
+
+	machine->operator_ = meshd->keys.signer;
+	machine->signing_key = meshd->keys.signing;
+	if (!machine->operator_ && first && meshd->creating) {
+		machine->operator_ = first->name;
+		machine->signing_key = first->key;
+	}
+	machine->own_operator = streq(machine->operator_, meshd->machine) ||
+				(first && streq(machine->operator_, first->name));
+}
+
+void operators_save(const struct meshd *meshd, const struct operator_record *record)
+{
+	const char *state = meshd->config->daemon.state;
+	int r;
+
+	if (!streq(meshd->keys.signer, meshd->machine) || !streq(record->name, meshd->machine))
+		return;
+	r = first_operator_write(state, record);
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot write the record of operator %s to %s",
+			  record->name, state);
+}
+
+void operators_first(struct meshd *meshd)
+{
+	operators_load(meshd);
 	if (meshd->first_operator)
 		intent_read(meshd, SUBJECT_OPERATOR, meshd->first_operator->name, on_first, meshd,
 			    &meshd->request);

@@ -196,6 +196,14 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 	set_text(&wanted->arch, machine->arch, "architecture", &why);
 	set_key(&wanted->agentd_key, machine->agentd_key, "agentd", &why);
 	set_key(&wanted->operator_key, machine->operator_key, "operators", &why);
+	if (!streq(wanted->operator_, machine->operator_) ||
+	    !streq(wanted->signing_key, machine->signing_key) ||
+	    wanted->own_operator != machine->own_operator)
+		strbuf_printf(&why, "%soperator %s", why.size ? ", " : "",
+			      machine->operator_ ? machine->operator_ : "none");
+	replace(&wanted->operator_, machine->operator_);
+	replace(&wanted->signing_key, machine->signing_key);
+	wanted->own_operator = machine->own_operator;
 	set_endpoints(&wanted->endpoints, machine->endpoints, &why);
 	set_number(&wanted->cpus, machine->cpus, "cpus", &why);
 	set_size(&wanted->memory, machine->memory, "memory", &why);

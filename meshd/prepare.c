@@ -126,6 +126,23 @@ static int render(const struct meshd_config *config, const struct identity *iden
 	return r < 0 ? r : render_local(config, identity, listen, mesh);
 }
 
+/* A machine that is in no cluster yet gets no key, because `init` chooses the operator's name. */
+static int make_operator(const struct meshd_config *config, const struct identity *identity)
+{
+	const struct daemon_config *daemon = &config->daemon;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
+	int r = mesh_peers_read(daemon->state, &peers, &failure);
+
+	if (r < 0)
+		log_failure(&failure);
+	else if (config->init)
+		r = operator_key_make(daemon->credentials, daemon->state, config->operator_);
+	else if (peers && peers->n_peers)
+		r = operator_key_make_joined(daemon->credentials, identity->machine);
+	return r < 0 ? r : identity_publish(daemon->credentials, identity);
+}
+
 int meshd_prepare(const struct meshd_config *config)
 {
 	const char *listen = bus_listen(config->daemon.bus);
@@ -159,9 +176,8 @@ int meshd_prepare(const struct meshd_config *config)
 		r = render(config, &identity, listen);
 	if (r >= 0 && config->init)
 		r = init_request_make(config->daemon.state, config->init);
-	if (r >= 0 && config->init)
-		r = operator_key_make(config->daemon.credentials, config->daemon.state,
-				      config->operator_);
+	if (r >= 0)
+		r = make_operator(config, &identity);
 	if (r >= 0)
 		r = identity_share(config->daemon.credentials);
 	/* Bring up the device now, because nats-server starts next and may listen on the overlay

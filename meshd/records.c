@@ -216,6 +216,7 @@ static void write_facts(struct meshd *meshd, const struct machine_facts *actual,
 	meshd->facts_sequence = sequence;
 	new_nonce(meshd);
 	machine = describe(meshd, NULL, now);
+	operators_describe(meshd, &machine);
 	machine_facts_free(steal(meshd->facts_wanted));
 	free(steal(meshd->wanted_why));
 	meshd->facts_wanted = plan_facts(actual, &machine, &meshd->wanted_why);
@@ -596,6 +597,7 @@ void records_run(struct meshd *meshd, const struct records_ops *ops)
 		meshd->note = codec_new(&facts_note_schema);
 	meshd->records_ops = ops;
 	meshd->facts_changed = false;
+	operators_load(meshd);
 	step(meshd, RECORD_FACTS);
 }
 

@@ -28,6 +28,19 @@ static void *decode(const struct backup_record *record, enum subject_id subject)
 	return object;
 }
 
+static void remove_operator(struct record_list *list, const struct record_list *saved,
+			    const char *name, const char *operator_)
+{
+	const struct operator_record removed = { .name = (char *)name,
+						 .operator_ = (char *)operator_ };
+	_cleanup_free_ char *subject = subject_make(SUBJECT_OPERATOR, name, NULL);
+
+	for (size_t i = 0; i < saved->count; i++)
+		if (streq(saved->items[i].subject, subject))
+			record_list_add(list, subject,
+					codec_encode(&operator_record_schema, &removed));
+}
+
 void record_list_remove_members(struct record_list *list, const struct record_list *saved,
 				const char *operator_)
 {
@@ -49,6 +62,7 @@ void record_list_remove_members(struct record_list *list, const struct record_li
 		}
 		record_list_add(list, saved->items[i].subject,
 				codec_encode(&member_schema, &removed));
+		remove_operator(list, saved, member->id, operator_);
 	}
 }
 

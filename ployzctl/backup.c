@@ -244,7 +244,8 @@ static int write_stream(struct ployzctl *ctl, struct backup *backup,
  * contain every manifest and secret that its heads refer to. */
 static int save_store(struct ployzctl *ctl, struct backup *backup, struct failure *failure)
 {
-	static const enum subject_id members[] = { SUBJECT_MEMBER, SUBJECT_COUNT },
+	static const enum subject_id members[] = { SUBJECT_MEMBER, SUBJECT_OPERATOR,
+						   SUBJECT_COUNT },
 				     secrets[] = { SUBJECT_SECRET, SUBJECT_COUNT };
 	static const struct record_query queries[] = {
 		{ STORE_DOMAIN, STREAM_INTENT, members, 0 },

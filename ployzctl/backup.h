@@ -49,7 +49,8 @@ void record_list_clear(struct record_list *list);
  * every version of a secret, the secret's name is added to *unopened. */
 void record_list_seal(struct record_list *list, const char *private_key, const char *backup_key,
 		      char ***unopened);
-/* For each member in `saved`, appends a record that marks the member as removed. */
+/* For each member in `saved`, appends a record that marks the member as removed, and
+ * one that removes the operator that is named after it. */
 void record_list_remove_members(struct record_list *list, const struct record_list *saved,
 				const char *operator_);
 /* For each secret in `saved` that this machine cannot decrypt yet, seals the secret to the machine
@@ -67,7 +68,7 @@ struct backup {
 	struct backup_origin *origin;
 	struct saved_stream *streams[STREAMS_COUNT];
 	size_t n_streams;
-	struct record_list records; /* the last entry of each member and secret */
+	struct record_list records; /* the last entry of each member, operator and secret */
 };
 /* Opens a backup with the private key stored at `key_path`, and verifies every frame. */
 int backup_read(struct backup *backup, const char *path, const char *key_path,

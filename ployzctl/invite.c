@@ -4,7 +4,7 @@
 struct invite_options {
 	char *lifetime;
 	char *region;
-	bool keep_store;
+	bool keep_store, no_operator;
 };
 static const struct config_row invite_rows[] = {
 	{ "lifetime", CONFIG_STRING, offsetof(struct invite_options, lifetime), INVITE_LIFETIME,
@@ -13,6 +13,8 @@ static const struct config_row invite_rows[] = {
 	  "region of the new machine; by default, the inviting machine's region", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct invite_options, keep_store), NULL, NULL,
 	  "keep a single store, even with three or more machines", 0, 0 },
+	{ "no-operator", CONFIG_BOOL, offsetof(struct invite_options, no_operator), NULL, NULL,
+	  "do not give root on the new machine your scopes", 0, 0 },
 	CONFIG_END,
 };
 
@@ -58,7 +60,8 @@ static int invite(struct ployzctl *ctl, const struct invite_options *options)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(secret_text_freep) char *token = NULL;
 	struct invite_request request = { .region = options->region,
-					  .keep_store = options->keep_store };
+					  .keep_store = options->keep_store,
+					  .no_operator = options->no_operator };
 	int code;
 
 	if (duration_parse(options->lifetime, &request.lifetime) < 0 ||

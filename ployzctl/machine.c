@@ -1,5 +1,5 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/custody.h"
 #include "ployzctl/pure.h"
 
 struct machine_options {
@@ -14,6 +14,7 @@ struct machine_task {
 	struct machine_options options;
 	const char *machine; /* id or name */
 	struct member *changed;
+	char *note;		   /* printed after a removal, or NULL */
 	struct quorum *current;	   /* the quorum according to the local meshd, or NULL */
 	int life_cycle;		   /* the requested state */
 	struct quorum_task quorum; /* moves the store off a machine before its removal */
@@ -23,6 +24,7 @@ static void machine_task_clear(struct machine_task *task)
 {
 	quorum_task_clear(&task->quorum);
 	member_free(task->changed);
+	free(task->note);
 	quorum_free(task->current);
 }
 
@@ -445,6 +447,8 @@ static void on_changed(const struct failure *failure, void *answer, void *userda
 	}
 	terminal_line(stdout, "machine %s: %s", member_name(member),
 		      life_cycle_names[member->life_cycle]);
+	if (task->note)
+		terminal_line(stdout, "  %s", task->note);
 	if (member->life_cycle != MACHINE_DRAINING) {
 		session_end(task->ctl, EXIT_DONE);
 		return;
@@ -486,6 +490,9 @@ static int send_state(struct machine_task *task, int life_cycle)
 
 	if (!code)
 		code = session_open(task->ctl);
+	if (!code && life_cycle == MACHINE_REMOVED)
+		code = machine_keys_release(task->ctl, task->machine, task->options.force,
+					    &task->note);
 	if (code)
 		return code;
 	task->life_cycle = life_cycle;

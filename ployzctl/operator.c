@@ -1,7 +1,8 @@
 /* `ployzctl operator add`, `ls` and `rm`: manage operators and their scopes. */
 #include <unistd.h>
 
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/backup.h"
+#include "ployzctl/custody.h"
 
 struct operator_options {
 	char *namespaces;
@@ -15,16 +16,12 @@ struct operator_task {
 	const char *name;
 	char *private_key; /* newly generated; NULL if the operator has a key or --key is given */
 	char *path;	   /* path of the new context file */
-	struct stream_follow *follow;
-	struct table table;
 };
 
 static void operator_task_clear(struct operator_task *task)
 {
 	signature_key_free(task->private_key);
 	free(task->path);
-	stream_follow_free(task->follow);
-	table_clear(&task->table);
 }
 
 static const char *context_value(const char *value)
@@ -191,65 +188,65 @@ int verb_operator_add(struct ployzctl *ctl, int argc, char **argv)
 
 /* --- ls */
 
-static void on_entry(const struct stream_entry *entry, void *userdata)
+/* Returns the operator (borrowed) that is shown under a machine's name, or NULL. */
+static const struct operator_record *machine_operator(const struct keyring *keyring,
+						      const char *name)
 {
-	struct operator_task *task = userdata;
-	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
-	_cleanup_free_ char *scopes = NULL, *age = NULL, *key = NULL;
+	const char *machine = custody_member(keyring, name);
 
-	codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
-		    (void **)&record, NULL);
-	if (!record || !record->key)
-		return;
-	scopes = scope_text(record);
-	age = age_of(record->since, time_now_usec());
-	key = str_cut(record->key, 16);
-	if (task->ctl->options.json)
-		session_json(&operator_record_schema, record);
-	else
-		table_row(&task->table, record->name, scopes, key, record->operator_, age);
+	for (struct map_item *i = NULL; !machine && (i = map_next(&keyring->removed, i));)
+		if (streq(member_name(i->value), name) && keyring_operator(keyring, i->key))
+			machine = i->key;
+	return keyring_operator(keyring, machine);
 }
 
-static void on_live(_unused_ uint64_t sequence, void *userdata)
+/* The operator of a machine is named after the machine's id. It is shown under the machine's name,
+ * unless another operator has or had that name. */
+static bool has_name_clash(const struct keyring *keyring)
 {
-	struct operator_task *task = userdata;
+	for (struct map_item *i = NULL; (i = map_next(&keyring->operators, i));) {
+		const struct operator_record *other = machine_operator(keyring, i->key);
 
-	if (!task->ctl->options.json)
-		table_print(&task->table);
-	session_end(task->ctl, EXIT_DONE);
+		if (other && other != i->value)
+			return true;
+	}
+	return false;
 }
 
-static void on_lost(const struct failure *why, void *userdata)
+static void add_row(struct table *table, const struct operator_record *record)
 {
-	struct operator_task *task = userdata;
+	_cleanup_free_ char *scopes = scope_text(record), *key = str_cut(record->key, 16);
+	_cleanup_free_ char *age = age_of(record->since, time_now_usec());
 
-	session_fail(task->ctl, why);
+	table_row(table, record->name, scopes, key, record->operator_, age);
 }
 
 int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv)
 {
 	static const char *const heading[] = { "OPERATOR", "SCOPES", "KEY", "BY", "AGE", NULL };
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
-	_cleanup_free_ char *filter = subject_filter(SUBJECT_OPERATOR);
-	const char *const filters[] = { filter, NULL };
-	const struct stream_follow_options options = {
-		.domain = STORE_DOMAIN,
-		.stream = STREAM_INTENT,
-		.filters = filters,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-		.once = true,
-	};
-	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl };
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(table_clear) struct table table = { 0 };
 	int code = session_begin(ctl, "operator ls", argc, argv, 0, 0, NULL, NULL);
 
 	if (code)
 		return MAX2(code, 0);
-	table_init(&task.table, heading);
-	task.table.optional = "KEY,BY";
-	task.follow = stream_follow_new(ctl->bus, &options, &ops, &task);
-	return session_run(ctl);
+	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	names_show(!has_name_clash(&keyring));
+	table_init(&table, heading);
+	table.optional = "KEY,BY";
+	for (struct map_item *i = NULL; (i = map_next(&keyring.operators, i));) {
+		const struct operator_record *record = i->value;
+
+		if (record->key && ctl->options.json)
+			session_json(&operator_record_schema, record);
+		else if (record->key)
+			add_row(&table, record);
+	}
+	if (!ctl->options.json)
+		table_print(&table);
+	return EXIT_DONE;
 }
 
 /* --- rm */
@@ -266,19 +263,28 @@ static void on_removed(const struct failure *failure, void *answer, void *userda
 	if (ctl->options.json)
 		session_json(&operator_record_schema, record);
 	else
-		printf("operator %s removed\n", record->name);
+		terminal_line(stdout, "operator %s removed", record->name);
 	session_end(ctl, EXIT_DONE);
 }
 
 int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct operator_record *record;
 	struct operator_ref ref = { .name = NULL };
 	int code = session_begin(ctl, "operator rm", argc, argv, 1, 1, name_argument, &words);
 
 	if (code)
 		return MAX2(code, 0);
-	ref.name = words[0];
+	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	/* A name that an operator has ever had never means a machine, so that repeating a removal
+	 * removes nothing else. */
+	record =
+		map_get(&keyring.operators, words[0]) ? NULL : machine_operator(&keyring, words[0]);
+	ref.name = record ? record->name : words[0];
 	bus_ask(ctl->bus, SUBJECT_OPERATOR_RM, ctl->machine, &ref, CHANGE_USEC, on_removed, ctl,
 		NULL);
 	return session_run(ctl);

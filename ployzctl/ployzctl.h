@@ -18,6 +18,7 @@
  * store. */
 #define RESOLVE_USEC (45 * 1000000ull)
 #define CHANGE_USEC (15 * 1000000ull)	   /* timeout of a request that changes a record */
+#define SEAL_USEC (25 * 1000000ull)	   /* timeout of secret.seal, which asks other machines */
 #define SESSION_BUS "nats://127.0.0.1:422" /* default if the context names no bus */
 #define GATHER_USEC 500000ull		   /* how long to collect answers to $SRV.PING */
 
@@ -407,9 +408,6 @@ void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secret
  * if `version` is NULL. The `key` field of each entry is not set. The caller owns the list. */
 struct recipient *recipients_missing(const struct snapshot *snapshot,
 				     const struct secret_version *version, size_t *ret_count);
-/* Seals the value's encryption key to each recipient in `list`, and drops recipients whose public
- * key is invalid. Returns the number of remaining recipients. */
-size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key);
 /* Unseals the encryption key of a secret version. Returns false if `private_key` is NULL or does
  * not belong to a recipient. */
 bool version_open(const struct secret_version *version, const char *private_key,
@@ -565,6 +563,7 @@ int verb_registry_logout(struct ployzctl *ctl, int argc, char **argv);
 int verb_registry_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_set(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_secret_seal(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
 int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
@@ -586,6 +585,8 @@ int verb_restore(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_add(struct ployzctl *ctl, int argc, char **argv);
+int verb_operator_grant(struct ployzctl *ctl, int argc, char **argv);
+int verb_operator_prune(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv);

@@ -76,21 +76,6 @@ void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secret
 
 /* --- recipients (pure) */
 
-static void add_recipient(const struct secret_version *version, char *to, const char *public_key,
-			  struct recipient **list, size_t *count)
-{
-	const struct recipient *known = version ? secret_recipient(version, to) : NULL;
-	struct recipient *recipient;
-
-	if (!public_key || (known && streq(known->public_key, public_key))) {
-		free(to);
-		return;
-	}
-	recipient = array_add(*list, *count);
-	recipient->to = to;
-	recipient->public_key = xstrdup(public_key);
-}
-
 struct recipient *recipients_missing(const struct snapshot *snapshot,
 				     const struct secret_version *version, size_t *ret_count)
 {
@@ -98,30 +83,10 @@ struct recipient *recipients_missing(const struct snapshot *snapshot,
 	struct recipient *list = NULL;
 
 	*ret_count = 0;
-	for (char **machine = machines; machine && *machine; machine++) {
-		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
-
-		if (!facts)
-			continue;
-		add_recipient(version, xstrdup(*machine), facts->agentd_key, &list, ret_count);
-		add_recipient(version, recipient_operator(*machine), facts->operator_key, &list,
-			      ret_count);
-	}
+	for (char **machine = machines; machine && *machine; machine++)
+		keyring_add_missing(snapshot_machine_facts(snapshot, *machine), *machine, version,
+				    &list, ret_count);
 	return list;
-}
-
-size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key)
-{
-	size_t sealed = 0;
-
-	for (size_t i = 0; i < count; i++) {
-		list[i].key = secret_wrap(key, list[i].public_key);
-		if (list[i].key)
-			list[sealed++] = list[i];
-		else
-			codec_clear(&recipient_schema, &list[i]);
-	}
-	return sealed;
 }
 
 /* --- a manifest's secrets */
@@ -135,7 +100,9 @@ struct sharing {
 	void *userdata;
 	struct secret **secrets;
 	size_t n_secrets;
-	struct secret_set *requests; /* requests that add recipients to existing versions */
+	/* Requests that add recipients to existing versions. They have no recipients if this
+	 * operator cannot decrypt the version. */
+	struct secret_set *requests;
 	size_t n_requests, sent;
 };
 
@@ -151,10 +118,36 @@ static void finish(struct sharing *sharing)
 
 static void send_next(struct sharing *sharing);
 
+/* A failure is not fatal: the plan may not use the new machines, and an image may be public. leased
+ * refuses a deploy that needs the secret there. */
+static void on_sealed(const struct failure *failure, _unused_ void *answer, void *userdata)
+{
+	struct sharing *sharing = userdata;
+
+	if (failure)
+		session_report(failure);
+	send_next(sharing);
+}
+
+/* Has the machines that can decrypt the version seal it to the others. */
+static void ask_machines(struct sharing *sharing)
+{
+	const struct secret_set *set = &sharing->requests[sharing->sent - 1];
+	const struct secret_seal request = { set->ns, set->name, set->version };
+
+	bus_ask(sharing->ctl->bus, SUBJECT_SECRET_SEAL, sharing->ctl->machine, &request, SEAL_USEC,
+		on_sealed, sharing, NULL);
+}
+
 static void on_stored(const struct failure *failure, _unused_ void *answer, void *userdata)
 {
 	struct sharing *sharing = userdata;
 
+	/* The operator has no scope for the secret's namespace, or its quota is used up. */
+	if (failure && failure->code == FAILURE_REFUSED) {
+		ask_machines(sharing);
+		return;
+	}
 	if (failure && !sharing->logins) {
 		session_fail(sharing->ctl, failure);
 		return;
@@ -170,11 +163,18 @@ static void on_stored(const struct failure *failure, _unused_ void *answer, void
 
 static void send_next(struct sharing *sharing)
 {
-	if (sharing->sent == sharing->n_requests)
+	const struct secret_set *set;
+
+	if (sharing->sent == sharing->n_requests) {
 		finish(sharing);
+		return;
+	}
+	set = &sharing->requests[sharing->sent++];
+	if (set->n_recipients)
+		bus_ask(sharing->ctl->bus, SUBJECT_SECRET_SET, sharing->ctl->machine, set,
+			STORE_USEC, on_stored, sharing, NULL);
 	else
-		bus_ask(sharing->ctl->bus, SUBJECT_SECRET_SET, sharing->ctl->machine,
-			&sharing->requests[sharing->sent++], STORE_USEC, on_stored, sharing, NULL);
+		ask_machines(sharing);
 }
 
 bool version_open(const struct secret_version *version, const char *private_key,
@@ -197,18 +197,16 @@ static void add_request(struct sharing *sharing, const struct secret *secret, in
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
 
 	set.recipients = recipients_missing(snapshot, version, &set.n_recipients);
-	if (set.n_recipients && version_open(version, sharing->ctl->context.key, &key)) {
-		set.n_recipients = recipients_seal(set.recipients, set.n_recipients, &key);
-		*array_add(sharing->requests, sharing->n_requests) = set;
+	if (!set.n_recipients) {
+		codec_clear(&secret_set_schema, &set);
 		return;
 	}
-	if (set.n_recipients)
-		session_refuse(FAILURE_REFUSED,
-			       "deploy from a machine that was a member when the secret was stored",
-			       "cannot seal secret %s/%s to machine %s: this operator's key cannot "
-			       "decrypt the secret",
-			       secret->ns, secret->name, set.recipients[0].to);
-	codec_clear(&secret_set_schema, &set);
+	if (version_open(version, sharing->ctl->context.key, &key))
+		set.n_recipients = recipients_seal(set.recipients, set.n_recipients, &key);
+	else
+		while (set.n_recipients)
+			codec_clear(&recipient_schema, &set.recipients[--set.n_recipients]);
+	*array_add(sharing->requests, sharing->n_requests) = set;
 }
 
 static const struct secret *find(const struct sharing *sharing, const char *name)

@@ -1,9 +1,10 @@
-/* `ployzctl secret set`, `ls` and `rm`: manage values that only agentd and operators can
+/* `ployzctl secret set`, `ls`, `seal` and `rm`: manage values that only agentd and operators can
  * decrypt. */
 #include <errno.h>
 #include <unistd.h>
 
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/backup.h"
+#include "ployzctl/custody.h"
 #include "ployzctl/pure.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
@@ -329,6 +330,44 @@ int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv)
 int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv)
 {
 	return secret_list(ctl, false, argc, argv);
+}
+
+/* --- seal */
+
+/* Returns 0 if a member can decrypt the latest version, or an exit code after printing an error. */
+static int require_readable(const struct keyring *keyring, const char *ns, const char *name)
+{
+	_cleanup_free_ char *subject = secret_subject(ns, name);
+	_cleanup_free_ char *set = secret_set_command(ns, name);
+	_cleanup_free_ char *hint = xasprintf("store the value with `%s`", set);
+	const struct secret *secret = map_get(&keyring->secrets, subject);
+	const struct secret_version *last = secret ? secret_version(secret, 0) : NULL;
+	_cleanup_(strv_freep) char **holders = last ? keyring_holders(keyring, last) : NULL;
+
+	return holders ? 0
+		       : session_refuse(FAILURE_NOT_FOUND, hint, "cannot seal secret %s/%s: %s", ns,
+					name,
+					last ? "no member can decrypt it" : "it does not exist");
+}
+
+int verb_secret_seal(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *ns = NULL, *name = NULL;
+	int code = arguments_take(ctl, "secret seal", NULL, NULL, NULL, argc, argv, 0, 1, &words);
+
+	if (!code && words)
+		code = secret_argument(words[0], &ns, &name);
+	if (!code)
+		code = session_open(ctl);
+	if (code)
+		return MAX2(code, 0);
+	if (custody_read(ctl, KEYRING_ALL, &keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	code = name ? require_readable(&keyring, ns, name) : 0;
+	return code ? code : custody_seal_all(ctl, &keyring, ns, name);
 }
 
 /* --- rm */

@@ -1,4 +1,5 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
+#include "ployzctl/custody.h"
 #include "ployzctl/pure.h"
 #include "ployzctl/status.h"
 
@@ -21,6 +22,10 @@ static void store_problems(const struct status *status, struct problem_list *pro
 	for (char **error = status->records ? status->records->errors : NULL; error && *error;
 	     error++)
 		problem_add(problems, "%s", *error);
+	if (status->keyring_error && !status->records_error)
+		problem_add(problems,
+			    "cannot check the keys of the machines: %s; " NEXT_LOG("store"),
+			    status->keyring_error);
 	if (status->leases_error && !status->lacks_key)
 		problem_add(problems, "cannot read the leases: %s; " NEXT_LOG("leased"),
 			    status->leases_error);
@@ -573,6 +578,7 @@ struct problem_list *status_problems(const struct status *status)
 	store_problems(status, problems);
 	daemon_problems(status, problems);
 	link_problems(status, problems);
+	custody_problems(&status->keyring, problems);
 	route_problems(status, problems);
 	instance_problems(status, problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)

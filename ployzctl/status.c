@@ -58,12 +58,25 @@ static void done(struct status *status)
 
 /* --- observation: leases, usage, daemons, routes */
 
-/* A newly joined machine has no operator key, so a refused request is not a problem there. */
+/* A machine may have joined without an operator, so a refused request is not a problem there. */
 static void note_failure(struct status *status, const struct failure *failure, char **error)
 {
 	*error = xstrdup(failure->message);
-	if (failure->code == FAILURE_REFUSED && !status->ctl->context.signing_key)
+	if (failure->code == FAILURE_REFUSED &&
+	    (!status->ctl->context.signing_key ||
+	     streq(status->ctl->context.operator_, status->ctl->local)))
 		status->lacks_key = true;
+}
+
+static void on_keyring(const struct failure *failure, void *userdata)
+{
+	struct status *status = userdata;
+
+	if (failure) {
+		status->keyring_error = xstrdup(failure->message);
+		keyring_clear(&status->keyring);
+	}
+	done(status);
 }
 
 static void on_leases(const struct failure *failure, void *answer, void *userdata)
@@ -207,6 +220,11 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		return;
 	if (!status->doctor)
 		request_versions(status);
+	if (!snapshot->mirror) {
+		status->pending++;
+		status->keyring_reading =
+			keyring_read(ctl->bus, KEYRING_ALL, &status->keyring, on_keyring, status);
+	}
 	status->pending += 3;
 	bus_ask(ctl->bus, SUBJECT_LEASE_LIST, ctl->machine, NULL, status->wait_usec, on_leases,
 		status, NULL);
@@ -239,6 +257,9 @@ static void status_clear(struct status *status)
 	lease_list_free(status->leases);
 	store_usage_free(status->usage);
 	records_read_free(status->read);
+	keyring_reading_free(status->keyring_reading);
+	keyring_clear(&status->keyring);
+	free(status->keyring_error);
 	bus_scatter_cancel(status->scatter);
 	bus_subscription_free(status->pings);
 	timer_free(status->gather);

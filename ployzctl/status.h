@@ -37,8 +37,10 @@ struct status {
 	char *leases_error;
 	struct store_usage *usage; /* NULL if the request failed */
 	char *usage_error;
-	/* The lease, usage and route requests were refused because they were unsigned. */
+	/* The lease, usage and route requests were refused because this machine has no operator. */
 	bool lacks_key;
+	struct keyring keyring; /* empty if it could not be read */
+	char *keyring_error;
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;
@@ -47,6 +49,7 @@ struct status {
 	unsigned pending; /* number of outstanding answers */
 	uint64_t begun_usec;
 	struct records_read *read;
+	struct keyring_reading *keyring_reading;
 	struct bus_subscription *pings;
 	struct timer *gather;
 	struct bus_scatter *scatter;

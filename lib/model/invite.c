@@ -65,6 +65,8 @@ static const struct codec_field invite_request_fields[] = {
 	      .note = "lifetime of the invite, from 1m to 24h; absent: 10m"),
 	FIELD(struct invite_request, keep_store, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "do not grow the quorum from one machine to three after the join"),
+	FIELD(struct invite_request, no_operator, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "do not give the new machine an operator"),
 	FIELD(struct invite_request, region, CODEC_NAME,
 	      .note = "region of the new machine; absent: the issuer's region"),
 	FIELD_KEY(struct invite_request, operator_, "operator", CODEC_STRING,

@@ -32,6 +32,7 @@ struct invite_request {	  /* meshd.invite */
 	uint64_t lifetime; /* µs */
 	char *region;	   /* region of the new machine; NULL: the issuer's region */
 	bool keep_store;   /* do not grow the quorum from one seat to three after the join */
+	bool no_operator;  /* do not give the new machine an operator */
 	char *operator_;
 };
 struct invited { /* the contents of the token, except for the guest's secret */

@@ -49,6 +49,9 @@ struct machine_facts {
 	char *agentd_key; /* public key to which secrets are sealed for this machine's agentd */
 	/* Public key to which secrets are sealed for this machine's operators. */
 	char *operator_key;
+	char *operator_;    /* the operator that the machine's operator.conf names, or NULL */
+	char *signing_key;  /* public key of the signing key in that file */
+	bool own_operator;  /* that key was generated on this machine */
 	int64_t generation; /* highest store generation that the machine has seen */
 	char *since;	    /* RFC 3339 */
 	char *nonce;	    /* identifies this write */

@@ -106,6 +106,21 @@ static const struct codec_field secret_stored_fields[] = {
 };
 const struct codec_schema secret_stored_schema = SCHEMA(secret_stored);
 
+static const struct codec_field secret_seal_fields[] = {
+	NAMES(struct secret_seal),
+	FIELD(struct secret_seal, version, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,
+	      .note = "the version that must be sealed; absent: all that a member can decrypt"),
+	FIELD_END,
+};
+const struct codec_schema secret_seal_schema = SCHEMA(secret_seal);
+
+static const struct codec_field secret_additions_fields[] = {
+	FIELD_LIST(struct secret_additions, versions, n_versions, CODEC_LIST, &secret_set_schema,
+		   .note = "each version that the machine can decrypt, with its new recipients"),
+	FIELD_END,
+};
+const struct codec_schema secret_additions_schema = SCHEMA(secret_additions);
+
 static const struct codec_field sealed_fields[] = {
 	NAME(struct sealed),
 	FIELD(struct sealed, version, CODEC_INT, VERSION),
@@ -151,6 +166,28 @@ const struct recipient *secret_recipient(const struct secret_version *version, c
 	return NULL;
 }
 
+size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key)
+{
+	size_t sealed = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		list[i].key = secret_wrap(key, list[i].public_key);
+		if (list[i].key)
+			list[sealed++] = list[i];
+		else
+			codec_clear(&recipient_schema, &list[i]);
+	}
+	return sealed;
+}
+
+char *secret_set_command(const char *ns, const char *name)
+{
+	const char *host = registry_host(name);
+
+	return host ? xasprintf("ployzctl registry login %s/%s", ns, host)
+		    : xasprintf("ployzctl secret set %s/%s", ns, name);
+}
+
 int64_t secret_pinned(const struct manifest *manifest, const char *name)
 {
 	int64_t highest = 0;
@@ -194,8 +231,7 @@ int secret_choose(struct manifest *manifest, const char *name, const struct secr
 	return 0;
 }
 
-/* Replaces an existing recipient of the same name, whose key may have changed. */
-static void add_recipient(struct secret_version *version, const struct recipient *recipient)
+void secret_add_recipient(struct secret_version *version, const struct recipient *recipient)
 {
 	struct recipient *at = (struct recipient *)secret_recipient(version, recipient->to);
 
@@ -279,7 +315,7 @@ struct secret *secret_change(const struct secret *before, const struct secret_se
 		return NULL;
 	}
 	for (size_t i = 0; i < set->n_recipients; i++)
-		add_recipient(version, &set->recipients[i]);
+		secret_add_recipient(version, &set->recipients[i]);
 	while (secret->n_versions > 1 && bytes_of(secret) > SECRET_ENTRY_MAX)
 		drop_oldest(secret);
 	if (bytes_of(secret) <= SECRET_ENTRY_MAX)

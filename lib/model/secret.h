@@ -62,6 +62,20 @@ DEFINE_MODEL(secret_set);
 DEFINE_MODEL(secret_ref);
 DEFINE_MODEL(secret_stored);
 
+/* leased.secret.seal, leased.secret.extend: seals a stored secret to every member. */
+struct secret_seal {
+	char *ns;
+	char *name;
+	int64_t version; /* the request fails unless this version is sealed; 0: every version */
+};
+/* The answer of agentd.reseal: the new recipients of each version that the machine can decrypt. */
+struct secret_additions {
+	struct secret_set *versions;
+	size_t n_versions;
+};
+DEFINE_MODEL(secret_seal);
+DEFINE_MODEL(secret_additions);
+
 /* A secret as sent to agentd: the encrypted value, and its encryption key sealed to that machine's
  * public key. */
 struct sealed {
@@ -80,6 +94,13 @@ char *recipient_operator(const char *machine);
  * version. */
 const struct secret_version *secret_version(const struct secret *secret, int64_t version);
 const struct recipient *secret_recipient(const struct secret_version *version, const char *to);
+/* Replaces an existing recipient of the same name, whose key may have changed. */
+void secret_add_recipient(struct secret_version *version, const struct recipient *recipient);
+/* Seals the value's encryption key to each recipient in `list`, and drops recipients whose public
+ * key is invalid. Returns the number of remaining recipients. */
+size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key);
+/* Returns the command that stores a new version of the secret. The caller frees it. */
+char *secret_set_command(const char *ns, const char *name);
 /* Returns the highest version of the secret that the manifest refers to, or 0. */
 int64_t secret_pinned(const struct manifest *manifest, const char *name);
 /* Finds the manifest's references to a secret, pins unversioned references to the latest version,

@@ -175,14 +175,22 @@ static int read_machine(struct dev *dev)
 	return dev->machine ? 0 : dev_read_id(dev->dir, &dev->machine);
 }
 
-/* A machine that joined the cluster has no operator key, so its context uses the key of the first
- * machine. */
+/* Whether the machine has yet to get an operator of its own; meshd then saves its record. A lab
+ * that an older version created gets them only from `operator grant`. */
+static bool borrows_operator(const struct dev *dev)
+{
+	_cleanup_free_ char *record = xasprintf("%s/state/meshd/operator.json", dev->dir);
+
+	return dev->config.operator_ && access(record, F_OK) < 0;
+}
+
+/* Adds the key of the first machine, which takes precedence over the machine's own key. */
 static void add_operator(const struct dev *dev, struct strbuf *text)
 {
 	_cleanup_(strv_freep) char **lines = NULL;
 	_cleanup_free_ char *credentials = NULL;
 
-	if (!dev->config.operator_ ||
+	if (!dev->borrows ||
 	    file_read(dev->config.operator_, CONTEXT_BYTES, &credentials, NULL) < 0)
 		return;
 	lines = strv_split(credentials, "\n");
@@ -214,8 +222,26 @@ static int write_context(struct dev *dev)
 	if (dev->config.inside)
 		strbuf_printf(&text, "network = %s\n", dev->config.inside);
 	strbuf_puts(&text, credentials);
+	dev->borrows = borrows_operator(dev);
+	if (dev->borrows)
+		timer_arm(dev->borrowing, DEV_BORROW_USEC);
 	add_operator(dev, &text);
 	return file_write_atomic(path, text.text, text.size, 0600);
+}
+
+static void on_borrowing(void *userdata)
+{
+	struct dev *dev = userdata;
+	int r = 0;
+
+	if (dev->phase != DEV_RUNNING)
+		return;
+	if (borrows_operator(dev))
+		timer_arm(dev->borrowing, DEV_BORROW_USEC);
+	else
+		r = write_context(dev);
+	if (r < 0)
+		dev_print(dev, "cannot write %s/operator.conf: %s", dev->run, strerror(-r));
 }
 
 /* --- phases */
@@ -480,12 +506,15 @@ static int open_loop(struct dev *dev)
 		r = http_new(dev->loop, &dev->http);
 	if (r >= 0)
 		dev->slow = timer_new(dev->loop, on_slow, dev);
+	if (r >= 0)
+		dev->borrowing = timer_new(dev->loop, on_borrowing, dev);
 	return r;
 }
 
 static void dev_clear(struct dev *dev)
 {
 	timer_free(dev->slow);
+	timer_free(dev->borrowing);
 	for (size_t i = 0; i < ARRAY_SIZE(dev->requests); i++)
 		sd_event_source_disable_unref(dev->requests[i]);
 	supervise_free(dev->supervise);

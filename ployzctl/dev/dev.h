@@ -13,6 +13,7 @@
 #define DEV_FAKE "fake"
 #define DEV_DIR "/var/lib/ployz-dev" /* default directory for root */
 #define DEV_CLUSTER "dev"	     /* name of the cluster */
+#define DEV_BORROW_USEC 50000ull     /* interval of the check for a machine's own operator */
 #define DEV_SLOW_USEC 5000000ull     /* interval between progress reports during a slow start */
 #define DEV_PROBLEMS_USEC (3 * 1000000ull) /* delay before start-up problems are printed */
 
@@ -79,8 +80,10 @@ struct dev {
 	sd_event_source *requests[3]; /* inotify sources of servers.c */
 	bool announced;		      /* the `ready` line has been printed */
 	struct timer *slow;
-	struct http *http;  /* client for requests to the engine */
-	unsigned http_left; /* number of outstanding requests */
+	bool borrows;		 /* the context has the first machine's operator */
+	struct timer *borrowing; /* checks whether this machine has got its own */
+	struct http *http;	 /* client for requests to the engine */
+	unsigned http_left;	 /* number of outstanding requests */
 	void (*pinged)(struct dev *dev, const char *error);
 	json_t *networks; /* networks of an engine that was already running, or NULL */
 	void (*cleaned)(struct dev *dev);

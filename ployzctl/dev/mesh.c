@@ -1,4 +1,5 @@
-/* `ployzctl dev mesh`: waits until every machine of a lab can reach all the others. */
+/* `ployzctl dev mesh`: waits until every machine of a lab can reach all the others, and has
+ * completed its join. */
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
@@ -51,13 +52,37 @@ static void end_round(struct mesh_wait *wait)
 	}
 }
 
+static void on_issuer(int error, const struct bus_message *reply, void *userdata)
+{
+	struct mesh_wait *wait = userdata;
+	_cleanup_json_ json_t *json =
+		error < 0 ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
+	const json_t *status = json_object_get(json, "ok");
+
+	if (error == -ETIMEDOUT || json_array_size(json_object_get(status, "arriving")))
+		failure_set(&wait->missing, FAILURE_UNREACHABLE, "run `ployzctl doctor`",
+			    "cannot complete the joins: machine %s %s", wait->machines[0],
+			    status ? "has not finished them" : "does not answer");
+	end_round(wait);
+}
+
+static void ask_issuer(struct mesh_wait *wait)
+{
+	_cleanup_free_ char *subject = subject_status(wait->machines[0], "meshd");
+
+	bus_request(wait->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_issuer, wait, NULL);
+}
+
 static void on_peers(const char *machine, const struct failure *failure, void *answer,
 		     void *userdata)
 {
 	struct mesh_wait *wait = userdata;
 
 	if (!machine) {
-		end_round(wait);
+		if (failure_is_set(&wait->missing))
+			end_round(wait);
+		else
+			ask_issuer(wait);
 		return;
 	}
 	if (failure) {

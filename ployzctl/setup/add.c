@@ -1,4 +1,5 @@
 /* `ployzctl machine add`: installs Ployz on other machines and makes them members. */
+#include "ployzctl/custody.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
 
@@ -13,6 +14,8 @@ static const struct config_row rows[] = {
 	  "region of the new machines", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct remote_options, keep_store), NULL, NULL,
 	  "keep a single store, even with three or more machines", 0, 0 },
+	{ "no-operator", CONFIG_BOOL, offsetof(struct remote_options, no_operator), NULL, NULL,
+	  "do not give root on the new machines your scopes", 0, 0 },
 	REMOTE_SSH_ROW,
 	CONFIG_END,
 };
@@ -46,6 +49,7 @@ static void invite(struct remote *remote, struct host *host)
 {
 	const struct invite_request request = { .region = remote->options.region,
 						.keep_store = remote->options.keep_store,
+						.no_operator = remote->options.no_operator,
 						.lifetime = REMOTE_WORK_USEC + SETUP_STEP_USEC };
 
 	host->stage = "invite";
@@ -181,7 +185,7 @@ static void print_store(const struct remote *remote)
 	    !ctl->signalled)
 		growth_explain(ctl, ctl->machine);
 	summary = quorum_plan_summary(plan, NULL);
-	terminal_line(ctl->options.json ? stderr : stdout, "%s", summary);
+	custody_print_summary(ctl, ctl->options.json ? stderr : stdout, plan->current, summary);
 }
 
 static int add(struct remote *remote, char *const *destinations)

@@ -1,4 +1,5 @@
 /* Reports where the store runs after a join, which may have migrated the store. */
+#include "ployzctl/custody.h"
 #include "ployzctl/setup/setup.h"
 
 #define STATUS_USEC 250000ull
@@ -9,6 +10,7 @@ struct growth_task {
 	struct ployzctl *ctl;
 	const char *issuer;
 	size_t machines;
+	json_t *status; /* the issuer's quorum after the join; NULL until then */
 	struct timer *timer;
 	uint64_t deadline; /* CLOCK_BOOTTIME */
 };
@@ -39,7 +41,20 @@ static void report(const struct growth_task *task, const json_t *status)
 		return; /* older versions do not report a quorum */
 	print_refusal(status);
 	summary = quorum_summary(quorum, task->machines);
-	terminal_line(task->ctl->options.json ? stderr : stdout, "%s", summary);
+	custody_print_summary(task->ctl, task->ctl->options.json ? stderr : stdout, quorum,
+			      summary);
+}
+
+/* Whether the issuer has yet to give this machine its operator and the secrets. */
+static bool is_arriving(const struct growth_task *task, const json_t *answer)
+{
+	const json_t *machine;
+	size_t i;
+
+	json_array_foreach (json_object_get(answer, "arriving"), i, machine)
+		if (streq(json_string_value(machine), task->ctl->local))
+			return true;
+	return false;
 }
 
 static void on_status(int error, const struct bus_message *reply, void *userdata)
@@ -50,9 +65,9 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	const json_t *answer = json_object_get(json, "ok");
 	const json_t *status = json_object_get(answer, "quorum");
 
-	if (answer && !json_is_true(json_object_get(status, "growing"))) {
-		report(task, status);
-		session_end(task->ctl, EXIT_DONE);
+	if (answer && !json_is_true(json_object_get(status, "growing")) &&
+	    !is_arriving(task, answer)) {
+		task->status = status ? json_deep_copy(status) : json_null();
 	} else if (boot_now_usec() < task->deadline) {
 		timer_arm(task->timer, STATUS_USEC);
 	} else {
@@ -86,7 +101,13 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 	ctl->interrupted = NULL;
 	task.timer = timer;
 	ask_status(&task);
-	return session_run(ctl);
+	while (!task.status && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
+		;
+	if (!task.status)
+		return ctl->exit_code ? ctl->exit_code : EXIT_UNREACHABLE;
+	report(&task, task.status);
+	json_decref(task.status);
+	return EXIT_DONE;
 }
 
 static void on_explained(int error, const struct bus_message *reply, void *userdata)
@@ -95,12 +116,15 @@ static void on_explained(int error, const struct bus_message *reply, void *userd
 		error ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
 
 	print_refusal(json_object_get(json_object_get(json, "ok"), "quorum"));
-	session_end(userdata, EXIT_DONE);
+	*(bool *)userdata = true;
 }
 
 void growth_explain(struct ployzctl *ctl, const char *issuer)
 {
+	bool answered = false;
+
 	ctl->interrupted = NULL;
-	request_status(ctl, issuer, on_explained, ctl);
-	session_run(ctl);
+	request_status(ctl, issuer, on_explained, &answered);
+	while (!answered && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
+		;
 }

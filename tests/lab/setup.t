@@ -242,8 +242,8 @@ like "$out" '^root@m1 +check +already a member$' '  and so is a member'
 like "$out" '^the store runs on m., m., m., and tolerates' '  the store has grown'
 is "$(on m3 systemctl is-enabled ployz.target)" enabled '  the target is enabled there'
 ok '  status finds no problem' within 60 on m1 ployzctl status || diag "$(on m1 ployzctl status 2>&1)"
-ok "  nor does doctor on a machine without an operator's key" within 60 on m2 ployzctl doctor
-like "$(on m2 ployzctl doctor 2>&1)" "^cannot check leases, .*: an operator key is required" '  which prints what it cannot check'
+ok '  nor does doctor on a new machine' within 60 on m2 ployzctl doctor
+unlike "$(on m2 ployzctl doctor 2>&1)" 'an operator key is required' '  which has an operator and checks everything'
 
 # --- upgrade run
 

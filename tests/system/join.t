@@ -160,4 +160,32 @@ diag "after $took ms"
 machine_start 6
 unset LD_PRELOAD FAKETIME
 ok 'and is active' within 60 is_active 6 || diag "$(cat "$work/6/meshd.log")"
+
+# --- the operator of a new machine
+first() {
+	ployzctl --context "$work/operator.conf" "$@"
+}
+scopes_of() { # scopes_of N
+	first --json operator ls | sed -n "s/^{\"name\":\"$(id_of "$1")\",\"key\":\"[0-9a-f]*\",\(.*\),\"operator\".*/\1/p"
+}
+has_arrived() {
+	is_active "$1" && as operator request "ployz.v1.$machine.meshd.status" '{}' | grep -F '"arriving":[]'
+}
+arrives() { # arrives N TOKEN
+	join "$1" "$2"
+	exits 0 "machine $1 joins" || diag "$err"
+	machine_start "$1"
+	ok 'and arrives' within 60 has_arrived "$1"
+}
+is "$(scopes_of 2)" '"namespaces":["*"],"system":true,"cluster":true' "a machine gets the inviter's scopes"
+machine_new 7
+arrives 7 "$(first machine invite --keep-store --no-operator 2>"$work/invite.err")"
+is "$(scopes_of 7)" '' 'with --no-operator it gets none'
+first operator add carol --cluster --namespaces shop --file "$work/carol.conf" >"$work/added"
+machine_new 8
+mkdir -p "$work/8/etc/credentials"
+cp "$credentials/operator.conf" "$work/8/etc/credentials"
+arrives 8 "$(ployzctl --context "$work/carol.conf" machine invite --keep-store 2>"$work/invite.err")"
+is "$(scopes_of 8)" '"namespaces":["shop"],"cluster":true' \
+	"it gets no more than the inviter's scopes, and a new key in place of one that it had before"
 done_testing

@@ -1,0 +1,100 @@
+/* Seals the versions of a secret that this machine can decrypt to the members that cannot.
+ *
+ * The recipients and their keys are read from the store, never from the request, so the answer is
+ * useless to anyone but a member. The value itself is not decrypted. */
+#include "agentd/reseal.h"
+
+#include <sys/queue.h>
+
+#include "agentd/agentd.h"
+
+#define RESEALS_MAX 64 /* requests in progress; each holds a secret of up to 4 MB */
+
+struct reseal {
+	LIST_ENTRY(reseal) entry;
+	const struct agentd *agentd;
+	struct bus_call *call;
+	struct keyring keyring;
+	struct keyring_reading *reading;
+};
+static LIST_HEAD(, reseal) reseals = LIST_HEAD_INITIALIZER(reseals);
+static size_t n_reseals;
+
+static void reseal_free(struct reseal *reseal)
+{
+	LIST_REMOVE(reseal, entry);
+	n_reseals--;
+	keyring_reading_free(reseal->reading);
+	keyring_clear(&reseal->keyring);
+	free(reseal);
+}
+
+void reseal_free_all(void)
+{
+	for (struct reseal *reseal = LIST_FIRST(&reseals), *next = NULL; reseal; reseal = next) {
+		next = LIST_NEXT(reseal, entry);
+		reseal_free(reseal);
+	}
+}
+
+static void add_version(const struct reseal *reseal, const struct secret *secret,
+			const struct secret_version *version, struct secret_additions *additions)
+{
+	const struct agentd *agentd = reseal->agentd;
+	const struct recipient *own = secret_recipient(version, agentd->config->daemon.machine);
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	struct secret_set *set = NULL;
+
+	if (!own || !agentd->key || secret_unwrap(own->key, agentd->key, &key) < 0)
+		return;
+	set = array_add(additions->versions, additions->n_versions);
+	set->ns = xstrdup(secret->ns);
+	set->name = xstrdup(secret->name);
+	set->version = version->version;
+	set->recipients = keyring_missing(&reseal->keyring, version, &set->n_recipients);
+	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
+}
+
+static void on_keyring(const struct failure *failure, void *userdata)
+{
+	struct reseal *reseal = userdata;
+	const struct secret *secret = bus_call_request(reseal->call);
+	_cleanup_(secret_additions_freep) struct secret_additions *additions =
+		codec_new(&secret_additions_schema);
+
+	if (failure) {
+		bus_call_fail(reseal->call, failure);
+	} else {
+		for (size_t i = 0; i < secret->n_versions; i++)
+			add_version(reseal, secret, &secret->versions[i], additions);
+		bus_call_ok(reseal->call, additions);
+	}
+	reseal_free(reseal);
+}
+
+void reseal_serve(struct bus_call *call, void *request, void *userdata)
+{
+	const struct agentd *agentd = userdata;
+	const struct secret *secret = request;
+	struct reseal *reseal = NULL;
+
+	if (secret->n_versions > SECRET_VERSIONS_MAX) {
+		bus_call_failf(call, FAILURE_TOO_LARGE, NULL,
+			       "cannot seal secret %s/%s: it has more than %d versions", secret->ns,
+			       secret->name, SECRET_VERSIONS_MAX);
+		return;
+	}
+	if (n_reseals >= RESEALS_MAX) {
+		bus_call_failf(call, FAILURE_REFUSED, "repeat the command",
+			       "cannot seal secret %s/%s: %d other secrets are being sealed",
+			       secret->ns, secret->name, RESEALS_MAX);
+		return;
+	}
+	reseal = xcalloc(1, sizeof(*reseal));
+	reseal->agentd = agentd;
+	reseal->call = call;
+	LIST_INSERT_HEAD(&reseals, reseal, entry);
+	n_reseals++;
+	reseal->reading = keyring_read(agentd->daemon->bus, KEYRING_MACHINES, &reseal->keyring,
+				       on_keyring, reseal);
+}

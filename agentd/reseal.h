@@ -1,0 +1,12 @@
+/* Declares agentd.reseal, which seals secrets to machines that joined after they were stored. */
+#ifndef PLOYZ_AGENTD_RESEAL_H
+#define PLOYZ_AGENTD_RESEAL_H
+
+#include "lib/ployz.h"
+
+/* Serves agentd.reseal; `userdata` is the struct agentd. */
+void reseal_serve(struct bus_call *call, void *request, void *userdata);
+/* Drops the requests that have not been answered. */
+void reseal_free_all(void);
+
+#endif

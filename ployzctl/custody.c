@@ -1,0 +1,136 @@
+/* Reads the cluster's keyring, and has stored secrets sealed to every member. */
+#include "ployzctl/custody.h"
+
+#include "ployzctl/backup.h"
+
+struct awaited_keyring {
+	bool done;
+	struct failure *failure;
+};
+
+static void on_keyring(const struct failure *failure, void *userdata)
+{
+	struct awaited_keyring *awaited = userdata;
+
+	awaited->done = true;
+	if (failure)
+		failure_copy(awaited->failure, failure);
+}
+
+int custody_read(struct ployzctl *ctl, enum keyring_part part, struct keyring *ret,
+		 struct failure *failure)
+{
+	struct awaited_keyring awaited = { .failure = failure };
+	struct keyring_reading *reading = keyring_read(ctl->bus, part, ret, on_keyring, &awaited);
+
+	while (!awaited.done && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
+		;
+	keyring_reading_free(reading);
+	if (!awaited.done)
+		return -EINTR;
+	return failure_is_set(failure) ? -EREMOTEIO : 0;
+}
+
+/* --- sealing */
+
+/* Returns 1 if the version is sealed to every member, 0 if this operator cannot decrypt it, or a
+ * negative errno. */
+static int seal_with_own_key(struct ployzctl *ctl, const struct keyring *keyring,
+			     const struct secret *secret, const struct secret_version *version,
+			     struct failure *failure)
+{
+	_cleanup_(secret_set_freep) struct secret_set *set = codec_new(&secret_set_schema);
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	int r = 0;
+
+	set->recipients = keyring_missing(keyring, version, &set->n_recipients);
+	if (set->n_recipients && !version_open(version, ctl->context.key, &key))
+		return 0;
+	set->ns = xstrdup(secret->ns);
+	set->name = xstrdup(secret->name);
+	set->version = version->version;
+	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
+	if (set->n_recipients)
+		r = await_answer(ctl, SUBJECT_SECRET_SET, set, CHANGE_USEC, NULL, failure);
+	return r < 0 ? r : 1;
+}
+
+/* The operator's own key is tried first, because that works with daemons of every version, and also
+ * if an agentd's key was replaced. It is refused without a scope for the namespace. */
+int custody_seal(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
+		 struct failure *failure)
+{
+	for (size_t i = secret->n_versions; i-- > 0;) {
+		const struct secret_version *version = &secret->versions[i];
+		const struct secret_seal request = { secret->ns, secret->name, version->version };
+		_cleanup_(strv_freep) char **holders = keyring_holders(keyring, version);
+		int r = holders ? seal_with_own_key(ctl, keyring, secret, version, failure) : 1;
+
+		if (r == 0 || failure->code == FAILURE_REFUSED) {
+			failure_clear(failure);
+			r = await_answer(ctl, SUBJECT_SECRET_SEAL, &request, SEAL_USEC, NULL,
+					 failure);
+		}
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
+		     const char *name)
+{
+	int code = EXIT_DONE;
+
+	for (struct map_item *i = NULL; (i = map_next(&keyring->secrets, i));) {
+		const struct secret *secret = i->value;
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		int r = 0;
+
+		if ((ns && !streq(ns, secret->ns)) || (name && !streq(name, secret->name)) ||
+		    !keyring_can_share(keyring, secret))
+			continue;
+		r = custody_seal(ctl, keyring, secret, &failure);
+		if (r == -EINTR)
+			return await_report(ctl, &failure);
+		if (r < 0)
+			code = session_report(&failure);
+		else if (ctl->options.json)
+			session_json(&secret_seal_schema,
+				     &(struct secret_seal){ secret->ns, secret->name, 0 });
+		else
+			terminal_line(stdout, "secret %s/%s: sealed to every machine", secret->ns,
+				      secret->name);
+	}
+	return code;
+}
+
+/* --- the summary after a join */
+
+void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
+			   const char *summary)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(problem_list_clear) struct problem_list problems = { 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *seats = quorum_machines(quorum);
+	_cleanup_free_ char *tolerant = quorum_summary(quorum, quorum_size(quorum));
+	size_t losses = quorum_size(quorum) / 2;
+
+	if (custody_read(ctl, KEYRING_ALL, &keyring, &failure) < 0)
+		problem_add(&problems,
+			    "cannot check the keys of the machines: %s; run `ployzctl "
+			    "doctor`",
+			    failure.message ? failure.message : "interrupted");
+	else
+		custody_dependence(&keyring, MAX2(losses, (size_t)1), &problems);
+	if (problems.n_problems && losses && streq(summary, tolerant))
+		terminal_line(to, "the store runs on %s", seats);
+	else
+		terminal_line(to, "%s", summary);
+	for (size_t i = 0; i < problems.n_problems; i++) {
+		_cleanup_free_ char *text = problem_text(&problems.problems[i]);
+
+		terminal_line(to, "%s", text);
+	}
+}
