@@ -128,7 +128,7 @@ action_join() {
 
 # --- upgrade run; the argument is `archive` or `sources`
 
-# The servers are not restarted by the package, and policy-rc.d can prevent the other restarts.
+# The package does not restart a server whose program was replaced, and policy-rc.d can prevent the other restarts.
 outdated_units() {
 	for name in store nats meshd agentd placerd leased routed dnsd; do
 		pid=$(systemctl show --property=MainPID --value "ployz-$name.service")
