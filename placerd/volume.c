@@ -14,6 +14,15 @@ static const struct head_volume *recorded(const struct planning *planning, const
 	return head ? head_volume(head, volume, machine) : NULL;
 }
 
+/* Whether the volume's data is on this machine. Beside a committed volume, the one that a failed
+ * deploy has left on another machine lacks the data. The head lists committed volumes first. */
+static bool has_data(const struct planning *planning, const char *volume, const char *machine)
+{
+	const struct head_volume *record = recorded(planning, volume, machine);
+
+	return record && (!record->uncommitted || recorded(planning, volume, NULL)->uncommitted);
+}
+
 /* Returns the plan's entry for a volume on `machine` (on any machine if that is NULL), or NULL if
  * there is no such entry. */
 static const struct plan_volume *planned(const struct planning *planning, const char *volume,
@@ -51,7 +60,7 @@ char *volume_elsewhere(const struct placing *placing, const char *machine)
 		/* A previously shared volume exists on several machines, any of which is
 		 * eligible. */
 		record = row ? NULL : recorded(planning, volume->name, NULL);
-		if (record && !recorded(planning, volume->name, machine))
+		if (record && !has_data(planning, volume->name, machine))
 			return located(planning, volume->name, record->machine);
 	}
 	return NULL;
@@ -64,7 +73,7 @@ size_t volumes_recorded(const struct placing *placing, const char *machine)
 
 	for (size_t i = 0; i < service->n_mounts; i++)
 		count += service->mounts[i].volume &&
-			 recorded(placing->planning, service->mounts[i].volume, machine);
+			 has_data(placing->planning, service->mounts[i].volume, machine);
 	return count;
 }
 

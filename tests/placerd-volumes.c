@@ -219,6 +219,40 @@ static void recorded_driver(void)
 	end_world(&world);
 }
 
+/* Plans `wanted` after a failed deploy has left a second volume `data` on m1. */
+static void try_uncommitted(const char *machines, const char *wanted, const char *expected,
+			    const char *name)
+{
+	struct world world = { .n_machines = 0 };
+	_cleanup_(manifest_freep) struct manifest *manifest = from_text(&manifest_schema, wanted);
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+	struct plan_input input;
+
+	make_world(&world, machines);
+	commit(&world, NS "{}}", NULL);
+	*array_add(world.head->uncommitted, world.head->n_uncommitted) = (struct head_volume){
+		.name = xstrdup("data"),
+		.machine = xstrdup("m1"),
+		.mode = VOLUME_SHARED,
+		.uncommitted = xstrdup("failed"),
+	};
+	input = input_of(&world, manifest);
+	plan = plan_make(&input);
+	is(plan->n_slots ? plan->slots[0].machine : "refused", expected, name);
+	end_world(&world);
+}
+
+static void uncommitted(void)
+{
+	try_uncommitted("m1; m2; volume data=m2", DB, "m2",
+			"the volume of a failed deploy does not replace the committed one");
+	try_uncommitted("m1; m2 life=draining; volume data=m2", DB, "refused",
+			"even if the machine of the committed one is not available");
+	try_uncommitted("m1; m2; volume data=m2:shared", SHARED(""), "m2",
+			"a shared volume comes back to its committed data");
+	try_uncommitted("m2; m1 life=draining", DB, "refused", "alone, it binds the slot");
+}
+
 /* The example of ployz-manifest(5) can be deployed. */
 static void manual_example(void)
 {
@@ -255,6 +289,7 @@ int main(void)
 	try_rows(rows, ARRAY_SIZE(rows));
 	records();
 	recorded_driver();
+	uncommitted();
 	manual_example();
 	return tap_done();
 }
