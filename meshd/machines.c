@@ -269,10 +269,10 @@ static void on_dismissed(enum stream_outcome outcome, _unused_ uint64_t sequence
 /* The operator is removed first, because a machine that has removed itself cannot write. */
 static void write_removal(struct machine_change *change)
 {
-	const struct operator_record *record =
-		keyring_operator_of(&change->membership.keyring, change->member->id);
+	const struct keyring *keyring = &change->membership.keyring;
+	const struct operator_record *record = keyring_operator_of(keyring, change->member->id);
 
-	if (!record) {
+	if (!record || !keyring_can_spare(keyring, record)) {
 		write_record(change);
 		return;
 	}

@@ -381,15 +381,27 @@ static int check_empty(const struct membership *membership, const struct member 
 	return 0;
 }
 
-/* The next step names a machine that can get an operator. */
+static int refuse_kept_operator(const struct member *member, struct failure *failure)
+{
+	return failure_set(failure, FAILURE_REFUSED,
+			   "run `ployzctl operator grant MACHINE` on it first, or add --force",
+			   "cannot remove machine %s: no other operator has all the scopes of its "
+			   "operator",
+			   member_name(member));
+}
+
+/* The next step names a machine that can get an operator. A lost machine cannot grant its scopes,
+ * so another operator may force the removal; the machine's operator is then kept. */
 static int check_operator(const struct keyring *keyring, const struct member *member,
-			  struct failure *failure)
+			  const struct machine_state *request, struct failure *failure)
 {
 	const struct operator_record *record = keyring_operator_of(keyring, member->id);
 	_cleanup_free_ char *hint = NULL;
 
 	if (!record || keyring_can_spare(keyring, record))
 		return 0;
+	if (request->operator_ && !streq(request->operator_, record->name))
+		return request->force ? 0 : refuse_kept_operator(member, failure);
 	for (struct map_item *i = NULL; !hint && (i = map_next(&keyring->members, i));) {
 		_cleanup_(operator_record_freep) struct operator_record *next =
 			streq(i->key, member->id) ? NULL
@@ -410,7 +422,7 @@ static int check_operator(const struct keyring *keyring, const struct member *me
 /* These conditions apply even with --force: the cluster must keep its store, an operator and at
  * least one other machine. */
 static int check_removal(const struct membership *membership, const struct member *member,
-			 struct failure *failure)
+			 const struct machine_state *request, struct failure *failure)
 {
 	size_t others = 0;
 
@@ -426,7 +438,7 @@ static int check_removal(const struct membership *membership, const struct membe
 				   "cannot remove machine %s: it is the only machine of the "
 				   "cluster",
 				   member_name(member));
-	return check_operator(&membership->keyring, member, failure);
+	return check_operator(&membership->keyring, member, request, failure);
 }
 
 enum step { NOP, SET, EMPTY, REMOVE, REFUSE };
@@ -466,7 +478,7 @@ int member_state(const struct membership *membership, const struct machine_state
 	case SET:
 		break;
 	case REMOVE:
-		r = check_removal(membership, row->member, failure);
+		r = check_removal(membership, row->member, request, failure);
 		if (r >= 0 && !request->force)
 			r = check_empty(membership, row->member, to, failure);
 		break;

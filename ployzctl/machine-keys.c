@@ -27,6 +27,10 @@ static char *operator_note(const struct keyring *keyring, const char *machine)
 	const struct operator_record *removed = keyring_operator_of(keyring, machine);
 	const struct operator_record *used = keyring_operator_on(keyring, machine);
 
+	if (removed && !keyring_can_spare(keyring, removed))
+		return xasprintf("operator %s is kept, because no other operator has all its "
+				 "scopes; its key was generated on that machine",
+				 removed->name);
 	if (used && used != removed)
 		return xasprintf("it still has the key of operator %s, which others use too; run "
 				 "`ployzctl operator rm %s` if you no longer trust that key",

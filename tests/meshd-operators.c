@@ -112,8 +112,28 @@ static void test_removal(size_t i)
 		is(record ? record->name : "none", removals[i].result, removals[i].name);
 }
 
+/* Removes machine a, whose operator root has scopes that operator ada lacks. */
+static bool removes_first(const char *by, bool force)
+{
+	static const char *const entries[KEYRING_ROWS] = { TWO_MACHINES,
+							   OPERATOR("ada", 3, "'cluster':true") };
+	_cleanup_(membership_clear) struct membership membership = { .members = NULL };
+	_cleanup_(member_freep) struct member *removed = NULL;
+	_cleanup_free_ char *machine = xstrdup("a");
+	_cleanup_free_ char *name = xstrdup(by);
+	const struct machine_state request = {
+		.machine = machine, .life_cycle = MACHINE_REMOVED, .force = force, .operator_ = name
+	};
+
+	entries_each(entries, take_into_membership, &membership);
+	return member_state(&membership, &request, &removed, NULL) == 0;
+}
+
 int main(void)
 {
+	ok(removes_first("ada", true), "an operator with fewer scopes can remove a lost machine");
+	ok(!removes_first("ada", false), "only with --force");
+	ok(!removes_first("root", true), "the machine's own operator must grant its scopes first");
 	for (size_t i = 0; i < ARRAY_SIZE(invites); i++)
 		test_invite(i);
 	for (size_t i = 0; i < ARRAY_SIZE(removals); i++)
