@@ -99,21 +99,21 @@ static void refuse_unsigned(struct guard *guard, struct bus_call *call)
 
 static int check(struct checking *c, const struct operator_record *record, struct failure *failure)
 {
-	_cleanup_free_ char *grant = NULL;
+	/* The machine's own operator needs a grant if it has no record, or has a new key. */
+	_cleanup_free_ char *grant =
+		streq(c->operator_, c->guard->machine) ? xasprintf(GRANT_HINT, c->operator_) : NULL;
 
-	if ((!record || !record->key) && streq(c->operator_, c->guard->machine)) {
-		grant = xasprintf(GRANT_HINT, c->operator_);
+	if ((!record || !record->key) && grant)
 		return failure_set(failure, FAILURE_REFUSED, grant,
 				   "cannot authorise request %s: machine %s has no operator",
 				   verb_of(c->call), c->operator_);
-	}
 	if (!record || !record->key)
 		return failure_set(failure, FAILURE_REFUSED,
 				   "run `ployzctl operator ls` to list the operators",
 				   "cannot authorise request %s: operator %s does not exist",
 				   verb_of(c->call), c->operator_);
 	if (!signature_valid(record->key, c->text, c->signature))
-		return failure_set(failure, FAILURE_REFUSED, UNSIGNED_HINT,
+		return failure_set(failure, FAILURE_REFUSED, grant ? grant : UNSIGNED_HINT,
 				   "cannot authorise request %s: the signature does not match the "
 				   "key of operator %s",
 				   verb_of(c->call), c->operator_);

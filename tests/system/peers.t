@@ -111,6 +111,8 @@ manifest shop 2 3
 rekey m3
 within 60 all_answer
 must 'also to one that the secret is not sealed to' ployzctl --context "$work/bob@m1" deploy -f "$work/app.yaml"
+run on m3 region set eu compute
+like "$err" 'does not match the key of operator m3; run .ployzctl operator grant m3.' 'root with a new key is told what to do'
 rekey m2
 within 60 all_answer
 context_of bob m2
