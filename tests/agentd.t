@@ -468,8 +468,11 @@ ask remove "$(ref "$ns.removed.-1.$deploy")"
 ok 'removed, it ends' within 30 none_left
 like "$(ask run "$(sleeps removed)" && echo "$out")" 'REFUSED.*its deploy has removed it' 'and does not run again'
 ask run "$(sleeps early)"
-# agentd lists a command before the engine has created its container; the address exists only afterwards.
-within 20 address_of_run early
+# agentd lists a command before the engine has created its container.
+has_container() {
+	[ -n "$(fact "$ns.$1.-1.$deploy" container)" ]
+}
+ok 'its fact names its container' within 30 has_container early
 end_pid "$renew_pid"
 kill -9 "$agentd_pid"
 within 30 gone "$agentd_pid"
