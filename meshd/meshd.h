@@ -262,6 +262,8 @@ int operator_key_make(const char *credentials, const char *state, const char *na
 /* Like operator_key_make(), for a machine that has joined. The operator is named after the
  * machine's id, and has no record until the invite or another operator grants one. */
 int operator_key_make_joined(const char *credentials, const char *machine);
+/* Whether the credentials have the key of the operator `name`. */
+bool operator_key_is_named(const char *credentials, const char *name);
 /* Gives a machine that has been admitted a key of its own if operator.conf names another operator,
  * such as that of an earlier cluster. Returns 0, or a negative errno with `failure` set. */
 int operator_key_renew(const char *credentials, const char *machine, struct failure *failure);

@@ -91,6 +91,14 @@ int operator_key_make_joined(const char *credentials, const char *machine)
 	return key_open(path, machine, &key);
 }
 
+bool operator_key_is_named(const char *credentials, const char *name)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" USER_OPERATOR ".conf", credentials);
+	_cleanup_(key_clear) struct operator_key key = { NULL, NULL };
+
+	return config_read(rows, &key, path, true, NULL) >= 0 && streq(key.name, name);
+}
+
 /* The earlier lines stay, because they may be the only copy of a key; the last ones take effect. */
 int operator_key_renew(const char *credentials, const char *machine, struct failure *failure)
 {

@@ -126,7 +126,8 @@ static int render(const struct meshd_config *config, const struct identity *iden
 	return r < 0 ? r : render_local(config, identity, listen, mesh);
 }
 
-/* A machine that is in no cluster yet gets no key, because `init` chooses the operator's name. */
+/* A machine that is in no cluster yet gets no key, because `init` chooses the operator's name.
+ * On a machine that has joined, `init` must not make the machine's key a first operator. */
 static int make_operator(const struct meshd_config *config, const struct identity *identity)
 {
 	const struct daemon_config *daemon = &config->daemon;
@@ -136,7 +137,8 @@ static int make_operator(const struct meshd_config *config, const struct identit
 
 	if (r < 0)
 		log_failure(&failure);
-	else if (config->init)
+	else if (config->init && !(peers && peers->n_peers &&
+				   operator_key_is_named(daemon->credentials, identity->machine)))
 		r = operator_key_make(daemon->credentials, daemon->state, config->operator_);
 	else if (peers && peers->n_peers)
 		r = operator_key_make_joined(daemon->credentials, identity->machine);

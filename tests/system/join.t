@@ -181,6 +181,10 @@ is "$(scopes_of 2)" '"namespaces":["*"],"system":true,"cluster":true' "a machine
 machine_new 7
 arrives 7 "$(first machine invite --keep-store --no-operator 2>"$work/invite.err")"
 is "$(scopes_of 7)" '' 'with --no-operator it gets none'
+cluster=$(sed -n 's/.*"cluster":"\([^"]*\)".*/\1/p' "$work/7/lib/meshd/store.json")
+run at 7 meshd --config "$work/7/ployz.conf" --prepare --init "$cluster"
+exits 0 'init is repeated on that machine'
+ok 'and does not prepare a first operator' test ! -e "$work/7/lib/meshd/operator.json"
 first operator add carol --cluster --namespaces shop --file "$work/carol.conf" >"$work/added"
 machine_new 8
 mkdir -p "$work/8/etc/credentials"
