@@ -317,24 +317,36 @@ static char *cannot(int to, const struct member *member)
 			 to == MACHINE_STANDBY ? " in reserve" : "");
 }
 
-static const char *volume_on(const struct head *head, const char *machine)
+/* Names every volume, because the next step is --force. */
+static int check_volumes(const struct membership *membership, const char *machine, const char *what,
+			 struct failure *failure)
 {
+	_cleanup_(strbuf_clear) struct strbuf list = STRBUF_INIT;
 	const struct head_volume *volume;
+	size_t count = 0;
 
-	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
-		if (streq(volume->machine, machine))
-			return volume->name;
-	return NULL;
+	for (size_t i = 0; i < membership->n_heads; i++) {
+		const struct head_row *row = &membership->heads[i];
+
+		for (size_t j = 0; row->head && (volume = head_volume_at(row->head, j)); j++)
+			if (streq(volume->machine, machine))
+				strbuf_printf(&list, "%svolume %s of namespace %s",
+					      count++ ? ", " : "", volume->name, row->ns);
+	}
+	if (!count)
+		return 0;
+	return failure_set(failure, FAILURE_REFUSED,
+			   count == 1 ? "use --force if you accept losing the volume's data"
+				      : "use --force if you accept losing the volumes' data",
+			   "%s: it has %s", what, list.text);
 }
 
 /* Describes how a namespace uses the machine or may still use it; returns NULL if it does not.
  * *ret_hint receives the next step. The caller owns both strings. */
-static char *find_use(const struct head_row *row, const char *machine, bool removal,
-		      char **ret_hint)
+static char *find_use(const struct head_row *row, const char *machine, char **ret_hint)
 {
 	const struct head *head = row->head;
 	size_t instances = head ? head_instances_on(head, machine) : 0;
-	const char *volume = head && removal ? volume_on(head, machine) : NULL;
 
 	if (!head) {
 		*ret_hint = xstrdup("check that all machines run the same version");
@@ -352,10 +364,7 @@ static char *find_use(const struct head_row *row, const char *machine, bool remo
 		return xasprintf("it has %zu instance%s of namespace %s", instances,
 				 instances == 1 ? "" : "s", row->ns);
 	}
-	if (!volume)
-		return NULL;
-	*ret_hint = xstrdup("use --force if you accept losing the volume's data");
-	return xasprintf("it has volume %s of namespace %s", volume, row->ns);
+	return NULL;
 }
 
 /* A deploy that began before the drain is visible in the log as open, and later deploys do not
@@ -372,13 +381,12 @@ static int check_empty(const struct membership *membership, const struct member 
 				   "%s: it is active, and deploys may use it", what);
 	for (size_t i = 0; i < membership->n_heads; i++) {
 		_cleanup_free_ char *hint = NULL;
-		_cleanup_free_ char *use =
-			find_use(&membership->heads[i], member->id, to == MACHINE_REMOVED, &hint);
+		_cleanup_free_ char *use = find_use(&membership->heads[i], member->id, &hint);
 
 		if (use)
 			return failure_set(failure, FAILURE_REFUSED, hint, "%s: %s", what, use);
 	}
-	return 0;
+	return to == MACHINE_REMOVED ? check_volumes(membership, member->id, what, failure) : 0;
 }
 
 static int refuse_kept_operator(const struct member *member, struct failure *failure)

@@ -221,6 +221,7 @@ void volumes_check(struct planning *planning)
 {
 	const struct manifest *manifest = planning->input->manifest;
 	const struct manifest *before = planning->input->before;
+	const struct head *head = planning->input->head;
 
 	for (size_t i = 0; i < manifest->n_volumes; i++) {
 		check_driver(planning, &manifest->volumes[i]);
@@ -237,4 +238,11 @@ void volumes_check(struct planning *planning)
 				  "machine %s",
 				  name, record->machine);
 	}
+	for (size_t i = 0; head && i < head->n_uncommitted; i++)
+		if (!manifest_volume(manifest, head->uncommitted[i].name))
+			plan_warn(planning,
+				  "volume %s of deploy %s, which has not committed, is not in the "
+				  "manifest: its data stays on machine %s",
+				  head->uncommitted[i].name, head->uncommitted[i].uncommitted,
+				  head->uncommitted[i].machine);
 }

@@ -135,6 +135,11 @@ static const struct {
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
 	  "cannot remove machine gamma: it has volume db of namespace more; use --force if you "
 	  "accept losing the volume's data" },
+	{ "gamma", MACHINE_REMOVED, false,
+	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1},"
+	  "{'name':'logs','machine':'mc','generation':1}]}",
+	  "cannot remove machine gamma: it has volume db of namespace more, volume logs of "
+	  "namespace more; use --force if you accept losing the volumes' data" },
 	{ "gamma", MACHINE_STANDBY, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
 	  "{'id':'mc','name':'gamma','region':'us','life_cycle':'standby','operator':'ada','why':"

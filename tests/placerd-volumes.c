@@ -238,7 +238,11 @@ static void try_uncommitted(const char *machines, const char *wanted, const char
 	};
 	input = input_of(&world, manifest);
 	plan = plan_make(&input);
-	is(plan->n_slots ? plan->slots[0].machine : "refused", expected, name);
+	is(plan->n_slots      ? plan->slots[0].machine
+	   : plan->n_refusals ? "refused"
+	   : plan->warnings   ? plan->warnings[0]
+			      : "",
+	   expected, name);
 	end_world(&world);
 }
 
@@ -251,6 +255,10 @@ static void uncommitted(void)
 	try_uncommitted("m1; m2; volume data=m2:shared", SHARED(""), "m2",
 			"a shared volume comes back to its committed data");
 	try_uncommitted("m2; m1 life=draining", DB, "refused", "alone, it binds the slot");
+	try_uncommitted("m1", NS "{}}",
+			"volume data of deploy failed, which has not committed, is not in the "
+			"manifest: its data stays on machine m1",
+			"a plan without it names it");
 }
 
 /* The example of ployz-manifest(5) can be deployed. */
