@@ -336,7 +336,8 @@ static int require_store(struct choice *choice)
 		return 0;
 	return refuse(
 		choice, FAILURE_NO_QUORUM,
-		"start the machines that run the store; if they are lost, run `ployzctl recover`",
+		"if a machine has just failed, repeat the command in 15 s; otherwise start the "
+		"machines that run the store, and if most of them are lost, run `ployzctl recover`",
 		"machine %s cannot use the store", choice->self->name);
 }
 
