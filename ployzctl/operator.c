@@ -52,9 +52,12 @@ static const struct config_row add_rows[] = {
 static int write_context(struct operator_task *task)
 {
 	const struct context *own = &task->ctl->context;
+	_cleanup_free_ char *network =
+		own->network ? xasprintf("network = %s\n", own->network) : NULL;
 	_cleanup_(signature_key_freep) char *text = xasprintf(
-		"bus = %s\nmachine = %s\nuser = %s\npassword = %s\noperator = %s\nsigning-key = "
+		"%sbus = %s\nmachine = %s\nuser = %s\npassword = %s\noperator = %s\nsigning-key = "
 		"%s\n",
+		context_value(network),
 		task->ctl->options.bus ? task->ctl->options.bus
 		: own->bus	       ? own->bus
 				       : SESSION_BUS,

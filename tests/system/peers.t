@@ -81,6 +81,7 @@ lab_store=
 lab_start 1 --engine fake
 first=$(operators m1)
 must 'an operator for one namespace' on m1 operator add bob --namespaces shop --file "$work/bob.conf"
+must 'its context works as it was written' ployzctl --context "$work/bob.conf" ns ls
 must 'and one with the name of a later machine' on m1 operator add m2 --namespaces other --file "$work/m2.conf"
 context_of bob m1
 must 'it stores a secret' store_value "$work/bob@m1" shop/db
