@@ -603,8 +603,8 @@ static void test_loss(void)
 	ok(until(3 + ARRAY_SIZE(many)), "a server that is killed is noticed");
 	is(states, "1-3-", "watchers are told, each once");
 	for (size_t i = 0; i < ARRAY_SIZE(many); i++)
-		failed += many[i].error == -ENOTCONN && many[i].calls == 1;
-	ok(failed == ARRAY_SIZE(many) && first.error == -ENOTCONN && !again.calls,
+		failed += many[i].error == -ECONNRESET && many[i].calls == 1;
+	ok(failed == ARRAY_SIZE(many) && first.error == -ECONNRESET && !again.calls,
 	   "and requests fail at once");
 	ok(bus_publish(bus, "x", NULL, NULL, "", 0) == -ENOTCONN, "nothing can be published");
 	count = 0;
