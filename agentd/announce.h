@@ -4,6 +4,8 @@
 #ifndef PLOYZ_AGENTD_ANNOUNCE_H
 #define PLOYZ_AGENTD_ANNOUNCE_H
 
+#include <sys/queue.h>
+
 #include "lib/waiters.h"
 
 #define ANNOUNCE_ASK_USEC 1000000ull  /* timeout for one `applied` request */
