@@ -359,6 +359,7 @@ struct routed {
 	struct mark reached;		/* table that is in effect in HAProxy */
 	struct mark applied;		/* table that is both in effect and saved */
 	int64_t reload_pid;		/* process that the current reload replaces */
+	uint64_t master_until;		/* CLOCK_BOOTTIME: the master may restart until then */
 	uint64_t reload_until;		/* CLOCK_BOOTTIME: reload deadline, or time of the retry */
 	int64_t reloads;		/* number of reloads that this process requested */
 	char *reload_error;		/* why the last reload failed, or NULL */

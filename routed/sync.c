@@ -11,6 +11,9 @@
 #include <assert.h>
 
 #define RELOAD_POLL_USEC 20000ull
+/* After a reload, the master executes itself again, and refuses connections for up to this long. */
+#define MASTER_RETURN_USEC 5000000ull
+#define MASTER_POLL_USEC 100000ull
 #define RELOAD_RETRY_USEC 30000000ull /* delay after a failed reload */
 
 enum read_command { READ_INFO, READ_BACKENDS, READ_SERVERS, READ_CONNECTIONS, READ_MAP };
@@ -186,6 +189,10 @@ static enum sync_state after_reload_request(struct routed *routed)
 	int error = routed->session_error;
 	_cleanup_free_ char *why = NULL;
 
+	if (error && error != -ECONNRESET && boot_now_usec() < routed->master_until) {
+		routed->reloads--;
+		return wait_in(routed, SYNC_BACKOFF, MASTER_POLL_USEC);
+	}
 	if (error && error != -ECONNRESET)
 		return reload_failed(routed,
 				     xasprintf("cannot reload HAProxy: its master does not answer "
@@ -396,6 +403,7 @@ static enum sync_state after_reload_check(struct routed *routed)
 
 	if (running && routed->actual.pid != routed->reload_pid) {
 		free(steal(routed->reload_error));
+		routed->master_until = boot_now_usec() + MASTER_RETURN_USEC;
 		log_info("HAProxy has reloaded and now runs as process %lld",
 			 (long long)routed->actual.pid);
 		return write_diff(routed);

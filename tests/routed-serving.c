@@ -804,6 +804,11 @@ static const struct {
 	  "ployz-gateway\"]; set server p1/shop1 state maint, del server p1/shop1; ; reload; "
 	  "reloading HAProxy: port 5432 is new | HAProxy has reloaded and now runs as process 2; c "
 	  "1/6/6" },
+	{ "the master refuses connections for a moment after a reload",
+	  SHOP_QUIET
+	  "claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; wait 20; master 111; "
+	  "head shop 3 h.test/; settle; master 0; wait 100; wait 20; status haproxy",
+	  "{\"answers\":true,\"pid\":3,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":2}" },
 	{ "the master of HAProxy 2.6 ends the connection",
 	  SHOP_QUIET "reload waits; master 104; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; "
 		     "settle; log; replace; wait 20; log",
