@@ -117,9 +117,13 @@ static int stop(struct setup *setup, const struct step *step, struct failure *fa
 	return stop_matching(setup, pattern, failure);
 }
 
+/* Stopping the target stops its units in one transaction. A pattern stops them one by one, and a
+ * unit that still runs may start another one again, which cancels that unit's stop job. */
 static int stop_all(struct setup *setup, _unused_ const struct step *step, struct failure *failure)
 {
-	return stop_matching(setup, "ployz[-.]*", failure);
+	int r = systemctl(setup, ARGV("systemctl", "stop", "ployz.target*"), false, failure);
+
+	return r < 0 ? r : stop_matching(setup, "ployz[-.]*", failure);
 }
 
 static int enable(struct setup *setup, const struct step *step, struct failure *failure)
