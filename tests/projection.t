@@ -169,7 +169,7 @@ ok "$FOLLOWERS projections settle while it catches up" within 60 all_settled
 behind=0
 for number in $(seq $FOLLOWERS); do
 	had=$(sed '/^settled/q' "$work/replica$number.log" | grep -c '^entry')
-	[ "$had" -eq 3005 ] || diag "projection $number: $had of 3005"
+	[ "$had" -eq 3005 ] || diag "projection $number: $had of 3005; $(grep -v '^entry' "$work/replica$number.log")"
 	[ "$had" -eq 3005 ] || behind=$((behind + 1))
 done
 is "$behind" 0 'and each has everything when it first does'

@@ -61,7 +61,8 @@ int main(int argc, char **argv)
 	_cleanup_(sd_event_source_disable_unrefp) sd_event_source *iteration = NULL;
 	struct failure failure = FAILURE_INIT;
 	int r;
-	struct bus_options options = { .name = "follow" };
+	/* Unlike a daemon, it connects only once, and a busy server may answer late. */
+	struct bus_options options = { .name = "follow", .connect_usec = 30 * 1000000ull };
 	struct projection_options of = { .intent = (const char *const[]){ INTENT_ALL, NULL },
 					 .facts = (const char *const[]){ FACTS_ALL, NULL } };
 
