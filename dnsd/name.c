@@ -95,20 +95,19 @@ static void parse_zone(const struct labels *labels, size_t count, struct name *r
 /* Parses a name in the reverse zone of a /24, such as `2.1.0.10.in-addr.arpa`. */
 static bool parse_reverse(const struct labels *labels, size_t total, struct name *ret)
 {
-	const char(*last)[64];
+	size_t count = labels->count;
 	int64_t octets[4] = { 0 };
 
 	if (total < 5)
 		return false;
-	last = &labels->text[labels->count - 1];
-	if (!streq(last[0], "arpa") || !streq(last[-1], "in-addr"))
+	if (!streq(labels->text[count - 1], "arpa") || !streq(labels->text[count - 2], "in-addr"))
 		return false;
-	for (int i = 0; i < 3; i++)
-		if (!number_of(last[-2 - i], 255, &octets[i]))
+	for (size_t i = 0; i < 3; i++)
+		if (!number_of(labels->text[count - 3 - i], 255, &octets[i]))
 			return false;
 	if (total == 5)
 		ret->kind = NAME_REVERSE_ZONE;
-	else if (total == 6 && number_of(last[-5], 255, &octets[3]))
+	else if (total == 6 && number_of(labels->text[count - 6], 255, &octets[3]))
 		ret->kind = NAME_REVERSE;
 	else
 		ret->kind = NAME_REVERSE_INVALID;
