@@ -156,6 +156,11 @@ void names_learn(const char *id, const char *name)
 	map_put(&reading.names, id, member->name);
 }
 
+const char *names_id(const char *name)
+{
+	return names_find(&reading.names, name);
+}
+
 void names_show(bool show)
 {
 	terminal_words(show ? &reading.names : NULL);

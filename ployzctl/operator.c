@@ -74,6 +74,23 @@ static int write_context(struct operator_task *task)
 			      strerror(-r));
 }
 
+/* `operator ls` shows a machine's operator under the machine's name, so the user may have meant
+ * that one. */
+static void warn_of_machine(const char *name)
+{
+	const char *machine = names_id(name);
+
+	if (!machine || streq(machine, name))
+		return;
+	fflush(stdout);
+	names_show(false);
+	terminal_line(
+		stderr,
+		"warning: operator %s is new, and the operator of machine %s is unchanged; to "
+		"change that one, repeat the command with the name %s",
+		name, name, machine);
+}
+
 static void on_added(const struct failure *failure, void *answer, void *userdata)
 {
 	struct operator_task *task = userdata;
@@ -99,6 +116,8 @@ static void on_added(const struct failure *failure, void *answer, void *userdata
 	if (task->private_key && !task->ctl->options.json)
 		printf("  context  %s (contains the private key; share only with %s)\n", task->path,
 		       record->name);
+	if (task->private_key)
+		warn_of_machine(record->name);
 	session_end(task->ctl, EXIT_DONE);
 }
 

@@ -184,6 +184,8 @@ void session_close(struct ployzctl *ctl);
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns
  * false only if the member list was read and --machine matches no member. */
 bool names_read(struct ployzctl *ctl);
+/* Returns the id (borrowed) of the machine with this name, or NULL. */
+const char *names_id(const char *name);
 /* Sets whether the output shows machine names instead of ids. */
 void names_show(bool show);
 /* Adds a machine name that names_read did not find; the name is copied. */

@@ -156,9 +156,14 @@ for ns in shop blog late; do
 done
 must 'logs' on m3 logs blog/web
 must 'operator add' on m3 operator add eve --cluster --system --namespaces '*' --file "$work/eve.conf"
+run on m2 operator add m3 --namespaces shop --file "$work/m3.conf"
+like "$err" "the operator of machine m3 is unchanged; .* with the name $m3\$" 'the name of a machine gets a warning'
 run on m3 backup "$work/backup" --to "$(ployzctl backup key "$work/backup.key" 2>"$work/key.err")"
 exits 0 'a backup'
 unlike "$err" 'cannot' 'with every secret'
 is_healthy m3 'doctor finds no problem'
+must 'the next step of that warning' on m2 operator add "$m3" --namespaces shop
+run on m3 operator rm eve
+like "$code $err" '^6 .*cluster' "narrows the machine's operator"
 
 done_testing
