@@ -64,6 +64,7 @@ static bool upstreams_fail(const struct forward *forward)
 	return failed;
 }
 
+/* The projection becomes fresh shortly before it settles, and reports no problem in between. */
 static void check(struct problem_list *list, void *userdata)
 {
 	const struct dnsd *dnsd = userdata;
@@ -73,6 +74,8 @@ static void check(struct problem_list *list, void *userdata)
 	else if (dnsd->loaded && !dnsd->bridge)
 		problem_add(list, "containers cannot resolve names: this machine has no subnet; "
 				  "waiting for its member record");
+	else if (!dnsd->bridge && dnsd->projection && !projection_stale_since(dnsd->projection))
+		problem_add(list, "containers cannot resolve names: the zone is not loaded yet");
 	if (upstreams_fail(dnsd->forward))
 		problem_raise(list,
 			      "containers cannot resolve names outside ployz.internal: no upstream "

@@ -672,6 +672,8 @@ static const struct {
 	  SHOP "bound; sockets; member 8; settle 1 3 1; bound; status listening; sockets",
 	  LOADED "127.0.0.1:5353 10.101.7.1:53 before it exists; ++-; 10.101.8.1:53 before it "
 		 "exists; [\"127.0.0.1:5353\",\"10.101.8.1:53\"]; +-+" },
+	{ "a view that is fresh before it has settled is no resolver yet", "fresh; status problems",
+	  "[\"containers cannot resolve names: the zone is not loaded yet\"]" },
 	{ "it is tried again every 5 s",
 	  "refuse 10.101.7.1:53 98; member 7; settle 1 1 0; log; status problems; wait 4999; "
 	  "allow; refuse 10.101.7.1:53 99; wait 1; log; wait 5000; log; allow; wait 5000; log; "
