@@ -14,7 +14,9 @@
 #include <spawn.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -24,7 +26,7 @@
 #define PEERS 200
 #define TURNS 21
 #define SOCKET "/run/wireguard/" DEVICE ".sock"
-#define WAIT_MS 5000
+#define WAIT_MS 30000
 
 static const char *unavailable; /* why there is no device */
 static pid_t program;		/* wireguard-go; 0: the kernel has the device */
@@ -38,6 +40,17 @@ static void end_program(void)
 {
 	if (program > 0)
 		kill(program, SIGTERM);
+}
+
+/* The socket's file exists before wireguard-go listens on it. */
+static bool program_listens(void)
+{
+	const struct sockaddr_un address = { .sun_family = AF_UNIX, .sun_path = SOCKET };
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	bool listens = connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+
+	close(fd);
+	return listens;
 }
 
 static bool start_program(void)
@@ -56,7 +69,7 @@ static bool start_program(void)
 	}
 	atexit(end_program);
 	for (int ms = 0; ms < WAIT_MS; ms += 10) {
-		if (access(SOCKET, F_OK) == 0)
+		if (program_listens())
 			return true;
 		if (waitpid(program, NULL, WNOHANG) != 0)
 			break;
