@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #define HOST_FIRST 2u /* .1 is the bridge */
 #define HOST_LAST 254u

@@ -219,7 +219,7 @@ void engine_cancel(struct engine_request *request);
 /* Sends a request without a callback; a failure is only logged. */
 void engine_ask_detached(struct engine *engine, const char *method, const char *path,
 			 uint64_t usec);
-/* Sends a request with a streamed answer (see lib/http.h); `done` is called under the same rules as
+/* Sends a request with a streamed answer (see lib/base/http.h); `done` is called under the same rules as
  * `fn` in engine_ask. */
 void engine_stream(struct engine *engine, const char *method, const char *path, const json_t *body,
 		   http_body_fn on_body, http_done_fn done, void *userdata,

@@ -3,7 +3,7 @@
  * container. */
 #include "agentd/agentd.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #define LABEL "ployz."
 #define NEVER "0001-"	     /* the start time of a container that was never started */

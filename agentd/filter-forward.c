@@ -6,7 +6,7 @@
  * Docker reserves for user rules. Without that chain they go into FORWARD, whose policy may be
  * DROP. The tables of filter-rules.c have already enforced isolation at that point. */
 #include "agentd/agentd.h"
-#include "lib/nftables.h"
+#include "lib/base/nftables.h"
 
 #define TABLE "ip filter"
 

@@ -1,7 +1,7 @@
 /* Filter model: collects the input for the packet filter's tables: local instances and pre_deploy
  * commands, other machines' containers, the committed heads, and the configuration. */
 #include "agentd/agentd.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #define RESOLVER_PORT 53
 

@@ -1,8 +1,8 @@
 /* Filter: keeps the packet filter's tables in the kernel consistent with the store and with this
  * machine's containers. The tables remain when agentd exits. */
 #include "agentd/agentd.h"
-#include "lib/address.h"
-#include "lib/nftables.h"
+#include "lib/base/address.h"
+#include "lib/base/nftables.h"
 
 #include <stdio.h>
 #include <unistd.h>

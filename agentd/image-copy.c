@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "agentd/agentd.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #define RECEIVE_BYTES (64u * 1024)
 #define RECEIVE_TURNS 4 /* reads per loop iteration */

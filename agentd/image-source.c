@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "agentd/agentd.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #define SEND_BYTES (256u * 1024) /* bytes sent per loop iteration */
 #define LINE_BYTES 128		 /* maximum length of a request line */

@@ -5,7 +5,7 @@
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 char *network_bridge_address(const char *subnet)
 {

@@ -2,7 +2,7 @@
  * instances of other namespaces. */
 #include "agentd/agentd.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 static bool shares(char *const *a, char *const *b, const char **ret)
 {

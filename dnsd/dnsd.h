@@ -16,7 +16,7 @@
 #include "lib/health.h"
 #include "lib/ployz.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "lib/view.h"
 #include "lib/waiters.h"
 

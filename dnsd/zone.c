@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 static size_t bucket_of(uint32_t address)
 {

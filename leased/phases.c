@@ -6,7 +6,7 @@
 
 #include <errno.h>
 
-#include "lib/log.h"
+#include "lib/base/log.h"
 
 #define ROW(name) #name, phase_##name##_start, phase_##name##_poll
 /* clang-format off */

@@ -1,7 +1,7 @@
 /* Maps a bucket and its keys to a stream and its subjects (NATS ADR-8). */
 #include "lib/bucket.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 char *bucket_stream(const char *bucket)
 {

@@ -2,7 +2,7 @@
 #include <errno.h>
 
 #include "lib/bus-private.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 struct ask {
 	enum subject_id subject;

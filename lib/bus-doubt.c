@@ -7,7 +7,7 @@
 #include "lib/model/registry.h"
 #include "lib/model/secret.h"
 #include "lib/scope.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 /* These requests need a signature, but losing their answer leaves no change in doubt. */
 static bool is_repeatable(enum subject_id subject)

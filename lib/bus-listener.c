@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "lib/bus-private.h"
-#include "lib/file.h"
-#include "lib/log.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
 
 #define RESERVED_PORTS 1024 /* only privileged programs can listen on lower ports */
 #define LISTENING 0x0A

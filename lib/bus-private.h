@@ -6,7 +6,7 @@
 #include <sys/types.h>
 
 #include "lib/bus.h"
-#include "lib/loop.h"
+#include "lib/base/loop.h"
 
 struct bus_watcher {
 	bus_state_fn fn;

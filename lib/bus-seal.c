@@ -3,8 +3,8 @@
 #include <sodium.h>
 
 #include "lib/bus-private.h"
-#include "lib/map.h"
-#include "lib/str.h"
+#include "lib/base/map.h"
+#include "lib/base/str.h"
 
 #define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "lib/bus-private.h"
-#include "lib/log.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
 
 #define SERVICES_ALL "$SRV.>"
 #define STATUS_VERB "status"

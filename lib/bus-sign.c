@@ -5,9 +5,9 @@
 #include <errno.h>
 
 #include "lib/bus-private.h"
-#include "lib/map.h"
+#include "lib/base/map.h"
 #include "lib/signature.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 struct signer {
 	char *operator_, *key;

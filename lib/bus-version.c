@@ -13,10 +13,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "lib/bus-private.h"
-#include "lib/file.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/str.h"
 
 #define NATS_PORT 4222
 #define OLDEST_MAJOR 2

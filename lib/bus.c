@@ -10,8 +10,8 @@
 
 #include "lib/bus-private.h"
 #include "lib/handoff.h"
-#include "lib/log.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
 
 #define CONNECT_USEC 2000000ull
 #define RESEND_USEC 1500000ull /* resend interval of an idempotent request */

@@ -2,8 +2,8 @@
 #include "lib/cas.h"
 
 #include "lib/bucket.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 #include "lib/streams.h"
 
 /* nats-server elects a new leader 4 to 9 s after losing one, and drops reads until then. During

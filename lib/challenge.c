@@ -1,7 +1,7 @@
 /* Issues and rotates challenges, and detects replayed requests (pure). */
 #include "lib/challenge.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define CHALLENGE_BYTES 16
 

@@ -6,7 +6,7 @@
 #ifndef PLOYZ_CHALLENGE_H
 #define PLOYZ_CHALLENGE_H
 
-#include "lib/map.h"
+#include "lib/base/map.h"
 
 #define CHALLENGE_TERM_USEC (60 * 1000000ull) /* challenge rotation interval */
 /* Number of requests after which a challenge is replaced; this bounds the memory used to detect

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "lib/bus-private.h"
-#include "lib/file.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/str.h"
 
 /* A disk is full, or nearly full, if its free space is below both the byte limit and the percentage
  * limit. */

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_CHECK_H
 #define PLOYZ_CHECK_H
 
-#include "lib/config.h"
+#include "lib/base/config.h"
 #include "lib/problem.h"
 #include "lib/projection.h"
 

@@ -2,7 +2,7 @@
 #include "lib/codec.h"
 
 #include "lib/codec-private.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 json_t *json_utf8(const char *s)
 {

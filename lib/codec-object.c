@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "lib/codec-private.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 const char *pairs_get(const struct pairs *pairs, const char *key)
 {

@@ -6,7 +6,7 @@
 #include <math.h>
 
 #include "lib/codec-private.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 struct codec_decoder {
 	enum codec_mode mode;

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "lib/failure.h"
+#include "lib/base/failure.h"
 
 /* The type of a field, with the C type of its member. */
 enum codec_type {

@@ -8,12 +8,12 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
-#include "lib/file.h"
+#include "lib/base/file.h"
 #include "lib/guard.h"
 #include "lib/health.h"
-#include "lib/log.h"
-#include "lib/str.h"
-#include "lib/terminal.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
+#include "lib/base/terminal.h"
 
 #define CONNECT_EVERY_USEC 100000ull /* interval between attempts to connect to the bus */
 /* Time limit for one connection attempt while the daemon serves without a bus. */

@@ -3,8 +3,8 @@
 #define PLOYZ_DAEMON_H
 
 #include "lib/bus.h"
-#include "lib/config.h"
-#include "lib/loop.h"
+#include "lib/base/config.h"
+#include "lib/base/loop.h"
 
 /* Options common to all daemons; this is the first member of each daemon's configuration struct. */
 struct daemon_config {

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <yaml.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 /* Positions form a tree with the same shape as the value. An index by path would need memory
  * quadratic in the size of the input. */

@@ -6,10 +6,10 @@
 
 #include "lib/bus-private.h"
 #include "lib/challenge.h"
-#include "lib/log.h"
+#include "lib/base/log.h"
 #include "lib/scope.h"
 #include "lib/signature.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/stream.h"
 
 /* Time limit for reading a record. A read from the store and a second read from the local mirror

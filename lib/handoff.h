@@ -5,7 +5,7 @@
 #include <nats/nats.h>
 #include <sys/queue.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 /* Limits on the number and total size of queued messages; above them, nats.c's thread blocks. */
 #define HANDOFF_MAX 16384

@@ -3,8 +3,8 @@
 
 #include <systemd/sd-daemon.h>
 
-#include "lib/log.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
 
 #define POLL_USEC 1000000ull
 #define START_USEC 50000ull /* interval between checks while a starting daemon has problems */

@@ -2,8 +2,8 @@
  * revision last read. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 
 enum write { WRITE_NONE, WRITE_TAKE, WRITE_RENEW, WRITE_RAISE, WRITE_RELEASE };
 

@@ -1,8 +1,8 @@
 /* Reads a keyring from the store, one stream after the other. */
 #include "lib/keyring.h"
 
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 #include "lib/subjects.h"
 
 static const struct {

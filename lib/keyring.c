@@ -2,7 +2,7 @@
 #include "lib/keyring.h"
 
 #include "lib/scope.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/subjects.h"
 
 /* --- the log */

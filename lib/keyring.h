@@ -3,7 +3,7 @@
 #ifndef PLOYZ_KEYRING_H
 #define PLOYZ_KEYRING_H
 
-#include "lib/map.h"
+#include "lib/base/map.h"
 #include "lib/model/machine.h"
 #include "lib/model/operator.h"
 #include "lib/model/secret.h"

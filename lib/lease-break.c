@@ -4,9 +4,9 @@
  * deploy fences the former holder. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
-#include "lib/loop.h"
+#include "lib/base/loop.h"
 #include "lib/model/namespace.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 struct lease_breaking {
 	struct bus *bus;

@@ -4,8 +4,8 @@
  * counting only the time during which the watch is known to be receiving every entry. */
 #include "lib/bucket.h"
 #include "lib/lease.h"
-#include "lib/log.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
 
 struct lease_watch {
 	struct stream_follow *follow;

@@ -4,7 +4,7 @@
 #define PLOYZ_LEASE_H
 
 #include "lib/cas.h"
-#include "lib/map.h"
+#include "lib/base/map.h"
 #include "lib/model/lease.h"
 
 /* A holder stops acting this long before others may take over. */

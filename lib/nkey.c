@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <sodium.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 _Static_assert(NKEY_BYTES == crypto_sign_SEEDBYTES,
 	       "seeds and public keys must have the same length");

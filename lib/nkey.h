@@ -5,7 +5,7 @@
 #ifndef PLOYZ_NKEY_H
 #define PLOYZ_NKEY_H
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 #define NKEY_BYTES 32	    /* size of a public key and of a seed */
 #define NKEY_LENGTH 56	    /* length of an encoded public key: `U…` */

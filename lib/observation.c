@@ -1,10 +1,10 @@
 /* Tracks which machines are unreachable, based on meshd's reports. */
 #include "lib/observation.h"
 
-#include "lib/clock.h"
-#include "lib/log.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 
 /* Interval between checks against the store while a machine is in OBSERVED_RETURNED. The link to
  * the store may have been down too, and the projection's own retries back off. */

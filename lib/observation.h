@@ -4,7 +4,7 @@
 #ifndef PLOYZ_OBSERVATION_H
 #define PLOYZ_OBSERVATION_H
 
-#include "lib/map.h"
+#include "lib/base/map.h"
 #include "lib/model/mesh.h"
 #include "lib/projection.h"
 

@@ -1,7 +1,7 @@
 /* Maintains a list of problems and formats it for the wire and for STATUS= (pure). */
 #include "lib/problem.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define SEPARATOR "; "
 #define STATUS_MAX_BYTES 2000 /* systemd drops notifications larger than 4 KiB */

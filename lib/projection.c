@@ -3,10 +3,10 @@
  * either the old view or the new one. */
 #include "lib/projection.h"
 
-#include "lib/log.h"
-#include "lib/loop.h"
-#include "lib/map.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/loop.h"
+#include "lib/base/map.h"
+#include "lib/base/str.h"
 #include "lib/streams.h"
 #include "lib/subjects.h"
 

@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "lib/model/privileges.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 /* Operators may not send a request that has no row. */
 static const struct scope_row rows[SUBJECT_COUNT] = {

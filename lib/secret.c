@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <sodium.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define TAG_BYTES crypto_aead_xchacha20poly1305_ietf_ABYTES

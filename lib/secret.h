@@ -6,7 +6,7 @@
 #ifndef PLOYZ_SECRET_H
 #define PLOYZ_SECRET_H
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 #define SECRET_VALUE_MAX (64 * 1024) /* maximum size of a value, in bytes */
 #define SECRET_KEY_BYTES 32

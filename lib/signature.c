@@ -3,7 +3,7 @@
 
 #include <sodium.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 _Static_assert(SIGNATURE_KEY_LENGTH == 2 * crypto_sign_SEEDBYTES,
 	       "public and private keys must have the same length");

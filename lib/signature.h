@@ -3,7 +3,7 @@
 #ifndef PLOYZ_SIGNATURE_H
 #define PLOYZ_SIGNATURE_H
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 #define SIGNATURE_KEY_LENGTH 64 /* length of a public or private key in hex digits */
 

@@ -2,7 +2,7 @@
  * (pure). */
 #include <errno.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/stream-private.h"
 #include "lib/streams.h"
 

@@ -7,9 +7,9 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "lib/log.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 #include "lib/stream-private.h"
 
 #define HEARTBEAT_USEC 5000000ull

@@ -1,7 +1,7 @@
 /* Queries the health of the servers that hold the streams, and interprets their errors. */
 #include <errno.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/stream-private.h"
 #include "lib/stream.h"
 

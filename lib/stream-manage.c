@@ -1,5 +1,5 @@
 /* Creates, updates and deletes streams. */
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/stream-private.h"
 
 #define MANAGE_USEC 10000000ull /* creating a stream syncs its directory */

@@ -1,7 +1,7 @@
 /* Determines whether a stream in the store is still the one that a reader has seen (pure). */
 #include "lib/stream-seen.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/streams.h"
 
 #define ACCEPT                                                                       \

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "lib/failure.h"
+#include "lib/base/failure.h"
 
 struct stream_seen {
 	char *created;	    /* creation time as the server formats it, or NULL; owned */

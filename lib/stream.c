@@ -6,8 +6,8 @@
 #include <sodium.h>
 #include <stdio.h>
 
-#include "lib/log.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
 #include "lib/stream-private.h"
 
 #define APPEND_USEC 5000000ull

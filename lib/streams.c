@@ -5,7 +5,7 @@
 
 #include "lib/codec.h"
 #include "lib/model/secret.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/subjects.h"
 
 /* The ordered consumers of standard NATS clients request this inactivity threshold, and fail if the

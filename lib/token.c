@@ -7,7 +7,7 @@
 #include "lib/nkey.h"
 #include "lib/secret.h"
 #include "lib/signature.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 /* The character after the prefix is the format version. */
 #define PREFIX "ployz-"

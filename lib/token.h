@@ -4,7 +4,7 @@
 #ifndef PLOYZ_TOKEN_H
 #define PLOYZ_TOKEN_H
 
-#include "lib/failure.h"
+#include "lib/base/failure.h"
 
 #define TOKEN_ENDPOINTS_MAX 8
 #define TOKEN_FINGERPRINT_BYTES 16

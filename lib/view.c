@@ -6,7 +6,7 @@
 #include "lib/model/instance.h"
 #include "lib/model/policy.h"
 #include "lib/model/route.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 struct kind {
 	enum subject_id subject;

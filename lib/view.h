@@ -4,7 +4,7 @@
 #ifndef PLOYZ_VIEW_H
 #define PLOYZ_VIEW_H
 
-#include "lib/map.h"
+#include "lib/base/map.h"
 #include "lib/model/machine.h"
 #include "lib/model/namespace.h"
 #include "lib/model/watermark.h"

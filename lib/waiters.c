@@ -1,7 +1,7 @@
 /* Waiters: a bounded queue of requests that wait until a daemon has reached a watermark. */
 #include "lib/waiters.h"
 
-#include "lib/clock.h"
+#include "lib/base/clock.h"
 
 static void refuse_oldest(struct waiters *waiters)
 {

@@ -1,6 +1,6 @@
 /* Replaces one of meshd's tables in the packet filter. */
 #include "meshd/meshd.h"
-#include "lib/nftables.h"
+#include "lib/base/nftables.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/netfilter.h>

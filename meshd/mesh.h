@@ -8,7 +8,7 @@
 
 #include "lib/ployz.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #define MESH_KEEPALIVE 25 /* seconds; keeps NAT mappings open */
 /* A link MTU of 1500 bytes minus the 80 bytes of overhead of WireGuard over IPv6. */

@@ -1,7 +1,7 @@
 /* Checks whether a machine's gateway listens on a port. */
 #include "placerd/placerd.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 bool gateway_has_port(const struct probe *probe, int64_t port, const char *address)
 {

@@ -1,7 +1,7 @@
 /* Filter (pure): decides whether a machine is eligible for a service, and explains why not. */
 #include "placerd/placerd.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
 

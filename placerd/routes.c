@@ -1,7 +1,7 @@
 /* Routes (pure): refuses conflicting routes and lists the changes to the committed routes. */
 #include "placerd/placerd.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 static void add_listens(struct planning *planning, const struct head *head)
 {

@@ -8,7 +8,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 /* Size limit for table.json; larger than any table that the streams can produce. */
 #define SAVED_MAX_BYTES (256u * 1024 * 1024)

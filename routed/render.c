@@ -1,6 +1,6 @@
 /* Render (pure): generates haproxy.cfg and its map from a table. */
 #include "routed/routed.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 /* Connection limit for a client network, as a multiple of the limit for a single client. */
 #define NETWORK_CLIENTS 2

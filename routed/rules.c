@@ -5,7 +5,7 @@
  * has no unusual headers. Each additional rule adds about one percent to the cost of a request. */
 #include "routed/routed.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 /* No rule uses a regular expression: HAProxy compiles regular expressions to machine code, and the
  * gateway's unit forbids memory that is both writable and executable. */

@@ -2,8 +2,8 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "lib/address.h"
-#include "lib/str.h"
+#include "lib/base/address.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define REQUIRED ADDRESS_PORT_REQUIRED

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "agentd/agentd.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "tests/tap.h"
 
 #define SPEED 40

@@ -6,7 +6,7 @@
 #include <signal.h>
 #include <sys/statvfs.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #define BASE "base"
 #define TOP "top layer"

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "lib/bus.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/lib/blocks.h"
 #include "tests/tap.h"
 

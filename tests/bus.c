@@ -4,11 +4,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/log.h"
+#include "lib/base/log.h"
 #include "lib/model/agent.h"
 #include "lib/model/deploy.h"
 #include "lib/model/lease.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fake/bus.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/lib/blocks.h"

@@ -3,7 +3,7 @@
 
 #include "lib/codec.h"
 #include "lib/model/backup.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #include "tests/tap.h"
 

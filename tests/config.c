@@ -1,7 +1,7 @@
 /* Tests the parsing of options from the command line and from configuration files. */
-#include "lib/config.h"
-#include "lib/file.h"
-#include "lib/str.h"
+#include "lib/base/config.h"
+#include "lib/base/file.h"
+#include "lib/base/str.h"
 
 #include <errno.h>
 #include <sys/stat.h>

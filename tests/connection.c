@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "lib/bus-private.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/greet.h"

@@ -1,6 +1,6 @@
 /* Tests the parsing of JSON and YAML documents, with the positions of their values. */
 #include "lib/document.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 /* The value as compact JSON, or a part of the error. */

@@ -8,9 +8,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/http.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/http.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define BULK (8u * 1024 * 1024)

@@ -1,12 +1,12 @@
 /* Tests that untrusted text cannot break a log line, and that the error text precedes the next
  * step. */
-#include "lib/log.h"
+#include "lib/base/log.h"
 
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "lib/file.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define FILE_NAME "/tmp/plt-log.XXXXXX"

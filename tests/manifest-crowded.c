@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <time.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 #include "lib/model/manifest.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define PARTS 60000

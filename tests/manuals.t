@@ -101,7 +101,7 @@ printf '%s\n' "$help_codes" | while IFS=$tab read -r number words; do
 		echo "$number: the page does not say: $words"
 done >"$work/codes"
 is "$(cat "$work/codes")" '' 'with the same text'
-same "$(codes ployz.8)" "$(printf '0\n1\n%s' "$(sed -n 's/^#define MEM_EXIT_CODE \([0-9]*\).*/\1/p' lib/mem.h)")" \
+same "$(codes ployz.8)" "$(printf '0\n1\n%s' "$(sed -n 's/^#define MEM_EXIT_CODE \([0-9]*\).*/\1/p' lib/base/mem.h)")" \
 	'ployz(8) has those of the daemons'
 for program in $daemons; do
 	ok "$program(8) has a section of them" grep -q '^\.Sh EXIT STATUS' "man/$program.8"
@@ -133,8 +133,8 @@ done
 
 # --- failures
 
-failures=$(sed -n 's/^\tX(FAILURE_[A-Z_]*, "\([A-Z_]*\)", \(EXIT_[A-Z_]*\)).*/\1 \2/p' lib/failure.h)
-numbers=$(sed -n 's/^\tX(\(EXIT_[A-Z_]*\), \([0-9]*\),.*/\1 \2/p' lib/failure.h)
+failures=$(sed -n 's/^\tX(FAILURE_[A-Z_]*, "\([A-Z_]*\)", \(EXIT_[A-Z_]*\)).*/\1 \2/p' lib/base/failure.h)
+numbers=$(sed -n 's/^\tX(\(EXIT_[A-Z_]*\), \([0-9]*\),.*/\1 \2/p' lib/base/failure.h)
 wanted=$(printf '%s\n' "$failures" | while read -r code exit; do
 	echo "$code ($(printf '%s\n' "$numbers" | sed -n "s/^$exit //p"))"
 done)

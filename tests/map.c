@@ -1,5 +1,5 @@
 /* Tests the map from strings to pointers. */
-#include "lib/map.h"
+#include "lib/base/map.h"
 
 #include "tests/tap.h"
 

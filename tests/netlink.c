@@ -1,5 +1,5 @@
 /* Tests the parsing of the kernel's netlink replies, datagram by datagram. */
-#include "lib/netlink.h"
+#include "lib/base/netlink.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>

@@ -1,7 +1,7 @@
 /* Tests the keys with which machines sign in at a nats-server. */
 #include "lib/nkey.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 /* From the documentation of nats-server (Security, NKeys). */

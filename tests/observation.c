@@ -1,6 +1,6 @@
 /* Tests which machines count as unreachable: reports, their expiry, and the return of a machine. */
 #include "lib/observation.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #include "tests/tap.h"
 

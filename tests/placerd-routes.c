@@ -1,6 +1,6 @@
 /* Tests routes and ports in a plan: the ownership of hosts, and the ports on which the gateways can
  * listen. */
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "placerd/placerd.h"
 #include "tests/lib/plan-rows.h"
 

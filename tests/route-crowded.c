@@ -2,10 +2,10 @@
  * the plan must examine every route of every namespace. */
 #include <time.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 #include "lib/model/manifest.h"
 #include "lib/model/route.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define NAMESPACES 60

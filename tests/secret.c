@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 static const struct secret_about about = { "shop", "db", 3 };

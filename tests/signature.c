@@ -2,7 +2,7 @@
 #include "lib/signature.h"
 
 #include "lib/challenge.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define SEED "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60"

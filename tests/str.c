@@ -1,5 +1,5 @@
 /* Tests the string functions: names, durations, sizes, lists and hashes. */
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #include "tests/tap.h"
 

@@ -1,7 +1,7 @@
 /* Tests building and matching subjects, the stream of each subject, and the configuration of each
  * stream. */
 #include "lib/streams.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/subjects.h"
 #include "tests/tap.h"
 

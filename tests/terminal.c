@@ -1,5 +1,5 @@
 /* Tests the escaping of control characters, and the filter on stdout and stderr. */
-#include "lib/terminal.h"
+#include "lib/base/terminal.h"
 
 #include <sys/wait.h>
 #include <unistd.h>

@@ -3,7 +3,7 @@
 
 #include "lib/secret.h"
 #include "lib/signature.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define KEY "3p7bfXt9wbTTW2HC7OQ1Nz+DQ8hbeGdNrfx+FG+IK08="

@@ -3,7 +3,7 @@
 
 #include <sodium.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define SAVED_MAX_BYTES (1536ll << 20) /* maximum size of a store */
 /* The limit leaves room for further generations after a restore. */

@@ -1,8 +1,8 @@
 /* Schemas and identifiers of instances. */
 #include "lib/model/instance.h"
 
-#include "lib/address.h"
-#include "lib/str.h"
+#include "lib/base/address.h"
+#include "lib/base/str.h"
 
 /* An id consists of three names, a slot number and three dots. Its maximum length is below the
  * 255-byte limit for file names. */

@@ -3,7 +3,7 @@
 
 #include "lib/nkey.h"
 #include "lib/signature.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define MINUTE_USEC (60 * 1000000ll)
 

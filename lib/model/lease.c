@@ -1,7 +1,7 @@
 /* Schemas of leases, and the logic that decides whether a lease can be taken. */
 #include "lib/model/lease.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 const char *const lease_state_names[] = { [LEASE_FREE] = "free", [LEASE_HELD] = "held", NULL };
 

@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <sodium.h>
 
-#include "lib/address.h"
-#include "lib/str.h"
+#include "lib/base/address.h"
+#include "lib/base/str.h"
 
 const char *const life_cycle_names[] = {
 	[MACHINE_JOINING] = "joining",	 [MACHINE_ACTIVE] = "active",

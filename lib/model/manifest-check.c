@@ -4,12 +4,12 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 
-#include "lib/address.h"
-#include "lib/map.h"
+#include "lib/base/address.h"
+#include "lib/base/map.h"
 #include "lib/model/path.h"
 #include "lib/model/privileges.h"
 #include "lib/model/route.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define SERVICES_MAX 1000
 #define SLOT_PORTS_MAX 10000

@@ -3,8 +3,8 @@
 
 #include <regex.h>
 
-#include "lib/map.h"
-#include "lib/str.h"
+#include "lib/base/map.h"
+#include "lib/base/str.h"
 
 #define COMMAND_MAX 200 /* longest command, in bytes, that a hint quotes */
 

@@ -6,7 +6,7 @@
 #include "lib/document.h"
 #include "lib/model/manifest-check.h"
 #include "lib/model/manifest-hint.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define ERRORS_MAX 100 /* further errors are not reported */
 

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define MSEC 1000ll
 #define SECOND (1000 * MSEC)

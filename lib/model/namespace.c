@@ -2,7 +2,7 @@
 #include "lib/model/namespace.h"
 
 #include "lib/model/route.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static const struct codec_field slot_fields[] = {
 	FIELD(struct slot, slot, CODEC_INT, .flags = CODEC_REQUIRED,

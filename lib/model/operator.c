@@ -2,7 +2,7 @@
 #include "lib/model/operator.h"
 
 #include "lib/signature.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static int check_record(const void *object, struct failure *failure)
 {

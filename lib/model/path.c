@@ -5,7 +5,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 char *path_normalize(const char *path)
 {

@@ -1,7 +1,7 @@
 /* Schemas of machine probes and deploy plans. */
 #include "lib/model/plan.h"
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "lib/model/registry.h"
 
 const char *const slot_action_names[] = {

@@ -3,9 +3,9 @@
 
 #include <errno.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "lib/model/privileges.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define PORT_MAX 65535
 #define PORT_UNPRIVILEGED 1024

@@ -4,7 +4,7 @@
 #include <strings.h>
 
 #include "lib/model/path.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define CAPABILITY_PREFIX "CAP_"
 

@@ -2,7 +2,7 @@
 #include "lib/model/quorum.h"
 
 #include "lib/model/machine.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 const char *const quorum_verb_names[] = {
 	[QUORUM_SHOW] = "show",

@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define DOCKER_HUB "docker.io"
 

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_MODEL_REGISTRY_H
 #define PLOYZ_MODEL_REGISTRY_H
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 /* The secret `registry.<host>` has the value `USER:PASSWORD`. A manifest cannot refer to such a
  * name, so no service can read the secret. */

@@ -1,7 +1,7 @@
 /* The schema and the hash of a release. */
 #include "lib/model/release.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static const struct codec_field release_fields[] = {
 	FIELD_KEY(struct release, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),

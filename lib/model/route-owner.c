@@ -3,9 +3,9 @@
 #include <ctype.h>
 #include <strings.h>
 
-#include "lib/map.h"
+#include "lib/base/map.h"
 #include "lib/model/route.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 /* A route key and the namespace that owns it. The owner is the namespace with a valid claim or, if
  * none has a valid claim, a namespace whose head contains the route. */

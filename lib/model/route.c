@@ -4,7 +4,7 @@
 #include <ctype.h>
 #include <strings.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 /* Host names are case-insensitive, and a trailing slash in the path is ignored. */
 char *route_key_http(const char *host, const char *path)

@@ -1,7 +1,7 @@
 /* Schemas of stored secrets, and the operations that add versions and recipients. */
 #include "lib/model/secret.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/subjects.h"
 
 #define NAME(type) FIELD(type, name, CODEC_CUSTOM, .flags = CODEC_REQUIRED, .custom = &name_custom)

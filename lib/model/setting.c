@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define MODE_DIGITS_MAX 4 /* with a leading zero */
 

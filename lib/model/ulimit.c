@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static const char *const names[] = { "core",   "cpu",	     "data",	 "fsize",
 				     "locks",  "memlock",    "msgqueue", "nice",

@@ -1,7 +1,7 @@
 /* The schema of a watermark, and the comparison of watermarks. */
 #include "lib/model/watermark.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static const struct codec_field watermark_fields[] = {
 	FIELD(struct watermark, generation, CODEC_INT, .max = EPOCH_MAX,

@@ -10,7 +10,7 @@
 
 #include "ployzctl/dev/lab.h"
 #include "ployzctl/ployzctl.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 /* A Unix socket path is limited to 107 bytes, and HAProxy appends a suffix while it binds. */
 #define RUN_MAX 70

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <dirent.h>
 
-#include "lib/http.h"
+#include "lib/base/http.h"
 #include "lib/ployz.h"
 #include "ployzctl/dev/supervise.h"
 

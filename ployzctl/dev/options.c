@@ -2,7 +2,7 @@
 #include <ctype.h>
 #include <net/if.h>
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "ployzctl/dev/dev.h"
 
 static bool is_pool(const char *text)

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/lan.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 /* Maximum number of frames read from one port per wake-up, so that no port starves the others. */
 #define FRAMES_PER_WAKE 64

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/supervise.h"
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 static bool put(int fd, int at)
 {

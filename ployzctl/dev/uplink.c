@@ -3,7 +3,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "lib/nftables.h"
+#include "lib/base/nftables.h"
 #include "ployzctl/dev/lab.h"
 
 #define FORWARD "/proc/sys/net/ipv4/ip_forward"

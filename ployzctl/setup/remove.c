@@ -5,8 +5,8 @@
 #include <net/if.h>
 #include <unistd.h>
 
-#include "lib/netlink.h"
-#include "lib/nftables.h"
+#include "lib/base/netlink.h"
+#include "lib/base/nftables.h"
 #include "ployzctl/setup/setup.h"
 
 #define WIREGUARD_SOCKETS "/run/wireguard"

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_PLOYZCTL_SETUP_H
 #define PLOYZ_PLOYZCTL_SETUP_H
 
-#include "lib/address.h"
+#include "lib/base/address.h"
 #include "ployzctl/setup/process.h"
 
 /* Paths used by the systemd units. */

@@ -9,7 +9,7 @@
  * options: -max_len=512 -len_control=0 */
 #include <errno.h>
 
-#include "lib/map.h"
+#include "lib/base/map.h"
 #include "tests/fuzz/fake/bus.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/fuzz/fake/loop.h"

@@ -8,7 +8,7 @@
  *
  * options: -max_len=400 */
 #include "lib/bus-private.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 
 static struct bus sender;

@@ -3,15 +3,15 @@
  *
  * The first byte selects the parser; the rest is the text.
  *
- * covers: lib/config.c lib/str.c
+ * covers: lib/base/config.c lib/base/str.c
  *
  * options: -max_len=400 */
 #include <errno.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "lib/config.h"
-#include "lib/str.h"
+#include "lib/base/config.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 
 #define WORDS_MAX 12

@@ -2,7 +2,7 @@
  *
  * The first byte selects the parser; the rest is the text.
  *
- * covers: dnsd/address.c lib/address.c
+ * covers: dnsd/address.c lib/base/address.c
  *
  * options: -max_len=300 */
 #include "dnsd/dnsd.h"

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 /* Called by libFuzzer with each input; returns 0. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -4,14 +4,14 @@
  * The first two bytes select the requests. The rest are pieces of the server's output, each ended
  * by a byte 0xff; 0xfe ends its connection.
  *
- * covers: lib/http.c
+ * covers: lib/base/http.c
  *
  * options: -max_len=600 */
 #include "tests/fuzz/fake/log.h"
 #include "tests/fuzz/fake/loop.h"
 #include "tests/fuzz/fake/socket.h"
 
-#include "lib/http.h"
+#include "lib/base/http.h"
 
 #define ANSWER_MAX 200
 #define REQUESTS_MAX 3

@@ -5,7 +5,7 @@
 
 #include "lib/document.h"
 #include "lib/model/manifest.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/lib/manifest-decode.h"
 

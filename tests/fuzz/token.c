@@ -9,7 +9,7 @@
 #include <sodium.h>
 
 #include "lib/secret.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/token.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -5,7 +5,7 @@
 #include <stdarg.h>
 
 #include "lib/health.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static const struct bus_endpoint *verbs;
 static size_t n_verbs;

@@ -4,7 +4,7 @@
 #define PLOYZ_TESTS_LIB_LEASES_H
 
 #include "lib/lease.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static struct sim_instance *find(struct sim_agent *a, const char *id)
 {

@@ -1,7 +1,7 @@
 /* Checks the invariants that no rollout may violate. */
 #include "tests/rollouts/world.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static struct holder *holder_of_deploy(struct world *w, const char *deploy)
 {

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 struct holder *holder_of(const struct rollout *r)
 {

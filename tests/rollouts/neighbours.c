@@ -1,7 +1,7 @@
 /* Simulates placerd and the gateways. */
 #include "tests/rollouts/world.h"
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static const struct sim_agent *agent_of(const struct world *w, const char *machine)
 {

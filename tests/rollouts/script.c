@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define OPENED 5 /* sequence of the opening entry */
 #define SECOND 1000000ull

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static struct world *world_of(const struct rollout *r)
 {

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 uint64_t world_random(struct world *w, uint64_t below)
 {

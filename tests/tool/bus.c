@@ -30,12 +30,12 @@
 #include <stdio.h>
 
 #include "lib/bus.h"
-#include "lib/config.h"
+#include "lib/base/config.h"
 #include "lib/document.h"
-#include "lib/file.h"
-#include "lib/log.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/log.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 #include "lib/stream.h"
 #include "lib/streams.h"
 #include "tests/tool/key.h"

@@ -10,9 +10,9 @@
 
 #include "lib/bus.h"
 #include "lib/handoff.h"
-#include "lib/log.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/log.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 
 #define SECONDS 1000000ull
 #define PATIENCE_USEC (60 * SECONDS)

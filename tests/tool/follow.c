@@ -5,10 +5,10 @@
  *                          settled GENERATION INTENT FACTS | stale | fresh | reason TEXT */
 #include <stdio.h>
 
-#include "lib/log.h"
-#include "lib/loop.h"
+#include "lib/base/log.h"
+#include "lib/base/loop.h"
 #include "lib/projection.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 static void on_entry(const char *subject, uint64_t sequence, const char *data, _unused_ size_t size,
 		     _unused_ void *userdata)

@@ -11,9 +11,9 @@
 #include <stdio.h>
 
 #include "lib/bus-private.h"
-#include "lib/config.h"
+#include "lib/base/config.h"
 #include "lib/signature.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/tool/key.h"
 
 #define WAIT_USEC 3000000ull

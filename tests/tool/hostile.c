@@ -17,7 +17,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/streams.h"
 #include "lib/subjects.h"
 #include "tests/tool/leaf.h"

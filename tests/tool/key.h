@@ -2,7 +2,7 @@
 #ifndef PLOYZ_TESTS_TOOL_KEY_H
 #define PLOYZ_TESTS_TOOL_KEY_H
 
-#include "lib/config.h"
+#include "lib/base/config.h"
 
 struct key {
 	char *operator_, *private_key;

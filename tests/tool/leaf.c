@@ -4,7 +4,7 @@
  *           reads the server's first line, and prints the answer to it */
 #include <stdio.h>
 
-#include "lib/file.h"
+#include "lib/base/file.h"
 #include "tests/tool/leaf.h"
 
 int main(int argc, char **argv)

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "lib/bucket.h"
-#include "lib/http.h"
+#include "lib/base/http.h"
 #include "lib/lease.h"
 #include "tests/tool/signin.h"
 

@@ -4,7 +4,7 @@
  *   neighbours URL MACHINE */
 #include <stdio.h>
 
-#include "lib/log.h"
+#include "lib/base/log.h"
 #include "tests/lib/neighbours.h"
 
 int main(int argc, char **argv)

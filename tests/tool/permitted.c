@@ -9,9 +9,9 @@
 #include <stdio.h>
 
 #include "lib/bucket.h"
-#include "lib/loop.h"
+#include "lib/base/loop.h"
 #include "lib/model/route.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/streams.h"
 
 #define ANSWER_USEC 1500000ull

@@ -30,11 +30,11 @@
 #undef _unused_
 
 #include "lib/bus.h"
-#include "lib/log.h"
-#include "lib/loop.h"
+#include "lib/base/log.h"
+#include "lib/base/loop.h"
 #include "lib/model/namespace.h"
 #include "lib/model/release.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "lib/stream.h"
 #include "tests/tool/target.h"
 

@@ -7,7 +7,7 @@
 #include <errno.h>
 
 #include "lib/bus-private.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fake/loop.h"
 #include "tests/fuzz/fuzz.h"
 

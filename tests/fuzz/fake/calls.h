@@ -5,7 +5,7 @@
 #define PLOYZ_TESTS_FUZZ_FAKE_CALLS_H
 
 #include "lib/daemon.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 
 struct bus_call {

@@ -1,12 +1,12 @@
-/* Replaces lib/http.c: the target supplies the responses, following the contract of lib/http.h.
+/* Replaces lib/base/http.c: the target supplies the responses, following the contract of lib/base/http.h.
  * Include it once in a target. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_HTTP_H
 #define PLOYZ_TESTS_FUZZ_FAKE_HTTP_H
 
 #include <errno.h>
 
-#include "lib/http.h"
-#include "lib/str.h"
+#include "lib/base/http.h"
+#include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 
 struct http {

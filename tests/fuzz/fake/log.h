@@ -1,10 +1,10 @@
-/* Replaces lib/log.c: formats each line with all its arguments, and keeps the last one. */
+/* Replaces lib/base/log.c: formats each line with all its arguments, and keeps the last one. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_LOG_H
 #define PLOYZ_TESTS_FUZZ_FAKE_LOG_H
 
 #include <syslog.h>
 
-#include "lib/log.h"
+#include "lib/base/log.h"
 #include "tests/fuzz/fuzz.h"
 
 static char fake_log_line[1024];   /* the last one at warning or above */

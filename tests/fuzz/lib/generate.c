@@ -2,7 +2,7 @@
 #include "tests/fuzz/generate.h"
 
 #include "lib/codec-private.h"
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #define DEPTH_MAX 7
 #define ITEMS_MAX 3

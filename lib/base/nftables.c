@@ -1,5 +1,5 @@
 /* Creates libnftables contexts and extracts the reason from their errors. */
-#include "lib/nftables.h"
+#include "lib/base/nftables.h"
 
 struct nft_ctx *nftables_new(void)
 {

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_NETLINK_H
 #define PLOYZ_NETLINK_H
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 struct mnl_socket;
 struct nlmsghdr;

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MAP_H
 #define PLOYZ_MAP_H
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 struct map_item {
 	char *key;   /* owned by the map; NULL: removed */

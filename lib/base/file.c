@@ -1,5 +1,5 @@
 /* Reads and writes whole files, and creates and removes directories. */
-#include "lib/file.h"
+#include "lib/base/file.h"
 
 #include <dirent.h>
 #include <errno.h>

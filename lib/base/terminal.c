@@ -1,12 +1,12 @@
 /* Escapes control characters in text and in everything written to stdout and stderr. */
-#include "lib/terminal.h"
+#include "lib/base/terminal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "lib/file.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/str.h"
 
 /* Non-ASCII characters that are escaped: C1 controls, and format characters that reorder text, end
  * a line or have no width. The joiners U+200C and U+200D are kept, because some scripts and emoji

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_NFTABLES_H
 #define PLOYZ_NFTABLES_H
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 #include <nftables/libnftables.h>
 

@@ -1,5 +1,5 @@
 /* Reads CLOCK_REALTIME and CLOCK_BOOTTIME. */
-#include "lib/clock.h"
+#include "lib/base/clock.h"
 
 #include <time.h>
 

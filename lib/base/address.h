@@ -5,7 +5,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 struct address {
 	struct sockaddr_storage socket;

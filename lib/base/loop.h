@@ -4,7 +4,7 @@
 
 #include <systemd/sd-event.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 /* Creates a loop that ends on SIGTERM and SIGINT, ignores SIGPIPE and notifies the service
  * manager's watchdog if one is configured. Call this before starting any threads, because it blocks

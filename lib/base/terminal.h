@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-#include "lib/map.h"
+#include "lib/base/map.h"
 
 /* Returns a single-line copy in which control characters other than tab, characters that reorder or
  * hide text, and invalid bytes are escaped (`\u001b`, `\u202e`, `\xff`). JSON text still decodes to

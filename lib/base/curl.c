@@ -1,10 +1,10 @@
 /* libcurl's functions, loaded when they are first needed. */
-#include "lib/curl.h"
+#include "lib/base/curl.h"
 
 #include <dlfcn.h>
 #include <errno.h>
 
-#include "lib/log.h"
+#include "lib/base/log.h"
 
 struct curl curl;
 

@@ -1,13 +1,13 @@
 /* Parses, formats and compares socket addresses and network prefixes. */
-#include "lib/address.h"
+#include "lib/base/address.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <net/if.h>
 #include <netdb.h>
 
-#include "lib/file.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/str.h"
 
 /* Accepts a scope, which is the name or index of an interface: `fe80::1%eth0`. */
 static bool parse_ipv6(char *host, struct sockaddr_in6 *ret)

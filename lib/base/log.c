@@ -1,5 +1,5 @@
 /* Writes log messages to the journal's native socket or to stderr. */
-#include "lib/log.h"
+#include "lib/base/log.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
@@ -9,8 +9,8 @@
 #define SD_JOURNAL_SUPPRESS_LOCATION
 #include <systemd/sd-journal.h>
 
-#include "lib/str.h"
-#include "lib/terminal.h"
+#include "lib/base/str.h"
+#include "lib/base/terminal.h"
 
 #define JOURNAL_SOCKET "/run/systemd/journal/socket"
 #define NEXT_STEP "; " /* separates a message from its next step */

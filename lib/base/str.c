@@ -1,5 +1,5 @@
 /* Strings: parsing and formatting of names, durations, sizes and times. */
-#include "lib/str.h"
+#include "lib/base/str.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 /* Exit codes of ployzctl, the same for every verb, with their descriptions for --help and the
  * manual. */

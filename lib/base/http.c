@@ -1,14 +1,14 @@
 /* Runs libcurl's multi interface on the event loop. */
-#include "lib/http.h"
+#include "lib/base/http.h"
 
 #include <errno.h>
 #include <sys/epoll.h>
 #include <sys/queue.h>
 #include <unistd.h>
 
-#include "lib/curl.h"
-#include "lib/loop.h"
-#include "lib/str.h"
+#include "lib/base/curl.h"
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
 
 #define CONNECTIONS_KEPT 16l
 #define URL_MAX (4u * 1024 * 1024)

@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <syslog.h>
 
-#include "lib/failure.h"
-#include "lib/mem.h"
+#include "lib/base/failure.h"
+#include "lib/base/mem.h"
 
 /* Journal fields of a log message; members that are NULL or 0 are left out. All are borrowed. */
 struct log_about {

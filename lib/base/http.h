@@ -4,7 +4,7 @@
 
 #include <systemd/sd-event.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 /* Default size limit of a buffered response. */
 #define HTTP_ANSWER_MAX (1024 * 1024)

@@ -1,5 +1,5 @@
 /* Implements a hash map with open addressing over an insertion-ordered array of items. */
-#include "lib/map.h"
+#include "lib/base/map.h"
 
 #include <assert.h>
 #include <sodium.h>

@@ -1,12 +1,12 @@
 /* Fills a configuration struct from defaults, a file and the command line, as described by a table
  * of rows. */
-#include "lib/config.h"
+#include "lib/base/config.h"
 
 #include <ctype.h>
 #include <errno.h>
 
-#include "lib/file.h"
-#include "lib/str.h"
+#include "lib/base/file.h"
+#include "lib/base/str.h"
 
 #define CONFIG_FILE_MAX (256 * 1024)
 

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 /* Closes a descriptor unless it is negative, and preserves errno. */
 static inline void closep(const int *fd)

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "lib/failure.h"
+#include "lib/base/failure.h"
 
 enum config_type {
 	CONFIG_STRING,	 /* char * */

@@ -1,5 +1,5 @@
 /* Sends netlink requests and reads their answers with libmnl. */
-#include "lib/netlink.h"
+#include "lib/base/netlink.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>

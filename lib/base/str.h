@@ -2,8 +2,8 @@
 #ifndef PLOYZ_STR_H
 #define PLOYZ_STR_H
 
-#include "lib/clock.h"
-#include "lib/mem.h"
+#include "lib/base/clock.h"
+#include "lib/base/mem.h"
 
 static inline bool streq(const char *a, const char *b)
 {

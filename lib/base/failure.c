@@ -1,5 +1,5 @@
 /* Creates and copies failures, and maps their codes to errno values and exit codes. */
-#include "lib/failure.h"
+#include "lib/base/failure.h"
 
 #include <errno.h>
 

@@ -1,5 +1,5 @@
 /* Allocates memory, and ends the process if none is left. */
-#include "lib/mem.h"
+#include "lib/base/mem.h"
 
 #include <assert.h>
 #include <malloc.h>
