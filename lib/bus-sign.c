@@ -6,7 +6,7 @@
 
 #include "lib/bus-private.h"
 #include "lib/base/map.h"
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
 
 struct signer {

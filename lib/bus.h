@@ -130,7 +130,7 @@ static inline void bus_request_cancelp(struct bus_request **request)
 }
 
 /* Signs all further requests to daemons as this operator. Returns -EINVAL if the name or the
- * private key (lib/signature.h) is invalid. */
+ * private key (lib/crypto/signature.h) is invalid. */
 int bus_sign_as(struct bus *bus, const char *operator_, const char *private_key);
 
 /* Sends a request to a daemon: encodes `request` with the subject's request schema (NULL request:

@@ -5,10 +5,10 @@
 #include <sys/queue.h>
 
 #include "lib/bus-private.h"
-#include "lib/challenge.h"
+#include "lib/crypto/challenge.h"
 #include "lib/base/log.h"
 #include "lib/scope.h"
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
 #include "lib/stream.h"
 

@@ -76,15 +76,12 @@
 #include "lib/model/store.h"
 #include "lib/model/watermark.h"
 #include "lib/observation.h"
-#include "lib/nkey.h"
 #include "lib/projection.h"
 #include "lib/scope.h"
-#include "lib/secret.h"
-#include "lib/signature.h"
 #include "lib/stream.h"
 #include "lib/streams.h"
 #include "lib/subjects.h"
-#include "lib/token.h"
 #include "lib/base/base.h"
+#include "lib/crypto/crypto.h"
 
 #endif

@@ -18,7 +18,7 @@ struct mesh_peers;
 
 struct leaf {
 	const char *machine;
-	const char *key; /* nkey with which its local bus authenticates (lib/nkey.h) */
+	const char *key; /* nkey with which its local bus authenticates (lib/crypto/nkey.h) */
 	bool guest;	 /* `machine` is an invite id; guests may only request admission */
 };
 /* The array `all` is owned; the strings in it are borrowed. */

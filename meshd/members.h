@@ -149,7 +149,7 @@ struct guest {
 	char *boot;	      /* this machine's boot id; a reboot ends the invite */
 	int64_t expires_usec; /* expiry time on the boot-time clock */
 	char *public_key;     /* WireGuard key, base64 */
-	char *bus_key;	      /* nkey (lib/nkey.h) */
+	char *bus_key;	      /* nkey (lib/crypto/nkey.h) */
 	char *region;	      /* region of the new machine */
 	char *machine;	      /* id of the admitted machine; NULL: none yet */
 	/* The invite no longer admits a machine. Until `expires_usec` the guest can still connect

@@ -218,7 +218,7 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 
 struct identity {
 	char *machine; /* machine id */
-	/* Nkey with which the local bus authenticates to the store (lib/nkey.h). */
+	/* Nkey with which the local bus authenticates to the store (lib/crypto/nkey.h). */
 	char *bus_seed, *bus_key;
 	char *public_key;	   /* WireGuard public key */
 	char *overlay;		   /* overlay address */

@@ -1,5 +1,5 @@
 /* Plans, signs, submits and follows a quorum change. */
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 #include "ployzctl/ployzctl.h"
 
 #define PROGRESS_USEC 200000ull

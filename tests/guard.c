@@ -2,10 +2,10 @@
  * and with which operator name. The store, the bus and the clock are faked. */
 #include "lib/guard.h"
 
-#include "lib/challenge.h"
+#include "lib/crypto/challenge.h"
 #include "lib/model/deploy.h"
 #include "lib/scope.h"
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests the keys with which machines sign in at a nats-server. */
-#include "lib/nkey.h"
+#include "lib/crypto/nkey.h"
 
 #include "lib/base/str.h"
 #include "tests/tap.h"

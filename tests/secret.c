@@ -1,6 +1,6 @@
 /* Tests that a sealed value can be opened only with the right key, under its original namespace,
  * name and version, and only if it is unmodified. */
-#include "lib/secret.h"
+#include "lib/crypto/secret.h"
 
 #include <errno.h>
 #include <string.h>

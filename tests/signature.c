@@ -1,7 +1,7 @@
 /* Tests the signatures of operators' requests, and the challenges that they contain. */
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 
-#include "lib/challenge.h"
+#include "lib/crypto/challenge.h"
 #include "lib/base/str.h"
 #include "tests/tap.h"
 

@@ -1,8 +1,8 @@
 /* Tests the contents of tokens, and that a truncated or modified token is refused. */
-#include "lib/token.h"
+#include "lib/crypto/token.h"
 
-#include "lib/secret.h"
-#include "lib/signature.h"
+#include "lib/crypto/secret.h"
+#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
 #include "tests/tap.h"
 

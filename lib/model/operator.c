@@ -1,7 +1,7 @@
 /* Schemas of operator records. */
 #include "lib/model/operator.h"
 
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
 
 static int check_record(const void *object, struct failure *failure)

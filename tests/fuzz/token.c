@@ -3,14 +3,14 @@
  * The first byte selects whether the rest is the token's text or a payload, which then gets a valid
  * checksum.
  *
- * covers: lib/token.c
+ * covers: lib/crypto/token.c
  *
  * options: -max_len=600 */
 #include <sodium.h>
 
-#include "lib/secret.h"
+#include "lib/crypto/secret.h"
 #include "lib/base/str.h"
-#include "lib/token.h"
+#include "lib/crypto/token.h"
 #include "tests/fuzz/fuzz.h"
 
 #define CHECK_BYTES 8

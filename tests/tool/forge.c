@@ -12,7 +12,7 @@
 
 #include "lib/bus-private.h"
 #include "lib/base/config.h"
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
 #include "tests/tool/key.h"
 

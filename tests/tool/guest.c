@@ -11,7 +11,7 @@
 
 #include "lib/ployz.h"
 #include "lib/model/invite.h"
-#include "lib/token.h"
+#include "lib/crypto/token.h"
 
 static int new_guest(void)
 {

@@ -4,7 +4,7 @@
 
 #include <sodium.h>
 
-#include "lib/nkey.h"
+#include "lib/crypto/nkey.h"
 #include "lib/base/str.h"
 
 /* `info` is the server's first line, with the nonce to sign. Returns NULL if either argument is

@@ -1,5 +1,5 @@
 /* Creates operators' ed25519 keys, and signs and verifies requests (pure). */
-#include "lib/signature.h"
+#include "lib/crypto/signature.h"
 
 #include <sodium.h>
 

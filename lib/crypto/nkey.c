@@ -1,5 +1,5 @@
 /* Generates, encodes and decodes NATS user nkeys (pure). */
-#include "lib/nkey.h"
+#include "lib/crypto/nkey.h"
 
 #include <errno.h>
 #include <sodium.h>

@@ -1,5 +1,5 @@
 /* Issues and rotates challenges, and detects replayed requests (pure). */
-#include "lib/challenge.h"
+#include "lib/crypto/challenge.h"
 
 #include "lib/base/str.h"
 

@@ -1,5 +1,5 @@
 /* Encrypts and decrypts secret values and their keys with libsodium (pure). */
-#include "lib/secret.h"
+#include "lib/crypto/secret.h"
 
 #include <errno.h>
 #include <sodium.h>

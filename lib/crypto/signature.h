@@ -10,7 +10,7 @@
 /* The fields that a signature covers. */
 struct signed_request {
 	const char *operator_;
-	const char *challenge; /* issued by the receiving daemon; see lib/challenge.h */
+	const char *challenge; /* issued by the receiving daemon; see lib/crypto/challenge.h */
 	const char *subject;   /* names machine, daemon and verb */
 	const char *reply;
 	const void *data; /* the body */

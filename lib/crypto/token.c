@@ -1,12 +1,12 @@
 /* Encodes and decodes join tokens, and derives the guest's keys from them (pure). */
-#include "lib/token.h"
+#include "lib/crypto/token.h"
 
 #include <errno.h>
 #include <sodium.h>
 
-#include "lib/nkey.h"
-#include "lib/secret.h"
-#include "lib/signature.h"
+#include "lib/crypto/nkey.h"
+#include "lib/crypto/secret.h"
+#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
 
 /* The character after the prefix is the format version. */
