@@ -7,7 +7,7 @@
 
 #include <systemd/sd-event.h>
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 #include "lib/subjects.h"
 
 /* Maximum payload size; the servers are configured with the same limit. */

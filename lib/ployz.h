@@ -50,7 +50,7 @@
 #include "lib/bucket.h"
 #include "lib/bus.h"
 #include "lib/cas.h"
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 #include "lib/daemon.h"
 #include "lib/guard.h"
 #include "lib/keyring.h"

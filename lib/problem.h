@@ -2,7 +2,7 @@
 #ifndef PLOYZ_PROBLEM_H
 #define PLOYZ_PROBLEM_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 /* Next-step hints for a Ployz unit; `unit` omits the `ployz-` prefix. ployzctl rewrites both hints
  * for `ployzctl dev`, which has no units. */

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 #include "lib/model/secret.h"
 #include "lib/base/str.h"
 #include "lib/subjects.h"

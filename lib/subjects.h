@@ -3,7 +3,7 @@
 #ifndef PLOYZ_SUBJECTS_H
 #define PLOYZ_SUBJECTS_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 enum subject_kind {
 	SUBJECT_REQUEST,   /* request/reply; the first placeholder is <machine> */

@@ -6,7 +6,7 @@
 
 #include <assert.h>
 
-#include "lib/document.h"
+#include "lib/codec/document.h"
 #include "lib/ployz.h"
 
 #define REQUEST_USEC (5 * 1000000ull) /* timeout of an ordinary request */

@@ -1,7 +1,7 @@
 /* Tests the decoding, encoding and copying of objects by their schemas. */
 #include <malloc.h>
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 #include "lib/model/backup.h"
 #include "lib/base/str.h"
 

@@ -1,5 +1,5 @@
 /* Tests the parsing of JSON and YAML documents, with the positions of their values. */
-#include "lib/document.h"
+#include "lib/codec/document.h"
 #include "lib/base/str.h"
 #include "tests/tap.h"
 

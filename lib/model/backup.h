@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_BACKUP_H
 #define PLOYZ_MODEL_BACKUP_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 /* Small enough for a base64-encoded chunk to fit into an operator's request. */
 #define SAVED_CHUNK_BYTES (320u * 1024)

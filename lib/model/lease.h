@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_LEASE_H
 #define PLOYZ_MODEL_LEASE_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 enum lease_state { LEASE_FREE, LEASE_HELD };
 extern const char *const lease_state_names[];

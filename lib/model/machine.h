@@ -3,7 +3,7 @@
 #ifndef PLOYZ_MODEL_MACHINE_H
 #define PLOYZ_MODEL_MACHINE_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 enum life_cycle {
 	MACHINE_JOINING,

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_MANIFEST_HINT_H
 #define PLOYZ_MODEL_MANIFEST_HINT_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 /* Adds a hint to a decoding error if there is a hint for the error's path. `value` is the invalid
  * value, or NULL if the value is missing. */

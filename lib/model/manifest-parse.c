@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "lib/document.h"
+#include "lib/codec/document.h"
 #include "lib/model/manifest-check.h"
 #include "lib/model/manifest-hint.h"
 #include "lib/base/str.h"

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_MESH_H
 #define PLOYZ_MODEL_MESH_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 struct reachable_machine {
 	char *machine;

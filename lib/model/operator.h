@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_OPERATOR_H
 #define PLOYZ_MODEL_OPERATOR_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 /* An entry of `namespaces` that matches all namespaces except `system`. */
 #define EVERY_NAMESPACE "*"

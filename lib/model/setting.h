@@ -3,7 +3,7 @@
 #ifndef PLOYZ_MODEL_SETTING_H
 #define PLOYZ_MODEL_SETTING_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 #define SETTING_MODE 0444 /* default mode of a file */
 

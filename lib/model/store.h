@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_STORE_H
 #define PLOYZ_MODEL_STORE_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 struct stream_usage {
 	char *stream;

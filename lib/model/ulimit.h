@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_ULIMIT_H
 #define PLOYZ_MODEL_ULIMIT_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 #define ULIMIT_UNLIMITED (-1)
 #define ULIMIT_NOFILE_MIN 16

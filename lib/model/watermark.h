@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_WATERMARK_H
 #define PLOYZ_MODEL_WATERMARK_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 struct watermark {
 	/* Store generation; sequences are comparable only within a generation. */

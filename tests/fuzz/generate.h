@@ -3,7 +3,7 @@
 #ifndef PLOYZ_TESTS_FUZZ_GENERATE_H
 #define PLOYZ_TESTS_FUZZ_GENERATE_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Returns a new reference. The same bytes always produce the same object. */

@@ -1,6 +1,6 @@
 /* Fuzzes the parser of JSON manifests.
  *
- * covers: lib/document.c lib/codec.c lib/codec-encode.c lib/model/manifest.c
+ * covers: lib/codec/document.c lib/codec/codec.c lib/codec/codec-encode.c lib/model/manifest.c
  * lib/model/manifest-parse.c lib/model/manifest-check.c lib/model/path.c */
 #include "tests/fuzz/manifest.h"
 

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_TESTS_FUZZ_MANIFEST_H
 #define PLOYZ_TESTS_FUZZ_MANIFEST_H
 
-#include "lib/document.h"
+#include "lib/codec/document.h"
 #include "lib/model/manifest.h"
 #include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"

@@ -4,7 +4,7 @@
  * The first byte chooses the schema. The second selects whether the rest is JSON or the input of a
  * generator that follows the schema's rows, so that every field of every schema is reached.
  *
- * covers: lib/codec.c lib/codec-encode.c lib/codec-object.c lib/base/str.c
+ * covers: lib/codec/codec.c lib/codec/codec-encode.c lib/codec/codec-object.c lib/base/str.c
  *
  * options: -max_len=1024 */
 #include "lib/ployz.h"

@@ -31,7 +31,7 @@
 
 #include "lib/bus.h"
 #include "lib/base/config.h"
-#include "lib/document.h"
+#include "lib/codec/document.h"
 #include "lib/base/file.h"
 #include "lib/base/log.h"
 #include "lib/base/loop.h"

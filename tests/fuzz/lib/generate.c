@@ -1,7 +1,7 @@
 /* Generates objects of a schema from the bytes of a fuzz input. */
 #include "tests/fuzz/generate.h"
 
-#include "lib/codec-private.h"
+#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
 
 #define DEPTH_MAX 7

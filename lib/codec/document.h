@@ -2,7 +2,7 @@
 #ifndef PLOYZ_DOCUMENT_H
 #define PLOYZ_DOCUMENT_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 #define DOCUMENT_MAX_DEPTH 64
 

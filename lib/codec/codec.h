@@ -1,3 +1,8 @@
+/* Conversion between text and structs. It may use base/.
+ *
+ *   codec       one row per field: JSON to struct and back
+ *   document    JSON and YAML text with the line and column of each value */
+
 /* The codec decodes, encodes, copies and frees structs according to a schema that has one row per
  * field. */
 #ifndef PLOYZ_CODEC_H

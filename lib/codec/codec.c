@@ -1,11 +1,11 @@
 /* Decodes JSON into structs and validates it against the rows of their schemas. */
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <math.h>
 
-#include "lib/codec-private.h"
+#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
 
 struct codec_decoder {

@@ -1,9 +1,9 @@
 /* Initialises, copies and frees structs according to the rows of their schemas. */
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 #include <assert.h>
 
-#include "lib/codec-private.h"
+#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
 
 const char *pairs_get(const struct pairs *pairs, const char *key)

@@ -1,5 +1,5 @@
 /* Parses JSON and YAML text, and maps values back to their line and column. */
-#include "lib/document.h"
+#include "lib/codec/document.h"
 
 #include <errno.h>
 #include <math.h>

@@ -1,7 +1,7 @@
 /* Encodes structs as JSON values and as JSON text. */
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
-#include "lib/codec-private.h"
+#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
 
 json_t *json_utf8(const char *s)

@@ -1,6 +1,6 @@
 /* Limits the depth and the number of values of untrusted JSON before the parser allocates memory
  * for it. */
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_CODEC_PRIVATE_H
 #define PLOYZ_CODEC_PRIVATE_H
 
-#include "lib/codec.h"
+#include "lib/codec/codec.h"
 
 /* The JSON key for the name of a keyed struct that is not an item of a map. */
 #define CODEC_NAME_KEY "name"
