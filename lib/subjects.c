@@ -191,3 +191,14 @@ char *subject_endpoints(const char *machine, const char *daemon)
 {
 	return xasprintf("ployz.v1.%s.%s.>", machine ? machine : "all", daemon);
 }
+
+/* Dots would separate subject tokens, so they are replaced with underscores. Names and hosts never
+ * contain underscores. */
+char *secret_subject(const char *ns, const char *name)
+{
+	_cleanup_free_ char *token = xstrdup(name);
+
+	for (char *dot = token; (dot = strchr(dot, '.'));)
+		*dot = '_';
+	return subject_make(SUBJECT_SECRET, ns, token);
+}

@@ -111,4 +111,7 @@ char *subject_status(const char *machine, const char *daemon);
  * owns it. */
 char *subject_endpoints(const char *machine, const char *daemon);
 
+/* Returns the subject of a secret, which the caller frees. Either argument may be `*`. */
+char *secret_subject(const char *ns, const char *name);
+
 #endif

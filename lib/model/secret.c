@@ -2,7 +2,6 @@
 #include "lib/model/secret.h"
 
 #include "lib/base/str.h"
-#include "lib/subjects.h"
 
 #define NAME(type) FIELD(type, name, CODEC_CUSTOM, .flags = CODEC_REQUIRED, .custom = &name_custom)
 #define NAMES(type) \
@@ -131,17 +130,6 @@ static const struct codec_field sealed_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema sealed_schema = SCHEMA(sealed);
-
-/* Dots would separate subject tokens, so they are replaced with underscores. Names and hosts never
- * contain underscores. */
-char *secret_subject(const char *ns, const char *name)
-{
-	_cleanup_free_ char *token = xstrdup(name);
-
-	for (char *dot = token; (dot = strchr(dot, '.'));)
-		*dot = '_';
-	return subject_make(SUBJECT_SECRET, ns, token);
-}
 
 char *recipient_operator(const char *machine)
 {

@@ -86,8 +86,6 @@ struct sealed {
 };
 DEFINE_MODEL(sealed);
 
-/* Returns the subject of a secret, which the caller frees. Either argument may be `*`. */
-char *secret_subject(const char *ns, const char *name);
 /* Returns the recipient name for the operators of `machine`. The caller frees it. */
 char *recipient_operator(const char *machine);
 /* Returns the given version (borrowed), or NULL if it does not exist. Pass 0 to get the latest

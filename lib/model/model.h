@@ -1,0 +1,27 @@
+/* The objects of the bus and the store, each a struct with its schema. It may use base/, crypto/
+ * and codec/. */
+#ifndef PLOYZ_MODEL_MODEL_H
+#define PLOYZ_MODEL_MODEL_H
+
+#include "lib/model/agent.h"
+#include "lib/model/backup.h"
+#include "lib/model/deploy.h"
+#include "lib/model/instance.h"
+#include "lib/model/invite.h"
+#include "lib/model/lease.h"
+#include "lib/model/machine.h"
+#include "lib/model/manifest.h"
+#include "lib/model/mesh.h"
+#include "lib/model/namespace.h"
+#include "lib/model/operator.h"
+#include "lib/model/plan.h"
+#include "lib/model/policy.h"
+#include "lib/model/quorum.h"
+#include "lib/model/release.h"
+#include "lib/model/route.h"
+#include "lib/model/secret.h"
+#include "lib/model/setting.h"
+#include "lib/model/store.h"
+#include "lib/model/watermark.h"
+
+#endif
