@@ -2,7 +2,7 @@
 #ifndef PLOYZ_DAEMON_H
 #define PLOYZ_DAEMON_H
 
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/base/config.h"
 #include "lib/base/loop.h"
 

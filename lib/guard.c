@@ -4,10 +4,10 @@
 #include <errno.h>
 #include <sys/queue.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/crypto/challenge.h"
 #include "lib/base/log.h"
-#include "lib/scope.h"
+#include "lib/bus/scope.h"
 #include "lib/crypto/signature.h"
 #include "lib/base/str.h"
 #include "lib/stream.h"

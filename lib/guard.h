@@ -6,7 +6,7 @@
 #ifndef PLOYZ_GUARD_H
 #define PLOYZ_GUARD_H
 
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/model/operator.h"
 
 struct guard;

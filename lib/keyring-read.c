@@ -3,7 +3,7 @@
 
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 static const struct {
 	const char *stream;

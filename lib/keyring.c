@@ -1,9 +1,9 @@
 /* Answers which machines hold an operator's key and which can decrypt a secret (pure). */
 #include "lib/keyring.h"
 
-#include "lib/scope.h"
+#include "lib/bus/scope.h"
 #include "lib/base/str.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 /* --- the log */
 

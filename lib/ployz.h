@@ -48,7 +48,7 @@
 #define PLOYZ_PLOYZ_H
 
 #include "lib/bucket.h"
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/cas.h"
 #include "lib/codec/codec.h"
 #include "lib/daemon.h"
@@ -57,10 +57,10 @@
 #include "lib/lease.h"
 #include "lib/observation.h"
 #include "lib/projection.h"
-#include "lib/scope.h"
+#include "lib/bus/scope.h"
 #include "lib/stream.h"
 #include "lib/streams.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 #include "lib/base/base.h"
 #include "lib/crypto/crypto.h"
 #include "lib/model/model.h"

@@ -8,7 +8,7 @@
 #include "lib/base/map.h"
 #include "lib/base/str.h"
 #include "lib/streams.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 /* How long to wait for the store before using the local mirror. */
 #define MIRROR_AFTER_USEC 1000000ull

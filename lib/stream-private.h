@@ -2,7 +2,7 @@
 #ifndef PLOYZ_STREAM_PRIVATE_H
 #define PLOYZ_STREAM_PRIVATE_H
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/stream.h"
 
 /* `$JS.<domain>.API.<what>[.<stream>[.<more>]]`; owned by the caller. */

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_STREAM_H
 #define PLOYZ_STREAM_H
 
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/stream-seen.h"
 
 /* JetStream's error codes that this library distinguishes (server/errors.json). */

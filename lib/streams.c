@@ -6,7 +6,7 @@
 #include "lib/codec/codec.h"
 #include "lib/model/secret.h"
 #include "lib/base/str.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 /* The ordered consumers of standard NATS clients request this inactivity threshold, and fail if the
  * stream's limit is lower. */

@@ -8,7 +8,7 @@
 #include "lib/model/machine.h"
 #include "lib/model/namespace.h"
 #include "lib/model/watermark.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 /* One decoded entry. */
 struct view_item {

@@ -2,7 +2,7 @@
  * port. */
 #include <errno.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "tests/tap.h"
 
 #define REST                                                                                       \

@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/base/str.h"
 #include "tests/lib/blocks.h"
 #include "tests/tap.h"

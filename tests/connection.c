@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
 #include "tests/fuzz/fake/log.h"

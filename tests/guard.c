@@ -4,7 +4,7 @@
 
 #include "lib/crypto/challenge.h"
 #include "lib/model/deploy.h"
-#include "lib/scope.h"
+#include "lib/bus/scope.h"
 #include "lib/crypto/signature.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"
@@ -127,7 +127,7 @@ static void carry(const char *subject, const char *reply, const char *data)
 	free_headers(keys, values);
 }
 
-/* A whole request as lib/bus.c sends it: signed again when the answer is a challenge. */
+/* A whole request as lib/bus/bus.c sends it: signed again when the answer is a challenge. */
 static void request_as(const char *operator_, const char *key, const char *subject,
 		       const char *data)
 {

@@ -1,5 +1,5 @@
 /* Tests every request with operators of different scopes. */
-#include "lib/scope.h"
+#include "lib/bus/scope.h"
 
 #include "lib/model/deploy.h"
 #include "lib/base/str.h"

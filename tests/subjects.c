@@ -2,7 +2,7 @@
  * stream. */
 #include "lib/streams.h"
 #include "lib/base/str.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 #include "tests/tap.h"
 
 static const struct {

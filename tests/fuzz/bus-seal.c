@@ -4,10 +4,10 @@
  * sender's key, the subject and the payload of a forged message. Otherwise they are an inbox, a
  * subject and a text that is sealed; the sealed message is then opened, intact and altered.
  *
- * covers: lib/bus-seal.c
+ * covers: lib/bus/bus-seal.c
  *
  * options: -max_len=400 */
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -29,7 +29,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/base/config.h"
 #include "lib/codec/document.h"
 #include "lib/base/file.h"

@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/bus.h"
-#include "lib/handoff.h"
+#include "lib/bus/bus.h"
+#include "lib/bus/handoff.h"
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"

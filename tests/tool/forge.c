@@ -10,7 +10,7 @@
  * none. */
 #include <stdio.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/config.h"
 #include "lib/crypto/signature.h"
 #include "lib/base/str.h"

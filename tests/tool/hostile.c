@@ -1,5 +1,5 @@
 /* hostile: probes which subjects a bus user may publish and subscribe to on a real server, and
- * compares the result with lib/askers.def and lib/subjects.def.
+ * compares the result with lib/bus/askers.def and lib/bus/subjects.def.
  *
  *   hostile HOST PORT USER PASSWORD MACHINE
  *           USER: a daemon or `operator`; `admin`, on the store's port; or the machine's id, on the
@@ -19,7 +19,7 @@
 
 #include "lib/base/str.h"
 #include "lib/streams.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 #include "tests/tool/leaf.h"
 
 #define OTHER "motheraaaaaa" /* the id of another machine */

@@ -29,7 +29,7 @@
 #undef _noreturn_
 #undef _unused_
 
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/model/namespace.h"

@@ -1,12 +1,12 @@
-/* Replaces lib/bus.c: requests and subscriptions wait here until the target or test answers,
- * delivers, lets a request time out or cuts the connection. It follows the contract of lib/bus.h.
+/* Replaces lib/bus/bus.c: requests and subscriptions wait here until the target or test answers,
+ * delivers, lets a request time out or cuts the connection. It follows the contract of lib/bus/bus.h.
  * Include it once in a target or test, after fake/loop.h. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_BUS_H
 #define PLOYZ_TESTS_FUZZ_FAKE_BUS_H
 
 #include <errno.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/str.h"
 #include "tests/fuzz/fake/loop.h"
 #include "tests/fuzz/fuzz.h"
@@ -231,7 +231,7 @@ int bus_status(const struct bus_message *message)
 	return headers && headers->status ? atoi(headers->status) : 0;
 }
 
-/* The data ends with a NUL byte, as in lib/bus.h, which is the last byte of the allocation. */
+/* The data ends with a NUL byte, as in lib/bus/bus.h, which is the last byte of the allocation. */
 static inline void fake_deliver(struct bus_subscription *sub, const char *subject,
 				const char *reply, const struct fake_headers *headers,
 				const void *data, size_t size)
@@ -279,7 +279,7 @@ static inline struct bus_subscription *fake_listening(size_t n)
 	return sub;
 }
 
-/* Pending requests fail at once, as in lib/bus.c. */
+/* Pending requests fail at once, as in lib/bus/bus.c. */
 static inline void fake_connection(bool connected)
 {
 	if (fake_bus.connected == connected)

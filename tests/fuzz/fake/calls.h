@@ -1,4 +1,4 @@
-/* Replaces lib/bus-serve.c and daemon_serve: requests reach a daemon's endpoints, and each answer
+/* Replaces lib/bus/bus-serve.c and daemon_serve: requests reach a daemon's endpoints, and each answer
  * must be decodable with its schema. A call that is never answered is a failure. Include it once in
  * a target. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_CALLS_H

@@ -1,3 +1,10 @@
+/* Subjects, requests and endpoints on NATS. It may use base/, crypto/, codec/ and model/.
+ *
+ *   subjects    every subject, stream and bucket
+ *   scope       what an operator may request
+ *   handoff     messages from the threads of nats.c to the loop
+ *   bus         the NATS connection: requests, subscriptions, endpoints, services protocol */
+
 /* The NATS connection.
  *
  * Messages from nats.c's threads are queued for the loop. All functions and callbacks run on the
@@ -8,7 +15,7 @@
 #include <systemd/sd-event.h>
 
 #include "lib/codec/codec.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 /* Maximum payload size; the servers are configured with the same limit. */
 #define BUS_PAYLOAD_MAX (8u * 1024 * 1024)

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "lib/base/address.h"
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/file.h"
 #include "lib/base/str.h"
 

@@ -1,5 +1,5 @@
 /* Defines the scope that each request needs, and checks operators against it (pure). */
-#include "lib/scope.h"
+#include "lib/bus/scope.h"
 
 #include <errno.h>
 

@@ -3,7 +3,7 @@
 #define PLOYZ_SCOPE_H
 
 #include "lib/model/operator.h"
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 enum scope {
 	SCOPE_NOBODY,	 /* not for operators: daemons only */

@@ -4,7 +4,7 @@
  * signed and sent again. */
 #include <errno.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/map.h"
 #include "lib/crypto/signature.h"
 #include "lib/base/str.h"

@@ -1,6 +1,6 @@
-/* Manages the NATS connection: nats.c's threads queue messages (lib/handoff.c) and the loop
+/* Manages the NATS connection: nats.c's threads queue messages (lib/bus/handoff.c) and the loop
  * dispatches them. */
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 
 #include <errno.h>
 #include <nats/nats.h>
@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <sys/eventfd.h>
 
-#include "lib/bus-private.h"
-#include "lib/handoff.h"
+#include "lib/bus/bus-private.h"
+#include "lib/bus/handoff.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 

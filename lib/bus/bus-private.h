@@ -5,7 +5,7 @@
 #include <sys/queue.h>
 #include <sys/types.h>
 
-#include "lib/bus.h"
+#include "lib/bus/bus.h"
 #include "lib/base/loop.h"
 
 struct bus_watcher {

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 

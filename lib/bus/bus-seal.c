@@ -2,7 +2,7 @@
  * nats-server 2.10 lets a member's leaf link subscribe to every subject. */
 #include <sodium.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/map.h"
 #include "lib/base/str.h"
 

@@ -17,7 +17,7 @@ enum subject_kind {
 
 enum subject_id {
 #define SUBJECT(id, pattern, kind, request, reply, owner, note) SUBJECT_##id,
-#include "lib/subjects.def"
+#include "lib/bus/subjects.def"
 #undef SUBJECT
 	SUBJECT_COUNT,
 };

@@ -1,5 +1,5 @@
 /* Builds and matches subjects using the patterns in subjects.def. */
-#include "lib/subjects.h"
+#include "lib/bus/subjects.h"
 
 #include <errno.h>
 
@@ -29,10 +29,10 @@ const struct subject subjects[SUBJECT_COUNT] = {
 			   .reply = &reply_##_schema,                 \
 			   .owner = (owner_),                         \
 			   .note = (note_) },
-#include "lib/subjects.def"
+#include "lib/bus/subjects.def"
 #undef SUBJECT
 #define ASKERS(id, users) [SUBJECT_##id].askers = (users),
-#include "lib/askers.def"
+#include "lib/bus/askers.def"
 #undef ASKERS
 };
 

@@ -1,5 +1,5 @@
 /* Hand-off: a bounded queue with an eventfd that wakes the loop. */
-#include "lib/handoff.h"
+#include "lib/bus/handoff.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Sends typed requests to one daemon, or to the same daemon on many machines. */
 #include <errno.h>
 
-#include "lib/bus-private.h"
+#include "lib/bus/bus-private.h"
 #include "lib/base/str.h"
 
 struct ask {
