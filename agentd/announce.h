@@ -6,7 +6,7 @@
 
 #include <sys/queue.h>
 
-#include "lib/waiters.h"
+#include "lib/store/waiters.h"
 
 #define ANNOUNCE_ASK_USEC 1000000ull  /* timeout for one `applied` request */
 #define ANNOUNCE_RETRY_USEC 250000ull /* delay before a failed request is repeated */

@@ -17,8 +17,8 @@
 #include "lib/ployz.h"
 
 #include "lib/base/address.h"
-#include "lib/view.h"
-#include "lib/waiters.h"
+#include "lib/store/view.h"
+#include "lib/store/waiters.h"
 
 DEFINE_CLEANUP(knot_pkt_t, knot_pkt_free);
 

@@ -5,7 +5,7 @@
  * it was written. Of two conflicting new claims, the one with the lower sequence wins. */
 #include "leased/rollout.h"
 
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 enum claiming_state { CLAIMING_READ, CLAIMING_WRITE, CLAIMING_VERIFY };
 struct claiming_written {

@@ -6,7 +6,7 @@
  * together exceed the quota. */
 #include "leased/leased.h"
 
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 struct quota {
 	struct bus *bus;

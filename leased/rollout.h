@@ -46,7 +46,7 @@
 /* A machine must be unreachable for this long before a deploy stops waiting for its gateway to
  * confirm the commit. The value is more than twice the time that gateways take to withdraw the
  * addresses of an unreachable machine. After a shorter outage, gateways restore the addresses at
- * once (lib/observation.h). */
+ * once (lib/store/observation.h). */
 #define OMIT_USEC (10 * 1000000ull)
 /* Maximum number of plans per rollout: the preview, the first real plan, and up to three more if
  * the reply to a lock request contradicts the plan. */

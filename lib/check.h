@@ -4,7 +4,7 @@
 
 #include "lib/base/config.h"
 #include "lib/problem.h"
-#include "lib/projection.h"
+#include "lib/store/projection.h"
 
 /* Maximum tolerated clock jump, and maximum clock offset between two machines. */
 #define CHECK_CLOCK_USEC (30 * 1000000ll)

@@ -10,7 +10,7 @@
 #include "lib/bus/scope.h"
 #include "lib/crypto/signature.h"
 #include "lib/base/str.h"
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 
 /* Time limit for reading a record. A read from the store and a second read from the local mirror
  * together fit within ployzctl's timeout. */

@@ -47,22 +47,15 @@
 #ifndef PLOYZ_PLOYZ_H
 #define PLOYZ_PLOYZ_H
 
-#include "lib/bucket.h"
 #include "lib/bus/bus.h"
-#include "lib/cas.h"
 #include "lib/codec/codec.h"
 #include "lib/daemon.h"
 #include "lib/guard.h"
-#include "lib/keyring.h"
-#include "lib/lease.h"
-#include "lib/observation.h"
-#include "lib/projection.h"
 #include "lib/bus/scope.h"
-#include "lib/stream.h"
-#include "lib/streams.h"
 #include "lib/bus/subjects.h"
 #include "lib/base/base.h"
 #include "lib/crypto/crypto.h"
 #include "lib/model/model.h"
+#include "lib/store/store.h"
 
 #endif

@@ -9,15 +9,15 @@
 #include "lib/health.h"
 #include "lib/ployz.h"
 
-#include "lib/cas.h"
-#include "lib/streams.h"
+#include "lib/store/cas.h"
+#include "lib/store/streams.h"
 #include "meshd/join.h"
 #include "meshd/leaves.h"
 #include "meshd/members.h"
 #include "meshd/mesh.h"
 #include "meshd/quorum/quorum.h"
 
-/* Storage limit of a server. It exceeds the sum of the limits in lib/streams.c, so that a stream
+/* Storage limit of a server. It exceeds the sum of the limits in lib/store/streams.c, so that a stream
  * can be restored next to the one that it replaces. */
 #define FILE_STORE_MAX_BYTES (1536ull << 20)
 #define STREAM_ALARM_PERCENT 80

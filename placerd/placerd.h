@@ -5,7 +5,7 @@
 #include <sys/queue.h>
 
 #include "lib/ployz.h"
-#include "lib/view.h"
+#include "lib/store/view.h"
 
 #define AGENT_USEC (2 * 1000000ull) /* agentd lists containers in tens of milliseconds */
 /* Timeout for probing another machine: AGENT_USEC plus the network round trip. */

@@ -1,5 +1,5 @@
 /* Formats the state of the quorum as text (pure). */
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 #include "ployzctl/ployzctl.h"
 
 #define MISSING_MAX 4 /* maximum number of missing subjects listed per mirror */

@@ -1,6 +1,6 @@
 /* Reads the last entry of each subject of PLOYZ_INTENT and PLOYZ_FACTS, from the store or else from
  * the local mirrors. */
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 #include "ployzctl/ployzctl.h"
 
 /* The snapshot is read once per session and remains valid until the program exits. */

@@ -4,8 +4,8 @@
 
 #include "lib/health.h"
 #include "lib/ployz.h"
-#include "lib/view.h"
-#include "lib/waiters.h"
+#include "lib/store/view.h"
+#include "lib/store/waiters.h"
 
 /* Interval for polling HAProxy's connections and process id. */
 #define POLL_USEC 1000000ull

@@ -1,5 +1,5 @@
 /* Tests the compare-and-set writer with a store that loses answers, refuses writes or is full. */
-#include "lib/cas.h"
+#include "lib/store/cas.h"
 
 #include "tests/lib/blocks.h"
 #include "tests/lib/store.h"

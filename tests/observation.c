@@ -1,5 +1,5 @@
 /* Tests which machines count as unreachable: reports, their expiry, and the return of a machine. */
-#include "lib/observation.h"
+#include "lib/store/observation.h"
 #include "lib/base/str.h"
 
 #include "tests/tap.h"

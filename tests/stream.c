@@ -1,6 +1,6 @@
 /* Tests requests to the store, and the recorded state of a stream. */
-#include "lib/bucket.h"
-#include "lib/stream-private.h"
+#include "lib/store/bucket.h"
+#include "lib/store/stream-private.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"

@@ -1,6 +1,6 @@
 /* Tests building and matching subjects, the stream of each subject, and the configuration of each
  * stream. */
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
 #include "tests/tap.h"

@@ -5,7 +5,7 @@
 #ifndef PLOYZ_MESHD_CHANGE_H
 #define PLOYZ_MESHD_CHANGE_H
 
-#include "lib/lease.h"
+#include "lib/store/lease.h"
 #include "meshd/meshd.h"
 
 #define STEP_USEC 30000000ull /* long enough for a server start and two elections */

@@ -12,7 +12,7 @@
 #include <sys/queue.h>
 
 #include "lib/ployz.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 struct mesh;
 struct meshd;

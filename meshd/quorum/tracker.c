@@ -2,7 +2,7 @@
  * servers and packet filter to match. */
 #include "meshd/meshd.h"
 
-#include "lib/lease.h"
+#include "lib/store/lease.h"
 
 #define TICK_USEC 1000000ull
 /* Interval between note exchanges while the store is usable. Otherwise notes are exchanged at every

@@ -4,16 +4,16 @@
  * Each step is selected by one byte: a request, an answer (valid, corrupted or arbitrary), a
  * delivery, a loss or return of the connection, a timer, the end of an iteration.
  *
- * covers: lib/stream.c lib/stream-follow.c lib/stream-seen.c lib/projection.c lib/bucket.c
- * lib/cas.c
+ * covers: lib/store/stream.c lib/store/stream-follow.c lib/store/stream-seen.c lib/store/projection.c lib/store/bucket.c
+ * lib/store/cas.c
  *
  * options: -max_len=400 -len_control=0 */
 #include <errno.h>
 
-#include "lib/bucket.h"
-#include "lib/cas.h"
-#include "lib/projection.h"
-#include "lib/streams.h"
+#include "lib/store/bucket.h"
+#include "lib/store/cas.h"
+#include "lib/store/projection.h"
+#include "lib/store/streams.h"
 #include "tests/fuzz/fake/bus.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/fuzz/fake/loop.h"

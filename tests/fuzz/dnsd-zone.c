@@ -3,7 +3,7 @@
  * Each step is selected by one byte: an entry (text, or generated from the following bytes), a
  * rebuild, or a query from any client.
  *
- * covers: lib/view.c dnsd/zone.c dnsd/lookup.c dnsd/answer.c dnsd/name.c
+ * covers: lib/store/view.c dnsd/zone.c dnsd/lookup.c dnsd/answer.c dnsd/name.c
  *
  * options: -max_len=2048 */
 #include "dnsd/dnsd.h"

@@ -79,7 +79,7 @@ bus_start_three() {
 	store_start 1 && store_start 2 && store_start 3 && local_start && within 30 store_linked
 }
 
-# streams_make [REPLICAS [STORE-ID [GENERATION]]]: creates all streams and buckets of lib/streams.h in the store.
+# streams_make [REPLICAS [STORE-ID [GENERATION]]]: creates all streams and buckets of lib/store/streams.h in the store.
 streams_make() {
 	"$BUILD/tool/bus" "$bus_url" streams "$@" >"$work/out" 2>&1
 }

@@ -1,7 +1,7 @@
-/* Replaces the observer of lib/observation.c: the test sets which machines are reachable. */
+/* Replaces the observer of lib/store/observation.c: the test sets which machines are reachable. */
 #pragma once
 
-#include "lib/observation.h"
+#include "lib/store/observation.h"
 
 struct observer {
 	struct observation observation;

@@ -1,4 +1,4 @@
-/* A fake store in the test's process, which replaces lib/stream.c: entries by subject,
+/* A fake store in the test's process, which replaces lib/store/stream.c: entries by subject,
  * compare-and-set, and readers. It answers at once and in order, unless the test makes it
  * unavailable. Part of surroundings.h. */
 #ifndef PLOYZ_TESTS_FAKE_STORE_H

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_TESTS_LIB_LEASES_H
 #define PLOYZ_TESTS_LIB_LEASES_H
 
-#include "lib/lease.h"
+#include "lib/store/lease.h"
 #include "lib/base/str.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/store.h"

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_TESTS_LIB_PROJECTED_H
 #define PLOYZ_TESTS_LIB_PROJECTED_H
 
-#include "lib/projection.h"
+#include "lib/store/projection.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"

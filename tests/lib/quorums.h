@@ -3,7 +3,7 @@
 #define PLOYZ_TESTS_QUORUMS_H
 
 #include "lib/ployz.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 /* Machine a has the address fd04:: in the mesh, b has fd08::, and so on. */
 static inline struct quorum *quorum_of(const char *seats, int generation, int revision)

@@ -8,8 +8,8 @@
 #include <sodium.h>
 #include <stdio.h>
 
-#include "lib/stream.h"
-#include "lib/streams.h"
+#include "lib/store/stream.h"
+#include "lib/store/streams.h"
 #include "tests/fuzz/fake/bus.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/fuzz/fake/loop.h"

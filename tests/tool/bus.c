@@ -13,7 +13,7 @@
  *   bus URL [USER:PASSWORD] stream CONFIG-JSON [DOMAIN]
  *           creates or updates it, in the store
  *   bus URL [USER:PASSWORD] streams [REPLICAS [STORE-ID [GENERATION]]]
- *           creates or updates all streams and the bucket of lib/streams.h in the store
+ *           creates or updates all streams and the bucket of lib/store/streams.h in the store
  *           (defaults: 1, test, 1)
  *   bus URL [USER:PASSWORD] mirrors DOMAIN
  *           creates or updates a machine's local mirrors
@@ -36,8 +36,8 @@
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
-#include "lib/stream.h"
-#include "lib/streams.h"
+#include "lib/store/stream.h"
+#include "lib/store/streams.h"
 #include "tests/tool/key.h"
 
 #define SECONDS 1000000ull

@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "lib/base/str.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 #include "lib/bus/subjects.h"
 #include "tests/tool/leaf.h"
 

@@ -12,9 +12,9 @@
  * write */
 #include <stdio.h>
 
-#include "lib/cas.h"
+#include "lib/store/cas.h"
 #include "lib/ployz.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 #define ROUND_USEC 1000000ull
 

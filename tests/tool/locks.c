@@ -5,9 +5,9 @@
  * It prints `lease US`, `bare US` and `etcd US` for each round. */
 #include <stdio.h>
 
-#include "lib/bucket.h"
+#include "lib/store/bucket.h"
 #include "lib/base/http.h"
-#include "lib/lease.h"
+#include "lib/store/lease.h"
 #include "tests/tool/signin.h"
 
 #define ETCD_USEC 10000000ull

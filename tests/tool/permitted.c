@@ -8,11 +8,11 @@
  * It appends only to its own subjects, and deletes nothing. */
 #include <stdio.h>
 
-#include "lib/bucket.h"
+#include "lib/store/bucket.h"
 #include "lib/base/loop.h"
 #include "lib/model/route.h"
 #include "lib/base/str.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 #define ANSWER_USEC 1500000ull
 #define NAME "permitted"

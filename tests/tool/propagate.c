@@ -35,7 +35,7 @@
 #include "lib/model/namespace.h"
 #include "lib/model/release.h"
 #include "lib/base/str.h"
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 #include "tests/tool/target.h"
 
 #define PERIOD_USEC 1000

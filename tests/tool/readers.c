@@ -7,8 +7,8 @@
  * projections has an entry. */
 #include <stdio.h>
 
-#include "lib/lease.h"
-#include "lib/projection.h"
+#include "lib/store/lease.h"
+#include "lib/store/projection.h"
 #include "tests/tool/signin.h"
 
 /* The readers listed before LEASED follow the namespace heads. */

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/cas.h"
-#include "lib/streams.h"
+#include "lib/store/cas.h"
+#include "lib/store/streams.h"
 #include "tests/tool/signin.h"
 
 struct writer {

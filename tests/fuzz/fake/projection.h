@@ -1,8 +1,8 @@
-/* Replaces lib/projection.c: the target delivers the entries itself. */
+/* Replaces lib/store/projection.c: the target delivers the entries itself. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_PROJECTION_H
 #define PLOYZ_TESTS_FUZZ_FAKE_PROJECTION_H
 
-#include "lib/projection.h"
+#include "lib/store/projection.h"
 #include "tests/fuzz/fuzz.h"
 
 struct projection {

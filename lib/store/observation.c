@@ -1,5 +1,5 @@
 /* Tracks which machines are unreachable, based on meshd's reports. */
-#include "lib/observation.h"
+#include "lib/store/observation.h"
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"

@@ -3,7 +3,7 @@
 #define PLOYZ_STREAM_PRIVATE_H
 
 #include "lib/bus/bus-private.h"
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 
 /* `$JS.<domain>.API.<what>[.<stream>[.<more>]]`; owned by the caller. */
 char *stream_api(const char *domain, const char *what, const char *stream, const char *more);

@@ -1,5 +1,5 @@
 /* Reads a keyring from the store, one stream after the other. */
-#include "lib/keyring.h"
+#include "lib/store/keyring.h"
 
 #include "lib/base/loop.h"
 #include "lib/base/str.h"

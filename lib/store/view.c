@@ -1,5 +1,5 @@
 /* View (pure): decodes entries and keeps the last good entry of each subject. */
-#include "lib/view.h"
+#include "lib/store/view.h"
 
 #include <errno.h>
 

@@ -1,8 +1,8 @@
 /* Determines whether a stream in the store is still the one that a reader has seen (pure). */
-#include "lib/stream-seen.h"
+#include "lib/store/stream-seen.h"
 
 #include "lib/base/str.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 #define ACCEPT                                                                       \
 	"restore the store, or run `ployzctl store accept` to continue without the " \

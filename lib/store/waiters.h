@@ -2,7 +2,7 @@
 #ifndef PLOYZ_WAITERS_H
 #define PLOYZ_WAITERS_H
 
-#include "lib/projection.h"
+#include "lib/store/projection.h"
 
 #define WAITERS_MAX 256
 

@@ -4,7 +4,7 @@
 #define PLOYZ_STREAM_H
 
 #include "lib/bus/bus.h"
-#include "lib/stream-seen.h"
+#include "lib/store/stream-seen.h"
 
 /* JetStream's error codes that this library distinguishes (server/errors.json). */
 #define JS_ERR_WRONG_LAST_SEQUENCE 10071

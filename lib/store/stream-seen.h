@@ -9,7 +9,7 @@
 
 struct stream_seen {
 	char *created;	    /* creation time as the server formats it, or NULL; owned */
-	char *store;	    /* the store's random id (lib/streams.h), or NULL; owned */
+	char *store;	    /* the store's random id (lib/store/streams.h), or NULL; owned */
 	int64_t generation; /* generation of the store; 0: unknown */
 	uint64_t sequence;  /* highest known sequence; 0: none */
 	uint64_t time_usec; /* when that entry was stored, CLOCK_REALTIME; 0: unknown */

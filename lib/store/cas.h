@@ -5,7 +5,7 @@
 #ifndef PLOYZ_CAS_H
 #define PLOYZ_CAS_H
 
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 
 /* Time limit for one answer; a healthy store needs milliseconds. */
 #define CAS_STORE_USEC (2 * 1000000ull)

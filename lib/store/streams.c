@@ -1,5 +1,5 @@
 /* Defines the limits of each stream and builds its JetStream configuration (pure). */
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 #include <stdlib.h>
 

@@ -1,10 +1,10 @@
 /* Compare-and-set writer: repeats one append until its outcome is known. */
-#include "lib/cas.h"
+#include "lib/store/cas.h"
 
-#include "lib/bucket.h"
+#include "lib/store/bucket.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 
 /* nats-server elects a new leader 4 to 9 s after losing one, and drops reads until then. During
  * that window reads use a shorter timeout. */

@@ -6,7 +6,7 @@
 
 #include "lib/base/map.h"
 #include "lib/model/mesh.h"
-#include "lib/projection.h"
+#include "lib/store/projection.h"
 
 /* A report is valid for this long; meshd sends a report every 5 s. */
 #define OBSERVATION_USEC (12 * 1000000ull)

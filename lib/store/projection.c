@@ -1,13 +1,13 @@
 /* Projection: the last entry of each wanted subject of PLOYZ_INTENT and PLOYZ_FACTS. Entries that
  * arrive before a stream is live are buffered and delivered together, so that the reader sees
  * either the old view or the new one. */
-#include "lib/projection.h"
+#include "lib/store/projection.h"
 
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/base/map.h"
 #include "lib/base/str.h"
-#include "lib/streams.h"
+#include "lib/store/streams.h"
 #include "lib/bus/subjects.h"
 
 /* How long to wait for the store before using the local mirror. */

@@ -2,8 +2,8 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/stream-private.h"
-#include "lib/stream.h"
+#include "lib/store/stream-private.h"
+#include "lib/store/stream.h"
 
 #define HEALTH "$HEALTH."
 #define STORE_NAME "store-" /* precedes the machine id in a store's server name */

@@ -1,5 +1,5 @@
 /* Answers which machines hold an operator's key and which can decrypt a secret (pure). */
-#include "lib/keyring.h"
+#include "lib/store/keyring.h"
 
 #include "lib/bus/scope.h"
 #include "lib/base/str.h"

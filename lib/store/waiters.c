@@ -1,5 +1,5 @@
 /* Waiters: a bounded queue of requests that wait until a daemon has reached a watermark. */
-#include "lib/waiters.h"
+#include "lib/store/waiters.h"
 
 #include "lib/base/clock.h"
 

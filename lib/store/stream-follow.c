@@ -10,7 +10,7 @@
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
-#include "lib/stream-private.h"
+#include "lib/store/stream-private.h"
 
 #define HEARTBEAT_USEC 5000000ull
 #define ATTACH_USEC 5000000ull	   /* time limit for each request while attaching */

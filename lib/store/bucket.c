@@ -1,5 +1,5 @@
 /* Maps a bucket and its keys to a stream and its subjects (NATS ADR-8). */
-#include "lib/bucket.h"
+#include "lib/store/bucket.h"
 
 #include "lib/base/str.h"
 

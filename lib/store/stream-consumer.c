@@ -3,8 +3,8 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/stream-private.h"
-#include "lib/streams.h"
+#include "lib/store/stream-private.h"
+#include "lib/store/streams.h"
 
 static json_t *filter(const char *subject)
 {

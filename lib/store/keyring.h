@@ -7,7 +7,7 @@
 #include "lib/model/machine.h"
 #include "lib/model/operator.h"
 #include "lib/model/secret.h"
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 
 struct keyring {
 	struct map members;   /* id → struct member, only for machines that take part in deploys */

@@ -1,6 +1,6 @@
 /* Creates, updates and deletes streams. */
 #include "lib/base/str.h"
-#include "lib/stream-private.h"
+#include "lib/store/stream-private.h"
 
 #define MANAGE_USEC 10000000ull /* creating a stream syncs its directory */
 

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_LEASE_H
 #define PLOYZ_LEASE_H
 
-#include "lib/cas.h"
+#include "lib/store/cas.h"
 #include "lib/base/map.h"
 #include "lib/model/lease.h"
 

@@ -1,7 +1,7 @@
 /* Takes a lease, renews it every LEASE_RENEW_USEC and releases it, each by compare-and-set on the
  * revision last read. */
-#include "lib/bucket.h"
-#include "lib/lease.h"
+#include "lib/store/bucket.h"
+#include "lib/store/lease.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
 

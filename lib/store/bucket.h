@@ -3,7 +3,7 @@
 #ifndef PLOYZ_BUCKET_H
 #define PLOYZ_BUCKET_H
 
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 
 /* These functions return a bucket's stream name and a key's subject. The caller owns the result. */
 char *bucket_stream(const char *bucket);

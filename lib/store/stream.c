@@ -1,5 +1,5 @@
 /* Appends to streams, reads from them and queries their state through JetStream's wire API. */
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str.h"
-#include "lib/stream-private.h"
+#include "lib/store/stream-private.h"
 
 #define APPEND_USEC 5000000ull
 

@@ -5,7 +5,7 @@
 #define PLOYZ_PROJECTION_H
 
 #include "lib/model/watermark.h"
-#include "lib/stream.h"
+#include "lib/store/stream.h"
 
 struct projection;
 struct projection_ops {
