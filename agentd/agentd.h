@@ -7,7 +7,7 @@
 #include <dirent.h>
 #include <sys/queue.h>
 
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 #include "lib/ployz.h"
 
 #define PODMAN_API "/v4.0.0" /* API version of Podman's native /libpod paths */

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_AGENTD_WATCH_H
 #define PLOYZ_AGENTD_WATCH_H
 
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 
 /* Durations are measured in polls (one per second), so that time during which agentd is suspended
  * is excluded. */

@@ -13,7 +13,7 @@
 #undef _noreturn_
 #undef _unused_
 
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 #include "lib/ployz.h"
 
 #include "lib/base/address.h"

@@ -7,7 +7,7 @@
 #include "leased/leased.h"
 #include "leased/sharing.h"
 
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 
 static int check_manifest(const struct deploy_request *request, struct failure *failure)
 {

@@ -6,7 +6,7 @@
 
 #include <sys/queue.h>
 
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 #include "lib/ployz.h"
 
 #include "lib/store/cas.h"

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_PLOYZCTL_CUSTODY_H
 #define PLOYZ_PLOYZCTL_CUSTODY_H
 
-#include "lib/check.h"
+#include "lib/daemon/check.h"
 #include "ployzctl/ployzctl.h"
 
 /* --- custody-problems.c (pure) */

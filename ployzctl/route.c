@@ -1,5 +1,5 @@
 /* `ployzctl route ls`: lists the routes in effect on each machine's gateway. */
-#include "lib/problem.h"
+#include "lib/daemon/problem.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 

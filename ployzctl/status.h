@@ -2,7 +2,7 @@
 #ifndef PLOYZ_PLOYZCTL_STATUS_H
 #define PLOYZ_PLOYZCTL_STATUS_H
 
-#include "lib/check.h"
+#include "lib/daemon/check.h"
 #include "ployzctl/ployzctl.h"
 
 #define STATUS_DEPLOYS 8 /* number of recent deploys shown */

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_ROUTED_H
 #define PLOYZ_ROUTED_H
 
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 #include "lib/ployz.h"
 #include "lib/store/view.h"
 #include "lib/store/waiters.h"

@@ -1,6 +1,6 @@
 /* Tests the guard of a daemon's endpoints with the real client: which requests reach their handler,
  * and with which operator name. The store, the bus and the clock are faked. */
-#include "lib/guard.h"
+#include "lib/daemon/guard.h"
 
 #include "lib/crypto/challenge.h"
 #include "lib/model/deploy.h"

@@ -1,5 +1,5 @@
 /* Tests the list of problems, its timestamps and STATUS=, and the check of the clock. */
-#include "lib/check.h"
+#include "lib/daemon/check.h"
 #include "lib/base/str.h"
 #include "tests/tap.h"
 

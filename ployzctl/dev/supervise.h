@@ -4,7 +4,7 @@
 #define PLOYZ_SUPERVISE_H
 
 #include "lib/ployz.h"
-#include "lib/problem.h"
+#include "lib/daemon/problem.h"
 
 enum supervise_ready {
 	SUPERVISE_EXIT,	  /* runs once; ready when it has exited with status 0 */

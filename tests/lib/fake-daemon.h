@@ -4,7 +4,7 @@
 
 #include <stdarg.h>
 
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 #include "lib/base/str.h"
 
 static const struct bus_endpoint *verbs;

@@ -4,7 +4,7 @@
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_CALLS_H
 #define PLOYZ_TESTS_FUZZ_FAKE_CALLS_H
 
-#include "lib/daemon.h"
+#include "lib/daemon/daemon.h"
 #include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 

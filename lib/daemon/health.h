@@ -5,8 +5,8 @@
 #ifndef PLOYZ_HEALTH_H
 #define PLOYZ_HEALTH_H
 
-#include "lib/check.h"
-#include "lib/daemon.h"
+#include "lib/daemon/check.h"
+#include "lib/daemon/daemon.h"
 
 /* Daemon-specific checks. Both functions receive the userdata of daemon_serve(). */
 struct health_ops {
@@ -16,7 +16,7 @@ struct health_ops {
 	void (*poll)(void *userdata);
 };
 
-/* Only lib/daemon.c calls the functions below. */
+/* Only lib/daemon/daemon.c calls the functions below. */
 
 /* `daemon` and the rows of its configuration are borrowed. */
 struct health *health_new(const struct daemon *daemon, const struct config_row *rows);

@@ -1,5 +1,5 @@
 /* Checks the signature and the scope of each operator's request before it is served. */
-#include "lib/guard.h"
+#include "lib/daemon/guard.h"
 
 #include <errno.h>
 #include <sys/queue.h>

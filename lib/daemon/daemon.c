@@ -1,5 +1,5 @@
 /* Starts a daemon: options, log, loop, lock, bus and readiness, in this order. */
-#include "lib/daemon.h"
+#include "lib/daemon/daemon.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "lib/base/file.h"
-#include "lib/guard.h"
-#include "lib/health.h"
+#include "lib/daemon/guard.h"
+#include "lib/daemon/health.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 #include "lib/base/terminal.h"

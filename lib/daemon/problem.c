@@ -1,5 +1,5 @@
 /* Maintains a list of problems and formats it for the wire and for STATUS= (pure). */
-#include "lib/problem.h"
+#include "lib/daemon/problem.h"
 
 #include "lib/base/str.h"
 

@@ -1,3 +1,12 @@
+/* What every daemon has: its start, its guard and its problems. It may use base/, crypto/,
+ * codec/, model/, bus/ and store/.
+ *
+ *   guard       who may send requests to a daemon
+ *   problem     a current problem, its start time and the next step
+ *   check       problems of files, disks, limits, ports, projections and the clock
+ *   health      a daemon's list of problems; a part of daemon
+ *   daemon      start-up and shutdown of every daemon */
+
 /* Start-up and shutdown steps shared by the run() function of every daemon. */
 #ifndef PLOYZ_DAEMON_H
 #define PLOYZ_DAEMON_H

@@ -1,5 +1,5 @@
 /* Health: runs a daemon's checks, and reports changes to the log and the service manager. */
-#include "lib/health.h"
+#include "lib/daemon/health.h"
 
 #include <systemd/sd-daemon.h>
 

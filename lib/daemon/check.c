@@ -1,5 +1,5 @@
 /* Checks of files, disks, limits, ports, projections and the clock. */
-#include "lib/check.h"
+#include "lib/daemon/check.h"
 
 #include <dirent.h>
 #include <errno.h>
