@@ -1,5 +1,5 @@
 #!/bin/sh
-# lib/bus, lib/stream and lib/projection against real nats-servers: a store and the local bus that is its leaf.
+# lib/bus, lib/store/stream and lib/store/projection against real nats-servers: a store and the local bus that is its leaf.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"
 . "$(dirname "$0")/lib/bus.sh"

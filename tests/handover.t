@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tests the hand-off from nats.c's threads to the loop (lib/bus and lib/handoff) under load against a real nats-server.
+# Tests the hand-off from nats.c's threads to the loop (lib/bus and lib/bus/handoff) under load against a real nats-server.
 # `make check-thread` runs this with ThreadSanitizer.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"

@@ -1,4 +1,4 @@
-/* Tests lib/http against local servers that send valid and invalid responses. */
+/* Tests lib/base/http against local servers that send valid and invalid responses. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>

@@ -120,12 +120,12 @@ page_variables() {
 	items "$1" ENVIRONMENT | cut -f 3 | tr -d ',' | tr ' ' '\n'
 }
 # systemd's own are read by libsystemd.
-same "$(page_variables ployz.8)" "$(variables lib/*.c; printf 'NOTIFY_SOCKET\nWATCHDOG_PID\nWATCHDOG_USEC')" \
+same "$(page_variables ployz.8)" "$(variables lib/*/*.c; printf 'NOTIFY_SOCKET\nWATCHDOG_PID\nWATCHDOG_USEC')" \
 	'ployz(8) has the variables that daemons read'
 dev='ployzctl/dev/*.c'
 # shellcheck disable=SC2086 # patterns of files
 same "$(page_variables ployzctl-dev.1)" "$(variables $dev; defaults $dev)" 'ployzctl-dev(1) has its own'
-same "$(page_variables ployzctl.1)" "$(variables ployzctl/*.c)" 'ployzctl(1) has those of the verbs'
+same "$(page_variables ployzctl.1)" "$(variables $(find ployzctl -name '*.c' ! -path '*/dev/*'))" 'ployzctl(1) has those of the verbs'
 for program in $daemons; do
 	# shellcheck disable=SC2046 # a list of files
 	is "$(page_variables "$program.8")" "$(variables $(find "$program" -name '*.c') | sort -u)" "$program(8) has its own"
@@ -149,12 +149,10 @@ strings_of() {
 explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
 }
-for page in ployz.8:lib 'meshd.8:meshd meshd/quorum' leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
-	'ployzctl.1:ployzctl ployzctl/setup' ployzctl-dev.1:ployzctl/dev; do
-	directories="${page#*:} lib"
-	for directory in $directories; do
-		strings_of "$directory"/*.c
-	done >"$work/strings"
+for page in ployz.8:lib meshd.8:meshd leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
+	ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
+	# shellcheck disable=SC2046 # a list of files
+	strings_of $(find "${page#*:}" lib -name '*.c') >"$work/strings"
 	explained "${page%:*}" | while read -r message; do
 		grep -qF -e "$message" "$work/strings" || echo "no source has: $message"
 	done >"$work/messages"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# lib/projection on a store that loses, regains and replaces its entries, and on three replicas, against real
+# lib/store/projection on a store that loses, regains and replaces its entries, and on three replicas, against real
 # nats-servers.
 . "$(dirname "$0")/lib/tap.sh"
 . "$(dirname "$0")/lib/fixture.sh"

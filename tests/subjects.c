@@ -98,7 +98,7 @@ static void test_stored(void)
 	_cleanup_free_ char *stored = subject_to_store(INTENT_ALL);
 
 	is(stored, "_R_.ployz.v1.intent.>", "a stream takes entries where no reply can be sent");
-	is(subject_from_store(stored), INTENT_ALL, "which only lib/stream sees");
+	is(subject_from_store(stored), INTENT_ALL, "which only lib/store/stream sees");
 	is(subject_from_store("_INBOX.a"), "_INBOX.a", "another subject stays as it is");
 }
 

@@ -115,7 +115,7 @@ char *doubt_hint(enum subject_id subject, const void *request);
 void doubt_set(struct failure *failure, enum subject_id subject, const char *hint,
 	       const char *reason);
 
-/* --- bus-sign.c: the operator's side of lib/guard */
+/* --- bus-sign.c: the operator's side of lib/daemon/guard */
 
 #define HEADER_OPERATOR "Ployz-Operator"
 #define HEADER_CHALLENGE "Ployz-Challenge"

@@ -1,4 +1,4 @@
-/* Signs an operator's requests for lib/guard, using each daemon's most recent challenge.
+/* Signs an operator's requests for lib/daemon/guard, using each daemon's most recent challenge.
  *
  * If the challenge is outdated, the daemon's refusal includes a new challenge, and the request is
  * signed and sent again. */

@@ -60,7 +60,7 @@ extern const struct subject subjects[SUBJECT_COUNT];
 /* Prefix of the subjects that streams listen on and store entries under. nats-server reserves the
  * prefix and rejects client messages whose reply subject begins with it. Without the prefix, a
  * client could name a stream's subject as its reply subject, and JetStream's answer would be stored
- * as an entry regardless of the client's permissions. Only lib/stream*.c, the streams'
+ * as an entry regardless of the client's permissions. Only lib/store/stream*.c, the streams'
  * configuration and the permissions use the prefixed subjects. */
 #define SUBJECT_STORED "_R_."
 /* Adds SUBJECT_STORED to a subject or filter; the caller owns the result. */

@@ -1,4 +1,4 @@
-/* permitted: tries every operation of lib/stream, lib/cas and lib/bucket as a user of the bus, and
+/* permitted: tries every operation of lib/store/stream, lib/store/cas and lib/store/bucket as a user of the bus, and
  * reports which are permitted.
  *
  *   permitted URL USER PASSWORD MACHINE
