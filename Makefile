@@ -13,7 +13,7 @@
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers and check-real
-#   make check-suite     run every test in tests/
+#   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
 #                        (WireGuard in the kernel) and check-machines (several machines)
@@ -69,8 +69,9 @@ LIBS := $(PKG_LIBS) -lm -pthread
 
 LIB_OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard lib/*/*.c))
 BINARIES := $(addprefix $(BUILD)/bin/,$(PROGRAMS))
-# tests/NAME.c is a TAP program. tests/DAEMON-NAME.c is linked with that daemon's files.
-TESTS := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/*.c))
+# tests/PROGRAM/NAME.c and tests/libployz/NAME.c are TAP programs.
+TEST_SOURCES := $(wildcard $(patsubst %,tests/%/*.c,$(PROGRAMS) libployz))
+TESTS := $(patsubst %.c,$(BUILD)/%,$(TEST_SOURCES))
 # tests/tool/NAME.c is a program that tests use.
 TOOLS := $(patsubst tests/tool/%.c,$(BUILD)/tool/%,$(wildcard tests/tool/*.c))
 TOOL_SCRIPTS := $(BUILD)/tool/engine-fake $(BUILD)/tool/engine-link
@@ -113,28 +114,23 @@ $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-# A test such as tests/routed-table.c is linked with the objects of routed, whose main is renamed to program_main.
-program_of = $(filter $(PROGRAMS),$(firstword $(subst -, ,$(1))))
+# A test such as tests/routed/table.c is linked with the objects of routed, whose main is renamed to program_main.
+program_of = $(filter $(PROGRAMS),$(firstword $(subst /, ,$(subst -, ,$(1)))))
 program_objects = $(if $(1),$(patsubst $(BUILD)/$(1)/$(1).o,$(BUILD)/$(1)/$(1).guest.o,$(call objects,$(1))))
 
 $(BUILD)/%.guest.o: $(BUILD)/%.o
 	@objcopy --redefine-sym main=program_main $< $@
 
 # The tests of leased run rollouts in the simulated cluster of tests/rollouts/.
-ROLLOUT_TESTS := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/leased-*.c))
-$(ROLLOUT_TESTS): $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call program_objects,leased) $$(call objects,tests/rollouts) \
-		$(BUILD)/libployz.a
-	@mkdir -p $(@D)
-	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+$(filter $(BUILD)/tests/leased/%,$(TESTS)): $(call objects,tests/rollouts)
 
-$(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
-	@mkdir -p $(@D)
-	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+$(TESTS): $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
+	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS)
 
 # These headers define fakes that replace functions of the library.
-$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/surroundings|fuzz/fake/loop)\.h" tests/*.c)): LDFLAGS += -Wl,--allow-multiple-definition
+$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/surroundings|fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the engines and the bus, and shortens the daemon's timers.
-$(BUILD)/tests/agentd-copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
+$(BUILD)/tests/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
 
 $(TOOL_SCRIPTS): $(BUILD)/tool/%: tests/lib/%
 	@install -D $< $@
@@ -259,7 +255,7 @@ check-units: lab-deb
 check-kernel:
 	@tests/setup/packages -l $(LOG) build check kernel
 	@[ "$$(uname -m)" != x86_64 ] || tests/setup/kernel -l $(LOG) $(BUILD)/kernel
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/meshd-device
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/meshd/device
 	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
 
 # Runs the attack tests. Prints one line per attempt, then the totals.
@@ -268,7 +264,8 @@ check-hostile: setup-check lab-deb
 	@BUILD=$(BUILD) tests/hostile
 
 # Runs lib/bus under load, and the daemons, with ThreadSanitizer in a separate build. Each report fails a test.
-THREAD_TESTS := $(patsubst %,tests/%.t,handover bus leased placerd dnsd routed meshd meshd-store meshd-machine agentd)
+THREAD_TESTS := $(patsubst %,tests/%.t,libployz/handover libployz/bus leased/leased placerd/placerd dnsd/dnsd routed/routed \
+	meshd/meshd meshd/store meshd/machine e2e/agentd)
 check-thread:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=thread BUILD=build-thread all tools
@@ -284,13 +281,13 @@ check-real:
 check-sanitizers:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=address,undefined BUILD=build-address-undefined all tools
-	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/e2e-deploy.t tests/system/three-machines.t
+	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/e2e/deploy.t tests/system/three-machines.t
 
 # Runs RUNS random rollouts in a simulated cluster (make check runs 10,000).
 RUNS ?= 1000000
 check-rollouts: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/leased-rollouts
-	@$(BUILD)/tests/leased-rollouts $(RUNS) $(SEED)
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/leased/rollouts
+	@$(BUILD)/tests/leased/rollouts $(RUNS) $(SEED)
 
 # Runs every case of every fault test, then prints the totals.
 check-crash: setup-check
@@ -348,7 +345,7 @@ fuzz-corpus: setup-fuzz
 	@BUILD=$(BUILD) tests/fuzz/run keep
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
-bench-peers: $(BUILD)/tests/meshd-device
+bench-peers: $(BUILD)/tests/meshd/device
 bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-%: tests/bench/%
 	@tests/setup/packages -l $(LOG) build run bench

@@ -102,8 +102,8 @@ is "$(sort -u "$work/outcomes")" accepted 'another machine may subscribe to all 
 cut -d '|' -f 2 "$work/attempts" | leaf m2 try >"$work/outcomes"
 each 'permissions of the leaf link' 'Permissions Violation for Subscription'
 
-# JetStream answers such requests of users without permissions: tests/hostile-bus.t. A stream can still be deleted
-# in another way: tests/hostile-guest.t.
+# JetStream answers such requests of users without permissions: tests/meshd/hostile-bus.t. A stream can still be deleted
+# in another way: tests/meshd/hostile-guest.t.
 cat >"$work/attempts" <<END
 asks to delete the log|\$JS.ployz.API.STREAM.DELETE.PLOYZ_INTENT
 empties the log|\$JS.ployz.API.STREAM.PURGE.PLOYZ_INTENT

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tests the mesh device with the kernel's WireGuard. It boots a kernel in qemu that runs only tests/meshd-device.c,
+# Tests the mesh device with the kernel's WireGuard. It boots a kernel in qemu that runs only tests/meshd/device.c,
 # which then uses the kernel's device instead of wireguard-go.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -14,9 +14,9 @@ mkdir -p "$root/bin" "$root/modules" "$root/proc" "$root/sys" "$root/dev" "$root
 cp "$(command -v busybox)" "$root/bin/busybox"
 cp "$kernel"/ko/* "$root/modules/"
 cp "$kernel/modules" "$root/modules/list"
-cp "$BUILD/tests/meshd-device" "$root/bin/"
+cp "$BUILD/tests/meshd/device" "$root/bin/"
 # Copies the program, its libraries and the dynamic loader.
-ldd "$BUILD/tests/meshd-device" | grep -o '/[^ ]*' | while read -r library; do
+ldd "$BUILD/tests/meshd/device" | grep -o '/[^ ]*' | while read -r library; do
 	mkdir -p "$root$(dirname "$library")"
 	cp -L "$library" "$root$library"
 done

@@ -1,0 +1,45 @@
+#!/bin/sh
+# Checks that the units of all daemons have the same dependencies, credentials, watchdog and restrictions.
+. "$(dirname "$0")/../lib/tap.sh"
+. "$(dirname "$0")/../lib/fixture.sh"
+
+programs="meshd leased placerd routed dnsd agentd"
+
+# has UNIT LINE: whether a whole line of the unit matches the extended regular expression.
+has() {
+	grep -Exq "$2" "$1"
+}
+
+for name in $programs; do
+	unit=$name/ployz-$name.service
+	missing=
+	for line in "Documentation=man:$name\\(8\\)" 'Wants=ployz-prepare\.service ployz-nats\.service.*' \
+		'After=ployz-prepare\.service ployz-nats\.service.*' 'PartOf=ployz\.target' 'Type=notify' 'WatchdogSec=30' \
+		"LoadCredential=$name\\.conf:/etc/ployz/credentials/$name\\.conf" \
+		'LoadCredential=machine:/etc/ployz/credentials/machine' \
+		"ExecStart=/usr/lib/ployz/$name --credentials=\\\$\\{CREDENTIALS_DIRECTORY\\}.*" 'Restart=always' \
+		"User=ployz-$name" "StateDirectory=ployz/$name" 'CapabilityBoundingSet=.*' 'NoNewPrivileges=yes' \
+		'MemoryDenyWriteExecute=yes' 'ProtectSystem=strict' 'PrivateTmp=yes' 'SystemCallFilter=@system-service'; do
+		has "$unit" "$line" || missing="$missing
+$line"
+	done
+	is "$missing" '' "$unit"
+	ok "$unit: its user comes with it" grep -q "^u ployz-$name " meshd/ployz.sysusers
+	ok "$unit: it is started again however often it ends" has "$unit" 'StartLimitIntervalSec=0'
+	like "$(cat meshd/ployz.target)" "ployz-$name\\.service" "$unit: the target starts it"
+done
+is "$(sed -n 's/^Documentation=//p' ./*/ployz*.service | tr ' ' '\n' | sed -n 's/^man:\([a-z]*\)(8)$/\1/p' | sort -u |
+	while read -r page; do [ -e "man/$page.8" ] || echo "$page"; done)" '' 'their pages are there'
+is "$(sed -n 's/^User=//p' ./*/ployz*.service | sort | uniq -d | tr '\n' ' ')" 'ployz-%i ployz-agentd ployz-meshd ployz-routed ' \
+	"no user has two units, but those that prepare the packet filter and the gateway's files, run the mesh, and signal a server"
+is "$(grep -L '^User=' ./*/ployz*.service | xargs)" './agentd/ployz-podman.service ./meshd/ployz-prepare.service' \
+	'only the engine and what prepares the credentials run as root'
+is "$(grep -l '^.Install' ./*/ployz[-.]*)" ./meshd/ployz.target 'only the target can be enabled'
+
+for prefix in /usr /usr/local; do
+	root=$work/root${prefix##*/}
+	ok "make install PREFIX=$prefix" make -s -o all install BUILD="$BUILD" DESTDIR="$root" PREFIX=$prefix
+	is "$(sed -n 's,^Exec[A-Za-z]*=\([^ ]*/ployz/[^ ]*\).*,\1,p' "$root$prefix"/lib/systemd/system/* | sort -u)" \
+		"$(find "$root" -path '*/lib/ployz/*' -printf '/%P\n' | sort)" 'the units run the programs that it installs'
+done
+done_testing
