@@ -4,19 +4,14 @@
 #include "lib/base/str.h"
 #include "lib/store/stream-private.h"
 #include "lib/store/stream.h"
+#include "lib/store/streams.h"
 
-#define HEALTH "$HEALTH."
 #define STORE_NAME "store-" /* precedes the machine id in a store's server name */
 
 struct health_call {
 	stream_health_fn fn;
 	void *userdata;
 };
-
-char *stream_health_subject(const char *domain)
-{
-	return xasprintf(HEALTH "%s", domain);
-}
 
 bool stream_disk_full(const char *message, const char *server, struct failure *failure)
 {

@@ -98,9 +98,6 @@ void stream_health(struct bus *bus, const char *domain, uint64_t timeout_usec, s
 void stream_health_of(struct bus *bus, const char *domain, const char *server,
 		      uint64_t timeout_usec, stream_health_fn fn, void *userdata,
 		      struct bus_request **ret);
-/* Returns the subject of the health request, which the servers' configuration imports. The caller
- * owns the result. */
-char *stream_health_subject(const char *domain);
 /* Whether a server's error text indicates a full disk; if so, `failure` is set to a message for the
  * operator. `failure` and `server` may be NULL. */
 bool stream_disk_full(const char *message, const char *server, struct failure *failure);

@@ -8,6 +8,8 @@
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
 
+#define HEALTH "$HEALTH."
+
 /* The ordered consumers of standard NATS clients request this inactivity threshold, and fail if the
  * stream's limit is lower. */
 #define MIRROR_INACTIVE_USEC (5ull * 60 * 1000000)
@@ -144,4 +146,9 @@ bool streams_is_paused(const json_t *config)
 		json_string_value(json_array_get(json_object_get(config, "subjects"), 0));
 
 	return subject && str_starts(subject_from_store(subject), PAUSED_PREFIX);
+}
+
+char *stream_health_subject(const char *domain)
+{
+	return xasprintf(HEALTH "%s", domain);
 }

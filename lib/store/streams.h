@@ -58,5 +58,8 @@ char *streams_paused_subject(enum streams_id id);
  * none; borrowed from `info`). */
 int64_t streams_generation(const json_t *info);
 const char *streams_store(const json_t *info);
+/* Returns the subject of the health request, which the servers' configuration imports. The caller
+ * owns the result. */
+char *stream_health_subject(const char *domain);
 
 #endif
