@@ -1,4 +1,5 @@
-/* placerd: plans which machine runs each slot, using live probes and no state of its own. */
+/* placerd: plans which machine runs each slot, using live probes and no state of its own. It
+ * may use lib/. */
 #ifndef PLOYZ_PLACERD_H
 #define PLOYZ_PLACERD_H
 

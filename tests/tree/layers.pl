@@ -1,0 +1,166 @@
+# Prints each place where the product breaks a rule of its layout, and exits with 1 if there is one. Run it at the top of
+# the tree; tests/tree/layers.t has the table.
+#
+#   perl layers.pl TABLE BUILD
+#
+# - A file refers to no symbol of a higher layer, and includes no header of a higher folder. The headers at the top of a
+#   program are open to its folders, because they have the program's struct.
+# - Each folder has a header DIR/DIR.h. Its first comment has a sentence "It may use NAME/ and NAME/." The folder refers to
+#   no other folder.
+# - A file that is marked pure, in its first comment, in that of its own header or in its section mark, refers to no
+#   symbol of the bus, the engine, a timer or the log.
+# - Headers, folders and the list of exceptions keep the limits below.
+use strict;
+use warnings;
+
+use File::Find qw(find);
+
+my $HEADER_LINES_MAX = 450;
+my $FOLDER_FILES_MAX = 40;
+my $LARGE_FOLDER = 'lib/model/';    # two files for each object
+my $EXCEPTIONS_MAX = 10;
+
+my ($table, $build) = @ARGV;
+my (%rank, @impure, %exception, @findings);
+
+sub slurp {
+	my ($name) = @_;
+	open my $file, '<', $name or die "cannot read $name: $!\n";
+	local $/;
+	return scalar <$file>;
+}
+
+sub folder_of { return $_[0] =~ s{[^/]*$}{}r }
+sub top_of { return $_[0] =~ s{/.*}{/}r }
+sub layer_of { return exists $rank{ $_[0] } ? $_[0] : folder_of($_[0]) }
+sub header_of { return $_[0] =~ s{([^/]*)/$}{$1/$1.h}r }
+sub first_comment { return -e $_[0] && slurp($_[0]) =~ m{\A/\*(.*?)\*/}s ? $1 =~ s/\s*\n \*\s*/ /gr : '' }
+
+sub read_table {
+	for (split /\n/, slurp($table)) {
+		my ($kind, @words) = split;
+		if ($kind eq 'layers') {
+			@rank{@words} = 0 .. $#words;
+		} elsif ($kind eq 'impure') {
+			my $what = shift @words;
+			push @findings, map { "$table: no file matches $_" } grep { m{/} && !grep { -e } glob } @words;
+			push @impure, map { [$what, '^' . (quotemeta =~ s/\\\*/.*/gr) . '$'] } @words;
+		} elsif ($kind eq 'except' && @words > 2) {
+			$exception{"@words[0, 1]"} = 0;
+		} else {
+			die "cannot read $table: invalid line: $_\n";
+		}
+	}
+	push @findings, "$table: has more than $EXCEPTIONS_MAX exceptions" if keys %exception > $EXCEPTIONS_MAX;
+}
+
+# Returns two tables: the file that defines each "TOP/ SYMBOL", and the undefined symbols of each file.
+sub read_symbols {
+	my (%definer, %needs);
+
+	open my $nm, '-|', qw(nm --print-file-name --extern-only --portability), map { "$build/" . s/c$/o/r } @_
+		or die "cannot run nm: $!\n";
+	while (<$nm>) {
+		my ($stem, $symbol, $type) = m{^\Q$build\E/(.*)\.o: (\S+) (\S)} or die "cannot read the output of nm: $_";
+		if ($type eq 'U') {
+			push @{ $needs{"$stem.c"} }, $symbol;
+		} else {
+			$definer{ top_of($stem) . " $symbol" } = "$stem.c";
+		}
+	}
+	close $nm or die "cannot read the objects in $build; run make\n";
+	return \%definer, \%needs;
+}
+
+sub is_higher {
+	my ($target, $file) = @_;
+	return top_of($target) ne 'lib/' if top_of($target) ne top_of($file);
+	return $rank{ layer_of($target) } > $rank{ layer_of($file) };
+}
+
+# Returns the names in the header's sentence as a set, or undef if it has no such sentence.
+sub usable_from {
+	my ($folder) = @_;
+	my ($sentence) = first_comment(header_of($folder)) =~ /It may use (.*?)(?:\.\s|\.$)/ or return;
+	return { map { $_ => 1 } $sentence =~ m{(\w+/)}g };
+}
+
+sub is_pure {
+	my ($file, $headers) = @_;
+	my $name = $file =~ s{.*/}{}r;
+	return first_comment($file) =~ /\(pure\)/ || $headers =~ m{^/\* --- \Q$name\E\W[^\n]*\bpure\b}m
+		|| first_comment($file =~ s/c$/h/r) =~ /\(pure\)/;
+}
+
+sub report_reference {
+	my ($file, $symbol, $text) = @_;
+	return $exception{"$file $symbol"}++ if exists $exception{"$file $symbol"};
+	push @findings, "$file: $symbol $text";
+}
+
+sub check_reference {
+	my ($file, $symbol, $target, $usable) = @_;
+	my $folder = folder_of($file);
+	my ($name) = top_of($target) eq top_of($file) ? folder_of($target) =~ m{(\w+/)$} : top_of($target);
+
+	if (is_higher($target, $file)) {
+		report_reference($file, $symbol, 'is in the higher layer ' . layer_of($target));
+	} elsif (folder_of($target) ne $folder && $folder ne top_of($file) && !$usable->{$name}) {
+		report_reference($file, $symbol, 'is in ' . folder_of($target) . ', which ' . header_of($folder) . ' does not name');
+	}
+}
+
+sub check_purity {
+	my ($file, $symbol, $target) = @_;
+	my ($row) = grep { ($target // $symbol) =~ $_->[1] } @impure;
+	report_reference($file, $symbol, "uses the $row->[0], but the file is marked pure") if $row;
+}
+
+sub check_includes {
+	my ($file) = @_;
+
+	for my $header (slurp($file) =~ /^#include "(.*)"/mg) {
+		next if folder_of($header) eq top_of($header) && grep { top_of($header) eq $_ } top_of($file), 'lib/';
+		next unless exists $rank{ layer_of($header) } && is_higher($header, $file);
+		report_reference($file, $header, 'is in the higher layer ' . layer_of($header));
+	}
+}
+
+sub check_folder {
+	my ($folder, $symbols, @files) = @_;
+	my ($definer, $needs) = @$symbols;
+	my $usable = usable_from($folder);
+	my $headers = join '', map { slurp($_) } grep { /\.h$/ } @files;
+
+	push @findings, "$folder: has no header " . header_of($folder) . ' whose first comment has "It may use"' unless $usable;
+	push @findings, "$folder: has " . @files . " C files and headers; at most $FOLDER_FILES_MAX are allowed"
+		if @files > $FOLDER_FILES_MAX && $folder ne $LARGE_FOLDER;
+	for my $file (@files) {
+		my $lines = slurp($file) =~ tr/\n//;
+		my $pure = $file =~ /\.c$/ && is_pure($file, $headers);
+
+		push @findings, "$file: has $lines lines; at most $HEADER_LINES_MAX are allowed"
+			if $file =~ /\.h$/ && $lines > $HEADER_LINES_MAX;
+		check_includes($file);
+		for my $symbol (@{ $needs->{$file} }) {
+			my $target = $definer->{ top_of($file) . " $symbol" } // $definer->{"lib/ $symbol"};
+			check_reference($file, $symbol, $target, $usable) if $target && $usable;
+			check_purity($file, $symbol, $target) if $pure;
+		}
+	}
+}
+
+read_table();
+my (%tops, %files_of);
+$tops{ top_of($_) } = 1 for keys %rank;
+find({ no_chdir => 1, wanted => sub {
+	return unless /\.[ch]$/ && $_ ne 'lib/ployz.h';
+	return push @findings, "$_: is in no layer of the table" unless exists $rank{ layer_of($_) };
+	push @{ $files_of{ folder_of($_) } }, $_;
+} }, map { s{/$}{}r } keys %tops);
+
+my @symbols = read_symbols(grep { /\.c$/ } map {@$_} values %files_of);
+check_folder($_, \@symbols, @{ $files_of{$_} }) for keys %files_of;
+push @findings, map { s/ (.*)/: the exception for $1 is not needed/r } grep { !$exception{$_} } keys %exception;
+print "$_\n" for sort @findings;
+exit(@findings ? 1 : 0);

@@ -1,0 +1,100 @@
+#!/bin/sh
+# Holds the object files against the layers of the tree, and checks the size of headers and folders. tests/tree/layers.pl
+# has the rules.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+
+# One line for each top directory, with its layers, lowest first. DIR/ is the C files of a folder; a file may stand apart
+# from its folder. Every program is above lib/, and uses no other program.
+cat >"$work/table" <<'END'
+layers lib/base/ lib/crypto/ lib/codec/ lib/model/ lib/bus/ lib/store/ lib/daemon/
+layers agentd/
+layers dnsd/
+layers leased/
+layers meshd/quorum/ meshd/
+layers placerd/
+layers ployzctl/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers routed/
+END
+
+# What a file marked "(pure)" must not use: the symbols that these files define, and those of the libraries below them.
+cat >>"$work/table" <<'END'
+impure bus lib/bus/bus*.c lib/bus/handoff.c lib/daemon/daemon.c nats*
+impure bus lib/store/stream.c lib/store/stream-follow.c lib/store/stream-manage.c lib/store/stream-health.c
+impure bus lib/store/bucket.c lib/store/cas.c lib/store/projection.c lib/store/*lease*.c lib/store/keyring-read.c
+impure engine agentd/engine.c lib/base/http.c lib/base/curl.c curl_*
+impure timer lib/base/loop.c sd_event_*
+impure log lib/base/log.c sd_journal_*
+END
+
+# `except FILE SYMBOL REASON`: a reference that breaks a rule and stays. There may be at most 10.
+cat >>"$work/table" <<'END'
+END
+
+layers=$PWD/tests/tree/layers.pl
+run perl "$layers" "$work/table" "$BUILD"
+is "$code $out$err" '0 ' 'the tree keeps its layers'
+
+# --- each rule finds its violation in a small tree
+
+# sample FILE TEXT: a tree that keeps the rules, except that FILE has this text.
+sample() {
+	rm -rf "$work/tree"
+	mkdir -p "$work/tree"
+	(
+		cd "$work/tree" && mkdir -p lib/base d/low d/mid d/high || exit
+		printf 'layers lib/base/\nlayers d/low/ d/mid/ d/high/\nimpure log lib/base/log.c sd_journal_*\n' >table
+		echo '/* Logs. It may use no other folder. */' >lib/base/base.h
+		echo 'void log_line(void) {}' >lib/base/log.c
+		echo '/* Low. It may use lib/. */' >d/low/low.h
+		echo '/* Middle. It may use lib/. */' >d/mid/mid.h
+		echo '/* High. It may use low/, mid/ and lib/. */' >d/high/high.h
+		echo 'void log_line(void); void low(void) { log_line(); }' >d/low/a.c
+		echo 'void mid(void) {}' >d/mid/a.c
+		echo 'void low(void); void high(void) { low(); }' >d/high/a.c
+		while [ $# -gt 0 ]; do
+			printf '%b\n' "$2" >>"$1"
+			shift 2
+		done
+		for source in */*/*.c; do
+			mkdir -p "build/${source%/*}" && cc -I. -c -o "build/${source%.c}.o" "$source" || exit
+		done
+	) || bail 'cannot compile the sample'
+}
+
+# finds PATTERN NAME
+finds() {
+	run env -C "$work/tree" perl "$layers" table build
+	like "$code $out" "$1" "$2"
+}
+
+up='void high(void); void up(void) { high(); }'
+sample
+finds '^0 $' 'a tree that keeps the rules passes'
+sample d/low/b.c "$up"
+finds '^1 d/low/b.c: high is in the higher layer d/high/$' 'a reference to a higher layer'
+sample d/low/b.c "$up" table 'except d/low/b.c high a reason'
+finds '^0 $' 'an exception permits it'
+sample table 'except d/low/a.c high a reason'
+finds '^1 d/low/a.c: the exception for high is not needed$' 'an exception that is not needed'
+sample d/low/b.c '#include "d/high/high.h"\nint b;'
+finds '^1 d/low/b.c: d/high/high.h is in the higher layer d/high/$' 'a header of a higher layer'
+sample d/mid/b.c 'void low(void); void down(void) { low(); }'
+finds '^1 d/mid/b.c: low is in d/low/, which d/mid/mid.h does not name$' 'a folder that the header does not name'
+sample d/low/b.c '/* Decides (pure). */ void log_line(void); void decide(void) { log_line(); }'
+finds '^1 d/low/b.c: log_line uses the log, but the file is marked pure$' 'a pure file that logs'
+sample d/low/b.c 'void sd_journal_send(void); void decide(void) { sd_journal_send(); }' d/low/low.h '/* --- b.c (pure) */'
+finds '^1 d/low/b.c: sd_journal_send uses the log, ' 'also through a library, and with the mark in the header'
+sample d/low/low.h "$(seq 450)"
+finds '^1 d/low/low.h: has 451 lines; ' 'a long header'
+sample
+for n in $(seq 39); do : >"$work/tree/d/mid/$n.h"; done
+finds '^1 d/mid/: has 41 C files and headers; ' 'a large folder'
+sample
+rm "$work/tree/d/mid/mid.h"
+finds '^1 d/mid/: has no header d/mid/mid.h ' 'a folder without a header'
+sample
+mkdir "$work/tree/d/new" && : >"$work/tree/d/new/a.c"
+finds '^1 d/new/a.c: is in no layer' 'a folder that the table lacks'
+
+done_testing
