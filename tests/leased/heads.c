@@ -1,6 +1,6 @@
 /* Tests the entries that a rollout appends to its namespace's log, and the order in which it starts
  * services. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 #include "tests/tap.h"
 

@@ -1,6 +1,6 @@
 /* Runs a service's pre_deploy command once in the new image, after the services that it depends on
  * are ready and before its candidates start. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 void run_free(struct run *run)
 {

@@ -1,6 +1,6 @@
 /* Requests plans from placerd and derives candidates, pre_deploy runs and participants from
  * them. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 void planning_ask(struct rollout *r, bool preview)
 {

@@ -1,6 +1,6 @@
 /* Polls every gateway for connections to the instances that are about to be stopped or removed,
  * until there are none or the grace period is over. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 /* Maximum wait per request: a gateway rejects very long waits, and loses the request if it
  * restarts. */

@@ -1,5 +1,5 @@
 /* Reads the sealed registry credentials for the images that a rollout has to pull. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 #include "lib/model/privileges.h"
 

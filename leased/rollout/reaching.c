@@ -1,6 +1,6 @@
 /* Uses meshd's peer lists to find the gateways that are unreachable from both the lease holder and
  * the machines that run the replaced instances. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 struct view {
 	char *machine;

@@ -1,5 +1,5 @@
 /* Interprets the status records of other deploys (pure). */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 int record_check_namespace(const struct deploy *record, const char *ns, struct failure *failure)
 {

@@ -1,6 +1,6 @@
 /* Opens a deploy by appending an entry with compare-and-set. The entry's epoch exceeds all known
  * epochs, which fences every earlier lease holder. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 /* Maximum attempts to append the opening entry. Retries are needed if an earlier holder's entry
  * arrives late or the epoch must be raised. */

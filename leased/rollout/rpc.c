@@ -1,7 +1,7 @@
 /* Tracks a rollout's requests to other daemons.
  *
  * A reply only changes the model and schedules the dispatcher. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 static void forget(struct rpc *rpc)
 {

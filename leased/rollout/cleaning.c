@@ -1,5 +1,5 @@
 /* Lists the instances that were replaced by the commit or left behind by earlier deploys (pure). */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 static bool is_target(const struct cleaning_target *targets, size_t n, const char *instance)
 {

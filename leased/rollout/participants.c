@@ -1,5 +1,5 @@
 /* Takes the participants' locks in machine order and renews them with the lease. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 static void reserve_ports(const struct rollout *r, const struct service *service,
 			  struct reservation *reserve)

@@ -1,5 +1,5 @@
 /* Builds the next entries of a namespace's log (pure). */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"
 

@@ -5,7 +5,7 @@
  * removed until every daemon has answered. The exception is a machine that is unreachable from both
  * the lease holder and the machines that run the replaced instances: its daemons have stopped using
  * those instances, and they check their view against the store when connectivity is restored. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 struct confirming {
 	enum subject_id subject;

@@ -3,7 +3,7 @@
  * In a stop-first update the old instance is drained and stopped first. The request to agentd is
  * repeated after each progress event about the instance and once a second, in case agentd has
  * restarted. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)

@@ -1,5 +1,5 @@
 /* Tracks a rollout's reads and compare-and-set writes. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 void read_clear(struct store_read *read)
 {

@@ -3,7 +3,7 @@
  * All claims and heads are read, the missing claims are written by compare-and-set, and everything
  * is read again. The second read is valid only if it shows each new claim at the sequence at which
  * it was written. Of two conflicting new claims, the one with the lower sequence wins. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 #include "lib/store/streams.h"
 

@@ -1,6 +1,6 @@
 /* Waits until an instance has no connections or its grace period is over, then repeats
  * agentd.remove until the instance is gone. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 struct removed {
 	char *machine, *instance;

@@ -1,5 +1,5 @@
 /* Lists in the record of a deploy what the deploy leaves changed if it does not commit (pure). */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 /* The list describes either what has happened, or everything that the plan may cause. */
 struct listing {

@@ -1,5 +1,5 @@
 /* The state of one rollout, and the operations on it that all phases share. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 const char *request_namespace(const struct deploy_request *request)
 {

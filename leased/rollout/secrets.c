@@ -1,6 +1,6 @@
 /* Passes the sealed secrets of a rollout from the store to the machines; leased has no key to
  * decrypt them. */
-#include "leased/rollout.h"
+#include "leased/rollout/rollout.h"
 
 void secrets_clear(struct rollout *r)
 {

@@ -1,0 +1,272 @@
+/* The model of one rollout: the state of a deploy, and the steps that the phases are made of.
+ * It may use lib/.
+ *
+ * Nothing declared here uses the bus, a clock or a file: side effects go through struct
+ * rollout_ops, their results are stored in struct rollout, and the dispatcher then polls the
+ * current phase. */
+#ifndef PLOYZ_LEASED_ROLLOUT_H
+#define PLOYZ_LEASED_ROLLOUT_H
+
+#include "leased/rollout/state.h"
+
+/* --- rollout.c: the model */
+/* The namespace of a request; borrowed. */
+const char *request_namespace(const struct deploy_request *request);
+/* Records the first failure; later ones become progress notes. Returns PHASE_FAILED. */
+enum phase_result rollout_fail(struct rollout *rollout, const struct failure *failure);
+enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code, const char *hint,
+				const char *format, ...) _printf_(4, 5);
+/* Like rollout_fail(), for a failure that ends the rollout at once. Returns PHASE_LOST. */
+enum phase_result rollout_lose(struct rollout *rollout, const struct failure *failure);
+/* Like rollout_lose(), for a rollout that another deploy has superseded. */
+enum phase_result rollout_fenced(struct rollout *rollout, const char *why);
+/* Records that this deploy takes over the pending clean-up of the previous deploy. Call it before
+ * the commit, because the holder may crash immediately after committing. */
+void rollout_supersede(struct rollout *rollout);
+/* Records that the commit was acknowledged. */
+void rollout_committed(struct rollout *rollout);
+/* Maps an rpc whose verdict is VERDICT_ERROR to a phase result: PHASE_LOST if the error is FENCED,
+ * otherwise PHASE_FAILED. */
+enum phase_result rollout_rpc_error(struct rollout *rollout, const struct rpc *rpc);
+/* Whether the current phase may retry its request after this failure. The first retry is
+ * reported. */
+bool rollout_may_retry(struct rollout *rollout, const struct failure *failure);
+/* Returns PHASE_WAIT if the request may be retried, otherwise PHASE_FAILED with this failure. */
+enum phase_result rollout_retry(struct rollout *rollout, const struct failure *failure);
+/* Polls the pending rollout->read and returns PHASE_DONE when it has an answer. After a transient
+ * failure the read becomes idle, and the next poll sends it again. */
+enum phase_result rollout_poll_read(struct rollout *rollout);
+void rollout_note(struct rollout *rollout, const char *format, ...) _printf_(2, 3);
+/* Sets and reports the record's phase. */
+void rollout_phase(struct rollout *rollout, enum deploy_phase phase, const char *note);
+void rollout_slot(struct rollout *rollout, const struct candidate *candidate,
+		  enum progress_state state, const char *message);
+void rollout_command(const struct rollout *rollout, struct agent_command *ret);
+/* Adds the machine unless it is already a participant; the list stays sorted. */
+void rollout_add_participant(struct rollout *rollout, const char *machine);
+struct participant *rollout_participant(const struct rollout *rollout, const char *machine);
+/* Returns the drain time in µs for an instance of this service, which is the service's stop_grace
+ * in `base`. */
+uint64_t rollout_grace(const struct rollout *rollout, const char *service);
+/* Sets the record's final phase and failure. */
+void rollout_conclude(struct rollout *rollout);
+/* The watermark that every gateway and resolver must have applied before replaced instances are
+ * removed. */
+struct watermark rollout_watermark(const struct rollout *rollout);
+/* Whether a failpoint stops the rollout at this point; a stop is reported once. */
+bool rollout_is_stopped(struct rollout *rollout, const char *point);
+/* Whether all dependencies of the candidate's service are ready. */
+bool rollout_may_start(const struct rollout *rollout, const struct candidate *candidate);
+
+/* --- rpc.c */
+void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, const char *machine,
+	     const void *request, uint64_t timeout_usec);
+/* Exactly one of `failure` and `answer` is set. `failure` is borrowed; the rpc takes ownership of
+ * `answer`. */
+void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer);
+/* Cancels the request, frees its answer and resets its state to RPC_IDLE. */
+void rpc_clear(struct rpc *rpc);
+/* Whether the request should be sent now: true if it is idle, or if it has completed and
+ * REPEAT_USEC has passed since it was sent. `immediately` skips that delay. */
+bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool immediately);
+/* Whether the caller must keep waiting for the answer to an optional request. The request fails
+ * after UNREACHED_USEC if its machine is unreachable from this one. */
+bool rpc_await(struct rpc *rpc);
+/* Classifies the request's result. An unanswered request is VERDICT_PENDING until `limit_usec` has
+ * passed without an answer. */
+enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec);
+
+/* --- store.c: the rollout's reads from and writes to the store */
+void read_done(struct store_read *read, const struct failure *failure);
+struct store_entry *read_add(struct store_read *read, const char *subject, uint64_t sequence,
+			     const char *text, size_t size);
+void read_clear(struct store_read *read);
+void write_done(struct store_write *write, enum write_state state, uint64_t sequence,
+		const struct failure *failure);
+void write_clear(struct store_write *write);
+/* Appends the head by compare-and-set on rollout->sequence. */
+void rollout_append_head(struct rollout *rollout, const struct head *head, bool eager);
+/* Decodes the head in an entry. Returns NULL and sets `failure` on error. */
+struct head *entry_head(const struct store_entry *entry, struct failure *failure);
+
+/* --- heads.c: builds the next entries of a namespace's log */
+
+/* The caller owns the returned heads. */
+struct head *head_opened(const struct rollout *rollout, const struct head *before,
+			 uint64_t sequence, const char *now, const char *nonce);
+struct head *head_closed(const struct head *opened, const char *outcome, const char *now,
+			 const char *nonce);
+/* Returns the open head with the plan's new volumes, which are marked as uncommitted. */
+struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce);
+struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);
+/* Returns the largest encoded size that the result of head_next() can reach once all candidates are
+ * ready. Stores the size limit in *ret_limit. */
+size_t head_size(struct rollout *rollout, size_t *ret_limit);
+
+/* --- effects.c: what a deploy leaves changed if it does not commit */
+/* Replaces the record's effects when it enters `phase`. In DEPLOY_STARTING they are the possible
+ * effects of the plan, because the holder may exit before it stores another record. */
+void effects_update(struct rollout *rollout, enum deploy_phase phase);
+
+/* --- volumes.c */
+enum volume_use {
+	VOLUME_UNUSED,	  /* no slot of the plan mounts the volume on this machine */
+	VOLUME_PLANNED,	  /* no container that mounts it has been requested */
+	VOLUME_REQUESTED, /* a container that mounts it may exist */
+	VOLUME_MOUNTED,	  /* a container that mounts it has run */
+};
+enum volume_use volumes_use(const struct rollout *rollout, const char *volume, const char *machine);
+/* Removes from `head` the volumes that this deploy recorded and cannot have created. */
+void volumes_drop_unused(const struct rollout *rollout, struct head *head);
+
+/* --- records.c: interprets the records of other deploys */
+/* Returns 0 if the deploy belongs to `ns` or `ns` is NULL; otherwise sets `failure` and returns a
+ * negative errno. */
+int record_check_namespace(const struct deploy *record, const char *ns, struct failure *failure);
+/* Sets the record's outcome from `next`, the first entry of its namespace after record->opened.
+ * Returns false if `next` is NULL, because the outcome is then undecided. */
+bool record_resolve(struct deploy *record, const struct head *next, uint64_t sequence);
+/* Marks the record as failed because the deploy wrote no entry to its namespace's log. */
+void record_unopened(struct deploy *record);
+/* Whether the record shows that the deploy may have committed and has not finished its clean-up. */
+bool record_is_pending(const struct deploy *record);
+/* Whether the deploy is known not to have committed. */
+bool record_is_void(const struct deploy *record);
+
+/* --- planning.c: requests plans from placerd and derives the work from them */
+void planning_ask(struct rollout *rollout, bool preview);
+enum phase_result planning_poll(struct rollout *rollout);
+/* Discards the plan and requests a new one based on the deploy's opening entry. */
+void planning_restart(struct rollout *rollout);
+/* Checks whether rollout->plan may be executed and, if so, calls planning_take(). */
+enum phase_result planning_check(struct rollout *rollout);
+/* Creates the candidates, runs and participants for rollout->plan. */
+void planning_take(struct rollout *rollout);
+/* Frees the candidates and runs. */
+void planning_clear(struct rollout *rollout);
+
+/* --- opening.c: raises the epoch above every known one, then appends the opening entry */
+enum phase_result opening_poll(struct rollout *rollout);
+/* Makes the last entry of the namespace the rollout's starting point. Returns PHASE_FAILED if the
+ * entry cannot be decoded or the approved plan is based on a different entry. */
+enum phase_result opening_take(struct rollout *rollout, const struct store_read *read);
+
+/* --- participants.c: locks */
+void participants_ask(struct rollout *rollout, struct participant *participant, struct rpc *rpc);
+/* Returns the resources to reserve for the candidates on a machine; the caller owns the result. */
+struct reservation *participants_reserve(const struct rollout *rollout, const char *machine);
+/* Called whenever the lease is renewed. Returns PHASE_LOST if a participant has fenced this
+ * rollout. */
+enum phase_result participants_renew(struct rollout *rollout);
+/* Whether every needed lock has been acknowledged recently enough to still be valid. If not,
+ * *ret_machine names a machine whose lock may have expired. */
+bool participants_are_locked(const struct rollout *rollout, const char **ret_machine);
+
+/* --- candidate.c */
+void candidate_free(struct candidate *candidate);
+enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
+/* Whether the old instance is stopped before the candidate starts. */
+bool candidate_stops_first(const struct candidate *candidate);
+const char *candidate_old_machine(const struct candidate *candidate);
+/* Sends a drain, stop or resume request for the instance that the candidate replaces. */
+void candidate_ask_old(struct rollout *rollout, struct candidate *candidate,
+		       enum subject_id subject);
+/* Returns how long the candidate may take to become ready after it is started, in µs. */
+uint64_t candidate_ready_usec(const struct candidate *candidate);
+
+/* --- run.c: pre_deploy */
+void run_free(struct run *run);
+enum phase_result run_poll(struct rollout *rollout, struct run *run);
+struct run *run_of(const struct rollout *rollout, const char *service);
+/* Returns the volumes that a service mounts, for a request to agentd. The caller frees the array;
+ * its items are borrowed. *ret_new receives the names of the volumes that may be created on
+ * `machine`; the caller frees that list too. */
+struct volume *volumes_of(const struct rollout *rollout, const struct service *service,
+			  const char *machine, size_t *ret_count, char ***ret_new);
+
+/* --- secrets.c: the sealed secrets that the manifest refers to */
+void secrets_clear(struct rollout *rollout);
+/* Returns the secrets that a service refers to, with their decryption keys sealed to `machine`, for
+ * a request to agentd. The caller frees the array; its items are borrowed. */
+struct sealed *secrets_of(const struct rollout *rollout, const struct service *service,
+			  const char *machine, size_t *ret_count);
+/* Checks that every machine on which the plan starts an instance can decrypt that instance's
+ * secrets. Returns PHASE_DONE or PHASE_FAILED. */
+enum phase_result secrets_check(struct rollout *rollout);
+
+/* --- logins.c */
+/* Reads the credentials for each registry that the plan pulls from. Call it again while it returns
+ * PHASE_WAIT. */
+enum phase_result logins_read(struct rollout *rollout);
+/* Returns the borrowed secret for the registry of the service's image, or NULL if there is none. */
+const struct secret *logins_get(const struct rollout *rollout, const struct service *service);
+
+/* --- reaching.c: finds machines unreachable from the holder and from those being cleaned up */
+struct reaching;
+struct reaching *reaching_new(struct rollout *rollout);
+/* Every REPEAT_USEC, requests the peer lists of the holder's machine and of the machines that have
+ * instances to remove. */
+void reaching_poll(struct reaching *reaching);
+/* Whether `machine` has been unreachable for OMIT_USEC from the holder and from every machine that
+ * has an instance to remove. The machines in `unresponsive` are ignored, because their instances
+ * are not removed. */
+bool reaching_may_omit(const struct reaching *reaching, const char *machine,
+		       char *const *unresponsive);
+void reaching_free(struct reaching *reaching);
+
+/* --- confirmation.c: waits until gateways and resolvers have applied a watermark */
+
+/* Machines that cannot send traffic are skipped and listed in rollout->omitted. */
+struct confirmation;
+/* Starts collecting confirmations from all current machines. Returns NULL if the machine view is
+ * not live. */
+struct confirmation *confirmation_new(struct rollout *rollout, const struct watermark *wanted);
+/* Returns PHASE_FAILED after CONFIRM_USEC; the failure names a daemon that has not confirmed. */
+enum phase_result confirmation_poll(struct confirmation *confirmation);
+void confirmation_free(struct confirmation *confirmation);
+
+/* --- draining.c: waits until an instance has no connections or its grace period is over */
+struct draining;
+struct draining *draining_new(struct rollout *rollout, char *const *instances,
+			      const struct watermark *wanted, uint64_t grace_usec);
+/* Returns PHASE_WAIT or PHASE_DONE; draining never fails. */
+enum phase_result draining_poll(struct draining *draining);
+void draining_free(struct draining *draining);
+
+/* --- cleaning.c: lists instances replaced by the commit or left behind by earlier deploys */
+struct cleaning_target {
+	const char *machine, *instance;
+	const char *service; /* NULL: not known */
+	int64_t slot;
+	uint64_t grace_usec, drain_usec;
+};
+/* The caller frees the list; its items are borrowed. */
+struct cleaning_target *cleaning_targets(const struct rollout *rollout, size_t *ret_count);
+/* Appends all instances that are due for removal to the record's `left` list. */
+void cleaning_left(struct rollout *rollout, const char *reason);
+/* Like cleaning_left(), but only for the machines in rollout->omitted. Also appends any instances
+ * on those machines that the commit dropped from the head. Returns the number of instances
+ * appended. */
+size_t cleaning_left_omitted(struct rollout *rollout, const char *reason);
+
+/* --- removal.c: drains instances, then has agentd remove them */
+struct removal;
+struct removal *removal_new(struct rollout *rollout);
+/* `drain_usec` is how long the instance's connections may continue; 0 skips the drain. A
+ * `grace_usec` of UINT64_MAX selects the service's stop_grace. */
+void removal_add(struct removal *removal, const char *machine, const char *instance,
+		 uint64_t grace_usec, uint64_t drain_usec);
+/* Returns PHASE_FAILED at the deadline; `ret` then names the remaining instances and the reason. */
+enum phase_result removal_poll(struct removal *removal, struct failure *ret);
+void removal_on_progress(struct removal *removal, const char *instance);
+/* Adds the instances that have not been removed to the record's `left` list. */
+void removal_left(const struct removal *removal, struct deploy *record);
+void removal_free(struct removal *removal);
+
+/* --- claiming.c: reads all claims, writes the missing ones, and verifies them */
+struct claiming;
+struct claiming *claiming_new(struct rollout *rollout);
+enum phase_result claiming_poll(struct claiming *claiming);
+void claiming_free(struct claiming *claiming);
+
+#endif

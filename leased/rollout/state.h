@@ -1,0 +1,377 @@
+/* The state of one rollout, its limits, and the table of its side effects (part of rollout.h). */
+#ifndef PLOYZ_LEASED_ROLLOUT_STATE_H
+#define PLOYZ_LEASED_ROLLOUT_STATE_H
+
+#include "lib/ployz.h"
+
+/* --- limits; all in µs of the boot-time clock */
+
+/* Interval at which a request is repeated until it gets a final answer. */
+#define REPEAT_USEC 1000000ull
+/* Time limit for one plan: placerd reads the store and probes all machines. */
+#define PLAN_USEC (10 * 1000000ull)
+/* Time limit for a request to agentd, which replies at once and runs long operations in the
+ * background. */
+#define AGENT_USEC (5 * 1000000ull)
+/* Time limit for reading several entries from the leader. */
+#define STORE_READ_USEC (5 * 1000000ull)
+/* Time limit for a reply from a machine that is unreachable from this one. The request is still
+ * sent, because it is routed through the store's server, which may have a connection to that
+ * machine. */
+#define UNREACHED_USEC 1000000ull
+/* How long a request is retried, in case the target daemon is restarting. The limit applies only
+ * before any instance has been started. */
+#define RETRY_LIMIT_USEC (10 * 1000000ull)
+/* How long a request to the store is retried. An election takes up to 9 s, and a read sent just
+ * before the election ends fails only after STORE_READ_USEC. */
+#define STORE_RETRY_LIMIT_USEC (20 * 1000000ull)
+/* An uncommitted deploy fails if an agentd does not answer for this long. The limit is shorter than
+ * the lifetime of agentd's lock; when the lock expires, agentd presumes that the deploy was
+ * aborted. */
+#define NO_ANSWER_USEC (25 * 1000000ull)
+/* Time limit for one `applied` request to a gateway or resolver. */
+#define APPLIED_USEC (2 * 1000000ull)
+/* Time limit for all confirmations; if it expires, the clean-up stays pending. */
+#define CONFIRM_USEC (30 * 1000000ull)
+/* Time allowed for the container engine in addition to stop_grace. */
+#define REMOVE_EXTRA_USEC (30 * 1000000ull)
+/* How long the rollout waits for a required fact to be stored. */
+#define FACT_USEC (25 * 1000000ull)
+#define RESUME_USEC (20 * 1000000ull) /* time limit for resuming stopped instances */
+#define DEFAULT_GRACE_USEC                                                    \
+	(10 * 1000000ull) /* stop_grace for a service that is not in the head \
+			   */
+/* A machine must be unreachable for this long before a deploy stops waiting for its gateway to
+ * confirm the commit. The value is more than twice the time that gateways take to withdraw the
+ * addresses of an unreachable machine. After a shorter outage, gateways restore the addresses at
+ * once (lib/store/observation.h). */
+#define OMIT_USEC (10 * 1000000ull)
+/* Maximum number of plans per rollout: the preview, the first real plan, and up to three more if
+ * the reply to a lock request contradicts the plan. */
+#define PLAN_ATTEMPTS 5
+/* Size limit of an encoded head: a fixed part for the manifest plus an allowance per instance. At
+ * this limit, the 256 entries that the log keeps per namespace fill an eighth of PLOYZ_INTENT, or
+ * three quarters if the namespace has 2,000 instances. */
+#define HEAD_BYTES_MAX (128 * 1024)
+#define HEAD_BYTES_SLOT 320
+/* Maximum number of route keys that one namespace may have claimed. Past claims count, because the
+ * log keeps the most recent claims on each key. */
+#define CLAIMS_MAX 2048
+/* Size limit for all claims of one namespace (a quarter of PLOYZ_INTENT), and the size of one claim
+ * excluding its key. The key is stored twice: in the entry and in the subject. */
+#define CLAIMS_BYTES_MAX (64ull << 20)
+#define CLAIM_BYTES 400
+/* Maximum attempts to append a release. Retries are needed if an earlier holder's release arrives
+ * late. */
+#define RELEASES_MAX 8
+/* The committed release is appended again after this many newer ones; PLOYZ_MANIFESTS keeps 64 per
+ * namespace. */
+#define RELEASES_BEFORE_COPY 48
+
+struct rollout;
+
+/* --- one request to another daemon */
+
+enum rpc_state { RPC_IDLE, RPC_WAITING, RPC_ANSWERED, RPC_FAILED };
+struct rpc {
+	struct rollout *rollout;
+	enum rpc_state state;
+	enum subject_id subject;
+	char *machine;
+	struct failure failure; /* set in RPC_FAILED */
+	void *answer;		/* set in RPC_ANSWERED; its type is the subject's reply schema */
+	uint64_t sent_usec;	/* when the last request was sent (boot-time clock) */
+	/* When the last answer arrived (boot-time clock); until the first answer, when the first
+	 * request was sent. */
+	uint64_t answered_usec;
+	void *handle; /* private to the ops that send the request */
+};
+enum rpc_verdict { VERDICT_PENDING, VERDICT_ANSWER, VERDICT_ERROR };
+
+/* --- one read from the leader, and one compare-and-set write */
+
+struct store_entry {
+	char *subject;
+	uint64_t sequence;
+	char *text;
+	size_t size;
+};
+struct store_read {
+	struct rollout *rollout;
+	enum rpc_state state;
+	struct failure failure;
+	struct store_entry *entries; /* empty if the subject has no entries */
+	size_t n_entries;
+	void *handle;
+};
+enum write_state {
+	WRITE_IDLE,
+	WRITE_WAITING,
+	WRITE_DONE,
+	WRITE_SUPERSEDED, /* stored, but another writer has appended since */
+	WRITE_CONFLICT,	  /* not stored: another writer appended first */
+	WRITE_REFUSED,	  /* not stored: the store refused it */
+	WRITE_UNKNOWN,	  /* may have been stored, or may be stored later */
+};
+struct store_write {
+	struct rollout *rollout;
+	enum write_state state;
+	uint64_t sequence;
+	struct failure failure;
+	void *handle;
+};
+struct store_append {
+	const char *stream;
+	const char *subject;
+	const char *text;
+	const char *nonce;
+	uint64_t expected;
+	bool eager; /* fail at once if the store's disk is full */
+};
+
+/* --- side effects of the model. Every member except `stopped` is required. */
+
+struct rollout_ops {
+	/* Sends the request; rpc_answer() is called asynchronously, never before this function
+	 * returns. */
+	void (*ask)(struct rpc *rpc, const void *request, uint64_t timeout_usec);
+	void (*cancel_rpc)(struct rpc *rpc);
+	/* Each read function calls read_done() asynchronously, never before it returns. */
+	void (*read_last)(struct store_read *read, const char *stream, const char *subject);
+	void (*read_at)(struct store_read *read, const char *stream, uint64_t sequence);
+	/* Reads every entry of the subject in PLOYZ_INTENT, oldest first. */
+	void (*read_history)(struct store_read *read, const char *subject);
+	/* Reads the last entry of each namespace and of each route claim. */
+	void (*read_claims)(struct store_read *read);
+	void (*cancel_read)(struct store_read *read);
+	/* Calls write_done() asynchronously, never before this function returns. */
+	void (*append)(struct store_write *write, const struct store_append *append);
+	void (*cancel_write)(struct store_write *write);
+	/* Lease operations; rollout_lease() stores their results in rollout->lease. */
+	void (*lease_take)(struct rollout *rollout);
+	void (*lease_raise)(struct rollout *rollout, int64_t epoch_floor);
+	void (*lease_release)(struct rollout *rollout);
+	/* Checks that the machine view is at least as recent as `since_usec` (boot-time clock; 0
+	 * means the start of the rollout) and that the store has not lost entries. Returns 1 while
+	 * a check is pending; the rollout is polled when the check completes. Returns 0 if both
+	 * checks are complete or cannot be made. Returns -EPERM and sets `failure` if the store has
+	 * lost entries and no operator has accepted the loss. */
+	int (*checking)(struct rollout *rollout, uint64_t since_usec, struct failure *failure);
+	/* Stores in *ret the sorted ids of the machines that take part in deploys; the caller frees
+	 * the list. Returns false if the machine view is not loaded or not live. */
+	bool (*members)(struct rollout *rollout, char ***ret);
+	/* False if the local meshd reports that `machine` does not answer echo requests. */
+	bool (*reaches)(struct rollout *rollout, const char *machine);
+	/* Whether a failpoint stops the rollout here; rollout_poll() is called when it may
+	 * continue. */
+	bool (*stopped)(struct rollout *rollout, const char *point);
+	/* `progress` publishes a progress event; `record` writes the durable record. */
+	void (*progress)(struct rollout *rollout, struct progress *progress);
+	void (*record)(struct rollout *rollout, bool final);
+	/* Marks another deploy's record as ended, unless it has already ended; best effort. */
+	void (*close_record)(struct rollout *rollout, const char *deploy, enum deploy_phase phase,
+			     const char *note);
+	char *(*nonce)(struct rollout *rollout);    /* owned by the caller */
+	char *(*now_text)(struct rollout *rollout); /* RFC 3339, owned by the caller */
+	/* Schedules a call of rollout_poll(). */
+	void (*schedule)(struct rollout *rollout);
+};
+
+/* --- phases */
+
+enum phase_result {
+	PHASE_WAIT,   /* poll again after an answer or a tick */
+	PHASE_DONE,   /* go to the row's `next` */
+	PHASE_FAILED, /* rollout->failure has the reason; go to the row's `on_failure` */
+	/* The lease is lost or the rollout is fenced: end it without further action. */
+	PHASE_LOST,
+};
+enum phase {
+	PHASE_LEASE,	/* take the namespace's lease */
+	PHASE_HEAD,	/* read the head; refuse an approved plan that is out of date */
+	PHASE_LOAD,	/* rollback: the stored release becomes the manifest */
+	PHASE_SECRETS,	/* read the sealed secrets that the manifest names */
+	PHASE_PREVIEW,	/* preliminary plan; ends the rollout if nothing changes */
+	PHASE_OPEN,	/* append the opening entry, which fences earlier holders */
+	PHASE_LIST,	/* fence every reachable machine and list its instances */
+	PHASE_SWEEP,	/* remove candidates that were never committed */
+	PHASE_PLAN,	/* request the final plan */
+	PHASE_LOCK,	/* take the participants' locks, all or none */
+	PHASE_CLAIM,	/* claim the routes */
+	PHASE_PREPARE,	/* fetch the images */
+	PHASE_VOLUMES,	/* record the machines of the new volumes */
+	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
+	PHASE_MANIFEST, /* store the release that the commit refers to */
+	PHASE_QUERY,	/* check every candidate once more */
+	PHASE_COMMIT,
+	PHASE_CONFIRM, /* wait until gateways and resolvers have applied the commit */
+	PHASE_CLEAN,   /* drain and remove the instances that the commit replaced */
+	PHASE_ABORT,   /* without a commit: remove the candidates */
+	PHASE_RESUME,  /* resume the instances that were stopped for the candidates */
+	PHASE_CLOSE,   /* append the entry that closes an uncommitted deploy */
+	PHASE_UNLOCK,
+	PHASE_RELEASE,
+	PHASE_END,
+	PHASE_COUNT,
+};
+struct phase_row {
+	const char *name;
+	enum phase_result (*start)(struct rollout *rollout);
+	enum phase_result (*poll)(struct rollout *rollout);
+	enum phase next, on_failure;
+};
+
+/* --- candidates */
+
+enum candidate_state {
+	CANDIDATE_WAITING,  /* waiting for its dependencies or for pre_deploy */
+	CANDIDATE_DRAINING, /* stop-first: the old instance gets no new connections */
+	CANDIDATE_STOPPING, /* stop-first: the old instance is stopping */
+	CANDIDATE_STARTING,
+	CANDIDATE_READY,
+};
+struct candidate {
+	struct rollout *rollout;
+	const struct plan_slot *slot;  /* points into rollout->plan */
+	const struct service *service; /* points into the manifest; NULL if the slot is removed */
+	/* enum slot_action; becomes SLOT_KEEP if the image turns out to be unchanged. */
+	int action;
+	char *instance; /* id of the new or kept instance */
+	char *digest, *hash, *address;
+	char *reference; /* registry reference of its image (NAME@DIGEST), or NULL */
+	enum candidate_state state;
+	struct rpc rpc;	     /* request about the candidate or its old instance */
+	bool repoll;	     /* a progress event arrived, so the request must be repeated */
+	bool old_runs;	     /* the old instance was running when its machine was locked */
+	bool prepared;	     /* the image is present on the candidate's machine */
+	bool started;	     /* a start request was sent, so the instance may exist */
+	int64_t facts;	     /* sequence of the candidate's `ready` fact */
+	uint64_t start_usec; /* when the start was requested (boot-time clock) */
+	uint64_t old_usec;   /* when the drain or stop of the old instance was first requested */
+	bool old_stopped;    /* a command to drain or stop the old instance may have been sent */
+	bool resumed;	     /* the old instance was resumed */
+	bool ran;	     /* agentd has reported that the new instance's process was started */
+	enum effect_result resumption; /* result of resuming the old instance */
+	struct draining *draining;
+};
+/* State of a service's pre_deploy command. */
+enum run_state { RUN_WAITING, RUN_RUNNING, RUN_DONE };
+struct run {
+	const struct candidate *where;
+	enum run_state state;
+	bool sent;   /* a request was sent, so the command may have run */
+	bool exited; /* agentd has reported the command's exit */
+	enum effect_result result;
+	struct rpc rpc;
+};
+/* A machine that takes part in the rollout, with its instance list and its lock. */
+struct participant {
+	char *machine;
+	struct rpc list;    /* list request of PHASE_LIST */
+	struct rpc rpc;	    /* lock, final query or unlock request */
+	struct rpc renewal; /* lock renewal request, sent whenever the lease is renewed */
+	bool listed;	    /* answered the last list request and is fenced */
+	bool unreachable;   /* did not answer the list request */
+	bool unresponsive;  /* its agentd stopped answering, so the deploy failed */
+	bool needed;	    /* the plan involves this machine */
+	bool locked;
+	bool lock_sent;	      /* a lock request was sent, so the lock may be held */
+	uint64_t locked_usec; /* send time of the last acknowledged lock request */
+};
+/* An instance that is not in the head but may have been part of an earlier revision. */
+struct leftover {
+	char *machine, *instance;
+	char *service; /* NULL: not known */
+	int64_t slot;
+};
+
+/* --- the rollout */
+
+struct rollout_lease {
+	enum held_state state;
+	int64_t epoch;
+	uint64_t deadline_usec; /* time until which this holder may act (boot-time clock) */
+	struct failure failure;
+};
+
+struct rollout {
+	const struct phase_row *table; /* `phases`, unless a test replaces it */
+	const struct rollout_ops *ops;
+	void *userdata;	  /* context for the functions in `ops` */
+	const char *self; /* this machine's id; borrowed */
+	struct deploy_request *request;
+	const char *ns;		   /* borrowed from the request */
+	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
+	struct pairs pinned;	   /* rollback: service → image id */
+	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
+	struct secret **secrets;   /* the sealed secrets that the manifest refers to */
+	size_t n_secrets;
+	struct deploy *record; /* the current status record */
+	uint64_t now_usec;     /* time of the current poll (boot-time clock) */
+	uint64_t began_usec, phase_usec;
+
+	enum phase phase;
+	bool entered;	/* the phase's start function was called */
+	bool stopped;	/* a failpoint holds the rollout before this phase */
+	bool repeating; /* a retry in this phase has been reported */
+	bool polling;
+	bool renewed;	 /* the lease was renewed: renew the locks */
+	char *cancelled; /* name of the operator who cancelled, or NULL */
+	struct rollout_lease lease;
+
+	int64_t generation; /* generation of the store */
+	struct store_read read;
+	struct store_write write;
+	struct head *head; /* the namespace's head as last read or written; NULL: none yet */
+	uint64_t sequence; /* log sequence of `head`; 0: none */
+	struct head *base; /* the committed state that this deploy starts from; NULL: none */
+	uint64_t opened;   /* sequence of our opening entry; 0: not opened */
+	struct open_deploy *orphan; /* the open deploy that our opening entry superseded, or NULL */
+	struct deploy *previous;    /* record of the deploy that committed `base`, or NULL */
+	struct head *pending_head;  /* the head that is being appended */
+
+	struct rpc planning;
+	struct plan *plan;
+	int plans;	     /* number of plans made so far */
+	int openings;	     /* opening entries sent so far */
+	int64_t epoch_floor; /* highest epoch reported by a machine; ours must be higher */
+	bool fencing;	     /* PHASE_LIST has sent its requests */
+	bool reopening;
+	/* The deploy has nothing to change and nothing to clean up. */
+	bool nothing;
+	struct participant **participants; /* sorted by machine */
+	size_t n_participants;
+	struct candidate **candidates;
+	size_t n_candidates;
+	struct run **runs;
+	size_t n_runs;
+	struct leftover *leftovers;
+	size_t n_leftovers;
+	struct pairs swept; /* removed instances of earlier deploys: instance → machine */
+	struct claiming *claiming;
+	int releases; /* number of release appends that conflicted with another writer */
+	/* Expected last sequence for re-appending the committed release; 0: no copy is needed. */
+	uint64_t copy_after;
+	char **uncommitted;		 /* deploys that are known not to have committed */
+	char **maybe_committed;		 /* deploys that may have committed */
+	int64_t release, release_number; /* sequence and number of the release, for the next head */
+
+	bool committing; /* the commit was sent to the store at least once */
+	bool committed;
+	bool relisting; /* the clean-up has queried the machines that PHASE_LIST missed */
+	bool cleaned;	/* the clean-up has ended; the record lists what was not removed */
+	bool unknown;	/* the commit's outcome is not known */
+	bool lost;	/* lease lost or rollout fenced: stop sending appends and commands */
+	/* Why the deploy failed or, after the commit, why its clean-up is pending. */
+	struct failure failure;
+	char *outcome; /* outcome text for the closing entry */
+	struct confirmation *confirmation;
+	/* Machines whose gateways and resolvers have not confirmed the commit. Instances on these
+	 * machines are not removed. */
+	char **omitted;
+	struct removal *removal;
+	char **unserved; /* routes that a gateway cannot serve */
+	bool ended;
+};
+
+#endif
