@@ -1,12 +1,12 @@
 /* leased: executes deploys under a lease. The holder of a namespace's lease runs the phases of a
- * rollout and commits it. rollout.h declares the state and the decision logic; the functions
- * declared here perform the I/O. */
+ * rollout and commits it. The folders hold the state and the decision logic; the files at the top
+ * serve the requests and perform the I/O. It may use rollout/, phases/ and lib/. */
 #ifndef PLOYZ_LEASED_H
 #define PLOYZ_LEASED_H
 
 #include <sys/queue.h>
 
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 #define RECORDS_KEPT 16 /* finished deploys kept in memory for `deploy attach` */
 /* Maximum attempts to write the final record; after that the outcome is reported without a stored

@@ -23,7 +23,7 @@
 #ifndef PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 #define PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 struct script_options {
 	const char *manifest; /* JSON; NULL: a sweep */

@@ -4,7 +4,7 @@
 #ifndef PLOYZ_TESTS_ROLLOUTS_WORLD_H
 #define PLOYZ_TESTS_ROLLOUTS_WORLD_H
 
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 #define MS 1000ull
 #define S 1000000ull

@@ -3,7 +3,7 @@
  * A candidate that was never committed is removed now, before the plan: no gateway has ever sent
  * traffic to it. An instance that an earlier head may have listed is removed after the commit,
  * together with the replaced instances. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static bool is_stray(const struct rollout *r, const struct instance *instance)
 {

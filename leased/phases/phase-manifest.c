@@ -1,6 +1,6 @@
 /* The `manifest` phase: appends the release that the commit refers to (the manifest with its
  * resolved digests), unless the namespace's last release has the same hash. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static void digests_of(const struct rollout *r, struct pairs *ret)
 {

@@ -2,7 +2,7 @@
  *
  * Each image name is resolved once. If the plan does not identify the image, the first machine that
  * needs the image resolves the name, and the others fetch the same image. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 /* Tests the planned action, not the current one, so that the result does not change when this phase
  * decides to keep the slot's instance. */

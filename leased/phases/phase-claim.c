@@ -1,5 +1,5 @@
 /* The `claim` phase: claims the manifest's routes. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static bool has_routes(const struct manifest *manifest)
 {

@@ -1,4 +1,5 @@
-/* The phases of a rollout, and their dispatcher. */
+/* The phases of a rollout, their table, and the dispatcher that polls the current phase and makes
+ * all transitions. It may use rollout/ and lib/. */
 #ifndef PLOYZ_LEASED_PHASES_H
 #define PLOYZ_LEASED_PHASES_H
 

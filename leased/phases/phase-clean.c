@@ -1,7 +1,7 @@
 /* The `confirm` and `clean` phases: wait until every gateway and resolver has applied the commit,
  * then drain and remove the instances that the commit replaced or that earlier deploys left behind.
  */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static bool has_targets(const struct rollout *r)
 {

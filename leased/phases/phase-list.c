@@ -1,6 +1,6 @@
 /* The `list` phase: sends agentd.fence with the namespace's epoch to every machine; each machine
  * that answers is fenced and returns its instances. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 /* Largest plausible epoch increase. Without a limit, a faulty machine could exhaust the epoch
  * range. */

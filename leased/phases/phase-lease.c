@@ -1,5 +1,5 @@
 /* The `lease` and `release` phases: take and release the namespace's lease. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 enum phase_result phase_lease_start(struct rollout *r)
 {

@@ -1,7 +1,7 @@
 /* The `abort` and `resume` phases: stop the pre_deploy commands of a deploy that did not commit,
  * remove its candidates and resume the instances that were stopped to make way for the candidates.
  */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static void remove_run(struct rollout *r, const struct run *run)
 {

@@ -1,6 +1,6 @@
 /* The `lock` and `unlock` phases: take the participants' locks in machine order (all or none), and
  * release them. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 /* A deploy that changes nothing needs no participant. */
 static bool is_needed(const struct rollout *r)

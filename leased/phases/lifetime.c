@@ -1,5 +1,5 @@
 /* Creates a rollout, and frees it with all the objects that its phases have created. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* The `secrets` phase: reads each secret that the manifest names, and selects a version if the
  * manifest does not specify one. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 /* Returns the name of the first secret that has not been read yet, or NULL. */
 static const char *next_secret(const struct rollout *r)

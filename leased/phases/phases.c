@@ -2,7 +2,7 @@
  *
  * The dispatcher polls the current phase after every answer and every tick. A phase never calls
  * another phase: it returns a result, and its table row determines the next phase. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 #include <errno.h>
 

@@ -1,5 +1,5 @@
 /* The `query` phase: inspects every candidate once more, just before the commit. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static bool is_new(const struct candidate *c)
 {

@@ -1,5 +1,5 @@
 /* The `commit` phase: appends the new head to the namespace's log by compare-and-set. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 enum phase_result phase_commit_start(struct rollout *r)
 {

@@ -1,6 +1,6 @@
 /* The `preview` phase: requests a preliminary plan. A deploy that changes nothing and has nothing
  * to clean up ends here, without appending to the log. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static void read_previous(struct rollout *r)
 {

@@ -1,5 +1,5 @@
 /* The `plan` phase: requests the final plan, which is based on the deploy's opening entry. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 enum phase_result phase_plan_start(struct rollout *r)
 {

@@ -1,6 +1,6 @@
 /* The `start` phase: runs pre_deploy commands and starts candidates, in depends_on order, on all
  * machines at once. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 enum phase_result phase_start_start(struct rollout *r)
 {

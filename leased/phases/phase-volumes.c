@@ -2,7 +2,7 @@
  *
  * A volume outlasts a deploy that does not commit, and the holder may exit at any time. The next
  * plan must find the volume, or it would place the service on an empty one. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static bool creates_volumes(const struct plan *plan)
 {

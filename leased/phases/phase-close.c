@@ -1,6 +1,6 @@
 /* The `close` and `end` phases: append the entry that closes an uncommitted deploy, and report the
  * outcome. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 /* Whether this deploy is still the namespace's open deploy. If the lease was broken without this
  * rollout noticing, another holder may have opened a deploy while this rollout was repeating its

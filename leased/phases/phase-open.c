@@ -1,5 +1,5 @@
 /* The `open` phase: appends the entry that opens the deploy. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 enum phase_result phase_open_start(struct rollout *r)
 {

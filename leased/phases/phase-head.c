@@ -1,5 +1,5 @@
 /* The `head` and `load` phases: read the head and, for a rollback, the stored release to deploy. */
-#include "leased/rollout.h"
+#include "leased/phases/phases.h"
 
 static void read_head(struct rollout *r)
 {
