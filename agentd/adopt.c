@@ -124,7 +124,7 @@ static void forget_orders(const struct agentd *agentd)
 static void on_listed(const struct engine_answer *answer, void *userdata)
 {
 	struct agentd *agentd = userdata;
-	_cleanup_(map_clear_keys) struct map commands = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map commands = MAP_INIT;
 	bool first = !agentd->adopted;
 
 	agentd->adopting = NULL;

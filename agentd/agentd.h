@@ -112,12 +112,6 @@
 /* Pause after sending each container's saved output, so that other work can run. */
 #define KEPT_SEND_USEC 10000ull
 
-/* Cleanup function for a map that does not own its values. */
-static inline void map_clear_keys(struct map *map)
-{
-	map_clear(map, NULL);
-}
-
 struct agentd;
 
 struct agentd_config {

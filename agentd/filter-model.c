@@ -179,7 +179,7 @@ static void add_pool(struct map *pools, const char *subnet)
 
 static char *pools_of(const char *subnet, const struct filter_view *view)
 {
-	_cleanup_(map_clear_keys) struct map pools = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map pools = MAP_INIT;
 	struct strbuf text = STRBUF_INIT;
 
 	add_pool(&pools, subnet);

@@ -144,8 +144,8 @@ static void put_namespaces(const struct filter_model *model, struct strbuf *rule
 {
 	struct elements sources = { 0 };
 	_cleanup_(targets_clear) struct targets targets = checked_targets(model);
-	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
-	_cleanup_(map_clear_keys) struct map chains = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map chains = MAP_INIT;
 
 	for (size_t i = 0; i < model->n_containers; i++) {
 		const struct filter_container *from = &model->containers[i];
@@ -230,7 +230,7 @@ static void put_published(const struct filter_model *model, struct strbuf *rules
 static void put_open_ports(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements elements = { 0 };
-	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
 
 	for (size_t i = 0; i < model->n_publishes; i++) {
 		const struct filter_publish *publish = &model->publishes[i];
@@ -268,7 +268,7 @@ static void put_refusal(const struct filter_model *model, struct strbuf *rules, 
 static void put_neighbours(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements elements = { 0 };
-	_cleanup_(map_clear_keys) struct map seen = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
 
 	for (size_t i = 0; i < model->n_containers; i++) {
 		const struct filter_container *from = &model->containers[i];
