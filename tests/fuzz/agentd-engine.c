@@ -6,12 +6,12 @@
  * Each step is selected by one byte: an answer (valid, corrupted or arbitrary), a piece of a
  * stream, a command from the bus, an answer of the store, the end of an iteration, a timer.
  *
- * covers: agentd/engine.c agentd/adopt.c agentd/control.c agentd/control-engine.c
- * agentd/container.c agentd/container-read.c agentd/list.c agentd/images.c agentd/logs.c
- * agentd/run.c agentd/network.c agentd/prober.c agentd/lines.c agentd/states.c agentd/facts.c
- * agentd/facts-judge.c agentd/bus.c agentd/agentd.c agentd/commands.c agentd/admission.c
- * agentd/heads.c agentd/abort.c agentd/aborting.c agentd/locks.c agentd/records.c agentd/volumes.c
- * agentd/query.c agentd/conflicts.c
+ * covers: agentd/engine/engine.c agentd/adopt.c agentd/control.c agentd/control-engine.c
+ * agentd/engine/container.c agentd/engine/container-read.c agentd/list.c agentd/images.c
+ * agentd/logs.c agentd/run.c agentd/network.c agentd/prober.c agentd/engine/lines.c agentd/states.c
+ * agentd/facts.c agentd/facts-judge.c agentd/bus.c agentd/agentd.c agentd/commands.c
+ * agentd/admission.c agentd/heads.c agentd/abort.c agentd/aborting.c agentd/locks.c
+ * agentd/records.c agentd/volumes.c agentd/query.c agentd/engine/conflicts.c
  *
  * options: -max_len=240 -len_control=0 */
 #include <ifaddrs.h>

@@ -1,5 +1,5 @@
 /* Lines (pure): splits the engine's multiplexed output into lines. */
-#include "agentd/agentd.h"
+#include "agentd/engine/engine.h"
 
 static size_t stream_index(const struct lines *lines)
 {

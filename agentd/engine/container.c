@@ -1,5 +1,5 @@
 /* Container (pure): builds the engine's container configuration for a service. */
-#include "agentd/agentd.h"
+#include "agentd/engine/engine.h"
 
 #include <inttypes.h>
 

@@ -1,5 +1,5 @@
 /* Resolves the user of a container to numeric ids, as the engine does (pure). */
-#include "agentd/agentd.h"
+#include "agentd/engine/engine.h"
 
 #define ID_MAX (UINT32_MAX - 1)
 

@@ -1,5 +1,5 @@
 /* Conflicts (pure): detects whether two services need the same exclusive host port or volume. */
-#include "agentd/agentd.h"
+#include "agentd/engine/engine.h"
 
 const struct volume *volume_set_get(const struct volume_set *volumes, const char *name)
 {

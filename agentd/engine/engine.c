@@ -1,4 +1,5 @@
 /* Engine: requests to the container engine over its Unix socket, and the stream of its events. */
+#include "agentd/engine/engine.h"
 #include "agentd/agentd.h"
 
 #define UNIX_SCHEME "unix://"

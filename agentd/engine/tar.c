@@ -1,8 +1,9 @@
 /* Tar (pure): reads and writes image archives. Only the contents of regular files matter, because
  * each is identified by its digest, not its name. */
+#include <assert.h>
 #include <stdio.h>
 
-#include "agentd/agentd.h"
+#include "agentd/engine/engine.h"
 
 /* Field offsets in the POSIX.1-1988 ustar header. */
 #define NAME 0

@@ -1,7 +1,7 @@
 /* Container (pure): parses the engine's description of a container. Its labels may come from an
  * image or another program, so only records.c can determine whether agentd created the
  * container. */
-#include "agentd/agentd.h"
+#include "agentd/engine/engine.h"
 
 #include "lib/base/address.h"
 

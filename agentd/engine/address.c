@@ -1,6 +1,6 @@
 /* Address (pure): chooses the addresses of containers on the bridge, so that the packet filter
  * knows each address before its container runs. */
-#include "agentd/agentd.h"
+#include "agentd/engine/engine.h"
 
 #include <stdio.h>
 

@@ -1,0 +1,295 @@
+/* The client of the container engine, and the formats that it exchanges with the engine: container
+ * configurations, inspections, output and archives. It may use lib/. */
+#ifndef PLOYZ_AGENTD_ENGINE_H
+#define PLOYZ_AGENTD_ENGINE_H
+
+#include <sys/queue.h>
+
+#include "lib/ployz.h"
+
+#define PODMAN_API "/v4.0.0" /* API version of Podman's native /libpod paths */
+/* Request timeout; a busy engine can take seconds to create a container. */
+#define ENGINE_USEC (60 * 1000000ull)
+/* Timeout for quick queries; a running engine reports its version well within this time. */
+#define ENGINE_INFO_USEC (5 * 1000000ull)
+/* When agentd is stopped, it waits this long for the engine to finish creating containers, so that
+ * it can record their ids. */
+#define ENGINE_CREATING_USEC (15 * 1000000ull)
+#define ENGINE_RETRY_USEC 250000ull /* delay before reconnecting to the engine */
+/* Maximum size of an engine answer, in bytes; enough to list several hundred containers. */
+#define ENGINE_ANSWER_MAX (16 * 1024 * 1024)
+#define LINE_MAX_BYTES (16 * 1024) /* longer output lines are truncated and marked */
+
+struct agentd;
+
+/* --- engine.c: requests to the container engine */
+struct engine_answer {
+	int error;	    /* negative errno: the engine did not answer; its state is unknown */
+	int status;	    /* HTTP status; 0 if `error` is set */
+	const json_t *json; /* the parsed body, or NULL */
+	/* The engine's error message, or the reason it did not answer; never NULL. */
+	const char *message;
+	const char *body; /* the raw body */
+	size_t size;
+};
+static inline bool engine_ok(const struct engine_answer *answer)
+{
+	return answer->error == 0 && answer->status >= 200 && answer->status < 400;
+}
+/* Whether the request failed for a reason other than that agentd stopped reading the answer. */
+static inline bool engine_unreachable(const struct engine_answer *answer)
+{
+	return answer->error < 0 && answer->error != -EFBIG && answer->error != -ECANCELED;
+}
+/* Whether a create request failed because the name is in use. Podman 4 reports this with status
+ * 500. */
+static inline bool engine_name_taken(const struct engine_answer *answer)
+{
+	return answer->status == 409 ||
+	       (answer->status == 500 && strstr(answer->message, "is already in use"));
+}
+typedef void (*engine_fn)(const struct engine_answer *answer, void *userdata);
+struct engine_request;
+TAILQ_HEAD(engine_requests, engine_request);
+struct engine_ops {
+	/* The engine has become reachable, and its event stream is open. */
+	void (*up)(struct agentd *agentd);
+	/* The engine has become unreachable. */
+	void (*down)(struct agentd *agentd);
+	/* An event about one of this machine's containers; `event` is borrowed. */
+	void (*event)(struct agentd *agentd, const json_t *event);
+	/* A request has ended, and no container or network is being created. */
+	void (*idle)(struct agentd *agentd);
+};
+struct engine {
+	struct agentd *agentd;
+	const struct engine_ops *ops;
+	char *socket;
+	bool up;    /* the engine is reachable, and its event stream is open */
+	bool tried; /* at least one connection attempt has completed */
+	bool podman;
+	bool unsupported; /* the engine rejects agentd's API version */
+	char *version;
+	char *arch;
+	char *root;	 /* the engine's data directory */
+	char *error;	 /* why the engine is unreachable */
+	uint64_t memory; /* total memory of the machine, bytes */
+	int64_t cpus;
+	bool limits_memory, limits_pids; /* the kernel supports these limits */
+	struct engine_request *info;
+	struct engine_request *events;
+	struct http_request *ping;
+	unsigned unanswered_polls; /* health polls since the engine last answered */
+	size_t creating;	   /* pending requests that create a container or a network */
+	/* Requests that could not be sent; they fail in the next loop iteration. */
+	struct engine_requests unsent;
+	struct deferred *answer_unsent;
+	struct strbuf line; /* incomplete last line of the event stream */
+	struct timer *timer;
+};
+int engine_new(struct agentd *agentd, const char *address, const struct engine_ops *ops,
+	       struct engine **ret, struct failure *failure);
+void engine_free(struct engine *engine);
+/* Sends a request; `path` omits the API version. Unless the request is cancelled, `fn` is called
+ * once, after this function has returned. `body` is borrowed. */
+void engine_ask(struct engine *engine, const char *method, const char *path, const json_t *body,
+		uint64_t usec, engine_fn fn, void *userdata, struct engine_request **ret);
+void engine_cancel(struct engine_request *request);
+/* Sends a request without a callback; a failure is only logged. */
+void engine_ask_detached(struct engine *engine, const char *method, const char *path,
+			 uint64_t usec);
+/* Sends a request with a streamed answer (see lib/base/http.h); `done` is called under the same
+ * rules as `fn` in engine_ask. */
+void engine_stream(struct engine *engine, const char *method, const char *path, const json_t *body,
+		   http_body_fn on_body, http_done_fn done, void *userdata,
+		   struct engine_request **ret);
+void engine_resume(struct engine_request *request);
+/* Sends a request as described by `options`. If `fn` is not NULL, it receives the answer as in
+ * engine_ask, and `options->done` is not used. */
+void engine_http(struct engine *engine, const char *path, const struct http_options *options,
+		 engine_fn fn, struct engine_request **ret);
+/* POSTs the first `size` bytes of a tar archive. The caller owns `file` and keeps it open. */
+void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
+		   engine_fn fn, void *userdata, struct engine_request **ret);
+/* Marks the engine as unreachable and starts to reconnect. */
+void engine_lost(struct engine *engine, const char *why);
+/* Takes ownership of `message`, an engine error. If the error is a full disk, adds the machine's
+ * name and a hint. The caller owns the result. */
+char *engine_disk_message(const struct engine *engine, char *message);
+/* Sends a ping, or increments `unanswered_polls` if the previous ping is still pending. */
+void engine_ping(struct engine *engine);
+json_t *engine_status(const struct engine *engine);
+
+/* --- container.c (pure): builds the engine's container configuration for a service */
+/* The volumes listed in a start or pre_deploy request; all are borrowed. */
+struct volume_set {
+	const struct volume *items;
+	size_t count;
+	char *const *created; /* names of the volumes that the deploy creates */
+};
+#define VOLUME_SET(order) \
+	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes })
+/* Whether container_config() needs the description of the image for this service. */
+bool container_needs_image(const struct service *service);
+struct container_context {
+	const json_t *image; /* image inspection; see container_needs_image() */
+	const char *machine;
+	const char *network;
+	const char *bridge_address; /* address of the resolver */
+	const char *publish_address;
+	const char *address;	    /* the container's address; NULL: it uses the host network */
+	const char *files;	    /* directory of this instance's files */
+	const char *secrets;	    /* directory of this instance's secret files */
+	const char *resolver;	    /* path of resolv.conf; NULL: the engine's default */
+	const struct pairs *opened; /* decrypted secret variables, or NULL */
+	bool podman;
+	bool limits_memory, limits_pids; /* the engine supports these limits */
+	uint64_t memory;		 /* total memory of the machine, bytes; 0: unknown */
+	/* This process's hard limits; the engine may be unable to grant higher ones. */
+	uint64_t nofile, nproc;
+};
+/* Validates the service as it would be validated in a manifest. Returns 0, or -EINVAL with
+ * `failure`. The functions below run the same check. */
+int container_permit(const char *ns, const struct service *service, const struct volume *volumes,
+		     size_t n_volumes, struct failure *failure);
+/* Builds the body of /containers/create. Returns 0 and a new reference, or -EINVAL with
+ * `failure`. */
+int container_config(const struct agent_start *order, const struct container_context *context,
+		     json_t **ret, struct failure *failure);
+/* Like container_config, for the one-shot container of a service's pre_deploy command. */
+int container_run_config(const struct agent_run *order, const struct container_context *context,
+			 json_t **ret, struct failure *failure);
+/* Returns the name of a pre_deploy container, which is also its instance id; owned by the
+ * caller. */
+char *container_run_name(const struct agent_run *order);
+/* Returns the name that the engine uses for a volume; the caller frees it. */
+char *container_volume(const char *ns, const char *volume);
+
+/* --- container-read.c (pure): parses a container inspection or an item of /containers/json */
+struct container_seen {
+	char *id;		   /* container id */
+	char *name;		   /* container name without the leading slash */
+	char *machine;		   /* value of the label ployz.machine */
+	struct instance *instance; /* built from labels and state; NULL: not an instance */
+	struct service *service;   /* the service fields in the label ployz.spec; may be NULL */
+	char *run;		   /* instance id of a pre_deploy container, otherwise NULL */
+	struct instance *command;  /* set instead of `instance` for a pre_deploy container */
+	bool running;
+	bool paused;
+	bool created;		      /* created but never started */
+	bool engine_restarts;	      /* has a restart policy; set only by an inspection */
+	bool restarting;	      /* exited, and about to be restarted by the engine */
+	bool oom;		      /* the OOM killer has killed one of its processes */
+	char *started_at;	      /* in the engine's format; NULL in a list item */
+	char *address;		      /* IP address on the containers' network */
+	int64_t exit_code;	      /* -1: the process has not exited */
+	struct host_port *host_ports; /* their `owner` fields are not set */
+	size_t n_host_ports;
+};
+void container_read(const json_t *json, const char *network, struct container_seen *ret);
+void container_clear(struct container_seen *seen);
+#define EXIT_KILLED 137 /* 128 + SIGKILL, the signal that the OOM killer sends */
+/* Describes an exit as "`subject` ended with exit code N", and mentions the memory limit if an OOM
+ * kill is certain (`oom`) or possible. `service` may be NULL. The caller frees the result. */
+char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool podman,
+			  const struct service *service);
+
+/* --- conflicts.c (pure): whether two services need the same exclusive host port or volume */
+/* Returns NULL if `name` is NULL or unknown. */
+const struct volume *volume_set_get(const struct volume_set *volumes, const char *name);
+bool services_conflict(const char *ns_a, const struct service *a, const char *ns_b,
+		       const struct service *b);
+/* Removes the volumes that are not exclusive from the service's mounts. services_conflict() treats
+ * all remaining volumes as exclusive. */
+void conflicts_drop_shared(struct service *service, const struct volume_set *volumes);
+
+/* --- user.c (pure): chooses the owner and mode of a volume */
+struct file_access {
+	int64_t uid, gid;
+	int64_t mode; /* unused when the struct describes a user */
+};
+/* Resolves `USER[:GROUP]` with the contents of the image's /etc/passwd and /etc/group, either of
+ * which may be NULL. Returns 0 or -ENOENT. */
+int user_resolve(const char *user, const char *passwd, const char *group, struct file_access *ret);
+/* Returns the owner and mode that the top directory of a volume should have. `user` is the
+ * container's user if the volume is new, otherwise NULL. */
+struct file_access user_volume(const struct volume *volume, const struct file_access *user,
+			       struct file_access current);
+
+/* --- tar.c (pure): archives of images */
+#define TAR_BLOCK 512
+#define TAR_SIZE_MAX (8ull << 30) /* maximum member size (eleven octal digits) */
+struct tar_ops {
+	/* Called at the start of a regular file, for each chunk, and at its end. Returning false
+	 * aborts. */
+	bool (*begin)(uint64_t size, void *userdata);
+	bool (*data)(const void *data, size_t size, void *userdata);
+	bool (*end)(void *userdata);
+};
+struct tar_reader {
+	const struct tar_ops *ops;
+	void *userdata;
+	unsigned char header[TAR_BLOCK];
+	size_t have;	  /* bytes of the header received */
+	uint64_t left;	  /* remaining bytes of the member */
+	uint64_t padding; /* remaining padding bytes after the member */
+	bool regular, inside, ended;
+};
+/* Returns 0, -EINVAL for a malformed archive, or -ECANCELED if a function of `ops` returned
+ * false. */
+int tar_feed(struct tar_reader *reader, const void *data, size_t size);
+/* Builds the header of a regular file. `size` must be below TAR_SIZE_MAX, and `name` shorter than
+ * 100 bytes. */
+void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
+/* Builds a tar header that, when extracted into a directory, sets that directory's owner and
+ * mode. */
+void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK]);
+/* Reads the owner and mode of the directory that is an archive's first member. Returns 0, -EAGAIN
+ * if more data is needed, or -EINVAL. */
+int tar_read_directory(const void *data, size_t size, struct file_access *ret);
+/* Parsing a larger file from an untrusted image would block the event loop for too long. */
+#define TAR_TEXT_MAX (256 * 1024)
+/* Returns the content of the regular file that is an archive's first member, or NULL if there is no
+ * such file or it exceeds TAR_TEXT_MAX. The caller frees the result. */
+char *tar_text(const void *data, size_t size);
+/* `size` rounded up to whole blocks. */
+uint64_t tar_padded(uint64_t size);
+
+/* --- lines.c (pure): splits the engine's multiplexed output into lines */
+typedef void (*line_fn)(const char *stream, const char *line, size_t size, bool cut,
+			void *userdata);
+struct lines {
+	unsigned char header[8];
+	size_t have; /* bytes of the frame header received */
+	size_t left; /* remaining bytes of the frame */
+	struct {
+		char *text;
+		size_t size;
+		bool cut;     /* the rest of this line is dropped */
+		bool flushed; /* the start of this line was already passed to `fn` */
+	} streams[2];
+	bool broken; /* the input has no frames and is treated as plain text */
+	line_fn fn;
+	void *userdata;
+};
+void lines_feed(struct lines *lines, const char *data, size_t size);
+/* Passes incomplete lines to `fn`. If such a line continues later, the rest is passed as a separate
+ * line. */
+void lines_flush(struct lines *lines);
+void lines_clear(struct lines *lines);
+
+/* --- address.c (pure): container addresses in the /24 that contains `bridge` */
+struct address_use {
+	bool taken[256]; /* indexed by the last byte of the address */
+};
+bool address_is_on(const char *bridge, const char *address);
+/* Marks an address as taken; ignores addresses outside the bridge's subnet. */
+void address_take(struct address_use *use, const char *bridge, const char *address);
+/* Returns the next unused address after *last and updates *last, or returns NULL if all are taken.
+ * The caller frees the result. Released addresses are reused as late as possible, because peers may
+ * still cache them. */
+char *address_choose(const struct address_use *use, const char *bridge, unsigned *last);
+/* Returns the MAC address for a container with this IP address; owned by the caller. */
+char *address_mac(const char *address);
+
+#endif
