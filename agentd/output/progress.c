@@ -1,4 +1,5 @@
 /* Progress: sends the progress of deploys and output streams to the client that requested it. */
+#include "agentd/output/output.h"
 #include "agentd/agentd.h"
 
 #define READERS_MAX 1024 /* maximum size of agentd->readers */

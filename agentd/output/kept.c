@@ -1,7 +1,7 @@
 /* Kept output: saves the last output of a failed deploy's containers in
  * output/<namespace>.<deploy>/<service>.<slot>. The output is not put into the store, which every
  * operator can read; agentd.logs serves it only to operators of the namespace. */
-#include "agentd/agentd.h"
+#include "agentd/output/output.h"
 
 #include <endian.h>
 #include <sys/stat.h>
