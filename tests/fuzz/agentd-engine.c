@@ -8,10 +8,11 @@
  *
  * covers: agentd/engine/engine.c agentd/adopt.c agentd/control.c agentd/control-engine.c
  * agentd/engine/container.c agentd/engine/container-read.c agentd/list.c agentd/images.c
- * agentd/logs.c agentd/run.c agentd/network.c agentd/prober.c agentd/engine/lines.c agentd/states.c
- * agentd/facts.c agentd/facts-judge.c agentd/bus.c agentd/agentd.c agentd/commands.c
- * agentd/admission.c agentd/heads.c agentd/abort.c agentd/aborting.c agentd/locks.c
- * agentd/records.c agentd/volumes.c agentd/query.c agentd/engine/conflicts.c
+ * agentd/logs.c agentd/run.c agentd/network.c agentd/prober.c agentd/engine/lines.c
+ * agentd/facts/states.c agentd/facts/facts.c agentd/facts/facts-judge.c agentd/bus.c
+ * agentd/agentd.c agentd/commands.c agentd/admission.c agentd/heads.c agentd/abort.c
+ * agentd/aborting.c agentd/locks.c agentd/facts/records.c agentd/volumes.c agentd/query.c
+ * agentd/engine/conflicts.c
  *
  * options: -max_len=240 -len_control=0 */
 #include <ifaddrs.h>

@@ -1,6 +1,7 @@
 /* Facts: publishes the states of this machine's instances in PLOYZ_FACTS, one entry per namespace.
  * Entries are written by compare-and-set, so a foreign entry reveals another machine with the same
  * id. */
+#include "agentd/facts/facts.h"
 #include "agentd/agentd.h"
 
 /* A state change, reported as deploy progress once the store has acknowledged it. */

@@ -1,7 +1,7 @@
 /* Records: remembers the name and id of each container that agentd has created. Labels are not
  * sufficient, because an image committed from a container has them too. The name is saved before
  * the creation is requested, so the container is recognised even if the answer is lost. */
-#include "agentd/agentd.h"
+#include "agentd/facts/facts.h"
 
 #define RECORDS_MAX_BYTES (16 * 1024 * 1024)
 /* New ids and removals are saved after this delay. Until its id is saved, a container is identified

@@ -1,5 +1,7 @@
 /* States (pure): the transitions of an instance's state. */
-#include "agentd/agentd.h"
+#include "agentd/facts/facts.h"
+
+#include <assert.h>
 
 const char *const event_names[] = {
 	[EVENT_ORDERED] = "ordered",	 [EVENT_CREATED] = "created",

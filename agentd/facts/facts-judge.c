@@ -1,6 +1,6 @@
 /* Facts judge (pure): determines who wrote the subject's last entry after an attempt to append
  * facts has failed. */
-#include "agentd/agentd.h"
+#include "agentd/facts/facts.h"
 
 static bool written_by(const struct instances *entry, const char *incarnation)
 {
