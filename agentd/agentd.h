@@ -12,6 +12,7 @@
 
 #include "agentd/engine/engine.h"
 #include "agentd/facts/facts.h"
+#include "agentd/locks/locks.h"
 #include "agentd/output/output.h"
 
 /* Timeout for reading a head; a healthy store answers within milliseconds. */
@@ -24,8 +25,6 @@
 #define QUERY_USEC (3 * 1000000ull) /* deadline for answering agentd.probe */
 /* Poll interval for the head during presumed abort; no event announces a late commit. */
 #define ABORT_TICK_USEC 1000000ull
-/* A lock expires this long after its holder's last message. */
-#define LOCK_TERM_USEC LEASE_TERM_USEC
 /* Interval between checks of a network that cannot be replaced. */
 #define NETWORK_RETRY_USEC (30 * 1000000ull)
 /* After an update of the packet filter, agentd waits this many times the update's duration. */

@@ -3,7 +3,7 @@
  *
  * The first byte selects the parser.
  *
- * covers: agentd/engine/container-read.c agentd/engine/lines.c agentd/images.c agentd/locks.c
+ * covers: agentd/engine/container-read.c agentd/engine/lines.c agentd/images.c agentd/locks/locks.c
  *
  * options: -max_len=1200 */
 #include "agentd/agentd.h"

@@ -1,6 +1,8 @@
 /* Aborting (pure): the presumed-abort state machine. It decides from the head what to do with a
  * stopped or drained instance once the deploy no longer holds its lock. */
-#include "agentd/agentd.h"
+#include "agentd/locks/locks.h"
+
+#include <assert.h>
 
 const char *const aborting_state_names[] = {
 	[ABORTING_HELD] = "held",

@@ -1,4 +1,5 @@
 /* Locks file: persists epochs, reservations and presumed-abort records across restarts. */
+#include "agentd/locks/locks.h"
 #include "agentd/agentd.h"
 
 #define LOCKS_MAX_BYTES (16 * 1024 * 1024)

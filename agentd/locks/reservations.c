@@ -1,6 +1,6 @@
 /* Reservations (pure): checks whether a lock's reservation fits alongside the reservations and
  * instances of other namespaces. */
-#include "agentd/agentd.h"
+#include "agentd/locks/locks.h"
 
 #include "lib/base/address.h"
 

@@ -1,6 +1,6 @@
 /* Locks (pure): the highest epoch of each namespace, the deploy that holds the namespace's lock on
  * this machine, and the instances that a deploy has taken out of service. */
-#include "agentd/agentd.h"
+#include "agentd/locks/locks.h"
 
 static const struct codec_field stopped_fields[] = {
 	FIELD(struct stopped, instance, CODEC_STRING, .flags = CODEC_REQUIRED),
