@@ -13,6 +13,7 @@
 #include "agentd/engine/engine.h"
 #include "agentd/facts/facts.h"
 #include "agentd/locks/locks.h"
+#include "agentd/network/network.h"
 #include "agentd/output/output.h"
 
 /* Timeout for reading a head; a healthy store answers within milliseconds. */
@@ -25,24 +26,6 @@
 #define QUERY_USEC (3 * 1000000ull) /* deadline for answering agentd.probe */
 /* Poll interval for the head during presumed abort; no event announces a late commit. */
 #define ABORT_TICK_USEC 1000000ull
-/* Interval between checks of a network that cannot be replaced. */
-#define NETWORK_RETRY_USEC (30 * 1000000ull)
-/* After an update of the packet filter, agentd waits this many times the update's duration. */
-#define FILTER_PAUSE_FACTOR 20
-/* Maximum pause between packet filter updates that no container is waiting for. */
-#define FILTER_UPDATE_USEC 1000000ull
-/* Memory held by libnftables is released after this long without an update. */
-#define FILTER_IDLE_USEC 2000000ull
-/* Writes of the saved packet filter are batched for this long. */
-#define FILTER_SAVE_USEC 1000000ull
-/* Delay before a failed update of the packet filter is retried. */
-#define FILTER_RETRY_USEC 1000000ull
-/* The engine changes its firewall rules one by one; agentd waits this long for it to finish before
- * reading them. */
-#define FILTER_FORWARD_USEC 100000ull
-/* MTU in bytes until the mesh device exists: the value that meshd sets when the underlying link is
- * Ethernet. */
-#define MESH_MTU_DEFAULT 1420
 /* Maximum number of output streams per namespace. Each stream opens one engine connection per
  * instance, so without a limit clients could use up the file descriptors that probes need. */
 #define LOGS_STREAMS_MAX 32
@@ -325,8 +308,6 @@ struct creation {
 json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure);
 
-#include "agentd/announce.h"
-#include "agentd/filter.h"
 #include "agentd/participant.h"
 #include "agentd/watch.h"
 
@@ -404,72 +385,6 @@ bool policies_take(struct map *policies, const struct stream_entry *entry);
  * negative errno with `failure`. */
 int policies_permit(const struct agentd *agentd, const struct agent_command *command,
 		    const struct service *service, struct failure *failure);
-/* --- network-plan.c (pure): the required settings of the engine's network */
-#define NETWORK_LABEL "ployz.machine"
-struct network_plan {
-	const char *name, *bridge;
-	const char *subnet, *address; /* the bridge's address */
-	const char *machine;
-	const char *mesh;   /* name of the mesh device; NULL: there is no mesh */
-	int mtu;	    /* MTU of the mesh device, in bytes */
-	const char *engine; /* the engine's version */
-	bool podman;
-};
-/* Returns the body of the request that creates the network. */
-json_t *network_body(const struct network_plan *plan);
-enum network_verdict {
-	NETWORK_GOOD,
-	NETWORK_USABLE, /* containers can start, but connections to other machines may fail */
-	NETWORK_WRONG,
-};
-/* Compares the plan with an inspection of the network. *ret_difference describes the differences
- * and is owned by the caller; NULL: there are none. */
-enum network_verdict network_compare(const struct network_plan *plan, const json_t *seen,
-				     char **ret_difference);
-
-/* --- network.c: the containers' bridge */
-struct network {
-	struct agentd *agentd;
-	bool ready;
-	char *subnet;  /* from the member record; NULL: none yet */
-	char *address; /* the bridge's address */
-	char *overlay; /* this machine's overlay address, or NULL */
-	unsigned last; /* last byte of the most recently assigned address */
-	char *error;   /* why the network is not ready */
-	bool started;  /* network_start was called */
-	int mtu;       /* MTU of the mesh device, in bytes */
-	/* Maps an address to the struct agent_run (borrowed) of the pre_deploy command that uses
-	 * it. */
-	struct map commands;
-	void (*on_ready)(struct agentd *agentd);
-	struct engine_request *request;
-	enum network_verdict verdict; /* result of the last comparison with the plan */
-	char *differs;		      /* the differences found, or NULL */
-	struct failure difference;    /* set if the network differs but containers can start */
-	struct timer *retry;	      /* repeats the check while the network differs */
-};
-/* `on_ready` is called after each check that finds the network usable. */
-void network_new(struct agentd *agentd, void (*on_ready)(struct agentd *agentd));
-void network_free(struct network *network);
-/* Takes the subnet and the overlay address from this machine's member record. */
-void network_set_member(struct network *network, const struct member *member);
-/* Allows network_ensure to create the network. No container starts before this call. */
-void network_start(struct network *network);
-typedef void (*network_address_fn)(const char *ns, const char *service, const char *address,
-				   void *userdata);
-/* Calls `fn` for each instance and pre_deploy command whose container may exist; `address` may be
- * NULL. */
-void network_each_address(const struct network *network, network_address_fn fn, void *userdata);
-/* Checks the engine's network, and creates or replaces it if necessary. */
-void network_ensure(struct network *network);
-/* Whether the inspection `seen` agrees with what the last network_ensure found. */
-bool network_is_unchanged(const struct network *network, const json_t *seen);
-/* Returns an address for a new container, or NULL if all are in use. The caller frees it. */
-char *network_assign_address(struct network *network);
-extern const char network_full[]; /* error message when no address is free */
-/* Returns the `.1` address of a /24 (pure), owned by the caller; NULL: `subnet` is not a /24. */
-char *network_bridge_address(const char *subnet);
-
 /* --- run.c: pre_deploy commands */
 struct runs;
 /* `relist` is called when the engine's containers must be listed again to find out whether a

@@ -1,6 +1,6 @@
 /* Fuzzes the headers of refused packets, which the kernel reports and containers control.
  *
- * covers: agentd/filter-packet.c
+ * covers: agentd/network/filter-packet.c
  *
  * options: -max_len=128 */
 #include "agentd/agentd.h"

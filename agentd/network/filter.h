@@ -1,8 +1,27 @@
-/* Declarations for the packet filter (part of agentd.h): nftables tables, named after the
+/* Declarations for the packet filter (part of network.h): nftables tables, named after the
  * containers' bridge, that bind each container to its addresses, protect the machine's own
  * services, and separate namespaces. */
-#ifndef PLOYZ_AGENTD_FILTER_H
-#define PLOYZ_AGENTD_FILTER_H
+#ifndef PLOYZ_AGENTD_NETWORK_FILTER_H
+#define PLOYZ_AGENTD_NETWORK_FILTER_H
+
+#include "lib/ployz.h"
+
+/* After an update of the packet filter, agentd waits this many times the update's duration. */
+#define FILTER_PAUSE_FACTOR 20
+/* Maximum pause between packet filter updates that no container is waiting for. */
+#define FILTER_UPDATE_USEC 1000000ull
+/* Memory held by libnftables is released after this long without an update. */
+#define FILTER_IDLE_USEC 2000000ull
+/* Writes of the saved packet filter are batched for this long. */
+#define FILTER_SAVE_USEC 1000000ull
+/* Delay before a failed update of the packet filter is retried. */
+#define FILTER_RETRY_USEC 1000000ull
+/* The engine changes its firewall rules one by one; agentd waits this long for it to finish before
+ * reading them. */
+#define FILTER_FORWARD_USEC 100000ull
+
+struct agentd;
+struct agentd_config;
 
 /* --- filter-rules.c (pure): generates the tables from a model */
 struct filter_container {

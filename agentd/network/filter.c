@@ -1,5 +1,6 @@
 /* Filter: keeps the packet filter's tables in the kernel consistent with the store and with this
  * machine's containers. The tables remain when agentd exits. */
+#include "agentd/network/network.h"
 #include "agentd/agentd.h"
 #include "lib/base/address.h"
 #include "lib/base/nftables.h"

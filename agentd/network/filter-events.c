@@ -1,6 +1,6 @@
 /* Filter events: receives the kernel's notifications about refused packets and about changes to
  * agentd's tables by other processes. */
-#include "agentd/agentd.h"
+#include "agentd/network/network.h"
 
 #include <arpa/inet.h>
 #include <libmnl/libmnl.h>

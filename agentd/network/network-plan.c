@@ -1,6 +1,6 @@
 /* Network plan (pure): describes the network that the containers need, and compares the existing
  * network against that plan. */
-#include "agentd/agentd.h"
+#include "agentd/network/network.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* Filter packet (pure): reads the headers of a refused packet, for the log. */
-#include "agentd/agentd.h"
+#include "agentd/network/network.h"
 
 #include <arpa/inet.h>
 #include <net/if_arp.h>

@@ -9,7 +9,7 @@
  *
  * Both tables look up the source address in a hash table and jump to the chain of its namespace, so
  * the cost does not grow with the number of namespaces. */
-#include "agentd/agentd.h"
+#include "agentd/network/network.h"
 #include "lib/base/address.h"
 
 #include <arpa/inet.h>

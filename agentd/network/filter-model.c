@@ -1,5 +1,6 @@
 /* Filter model: collects the input for the packet filter's tables: local instances and pre_deploy
  * commands, other machines' containers, the committed heads, and the configuration. */
+#include "agentd/network/network.h"
 #include "agentd/agentd.h"
 #include "lib/base/address.h"
 

@@ -4,6 +4,7 @@
  * The address travels in the container's fact. Once the store has the fact, each daemon is asked to
  * confirm that it has applied the store up to that entry. The wait for a daemon is limited, so that
  * a machine that is down does not stop a deploy. */
+#include "agentd/network/network.h"
 #include "agentd/agentd.h"
 
 struct confirmer {

@@ -1,5 +1,6 @@
 /* Applied: answers an `applied` request once the packet filter's tables in the kernel reflect the
  * store up to the request's watermark. */
+#include "agentd/network/network.h"
 #include "agentd/agentd.h"
 
 static bool try_answer(struct waiter *waiter, void *userdata)

@@ -1,6 +1,6 @@
 /* Filter links: uses rtnetlink to track the ports of the containers' bridge, the MAC address behind
  * each port, and the mesh device. */
-#include "agentd/agentd.h"
+#include "agentd/network/network.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/if_link.h>

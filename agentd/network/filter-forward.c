@@ -5,7 +5,7 @@
  * drop. Two accept rules therefore go into DOCKER-USER, the chain of iptables' table `filter` that
  * Docker reserves for user rules. Without that chain they go into FORWARD, whose policy may be
  * DROP. The tables of filter-rules.c have already enforced isolation at that point. */
-#include "agentd/agentd.h"
+#include "agentd/network/network.h"
 #include "lib/base/nftables.h"
 
 #define TABLE "ip filter"

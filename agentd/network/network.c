@@ -1,5 +1,6 @@
 /* Network: creates the containers' bridge with the subnet from this machine's member record, and
  * assigns addresses to containers. */
+#include "agentd/network/network.h"
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>

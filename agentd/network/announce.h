@@ -1,11 +1,12 @@
-/* Declarations for the announcement of a new container's address (part of agentd.h). The packet
+/* Declarations for the announcement of a new container's address (part of network.h). The packet
  * filters of all machines and the local resolver identify a container by its address, so they must
  * know the address before the container's first start. */
-#ifndef PLOYZ_AGENTD_ANNOUNCE_H
-#define PLOYZ_AGENTD_ANNOUNCE_H
+#ifndef PLOYZ_AGENTD_NETWORK_ANNOUNCE_H
+#define PLOYZ_AGENTD_NETWORK_ANNOUNCE_H
 
 #include <sys/queue.h>
 
+#include "agentd/network/filter.h"
 #include "lib/store/waiters.h"
 
 #define ANNOUNCE_ASK_USEC 1000000ull  /* timeout for one `applied` request */

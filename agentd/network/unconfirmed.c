@@ -3,6 +3,7 @@
  * The packet filter of such a machine may still attribute the address to the namespace that had it
  * before. This machine's filter therefore checks the connections to that machine's containers
  * itself. The machines are saved, one id a line, because their filters outlive this process. */
+#include "agentd/network/network.h"
 #include "agentd/agentd.h"
 
 #define FILE_MAX_BYTES ((size_t)1 << 20)

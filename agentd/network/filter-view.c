@@ -1,6 +1,6 @@
 /* Filter view (pure): extracts all machines' containers and their services' access rules from the
  * store's entries. */
-#include "agentd/agentd.h"
+#include "agentd/network/network.h"
 
 static void entry_free(void *p)
 {
