@@ -11,7 +11,7 @@
  * agentd/logs.c agentd/run.c agentd/network/network.c agentd/prober.c agentd/engine/lines.c
  * agentd/facts/states.c agentd/facts/facts.c agentd/facts/facts-judge.c agentd/bus.c
  * agentd/agentd.c agentd/commands.c agentd/admission.c agentd/heads.c agentd/abort.c
- * agentd/locks/aborting.c agentd/locks/locks.c agentd/facts/records.c agentd/volumes.c
+ * agentd/locks/aborting.c agentd/locks/locks.c agentd/facts/records.c agentd/volume/volumes.c
  * agentd/query.c agentd/engine/conflicts.c
  *
  * options: -max_len=240 -len_control=0 */

@@ -1,5 +1,5 @@
 /* Sets the owner and mode of a container's volumes before the container is first started. */
-#include "agentd/agentd.h"
+#include "agentd/volume/volume.h"
 
 /* agentd has no access to the engine's directories, and the image may have no chown program, so
  * everything is done with the engine's archive API. */

@@ -1,5 +1,6 @@
 /* Volumes: checks that a named volume exists before a container mounts it, because the engine would
  * silently create a missing volume. Volumes that the plan creates are exempt. */
+#include "agentd/volume/volume.h"
 #include "agentd/agentd.h"
 
 struct volume_check {
