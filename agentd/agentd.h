@@ -12,6 +12,7 @@
 
 #include "agentd/engine/engine.h"
 #include "agentd/facts/facts.h"
+#include "agentd/instance/instance.h"
 #include "agentd/locks/locks.h"
 #include "agentd/network/network.h"
 #include "agentd/output/output.h"
@@ -60,10 +61,6 @@
 #define COPY_LAYERS_MAX 1000
 #define COPY_IMAGES_MAX 500	       /* maximum number of local images searched for layers */
 #define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
-#define REASON_LINES 5		       /* lines of output quoted in a failure reason */
-#define REASON_MAX 600
-#define REASON_MISSING "its container no longer exists"
-#define REASON_REMOVED "its container was removed outside Ployz"
 /* Pause after sending each container's saved output, so that other work can run. */
 #define KEPT_SEND_USEC 10000ull
 
@@ -91,191 +88,6 @@ static inline const char *agentd_mesh(const struct agentd_config *config)
 	return !config->wireguard || streq(config->wireguard, "none") ? NULL
 								      : config->wireguard_device;
 }
-
-/* --- schedule.c (pure): when the next probe is due, and when an instance has failed */
-struct schedule {
-	uint64_t begun;	  /* when probing began, boot-time clock */
-	uint64_t counted; /* when a failure was last counted */
-	unsigned tries;
-	int64_t failures; /* consecutive counted failures */
-	bool ready;
-};
-void schedule_begin(struct schedule *schedule, uint64_t now, bool ready);
-/* Records a successful probe; returns the delay until the next probe, in microseconds. */
-uint64_t schedule_passed(struct schedule *schedule, const struct ready *ready);
-enum schedule_verdict { SCHEDULE_WAIT, SCHEDULE_MISSED, SCHEDULE_EXHAUSTED };
-/* Records a failed probe; *ret_usec is the delay until the next probe. */
-enum schedule_verdict schedule_missed(struct schedule *schedule, const struct ready *ready,
-				      uint64_t now, uint64_t *ret_usec);
-/* Counts a restart and returns its delay; `ran_usec` is how long the process ran. */
-uint64_t schedule_restart(unsigned *restarts, uint64_t ran_usec);
-
-/* --- prober.c */
-struct prober;
-typedef void (*prober_fn)(enum event event, const char *reason, void *userdata);
-/* Probes an instance until the prober is freed, and reports EVENT_PASSED, EVENT_MISSED or
- * EVENT_EXHAUSTED to `fn`. `service` and `address` are copied; `ready` is the last known state. */
-struct prober *prober_new(struct agentd *agentd, const struct service *service,
-			  const char *container, const char *address, bool ready, prober_fn fn,
-			  void *userdata);
-void prober_free(struct prober *prober);
-
-/* --- control.c: instance control */
-enum want { WANT_RUN, WANT_STOP, WANT_REMOVE };
-struct control {
-	struct agentd *agentd;
-	struct instance *fact;	   /* owned by facts.c */
-	struct service *service;   /* NULL: unknown */
-	struct agent_start *order; /* the start request; NULL once started, or if adopted */
-	char *container;	   /* container id, or NULL */
-	char *started_at;	   /* start time reported by the last inspection */
-	/* When `started_at` was first seen, boot-time clock; 0: not running. */
-	uint64_t started_usec;
-	char *subscriber; /* the deploy to which state changes are reported */
-	enum want want;
-	int64_t grace_ms;
-	bool ending;	    /* a stop or removal request is pending */
-	bool ended;	    /* the engine last reported the process as not running */
-	bool start_wanted;  /* a start is due but has not completed */
-	bool halt_wanted;   /* the instance failed, but its process may still be running */
-	bool keep_output;   /* save the last output before removing the container */
-	bool record_wanted; /* creation waits until the name is recorded on disk */
-	/* The event to raise after the last output is fetched; EVENT_COUNT: none. */
-	enum event verdict;
-	char *verdict_reason;		/* reason for `verdict` */
-	struct engine_request *request; /* the pending engine request; at most one */
-	struct volume_check *volumes;
-	struct ownership *ownership;
-	/* The first start waits for it; NULL: not begun, or not needed. */
-	struct announcement *announcement;
-	bool volumes_owned;	       /* the owner and mode of its volumes are set */
-	struct engine_request *policy; /* pending update of the restart policy */
-	bool engine_restarts;	       /* the container has a restart policy */
-	struct timer *restart;	       /* delay before agentd restarts the container itself */
-	/* Restart if the next inspection shows that the process has exited. */
-	bool restart_due;
-	int64_t counted;      /* the engine's restart count while the process last ran */
-	unsigned restarts;    /* consecutive restarts by agentd */
-	bool inspect_again;   /* inspect when the pending request has completed */
-	int unsaved;	      /* negative errno if the start request could not be saved */
-	uint64_t inspections; /* number of inspections started */
-	uint64_t inspected;   /* sequence number of the last answered inspection */
-	/* agentd requested the start, so the start event is ignored. */
-	bool own_start;
-	bool oom;    /* the OOM killer has killed one of its processes */
-	bool killed; /* the process was killed by SIGKILL and not restarted since */
-	bool paused; /* another program has paused the container */
-	struct prober *prober;
-	unsigned refusals;    /* consecutive starts that the engine refused */
-	uint64_t start_after; /* earliest time of the next start, boot-time clock */
-};
-struct control *control_new(struct agentd *agentd, struct instance *fact);
-void control_free(struct control *control);
-/* The control of an instance, borrowed; NULL: there is none. */
-struct control *control_get(const struct agentd *agentd, const char *instance);
-/* Applies an event. Returns false if the control was freed, as do the other bool functions
- * below. */
-bool control_event(struct control *control, enum event event, const char *reason);
-/* Fetches the container's last output, appends it to `reason`, and then applies the event. */
-bool control_verdict(struct control *control, enum event event, const char *reason);
-/* Requests an inspection and returns its sequence number. */
-uint64_t control_inspect(struct control *control);
-void control_order(struct control *control, const struct agent_start *order);
-/* Applies a drain, stop, resume or remove command. If `subscriber` is NULL, the current subscriber
- * is kept. */
-bool control_command(struct control *control, enum event event, int64_t grace_ms,
-		     const char *subscriber);
-/* Whether the instance is draining or stopped, and is not being removed. `control` may be NULL. */
-bool control_is_out_of_service(const struct control *control);
-/* Resumes the instance if it is out of service. `control` may be NULL. */
-void control_resume(struct control *control);
-/* Whether this exit may be an OOM kill that only an inspection can reveal. */
-bool control_may_hide_oom(const struct control *control, int64_t exit_code);
-/* Handles the engine's OOM event, which may arrive before or after the exit event. */
-void control_oom(struct control *control);
-/* Handles the exit of the container's process. */
-bool control_died(struct control *control, int64_t exit_code);
-/* Sends the next request that is due, unless one is pending. */
-void control_next(struct control *control);
-/* Resumes pending work after an outage of the engine, the network or agentd. */
-void control_continue(struct control *control);
-void control_set_container(struct control *control, const char *id);
-
-/* --- control-engine.c: engine requests for instance control */
-void control_create(struct control *control);
-void control_start(struct control *control);
-void control_halt(struct control *control);
-bool control_end(struct control *control);
-/* Enables automatic restarts of an instance that has become ready. */
-void control_allow_restarts(struct control *control);
-void control_last_output(struct control *control, engine_fn fn);
-/* Returns the output fetched by control_last_output as a single line, owned by the caller, or NULL
- * if there is no output. */
-char *control_output(const struct engine_answer *answer);
-
-/* --- orders.c: start requests, kept on disk with their secrets sealed */
-/* Returns 0 or a negative errno. */
-int order_save(const struct agentd *agentd, const struct agent_start *order);
-/* Returns the saved request, owned by the caller, or NULL if it is missing or unreadable (which is
- * logged). */
-struct agent_start *order_load(const struct agentd *agentd, const char *instance);
-void order_remove(const struct agentd *agentd, const char *instance);
-/* Returns the ids of the instances with a saved request; owned by the caller. */
-char **orders_list(const struct agentd *agentd);
-
-/* --- secrets.c: decrypts an instance's secrets when it starts */
-struct sealed_list {
-	const char *ns;
-	const struct sealed *items;
-	size_t count;
-};
-/* This machine's private key, owned by the caller; NULL: the machine has no key. */
-char *secrets_key(const struct agentd_config *config);
-/* Returns the directory of the instance's secret files; owned by the caller. */
-char *secrets_directory(const struct agentd *agentd, const char *instance);
-/* Whether the service has secret files; `service` may be NULL. */
-bool secrets_in_files(const struct service *service);
-/* Writes the secret files, and adds the secret variables to `ret_env` (may be NULL). Returns 0, or
- * a negative errno with `failure`. */
-int secrets_open(const struct agentd *agentd, const char *instance, const struct service *service,
-		 const struct sealed_list *from, struct pairs *ret_env, struct failure *failure);
-/* Wipes and frees decrypted variables. */
-void secrets_forget(struct pairs *env);
-/* Recreates missing secret files from the saved start request, after a reboot or a stop. */
-int secrets_open_again(const struct agentd *agentd, const char *instance,
-		       const struct service *service, struct failure *failure);
-/* Removes the secret files. A running container keeps the files that it has mounted. */
-void secrets_close(const struct agentd *agentd, const char *instance);
-/* Decrypts the request's registry credentials, if any. *ret_header receives the HTTP header that
- * passes them to the engine; the caller frees it with secret_text_free(). Returns 0, or a negative
- * errno with `failure`. */
-int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *order,
-		       char **ret_header, struct failure *failure);
-
-/* --- files.c: a service's small files */
-char *files_directory(const struct agentd *agentd, const char *instance);
-/* Writes the non-secret files; secrets.c writes the secret files. */
-int files_write(const struct agentd *agentd, const char *instance, const struct settings *files,
-		struct failure *failure);
-/* Writes a container's resolv.conf and sets *ret_path, unless the engine's own file is suitable.
- * Returns 0, or a negative errno with `failure`. */
-int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,
-			 char **ret_path, struct failure *failure);
-void files_remove(const struct agentd *agentd, const char *instance);
-void container_context_fill(const struct agentd *agentd, struct container_context *context);
-
-/* --- creation.c: prepares the creation of a container */
-struct creation {
-	const char *name;    /* container name */
-	const char *address; /* the container's address; NULL: it uses the host network */
-	const struct agent_start *start; /* set for an instance; otherwise `run` is set */
-	const struct agent_run *run;
-	const json_t *image; /* see container_needs_image() */
-};
-/* Writes the container's files, decrypts its secrets, and returns the body of /containers/create,
- * owned by the caller. On error, returns NULL and sets `failure`. */
-json_t *creation_body(const struct agentd *agentd, const struct creation *what,
-		      struct failure *failure);
 
 #include "agentd/participant.h"
 #include "agentd/watch.h"

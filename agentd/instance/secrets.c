@@ -1,5 +1,6 @@
 /* Secrets: decrypts an instance's sealed values when the instance starts. Secret files are written
  * to a tmpfs, from which the engine mounts them. */
+#include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /* Prober: checks whether an instance is ready, using a TCP, HTTP or exec probe or the instance's
  * uptime, and reports changes. */
+#include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>

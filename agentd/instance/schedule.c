@@ -1,6 +1,6 @@
 /* Probe schedule (pure): computes the delays before probes and restarts, and decides when an
  * instance has failed. */
-#include "agentd/agentd.h"
+#include "agentd/instance/instance.h"
 
 /* Short initial delays detect a fast-starting service within tens of milliseconds; the delay
  * between probes then grows up to the service's interval. */

@@ -1,6 +1,6 @@
 /* Creation: prepares the files and the request body for the container of an instance or a
  * pre_deploy command. */
-#include "agentd/agentd.h"
+#include "agentd/instance/instance.h"
 
 json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure)

@@ -1,5 +1,6 @@
 /* Orders: keeps each start request on disk, with its secrets sealed, until the instance is removed,
  * so that agentd can restart the instance without the bus. */
+#include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
 #include <errno.h>

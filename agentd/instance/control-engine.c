@@ -1,6 +1,7 @@
 /* Control engine: sends the engine requests for instance control, one at a time, and turns each
  * answer into an event. An unanswered request causes no event; control_continue resumes the work
  * when the engine is reachable again. */
+#include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
 #define DEFAULT_GRACE_MS 10000

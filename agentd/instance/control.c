@@ -1,5 +1,6 @@
 /* Control: manages one instance from its start request to its removal; control-engine.c sends the
  * engine requests. */
+#include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"

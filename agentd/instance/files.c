@@ -1,5 +1,6 @@
 /* Files: writes the files that a container mounts, and collects the machine settings that the
  * container's configuration needs. */
+#include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
 #include <sys/resource.h>
