@@ -1,7 +1,7 @@
 /* Fuzzes agentd's image parsers: the engine's archives, image configurations, and the requests of
  * other machines. The first byte selects the parser and the size of the pieces.
  *
- * covers: agentd/engine/tar.c agentd/layers.c
+ * covers: agentd/engine/tar.c agentd/image/layers.c
  *
  * options: -max_len=4096 */
 #include "agentd/agentd.h"

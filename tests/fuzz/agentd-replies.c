@@ -3,7 +3,8 @@
  *
  * The first byte selects the parser.
  *
- * covers: agentd/engine/container-read.c agentd/engine/lines.c agentd/images.c agentd/locks/locks.c
+ * covers: agentd/engine/container-read.c agentd/engine/lines.c agentd/image/images.c
+ * agentd/locks/locks.c
  *
  * options: -max_len=1200 */
 #include "agentd/agentd.h"

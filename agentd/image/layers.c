@@ -1,7 +1,7 @@
 /* Layers (pure): parses image configurations, which list an image's layers by digest. The digest of
  * the configuration is the image id. An engine can reuse a layer only together with all layers
  * below it. */
-#include "agentd/agentd.h"
+#include "agentd/image/image.h"
 
 bool layers_digest_valid(const char *digest)
 {

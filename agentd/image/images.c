@@ -1,5 +1,6 @@
 /* Images: fetches each image once per deploy, from its registry or from another machine, and
  * reports the progress. */
+#include "agentd/image/image.h"
 #include "agentd/agentd.h"
 
 #define PULL_LINE_MAX (64 * 1024)

@@ -17,6 +17,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "agentd/image/image.h"
 #include "agentd/agentd.h"
 #include "lib/base/address.h"
 

@@ -1,0 +1,94 @@
+/* Pulls images from registries, and copies them between machines. It may use engine/, output/,
+ * network/, instance/ and lib/. */
+#ifndef PLOYZ_AGENTD_IMAGE_H
+#define PLOYZ_AGENTD_IMAGE_H
+
+#include "agentd/engine/engine.h"
+#include "agentd/instance/instance.h"
+#include "agentd/network/network.h"
+#include "agentd/output/output.h"
+#include "lib/ployz.h"
+
+#define PULL_EVENT_USEC 200000ull /* minimum interval between progress reports of a pull */
+/* While a pull produces no output, a notice is sent at this interval; the pull fails after
+ * PULL_STALL_USEC. Podman prints nothing while it unpacks a layer, which can take minutes. */
+#define PULL_IDLE_USEC (30 * 1000000ull)
+#define PULL_STALL_USEC (5 * 60 * 1000000ull)
+/* An export fails after this long without data. Docker writes the whole archive to its disk before
+ * it sends the first byte. */
+#define EXPORT_STALL_USEC (15 * 60 * 1000000ull)
+/* Limits for copying images between machines. */
+#define COPY_USEC (60 * 60 * 1000000ull)      /* timeout for the whole copy */
+#define COPY_IDLE_USEC (20 * 1000000ull)      /* an idle connection is closed after this long */
+#define COPY_STALL_USEC (60 * 1000000ull)     /* the copy fails after this long without data */
+#define COPY_MISMATCHES_MAX 5		      /* digest mismatches before the copy fails */
+#define COPY_POLL_USEC 200000ull	      /* poll interval while the source exports the image */
+#define COPY_RETRY_USEC 1000000ull	      /* delay before reconnecting */
+#define COPY_OFFER_USEC (5 * 1000000ull)      /* timeout for an image.offer request */
+#define COPY_TOKEN_USEC (30 * 1000000ull)     /* lifetime of an offer's token */
+#define COPY_HANDSHAKE_USEC (5 * 1000000ull)  /* time for a new connection to send its token */
+#define COPY_KEEP_USEC (60 * 1000000ull)      /* an unused export is removed after this long */
+#define COPY_LOAD_USEC (30 * 60 * 1000000ull) /* time for the engine to unpack the layers */
+#define COPY_CONNECTIONS_MAX 256
+#define COPY_CONFIG_MAX (1024 * 1024) /* maximum size of an image configuration */
+#define COPY_LAYERS_MAX 1000
+#define COPY_IMAGES_MAX 500	       /* maximum number of local images searched for layers */
+#define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
+
+struct agentd;
+
+/* --- images.c */
+struct images;
+struct images *images_new(struct agentd *agentd);
+void images_free(struct images *images);
+void images_prepare(struct images *images, const struct agent_prepare *order,
+		    struct agent_prepared *ret);
+void images_forget(struct images *images, const char *ns);
+/* Serves image.copy: copies the image from the requested machine unless it is already present. */
+void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
+/* Returns the NAME@DIGEST of an inspected image, preferring the repository of `name` (pure), or
+ * NULL if no registry has the image. The caller frees the result. */
+char *images_reference(const json_t *image, const char *name);
+/* Splits a reference into repository and tag (pure); both are owned by the caller. */
+void images_split(const char *reference, char **ret_repository, char **ret_tag);
+/* Download progress of a pull; pull_line (pure) adds one line of the engine's output. */
+struct pull_layers {
+	struct map map; /* layer → struct pull_layer */
+	char *error;
+};
+void pull_line(struct pull_layers *layers, const char *line, size_t size);
+void pull_sum(const struct pull_layers *layers, int64_t *ret_done, int64_t *ret_total);
+void pull_clear(struct pull_layers *layers);
+
+/* --- layers.c (pure): the layers of an image */
+/* Returns the layer digests in an image configuration, lowest first; owned by the caller. The
+ * configuration must have the digest `id`. On failure, returns NULL and stores a static message in
+ * *ret_why. */
+char **layers_read(const char *id, const char *config, size_t size, const char **ret_why);
+/* Returns the number of base layers that two images share. */
+size_t layers_common(char *const *a, char *const *b);
+/* Whether `digest` is `sha256:` followed by 64 hex digits. */
+bool layers_digest_valid(const char *digest);
+/* Returns the manifest.json for an archive of this image; owned by the caller. */
+char *layers_manifest(const char *id, char *const *layers);
+/* Parses a `<digest> <offset>` request line of an image transfer. Returns 0 or -EINVAL. */
+int layers_request_parse(const char *line, char **ret_digest, int64_t *ret_offset);
+
+/* --- image-source.c: images that other machines copy from this one */
+struct exports;
+struct exports *exports_new(struct agentd *agentd);
+void exports_free(struct exports *exports);
+/* Answers an image.offer; the answer is owned by the caller. */
+void exports_offer(struct exports *exports, const char *id, struct image_offered *ret);
+
+/* --- image-copy.c: copies the missing layers of an image from another machine */
+struct copy;
+/* `progress` is called when data arrives. `done` is called once: with an error, or with NULL after
+ * the engine has loaded the image (without a tag). Neither callback is called before this function
+ * returns. */
+struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
+		      void (*done)(const char *error, void *userdata), void *userdata);
+void copy_free(struct copy *copy);
+void copy_sum(const struct copy *copy, int64_t *ret_done, int64_t *ret_total);
+
+#endif
