@@ -1,5 +1,6 @@
 /* Commands: queues each command until the containers are adopted and the namespace's head is recent
  * enough, then executes or refuses it as admission.c decides. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 struct waiting {

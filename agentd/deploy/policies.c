@@ -1,5 +1,6 @@
 /* Policies: enforces each namespace's resource policy. placerd already refuses plans that violate
  * it, but agentd checks each instance again because plans are not signed. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 struct policy_seen {

@@ -1,5 +1,6 @@
 /* Run output: forwards the output of a pre_deploy command as progress of its deploy. The rate is
  * limited, because every client of the deploy receives the output over the bus. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 #define OUTPUT_USEC (2 * 1000000ull) /* maximum wait for output after the command exits */

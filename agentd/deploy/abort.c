@@ -1,6 +1,7 @@
 /* Presumed abort: records the instances that a deploy takes out of service, reads the head when the
  * deploy loses or releases its lock, and executes the decisions of aborting.c. Each decision is
  * saved before it is executed, and is executed again after a restart. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 struct aborts {

@@ -1,5 +1,6 @@
 /* Query: serves agentd.probe, the last check before a commit. Inspects each instance and returns
  * the sequence of the PLOYZ_FACTS entry that holds the observed state. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 struct query_item {

@@ -1,6 +1,6 @@
 /* Admission (pure): decides whether a command may be executed, based on the namespace's head, the
  * stored epoch and the lock. */
-#include "agentd/agentd.h"
+#include "agentd/deploy/deploy.h"
 
 /* The deploy that a head authorises: the open deploy or, if there is none, the deploy that wrote
  * the head. */

@@ -1,5 +1,6 @@
 /* Heads: reads the last entry of a namespace from the stream's leader, and caches it. Reads are
  * numbered, so that a caller can wait for a read that began after its request. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 struct heads {

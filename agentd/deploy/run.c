@@ -2,6 +2,7 @@
  * in the facts as an instance of slot INSTANCE_RUN_SLOT, so that the resolver can map the command's
  * address to its deploy. The fact stays until the container is removed, because the deploy assumes
  * that a command without a fact no longer exists. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 #define RUN_GRACE_S 2

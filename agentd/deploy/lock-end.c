@@ -1,5 +1,6 @@
 /* Lock end: releases expired locks, and starts the work that was waiting for a lock to be
  * released. */
+#include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
 void locks_ended(struct agentd *agentd)
