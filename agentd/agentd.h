@@ -1,5 +1,7 @@
-/* Declarations for agentd, the only daemon that uses the container engine; it controls this
- * machine's containers and publishes their states as facts. */
+/* agentd: controls this machine's containers and publishes their states as facts. The files at the
+ * top start the daemon, adopt the existing containers, follow the log and serve the requests.
+ * It may use engine/, output/, facts/, locks/, network/, volume/, instance/, image/, deploy/,
+ * watch/ and lib/. */
 #ifndef PLOYZ_AGENTD_H
 #define PLOYZ_AGENTD_H
 
@@ -19,6 +21,7 @@
 #include "agentd/network/network.h"
 #include "agentd/output/output.h"
 #include "agentd/volume/volume.h"
+#include "agentd/watch/watch.h"
 
 /* Maximum number of output streams per namespace. Each stream opens one engine connection per
  * instance, so without a limit clients could use up the file descriptors that probes need. */
@@ -30,8 +33,6 @@
 #define LOGS_TIME_DIVISOR 5
 /* Pause after sending each container's saved output, so that other work can run. */
 #define KEPT_SEND_USEC 10000ull
-
-struct agentd;
 
 struct agentd_config {
 	struct daemon_config daemon;
@@ -55,8 +56,6 @@ static inline const char *agentd_mesh(const struct agentd_config *config)
 	return !config->wireguard || streq(config->wireguard, "none") ? NULL
 								      : config->wireguard_device;
 }
-
-#include "agentd/watch.h"
 
 /* --- logs.c */
 struct logs;
@@ -86,6 +85,10 @@ void list_instances(const struct agentd *agentd, const char *ns, struct instance
 /* Starts to follow the member record, the policies and the entries that the packet filter needs. */
 void follow_start(struct agentd *agentd);
 void follow_stop(struct agentd *agentd);
+
+/* --- problems.c */
+
+extern const struct health_ops agentd_health;
 
 /* --- bus.c: the endpoints */
 int agentd_serve(struct agentd *agentd);
@@ -125,6 +128,7 @@ struct agentd {
 	struct engine_request *adopting;
 	struct timer *lapse; /* expires locks */
 };
+
 /* --- agentd.c */
 int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct agentd **ret);
 void agentd_free(struct agentd *agentd);

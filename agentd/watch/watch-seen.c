@@ -1,5 +1,6 @@
 /* Seen files: saves the names of the engine's images and firewall chains, one per line, so that an
  * image or chain is reported as missing only if it once existed. */
+#include "agentd/watch/watch.h"
 #include "agentd/agentd.h"
 
 #define SEEN_MAX_BYTES (1u << 20)

@@ -1,9 +1,14 @@
-/* Declarations for the health checks that detect external changes to the engine and the kernel
- * (part of agentd.h). */
+/* The health checks that detect external changes to the engine and the kernel. It may use engine/,
+ * facts/, network/, instance/ and lib/. */
 #ifndef PLOYZ_AGENTD_WATCH_H
 #define PLOYZ_AGENTD_WATCH_H
 
+#include "agentd/engine/engine.h"
+#include "agentd/facts/facts.h"
+#include "agentd/instance/instance.h"
+#include "agentd/network/network.h"
 #include "lib/daemon/health.h"
+#include "lib/ployz.h"
 
 /* Durations are measured in polls (one per second), so that time during which agentd is suspended
  * is excluded. */
@@ -52,9 +57,5 @@ struct bridge_watch {
 void bridge_watch_poll(struct agentd *agentd);
 void bridge_watch_check(struct agentd *agentd, struct problem_list *list);
 void bridge_watch_clear(struct bridge_watch *watch);
-
-/* --- problems.c */
-
-extern const struct health_ops agentd_health;
 
 #endif

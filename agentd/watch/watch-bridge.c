@@ -1,5 +1,6 @@
 /* Bridge watch: detects external changes to the containers' network: the bridge, its address, IP
  * forwarding, the engine's firewall rules, and the engine's network itself. */
+#include "agentd/watch/watch.h"
 #include "agentd/agentd.h"
 
 #include <arpa/inet.h>

@@ -1,5 +1,6 @@
 /* Image watch: detects images that were removed from the engine while an instance needs them. Each
  * image is inspected once, and again after every image event. */
+#include "agentd/watch/watch.h"
 #include "agentd/agentd.h"
 
 struct watched_image {
