@@ -1,5 +1,5 @@
 /* Address (pure): reads the name servers from a resolv.conf. */
-#include "dnsd/dnsd.h"
+#include "dnsd/forward.h"
 
 size_t addresses_of_resolv_conf(const char *text, struct address **ret, char ***ret_others)
 {

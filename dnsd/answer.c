@@ -1,5 +1,5 @@
 /* Answer (pure): builds the response packet for a query packet. */
-#include "dnsd/dnsd.h"
+#include "dnsd/answer.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* Cache (pure): an LRU cache that keeps upstream replies until their TTL expires. */
-#include "dnsd/dnsd.h"
+#include "dnsd/forward.h"
 
 struct cached {
 	char *key;

@@ -2,7 +2,8 @@
  *
  * Clients with the same question share one query, so that a forwarding loop cannot multiply the
  * queries. */
-#include "dnsd/dnsd.h"
+#include "dnsd/forward.h"
+#include "dnsd/zone.h"
 
 #include <sodium.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
  * only committed instances.
  *
  * Instances on unreachable machines are returned only if there are no others. */
-#include "dnsd/dnsd.h"
+#include "dnsd/zone.h"
 
 #include <stdio.h>
 

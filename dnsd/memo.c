@@ -2,7 +2,7 @@
  *
  * Most queries differ from an earlier one only in their id, and one hash lookup is cheaper than
  * building the answer. */
-#include "dnsd/dnsd.h"
+#include "dnsd/answer.h"
 
 #include <sodium.h>
 

@@ -1,5 +1,5 @@
 /* Message (pure): parses the sections of a packet, and writes headers and OPT records. */
-#include "dnsd/dnsd.h"
+#include "dnsd/message.h"
 
 #include <ctype.h>
 

@@ -1,5 +1,5 @@
 /* Name (pure): parses and classifies the name in a query. */
-#include "dnsd/dnsd.h"
+#include "dnsd/zone.h"
 
 #include <stdio.h>
 

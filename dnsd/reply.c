@@ -1,5 +1,5 @@
 /* Reply (pure): validates an upstream's answer and adapts it to each client. */
-#include "dnsd/dnsd.h"
+#include "dnsd/forward.h"
 
 #define TTL_MAX 86400u		/* maximum time to cache a record, in seconds */
 #define TTL_NEGATIVE_MAX 10800u /* RFC 2308, 5: one to three hours */

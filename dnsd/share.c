@@ -2,7 +2,7 @@
  *
  * All containers of a namespace count as one client. Each address without a namespace is a separate
  * client. */
-#include "dnsd/dnsd.h"
+#include "dnsd/client.h"
 
 #define INTERVAL_USEC (1000000ull / SHARE_RATE)
 

@@ -6,7 +6,7 @@
  *   SUBJECT SIZE
  *   DATA                      (SUBJECT SIZE and DATA repeat for each entry)
  *   end */
-#include "dnsd/dnsd.h"
+#include "dnsd/zone.h"
 
 #include <stdio.h>
 

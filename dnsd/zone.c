@@ -1,5 +1,5 @@
 /* Zone (pure): builds the DNS lookup tables from heads, member records and facts. */
-#include "dnsd/dnsd.h"
+#include "dnsd/zone.h"
 
 #include <stdio.h>
 
