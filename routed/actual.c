@@ -1,5 +1,5 @@
 /* Actual state (pure): parses HAProxy's reports about its process, servers and map. */
-#include "routed/routed.h"
+#include "routed/haproxy.h"
 
 /* Bits of the admin state in `show servers state` (format version 1). */
 #define ADMIN_MAINT 0x01

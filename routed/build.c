@@ -1,5 +1,5 @@
 /* Build (pure): builds the routing table from a view. */
-#include "routed/routed.h"
+#include "routed/table.h"
 
 #include "lib/model/path.h"
 

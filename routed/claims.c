@@ -11,7 +11,7 @@
  *
  * A claim blocks other namespaces only once the claimant's head contains the route, so a deploy
  * that has claimed a route but not committed does not affect traffic. */
-#include "routed/routed.h"
+#include "routed/table.h"
 
 #include <strings.h>
 

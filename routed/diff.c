@@ -1,5 +1,5 @@
 /* Diff (pure): computes the commands that change HAProxy's state to match the table. */
-#include "routed/routed.h"
+#include "routed/haproxy.h"
 
 void diff_clear(struct diff *diff)
 {

@@ -1,5 +1,5 @@
 /* Sends commands to HAProxy's sockets and collects the replies. */
-#include "routed/routed.h"
+#include "routed/haproxy.h"
 
 #include <sys/epoll.h>
 #include <sys/socket.h>

@@ -1,5 +1,5 @@
 /* Render (pure): generates haproxy.cfg and its map from a table. */
-#include "routed/routed.h"
+#include "routed/haproxy.h"
 #include "lib/base/address.h"
 
 /* Connection limit for a client network, as a multiple of the limit for a single client. */

@@ -3,7 +3,7 @@
  *
  * The first two rules handle the common case: the host has a single route, at `/`, and the request
  * has no unusual headers. Each additional rule adds about one percent to the cost of a request. */
-#include "routed/routed.h"
+#include "routed/haproxy.h"
 
 #include "lib/base/address.h"
 

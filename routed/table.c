@@ -1,5 +1,5 @@
 /* Table (pure): the schema of table.json, and lookups in the routing table. */
-#include "routed/routed.h"
+#include "routed/table.h"
 
 #include "lib/model/path.h"
 

@@ -1,5 +1,5 @@
 /* View (pure): saves the gateway's view as JSON, restores entries from it, and looks up facts. */
-#include "routed/routed.h"
+#include "routed/table.h"
 
 json_t *view_encode(const struct view *view)
 {

@@ -1,0 +1,122 @@
+/* Declarations for HAProxy: its state, the commands that change it, its configuration, and the
+ * sessions on its sockets (part of routed.h). */
+#ifndef PLOYZ_ROUTED_HAPROXY_H
+#define PLOYZ_ROUTED_HAPROXY_H
+
+#include "routed/table.h"
+
+/* Timeout for each reply from HAProxy; a reply normally takes less than a millisecond. */
+#define SESSION_USEC 5000000ull
+#define REPLY_MAX_BYTES (16u * 1024 * 1024)
+/* The backend through which an old HAProxy process forwards requests to the new process after a
+ * reload. routed never modifies it. */
+#define SUCCESSOR "successor"
+/* Maximum number of headers in a request or response. */
+#define HEADERS_MAX 500
+/* Maximum concurrent requests on one connection; HAProxy's default for HTTP/2. */
+#define STREAMS_MAX 100
+/* Seconds after which no request can still refer to a closed server or its backend. This exceeds
+ * one connection attempt plus the delay before the next attempt. */
+#define CLOSED_S 10
+
+/* --- actual.c */
+
+struct actual_server {
+	char *backend, *name, *address;
+	int64_t port;
+	int state;	     /* enum server_state; HAProxy's `maint` is SERVER_DOWN */
+	int64_t connections; /* currently open */
+	int64_t changed_s;   /* seconds since its state last changed */
+};
+struct actual {
+	int64_t pid;
+	char *version;
+	int64_t uptime_s;
+	bool stopping;
+	struct map backends; /* set of backend names */
+	struct actual_server *servers;
+	size_t n_servers;
+	struct map server_index; /* <backend>/<server> → 1 + index in `servers` */
+	struct map map;		 /* key → value */
+};
+void actual_clear(struct actual *actual);
+/* Takes ownership of the strings in `server`. */
+void actual_add(struct actual *actual, const struct actual_server *server);
+bool actual_has_backend(const struct actual *actual, const char *name);
+struct actual_server *actual_server(const struct actual *actual, const char *backend,
+				    const char *name);
+/* Each of these parses one reply from HAProxy and returns 0 or -EBADMSG. */
+int actual_read_info(struct actual *actual, const char *reply);
+int actual_read_backends(struct actual *actual, const char *reply);
+int actual_read_servers(struct actual *actual, const char *reply);
+int actual_read_connections(struct actual *actual, const char *reply);
+int actual_read_map(struct actual *actual, const char *reply);
+/* Parses the master's reply to `show proc` and returns the command that reads the connections of
+ * all old processes, or NULL if there are none. The caller owns the string. */
+char *actual_older_command(const char *reply);
+/* Parses the reply to the command from actual_older_command() and adds each server's connections to
+ * `older`. Returns 0 or -EBADMSG. */
+int actual_read_older(struct actual *older, const char *reply);
+
+/* --- diff.c */
+
+struct diff {
+	char **commands; /* for the runtime socket, in order */
+	size_t n_commands;
+	size_t n_opening;  /* number of leading commands that add or enable servers */
+	size_t first, end; /* range of commands sent in the last session */
+	char *refused;	   /* first command that HAProxy refused, with the reason; or NULL */
+	char *reload;	   /* why a reload must follow the commands, or NULL */
+};
+void diff_clear(struct diff *diff);
+/* Assigns a slot to each HTTP backend of the table. In order of preference, this is the backend's
+ * slot in HAProxy, its slot in `before`, or a slot that is free in both. Slots beyond the pool need
+ * a reload. Pass NULL as `before` if `actual` is up to date; a slot that HAProxy uses for another
+ * owner is then reassigned. */
+void diff_assign(struct table *table, const struct actual *actual, const struct table *before);
+void diff_make(const struct table *table, const struct actual *actual, const char *map,
+	       struct diff *ret);
+
+/* --- render.c */
+
+struct render {
+	char **http;	     /* HTTP listen addresses */
+	const char *address; /* listen address of tcp routes */
+	const char *socket;  /* runtime socket */
+	const char *relay;   /* socket through which an old process forwards requests */
+	const char *map;     /* path of the map file */
+	char **trust;	     /* addresses and networks of trusted load balancers, or NULL */
+	int64_t head;	     /* maximum size of request headers, in bytes */
+	int64_t pool;
+	int64_t connections; /* limit per namespace and per client address */
+};
+/* The caller owns the returned strings. */
+char *render_config(const struct table *table, const struct render *render);
+char *render_map(const struct table *table);
+/* Like address_split(), but refuses text that is unsafe in HAProxy's configuration. */
+int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port);
+
+/* --- rules.c */
+
+/* These functions append the rules of the frontend and the rules shared by all service backends. */
+void rules_render(struct strbuf *out, const struct render *render);
+void rules_render_service(struct strbuf *out, const struct render *render);
+/* Whether `network` is an IP address or has the form ADDRESS/LENGTH. */
+bool rules_network_valid(const char *network);
+
+/* --- haproxy.c */
+
+/* Sends the commands in order and collects the replies. `fn` is called once, after haproxy_session
+ * has returned: with 0 and one reply per command, or with a negative errno. */
+struct session;
+typedef void (*session_fn)(int error, char *const *replies, void *userdata);
+void haproxy_session(sd_event *loop, const char *socket, char *const *commands, session_fn fn,
+		     void *userdata, struct session **ret);
+/* Like haproxy_session, but for the master socket, which closes the connection after one command.
+ * There is one reply, which may be empty. */
+void haproxy_master(sd_event *loop, const char *socket, const char *command, session_fn fn,
+		    void *userdata, struct session **ret);
+void session_free(struct session *session);
+DEFINE_CLEANUP(struct session, session_free);
+
+#endif
