@@ -8,9 +8,9 @@
 # from its folder. Every program is above lib/, and uses no other program.
 cat >"$work/table" <<'END'
 layers lib/base/ lib/crypto/ lib/codec/ lib/model/ lib/bus/ lib/store/ lib/daemon/
-layers agentd/
+layers agentd/engine/ agentd/output/ agentd/facts/ agentd/locks/ agentd/network/ agentd/volume/ agentd/instance/ agentd/image/ agentd/deploy/ agentd/watch/ agentd/
 layers dnsd/
-layers leased/
+layers leased/rollout/ leased/phases/ leased/
 layers meshd/quorum/ meshd/
 layers placerd/
 layers ployzctl/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
@@ -22,7 +22,7 @@ cat >>"$work/table" <<'END'
 impure bus lib/bus/bus*.c lib/bus/handoff.c lib/daemon/daemon.c nats*
 impure bus lib/store/stream.c lib/store/stream-follow.c lib/store/stream-manage.c lib/store/stream-health.c
 impure bus lib/store/bucket.c lib/store/cas.c lib/store/projection.c lib/store/*lease*.c lib/store/keyring-read.c
-impure engine agentd/engine.c lib/base/http.c lib/base/curl.c curl_*
+impure engine agentd/engine/engine.c lib/base/http.c lib/base/curl.c curl_*
 impure timer lib/base/loop.c sd_event_*
 impure log lib/base/log.c sd_journal_*
 END
