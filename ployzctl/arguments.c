@@ -5,14 +5,6 @@ static const struct short_option global_shorts[] = { { 'h', "help" },
 						     { 'o', "output" },
 						     { 0, NULL } };
 
-const struct verb *verb_find(const char *name)
-{
-	for (size_t i = 0; i < n_verbs; i++)
-		if (streq(verbs[i].name, name))
-			return &verbs[i];
-	return NULL;
-}
-
 const struct verb *verb_match(int argc, char **argv, int *ret_used)
 {
 	for (int words = MIN2(argc, 2); words > 0; words--) {
@@ -331,4 +323,12 @@ int deploy_argument(const char *word)
 		return 0;
 	return session_refuse(FAILURE_INVALID, "run `ployzctl deploy ls`",
 			      "cannot use deploy '%s': not a valid id", word);
+}
+
+int machine_argument(const char *word)
+{
+	return name_valid(word)
+		       ? 0
+		       : session_refuse(FAILURE_INVALID, "run `ployzctl machine ls`",
+					"cannot use machine '%s': not a valid name or id", word);
 }

@@ -1,5 +1,5 @@
 /* Synchronous requests, which run the loop until the answer arrives. */
-#include "ployzctl/backup.h"
+#include "ployzctl/ployzctl.h"
 
 struct awaited {
 	bool done;

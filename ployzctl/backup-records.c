@@ -3,19 +3,6 @@
 
 #define RECIPIENT_BACKUP "backup"
 
-void record_list_add(struct record_list *list, const char *subject, json_t *value)
-{
-	*array_add(list->items, list->count) = (struct backup_record){ xstrdup(subject), value };
-}
-
-void record_list_clear(struct record_list *list)
-{
-	for (size_t i = 0; i < list->count; i++)
-		codec_clear(&backup_record_schema, &list->items[i]);
-	free(steal(list->items));
-	list->count = 0;
-}
-
 /* Decodes a record; the caller owns the result. Returns NULL if the record has a different subject
  * or cannot be decoded. */
 static void *decode(const struct backup_record *record, enum subject_id subject)

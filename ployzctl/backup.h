@@ -38,13 +38,6 @@ DEFINE_CLEANUP(struct backup_file, backup_file_free);
 
 /* --- backup-records.c (pure) */
 
-struct record_list {
-	struct backup_record *items;
-	size_t count;
-};
-/* Appends a record, and consumes the reference to `value`. */
-void record_list_add(struct record_list *list, const char *subject, json_t *value);
-void record_list_clear(struct record_list *list);
 /* Seals the secrets in `list` to the backup's key. If `private_key` (may be NULL) cannot decrypt
  * every version of a secret, the secret's name is added to *unopened. */
 void record_list_seal(struct record_list *list, const char *private_key, const char *backup_key,
@@ -75,23 +68,5 @@ int backup_read(struct backup *backup, const char *path, const char *key_path,
 		struct failure *failure);
 void backup_print(const struct ployzctl *ctl, const struct backup *backup);
 void backup_clear(struct backup *backup);
-
-/* --- await.c: synchronous requests, which run the session's loop. They return -EINTR without
- * setting `failure` if a signal ends the session. */
-
-/* Sends a request to the session's machine. If `ret` is not NULL, *ret is set to the decoded
- * answer, which the caller owns. */
-int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *request,
-		 uint64_t timeout_usec, void *ret, struct failure *failure);
-struct record_query {
-	const char *domain, *stream;
-	const enum subject_id *subjects; /* ends with SUBJECT_COUNT */
-	int64_t after;			 /* entries up to this sequence are skipped */
-};
-/* Appends the last entry of each matching subject to `list`, in stream order. */
-int await_records(struct ployzctl *ctl, const struct record_query *query, struct record_list *list,
-		  struct failure *failure);
-/* Prints a failure returned by await_answer or await_records, and returns the exit code. */
-int await_report(struct ployzctl *ctl, const struct failure *failure);
 
 #endif

@@ -220,20 +220,6 @@ static void on_meshd_status(int error, const struct bus_message *reply, void *us
 	snapshot_read(task->ctl, on_inspected, task);
 }
 
-int machine_argument(const char *word)
-{
-	return name_valid(word)
-		       ? 0
-		       : session_refuse(FAILURE_INVALID, "run `ployzctl machine ls`",
-					"cannot use machine '%s': not a valid name or id", word);
-}
-
-int machine_unknown(const char *machine)
-{
-	return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
-			      "cannot find machine %s: no machine has this name or id", machine);
-}
-
 int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;

@@ -1,7 +1,6 @@
 /* Reads the names of machines at the start of a session, so that arguments and output can use names
  * instead of ids. */
 #include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
 
 /* Timeout for each read, from the mirror or the store. If neither answers, machines are shown by
  * id. */
@@ -171,4 +170,10 @@ void names_clear(void)
 	terminal_words(NULL);
 	map_clear(&reading.names, NULL);
 	clear_members();
+}
+
+int machine_unknown(const char *machine)
+{
+	return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+			      "cannot find machine %s: no machine has this name or id", machine);
 }

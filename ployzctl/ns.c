@@ -23,52 +23,6 @@ static json_t *head_json(const struct head *head, uint64_t sequence)
 	return json;
 }
 
-/* --- namespaces that do not exist */
-
-void namespace_unknown(const char *ns, struct failure *ret)
-{
-	failure_set(ret, FAILURE_NOT_FOUND, "run `ployzctl ns ls`",
-		    "cannot find namespace %s: it does not exist", ns);
-}
-
-static void no_namespace(struct ployzctl *ctl, const char *ns)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	namespace_unknown(ns, &failure);
-	session_fail(ctl, &failure);
-}
-
-/* State of namespace_require, which is called at most once per session. */
-static struct {
-	struct ployzctl *ctl;
-	const char *ns;
-	loop_fn fn;
-	void *userdata;
-} required;
-
-static void on_last(const struct failure *failure, const struct stream_entry *entry,
-		    _unused_ void *userdata)
-{
-	if (failure || entry)
-		required.fn(required.userdata);
-	else
-		no_namespace(required.ctl, required.ns);
-}
-
-void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata)
-{
-	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);
-
-	assert(!required.ctl);
-	required.ctl = ctl;
-	required.ns = ns;
-	required.fn = fn;
-	required.userdata = userdata;
-	stream_last(ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC, on_last, NULL,
-		    NULL);
-}
-
 static size_t slot_count(const struct head *head)
 {
 	size_t n = 0;

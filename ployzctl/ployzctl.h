@@ -21,6 +21,7 @@
 #define SEAL_USEC (25 * 1000000ull)	   /* timeout of secret.seal, which asks other machines */
 #define SESSION_BUS "nats://127.0.0.1:422" /* default if the context names no bus */
 #define GATHER_USEC 500000ull		   /* how long to collect answers to $SRV.PING */
+#define DEV_DIR "/var/lib/ployz-dev"	   /* default directory of `ployzctl dev` for root */
 
 #define DAEMON_NAMES "meshd", "agentd", "placerd", "leased", "routed", "dnsd"
 
@@ -85,20 +86,30 @@ struct short_option {
 };
 
 /* --- verbs.c */
-extern const struct config_row global_rows[];
 extern const struct verb verbs[];
 extern const size_t n_verbs;
-/* Prints the help for one verb on stdout. `rows` are its options and may be NULL. */
-void verbs_usage(const struct verb *verb, const struct config_row *rows);
 /* Returns the verb of `family` whose second word is most similar to `word`, or NULL. */
 const struct verb *verbs_nearest(const char *family, const char *word);
-void verbs_version(const struct ployzctl *ctl);
 /* Runs a command line, given without the program's name; returns the exit code. */
 int verbs_run(struct ployzctl *ctl, int argc, char **argv);
+int verb_version(struct ployzctl *ctl, int argc, char **argv);
+int verb_help(struct ployzctl *ctl, int argc, char **argv);
 
-/* --- arguments.c */
+/* --- usage.c */
+extern const struct config_row global_rows[];
 /* Returns the verb with this name, or NULL. */
 const struct verb *verb_find(const char *name);
+/* A family is the set of verbs with the same first word; `ns ls` belongs to the family `ns`. */
+bool is_of_family(const struct verb *verb, const char *family);
+/* Prints `before`, the family's usage line and its verbs. Returns false if the family does not
+ * exist. */
+bool family_help(const char *family, const char *before);
+void verbs_help(FILE *to);
+/* Prints the help for one verb on stdout. `rows` are its options and may be NULL. */
+void verbs_usage(const struct verb *verb, const struct config_row *rows);
+void verbs_version(const struct ployzctl *ctl);
+
+/* --- arguments.c */
 /* Returns the verb at the start of argv, or NULL; a two-word name takes precedence. *ret_used is
  * the number of words in its name. */
 const struct verb *verb_match(int argc, char **argv, int *ret_used);
@@ -138,6 +149,8 @@ int revision_argument(const char *word, int64_t *ret);
 int namespace_argument(const char *word);
 /* Validates a deploy id. Returns 0, or an exit code after printing an error. */
 int deploy_argument(const char *word);
+/* Validates a machine name or id. Returns 0, or an exit code after printing an error. */
+int machine_argument(const char *word);
 
 /* --- session.c */
 /* Prints `message; hint` on stderr; returns the exit code. */
@@ -191,6 +204,13 @@ void names_show(bool show);
 /* Adds a machine name that names_read did not find; the name is copied. */
 void names_learn(const char *id, const char *name);
 void names_clear(void);
+/* Reports that the machine does not exist; returns the exit code. */
+int machine_unknown(const char *machine);
+/* Builds a map from machine id to name; the names are borrowed from `members`. A removed machine is
+ * included only if no current member has its name. */
+void names_make(struct member *const *members, size_t count, struct map *ret);
+/* Returns the id of the machine with this name, or NULL. The id is borrowed from the map. */
+const char *names_find(const struct map *names, const char *machine);
 
 /* --- fit.c: widths are terminal columns, and texts are UTF-8 */
 size_t text_width(const char *text);
@@ -362,6 +382,33 @@ const struct member *snapshot_member(const struct snapshot *snapshot, const char
 /* Returns the ids of the members that are not removed. The caller owns the list. */
 char **snapshot_machines(const struct snapshot *snapshot);
 
+/* --- record-list.c (pure) */
+struct record_list {
+	struct backup_record *items;
+	size_t count;
+};
+/* Appends a record, and consumes the reference to `value`. */
+void record_list_add(struct record_list *list, const char *subject, json_t *value);
+void record_list_clear(struct record_list *list);
+
+/* --- await.c: synchronous requests, which run the session's loop. They return -EINTR without
+ * setting `failure` if a signal ends the session. */
+
+/* Sends a request to the session's machine. If `ret` is not NULL, *ret is set to the decoded
+ * answer, which the caller owns. */
+int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *request,
+		 uint64_t timeout_usec, void *ret, struct failure *failure);
+struct record_query {
+	const char *domain, *stream;
+	const enum subject_id *subjects; /* ends with SUBJECT_COUNT */
+	int64_t after;			 /* entries up to this sequence are skipped */
+};
+/* Appends the last entry of each matching subject to `list`, in stream order. */
+int await_records(struct ployzctl *ctl, const struct record_query *query, struct record_list *list,
+		  struct failure *failure);
+/* Prints a failure returned by await_answer or await_records, and returns the exit code. */
+int await_report(struct ployzctl *ctl, const struct failure *failure);
+
 /* --- revisions.c: revisions of a namespace and their releases */
 #define REVISION_CURRENT 0
 #define REVISION_BEFORE (-1) /* the revision before the current one */
@@ -386,15 +433,11 @@ struct head *revision_head(const struct stream_entry *entry);
 int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char **ret_token,
 		 struct failure *failure);
 
-/* --- machine.c */
-/* Validates a machine name or id. Returns 0, or an exit code after printing an error. */
-int machine_argument(const char *word);
-/* Reports that the machine does not exist; returns the exit code. */
-int machine_unknown(const char *machine);
-
-/* --- ns.c */
+/* --- namespace.c */
 /* Sets *ret to the error for a namespace that does not exist. */
 void namespace_unknown(const char *ns, struct failure *ret);
+/* Ends the session with that error. */
+void no_namespace(struct ployzctl *ctl, const char *ns);
 /* Calls `fn` if the namespace exists, and otherwise ends the session with an error. If the store
  * does not answer, `fn` is called anyway, and the error is reported when its request fails. May be
  * called only once per session. */
@@ -607,7 +650,5 @@ int verb_region_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_region_set(struct ployzctl *ctl, int argc, char **argv);
 int verb_region_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_schema(struct ployzctl *ctl, int argc, char **argv);
-int verb_version(struct ployzctl *ctl, int argc, char **argv);
-int verb_help(struct ployzctl *ctl, int argc, char **argv);
 
 #endif

@@ -43,14 +43,6 @@ char **effect_lines(const struct deploy *record);
 char *machine_text(const struct member *member, const struct machine_facts *facts,
 		   const struct region *region, uint64_t now_usec);
 
-/* --- names.c */
-
-/* Builds a map from machine id to name; the names are borrowed from `members`. A removed machine is
- * included only if no current member has its name. */
-void names_make(struct member *const *members, size_t count, struct map *ret);
-/* Returns the id of the machine with this name, or NULL. The id is borrowed from the map. */
-const char *names_find(const struct map *names, const char *machine);
-
 /* --- policy.c */
 
 /* Applies KEY=VALUE changes to a policy; KEY= restores the default. Returns 0, or a negative errno

@@ -5,7 +5,6 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "ployzctl/dev/dev.h"
 #include "ployzctl/ployzctl.h"
 
 #define INSTALLED "/etc/ployz/"

@@ -8,13 +8,13 @@
 #include "lib/base/http.h"
 #include "lib/ployz.h"
 #include "ployzctl/dev/supervise.h"
+#include "ployzctl/ployzctl.h"
 
 #define DEV_PODMAN "podman" /* values of --engine for the machines of a lab */
 #define DEV_FAKE "fake"
-#define DEV_DIR "/var/lib/ployz-dev" /* default directory for root */
-#define DEV_CLUSTER "dev"	     /* name of the cluster */
-#define DEV_BORROW_USEC 50000ull     /* interval of the check for a machine's own operator */
-#define DEV_SLOW_USEC 5000000ull     /* interval between progress reports during a slow start */
+#define DEV_CLUSTER "dev"	 /* name of the cluster */
+#define DEV_BORROW_USEC 50000ull /* interval of the check for a machine's own operator */
+#define DEV_SLOW_USEC 5000000ull /* interval between progress reports during a slow start */
 #define DEV_PROBLEMS_USEC (3 * 1000000ull) /* delay before start-up problems are printed */
 
 #define DEV_ID_FILE "etc/credentials/machine" /* relative to the machine's directory */
