@@ -1,4 +1,5 @@
 /* `ployzctl deploy`: plans a deploy, submits it and follows its progress. */
+#include "ployzctl/access/access.h"
 #include "ployzctl/ployzctl.h"
 
 static const struct config_row rows[] = {

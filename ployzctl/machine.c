@@ -1,5 +1,5 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
-#include "ployzctl/custody.h"
+#include "ployzctl/access/access.h"
 #include "ployzctl/pure.h"
 
 struct machine_options {

@@ -443,49 +443,6 @@ void no_namespace(struct ployzctl *ctl, const char *ns);
  * called only once per session. */
 void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata);
 
-/* --- sealing.c: encryption of secrets, which only ployzctl and agentd can decrypt */
-typedef void (*secrets_fn)(struct secret **secrets, size_t count, void *userdata);
-/* Reads the secrets that match `ns` and `name`; NULL matches all. May be called only once per
- * session, and a failure ends the session. The secrets remain valid until the program exits. */
-void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
-		  void *userdata);
-/* Returns the machines and operators that cannot decrypt `version`, or all machines and operators
- * if `version` is NULL. The `key` field of each entry is not set. The caller owns the list. */
-struct recipient *recipients_missing(const struct snapshot *snapshot,
-				     const struct secret_version *version, size_t *ret_count);
-/* Unseals the encryption key of a secret version. Returns false if `private_key` is NULL or does
- * not belong to a recipient. */
-bool version_open(const struct secret_version *version, const char *private_key,
-		  struct secret_value_key *ret);
-/* Selects a version of each secret that the manifest refers to, then calls `fn`. If `share` is set,
- * first seals those versions to the machines that cannot decrypt them yet. A failure ends the
- * session. */
-void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share, loop_fn fn,
-		     void *userdata);
-/* Finds the registry credentials that the plan needs, seals them to the machines that cannot
- * decrypt them yet, then calls `fn`. */
-void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
-			  const struct plan *plan, loop_fn fn, void *userdata);
-
-/* --- secret.c */
-/* A value that is being stored as the next version of a secret. */
-struct secret_input {
-	struct ployzctl *ctl;
-	const char *ns, *name;
-	char *value; /* wiped and freed by secret_input_clear() */
-	size_t size;
-	int64_t version;
-	const struct snapshot *snapshot;
-};
-void secret_input_clear(struct secret_input *set);
-/* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
- * after printing an error. */
-int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
-/* Each of these functions runs a session and returns its exit code. */
-int secret_input_store(struct secret_input *set);
-int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
-int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv);
-
 /* --- records.c: deploy records of PLOYZ_STATUS */
 struct records {
 	struct deploy **items; /* sorted from oldest to newest */
@@ -575,6 +532,12 @@ char *recover_table(const struct quorum_plan *plan, uint64_t now_usec);
 const struct probed_machine **upgrade_order(const struct quorum_plan *plan);
 char *upgrade_table(const struct quorum_plan *plan);
 
+/* --- custody-summary.c */
+/* Prints `summary`, the description of `quorum`, to `to`. If the loss of a machine would lock the
+ * operators out or make a secret unreadable, prints that instead of the store's tolerance. */
+void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
+			   const char *summary);
+
 /* --- the verbs, each in the file of its family */
 int verb_dev(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
@@ -603,13 +566,6 @@ int verb_status(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_show(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_break(struct ployzctl *ctl, int argc, char **argv);
-int verb_registry_login(struct ployzctl *ctl, int argc, char **argv);
-int verb_registry_logout(struct ployzctl *ctl, int argc, char **argv);
-int verb_registry_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_secret_set(struct ployzctl *ctl, int argc, char **argv);
-int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_secret_seal(struct ployzctl *ctl, int argc, char **argv);
-int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
 int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_dns_query(struct ployzctl *ctl, int argc, char **argv);
@@ -629,11 +585,6 @@ int verb_backup_show(struct ployzctl *ctl, int argc, char **argv);
 int verb_restore(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_add(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_grant(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_prune(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_label(struct ployzctl *ctl, int argc, char **argv);

@@ -165,13 +165,4 @@ char *instance_problem(const struct head *head, const struct head_service *servi
 size_t route_ready(const struct route_view *route);
 const char *route_state(const struct route_view *route);
 
-/* --- secret.c */
-/* Returns the size of the value, excluding the trailing newline if the value is a single line. */
-size_t secret_line(const char *value, size_t size);
-
-/* --- registry.c */
-/* Returns `USER:PASSWORD` for the registry secret `name` from Docker's config.json, or NULL if the
- * file has no such credentials. The caller frees the result with secret_text_free(). */
-char *registry_import(const json_t *config, const char *name);
-
 #endif

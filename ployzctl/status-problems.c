@@ -1,5 +1,4 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
-#include "ployzctl/custody.h"
 #include "ployzctl/pure.h"
 #include "ployzctl/status.h"
 

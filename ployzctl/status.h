@@ -3,6 +3,7 @@
 #define PLOYZ_PLOYZCTL_STATUS_H
 
 #include "lib/daemon/check.h"
+#include "ployzctl/access/access.h"
 #include "ployzctl/ployzctl.h"
 
 #define STATUS_DEPLOYS 8 /* number of recent deploys shown */

@@ -1,4 +1,5 @@
 /* The verb table, which drives both dispatch and --help. */
+#include "ployzctl/access/access.h"
 #include "ployzctl/ployzctl.h"
 
 const struct verb verbs[] = {

@@ -1,5 +1,4 @@
 /* `ployzctl machine add`: installs Ployz on other machines and makes them members. */
-#include "ployzctl/custody.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
 

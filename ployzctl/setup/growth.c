@@ -1,5 +1,4 @@
 /* Reports where the store runs after a join, which may have migrated the store. */
-#include "ployzctl/custody.h"
 #include "ployzctl/setup/setup.h"
 
 #define STATUS_USEC 250000ull

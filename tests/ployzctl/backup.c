@@ -1,6 +1,7 @@
 /* Tests the backup file and the secrets in it. */
 #include <unistd.h>
 
+#include "ployzctl/access/access.h"
 #include "ployzctl/backup.h"
 #include "tests/tap.h"
 

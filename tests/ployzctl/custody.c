@@ -1,5 +1,5 @@
 /* Tests which dependences on one machine's keys are reported, and with which next step. */
-#include "ployzctl/custody.h"
+#include "ployzctl/access/access.h"
 
 #include "tests/lib/keyring.h"
 #include "tests/tap.h"

@@ -1,8 +1,7 @@
 /* `ployzctl operator add`, `ls` and `rm`: manage operators and their scopes. */
 #include <unistd.h>
 
-#include "ployzctl/backup.h"
-#include "ployzctl/custody.h"
+#include "ployzctl/access/access.h"
 
 struct operator_options {
 	char *namespaces;

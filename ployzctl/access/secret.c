@@ -3,9 +3,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "ployzctl/backup.h"
-#include "ployzctl/custody.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/access/access.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)

@@ -1,6 +1,5 @@
 /* `ployzctl operator grant` and `prune`: manage the operators of machines. */
-#include "ployzctl/backup.h"
-#include "ployzctl/custody.h"
+#include "ployzctl/access/access.h"
 
 /* --- grant */
 

@@ -2,8 +2,7 @@
 #include <errno.h>
 #include <sodium.h>
 
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/access/access.h"
 
 #define DOCKER_CONFIG_MAX (1024 * 1024)
 #define GIVE_USERNAME "use --username USER, and write the password to standard input"

@@ -1,8 +1,7 @@
 /* Seals secrets to the keys of all machines and their operators, including machines that join
  * later. */
 #include "lib/model/privileges.h"
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/access/access.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)

@@ -1,5 +1,5 @@
 /* Finds the operator keys and the secrets that depend on too few machines (pure). */
-#include "ployzctl/custody.h"
+#include "ployzctl/access/access.h"
 
 #define NAMED_MAX 3 /* secrets that one problem lists by name */
 

@@ -1,6 +1,5 @@
 /* Keeps `ployzctl machine rm` from making a secret unreadable without saying so. */
-#include "ployzctl/backup.h"
-#include "ployzctl/custody.h"
+#include "ployzctl/access/access.h"
 
 /* The store elects new leaders within this time after the loss of a machine. */
 #define ELECTION_USEC (15 * 1000000ull)

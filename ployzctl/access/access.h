@@ -1,0 +1,116 @@
+/* The verbs `operator`, `secret` and `registry`: who may act on the cluster, and who can decrypt
+ * its secrets.
+ *
+ * It may use ployzctl/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_ACCESS_H
+#define PLOYZ_PLOYZCTL_ACCESS_H
+
+#include "lib/daemon/problem.h"
+#include "ployzctl/ployzctl.h"
+
+/* --- custody-problems.c (pure) */
+
+/* Adds a problem for the operator keys, and one for the secrets, that would be lost with `losses`
+ * machines. Adds nothing in a cluster that has no further machine. */
+void custody_dependence(const struct keyring *keyring, size_t losses, struct problem_list *list);
+/* Adds the problems that `doctor` reports: the dependence on one machine, secrets that no member
+ * can decrypt, and operators of removed machines. */
+void custody_problems(const struct keyring *keyring, struct problem_list *list);
+/* Whether `machine` is the only member that can decrypt a version of the secret. */
+bool custody_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
+			    const char *machine);
+/* Returns the id (borrowed) of the member with this id or name, or NULL. */
+const char *custody_member(const struct keyring *keyring, const char *machine);
+
+/* --- custody.c: these functions run the session's loop, and return like await_answer() */
+
+int custody_read(struct ployzctl *ctl, enum keyring_part part, struct keyring *ret,
+		 struct failure *failure);
+/* Seals every version of the secret that a member can decrypt to all members. */
+int custody_seal(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
+		 struct failure *failure);
+/* Seals the secrets that match `ns` and `name` (NULL matches all) and lack a member, and prints a
+ * line for each. Continues after a failure. Returns the exit code. */
+int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
+		     const char *name);
+
+/* --- sealing.c: encryption of secrets, which only ployzctl and agentd can decrypt */
+
+typedef void (*secrets_fn)(struct secret **secrets, size_t count, void *userdata);
+/* Reads the secrets that match `ns` and `name`; NULL matches all. May be called only once per
+ * session, and a failure ends the session. The secrets remain valid until the program exits. */
+void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
+		  void *userdata);
+/* Returns the machines and operators that cannot decrypt `version`, or all machines and operators
+ * if `version` is NULL. The `key` field of each entry is not set. The caller owns the list. */
+struct recipient *recipients_missing(const struct snapshot *snapshot,
+				     const struct secret_version *version, size_t *ret_count);
+/* Unseals the encryption key of a secret version. Returns false if `private_key` is NULL or does
+ * not belong to a recipient. */
+bool version_open(const struct secret_version *version, const char *private_key,
+		  struct secret_value_key *ret);
+/* Selects a version of each secret that the manifest refers to, then calls `fn`. If `share` is set,
+ * first seals those versions to the machines that cannot decrypt them yet. A failure ends the
+ * session. */
+void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share, loop_fn fn,
+		     void *userdata);
+/* Finds the registry credentials that the plan needs, seals them to the machines that cannot
+ * decrypt them yet, then calls `fn`. */
+void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
+			  const struct plan *plan, loop_fn fn, void *userdata);
+
+/* --- machine-keys.c */
+
+/* Prepares the removal of a machine: seals the secrets that only it can decrypt to the other
+ * members. Returns 0, or an exit code after printing an error; with `force`, a secret that will be
+ * lost is only reported. *ret_note, which the caller owns, describes what the removal does to the
+ * machine's operator, or is NULL. */
+int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, char **ret_note);
+
+/* --- secret.c */
+
+/* A value that is being stored as the next version of a secret. */
+struct secret_input {
+	struct ployzctl *ctl;
+	const char *ns, *name;
+	char *value; /* wiped and freed by secret_input_clear() */
+	size_t size;
+	int64_t version;
+	const struct snapshot *snapshot;
+};
+void secret_input_clear(struct secret_input *set);
+/* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
+ * after printing an error. */
+int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
+/* Each of these functions runs a session and returns its exit code. */
+int secret_input_store(struct secret_input *set);
+int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
+int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv);
+/* Returns the size of the value, excluding the trailing newline if the value is a single line. */
+size_t secret_line(const char *value, size_t size);
+int verb_secret_set(struct ployzctl *ctl, int argc, char **argv);
+int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_secret_seal(struct ployzctl *ctl, int argc, char **argv);
+int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- registry.c */
+
+/* Returns `USER:PASSWORD` for the registry secret `name` from Docker's config.json, or NULL if the
+ * file has no such credentials. The caller frees the result with secret_text_free(). */
+char *registry_import(const json_t *config, const char *name);
+int verb_registry_login(struct ployzctl *ctl, int argc, char **argv);
+int verb_registry_logout(struct ployzctl *ctl, int argc, char **argv);
+int verb_registry_ls(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- operator.c */
+
+int verb_operator_add(struct ployzctl *ctl, int argc, char **argv);
+int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- operator-machines.c */
+
+int verb_operator_grant(struct ployzctl *ctl, int argc, char **argv);
+int verb_operator_prune(struct ployzctl *ctl, int argc, char **argv);
+
+#endif
