@@ -3,6 +3,7 @@
 #include <sodium.h>
 #include <unistd.h>
 
+#include "ployzctl/deploy/deploy.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/pure.h"
 

@@ -254,24 +254,6 @@ void table_clear(struct table *table);
  * a timestamp. The caller owns the result. */
 char *age_of(const char *since, uint64_t now_usec);
 
-/* --- tree.c (pure): a plan as a tree, with the reason for each slot */
-/* If `source` is not NULL, each refusal is prefixed with its position in the manifest. */
-struct manifest_source;
-void tree_plan(const struct plan *plan, const struct manifest_source *source, struct strbuf *to);
-/* Returns one line per refusal, sorted by position. The caller owns the list. */
-char **tree_refusals(const struct plan *plan, const struct manifest_source *source);
-
-/* --- manifest-file.c */
-/* The file name and parsed document of a manifest, for reporting source positions. */
-struct manifest_source {
-	char *name;
-	struct document *document;
-};
-void manifest_source_clear(struct manifest_source *source);
-/* Reads a manifest from a file, or from standard input if `file` is "-". Returns 0, or an exit code
- * after printing every error. */
-int manifest_file_read(const char *file, struct manifest **ret, struct manifest_source *ret_source);
-
 /* --- programs.c */
 /* Returns the path of this program. The caller owns the result. */
 char *programs_self(void);
@@ -283,54 +265,6 @@ char *programs_find(const char *name);
 /* Runs argv[0] with inherited output and waits for it. Returns its exit status, or a negative
  * errno. */
 int programs_run(char *const *argv);
-
-/* --- plan.c */
-typedef void (*plan_fn)(const struct plan *plan, void *userdata);
-/* Requests a plan; `digests` (may be NULL) pins images. A failure ends the session. */
-void plan_request(struct ployzctl *ctl, const struct manifest *manifest,
-		  const struct pairs *digests, plan_fn fn, void *userdata);
-
-/* --- live.c: display of a deploy's progress */
-struct live;
-/* Creates a progress display. If `animated` is set, progress is shown as a block that is redrawn in
- * place. If `plan` is set, the plan is printed when it arrives. */
-struct live *live_new(FILE *to, bool animated, bool plan);
-/* Formats a progress event as one line, or returns NULL if the event is not shown. The caller owns
- * the line. */
-char *live_line(const struct progress *progress);
-void live_tick(struct live *live);
-void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
-void live_progress(struct live *live, const struct progress *progress);
-/* Prints the failure reasons that do not appear in `outcome`. `outcome` is the message that the
- * caller prints next, or NULL. */
-void live_end(struct live *live, const char *outcome);
-void live_free(struct live *live);
-
-/* --- outcome.c */
-/* Prints a deploy's outcome, unserved routes and leftover instances. Returns the exit code. */
-int outcome_report(FILE *to, const struct deploy *record, bool verbose);
-/* Returns `text`, or NULL if it merely repeats the failure message of the record. */
-const char *outcome_detail(const struct deploy *record, const char *text);
-
-/* --- follow.c */
-struct follow_options {
-	/* Request to submit; NULL: the deploy is already running. */
-	const struct deploy_request *request;
-	enum subject_id subject; /* subject of the request */
-	const char *deploy;
-	const char *ns;	     /* namespace of the deploy; NULL: unknown */
-	const char *machine; /* machine whose leased receives the requests */
-	bool verbose;
-	bool report; /* print the outcome */
-};
-struct follow;
-/* Called when the deploy has ended or is no longer followed. `record` is the last record received,
- * or NULL. */
-typedef void (*follow_fn)(int exit_code, const struct deploy *record, void *userdata);
-/* Submits the request and follows the deploy to its end; `fn` is called once. */
-struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
-			  void *userdata);
-void follow_free(struct follow *follow);
 
 /* --- snapshot.c: the last entry of each subject of intent and facts, read once */
 struct snapshot_head {
@@ -409,23 +343,6 @@ int await_records(struct ployzctl *ctl, const struct record_query *query, struct
 /* Prints a failure returned by await_answer or await_records, and returns the exit code. */
 int await_report(struct ployzctl *ctl, const struct failure *failure);
 
-/* --- revisions.c: revisions of a namespace and their releases */
-#define REVISION_CURRENT 0
-#define REVISION_BEFORE (-1) /* the revision before the current one */
-struct revision {
-	int64_t number;
-	int64_t release;	 /* sequence in PLOYZ_MANIFESTS; 0: the revision has no manifest */
-	struct release *content; /* NULL: there is no manifest, or it is no longer kept */
-	char *deploy;
-};
-typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *userdata);
-/* Reads up to two revisions of a namespace with their releases, in the given order. A failure ends
- * the session. The revisions remain valid until the program exits. */
-void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
-		    revisions_fn fn, void *userdata);
-/* Returns the decoded head, which the caller owns, or NULL after printing an error. */
-struct head *revision_head(const struct stream_entry *entry);
-
 /* --- invite.c */
 /* Generates keys, requests an invite from the session's machine and runs the loop until the answer
  * arrives. Returns 0, -EINTR if the loop has ended, or another negative errno and sets `failure`.
@@ -442,49 +359,6 @@ void no_namespace(struct ployzctl *ctl, const char *ns);
  * does not answer, `fn` is called anyway, and the error is reported when its request fails. May be
  * called only once per session. */
 void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata);
-
-/* --- records.c: deploy records of PLOYZ_STATUS */
-struct records {
-	struct deploy **items; /* sorted from oldest to newest */
-	size_t count;
-	char **errors; /* records that cannot be decoded */
-};
-typedef void (*records_fn)(const struct failure *failure, const struct records *records,
-			   void *userdata);
-struct records_read;
-/* Reads the records that match `ns` and `deploy`; NULL matches all. Calls `fn` once. */
-struct records_read *records_read(struct ployzctl *ctl, const char *ns, const char *deploy,
-				  records_fn fn, void *userdata);
-void records_read_free(struct records_read *read);
-DEFINE_CLEANUP(struct records_read, records_read_free);
-
-/* --- deploy.c */
-struct deploy_options {
-	char *file;
-	bool yes;
-	int64_t plan_seq;
-	int64_t to;
-	char *why;
-	bool verbose;
-};
-/* A deploy, rollback or namespace removal to plan, confirm, submit and follow. */
-struct deploy_task {
-	struct ployzctl *ctl;
-	const struct deploy_options *options;
-	const char *verb;
-	enum subject_id subject; /* SUBJECT_DEPLOY or SUBJECT_ROLLBACK */
-	struct manifest *manifest;
-	const struct manifest_source *source; /* NULL: the manifest was not read from a file */
-	const struct pairs *digests;	      /* image digests that a rollback pins, or NULL */
-	int64_t to;			      /* target revision of a rollback */
-	bool removes_all;		      /* from the plan */
-	int64_t sequence;		      /* from the plan */
-	struct follow *follow;
-};
-/* Starts the task in an open session. The session ends when the deploy ends. */
-void deploy_task_start(struct deploy_task *task);
-/* Opens the session and runs the task. Returns the exit code. */
-int deploy_task_run(struct deploy_task *task);
 
 /* --- quorum-task.c: plans, submits and follows a change of the quorum */
 struct quorum_task {
@@ -545,20 +419,6 @@ int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
 int verb_init(struct ployzctl *ctl, int argc, char **argv);
 int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
-int verb_plan(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_sweep(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_rollback(struct ployzctl *ctl, int argc, char **argv);
-int verb_diff(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_history(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_ps(struct ployzctl *ctl, int argc, char **argv);
 int verb_logs(struct ployzctl *ctl, int argc, char **argv);
 int verb_doctor(struct ployzctl *ctl, int argc, char **argv);
@@ -566,7 +426,6 @@ int verb_status(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_show(struct ployzctl *ctl, int argc, char **argv);
 int verb_lease_break(struct ployzctl *ctl, int argc, char **argv);
-int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
 int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_dns_query(struct ployzctl *ctl, int argc, char **argv);
 int verb_events(struct ployzctl *ctl, int argc, char **argv);

@@ -1,6 +1,6 @@
 /* Tests the pure decisions and texts of ployzctl. */
+#include "ployzctl/deploy/deploy.h"
 #include "ployzctl/pure.h"
-#include "ployzctl/ployzctl.h"
 #include "ployzctl/status.h"
 #include "tests/tap.h"
 

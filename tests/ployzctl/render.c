@@ -1,5 +1,5 @@
 /* Tests the output of ployzctl: tables, plans, progress, outcomes. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 #include "tests/tap.h"
 
 static void test_tables(void)

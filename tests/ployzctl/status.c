@@ -1,4 +1,5 @@
 /* Tests each problem that `ployzctl status` can list, one at a time. */
+#include "ployzctl/deploy/deploy.h"
 #include "ployzctl/status.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"

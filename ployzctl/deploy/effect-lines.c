@@ -1,5 +1,5 @@
 /* Describes what a deploy that did not commit has changed (pure). */
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 /* The end of the sentence for each kind of effect, indexed by its result. */
 static const char *const endings[][EFFECT_RESULTS] = {

@@ -1,6 +1,5 @@
 /* `ployzctl deploy ls` and `deploy show`: print the deploy records of the last 90 days. */
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 struct listing {
 	struct ployzctl *ctl;

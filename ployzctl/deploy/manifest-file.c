@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 void manifest_source_clear(struct manifest_source *source)
 {

@@ -1,6 +1,5 @@
 /* Reads the last record of each deploy from PLOYZ_STATUS. */
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 struct records_read {
 	struct records records;

@@ -1,8 +1,7 @@
 /* `ployzctl ns policy`: shows and sets the resource limits of a namespace. */
 #include <inttypes.h>
 
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define POLICY_USEC (25 * 1000000ull)

@@ -1,5 +1,5 @@
 /* Formats a plan as a tree (pure). */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 static const char *const signs[] = {
 	[SLOT_KEEP] = "=",

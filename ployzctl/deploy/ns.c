@@ -1,5 +1,5 @@
 /* `ployzctl ns ls`, `show`, `history` and `rm`: inspect and remove namespaces. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 struct ns_view {
 	struct ployzctl *ctl;

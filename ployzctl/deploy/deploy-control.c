@@ -1,6 +1,5 @@
 /* `ployzctl deploy attach`, `cancel` and `sweep`: act on running deploys and pending clean-ups. */
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 struct control_options {
 	bool verbose;

@@ -1,5 +1,5 @@
 /* Displays a deploy's progress as a redrawn block on a terminal, or as one line per event. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 #define USUAL_COLUMNS 80
 #define BLOCK_MAX 24 /* maximum height of the block; fits a standard terminal */

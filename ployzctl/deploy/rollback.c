@@ -1,5 +1,5 @@
 /* `ployzctl rollback`: deploys an earlier revision again, with its original image digests. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 static const struct config_row rows[] = {
 	{ "to", CONFIG_INT, offsetof(struct deploy_options, to), NULL, "N",

@@ -1,6 +1,5 @@
 /* Reads a namespace's revisions from its log entries, and their releases from PLOYZ_MANIFESTS. */
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 /* --- the list (pure) */
 

@@ -1,6 +1,5 @@
 /* `ployzctl diff`: compares two revisions of a namespace. */
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 struct diff {
 	struct ployzctl *ctl;

@@ -1,8 +1,7 @@
 /* Shows the progress of a deploy until it ends, and polls leased while no progress arrives. */
 #include <unistd.h>
 
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 #define TICK_USEC 1000000ull /* redraw interval of the animated display */
 

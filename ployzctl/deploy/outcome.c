@@ -1,6 +1,5 @@
 /* Reports the outcome of a deploy, using the log if leased could not provide the outcome. */
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/deploy/deploy.h"
 
 /* --- from the log */
 

@@ -1,6 +1,5 @@
 /* `ployzctl plan`: shows the changes that a deploy would make, with their reasons. */
-#include "ployzctl/access/access.h"
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 /* --- the request */
 

@@ -1,6 +1,5 @@
 /* `ployzctl deploy`: plans a deploy, submits it and follows its progress. */
-#include "ployzctl/access/access.h"
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 static const struct config_row rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct deploy_options, file), NULL, "FILE",

@@ -1,6 +1,5 @@
 /* Compares the services, volumes, grants and image digests of two releases (pure). */
-#include "ployzctl/pure.h"
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/deploy/deploy.h"
 
 #define SHOWN_MAX 60	/* for longer values, only the size is shown */
 #define DIGEST_SHOWN 12 /* hex digits of a digest that are shown */

@@ -1,0 +1,257 @@
+/* The verbs `plan`, `deploy`, `rollback`, `diff`, `ns` and `image`: they change what a namespace
+ * runs, and show its deploys and revisions.
+ *
+ * It may use ployzctl/, access/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_DEPLOY_H
+#define PLOYZ_PLOYZCTL_DEPLOY_H
+
+#include "ployzctl/access/access.h"
+#include "ployzctl/ployzctl.h"
+
+/* --- manifest-file.c */
+
+/* The file name and parsed document of a manifest, for reporting source positions. */
+struct manifest_source {
+	char *name;
+	struct document *document;
+};
+void manifest_source_clear(struct manifest_source *source);
+/* Reads a manifest from a file, or from standard input if `file` is "-". Returns 0, or an exit code
+ * after printing every error. */
+int manifest_file_read(const char *file, struct manifest **ret, struct manifest_source *ret_source);
+
+/* --- tree.c (pure): a plan as a tree, with the reason for each slot */
+
+/* If `source` is not NULL, each refusal is prefixed with its position in the manifest. */
+void tree_plan(const struct plan *plan, const struct manifest_source *source, struct strbuf *to);
+/* Returns one line per refusal, sorted by position. The caller owns the list. */
+char **tree_refusals(const struct plan *plan, const struct manifest_source *source);
+
+/* --- plan.c */
+
+typedef void (*plan_fn)(const struct plan *plan, void *userdata);
+/* Requests a plan; `digests` (may be NULL) pins images. A failure ends the session. */
+void plan_request(struct ployzctl *ctl, const struct manifest *manifest,
+		  const struct pairs *digests, plan_fn fn, void *userdata);
+int verb_plan(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- effect-lines.c */
+
+/* Returns one line for each change that a failed or refused deploy has made or may have made. NULL
+ * means that nothing was restarted or written, or that the deploy has not failed. The caller owns
+ * the list. */
+char **effect_lines(const struct deploy *record);
+
+/* --- outcome.c */
+
+/* Prints a deploy's outcome, unserved routes and leftover instances. Returns the exit code. */
+int outcome_report(FILE *to, const struct deploy *record, bool verbose);
+/* Returns `text`, or NULL if it merely repeats the failure message of the record. */
+const char *outcome_detail(const struct deploy *record, const char *text);
+
+/* Derives a deploy's outcome from the log after its leased has exited. */
+
+enum outcome_found {
+	OUTCOME_ABSENT,	   /* the log has no entry for the deploy */
+	OUTCOME_OPEN,	   /* the log has only the opening entry; a commit may still follow */
+	OUTCOME_CLOSED,	   /* a later entry closed the deploy without a commit */
+	OUTCOME_COMMITTED, /* the log has the deploy's commit */
+};
+struct outcome_log {
+	const char *deploy;
+	enum outcome_found found;
+	uint64_t first;		    /* sequence of the first entry that was read; 0: none */
+	int64_t opened;		    /* sequence of the deploy's opening entry; 0: none */
+	int64_t revision, sequence; /* of the deploy's commit; 0: none */
+};
+/* Adds an entry. Entries must be added in sequence order. */
+void outcome_log_add(struct outcome_log *log, const struct head *head, uint64_t sequence);
+/* Returns the outcome. `opened` is the sequence of the opening entry according to the deploy's
+ * record, or 0. */
+enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t opened);
+/* Adds what the log shows to the last record of a deploy whose outcome the log has decided. */
+void outcome_log_apply(const struct outcome_log *log, struct deploy *record);
+/* Prints what a deploy that did not commit has changed, if anything. */
+void outcome_effects(FILE *to, const struct deploy *record);
+
+/* --- live.c: display of a deploy's progress */
+
+struct live;
+/* Creates a progress display. If `animated` is set, progress is shown as a block that is redrawn in
+ * place. If `plan` is set, the plan is printed when it arrives. */
+struct live *live_new(FILE *to, bool animated, bool plan);
+/* Formats a progress event as one line, or returns NULL if the event is not shown. The caller owns
+ * the line. */
+char *live_line(const struct progress *progress);
+void live_tick(struct live *live);
+void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
+void live_progress(struct live *live, const struct progress *progress);
+/* Prints the failure reasons that do not appear in `outcome`. `outcome` is the message that the
+ * caller prints next, or NULL. */
+void live_end(struct live *live, const char *outcome);
+void live_free(struct live *live);
+
+/* --- follow.c */
+
+struct follow_options {
+	/* Request to submit; NULL: the deploy is already running. */
+	const struct deploy_request *request;
+	enum subject_id subject; /* subject of the request */
+	const char *deploy;
+	const char *ns;	     /* namespace of the deploy; NULL: unknown */
+	const char *machine; /* machine whose leased receives the requests */
+	bool verbose;
+	bool report; /* print the outcome */
+};
+struct follow;
+/* Called when the deploy has ended or is no longer followed. `record` is the last record received,
+ * or NULL. */
+typedef void (*follow_fn)(int exit_code, const struct deploy *record, void *userdata);
+/* Submits the request and follows the deploy to its end; `fn` is called once. */
+struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
+			  void *userdata);
+void follow_free(struct follow *follow);
+
+/* --- records.c: deploy records of PLOYZ_STATUS */
+
+struct records {
+	struct deploy **items; /* sorted from oldest to newest */
+	size_t count;
+	char **errors; /* records that cannot be decoded */
+};
+typedef void (*records_fn)(const struct failure *failure, const struct records *records,
+			   void *userdata);
+struct records_read;
+/* Reads the records that match `ns` and `deploy`; NULL matches all. Calls `fn` once. */
+struct records_read *records_read(struct ployzctl *ctl, const char *ns, const char *deploy,
+				  records_fn fn, void *userdata);
+void records_read_free(struct records_read *read);
+DEFINE_CLEANUP(struct records_read, records_read_free);
+/* Whether leased's status reply lists the deploy as running. */
+bool rollout_listed(const json_t *status, const char *deploy);
+/* Whether the clean-up of this deploy is pending, and no later deploy has taken it over. */
+bool record_pending(const struct records *records, const struct deploy *record);
+/* Whether the deploy lost its lease before committing and is still open in the log. */
+bool record_left_open(const struct records *records, const struct deploy *record);
+
+/* --- revisions.c: revisions of a namespace and their releases */
+
+#define REVISION_CURRENT 0
+#define REVISION_BEFORE (-1) /* the revision before the current one */
+struct revision {
+	int64_t number;
+	int64_t release;	 /* sequence in PLOYZ_MANIFESTS; 0: the revision has no manifest */
+	struct release *content; /* NULL: there is no manifest, or it is no longer kept */
+	char *deploy;
+};
+typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *userdata);
+/* Reads up to two revisions of a namespace with their releases, in the given order. A failure ends
+ * the session. The revisions remain valid until the program exits. */
+void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
+		    revisions_fn fn, void *userdata);
+/* Returns the decoded head, which the caller owns, or NULL after printing an error. */
+struct head *revision_head(const struct stream_entry *entry);
+/* The revisions found in a namespace's log entries, from oldest to newest. */
+struct revision_list {
+	struct revision_row {
+		int64_t number;
+		int64_t release; /* sequence in PLOYZ_MANIFESTS; 0: none */
+		char *deploy;
+	} *rows;
+	size_t count;
+	bool exists; /* the namespace has a log entry, possibly without a revision */
+};
+void revision_list_add(struct revision_list *list, const struct head *head);
+void revision_list_clear(struct revision_list *list);
+/* Finds a revision by number, REVISION_CURRENT or REVISION_BEFORE. Returns a pointer into the list,
+ * or NULL and sets `failure`. */
+const struct revision_row *revision_list_find(const struct revision_list *list, const char *ns,
+					      int64_t wanted, struct failure *failure);
+
+/* --- release-diff.c: differences between two releases */
+
+struct difference {
+	char *part;  /* such as services.web, volumes.data, grants or namespace */
+	char *field; /* such as env.COLOUR; NULL: the whole part was added or removed */
+	char *from;  /* old value, as JSON or text; NULL: added */
+	char *to;    /* new value; NULL: removed */
+};
+struct differences {
+	struct difference *items;
+	size_t count;
+};
+void release_diff(const struct release *from, const struct release *to, struct differences *ret);
+void differences_clear(struct differences *differences);
+/* Formats the differences as lines marked `+`, `-` or `~`, grouped by part. The caller owns the
+ * result. */
+char *differences_text(const struct differences *differences);
+
+/* --- deploy.c */
+
+struct deploy_options {
+	char *file;
+	bool yes;
+	int64_t plan_seq;
+	int64_t to;
+	char *why;
+	bool verbose;
+};
+/* A deploy, rollback or namespace removal to plan, confirm, submit and follow. */
+struct deploy_task {
+	struct ployzctl *ctl;
+	const struct deploy_options *options;
+	const char *verb;
+	enum subject_id subject; /* SUBJECT_DEPLOY or SUBJECT_ROLLBACK */
+	struct manifest *manifest;
+	const struct manifest_source *source; /* NULL: the manifest was not read from a file */
+	const struct pairs *digests;	      /* image digests that a rollback pins, or NULL */
+	int64_t to;			      /* target revision of a rollback */
+	bool removes_all;		      /* from the plan */
+	int64_t sequence;		      /* from the plan */
+	struct follow *follow;
+};
+/* Starts the task in an open session. The session ends when the deploy ends. */
+void deploy_task_start(struct deploy_task *task);
+/* Opens the session and runs the task. Returns the exit code. */
+int deploy_task_run(struct deploy_task *task);
+int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- deploy-control.c */
+
+int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv);
+int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv);
+int verb_deploy_sweep(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- deploys.c */
+
+int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- rollback.c */
+
+int verb_rollback(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- diff.c */
+
+int verb_diff(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- ns.c */
+
+int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_ns_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_ns_history(struct ployzctl *ctl, int argc, char **argv);
+int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- policy.c */
+
+/* Applies KEY=VALUE changes to a policy; KEY= restores the default. Returns 0, or a negative errno
+ * and sets `failure`. */
+int policy_apply(struct policy **policy, char *const *changes, struct failure *failure);
+char *policy_text(const struct policy *policy); /* owned by the caller */
+int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- image.c */
+
+int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
+
+#endif
