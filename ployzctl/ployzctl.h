@@ -343,13 +343,6 @@ int await_records(struct ployzctl *ctl, const struct record_query *query, struct
 /* Prints a failure returned by await_answer or await_records, and returns the exit code. */
 int await_report(struct ployzctl *ctl, const struct failure *failure);
 
-/* --- invite.c */
-/* Generates keys, requests an invite from the session's machine and runs the loop until the answer
- * arrives. Returns 0, -EINTR if the loop has ended, or another negative errno and sets `failure`.
- * Free the token with secret_text_free. */
-int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char **ret_token,
-		 struct failure *failure);
-
 /* --- namespace.c */
 /* Sets *ret to the error for a namespace that does not exist. */
 void namespace_unknown(const char *ns, struct failure *ret);
@@ -359,58 +352,6 @@ void no_namespace(struct ployzctl *ctl, const char *ns);
  * does not answer, `fn` is called anyway, and the error is reported when its request fails. May be
  * called only once per session. */
 void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata);
-
-/* --- quorum-task.c: plans, submits and follows a change of the quorum */
-struct quorum_task {
-	struct ployzctl *ctl;
-	struct quorum_request request;
-	/* If not NULL, called with the plan before the plan is executed. Returns false if the
-	 * callback has ended the session. */
-	bool (*planned)(struct quorum_task *task, const struct quorum_plan *plan);
-	bool quiet;   /* do not print the result */
-	loop_fn done; /* called after the result is printed; NULL: the session ends */
-	void *userdata;
-
-	struct change_ref ref; /* identifies the change that is being followed */
-	/* The task is waiting for another command's change, and plans again afterwards. */
-	bool waits;
-	size_t printed;	   /* number of steps printed so far */
-	uint64_t answered; /* CLOCK_BOOTTIME of the coordinator's last answer */
-	struct timer *timer;
-};
-/* Starts the task in an open session. A failure ends the session. */
-void quorum_task_start(struct quorum_task *task);
-/* Opens the session, runs the task and clears it; returns the exit code. */
-int quorum_task_run(struct quorum_task *task);
-void quorum_task_clear(struct quorum_task *task);
-
-/* --- quorum-text.c (pure): each text is owned by the caller */
-/* Describes in one line where the store runs and how many failures it tolerates. `machines` is the
- * size of the cluster. */
-char *quorum_summary(const struct quorum *quorum, size_t machines);
-/* Like quorum_summary, but `stores` is the number of stores that answer. */
-char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores);
-/* Like quorum_observed_summary, but takes the number of answering stores from the plan, excluding
- * `except` (may be NULL). */
-char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);
-char *quorum_machines_table(const struct quorum_plan *plan);
-char *quorum_streams_table(const struct quorum_plan *plan);
-/* Describes the requested change, plan->order, in one line. */
-char *quorum_order_text(const struct quorum_plan *plan);
-/* Returns the first problem of the quorum, or NULL if there is none. */
-char *quorum_problem(const struct quorum_plan *plan);
-/* Returns a table of the mirrors available for a recovery and the entries that each lacks. */
-char *recover_table(const struct quorum_plan *plan, uint64_t now_usec);
-/* Both functions list the machines in rolling-upgrade order: the first as a NULL-terminated array,
- * the second as a table. */
-const struct probed_machine **upgrade_order(const struct quorum_plan *plan);
-char *upgrade_table(const struct quorum_plan *plan);
-
-/* --- custody-summary.c */
-/* Prints `summary`, the description of `quorum`, to `to`. If the loss of a machine would lock the
- * operators out or make a secret unreadable, prints that instead of the store's tolerance. */
-void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
-			   const char *summary);
 
 /* --- the verbs, each in the file of its family */
 int verb_dev(struct ployzctl *ctl, int argc, char **argv);
@@ -423,42 +364,12 @@ int verb_ps(struct ployzctl *ctl, int argc, char **argv);
 int verb_logs(struct ployzctl *ctl, int argc, char **argv);
 int verb_doctor(struct ployzctl *ctl, int argc, char **argv);
 int verb_status(struct ployzctl *ctl, int argc, char **argv);
-int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_lease_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_lease_break(struct ployzctl *ctl, int argc, char **argv);
 int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_dns_query(struct ployzctl *ctl, int argc, char **argv);
 int verb_events(struct ployzctl *ctl, int argc, char **argv);
-int verb_store_usage(struct ployzctl *ctl, int argc, char **argv);
-int verb_store_compact(struct ployzctl *ctl, int argc, char **argv);
-int verb_store_accept(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_plan(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_set(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_replace(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_step_down(struct ployzctl *ctl, int argc, char **argv);
-int verb_recover(struct ployzctl *ctl, int argc, char **argv);
-int verb_backup(struct ployzctl *ctl, int argc, char **argv);
-int verb_backup_key(struct ployzctl *ctl, int argc, char **argv);
-int verb_backup_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_restore(struct ployzctl *ctl, int argc, char **argv);
-int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_label(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
 int verb_join(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_add(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv);
-int verb_region_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_region_set(struct ployzctl *ctl, int argc, char **argv);
-int verb_region_rm(struct ployzctl *ctl, int argc, char **argv);
 int verb_schema(struct ployzctl *ctl, int argc, char **argv);
 
 #endif

@@ -4,13 +4,6 @@
 
 #include "lib/ployz.h"
 
-/* --- machine.c */
-
-/* Formats a member as `field value` lines. `facts` and `region` may be NULL. The caller owns the
- * result. */
-char *machine_text(const struct member *member, const struct machine_facts *facts,
-		   const struct region *region, uint64_t now_usec);
-
 /* --- schema.c */
 
 /* Returns every wire schema once, each followed by the schemas that it refers to. The caller owns
@@ -57,12 +50,6 @@ int targets_find(const struct targets *known, const char *name, struct targets *
 /* Converts a date, a time, or a duration (counted back from `now_usec`) to CLOCK_REALTIME. A time
  * without a zone is local time. Returns 0, or a negative errno and sets `failure`. */
 int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure);
-
-/* --- lease.c */
-
-/* Formats a lease as `field value` lines. `now_usec` is CLOCK_REALTIME. The caller owns the
- * result. */
-char *lease_text(const struct lease_view *view, uint64_t now_usec);
 
 /* --- status-problems.c */
 

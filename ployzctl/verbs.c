@@ -1,5 +1,6 @@
 /* The verb table, which drives both dispatch and --help. */
 #include "ployzctl/access/access.h"
+#include "ployzctl/cluster/cluster.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/ployzctl.h"
 

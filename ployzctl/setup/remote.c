@@ -1,8 +1,6 @@
 /* Runs the actions of remote.sh on several machines at once, and reports their results. */
 #include "ployzctl/setup/remote.h"
 
-#include "ployzctl/backup.h"
-
 #define SSH_FAILED 255 /* exit status for ssh's own errors */
 #define ARCHIVE_MAX_BYTES (256u << 20)
 

@@ -2,7 +2,7 @@
 #include <unistd.h>
 
 #include "ployzctl/access/access.h"
-#include "ployzctl/backup.h"
+#include "ployzctl/cluster/cluster.h"
 #include "tests/tap.h"
 
 static char *private_key, *public_key, *path;

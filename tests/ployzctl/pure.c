@@ -1,4 +1,5 @@
 /* Tests the pure decisions and texts of ployzctl. */
+#include "ployzctl/cluster/cluster.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/pure.h"
 #include "ployzctl/status.h"

@@ -1,5 +1,5 @@
 /* Tests the text output about the quorum. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* `ployzctl quorum`, `recover` and `upgrade plan`: show and change which machines run the store. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 
 struct quorum_options {
 	char **with;

@@ -1,6 +1,5 @@
 /* Prints where the store runs, or that the cluster depends on one machine's keys. */
-#include "ployzctl/access/access.h"
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 
 void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
 			   const char *summary)

@@ -1,8 +1,7 @@
 /* `ployzctl lease ls`, `show` and `break`: inspect and break the leases of namespaces. */
 #include <inttypes.h>
 
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/cluster/cluster.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define BREAK_USEC (40 * 1000000ull)

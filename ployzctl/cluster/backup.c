@@ -1,5 +1,5 @@
 /* `ployzctl backup`, `backup key` and `backup show`: create and inspect encrypted backups. */
-#include "ployzctl/backup.h"
+#include "ployzctl/cluster/cluster.h"
 
 #include <unistd.h>
 

@@ -1,7 +1,7 @@
 /* `ployzctl store usage`, `compact` and `accept`: inspect and maintain the store. */
 #include <inttypes.h>
 
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 
 #define COMPACT_KEEP "16"
 /* Timeout; long enough for compaction to lower and then restore each stream's limit on every

@@ -1,5 +1,5 @@
 /* `ployzctl machine rtt`: lists the round-trip times that each machine measures to the others. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 
 struct rtt_task {
 	struct ployzctl *ctl;

@@ -1,6 +1,5 @@
 /* Builds the member and secret records that a backup stores and a restore appends (pure). */
-#include "ployzctl/access/access.h"
-#include "ployzctl/backup.h"
+#include "ployzctl/cluster/cluster.h"
 
 #define RECIPIENT_BACKUP "backup"
 

@@ -1,5 +1,5 @@
 /* `ployzctl machine invite`: creates the token that a new machine needs to join. */
-#include "ployzctl/backup.h"
+#include "ployzctl/cluster/cluster.h"
 
 struct invite_options {
 	char *lifetime;

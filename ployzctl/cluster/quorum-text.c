@@ -1,6 +1,6 @@
 /* Formats the state of the quorum as text (pure). */
 #include "lib/store/streams.h"
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 
 #define MISSING_MAX 4 /* maximum number of missing subjects listed per mirror */
 

@@ -1,6 +1,6 @@
 /* Plans, signs, submits and follows a quorum change. */
 #include "lib/crypto/signature.h"
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 
 #define PROGRESS_USEC 200000ull
 

@@ -1,6 +1,5 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
-#include "ployzctl/access/access.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/cluster/cluster.h"
 
 struct machine_options {
 	bool all;

@@ -1,5 +1,5 @@
 /* `ployzctl restore`: uploads a backup to meshd and has meshd create a store from it. */
-#include "ployzctl/backup.h"
+#include "ployzctl/cluster/cluster.h"
 
 struct restore_options {
 	char *key;

@@ -1,5 +1,5 @@
 /* `ployzctl region ls`, `set` and `rm`: manage regions and their placement roles. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/cluster/cluster.h"
 
 /* --- ls */
 

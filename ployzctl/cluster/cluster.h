@@ -1,0 +1,197 @@
+/* The verbs `machine`, `region`, `quorum`, `recover`, `store`, `lease`, `backup` and `restore`:
+ * they manage the machines and the store.
+ *
+ * It may use ployzctl/, access/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_CLUSTER_H
+#define PLOYZ_PLOYZCTL_CLUSTER_H
+
+#include "ployzctl/access/access.h"
+#include "ployzctl/ployzctl.h"
+
+/* --- quorum-text.c (pure): each text is owned by the caller */
+
+/* Describes in one line where the store runs and how many failures it tolerates. `machines` is the
+ * size of the cluster. */
+char *quorum_summary(const struct quorum *quorum, size_t machines);
+/* Like quorum_summary, but `stores` is the number of stores that answer. */
+char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores);
+/* Like quorum_observed_summary, but takes the number of answering stores from the plan, excluding
+ * `except` (may be NULL). */
+char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);
+char *quorum_machines_table(const struct quorum_plan *plan);
+char *quorum_streams_table(const struct quorum_plan *plan);
+/* Describes the requested change, plan->order, in one line. */
+char *quorum_order_text(const struct quorum_plan *plan);
+/* Returns the first problem of the quorum, or NULL if there is none. */
+char *quorum_problem(const struct quorum_plan *plan);
+/* Returns a table of the mirrors available for a recovery and the entries that each lacks. */
+char *recover_table(const struct quorum_plan *plan, uint64_t now_usec);
+/* Both functions list the machines in rolling-upgrade order: the first as a NULL-terminated array,
+ * the second as a table. */
+const struct probed_machine **upgrade_order(const struct quorum_plan *plan);
+char *upgrade_table(const struct quorum_plan *plan);
+
+/* --- quorum-task.c: plans, submits and follows a change of the quorum */
+
+struct quorum_task {
+	struct ployzctl *ctl;
+	struct quorum_request request;
+	/* If not NULL, called with the plan before the plan is executed. Returns false if the
+	 * callback has ended the session. */
+	bool (*planned)(struct quorum_task *task, const struct quorum_plan *plan);
+	bool quiet;   /* do not print the result */
+	loop_fn done; /* called after the result is printed; NULL: the session ends */
+	void *userdata;
+
+	struct change_ref ref; /* identifies the change that is being followed */
+	/* The task is waiting for another command's change, and plans again afterwards. */
+	bool waits;
+	size_t printed;	   /* number of steps printed so far */
+	uint64_t answered; /* CLOCK_BOOTTIME of the coordinator's last answer */
+	struct timer *timer;
+};
+/* Starts the task in an open session. A failure ends the session. */
+void quorum_task_start(struct quorum_task *task);
+/* Opens the session, runs the task and clears it; returns the exit code. */
+int quorum_task_run(struct quorum_task *task);
+void quorum_task_clear(struct quorum_task *task);
+
+/* --- quorum.c */
+
+int verb_quorum_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_plan(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_set(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_replace(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_step_down(struct ployzctl *ctl, int argc, char **argv);
+int verb_recover(struct ployzctl *ctl, int argc, char **argv);
+int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- custody-summary.c */
+
+/* Prints `summary`, the description of `quorum`, to `to`. If the loss of a machine would lock the
+ * operators out or make a secret unreadable, prints that instead of the store's tolerance. */
+void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
+			   const char *summary);
+
+/* --- invite.c */
+
+/* Generates keys, requests an invite from the session's machine and runs the loop until the answer
+ * arrives. Returns 0, -EINTR if the loop has ended, or another negative errno and sets `failure`.
+ * Free the token with secret_text_free. */
+int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char **ret_token,
+		 struct failure *failure);
+int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- machine.c */
+
+/* Formats a member as `field value` lines. `facts` and `region` may be NULL. The caller owns the
+ * result. */
+char *machine_text(const struct member *member, const struct machine_facts *facts,
+		   const struct region *region, uint64_t now_usec);
+int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_label(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- rtt.c */
+
+int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- region.c */
+
+int verb_region_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_region_set(struct ployzctl *ctl, int argc, char **argv);
+int verb_region_rm(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- store.c */
+
+int verb_store_usage(struct ployzctl *ctl, int argc, char **argv);
+int verb_store_compact(struct ployzctl *ctl, int argc, char **argv);
+int verb_store_accept(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- lease.c */
+
+/* Formats a lease as `field value` lines. `now_usec` is CLOCK_REALTIME. The caller owns the
+ * result. */
+char *lease_text(const struct lease_view *view, uint64_t now_usec);
+int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_lease_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_lease_break(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- backup-file.c: A file consists of a format line, a line with a random key sealed to the
+ * recipient, the header of a libsodium secretstream under that key, and frames. A frame is a 32-bit
+ * big-endian length followed by one secretstream message, whose first byte is the frame's kind. The
+ * int functions return 0, or a negative errno and set `failure`. */
+
+enum frame_kind {
+	FRAME_ORIGIN = 'O', /* struct backup_origin */
+	FRAME_DATA = 'D',   /* a chunk of a snapshot */
+	FRAME_STREAM = 'S', /* struct saved_stream; ends each stream's snapshot */
+	FRAME_RECORD = 'R', /* struct backup_record */
+	FRAME_END = 'E',
+};
+struct frame {
+	int kind;
+	const void *data; /* valid until the next read */
+	size_t size;
+};
+struct backup_file;
+/* Creates a temporary file, which backup_file_commit renames to `path`. */
+int backup_file_create(const char *path, const char *public_key, struct backup_file **ret,
+		       struct failure *failure);
+int backup_file_write(struct backup_file *file, enum frame_kind kind, const void *data, size_t size,
+		      struct failure *failure);
+int backup_file_commit(struct backup_file *file, struct failure *failure);
+int backup_file_open(const char *path, const char *private_key, struct backup_file **ret,
+		     struct failure *failure);
+int backup_file_read(struct backup_file *file, struct frame *ret, struct failure *failure);
+/* Rewinds the file to its first frame. */
+int backup_file_rewind(struct backup_file *file, struct failure *failure);
+void backup_file_free(struct backup_file *file);
+DEFINE_CLEANUP(struct backup_file, backup_file_free);
+
+/* --- backup-records.c (pure) */
+
+/* Seals the secrets in `list` to the backup's key. If `private_key` (may be NULL) cannot decrypt
+ * every version of a secret, the secret's name is added to *unopened. */
+void record_list_seal(struct record_list *list, const char *private_key, const char *backup_key,
+		      char ***unopened);
+/* For each member in `saved`, appends a record that marks the member as removed, and
+ * one that removes the operator that is named after it. */
+void record_list_remove_members(struct record_list *list, const struct record_list *saved,
+				const char *operator_);
+/* For each secret in `saved` that this machine cannot decrypt yet, seals the secret to the machine
+ * and its operators and appends it to `list`. `private_key` is the backup's key; the names of
+ * secrets that this key cannot decrypt are added to *unopened. */
+void record_list_share_secrets(struct record_list *list, const struct record_list *saved,
+			       const char *private_key, const struct machine_facts *facts,
+			       char ***unopened);
+
+/* --- backup.c */
+
+struct backup {
+	struct backup_file *file;
+	char *private_key; /* NULL while the backup is being written */
+	struct backup_origin *origin;
+	struct saved_stream *streams[STREAMS_COUNT];
+	size_t n_streams;
+	struct record_list records; /* the last entry of each member, operator and secret */
+};
+/* Opens a backup with the private key stored at `key_path`, and verifies every frame. */
+int backup_read(struct backup *backup, const char *path, const char *key_path,
+		struct failure *failure);
+void backup_print(const struct ployzctl *ctl, const struct backup *backup);
+void backup_clear(struct backup *backup);
+int verb_backup_key(struct ployzctl *ctl, int argc, char **argv);
+int verb_backup_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_backup(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- restore.c */
+
+int verb_restore(struct ployzctl *ctl, int argc, char **argv);
+
+#endif
