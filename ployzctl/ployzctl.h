@@ -360,16 +360,8 @@ int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv);
 int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
 int verb_init(struct ployzctl *ctl, int argc, char **argv);
 int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
-int verb_ps(struct ployzctl *ctl, int argc, char **argv);
-int verb_logs(struct ployzctl *ctl, int argc, char **argv);
-int verb_doctor(struct ployzctl *ctl, int argc, char **argv);
-int verb_status(struct ployzctl *ctl, int argc, char **argv);
-int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_dns_query(struct ployzctl *ctl, int argc, char **argv);
-int verb_events(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
 int verb_join(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_add(struct ployzctl *ctl, int argc, char **argv);
-int verb_schema(struct ployzctl *ctl, int argc, char **argv);
 
 #endif

@@ -1,8 +1,7 @@
 /* Tests the pure decisions and texts of ployzctl. */
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/deploy/deploy.h"
-#include "ployzctl/pure.h"
-#include "ployzctl/status.h"
+#include "ployzctl/inspect/inspect.h"
 #include "tests/tap.h"
 
 /* --- targets of logs */

@@ -1,6 +1,6 @@
 /* Tests each problem that `ployzctl status` can list, one at a time. */
 #include "ployzctl/deploy/deploy.h"
-#include "ployzctl/status.h"
+#include "ployzctl/inspect/inspect.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
 

@@ -1,6 +1,5 @@
 /* `ployzctl status` and `doctor`: gather the log, the deploy records and every daemon's status. */
-#include "ployzctl/deploy/deploy.h"
-#include "ployzctl/status.h"
+#include "ployzctl/inspect/inspect.h"
 
 /* `doctor` must report a hung daemon or store within 5 s. */
 #define DOCTOR_USEC 3500000ull

@@ -1,7 +1,7 @@
 /* `ployzctl dns query`: shows the answer that this machine's resolver would give, and why. */
 #include <inttypes.h>
 
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/inspect/inspect.h"
 
 struct dns_options {
 	char *as;

@@ -2,8 +2,7 @@
 #include <ctype.h>
 #include <time.h>
 
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 #define SECOND 1000000ull
 #define DAY (86400 * SECOND)

@@ -3,9 +3,7 @@
 #include <sodium.h>
 #include <unistd.h>
 
-#include "ployzctl/deploy/deploy.h"
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 #define RENEW_USEC (10 * 1000000ull) /* a stream expires 30 s after the last renewal */
 #define FLUSH_USEC (1000000ull)

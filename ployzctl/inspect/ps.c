@@ -1,7 +1,6 @@
 /* `ployzctl ps`: lists the instances of all machines, using the stored facts for any machine that
  * is down. */
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 struct listing {
 	struct ployzctl *ctl;

@@ -1,8 +1,7 @@
 /* Prints the report of `ployzctl status` and `doctor`, as text or JSON. */
 #include <inttypes.h>
 
-#include "ployzctl/deploy/deploy.h"
-#include "ployzctl/status.h"
+#include "ployzctl/inspect/inspect.h"
 
 /* --- intent */
 

@@ -1,7 +1,6 @@
 /* `ployzctl route ls`: lists the routes in effect on each machine's gateway. */
 #include "lib/daemon/problem.h"
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 #define SERVERS_SHOWN 4
 

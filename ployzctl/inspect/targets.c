@@ -1,5 +1,5 @@
 /* Resolves the arguments of `ployzctl logs`, such as `web`, `shop/web` or `shop`, to services. */
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 void targets_add(struct targets *targets, const char *ns, const char *service)
 {

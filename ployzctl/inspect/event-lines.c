@@ -1,5 +1,5 @@
 /* Formats log entries as text for `ployzctl events` (pure). */
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 static void free_instances(void *instances)
 {

@@ -1,8 +1,5 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
-#include "ployzctl/cluster/cluster.h"
-#include "ployzctl/deploy/deploy.h"
-#include "ployzctl/pure.h"
-#include "ployzctl/status.h"
+#include "ployzctl/inspect/inspect.h"
 
 /* --- the store */
 

@@ -1,8 +1,7 @@
 /* `ployzctl events`: prints intent, facts and manifests as text, merged in chronological order. */
 #include <inttypes.h>
 
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 #define LAST_SHOWN 50 /* number of entries shown without --since */
 

@@ -1,8 +1,7 @@
 /* `ployzctl schema`: prints the subjects and wire objects, using the same tables as the daemons. */
 #include <inttypes.h>
 
-#include "ployzctl/ployzctl.h"
-#include "ployzctl/pure.h"
+#include "ployzctl/inspect/inspect.h"
 
 struct schema_options {
 	bool all;

@@ -4,7 +4,7 @@
 #include <systemd/sd-journal.h>
 #include <unistd.h>
 
-#include "ployzctl/status.h"
+#include "ployzctl/inspect/inspect.h"
 
 #define CREDENTIALS "/etc/ployz/credentials"
 #define TARGET_LINK "/etc/systemd/system/multi-user.target.wants/ployz.target"

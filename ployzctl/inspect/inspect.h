@@ -1,0 +1,176 @@
+/* The verbs `status`, `doctor`, `ps`, `logs`, `events`, `route`, `dns` and `schema`: they show the
+ * cluster and change nothing.
+ *
+ * It may use ployzctl/, access/, deploy/, cluster/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_INSPECT_H
+#define PLOYZ_PLOYZCTL_INSPECT_H
+
+#include "lib/daemon/check.h"
+#include "ployzctl/access/access.h"
+#include "ployzctl/cluster/cluster.h"
+#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/ployzctl.h"
+
+#define STATUS_DEPLOYS 8 /* number of recent deploys shown */
+
+/* The result of querying one daemon of one machine. */
+struct observed {
+	char *machine;
+	char *daemon;
+	char *version;	/* from the answer to $SRV.PING, or NULL */
+	json_t *answer; /* the daemon's status; NULL: see `error` */
+	char *error;	/* why there is no answer */
+	char *logged;	/* last journal error of a daemon that is not running, or NULL */
+	int64_t took_ms;
+};
+
+/* The result of querying the routing table of one machine's gateway. */
+struct observed_routes {
+	char *machine;
+	struct route_list *list; /* NULL: routed did not answer */
+};
+
+struct status {
+	struct ployzctl *ctl;
+	const struct snapshot *snapshot;
+	bool doctor;		       /* print only the problems */
+	uint64_t wait_usec;	       /* timeout of each request */
+	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
+	struct problem_list local;     /* problems found by status_check_local */
+	const struct records *records; /* deploy records; NULL: see `records_error` */
+	char *records_error;
+	struct lease_list *leases; /* NULL if the request failed */
+	char *leases_error;
+	struct store_usage *usage; /* NULL if the request failed */
+	char *usage_error;
+	/* The lease, usage and route requests were refused because this machine has no operator. */
+	bool lacks_key;
+	struct keyring keyring; /* empty if it could not be read */
+	char *keyring_error;
+	struct observed *observed;
+	size_t n_observed;
+	struct observed_routes *routes;
+	size_t n_routes;
+
+	unsigned pending; /* number of outstanding answers */
+	uint64_t begun_usec;
+	struct records_read *read;
+	struct keyring_reading *keyring_reading;
+	struct bus_subscription *pings;
+	struct timer *gather;
+	struct bus_scatter *scatter;
+};
+
+/* --- status-problems.c (pure) */
+
+/* Returns all problems. The caller owns the list. */
+struct problem_list *status_problems(const struct status *status);
+/* Counts the service's slots that have a ready instance, according to the facts. */
+size_t status_ready(const struct snapshot *snapshot, const struct head_service *service);
+/* Returns the problems that a daemon reports, or NULL if its answer has no valid list. The caller
+ * owns the list. */
+struct problem_list *status_reported(const struct observed *observed);
+/* Describes where the store runs and whether it is available, or returns NULL if the local meshd
+ * does not answer. The caller owns the result. */
+char *status_store_summary(const struct status *status);
+/* Returns a message that explains why a committed instance is not ready and gives the next step, or
+ * NULL if the instance is ready. `seen` is NULL if the instance's state is unknown. The caller owns
+ * the result. */
+char *instance_problem(const struct head *head, const struct head_service *service,
+		       const struct slot *slot, const struct instance *seen);
+
+/* --- status-show.c */
+
+void status_print(const struct status *status, const struct problem_list *problems);
+/* Prints the report as one line of JSON. */
+void status_print_json(const struct status *status, const struct problem_list *problems);
+
+/* Prints only the problems, for `doctor`. */
+void status_print_problems(const struct status *status, const struct problem_list *problems);
+
+/* --- status-local.c: both functions act only if the context is that of the installed system */
+
+/* Checks this machine's keys, directories, programs and limits, and adds any problems to `list`. */
+void status_check_local(const struct ployzctl *ctl, struct problem_list *list);
+/* Returns the error that a local daemon logged in the last few seconds, or NULL. The caller owns
+ * the result. */
+char *status_last_error(const struct ployzctl *ctl, const char *daemon);
+
+/* --- status.c */
+
+int verb_status(struct ployzctl *ctl, int argc, char **argv);
+int verb_doctor(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- ps.c */
+
+int verb_ps(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- targets.c: the services selected by the arguments of `logs` */
+
+struct target {
+	char *ns;
+	char *service; /* NULL: the whole namespace */
+};
+/* A list of targets without duplicates. */
+struct targets {
+	struct target *items;
+	size_t count;
+};
+/* Ignores duplicates. */
+void targets_add(struct targets *targets, const char *ns, const char *service);
+void targets_clear(struct targets *targets);
+/* Looks up a name such as `web`, `shop/web` or `shop` in `known` and adds the match to `to`.
+ * Returns 0, or a negative errno and sets `failure`. */
+int targets_find(const struct targets *known, const char *name, struct targets *to,
+		 struct failure *failure);
+
+/* --- since.c */
+
+/* Converts a date, a time, or a duration (counted back from `now_usec`) to CLOCK_REALTIME. A time
+ * without a zone is local time. Returns 0, or a negative errno and sets `failure`. */
+int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure);
+
+/* --- logs.c */
+
+int verb_logs(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- event-lines.c: entries of the log as text */
+
+/* The previous entry of each subject, kept so that only changes are shown. */
+struct event_memory {
+	struct map facts; /* maps a subject to its struct instances */
+};
+void event_memory_clear(struct event_memory *memory);
+/* Returns one line for each change in the entry, or an error line if the entry cannot be decoded.
+ * *ret_about is the namespace concerned, or a category such as "machine" or "region". The caller
+ * owns both results. */
+void event_lines(struct event_memory *memory, const struct stream_entry *entry, char **ret_about,
+		 char ***ret_lines);
+
+/* --- events.c */
+
+int verb_events(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- route.c */
+
+/* route_ready counts the ready servers. route_state returns "served", "held", "unreachable", "no
+ * server" or "error". */
+size_t route_ready(const struct route_view *route);
+const char *route_state(const struct route_view *route);
+int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- dns.c */
+
+int verb_dns_query(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- schema.c */
+
+/* Returns every wire schema once, each followed by the schemas that it refers to. The caller owns
+ * the list. */
+const struct codec_schema **schema_list(size_t *ret_count);
+/* Describes a field's type, such as "integer 1 to 65535" or "list of slot". The caller owns the
+ * result. */
+char *schema_type(const struct codec_field *field);
+int verb_schema(struct ployzctl *ctl, int argc, char **argv);
+
+#endif
