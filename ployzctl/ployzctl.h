@@ -354,10 +354,6 @@ void no_namespace(struct ployzctl *ctl, const char *ns);
 void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata);
 
 /* --- the verbs, each in the file of its family */
-int verb_dev(struct ployzctl *ctl, int argc, char **argv);
-int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
-int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv);
-int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
 int verb_init(struct ployzctl *ctl, int argc, char **argv);
 int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);

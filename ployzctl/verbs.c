@@ -2,6 +2,7 @@
 #include "ployzctl/access/access.h"
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/deploy/deploy.h"
+#include "ployzctl/dev/dev.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/ployzctl.h"
 

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/dev.h"
-#include "ployzctl/ployzctl.h"
 
 #define GROUPS "/sys/fs/cgroup"
 #define RESOLVERS "/etc/resolv.conf"

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/lab.h"
-#include "ployzctl/ployzctl.h"
 #include "lib/base/address.h"
 
 /* A Unix socket path is limited to 107 bytes, and HAProxy appends a suffix while it binds. */

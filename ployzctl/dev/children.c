@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/dev.h"
-#include "ployzctl/ployzctl.h"
 
 #define CONFIGURATION "%s/etc/ployz.conf"
 #define DEVICE "ployz-mesh" /* the WireGuard device */

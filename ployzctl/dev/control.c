@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "ployzctl/dev/lab.h"
-#include "ployzctl/ployzctl.h"
 
 #define SOCKET_NAME "machines.sock"
 #define PACKET_BYTES 512

@@ -7,7 +7,6 @@
 #include <systemd/sd-daemon.h>
 
 #include "ployzctl/dev/lab.h"
-#include "ployzctl/ployzctl.h"
 
 #define NAME_WIDTH 8
 #define OWN_NAME "dev"

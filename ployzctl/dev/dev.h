@@ -1,4 +1,7 @@
-/* Declarations shared by the files of `ployzctl dev`. */
+/* The verb `dev`: a whole cluster on this host, in the foreground. supervise.h declares its
+ * supervisor, lab.h the simulated machines, and lan.h their switch.
+ *
+ * It may use ployzctl/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEV_H
 #define PLOYZ_PLOYZCTL_DEV_H
 
@@ -189,5 +192,12 @@ void dev_engine_clean(struct dev *dev, void (*fn)(struct dev *dev));
 void dev_print(const struct dev *dev, const char *format, ...) _printf_(2, 3);
 /* Reads the id of the machine in `dir`; the caller owns *ret. Returns 0 or a negative errno. */
 int dev_read_id(const char *dir, char **ret);
+
+/* --- the verbs, each in the file of its family */
+
+int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
+int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
+int verb_dev(struct ployzctl *ctl, int argc, char **argv);
+int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv);
 
 #endif

@@ -9,8 +9,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "ployzctl/ployzctl.h"
-
 /* Sockets are in DIR/mN/run, and a Unix socket path is limited to 107 bytes. */
 #define DIR_MAX 60
 /* 10.199.0.0/16; a hash of the directory's path selects one /24 in this range. */

@@ -1,7 +1,6 @@
 /* `ployzctl dev mesh`: waits until every machine of a lab can reach all the others, and has
  * completed its join. */
 #include "ployzctl/dev/dev.h"
-#include "ployzctl/ployzctl.h"
 
 /* Poll interval; reachability events are visible only on each machine's own bus. */
 #define ROUND_USEC 200000ull
