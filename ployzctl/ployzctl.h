@@ -1,4 +1,8 @@
-/* Declarations shared by the files of ployzctl, the command-line client of a cluster. */
+/* ployzctl is the command-line client of a cluster. The files at the top are its lowest layer: the
+ * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
+ *
+ * The verbs are in folders by task, lowest first: access/, deploy/, cluster/, inspect/, dev/ and
+ * setup/. Only ployzctl.c and verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 
@@ -352,12 +356,5 @@ void no_namespace(struct ployzctl *ctl, const char *ns);
  * does not answer, `fn` is called anyway, and the error is reported when its request fails. May be
  * called only once per session. */
 void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata);
-
-/* --- the verbs, each in the file of its family */
-int verb_init(struct ployzctl *ctl, int argc, char **argv);
-int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
-int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
-int verb_join(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_add(struct ployzctl *ctl, int argc, char **argv);
 
 #endif

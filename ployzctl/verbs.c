@@ -5,6 +5,7 @@
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/ployzctl.h"
+#include "ployzctl/setup/setup.h"
 
 const struct verb verbs[] = {
 	{ "dev", "[OPTION]...", "Run the whole cluster on this machine, in the foreground",

@@ -1,6 +1,5 @@
 /* Reports where the store runs after a join, which may have migrated the store. */
 #include "ployzctl/setup/setup.h"
-#include "ployzctl/cluster/cluster.h"
 
 #define STATUS_USEC 250000ull
 /* Timeout of the migration. The inviting machine is unreachable while it copies the streams. */

@@ -1,9 +1,13 @@
-/* Declarations shared by `ployzctl init`, `join` and `uninit`, which survey this machine, check it,
- * and execute a list of steps. */
+/* The verbs `init`, `join` and `uninit`, which survey this machine, check it, and execute a list of
+ * steps, and `machine add` and `upgrade run`, which work on other machines. process.h declares the
+ * child processes, and remote.h the work over ssh.
+ *
+ * It may use ployzctl/, cluster/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_SETUP_H
 #define PLOYZ_PLOYZCTL_SETUP_H
 
 #include "lib/base/address.h"
+#include "ployzctl/cluster/cluster.h"
 #include "ployzctl/setup/process.h"
 
 /* Paths used by the systemd units. */
@@ -191,5 +195,13 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines);
 /* Prints why the last join did not migrate the store, if `issuer` answers and knows a reason. Ends
  * the open session. */
 void growth_explain(struct ployzctl *ctl, const char *issuer);
+
+/* --- the verbs, each in the file of its family */
+
+int verb_machine_add(struct ployzctl *ctl, int argc, char **argv);
+int verb_init(struct ployzctl *ctl, int argc, char **argv);
+int verb_join(struct ployzctl *ctl, int argc, char **argv);
+int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
+int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
 
 #endif

@@ -1,7 +1,6 @@
 /* `ployzctl upgrade run`: upgrades one machine at a time, and stops at the first failure. */
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
-#include "ployzctl/cluster/cluster.h"
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
