@@ -13,7 +13,7 @@ layers dnsd/
 layers leased/rollout/ leased/phases/ leased/
 layers meshd/quorum/ meshd/
 layers placerd/
-layers ployzctl/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/ ployzctl/access/ ployzctl/deploy/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 END
 
@@ -29,6 +29,9 @@ END
 
 # `except FILE SYMBOL REASON`: a reference that breaks a rule and stays. There may be at most 10.
 cat >>"$work/table" <<'END'
+except ployzctl/usage.c verbs the help of a verb is printed from the table of verbs, which points to every folder
+except ployzctl/usage.c n_verbs the size of that table
+except ployzctl/arguments.c verbs_nearest a misspelt verb is looked up in that table, with an array of its size
 END
 
 layers=$PWD/tests/tree/layers.pl
