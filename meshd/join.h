@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "lib/ployz.h"
+#include "meshd/wireguard/wireguard.h"
 
 struct meshd_config;
 

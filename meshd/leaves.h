@@ -6,13 +6,11 @@
 #include <netinet/in.h>
 
 #include "lib/ployz.h"
+#include "meshd/wireguard/wireguard.h"
 
 struct meshd;
 struct meshd_config;
 struct mesh_peers;
-
-/* Port on which a store accepts leaf links, on its machine's overlay address. */
-#define STORE_PORT 7422
 
 /* --- leaves.c: the list of leaves (pure) */
 

@@ -4,6 +4,7 @@
 #define PLOYZ_MESHD_MEMBERS_H
 
 #include "lib/ployz.h"
+#include "meshd/wireguard/wireguard.h"
 
 struct meshd;
 

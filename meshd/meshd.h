@@ -16,9 +16,10 @@
 #include "meshd/members.h"
 #include "meshd/mesh.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/wireguard/wireguard.h"
 
-/* Storage limit of a server. It exceeds the sum of the limits in lib/store/streams.c, so that a stream
- * can be restored next to the one that it replaces. */
+/* Storage limit of a server. It exceeds the sum of the limits in lib/store/streams.c, so that a
+ * stream can be restored next to the one that it replaces. */
 #define FILE_STORE_MAX_BYTES (1536ull << 20)
 #define STREAM_ALARM_PERCENT 80
 

@@ -12,16 +12,13 @@
 #include <sys/queue.h>
 
 #include "lib/ployz.h"
+#include "meshd/wireguard/wireguard.h"
 #include "lib/store/streams.h"
 
 struct mesh;
 struct meshd;
 struct meshd_config;
 struct mesh_peers;
-
-/* TCP ports on a machine's overlay address. */
-#define ROUTE_PORT 6222	 /* port for route connections from other stores */
-#define DIRECT_PORT 7421 /* port for direct requests to meshd */
 
 #define DIRECT_USEC 2000000ull /* time limit for a request that involves no nats-server */
 /* Time limit for a probe, which polls the mirrors and the store. */

@@ -1,7 +1,6 @@
 /* Derives the peer list from member records and facts, and derives the WireGuard configuration and
  * routes from that list (pure). */
-#include "meshd/leaves.h"
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #define ENDPOINTS_READ_MAX 32 /* maximum endpoints used per machine */
 /* Number of base64 characters that encode the 15 key bytes from which overlay_of() derives the

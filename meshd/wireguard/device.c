@@ -1,6 +1,6 @@
 /* Configures this machine's WireGuard device (kernel or userspace) with its address and routes,
  * changing only what differs from the wanted state. */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #define PROGRAM_HINT "install wireguard-go and start ployz-wireguard.service"
 #define KERNEL_HINT "load the kernel module (`modprobe wireguard`), or "

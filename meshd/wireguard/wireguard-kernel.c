@@ -1,5 +1,5 @@
 /* Reads and configures a kernel WireGuard device through generic netlink. */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/genetlink.h>

@@ -1,6 +1,6 @@
 /* Reads and configures a userspace WireGuard device through the socket of wireguard-go or a
  * compatible program. */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <poll.h>
 #include <sys/inotify.h>

@@ -2,7 +2,7 @@
  *
  * As www.wireguard.com/xplatform describes, a message consists of `key=value` lines, with WireGuard
  * keys in hexadecimal, and ends with an empty line. */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <errno.h>
 #include <sodium.h>

@@ -1,6 +1,6 @@
 /* Compares the wanted and actual states of a WireGuard device by merging their peers in key order
  * (pure). */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 typedef const struct wireguard_peer *peer_ref;
 

@@ -1,5 +1,5 @@
 /* Reads and changes this machine's links, addresses and routes through rtnetlink(7). */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/if_addr.h>

@@ -1,5 +1,5 @@
 /* Encodes and decodes the generic netlink messages that linux/wireguard.h describes (pure). */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <assert.h>
 #include <errno.h>

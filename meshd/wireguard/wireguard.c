@@ -1,5 +1,5 @@
 /* WireGuard keys, IP prefixes and the state of a device (pure). */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <arpa/inet.h>
 #include <sodium.h>

@@ -1,5 +1,5 @@
 /* Finds and orders the addresses at which WireGuard can reach a machine (pure). */
-#include "meshd/mesh.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <arpa/inet.h>
 
