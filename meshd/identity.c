@@ -288,18 +288,6 @@ static int make_mesh_key(const char *directory, struct identity *identity)
 	return r;
 }
 
-int private_directory(const char *path, unsigned mode)
-{
-	const char *slash = strrchr(path, '/');
-	_cleanup_free_ char *parent =
-		slash && slash > path ? xstrndup(path, (size_t)(slash - path)) : NULL;
-	int r = parent ? directory_make(parent, 0755) : 0;
-
-	if (r >= 0)
-		r = directory_make(path, mode);
-	return r < 0 ? log_errno(LOG_ERR, r, "cannot create the directory %s", path) : 0;
-}
-
 /* Returns the group that may use these credentials, or 0 if there is none (`ployzctl dev`). */
 static gid_t operators_group(const char *directory)
 {

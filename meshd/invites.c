@@ -17,6 +17,7 @@
 #define FILTER_USEC 10000000ull
 #define GUESTS_MAX 64 /* limit on open invites and, separately, on ended invites */
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
+#define GUESTS_FILE "guests.json"
 
 /* A pending meshd.invite or meshd.admit request. */
 struct invite_call {
@@ -46,6 +47,19 @@ struct inviting {
 };
 
 /* --- saving and applying the guest list */
+
+int guests_read(const char *state, struct guests **ret, struct failure *failure)
+{
+	return read_object(
+		state, GUESTS_FILE, &guests_schema,
+		"remove the file (this cancels the invites that this machine has issued)",
+		(void **)ret, failure);
+}
+
+int guests_write(const char *state, const struct guests *guests)
+{
+	return write_object(state, GUESTS_FILE, &guests_schema, guests);
+}
 
 static struct guest *find_guest(const struct inviting *inviting, const char *invite)
 {

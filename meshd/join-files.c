@@ -96,6 +96,25 @@ int join_files_open(const struct meshd_config *config, struct join_files *ret,
 	return 0;
 }
 
+int joined_write(const char *state, const struct mesh_peers *peers, const struct marker *marker)
+{
+	static const char *const files[] = { MARKER_FILE, PEERS_FILE };
+	int r = private_directory(state, 0700);
+
+	if (r >= 0)
+		r = mesh_peers_write(state, peers);
+	if (r >= 0)
+		r = marker_write(state, marker);
+	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(files); i++)
+		r = give_to_owner(state, files[i]);
+	for (size_t i = 0; r < 0 && i < ARRAY_SIZE(files); i++) {
+		_cleanup_free_ char *path = xasprintf("%s/%s", state, files[i]);
+
+		unlink(path);
+	}
+	return r;
+}
+
 int join_files_keep(struct join_files *files, const struct mesh_peers *peers,
 		    const struct marker *marker, struct failure *failure)
 {

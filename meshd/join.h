@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "lib/ployz.h"
+#include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 
 struct meshd_config;
@@ -101,6 +102,9 @@ int join_files_open(const struct meshd_config *config, struct join_files *ret,
 struct marker;
 int join_files_keep(struct join_files *files, const struct mesh_peers *peers,
 		    const struct marker *marker, struct failure *failure);
+/* Writes the peers file and the marker of a newly admitted machine. On failure it leaves neither
+ * file behind and returns a negative errno. */
+int joined_write(const char *state, const struct mesh_peers *peers, const struct marker *marker);
 /* Removes the temporary files and directories. */
 void join_files_close(struct join_files *files);
 

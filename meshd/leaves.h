@@ -6,6 +6,7 @@
 #include <netinet/in.h>
 
 #include "lib/ployz.h"
+#include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 
 struct meshd;

@@ -4,6 +4,7 @@
 #define PLOYZ_MESHD_MEMBERS_H
 
 #include "lib/ployz.h"
+#include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 
 struct meshd;
@@ -66,6 +67,8 @@ struct removals {
 	size_t n_list;
 };
 DEFINE_MODEL(removals);
+int removals_read(const char *state, struct removals **ret, struct failure *failure);
+int removals_write(const char *state, const struct removals *removals);
 struct revoked;
 /* Returns 0, or a negative errno with `failure` set. */
 int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
@@ -230,6 +233,10 @@ void admission_free(struct admission *admission);
 #define ARRIVAL_USEC (10 * 60 * 1000000ull)
 /* How long a guest can still connect after its invite has ended, to receive the reason. */
 #define ENDED_USEC (10 * 60 * 1000000ull)
+
+/* <state>/guests.json */
+int guests_read(const char *state, struct guests **ret, struct failure *failure);
+int guests_write(const char *state, const struct guests *guests);
 
 struct inviting;
 void invite_serve(struct bus_call *call, void *request, void *userdata);

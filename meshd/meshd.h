@@ -16,6 +16,7 @@
 #include "meshd/members.h"
 #include "meshd/mesh.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 
 /* Storage limit of a server. It exceeds the sum of the limits in lib/store/streams.c, so that a
@@ -271,78 +272,14 @@ int operator_key_renew(const char *credentials, const char *machine, struct fail
 /* Appends the name and the public key of the operator in <credentials>/operator.conf, if it has
  * one, to the text of PUBLIC_KEYS. */
 void operator_key_publish(const char *credentials, struct strbuf *text);
-/* Creates the directory with `mode`, and any missing parents with mode 0755. Returns 0, or a
- * negative errno after logging the reason. */
-int private_directory(const char *path, unsigned mode);
+/* Reads the record of this machine's first operator; *ret is NULL if there is none. */
+int first_operator_read(const char *state, struct operator_record **ret, struct failure *failure);
+int first_operator_write(const char *state, const struct operator_record *record);
 
 /* --- prepare.c: --prepare, which runs before the servers start */
 
 /* Returns 0, or a negative errno after logging the reason. */
 int meshd_prepare(const struct meshd_config *config);
-
-/* --- marker.c: the files of the state directory */
-
-/* The last entry that this machine has seen in a stream. */
-struct seen {
-	int64_t sequence;
-	int64_t time_usec; /* the store's timestamp of the entry; 0: unknown */
-};
-/* <state>/store.json: the store that this machine belongs to. While this file exists, streams are
- * created only by store.accept. */
-struct marker {
-	char *cluster; /* name given to `init`; NULL if the machine adopted a store */
-	char *store;   /* random id of the store */
-	int64_t generation;
-	struct seen seen[STREAMS_COUNT];
-	char *since; /* RFC 3339 */
-};
-DEFINE_MODEL(marker);
-/* <state>/init.json: the request from `init` or `dev` to create the streams. */
-struct init_request {
-	char *cluster;
-	char *store; /* id to assign to the new store */
-	char *since; /* RFC 3339 */
-};
-DEFINE_MODEL(init_request);
-/* <state>/facts.json: the nonces of this machine's own writes to facts.<machine>. */
-struct facts_note {
-	char *written;	/* nonce of the last confirmed write; NULL: none */
-	char **pending; /* nonces of later writes with an unknown outcome */
-};
-DEFINE_MODEL(facts_note);
-
-/* These functions set *ret to NULL if the file does not exist. They return 0, or a negative errno
- * with `failure` set if the file cannot be read. */
-int marker_read(const char *state, struct marker **ret, struct failure *failure);
-int init_request_read(const char *state, struct init_request **ret, struct failure *failure);
-int facts_note_read(const char *state, struct facts_note **ret, struct failure *failure);
-/* These functions return 0 or a negative errno. */
-int marker_write(const char *state, const struct marker *marker);
-int facts_note_write(const char *state, const struct facts_note *note);
-void init_request_remove(const char *state);
-/* Records the request to create the store of cluster `name`; does nothing if this machine's marker
- * or request already names that cluster. Returns 0, or a negative errno after logging the
- * reason. */
-int init_request_make(const char *state, const char *name);
-/* <state>/peers.json: the other machines in the mesh. *ret is NULL if the file does not exist. */
-int mesh_peers_read(const char *state, struct mesh_peers **ret, struct failure *failure);
-int mesh_peers_write(const char *state, const struct mesh_peers *peers);
-/* Reads <state>/quorum.json. If the file is missing, the quorum is derived from the seats in
- * peers.json. `public_key` is this machine's key, or NULL. */
-int quorum_note_read(const char *state, const char *machine, const char *public_key,
-		     struct quorum_note **ret, struct failure *failure);
-int quorum_note_write(const char *state, const struct quorum_note *note);
-/* <state>/guests.json and <state>/revoked.json; see members.h. */
-int guests_read(const char *state, struct guests **ret, struct failure *failure);
-int guests_write(const char *state, const struct guests *guests);
-int removals_read(const char *state, struct removals **ret, struct failure *failure);
-int removals_write(const char *state, const struct removals *removals);
-/* Writes the peers file and the marker of a newly admitted machine. On failure it leaves neither
- * file behind and returns a negative errno. */
-int joined_write(const char *state, const struct mesh_peers *peers, const struct marker *marker);
-/* Reads the record of this machine's first operator; *ret is NULL if there is none. */
-int first_operator_read(const char *state, struct operator_record **ret, struct failure *failure);
-int first_operator_write(const char *state, const struct operator_record *record);
 
 /* --- poll.c: reads the state of the store's streams and the local mirrors */
 
@@ -767,6 +704,18 @@ int require_good_store(const struct meshd *meshd, struct failure *failure);
 int require_local_store(const struct meshd *meshd, struct failure *failure);
 
 /* --- records.c */
+
+/* <state>/facts.json: the nonces of this machine's own writes to facts.<machine>. */
+struct facts_note {
+	char *written;	/* nonce of the last confirmed write; NULL: none */
+	char **pending; /* nonces of later writes with an unknown outcome */
+};
+DEFINE_MODEL(facts_note);
+/* Sets *ret to NULL if the file does not exist. Returns 0, or a negative errno with `failure` set
+ * if the file cannot be read. */
+int facts_note_read(const char *state, struct facts_note **ret, struct failure *failure);
+int facts_note_write(const char *state, const struct facts_note *note);
+
 /* Notes that this machine's facts have changed; they are written once the store is usable. */
 void records_changed(struct meshd *meshd);
 struct records_ops {

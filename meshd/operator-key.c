@@ -7,6 +7,7 @@
 #define FILE_MAX 4096
 #define FILE_MODE 0600
 #define UNNAMED "operator"
+#define OPERATOR_FILE "operator.json"
 
 struct operator_key {
 	char *name, *private_key;
@@ -17,6 +18,21 @@ static const struct config_row rows[] = {
 	  NULL, 0, 0 },
 	CONFIG_END,
 };
+
+int first_operator_read(const char *state, struct operator_record **ret, struct failure *failure)
+{
+	return read_object(state, OPERATOR_FILE, &operator_record_schema,
+			   "run `ployzctl init NAME` again", (void **)ret, failure);
+}
+
+int first_operator_write(const char *state, const struct operator_record *record)
+{
+	int r = private_directory(state, 0700);
+
+	if (r >= 0)
+		r = write_object(state, OPERATOR_FILE, &operator_record_schema, record);
+	return r < 0 ? r : give_to_owner(state, OPERATOR_FILE);
+}
 
 static void key_clear(struct operator_key *key)
 {

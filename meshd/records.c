@@ -5,6 +5,7 @@
 #include "meshd/meshd.h"
 
 #define NOTE_PENDING_MAX 16 /* maximum number of unconfirmed writes to remember */
+#define NOTE_FILE "facts.json"
 
 static const struct {
 	const char *writing;
@@ -18,6 +19,34 @@ static const struct {
 };
 
 static void step(struct meshd *meshd, enum record_step to);
+
+/* --- <state>/facts.json */
+
+static const struct codec_field facts_note_fields[] = {
+	FIELD(struct facts_note, written, CODEC_STRING),
+	FIELD(struct facts_note, pending, CODEC_STRV),
+	FIELD_END,
+};
+const struct codec_schema facts_note_schema = {
+	.name = "facts_note",
+	.size = sizeof(struct facts_note),
+	.fields = facts_note_fields,
+};
+
+int facts_note_read(const char *state, struct facts_note **ret, struct failure *failure)
+{
+	return read_object(state, NOTE_FILE, &facts_note_schema,
+			   "remove the file (this machine will then assume that it wrote its last "
+			   "facts entry)",
+			   (void **)ret, failure);
+}
+
+int facts_note_write(const char *state, const struct facts_note *note)
+{
+	return write_object(state, NOTE_FILE, &facts_note_schema, note);
+}
+
+/* --- shared by the steps */
 
 static void retry(struct meshd *meshd, const struct failure *failure)
 {

@@ -12,6 +12,7 @@
  * only a few of them append it too. */
 #define REPAIR_USEC 500000u
 #define REPAIR_SPREAD_USEC 5000000u
+#define REVOKED_FILE "revoked.json"
 
 struct revoked {
 	struct meshd *meshd;
@@ -21,6 +22,24 @@ struct revoked {
 	struct timer *timer;
 	struct bus_request *append;
 };
+
+static const struct codec_field removals_fields[] = {
+	FIELD_LIST(struct removals, list, n_list, CODEC_LIST, &member_schema),
+	FIELD_END,
+};
+const struct codec_schema removals_schema = SCHEMA(removals);
+
+int removals_read(const char *state, struct removals **ret, struct failure *failure)
+{
+	return read_object(state, REVOKED_FILE, &removals_schema,
+			   "copy the file from another machine, or remove it", (void **)ret,
+			   failure);
+}
+
+int removals_write(const char *state, const struct removals *removals)
+{
+	return write_object(state, REVOKED_FILE, &removals_schema, removals);
+}
 
 /* Any machine can write a removal, so a removal must not disconnect this machine or a store. */
 static bool is_exempt(const struct meshd *meshd, const char *machine)

@@ -12,6 +12,7 @@
 #include <sys/queue.h>
 
 #include "lib/ployz.h"
+#include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 #include "lib/store/streams.h"
 
@@ -24,77 +25,6 @@ struct mesh_peers;
 /* Time limit for a probe, which polls the mirrors and the store. */
 #define PROBE_USEC 8000000ull
 #define TRANSFER_USEC 120000000ull /* time limit for transferring a whole stream */
-
-/* --- note.c: a machine's saved state of the quorum (pure) */
-
-/* The contents of <state>/quorum.json. */
-struct quorum_note {
-	struct quorum *current;
-	/* The last signed quorum, if `current` is unsigned; may be NULL. */
-	struct quorum *last_signed;
-	struct quorum *next; /* target of an uncommitted migration; NULL: none */
-	char *coordinator;   /* coordinator of that migration */
-	bool unsynced; /* the servers of `next` are being filled and do not fsync each entry */
-	/* The other servers of `next` elect a leader without the coordinator's server. */
-	bool joins_late;
-	int64_t announced;	    /* highest generation ever announced in `next` */
-	struct quorum_order *order; /* the order that this machine is executing, or NULL */
-	/* The local bus may be running with an outdated list of stores. */
-	bool bus_outdated;
-};
-DEFINE_MODEL(quorum_note);
-/* The part of struct quorum_note that machines exchange. */
-struct quorum_sync {
-	struct quorum *current;
-	struct quorum *last_signed;
-	struct quorum *next; /* target of a migration; set only if the sender is the coordinator */
-	bool unsynced, joins_late; /* as in the sender's note */
-	char *change;		   /* id of the change that the sender is executing, or NULL */
-	char *server;		   /* name of the store server running on the sender, or NULL */
-};
-DEFINE_MODEL(quorum_sync);
-
-/* Returns the initial quorum (revision 0), whose seats are the machines marked as seats in `peers`
- * (may be NULL). The caller owns the result. */
-struct quorum *note_first(const struct mesh_peers *peers, const char *machine,
-			  const char *public_key);
-/* Marks the peers that have a seat, and adds a peer for each seat that is not in the list. */
-void note_mark_peers(const struct quorum *quorum, const char *machine, struct mesh_peers *peers);
-/* Returns a copy of `quorum` to send to machine `to` (NULL: an operator); it includes the password
- * only if that machine has a seat. The caller owns the copy. Returns NULL if `quorum` is NULL. */
-struct quorum *note_share(const struct quorum *quorum, const char *to);
-/* Merges the note that machine `from` has sent. A newer quorum is accepted if it comes from a seat
- * or was signed by an operator with the cluster scope (`operators`: name → struct operator_record).
- * `store` is the id of this machine's store. Returns true if the note has changed. */
-bool note_merge(struct quorum_note *note, const char *store, const struct map *operators,
-		const char *from, const struct quorum_sync *sync);
-/* Whether the two quorums result from independent recoveries. */
-bool note_is_rival(const struct quorum *current, const struct quorum *sent);
-void note_announce(struct quorum_note *note, const struct quorum *next, const char *coordinator);
-void note_withdraw(struct quorum_note *note);
-/* Replaces the note's current quorum with a copy of `quorum`. */
-void note_adopt(struct quorum_note *note, const struct quorum *quorum);
-/* Whether the machine has a seat in `quorum` and all the data needed to run its store. */
-bool note_serves(const struct quorum *quorum, const char *machine);
-/* Returns the quorum whose server runs on `machine` (borrowed), or NULL. `switched` is as in struct
- * tracker. */
-const struct quorum *note_served(const struct quorum_note *note, const char *machine,
-				 bool switched);
-/* Returns the machine (borrowed) that the store on `machine` leaves out of its routes, or NULL. */
-const char *note_latecomer(const struct quorum_note *note, const char *machine);
-/* Whether a local bus that lists the stores of `old` must be restarted for `quorum`, because the
- * bus would otherwise reach no store, or a store of an earlier generation. */
-bool note_needs_restart(const struct quorum *old, const struct quorum *quorum);
-/* Whether another change has superseded the order, that is, `current` is neither the order's result
- * nor its starting quorum. `generation` is the generation of that starting quorum. */
-bool note_supersedes(const struct quorum *current, const struct quorum_order *order,
-		     int64_t generation);
-/* Returns the intermediate quorum for a change from `current` to `next` by METHOD_SEATS; the caller
- * owns it. */
-struct quorum *note_transition(const struct quorum *current, const struct quorum *next);
-/* Returns the libnftables rules that let only seats reach ROUTE_PORT on `overlay`, or that remove
- * the table if `quorum` is NULL. The caller owns the text. */
-char *note_rules(const char *device, const char *overlay, const struct quorum *quorum);
 
 /* --- replicas.c: maps nats-server's ClusterInfo to seats (pure) */
 

@@ -4,7 +4,7 @@
  *
  * The first byte chooses between JSON for every schema and changes to a valid exchange of notes.
  *
- * covers: meshd/quorum/note.c
+ * covers: meshd/state/note.c
  *
  * options: -max_len=1024 */
 #include "meshd/meshd.h"

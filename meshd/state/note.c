@@ -1,6 +1,6 @@
 /* Maintains the note (a machine's saved state of the quorum) and decides which updates from other
  * machines to accept (pure). */
-#include "meshd/meshd.h"
+#include "meshd/state/state.h"
 
 static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, current, CODEC_POINTER, .schema = &quorum_schema),
