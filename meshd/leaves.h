@@ -6,6 +6,7 @@
 #include <netinet/in.h>
 
 #include "lib/ployz.h"
+#include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 
@@ -15,16 +16,6 @@ struct mesh_peers;
 
 /* --- leaves.c: the list of leaves (pure) */
 
-struct leaf {
-	const char *machine;
-	const char *key; /* nkey with which its local bus authenticates (lib/crypto/nkey.h) */
-	bool guest;	 /* `machine` is an invite id; guests may only request admission */
-};
-/* The array `all` is owned; the strings in it are borrowed. */
-struct leaves {
-	struct leaf *all;
-	size_t count;
-};
 /* These functions list `self` and the other machines, sorted by id, either from the peers file
  * (NULL: none) or from the member records (machine id → struct member). nats-server rejects
  * duplicate keys, so if several machines share a key, only the first is listed. Keys of removed

@@ -4,6 +4,7 @@
 #define PLOYZ_MESHD_MEMBERS_H
 
 #include "lib/ployz.h"
+#include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 

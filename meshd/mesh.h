@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 
 #include "lib/ployz.h"
+#include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 
@@ -86,39 +87,7 @@ struct contact {
 	bool moved;   /* `trying` has not been applied to the device yet */
 	bool is_peer; /* still in the mesh */
 };
-struct mesh {
-	struct meshd *meshd;
-	struct wireguard_key private_key;
-	char *public_key;
-	char *overlay;
-	struct device device;
-	struct mesh_peers *peers; /* the contents of peers.json */
-	char *written;		  /* the text last written to peers.json, or NULL */
-	struct map contacts;	  /* machine → struct contact */
-	char **endpoints;	  /* this machine's own endpoints */
-	char *reflexive;	  /* this machine's address as other machines see it, or NULL */
-	struct failure error;	  /* the device's current error, if any */
-
-	struct projection *projection;
-	struct map members, facts; /* machine → struct member, struct machine_facts */
-	struct map operators; /* name → struct operator_record, for verifying quorum signatures */
-	struct map claims;    /* `10-101-7` → the machine that has claimed this subnet */
-	bool changed;	      /* the records have changed since they were last applied */
-	char *overlaps;	      /* result of mesh_overlaps(), for problem reports; may be NULL */
-	char *refused;	      /* the last logged list of omitted members, or NULL */
-
-	struct timer *judge;  /* triggers a poll of the store after a change */
-	uint64_t judge_after; /* earliest time of the next poll (CLOCK_BOOTTIME) */
-	struct timer *check;
-	struct mnl_socket *events; /* notifications of address changes */
-	sd_event_source *events_source;
-
-	/* State of observe.c. */
-	struct echo *echo;
-	struct timer *tick, *announce, *reflexive_timer;
-	uint64_t ticked; /* CLOCK_BOOTTIME of the last tick; 0: none yet */
-	struct bus_scatter *asking;
-};
+struct mesh;
 
 /* With --prepare and --mesh: brings up the device from the peers file. Returns 0, or a negative
  * errno after logging the reason. */

@@ -15,26 +15,19 @@
 #include "meshd/leaves.h"
 #include "meshd/members.h"
 #include "meshd/mesh.h"
+#include "meshd/nats/nats.h"
 #include "meshd/quorum/quorum.h"
 #include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 
-/* Storage limit of a server. It exceeds the sum of the limits in lib/store/streams.c, so that a
- * stream can be restored next to the one that it replaces. */
-#define FILE_STORE_MAX_BYTES (1536ull << 20)
 #define STREAM_ALARM_PERCENT 80
 
 /* Poll interval until the bootstrap is complete. It is short because the store normally answers
  * within a fraction of a second of starting, and every daemon waits for the streams. */
 #define STORE_RETRY_USEC 50000ull
 #define STORE_RETRY_MAX_USEC 1000000ull
-#define STORE_ASK_USEC 2000000ull /* time limit for one answer from the store or the local bus */
 /* Timeout for connecting as the administrator; the store is on loopback and has just answered. */
 #define ADMIN_CONNECT_USEC 500000ull
-/* Poll intervals after the bootstrap: the normal one, and the one used while the store, a server or
- * a disk has a problem. */
-#define WATCH_USEC 10000000ull
-#define WATCH_ERROR_USEC 2000000ull
 /* A store error is reported only if a second poll after this delay confirms it: the streams are not
  * polled atomically, and a new leader may briefly be behind. */
 #define STORE_CONFIRM_USEC 500000ull
@@ -46,14 +39,6 @@
 #define MIRROR_STALLED_USEC 30000000ull
 /* Time limit for writing one of this machine's records. */
 #define RECORD_USEC 10000000ull
-/* A server fails to start on a disk with less free space than this. */
-#define DISK_ROOM_BYTES (4ull << 20)
-/* A disk is reported if its free space is below both this value and 5 % of its size. */
-#define DISK_ALARM_BYTES (512ull << 20)
-/* Minimum interval between restarts of a server that can no longer write. */
-#define SERVER_RESTART_USEC 15000000ull
-/* Maximum number of consecutive restarts of a server that does not become healthy. */
-#define SERVER_RESTARTS_MAX 3
 /* A store that does not answer is reported after this time. */
 #define STORE_UNREACHABLE_USEC 5000000ull
 /* How long meshd delays readiness while a new cluster's store does not answer. The cluster has no
@@ -91,83 +76,6 @@ struct meshd_config {
 	bool needs_userspace; /* only report whether the device needs a userspace program */
 	bool run_userspace;   /* execute the userspace WireGuard program */
 };
-
-/* --- permissions.c: the subjects that each user may publish and subscribe to (pure) */
-
-struct permissions {
-	char **publish;
-	char **subscribe;
-	char **withheld; /* exceptions to `publish` */
-};
-/* The users of the local bus, NULL-terminated: one for each daemon, and the operator. */
-extern const char *const permission_users[];
-/* Returns the permissions of a user of this machine's local bus: its endpoints, the requests that
- * it may send, the subjects that it appends to and the streams that it reads. */
-void permissions_local(const char *user, const char *machine, struct permissions *ret);
-/* Returns the permissions of a machine's leaf link at the store: the union of its users'
- * permissions, restricted to that machine. */
-void permissions_leaf(const char *machine, struct permissions *ret);
-/* The permissions of a guest that this machine has invited: it may only request admission. The
- * guest's nats-server is named after the invite's id and has a single user. */
-#define GUEST_USER "meshd"
-void permissions_guest(const char *machine, const char *invite, struct permissions *ret);
-/* The store's administrative user, whose password is known only to meshd on the same machine. The
- * administrator creates and updates the store's streams and moves their leaders. While a store is
- * `closed` (until the outcome of a migration is decided), the administrator may also restore
- * streams and append intent and secrets. */
-#define USER_ADMIN "admin"
-void permissions_admin(bool closed, struct permissions *ret);
-/* The administrator's counterpart in the system account. It has the same password and manages the
- * servers of a quorum. */
-#define USER_SYSTEM "system"
-#define SYSTEM_JSZ "$SYS.REQ.SERVER.PING.JSZ"
-#define SYSTEM_RAFTZ "$SYS.REQ.SERVER.PING.RAFTZ"
-#define SYSTEM_STEP_DOWN "$JS.API.META.LEADER.STEPDOWN"
-#define SYSTEM_REMOVE "$JS.API.SERVER.REMOVE"
-void permissions_system(struct permissions *ret);
-/* The user for standard NATS clients. It shares the operator's password but has a separate
- * account. */
-#define USER_READER "reader"
-void permissions_reader(struct permissions *ret);
-void permissions_clear(struct permissions *permissions);
-
-/* --- render.c: the configurations of the two nats-servers (pure) */
-
-struct render_user {
-	char *name;
-	char *password;
-	char *public_key; /* only for users that decrypt secrets; not rendered */
-};
-struct render_bus {
-	const char *machine;
-	const char *listen; /* loopback host:port for clients */
-	const char *data;   /* JetStream's directory */
-	const struct render_user *users;
-	size_t n_users;
-	char *const *stores; /* host:port of every store that the leaf link may use */
-	const char *remotes; /* instead of `stores`: relative path of a file from render_remotes */
-	const char *seed;    /* nkey seed for authenticating to the stores */
-};
-struct render_store {
-	const char *machine; /* the machine on which this store runs */
-	const char *listen;  /* loopback host:port for admin connections */
-	const char *admin_password;
-	const char *data;
-	const char *leaf;	     /* host:port where it accepts leaf links */
-	const struct quorum *quorum; /* the quorum, which includes a seat for `machine` */
-	const char *latecomer;	     /* a machine that is left out of the routes, or NULL */
-	bool unsynced;		     /* with `closed`: do not sync each entry to disk */
-	bool closed;		     /* no machine may connect until the migration commits */
-	const struct leaves *leaves; /* the machines that may connect */
-};
-/* These functions return a nats-server configuration as text, owned by the caller. */
-char *render_bus(const struct render_bus *bus);
-char *render_store(const struct render_store *store);
-/* Renders the part of the local bus's configuration that lists the stores. */
-char *render_remotes(const struct quorum *quorum);
-/* Renders the configuration of the temporary server through which a machine requests admission; it
- * has one user and no JetStream. */
-char *render_guest(const struct render_bus *bus);
 
 /* --- plan.c: chooses names and subnets, and builds this machine's records (pure) */
 
@@ -543,21 +451,6 @@ void lease_copy_update(struct meshd *meshd);
 
 /* --- meshd.c: the daemon's state */
 
-/* One of the machine's two nats-servers, and the disk that it writes to. */
-struct watched_server {
-	const char *label; /* `the store`, `the local bus` */
-	const char *domain;
-	const char *data;      /* its data directory */
-	const char *name;      /* file name of its configuration and restart request */
-	uint64_t room, size;   /* free and total bytes of the disk; size 0: unknown */
-	bool full, low;	       /* the condition has been reported */
-	char *error;	       /* the error that the server reports, or NULL */
-	unsigned restarts;     /* number of restarts since it was last healthy */
-	uint64_t restart_usec; /* CLOCK_BOOTTIME of the last restart; 0: none */
-	struct bus_request *request;
-	struct meshd *meshd;
-};
-
 /* State of an operation that is being retried. */
 struct failing {
 	uint64_t since;		 /* CLOCK_BOOTTIME of the first failure; 0: not failing */
@@ -584,6 +477,80 @@ enum record_step {
 	RECORD_REGION,
 	RECORD_OPERATOR,
 	RECORD_DONE,
+};
+
+struct mesh {
+	struct meshd *meshd;
+	struct wireguard_key private_key;
+	char *public_key;
+	char *overlay;
+	struct device device;
+	struct mesh_peers *peers; /* the contents of peers.json */
+	char *written;		  /* the text last written to peers.json, or NULL */
+	struct map contacts;	  /* machine → struct contact */
+	char **endpoints;	  /* this machine's own endpoints */
+	char *reflexive;	  /* this machine's address as other machines see it, or NULL */
+	struct failure error;	  /* the device's current error, if any */
+
+	struct projection *projection;
+	struct map members, facts; /* machine → struct member, struct machine_facts */
+	struct map operators; /* name → struct operator_record, for verifying quorum signatures */
+	struct map claims;    /* `10-101-7` → the machine that has claimed this subnet */
+	bool changed;	      /* the records have changed since they were last applied */
+	char *overlaps;	      /* result of mesh_overlaps(), for problem reports; may be NULL */
+	char *refused;	      /* the last logged list of omitted members, or NULL */
+
+	struct timer *judge;  /* triggers a poll of the store after a change */
+	uint64_t judge_after; /* earliest time of the next poll (CLOCK_BOOTTIME) */
+	struct timer *check;
+	struct mnl_socket *events; /* notifications of address changes */
+	sd_event_source *events_source;
+
+	/* State of observe.c. */
+	struct echo *echo;
+	struct timer *tick, *announce, *reflexive_timer;
+	uint64_t ticked; /* CLOCK_BOOTTIME of the last tick; 0: none yet */
+	struct bus_scatter *asking;
+};
+
+struct tracker {
+	struct meshd *meshd;
+	struct quorum_note *note;
+	struct direct *direct;
+	/* This machine is the coordinator and has switched its server to `next`. */
+	bool switched;
+	char *server;	     /* name of the store server as last configured; NULL: none */
+	bool loads_unsynced; /* the coordinator's new store loads its data without fsync */
+	bool unsynced;	     /* the server is configured not to fsync each entry */
+	bool server_runs;    /* the configured server has been seen running */
+	uint64_t restarted;  /* when a restart of the server was last requested (boot-time clock) */
+	char *rules;	     /* the rules last applied to the packet filter; NULL: none */
+	uint64_t adopted;    /* when the current quorum was adopted (boot-time clock) */
+	bool reattached;     /* a poll has reached the store since the current quorum was adopted */
+	uint64_t announced;  /* when the coordinator last confirmed `next` (boot-time clock) */
+	uint64_t synced;     /* when notes were last exchanged (boot-time clock) */
+	int64_t inherited;   /* the last generation announced before meshd started */
+	size_t turn;	     /* round-robin index of the next peer to ask */
+	size_t reachable;    /* number of reachable machines at the last tick */
+	struct batch *syncing;
+	struct timer *tick;
+	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
+	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
+	bool behind_confirmed;
+	/* When all local replicas were first found to be behind (boot-time clock); 0 if at least
+	 * one is up to date. */
+	uint64_t isolated_since;
+	unsigned isolated_restarts;
+	struct failure error; /* error from applying the note, if any */
+
+	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */
+	LIST_HEAD(, planning) plannings; /* planning requests in progress (planning.c) */
+	struct change *change;		 /* the current or last change; NULL: none */
+	/* Watch on the lease bucket, created by the first change. */
+	struct lease_watch *leases;
+	char *incarnation;
+	char *grow_for;	 /* the operator for whom a migration starts after the last join, or NULL */
+	char *not_grown; /* why the last join did not start a migration, or NULL */
 };
 
 struct meshd {
@@ -746,30 +713,6 @@ void watch_add_error(json_t *json, const struct failure *failure);
 /* --- problems.c */
 
 extern const struct health_ops meshd_health;
-
-/* --- servers.c: watches the two nats-servers and their disks */
-
-/* Creating the file <run>/restart/<nats or store> asks the supervisor to restart that server. */
-#define SERVERS_RESTART "restart"
-/* Requests the restart of `nats` or `store`; a failure is logged. */
-void servers_restart(const struct meshd_config *config, const char *name);
-void servers_start(struct meshd *meshd);
-void servers_free(struct meshd *meshd);
-void servers_poll(struct meshd *meshd);
-/* Whether a server reports an error, or its disk is full. */
-bool servers_error(const struct meshd *meshd);
-json_t *servers_status(const struct meshd *meshd);
-/* Adds any problems with the two servers and their disks to the list. */
-void servers_check(const struct meshd *meshd, struct problem_list *list);
-/* What to do about a server's error, as decided by server_decide() (pure). */
-enum server_step {
-	SERVER_LEAVE,	/* do nothing: healthy, disk still full, or just restarted */
-	SERVER_RESTART, /* ask the supervisor to restart the server */
-	SERVER_GIVE_UP, /* the limit on restarts was reached */
-};
-enum server_step server_decide(const struct watched_server *server, uint64_t now);
-/* Whether the server has free space for twice `bytes` (pure). */
-bool server_has_room(const struct watched_server *server, uint64_t bytes);
 
 /* --- bus.c */
 

@@ -9,9 +9,8 @@
 #ifndef PLOYZ_MESHD_QUORUM_H
 #define PLOYZ_MESHD_QUORUM_H
 
-#include <sys/queue.h>
-
 #include "lib/ployz.h"
+#include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"
 #include "lib/store/streams.h"
@@ -25,34 +24,6 @@ struct mesh_peers;
 /* Time limit for a probe, which polls the mirrors and the store. */
 #define PROBE_USEC 8000000ull
 #define TRANSFER_USEC 120000000ull /* time limit for transferring a whole stream */
-
-/* --- replicas.c: maps nats-server's ClusterInfo to seats (pure) */
-
-/* The name of a seat's server; owned by the caller. */
-char *replicas_server(const struct seat *seat);
-/* Fills the leader and replicas of `view`. `cluster` is NULL for a single store. */
-void replicas_read(const json_t *cluster, const struct quorum *quorum, struct stream_view *view);
-/* Fills the whole view from an answer to STREAM.INFO. */
-void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
-		     struct stream_view *ret);
-/* Returns a new JSZ request whose answer suits the next three functions. */
-json_t *replicas_request(void);
-/* Whether the server that sent this JSZ answer syncs each entry to disk. */
-bool replicas_syncs(const json_t *jsz);
-/* Whether that server knows the leaders of the meta group and of every stream. */
-bool replicas_know_leaders(const json_t *jsz);
-/* Returns the last sequence of a stream from one server's answer to JSZ, or -1 if the server does
- * not have the stream. */
-int64_t replicas_sequence(const json_t *jsz, const char *stream);
-/* Returns the Raft peer id (borrowed) of a follower that has no seat in `quorum`, or NULL. An
- * offline follower is preferred, because the online followers may be needed to commit the
- * removal. */
-const char *replicas_unseated(const json_t *cluster, const struct quorum *quorum);
-/* Counts the Raft groups, in one server's answer to RAFTZ, whose members are exactly the seats of
- * `quorum`. Groups of consumers, and groups that are still catching up, are not counted. */
-size_t replicas_count_seated(const json_t *raftz, const struct quorum *quorum);
-/* The name of the server with this Raft peer id, owned by the caller; NULL if it has no seat. */
-char *replicas_peer_server(const struct quorum *quorum, const char *peer);
 
 /* --- choose.c: chooses the change that fulfils a request (pure) */
 
@@ -170,45 +141,7 @@ void *batch_answer(const struct batch *batch, const char *machine, enum direct_v
 
 /* --- tracker.c: keeps this machine's note current and applies it to the servers */
 
-struct tracker {
-	struct meshd *meshd;
-	struct quorum_note *note;
-	struct direct *direct;
-	/* This machine is the coordinator and has switched its server to `next`. */
-	bool switched;
-	char *server;	     /* name of the store server as last configured; NULL: none */
-	bool loads_unsynced; /* the coordinator's new store loads its data without fsync */
-	bool unsynced;	     /* the server is configured not to fsync each entry */
-	bool server_runs;    /* the configured server has been seen running */
-	uint64_t restarted;  /* when a restart of the server was last requested (boot-time clock) */
-	char *rules;	     /* the rules last applied to the packet filter; NULL: none */
-	uint64_t adopted;    /* when the current quorum was adopted (boot-time clock) */
-	bool reattached;     /* a poll has reached the store since the current quorum was adopted */
-	uint64_t announced;  /* when the coordinator last confirmed `next` (boot-time clock) */
-	uint64_t synced;     /* when notes were last exchanged (boot-time clock) */
-	int64_t inherited;   /* the last generation announced before meshd started */
-	size_t turn;	     /* round-robin index of the next peer to ask */
-	size_t reachable;    /* number of reachable machines at the last tick */
-	struct batch *syncing;
-	struct timer *tick;
-	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
-	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
-	bool behind_confirmed;
-	/* When all local replicas were first found to be behind (boot-time clock); 0 if at least
-	 * one is up to date. */
-	uint64_t isolated_since;
-	unsigned isolated_restarts;
-	struct failure error; /* error from applying the note, if any */
-
-	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */
-	LIST_HEAD(, planning) plannings; /* planning requests in progress (planning.c) */
-	struct change *change;		 /* the current or last change; NULL: none */
-	/* Watch on the lease bucket, created by the first change. */
-	struct lease_watch *leases;
-	char *incarnation;
-	char *grow_for;	 /* the operator for whom a migration starts after the last join, or NULL */
-	char *not_grown; /* why the last join did not start a migration, or NULL */
-};
+struct tracker;
 /* Reads quorum.json. Returns 0, or a negative errno after logging the reason. */
 int tracker_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
 void tracker_free(struct meshd *meshd);

@@ -3,6 +3,7 @@
  * After a failed write, a server may store nothing until it is restarted, even if there is free
  * space again. meshd then asks the supervisor to restart it. Each restart is reported, and the
  * number of restarts is limited. */
+#include "meshd/nats/nats.h"
 #include "meshd/meshd.h"
 
 #include <sys/statvfs.h>

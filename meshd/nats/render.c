@@ -1,5 +1,5 @@
 /* Renders the configurations of the two nats-servers (pure). */
-#include "meshd/meshd.h"
+#include "meshd/nats/nats.h"
 
 /* Subjects on which the push consumers of USER_READER deliver. */
 #define READER_INBOXES "\"_INBOX." USER_READER ".>\""

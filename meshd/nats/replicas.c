@@ -1,5 +1,5 @@
 /* Maps the ClusterInfo in nats-server's STREAM.INFO and JSZ answers to seats (pure). */
-#include "meshd/meshd.h"
+#include "meshd/nats/nats.h"
 
 #include <sodium.h>
 

@@ -2,7 +2,7 @@
  *
  * No user may delete or purge a stream of the store, or delete its entries. Permissions cannot
  * restrict rollups, so the streams are configured to refuse them. */
-#include "meshd/meshd.h"
+#include "meshd/nats/nats.h"
 
 /* A user's permissions, in addition to the requests listed in lib/bus/askers.def. Each stream is
  * identified by one letter. */
