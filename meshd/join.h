@@ -11,6 +11,7 @@
 #include "lib/ployz.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
+#include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
 
 struct meshd_config;

@@ -6,6 +6,7 @@
 #include "lib/ployz.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
+#include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
 
 struct meshd;

@@ -18,37 +18,25 @@
 #include "meshd/nats/nats.h"
 #include "meshd/quorum/quorum.h"
 #include "meshd/state/state.h"
+#include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
-
-#define STREAM_ALARM_PERCENT 80
 
 /* Poll interval until the bootstrap is complete. It is short because the store normally answers
  * within a fraction of a second of starting, and every daemon waits for the streams. */
 #define STORE_RETRY_USEC 50000ull
 #define STORE_RETRY_MAX_USEC 1000000ull
-/* Timeout for connecting as the administrator; the store is on loopback and has just answered. */
-#define ADMIN_CONNECT_USEC 500000ull
 /* A store error is reported only if a second poll after this delay confirms it: the streams are not
  * polled atomically, and a new leader may briefly be behind. */
 #define STORE_CONFIRM_USEC 500000ull
 /* Delay before raising a per-subject limit that another machine's compaction left too low. A limit
  * that is already too low when meshd starts is raised at once. */
 #define LIMIT_REPAIR_USEC 60000000ull
-/* A local mirror that is behind the store and has not advanced for this long is rebuilt. After a
- * link outage a mirror normally reattaches within 17 s. */
-#define MIRROR_STALLED_USEC 30000000ull
-/* Time limit for writing one of this machine's records. */
-#define RECORD_USEC 10000000ull
 /* A store that does not answer is reported after this time. */
 #define STORE_UNREACHABLE_USEC 5000000ull
 /* How long meshd delays readiness while a new cluster's store does not answer. The cluster has no
  * operators or local mirrors until the first bootstrap is complete. systemd's start timeout is 90
  * s. */
 #define STORE_CREATE_USEC 60000000ull
-/* Time limits for store.usage and for each step of store.compact. */
-#define USAGE_USEC 15000000ull
-#define COMPACT_USEC 30000000ull
-#define COMPACT_POLL_USEC 200000ull
 /* Number of extra manifests that a compaction keeps, because deploys may append manifests and then
  * abort while it runs. */
 #define COMPACT_MARGIN 4
@@ -189,146 +177,6 @@ int first_operator_write(const char *state, const struct operator_record *record
 /* Returns 0, or a negative errno after logging the reason. */
 int meshd_prepare(const struct meshd_config *config);
 
-/* --- poll.c: reads the state of the store's streams and the local mirrors */
-
-enum poll_result { POLL_UNANSWERED, POLL_ABSENT, POLL_PRESENT };
-struct polled_stream {
-	enum poll_result result;
-	int64_t generation; /* generation in its metadata; 0: none */
-	char *store;	    /* store id in its metadata; NULL: none */
-	uint64_t messages, bytes, max_bytes;
-	int64_t last_sequence;
-	int64_t last_time_usec; /* 0: no entry */
-	int64_t per_subject;	/* entries kept per subject; 0: no limit */
-	int64_t replicas;
-	json_t *config;	 /* its whole StreamConfig */
-	json_t *cluster; /* its ClusterInfo, or NULL */
-};
-struct poll {
-	struct polled_stream store[STREAMS_COUNT];
-	/* Only for streams that streams_rows marks as `mirrored`. */
-	struct polled_stream mirrors[STREAMS_COUNT];
-	/* The store's PLOYZ_INTENT entry at the marker's sequence; 0 if it was dropped or not
-	 * read. */
-	struct seen marked;
-	struct failure unanswered; /* the error behind a POLL_UNANSWERED result */
-};
-void poll_free(struct poll *poll);
-DEFINE_CLEANUP(struct poll, poll_free);
-/* Whether a migration has paused a stream of the store. Accepts NULL. */
-bool poll_is_paused(const struct poll *poll);
-struct polling;
-/* The callback takes ownership of `poll`. Called once, after poll_start has returned, unless
- * cancelled. */
-typedef void (*poll_fn)(struct poll *poll, void *userdata);
-struct meshd;
-struct polling *poll_start(struct meshd *meshd, poll_fn fn, void *userdata);
-void poll_cancel(struct polling *polling);
-/* Schedules the next poll in bootstrap.c to start within `usec`. */
-void poll_within(struct meshd *meshd, uint64_t usec);
-
-/* State for detecting a local mirror that is behind and not advancing. */
-struct stall {
-	int64_t sequence; /* the mirror's last sequence */
-	uint64_t since;	  /* CLOCK_BOOTTIME when it stopped advancing; 0: not behind */
-};
-
-/* --- verdict.c: checks the store against the marker and the local mirrors (pure) */
-
-enum store_state {
-	STORE_UNKNOWN,	     /* not polled yet */
-	STORE_UNREACHABLE,   /* the store does not answer */
-	STORE_UNINITIALISED, /* no streams, no marker, no request to create them */
-	STORE_CREATE,	     /* the streams that `init` requested do not exist yet */
-	STORE_TAKE,	     /* good, but the marker is missing or has an older generation */
-	STORE_GOOD,
-	/* Errors: nothing is written to the store until an operator intervenes. */
-	STORE_FOREIGN,	/* creation was requested, but another store's streams exist */
-	STORE_MISSING,	/* previously seen streams are missing */
-	STORE_OTHER,	/* not the store that this machine belongs to */
-	STORE_MIXED,	/* its streams have different generations */
-	STORE_OLDER,	/* a lower generation than this machine has seen */
-	STORE_BEHIND,	/* a stream ends before the last previously seen entry */
-	STORE_DIVERGED, /* an entry differs from the one that was seen */
-};
-extern const char *const store_state_names[];
-struct store_verdict {
-	enum store_state state;
-	enum streams_id stream; /* the stream that shows the error */
-	int64_t seen, is;	/* generations (OLDER, MIXED) or sequences (BEHIND, DIVERGED) */
-};
-bool store_is_error(enum store_state state);
-/* Returns the latest store state that this machine has seen: the marker, updated from local mirrors
- * of the same store and generation. Without a marker, the newest mirrors are used. The caller owns
- * the result, which is NULL if nothing has been seen. */
-struct marker *store_known(const struct marker *marker, const struct poll *poll);
-/* `marker`, `known` and `request` may each be NULL. */
-struct store_verdict store_judge(const struct marker *marker, const struct marker *known,
-				 const struct init_request *request, const struct poll *poll);
-/* Builds the error message and hint for a verdict. */
-void store_failure(const struct store_verdict *verdict, const struct marker *known,
-		   const struct init_request *request, const struct poll *poll,
-		   struct failure *ret);
-/* Returns the new marker after a verdict of STORE_TAKE or STORE_GOOD; the caller owns it.
- * *ret_changed is set if the marker must be saved. */
-struct marker *store_mark(const struct marker *marker, const struct marker *known,
-			  const struct init_request *request, const struct poll *poll,
-			  const char *now, bool *ret_changed);
-/* These functions return the store id and generation to assign to all streams when this store is
- * accepted. The id is borrowed. */
-const char *store_accept_id(const struct marker *known, const struct init_request *request,
-			    const struct poll *poll);
-int64_t store_accept_generation(const struct marker *known, const struct poll *poll);
-/* Whether a stream's size has reached STREAM_ALARM_PERCENT of its limit. */
-bool stream_alarm(uint64_t bytes, uint64_t max_bytes);
-/* Whether a stream will soon refuse changes: it is nearly full and does not drop old entries. */
-bool stream_refuses(enum streams_id id, const struct polled_stream *stream);
-/* The action to take on a local mirror once the store and marker have been verified. */
-enum mirror_step {
-	MIRROR_LEAVE,
-	MIRROR_CREATE,	/* the mirror is missing; the stream is empty */
-	MIRROR_DELETE,	/* the mirror is outdated; the stream is empty */
-	MIRROR_UPDATE,	/* the mirror's per-subject limit is wrong */
-	MIRROR_REBUILD, /* the mirror of a non-empty stream is missing, outdated or stalled */
-};
-enum mirror_step mirror_decide(const struct polled_stream *mirror,
-			       const struct polled_stream *stream, const struct marker *marker,
-			       int64_t per_subject, bool stalled);
-/* Tracks a mirror's progress across polls; returns true if it has stalled. */
-bool mirror_stalled(struct stall *stall, const struct polled_stream *mirror,
-		    const struct polled_stream *stream, uint64_t now);
-/* Whether a local mirror was created from another store or generation. */
-bool mirror_outdated(const struct polled_stream *mirror, const struct marker *marker);
-
-/* --- account.c: counts the bytes and entries of each namespace (pure) */
-
-struct account;
-struct account *account_new(void);
-void account_free(struct account *account);
-/* Counts one entry of a stream: its subject and the size of its payload. */
-void account_entry(struct account *account, const char *subject, int64_t sequence, size_t size);
-/* These functions add a namespace's current head or a current route claim to the account. */
-void account_head(struct account *account, const struct head *head);
-void account_claim(struct account *account, const char *subject, const char *ns);
-/* Fills `usage` with the namespaces, sorted by name. */
-void account_usage(const struct account *account, struct store_usage *usage);
-/* Returns how many entries per subject PLOYZ_MANIFESTS must retain so that every head keeps its
- * manifest (at least 1). */
-int64_t account_manifests_kept(const struct account *account);
-
-/* --- usage.c: store.usage */
-
-struct usage;
-struct accounting;
-/* The callback receives either a failure or the account, and takes ownership of the account. Called
- * once unless cancelled. */
-typedef void (*accounting_fn)(const struct failure *failure, struct account *account,
-			      void *userdata);
-struct accounting *accounting_start(struct meshd *meshd, accounting_fn fn, void *userdata);
-void accounting_cancel(struct accounting *accounting);
-void usage_serve(struct bus_call *call, void *request, void *userdata);
-void usage_free(struct meshd *meshd);
-
 /* --- compact.c: store.compact, which lowers limits temporarily */
 
 struct compaction;
@@ -342,17 +190,6 @@ void compact_free(struct meshd *meshd);
 struct accepting;
 void accept_serve(struct bus_call *call, void *request, void *userdata);
 void accept_free(struct meshd *meshd);
-
-/* --- intent.c: `id` fills the wildcard of `subject` */
-
-/* Reads the last entry of a subject, like stream_last(). */
-void intent_read(struct meshd *meshd, enum subject_id subject, const char *id, stream_entry_fn fn,
-		 void *userdata, struct bus_request **ret);
-/* Appends `record` if the subject's last sequence is `expected`, like cas_append(). `nonce` points
- * to the record's nonce field, which is given a new value first. */
-struct cas *intent_write(struct meshd *meshd, enum subject_id subject, const char *id,
-			 const struct codec_schema *schema, void *record, char **nonce,
-			 uint64_t expected, cas_fn fn, void *userdata);
 
 /* --- operators.c: operator.add, operator.rm */
 
@@ -375,29 +212,6 @@ void operators_load(struct meshd *meshd);
 void operators_save(const struct meshd *meshd, const struct operator_record *record);
 void operators_free(struct meshd *meshd);
 
-/* --- operations.c: runs several stream changes and waits for all of them */
-
-struct operations;
-/* `failure` is the first failure, or NULL. Called once, never before operations_run has
- * returned. */
-typedef void (*operations_fn)(const struct failure *failure, void *userdata);
-struct operations *operations_new(struct meshd *meshd, operations_fn fn, void *userdata);
-/* Queues an operation on a stream of the store or, if `mirror` is set, on its local mirror. Takes
- * ownership of `config`, which is NULL for STREAM_DELETE. */
-void operations_add(struct operations *operations, enum stream_verb verb, enum streams_id id,
-		    bool mirror, json_t *config);
-size_t operations_count(const struct operations *operations);
-/* Sends the changes. The callback is called from the loop even if there are none. */
-void operations_run(struct operations *operations);
-void operations_free(struct operations *operations);
-/* Connects to this machine's store as USER_ADMIN or USER_SYSTEM; blocks for at most 1 s. Returns 0,
- * or a negative errno with `failure` set. */
-int operations_connect(const struct meshd *meshd, const char *user, struct bus **ret,
-		       struct failure *failure);
-/* Returns the StreamConfig for a local mirror of the store named in the marker, as a new
- * reference. */
-json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id);
-
 /* --- filter.c */
 
 /* Replaces a packet filter table. `what` names the restricted traffic in error messages. Returns 0,
@@ -406,48 +220,6 @@ int filter_apply(const char *rules, const char *what, struct failure *failure);
 /* Whether the table <device>-<name> has rules. This function uses netlink directly, to avoid the
  * memory cost of libnftables. */
 bool filter_has(const char *device, const char *name);
-
-/* --- snapshot.c: copies a stream to and from a file */
-
-/* Creates an unnamed file in `directory`. Returns its descriptor, or a negative errno with
- * `failure` set. */
-int snapshot_file(const char *directory, struct failure *failure);
-/* Decodes a reply from nats-server and returns a new reference, or NULL. `failure` is also set if
- * the server refused the request. */
-json_t *snapshot_answer(int error, const struct bus_message *reply, struct failure *failure);
-struct snapshot_copy;
-/* `state` is the stream's StreamState, borrowed. The callback runs once, from the loop, and may
- * free the copy. */
-typedef void (*snapshot_copy_fn)(const struct failure *failure, json_t *state, void *userdata);
-/* `fd` is borrowed until the copy is freed. */
-struct snapshot_copy *snapshot_save(struct bus *bus, const char *domain, const char *stream, int fd,
-				    snapshot_copy_fn fn, void *userdata);
-/* Restores the stream described by `config`; the stream must not exist yet. Fails with
- * FAILURE_NOT_READY if the server refuses to start the restore, and with FAILURE_INVALID if the
- * server is too old for the snapshot. */
-struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain, json_t *config,
-				       json_t *state, int fd, snapshot_copy_fn fn, void *userdata);
-void snapshot_copy_free(struct snapshot_copy *copy);
-
-/* --- rebuild.c: rebuilds a local mirror from a snapshot of the store */
-
-struct rebuilding;
-/* Only one rebuild runs at a time; meshd->rebuilding is set until it ends, and the store is then
- * polled. */
-void rebuild_start(struct meshd *meshd, enum streams_id id);
-bool rebuild_is_of(const struct meshd *meshd, enum streams_id id);
-void rebuild_free(struct meshd *meshd);
-
-/* --- lease-copy.c */
-
-struct lease_copy {
-	struct bus_request *request; /* the pending request, or NULL */
-	bool failed;		     /* the last attempt failed and was logged */
-};
-
-/* Creates the local bus's mirror of the lease bucket if it is missing, or deletes an obsolete one.
- * meshd->marker must be set. */
-void lease_copy_update(struct meshd *meshd);
 
 /* --- meshd.c: the daemon's state */
 
@@ -701,14 +473,6 @@ void records_check(struct meshd *meshd);
  * reported once. */
 void records_removed(struct meshd *meshd, const struct member *member);
 void records_free(struct meshd *meshd);
-
-/* --- watch.c: reports the results of a poll in the log and the status */
-void watch_report(struct meshd *meshd);
-json_t *watch_status(const struct meshd *meshd);
-/* Returns a static string that describes the current activity. */
-const char *watch_step_text(const struct meshd *meshd);
-/* Sets `error` and `hint` of a status object, if the failure is set. */
-void watch_add_error(json_t *json, const struct failure *failure);
 
 /* --- problems.c */
 

@@ -2,7 +2,7 @@
  *
  * The size of an entry is that of its subject plus its payload. JetStream's overhead (headers and
  * about 90 bytes of framing) appears only in the totals of the streams. */
-#include "meshd/meshd.h"
+#include "meshd/store/store.h"
 
 /* Totals for the entries on one subject. */
 struct tally {

@@ -2,6 +2,7 @@
  *
  * The mirrors are polled first, so that an entry appended in between can only make a mirror look
  * behind, never ahead. */
+#include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
 struct query {

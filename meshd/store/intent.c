@@ -1,4 +1,5 @@
 /* Reads and writes single records in the store's intent stream. */
+#include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
 void intent_read(struct meshd *meshd, enum subject_id subject, const char *id, stream_entry_fn fn,

@@ -4,6 +4,7 @@
  * If the mirror lacks an earlier entry that the stream has dropped, the mirror stops permanently at
  * that point. A mirror of a non-empty stream is therefore restored from a snapshot, after which it
  * follows the stream again. The old mirror is deleted only after the snapshot is complete. */
+#include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
 #include <sodium.h>

@@ -2,6 +2,7 @@
  *
  * Changes to the store are sent over a direct connection as its administrator, because leaf links
  * may not change streams. */
+#include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
 #include <assert.h>

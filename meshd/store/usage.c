@@ -3,6 +3,7 @@
  * The sizes come from consumers that deliver only headers, so no payload crosses the bus; only the
  * last heads and route claims are read in full. Results are not cached, but concurrent requests
  * share one measurement. */
+#include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
 /* --- gathering */

@@ -1,5 +1,5 @@
 /* Checks the store's streams against this machine's marker and local mirrors (pure). */
-#include "meshd/meshd.h"
+#include "meshd/store/store.h"
 
 const char *const store_state_names[] = {
 	[STORE_UNKNOWN] = "unknown",

@@ -1,6 +1,6 @@
 /* Saves a stream to a file, and restores a stream from a file (nats-server 2.10: STREAM.SNAPSHOT,
  * STREAM.RESTORE). */
-#include "meshd/meshd.h"
+#include "meshd/store/store.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -2,6 +2,7 @@
  * clients cannot use the store's bucket, whose subjects begin with SUBJECT_STORED. No daemon reads
  * the copy. The copy exists only on machines with a store, because each copy needs a consumer on
  * the store. */
+#include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
 static const struct streams_row *const row = &streams_rows[STREAMS_LEASES];

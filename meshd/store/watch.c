@@ -1,5 +1,6 @@
 /* Reports the results of a poll in the log and the status: how full each stream is, and how far
  * behind each local mirror is. */
+#include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
 static const char *const step_texts[] = {
