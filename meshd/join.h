@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "lib/ployz.h"
+#include "meshd/members/members.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"

@@ -6,6 +6,7 @@
 #include <netinet/in.h>
 
 #include "lib/ployz.h"
+#include "meshd/members/members.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"

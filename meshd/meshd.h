@@ -13,7 +13,7 @@
 #include "lib/store/streams.h"
 #include "meshd/join.h"
 #include "meshd/leaves.h"
-#include "meshd/members.h"
+#include "meshd/members/members.h"
 #include "meshd/mesh.h"
 #include "meshd/nats/nats.h"
 #include "meshd/quorum/quorum.h"
@@ -65,113 +65,6 @@ struct meshd_config {
 	bool run_userspace;   /* execute the userspace WireGuard program */
 };
 
-/* --- plan.c: chooses names and subnets, and builds this machine's records (pure) */
-
-/* Derives a valid machine name from a host name: `Web_01.example.org` → `web-01`; owned by the
- * caller. */
-char *plan_name(const char *hostname);
-/* Returns the name for a given attempt (`web`, `web-2`, `web-3` …); the caller owns it. */
-char *plan_name_attempt(const char *name, unsigned attempt);
-/* Returns the third octet of the subnet to try on a given attempt, or -1 if all subnets have been
- * tried. The search starts at a hash of the machine's id and wraps around. */
-int plan_subnet(const struct subnet_pool *pool, const char *machine, unsigned attempt);
-/* These functions format a subnet (`10.101.7.0/24`) and the token of its claim's subject
- * (`10-101-7`); the caller owns the results. */
-char *plan_subnet_text(const struct subnet_pool *pool, int third);
-char *plan_subnet_claim(const struct subnet_pool *pool, int third);
-/* Parses a subnet and returns its third octet, or -1 if the subnet is not in the pool. */
-int plan_subnet_parse(const struct subnet_pool *pool, const char *text);
-/* This machine's current properties, from which its records are built. */
-struct plan_machine {
-	const char *machine;
-	const char *name;
-	const char *region;
-	const char *subnet;
-	const char *arch;
-	const char *version;
-	const char *agentd_key, *operator_key;
-	/* The operator in operator.conf and its public key, or NULL. */
-	const char *operator_, *signing_key;
-	bool own_operator; /* that key was generated on this machine */
-	/* WireGuard key and overlay address; NULL without a mesh. */
-	const char *public_key, *overlay;
-	const char *bus_key;
-	bool seat; /* the machine runs a store */
-	char *const *endpoints;
-	int64_t cpus;
-	uint64_t memory;    /* bytes */
-	int64_t generation; /* generation of the store */
-	const char *now;    /* RFC 3339 */
-	const char *nonce;  /* nonce for the write, if one is needed */
-};
-/* Returns a copy of `actual` (may be NULL) updated with the current values, or NULL if nothing has
- * changed. Values set by operators (life cycle, region, zone, labels) are kept. `ret_why` receives
- * a description of the changes. The caller owns both results. */
-struct member *plan_member(const struct member *actual, const struct plan_machine *machine,
-			   char **ret_why);
-struct machine_facts *plan_facts(const struct machine_facts *actual,
-				 const struct plan_machine *machine, char **ret_why);
-
-/* --- identity.c: this machine's id, keys and passwords */
-
-struct identity {
-	char *machine; /* machine id */
-	/* Nkey with which the local bus authenticates to the store (lib/crypto/nkey.h). */
-	char *bus_seed, *bus_key;
-	char *public_key;	   /* WireGuard public key */
-	char *overlay;		   /* overlay address */
-	char *admin_password;	   /* password of the store's administrator */
-	struct render_user *users; /* users of the local bus, in the order of permission_users */
-	size_t n_users;
-};
-/* Reads the identity from `directory` and generates the missing parts, such as the id and each
- * user's password. The directory gets mode 0700 and the files 0600. Returns 0, or a negative errno
- * after logging the reason. */
-int identity_open(const char *directory, struct identity *ret);
-/* On an installed system, gives group ployz read access to the operator's credentials and the id;
- * identity_open() has already made the directory searchable for the group. Returns 0, or a negative
- * errno after logging the reason. */
-int identity_share(const char *directory);
-void identity_clear(struct identity *identity);
-/* Returns the password of the store's administrator, or NULL after logging the reason. Free it with
- * secret_text_free(). */
-char *identity_admin_password(const char *directory);
-/* The file to which --prepare writes the public keys for secrets and for the local bus. */
-#define PUBLIC_KEYS "public-keys"
-struct public_keys {
-	char *agentd, *operator_, *bus; /* NULL if unknown; the reason was logged */
-	char *signer, *signing;		/* name and key of the operator in operator.conf, or NULL */
-};
-/* Writes that file again, after operator.conf has changed. Returns 0, or a negative errno after
- * logging the reason. */
-int identity_publish(const char *directory, const struct identity *identity);
-void identity_public_keys(const char *directory, struct public_keys *ret);
-void identity_public_keys_clear(struct public_keys *keys);
-/* Reads this machine's WireGuard private key, which --prepare has written. Returns 0, or a negative
- * errno after logging the reason. */
-int identity_mesh_key(const char *directory, struct wireguard_key *ret);
-/* --- operator-key.c */
-
-/* Writes a private key for this machine's first operator to <credentials>/operator.conf, unless the
- * file already has one, and saves the record that meshd later writes to the store. `name` (NULL:
- * `operator`) is used only for a new key. Returns 0, or a negative errno after logging the
- * reason. */
-int operator_key_make(const char *credentials, const char *state, const char *name);
-/* Like operator_key_make(), for a machine that has joined. The operator is named after the
- * machine's id, and has no record until the invite or another operator grants one. */
-int operator_key_make_joined(const char *credentials, const char *machine);
-/* Whether the credentials have the key of the operator `name`. */
-bool operator_key_is_named(const char *credentials, const char *name);
-/* Gives a machine that has been admitted a key of its own if operator.conf names another operator,
- * such as that of an earlier cluster. Returns 0, or a negative errno with `failure` set. */
-int operator_key_renew(const char *credentials, const char *machine, struct failure *failure);
-/* Appends the name and the public key of the operator in <credentials>/operator.conf, if it has
- * one, to the text of PUBLIC_KEYS. */
-void operator_key_publish(const char *credentials, struct strbuf *text);
-/* Reads the record of this machine's first operator; *ret is NULL if there is none. */
-int first_operator_read(const char *state, struct operator_record **ret, struct failure *failure);
-int first_operator_write(const char *state, const struct operator_record *record);
-
 /* --- prepare.c: --prepare, which runs before the servers start */
 
 /* Returns 0, or a negative errno after logging the reason. */
@@ -191,27 +84,6 @@ struct accepting;
 void accept_serve(struct bus_call *call, void *request, void *userdata);
 void accept_free(struct meshd *meshd);
 
-/* --- operators.c: operator.add, operator.rm */
-
-struct operator_change;
-void operator_add_serve(struct bus_call *call, void *request, void *userdata);
-void operator_rm_serve(struct bus_call *call, void *request, void *userdata);
-/* Writes the record of this machine's first operator if the store has none; the last step of
- * records.c. */
-void operators_first(struct meshd *meshd);
-/* Returns the first operator's record, for authorising requests. The record is read from the state
- * directory on every call, because `init` may write it at any time. */
-struct operator_record *operators_local(const char *name, void *userdata);
-/* Sets the fields of `machine` that describe the operator in operator.conf. They are borrowed from
- * `meshd`. */
-void operators_describe(const struct meshd *meshd, struct plan_machine *machine);
-/* Reads meshd->first_operator from the state directory; a failure is logged. */
-void operators_load(struct meshd *meshd);
-/* Saves an entry of the operator that is named after this machine, so that this operator, like the
- * first one, can act even if the store has lost its record. */
-void operators_save(const struct meshd *meshd, const struct operator_record *record);
-void operators_free(struct meshd *meshd);
-
 /* --- filter.c */
 
 /* Replaces a packet filter table. `what` names the restricted traffic in error messages. Returns 0,
@@ -220,6 +92,90 @@ int filter_apply(const char *rules, const char *what, struct failure *failure);
 /* Whether the table <device>-<name> has rules. This function uses netlink directly, to avoid the
  * memory cost of libnftables. */
 bool filter_has(const char *device, const char *name);
+
+/* --- machines.c: machine.set, machine.state, region.set, region.rm */
+
+struct machine_change;
+void machine_serve(struct bus_call *call, void *request, void *userdata);
+void machines_free(struct meshd *meshd);
+
+/* --- revoked.c: remembers removed machines, regardless of later log entries */
+
+/* The contents of <state>/revoked.json. */
+struct removals {
+	struct member *list;
+	size_t n_list;
+};
+DEFINE_MODEL(removals);
+int removals_read(const char *state, struct removals **ret, struct failure *failure);
+int removals_write(const char *state, const struct removals *removals);
+struct revoked;
+/* Returns 0, or a negative errno with `failure` set. */
+int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
+void revoked_free(struct revoked *revoked);
+/* Whether the id or the key (may be NULL) is revoked. Always false for this machine and for
+ * machines that run a store. */
+bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key);
+/* Revokes a machine. Returns 0, or a negative errno with `failure` set if the revocation could not
+ * be saved yet. */
+int revoked_add(struct revoked *revoked, const struct member *member, const char *operator_,
+		struct failure *failure);
+/* Revokes the machine if this log record is the removal of a peer. */
+void revoked_learn(struct revoked *revoked, const struct member *member);
+/* Runs on a machine with a store: revokes a machine at the request of a peer that cannot append the
+ * removal. Returns false if the request was refused. */
+struct direct_call;
+bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+/* Appends a removal unconditionally; otherwise like stream_append(). */
+void revoked_append(struct bus *bus, const struct member *removal, stream_append_fn fn,
+		    void *userdata, struct bus_request **ret);
+/* Call this after each poll of the store. */
+void revoked_polled(struct revoked *revoked);
+
+/* --- welcome.c: gives a new member its operator and the secrets */
+
+struct welcome;
+struct guest;
+/* After a failure, the welcome must be repeated. Called once, from the loop; may free it. */
+typedef void (*welcome_fn)(const struct failure *failure, void *userdata);
+struct welcome *welcome_start(struct meshd *meshd, const struct guest *guest, welcome_fn fn,
+			      void *userdata);
+void welcome_free(struct welcome *welcome);
+
+/* --- admission.c: claims a new machine's id, name and subnet, and writes its record */
+
+/* Either `failure` or `member` is set; both are borrowed. The callback may free the admission. */
+typedef void (*admission_fn)(const struct failure *failure, const struct member *member,
+			     void *userdata);
+struct admission;
+/* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use
+ * gets a numeric suffix. Repeating the call for the same machine and keys yields the same record.
+ * `used` is the sequence at which the invite was used; a machine that was removed after that point
+ * is refused. */
+struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
+				  uint64_t used, const char *region, admission_fn fn,
+				  void *userdata);
+void admission_free(struct admission *admission);
+
+/* --- invites.c: issues, redeems and ends invites */
+
+/* Time allowed for an admitted machine to sign in with its own keys. */
+#define ARRIVAL_USEC (10 * 60 * 1000000ull)
+/* How long a guest can still connect after its invite has ended, to receive the reason. */
+#define ENDED_USEC (10 * 60 * 1000000ull)
+
+/* <state>/guests.json */
+int guests_read(const char *state, struct guests **ret, struct failure *failure);
+int guests_write(const char *state, const struct guests *guests);
+
+struct inviting;
+void invite_serve(struct bus_call *call, void *request, void *userdata);
+void admit_serve(struct bus_call *call, void *request, void *userdata);
+/* Returns 0, or a negative errno after logging the reason. */
+int invites_start(struct meshd *meshd);
+/* Returns the ids of the admitted machines whose join is not complete, as a new reference. */
+json_t *invites_arriving(const struct meshd *meshd);
+void invites_free(struct meshd *meshd);
 
 /* --- meshd.c: the daemon's state */
 
@@ -237,18 +193,6 @@ enum bootstrap_step {
 	BOOTSTRAP_RECORDS,
 	BOOTSTRAP_DONE,
 	BOOTSTRAP_ERROR, /* waiting for an operator's decision */
-};
-
-/* The steps of records.c, in order. */
-enum record_step {
-	RECORD_FACTS,
-	RECORD_MEMBER,
-	RECORD_NAME,
-	RECORD_SUBNET,
-	RECORD_ADMISSION,
-	RECORD_REGION,
-	RECORD_OPERATOR,
-	RECORD_DONE,
 };
 
 struct mesh {
@@ -441,38 +385,6 @@ int require_good_store(const struct meshd *meshd, struct failure *failure);
 /* Refuses changes to the store's streams if this machine does not run a store. Returns 0, or a
  * negative errno with `failure` set. */
 int require_local_store(const struct meshd *meshd, struct failure *failure);
-
-/* --- records.c */
-
-/* <state>/facts.json: the nonces of this machine's own writes to facts.<machine>. */
-struct facts_note {
-	char *written;	/* nonce of the last confirmed write; NULL: none */
-	char **pending; /* nonces of later writes with an unknown outcome */
-};
-DEFINE_MODEL(facts_note);
-/* Sets *ret to NULL if the file does not exist. Returns 0, or a negative errno with `failure` set
- * if the file cannot be read. */
-int facts_note_read(const char *state, struct facts_note **ret, struct failure *failure);
-int facts_note_write(const char *state, const struct facts_note *note);
-
-/* Notes that this machine's facts have changed; they are written once the store is usable. */
-void records_changed(struct meshd *meshd);
-struct records_ops {
-	/* Called when all records have been written. */
-	void (*done)(struct meshd *meshd);
-	/* Called when a step has failed; `what` completes "cannot …". The caller runs the steps
-	 * again later. */
-	void (*retry)(struct meshd *meshd, const char *what, const struct failure *failure);
-};
-void records_run(struct meshd *meshd, const struct records_ops *ops);
-void records_stop(struct meshd *meshd);
-/* Checks that this machine wrote the last entry of its facts, and picks up operators' changes to
- * its member record. */
-void records_check(struct meshd *meshd);
-/* Stops writing records because `member` shows that an operator has removed this machine. This is
- * reported once. */
-void records_removed(struct meshd *meshd, const struct member *member);
-void records_free(struct meshd *meshd);
 
 /* --- problems.c */
 

@@ -10,6 +10,7 @@
 #define PLOYZ_MESHD_QUORUM_H
 
 #include "lib/ployz.h"
+#include "meshd/members/members.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"

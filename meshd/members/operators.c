@@ -1,6 +1,7 @@
 /* Serves operator.add and operator.rm, and writes the record of this machine's first operator.
  *
  * Records are never deleted; a removed operator's record has no key. */
+#include "meshd/members/members.h"
 #include "meshd/meshd.h"
 
 /* A pending change to an operator. The records of the requesting and the affected operator are

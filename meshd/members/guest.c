@@ -1,5 +1,5 @@
 /* Decides what the holder of an invite may do in each state of the invite (pure). */
-#include "meshd/meshd.h"
+#include "meshd/members/members.h"
 
 #define NEXT "create another token with `ployzctl machine invite`"
 

@@ -2,6 +2,7 @@
  *
  * Each record is read from the stream's leader and written by compare-and-set, but only if it has
  * changed. */
+#include "meshd/members/members.h"
 #include "meshd/meshd.h"
 
 #define NOTE_PENDING_MAX 16 /* maximum number of unconfirmed writes to remember */

@@ -2,7 +2,7 @@
  *
  * The private key stays in the operator's credentials; meshd writes the record with the public key
  * to the store. */
-#include "meshd/meshd.h"
+#include "meshd/members/members.h"
 
 #define FILE_MAX 4096
 #define FILE_MODE 0600

@@ -2,6 +2,7 @@
  *
  * The last claim is read, then the claimant's member record. A lapsed claim is replaced by
  * compare-and-set. */
+#include "meshd/members/members.h"
 #include "meshd/meshd.h"
 
 struct claim {

@@ -1,5 +1,5 @@
 /* Chooses names and subnets, and decides whether this machine's records must be written (pure). */
-#include "meshd/meshd.h"
+#include "meshd/members/members.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* Creates and reads this machine's identity: its id, the passwords for the local bus, the keys for
  * secrets, the nkey of the local bus and the WireGuard key. */
-#include "meshd/meshd.h"
+#include "meshd/members/members.h"
 
 #include <grp.h>
 #include <sodium.h>
