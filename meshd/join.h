@@ -10,6 +10,7 @@
 
 #include "lib/ployz.h"
 #include "meshd/members/members.h"
+#include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"

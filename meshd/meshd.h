@@ -14,7 +14,7 @@
 #include "meshd/join.h"
 #include "meshd/leaves.h"
 #include "meshd/members/members.h"
-#include "meshd/mesh.h"
+#include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"
 #include "meshd/quorum/quorum.h"
 #include "meshd/state/state.h"
@@ -84,53 +84,11 @@ struct accepting;
 void accept_serve(struct bus_call *call, void *request, void *userdata);
 void accept_free(struct meshd *meshd);
 
-/* --- filter.c */
-
-/* Replaces a packet filter table. `what` names the restricted traffic in error messages. Returns 0,
- * or a negative errno with `failure` set. */
-int filter_apply(const char *rules, const char *what, struct failure *failure);
-/* Whether the table <device>-<name> has rules. This function uses netlink directly, to avoid the
- * memory cost of libnftables. */
-bool filter_has(const char *device, const char *name);
-
 /* --- machines.c: machine.set, machine.state, region.set, region.rm */
 
 struct machine_change;
 void machine_serve(struct bus_call *call, void *request, void *userdata);
 void machines_free(struct meshd *meshd);
-
-/* --- revoked.c: remembers removed machines, regardless of later log entries */
-
-/* The contents of <state>/revoked.json. */
-struct removals {
-	struct member *list;
-	size_t n_list;
-};
-DEFINE_MODEL(removals);
-int removals_read(const char *state, struct removals **ret, struct failure *failure);
-int removals_write(const char *state, const struct removals *removals);
-struct revoked;
-/* Returns 0, or a negative errno with `failure` set. */
-int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
-void revoked_free(struct revoked *revoked);
-/* Whether the id or the key (may be NULL) is revoked. Always false for this machine and for
- * machines that run a store. */
-bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key);
-/* Revokes a machine. Returns 0, or a negative errno with `failure` set if the revocation could not
- * be saved yet. */
-int revoked_add(struct revoked *revoked, const struct member *member, const char *operator_,
-		struct failure *failure);
-/* Revokes the machine if this log record is the removal of a peer. */
-void revoked_learn(struct revoked *revoked, const struct member *member);
-/* Runs on a machine with a store: revokes a machine at the request of a peer that cannot append the
- * removal. Returns false if the request was refused. */
-struct direct_call;
-bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
-/* Appends a removal unconditionally; otherwise like stream_append(). */
-void revoked_append(struct bus *bus, const struct member *removal, stream_append_fn fn,
-		    void *userdata, struct bus_request **ret);
-/* Call this after each poll of the store. */
-void revoked_polled(struct revoked *revoked);
 
 /* --- welcome.c: gives a new member its operator and the secrets */
 

@@ -11,6 +11,7 @@
 
 #include "lib/ployz.h"
 #include "meshd/members/members.h"
+#include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"
@@ -21,11 +22,6 @@ struct mesh;
 struct meshd;
 struct meshd_config;
 struct mesh_peers;
-
-#define DIRECT_USEC 2000000ull /* time limit for a request that involves no nats-server */
-/* Time limit for a probe, which polls the mirrors and the store. */
-#define PROBE_USEC 8000000ull
-#define TRANSFER_USEC 120000000ull /* time limit for transferring a whole stream */
 
 /* --- choose.c: chooses the change that fulfils a request (pure) */
 
@@ -48,53 +44,6 @@ bool choose_may_improve(const struct quorum_plan *plan);
  * `failure` set. */
 int choose_check(const struct quorum *current, const struct quorum_order *order,
 		 const char *machine, struct failure *failure);
-
-/* --- direct.c: requests to meshd on another machine over the mesh */
-
-/* These requests must work without the store, so they cannot use the bus, which depends on it. */
-
-enum direct_verb {
-	DIRECT_SYNC,
-	DIRECT_PROBE,
-	DIRECT_PROGRESS,
-	DIRECT_SAVE,
-	DIRECT_READ,
-	DIRECT_LOAD,
-	DIRECT_INSPECT,
-	DIRECT_FLUSH,
-	DIRECT_RESTART,
-	DIRECT_REVOKE,
-	DIRECT_VERBS
-};
-struct direct;
-struct direct_call;
-struct direct_request;
-struct direct_endpoint {
-	const char *name;
-	const struct codec_schema *request, *answer;
-	/* `request` is valid until the call ends. */
-	void (*handler)(struct meshd *meshd, struct direct_call *call, const void *request);
-};
-/* `endpoints` has DIRECT_VERBS rows. Without a mesh, requests can be sent only to this machine. */
-struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *endpoints);
-/* Starts listening, if necessary. Returns 0 or a negative errno. */
-int direct_listen(struct direct *direct);
-void direct_free(struct direct *direct);
-const struct codec_schema *direct_answer_schema(const struct direct *direct, enum direct_verb verb);
-/* `fn` is called once, after direct_ask() has returned, unless the request is cancelled. `fn` owns
- * the answer. `machine` may be the local machine. */
-struct direct_request *direct_ask(struct direct *direct, const char *machine, enum direct_verb verb,
-				  const void *body, uint64_t timeout_usec, bus_answer_fn fn,
-				  void *userdata);
-/* Accepts NULL. */
-void direct_cancel(struct direct_request *request);
-/* Returns the id (borrowed) of the calling machine. */
-const char *direct_call_machine(const struct direct_call *call);
-/* For a handler that answers later: `release` is called when the call ends, answered or not. */
-void direct_call_own(struct direct_call *call, loop_fn release, void *userdata);
-/* Ends the call with `failure` or, if that is NULL, with `answer`. */
-void direct_call_end(struct direct_call *call, const struct failure *failure, const void *answer);
-void direct_call_refuse(struct direct_call *call, const char *format, ...) _printf_(2, 3);
 
 /* --- batch.c: sends several requests and waits for all of them */
 
@@ -171,13 +120,6 @@ void tracker_serve_restart(struct meshd *meshd, struct direct_call *call, const 
 json_t *tracker_status(const struct tracker *tracker);
 /* Adds any problem with the quorum to the list. */
 void tracker_check(const struct tracker *tracker, struct problem_list *list);
-
-/* --- ports.c: restricts the store's ports to the store's user */
-
-/* Both return 0, or a negative errno with `failure` set. */
-int ports_reserve(const struct mesh *mesh, struct failure *failure);
-/* Like ports_reserve(), but for boot, before the store starts; also applies note_rules(). */
-int ports_prepare(const struct mesh *mesh, struct failure *failure);
 
 /* --- probe.c */
 

@@ -1,6 +1,6 @@
 /* Tests WireGuard keys, the changes between wanted and actual state, and both protocols that apply
  * them, against a model of a device. */
-#include "meshd/mesh.h"
+#include "meshd/meshd.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/genetlink.h>

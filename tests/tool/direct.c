@@ -3,7 +3,7 @@
  *
  *   direct PRIVATE-KEY MACHINE PUBLIC-KEY JSON
  *
- * MACHINE and PUBLIC-KEY are those of the receiver. The frames are those of meshd/quorum/direct.c.
+ * MACHINE and PUBLIC-KEY are those of the receiver. The frames are those of meshd/mesh/direct.c.
  */
 #include <err.h>
 #include <netinet/in.h>

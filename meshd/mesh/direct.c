@@ -6,6 +6,7 @@
  * encryption keys prove that the sender is meshd and not another program on that machine. The keys
  * are derived from the two machines' WireGuard keys, and the answer's key also depends on the
  * request's nonce. */
+#include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 
 #include <sodium.h>

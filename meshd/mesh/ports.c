@@ -3,6 +3,7 @@
  * Without these rules, any user could listen on the ports while no store runs. nats-server trusts
  * whatever it connects to: it sends the route password and accepts every message. Every machine has
  * the rules, because its peers may learn that it is to run a store before it does. */
+#include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 
 #include <pwd.h>

@@ -1,4 +1,5 @@
 /* Reads the members, machine facts, subnet claims and operators from the store. */
+#include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 
 static void *decode(const struct codec_schema *schema, const char *subject, const char *data,

@@ -1,19 +1,23 @@
-/* The mesh: the WireGuard network between the machines, implemented by the kernel or by a userspace
- * program. */
+/* The mesh: the WireGuard network between the machines. These files update the device from the log,
+ * track which machines answer, restrict the ports, and carry requests to other machines without the
+ * bus.
+ *
+ * It may use wireguard/, state/, store/, members/ and lib/. */
 #ifndef PLOYZ_MESHD_MESH_H
 #define PLOYZ_MESHD_MESH_H
 
-#include <net/if.h>
-#include <netinet/in.h>
-
 #include "lib/ployz.h"
 #include "meshd/members/members.h"
-#include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
 
-#include "lib/base/address.h"
+struct mesh;
+
+#define DIRECT_USEC 2000000ull /* time limit for a request that involves no nats-server */
+/* Time limit for a probe, which polls the mirrors and the store. */
+#define PROBE_USEC 8000000ull
+#define TRANSFER_USEC 120000000ull /* time limit for transferring a whole stream */
 
 /* --- reach.c: decides whether a machine is reachable (pure) */
 
@@ -53,6 +57,101 @@ void echo_free(struct echo *echo);
 /* An echo that cannot be sent counts as unanswered. */
 void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now);
 
+/* --- filter.c */
+
+/* Replaces a packet filter table. `what` names the restricted traffic in error messages. Returns 0,
+ * or a negative errno with `failure` set. */
+int filter_apply(const char *rules, const char *what, struct failure *failure);
+/* Whether the table <device>-<name> has rules. This function uses netlink directly, to avoid the
+ * memory cost of libnftables. */
+bool filter_has(const char *device, const char *name);
+
+/* --- ports.c: restricts the store's ports to the store's user */
+
+/* Both return 0, or a negative errno with `failure` set. */
+int ports_reserve(const struct mesh *mesh, struct failure *failure);
+/* Like ports_reserve(), but for boot, before the store starts; also applies note_rules(). */
+int ports_prepare(const struct mesh *mesh, struct failure *failure);
+
+/* --- direct.c: requests to meshd on another machine over the mesh */
+
+/* These requests must work without the store, so they cannot use the bus, which depends on it. */
+
+enum direct_verb {
+	DIRECT_SYNC,
+	DIRECT_PROBE,
+	DIRECT_PROGRESS,
+	DIRECT_SAVE,
+	DIRECT_READ,
+	DIRECT_LOAD,
+	DIRECT_INSPECT,
+	DIRECT_FLUSH,
+	DIRECT_RESTART,
+	DIRECT_REVOKE,
+	DIRECT_VERBS
+};
+struct direct;
+struct direct_call;
+struct direct_request;
+struct direct_endpoint {
+	const char *name;
+	const struct codec_schema *request, *answer;
+	/* `request` is valid until the call ends. */
+	void (*handler)(struct meshd *meshd, struct direct_call *call, const void *request);
+};
+/* `endpoints` has DIRECT_VERBS rows. Without a mesh, requests can be sent only to this machine. */
+struct direct *direct_new(struct meshd *meshd, const struct direct_endpoint *endpoints);
+/* Starts listening, if necessary. Returns 0 or a negative errno. */
+int direct_listen(struct direct *direct);
+void direct_free(struct direct *direct);
+const struct codec_schema *direct_answer_schema(const struct direct *direct, enum direct_verb verb);
+/* `fn` is called once, after direct_ask() has returned, unless the request is cancelled. `fn` owns
+ * the answer. `machine` may be the local machine. */
+struct direct_request *direct_ask(struct direct *direct, const char *machine, enum direct_verb verb,
+				  const void *body, uint64_t timeout_usec, bus_answer_fn fn,
+				  void *userdata);
+/* Accepts NULL. */
+void direct_cancel(struct direct_request *request);
+/* Returns the id (borrowed) of the calling machine. */
+const char *direct_call_machine(const struct direct_call *call);
+/* For a handler that answers later: `release` is called when the call ends, answered or not. */
+void direct_call_own(struct direct_call *call, loop_fn release, void *userdata);
+/* Ends the call with `failure` or, if that is NULL, with `answer`. */
+void direct_call_end(struct direct_call *call, const struct failure *failure, const void *answer);
+void direct_call_refuse(struct direct_call *call, const char *format, ...) _printf_(2, 3);
+
+/* --- revoked.c: remembers removed machines, regardless of later log entries */
+
+/* The contents of <state>/revoked.json. */
+struct removals {
+	struct member *list;
+	size_t n_list;
+};
+DEFINE_MODEL(removals);
+int removals_read(const char *state, struct removals **ret, struct failure *failure);
+int removals_write(const char *state, const struct removals *removals);
+struct revoked;
+/* Returns 0, or a negative errno with `failure` set. */
+int revoked_new(struct meshd *meshd, struct revoked **ret, struct failure *failure);
+void revoked_free(struct revoked *revoked);
+/* Whether the id or the key (may be NULL) is revoked. Always false for this machine and for
+ * machines that run a store. */
+bool revoked_has(const struct revoked *revoked, const char *machine, const char *public_key);
+/* Revokes a machine. Returns 0, or a negative errno with `failure` set if the revocation could not
+ * be saved yet. */
+int revoked_add(struct revoked *revoked, const struct member *member, const char *operator_,
+		struct failure *failure);
+/* Revokes the machine if this log record is the removal of a peer. */
+void revoked_learn(struct revoked *revoked, const struct member *member);
+/* Runs on a machine with a store: revokes a machine at the request of a peer that cannot append the
+ * removal. Returns false if the request was refused. */
+bool revoked_serve(struct meshd *meshd, struct direct_call *call, const void *request);
+/* Appends a removal unconditionally; otherwise like stream_append(). */
+void revoked_append(struct bus *bus, const struct member *removal, stream_append_fn fn,
+		    void *userdata, struct bus_request **ret);
+/* Call this after each poll of the store. */
+void revoked_polled(struct revoked *revoked);
+
 /* --- mesh.c: updates this machine's device from the log */
 
 /* Interval for comparing the device with the wanted state and for trying the next endpoint of an
@@ -74,7 +173,6 @@ void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now);
 /* How long `meshd --mesh` waits for the userspace program, which has only just been started. */
 #define MESH_PROGRAM_USEC 5000000ull
 
-struct meshd;
 /* This machine's observations about one peer. */
 struct contact {
 	char *machine;
@@ -89,11 +187,9 @@ struct contact {
 	bool moved;   /* `trying` has not been applied to the device yet */
 	bool is_peer; /* still in the mesh */
 };
-struct mesh;
 
 /* With --prepare and --mesh: brings up the device from the peers file. Returns 0, or a negative
  * errno after logging the reason. */
-struct meshd_config;
 int mesh_prepare(const struct meshd_config *config);
 /* Sets *ret unless this machine has no mesh. Returns 0, or a negative errno after logging the
  * reason. */

@@ -1,5 +1,5 @@
 /* Replaces one of meshd's tables in the packet filter. */
-#include "meshd/meshd.h"
+#include "meshd/mesh/mesh.h"
 #include "lib/base/nftables.h"
 
 #include <libmnl/libmnl.h>

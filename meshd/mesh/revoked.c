@@ -3,6 +3,7 @@
  * The log alone cannot make a removal final: a machine can append its record until its link is
  * closed, and a recovery can lose the removal. Each meshd therefore saves the removals that it has
  * seen, and appends them again if the log contradicts them. */
+#include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 
 #include <sodium.h>

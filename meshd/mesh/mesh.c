@@ -1,5 +1,6 @@
 /* Updates this machine's WireGuard device from the member records and facts in the log, and saves
  * the peer list for use at the next boot, when the bus is not yet running. */
+#include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 
 #include <libmnl/libmnl.h>

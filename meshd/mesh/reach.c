@@ -1,5 +1,5 @@
 /* Decides from echo replies whether a machine is reachable (pure). */
-#include "meshd/mesh.h"
+#include "meshd/mesh/mesh.h"
 
 bool reach_due(const struct reach_state *reach, uint64_t now)
 {

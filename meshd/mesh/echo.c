@@ -1,7 +1,7 @@
 /* Sends ICMPv6 echo requests to the overlay addresses of other machines (RFC 4443, section 4).
  *
  * The kernel answers them, so a machine counts as reachable even if its meshd is not running. */
-#include "meshd/mesh.h"
+#include "meshd/mesh/mesh.h"
 
 #include <netinet/icmp6.h>
 #include <sys/socket.h>

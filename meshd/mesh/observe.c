@@ -1,6 +1,7 @@
 /* Tracks which machines of the mesh answer, and tries the other endpoints of those that do not.
  *
  * The result is published on this machine's bus and is not stored. */
+#include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 
 #include <arpa/inet.h>
