@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "lib/ployz.h"
+#include "meshd/leaves/leaves.h"
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"

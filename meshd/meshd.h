@@ -12,7 +12,7 @@
 #include "lib/store/cas.h"
 #include "lib/store/streams.h"
 #include "meshd/join.h"
-#include "meshd/leaves.h"
+#include "meshd/leaves/leaves.h"
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"

@@ -10,6 +10,7 @@
 #define PLOYZ_MESHD_QUORUM_H
 
 #include "lib/ployz.h"
+#include "meshd/leaves/leaves.h"
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"

@@ -1,5 +1,5 @@
 /* Closes TCP connections of this machine through sock_diag(7). */
-#include "meshd/meshd.h"
+#include "meshd/leaves/leaves.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/inet_diag.h>

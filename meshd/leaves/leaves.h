@@ -1,5 +1,7 @@
-/* Declares the store's configuration and its list of leaves, the machines whose local buses may
- * connect to the store. */
+/* The store's configuration and its list of leaves, the machines whose local buses may connect to
+ * the store.
+ *
+ * It may use wireguard/, state/, nats/, store/, members/, mesh/ and lib/. */
 #ifndef PLOYZ_MESHD_LEAVES_H
 #define PLOYZ_MESHD_LEAVES_H
 
@@ -13,10 +15,6 @@
 #include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
 
-struct meshd;
-struct meshd_config;
-struct mesh_peers;
-
 /* --- leaves.c: the list of leaves (pure) */
 
 /* These functions list `self` and the other machines, sorted by id, either from the peers file
@@ -25,7 +23,6 @@ struct mesh_peers;
  * machines are omitted. */
 void leaves_of_peers(const struct mesh_peers *peers, const struct leaf *self, struct leaves *ret);
 void leaves_of_members(const struct map *members, const struct leaf *self, struct leaves *ret);
-struct guests;
 /* Adds the guests (NULL: none); their strings are borrowed. */
 void leaves_add_guests(struct leaves *leaves, const struct guests *guests);
 void leaves_clear(struct leaves *leaves);

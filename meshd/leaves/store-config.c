@@ -1,5 +1,6 @@
 /* Writes <run>/store/store.conf, with a user for each machine whose local bus may connect, and
  * rewrites it when the members change. */
+#include "meshd/leaves/leaves.h"
 #include "meshd/meshd.h"
 
 #include <grp.h>

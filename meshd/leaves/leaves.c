@@ -1,5 +1,5 @@
 /* Determines which machines may connect to the store as leaf nodes (pure). */
-#include "meshd/meshd.h"
+#include "meshd/leaves/leaves.h"
 
 static void add(struct leaves *leaves, const char *machine, const char *key)
 {
