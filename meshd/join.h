@@ -13,6 +13,7 @@
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"
+#include "meshd/quorum/quorum.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"

@@ -336,14 +336,6 @@ void bootstrap_free(struct meshd *meshd);
  * Returns 0 or a negative errno. */
 int bootstrap_mark(struct meshd *meshd, const struct poll *poll);
 
-/* --- require.c: preconditions of requests */
-/* Refuses a request that needs the store unless the verdict is STORE_GOOD. Returns 0, or a negative
- * errno with `failure` set. */
-int require_good_store(const struct meshd *meshd, struct failure *failure);
-/* Refuses changes to the store's streams if this machine does not run a store. Returns 0, or a
- * negative errno with `failure` set. */
-int require_local_store(const struct meshd *meshd, struct failure *failure);
-
 /* --- problems.c */
 
 extern const struct health_ops meshd_health;
@@ -352,5 +344,6 @@ extern const struct health_ops meshd_health;
 
 /* Registers the endpoints. Returns 0 or a negative errno. */
 int meshd_serve(struct meshd *meshd);
+extern const struct direct_endpoint direct_endpoints[DIRECT_VERBS];
 
 #endif

@@ -1,4 +1,5 @@
 /* Serves ployzctl's requests to download and upload stream snapshots. */
+#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
 #define CONFIGURATION_MAX (64u * 1024)

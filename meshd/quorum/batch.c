@@ -1,4 +1,5 @@
 /* Sends several requests to machines and servers at once and waits for all of them. */
+#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
 struct batch *batch_new(struct meshd *meshd, loop_fn done, void *userdata)

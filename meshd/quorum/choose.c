@@ -1,5 +1,5 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
-#include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 /* A machine could report any generation, so a report that is more than this many generations ahead
  * is ignored. */

@@ -1,5 +1,6 @@
 /* Loads a stream's snapshot into this machine's next-generation store, reports that store's
  * state, and flushes its files to disk. */
+#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
 #include <fcntl.h>

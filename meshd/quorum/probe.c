@@ -1,4 +1,5 @@
 /* Reports this machine's state for the planning of a quorum change. */
+#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
 #include <sys/statvfs.h>

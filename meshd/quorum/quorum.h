@@ -5,11 +5,14 @@
  * always starts or ends with a single store, whose machine is the coordinator. The coordinator
  * alone decides the outcome, with one write to quorum.json. A single coordinator costs no
  * availability, because the cluster depends on this machine just before or just after the migration
- * anyway. */
+ * anyway.
+ *
+ * It may use wireguard/, state/, nats/, store/, members/, mesh/, leaves/ and lib/. */
 #ifndef PLOYZ_MESHD_QUORUM_H
 #define PLOYZ_MESHD_QUORUM_H
 
 #include "lib/ployz.h"
+#include "lib/store/streams.h"
 #include "meshd/leaves/leaves.h"
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
@@ -17,12 +20,6 @@
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
-#include "lib/store/streams.h"
-
-struct mesh;
-struct meshd;
-struct meshd_config;
-struct mesh_peers;
 
 /* --- choose.c: chooses the change that fulfils a request (pure) */
 
@@ -122,6 +119,14 @@ json_t *tracker_status(const struct tracker *tracker);
 /* Adds any problem with the quorum to the list. */
 void tracker_check(const struct tracker *tracker, struct problem_list *list);
 
+/* --- require.c: preconditions of requests */
+/* Refuses a request that needs the store unless the verdict is STORE_GOOD. Returns 0, or a negative
+ * errno with `failure` set. */
+int require_good_store(const struct meshd *meshd, struct failure *failure);
+/* Refuses changes to the store's streams if this machine does not run a store. Returns 0, or a
+ * negative errno with `failure` set. */
+int require_local_store(const struct meshd *meshd, struct failure *failure);
+
 /* --- probe.c */
 
 void probe_serve(struct meshd *meshd, struct direct_call *call, const void *request);
@@ -212,9 +217,5 @@ int change_begin(struct meshd *meshd, const struct quorum_order *order, struct f
 /* Finishes or undoes a change that was interrupted by a restart of meshd. */
 void change_resume(struct meshd *meshd);
 void change_free_all(struct tracker *tracker);
-
-/* --- ../bus.c */
-
-extern const struct direct_endpoint direct_endpoints[DIRECT_VERBS];
 
 #endif

@@ -1,4 +1,5 @@
 /* Keeps snapshots of streams in unnamed files until they have been read. */
+#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
 #include <unistd.h>

@@ -1,5 +1,6 @@
 /* Tracks the quorum by exchanging quorum notes with other machines, and configures this machine's
  * servers and packet filter to match. */
+#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
 #include "lib/store/lease.h"

@@ -1,4 +1,5 @@
 /* Checks the preconditions of the requests that use or change the store. */
+#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
 #include <errno.h>
