@@ -11,7 +11,7 @@
 
 #include "lib/store/cas.h"
 #include "lib/store/streams.h"
-#include "meshd/join.h"
+#include "meshd/join/join.h"
 #include "meshd/leaves/leaves.h"
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
@@ -89,51 +89,6 @@ void accept_free(struct meshd *meshd);
 struct machine_change;
 void machine_serve(struct bus_call *call, void *request, void *userdata);
 void machines_free(struct meshd *meshd);
-
-/* --- welcome.c: gives a new member its operator and the secrets */
-
-struct welcome;
-struct guest;
-/* After a failure, the welcome must be repeated. Called once, from the loop; may free it. */
-typedef void (*welcome_fn)(const struct failure *failure, void *userdata);
-struct welcome *welcome_start(struct meshd *meshd, const struct guest *guest, welcome_fn fn,
-			      void *userdata);
-void welcome_free(struct welcome *welcome);
-
-/* --- admission.c: claims a new machine's id, name and subnet, and writes its record */
-
-/* Either `failure` or `member` is set; both are borrowed. The callback may free the admission. */
-typedef void (*admission_fn)(const struct failure *failure, const struct member *member,
-			     void *userdata);
-struct admission;
-/* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use
- * gets a numeric suffix. Repeating the call for the same machine and keys yields the same record.
- * `used` is the sequence at which the invite was used; a machine that was removed after that point
- * is refused. */
-struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
-				  uint64_t used, const char *region, admission_fn fn,
-				  void *userdata);
-void admission_free(struct admission *admission);
-
-/* --- invites.c: issues, redeems and ends invites */
-
-/* Time allowed for an admitted machine to sign in with its own keys. */
-#define ARRIVAL_USEC (10 * 60 * 1000000ull)
-/* How long a guest can still connect after its invite has ended, to receive the reason. */
-#define ENDED_USEC (10 * 60 * 1000000ull)
-
-/* <state>/guests.json */
-int guests_read(const char *state, struct guests **ret, struct failure *failure);
-int guests_write(const char *state, const struct guests *guests);
-
-struct inviting;
-void invite_serve(struct bus_call *call, void *request, void *userdata);
-void admit_serve(struct bus_call *call, void *request, void *userdata);
-/* Returns 0, or a negative errno after logging the reason. */
-int invites_start(struct meshd *meshd);
-/* Returns the ids of the admitted machines whose join is not complete, as a new reference. */
-json_t *invites_arriving(const struct meshd *meshd);
-void invites_free(struct meshd *meshd);
 
 /* --- meshd.c: the daemon's state */
 

@@ -1,5 +1,5 @@
 /* Runs helper programs while this machine joins a cluster. */
-#include "meshd/meshd.h"
+#include "meshd/join/join.h"
 
 #include <fcntl.h>
 #include <signal.h>

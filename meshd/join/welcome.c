@@ -1,5 +1,6 @@
 /* Completes the join of a machine that has signed in: writes the record of its operator, and has
  * the stored secrets sealed to it. Both steps can be repeated. */
+#include "meshd/join/join.h"
 #include "meshd/meshd.h"
 
 #define EXTEND_USEC (25 * 1000000ull) /* leased asks other machines, and then writes */

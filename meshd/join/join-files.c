@@ -1,5 +1,6 @@
 /* Stages the identity in <credentials>.join until the machine is admitted, and keeps the temporary
  * nats-server's configuration in <run>/join. */
+#include "meshd/join/join.h"
 #include "meshd/meshd.h"
 
 #include <dirent.h>

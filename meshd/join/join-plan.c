@@ -1,6 +1,6 @@
 /* Makes the decisions during a join: which endpoint to try, whether this machine may join, and
  * whether the answer is valid (pure). */
-#include "meshd/meshd.h"
+#include "meshd/join/join.h"
 
 #include <sodium.h>
 

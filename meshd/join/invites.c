@@ -3,6 +3,7 @@
  * An invite's record is changed from `issued` to `used` by compare-and-set before anything else is
  * done for a new machine. One invite therefore admits one machine, even if several machines have
  * the token. */
+#include "meshd/join/join.h"
 #include "meshd/meshd.h"
 
 #include <assert.h>

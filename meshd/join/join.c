@@ -1,4 +1,5 @@
 /* Runs the phases of `meshd --join`: device, handshake, nats-server, admission. */
+#include "meshd/join/join.h"
 #include "meshd/meshd.h"
 
 #include <sys/socket.h>

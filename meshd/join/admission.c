@@ -3,6 +3,7 @@
  * The record is written twice. The first entry claims the id. The name and the subnet are claimed
  * next; these claims are valid because they are newer than that entry. The second entry adds the
  * name and the subnet to the record. */
+#include "meshd/join/join.h"
 #include "meshd/meshd.h"
 
 struct admission {

@@ -1,8 +1,11 @@
-/* Declares `meshd --join`, which makes this machine a member of a cluster.
+/* Both sides of a join: the invites and the admission on a member, and `meshd --join` on the new
+ * machine.
  *
  * The token provides a one-time identity with which the machine can reach one member and request
  * admission. The device, nats-server and files used for this are temporary; persistent state is
- * written after the admission. */
+ * written after the admission.
+ *
+ * It may use wireguard/, state/, nats/, store/, members/, mesh/, leaves/, quorum/ and lib/. */
 #ifndef PLOYZ_MESHD_JOIN_H
 #define PLOYZ_MESHD_JOIN_H
 
@@ -17,8 +20,6 @@
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
-
-struct meshd_config;
 
 #define JOIN_DEVICE "ployz-join"
 #define JOIN_POLL_USEC 10000ull
@@ -35,14 +36,10 @@ struct meshd_config;
 /* Computes the endpoint and timeout for an attempt to reach the inviting machine. The timeout grows
  * by one second with each round through the endpoints. Returns false if no attempts remain. */
 bool join_attempt(size_t endpoints, unsigned attempt, size_t *ret_endpoint, uint64_t *ret_usec);
-struct marker;
-struct init_request;
 /* Refuses the join if this machine belongs to a cluster (`marker`) or is about to create one
  * (`request`); either may be NULL. Returns 0, or a negative errno with `failure` set. */
 int join_check(const struct marker *marker, const struct init_request *request, const char *state,
 	       struct failure *failure);
-struct mesh_peers;
-struct wireguard_key;
 /* Computes a MAC over the parts of an admission answer that the new machine trusts regardless of
  * the log. The MAC is needed because nats-server 2.10 lets one guest answer another guest's
  * request. Only the issuer and the guest can compute it, each from its own private WireGuard key
@@ -105,7 +102,6 @@ int join_files_open(const struct meshd_config *config, struct join_files *ret,
 		    struct failure *failure);
 /* After the admission, installs the identity and writes the state files of a cluster member.
  * Returns 0, or a negative errno with `failure` set. */
-struct marker;
 int join_files_keep(struct join_files *files, const struct mesh_peers *peers,
 		    const struct marker *marker, struct failure *failure);
 /* Writes the peers file and the marker of a newly admitted machine. On failure it leaves neither
@@ -118,5 +114,49 @@ void join_files_close(struct join_files *files);
 
 /* Returns the exit code; a failure is logged. */
 int meshd_join(struct daemon *daemon, const struct meshd_config *config);
+
+/* --- admission.c: claims a new machine's id, name and subnet, and writes its record */
+
+/* Either `failure` or `member` is set; both are borrowed. The callback may free the admission. */
+typedef void (*admission_fn)(const struct failure *failure, const struct member *member,
+			     void *userdata);
+struct admission;
+/* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use
+ * gets a numeric suffix. Repeating the call for the same machine and keys yields the same record.
+ * `used` is the sequence at which the invite was used; a machine that was removed after that point
+ * is refused. */
+struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
+				  uint64_t used, const char *region, admission_fn fn,
+				  void *userdata);
+void admission_free(struct admission *admission);
+
+/* --- welcome.c: gives a new member its operator and the secrets */
+
+struct welcome;
+/* After a failure, the welcome must be repeated. Called once, from the loop; may free it. */
+typedef void (*welcome_fn)(const struct failure *failure, void *userdata);
+struct welcome *welcome_start(struct meshd *meshd, const struct guest *guest, welcome_fn fn,
+			      void *userdata);
+void welcome_free(struct welcome *welcome);
+
+/* --- invites.c: issues, redeems and ends invites */
+
+/* Time allowed for an admitted machine to sign in with its own keys. */
+#define ARRIVAL_USEC (10 * 60 * 1000000ull)
+/* How long a guest can still connect after its invite has ended, to receive the reason. */
+#define ENDED_USEC (10 * 60 * 1000000ull)
+
+/* <state>/guests.json */
+int guests_read(const char *state, struct guests **ret, struct failure *failure);
+int guests_write(const char *state, const struct guests *guests);
+
+struct inviting;
+void invite_serve(struct bus_call *call, void *request, void *userdata);
+void admit_serve(struct bus_call *call, void *request, void *userdata);
+/* Returns 0, or a negative errno after logging the reason. */
+int invites_start(struct meshd *meshd);
+/* Returns the ids of the admitted machines whose join is not complete, as a new reference. */
+json_t *invites_arriving(const struct meshd *meshd);
+void invites_free(struct meshd *meshd);
 
 #endif

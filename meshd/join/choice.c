@@ -1,5 +1,6 @@
 /* Determines whether this machine can have a mesh; `init` and `join` record the result in the
  * configuration file. An existing value in the file takes precedence. */
+#include "meshd/join/join.h"
 #include "meshd/meshd.h"
 
 #include <stdio.h>
