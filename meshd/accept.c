@@ -4,6 +4,7 @@
  * All streams get a generation above every known one, so that every reader discards its state from
  * earlier generations. Missing streams are created. */
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 struct accepting {
 	struct meshd *meshd;

@@ -4,6 +4,7 @@
  * of them; a store that contradicts the marker is reported and left unchanged. After start-up, the
  * same poll monitors the store. */
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 #define POLLING_MACHINES 64 /* up to this many machines poll at the full rate */
 

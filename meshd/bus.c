@@ -3,6 +3,7 @@
  * meshd appends intent.member.*, intent.name.*, intent.subnet.*, intent.region.*, intent.operator.*
  * and facts.<own id>. */
 #include "meshd/meshd.h"
+#include "meshd/join/join.h"
 
 static void on_store_check(struct bus_call *call, _unused_ void *request, void *userdata)
 {

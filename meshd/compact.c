@@ -5,6 +5,7 @@
  * subject is never dropped, and manifests are kept back to the one that the head refers to. If a
  * compaction is interrupted, bootstrap.c raises the limits again. */
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 /* State for polling a stream's per-subject entry counts until none exceeds the lowered limit. */
 struct counting {

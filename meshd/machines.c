@@ -3,6 +3,7 @@
  * Each request reads the members, regions and heads from the store's leader; member.c decides, and
  * the new record is written by compare-and-set. After a conflict everything is read again. */
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 /* Shorter than CHANGE_USEC, the time limit of ployzctl's request. */
 #define CHANGE_DEADLINE_USEC 12000000ull

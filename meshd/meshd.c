@@ -1,5 +1,6 @@
 /* Options, start-up and shutdown of meshd. */
 #include "meshd/meshd.h"
+#include "meshd/join/join.h"
 
 #include <signal.h>
 #include <sys/sysinfo.h>

@@ -1,6 +1,14 @@
-/* meshd manages this machine's membership of the cluster: its identity, the configuration of the
- * two nats-servers, the bootstrap of the store, this machine's records, and reports on the
- * store. */
+/* meshd manages this machine's membership of the cluster: its identity and records, the mesh
+ * between the machines, the two nats-servers, the store, and the quorum that runs the store.
+ *
+ * The folders are its layers, lowest first: wireguard/, state/, nats/, store/, members/, mesh/,
+ * leaves/, quorum/ and join/; units/ has the systemd units. The top stands above them: it has the
+ * daemon's state, which all folders share, the start, the bootstrap of the store, and the requests
+ * that change the store or a machine. It may use wireguard/, state/, nats/, store/, members/,
+ * mesh/, leaves/, quorum/, join/ and lib/.
+ *
+ * A few functions block the event loop for a short time: the access to the WireGuard device and the
+ * packet filter, and those whose comments give a time limit. */
 #ifndef PLOYZ_MESHD_H
 #define PLOYZ_MESHD_H
 
@@ -8,15 +16,11 @@
 
 #include "lib/daemon/health.h"
 #include "lib/ployz.h"
-
 #include "lib/store/cas.h"
 #include "lib/store/streams.h"
-#include "meshd/join/join.h"
-#include "meshd/leaves/leaves.h"
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
 #include "meshd/nats/nats.h"
-#include "meshd/quorum/quorum.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"

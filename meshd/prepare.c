@@ -1,6 +1,7 @@
 /* Implements `meshd --prepare`, which writes the configuration of both nats-servers and records the
  * `init` request. */
 #include "meshd/meshd.h"
+#include "meshd/leaves/leaves.h"
 
 #include <grp.h>
 #include <stdio.h>

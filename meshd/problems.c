@@ -1,6 +1,7 @@
 /* Collects the problems that meshd reports about this machine's membership, the store, the mesh,
  * and the machine itself. */
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 #include <net/if.h>
 

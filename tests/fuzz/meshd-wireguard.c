@@ -6,7 +6,7 @@
  *         meshd/wireguard/wireguard-compare.c
  *
  * options: -max_len=2000 */
-#include "meshd/meshd.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/genetlink.h>

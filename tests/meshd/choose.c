@@ -1,5 +1,6 @@
 /* Tests the choice of a quorum change for a request, and the orders that a coordinator accepts. */
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
 

@@ -1,6 +1,7 @@
 /* Tests the decisions of a join: the order of the endpoints, which machine may join, and the
  * validation of the answer. */
 #include "meshd/meshd.h"
+#include "meshd/join/join.h"
 #include "tests/tap.h"
 
 #define INVITER_KEY "dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo="

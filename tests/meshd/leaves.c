@@ -1,5 +1,6 @@
 /* Tests which machines may connect to the store, and where a machine finds the store. */
 #include "meshd/meshd.h"
+#include "meshd/leaves/leaves.h"
 #include "tests/tap.h"
 
 #define KEY_A "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"

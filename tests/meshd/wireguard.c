@@ -1,6 +1,6 @@
 /* Tests WireGuard keys, the changes between wanted and actual state, and both protocols that apply
  * them, against a model of a device. */
-#include "meshd/meshd.h"
+#include "meshd/wireguard/wireguard.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/genetlink.h>

@@ -11,7 +11,7 @@ layers lib/base/ lib/crypto/ lib/codec/ lib/model/ lib/bus/ lib/store/ lib/daemo
 layers agentd/engine/ agentd/output/ agentd/facts/ agentd/locks/ agentd/network/ agentd/volume/ agentd/instance/ agentd/image/ agentd/deploy/ agentd/watch/ agentd/
 layers dnsd/
 layers leased/rollout/ leased/phases/ leased/
-layers meshd/quorum/ meshd/
+layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/
 layers ployzctl/ ployzctl/access/ ployzctl/deploy/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
