@@ -76,7 +76,7 @@ TESTS := $(patsubst %.c,$(BUILD)/%,$(TEST_SOURCES))
 TOOLS := $(patsubst tests/tool/%.c,$(BUILD)/tool/%,$(wildcard tests/tool/*.c))
 TOOL_SCRIPTS := $(BUILD)/tool/engine-fake $(BUILD)/tool/engine-link
 
-UNITS := $(wildcard $(foreach kind,service socket path target,*/ployz*.$(kind)))
+UNITS := $(wildcard $(foreach kind,service socket path target,*/ployz*.$(kind) */units/ployz*.$(kind)))
 MANUALS := $(wildcard man/*.[1-9])
 LOG := $(BUILD)/setup.log
 # One job per processor, unless -j was given.
@@ -379,7 +379,7 @@ install: all
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install -m 644 $(UNITS) $(DESTDIR)$(PREFIX)/lib/systemd/system/
 	cd $(DESTDIR)$(PREFIX)/lib/systemd/system && sed -i 's,=/usr/lib/ployz/,=$(PREFIX)/lib/ployz/,' $(notdir $(UNITS))
-	install -D -m 644 meshd/ployz.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/ployz.conf
+	install -D -m 644 meshd/units/ployz.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/ployz.conf
 	$(foreach page,$(MANUALS),install -D -m 644 $(page) \
 		$(DESTDIR)$(PREFIX)/share/man/man$(subst .,,$(suffix $(page)))/$(notdir $(page)) &&) :
 	$(if $(DESTDIR),,systemd-sysusers $(PREFIX)/lib/sysusers.d/ployz.conf)

@@ -99,7 +99,7 @@ restart_store() {
 		"ack_policy":"none","idle_heartbeat":100000000,"deliver_subject":"$JS.API.STREAM.DELETE.PLOYZ_INTENT"}}'
 	like "$out" '"name":"late"' "$version: a consumer that would deliver to a request of the server"
 	store_end
-	eval "$(sed -n "s,^ExecStartPre=-\(.*\)/var/lib/ployz,\1$work,p" meshd/ployz-store.service)"
+	eval "$(sed -n "s,^ExecStartPre=-\(.*\)/var/lib/ployz,\1$work,p" meshd/units/ployz-store.service)"
 	store_start
 	within 30 linked
 	like "$(api ployz CONSUMER.INFO.PLOYZ_FACTS.late)" 'consumer not found' 'does not outlast a restart'
