@@ -7,7 +7,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#define SUMMARY "makes this machine a member of the cluster, and watches the store"
+#define SUMMARY "manages the mesh, the members and the quorum of the store"
 
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct meshd_config, daemon, "meshd"),
