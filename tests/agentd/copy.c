@@ -16,16 +16,30 @@
 #define LAYER_BYTES (3u * 1024 * 1024)
 #define PIECE 16384
 
-/* A token that passes through the relay process gets its whole time, because a busy machine may
- * not run that process for longer than the shortened one. */
-static bool relaying;
+/* While the relay runs, a time limit is shortened only if the connection is meant to be silent. A
+ * busy machine may not run the test or the relay for longer than a shortened limit. */
+static bool relaying, is_silent;
+/* The copy's limit on time without data, and what the silent connections have left of it. */
+static struct timer *stall;
+static uint64_t stall_left_usec;
 
 /* The Makefile links this file with --wrap=timer_arm. */
 void __real_timer_arm(struct timer *timer, uint64_t usec);
 void __wrap_timer_arm(struct timer *timer, uint64_t usec);
 void __wrap_timer_arm(struct timer *timer, uint64_t usec)
 {
-	__real_timer_arm(timer, relaying && usec == COPY_HANDSHAKE_USEC ? usec : usec / SPEED);
+	bool is_pause = usec == COPY_RETRY_USEC || usec == COPY_POLL_USEC;
+	bool is_silence = relaying && is_silent && usec == COPY_IDLE_USEC;
+
+	__real_timer_arm(timer, !relaying || is_pause || is_silence ? usec / SPEED : usec);
+	if (usec == COPY_STALL_USEC) {
+		stall = timer;
+		stall_left_usec = usec;
+	} else if (usec == COPY_RETRY_USEC && is_silent) {
+		stall_left_usec -= MIN2(stall_left_usec, COPY_IDLE_USEC + usec);
+	} else if (is_silence && stall_left_usec <= usec) {
+		__real_timer_arm(stall, stall_left_usec / SPEED);
+	}
 }
 
 /* --- an image of two layers, and the archive that the source's engine exports */
@@ -279,6 +293,8 @@ static struct relay {
 	pid_t pid;
 	int ports; /* the source's port, for each connection */
 	char *address;
+	const struct connection_fault *faults; /* of the connections that are still to come */
+	size_t n_faults;
 } relay;
 
 static void write_all(int fd, const char *data, size_t size)
@@ -371,6 +387,8 @@ static void relay_start(const struct connection_fault *faults, size_t count)
 	close(ends[0]);
 	close(listener);
 	relay.ports = ends[1];
+	relay.faults = faults;
+	relay.n_faults = count;
 	relaying = true;
 }
 
@@ -381,7 +399,7 @@ static void relay_end(void)
 	close(relay.ports);
 	free(steal(relay.address));
 	relay = (struct relay){ 0 };
-	relaying = false;
+	relaying = is_silent = false;
 }
 
 /* --- the bus */
@@ -421,6 +439,11 @@ static void offer(void *userdata)
 		last_token = xstrdup(offered->token);
 		last_address = xstrdup(offered->address);
 		if (relay.address) {
+			is_silent = relay.n_faults && relay.faults->fault == SILENT;
+			if (relay.n_faults) {
+				relay.faults++;
+				relay.n_faults--;
+			}
 			write_all(relay.ports, (const char *)&port, sizeof(port));
 			free(offered->address);
 			offered->address = xstrdup(relay.address);
