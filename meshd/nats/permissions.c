@@ -61,8 +61,8 @@ static const struct user users[] = {
 const char *const permission_users[] = { "meshd", "leased", "placerd",	   "routed",
 					 "dnsd",  "agentd", USER_OPERATOR, NULL };
 
-/* The API subjects that lib/store/stream, lib/store/bucket and lib/store/cas need to read and follow a stream; %s is
- * the stream. */
+/* The API subjects that lib/store/stream, lib/store/bucket and lib/store/cas need to read and
+ * follow a stream; %s is the stream. */
 static const char *const reading[] = { "STREAM.INFO.%s", "STREAM.MSG.GET.%s", NULL };
 static const char *const following[] = { "CONSUMER.CREATE.%s.>", "CONSUMER.DELETE.%s.*", NULL };
 /* Other requests that standard clients send. The direct consumers of daemons and mirrors do not

@@ -75,8 +75,8 @@ void account_claim(struct account *account, const char *subject, const char *ns)
 	free(map_put(&account->claims, subject, xstrdup(ns)));
 }
 
-/* Returns the namespace that a subject belongs to (see lib/bus/subjects.def), or NULL. The caller owns
- * the result. */
+/* Returns the namespace that a subject belongs to (see lib/bus/subjects.def), or NULL. The caller
+ * owns the result. */
 static char *namespace_of(const struct account *account, const char *subject)
 {
 	const char *key_prefix = "$KV." BUCKET_LEASES ".";

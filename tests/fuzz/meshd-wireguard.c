@@ -2,8 +2,8 @@
  *
  * The first byte selects the format: a netlink message's attributes, or text.
  *
- * covers: meshd/wireguard/wireguard-netlink.c meshd/wireguard/wireguard-text.c meshd/wireguard/wireguard.c
- *         meshd/wireguard/wireguard-compare.c
+ * covers: meshd/wireguard/wireguard-netlink.c meshd/wireguard/wireguard-text.c
+ *         meshd/wireguard/wireguard.c meshd/wireguard/wireguard-compare.c
  *
  * options: -max_len=2000 */
 #include "meshd/wireguard/wireguard.h"
