@@ -372,6 +372,7 @@ install: all
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
 	install -m 755 $(BUILD)/bin/ployzctl $(DESTDIR)$(PREFIX)/bin/
 	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS)) $(DESTDIR)$(PREFIX)/lib/ployz/
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/docs $(wildcard docs/*.md)
 	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -m 755 examples/image $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds $(wildcard examples/feeds/*.*)

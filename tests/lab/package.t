@@ -12,4 +12,6 @@ like "$depends" 'nats-server \(>= 2\.10\)' 'it depends on nats-server 2.10'
 like "$depends" 'haproxy' 'on HAProxy'
 like "$depends" 'docker\.io \| podman' 'on either engine'
 unlike "$depends" 'wireguard' 'and on no tool of WireGuard'
+is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb | grep -o 'docs/..*' | sort)" "$(ls docs/*.md)" \
+	'it has the guides, uncompressed'
 done_testing

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Compares the manual pages with the programs, in both directions: options with their arguments and defaults, verbs,
 # keys of the configuration, exit codes, environment variables, failures and the wire. Every message that a page
-# explains must exist in the sources. mandoc has no warning about any page.
+# explains must exist in the sources, and every command, link and file that a guide names must exist. mandoc has no
+# warning about any page.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -26,20 +27,21 @@ help_options() {
 		s/'"$tab"'.*/'"$tab"'/'
 }
 
-# From a page's list of options: `--key ARGUMENT` and its text, without a short form before it.
+# page_options PAGE ITEM [SECTION]: from a list of options, `--key ARGUMENT` and its text, without a short form before it.
 page_options() {
-	items "$1" DESCRIPTION | awk -F "$tab" -v OFS="$tab" -v in_="$2" '$2 == in_ && $3 ~ /^--*[a-z]/ {
+	items "$1" "${3:-DESCRIPTION}" | awk -F "$tab" -v OFS="$tab" -v in_="$2" '$2 == in_ && $3 ~ /^--*[a-z]/ {
 		sub(/^-[a-z], /, "", $3); gsub(/ \| /, "|", $3); print $3, $4}'
 }
 
 # --- the daemons and `ployzctl dev`: every option, its argument, its default
 
 options_agree() {
-	agree_page=$1 agree_help=$2
-	same "$(page_options "$agree_page" '' | cut -f 1)" "$(printf '%s\n' "$agree_help" | cut -f 1)" \
+	agree_page=$1 agree_help=$2 agree_section=${3-}
+	same "$(page_options "$agree_page" '' "$agree_section" | cut -f 1)" "$(printf '%s\n' "$agree_help" | cut -f 1)" \
 		"$agree_page and --help have the same options"
 	printf '%s\n' "$agree_help" | while IFS=$tab read -r option default; do
-		[ -z "$default" ] || page_options "$agree_page" '' | grep -F -- "$option$tab" | grep -qF -- "$default" ||
+		[ -z "$default" ] || page_options "$agree_page" '' "$agree_section" | grep -F -- "$option$tab" |
+			grep -qF -- "$default" ||
 			echo "$option: the page does not say $default"
 	done >"$work/defaults"
 	is "$(cat "$work/defaults")" '' "$agree_page has the defaults"
@@ -47,19 +49,30 @@ options_agree() {
 for program in $daemons; do
 	run "$program" --help
 	exits 0 "$program --help"
-	options_agree "$program.8" "$(printf '%s\n' "$out" | help_options)"
+	printf '%s\n' "$out" | help_options | sed "/^--state /s,/$program\$,/NAME," >"$work/$program.options"
+done
+# ployz(8) has the options that all daemons have with the same default, and the page of a daemon has only its others.
+sort "$work"/*.options | uniq -c | sed -n 's/^ *6 //p' >"$work/common"
+options_agree ployz.8 "$(cat "$work/common")" OPTIONS
+for program in $daemons; do
+	own=$(grep -vxFf "$work/common" "$work/$program.options")
+	if [ -n "$own" ]; then
+		options_agree "$program.8" "$own"
+	else
+		is "$(page_options "$program.8" '')" '' "$program.8 lists no option, because it has only the common ones"
+	fi
 done
 options_agree ployzctl-dev.1 "$(ployzctl dev --help | help_options | sed "s/^\(--leaf-port\|--store-port\) PORT$tab.*/\1 PORT$tab/")"
 
 # --- the configuration that the daemons share: key, argument, and the daemons that read it
 
-flags='--config\|--check\|--version\|--help\|--prepare\|--init\|--join\|--restore-filter\|--needs-userspace\|--mesh\|--no-device'
+flags='--prepare\|--init\|--join\|--restore-filter\|--needs-userspace\|--mesh\|--no-device'
 flags="$flags\|--run-userspace\|--choose"
 for program in $daemons; do
-	"$program" --help | help_options | cut -f 1 | grep -v "^\($flags\)" | sed "s/^--//; s/\$/$tab$program/"
+	grep -vxFf "$work/common" "$work/$program.options" | cut -f 1 | grep -v "^\($flags\)" | sed "s/^--//; s/\$/$tab$program/"
 done >"$work/keys"
 readers=$(awk -F "$tab" '{who[$1] = who[$1] (n[$1]++ ? ", " : "") $2}
-	END {for (k in n) print k " (" (n[k] == 6 ? "all" : who[k]) ")"}' "$work/keys")
+	END {for (k in n) print k " (" who[k] ")"}' "$work/keys")
 same "$(items ployz.8 CONFIGURATION | awk -F "$tab" '$1 == "" {print $3}')" "$readers" 'ployz(8) has every key, and the daemons that read it'
 
 # --- ployzctl's verbs: the arguments of each, its own options and no others
@@ -142,9 +155,10 @@ same "$(items ployz-wire.7 FAILURES | cut -f 3)" "$wanted" 'ployz-wire(7) has ev
 
 # --- messages: each one that a page explains must be in the sources of its programs
 
-# All strings of a source; adjacent ones are joined.
+# All strings of a source; adjacent ones are joined. `<>` replaces each run of printf conversions.
 strings_of() {
-	perl -0777 -ne 's/"\s*\n\s*"//g; s/(?:"\s+)([A-Z_]+)(?:\s+")/%s/g; print "$1\n" while /"((?:[^"\\]|\\.)*)"/g' "$@"
+	perl -0777 -ne 's/"\s*\n\s*"//g; s/(?:"\s+)([A-Z_]+)(?:\s+")/%s/g; print "$1\n" while /"((?:[^"\\]|\\.)*)"/g' "$@" |
+		perl -pe 's/(%%)|(?:%[-.*\d]*[lz]*[a-z])+/$1 ? "%" : "<>"/ge'
 }
 explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
@@ -153,11 +167,45 @@ for page in ployz.8:lib meshd.8:meshd leased.8:leased placerd.8:placerd routed.8
 	ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
 	# shellcheck disable=SC2046 # a list of files
 	strings_of $(find "${page#*:}" lib -name '*.c') >"$work/strings"
-	explained "${page%:*}" | while read -r message; do
+	explained "${page%:*}" | sed 's/\[[^]]*\]\|<[a-z ]*>/<>/g' | while read -r message; do
 		grep -qF -e "$message" "$work/strings" || echo "no source has: $message"
 	done >"$work/messages"
 	is "$(cat "$work/messages")" '' "${page%:*} explains messages of its programs"
 done
+
+is "$(grep -nE '%(%|[-.*0-9]*[lz]*[sdiux])' man/*.[1-9])" '' 'no page has a printf conversion in place of a <name>'
+
+# --- the guides
+
+guides() {
+	perl tests/tree/guides.pl "$@" 2>&1
+}
+for kind in commands links sources; do
+	is "$(guides "$kind" README.md NEWS.md docs/*.md examples/*/README.md)" '' "the $kind that the guides name exist"
+done
+cat >"$work/wrong.md" <<'END'
+# The title
+
+    ployzctl machine rm --forc m1 | ployzctl quorum sett 3
+
+`make gate`, `ployzctl
+deploy -f x --yess`, `lib/none.c`, [right](#the-title), [heading](#title), [file](none.md).
+END
+is "$(for kind in commands links sources; do guides "$kind" "$work/wrong.md"; done | cut -d ' ' -f 2-)" \
+	'ployzctl machine rm has no option --forc
+ployzctl has no verb for `quorum sett 3`
+ployzctl deploy has no option --yess
+make has no target gate
+the link to #title is broken
+the link to none.md is broken
+lib/none.c does not exist' 'each kind of mistake in a guide is found'
+same "$(grep '^|' README.md | grep -oE '\((docs|man)/[^)#]*' | tr -d '(')" "$(ls docs/*.md man/*.[1-9])" \
+	'the tables of README.md list every guide and page'
+same "$(items ployz.8 DESCRIPTION | awk -F "$tab" '$1 == "Guides" {print "docs/" $3}')" "$(ls docs/*.md)" 'ployz(8) lists every guide'
+ok 'make install' make -s -o all install BUILD="$BUILD" DESTDIR="$work/root" PREFIX=/usr
+is "$(grep -oh '/usr/share/doc/ployz/[a-z/.-]*[a-z]' man/*.[1-9] docs/*.md | sort -u | while read -r path; do
+	[ -e "$work/root$path" ] || echo "$path"
+done)" '' 'it installs the documents that the pages name'
 
 # Prints the wire format from the page and from the programs, with one line for each subject and field.
 page_subjects() {
