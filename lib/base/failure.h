@@ -6,8 +6,7 @@
 
 #include "lib/base/mem.h"
 
-/* Exit codes of ployzctl, the same for every verb, with their descriptions for --help and the
- * manual. */
+/* Exit codes of ployzctl, with their general descriptions for --help and the manual. */
 #define EXIT_CODES(X)                                                           \
 	X(EXIT_DONE, 0, "done")                                                 \
 	X(EXIT_NO, 1, "negative result")                                        \

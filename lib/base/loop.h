@@ -1,4 +1,4 @@
-/* Loop: one sd-event loop per daemon. Timers use CLOCK_BOOTTIME; nothing sleeps. */
+/* Loop: one sd-event loop per daemon. Timers use CLOCK_BOOTTIME. */
 #ifndef PLOYZ_LOOP_H
 #define PLOYZ_LOOP_H
 

@@ -71,8 +71,8 @@ struct identity {
 	size_t n_users;
 };
 /* Reads the identity from `directory` and generates the missing parts, such as the id and each
- * user's password. The directory gets mode 0700 and the files 0600. Returns 0, or a negative errno
- * after logging the reason. */
+ * user's password. The files get mode 0600, and the directory 0700, or 0710 with group ployz on an
+ * installed system. Returns 0, or a negative errno after logging the reason. */
 int identity_open(const char *directory, struct identity *ret);
 /* On an installed system, gives group ployz read access to the operator's credentials and the id;
  * identity_open() has already made the directory searchable for the group. Returns 0, or a negative
