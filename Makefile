@@ -12,7 +12,8 @@
 #
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
-#   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers and check-real
+#   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real and
+#                        check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -20,6 +21,8 @@
 #   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
 #   make check-hostile   run the attack tests, and print the protection that stops each attempt
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
+#   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
+#                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
 #   make check-thread    run the bus and the daemons under ThreadSanitizer
 #   make check-rollouts  run random rollouts; RUNS=1000000
@@ -85,7 +88,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
-	check-all check-suite check-sanitizers check-real lint-new setup-gate
+	check-all check-suite check-sanitizers check-real check-release lint-new setup-gate
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -209,7 +212,7 @@ check: setup-gate
 # The parts run one after the other, also after one has failed.
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
-		check-suite check-rollouts check-system check-sanitizers check-real
+		check-suite check-rollouts check-system check-sanitizers check-real check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -276,6 +279,10 @@ check-real:
 	@tests/setup/packages -l $(LOG) build run check example
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/real/run
+
+# Checks this tree against each released commit. The last line has the totals.
+check-release: setup-gate lab-deb
+	@BUILD=$(BUILD) tests/release/run $(PARALLEL)
 
 # Runs the same tests and the deploys of the gate with ASan and UBSan, in a separate build. Each report fails a test.
 check-sanitizers:
@@ -388,4 +395,5 @@ install: all
 clean:
 	rm -rf $(BUILD)
 
--include $(shell find $(BUILD) \( -path $(BUILD)/trees -o -path $(BUILD)/deb \) -prune -o -type f -name '*.d' -print 2>/dev/null)
+-include $(shell find $(BUILD) \( -path $(BUILD)/trees -o -path $(BUILD)/deb -o -path $(BUILD)/releases \) \
+	-prune -o -type f -name '*.d' -print 2>/dev/null)

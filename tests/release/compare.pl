@@ -1,0 +1,15 @@
+#!/usr/bin/perl
+# Prints what the JSON lines of the file NEW have lost of those of OLD, one loss per line.
+#
+#   compare.pl fields OLD NEW   fields and their types
+#   compare.pl values OLD NEW   every value; NEW may have more lines and fields
+use strict;
+use warnings;
+use lib 'tests/release';
+use JSON::PP;
+use Release;
+
+my ($what, @files) = @ARGV;
+my @texts = map { slurp($_) } @files;
+
+print "$_\n" for $what eq 'fields' ? lost_fields(@texts) : lost_values((map { [ map { decode_json($_) } split /\n/ ] } @texts), '');
