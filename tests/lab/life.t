@@ -108,6 +108,10 @@ done
 END
 # shellcheck disable=SC2086 # lists of names
 servers=$(pids $SERVERS; containers) daemons=$(pids $DAEMONS)
+permitted() {
+	on m1 grep '^[[:space:]]*"' /run/ployz/store/store.conf | sort -u
+}
+permissions=$(permitted) store=$(pids store) store_starts=2
 start "$work/answers" on m1 sh /root/ask
 within 30 test -s "$work/answers"
 apt upgrade install --reinstall $LAB_DEB
@@ -117,6 +121,10 @@ wait $started
 is "$(sort -u "$work/answers")" 'Hello Greetings' "upgrade: each of $(grep -c '' "$work/answers") requests was answered by both services"
 # shellcheck disable=SC2086
 is "$(pids $DAEMONS | grep -xF "$daemons")" '' 'upgrade: every daemon was restarted'
+if [ "$(permitted)" != "$permissions" ]; then
+	isnt "$(pids store)" "$store" 'upgrade: the store was restarted for the new permissions of the leaf links'
+	servers=$(echo "$servers" | sed "s/^$store\$/$(pids store)/") store_starts=3
+fi
 # shellcheck disable=SC2086
 is "$(pids $SERVERS; containers)" "$servers" 'upgrade: the servers and containers were not'
 
@@ -140,7 +148,7 @@ is "$(on m1 sh -c 'runuser -u alice -- find /etc/ployz/credentials/* -readable -
 
 journal=${LAB_JOURNAL:-$work/journal}
 on m1 journalctl --no-hostname --output=short-monotonic --unit='ployz*' >"$journal"
-is "$(grep -c 'ployz-store.* Version: ' "$journal")" 2 'the journal has both starts of the store'
+is "$(grep -c 'ployz-store.* Version: ' "$journal")" $store_starts 'the journal has every start of the store'
 is "$(on m1 journalctl --quiet --priority=warning --unit='ployz*')" '' 'it has no warning'
 # nats-server cannot notify systemd, so its clients may start before it listens.
 early='leafnode .*\(attempt 1\)|cannot connect to the bus .*refused; retrying|cannot load the zone: .*; serving the stored view'
