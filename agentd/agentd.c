@@ -225,6 +225,8 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 		r = locks_load(agentd);
 	if (r >= 0)
 		r = unconfirmed_load(agentd);
+	if (r >= 0)
+		r = migrated_load(config->daemon.state, &agentd->migrated);
 	if (r < 0)
 		return r;
 	agentd->heads = heads_new(agentd, on_head);
@@ -275,6 +277,7 @@ void agentd_free(struct agentd *agentd)
 	engine_free(agentd->engine);
 	http_free(agentd->http);
 	records_free(agentd->records);
+	strv_free(agentd->migrated);
 	locks_clear(&agentd->locks);
 	deferred_free(agentd->changed);
 	timer_free(agentd->lapse);

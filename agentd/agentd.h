@@ -105,6 +105,7 @@ struct agentd {
 	struct map policies;	       /* namespace → policy; see policies.c */
 	struct map readers;	       /* deploy id → inbox that receives its progress */
 	struct filter *filter;	       /* NULL: the packet filter is off */
+	char **migrated;	       /* namespaces from a store of format 1 */
 	struct records *records;
 	struct facts *facts;
 	struct heads *heads;

@@ -11,8 +11,10 @@
 #define LABEL "ployz."
 #define RESOLVER_FILE "/etc/resolv.conf"
 
-char *container_volume(const char *ns, const char *volume)
+char *container_volume(char *const *migrated, const char *ns, const char *volume)
 {
+	if (strv_contains(migrated, ns))
+		return xasprintf("ployz-%s-%s", ns, volume);
 	/* Neither part can contain a dot, so the name is unique. */
 	return xasprintf("ployz.%s.%s", ns, volume);
 }
@@ -233,7 +235,8 @@ static int set_mounts(const struct service *service, const char *ns,
 				return -EINVAL;
 			continue;
 		}
-		name = mount->volume ? container_volume(ns, mount->volume) : xstrdup(mount->bind);
+		name = mount->volume ? container_volume(context->migrated, ns, mount->volume)
+				     : xstrdup(mount->bind);
 		json_array_append_new(mounts, json_pack("{s:s, s:s, s:s, s:b}", "Type",
 							mount->volume ? "volume" : "bind", "Source",
 							name, "Target", mount->target, "ReadOnly",

@@ -142,6 +142,7 @@ struct container_context {
 	const char *secrets;	    /* directory of this instance's secret files */
 	const char *resolver;	    /* path of resolv.conf; NULL: the engine's default */
 	const struct pairs *opened; /* decrypted secret variables, or NULL */
+	char *const *migrated;	    /* see container_volume() */
 	bool podman;
 	bool limits_memory, limits_pids; /* the engine supports these limits */
 	uint64_t memory;		 /* total memory of the machine, bytes; 0: unknown */
@@ -162,8 +163,9 @@ int container_run_config(const struct agent_run *order, const struct container_c
 /* Returns the name of a pre_deploy container, which is also its instance id; owned by the
  * caller. */
 char *container_run_name(const struct agent_run *order);
-/* Returns the name that the engine uses for a volume; the caller frees it. */
-char *container_volume(const char *ns, const char *volume);
+/* Returns the name that the engine uses for a volume; the caller frees it. `migrated` lists the
+ * namespaces from a store of format 1, whose volumes keep the names of that format. */
+char *container_volume(char *const *migrated, const char *ns, const char *volume);
 
 /* --- container-read.c (pure): parses a container inspection or an item of /containers/json */
 struct container_seen {

@@ -91,6 +91,7 @@ void container_context_fill(const struct agentd *agentd, struct container_contex
 		.publish_address = agentd->config->publish_address,
 		.files = "",
 		.secrets = "",
+		.migrated = agentd->migrated,
 		.podman = agentd->engine->podman,
 		.limits_memory = agentd->engine->limits_memory,
 		.limits_pids = agentd->engine->limits_pids,

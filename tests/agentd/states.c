@@ -601,12 +601,15 @@ static void required(void)
 		"'target':'/4'},{'volume':'c','target':'/5'}]}");
 	char *created[] = { (char *)"c", NULL };
 	_cleanup_(strv_freep) char **names = volumes_required(service, created);
-	_cleanup_free_ char *text = strv_join(names, " "), *one = container_volume("a-b", "c"),
-			    *two = container_volume("a", "b-c");
+	_cleanup_free_ char *text = strv_join(names, " "),
+			    *one = container_volume(NULL, "a-b", "c"),
+			    *two = container_volume(created, "a", "b-c"),
+			    *old = container_volume(created, "c", "data");
 
 	is(text, "b a", "the volumes that must exist, each once");
 	is(one, "ployz.a-b.c", "a volume's name in the engine");
 	ok(!streq(one, two), "no two volumes share one");
+	is(old, "ployz-c-data", "a namespace from format 1 keeps the names of its volumes");
 	service_free(service);
 }
 
