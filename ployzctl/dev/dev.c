@@ -7,6 +7,7 @@
 #include <systemd/sd-daemon.h>
 
 #include "ployzctl/dev/lab.h"
+#include "ployzctl/dev/migration.h"
 
 #define NAME_WIDTH 8
 #define OWN_NAME "dev"
@@ -469,6 +470,8 @@ static void on_engine(struct dev *dev, const char *error)
 	read_machine(dev); /* fails in a new directory, which has no machine id yet */
 	if (r >= 0)
 		r = dev_check_network(dev, &failure);
+	if (r >= 0)
+		r = migration_run(dev, &failure);
 	if (r >= 0)
 		r = dev_configure(dev, &failure);
 	if (r >= 0)

@@ -1,5 +1,6 @@
 /* The verb `dev`: a whole cluster on this host, in the foreground. supervise.h declares its
- * supervisor, lab.h the simulated machines, and lan.h their switch.
+ * supervisor, lab.h the simulated machines, lan.h their switch, and migration.h the migration of
+ * an old directory.
  *
  * It may use ployzctl/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEV_H
