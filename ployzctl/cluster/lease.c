@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/older.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define BREAK_USEC (40 * 1000000ull)
@@ -53,7 +54,8 @@ static void on_list(const struct failure *failure, void *answer, void *userdata)
 	if (!ctl->options.json)
 		print_leases(list);
 	for (size_t i = 0; ctl->options.json && i < list->n_leases; i++)
-		session_json(&lease_view_schema, &list->leases[i]);
+		session_json_value(
+			older_fields(codec_encode(&lease_view_schema, &list->leases[i])));
 	session_end(ctl, EXIT_DONE);
 }
 
@@ -116,7 +118,7 @@ static void print_lease(const struct ployzctl *ctl, const struct lease_view *vie
 	_cleanup_free_ char *text = NULL;
 
 	if (ctl->options.json) {
-		session_json(&lease_view_schema, view);
+		session_json_value(older_fields(codec_encode(&lease_view_schema, view)));
 		return;
 	}
 	text = lease_text(view, time_now_usec());

@@ -1,11 +1,13 @@
 /* `ployzctl ns ls`, `show`, `history` and `rm`: inspect and remove namespaces. */
 #include "ployzctl/deploy/deploy.h"
+#include "ployzctl/older.h"
 
 struct ns_view {
 	struct ployzctl *ctl;
 	const char *ns;
 	const struct snapshot *snapshot;
 	struct table table;
+	json_t *heads;	  /* with --json: the heads to print */
 	bool exists;	  /* history: the log has an entry */
 	int64_t revision; /* history: revision of the previous entry */
 };
@@ -13,14 +15,29 @@ struct ns_view {
 static void ns_view_clear(struct ns_view *view)
 {
 	table_clear(&view->table);
+	json_decref(view->heads);
 }
 
-static json_t *head_json(const struct head *head, uint64_t sequence)
+static void add_json(struct ns_view *view, const struct head *head, uint64_t sequence)
 {
 	json_t *json = codec_encode(&head_schema, head);
 
 	json_object_set_new(json, "sequence", json_integer((json_int_t)sequence));
-	return json;
+	if (!view->heads)
+		view->heads = json_array();
+	json_array_append_new(view->heads, json);
+}
+
+/* Prints the heads or the table, and ends the session. */
+static void print_view(struct ns_view *view)
+{
+	if (view->ctl->options.json) {
+		older_print(view->ctl, view->heads, view->heads,
+			    view->snapshot && view->snapshot->mirror, EXIT_DONE);
+		return;
+	}
+	table_print(&view->table);
+	session_end(view->ctl, EXIT_DONE);
 }
 
 static size_t slot_count(const struct head *head)
@@ -49,15 +66,14 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 		if (!head->n_services && !head->open)
 			continue;
 		if (view->ctl->options.json)
-			session_json_value(head_json(head, snapshot->heads[i].sequence));
+			add_json(view, head, snapshot->heads[i].sequence);
 		else
 			table_row(&view->table, head->ns, revision, services, slots,
 				  head->operator_, age, head->open ? head->open->deploy : NULL,
 				  head->why);
 	}
-	if (!view->ctl->options.json)
-		table_print(&view->table);
-	session_end(view->ctl, EXIT_DONE);
+	view->snapshot = snapshot;
+	print_view(view);
 }
 
 int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
@@ -166,8 +182,8 @@ static void on_show(const struct snapshot *snapshot, void *userdata)
 	if (!at) {
 		no_namespace(view->ctl, view->ns);
 	} else if (view->ctl->options.json) {
-		session_json_value(head_json(at->head, at->sequence));
-		session_end(view->ctl, EXIT_DONE);
+		add_json(view, at->head, at->sequence);
+		print_view(view);
 	} else if (at->head->release) {
 		revisions_read(view->ctl, view->ns, &wanted, 1, on_release, view);
 	} else {
@@ -211,7 +227,7 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 		services = xasprintf("%zu", head->n_services);
 		slots = xasprintf("%zu", slot_count(head));
 		if (view->ctl->options.json)
-			session_json_value(head_json(head, entry->sequence));
+			add_json(view, head, entry->sequence);
 		else
 			table_row(&view->table, revision, sequence, head->at, head->verb,
 				  head->operator_, head->from, services, slots, head->deploy,
@@ -227,9 +243,7 @@ static void on_history(_unused_ uint64_t sequence, void *userdata)
 		no_namespace(view->ctl, view->ns);
 		return;
 	}
-	if (!view->ctl->options.json)
-		table_print(&view->table);
-	session_end(view->ctl, EXIT_DONE);
+	print_view(view);
 }
 
 static void on_lost(const struct failure *why, void *userdata)

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
 
 struct dns_options {
 	char *as;
@@ -54,7 +55,7 @@ static void on_resolved(const struct failure *failure, void *answer, void *userd
 		return;
 	}
 	if (ctl->options.json)
-		session_json(&resolved_schema, resolved);
+		session_json_value(older_fields(codec_encode(&resolved_schema, resolved)));
 	else
 		print_answer(&query->request, resolved);
 	session_end(ctl, streq(resolved->status, "NOERROR") || streq(resolved->status, "FORWARDED")

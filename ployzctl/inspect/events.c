@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
 
 #define LAST_SHOWN 50 /* number of entries shown without --since */
 
@@ -59,7 +60,7 @@ static char *entry_json(const struct source *source, const struct stream_entry *
 		json_pack("{s:s, s:I, s:s, s:s, s:o}", "stream", source->stream, "sequence",
 			  (json_int_t)entry->sequence, "time", time, "subject", entry->subject,
 			  "entry", data ? data : json_null());
-	_cleanup_free_ char *text = json_text(json);
+	_cleanup_free_ char *text = json_text(older_fields(json));
 
 	return xasprintf("%s\n", text);
 }

@@ -82,8 +82,8 @@ char *instance_problem(const struct head *head, const struct head_service *servi
 /* --- status-show.c */
 
 void status_print(const struct status *status, const struct problem_list *problems);
-/* Prints the report as one line of JSON. */
-void status_print_json(const struct status *status, const struct problem_list *problems);
+/* Prints the report as one line of JSON, and then ends the session with `code`. */
+void status_print_json(const struct status *status, const struct problem_list *problems, int code);
 
 /* Prints only the problems, for `doctor`. */
 void status_print_problems(const struct status *status, const struct problem_list *problems);

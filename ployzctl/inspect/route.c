@@ -1,6 +1,7 @@
 /* `ployzctl route ls`: lists the routes in effect on each machine's gateway. */
 #include "lib/daemon/problem.h"
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
 
 #define SERVERS_SHOWN 4
 
@@ -80,6 +81,14 @@ static void add_route(struct routes *routes, const char *machine, const struct r
 					    route->key, service, machine, route->error));
 }
 
+static void print_json(const char *machine, const struct route_list *list)
+{
+	json_t *json = codec_encode(&route_list_schema, list);
+
+	json_object_set_new(json, "machine", json_string(machine));
+	session_json_value(older_fields(json));
+}
+
 static void on_routes(const char *machine, const struct failure *failure, void *answer,
 		      void *userdata)
 {
@@ -106,7 +115,7 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 					    "gateway"),
 				    machine, list->proxy_error));
 	if (routes->ctl->options.json)
-		session_json_from(machine, &route_list_schema, list);
+		print_json(machine, list);
 	for (size_t i = 0; i < list->n_routes; i++)
 		add_route(routes, machine, list, &list->routes[i]);
 }

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
 
 /* --- intent */
 
@@ -337,8 +338,23 @@ static json_t *routes_json(const struct status *status)
 	return list;
 }
 
-void status_print_json(const struct status *status, const struct problem_list *problems)
+static json_t *machines_json(const struct snapshot *snapshot)
 {
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < snapshot->n_members; i++) {
+		const struct member *member = snapshot->members[i];
+
+		json_array_append_new(
+			list, older_machine(member, snapshot_machine_facts(snapshot, member->id)));
+	}
+	return list;
+}
+
+void status_print_json(const struct status *status, const struct problem_list *problems, int code)
+{
+	_cleanup_json_ json_t *lines = json_array();
+	json_t *intent = intent_json(status->snapshot);
 	json_t *deploys = json_array(), *list = json_array(), *json;
 
 	for (size_t i = 0; status->records && i < status->records->count; i++)
@@ -346,13 +362,17 @@ void status_print_json(const struct status *status, const struct problem_list *p
 				      codec_encode(&deploy_schema, status->records->items[i]));
 	for (size_t i = 0; i < problems->n_problems; i++)
 		json_array_append_new(list, codec_encode(&problem_schema, &problems->problems[i]));
-	json = json_pack("{s:o, s:o, s:o, s:o, s:o}", "problems", list, "intent",
-			 intent_json(status->snapshot), "deploys", deploys, "observation",
-			 observation_json(status), "routes", routes_json(status));
+	json = json_pack("{s:o, s:o, s:o, s:o, s:o}", "problems", list, "intent", intent, "deploys",
+			 deploys, "observation", observation_json(status), "routes",
+			 routes_json(status));
 	if (status->usage)
 		json_object_set_new(json, "store",
 				    codec_encode(&store_usage_schema, status->usage));
 	if (status->leases)
 		json_object_update_new(json, codec_encode(&lease_list_schema, status->leases));
-	session_json_value(json);
+	json_object_set_new(json, "whole", json_boolean(!problems->n_problems));
+	json_object_set_new(intent, "machines", machines_json(status->snapshot));
+	json_array_append_new(lines, older_fields(json));
+	older_print(status->ctl, lines, json_object_get(intent, "namespaces"),
+		    status->snapshot->mirror, code);
 }

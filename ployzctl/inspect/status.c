@@ -10,19 +10,23 @@ static const char *const daemons[] = { DAEMON_NAMES };
 static void print(struct status *status)
 {
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
+	bool json = status->ctl->options.json && !status->doctor;
+	int code;
 
 	status->now_usec = time_now_usec();
 	problems = status_problems(status);
+	code = problems->n_problems ? EXIT_NO : EXIT_DONE;
 	if (status->doctor)
 		status_print_problems(status, problems);
-	else if (status->ctl->options.json)
-		status_print_json(status, problems);
+	else if (json)
+		status_print_json(status, problems, code);
 	else
 		status_print(status, problems);
 	if (status->lacks_key)
 		terminal_line(stderr, "cannot check leases, store usage or routing tables: an "
 				      "operator key is required");
-	session_end(status->ctl, problems->n_problems ? EXIT_NO : EXIT_DONE);
+	if (!json)
+		session_end(status->ctl, code);
 }
 
 /* --- deploy records; they are read after the daemons have answered, so that a deploy that leased
