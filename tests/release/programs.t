@@ -174,11 +174,15 @@ die "cannot find a valid manifest among the release's examples\n" unless $valid;
 
 my $new_schemas = schemas($NEW);
 my %compared;
+# ployzctl adds these fields to its output, and no schema has them. dev.t and tests/ployzctl/older.c check them.
+my %ADDED = map { $_ => 1 } qw(head.manifest lease.life machine.quorum resolved.sequence route_list.sequence route_view.trouble);
+$new_schemas->{machine} //= { map { %{ $new_schemas->{$_} } } qw(member machine_facts) };
 
 sub check_printed {
 	my ($old_name, $new_name) = @_;
 	return if $compared{$old_name}++;
 	for my $key (sort keys %{ $schemas->{$old_name} }) {
+		next if $ADDED{"$old_name.$key"};
 		my ($was, $is) = ($schemas->{$old_name}{$key}, $new_schemas->{$new_name}{$key});
 		check("JSON field $old_name.$key", $is ? () : 'it is gone') or next;
 		my ($old_inner, $new_inner) = map { $_->{type} =~ /(\w*)$/ } $was, $is;
