@@ -325,8 +325,10 @@ static void relay_one(int client, int server, const struct connection_fault *fau
 		if (from == 1 && fault->fault != PASS && sent + (size_t)n > fault->at) {
 			if (fault->fault == CUT)
 				return;
-			if (fault->fault == SILENT)
+			if (fault->fault == SILENT) {
+				sent += (size_t)n; /* a shorter read must not pass afterwards */
 				continue;
+			}
 			if (sent <= fault->at)
 				data[fault->at - sent] ^= 1;
 		}
