@@ -357,7 +357,7 @@ static int check_key(const struct codec_value *value, void *fields)
 	size_t n = 0;
 
 	for (const struct codec_field *field = fields; field->key; field++) {
-		if (streq(field->key, value->key))
+		if (streq(field->key, value->key) || streq(field->alias, value->key))
 			return 0;
 		assert(n < ARRAY_SIZE(names) - 1);
 		names[n++] = field->key;
@@ -366,6 +366,24 @@ static int check_key(const struct codec_value *value, void *fields)
 	return codec_refuse(value, NULL,
 			    nearest ? CODEC_UNKNOWN_KEY " (did you mean '%s'?)" : CODEC_UNKNOWN_KEY,
 			    nearest);
+}
+
+static int decode_member(const struct codec_field *field, const struct codec_value *parent,
+			 void *object)
+{
+	bool aliased = field->alias && json_object_get(parent->json, field->alias);
+	const struct codec_value member = child_of(parent, aliased ? field->alias : field->key, 0);
+
+	if (aliased && json_object_get(parent->json, field->key))
+		return codec_refuse(&member, "keep only one of them",
+				    "is another spelling of `%s`, which is also present",
+				    field->key);
+	if (member.json && !json_is_null(member.json))
+		return decode_field(field, &member, object);
+	if (field->flags & CODEC_REQUIRED)
+		return codec_refuse(&member, NULL, "is missing");
+	codec_field_init(field, object);
+	return 0;
 }
 
 static int decode_members(const struct codec_schema *schema, const struct codec_value *value,
@@ -378,16 +396,9 @@ static int decode_members(const struct codec_schema *schema, const struct codec_
 		return wrong_type(value, "an object");
 	r = strict ? codec_each(value, check_key, (void *)schema->fields) : 0;
 	for (const struct codec_field *field = schema->fields; field->key && may_continue(value);
-	     field++) {
-		const struct codec_value member = child_of(value, field->key, 0);
-
-		if (member.json && !json_is_null(member.json))
-			r = decode_field(field, &member, object) < 0 ? -EINVAL : r;
-		else if (field->flags & CODEC_REQUIRED)
-			r = codec_refuse(&member, NULL, "is missing");
-		else
-			codec_field_init(field, object);
-	}
+	     field++)
+		if (decode_member(field, value, object) < 0)
+			r = -EINVAL;
 	if (r < 0)
 		return r;
 	if (schema->keyed && !strict)

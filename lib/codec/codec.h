@@ -79,6 +79,7 @@ struct codec_custom {
 struct codec_schema;
 struct codec_field {
 	const char *key;
+	const char *alias; /* another spelling of `key`, which is decoded but never encoded */
 	enum codec_type type;
 	unsigned flags;
 	size_t offset;

@@ -346,7 +346,7 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, privileged, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct service, host_network, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct service, placement, CODEC_STRUCT, .flags = CODEC_OMIT,
-	      .schema = &placement_schema),
+	      .schema = &placement_schema, .alias = "place"),
 	FIELD(struct service, depends_on, CODEC_STRV),
 	FIELD(struct service, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
 	      .note = "other namespaces whose containers may connect"),

@@ -356,7 +356,7 @@ static const struct row rows[] = {
 	{ "placement: {zones: [a], labels: {disk: ssd}, spread: machine}", NULL },
 	{ "placement: {spread: rack}", "must be one of zone, machine" },
 	{ "placement: {zone: [a]}", "did you mean 'zones'?" },
-	{ "place: {zones: [a]}", "services.web.place: unknown key" },
+	{ "place: {zones: [a]}", NULL },
 	/* labels */
 	{ "labels: {a: b}", NULL },
 	{ "labels: {ployz.machine: m1}", "labels.ployz.machine: labels that begin with ployz." },
