@@ -29,7 +29,8 @@ void manifests_free(struct manifests *m)
 	free(m);
 }
 
-/* An entry that is not a manifest of this namespace is treated as missing. */
+/* An entry that is not a manifest of this namespace is treated as missing. The manifest
+ * is only compared and counted, so keys of a newer version do no harm. */
 static struct manifest *take(struct snapshot *s, const struct namespace_entry *of,
 			     const struct stream_entry *entry)
 {
@@ -37,7 +38,7 @@ static struct manifest *take(struct snapshot *s, const struct namespace_entry *o
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	void *object = NULL;
 
-	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, &object,
+	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_PARTIAL, &object,
 			&failure) < 0)
 		strv_push(&s->warnings,
 			  xasprintf("cannot decode entry %llu of " STREAM_MANIFESTS ": %s%s%s",

@@ -132,7 +132,7 @@ static struct instance *read_instance(const json_t *json, const json_t *labels, 
 	instance->state = seen->running	  ? INSTANCE_STARTING
 			  : seen->created ? INSTANCE_CREATED
 					  : INSTANCE_STOPPED;
-	if (!spec || codec_parse(&service_schema, spec, strlen(spec), CODEC_LENIENT,
+	if (!spec || codec_parse(&service_schema, spec, strlen(spec), CODEC_PARTIAL,
 				 (void **)&seen->service, NULL) < 0)
 		return instance;
 	instance->image = xstrdup(seen->service->image);

@@ -76,10 +76,19 @@ static enum phase_result take_release(struct rollout *r, int64_t to)
 	const struct store_entry *entry = r->read.n_entries ? &r->read.entries[0] : NULL;
 	_cleanup_(release_freep) struct release *release = NULL;
 	_cleanup_free_ char *hash = NULL;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	void *decoded = NULL;
 
-	if (!entry || codec_parse(&release_schema, entry->text, entry->size, CODEC_LENIENT,
-				  &decoded, NULL) < 0)
+	if (entry)
+		codec_parse(&release_schema, entry->text, entry->size, CODEC_LENIENT, &decoded,
+			    &why);
+	if (codec_is_unknown_key(&why))
+		return rollout_failf(
+			r, FAILURE_REFUSED, why.hint,
+			"cannot roll back namespace %s to revision %lld: machine %s does not "
+			"know its key %s",
+			r->ns, (long long)to, r->self, why.path);
+	if (!decoded)
 		return not_found(r, to);
 	release = decoded;
 	/* A store that has lost manifests reuses their sequence numbers, so the hash must be

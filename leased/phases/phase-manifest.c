@@ -31,15 +31,15 @@ enum phase_result phase_manifest_start(struct rollout *r)
 	return PHASE_WAIT;
 }
 
-static void append(struct rollout *r, const struct release *release, uint64_t expected)
+static void append(struct rollout *r, const json_t *release, uint64_t expected)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_MANIFEST, r->ns, NULL);
-	_cleanup_free_ char *text = codec_print(&release_schema, release);
+	_cleanup_free_ char *text = json_text(release);
 	const struct store_append what = {
 		.stream = STREAM_MANIFESTS,
 		.subject = subject,
 		.text = text,
-		.nonce = release->nonce,
+		.nonce = json_string_value(json_object_get(release, "nonce")),
 		.expected = expected,
 	};
 
@@ -53,6 +53,7 @@ static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 	_cleanup_free_ char *nonce = r->ops->nonce(r), *now = r->ops->now_text(r);
 	_cleanup_(pairs_free) struct pairs digests = { NULL, 0 };
 	_cleanup_free_ char *hash = NULL;
+	_cleanup_json_ json_t *json = NULL;
 	struct release release = {
 		.ns = (char *)r->ns,
 		.revision = (r->base ? r->base->revision : 0) + 1,
@@ -66,7 +67,8 @@ static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 	digests_of(r, &digests);
 	release.digests = digests;
 	release.hash = hash = release_hash(r->manifest, &digests);
-	append(r, &release, expected);
+	json = codec_encode(&release_schema, &release);
+	append(r, json, expected);
 	r->release_number = number;
 }
 
@@ -96,7 +98,7 @@ static enum phase_result take_last(struct rollout *r)
 	uint64_t sequence = entry ? entry->sequence : 0;
 	void *decoded = NULL;
 
-	if (entry && codec_parse(&release_schema, entry->text, entry->size, CODEC_LENIENT, &decoded,
+	if (entry && codec_parse(&release_schema, entry->text, entry->size, CODEC_PARTIAL, &decoded,
 				 NULL) == 0)
 		last = decoded;
 	read_clear(&r->read);
@@ -116,24 +118,22 @@ static enum phase_result take_last(struct rollout *r)
 	return PHASE_WAIT;
 }
 
+/* The release is not decoded, so that the copy keeps the keys of a newer version. */
 static enum phase_result take_copy(struct rollout *r)
 {
 	const struct store_entry *entry = r->read.n_entries ? &r->read.entries[0] : NULL;
 	_cleanup_free_ char *nonce = r->ops->nonce(r);
-	void *decoded = NULL;
-	_cleanup_(release_freep) struct release *release = NULL;
+	_cleanup_json_ json_t *release =
+		entry ? json_bounded(entry->text, entry->size, 0, NULL) : NULL;
 
-	if (!entry || codec_parse(&release_schema, entry->text, entry->size, CODEC_LENIENT,
-				  &decoded, NULL) < 0) {
+	if (!json_object_get(release, "manifest")) {
 		read_clear(&r->read);
 		append_new(r, r->release_number, r->copy_after);
 		r->copy_after = 0;
 		return PHASE_WAIT;
 	}
-	release = decoded;
-	release->number = r->release_number;
-	free(release->nonce);
-	release->nonce = steal(nonce);
+	json_object_set_new(release, "number", json_integer(r->release_number));
+	json_object_set_new(release, "nonce", json_string(nonce));
 	append(r, release, r->copy_after);
 	read_clear(&r->read);
 	return PHASE_WAIT;

@@ -8,11 +8,16 @@
 #include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
 
+#define NEXT_NEWER_KEY                                                                           \
+	"a newer version of Ployz may know the key; run `ployzctl upgrade plan` to compare the " \
+	"machines"
+
 struct codec_decoder {
 	enum codec_mode mode;
 	codec_error_fn on_error;
 	void *userdata;
 	size_t n_errors, errors_max;
+	unsigned closed; /* number of `closed` objects that contain the current value */
 };
 
 static int decode_object(const struct codec_schema *schema, const struct codec_value *value,
@@ -351,21 +356,31 @@ static int decode_field(const struct codec_field *field, const struct codec_valu
 	return -EINVAL;
 }
 
-static int check_key(const struct codec_value *value, void *fields)
+static int check_key(const struct codec_value *value, void *userdata)
 {
+	const struct codec_schema *schema = userdata;
 	const char *names[64] = { NULL }, *nearest;
 	size_t n = 0;
 
-	for (const struct codec_field *field = fields; field->key; field++) {
+	for (const struct codec_field *field = schema->fields; field->key; field++) {
 		if (streq(field->key, value->key) || streq(field->alias, value->key))
 			return 0;
 		assert(n < ARRAY_SIZE(names) - 1);
 		names[n++] = field->key;
 	}
+	if (value->decoder->mode == CODEC_LENIENT)
+		return schema->keyed && streq(value->key, CODEC_NAME_KEY)
+			       ? 0
+			       : codec_refuse(value, NEXT_NEWER_KEY, CODEC_UNKNOWN_KEY);
 	nearest = str_nearest(value->key, names);
 	return codec_refuse(value, NULL,
 			    nearest ? CODEC_UNKNOWN_KEY " (did you mean '%s'?)" : CODEC_UNKNOWN_KEY,
 			    nearest);
+}
+
+bool codec_is_unknown_key(const struct failure *failure)
+{
+	return failure->message && str_starts(failure->message, CODEC_UNKNOWN_KEY);
 }
 
 static int decode_member(const struct codec_field *field, const struct codec_value *parent,
@@ -390,15 +405,19 @@ static int decode_members(const struct codec_schema *schema, const struct codec_
 			  bool strict, void *object)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r;
+	struct codec_decoder *decoder = value->decoder;
+	int r = 0;
 
 	if (!json_is_object(value->json))
 		return wrong_type(value, "an object");
-	r = strict ? codec_each(value, check_key, (void *)schema->fields) : 0;
+	decoder->closed += schema->closed;
+	if (decoder->mode != CODEC_PARTIAL && (strict || decoder->closed))
+		r = codec_each(value, check_key, (void *)schema);
 	for (const struct codec_field *field = schema->fields; field->key && may_continue(value);
 	     field++)
 		if (decode_member(field, value, object) < 0)
 			r = -EINVAL;
+	decoder->closed -= schema->closed;
 	if (r < 0)
 		return r;
 	if (schema->keyed && !strict)
@@ -422,7 +441,7 @@ int codec_struct(const struct codec_value *value, const struct codec_schema *sch
 size_t codec_decode_all(const struct codec_schema *schema, const json_t *json, size_t errors_max,
 			codec_error_fn on_error, void *userdata, void *object)
 {
-	struct codec_decoder decoder = { CODEC_STRICT, on_error, userdata, 0, errors_max };
+	struct codec_decoder decoder = { CODEC_STRICT, on_error, userdata, 0, errors_max, 0 };
 
 	memset(object, 0, schema->size);
 	decode_object(schema, &(struct codec_value){ .json = json, .decoder = &decoder }, object);
@@ -438,7 +457,7 @@ static void keep_error(_unused_ const struct codec_value *value, struct failure 
 int codec_decode(const struct codec_schema *schema, const json_t *json, enum codec_mode mode,
 		 void *object, struct failure *failure)
 {
-	struct codec_decoder decoder = { mode, keep_error, failure, 0, 1 };
+	struct codec_decoder decoder = { mode, keep_error, failure, 0, 1, 0 };
 	int r;
 
 	memset(object, 0, schema->size);

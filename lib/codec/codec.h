@@ -100,6 +100,8 @@ struct codec_schema {
 	 * the key in a CODEC_MAP and as the field `name` elsewhere. CODEC_MAP requires this
 	 * flag. */
 	bool keyed;
+	/* CODEC_LENIENT refuses unknown keys in this object and in the objects inside it. */
+	bool closed;
 	/* Optional check of further constraints, called if all fields are valid. */
 	int (*check)(const void *object, struct failure *failure);
 };
@@ -134,10 +136,15 @@ struct codec_schema {
 
 /* The error message for an unknown key begins with this text. */
 #define CODEC_UNKNOWN_KEY "unknown key"
+/* Whether `failure`, which may be unset, reports an unknown key. */
+bool codec_is_unknown_key(const struct failure *failure);
 
 enum codec_mode {
-	CODEC_LENIENT, /* ignores unknown keys; used on the bus */
+	CODEC_LENIENT, /* ignores unknown keys, except in `closed` schemas; used on the bus */
 	CODEC_STRICT,  /* refuses unknown keys and suggests a similar key; used for manifests */
+	/* Ignores all unknown keys. The result may lack a part of a manifest, so it must not be
+	 * deployed or stored. */
+	CODEC_PARTIAL,
 };
 
 /* --- codec.c */

@@ -176,7 +176,7 @@ void manifest_hint(const json_t *value, struct failure *failure)
 {
 	if (!failure->path || failure->hint)
 		return;
-	if (!str_starts(failure->message, CODEC_UNKNOWN_KEY)) {
+	if (!codec_is_unknown_key(failure)) {
 		failure->hint = shape_hint(value, failure->path);
 		return;
 	}

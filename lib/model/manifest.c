@@ -353,7 +353,7 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, pre_deploy, CODEC_POINTER, .schema = &pre_deploy_schema),
 	FIELD_END,
 };
-const struct codec_schema service_schema = SCHEMA(service, .keyed = true);
+const struct codec_schema service_schema = SCHEMA(service, .keyed = true, .closed = true);
 
 static const struct codec_field volume_fields[] = {
 	FIELD(struct volume, mode, CODEC_ENUM, .flags = CODEC_OMIT, .names = volume_mode_names),
@@ -363,7 +363,7 @@ static const struct codec_field volume_fields[] = {
 	FIELD(struct volume, perm, CODEC_STRING, .note = "octal"),
 	FIELD_END,
 };
-const struct codec_schema volume_schema = SCHEMA(volume, .keyed = true);
+const struct codec_schema volume_schema = SCHEMA(volume, .keyed = true, .closed = true);
 
 static int add_grant(const struct codec_value *value, void *at)
 {
@@ -449,7 +449,7 @@ static const struct codec_field manifest_fields[] = {
 	      .note = "default `reachable_from` for all services"),
 	FIELD_END,
 };
-const struct codec_schema manifest_schema = SCHEMA(manifest);
+const struct codec_schema manifest_schema = SCHEMA(manifest, .closed = true);
 
 const struct service *manifest_service(const struct manifest *manifest, const char *name)
 {

@@ -114,32 +114,45 @@ static void on_lost(const struct failure *why, _unused_ void *userdata)
 
 /* --- releases */
 
-static void decode_release(const struct stream_entry *entry, struct revision *revision)
+/* Returns 0, or an exit code after printing an error that ends the session. */
+static int decode_release(const struct stream_entry *entry, struct revision *revision)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(release_freep) struct release *release = NULL;
 
 	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
 			&failure) < 0) {
+		if (codec_is_unknown_key(&failure))
+			return session_refuse(FAILURE_REFUSED,
+					      "repeat the command with a newer version of ployzctl",
+					      "cannot read revision %lld of namespace %s: this "
+					      "version does not know its key %s",
+					      (long long)revision->number, reading.ns,
+					      failure.path);
 		session_refuse(FAILURE_INVALID, NULL, "cannot decode entry %llu on %s: %s%s%s",
 			       (unsigned long long)entry->sequence, entry->subject,
 			       failure.path ? failure.path : "", failure.path ? " " : "",
 			       failure.message);
-		return;
+		return 0;
 	}
 	if (streq(release->ns, reading.ns))
 		revision->content = steal(release);
+	return 0;
 }
 
 static void on_release(const struct failure *failure, const struct stream_entry *entry,
 		       _unused_ void *userdata)
 {
+	int code = !failure && entry ? decode_release(entry, &reading.revisions[reading.done]) : 0;
+
 	if (failure) {
 		on_lost(failure, NULL);
 		return;
 	}
-	if (entry)
-		decode_release(entry, &reading.revisions[reading.done]);
+	if (code) {
+		session_end(reading.ctl, code);
+		return;
+	}
 	reading.done++;
 	deferred_schedule(reading.next);
 }

@@ -129,7 +129,7 @@ exits 0 'what is within the quota is deployed'
 run ctl deploy -f "$file"
 exits 0 'and may be deployed again'
 
-# --- engine options that a manifest cannot express: ployzctl refuses them, and the daemons ignore them
+# --- engine options that a manifest cannot express: ployzctl and the daemons refuse them
 run ctl ns rm evil --yes
 exits 0 'and is removed'
 {
@@ -143,11 +143,8 @@ for key in devices security_opt driver_opts; do
 	like "$err" "$key: unknown key" "and names $key"
 done
 submit mallory "$file"
-exits 0 'leased does'
-inspected=$(engine_api GET "/containers/$(containers evil)/json")
-like "$inspected" '"Devices":(null|\[\])' 'refused: a device (unknown keys)'
-like "$inspected" '"SecurityOpt":\["no-new-privileges[^,]*\]' 'refused: a security option (unknown keys)'
-like "$(engine_api GET /volumes/ployz.evil.disk)" '"Options":(null|\{\})' "refused: a volume that is the host's root (unknown keys)"
+like "$out" '"INVALID".*unknown key' 'nor does leased'
+is "$(containers evil)" '' 'refused: a device, a security option and a volume on the host (unknown keys)'
 
 # --- settings that an image can contain
 container=$(containers shop)

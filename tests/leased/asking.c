@@ -16,6 +16,8 @@ static const struct {
 	{ "deploy", "{'deploy':'d1','manifest':{'services':{}}}", "INVALID", "namespace" },
 	{ "deploy", "{'deploy':'d1','manifest':{'namespace':'shop','services':{'web':{}}}}",
 	  "INVALID", "image is missing" },
+	{ "deploy", "{'deploy':'d1','manifest':{'namespace':'shop','services':{},'later':1}}",
+	  "INVALID", "manifest.later unknown key" },
 	{ "rollback", "{'deploy':'d1'}", "INVALID",
 	  "it must specify a namespace and must not contain a manifest" },
 	{ "rollback",

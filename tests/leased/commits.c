@@ -178,12 +178,20 @@ static const struct script_row rows[] = {
 	  "> read last\n"
 	  "read 70 {\"namespace\":\"shop\",\"number\":52,\"hash\":\"x\",\"manifest\":" WEB "}\n"
 	  "> read at PLOYZ_MANIFESTS 9\n"
-	  "read 9 {\"namespace\":\"shop\",\"number\":4,\"hash\":\"old\",\"manifest\":" WEB "}\n"
+	  "read 9 {\"namespace\":\"shop\",\"revision\":0,\"number\":4,\"hash\":\"old\",\"manifest\":" WEB "}\n"
 	  "> append PLOYZ_MANIFESTS ployz.v1.manifest.shop 70 {\"namespace\":\"shop\",\"revision\":0,\"number\":53\n"
 	  "write done 71\n"
 	  "> append PLOYZ_MANIFESTS ployz.v1.manifest.shop 71 {\"namespace\":\"shop\",\"revision\":4,\"number\":54\n"
 	  "write done 72\n"
 	  "state release 72" },
+	{ "releases with a key of a later version keep their numbers, and the copy keeps the key",
+	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
+	  "enter manifest\n"
+	  "> read last\n"
+	  "read 70 {\"namespace\":\"shop\",\"number\":52,\"manifest\":{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"w\",\"later\":1}}}}\n"
+	  "> read at PLOYZ_MANIFESTS 9\n"
+	  "read 9 {\"number\":4,\"manifest\":{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"w\",\"later\":1}}}}\n"
+	  "> append PLOYZ_MANIFESTS ployz.v1.manifest.shop 70 {\"number\":53,\"manifest\":{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"w\",\"later\":1}}}" },
 	{ "the last query finds a candidate that has ended",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter lock\n"

@@ -85,6 +85,12 @@ static const struct script_row rows[] = {
 	  "read 2 {\"namespace\":\"shop\",\"revision\":2,\"release\":7}\n"
 	  "read 7 {\"namespace\":\"blog\",\"manifest\":" WEB "}\n"
 	  "fails INVALID that revision is not in the store" },
+	{ "nor one with a key of a later version",
+	  { .verb = "rollback", .head = HEAD },
+	  "enter load\n"
+	  "read 2 {\"namespace\":\"shop\",\"revision\":2,\"release\":7}\n"
+	  "read 7 {\"namespace\":\"shop\",\"manifest\":{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"w\",\"later\":1}}}}\n"
+	  "fails REFUSED does not know its key manifest.services.web.later" },
 	{ "a history that cannot be read fails a rollback",
 	  { .verb = "rollback", .head = HEAD },
 	  "enter load\n"

@@ -74,8 +74,55 @@ static void test_place(void)
 	is(stored, PLACED, "a stored manifest with place keeps its placement");
 }
 
+/* --- keys of a later version */
+
+#define RELEASE(manifest) "{\"namespace\":\"a\",\"later\":1,\"manifest\":" manifest "}"
+#define START(more)                                                                        \
+	"{\"namespace\":\"a\",\"epoch\":1,\"generation\":1,\"opened\":1,\"deploy\":\"d\"," \
+	"\"instance\":\"i\","                                                              \
+	"\"later\":1," more "}"
+#define SERVICE(more) "\"service\":{\"name\":\"web\",\"image\":\"x\"" more "}"
+
+static void test_unknown_keys(void)
+{
+	static const struct {
+		const struct codec_schema *schema;
+		const char *text;
+		const char *path; /* of the refused key; NULL: none */
+	} rows[] = {
+		{ &release_schema, RELEASE(WEB("")), NULL },
+		{ &release_schema, RELEASE("{\"namespace\":\"a\",\"services\":{},\"k\":1}"),
+		  "manifest.k" },
+		{ &release_schema, RELEASE(WEB(",\"k\":1")), "manifest.services.web.k" },
+		{ &release_schema, RELEASE(WEB(",\"ports\":{\"p\":{\"port\":1,\"k\":1}}")),
+		  "manifest.services.web.ports.p.k" },
+		{ &release_schema, RELEASE(WEB(",\"env\":{\"A\":{\"secret\":\"s\",\"k\":1}}")),
+		  "manifest.services.web.env.A.k" },
+		{ &deploy_request_schema, "{\"deploy\":\"d\",\"manifest\":" WEB(",\"k\":1") "}",
+		  "manifest.services.web.k" },
+		{ &plan_request_schema, "{\"manifest\":" WEB(",\"ready\":{\"k\":1}") "}",
+		  "manifest.services.web.ready.k" },
+		{ &agent_start_schema, START(SERVICE("")), NULL },
+		{ &agent_start_schema, START(SERVICE(",\"k\":1")), "service.k" },
+		{ &agent_run_schema, START(SERVICE("") ",\"volumes\":{\"v\":{\"k\":1}}"),
+		  "volumes.v.k" },
+		{ &port_schema, "{\"port\":1,\"k\":1}", NULL },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *result = decoded(rows[i].schema, CODEC_LENIENT, rows[i].text);
+		_cleanup_free_ char *part = decoded(rows[i].schema, CODEC_PARTIAL, rows[i].text);
+		_cleanup_free_ char *error =
+			rows[i].path ? xasprintf("%s: unknown key", rows[i].path) : NULL;
+
+		is(result, error ? error : part, rows[i].text);
+		ok(part[0] == '{', "a partial decoding accepts it");
+	}
+}
+
 int main(void)
 {
 	test_place();
+	test_unknown_keys();
 	return tap_done();
 }
