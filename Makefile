@@ -78,6 +78,10 @@ TESTS := $(patsubst %.c,$(BUILD)/%,$(TEST_SOURCES))
 # tests/tool/NAME.c is a program that tests use.
 TOOLS := $(patsubst tests/tool/%.c,$(BUILD)/tool/%,$(wildcard tests/tool/*.c))
 TOOL_SCRIPTS := $(BUILD)/tool/engine-fake $(BUILD)/tool/engine-link
+# The programs of an imagined later version, which has one more feature and a manifest key that needs it (tests/next).
+NEXT := $(BUILD)/next
+NEXT_BINARIES := $(addprefix $(NEXT)/bin/,$(PROGRAMS))
+NEXT_OBJECTS := $(NEXT)/feature.o $(NEXT)/manifest.o
 
 UNITS := $(wildcard $(foreach kind,service socket path target,*/ployz*.$(kind) */units/ployz*.$(kind)))
 MANUALS := $(wildcard man/*.[1-9])
@@ -97,7 +101,7 @@ all: $(BINARIES)
 	@:
 tests: $(TESTS) tools
 	@:
-tools: $(TOOLS) $(TOOL_SCRIPTS)
+tools: $(TOOLS) $(TOOL_SCRIPTS) $(NEXT_BINARIES)
 	@:
 
 $(BUILD)/%.o: %.c
@@ -129,6 +133,20 @@ $(filter $(BUILD)/tests/leased/%,$(TESTS)): $(call objects,tests/rollouts)
 
 $(TESTS): $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS)
+
+$(NEXT)/lib/base/features.def: lib/base/features.def tests/next/features.def
+	@mkdir -p $(@D) && cat $^ >$@
+$(NEXT)/feature.c: lib/base/feature.c
+	@install -D -m 644 $< $@
+$(NEXT)/manifest.c: tests/next/manifest.sed lib/model/manifest.c
+	@mkdir -p $(@D) && sed -f $^ >$@
+$(NEXT_OBJECTS): %.o: %.c $(NEXT)/lib/base/features.def
+	$(call say,CC,$<)$(CC) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+$(NEXT_BINARIES): $(NEXT)/bin/%: $$(call objects,$$*) $(NEXT_OBJECTS) $(BUILD)/libployz.a
+	@mkdir -p $(@D)
+	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+# A test named next.c is linked with the tables of that version.
+$(filter %/next,$(TESTS)): $(NEXT_OBJECTS)
 
 # These headers define fakes that replace functions of the library.
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/surroundings|fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition

@@ -344,6 +344,10 @@ void listens_make(struct planning *planning);
 void routes_check(struct planning *planning);
 void routes_plan(struct planning *planning);
 
+/* --- features.c */
+
+void features_check(struct planning *planning);
+
 /* --- quota.c */
 
 void quota_check(struct planning *planning);

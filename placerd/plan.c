@@ -191,6 +191,7 @@ struct plan *plan_make(const struct plan_input *input)
 	warn_unreachable(&planning);
 	warn_open(&planning);
 	warn_missing(&planning);
+	features_check(&planning);
 	volumes_check(&planning);
 	routes_check(&planning);
 	plan_slots(&planning);

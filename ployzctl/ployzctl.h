@@ -62,9 +62,9 @@ struct ployzctl {
 	sd_event *loop;	     /* set by session_open */
 	struct bus *bus;
 	int exit_code;
-	bool writes;	     /* the verb has VERB_WRITES */
-	bool signalled;	     /* SIGINT or SIGTERM was received */
-	loop_fn interrupted; /* handler of SIGINT and SIGTERM; NULL: the program exits */
+	const struct verb *verb; /* the verb that is running, or NULL */
+	bool signalled;		 /* SIGINT or SIGTERM was received */
+	loop_fn interrupted;	 /* handler of SIGINT and SIGTERM; NULL: the program exits */
 	void *interrupted_data;
 };
 
@@ -75,6 +75,9 @@ enum verb_flag {
 	VERB_LOCAL = 1 << 3,  /* acts on this host: --machine is refused */
 	VERB_LOG = 1 << 4,    /* relays other programs' output; lines are never wrapped */
 };
+/* A further flag: session_open() refuses the verb while a member lacks this enum feature. */
+#define VERB_NEEDS(feature) ((unsigned)(feature) << VERB_FEATURE_SHIFT)
+#define VERB_FEATURE_SHIFT 16
 struct verb {
 	const char *name; /* one or two words, such as `ns show` */
 	const char *arguments;
@@ -196,6 +199,15 @@ int session_begin(struct ployzctl *ctl, const char *name, int argc, char **argv,
 /* Runs the loop until session_end; returns the exit code. */
 int session_run(struct ployzctl *ctl);
 void session_close(struct ployzctl *ctl);
+
+/* --- features.c: refuses a command while a member lacks a feature that it needs */
+/* Calls `fn` if every member supports the features that the manifest needs, and otherwise ends the
+ * session. If the manifest needs none, `fn` is called at once, and nothing is read or sent. */
+void features_require_manifest(struct ployzctl *ctl, const struct manifest *manifest, loop_fn fn,
+			       void *userdata);
+/* Checks the feature of a command, such as `secret seal`, and runs the loop meanwhile. Returns 0,
+ * or an exit code after printing an error. */
+int features_require(struct ployzctl *ctl, enum feature feature, const char *command);
 
 /* --- names.c */
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns

@@ -343,6 +343,14 @@ static int check_migration(const struct ployzctl *ctl)
 	return check.exit_code;
 }
 
+static int check_verb(struct ployzctl *ctl, const struct verb *verb)
+{
+	enum feature feature = verb->flags >> VERB_FEATURE_SHIFT;
+	int code = verb->flags & VERB_WRITES ? check_migration(ctl) : 0;
+
+	return code || !feature ? code : features_require(ctl, feature, verb->name);
+}
+
 int session_open(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -380,7 +388,7 @@ int session_open(struct ployzctl *ctl)
 	if (!names_read(ctl) && !ctl->signalled)
 		return machine_unknown(ctl->machine);
 	names_show(true);
-	r = ctl->writes ? check_migration(ctl) : 0;
+	r = ctl->verb ? check_verb(ctl, ctl->verb) : 0;
 	/* A signal may have ended the loop during these requests. */
 	return sd_event_get_state(ctl->loop) == SD_EVENT_FINISHED ? ctl->exit_code : r;
 }

@@ -75,7 +75,7 @@ const struct verb verbs[] = {
 	  verb_secret_set, VERB_WRITES },
 	{ "secret ls", "[NS]", "List secrets, without their values", verb_secret_ls, 0 },
 	{ "secret seal", "[NS/NAME]", "Seal stored secrets to every machine", verb_secret_seal,
-	  VERB_WRITES },
+	  VERB_WRITES | VERB_NEEDS(FEATURE_SECRET_SEAL) },
 	{ "secret rm", "NS/NAME [--yes]", "Remove every version of a secret", verb_secret_rm,
 	  VERB_WRITES },
 	{ "registry login", "NS/HOST [-u USER] [-f FILE]",
@@ -246,7 +246,7 @@ int verbs_run(struct ployzctl *ctl, int argc, char **argv)
 
 	arguments_verb_first(argc, argv);
 	verb = verb_match(argc, argv, &used);
-	ctl->writes = verb && verb->flags & VERB_WRITES;
+	ctl->verb = verb;
 	if (verb)
 		return verb->run(ctl, argc - used + 1, argv + used - 1);
 	if (!argc || argv[0][0] == '-')

@@ -187,6 +187,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 {
 	const struct deploy_request *request = rollout->request;
 	struct head *head = codec_new(&head_schema);
+	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
 
 	head->ns = xstrdup(rollout->ns);
 	head->revision = (rollout->base ? rollout->base->revision : 0) + 1;
@@ -196,6 +197,9 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head->from = xstrdup(request->from);
 	head->why = xstrdup(request->why);
 	head->hash = manifest_hash(rollout->manifest);
+	codec_features(&manifest_schema, rollout->manifest, &needs);
+	for (size_t i = 0; i < needs.count; i++)
+		strv_push(&head->features, xstrdup(needs.items[i].key));
 	head->release = rollout->release;
 	head->release_number = rollout->release_number;
 	head->facts = MAX2(rollout_watermark(rollout).facts, facts_before(rollout, rollout->base));

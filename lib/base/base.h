@@ -6,6 +6,7 @@
  *   clock       CLOCK_REALTIME and CLOCK_BOOTTIME
  *   str         names, durations, sizes, lists, buffers
  *   map         strings to pointers
+ *   feature     the features that this version supports
  *   file        small files read and written whole
  *   address     IPv4 or IPv6 address and port
  *   netlink     requests to the kernel
@@ -20,6 +21,7 @@
 
 #include "lib/base/config.h"
 #include "lib/base/failure.h"
+#include "lib/base/feature.h"
 #include "lib/base/file.h"
 #include "lib/base/http.h"
 #include "lib/base/log.h"

@@ -329,7 +329,11 @@ static json_t *status_of(const struct bus_service *service)
 {
 	const struct bus *bus = service->bus;
 	json_t *status = service->status ? service->status(service->userdata) : json_object();
+	json_t *features = json_array();
 
+	for (char *const *name = features_supported; *name; name++)
+		json_array_append_new(features, json_string(*name));
+	json_object_set_new(status, "features", features);
 	if (bus->problems)
 		json_object_set_new(status, "problems", bus->problems(bus->problems_userdata));
 	return status;

@@ -11,6 +11,7 @@
 #include <jansson.h>
 
 #include "lib/base/failure.h"
+#include "lib/base/feature.h"
 
 /* The type of a field, with the C type of its member. */
 enum codec_type {
@@ -91,6 +92,7 @@ struct codec_field {
 	int64_t initial;	  /* default of a number, boolean or enum */
 	const char *text;	  /* default of a string or name */
 	const char *note;	  /* for the man page */
+	enum feature feature;	  /* what every machine must support if the field is encoded */
 };
 struct codec_schema {
 	const char *name;
@@ -220,6 +222,12 @@ char *json_sorted(const json_t *json);
 /* Converts `s` to a JSON string, replacing invalid UTF-8 with U+FFFD; NULL becomes JSON null.
  * Returns a new reference, never NULL. */
 json_t *json_utf8(const char *s);
+
+/* --- codec-features.c */
+
+/* Adds each feature that the object needs to `needs`, with the path of the first field that needs
+ * it. */
+void codec_features(const struct codec_schema *schema, const void *object, struct pairs *needs);
 
 #define _cleanup_json_ _cleanup_(json_decrefp)
 

@@ -118,6 +118,8 @@ static const struct codec_field admit_request_fields[] = {
 	FIELD(struct admit_request, signature, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = 2 * SIGNATURE_KEY_LENGTH,
 	      .note = "signature made with the temporary nkey from the token, hex"),
+	FIELD(struct admit_request, features, CODEC_STRV,
+	      .note = "features that the new machine supports"),
 	FIELD_END,
 };
 const struct codec_schema admit_request_schema = {

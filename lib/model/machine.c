@@ -54,6 +54,8 @@ static const struct codec_field machine_facts_fields[] = {
 	FIELD(struct machine_facts, endpoints, CODEC_STRV,
 	      .note = "WireGuard endpoints, as address:port"),
 	FIELD(struct machine_facts, version, CODEC_STRING),
+	FIELD(struct machine_facts, features, CODEC_STRV,
+	      .note = "features that the machine supports"),
 	FIELD(struct machine_facts, arch, CODEC_STRING,
 	      .note = "CPU architecture as reported by the container engine"),
 	FIELD(struct machine_facts, cpus, CODEC_INT, .flags = CODEC_OMIT),

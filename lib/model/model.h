@@ -22,6 +22,7 @@
 #include "lib/model/secret.h"
 #include "lib/model/setting.h"
 #include "lib/model/store.h"
+#include "lib/model/support.h"
 #include "lib/model/watermark.h"
 
 #endif

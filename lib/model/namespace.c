@@ -113,6 +113,8 @@ static const struct codec_field head_fields[] = {
 	      .note = "generation of the store"),
 	FIELD(struct head, nonce, CODEC_STRING, .note = "lets the writer recognise its own entry"),
 	FIELD(struct head, hash, CODEC_STRING, .note = "hash of the committed manifest"),
+	FIELD(struct head, features, CODEC_STRV,
+	      .note = "features that the committed manifest needs"),
 	FIELD(struct head, release, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "sequence of the committed manifest in PLOYZ_MANIFESTS"),
 	FIELD(struct head, release_number, CODEC_INT, .flags = CODEC_OMIT,

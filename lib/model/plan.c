@@ -78,6 +78,7 @@ static const struct codec_field probe_fields[] = {
 	      .note = "address:port on which the gateway listens for HTTP"),
 	FIELD(struct probe, gateway_address, CODEC_STRING,
 	      .note = "address on which the gateway listens for tcp routes"),
+	FIELD(struct probe, features, CODEC_STRV, .note = "features that the machine supports"),
 	FIELD_END,
 };
 const struct codec_schema probe_schema = {

@@ -46,6 +46,7 @@ struct probe {
 	size_t n_images;
 	char **gateway_http;   /* ADDRESS:PORT on which the gateway listens for HTTP */
 	char *gateway_address; /* listening address for tcp routes; `*`: all addresses */
+	char **features;
 };
 struct image_seen {
 	char *image;

@@ -117,6 +117,8 @@ static const struct codec_field store_probe_fields[] = {
 	      .max = NAME_LENGTH_MAX),
 	FIELD(struct store_probe, nats_version, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = NAME_LENGTH_MAX),
+	FIELD(struct store_probe, features, CODEC_STRV,
+	      .note = "features that the machine supports"),
 	FIELD(struct store_probe, room, CODEC_SIZE, .note = "disk space available to a store"),
 	FIELD(struct store_probe, generation, CODEC_INT, .max = EPOCH_MAX,
 	      .note = "highest store generation known to the machine"),

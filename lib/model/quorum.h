@@ -80,6 +80,7 @@ struct entry_name {
 /* The state that a machine reports before a quorum change. */
 struct store_probe {
 	char *version, *nats_version;
+	char **features;
 	uint64_t room; /* free disk space available to a store, in bytes */
 	/* Highest store generation known to the machine, whether observed or announced. */
 	int64_t generation;

@@ -75,6 +75,13 @@ void keyring_clear(struct keyring *keyring)
 	clear(&keyring->secrets, &secret_schema);
 }
 
+char *const *keyring_features(const struct keyring *keyring, const char *machine)
+{
+	const struct machine_facts *facts = map_get(&keyring->facts, machine);
+
+	return facts ? facts->features : NULL;
+}
+
 /* --- operators */
 
 const struct operator_record *keyring_operator(const struct keyring *keyring, const char *name)

@@ -20,6 +20,8 @@ struct keyring {
  * be decoded counts as absent, and entries on other subjects are ignored. */
 void keyring_take(struct keyring *keyring, const struct stream_entry *entry);
 void keyring_clear(struct keyring *keyring);
+/* Returns the features in the machine's facts (borrowed), or NULL. */
+char *const *keyring_features(const struct keyring *keyring, const char *machine);
 
 /* --- operators; the records are borrowed */
 

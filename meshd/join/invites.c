@@ -29,6 +29,8 @@ struct invite_call {
 	struct invited *invited; /* the reply to meshd.invite */
 	struct bus_request *reading;
 	struct cas *cas;
+	uint64_t sequence; /* of the issued invite, while `eligibility` is checked */
+	struct eligibility *eligibility;
 	struct admission *admission;
 };
 struct inviting {
@@ -171,6 +173,7 @@ static void call_free(struct invite_call *call)
 	LIST_REMOVE(call, entry);
 	bus_request_cancelp(&call->reading);
 	cas_free(call->cas);
+	eligibility_free(call->eligibility);
 	admission_free(call->admission);
 	invite_free(call->record);
 	invited_free(call->invited);
@@ -438,6 +441,18 @@ static void use(struct invite_call *call, uint64_t sequence)
 	call->cas = write_invite(call->inviting, record, sequence, on_used, call);
 }
 
+/* A refusal leaves the invite unused, so the token still works after an upgrade. */
+static void on_eligibility(const struct failure *failure, void *userdata)
+{
+	struct invite_call *call = userdata;
+
+	eligibility_free(steal(call->eligibility));
+	if (failure)
+		call_fail(call, failure);
+	else
+		use(call, call->sequence);
+}
+
 static void on_invite(const struct failure *failure, const struct stream_entry *entry,
 		      void *userdata)
 {
@@ -461,7 +476,9 @@ static void on_invite(const struct failure *failure, const struct stream_entry *
 			    boot_now_usec(), &why)) {
 	case ADMIT_CONSUME:
 		assert(record);
-		use(call, sequence);
+		call->sequence = sequence;
+		call->eligibility =
+			eligibility_check(inviting->meshd->bus, request, on_eligibility, call);
 		return;
 	case ADMIT_CONTINUE:
 		admit(call, sequence);

@@ -127,13 +127,13 @@ static void set_key(char **field, const char *is, const char *whose, struct strb
 	*field = xstrdup(is);
 }
 
-static void set_endpoints(char ***field, char *const *is, struct strbuf *why)
+static void set_list(char ***field, char *const *is, const char *what, struct strbuf *why)
 {
 	_cleanup_free_ char *was = strv_join(*field, ", "), *now = strv_join(is, ", ");
 
 	if (streq(was, now))
 		return;
-	note(why, "endpoints", strv_count(*field) ? was : NULL, strv_count(is) ? now : "none");
+	note(why, what, strv_count(*field) ? was : NULL, strv_count(is) ? now : "none");
 	strv_free(*field);
 	*field = strv_copy(is);
 }
@@ -193,6 +193,7 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 
 	replace(&wanted->machine, machine->machine);
 	set_text(&wanted->version, machine->version, "version", &why);
+	set_list(&wanted->features, machine->features, "features", &why);
 	set_text(&wanted->arch, machine->arch, "architecture", &why);
 	set_key(&wanted->agentd_key, machine->agentd_key, "agentd", &why);
 	set_key(&wanted->operator_key, machine->operator_key, "operators", &why);
@@ -204,7 +205,7 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 	replace(&wanted->operator_, machine->operator_);
 	replace(&wanted->signing_key, machine->signing_key);
 	wanted->own_operator = machine->own_operator;
-	set_endpoints(&wanted->endpoints, machine->endpoints, &why);
+	set_list(&wanted->endpoints, machine->endpoints, "endpoints", &why);
 	set_number(&wanted->cpus, machine->cpus, "cpus", &why);
 	set_size(&wanted->memory, machine->memory, "memory", &why);
 	set_number(&wanted->generation, machine->generation, "generation", &why);

@@ -115,6 +115,7 @@ static struct plan_machine describe(const struct meshd *meshd, const char *subne
 		.subnet = subnet,
 		.arch = meshd->arch,
 		.version = PLOYZ_VERSION,
+		.features = features_supported,
 		.agentd_key = meshd->keys.agentd,
 		.operator_key = meshd->keys.operator_,
 		.public_key = meshd->mesh ? meshd->mesh->public_key : NULL,

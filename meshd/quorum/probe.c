@@ -145,6 +145,7 @@ void probe_serve(struct meshd *meshd, struct direct_call *call, _unused_ const v
 	probing->probe = codec_new(&store_probe_schema);
 	probing->probe->version = xstrdup(PLOYZ_VERSION);
 	probing->probe->nats_version = version;
+	probing->probe->features = strv_copy(features_supported);
 	probing->probe->room = free_bytes(meshd->config);
 	probing->polling = poll_start(meshd, on_polled, probing);
 	direct_call_own(call, probing_free, probing);

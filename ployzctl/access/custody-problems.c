@@ -182,12 +182,27 @@ static char *where_to_run(const struct keyring *keyring, const char *fallback)
 			  : xasprintf("on machine %s, ", machine ? machine : fallback);
 }
 
+/* Returns the step that must precede `secret seal`, or an empty string. The caller owns it. */
+static char *upgrade_first(const struct keyring *keyring)
+{
+	_cleanup_(strv_freep) char **older = NULL;
+	_cleanup_free_ char *words = NULL;
+
+	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));)
+		if (!strv_contains(keyring_features(keyring, i->key),
+				   feature_name(FEATURE_SECRET_SEAL)))
+			strv_push(&older, xstrdup(i->key));
+	words = strv_join(older, " ");
+	return older ? xasprintf("run `ployzctl upgrade run %s`, then ", words) : xstrdup("");
+}
+
 static void check_secrets(const struct keyring *keyring, size_t losses, struct problem_list *list)
 {
 	_cleanup_(strv_freep) char **holders = NULL;
 	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
 	_cleanup_free_ char *machines = NULL;
 	_cleanup_free_ char *where = NULL;
+	_cleanup_free_ char *upgrade = NULL;
 	size_t count = 0;
 
 	for (struct map_item *i = NULL; (i = map_next(&keyring->secrets, i));) {
@@ -203,8 +218,9 @@ static void check_secrets(const struct keyring *keyring, size_t losses, struct p
 		strbuf_printf(&names, " and %zu more", count - NAMED_MAX);
 	machines = machines_text(holders);
 	where = where_to_run(keyring, holders[0]);
-	problem_add(list, "only %s can decrypt secret%s %s; %srun `ployzctl secret seal`", machines,
-		    count == 1 ? "" : "s", names.text, where);
+	upgrade = upgrade_first(keyring);
+	problem_add(list, "only %s can decrypt secret%s %s; %s%srun `ployzctl secret seal`",
+		    machines, count == 1 ? "" : "s", names.text, upgrade, where);
 }
 
 static void check_lost(const struct keyring *keyring, const struct secret *secret,

@@ -67,6 +67,17 @@ static void add_machine(struct table *table, const struct snapshot *snapshot,
 		  facts ? facts->version : NULL, age, labels);
 }
 
+static void print_member(const struct snapshot *snapshot, const struct member *member)
+{
+	const struct machine_facts *facts = snapshot_machine_facts(snapshot, member->id);
+	_cleanup_json_ json_t *all = facts ? codec_encode(&machine_facts_schema, facts) : NULL;
+	json_t *json = codec_encode(&member_schema, member);
+
+	if (facts && facts->features)
+		json_object_set(json, "features", json_object_get(all, "features"));
+	session_json_value(json);
+}
+
 static void on_list(const struct snapshot *snapshot, void *userdata)
 {
 	static const char *const heading[] = { "NAME", "ID",	 "STATE",     "REGION",
@@ -84,7 +95,7 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 		if (member->life_cycle == MACHINE_REMOVED && !task->options.all)
 			continue;
 		if (task->ctl->options.json)
-			session_json(&member_schema, member);
+			print_member(snapshot, member);
 		else
 			add_machine(&table, snapshot, member);
 	}
@@ -124,9 +135,11 @@ static void add_facts(struct strbuf *text, const struct machine_facts *facts)
 	_cleanup_free_ char *size = xasprintf("%lld CPUs, %s of memory, %s", (long long)facts->cpus,
 					      memory, facts->arch ? facts->arch : "?");
 	_cleanup_free_ char *endpoints = strv_join(facts->endpoints, ", ");
+	_cleanup_free_ char *features = strv_join(facts->features, ", ");
 
 	add(text, "size", size);
 	add(text, "version", facts->version);
+	add(text, "features", features);
 	add(text, "endpoints", endpoints);
 }
 

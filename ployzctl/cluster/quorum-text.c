@@ -285,12 +285,39 @@ const struct probed_machine **upgrade_order(const struct quorum_plan *plan)
 	return order;
 }
 
+/* Adds a line for each feature of ployzctl or of a machine that another machine lacks. */
+static void add_features(struct strbuf *text, const struct probed_machine *const *order)
+{
+	_cleanup_(strv_freep) char **known = strv_copy(features_supported);
+
+	for (size_t i = 0; order[i]; i++)
+		for (char **name = order[i]->probe ? order[i]->probe->features : NULL;
+		     name && *name; name++)
+			if (name_valid(*name))
+				strv_push_unique(&known, xstrdup(*name));
+	for (char **name = known; *name; name++) {
+		_cleanup_(strv_freep) char **machines = NULL;
+		_cleanup_free_ char *list = NULL, *safe = NULL;
+
+		for (size_t i = 0; order[i]; i++)
+			if (order[i]->probe && !strv_contains(order[i]->probe->features, *name))
+				strv_push(&machines, xstrdup(order[i]->name ? order[i]->name
+									    : order[i]->machine));
+		list = strv_join(machines, ", ");
+		safe = terminal_text(list);
+		if (machines)
+			strbuf_printf(text, "feature %s is missing on %s\n", *name, safe);
+	}
+}
+
 char *upgrade_table(const struct quorum_plan *plan)
 {
 	static const char *const heading[] = { "MACHINE",	   "PLOYZ", "NATS", "STORE",
 					       "BEFORE UPGRADING", NULL };
 	_cleanup_free_ const struct probed_machine **order = upgrade_order(plan);
 	_cleanup_(table_clear) struct table table;
+	_cleanup_free_ char *rendered = NULL;
+	struct strbuf text = STRBUF_INIT;
 
 	table_init(&table, heading);
 	table.optional = "NATS";
@@ -302,5 +329,8 @@ char *upgrade_table(const struct quorum_plan *plan)
 			  view->probe ? view->probe->nats_version : NULL, store_role(plan, view),
 			  note);
 	}
-	return table_render(&table);
+	rendered = table_render(&table);
+	strbuf_puts(&text, rendered);
+	add_features(&text, order);
+	return strbuf_steal(&text);
 }

@@ -13,8 +13,9 @@ struct planning {
 
 static void on_plan(const struct failure *failure, void *answer, void *userdata);
 
-static void plan_ask(struct planning *planning)
+static void plan_ask(void *userdata)
 {
+	struct planning *planning = userdata;
 	struct ployzctl *ctl = planning->ctl;
 
 	bus_ask(ctl->bus, SUBJECT_PLAN, ctl->machine, &planning->request, PLAN_USEC, on_plan,
@@ -52,7 +53,7 @@ void plan_request(struct ployzctl *ctl, const struct manifest *manifest,
 	};
 	if (digests)
 		planning->request.digests = *digests;
-	plan_ask(planning);
+	features_require_manifest(ctl, manifest, plan_ask, planning);
 }
 
 /* --- the verb */

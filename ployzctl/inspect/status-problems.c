@@ -311,6 +311,37 @@ static void link_problems(const struct status *status, struct problem_list *prob
 	}
 }
 
+/* --- features */
+
+/* A machine can lack a feature that is in use after a downgrade. */
+static void feature_problems(const struct status *status, struct problem_list *problems)
+{
+	const struct snapshot *snapshot = status->snapshot;
+	_cleanup_(support_clear) struct support support = { NULL, 0 };
+	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+		_cleanup_free_ char *user = xasprintf("namespace %s", head->ns);
+
+		for (char **name = head->features; name && *name; name++)
+			if (!pairs_get(&needs, *name))
+				pairs_add(&needs, *name, user);
+	}
+	for (size_t i = 0; needs.count && i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		const struct member *member = snapshot_member(snapshot, o->machine);
+		const struct machine_facts *facts = snapshot_machine_facts(snapshot, o->machine);
+
+		if (member && member_takes_part(member))
+			support_add_status(&support, o->machine, o->answer,
+					   facts ? facts->features : NULL);
+	}
+	if (support_check(&support, &needs, &failure) < 0)
+		problem_add_failure(problems, &failure);
+}
+
 /* --- instances */
 
 static bool slot_ready(const struct snapshot *snapshot, const struct slot *slot)
@@ -576,6 +607,7 @@ struct problem_list *status_problems(const struct status *status)
 	store_problems(status, problems);
 	daemon_problems(status, problems);
 	link_problems(status, problems);
+	feature_problems(status, problems);
 	custody_problems(&status->keyring, problems);
 	route_problems(status, problems);
 	instance_problems(status, problems);

@@ -34,7 +34,8 @@ static char *plan_text(const struct plan *plan)
 			      plan->volumes[i].mode == VOLUME_SHARED ? " shared" : "",
 			      plan->volumes[i].new_ ? " new" : "");
 	for (size_t i = 0; i < plan->n_refusals; i++)
-		strbuf_printf(&b, "refused %s: %s\n", plan->refusals[i].path,
+		strbuf_printf(&b, "refused %s: %s\n",
+			      plan->refusals[i].path ? plan->refusals[i].path : "-",
 			      plan->refusals[i].message);
 	for (char **w = plan->warnings; w && *w; w++)
 		strbuf_printf(&b, "warning: %s\n", *w);

@@ -351,11 +351,13 @@ static void test_status(void)
 {
 	begin(status);
 	ask_own("status", "");
-	is(fake_last.data, "{\"ok\":{\"state\":\"good\"}}", "every daemon has a status");
+	ok(str_starts(fake_last.data, "{\"ok\":{\"state\":\"good\",\"features\":["),
+	   "every daemon has a status");
 	end();
 	begin(NULL);
 	ask_own("status", "");
-	is(fake_last.data, "{\"ok\":{}}", "which may be empty");
+	ok(str_starts(fake_last.data, "{\"ok\":{\"features\":[\"secret-seal\""),
+	   "which has at least the features");
 	end();
 }
 
