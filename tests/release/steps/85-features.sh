@@ -1,0 +1,97 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# Features with a machine that is down, with downgraded daemons, and with a machine of the release that joins. The
+# manifest key is that of tests/next. The step ends with this tree's programs on every machine.
+
+DAEMONS='meshd agentd placerd leased routed dnsd'
+
+# replace_daemons MACHINE DIRECTORY DAEMON…: installs the directory's programs, and restarts them.
+replace_daemons() (
+	machine=$1 from=$2
+	shift 2
+	for daemon; do
+		install "$from/$daemon" "$(lab_root "$machine")/usr/lib/ployz/$daemon" &&
+			on "$machine" systemctl restart "ployz-$daemon" || exit
+	done
+)
+
+# switch_machine MACHINE DIRECTORY
+switch_machine() {
+	# shellcheck disable=SC2086 # a list of words
+	must "$1 runs the daemons of $2" replace_daemons "$1" "$2" $DAEMONS
+	must "the daemons of $1 answer" within 120 is_healthy 'needs feature'
+}
+
+next_ctl() {
+	on m1 /root/next-ployzctl "$@"
+}
+
+ok 'after the upgrade, secret seal works' ctl m1 secret seal
+
+# --- a machine that is down
+
+lab_kill m3
+ok 'it works while an upgraded machine is down' within 60 ctl m1 secret seal
+must 'the machine boots' lab_boot m3
+must 'the cluster is healthy again' within 180 is_healthy
+
+# --- a package that is installed, with a daemon that has not been restarted
+
+mkdir "$work/packaged"
+for daemon in $DAEMONS; do
+	cp "$(lab_root m2)/usr/lib/ployz/$daemon" "$work/packaged"
+done
+must "m2 runs the release's placerd" replace_daemons m2 "$RELEASE/build/bin" placerd
+install "$work/packaged/placerd" "$(lab_root m2)/usr/lib/ployz/placerd"
+run ctl m1 secret seal
+refused_for m2 'one old daemon is noticed'
+like "$err" '`systemctl restart ployz.target`' 'the next step includes the restart'
+must 'that step is taken' on m2 systemctl restart ployz.target
+must 'the cluster is healthy after it' within 180 is_healthy
+ok 'the step has ended the refusal' ctl m1 secret seal
+
+# --- a manifest key
+
+install "$BUILD/next/bin/ployzctl" "$(lab_root m1)/root/next-ployzctl"
+one_service keyed 'test_key: SIGINT' | put m1 keyed.yaml
+one_service keyed '' | put m1 plain.yaml
+switch_machine m1 "$BUILD/next/bin"
+run next_ctl deploy -f /root/keyed.yaml
+refused_for 'm2 m3' 'a new manifest key is refused while machines lack its feature'
+is "$(containers keyed)" '' 'nothing was started'
+switch_machine m2 "$BUILD/next/bin"
+switch_machine m3 "$BUILD/next/bin"
+must 'it is deployed when all have it' next_ctl deploy -f /root/keyed.yaml
+keyed=$(containers keyed)
+
+# --- a machine of the release joins
+
+machine_with_release m5
+token=$(ctl m1 machine invite 2>/dev/null)
+run ctl m5 join "$token"
+exits 6 'a machine of the release cannot join while the key is in use'
+like "$err" 'lacks feature test-feature, which namespace keyed uses' 'the refusal names the feature and the namespace'
+is "$(ctl m1 machine ls --all | grep -c m5)" 0 'it has left no member record'
+lab_remove m5
+
+# --- downgrades
+
+switch_machine m2 "$RELEASE/build/bin"
+like "$(ctl m1 doctor 2>&1)" 'namespace keyed needs feature test-feature, which machine m2 lacks' 'doctor reports a downgrade'
+run ctl m1 secret seal
+refused_for m2 'a downgrade to the release is noticed'
+run on m1 /root/release-ployzctl rollback keyed --to 1
+refused_for m2 "a new leased refuses the rollback of the release's ployzctl"
+run on m1 /root/release-ployzctl --machine m2 rollback keyed --to 1
+exits 2 "the release's leased does not roll back to a revision with the key"
+switch_machine m2 "$work/packaged"
+run on m1 /root/release-ployzctl --machine m2 rollback keyed --to 1
+exits 6 "nor does this tree's leased"
+like "$out$err" 'does not know its key manifest.services.web.test_key' 'it names the key'
+is "$(containers keyed)" "$keyed" 'no refused command has touched the instance'
+
+ok 'a manifest without the key replaces the revision' ctl m1 --machine m2 deploy -f /root/plain.yaml
+ok 'the namespace is removed' ctl m1 ns rm keyed --yes
+switch_machine m1 "$work/packaged"
+switch_machine m3 "$work/packaged"
+must 'the cluster is healthy with its own programs' within 180 is_healthy
