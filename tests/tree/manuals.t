@@ -85,7 +85,7 @@ usages=$(printf '%s\n' "$verbs" | grep -vx help | while read -r verb; do
 	ployzctl $verb --help | sed -n '1s/^Usage: ployzctl //p'
 done
 ployzctl help | sed -n 's/^  \(help [^ ]*\) .*/\1/p')
-same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 != "" && $2 == "" && $3 ~ /^[a-z]/ {print $3}')" "$usages" \
+same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 != "" && $1 != "Features" && $2 == "" && $3 ~ /^[a-z]/ {print $3}')" "$usages" \
 	'ployzctl(1) has every verb with its arguments'
 global=$(ployzctl --help | help_options | cut -f 1)
 same "$(page_options ployzctl.1 '' | cut -f 1)" "$global" 'ployzctl(1) has the options of all verbs'
@@ -101,6 +101,9 @@ printf '%s\n' "$usages" | while read -r usage; do
 		echo "$verb: the page lists: $(echo $listed); the program: $(echo $own)"
 done >"$work/verbs"
 is "$(cat "$work/verbs")" '' "ployzctl(1) lists every verb's own options, and no others"
+
+same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 == "Features" {print $3}')" \
+	"$(sed -n 's/^FEATURE(.*"\(.*\)")$/\1/p' lib/base/features.def)" 'ployzctl(1) has every feature'
 
 # --- exit codes
 
