@@ -1,6 +1,6 @@
 /* Loop: signals, watchdog, timers and deferred work. */
-#include "lib/base/loop.h"
 #include "lib/base/clock.h"
+#include "lib/base/loop.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -1,8 +1,8 @@
 /* Sends typed requests to one daemon, or to the same daemon on many machines. */
 #include <errno.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 
 struct ask {
 	enum subject_id subject;

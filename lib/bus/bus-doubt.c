@@ -1,13 +1,13 @@
 /* Describes a request that changes the cluster and whose outcome is unknown (pure). */
+#include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
+#include "lib/bus/scope.h"
 #include "lib/model/deploy.h"
 #include "lib/model/lease.h"
 #include "lib/model/machine.h"
 #include "lib/model/policy.h"
 #include "lib/model/registry.h"
 #include "lib/model/secret.h"
-#include "lib/bus/scope.h"
-#include "lib/base/str.h"
 
 /* These requests need a signature, but losing their answer leaves no change in doubt. */
 static bool is_repeatable(enum subject_id subject)

@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/file.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 
 #define RESERVED_PORTS 1024 /* only privileged programs can listen on lower ports */
 #define LISTENING 0x0A

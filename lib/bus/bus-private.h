@@ -5,8 +5,8 @@
 #include <sys/queue.h>
 #include <sys/types.h>
 
-#include "lib/bus/bus.h"
 #include "lib/base/loop.h"
+#include "lib/bus/bus.h"
 
 struct bus_watcher {
 	bus_state_fn fn;

@@ -2,9 +2,9 @@
  * nats-server 2.10 lets a member's leaf link subscribe to every subject. */
 #include <sodium.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/map.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 
 #define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES

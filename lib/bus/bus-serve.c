@@ -2,9 +2,9 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 
 #define SERVICES_ALL "$SRV.>"
 #define STATUS_VERB "status"

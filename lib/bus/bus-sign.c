@@ -4,10 +4,10 @@
  * signed and sent again. */
 #include <errno.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/map.h"
-#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
+#include "lib/crypto/signature.h"
 
 struct signer {
 	char *operator_, *key;

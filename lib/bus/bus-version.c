@@ -14,9 +14,9 @@
 #include <unistd.h>
 
 #include "lib/base/address.h"
-#include "lib/bus/bus-private.h"
 #include "lib/base/file.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 
 #define NATS_PORT 4222
 #define OLDEST_MAJOR 2

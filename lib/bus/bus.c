@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <sys/eventfd.h>
 
-#include "lib/bus/bus-private.h"
-#include "lib/bus/handoff.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
+#include "lib/bus/handoff.h"
 
 #define CONNECT_USEC 2000000ull
 #define RESEND_USEC 1500000ull /* resend interval of an idempotent request */

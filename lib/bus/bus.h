@@ -14,8 +14,8 @@
 
 #include <systemd/sd-event.h>
 
-#include "lib/codec/codec.h"
 #include "lib/bus/subjects.h"
+#include "lib/codec/codec.h"
 
 /* Maximum payload size; the servers are configured with the same limit. */
 #define BUS_PAYLOAD_MAX (8u * 1024 * 1024)

@@ -3,8 +3,8 @@
 
 #include <errno.h>
 
-#include "lib/model/privileges.h"
 #include "lib/base/str.h"
+#include "lib/model/privileges.h"
 
 /* Operators may not send a request that has no row. */
 static const struct scope_row rows[SUBJECT_COUNT] = {

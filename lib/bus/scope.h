@@ -2,8 +2,8 @@
 #ifndef PLOYZ_SCOPE_H
 #define PLOYZ_SCOPE_H
 
-#include "lib/model/operator.h"
 #include "lib/bus/subjects.h"
+#include "lib/model/operator.h"
 
 enum scope {
 	SCOPE_NOBODY,	 /* not for operators: daemons only */

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "lib/base/str.h"
 #include "lib/model/agent.h"
 #include "lib/model/backup.h"
 #include "lib/model/deploy.h"
@@ -19,7 +20,6 @@
 #include "lib/model/route.h"
 #include "lib/model/secret.h"
 #include "lib/model/store.h"
-#include "lib/base/str.h"
 
 const struct subject subjects[SUBJECT_COUNT] = {
 #define SUBJECT(id, pattern_, kind_, request_, reply_, owner_, note_) \

@@ -1,8 +1,8 @@
 /* Encodes structs as JSON values and as JSON text. */
 #include "lib/codec/codec.h"
 
-#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
+#include "lib/codec/codec-private.h"
 
 json_t *json_utf8(const char *s)
 {

@@ -3,8 +3,8 @@
 
 #include <assert.h>
 
-#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
+#include "lib/codec/codec-private.h"
 
 const char *pairs_get(const struct pairs *pairs, const char *key)
 {

@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <math.h>
 
-#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
+#include "lib/codec/codec-private.h"
 
 #define NEXT_NEWER_KEY                                                                           \
 	"a newer version of Ployz may know the key; run `ployzctl upgrade plan` to compare the " \

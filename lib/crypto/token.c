@@ -4,10 +4,10 @@
 #include <errno.h>
 #include <sodium.h>
 
+#include "lib/base/str.h"
 #include "lib/crypto/nkey.h"
 #include "lib/crypto/secret.h"
 #include "lib/crypto/signature.h"
-#include "lib/base/str.h"
 
 /* The character after the prefix is the format version. */
 #define PREFIX "ployz-"

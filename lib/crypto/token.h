@@ -23,9 +23,9 @@ DEFINE_CLEANUP(struct token, token_free);
 /* Generates a secret, which is also the guest's WireGuard private key (X25519). Free it with
  * secret_text_free(). */
 char *token_secret(void);
-/* These functions derive the guest's ed25519 key from the secret, either for lib/crypto/signature (free
- * with signature_key_free()) or as a lib/crypto/nkey seed (free with free_wiped()). Both return NULL if
- * the secret is invalid. */
+/* These functions derive the guest's ed25519 key from the secret, either for lib/crypto/signature
+ * (free with signature_key_free()) or as a lib/crypto/nkey seed (free with free_wiped()). Both
+ * return NULL if the secret is invalid. */
 char *token_signing_key(const char *secret);
 char *token_bus_seed(const char *secret);
 /* Derives the fingerprint from the random id of a cluster's store; the caller owns it. */

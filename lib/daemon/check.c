@@ -11,9 +11,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/file.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 
 /* A disk is full, or nearly full, if its free space is below both the byte limit and the percentage
  * limit. */

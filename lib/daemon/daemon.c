@@ -9,11 +9,11 @@
 #include <unistd.h>
 
 #include "lib/base/file.h"
-#include "lib/daemon/guard.h"
-#include "lib/daemon/health.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 #include "lib/base/terminal.h"
+#include "lib/daemon/guard.h"
+#include "lib/daemon/health.h"
 
 #define CONNECT_EVERY_USEC 100000ull /* interval between attempts to connect to the bus */
 /* Time limit for one connection attempt while the daemon serves without a bus. */

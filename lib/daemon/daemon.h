@@ -11,9 +11,9 @@
 #ifndef PLOYZ_DAEMON_H
 #define PLOYZ_DAEMON_H
 
-#include "lib/bus/bus.h"
 #include "lib/base/config.h"
 #include "lib/base/loop.h"
+#include "lib/bus/bus.h"
 
 /* Options common to all daemons; this is the first member of each daemon's configuration struct. */
 struct daemon_config {

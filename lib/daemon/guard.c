@@ -4,12 +4,12 @@
 #include <errno.h>
 #include <sys/queue.h>
 
-#include "lib/bus/bus-private.h"
-#include "lib/crypto/challenge.h"
 #include "lib/base/log.h"
-#include "lib/bus/scope.h"
-#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
+#include "lib/bus/scope.h"
+#include "lib/crypto/challenge.h"
+#include "lib/crypto/signature.h"
 #include "lib/store/stream.h"
 
 /* Time limit for reading a record. A read from the store and a second read from the local mirror

@@ -1,9 +1,9 @@
 /* Schemas of invites and admissions, and the signature of an admission request. */
 #include "lib/model/invite.h"
 
+#include "lib/base/str.h"
 #include "lib/crypto/nkey.h"
 #include "lib/crypto/signature.h"
-#include "lib/base/str.h"
 
 #define MINUTE_USEC (60 * 1000000ll)
 

@@ -6,10 +6,10 @@
 
 #include "lib/base/address.h"
 #include "lib/base/map.h"
+#include "lib/base/str.h"
 #include "lib/model/path.h"
 #include "lib/model/privileges.h"
 #include "lib/model/route.h"
-#include "lib/base/str.h"
 
 #define SERVICES_MAX 1000
 #define SLOT_PORTS_MAX 10000

@@ -3,10 +3,10 @@
 
 #include <errno.h>
 
+#include "lib/base/str.h"
 #include "lib/codec/document.h"
 #include "lib/model/manifest-check.h"
 #include "lib/model/manifest-hint.h"
-#include "lib/base/str.h"
 
 #define ERRORS_MAX 100 /* further errors are not reported */
 

@@ -1,8 +1,8 @@
 /* The schema of a namespace's head, and its lookup functions. */
 #include "lib/model/namespace.h"
 
-#include "lib/model/route.h"
 #include "lib/base/str.h"
+#include "lib/model/route.h"
 
 static const struct codec_field slot_fields[] = {
 	FIELD(struct slot, slot, CODEC_INT, .flags = CODEC_REQUIRED,

@@ -1,8 +1,8 @@
 /* Schemas of operator records. */
 #include "lib/model/operator.h"
 
-#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
+#include "lib/crypto/signature.h"
 
 static int check_record(const void *object, struct failure *failure)
 {

@@ -4,8 +4,8 @@
 #include <errno.h>
 
 #include "lib/base/address.h"
-#include "lib/model/privileges.h"
 #include "lib/base/str.h"
+#include "lib/model/privileges.h"
 
 #define PORT_MAX 65535
 #define PORT_UNPRIVILEGED 1024

@@ -3,8 +3,8 @@
 
 #include <strings.h>
 
-#include "lib/model/path.h"
 #include "lib/base/str.h"
+#include "lib/model/path.h"
 
 #define CAPABILITY_PREFIX "CAP_"
 

@@ -1,8 +1,8 @@
 /* The quorum, which is the set of machines that run the store, and the requests that change it. */
 #include "lib/model/quorum.h"
 
-#include "lib/model/machine.h"
 #include "lib/base/str.h"
+#include "lib/model/machine.h"
 
 const char *const quorum_verb_names[] = {
 	[QUORUM_SHOW] = "show",

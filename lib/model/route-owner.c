@@ -4,8 +4,8 @@
 #include <strings.h>
 
 #include "lib/base/map.h"
-#include "lib/model/route.h"
 #include "lib/base/str.h"
+#include "lib/model/route.h"
 
 /* A route key and the namespace that owns it. The owner is the namespace with a valid claim or, if
  * none has a valid claim, a namespace whose head contains the route. */

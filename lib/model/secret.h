@@ -2,9 +2,9 @@
 #ifndef PLOYZ_MODEL_SECRET_H
 #define PLOYZ_MODEL_SECRET_H
 
+#include "lib/crypto/secret.h"
 #include "lib/model/manifest.h"
 #include "lib/model/registry.h"
-#include "lib/crypto/secret.h"
 
 #define SECRET_VERSIONS_MAX 16		   /* beyond this, the oldest version is dropped */
 #define SECRET_ENTRY_MAX (4 * 1024 * 1024) /* bytes; the payload limit of the bus is 8 MB */

@@ -1,9 +1,9 @@
 /* Compare-and-set writer: repeats one append until its outcome is known. */
 #include "lib/store/cas.h"
 
-#include "lib/store/bucket.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "lib/store/bucket.h"
 #include "lib/store/streams.h"
 
 /* nats-server elects a new leader 4 to 9 s after losing one, and drops reads until then. During

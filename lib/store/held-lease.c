@@ -1,9 +1,9 @@
 /* Takes a lease, renews it every LEASE_RENEW_USEC and releases it, each by compare-and-set on the
  * revision last read. */
-#include "lib/store/bucket.h"
-#include "lib/store/lease.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "lib/store/bucket.h"
+#include "lib/store/lease.h"
 
 enum write { WRITE_NONE, WRITE_TAKE, WRITE_RENEW, WRITE_RAISE, WRITE_RELEASE };
 

@@ -1,8 +1,8 @@
 /* Answers which machines hold an operator's key and which can decrypt a secret (pure). */
 #include "lib/store/keyring.h"
 
-#include "lib/bus/scope.h"
 #include "lib/base/str.h"
+#include "lib/bus/scope.h"
 #include "lib/bus/subjects.h"
 
 /* --- the log */

@@ -2,11 +2,11 @@
  *
  * The epoch is preserved, so the next holder gets a higher epoch, and the entry that opens its
  * deploy fences the former holder. */
+#include "lib/base/loop.h"
+#include "lib/base/str.h"
+#include "lib/model/namespace.h"
 #include "lib/store/bucket.h"
 #include "lib/store/lease.h"
-#include "lib/base/loop.h"
-#include "lib/model/namespace.h"
-#include "lib/base/str.h"
 
 struct lease_breaking {
 	struct bus *bus;

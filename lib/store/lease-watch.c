@@ -2,10 +2,10 @@
  *
  * Each watcher measures on its own boot-time clock how long a lease's revision has been unchanged,
  * counting only the time during which the watch is known to be receiving every entry. */
-#include "lib/store/bucket.h"
-#include "lib/store/lease.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
+#include "lib/store/bucket.h"
+#include "lib/store/lease.h"
 
 struct lease_watch {
 	struct stream_follow *follow;

@@ -3,9 +3,9 @@
 #ifndef PLOYZ_LEASE_H
 #define PLOYZ_LEASE_H
 
-#include "lib/store/cas.h"
 #include "lib/base/map.h"
 #include "lib/model/lease.h"
+#include "lib/store/cas.h"
 
 /* A holder stops acting this long before others may take over. */
 #define LEASE_MARGIN_USEC (3 * 1000000ull)

@@ -7,8 +7,8 @@
 #include "lib/base/loop.h"
 #include "lib/base/map.h"
 #include "lib/base/str.h"
-#include "lib/store/streams.h"
 #include "lib/bus/subjects.h"
+#include "lib/store/streams.h"
 
 /* How long to wait for the store before using the local mirror. */
 #define MIRROR_AFTER_USEC 1000000ull

@@ -3,10 +3,10 @@
 
 #include <stdlib.h>
 
-#include "lib/codec/codec.h"
-#include "lib/model/secret.h"
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
+#include "lib/codec/codec.h"
+#include "lib/model/secret.h"
 
 #define HEALTH "$HEALTH."
 

@@ -3,10 +3,10 @@
 
 #include <errno.h>
 
+#include "lib/base/str.h"
 #include "lib/model/instance.h"
 #include "lib/model/policy.h"
 #include "lib/model/route.h"
-#include "lib/base/str.h"
 
 struct kind {
 	enum subject_id subject;

@@ -5,10 +5,10 @@
 #define PLOYZ_VIEW_H
 
 #include "lib/base/map.h"
+#include "lib/bus/subjects.h"
 #include "lib/model/machine.h"
 #include "lib/model/namespace.h"
 #include "lib/model/watermark.h"
-#include "lib/bus/subjects.h"
 
 /* One decoded entry. */
 struct view_item {

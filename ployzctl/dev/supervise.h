@@ -3,8 +3,8 @@
 #ifndef PLOYZ_SUPERVISE_H
 #define PLOYZ_SUPERVISE_H
 
-#include "lib/ployz.h"
 #include "lib/daemon/problem.h"
+#include "lib/ployz.h"
 
 enum supervise_ready {
 	SUPERVISE_EXIT,	  /* runs once; ready when it has exited with status 0 */

@@ -7,8 +7,8 @@
  * covers: lib/bus/bus-seal.c
  *
  * options: -max_len=400 */
-#include "lib/bus/bus-private.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 #include "tests/fuzz/fuzz.h"
 
 static struct bus sender;

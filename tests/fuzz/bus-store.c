@@ -4,8 +4,8 @@
  * Each step is selected by one byte: a request, an answer (valid, corrupted or arbitrary), a
  * delivery, a loss or return of the connection, a timer, the end of an iteration.
  *
- * covers: lib/store/stream.c lib/store/stream-follow.c lib/store/stream-seen.c lib/store/projection.c lib/store/bucket.c
- * lib/store/cas.c
+ * covers: lib/store/stream.c lib/store/stream-follow.c lib/store/stream-seen.c
+ * lib/store/projection.c lib/store/bucket.c lib/store/cas.c
  *
  * options: -max_len=400 -len_control=0 */
 #include <errno.h>

@@ -3,9 +3,9 @@
 #ifndef PLOYZ_TESTS_FUZZ_MANIFEST_H
 #define PLOYZ_TESTS_FUZZ_MANIFEST_H
 
+#include "lib/base/str.h"
 #include "lib/codec/document.h"
 #include "lib/model/manifest.h"
-#include "lib/base/str.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/lib/manifest-decode.h"
 

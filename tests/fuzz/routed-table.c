@@ -4,8 +4,8 @@
  * Each step is selected by one byte: an entry (as text, or made of the bytes that follow), the
  * claims of a head, or a table.
  *
- * covers: lib/store/view.c routed/view.c routed/claims.c routed/build.c routed/table.c routed/render.c
- * routed/diff.c
+ * covers: lib/store/view.c routed/view.c routed/claims.c routed/build.c routed/table.c
+ * routed/render.c routed/diff.c
  *
  * options: -max_len=2048 */
 #include "tests/fuzz/gateway.h"

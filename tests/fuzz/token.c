@@ -8,8 +8,8 @@
  * options: -max_len=600 */
 #include <sodium.h>
 
-#include "lib/crypto/secret.h"
 #include "lib/base/str.h"
+#include "lib/crypto/secret.h"
 #include "lib/crypto/token.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -4,8 +4,8 @@
 
 #include <stdarg.h>
 
-#include "lib/daemon/health.h"
 #include "lib/base/str.h"
+#include "lib/daemon/health.h"
 
 static const struct bus_endpoint *verbs;
 static size_t n_verbs;

@@ -3,8 +3,8 @@
 #ifndef PLOYZ_TESTS_LIB_LEASES_H
 #define PLOYZ_TESTS_LIB_LEASES_H
 
-#include "lib/store/lease.h"
 #include "lib/base/str.h"
+#include "lib/store/lease.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"

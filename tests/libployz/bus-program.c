@@ -8,8 +8,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/bus/bus.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus.h"
 #include "tests/lib/blocks.h"
 #include "tests/tap.h"
 

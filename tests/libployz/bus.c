@@ -5,10 +5,10 @@
 #include <unistd.h>
 
 #include "lib/base/log.h"
+#include "lib/base/str.h"
 #include "lib/model/agent.h"
 #include "lib/model/deploy.h"
 #include "lib/model/lease.h"
-#include "lib/base/str.h"
 #include "tests/fuzz/fake/bus.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/lib/blocks.h"

@@ -1,9 +1,9 @@
 /* Tests the decoding, encoding and copying of objects by their schemas. */
 #include <malloc.h>
 
+#include "lib/base/str.h"
 #include "lib/codec/codec.h"
 #include "lib/model/backup.h"
-#include "lib/base/str.h"
 
 #include "tests/tap.h"
 

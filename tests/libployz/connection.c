@@ -9,9 +9,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/greet.h"

@@ -1,6 +1,6 @@
 /* Tests the parsing of JSON and YAML documents, with the positions of their values. */
-#include "lib/codec/document.h"
 #include "lib/base/str.h"
+#include "lib/codec/document.h"
 #include "tests/tap.h"
 
 /* The value as compact JSON, or a part of the error. */

@@ -2,10 +2,10 @@
  * and with which operator name. The store, the bus and the clock are faked. */
 #include "lib/daemon/guard.h"
 
-#include "lib/crypto/challenge.h"
-#include "lib/model/deploy.h"
 #include "lib/bus/scope.h"
+#include "lib/crypto/challenge.h"
 #include "lib/crypto/signature.h"
+#include "lib/model/deploy.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"
 

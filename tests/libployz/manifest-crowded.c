@@ -4,8 +4,8 @@
 #include <time.h>
 
 #include "lib/base/mem.h"
-#include "lib/model/manifest.h"
 #include "lib/base/str.h"
+#include "lib/model/manifest.h"
 #include "tests/tap.h"
 
 #define PARTS 60000

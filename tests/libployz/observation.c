@@ -1,6 +1,6 @@
 /* Tests which machines count as unreachable: reports, their expiry, and the return of a machine. */
-#include "lib/store/observation.h"
 #include "lib/base/str.h"
+#include "lib/store/observation.h"
 
 #include "tests/tap.h"
 

@@ -1,6 +1,6 @@
 /* Tests the list of problems, its timestamps and STATUS=, and the check of the clock. */
-#include "lib/daemon/check.h"
 #include "lib/base/str.h"
+#include "lib/daemon/check.h"
 #include "tests/tap.h"
 
 #define SECONDS 1000000ull

@@ -3,9 +3,9 @@
 #include <time.h>
 
 #include "lib/base/mem.h"
+#include "lib/base/str.h"
 #include "lib/model/manifest.h"
 #include "lib/model/route.h"
-#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define NAMESPACES 60

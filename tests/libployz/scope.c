@@ -1,8 +1,8 @@
 /* Tests every request with operators of different scopes. */
 #include "lib/bus/scope.h"
 
-#include "lib/model/deploy.h"
 #include "lib/base/str.h"
+#include "lib/model/deploy.h"
 #include "tests/tap.h"
 
 #define KEY "\"key\":\"d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a\""

@@ -1,8 +1,8 @@
 /* Tests the signatures of operators' requests, and the challenges that they contain. */
 #include "lib/crypto/signature.h"
 
-#include "lib/crypto/challenge.h"
 #include "lib/base/str.h"
+#include "lib/crypto/challenge.h"
 #include "tests/tap.h"
 
 #define SEED "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60"

@@ -1,8 +1,8 @@
 /* Tests building and matching subjects, the stream of each subject, and the configuration of each
  * stream. */
-#include "lib/store/streams.h"
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
+#include "lib/store/streams.h"
 #include "tests/tap.h"
 
 static const struct {

@@ -1,9 +1,9 @@
 /* Tests the contents of tokens, and that a truncated or modified token is refused. */
 #include "lib/crypto/token.h"
 
+#include "lib/base/str.h"
 #include "lib/crypto/secret.h"
 #include "lib/crypto/signature.h"
-#include "lib/base/str.h"
 #include "tests/tap.h"
 
 #define KEY "3p7bfXt9wbTTW2HC7OQ1Nz+DQ8hbeGdNrfx+FG+IK08="

@@ -545,7 +545,8 @@ static void test_nothing_changes(void)
 	}
 }
 
-/* Every request of lib/bus/subjects.def may be sent by at least one user, and answered by its owner. */
+/* Every request of lib/bus/subjects.def may be sent by at least one user, and answered by its
+ * owner. */
 static void test_verbs(void)
 {
 	for (size_t i = 0; i < SUBJECT_COUNT; i++) {

@@ -29,13 +29,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/bus/bus.h"
 #include "lib/base/config.h"
-#include "lib/codec/document.h"
 #include "lib/base/file.h"
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus.h"
+#include "lib/codec/document.h"
 #include "lib/store/stream.h"
 #include "lib/store/streams.h"
 #include "tests/tool/key.h"

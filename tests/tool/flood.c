@@ -8,11 +8,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/bus/bus.h"
-#include "lib/bus/handoff.h"
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus.h"
+#include "lib/bus/handoff.h"
 
 #define SECONDS 1000000ull
 #define PATIENCE_USEC (60 * SECONDS)

@@ -7,8 +7,8 @@
 
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
-#include "lib/store/projection.h"
 #include "lib/base/str.h"
+#include "lib/store/projection.h"
 
 static void on_entry(const char *subject, uint64_t sequence, const char *data, _unused_ size_t size,
 		     _unused_ void *userdata)

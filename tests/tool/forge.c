@@ -10,10 +10,10 @@
  * none. */
 #include <stdio.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/config.h"
-#include "lib/crypto/signature.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
+#include "lib/crypto/signature.h"
 #include "tests/tool/key.h"
 
 #define WAIT_USEC 3000000ull

@@ -9,9 +9,9 @@
  *   guest read TOKEN               its fields, or why it is refused */
 #include <stdio.h>
 
-#include "lib/ployz.h"
-#include "lib/model/invite.h"
 #include "lib/crypto/token.h"
+#include "lib/model/invite.h"
+#include "lib/ployz.h"
 
 static int new_guest(void)
 {

@@ -13,10 +13,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/bus/bus.h"
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus.h"
 
 #define SECONDS 1000000ull
 #define PATIENCE_USEC (60 * SECONDS)

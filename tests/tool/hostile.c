@@ -18,8 +18,8 @@
 #include <unistd.h>
 
 #include "lib/base/str.h"
-#include "lib/store/streams.h"
 #include "lib/bus/subjects.h"
+#include "lib/store/streams.h"
 #include "tests/tool/leaf.h"
 
 #define OTHER "motheraaaaaa" /* the id of another machine */

@@ -4,8 +4,8 @@
 
 #include <sodium.h>
 
-#include "lib/crypto/nkey.h"
 #include "lib/base/str.h"
+#include "lib/crypto/nkey.h"
 
 /* `info` is the server's first line, with the nonce to sign. Returns NULL if either argument is
  * invalid. */

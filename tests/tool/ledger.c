@@ -12,8 +12,8 @@
  * write */
 #include <stdio.h>
 
-#include "lib/store/cas.h"
 #include "lib/ployz.h"
+#include "lib/store/cas.h"
 #include "lib/store/streams.h"
 
 #define ROUND_USEC 1000000ull

@@ -5,8 +5,8 @@
  * It prints `lease US`, `bare US` and `etcd US` for each round. */
 #include <stdio.h>
 
-#include "lib/store/bucket.h"
 #include "lib/base/http.h"
+#include "lib/store/bucket.h"
 #include "lib/store/lease.h"
 #include "tests/tool/signin.h"
 

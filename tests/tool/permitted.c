@@ -1,5 +1,5 @@
-/* permitted: tries every operation of lib/store/stream, lib/store/cas and lib/store/bucket as a user of the bus, and
- * reports which are permitted.
+/* permitted: tries every operation of lib/store/stream, lib/store/cas and lib/store/bucket as a
+ * user of the bus, and reports which are permitted.
  *
  *   permitted URL USER PASSWORD MACHINE
  *           prints one line each: `yes`, `no` or `refused` (by the stream, not by a permission),
@@ -8,10 +8,10 @@
  * It appends only to its own subjects, and deletes nothing. */
 #include <stdio.h>
 
-#include "lib/store/bucket.h"
 #include "lib/base/loop.h"
-#include "lib/model/route.h"
 #include "lib/base/str.h"
+#include "lib/model/route.h"
+#include "lib/store/bucket.h"
 #include "lib/store/streams.h"
 
 #define ANSWER_USEC 1500000ull

@@ -29,12 +29,12 @@
 #undef _noreturn_
 #undef _unused_
 
-#include "lib/bus/bus.h"
 #include "lib/base/log.h"
 #include "lib/base/loop.h"
+#include "lib/base/str.h"
+#include "lib/bus/bus.h"
 #include "lib/model/namespace.h"
 #include "lib/model/release.h"
-#include "lib/base/str.h"
 #include "lib/store/stream.h"
 #include "tests/tool/target.h"
 

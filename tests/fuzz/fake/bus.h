@@ -1,13 +1,13 @@
 /* Replaces lib/bus/bus.c: requests and subscriptions wait here until the target or test answers,
- * delivers, lets a request time out or cuts the connection. It follows the contract of lib/bus/bus.h.
- * Include it once in a target or test, after fake/loop.h. */
+ * delivers, lets a request time out or cuts the connection. It follows the contract of
+ * lib/bus/bus.h. Include it once in a target or test, after fake/loop.h. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_BUS_H
 #define PLOYZ_TESTS_FUZZ_FAKE_BUS_H
 
 #include <errno.h>
 
-#include "lib/bus/bus-private.h"
 #include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
 #include "tests/fuzz/fake/loop.h"
 #include "tests/fuzz/fuzz.h"
 

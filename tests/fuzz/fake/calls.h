@@ -1,11 +1,11 @@
-/* Replaces lib/bus/bus-serve.c and daemon_serve: requests reach a daemon's endpoints, and each answer
- * must be decodable with its schema. A call that is never answered is a failure. Include it once in
- * a target. */
+/* Replaces lib/bus/bus-serve.c and daemon_serve: requests reach a daemon's endpoints, and each
+ * answer must be decodable with its schema. A call that is never answered is a failure. Include it
+ * once in a target. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_CALLS_H
 #define PLOYZ_TESTS_FUZZ_FAKE_CALLS_H
 
-#include "lib/daemon/daemon.h"
 #include "lib/base/str.h"
+#include "lib/daemon/daemon.h"
 #include "tests/fuzz/fuzz.h"
 
 struct bus_call {

@@ -1,5 +1,5 @@
-/* Replaces lib/base/http.c: the target supplies the responses, following the contract of lib/base/http.h.
- * Include it once in a target. */
+/* Replaces lib/base/http.c: the target supplies the responses, following the contract of
+ * lib/base/http.h. Include it once in a target. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_HTTP_H
 #define PLOYZ_TESTS_FUZZ_FAKE_HTTP_H
 

@@ -1,6 +1,6 @@
-/* Replaces lib/base/loop.c and lib/base/clock.c: timers expire when the target or test advances the time, the
- * earliest first, and both clocks show that time. Nothing waits; a timer that is left behind is a
- * failure. Include it once in a target or test. */
+/* Replaces lib/base/loop.c and lib/base/clock.c: timers expire when the target or test advances the
+ * time, the earliest first, and both clocks show that time. Nothing waits; a timer that is left
+ * behind is a failure. Include it once in a target or test. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_LOOP_H
 #define PLOYZ_TESTS_FUZZ_FAKE_LOOP_H
 

@@ -1,8 +1,8 @@
 /* Generates objects of a schema from the bytes of a fuzz input. */
 #include "tests/fuzz/generate.h"
 
-#include "lib/codec/codec-private.h"
 #include "lib/base/str.h"
+#include "lib/codec/codec-private.h"
 
 #define DEPTH_MAX 7
 #define ITEMS_MAX 3
