@@ -115,11 +115,11 @@ is "$(json 'join " ", map { $_->{id} } grep { $_->{seat} } @{$j->{ok}{members}}'
 as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":1,"features":["secret-seal"]}' any >/dev/null
 invite
 key=$(guest key)
-admit mjjjjjjjjjjj older "$key"
+admit mooooooooooo older "$key"
 like "$out" '"REFUSED".*it lacks feature secret-seal, which namespace shop uses' 'a machine that lacks a feature in use is refused'
 as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":2}' any >/dev/null
-admit mjjjjjjjjjjj older "$key"
-like "$out" '"ok":.*"id":"mjjjjjjjjjjj"' 'the same token admits it when no namespace uses the feature'
+admit mooooooooooo older "$key"
+like "$out" '"ok":.*"id":"mooooooooooo"' 'the same token admits it when no namespace uses the feature'
 
 # --- the token of another cluster
 invite
