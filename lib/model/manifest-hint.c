@@ -65,7 +65,8 @@ static const struct hint keys[] = {
 	{ SERVICE "shm_size", "write `resources: {shm_size: 256M}`" },
 	{ SERVICE "logging", "run `ployzctl logs` to see the output; to limit the log size, write "
 			     "`resources: {log: 10M}`" },
-	{ SERVICE "(platform|place(ment)?/constraints)", "to choose machines, write " PLACEMENT },
+	{ SERVICE "(platform|(place|placement)/constraints)",
+	  "to choose machines, write " PLACEMENT },
 	{ SERVICE "ports/" NAME "/(target|published)", "write " PORTS " and " PUBLISH },
 	{ SERVICE "routes" ITEM "/(host|hosts|port|path)", "write " ROUTES },
 	{ SERVICE "network_mode", "remove it; only namespace system may set `host_network: true`" },
@@ -102,7 +103,7 @@ static const struct hint shapes[] = {
 	{ SERVICE "ready/tcp(/port)?", "write " PORTS " and `ready: {tcp: {port: http}}`" },
 	{ SERVICE "mounts" ITEM, "write " MOUNTS },
 	{ SERVICE "resources(/cpus)?", "write " RESOURCES },
-	{ SERVICE "place(ment)?(/labels)?", "write " PLACEMENT },
+	{ SERVICE "(place|placement)(/labels)?", "write " PLACEMENT },
 	{ SERVICE "labels", "write `labels: {key: \"value\"}`" },
 	{ SERVICE "sysctls", "write `sysctls: {net.core.somaxconn: \"1024\"}`" },
 	{ SERVICE "depends_on",
@@ -159,7 +160,7 @@ static json_t *reshaped(const json_t *value, const char *path)
 		return strchr(text, ' ') ? json_pack("[sss]", "/bin/sh", "-c", text)
 					 : json_pack("[s]", text);
 	if (text &&
-	    matches(SERVICE "(cap_.*|depends_on|place(ment)?/(machines|regions|zones))", path))
+	    matches(SERVICE "(cap_.*|depends_on|(place|placement)/(machines|regions|zones))", path))
 		return json_pack("[s]", text);
 	return NULL;
 }
