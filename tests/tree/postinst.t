@@ -1,0 +1,32 @@
+#!/bin/sh
+# debian/ployz.postinst restarts the store if an upgrade changes the permissions of the leaf links, and only then. The
+# test runs a copy whose paths are in $work, with stubs for the commands of systemd.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+
+mkdir -p "$work/bin" "$work/run/systemd/system" "$work/run/ployz/store"
+sed -E "/confmodule/d; s,([ =])(/run|/etc)/,\1$work\2/,g" debian/ployz.postinst >"$work/postinst"
+echo '#!/bin/sh' >"$work/bin/systemctl"
+cat >"$work/bin/deb-systemd-invoke" <<END
+#!/bin/sh
+echo "\$2" >>"$work/units"
+[ "\$2" != ployz-prepare.service ] || printf '\t"%s"\n' "\$SUBJECT" >"$work/run/ployz/store/store.conf"
+[ "\$2" != "\$KILL_AT" ] || kill -KILL \$PPID
+END
+chmod +x "$work"/bin/*
+
+# configure SUBJECT [UNIT]: installs a version that permits this subject, and prints how often the store is restarted.
+# The script is killed when it restarts the unit.
+configure() {
+	: >"$work/units"
+	PATH=$work/bin:$PATH SUBJECT=$1 KILL_AT=${2-} sh "$work/postinst" configure 1 >/dev/null
+	grep -cx ployz-store.service "$work/units"
+} 2>/dev/null
+
+printf '\t"a"\n' >"$work/run/ployz/store/store.conf"
+is "$(configure a)" 0 'the store keeps running if the permissions stay'
+is "$(configure b)" 1 'it is restarted if they change'
+is "$(configure b)" 0 'a reinstallation does not restart it again'
+is "$(configure c ployz-leased.service)" 0 'an upgrade is killed before it restarts the store'
+is "$(configure c)" 1 'the repeated upgrade restarts it'
+done_testing
