@@ -110,12 +110,21 @@ json_t *older_machine(const struct member *member, const struct machine_facts *f
 	return json;
 }
 
+/* A store that has lost manifests reuses their sequences, also for later revisions. */
+static bool is_release_of(const json_t *head, const json_t *release)
+{
+	return json_equal(json_object_get(head, "namespace"),
+			  json_object_get(release, "namespace")) &&
+	       json_integer_value(json_object_get(release, "revision")) <=
+		       json_integer_value(json_object_get(head, "revision"));
+}
+
 void older_manifest(json_t *head, const json_t *release)
 {
 	json_t *manifest = json_object_get(release, "manifest"), *service;
 	const char *name;
 
-	if (!json_equal(json_object_get(head, "namespace"), json_object_get(release, "namespace")))
+	if (!is_release_of(head, release))
 		return;
 	/* With both spellings, the manifest could not be deployed. */
 	json_object_foreach (json_object_get(manifest, "services"), name, service)

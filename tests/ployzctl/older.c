@@ -50,8 +50,8 @@ static void has(json_t *json, const char *part)
 
 static json_t *with_manifest(const char *head)
 {
-	_cleanup_json_ json_t *release =
-		parse("{'namespace':'a','manifest':{'services':{'s':{'placement':{}}}}}");
+	_cleanup_json_ json_t *release = parse(
+		"{'namespace':'a','revision':2,'manifest':{'services':{'s':{'placement':{}}}}}");
 	json_t *json = parse(head);
 
 	older_manifest(json, release);
@@ -67,7 +67,9 @@ int main(void)
 		has(older_fields(parse(rows[i].json)), rows[i].added);
 	has(older_machine(&member, &facts), "'arch':'arm64','quorum':'member'");
 	has(older_machine(&member, NULL), "{'id':'m'");
-	has(with_manifest("{'namespace':'a'}"), "'manifest':{'services':{'s':{'place':{}}}}");
-	has(with_manifest("{'namespace':'b'}"), "{'namespace':'b'}");
+	has(with_manifest("{'namespace':'a','revision':2}"),
+	    "'manifest':{'services':{'s':{'place':{}}}}");
+	has(with_manifest("{'namespace':'b','revision':2}"), "{'namespace':'b','revision':2}");
+	has(with_manifest("{'namespace':'a','revision':1}"), "{'namespace':'a','revision':1}");
 	return tap_done();
 }
