@@ -43,7 +43,7 @@ static bool answers(const struct support *support, const char *machine)
 	return false;
 }
 
-/* `upgrade run` restarts nothing on a machine whose package is up to date. */
+/* Without an apt source for Ployz, `upgrade run` alone reports every machine as up to date. */
 static char *next_step(const struct support *support, char *const *machines)
 {
 	_cleanup_free_ char *words = strv_join(machines, " ");
@@ -56,8 +56,9 @@ static char *next_step(const struct support *support, char *const *machines)
 				      "--force %s` and leave it out), then ",
 				      *machines, *machines);
 	strbuf_printf(&text,
-		      "run `ployzctl upgrade run %s`, or `systemctl restart ployz.target` on a "
-		      "machine that already has the new package",
+		      "run `ployzctl upgrade run %s` (add `--package FILE` unless apt has the new "
+		      "version), or `systemctl restart ployz.target` on a machine that already has "
+		      "the new package",
 		      words);
 	return strbuf_steal(&text);
 }
