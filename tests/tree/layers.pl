@@ -120,6 +120,7 @@ sub check_includes {
 	my ($file) = @_;
 
 	for my $header (slurp($file) =~ /^#include "(.*)"/mg) {
+		push @findings, "$file: $header is not a path from the top of the tree" if $header =~ m{(^|/)\.\./};
 		next if folder_of($header) eq top_of($header) && grep { top_of($header) eq $_ } top_of($file), 'lib/';
 		next unless exists $rank{ layer_of($header) } && is_higher($header, $file);
 		report_reference($file, $header, 'is in the higher layer ' . layer_of($header));

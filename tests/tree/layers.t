@@ -38,6 +38,10 @@ layers=$PWD/tests/tree/layers.pl
 run perl "$layers" "$work/table" "$BUILD"
 is "$code $out$err" '0 ' 'the tree keeps its layers'
 
+is "$(sed -n 's,^layers \([a-z]*\)/.*,\1,p' "$work/table" | sort | xargs)" \
+	"$(find . -mindepth 2 -maxdepth 2 -name '*.[ch]' ! -path './tests/*' ! -path './build*' | cut -d / -f 2 | sort -u | xargs)" \
+	'the table has every program'
+
 # A row of the picture is `PROGRAM LAYER < LAYER`.
 sed -nE '/^layers /{s,^layers ([a-z]+)/,\1 \1/,; s, [a-z]+/( |$), (top)\1,; s, [a-z]+/, ,g; s,/,,g; p}' "$work/table" | sort >"$work/rows"
 is "$(sed -nE '/^### Layers/,/^.\(top/s/^    ([a-z]+) +/\1 /p' HACKING.md | sed 's/ < / /g' | sort)" "$(cat "$work/rows")" \
@@ -87,6 +91,8 @@ sample table 'except d/low/a.c high a reason'
 finds '^1 d/low/a.c: the exception for high is not needed$' 'an exception that is not needed'
 sample d/low/b.c '#include "d/high/high.h"\nint b;'
 finds '^1 d/low/b.c: d/high/high.h is in the higher layer d/high/$' 'a header of a higher layer'
+sample d/low/b.c '#include "../high/high.h"\nint b;'
+finds '^1 d/low/b.c: ../high/high.h is not a path from the top' 'the same header by a relative path'
 sample d/mid/b.c 'void low(void); void down(void) { low(); }'
 finds '^1 d/mid/b.c: low is in d/low/, which d/mid/mid.h does not name$' 'a folder that the header does not name'
 sample d/low/b.c '/* Decides (pure). */ void log_line(void); void decide(void) { log_line(); }'
