@@ -11,9 +11,31 @@
 #define LABEL "ployz."
 #define RESOLVER_FILE "/etc/resolv.conf"
 
+/* In format 1, volume b-c of namespace a and volume c of namespace a-b had the same name. That name
+ * belongs to the volumes that were recorded with it, and otherwise to the longest namespace. */
+static bool has_old_name(char *const *migrated, const char *ns, const char *volume)
+{
+	_cleanup_free_ char *own = xasprintf("%s.%s", ns, volume);
+	_cleanup_free_ char *old = xasprintf("%s-%s", ns, volume);
+
+	if (!strv_contains(migrated, ns))
+		return false;
+	if (strv_contains(migrated, own))
+		return true;
+	for (; *migrated; migrated++) {
+		size_t length = strcspn(*migrated, ".");
+		const char *rest = *migrated + length;
+
+		if (strncmp(old, *migrated, length) == 0 && old[length] == '-' &&
+		    (*rest ? streq(rest + 1, old + length + 1) : length > strlen(ns)))
+			return false;
+	}
+	return true;
+}
+
 char *container_volume(char *const *migrated, const char *ns, const char *volume)
 {
-	if (strv_contains(migrated, ns))
+	if (has_old_name(migrated, ns, volume))
 		return xasprintf("ployz-%s-%s", ns, volume);
 	/* Neither part can contain a dot, so the name is unique. */
 	return xasprintf("ployz.%s.%s", ns, volume);

@@ -164,7 +164,7 @@ int container_run_config(const struct agent_run *order, const struct container_c
  * caller. */
 char *container_run_name(const struct agent_run *order);
 /* Returns the name that the engine uses for a volume; the caller frees it. `migrated` lists the
- * namespaces from a store of format 1, whose volumes keep the names of that format. */
+ * namespaces from a store of format 1, and their recorded volumes as NS.VOLUME. */
 char *container_volume(char *const *migrated, const char *ns, const char *volume);
 
 /* --- container-read.c (pure): parses a container inspection or an item of /containers/json */

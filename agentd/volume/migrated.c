@@ -6,9 +6,11 @@
 
 struct migrated {
 	char **namespaces;
+	char **volumes; /* NS.VOLUME */
 };
 static const struct codec_field migrated_fields[] = {
 	FIELD(struct migrated, namespaces, CODEC_STRV),
+	FIELD(struct migrated, volumes, CODEC_STRV),
 	FIELD_END,
 };
 static const struct codec_schema migrated_schema = SCHEMA(migrated);
@@ -31,6 +33,9 @@ int migrated_load(const char *state, char ***ret)
 			  path, why.message ? why.message : strerror(-r));
 		return r;
 	}
+	for (char **volume = file->volumes; volume && *volume; volume++)
+		strv_push(&file->namespaces, *volume);
+	free(file->volumes);
 	*ret = file->namespaces;
 	return 0;
 }

@@ -9,7 +9,7 @@
 struct agentd;
 
 /* --- migrated.c */
-/* Reads the namespaces that `ployzctl dev` has migrated from format 1; the caller owns *ret, which
+/* Reads the namespaces and volumes that were migrated from format 1; the caller owns *ret, which
  * is NULL if there are none. Returns 0, or a negative errno after logging it. */
 int migrated_load(const char *state, char ***ret);
 

@@ -61,6 +61,7 @@ void migration_clear(struct migration *migration)
 {
 	migration_store_clear(&migration->store);
 	strv_free(steal(migration->namespaces));
+	strv_free(steal(migration->volumes));
 	strv_free(steal(migration->instances));
 }
 
@@ -201,6 +202,9 @@ static int convert_head(struct conversion *conversion, const struct migration_en
 		add_release(migration, latest, head, manifest);
 		migration->revisions += !latest->head || latest->head->revision != head->revision;
 	}
+	for (size_t i = 0; i < head->n_volumes; i++)
+		strv_push_unique(&migration->volumes,
+				 xasprintf("%s.%s", head->ns, head->volumes[i].name));
 	head->generation = MIGRATION_GENERATION;
 	if (head->open)
 		head->open->generation = MIGRATION_GENERATION;

@@ -156,20 +156,25 @@ static int write_states(const char *state, const char *id, const struct migratio
 			struct failure *failure)
 {
 	_cleanup_json_ json_t *containers = json_object(), *namespaces = json_array();
+	_cleanup_json_ json_t *volumes = json_array();
 	int r;
 
 	for (char **name = migration->instances; name && *name; name++)
 		json_object_set_new(containers, *name, json_string(""));
 	for (char **ns = migration->namespaces; ns && *ns; ns++)
 		json_array_append_new(namespaces, json_string(*ns));
+	for (char **volume = migration->volumes; volume && *volume; volume++)
+		json_array_append_new(volumes, json_string(*volume));
 	r = write_state(state, "meshd", "init.json",
 			json_pack("{s:s, s:s}", "cluster", DEV_CLUSTER, "store", id), failure);
 	if (r >= 0)
 		r = write_state(state, "agentd", "containers.json",
 				json_pack("{s:O}", "containers", containers), failure);
 	if (r >= 0)
-		r = write_state(state, "agentd", "format-1.json",
-				json_pack("{s:O}", "namespaces", namespaces), failure);
+		r = write_state(
+			state, "agentd", "format-1.json",
+			json_pack("{s:O, s:O}", "namespaces", namespaces, "volumes", volumes),
+			failure);
 	return r;
 }
 

@@ -23,6 +23,7 @@ struct migration_store {
 struct migration {
 	struct migration_store store; /* in the current format */
 	char **namespaces;
+	char **volumes;	  /* NS.VOLUME, for each volume that a head records */
 	char **instances; /* names of the containers that may exist */
 	size_t revisions;
 	int64_t releases_max; /* highest number of releases of one namespace */

@@ -593,6 +593,29 @@ static void conflicts(void)
 	}
 }
 
+static void old_names(void)
+{
+	_cleanup_(strv_freep) char **migrated = NULL;
+	static const char *const listed[] = { "a", "a-b", "a-b.c", "a.b-d", "a.b-f", "a-b.f" };
+	static const struct {
+		const char *ns, *volume, *name;
+	} rows[] = {
+		{ "a-b", "c", "ployz-a-b-c" }, { "a", "b-c", "ployz.a.b-c" },
+		{ "a", "b-d", "ployz-a-b-d" }, { "a-b", "d", "ployz.a-b.d" },
+		{ "a-b", "e", "ployz-a-b-e" }, { "a", "b-e", "ployz.a.b-e" },
+		{ "a-b", "f", "ployz-a-b-f" }, { "a", "b-f", "ployz-a-b-f" },
+		{ "a", "b", "ployz-a-b" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(listed); i++)
+		strv_push(&migrated, xstrdup(listed[i]));
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *name = container_volume(migrated, rows[i].ns, rows[i].volume);
+
+		is(name, rows[i].name, "volumes share a name only if they did in format 1");
+	}
+}
+
 static void required(void)
 {
 	struct service *service = service_of(
@@ -625,5 +648,6 @@ int main(void)
 	saved();
 	conflicts();
 	required();
+	old_names();
 	return tap_done();
 }

@@ -87,7 +87,7 @@ dev_start "$RELEASE/build/bin" --keep || bail "the release does not start: $(tai
 must 'the release deploys a path of a host' deploy api api 'hosts: [shop.test], path: /api, strip: true'
 must 'the release deploys that host in another namespace' deploy shop first 'hosts: [shop.test]'
 must 'the release deploys a second revision' deploy shop second 'hosts: [shop.test]'
-for ns in vault attic; do
+for ns in vault attic api-v2; do
 	must "the release deploys $ns with a volume" deploy $ns first "hosts: [$ns.test]" data
 	must "the volume of $ns gets data" fill $ns
 done
@@ -137,7 +137,7 @@ is "$(containers)" "$before" 'the containers still exist'
 # --- the migration
 
 dev_start "$BUILD/bin" --keep || bail "the directory does not open: $(tail -n 30 "$work/dev.log")"
-like "$(cat "$work/dev.log")" '^dev +store migrated from format 1 \(namespaces: 4, revisions: 6\)' 'the migration is reported'
+like "$(cat "$work/dev.log")" '^dev +store migrated from format 1 \(namespaces: 5, revisions: 7\)' 'the migration is reported'
 is "$(sums "$state/store.format-1")" "$stored" 'the old store is kept'
 ok 'the last revision is served' within 30 serves shop.test /file/etc/note second
 ok 'so is the path that another namespace has on that host' within 30 serves shop.test /api/env/SAY api
@@ -160,6 +160,9 @@ ok 'the service with the volume is replaced' deploy vault second 'hosts: [vault.
 ok 'the new instance has the data' within 30 serves vault.test /file/data/rows "$rows"
 ok 'the removed namespace is rolled back' ctl rollback attic --to 1 --yes
 ok 'its volume has its data' within 30 serves attic.test /file/data/rows "$rows"
+ok 'api gets a volume whose name in format 1 was that of another' deploy api api 'hosts: [api.test]' v2-data
+ok 'that volume is a new one' engine_api GET /volumes/ployz.api.v2-data
+ok 'the other one has its data' within 30 serves api-v2.test /file/data/rows "$rows"
 end_pid "$dev_pid" 60
 
 # The moment between the two renames is too short for a kill, so the test undoes the second one.
