@@ -193,7 +193,11 @@ static char *upgrade_first(const struct keyring *keyring)
 				   feature_name(FEATURE_SECRET_SEAL)))
 			strv_push(&older, xstrdup(i->key));
 	words = strv_join(older, " ");
-	return older ? xasprintf("run `ployzctl upgrade run %s`, then ", words) : xstrdup("");
+	if (!older)
+		return xstrdup("");
+	return xasprintf("run `ployzctl upgrade run %s` (add `--package FILE` unless apt has the "
+			 "new version), then ",
+			 words);
 }
 
 static void check_secrets(const struct keyring *keyring, size_t losses, struct problem_list *list)

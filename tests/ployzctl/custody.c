@@ -42,7 +42,8 @@ static const struct {
 	  "only machine a can decrypt secret shop/db; run `ployzctl secret seal`\n" },
 	{ "the command is not named for a machine without an operator",
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL), MEMBER("c"), OLD_FACTS("c"), SECRET(TO("c")) },
-	  "only machine c can decrypt secret shop/db; run `ployzctl upgrade run c`, then on "
+	  "only machine c can decrypt secret shop/db; run `ployzctl upgrade run c` (add `--package "
+	  "FILE` unless apt has the new version), then on "
 	  "machine a, run `ployzctl secret seal`\n" },
 	{ "a secret that is sealed to a replaced key",
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL),
