@@ -59,6 +59,19 @@ for greeting in first second; do
 	manifest $greeting
 	ok "the release deploys the $greeting revision" ctl deploy -f "$work/shop.yaml" || bail 'there is nothing to upgrade'
 done
+# A changed default changes this manifest.
+cat >"$work/plain.yaml" <<END
+namespace: plain
+services:
+  web:
+    image: plt-release:1
+    command: [/bin/testsvc]
+    ports: {http: {port: 8080}}
+    routes: [{http: {port: http, hosts: [plain.test]}}]
+    ready: {http: {port: http, path: /health}}
+    pre_deploy: {command: [/bin/sh, -c, "exit 0"]}
+END
+ok 'the release deploys a manifest that relies on the defaults' ctl deploy -f "$work/plain.yaml"
 view_deploy=$(ctl --json deploy ls | field deploy | tail -n 1) view_machine=m1 view_stores=1 view_files=$work
 # A release without backups refuses both commands, and has no verb that reads their files.
 if key=$(ctl backup key "$work/backup.key" 2>/dev/null); then
@@ -78,6 +91,7 @@ is "$(containers)" "$before" 'the containers are adopted'
 views_record after ctl
 views_compare fields before after 'the JSON fields'
 views_keep_values before after 'the stored values'
+ok 'the defaults of the manifest are the same' ctl plan -f "$work/plain.yaml"
 ok 'an unchanged manifest is deployed' ctl deploy -f "$work/shop.yaml"
 is "$(containers)" "$before" 'an unchanged manifest replaces no instance'
 ok 'a rollback to a revision of the release works' ctl rollback shop --to 1 --yes
