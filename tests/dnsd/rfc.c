@@ -1,6 +1,6 @@
 /* Tests the answers against the DNS standards. Each row names its RFC. `shop: ` before a query is
- * the namespace of its client. Rows about TCP are in dnsd-tcp.c, those about forwarding in
- * dnsd-upstream.c and dnsd-reply.c. */
+ * the namespace of its client. Rows about TCP are in tcp.c, those about forwarding in upstream.c
+ * and reply.c. */
 #include "tests/lib/dns.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Follows the README on three booted machines, runs examples/feeds, and then loses the first machine for good. Root on
+# Follows the tutorial on three booted machines, runs examples/feeds, and then loses the first machine for good. Root on
 # another machine must be able to remove it and to deploy, and no row may be lost.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -62,7 +62,7 @@ for machine in m1 m2 m3; do
 done
 lab_install m1
 
-# --- the README's commands; one secret is stored before the others join
+# --- the tutorial's commands; one secret is stored before the others join
 
 must 'init' on m1 ployzctl init shop
 must 'a secret before the joins' store_secret m1 db-password password-of-the-database
