@@ -196,7 +196,7 @@ like "$out" 'No demo' 'once more: none runs'
 
 # --- make check
 # prove prints the name of a test at its start only if it runs one test at a time.
-interrupted 'make check' 'tests.agentd-abort' env JOBS=1 $make check
+interrupted 'make check' 'tests.agentd.abort' env JOBS=1 $make check
 interrupted 'make check-suite' 'tests.e2e.agentd.t' env JOBS=1 $make check-suite
 interrupted_when 'a test of a whole cluster' store_runs tests/run tests/e2e/dev.t
 done_testing
