@@ -1,7 +1,7 @@
 /* Tests the packet filter: the tables that it derives from containers, heads and published ports,
  * its use of the log, and its reports.
  *
- * `agentd-filter rules BRIDGE ADDRESS MAC [CONTAINER…] [-- NAMESPACES]` prints the tables for nft
+ * `filter rules BRIDGE ADDRESS MAC [CONTAINER…] [-- NAMESPACES]` prints the tables for nft
  * instead: tests/agentd/firewall.t and tests/bench/filter load them. A container is
  * NAMESPACE/SERVICE/ADDRESS[/INDEX] (of its link) or, of another machine,
  * NAMESPACE/SERVICE/@ADDRESS; NAMESPACE/SERVICE+OTHER makes the service reachable from OTHER,

@@ -1,7 +1,7 @@
 /* Runs random deploys against agentd while its process, engine and store fail at any point. In the
  * end, the instance that the head names must run, and all others must be gone.
  *
- *   agentd-random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
+ *   random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
 #include "tests/lib/surroundings.h"
 
 #define PUBLISHED "'publish':[{'port':'http','host_port':8080}],"

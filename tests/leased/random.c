@@ -2,7 +2,7 @@
  * the store and the agents fail, and leased is killed. Afterwards every deploy's record must agree
  * with the log, and nothing may be pending.
  *
- *   leased-random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
+ *   random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
 #include "tests/lib/acting.h"
 
 #define DEPLOYS 24

@@ -2,7 +2,7 @@
  * point, and late appends; then the same with a mutated table of phases, which the checks must
  * detect.
  *
- *   leased-rollouts [RUNS [SEED]]     RUNS of each kind; SEED alone, with a trace, when RUNS is 0
+ *   rollouts [RUNS [SEED]]     RUNS of each kind; SEED alone, with a trace, when RUNS is 0
  */
 #include <stdio.h>
 

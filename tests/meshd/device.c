@@ -1,7 +1,7 @@
 /* Sets, keeps, changes and restores a WireGuard device with 200 peers. It uses the kernel's
  * WireGuard if available, and wireguard-go otherwise.
  *
- *   meshd-device bench   prints instead how long it takes to set them, and how long `wg syncconf`
+ *   device bench   prints instead how long it takes to set them, and how long `wg syncconf`
  * does, without the start of its process; medians, in µs
  *
  * tests/system/kernel.t runs it with a kernel that has WireGuard. */

@@ -29,7 +29,7 @@ mount -t devtmpfs devtmpfs /dev
 while read -r module; do
 	insmod "/modules/$module"
 done </modules/list
-/bin/meshd-device
+/bin/device
 echo "exit $?"
 poweroff -f
 END
