@@ -75,13 +75,7 @@ static void rename_key(json_t *object, const char *from, const char *to)
 
 static int decode_manifest(const json_t *old, struct manifest **ret, struct failure *failure)
 {
-	_cleanup_json_ json_t *json = json_deep_copy(old);
-	const char *name;
-	json_t *service;
-
-	json_object_foreach (json_object_get(json, "services"), name, service)
-		rename_key(service, "place", "placement");
-	return codec_decode_new(&manifest_schema, json, CODEC_LENIENT, (void **)ret, failure);
+	return codec_decode_new(&manifest_schema, old, CODEC_LENIENT, (void **)ret, failure);
 }
 
 static void add_volumes(struct head *head, const struct manifest *manifest,
