@@ -100,12 +100,13 @@ sub field_types {
 }
 
 # lost_fields OLD-TEXT, NEW-TEXT: describes each JSON field that the new text lacks, or has with another type. The
-# fields within a lost field are left out.
+# fields within a lost field are left out. So are the keys of `upstream_errors`, which are the addresses of the upstreams
+# that fail at that moment.
 sub lost_fields {
 	my ($old, $new) = map { field_types($_) } @_;
 	my (@lost, @problems);
 	for my $path (sort keys %$old) {
-		next if grep { $path =~ /^\Q$_\E[.[]/ } @lost;
+		next if $path =~ /\.upstream_errors\./ || grep { $path =~ /^\Q$_\E[.[]/ } @lost;
 		if (!$new->{$path}) {
 			push @lost, $path;
 			push @problems, "the JSON field $path is missing";
