@@ -37,6 +37,9 @@ static char *command_of(enum subject_id subject, const void *request)
 	case SUBJECT_DEPLOY:
 	case SUBJECT_ROLLBACK:
 	case SUBJECT_SWEEP:
+	case SUBJECT_MIGRATE:
+	case SUBJECT_VOLUME_RM:
+	case SUBJECT_VOLUME_ADOPT:
 		return xasprintf("deploy attach %s", deploy->deploy);
 	case SUBJECT_CANCEL:
 		return xasprintf("deploy attach %s", cancel->deploy);

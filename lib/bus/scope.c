@@ -11,6 +11,10 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_DEPLOY] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_ROLLBACK] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_SWEEP] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_MIGRATE] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_VOLUME_RM] = { SCOPE_NAMESPACE, false },
+	/* The engine volume that is adopted may hold the data of any other application. */
+	[SUBJECT_VOLUME_ADOPT] = { SCOPE_CLUSTER, false },
 	[SUBJECT_CANCEL] = { SCOPE_NAMESPACE, false },
 	/* `deploy attach` may sweep the namespace to resolve an unknown outcome. */
 	[SUBJECT_ATTACH] = { SCOPE_NAMESPACE, false },
@@ -27,6 +31,8 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_PLAN] = { SCOPE_NAMESPACE, true },
 	[SUBJECT_AGENT_LIST] = { SCOPE_ANY, true },
 	[SUBJECT_AGENT_LOGS] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_COPY_LIST] = { SCOPE_ANY, true },
+	[SUBJECT_COPY_REMOVE] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_IMAGE_COPY] = { SCOPE_CLUSTER, false },
 	[SUBJECT_ROUTED_APPLIED] = { SCOPE_ANY, true },
 	[SUBJECT_ROUTED_DRAINED] = { SCOPE_ANY, true },

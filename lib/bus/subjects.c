@@ -20,6 +20,7 @@
 #include "lib/model/route.h"
 #include "lib/model/secret.h"
 #include "lib/model/store.h"
+#include "lib/model/volume.h"
 
 const struct subject subjects[SUBJECT_COUNT] = {
 #define SUBJECT(id, pattern_, kind_, request_, reply_, owner_, note_) \

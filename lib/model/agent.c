@@ -5,17 +5,6 @@ const char *const prepared_state_names[] = { "pulling", "ready", "failed", NULL 
 const char *const ran_state_names[] = { "running", "done", "failed", NULL };
 static const char *const offered_state_names[] = { "exporting", "ready", "failed", NULL };
 
-/* The schema rows for struct agent_command, which is the first member of every command. */
-#define COMMAND_FIELDS(type)                                                                    \
-	FIELD_KEY(type, command.ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),          \
-		FIELD_KEY(type, command.epoch, "epoch", CODEC_INT, .flags = CODEC_REQUIRED,     \
-			  .max = EPOCH_MAX),                                                    \
-		FIELD_KEY(type, command.deploy, "deploy", CODEC_NAME, .flags = CODEC_REQUIRED), \
-		FIELD_KEY(type, command.generation, "generation", CODEC_INT,                    \
-			  .flags = CODEC_REQUIRED, .max = EPOCH_MAX,                            \
-			  .note = "generation of the store"),                                   \
-		FIELD_KEY(type, command.opened, "opened", CODEC_INT, .flags = CODEC_REQUIRED,   \
-			  .note = "sequence of the entry that opened the deploy")
 static const struct codec_field agent_lock_fields[] = {
 	COMMAND_FIELDS(struct agent_lock),
 	FIELD(struct agent_lock, holder, CODEC_STRING,
@@ -111,6 +100,8 @@ static const struct codec_field agent_start_fields[] = {
 	FIELD_LIST(struct agent_start, volumes, n_volumes, CODEC_MAP, &volume_schema),
 	FIELD(struct agent_start, new_volumes, CODEC_STRV,
 	      .note = "volumes that may be created; the others must exist"),
+	FIELD(struct agent_start, generations, CODEC_PAIRS,
+	      .note = "generation of each volume that the head does not name yet"),
 	FIELD_LIST(struct agent_start, secrets, n_secrets, CODEC_LIST, &sealed_schema),
 	FIELD(struct agent_start, digest, CODEC_STRING,
 	      .note = "image id; absent: the image is selected by name"),
@@ -143,6 +134,8 @@ static const struct codec_field agent_run_fields[] = {
 	FIELD_LIST(struct agent_run, volumes, n_volumes, CODEC_MAP, &volume_schema),
 	FIELD(struct agent_run, new_volumes, CODEC_STRV,
 	      .note = "volumes that may be created; the others must exist"),
+	FIELD(struct agent_run, generations, CODEC_PAIRS,
+	      .note = "generation of each volume that the head does not name yet"),
 	FIELD_LIST(struct agent_run, secrets, n_secrets, CODEC_LIST, &sealed_schema),
 	FIELD(struct agent_run, digest, CODEC_STRING),
 	FIELD_END,

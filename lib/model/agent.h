@@ -19,6 +19,17 @@ struct agent_command {
 	int64_t generation; /* generation of the store */
 	int64_t opened;	    /* sequence of the PLOYZ_INTENT entry that opened the deploy */
 };
+/* The schema rows for struct agent_command, which is the first member of every command. */
+#define COMMAND_FIELDS(type)                                                                    \
+	FIELD_KEY(type, command.ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),          \
+		FIELD_KEY(type, command.epoch, "epoch", CODEC_INT, .flags = CODEC_REQUIRED,     \
+			  .max = EPOCH_MAX),                                                    \
+		FIELD_KEY(type, command.deploy, "deploy", CODEC_NAME, .flags = CODEC_REQUIRED), \
+		FIELD_KEY(type, command.generation, "generation", CODEC_INT,                    \
+			  .flags = CODEC_REQUIRED, .max = EPOCH_MAX,                            \
+			  .note = "generation of the store"),                                   \
+		FIELD_KEY(type, command.opened, "opened", CODEC_INT, .flags = CODEC_REQUIRED,   \
+			  .note = "sequence of the entry that opened the deploy")
 struct agent_lock { /* agentd.lock: takes or renews the lock; a higher epoch wins */
 	struct agent_command command;
 	char *holder; /* machine whose leased daemon holds the lease */
@@ -87,6 +98,8 @@ struct agent_start {
 	size_t n_volumes;
 	/* The subset of `volumes` that the plan creates; the others must exist. */
 	char **new_volumes;
+	/* Volume → the generation to mount. For the other volumes, the head names it. */
+	struct pairs generations;
 	/* The secrets that the service uses. The key that encrypts each value is sealed to this
 	 * machine's public key. */
 	struct sealed *secrets;
@@ -113,6 +126,7 @@ struct agent_run {
 	struct volume *volumes;
 	size_t n_volumes;
 	char **new_volumes;
+	struct pairs generations;
 	struct sealed *secrets;
 	size_t n_secrets;
 	char *digest;

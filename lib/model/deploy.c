@@ -14,10 +14,9 @@ const char *const deploy_phase_names[] = {
 	NULL,
 };
 const char *const progress_kind_names[] = {
-	[PROGRESS_PHASE] = "phase", [PROGRESS_SLOT] = "slot",
-	[PROGRESS_PULL] = "pull",   [PROGRESS_NOTE] = "note",
-	[PROGRESS_PLAN] = "plan",   [PROGRESS_LINE] = "line",
-	[PROGRESS_END] = "end",	    NULL,
+	[PROGRESS_PHASE] = "phase", [PROGRESS_SLOT] = "slot", [PROGRESS_PULL] = "pull",
+	[PROGRESS_NOTE] = "note",   [PROGRESS_PLAN] = "plan", [PROGRESS_LINE] = "line",
+	[PROGRESS_END] = "end",	    [PROGRESS_COPY] = "copy", NULL,
 };
 const char *const progress_state_names[] = {
 	"none",	    "pulling", "created", "starting", "ready",	  "unready",
@@ -174,6 +173,19 @@ const struct codec_schema deploy_schema = { .name = "deploy",
 					    .size = sizeof(struct deploy),
 					    .fields = deploy_fields };
 
+static const struct codec_field volume_change_fields[] = {
+	FIELD(struct volume_change, volumes, CODEC_STRV, .flags = CODEC_REQUIRED,
+	      .note = "the volumes to remove, or the one to adopt"),
+	FIELD(struct volume_change, machine, CODEC_NAME,
+	      .note = "machine that has the data; absent in a removal: all"),
+	FIELD(struct volume_change, generation, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "generation of the copy to adopt"),
+	FIELD(struct volume_change, source, CODEC_STRING, .max = 255,
+	      .note = "engine volume whose data is adopted"),
+	FIELD_END,
+};
+const struct codec_schema volume_change_schema = SCHEMA(volume_change);
+
 static const struct codec_field deploy_request_fields[] = {
 	FIELD(struct deploy_request, deploy, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "id chosen by the client"),
@@ -194,6 +206,10 @@ static const struct codec_field deploy_request_fields[] = {
 	      .note = "sequence of the commit on which the approved plan is based; -1: any"),
 	FIELD(struct deploy_request, to, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "revision to roll back to; 0: the previous revision"),
+	FIELD(struct deploy_request, relocation, CODEC_POINTER, .schema = &relocation_schema,
+	      .note = "only for migrate requests"),
+	FIELD(struct deploy_request, change, CODEC_POINTER, .schema = &volume_change_schema,
+	      .note = "only for volume.rm and volume.adopt requests"),
 	FIELD_END,
 };
 const struct codec_schema deploy_request_schema = {
@@ -245,6 +261,9 @@ static const struct codec_field progress_fields[] = {
 	      .note = "the line in base64, if it is not valid UTF-8"),
 	FIELD(struct progress, done_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct progress, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct progress, volume, CODEC_STRING, .note = "volume that is being copied"),
+	FIELD(struct progress, pass, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct progress, rate, CODEC_INT, .flags = CODEC_OMIT, .note = "bytes per second"),
 	FIELD(struct progress, plan, CODEC_POINTER, .schema = &plan_schema),
 	FIELD(struct progress, record, CODEC_POINTER, .schema = &deploy_schema),
 	FIELD(struct progress, elapsed_ms, CODEC_INT, .flags = CODEC_OMIT),

@@ -107,7 +107,16 @@ void deploy_clear_effects(struct deploy *record);
 /* Whether the deploy ended without a commit, and may have restarted or written something. */
 bool deploy_has_effects(const struct deploy *record);
 
-/* leased.deploy, leased.rollback, leased.sweep */
+/* A change to the volumes that a namespace's head names. */
+struct volume_change {
+	char **volumes;	    /* the volumes to remove, or the one to adopt */
+	char *machine;	    /* adopt: machine that has the data; remove: NULL for all machines */
+	int64_t generation; /* adopt: generation of the copy on that machine; 0 with `source` */
+	char *source;	    /* adopt: engine volume whose data is copied, or NULL */
+};
+DEFINE_MODEL(volume_change);
+
+/* leased.deploy, rollback, sweep, migrate, volume.rm and volume.adopt */
 struct deploy_request {
 	/* Id chosen by the client; repeating a request with the same id does not start a second
 	 * deploy. */
@@ -121,6 +130,8 @@ struct deploy_request {
 	bool yes;	  /* permit a plan that removes everything */
 	int64_t plan_seq; /* sequence of the commit that the approved plan is based on; -1: any */
 	int64_t to;	  /* revision to roll back to; 0: the previous revision */
+	struct relocation *relocation; /* migrate only */
+	struct volume_change *change;  /* volume.rm and volume.adopt only */
 };
 DEFINE_MODEL(deploy_request);
 struct deploy_accepted {
@@ -143,6 +154,7 @@ enum progress_kind {
 	PROGRESS_PLAN,	/* `plan` is the plan to execute */
 	PROGRESS_LINE,	/* a line of pre_deploy output or of a container's log */
 	PROGRESS_END,	/* the final event; `record` is the outcome */
+	PROGRESS_COPY,	/* a pass of `volume` is being sent to `machine` */
 };
 extern const char *const progress_kind_names[];
 
@@ -181,6 +193,9 @@ struct progress {
 	char *bytes;	    /* the line in base64 if it is not valid UTF-8, or NULL */
 	int64_t done_bytes; /* bytes pulled */
 	int64_t total_bytes;
+	char *volume;
+	int64_t pass; /* 1, 2, … */
+	int64_t rate; /* bytes per second */
 	struct plan *plan;
 	struct deploy *record;
 	int64_t elapsed_ms;

@@ -23,6 +23,8 @@
 #include "lib/model/setting.h"
 #include "lib/model/store.h"
 #include "lib/model/support.h"
+#include "lib/model/volume-job.h"
+#include "lib/model/volume.h"
 #include "lib/model/watermark.h"
 
 #endif

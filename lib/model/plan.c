@@ -115,6 +115,9 @@ static const struct codec_field plan_slot_fields[] = {
 	FIELD(struct plan_slot, why, CODEC_STRING,
 	      .note = "reason for the action and the choice of machine"),
 	FIELD(struct plan_slot, why_update, CODEC_STRING),
+	FIELD(struct plan_slot, stays, CODEC_STRING,
+	      .note = "why a kept slot stays although it should move or does not run"),
+	FIELD(struct plan_slot, stays_hint, CODEC_STRING, .note = "next step for that slot"),
 	FIELD_END,
 };
 static const struct codec_schema plan_slot_schema = {
@@ -177,6 +180,8 @@ static const struct codec_field plan_volume_fields[] = {
 		  .note = "the deploy creates the volume on this machine"),
 	FIELD(struct plan_volume, uncommitted, CODEC_STRING,
 	      .note = "deploy that left the volume without committing"),
+	FIELD(struct plan_volume, from, CODEC_NAME,
+	      .note = "machine from which the deploy moves the volume"),
 	FIELD_END,
 };
 static const struct codec_schema plan_volume_schema = {
@@ -226,6 +231,33 @@ const struct codec_schema plan_schema = { .name = "plan",
 					  .size = sizeof(struct plan),
 					  .fields = plan_fields };
 
+static const struct codec_field relocation_fields[] = {
+	FIELD(struct relocation, service, CODEC_NAME, .note = "the service to migrate"),
+	FIELD(struct relocation, slot, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = INT64_MAX,
+	      .initial = -1, .note = "its slot; absent: all"),
+	FIELD(struct relocation, to, CODEC_NAME, .note = "machine to which the service migrates"),
+	FIELD(struct relocation, from, CODEC_STRV, .note = "the machines to drain"),
+	FIELD(struct relocation, volumes, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the drain also moves volumes"),
+	FIELD(struct relocation, spread, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "spread the slots that have no volume"),
+	FIELD(struct relocation, rate, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "bytes per second while the services run; absent: unlimited"),
+	FIELD_END,
+};
+
+static int relocation_check(const void *object, struct failure *failure)
+{
+	const struct relocation *relocation = object;
+	int kinds = !!relocation->service + !!relocation->from + relocation->spread;
+
+	if (kinds != 1 || !relocation->service != !relocation->to)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "must have either `service` and `to`, or `from`, or `spread`");
+	return 0;
+}
+const struct codec_schema relocation_schema = SCHEMA(relocation, .check = relocation_check);
+
 static const struct codec_field plan_request_fields[] = {
 	FIELD(struct plan_request, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &manifest_schema),
@@ -235,6 +267,8 @@ static const struct codec_field plan_request_fields[] = {
 	      .note = "the plan must be based on a namespace entry with at least this sequence"),
 	FIELD(struct plan_request, digests, CODEC_PAIRS,
 	      .note = "for a rollback: image id that each service must run"),
+	FIELD(struct plan_request, relocation, CODEC_POINTER, .schema = &relocation_schema,
+	      .note = "for a migration, drain or rebalance: what moves"),
 	FIELD_END,
 };
 const struct codec_schema plan_request_schema = {

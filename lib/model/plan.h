@@ -77,6 +77,10 @@ struct plan_slot {
 	int update;	/* enum update_order; only for a replacement */
 	char *why;	/* reason for the action and the choice of machine */
 	char *why_update;
+	/* keep: why the slot stays although it should move or does not run. The deploy neither
+	 * contacts its machine nor checks its instance. NULL for an ordinary slot. */
+	char *stays;
+	char *stays_hint; /* next step for `stays` */
 };
 /* The location of a new or existing volume that is mounted by a service in the manifest. */
 struct plan_volume {
@@ -87,6 +91,7 @@ struct plan_volume {
 	int64_t generation; /* as recorded in the head; 1 for a new volume */
 	bool new_;	    /* `new` on the wire: the deploy creates the volume on this machine */
 	char *uncommitted;  /* as recorded in the head */
+	char *from; /* machine from which the deploy moves the volume to `machine`, or NULL */
 };
 /* The image that all instances of a service run. */
 struct plan_image {
@@ -137,13 +142,26 @@ struct plan_refusal {
 	char *hint;
 };
 DEFINE_MODEL(plan);
+/* What a deploy of the committed revision moves; exactly one of `service`, `from` and `spread` is
+ * set. All other slots are kept as they are. */
+struct relocation {
+	char *service; /* migrate: the service to move to machine `to` */
+	int64_t slot;  /* its slot; -1: all */
+	char *to;
+	char **from;  /* drain: the machines to empty */
+	bool volumes; /* drain: also move volumes, and the slots that mount them */
+	bool spread;  /* rebalance: spread the slots without a volume */
+	int64_t rate; /* limit for the passes while the services run, bytes per second; 0: none */
+};
+DEFINE_MODEL(relocation);
 struct plan_request {
 	struct manifest *manifest;
 	/* The requesting deploy, whose own reservations and candidates are ignored; NULL for a
 	 * preview. */
 	char *deploy;
-	int64_t head;	      /* minimum sequence of the namespace's last entry; 0: any */
-	struct pairs digests; /* for a rollback: image id that each service must run */
+	int64_t head;		       /* minimum sequence of the namespace's last entry; 0: any */
+	struct pairs digests;	       /* for a rollback: image id that each service must run */
+	struct relocation *relocation; /* NULL for a deploy or rollback */
 };
 DEFINE_MODEL(plan_request);
 

@@ -73,6 +73,7 @@ char *live_line(const struct progress *p)
 		/* Do not report an image that is already present. */
 		line = p->message || p->total_bytes > 0 ? pull_line(p) : NULL;
 		break;
+	case PROGRESS_COPY:
 	case PROGRESS_NOTE:
 		line = xstrdup(more);
 		break;

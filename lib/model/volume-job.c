@@ -1,0 +1,22 @@
+/* The schema of a job of ployz-volume. */
+#include "lib/model/volume-job.h"
+
+#include <limits.h>
+
+const char *const job_kind_names[] = {
+	[JOB_CHECK] = "check",	 [JOB_MEASURE] = "measure",
+	[JOB_SEND] = "send",	 [JOB_RECEIVE] = "receive",
+	[JOB_DIGEST] = "digest", [JOB_COPY] = "copy",
+	[JOB_FORGET] = "forget", NULL,
+};
+
+static const struct codec_field volume_job_fields[] = {
+	FIELD(struct volume_job, kind, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = job_kind_names),
+	FIELD(struct volume_job, path, CODEC_STRING, .max = PATH_MAX),
+	FIELD(struct volume_job, source, CODEC_STRING, .max = PATH_MAX),
+	FIELD(struct volume_job, listing, CODEC_STRING, .max = 200),
+	FIELD(struct volume_job, rate, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD_END,
+};
+const struct codec_schema volume_job_schema = SCHEMA(volume_job);

@@ -1,0 +1,160 @@
+/* Schemas of the copies of a volume, of the requests about them, and of the record of a move. */
+#include "lib/model/volume.h"
+
+#include "lib/base/str.h"
+
+const char *const copy_state_names[] = {
+	[COPY_LIVE] = "live",	  [COPY_RECEIVING] = "receiving", [COPY_CONFIRMED] = "confirmed",
+	[COPY_SEALED] = "sealed", [COPY_REPLACED] = "replaced",	  NULL,
+};
+const char *const step_state_names[] = { "running", "done", "failed", NULL };
+
+/* The rows that name a copy within its namespace. */
+#define COPY_FIELDS(type)                                                             \
+	FIELD(type, volume, CODEC_NAME, .flags = CODEC_REQUIRED),                     \
+		FIELD(type, generation, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1, \
+		      .max = INT64_MAX)
+#define OPTIONAL_COUNT .flags = CODEC_OMIT, .min = -1, .max = INT64_MAX, .initial = -1
+
+static const struct codec_field volume_copy_fields[] = {
+	FIELD_KEY(struct volume_copy, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	COPY_FIELDS(struct volume_copy),
+	FIELD(struct volume_copy, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = copy_state_names),
+	FIELD(struct volume_copy, deploy, CODEC_STRING, .note = "deploy that set the state"),
+	FIELD(struct volume_copy, opened, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "sequence of the entry that opened that deploy"),
+	FIELD(struct volume_copy, since, CODEC_STRING, .note = "when the state was set"),
+	FIELD(struct volume_copy, engine_name, CODEC_STRING, .note = "name in the engine"),
+	FIELD(struct volume_copy, users, CODEC_STRV, .note = "containers that mount the copy"),
+	FIELD(struct volume_copy, bytes, CODEC_INT, OPTIONAL_COUNT,
+	      .note = "disk space in use; absent: not measured"),
+	FIELD(struct volume_copy, files, CODEC_INT, OPTIONAL_COUNT, .note = "absent: not measured"),
+	FIELD(struct volume_copy, error, CODEC_STRING,
+	      .note = "why the copy cannot be measured or moved"),
+	FIELD_END,
+};
+const struct codec_schema volume_copy_schema = SCHEMA(volume_copy);
+
+static const struct codec_field volume_list_fields[] = {
+	FIELD_KEY(struct volume_list, ns, "namespace", CODEC_NAME, .note = "absent: all"),
+	FIELD(struct volume_list, volumes, CODEC_STRV, .note = "absent: all"),
+	FIELD(struct volume_list, measure, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "count the bytes and files of each copy"),
+	FIELD_END,
+};
+const struct codec_schema volume_list_schema = SCHEMA(volume_list);
+
+static const struct codec_field volume_listed_fields[] = {
+	FIELD_LIST(struct volume_listed, copies, n_copies, CODEC_LIST, &volume_copy_schema),
+	FIELD(struct volume_listed, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a size is not known yet; repeat the request"),
+	FIELD(struct volume_listed, free_bytes, CODEC_INT, OPTIONAL_COUNT,
+	      .note = "space for new volumes; absent: unknown"),
+	FIELD(struct volume_listed, problem, CODEC_STRING,
+	      .note = "why the machine cannot send or receive volumes"),
+	FIELD(struct volume_listed, hint, CODEC_STRING, .note = "next step for the problem"),
+	FIELD_END,
+};
+const struct codec_schema volume_listed_schema = SCHEMA(volume_listed);
+
+static const struct codec_field volume_order_fields[] = {
+	COMMAND_FIELDS(struct volume_order),
+	COPY_FIELDS(struct volume_order),
+	FIELD(struct volume_order, source, CODEC_STRING,
+	      .note = "for adopt: the engine volume to copy; absent: the copy exists"),
+	FIELD_END,
+};
+const struct codec_schema volume_order_schema = SCHEMA(volume_order);
+
+static const struct codec_field ticket_fields[] = {
+	FIELD(struct ticket, address, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "address:port to connect to"),
+	FIELD(struct ticket, token, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "access token, valid for one connection"),
+	FIELD_END,
+};
+const struct codec_schema ticket_schema = SCHEMA(ticket);
+
+static const struct codec_field volume_send_fields[] = {
+	COMMAND_FIELDS(struct volume_send),
+	COPY_FIELDS(struct volume_send),
+	FIELD(struct volume_send, pass, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1,
+	      .max = INT32_MAX, .note = "a repeated number returns the state of that pass"),
+	FIELD(struct volume_send, final, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the copy must be sealed"),
+	FIELD(struct volume_send, ticket, CODEC_STRUCT, .flags = CODEC_REQUIRED,
+	      .schema = &ticket_schema),
+	FIELD(struct volume_send, rate, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "bytes per second; absent: unlimited"),
+	FIELD_END,
+};
+const struct codec_schema volume_send_schema = SCHEMA(volume_send);
+
+static const struct codec_field volume_step_fields[] = {
+	FIELD(struct volume_step, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = step_state_names),
+	FIELD(struct volume_step, reason, CODEC_STRING),
+	FIELD(struct volume_step, hint, CODEC_STRING, .note = "suggested next step"),
+	FIELD(struct volume_step, ticket, CODEC_POINTER, .schema = &ticket_schema,
+	      .note = "for receive: admits the sender of one pass"),
+	FIELD(struct volume_step, done_bytes, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct volume_step, total_bytes, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "size of the changed files; for confirm: of all files"),
+	FIELD(struct volume_step, files, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "changed entries; for confirm: all entries"),
+	FIELD(struct volume_step, elapsed_ms, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct volume_step, digest, CODEC_STRING,
+	      .note = "for confirm: digest of the names and metadata"),
+	FIELD_END,
+};
+const struct codec_schema volume_step_schema = SCHEMA(volume_step);
+
+static const struct codec_field volume_remove_fields[] = {
+	FIELD_KEY(struct volume_remove, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	COPY_FIELDS(struct volume_remove),
+	FIELD_END,
+};
+const struct codec_schema volume_remove_schema = SCHEMA(volume_remove);
+
+static const struct codec_field volume_move_fields[] = {
+	FIELD_KEY(struct volume_move, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct volume_move, volume, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct volume_move, deploy, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD_KEY(struct volume_move, operator_, "operator", CODEC_STRING),
+	FIELD(struct volume_move, from, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "machine of the old copy"),
+	FIELD(struct volume_move, from_generation, CODEC_INT),
+	FIELD(struct volume_move, to, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "machine of the new copy"),
+	FIELD(struct volume_move, generation, CODEC_INT,
+	      .note = "the move took effect if a head has named this generation"),
+	FIELD(struct volume_move, bytes, CODEC_INT, .note = "size of all files"),
+	FIELD(struct volume_move, files, CODEC_INT),
+	FIELD(struct volume_move, sent_bytes, CODEC_INT, .note = "bytes sent in all passes"),
+	FIELD(struct volume_move, passes, CODEC_INT),
+	FIELD(struct volume_move, digest, CODEC_STRING,
+	      .note = "digest of the names and metadata on both machines"),
+	FIELD(struct volume_move, copy_ms, CODEC_INT, .note = "the passes while the services ran"),
+	FIELD(struct volume_move, final_ms, CODEC_INT,
+	      .note = "the final pass and the confirmation"),
+	FIELD(struct volume_move, pause_ms, CODEC_INT,
+	      .note = "from the drain of the old instances until the new ones were ready"),
+	FIELD(struct volume_move, at, CODEC_STRING),
+	FIELD(struct volume_move, nonce, CODEC_STRING),
+	FIELD_END,
+};
+const struct codec_schema volume_move_schema = SCHEMA(volume_move);
+
+const struct volume_copy *volume_listed_find(const struct volume_listed *listed, const char *ns,
+					     const char *volume, int64_t generation)
+{
+	for (size_t i = 0; i < listed->n_copies; i++) {
+		const struct volume_copy *copy = &listed->copies[i];
+
+		if (streq(copy->ns, ns) && streq(copy->volume, volume) &&
+		    copy->generation == generation)
+			return copy;
+	}
+	return NULL;
+}

@@ -1,0 +1,130 @@
+/* The copies of a volume on the machines, the requests that move them, and the record of a move. */
+#ifndef PLOYZ_MODEL_VOLUME_H
+#define PLOYZ_MODEL_VOLUME_H
+
+#include "lib/model/agent.h"
+
+/* A copy goes from `receiving` through `confirmed` to `live`, and when it is moved, through
+ * `sealed` to `replaced`. A sealed copy is live again if its move does not commit. */
+enum copy_state {
+	COPY_LIVE,
+	COPY_RECEIVING, /* incomplete; no container may mount it */
+	COPY_CONFIRMED, /* complete and synced; only the deploy that made it may mount it */
+	COPY_SEALED,	/* the source of a final pass; no container may run on it */
+	COPY_REPLACED,	/* a commit has named another copy; no container runs on it again */
+};
+extern const char *const copy_state_names[];
+
+/* One generation of a volume on one machine. */
+struct volume_copy {
+	char *ns;
+	char *volume;
+	int64_t generation;
+	int state;	/* enum copy_state */
+	char *deploy;	/* deploy that set the state; NULL: the copy has always been live */
+	int64_t opened; /* sequence of that deploy's opening entry */
+	char *since;	/* when the state was set; RFC 3339 */
+	/* The remaining fields are observed, and never stored. */
+	char *engine_name;
+	char **users;  /* names of the containers that mount it, running or not */
+	int64_t bytes; /* disk space in use; -1: not measured */
+	int64_t files; /* -1: not measured */
+	char *error;   /* why it cannot be measured or moved, or NULL */
+};
+/* agentd.volume.list is read-only. While the answer has `measuring`, the client repeats the
+ * request. */
+struct volume_list {
+	char *ns;	/* NULL: all namespaces */
+	char **volumes; /* NULL: all volumes */
+	bool measure;
+};
+struct volume_listed {
+	struct volume_copy *copies;
+	size_t n_copies;
+	bool measuring;
+	int64_t free_bytes; /* space for new volumes; -1: unknown */
+	char *problem;	    /* why this machine cannot send or receive volumes, or NULL */
+	char *hint;	    /* next step for `problem` */
+};
+
+/* A command about one copy: agentd.volume.receive, seal, confirm, abort and adopt. */
+struct volume_order {
+	struct agent_command command;
+	char *volume;
+	int64_t generation;
+	/* For adopt: the engine volume whose data becomes this copy; NULL: the copy exists. */
+	char *source;
+};
+/* Admits one connection to a machine's agentd. */
+struct ticket {
+	char *address; /* address:port to connect to */
+	char *token;
+};
+/* agentd.volume.send: one pass. A request that repeats `pass` returns the state of that pass. */
+struct volume_send {
+	struct agent_command command;
+	char *volume;
+	int64_t generation;
+	int64_t pass; /* 1, 2, …; a failed pass is repeated under the next number */
+	bool final;   /* refused unless this deploy has sealed the copy */
+	struct ticket ticket;
+	int64_t rate; /* bytes per second; 0: unlimited */
+};
+enum step_state { VOLUME_STEP_RUNNING, VOLUME_STEP_DONE, VOLUME_STEP_FAILED };
+extern const char *const step_state_names[];
+/* The state of a command about a copy. The command is repeated until the state is final. */
+struct volume_step {
+	int state;	       /* enum step_state */
+	char *reason;	       /* set in VOLUME_STEP_FAILED */
+	char *hint;	       /* next step for `reason`, or NULL */
+	struct ticket *ticket; /* receive: set in VOLUME_STEP_DONE */
+	int64_t done_bytes;    /* send, adopt: bytes sent so far */
+	int64_t total_bytes;   /* send, adopt: size of the changed files; confirm: of all files */
+	int64_t files;	       /* send, adopt: changed entries; confirm: all entries */
+	int64_t elapsed_ms;
+	char *digest; /* confirm: digest of the names and metadata */
+};
+/* agentd.volume.remove: deletes a copy that the namespace's head does not name. */
+struct volume_remove {
+	char *ns;
+	char *volume;
+	int64_t generation;
+};
+
+/* ployz.v1.intent.volume.<ns>.<name>: the evidence of a move. It is appended before the commit, and
+ * counts once a head names `generation`. */
+struct volume_move {
+	char *ns;
+	char *volume;
+	char *deploy;
+	char *operator_;
+	char *from;
+	int64_t from_generation;
+	char *to;
+	int64_t generation;
+	int64_t bytes; /* size of all files */
+	int64_t files;
+	int64_t sent_bytes; /* of all passes */
+	int64_t passes;	    /* includes the final pass */
+	char *digest;
+	int64_t copy_ms;  /* the passes while the services ran */
+	int64_t final_ms; /* the final pass and the confirmation */
+	int64_t pause_ms; /* from the drain of the old instances until the new ones were ready */
+	char *at;	  /* RFC 3339 */
+	char *nonce;	  /* identifies this write */
+};
+DEFINE_MODEL(volume_copy);
+DEFINE_MODEL(volume_list);
+DEFINE_MODEL(volume_listed);
+DEFINE_MODEL(volume_order);
+DEFINE_MODEL(ticket);
+DEFINE_MODEL(volume_send);
+DEFINE_MODEL(volume_step);
+DEFINE_MODEL(volume_remove);
+DEFINE_MODEL(volume_move);
+
+/* Returns the copy (borrowed), or NULL if the machine does not have it. */
+const struct volume_copy *volume_listed_find(const struct volume_listed *listed, const char *ns,
+					     const char *volume, int64_t generation);
+
+#endif
