@@ -30,6 +30,8 @@ static const struct config_row rows[] = {
 	  "load the last saved packet filter, and exit", 0, 0 },
 	{ "secrets", CONFIG_STRING, offsetof(struct agentd_config, secrets), "/run/ployz/agentd",
 	  "DIR", "directory for decrypted secrets, on a tmpfs", 0, 0 },
+	{ "volume-socket", CONFIG_STRING, offsetof(struct agentd_config, volume_socket),
+	  VOLUME_SOCKET_DEFAULT, "PATH", "socket of ployz-volume, which copies volumes", 0, 0 },
 	CONFIG_END,
 };
 
@@ -153,6 +155,13 @@ static void on_changed(void *userdata)
 	update_status(agentd);
 }
 
+static void on_copies_changed(void *userdata)
+{
+	struct agentd *agentd = userdata;
+
+	deferred_schedule(agentd->changed);
+}
+
 static void on_recorded(int error, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -227,6 +236,8 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 		r = unconfirmed_load(agentd);
 	if (r >= 0)
 		r = migrated_load(config->daemon.state, &agentd->migrated);
+	if (r >= 0)
+		r = copies_new(config->daemon.state, on_copies_changed, agentd, &agentd->copies);
 	if (r < 0)
 		return r;
 	agentd->heads = heads_new(agentd, on_head);
@@ -277,6 +288,7 @@ void agentd_free(struct agentd *agentd)
 	engine_free(agentd->engine);
 	http_free(agentd->http);
 	records_free(agentd->records);
+	copies_free(agentd->copies);
 	strv_free(agentd->migrated);
 	locks_clear(&agentd->locks);
 	deferred_free(agentd->changed);

@@ -48,6 +48,7 @@ struct agentd_config {
 	bool temporary_filter; /* remove the packet filter when agentd exits */
 	bool restore_filter;   /* only load the saved packet filter, then exit */
 	char *secrets;	       /* directory for decrypted secrets, on a tmpfs */
+	char *volume_socket;   /* socket of ployz-volume */
 };
 
 /* Returns the name of the mesh device, or NULL if there is no mesh. */
@@ -106,6 +107,7 @@ struct agentd {
 	struct map readers;	       /* deploy id → inbox that receives its progress */
 	struct filter *filter;	       /* NULL: the packet filter is off */
 	char **migrated;	       /* namespaces from a store of format 1 */
+	struct copies *copies;
 	struct records *records;
 	struct facts *facts;
 	struct heads *heads;

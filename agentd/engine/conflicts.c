@@ -9,6 +9,14 @@ const struct volume *volume_set_get(const struct volume_set *volumes, const char
 	return NULL;
 }
 
+int64_t volume_set_generation(const struct volume_set *volumes, const char *name)
+{
+	const char *text = pairs_get(volumes->generations, name);
+	int64_t generation = 1;
+
+	return text && int_parse(text, 1, INT64_MAX, &generation) < 0 ? 0 : generation;
+}
+
 static bool shares_host_port(const struct service *a, const struct service *b)
 {
 	for (size_t i = 0; i < a->n_publish; i++) {

@@ -33,12 +33,47 @@ static bool has_old_name(char *const *migrated, const char *ns, const char *volu
 	return true;
 }
 
-char *container_volume(char *const *migrated, const char *ns, const char *volume)
+char *container_volume(char *const *migrated, const char *ns, const char *volume,
+		       int64_t generation)
 {
+	if (generation != 1)
+		return xasprintf("ployz.%s.%s.%lld", ns, volume, (long long)generation);
 	if (has_old_name(migrated, ns, volume))
 		return xasprintf("ployz-%s-%s", ns, volume);
 	/* Neither part can contain a dot, so the name is unique. */
 	return xasprintf("ployz.%s.%s", ns, volume);
+}
+
+/* Fills *ret if `name` is the name of this copy. */
+static bool take_copy(char *const *migrated, const char *name, const char *ns, const char *volume,
+		      int64_t generation, struct volume_copy *ret)
+{
+	_cleanup_free_ char *own = container_volume(migrated, ns, volume, generation);
+
+	if (!name_valid(ns) || !name_valid(volume) || !streq(own, name))
+		return false;
+	ret->ns = xstrdup(ns);
+	ret->volume = xstrdup(volume);
+	ret->generation = generation;
+	return true;
+}
+
+bool container_volume_parse(char *const *migrated, const char *name, struct volume_copy *ret)
+{
+	_cleanup_(strv_freep) char **parts = strv_split(name, ".");
+	int64_t generation = 1;
+
+	if (strv_count(parts) >= 3)
+		return (!parts[3] || int_parse(parts[3], 1, INT64_MAX, &generation) == 0) &&
+		       take_copy(migrated, name, parts[1], parts[2], generation, ret);
+	for (char *const *ns = migrated; ns && *ns; ns++) {
+		_cleanup_free_ char *prefix = xasprintf("ployz-%s-", *ns);
+
+		if (str_starts(name, prefix) &&
+		    take_copy(migrated, name, *ns, name + strlen(prefix), 1, ret))
+			return true;
+	}
+	return false;
 }
 
 char *container_run_name(const struct agent_run *order)
@@ -257,8 +292,10 @@ static int set_mounts(const struct service *service, const char *ns,
 				return -EINVAL;
 			continue;
 		}
-		name = mount->volume ? container_volume(context->migrated, ns, mount->volume)
-				     : xstrdup(mount->bind);
+		name = mount->volume
+			       ? container_volume(context->migrated, ns, mount->volume,
+						  volume_set_generation(volumes, mount->volume))
+			       : xstrdup(mount->bind);
 		json_array_append_new(mounts, json_pack("{s:s, s:s, s:s, s:b}", "Type",
 							mount->volume ? "volume" : "bind", "Source",
 							name, "Target", mount->target, "ReadOnly",

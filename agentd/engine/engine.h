@@ -125,10 +125,12 @@ json_t *engine_status(const struct engine *engine);
 struct volume_set {
 	const struct volume *items;
 	size_t count;
-	char *const *created; /* names of the volumes that the deploy creates */
+	char *const *created;		 /* names of the volumes that the deploy creates */
+	const struct pairs *generations; /* volume → generation to mount; absent: 1 */
 };
-#define VOLUME_SET(order) \
-	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes })
+#define VOLUME_SET(order)                                                                        \
+	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes, \
+				     &(order)->generations })
 /* Whether container_config() needs the description of the image for this service. */
 bool container_needs_image(const struct service *service);
 struct container_context {
@@ -163,9 +165,13 @@ int container_run_config(const struct agent_run *order, const struct container_c
 /* Returns the name of a pre_deploy container, which is also its instance id; owned by the
  * caller. */
 char *container_run_name(const struct agent_run *order);
-/* Returns the name that the engine uses for a volume; the caller frees it. `migrated` lists the
- * namespaces from a store of format 1, and their recorded volumes as NS.VOLUME. */
-char *container_volume(char *const *migrated, const char *ns, const char *volume);
+/* Returns the name that the engine uses for a copy of a volume; the caller frees it. `migrated`
+ * lists the namespaces from a store of format 1, and their recorded volumes as NS.VOLUME. */
+char *container_volume(char *const *migrated, const char *ns, const char *volume,
+		       int64_t generation);
+/* The inverse of container_volume(). Returns false if no copy has this name. Otherwise it sets
+ * `ns`, `volume` and `generation` in *ret, and the caller owns the strings. */
+bool container_volume_parse(char *const *migrated, const char *name, struct volume_copy *ret);
 
 /* --- container-read.c (pure): parses a container inspection or an item of /containers/json */
 struct container_seen {
@@ -199,6 +205,8 @@ char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool
 /* --- conflicts.c (pure): whether two services need the same exclusive host port or volume */
 /* Returns NULL if `name` is NULL or unknown. */
 const struct volume *volume_set_get(const struct volume_set *volumes, const char *name);
+/* Returns the generation of a volume to mount, or 0 if it is not a valid number. */
+int64_t volume_set_generation(const struct volume_set *volumes, const char *name);
 bool services_conflict(const char *ns_a, const struct service *a, const char *ns_b,
 		       const struct service *b);
 /* Removes the volumes that are not exclusive from the service's mounts. services_conflict() treats

@@ -1,7 +1,9 @@
-/* Checks that the volumes of a container exist, and sets their owner and mode. It may use engine/
- * and lib/. */
+/* Keeps the states of the copies of volumes, checks that the volumes of a container exist, and sets
+ * their owner and mode. It may use engine/ and lib/. */
 #ifndef PLOYZ_AGENTD_VOLUME_H
 #define PLOYZ_AGENTD_VOLUME_H
+
+#include <assert.h>
 
 #include "agentd/engine/engine.h"
 #include "lib/ployz.h"
@@ -12,6 +14,52 @@ struct agentd;
 /* Reads the namespaces and volumes that were migrated from format 1; the caller owns *ret, which
  * is NULL if there are none. Returns 0, or a negative errno after logging it. */
 int migrated_load(const char *state, char ***ret);
+
+/* --- settling.c (pure): the transitions of a copy's state */
+struct copy_record {
+	struct volume_copy copy;
+	int64_t store; /* generation of the store in which `copy.opened` counts */
+	/* enum copy_state to return to if the deploy fails; COPY_RECEIVING: the deploy has created
+	 * the copy. */
+	int before;
+};
+/* Whether a command may change the state. `own`: the same deploy has set `from`. */
+bool settling_permits(enum copy_state from, enum copy_state to, bool own);
+
+/* --- copies.c: the states of the copies that are not live. Every change is synced to disk before
+ * the function returns, and invalidates the copy's borrowed record. Functions that return an int
+ * return a negative errno on failure. */
+struct copies;
+/* `changed` is called after each change, and must not change a state itself. */
+int copies_new(const char *directory, loop_fn changed, void *userdata, struct copies **ret);
+void copies_free(struct copies *copies);
+DEFINE_CLEANUP(struct copies, copies_free);
+/* Both return NULL if the copy is live, or does not exist. A copy whose file is unreadable is
+ * replaced, and has an `error`. */
+const struct copy_record *copies_record(const struct copies *copies, const char *ns,
+					const char *volume, int64_t generation);
+const struct volume_copy *copies_get(const struct copies *copies, const char *ns,
+				     const char *volume, int64_t generation);
+/* Iterates over the records; *cursor is NULL at first. */
+const struct copy_record *copies_next(const struct copies *copies, const struct map_item **cursor);
+/* Makes a copy receiving, confirmed or sealed for a deploy. Returns -EPERM if its state forbids
+ * that. Before COPY_RECEIVING, the caller checks that the engine has no such volume yet. */
+int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
+	       int64_t generation, enum copy_state state);
+/* Reverts what this deploy has set: a sealed or adopted copy gets its earlier state. Returns 1 and
+ * changes nothing if the deploy has created the copy; the caller then removes it. */
+int copies_undo(struct copies *copies, const struct agent_command *command, const char *volume,
+		int64_t generation);
+/* Makes a copy live or replaced, as a head demands. */
+int copies_settle(struct copies *copies, const char *ns, const char *volume, int64_t generation,
+		  enum copy_state state);
+/* Forgets a copy after its engine volume has been removed. */
+int copies_drop(struct copies *copies, const char *ns, const char *volume, int64_t generation);
+/* Begins to remove the copy of a failed deploy from the engine, and calls copies_drop() afterwards.
+ * It is called every second until then. */
+typedef void (*copies_discard_fn)(const struct volume_copy *copy, void *userdata);
+void copies_on_discard(struct copies *copies, copies_discard_fn discard, void *userdata);
+void copies_discard(const struct copies *copies, const struct volume_copy *copy);
 
 /* --- volumes.c: whether the volumes that a service mounts exist */
 enum volume_verdict {

@@ -28,7 +28,7 @@ void volume_check_free(struct volume_check *check)
 static void missing(struct volume_check *check)
 {
 	const char *name = check->names[check->next];
-	_cleanup_free_ char *volume = container_volume(check->agentd->migrated, check->ns, name);
+	_cleanup_free_ char *volume = container_volume(check->agentd->migrated, check->ns, name, 1);
 	_cleanup_free_ char *reason =
 		xasprintf("volume %s is recorded on this machine, but the engine has no volume %s; "
 			  "restore the volume under that name, then deploy again",
@@ -61,7 +61,7 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 static void ask(struct volume_check *check)
 {
 	_cleanup_free_ char *volume =
-		container_volume(check->agentd->migrated, check->ns, check->names[check->next]);
+		container_volume(check->agentd->migrated, check->ns, check->names[check->next], 1);
 	_cleanup_free_ char *path = xasprintf("/volumes/%s", volume);
 
 	engine_ask(check->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, check,

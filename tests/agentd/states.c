@@ -610,7 +610,8 @@ static void old_names(void)
 	for (size_t i = 0; i < ARRAY_SIZE(listed); i++)
 		strv_push(&migrated, xstrdup(listed[i]));
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_free_ char *name = container_volume(migrated, rows[i].ns, rows[i].volume);
+		_cleanup_free_ char *name =
+			container_volume(migrated, rows[i].ns, rows[i].volume, 1);
 
 		is(name, rows[i].name, "volumes share a name only if they did in format 1");
 	}
@@ -625,9 +626,9 @@ static void required(void)
 	char *created[] = { (char *)"c", NULL };
 	_cleanup_(strv_freep) char **names = volumes_required(service, created);
 	_cleanup_free_ char *text = strv_join(names, " "),
-			    *one = container_volume(NULL, "a-b", "c"),
-			    *two = container_volume(created, "a", "b-c"),
-			    *old = container_volume(created, "c", "data");
+			    *one = container_volume(NULL, "a-b", "c", 1),
+			    *two = container_volume(created, "a", "b-c", 1),
+			    *old = container_volume(created, "c", "data", 1);
 
 	is(text, "b a", "the volumes that must exist, each once");
 	is(one, "ployz.a-b.c", "a volume's name in the engine");

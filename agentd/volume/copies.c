@@ -1,0 +1,252 @@
+/* Copies: keeps the state of each copy that is not live in a file of its own. The file's name
+ * identifies the copy, so a damaged file never makes it live, and a full disk never keeps it
+ * sealed. */
+#include <fcntl.h>
+
+#include "agentd/volume/volume.h"
+
+#define PREFIX "copy"
+#define SUFFIX "json"
+#define RECORD_MAX_BYTES 4096
+
+struct copies {
+	char *directory;
+	struct map map; /* file name → struct copy_record */
+	loop_fn changed;
+	void *userdata;
+	copies_discard_fn discard;
+	void *discard_userdata;
+};
+
+static const struct codec_field copy_record_fields[] = {
+	FIELD(struct copy_record, copy, CODEC_STRUCT, .flags = CODEC_REQUIRED,
+	      .schema = &volume_copy_schema),
+	FIELD(struct copy_record, store, CODEC_INT),
+	FIELD(struct copy_record, before, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = copy_state_names),
+	FIELD_END,
+};
+static const struct codec_schema copy_record_schema = SCHEMA(copy_record);
+
+static void record_free(void *record)
+{
+	codec_destroy(&copy_record_schema, record);
+}
+
+static char *name_of(const char *ns, const char *volume, int64_t generation)
+{
+	return xasprintf(PREFIX ".%s.%s.%lld." SUFFIX, ns, volume, (long long)generation);
+}
+
+static struct copy_record *record_new(const char *ns, const char *volume, int64_t generation,
+				      enum copy_state state)
+{
+	struct copy_record *record = codec_new(&copy_record_schema);
+
+	record->copy.ns = xstrdup(ns);
+	record->copy.volume = xstrdup(volume);
+	record->copy.generation = generation;
+	record->copy.state = (int)state;
+	return record;
+}
+
+/* Returns the record in a file, or a replaced copy with an error if the file is unusable. */
+static struct copy_record *record_read(const char *path, const char *ns, const char *volume,
+				       int64_t generation)
+{
+	_cleanup_free_ char *text = NULL;
+	struct copy_record *record = NULL;
+	size_t size = 0;
+	int r = file_read(path, RECORD_MAX_BYTES, &text, &size);
+
+	if (r >= 0 &&
+	    codec_parse(&copy_record_schema, text, size, CODEC_LENIENT, (void **)&record, NULL) >=
+		    0 &&
+	    streq(record->copy.ns, ns) && streq(record->copy.volume, volume) &&
+	    record->copy.generation == generation && record->copy.state != COPY_LIVE)
+		return record;
+	record_free(record);
+	record = record_new(ns, volume, generation, COPY_REPLACED);
+	record->copy.error = xasprintf("cannot read its state from %s: %s", path,
+				       r < 0 ? strerror(-r) : "the file is damaged");
+	log_warning("copy of volume %s/%s counts as replaced: %s", ns, volume, record->copy.error);
+	return record;
+}
+
+static void load(struct copies *copies, const char *name)
+{
+	_cleanup_(strv_freep) char **parts = strv_split(name, ".");
+	_cleanup_free_ char *path = xasprintf("%s/%s", copies->directory, name);
+	int64_t generation;
+
+	if (strv_count(parts) == 5 && streq(parts[0], PREFIX) && name_valid(parts[1]) &&
+	    name_valid(parts[2]) && int_parse(parts[3], 1, INT64_MAX, &generation) == 0 &&
+	    streq(parts[4], SUFFIX))
+		map_put(&copies->map, name, record_read(path, parts[1], parts[2], generation));
+}
+
+static int load_all(struct copies *copies)
+{
+	_cleanup_(closedirp) DIR *stream = opendir(copies->directory);
+
+	if (!stream)
+		return errno == ENOENT ? 0 : -errno;
+	for (;;) {
+		const struct dirent *entry;
+
+		errno = 0;
+		entry = readdir(stream);
+		if (!entry)
+			return -errno;
+		load(copies, entry->d_name);
+	}
+}
+
+int copies_new(const char *directory, loop_fn changed, void *userdata, struct copies **ret)
+{
+	_cleanup_(copies_freep) struct copies *copies = xcalloc(1, sizeof(*copies));
+	int r;
+
+	copies->directory = xstrdup(directory);
+	copies->changed = changed;
+	copies->userdata = userdata;
+	r = load_all(copies);
+	if (r < 0)
+		return log_errno(LOG_ERR, r, "cannot list %s, which holds the states of volumes",
+				 directory);
+	*ret = steal(copies);
+	return 0;
+}
+
+void copies_free(struct copies *copies)
+{
+	if (!copies)
+		return;
+	map_clear(&copies->map, record_free);
+	free(copies->directory);
+	free(copies);
+}
+
+void copies_on_discard(struct copies *copies, copies_discard_fn discard, void *userdata)
+{
+	copies->discard = discard;
+	copies->discard_userdata = userdata;
+}
+
+void copies_discard(const struct copies *copies, const struct volume_copy *copy)
+{
+	if (copies->discard)
+		copies->discard(copy, copies->discard_userdata);
+}
+
+const struct copy_record *copies_record(const struct copies *copies, const char *ns,
+					const char *volume, int64_t generation)
+{
+	_cleanup_free_ char *name = name_of(ns, volume, generation);
+
+	return map_get(&copies->map, name);
+}
+
+const struct volume_copy *copies_get(const struct copies *copies, const char *ns,
+				     const char *volume, int64_t generation)
+{
+	const struct copy_record *record = copies_record(copies, ns, volume, generation);
+
+	return record ? &record->copy : NULL;
+}
+
+const struct copy_record *copies_next(const struct copies *copies, const struct map_item **cursor)
+{
+	*cursor = map_next(&copies->map, *cursor);
+	return *cursor ? (*cursor)->value : NULL;
+}
+
+/* Takes ownership of `record`. */
+static int save(struct copies *copies, struct copy_record *record)
+{
+	struct volume_copy *copy = &record->copy;
+	_cleanup_free_ char *name = name_of(copy->ns, copy->volume, copy->generation), *text = NULL;
+	_cleanup_free_ char *path = xasprintf("%s/%s", copies->directory, name);
+	int r;
+
+	copy->since = time_format(time_now_usec());
+	text = codec_print(&copy_record_schema, record);
+	r = file_write_atomic(path, text, strlen(text), 0600);
+	if (r < 0) {
+		record_free(record);
+		return log_errno(LOG_ERR, r, "cannot write %s", path);
+	}
+	log_info("copy %lld of volume %s/%s is %s", (long long)copy->generation, copy->ns,
+		 copy->volume, copy_state_names[copy->state]);
+	record_free(map_put(&copies->map, name, record));
+	copies->changed(copies->userdata);
+	return 0;
+}
+
+int copies_drop(struct copies *copies, const char *ns, const char *volume, int64_t generation)
+{
+	_cleanup_free_ char *name = name_of(ns, volume, generation);
+	_cleanup_close_ int directory = -1;
+
+	if (!map_get(&copies->map, name))
+		return 0;
+	directory = open(copies->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (directory < 0 || (unlinkat(directory, name, 0) < 0 && errno != ENOENT) ||
+	    fsync(directory) < 0)
+		return log_errno(LOG_ERR, -errno, "cannot remove %s/%s", copies->directory, name);
+	record_free(map_remove(&copies->map, name));
+	copies->changed(copies->userdata);
+	return 0;
+}
+
+int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
+	       int64_t generation, enum copy_state state)
+{
+	const struct copy_record *old = copies_record(copies, command->ns, volume, generation);
+	bool own = old && streq(old->copy.deploy, command->deploy);
+	enum copy_state from = old ? (enum copy_state)old->copy.state : COPY_LIVE;
+	struct copy_record *record;
+
+	if (own && from == state)
+		return 0;
+	if (!settling_permits(from, state, own))
+		return -EPERM;
+	record = record_new(command->ns, volume, generation, state);
+	record->copy.deploy = xstrdup(command->deploy);
+	record->copy.opened = command->opened;
+	record->store = command->generation;
+	if (state == COPY_RECEIVING || from == COPY_RECEIVING)
+		record->before = COPY_RECEIVING;
+	else
+		record->before = old ? COPY_REPLACED : COPY_LIVE;
+	return save(copies, record);
+}
+
+int copies_settle(struct copies *copies, const char *ns, const char *volume, int64_t generation,
+		  enum copy_state state)
+{
+	const struct volume_copy *old = copies_get(copies, ns, volume, generation);
+	struct copy_record *record;
+
+	assert(state == COPY_LIVE || state == COPY_REPLACED);
+	if (state == COPY_LIVE)
+		return copies_drop(copies, ns, volume, generation);
+	record = record_new(ns, volume, generation, state);
+	record->copy.deploy = old ? xstrdup(old->deploy) : NULL;
+	record->copy.opened = old ? old->opened : 0;
+	return save(copies, record);
+}
+
+int copies_undo(struct copies *copies, const struct agent_command *command, const char *volume,
+		int64_t generation)
+{
+	const struct copy_record *record = copies_record(copies, command->ns, volume, generation);
+
+	if (!record || !streq(record->copy.deploy, command->deploy) ||
+	    record->copy.state == COPY_REPLACED)
+		return 0;
+	if (record->before == COPY_RECEIVING)
+		return 1;
+	return copies_settle(copies, command->ns, volume, generation,
+			     (enum copy_state)record->before);
+}
