@@ -1,6 +1,6 @@
 /* The requests that leased serves.
  *
- * Endpoints: deploy, rollback, sweep, attach, cancel, lease.list, lease.show, lease.break,
+ * Endpoints: deploy, rollback, migrate, sweep, attach, cancel, lease.list, lease.show, lease.break,
  * policy.set, secret.set, secret.rm. leased sends placerd.plan, the verbs of agentd,
  * routed.applied, routed.drained and dnsd.applied. It writes intent.namespace.*, intent.route.*,
  * intent.policy.*, manifest.*, secret.sealed.*.*, status.deploy.*.* and the leases. */
@@ -27,6 +27,14 @@ static int check_namespace(const struct deploy_request *request, struct failure 
 			   "contain a manifest");
 }
 
+static int check_relocation(const struct deploy_request *request, struct failure *failure)
+{
+	if (!request->relocation)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "cannot execute the request: it does not specify what to move");
+	return check_namespace(request, failure);
+}
+
 /* Replies with the record, or with an error if `ns` is set and the deploy belongs to another
  * namespace. */
 static void answer_record(struct bus_call *call, const struct deploy *record, const char *ns)
@@ -48,6 +56,8 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 	const struct deploy *record = execution_record(leased, request->deploy);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	if (check != check_relocation)
+		relocation_free(steal(request->relocation));
 	if (check(request, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
@@ -77,6 +87,14 @@ static void on_deploy(struct bus_call *call, void *request, void *userdata)
 static void on_rollback(struct bus_call *call, void *request, void *userdata)
 {
 	execute(userdata, call, request, "rollback", check_namespace);
+}
+
+static void on_migrate(struct bus_call *call, void *request, void *userdata)
+{
+	const struct relocation *relocation = ((struct deploy_request *)request)->relocation;
+
+	execute(userdata, call, request, relocation ? relocation_verb(relocation) : NULL,
+		check_relocation);
 }
 
 static void on_sweep(struct bus_call *call, void *request, void *userdata)
@@ -311,6 +329,7 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_DEPLOY, on_deploy },
 		{ SUBJECT_ROLLBACK, on_rollback },
 		{ SUBJECT_SWEEP, on_sweep },
+		{ SUBJECT_MIGRATE, on_migrate },
 		{ SUBJECT_ATTACH, on_attach },
 		{ SUBJECT_CANCEL, on_cancel },
 		{ SUBJECT_LEASE_LIST, on_lease_list },

@@ -1,4 +1,5 @@
-/* The `head` and `load` phases: read the head and, for a rollback, the stored release to deploy. */
+/* The `head` and `load` phases: read the head and, for a rollback or relocation, the stored release
+ * to deploy. */
 #include "leased/phases/phases.h"
 
 static void read_head(struct rollout *r)
@@ -31,16 +32,44 @@ enum phase_result phase_head_poll(struct rollout *r)
 
 static enum phase_result not_found(struct rollout *r, int64_t to)
 {
+	if (r->request->relocation)
+		return rollout_failf(
+			r, FAILURE_INVALID, "deploy its manifest once more, then " NEXT_REPEAT,
+			"cannot move the services of namespace %s: its manifest is not "
+			"in the store",
+			r->ns);
 	return rollout_failf(
 		r, FAILURE_INVALID, "run `ployzctl ns history` to list the stored revisions",
 		"cannot roll back namespace %s to revision %lld: that revision is not in the store",
 		r->ns, (long long)to);
 }
 
+static enum phase_result load_committed(struct rollout *r)
+{
+	if (!r->base)
+		return rollout_failf(
+			r, FAILURE_INVALID, NULL,
+			"cannot move the services of namespace %s: it has no committed "
+			"revision",
+			r->ns);
+	/* Otherwise the rollout would undo a late commit that it finds when it opens the deploy. */
+	r->request->plan_seq = (int64_t)head_committed(r->base, r->sequence);
+	r->request->to = r->base->revision;
+	free(r->release_hash);
+	r->release_hash = xstrdup(r->base->hash);
+	if (!r->base->release)
+		return not_found(r, r->base->revision);
+	r->read.state = RPC_WAITING;
+	r->ops->read_at(&r->read, STREAM_MANIFESTS, (uint64_t)r->base->release);
+	return PHASE_WAIT;
+}
+
 enum phase_result phase_load_start(struct rollout *r)
 {
 	_cleanup_free_ char *subject = NULL;
 
+	if (r->request->relocation)
+		return load_committed(r);
 	if (!streq(r->request->verb, "rollback"))
 		return PHASE_DONE;
 	if (!r->base)

@@ -42,7 +42,8 @@ static const char *missing(const struct rollout *r, const struct participant *p)
 		const struct candidate *c = r->candidates[i];
 		const struct instance *instance;
 
-		if (c->action != SLOT_KEEP || !streq(c->slot->machine, p->machine))
+		if (c->action != SLOT_KEEP || c->slot->stays ||
+		    !streq(c->slot->machine, p->machine))
 			continue;
 		instance = find(p->rpc.answer, c->instance);
 		if (!instance || !runs(instance))

@@ -20,18 +20,26 @@ const struct phase_row phases[PHASE_COUNT] = {
 	[PHASE_LIST]     = { ROW(list),     PHASE_SWEEP,    PHASE_CLOSE },
 	[PHASE_SWEEP]    = { ROW(sweep),    PHASE_PLAN,     PHASE_CLOSE },
 	[PHASE_PLAN]     = { ROW(plan),     PHASE_LOCK,     PHASE_CLOSE },
-	[PHASE_LOCK]     = { ROW(lock),     PHASE_CLAIM,    PHASE_CLOSE },
+	[PHASE_LOCK]     = { ROW(lock),     PHASE_MEASURE,  PHASE_CLOSE },
+	[PHASE_MEASURE]  = { ROW(measure),  PHASE_CLAIM,    PHASE_CLOSE },
 	[PHASE_CLAIM]    = { ROW(claim),    PHASE_PREPARE,  PHASE_CLOSE },
 	[PHASE_PREPARE]  = { ROW(prepare),  PHASE_VOLUMES,  PHASE_CLOSE },
-	[PHASE_VOLUMES]  = { ROW(volumes),  PHASE_START,    PHASE_CLOSE },
+	[PHASE_VOLUMES]  = { ROW(volumes),  PHASE_COPY,     PHASE_CLOSE },
+	[PHASE_COPY]     = { ROW(copy),     PHASE_SEAL,     PHASE_ABORT },
+	[PHASE_SEAL]     = { ROW(seal),     PHASE_TRANSFER, PHASE_ABORT },
+	[PHASE_TRANSFER] = { ROW(transfer), PHASE_DIGEST,   PHASE_ABORT },
+	[PHASE_DIGEST]   = { ROW(digest),   PHASE_START,    PHASE_ABORT },
 	[PHASE_START]    = { ROW(start),    PHASE_MANIFEST, PHASE_ABORT },
-	[PHASE_MANIFEST] = { ROW(manifest), PHASE_QUERY,    PHASE_ABORT },
+	[PHASE_MANIFEST] = { ROW(manifest), PHASE_EVIDENCE, PHASE_ABORT },
+	[PHASE_EVIDENCE] = { ROW(evidence), PHASE_QUERY,    PHASE_ABORT },
 	[PHASE_QUERY]    = { ROW(query),    PHASE_COMMIT,   PHASE_ABORT },
 	[PHASE_COMMIT]   = { ROW(commit),   PHASE_CONFIRM,  PHASE_ABORT },
 	[PHASE_CONFIRM]  = { ROW(confirm),  PHASE_CLEAN,    PHASE_CLOSE },
 	[PHASE_CLEAN]    = { ROW(clean),    PHASE_CLOSE,    PHASE_CLOSE },
-	[PHASE_ABORT]    = { ROW(abort),    PHASE_RESUME,   PHASE_RESUME },
-	[PHASE_RESUME]   = { ROW(resume),   PHASE_CLOSE,    PHASE_CLOSE },
+	[PHASE_ABORT]    = { ROW(abort),    PHASE_UNSEAL,   PHASE_UNSEAL },
+	[PHASE_UNSEAL]   = { ROW(unseal),   PHASE_RESUME,   PHASE_RESUME },
+	[PHASE_RESUME]   = { ROW(resume),   PHASE_DISCARD,  PHASE_DISCARD },
+	[PHASE_DISCARD]  = { ROW(discard),  PHASE_CLOSE,    PHASE_CLOSE },
 	[PHASE_CLOSE]    = { ROW(close),    PHASE_UNLOCK,   PHASE_UNLOCK },
 	[PHASE_UNLOCK]   = { ROW(unlock),   PHASE_RELEASE,  PHASE_RELEASE },
 	[PHASE_RELEASE]  = { ROW(release),  PHASE_END,      PHASE_END },
@@ -49,6 +57,7 @@ static void leave(struct rollout *r)
 	confirmation_free(steal(r->confirmation));
 	removal_free(steal(r->removal));
 	claiming_free(steal(r->claiming));
+	moves_cancel(r);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		rpc_clear(&r->candidates[i]->rpc);
 		draining_free(steal(r->candidates[i]->draining));
@@ -185,6 +194,18 @@ static bool is_in_progress(enum progress_state state)
 	return state == PROGRESS_PULLING || state == PROGRESS_CREATED || state == PROGRESS_STARTING;
 }
 
+/* Only agentd reports the end of a step without the number of a pass. */
+static void on_copy_progress(struct rollout *r, const struct progress *p)
+{
+	for (size_t i = 0; !p->pass && i < r->n_moves; i++)
+		for (enum side side = SIDE_SOURCE; side < SIDES; side++)
+			if (streq(p->volume, r->moves[i]->volume->name) &&
+			    streq(p->machine, r->moves[i]->sides[side].machine)) {
+				r->moves[i]->sides[side].repoll = true;
+				r->ops->schedule(r);
+			}
+}
+
 void rollout_on_progress(struct rollout *r, const struct progress *p)
 {
 	bool slot = p->kind == PROGRESS_SLOT && p->instance && !is_in_progress(p->state);
@@ -198,6 +219,8 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		    (slot && (streq(p->instance, c->instance) || streq(p->instance, c->slot->old))))
 			c->repoll = true;
 	}
+	if (p->kind == PROGRESS_COPY)
+		on_copy_progress(r, p);
 	if (slot && r->removal)
 		removal_on_progress(r->removal, p->instance);
 	if (slot || pull)

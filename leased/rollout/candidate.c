@@ -38,8 +38,27 @@ uint64_t candidate_ready_usec(const struct candidate *c)
 	return ready.start_period + ready.running + (uint64_t)ready.retries * ready.interval;
 }
 
+/* The head names the new generations only after the commit. */
+static struct pairs generations_of(const struct rollout *r, const struct service *service)
+{
+	struct pairs generations = { NULL, 0 };
+
+	for (size_t i = 0; i < service->n_mounts; i++) {
+		const char *name = service->mounts[i].volume;
+		const struct move *move = move_of(r, name);
+		_cleanup_free_ char *number = NULL;
+
+		if (!move || pairs_get(&generations, name))
+			continue;
+		number = xasprintf("%lld", (long long)move->sides[SIDE_TARGET].generation);
+		pairs_add(&generations, name, number);
+	}
+	return generations;
+}
+
 static void ask_start(struct rollout *r, struct candidate *c)
 {
+	_cleanup_(pairs_free) struct pairs generations = generations_of(r, c->service);
 	_cleanup_(strv_freep) char **new_volumes = NULL;
 	size_t n_volumes;
 	_cleanup_free_ struct volume *volumes =
@@ -54,6 +73,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.volumes = volumes,
 		.n_volumes = n_volumes,
 		.new_volumes = new_volumes,
+		.generations = generations,
 		.secrets = secrets,
 		.n_secrets = n_secrets,
 		.digest = c->digest,
@@ -198,7 +218,9 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 		if (!answer->instance || answer->instance->state == INSTANCE_STOPPED ||
 		    answer->instance->state == INSTANCE_GONE ||
 		    answer->instance->state == INSTANCE_FAILED) {
-			if (!rollout_is_stopped(r, "candidate"))
+			if (moves_concern(r, c->service))
+				c->state = CANDIDATE_STOPPED;
+			else if (!rollout_is_stopped(r, "candidate"))
 				enter_starting(r, c);
 			return PHASE_WAIT;
 		}
@@ -272,6 +294,19 @@ static void begin(struct rollout *r, struct candidate *c)
 	}
 }
 
+enum phase_result candidate_stop_old(struct rollout *r, struct candidate *c)
+{
+	enum phase_result result = PHASE_WAIT;
+
+	if (!candidate_stops_first(c))
+		return PHASE_DONE;
+	if (c->state == CANDIDATE_WAITING)
+		begin(r, c);
+	else if (c->state != CANDIDATE_STOPPED)
+		result = candidate_poll(r, c);
+	return c->state == CANDIDATE_STOPPED ? PHASE_DONE : result;
+}
+
 enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 {
 	const struct run *run;
@@ -289,6 +324,10 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 		return poll_drain(r, c);
 	case CANDIDATE_STOPPING:
 		return poll_stop(r, c);
+	case CANDIDATE_STOPPED:
+		if (rollout_may_start(r, c))
+			enter_starting(r, c);
+		return PHASE_WAIT;
 	case CANDIDATE_STARTING:
 	case CANDIDATE_READY:
 		return poll_start(r, c);

@@ -19,15 +19,17 @@ static struct effect *add(const struct listing *listing, enum effect_kind kind,
 	return effect;
 }
 
-/* Returns the volumes and host paths that the service may write to; the caller owns the list. */
-static char **writable_mounts(const struct service *service)
+/* Returns the volumes and host paths that the service may write to; the caller owns the list. The
+ * new copy of a moving volume is omitted, because a failed deploy discards it. */
+static char **writable_mounts(const struct rollout *r, const struct service *service)
 {
 	char **names = NULL;
 
 	for (size_t i = 0; i < service->n_mounts; i++) {
 		const struct mount *mount = &service->mounts[i];
 
-		if (!mount->readonly && (mount->volume || mount->bind))
+		if (!mount->readonly && (mount->volume || mount->bind) &&
+		    !move_of(r, mount->volume))
 			strv_push_unique(&names,
 					 xstrdup(mount->volume ? mount->volume : mount->bind));
 	}
@@ -52,7 +54,7 @@ static void list_old(const struct listing *listing, const struct candidate *c)
 
 static void list_new(const struct listing *listing, const struct candidate *c)
 {
-	_cleanup_(strv_freep) char **volumes = writable_mounts(c->service);
+	_cleanup_(strv_freep) char **volumes = writable_mounts(listing->rollout, c->service);
 	struct effect *effect;
 
 	if (!volumes || !(listing->planned || c->started))
@@ -72,7 +74,7 @@ static void list_run(const struct listing *listing, const struct run *run)
 		return;
 	effect = add(listing, EFFECT_PRE_DEPLOY, run->result, run->where->slot->machine);
 	effect->service = xstrdup(run->where->service->name);
-	effect->volumes = writable_mounts(run->where->service);
+	effect->volumes = writable_mounts(listing->rollout, run->where->service);
 }
 
 static void list_volume(const struct listing *listing, const struct plan_volume *volume)

@@ -158,6 +158,22 @@ static void commit_volumes(const struct rollout *rollout, struct head *head)
 	head->n_uncommitted = kept;
 }
 
+/* The row is changed in place: a second row would let placerd choose either machine. */
+static void move_volumes(const struct rollout *rollout, struct head *head)
+{
+	for (size_t i = 0; i < rollout->n_moves; i++) {
+		const struct move *move = rollout->moves[i];
+		struct head_volume *volume = (struct head_volume *)head_volume(
+			head, move->volume->name, move->volume->from);
+
+		if (!volume)
+			continue;
+		free(volume->machine);
+		volume->machine = xstrdup(move->volume->machine);
+		volume->generation = move->sides[SIDE_TARGET].generation;
+	}
+}
+
 /* A volume stays in the head even after the service that mounted it is removed. */
 static void add_volumes(const struct rollout *rollout, struct head *head)
 {
@@ -171,6 +187,7 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 				array_add(head->uncommitted, head->n_uncommitted),
 				&last->uncommitted[i]);
 	add_new_volumes(rollout, head);
+	move_volumes(rollout, head);
 	commit_volumes(rollout, head);
 	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {
 		const struct plan_volume *planned = &rollout->plan->volumes[i];

@@ -12,7 +12,9 @@ static enum phase_result check_plan(struct rollout *r, const struct head *head)
 
 	if (r->request->plan_seq < 0 || (uint64_t)r->request->plan_seq == committed)
 		return PHASE_DONE;
-	return rollout_failf(r, FAILURE_STALE, "run `ployzctl plan -f FILE` again",
+	return rollout_failf(r, FAILURE_STALE,
+			     r->request->manifest ? "run `ployzctl plan -f FILE` again"
+						  : NEXT_REPEAT,
 			     "cannot execute the plan: namespace %s has changed since sequence "
 			     "%lld (now sequence %llu: revision %lld by %s at %s)",
 			     r->ns, (long long)r->request->plan_seq, (unsigned long long)committed,

@@ -9,6 +9,7 @@ void planning_ask(struct rollout *r, bool preview)
 		.deploy = r->request->deploy,
 		.head = (int64_t)(preview ? r->sequence : r->opened),
 		.digests = r->pinned,
+		.relocation = r->request->relocation,
 	};
 
 	rpc_ask(r, &r->planning, SUBJECT_PLAN, r->self, &request, PLAN_USEC);
@@ -67,8 +68,9 @@ static void add_run(struct rollout *r, const struct candidate *c)
 {
 	struct run *run;
 
-	if (!c->service || !c->service->pre_deploy || c->action == SLOT_KEEP ||
-	    run_of(r, c->service->name))
+	/* A relocation starts the revision whose pre_deploy has already run. */
+	if (r->request->relocation || !c->service || !c->service->pre_deploy ||
+	    c->action == SLOT_KEEP || run_of(r, c->service->name))
 		return;
 	run = xcalloc(1, sizeof(*run));
 	run->where = c;
@@ -93,6 +95,7 @@ void planning_clear(struct rollout *r)
 		run_free(r->runs[i]);
 	free(steal(r->runs));
 	r->n_runs = 0;
+	moves_clear(r);
 }
 
 void planning_take(struct rollout *r)
@@ -105,8 +108,13 @@ void planning_take(struct rollout *r)
 
 		*array_add(r->candidates, r->n_candidates) = c;
 		add_run(r, c);
-		need(r, c->slot->machine);
+		need(r, c->slot->stays ? NULL : c->slot->machine);
 		need(r, c->slot->from);
+	}
+	moves_take(r);
+	for (size_t i = 0; i < r->n_moves; i++) {
+		need(r, r->moves[i]->volume->from);
+		need(r, r->moves[i]->volume->machine);
 	}
 }
 

@@ -260,6 +260,18 @@ void rollout_supersede(struct rollout *r)
 	strv_push(&r->record->supersedes, xstrdup(previous->deploy));
 }
 
+/* The phases and agentd advise to "deploy again", which would not repeat a relocation. */
+static void adapt_hint(struct rollout *r)
+{
+	static const char advice[] = "deploy again";
+	_cleanup_free_ char *hint = steal(r->failure.hint);
+	const char *at = hint && r->request->relocation ? strstr(hint, advice) : NULL;
+
+	r->failure.hint =
+		at ? xasprintf("%.*s" NEXT_REPEAT "%s", (int)(at - hint), hint, at + strlen(advice))
+		   : steal(hint);
+}
+
 void rollout_conclude(struct rollout *r)
 {
 	struct failure unknown = FAILURE_INIT;
@@ -279,6 +291,7 @@ void rollout_conclude(struct rollout *r)
 					    "deploy, or deploy again",
 					    r->ns);
 	}
+	adapt_hint(r);
 	r->record->unserved = strv_copy(r->unserved);
 	if (failure_is_set(&r->failure)) {
 		r->record->failure = error_from_failure(&r->failure);

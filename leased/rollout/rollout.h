@@ -7,6 +7,7 @@
 #ifndef PLOYZ_LEASED_ROLLOUT_H
 #define PLOYZ_LEASED_ROLLOUT_H
 
+#include "leased/rollout/move.h"
 #include "leased/rollout/state.h"
 
 /* --- rollout.c: the model */
@@ -165,6 +166,8 @@ bool participants_are_locked(const struct rollout *rollout, const char **ret_mac
 /* --- candidate.c */
 void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
+/* Drains and stops the old instance, if there is one, without starting the candidate. */
+enum phase_result candidate_stop_old(struct rollout *rollout, struct candidate *candidate);
 /* Whether the old instance is stopped before the candidate starts. */
 bool candidate_stops_first(const struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);

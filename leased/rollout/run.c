@@ -32,8 +32,8 @@ struct volume *volumes_of(const struct rollout *r, const struct service *service
 		for (size_t j = 0; volume && j < r->plan->n_volumes; j++) {
 			const struct plan_volume *planned = &r->plan->volumes[j];
 
-			if ((planned->new_ || planned->uncommitted) && streq(planned->name, name) &&
-			    streq(planned->machine, machine))
+			if ((planned->new_ || planned->uncommitted) && !planned->from &&
+			    streq(planned->name, name) && streq(planned->machine, machine))
 				strv_push(ret_new, xstrdup(name));
 		}
 	}

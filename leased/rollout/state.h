@@ -197,17 +197,25 @@ enum phase {
 	PHASE_SWEEP,	/* remove candidates that were never committed */
 	PHASE_PLAN,	/* request the final plan */
 	PHASE_LOCK,	/* take the participants' locks, all or none */
+	PHASE_MEASURE,	/* check that the volumes can be moved */
 	PHASE_CLAIM,	/* claim the routes */
 	PHASE_PREPARE,	/* fetch the images */
 	PHASE_VOLUMES,	/* record the machines of the new volumes */
+	PHASE_COPY,	/* send the moving volumes while their services run */
+	PHASE_SEAL,	/* stop those services, and seal the volumes */
+	PHASE_TRANSFER, /* send the final pass */
+	PHASE_DIGEST,	/* have both machines confirm each volume */
 	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
 	PHASE_MANIFEST, /* store the release that the commit refers to */
+	PHASE_EVIDENCE, /* store the record of each move */
 	PHASE_QUERY,	/* check every candidate once more */
 	PHASE_COMMIT,
 	PHASE_CONFIRM, /* wait until gateways and resolvers have applied the commit */
 	PHASE_CLEAN,   /* drain and remove the instances that the commit replaced */
 	PHASE_ABORT,   /* without a commit: remove the candidates */
+	PHASE_UNSEAL,  /* release the volumes that were to be moved */
 	PHASE_RESUME,  /* resume the instances that were stopped for the candidates */
+	PHASE_DISCARD, /* remove their new copies */
 	PHASE_CLOSE,   /* append the entry that closes an uncommitted deploy */
 	PHASE_UNLOCK,
 	PHASE_RELEASE,
@@ -227,6 +235,7 @@ enum candidate_state {
 	CANDIDATE_WAITING,  /* waiting for its dependencies or for pre_deploy */
 	CANDIDATE_DRAINING, /* stop-first: the old instance gets no new connections */
 	CANDIDATE_STOPPING, /* stop-first: the old instance is stopping */
+	CANDIDATE_STOPPED,  /* the old instance has stopped, and its volumes are being moved */
 	CANDIDATE_STARTING,
 	CANDIDATE_READY,
 };
@@ -302,7 +311,7 @@ struct rollout {
 	struct deploy_request *request;
 	const char *ns;		   /* borrowed from the request */
 	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
-	struct pairs pinned;	   /* rollback: service → image id */
+	struct pairs pinned;	   /* stored revision: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
 	struct secret **secrets;   /* the sealed secrets that the manifest refers to */
 	size_t n_secrets;
@@ -345,6 +354,13 @@ struct rollout {
 	size_t n_candidates;
 	struct run **runs;
 	size_t n_runs;
+	struct move **moves;
+	size_t n_moves;
+	int rounds; /* rounds of PHASE_COPY that have begun */
+	/* When the current round began, and how long the previous one took. */
+	uint64_t round_usec, previous_round_usec;
+	/* When the old instances were drained, had stopped, and the final pass began. */
+	uint64_t paused_usec, sealing_usec, transfer_usec;
 	struct leftover *leftovers;
 	size_t n_leftovers;
 	struct pairs swept; /* removed instances of earlier deploys: instance → machine */

@@ -2,6 +2,7 @@
 #include "lib/model/plan.h"
 
 #include "lib/base/address.h"
+#include "lib/base/str.h"
 #include "lib/model/registry.h"
 
 const char *const slot_action_names[] = {
@@ -257,6 +258,18 @@ static int relocation_check(const void *object, struct failure *failure)
 	return 0;
 }
 const struct codec_schema relocation_schema = SCHEMA(relocation, .check = relocation_check);
+
+const char *relocation_verb(const struct relocation *relocation)
+{
+	if (relocation->service)
+		return "migrate";
+	return relocation->from ? "drain" : "rebalance";
+}
+
+bool relocation_is_verb(const char *verb)
+{
+	return streq(verb, "migrate") || streq(verb, "drain") || streq(verb, "rebalance");
+}
 
 static const struct codec_field plan_request_fields[] = {
 	FIELD(struct plan_request, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,

@@ -154,6 +154,10 @@ struct relocation {
 	int64_t rate; /* limit for the passes while the services run, bytes per second; 0: none */
 };
 DEFINE_MODEL(relocation);
+/* Returns the verb of the deploy: migrate, drain or rebalance. */
+const char *relocation_verb(const struct relocation *relocation);
+/* Whether a revision with this verb has the manifest and the images of the one before it. */
+bool relocation_is_verb(const char *verb);
 struct plan_request {
 	struct manifest *manifest;
 	/* The requesting deploy, whose own reservations and candidates are ignored; NULL for a

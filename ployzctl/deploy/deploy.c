@@ -30,7 +30,7 @@ static void show_plan(const struct deploy_task *task, const struct plan *plan)
 	shown.changes = plan->changes || plan->n_refusals;
 	shown.n_refusals = 0;
 	tree_plan(&shown, task->source, &text);
-	fputs(text.text, stderr);
+	fputs(text.text, task->dry_run ? stdout : stderr);
 }
 
 static int refused(const struct deploy_task *task, const struct plan *plan)
@@ -39,6 +39,9 @@ static int refused(const struct deploy_task *task, const struct plan *plan)
 	_cleanup_free_ char *reasons = strv_join(lines, "\n");
 	const char *verb = streq(task->verb, "rollback") ? "roll back" : task->verb;
 
+	if (task->relocation)
+		return session_refuse(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s", plan->ns,
+				      task->relocation->service, reasons);
 	return session_refuse(FAILURE_REFUSED, NULL, "cannot %s namespace %s: %s", verb, plan->ns,
 			      reasons);
 }
@@ -65,17 +68,19 @@ static void submit(void *userdata)
 {
 	struct deploy_task *task = userdata;
 	_cleanup_free_ char *deploy = id_new();
-	bool rollback = task->subject == SUBJECT_ROLLBACK;
+	bool stored =
+		task->subject != SUBJECT_DEPLOY; /* leased reads the manifest from the store */
 	const struct deploy_request request = {
 		.deploy = deploy,
-		.ns = rollback ? task->manifest->ns : NULL,
-		.manifest = rollback ? NULL : (struct manifest *)task->manifest,
+		.ns = stored ? task->manifest->ns : NULL,
+		.manifest = stored ? NULL : (struct manifest *)task->manifest,
 		.verb = (char *)task->verb,
 		.from = (char *)task->ctl->machine,
 		.why = task->options->why,
 		.yes = task->options->yes || task->removes_all, /* the user has already confirmed */
 		.plan_seq = task->options->plan_seq >= 0 ? task->options->plan_seq : task->sequence,
 		.to = task->to,
+		.relocation = task->relocation,
 	};
 	const struct follow_options options = {
 		.request = &request,
@@ -90,6 +95,11 @@ static void submit(void *userdata)
 	if (!task->ctl->options.json)
 		terminal_line(stderr, "deploy %s", deploy);
 	task->follow = follow_new(task->ctl, &options, on_ended, task);
+}
+
+void deploy_task_submit(struct deploy_task *task, const struct plan *plan)
+{
+	secrets_share_logins(task->ctl, task->manifest, plan, submit, task);
 }
 
 static void on_planned(const struct plan *plan, void *userdata)
@@ -108,22 +118,28 @@ static void on_planned(const struct plan *plan, void *userdata)
 	task->sequence = plan->sequence;
 	if (plan->n_refusals)
 		session_end(task->ctl, refused(task, plan));
+	else if (task->review)
+		task->review(task, plan);
 	else if (!confirmed(task, plan, &code))
 		session_end(task->ctl, code);
 	else
-		secrets_share_logins(task->ctl, task->manifest, plan, submit, task);
+		deploy_task_submit(task, plan);
 }
 
 static void on_prepared(void *userdata)
 {
 	struct deploy_task *task = userdata;
+	struct plan_request request = { .manifest = task->manifest,
+					.relocation = task->relocation };
 
-	plan_request(task->ctl, task->manifest, task->digests, on_planned, task);
+	if (task->digests)
+		request.digests = *task->digests;
+	plan_request(task->ctl, &request, on_planned, task);
 }
 
 void deploy_task_start(struct deploy_task *task)
 {
-	secrets_prepare(task->ctl, task->manifest, true, on_prepared, task);
+	secrets_prepare(task->ctl, task->manifest, !task->dry_run, on_prepared, task);
 }
 
 int deploy_task_run(struct deploy_task *task)

@@ -1,5 +1,5 @@
-/* The verbs `plan`, `deploy`, `rollback`, `diff`, `ns` and `image`: they change what a namespace
- * runs, and show its deploys and revisions.
+/* The verbs `plan`, `deploy`, `rollback`, `migrate`, `diff`, `ns` and `image`: they change what a
+ * namespace runs, and show its deploys and revisions.
  *
  * It may use ployzctl/, access/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
@@ -30,10 +30,28 @@ char **tree_refusals(const struct plan *plan, const struct manifest_source *sour
 /* --- plan.c */
 
 typedef void (*plan_fn)(const struct plan *plan, void *userdata);
-/* Requests a plan; `digests` (may be NULL) pins images. A failure ends the session. */
-void plan_request(struct ployzctl *ctl, const struct manifest *manifest,
-		  const struct pairs *digests, plan_fn fn, void *userdata);
+/* Requests a plan; the members of `request` are borrowed. A failure ends the session. */
+void plan_request(struct ployzctl *ctl, const struct plan_request *request, plan_fn fn,
+		  void *userdata);
 int verb_plan(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- moves.c: the volumes that a plan moves */
+
+struct moves;
+/* `failure` is set if a machine does not answer or a volume cannot be moved. `fn` may not free
+ * `moves`. */
+typedef void (*moves_fn)(const struct failure *failure, const struct moves *moves, void *userdata);
+/* Asks the machines for sizes and free space. Calls `fn` once, after this function has returned,
+ * also if the plan moves no volume. */
+struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, moves_fn fn,
+			    void *userdata);
+void moves_free(struct moves *moves);
+const struct plan *moves_plan(const struct moves *moves);
+size_t moves_count(const struct moves *moves);
+/* Both show the bytes, the free space and the estimated pause, and require that `fn` was called
+ * without a failure. */
+void moves_print(const struct moves *moves, FILE *to);
+json_t *moves_json(const struct moves *moves);
 
 /* --- effect-lines.c */
 
@@ -137,7 +155,7 @@ bool record_left_open(const struct records *records, const struct deploy *record
 /* --- revisions.c: revisions of a namespace and their releases */
 
 #define REVISION_CURRENT 0
-#define REVISION_BEFORE (-1) /* the revision before the current one */
+#define REVISION_BEFORE (-1) /* the revision before the last one that was not a relocation */
 struct revision {
 	int64_t number;
 	int64_t release;	 /* sequence in PLOYZ_MANIFESTS; 0: the revision has no manifest */
@@ -157,6 +175,7 @@ struct revision_list {
 		int64_t number;
 		int64_t release; /* sequence in PLOYZ_MANIFESTS; 0: none */
 		char *deploy;
+		bool relocated; /* only moves the slots of the revision before it */
 	} *rows;
 	size_t count;
 	bool exists; /* the namespace has a log entry, possibly without a revision */
@@ -196,22 +215,28 @@ struct deploy_options {
 	char *why;
 	bool verbose;
 };
-/* A deploy, rollback or namespace removal to plan, confirm, submit and follow. */
+/* A deploy, rollback, migration or namespace removal to plan, confirm, submit and follow. */
 struct deploy_task {
 	struct ployzctl *ctl;
 	const struct deploy_options *options;
 	const char *verb;
-	enum subject_id subject; /* SUBJECT_DEPLOY or SUBJECT_ROLLBACK */
+	enum subject_id subject; /* SUBJECT_DEPLOY, SUBJECT_ROLLBACK or SUBJECT_MIGRATE */
 	struct manifest *manifest;
 	const struct manifest_source *source; /* NULL: the manifest was not read from a file */
 	const struct pairs *digests;	      /* image digests that a rollback pins, or NULL */
 	int64_t to;			      /* target revision of a rollback */
-	bool removes_all;		      /* from the plan */
-	int64_t sequence;		      /* from the plan */
+	struct relocation *relocation;	      /* what a migration moves */
+	/* Replaces the confirmation of a plan without refusals; may be NULL. It calls
+	 * deploy_task_submit() or ends the session. */
+	void (*review)(struct deploy_task *task, const struct plan *plan);
+	bool dry_run;	  /* the plan is the result, and no secret is written */
+	bool removes_all; /* from the plan */
+	int64_t sequence; /* from the plan */
 	struct follow *follow;
 };
 /* Starts the task in an open session. The session ends when the deploy ends. */
 void deploy_task_start(struct deploy_task *task);
+void deploy_task_submit(struct deploy_task *task, const struct plan *plan);
 /* Opens the session and runs the task. Returns the exit code. */
 int deploy_task_run(struct deploy_task *task);
 int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
@@ -230,6 +255,10 @@ int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv);
 /* --- rollback.c */
 
 int verb_rollback(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- migrate.c */
+
+int verb_migrate(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- diff.c */
 

@@ -2,6 +2,7 @@
 #include "ployzctl/deploy/deploy.h"
 
 #define USUAL_COLUMNS 80
+#define COPY_LINE_USEC (5 * 1000000ull)
 #define BLOCK_MAX 24 /* maximum height of the block; fits a standard terminal */
 
 struct live_slot {
@@ -20,7 +21,8 @@ struct live {
 	struct live_slot *slots;
 	size_t n_slots;
 	struct pairs reasons; /* maps each unprinted failure reason to its output line */
-	char *pull;	      /* the most recent image progress line */
+	char *pull;	      /* the most recent progress line of an image or a volume */
+	uint64_t copy_usec;   /* when a line about a running pass was last printed */
 	unsigned drawn;	      /* number of block lines currently on the terminal */
 	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
 };
@@ -54,6 +56,30 @@ static char *pull_line(const struct progress *p)
 			 p->message ? p->message : "fetching an image", done, total);
 }
 
+/* The total counts whole files, of which rsync may send only parts, so the time is an upper
+ * limit. */
+static char *copy_line(const struct progress *p)
+{
+	int64_t left = MAX2(p->total_bytes - p->done_bytes, (int64_t)0);
+	_cleanup_free_ char *done = size_human((uint64_t)p->done_bytes);
+	_cleanup_free_ char *total = size_human((uint64_t)p->total_bytes);
+	_cleanup_free_ char *rate = size_human((uint64_t)p->rate);
+	_cleanup_free_ char *time =
+		p->rate ? duration_human((uint64_t)((double)left / (double)p->rate * 1e6)) : NULL;
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_printf(&text, "volume %s to %s, pass %lld%s: ", p->volume ? p->volume : "?",
+		      p->machine ? p->machine : "?", (long long)p->pass,
+		      p->message ? " (final)" : "");
+	if (p->state == PROGRESS_READY)
+		strbuf_printf(&text, "sent %s at %s/s", done, rate);
+	else if (time)
+		strbuf_printf(&text, "%s of %s at %s/s, %s left", done, total, rate, time);
+	else
+		strbuf_puts(&text, "listing the files");
+	return strbuf_steal(&text);
+}
+
 char *live_line(const struct progress *p)
 {
 	const char *more = p->message && *p->message ? p->message : NULL;
@@ -74,6 +100,9 @@ char *live_line(const struct progress *p)
 		line = p->message || p->total_bytes > 0 ? pull_line(p) : NULL;
 		break;
 	case PROGRESS_COPY:
+		/* The events of agentd have no pass, and are meant for leased. */
+		line = p->pass ? copy_line(p) : NULL;
+		break;
 	case PROGRESS_NOTE:
 		line = xstrdup(more);
 		break;
@@ -208,6 +237,26 @@ static bool pull_changed(struct live *live, const struct progress *p)
 	return false;
 }
 
+/* On a terminal, a running pass is shown in the block; elsewhere, once in COPY_LINE_USEC. */
+static bool copy_changed(struct live *live, const struct progress *p)
+{
+	uint64_t now = boot_now_usec();
+
+	if (!p->pass)
+		return false;
+	if (live->animated) {
+		free(live->pull);
+		live->pull = p->state == PROGRESS_READY ? NULL : live_line(p);
+		live_tick(live);
+	}
+	if (p->state == PROGRESS_READY)
+		return true;
+	if (live->animated || !p->rate || now - live->copy_usec < COPY_LINE_USEC)
+		return false;
+	live->copy_usec = now;
+	return true;
+}
+
 static void show_plan(struct live *live, const struct plan *plan)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
@@ -233,6 +282,8 @@ static void show(struct live *live, const struct progress *p)
 		return;
 	}
 	if (p->kind == PROGRESS_PULL && !pull_changed(live, p))
+		return;
+	if (p->kind == PROGRESS_COPY && !copy_changed(live, p))
 		return;
 	if (p->kind == PROGRESS_PHASE && !deploy_phase_is_end((enum deploy_phase)p->phase))
 		free(steal(live->pull));

@@ -40,20 +40,18 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 	free(planning);
 }
 
-void plan_request(struct ployzctl *ctl, const struct manifest *manifest,
-		  const struct pairs *digests, plan_fn fn, void *userdata)
+void plan_request(struct ployzctl *ctl, const struct plan_request *request, plan_fn fn,
+		  void *userdata)
 {
 	struct planning *planning = xcalloc(1, sizeof(*planning));
 
 	*planning = (struct planning){
 		.ctl = ctl,
-		.request.manifest = (struct manifest *)manifest,
+		.request = *request,
 		.fn = fn,
 		.userdata = userdata,
 	};
-	if (digests)
-		planning->request.digests = *digests;
-	features_require_manifest(ctl, manifest, plan_ask, planning);
+	features_require_manifest(ctl, request->manifest, plan_ask, planning);
 }
 
 /* --- the verb */
@@ -95,7 +93,8 @@ static void on_prepared(void *userdata)
 {
 	struct plan_task *task = userdata;
 
-	plan_request(task->ctl, task->manifest, NULL, on_planned, task);
+	plan_request(task->ctl, &(struct plan_request){ .manifest = task->manifest }, on_planned,
+		     task);
 }
 
 static void plan_task_clear(struct plan_task *task)

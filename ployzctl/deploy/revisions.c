@@ -19,6 +19,7 @@ void revision_list_add(struct revision_list *list, const struct head *head)
 	row->number = head->revision;
 	row->release = head->release;
 	row->deploy = xstrdup(head->deploy);
+	row->relocated = relocation_is_verb(head->verb);
 }
 
 void revision_list_clear(struct revision_list *list)
@@ -38,8 +39,9 @@ static int not_kept(const struct revision_list *list, const char *ns, int64_t wa
 	if (wanted == REVISION_BEFORE)
 		return failure_set(failure, FAILURE_NOT_FOUND, hint,
 				   "cannot find a revision of namespace %s before revision %lld: "
-				   "the store has no earlier revision",
-				   ns, (long long)last);
+				   "the store has no earlier revision%s",
+				   ns, (long long)last,
+				   first == last ? "" : " with another manifest");
 	if (first == last)
 		return failure_set(
 			failure, FAILURE_NOT_FOUND, hint,
@@ -66,8 +68,9 @@ const struct revision_row *revision_list_find(const struct revision_list *list, 
 	}
 	if (wanted == REVISION_CURRENT)
 		return &list->rows[list->count - 1];
-	if (wanted == REVISION_BEFORE && list->count > 1)
-		return &list->rows[list->count - 2];
+	for (size_t i = list->count - 1; wanted == REVISION_BEFORE && i > 0; i--)
+		if (!list->rows[i].relocated)
+			return &list->rows[i - 1];
 	for (size_t i = 0; i < list->count; i++)
 		if (list->rows[i].number == wanted)
 			return &list->rows[i];

@@ -1,0 +1,39 @@
+/* The `copy` phase: sends the volumes while their services run, until little is left to send.
+ *
+ * Each round has one pass of every volume, so that a small volume is not outdated by the time a
+ * large one has arrived. */
+#include "leased/phases/phases.h"
+
+static void begin_round(struct rollout *r)
+{
+	r->rounds++;
+	r->round_usec = r->now_usec;
+	for (size_t i = 0; i < r->n_moves; i++)
+		pass_begin(r->moves[i], false);
+}
+
+enum phase_result phase_copy_start(struct rollout *r)
+{
+	if (!r->n_moves)
+		return PHASE_DONE;
+	r->previous_round_usec = UINT64_MAX;
+	begin_round(r);
+	return phase_copy_poll(r);
+}
+
+enum phase_result phase_copy_poll(struct rollout *r)
+{
+	enum phase_result result = moves_poll(r, pass_poll);
+	uint64_t took = r->now_usec - r->round_usec;
+
+	if (result != PHASE_DONE)
+		return result;
+	if (r->rounds < ROUNDS_MAX && took > ROUND_SHORT_USEC && took < r->previous_round_usec) {
+		r->previous_round_usec = took;
+		begin_round(r);
+		return moves_poll(r, pass_poll);
+	}
+	for (size_t i = 0; i < r->n_moves; i++)
+		r->moves[i]->evidence->copy_ms = (int64_t)((r->now_usec - r->phase_usec) / 1000);
+	return PHASE_DONE;
+}

@@ -1,0 +1,49 @@
+/* The `seal` phase: drains and stops the instances that mount a moving volume, and then has the
+ * volume's machine promise that nothing runs on it while the deploy is open. */
+#include "leased/phases/phases.h"
+
+static enum phase_result stop_all(struct rollout *r)
+{
+	bool all = true;
+
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		enum phase_result result = PHASE_DONE;
+
+		if (moves_concern(r, r->candidates[i]->service))
+			result = candidate_stop_old(r, r->candidates[i]);
+		if (result == PHASE_FAILED || result == PHASE_LOST)
+			return result;
+		all &= result == PHASE_DONE;
+	}
+	return all ? PHASE_DONE : PHASE_WAIT;
+}
+
+static enum phase_result seal(struct rollout *r, struct move *move)
+{
+	const struct volume_step *step = move->sides[SIDE_SOURCE].rpc.answer;
+
+	if (step && step->state == VOLUME_STEP_RUNNING && r->now_usec - r->sealing_usec > SEAL_USEC)
+		return rollout_failf(r, FAILURE_FAILED, step->hint ? step->hint : NEXT_REPEAT,
+				     "cannot seal volume %s/%s on machine %s within %llu s: %s",
+				     r->ns, move->volume->name, move->volume->from,
+				     SEAL_USEC / 1000000,
+				     step->reason ? step->reason : "it is still in use");
+	return move_step(r, move, SIDE_SOURCE, SUBJECT_COPY_SEAL, "seal");
+}
+
+enum phase_result phase_seal_start(struct rollout *r)
+{
+	r->paused_usec = r->now_usec;
+	return r->n_moves ? phase_seal_poll(r) : PHASE_DONE;
+}
+
+enum phase_result phase_seal_poll(struct rollout *r)
+{
+	enum phase_result result = stop_all(r);
+
+	if (result != PHASE_DONE)
+		return result;
+	if (!r->sealing_usec)
+		r->sealing_usec = r->now_usec;
+	return moves_poll(r, seal);
+}

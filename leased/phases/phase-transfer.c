@@ -1,0 +1,70 @@
+/* The `transfer` and `digest` phases: send the final pass of each sealed volume, and check that
+ * both machines then have the same tree. */
+#include "leased/phases/phases.h"
+
+enum phase_result phase_transfer_start(struct rollout *r)
+{
+	r->transfer_usec = r->now_usec;
+	for (size_t i = 0; i < r->n_moves; i++)
+		pass_begin(r->moves[i], true);
+	return phase_transfer_poll(r);
+}
+
+enum phase_result phase_transfer_poll(struct rollout *r)
+{
+	return moves_poll(r, pass_poll);
+}
+
+/* --- digest */
+
+static enum phase_result compare(struct rollout *r, struct move *move)
+{
+	const struct volume_step *source = move->sides[SIDE_SOURCE].rpc.answer;
+	const struct volume_step *target = move->sides[SIDE_TARGET].rpc.answer;
+	struct volume_move *evidence = move->evidence;
+
+	if (!source->digest || !streq(source->digest, target->digest) ||
+	    source->files != target->files || source->total_bytes != target->total_bytes)
+		return rollout_failf(
+			r, FAILURE_FAILED,
+			"check that no program of the host writes to the volume, and that both "
+			"file "
+			"systems store extended attributes and nanoseconds, then " NEXT_REPEAT,
+			"cannot confirm volume %s/%s: the copy on machine %s (%lld entries, %lld "
+			"bytes) differs from the original on machine %s (%lld entries, %lld bytes)",
+			r->ns, evidence->volume, evidence->to, (long long)target->files,
+			(long long)target->total_bytes, evidence->from, (long long)source->files,
+			(long long)source->total_bytes);
+	evidence->digest = xstrdup(source->digest);
+	evidence->files = source->files;
+	evidence->bytes = source->total_bytes;
+	evidence->final_ms = (int64_t)((r->now_usec - r->transfer_usec) / 1000);
+	return PHASE_DONE;
+}
+
+static enum phase_result confirm(struct rollout *r, struct move *move)
+{
+	bool both = true;
+
+	if (move->evidence->digest)
+		return PHASE_DONE;
+	for (enum side side = SIDE_SOURCE; side < SIDES; side++) {
+		enum phase_result result =
+			move_step(r, move, side, SUBJECT_COPY_CONFIRM, "confirm");
+
+		if (result == PHASE_FAILED || result == PHASE_LOST)
+			return result;
+		both &= result == PHASE_DONE;
+	}
+	return both ? compare(r, move) : PHASE_WAIT;
+}
+
+enum phase_result phase_digest_start(struct rollout *r)
+{
+	return phase_digest_poll(r);
+}
+
+enum phase_result phase_digest_poll(struct rollout *r)
+{
+	return moves_poll(r, confirm);
+}

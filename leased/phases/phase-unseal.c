@@ -1,0 +1,66 @@
+/* The `unseal` and `discard` phases: undo the moves of a deploy that will not commit.
+ *
+ * The old instances are resumed between the two, so that a target that does not answer does not
+ * prolong the pause. A machine that misses its command reaches the same state when it has read the
+ * entry that closes the deploy. */
+#include "leased/phases/phases.h"
+
+static enum phase_result undo(struct rollout *r, struct move *move, enum side which,
+			      const char *verb)
+{
+	struct move_side *side = &move->sides[which];
+	const struct volume_step *step = side->rpc.answer;
+	const char *reason = NULL;
+
+	if (!side->touched)
+		return PHASE_DONE;
+	if (rollout_participant(r, side->machine)->unresponsive)
+		reason = "it does not answer";
+	else if (rpc_verdict(&side->rpc, r->now_usec, RETRY_LIMIT_USEC) == VERDICT_ERROR)
+		reason = side->rpc.failure.message;
+	else if (step && step->state == VOLUME_STEP_FAILED)
+		reason = step->reason ? step->reason : "no reason given";
+	else if (r->now_usec - r->phase_usec > RESUME_USEC)
+		reason = "it has not finished in time";
+	else if (move_command(r, move, which, SUBJECT_COPY_ABORT, NULL) != PHASE_DONE)
+		return PHASE_WAIT;
+	if (side->rpc.failure.code == FAILURE_FENCED)
+		return rollout_lose(r, &side->rpc.failure);
+	if (reason)
+		rollout_note(r,
+			     "cannot %s volume %s on machine %s: %s; its agentd does so when it "
+			     "finds this deploy closed",
+			     verb, move->volume->name, side->machine, reason);
+	side->touched = false;
+	return PHASE_DONE;
+}
+
+static enum phase_result unseal(struct rollout *r, struct move *move)
+{
+	return undo(r, move, SIDE_SOURCE, "release");
+}
+
+static enum phase_result discard(struct rollout *r, struct move *move)
+{
+	return undo(r, move, SIDE_TARGET, "remove the new copy of");
+}
+
+enum phase_result phase_unseal_start(struct rollout *r)
+{
+	return phase_unseal_poll(r);
+}
+
+enum phase_result phase_unseal_poll(struct rollout *r)
+{
+	return moves_poll(r, unseal);
+}
+
+enum phase_result phase_discard_start(struct rollout *r)
+{
+	return phase_discard_poll(r);
+}
+
+enum phase_result phase_discard_poll(struct rollout *r)
+{
+	return moves_poll(r, discard);
+}

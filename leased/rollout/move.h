@@ -1,0 +1,74 @@
+/* The state of a volume that a rollout moves, and the steps of its move (part of rollout.h). */
+#ifndef PLOYZ_LEASED_ROLLOUT_MOVE_H
+#define PLOYZ_LEASED_ROLLOUT_MOVE_H
+
+#include "leased/rollout/state.h"
+
+#define ROUNDS_MAX 5	/* passes of each volume while its services run */
+#define PASS_ATTEMPTS 2 /* a pass is repeated once */
+/* After a round this short, another one would not shorten the pause. */
+#define ROUND_SHORT_USEC 500000ull
+#define SEAL_USEC (30 * 1000000ull) /* time limit for sealing a copy whose instances have stopped \
+				     */
+#define EVIDENCE_ATTEMPTS 8 /* retries are needed if an earlier holder's entry arrives late */
+
+enum side { SIDE_SOURCE, SIDE_TARGET, SIDES };
+/* The command to one of the two machines. */
+struct move_side {
+	const char *machine; /* borrowed from the plan */
+	int64_t generation;
+	struct rpc rpc;
+	bool repoll;  /* a progress event arrived, so the request must be repeated */
+	bool touched; /* a command was sent that a failed deploy must undo */
+};
+enum pass_state {
+	PASS_TICKET,	/* the target is asked for a ticket */
+	PASS_SENDING,	/* the source sends */
+	PASS_RECEIVING, /* the source has succeeded; the target syncs */
+	PASS_FAILING,	/* the source has failed; the target is asked for its reason */
+	PASS_DONE,
+};
+struct pass {
+	enum pass_state state;
+	bool final;
+	int64_t number; /* identifies the attempt to the source */
+	int attempts;
+	struct ticket *ticket;
+	struct volume_step *failed; /* the source's answer in PASS_FAILING */
+	int64_t reported_ms;	    /* elapsed time in the last progress event; -1: none yet */
+};
+struct move {
+	const struct plan_volume *volume; /* points into rollout->plan */
+	struct move_side sides[SIDES];
+	struct pass pass;
+	struct volume_move *evidence; /* filled in as the move proceeds */
+	bool recorded;		      /* the evidence is stored */
+	int conflicts;		      /* appends of the evidence that another writer preceded */
+};
+
+/* --- move.c */
+/* Creates the moves for rollout->plan. */
+void moves_take(struct rollout *rollout);
+void moves_clear(struct rollout *rollout);
+/* Cancels the pending commands. */
+void moves_cancel(struct rollout *rollout);
+/* Returns the move of a volume, or NULL. */
+const struct move *move_of(const struct rollout *rollout, const char *volume);
+/* Whether the service, which may be NULL, mounts a volume that moves. */
+bool moves_concern(const struct rollout *rollout, const struct service *service);
+/* Polls every move with `poll`. Returns PHASE_DONE if all are done, or the first failure. */
+enum phase_result moves_poll(struct rollout *rollout,
+			     enum phase_result (*poll)(struct rollout *rollout, struct move *move));
+/* Repeats a command until its struct volume_step is final, and then returns PHASE_DONE, even for
+ * VOLUME_STEP_FAILED. `request` is NULL for a struct volume_order. */
+enum phase_result move_command(struct rollout *rollout, struct move *move, enum side side,
+			       enum subject_id subject, const void *request);
+/* Like move_command(), but VOLUME_STEP_FAILED fails the rollout with "cannot VERB volume". */
+enum phase_result move_step(struct rollout *rollout, struct move *move, enum side side,
+			    enum subject_id subject, const char *verb);
+
+/* --- pass.c: sends the changes of a volume once */
+void pass_begin(struct move *move, bool final);
+enum phase_result pass_poll(struct rollout *rollout, struct move *move);
+
+#endif

@@ -1,0 +1,163 @@
+/* Sends the changes of a volume once: takes a ticket from the target, gives it to the source, and
+ * waits for both. */
+#include "leased/rollout/rollout.h"
+
+#include <assert.h>
+
+static void enter(struct move *move, enum pass_state state)
+{
+	rpc_clear(&move->sides[SIDE_SOURCE].rpc);
+	rpc_clear(&move->sides[SIDE_TARGET].rpc);
+	move->pass.state = state;
+}
+
+static void attempt(struct move *move)
+{
+	move->pass.number++;
+	move->pass.attempts++;
+	move->pass.reported_ms = -1;
+	enter(move, PASS_TICKET);
+}
+
+void pass_begin(struct move *move, bool final)
+{
+	move->pass.final = final;
+	move->pass.attempts = 0;
+	attempt(move);
+}
+
+static void report(struct rollout *r, struct move *move, const struct volume_step *step)
+{
+	struct progress progress = {
+		.kind = PROGRESS_COPY,
+		.slot = -1,
+		.machine = move->volume->machine,
+		.volume = move->volume->name,
+		.pass = move->evidence->passes + 1,
+		.message = move->pass.final ? (char *)"final" : NULL,
+		.state = step->state == VOLUME_STEP_DONE ? PROGRESS_READY : PROGRESS_PULLING,
+		.done_bytes = step->done_bytes,
+		.total_bytes = step->total_bytes,
+		.rate = step->elapsed_ms ? step->done_bytes / step->elapsed_ms * 1000 : 0,
+	};
+
+	if (step->state == VOLUME_STEP_FAILED ||
+	    (step->state == VOLUME_STEP_RUNNING && step->elapsed_ms == move->pass.reported_ms))
+		return;
+	move->pass.reported_ms = step->elapsed_ms;
+	r->ops->progress(r, &progress);
+}
+
+static enum phase_result poll_ticket(struct rollout *r, struct move *move)
+{
+	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE, "receive");
+	const struct volume_step *step = move->sides[SIDE_TARGET].rpc.answer;
+
+	if (result != PHASE_DONE)
+		return result;
+	if (!step->ticket)
+		return rollout_failf(r, FAILURE_BUG, NULL,
+				     "cannot copy volume %s/%s: machine %s has sent no ticket",
+				     r->ns, move->volume->name, move->volume->machine);
+	ticket_free(move->pass.ticket);
+	move->pass.ticket = codec_copy(&ticket_schema, step->ticket);
+	enter(move, PASS_SENDING);
+	return PHASE_WAIT;
+}
+
+/* The volumes share the rate. The final pass has no limit, because the services are stopped. */
+static int64_t rate_of(const struct rollout *r, const struct move *move)
+{
+	int64_t rate = r->request->relocation ? r->request->relocation->rate : 0;
+
+	return rate && !move->pass.final ? MAX2(rate / (int64_t)r->n_moves, (int64_t)1) : 0;
+}
+
+static enum phase_result poll_sending(struct rollout *r, struct move *move)
+{
+	struct move_side *source = &move->sides[SIDE_SOURCE];
+	const struct volume_step *step = source->rpc.answer;
+	struct volume_send send = {
+		.volume = move->volume->name,
+		.generation = source->generation,
+		.pass = move->pass.number,
+		.final = move->pass.final,
+		.ticket = *move->pass.ticket,
+		.rate = rate_of(r, move),
+	};
+	enum phase_result result;
+
+	if (step)
+		report(r, move, step);
+	rollout_command(r, &send.command);
+	result = move_command(r, move, SIDE_SOURCE, SUBJECT_COPY_SEND, &send);
+	if (result != PHASE_DONE)
+		return result;
+	assert(step);
+	move->evidence->sent_bytes += step->done_bytes;
+	if (step->state == VOLUME_STEP_FAILED) {
+		volume_step_free(move->pass.failed);
+		move->pass.failed = codec_copy(&volume_step_schema, step);
+		enter(move, PASS_FAILING);
+		return PHASE_WAIT;
+	}
+	move->evidence->passes++;
+	/* After the final pass, the confirmation waits for the target. */
+	enter(move, move->pass.final ? PASS_DONE : PASS_RECEIVING);
+	return PHASE_WAIT;
+}
+
+/* The source will not send these changes again, so a failure of the target ends the move. */
+static enum phase_result poll_receiving(struct rollout *r, struct move *move)
+{
+	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE, "receive");
+
+	if (result == PHASE_DONE)
+		enter(move, PASS_DONE);
+	return result;
+}
+
+/* Either machine may know the cause, and the other one only that the stream has ended. */
+static enum phase_result poll_failing(struct rollout *r, struct move *move)
+{
+	enum phase_result result = move_command(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE, NULL);
+	const struct volume_step *sent = move->pass.failed;
+	const struct volume_step *received = move->sides[SIDE_TARGET].rpc.answer;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	const char *hint = sent->hint ? sent->hint : NEXT_REPEAT;
+
+	if (result != PHASE_DONE)
+		return result;
+	strbuf_printf(&text, "cannot copy volume %s/%s: on machine %s, %s", r->ns,
+		      move->volume->name, move->volume->from,
+		      sent->reason ? sent->reason : "no reason given");
+	if (received->state == VOLUME_STEP_FAILED && received->reason) {
+		strbuf_printf(&text, "; on machine %s, %s", move->volume->machine,
+			      received->reason);
+		hint = received->hint ? received->hint : hint;
+	}
+	if (move->pass.attempts >= PASS_ATTEMPTS)
+		return rollout_failf(r, FAILURE_FAILED, hint, "%s", text.text);
+	rollout_note(r, "%s; repeating the pass", text.text);
+	attempt(move);
+	return PHASE_WAIT;
+}
+
+enum phase_result pass_poll(struct rollout *r, struct move *move)
+{
+	static enum phase_result (*const polls[])(struct rollout *rollout, struct move *move) = {
+		[PASS_TICKET] = poll_ticket,
+		[PASS_SENDING] = poll_sending,
+		[PASS_RECEIVING] = poll_receiving,
+		[PASS_FAILING] = poll_failing,
+	};
+
+	while (move->pass.state != PASS_DONE) {
+		enum pass_state before = move->pass.state;
+		enum phase_result result = polls[before](r, move);
+
+		if (result != PHASE_WAIT || move->pass.state == before)
+			return result;
+	}
+	return PHASE_DONE;
+}
