@@ -5,12 +5,16 @@
 
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
 
-static char *by_life_cycle(_unused_ const struct placing *placing, const struct host *host)
+static char *by_life_cycle(const struct placing *placing, const struct host *host)
 {
+	const struct relocation *relocation = placing->planning->input->relocation;
 	const struct machine_view *view = host->view;
 
 	if (view->record_error)
 		return xasprintf("its member record cannot be decoded: %s", view->record_error);
+	/* The preview of a drain may be made before the machine is marked. */
+	if (relocation && strv_contains(relocation->from, view->member->id))
+		return xstrdup("it is draining");
 	if (view->member->life_cycle == MACHINE_ACTIVE)
 		return NULL;
 	return xasprintf("it is %s", life_cycle_names[view->member->life_cycle]);
@@ -66,19 +70,56 @@ static char *by_labels(const struct placement *placement, const struct member *m
 	return NULL;
 }
 
-static char *by_placement(const struct placing *placing, const struct host *host)
+static char *placement_forbids(const struct placement *placement, const struct member *member,
+			       const char **ret_key)
 {
-	const struct placement *placement = &placing->service->placement;
-	const struct member *member = host->view->member;
 	char *why = NULL;
 
+	*ret_key = "machines";
 	if (!strv_contains(placement->machines, member->id))
 		why = not_among("name", member_name(member), placement->machines);
-	if (!why)
-		why = not_among("region", member->region, placement->regions);
-	if (!why)
-		why = not_among("zone", member->zone, placement->zones);
-	return why ? why : by_labels(placement, member);
+	if (why)
+		return why;
+	*ret_key = "regions";
+	why = not_among("region", member->region, placement->regions);
+	if (why)
+		return why;
+	*ret_key = "zones";
+	why = not_among("zone", member->zone, placement->zones);
+	if (why)
+		return why;
+	*ret_key = "labels";
+	return by_labels(placement, member);
+}
+
+const char *filter_placement_key(const struct placement *placement, const struct member *member)
+{
+	const char *key;
+	_cleanup_free_ char *why = placement_forbids(placement, member, &key);
+
+	return why ? key : NULL;
+}
+
+bool filter_same_placement(const struct placing *placing)
+{
+	const struct plan_input *input = placing->planning->input;
+	_cleanup_json_ json_t *old = NULL, *new = NULL;
+	const json_t *was, *is;
+
+	if (!placing->before)
+		return input->head && streq(placing->planning->plan->hash, input->head->hash);
+	old = codec_encode(&service_schema, placing->before);
+	new = codec_encode(&service_schema, placing->service);
+	was = json_object_get(old, "placement");
+	is = json_object_get(new, "placement");
+	return was == is || json_equal(was, is);
+}
+
+static char *by_placement(const struct placing *placing, const struct host *host)
+{
+	const char *key;
+
+	return placement_forbids(&placing->service->placement, host->view->member, &key);
 }
 
 /* The label `arch` is optional, because the engine reports the architecture. */
@@ -94,7 +135,7 @@ static char *by_arch(const struct placing *placing, const struct host *host)
 
 static char *by_volume(const struct placing *placing, const struct host *host)
 {
-	return volume_elsewhere(placing, host->view->member->id);
+	return placing->with_volumes ? NULL : volume_elsewhere(placing, host->view->member->id);
 }
 
 static char *by_image(const struct placing *placing, const struct host *host)
@@ -222,38 +263,35 @@ static const struct {
 	filter_fn fn;
 	bool lasting;
 	const char *path;
-	const char *hint;
 } filters[FILTER_COUNT] = {
-	[FILTER_LIFE_CYCLE] = { by_life_cycle, true, "",
-				"run `ployzctl machine activate MACHINE`" },
-	[FILTER_REGION] = { by_region, true, "", "run `ployzctl region set REGION compute`" },
-	[FILTER_ENGINE] = { by_engine, true, "",
-			    "run `ployzctl status` to see which components are down" },
-	[FILTER_PLACEMENT] = { by_placement, true, ".placement",
-			       "change `placement` or the machines' labels" },
-	[FILTER_ARCH] = { by_arch, true, ".placement.labels.arch",
-			  "change `placement`, or add a machine with that architecture" },
-	[FILTER_VOLUME] = { by_volume, true, ".mounts",
-			    "make the volume's machine available again, or give the service a "
-			    "volume with a different name" },
-	[FILTER_IMAGE] = { by_image, false, ".image",
-			   "load the image on that machine, or set `pull: missing`" },
-	[FILTER_PORT] = { by_port, false, ".publish",
-			  "choose another host_port, or stop the program that uses this port" },
-	[FILTER_MEMORY] = { by_memory, false, ".resources.memory",
-			    "request less memory, remove another service, or set `update: "
-			    "stop-first` if the old and new instances do not fit together" },
-	[FILTER_CPUS] = { by_cpus, false, ".resources.cpus",
-			  "request fewer CPUs, remove another service, or set `update: stop-first` "
-			  "if the old and new instances do not fit together" },
+	[FILTER_LIFE_CYCLE] = { by_life_cycle, true, "" },
+	[FILTER_REGION] = { by_region, true, "" },
+	[FILTER_ENGINE] = { by_engine, true, "" },
+	[FILTER_PLACEMENT] = { by_placement, true, ".placement" },
+	[FILTER_ARCH] = { by_arch, true, ".placement.labels.arch" },
+	[FILTER_VOLUME] = { by_volume, true, ".mounts" },
+	[FILTER_IMAGE] = { by_image, false, ".image" },
+	[FILTER_PORT] = { by_port, false, ".publish" },
+	[FILTER_MEMORY] = { by_memory, false, ".resources.memory" },
+	[FILTER_CPUS] = { by_cpus, false, ".resources.cpus" },
 };
+
+static bool is_waived(const struct placing *placing, const struct host *host, enum filter filter)
+{
+	if (host != placing->tolerated)
+		return false;
+	if (filter == FILTER_PLACEMENT || filter == FILTER_ARCH)
+		return filter_same_placement(placing);
+	return filter == FILTER_LIFE_CYCLE || filter == FILTER_REGION;
+}
 
 enum filter filter_host(const struct placing *placing, const struct host *host, bool fresh,
 			char **ret_why)
 {
 	for (size_t i = 0; i < FILTER_COUNT; i++) {
-		_cleanup_free_ char *why =
-			fresh || filters[i].lasting ? filters[i].fn(placing, host) : NULL;
+		bool applies =
+			(fresh || filters[i].lasting) && !is_waived(placing, host, (enum filter)i);
+		_cleanup_free_ char *why = applies ? filters[i].fn(placing, host) : NULL;
 
 		if (!why)
 			continue;
@@ -292,21 +330,27 @@ static void group_add(struct group **groups, size_t *n_groups, const char *machi
 	}
 }
 
-void filter_refuse(const struct placing *placing, int64_t slot)
+/* The next step is for the machine that passes the most filters; `ret_filter` receives the one
+ * that it fails. */
+static char *explain(const struct placing *placing, enum filter *ret_filter, char **ret_hint)
 {
-	struct planning *planning = placing->planning;
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	const struct planning *planning = placing->planning;
+	struct strbuf text = STRBUF_INIT;
 	_cleanup_free_ struct group *groups = NULL;
 	size_t n_groups = 0;
-	enum filter furthest = FILTER_LIFE_CYCLE;
+	const struct host *nearest = NULL;
 
+	*ret_filter = FILTER_LIFE_CYCLE;
 	for (size_t i = 0; i < planning->n_hosts; i++) {
 		_cleanup_free_ char *why = NULL;
 		enum filter filter = filter_host(placing, &planning->hosts[i], true, &why);
 
 		if (filter == FILTER_COUNT)
 			continue;
-		furthest = MAX2(furthest, filter);
+		if (!nearest || filter > *ret_filter) {
+			nearest = &planning->hosts[i];
+			*ret_filter = filter;
+		}
 		group_add(&groups, &n_groups, planning->hosts[i].view->member->id, why);
 	}
 	for (size_t i = 0; i < n_groups; i++) {
@@ -317,18 +361,32 @@ void filter_refuse(const struct placing *placing, int64_t slot)
 		free(groups[i].why);
 		free(groups[i].machines);
 	}
+	*ret_hint = hint_bound(placing);
+	if (!*ret_hint)
+		*ret_hint =
+			nearest ? hint_filter(placing, nearest, *ret_filter) : xstrdup(NEXT_STATUS);
+	return nearest ? strbuf_steal(&text) : xstrdup("the cluster has no machines");
+}
+
+char *filter_explain(const struct placing *placing, char **ret_hint)
+{
+	enum filter filter;
+	_cleanup_free_ char *reasons = explain(placing, &filter, ret_hint);
+
+	return xasprintf("no machine is eligible (%s)", reasons);
+}
+
+void filter_refuse(const struct placing *placing, int64_t slot)
+{
+	const char *name = placing->service->name;
+	enum filter filter;
+	_cleanup_free_ char *hint = NULL, *why = explain(placing, &filter, &hint);
+	char *path = xasprintf("services.%s%s", name, filters[filter].path);
+
 	if (slot < 0)
-		plan_refuse(
-			planning,
-			xasprintf("services.%s%s", placing->service->name, filters[furthest].path),
-			filters[furthest].hint, "cannot place service %s: %s",
-			placing->service->name,
-			text.text ? text.text : "the cluster has no machines");
+		plan_refuse(placing->planning, path, hint, "cannot place service %s: %s", name,
+			    why);
 	else
-		plan_refuse(
-			planning,
-			xasprintf("services.%s%s", placing->service->name, filters[furthest].path),
-			filters[furthest].hint, "cannot place slot %lld of service %s: %s",
-			(long long)slot, placing->service->name,
-			text.text ? text.text : "the cluster has no machines");
+		plan_refuse(placing->planning, path, hint,
+			    "cannot place slot %lld of service %s: %s", (long long)slot, name, why);
 }

@@ -105,6 +105,7 @@ static void answer(struct gathering *g)
 		.routes = &views.routes,
 		.deploy = g->request->deploy,
 		.self = g->placerd->config->daemon.machine,
+		.relocation = g->request->relocation,
 	});
 	for (char **warning = s->warnings; warning && *warning; warning++)
 		strv_push(&plan->warnings, xstrdup(*warning));

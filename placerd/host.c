@@ -63,6 +63,15 @@ void host_take(struct host *host, const char *ns, const struct service *service)
 	host_claim(host, ns, service);
 }
 
+void host_restore(struct host *host, const struct host *saved)
+{
+	while (host->n_claims > saved->n_claims)
+		free(host->claims[--host->n_claims].owner);
+	host->memory_left = saved->memory_left;
+	host->cpus_left = saved->cpus_left;
+	host->instances = saved->instances;
+}
+
 void host_release(struct host *host, const struct service *service)
 {
 	host->memory_left += (int64_t)MIN2(service->resources.memory, (uint64_t)INT64_MAX / 2);

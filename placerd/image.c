@@ -32,6 +32,11 @@ bool host_has_digest(const struct host *host, const char *digest)
 	return seen_with(host, digest);
 }
 
+const char *host_image_name(const struct host *host, const char *digest)
+{
+	return seen_with(host, digest)->image;
+}
+
 const char *host_digest(const struct host *host, const struct placing *placing)
 {
 	return placing->digest && host_has_digest(host, placing->digest) ? placing->digest : NULL;
@@ -158,16 +163,24 @@ void participants_plan(struct planning *planning)
 
 	for (size_t i = 0; i < plan->n_slots; i++) {
 		const struct plan_slot *slot = &plan->slots[i];
-		struct plan_participant *participant = participant_of(plan, slot->machine);
+		struct plan_participant *participant;
 		const struct service *service = manifest_service(manifest, slot->service);
 		bool starts = slot->action == SLOT_START || slot->action == SLOT_REPLACE;
 
+		if (slot->stays)
+			continue;
+		participant = participant_of(plan, slot->machine);
 		if (starts && service && !slot->digest &&
 		    !strv_contains(participant->fetches, service->image))
 			strv_push(&participant->fetches, xstrdup(service->image));
 		if (slot->from)
 			participant_of(plan, slot->from);
 	}
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (plan->volumes[i].from) {
+			participant_of(plan, plan->volumes[i].from);
+			participant_of(plan, plan->volumes[i].machine);
+		}
 	if (plan->n_participants)
 		qsort(plan->participants, plan->n_participants, sizeof(*plan->participants),
 		      compare_participants);

@@ -23,6 +23,23 @@ char *lost_machine(const struct planning *planning, const char *machine)
 	return NULL;
 }
 
+char *slot_down(const struct planning *planning, const struct slot *slot)
+{
+	char *lost = lost_machine(planning, slot->machine);
+	const struct instance *seen;
+
+	if (lost)
+		return lost;
+	seen = host_instance(host_find(planning, slot->machine), slot->instance);
+	if (!seen || seen->state == INSTANCE_GONE)
+		return xasprintf("instance %s no longer exists", slot->instance);
+	if (instance_runs(seen))
+		return NULL;
+	return xasprintf("the instance %s %s%s%s", seen->state == INSTANCE_FAILED ? "has" : "is",
+			 instance_state_names[seen->state], seen->reason ? ": " : "",
+			 seen->reason ? seen->reason : "");
+}
+
 /* The instance is abandoned, because waiting for an unreachable machine would block the deploy. */
 bool give_up(struct planning *planning, const char *service, const struct slot *slot)
 {
@@ -156,8 +173,9 @@ void slots_select(struct placing *placing)
 		return;
 	for (size_t i = 0; i < placing->head->n_slots; i++) {
 		const struct slot *slot = &placing->head->slots[i];
+		_cleanup_free_ char *lost = lost_machine(placing->planning, slot->machine);
 
-		if (give_up(placing->planning, service->name, slot))
+		if (lost)
 			*array_add(placing->lost, placing->n_lost) = slot;
 		else
 			*array_add(placing->kept, placing->n_kept) = slot;

@@ -154,6 +154,7 @@ struct plan_input {
 	const struct route_known *routes; /* claims and heads of all namespaces, or NULL */
 	const char *deploy; /* requesting deploy, whose reservations are ignored; or NULL */
 	const char *self;   /* the planning machine, whose image is preferred; or NULL */
+	const struct relocation *relocation; /* NULL for a deploy or rollback */
 };
 
 /* A machine and its remaining capacity while the plan is being made. */
@@ -184,6 +185,8 @@ struct planning {
 	struct head *wanted;	/* the manifest's routes and grants, in a struct head */
 	struct listen *listens; /* tcp ports of `wanted` and of all other heads */
 	size_t n_listens;
+	struct placing *placings; /* one for each service of the manifest */
+	size_t n_placings;
 	struct plan *plan;
 };
 /* One service while its slots are being placed. */
@@ -203,6 +206,10 @@ struct placing {
 	size_t n_kept;
 	const struct slot **lost; /* slots on unavailable machines, sorted by number */
 	size_t n_lost;
+	/* The machine of a slot that cannot move, or NULL. Its life cycle and its region do not
+	 * rule it out, and neither does an unchanged `placement`. */
+	const struct host *tolerated;
+	bool with_volumes; /* the volumes move too, so they rule out no machine */
 };
 
 /* --- plan.c */
@@ -214,6 +221,7 @@ struct plan *plan_make(const struct plan_input *input);
 
 struct plan_slot *plan_add(struct planning *planning, const char *service, int64_t slot,
 			   enum slot_action action, const char *machine);
+bool plan_has(const struct placing *placing, int64_t slot);
 void plan_warn(struct planning *planning, const char *format, ...) _printf_(2, 3);
 /* Adds a refusal, which takes ownership of `path`. */
 void plan_refuse(struct planning *planning, char *path, const char *hint, const char *format, ...)
@@ -229,6 +237,8 @@ struct host *host_find(const struct planning *planning, const char *machine);
 void host_take(struct host *host, const char *ns, const struct service *service);
 /* Releases the resources of an instance that stops before its replacement starts. */
 void host_release(struct host *host, const struct service *service);
+/* Undoes the calls of host_take() since `saved` was copied from the host. */
+void host_restore(struct host *host, const struct host *saved);
 void host_claim(struct host *host, const char *ns, const struct service *service);
 /* Returns the instance from the machine's probe (borrowed), or NULL. */
 const struct instance *host_instance(const struct host *host, const char *id);
@@ -247,6 +257,8 @@ const char *host_digest(const struct host *host, const struct placing *placing);
 /* Whether the machine has an image with this name, or with this id. */
 bool host_has_image(const struct host *host, const char *image);
 bool host_has_digest(const struct host *host, const char *digest);
+/* Returns a name (borrowed) of an image that the machine has; that may be its id. */
+const char *host_image_name(const struct host *host, const char *digest);
 /* Adds the participating machines to the plan. Call this after placing all slots. */
 void participants_plan(struct planning *planning);
 
@@ -275,12 +287,42 @@ enum filter {
  * be created on the machine. */
 enum filter filter_host(const struct placing *placing, const struct host *host, bool fresh,
 			char **ret_why);
+/* Returns the key of `placement` that rules out the machine, or NULL. */
+const char *filter_placement_key(const struct placement *placement, const struct member *member);
+/* Whether the manifest has the service's committed `placement`. */
+bool filter_same_placement(const struct placing *placing);
+/* Returns why no machine is eligible, and the next step. The caller owns both. */
+char *filter_explain(const struct placing *placing, char **ret_hint);
 /* Adds a refusal that gives the relevant manifest field and each machine's reason for being
  * ineligible. A `slot` of -1 refers to the whole service. */
 void filter_refuse(const struct placing *placing, int64_t slot);
 
+/* --- hint.c; the caller owns the results */
+
+#define NEXT_ADD_MACHINE "add a machine with `ployzctl machine invite`"
+/* Returns the step that deploys the committed revision again, followed by `purpose`. */
+char *hint_redeploy(const struct planning *planning, const char *purpose);
+/* Returns the next step for a machine that fails `filter`. */
+char *hint_filter(const struct placing *placing, const struct host *host, enum filter filter);
+/* Returns the next step for a volume whose machine is unavailable. */
+char *hint_lost_volume(const struct planning *planning, const struct head_volume *record);
+/* Returns the next step for a service that no machine can take because of its volumes, or NULL if
+ * they are not the cause. */
+char *hint_bound(const struct placing *placing);
+
 /* --- volume.c */
 
+/* Whether the mount is that of an exclusive or colocated volume. */
+bool volume_binds(const struct planning *planning, const struct mount *mount);
+/* Returns the record of an exclusive or colocated volume's data (borrowed), or NULL. */
+const struct head_volume *volume_home(const struct planning *planning, const char *name);
+/* Returns the record of one of the service's exclusive and colocated volumes (borrowed), or NULL.
+ * A volume on an unavailable machine is preferred. */
+const struct head_volume *volume_binding(const struct placing *placing);
+/* Returns the name of a shared volume that the service mounts (borrowed), or NULL. */
+const char *volume_shared(const struct placing *placing);
+/* Plans the move of a volume. Call it before placing the slots that mount the volume. */
+void volume_move(struct planning *planning, const struct head_volume *record, const char *to);
 /* Returns why the service's volumes rule out this machine, or NULL. The caller owns the string. */
 char *volume_elsewhere(const struct placing *placing, const char *machine);
 /* Returns the number of the service's volumes that are on this machine, according to the head. */
@@ -291,7 +333,7 @@ char **volumes_settle(struct placing *placing, const char *machine);
 void volumes_check(struct planning *planning);
 /* Completes and sorts the plan's volumes. Call it after placing all slots. */
 void volumes_plan(struct planning *planning);
-/* Whether the commit would record a volume that is not yet in the head. */
+/* Whether the commit would record a new volume, or a volume's new machine. */
 bool volumes_change(const struct planning *planning);
 
 /* --- choose.c */
@@ -308,6 +350,8 @@ void slots_select(struct placing *placing);
 /* Returns why instances cannot be removed from the machine, or NULL if they can. The caller owns
  * the string. */
 char *lost_machine(const struct planning *planning, const char *machine);
+/* Returns why the slot's instance does not run, or NULL. The caller owns the string. */
+char *slot_down(const struct planning *planning, const struct slot *slot);
 /* If the slot's machine is unavailable, warns that its instance is left there and returns true. */
 bool give_up(struct planning *planning, const char *service, const struct slot *slot);
 void remove_slot(struct planning *planning, const char *service, const struct slot *slot,
@@ -325,10 +369,67 @@ void find_change(const struct placing *placing, const struct host *host, const s
 /* Adds to the plan the slots that are kept or replaced on their current machine. Must be called for
  * every service before slots_place. */
 void slots_stay(struct placing *placing);
+/* Keeps or replaces a slot on its machine. Returns the plan's row, or NULL if it cannot stay. */
+struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slot);
+/* Starts slot `number` on `host`, in place of the committed `slot` unless that is NULL. */
+void slots_start(struct placing *placing, int64_t number, const struct slot *slot,
+		 struct host *host, const char *why);
+/* Starts a global service on the eligible machines that lack it. Returns whether it has a slot. */
+bool slots_place_global(struct placing *placing);
 /* Places the slots that have no machine yet. */
 void slots_place(struct placing *placing);
 /* Plans the removal of services that are no longer in the manifest. */
 void slots_remove_services(struct planning *planning);
+
+/* --- stuck.c */
+
+/* Keeps a slot as it is, whatever its state. `stays` and `hint` may be NULL. */
+void stuck_keep(struct placing *placing, const struct slot *slot, const char *stays,
+		const char *hint);
+/* For a relocation: keeps a slot unless it is in the plan, and marks it if it does not run. */
+void stuck_keep_one(struct placing *placing, const struct slot *slot);
+/* Calls stuck_keep_one() for every committed slot. */
+void stuck_keep_rest(struct planning *planning);
+/* For a deploy: keeps a slot that no machine is eligible for, or replaces it on its machine. If
+ * neither is possible, adds a refusal and returns false. */
+bool stuck_plan(struct placing *placing, const struct slot *slot);
+/* Warns about services that start while a service that they depend on does not run. */
+void stuck_warn(struct planning *planning);
+
+/* --- move.c */
+
+/* Services and volumes that can only move together. */
+struct move {
+	struct planning *planning;
+	struct placing **services;
+	size_t n_services;
+	const struct head_volume **volumes;
+	size_t n_volumes;
+	const char *unrecorded; /* a volume that a slot mounts and the head lacks, or NULL */
+	int64_t slot;		/* the only slot to move; -1: all */
+};
+/* Returns the service together with all that share a volume with it, directly or not. */
+struct move move_of(struct placing *placing);
+void move_clear(struct move *move);
+/* Whether a slot or a volume is on another machine than this one. */
+bool move_changes(const struct move *move, const char *machine);
+/* Checks what does not depend on the target. Returns 0, or a negative errno and sets `failure`,
+ * whose message is a reason. */
+int move_check(const struct move *move, struct failure *failure);
+/* Returns the filter that the target fails and sets `failure`, or returns FILTER_COUNT. */
+enum filter move_check_target(const struct move *move, struct host *host, struct failure *failure);
+/* Makes both checks and returns the best target, or returns NULL and sets `failure`. */
+struct host *move_choose(const struct move *move, struct failure *failure);
+void move_plan(const struct move *move, struct host *host, const char *why);
+/* Plans the move of one slot, and warns about what it leaves behind. */
+void move_slot(struct placing *placing, const struct slot *slot, struct host *host,
+	       const char *why);
+
+/* --- migrate.c, drain.c, rebalance.c: each plans the slots that its relocation concerns */
+
+void migrate_plan(struct planning *planning);
+void drain_plan(struct planning *planning);
+void rebalance_plan(struct planning *planning);
 
 /* --- diff.c */
 
@@ -351,5 +452,7 @@ void features_check(struct planning *planning);
 /* --- quota.c */
 
 void quota_check(struct planning *planning);
+/* Whether the quota has room for one more slot of the service during a relocation. Warns if not. */
+bool quota_admits(const struct placing *placing, const char *machine);
 
 #endif

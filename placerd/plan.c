@@ -12,6 +12,8 @@ static struct placing placing_of(struct planning *planning, const struct service
 				 ? manifest_service(input->before, service->name)
 				 : NULL;
 	placing.pinned = input->digests ? pairs_get(input->digests, service->name) : NULL;
+	if (input->relocation && !placing.pinned && placing.head)
+		placing.pinned = placing.head->digest;
 	placing.update = service_update(input->manifest, service, &placing.why_update);
 	image_find(&placing);
 	return placing;
@@ -126,9 +128,12 @@ static void find_changes(struct planning *planning)
 	else
 		plan->changes = input->manifest->n_services || input->manifest->n_volumes ||
 				input->manifest->grants.count;
+	plan->changes |= manifest_missing(input);
+	/* The committed manifest may have another hash than an earlier version gave it. */
+	if (input->relocation)
+		plan->changes = false;
 	/* A refused plan always counts as a change. */
-	plan->changes |= plan->n_refusals > 0 || manifest_missing(input) ||
-			 slots_change(planning) || volumes_change(planning);
+	plan->changes |= plan->n_refusals > 0 || slots_change(planning) || volumes_change(planning);
 	for (size_t i = 0; i < plan->n_routes; i++)
 		plan->changes |= plan->routes[i].action != ROUTE_KEEP;
 	plan->removes_all = committed && input->head->n_services && !input->manifest->n_services;
@@ -136,35 +141,96 @@ static void find_changes(struct planning *planning)
 		plan_warn(planning, "this plan removes everything in namespace %s", plan->ns);
 }
 
+static void plan_deploy(struct planning *planning)
+{
+	volumes_check(planning);
+	routes_check(planning);
+	for (size_t i = 0; i < planning->n_placings; i++)
+		slots_select(&planning->placings[i]);
+	/* Existing slots are handled first, so that new slots get only the remaining capacity. */
+	for (size_t i = 0; i < planning->n_placings; i++)
+		slots_stay(&planning->placings[i]);
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		slots_place(&planning->placings[i]);
+		image_plan(&planning->placings[i]);
+	}
+	slots_remove_services(planning);
+	quota_check(planning);
+}
+
+/* Whether the manifest has exactly the committed services. */
+static bool has_committed_services(const struct planning *planning)
+{
+	const struct head *head = planning->input->head;
+
+	for (size_t i = 0; i < planning->n_placings; i++)
+		if (!planning->placings[i].head)
+			return false;
+	return head && head->n_services == planning->n_placings;
+}
+
+/* A committed slot holds its ports until the clean-up, whether it moves or not. */
+static void claim_ports(const struct placing *placing)
+{
+	for (size_t i = 0; i < placing->head->n_slots; i++) {
+		struct host *host = host_find(placing->planning, placing->head->slots[i].machine);
+
+		if (host)
+			host_claim(host, placing->planning->plan->ns, placing->service);
+	}
+}
+
+/* A relocation changes neither routes nor the manifest, so a policy that has become stricter since
+ * the commit does not refuse it. */
+static void plan_relocation(struct planning *planning)
+{
+	const struct relocation *relocation = planning->input->relocation;
+
+	if (!has_committed_services(planning)) {
+		plan_refuse(planning, NULL, "run the command again",
+			    "cannot move slots of namespace %s: the request lacks the committed "
+			    "manifest",
+			    planning->plan->ns);
+		return;
+	}
+	for (size_t i = 0; i < planning->n_placings; i++)
+		claim_ports(&planning->placings[i]);
+	if (relocation->service)
+		migrate_plan(planning);
+	else if (relocation->from)
+		drain_plan(planning);
+	else
+		rebalance_plan(planning);
+	for (size_t i = 0; i < planning->n_placings; i++)
+		image_plan(&planning->placings[i]);
+}
+
 static void plan_slots(struct planning *planning)
 {
 	const struct manifest *manifest = planning->input->manifest;
-	_cleanup_free_ struct placing *placings =
-		xcalloc(manifest->n_services + 1, sizeof(*placings));
 	struct plan *plan = planning->plan;
 
-	for (size_t i = 0; i < manifest->n_services; i++) {
-		placings[i] = placing_of(planning, &manifest->services[i]);
-		slots_select(&placings[i]);
-	}
-	/* Existing slots are handled first, so that new slots get only the remaining capacity. */
 	for (size_t i = 0; i < manifest->n_services; i++)
-		slots_stay(&placings[i]);
-	for (size_t i = 0; i < manifest->n_services; i++) {
-		slots_place(&placings[i]);
-		image_plan(&placings[i]);
-		free(placings[i].kept);
-		free(placings[i].lost);
-	}
-	slots_remove_services(planning);
+		*array_add(planning->placings, planning->n_placings) =
+			placing_of(planning, &manifest->services[i]);
+	if (planning->input->relocation)
+		plan_relocation(planning);
+	else
+		plan_deploy(planning);
 	if (plan->n_slots)
 		qsort_r(plan->slots, plan->n_slots, sizeof(*plan->slots), compare_rows,
 			(void *)manifest);
+	stuck_warn(planning);
 }
 
 /* Frees everything except the plan. */
 static void planning_clear(struct planning *planning)
 {
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		free(planning->placings[i].kept);
+		free(planning->placings[i].lost);
+	}
+	free(planning->placings);
 	hosts_free(planning);
 	head_free(planning->wanted);
 	free(planning->listens);
@@ -192,11 +258,8 @@ struct plan *plan_make(const struct plan_input *input)
 	warn_open(&planning);
 	warn_missing(&planning);
 	features_check(&planning);
-	volumes_check(&planning);
-	routes_check(&planning);
 	plan_slots(&planning);
 	participants_plan(&planning);
-	quota_check(&planning);
 	volumes_plan(&planning);
 	routes_plan(&planning);
 	find_changes(&planning);

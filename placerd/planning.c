@@ -13,6 +13,17 @@ struct plan_slot *plan_add(struct planning *planning, const char *service, int64
 	return row;
 }
 
+bool plan_has(const struct placing *placing, int64_t slot)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].slot == slot &&
+		    streq(plan->slots[i].service, placing->service->name))
+			return true;
+	return false;
+}
+
 void plan_warn(struct planning *planning, const char *format, ...)
 {
 	va_list args;

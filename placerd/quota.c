@@ -33,6 +33,27 @@ static void check_sum(struct planning *planning)
 		plan_refuse(planning, xstrdup("services"), failure.hint, "%s", failure.message);
 }
 
+bool quota_admits(const struct placing *placing, const char *machine)
+{
+	struct planning *planning = placing->planning;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct policy_use use = { .instances = 0 };
+
+	for (size_t i = 0; i < planning->n_placings; i++)
+		for (size_t j = 0; j < planning->placings[i].head->n_slots; j++)
+			policy_use_add(&use, planning->placings[i].service);
+	for (size_t i = 0; i < planning->plan->n_slots; i++)
+		if (planning->plan->slots[i].action == SLOT_START)
+			policy_use_add(&use, manifest_service(planning->input->manifest,
+							      planning->plan->slots[i].service));
+	policy_use_add(&use, placing->service);
+	if (policy_fits(planning->input->policy, &use, &failure) >= 0)
+		return true;
+	plan_warn(planning, "service %s gets no instance on machine %s: %s; %s",
+		  placing->service->name, machine, failure.message, failure.hint);
+	return false;
+}
+
 void quota_check(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;

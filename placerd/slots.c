@@ -11,17 +11,6 @@ static const char *ns_of(const struct placing *placing)
 	return placing->planning->input->manifest->ns;
 }
 
-static bool is_planned(const struct placing *placing, int64_t number)
-{
-	const struct plan *plan = placing->planning->plan;
-
-	for (size_t i = 0; i < plan->n_slots; i++)
-		if (plan->slots[i].slot == number &&
-		    streq(plan->slots[i].service, placing->service->name))
-			return true;
-	return false;
-}
-
 static size_t count_planned(const struct placing *placing)
 {
 	const struct plan *plan = placing->planning->plan;
@@ -64,8 +53,8 @@ static void set_update(struct placing *placing, struct plan_slot *row)
 	row->why_update = xstrdup(placing->why_update);
 }
 
-static void keep(struct placing *placing, struct host *host, const struct slot *slot,
-		 const char *digest)
+static struct plan_slot *keep(struct placing *placing, struct host *host, const struct slot *slot,
+			      const char *digest)
 {
 	struct plan_slot *row = plan_add(placing->planning, placing->service->name, slot->slot,
 					 SLOT_KEEP, slot->machine);
@@ -75,12 +64,14 @@ static void keep(struct placing *placing, struct host *host, const struct slot *
 	row->why = xstrdup("unchanged");
 	host_claim(host, ns_of(placing), placing->service);
 	settle(placing, row);
+	return row;
 }
 
 /* Replaces an instance on its machine if possible. With start-first, both instances must fit
  * there. */
-static bool replace_here(struct placing *placing, struct host *host, const struct slot *slot,
-			 const struct instance *seen, const char *why)
+static struct plan_slot *replace_here(struct placing *placing, struct host *host,
+				      const struct slot *slot, const struct instance *seen,
+				      const char *why)
 {
 	bool frees = seen && instance_runs(seen) && placing->update == UPDATE_STOP_FIRST &&
 		     placing->before;
@@ -94,7 +85,7 @@ static bool replace_here(struct placing *placing, struct host *host, const struc
 			host->cpus_left -= placing->before->resources.cpus;
 			host->instances++;
 		}
-		return false;
+		return NULL;
 	}
 	row = plan_add(placing->planning, placing->service->name, slot->slot,
 		       seen ? SLOT_REPLACE : SLOT_START, slot->machine);
@@ -105,59 +96,65 @@ static bool replace_here(struct placing *placing, struct host *host, const struc
 		set_update(placing, row);
 	host_take(host, ns_of(placing), placing->service);
 	settle(placing, row);
-	return true;
+	return row;
 }
 
-static char *not_running(const struct slot *slot, const struct instance *seen)
-{
-	if (!seen || seen->state == INSTANCE_GONE)
-		return xasprintf("instance %s no longer exists", slot->instance);
-	return xasprintf("the instance %s %s%s%s", seen->state == INSTANCE_FAILED ? "has" : "is",
-			 instance_state_names[seen->state], seen->reason ? ": " : "",
-			 seen->reason ? seen->reason : "");
-}
-
-/* Keeps or replaces one committed slot on its current machine, if possible. */
-static void stay(struct placing *placing, const struct slot *slot)
+struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slot)
 {
 	struct host *host = host_find(placing->planning, slot->machine);
 	const struct instance *seen = host_instance(host, slot->instance);
 	struct change change = { NULL, NULL };
-	_cleanup_free_ char *why = NULL, *unfit = NULL;
+	_cleanup_free_ char *why = slot_down(placing->planning, slot);
 
-	if (filter_host(placing, host, false, &unfit) != FILTER_COUNT) {
-		if (is_global(placing->service)) {
-			why = xasprintf("machine %s can no longer run the service: %s",
-					slot->machine, unfit);
-			remove_slot(placing->planning, placing->service->name, slot, why);
-		}
-		return;
-	}
-	if (!seen || !instance_runs(seen)) {
-		why = not_running(slot, seen);
-	} else {
+	if (filter_host(placing, host, false, NULL) != FILTER_COUNT)
+		return NULL;
+	if (!why) {
 		find_change(placing, host, slot, seen, &change);
 		why = change.why;
-		if (!why) {
-			keep(placing, host, slot, change.digest);
-			return;
-		}
 	}
-	if (!replace_here(placing, host, slot, seen, why) && is_global(placing->service))
-		filter_refuse(placing, slot->slot);
+	return why ? replace_here(placing, host, slot, seen, why)
+		   : keep(placing, host, slot, change.digest);
+}
+
+/* Whether some machine may run the service, if it has room for it. */
+static bool has_machine(const struct placing *placing)
+{
+	for (size_t i = 0; i < placing->planning->n_hosts; i++)
+		if (filter_host(placing, &placing->planning->hosts[i], false, NULL) == FILTER_COUNT)
+			return true;
+	return false;
+}
+
+static void stay_global(struct placing *placing, const struct slot *slot)
+{
+	const struct host *host = host_find(placing->planning, slot->machine);
+	_cleanup_free_ char *why = NULL, *unfit = NULL;
+
+	if (filter_host(placing, host, false, &unfit) == FILTER_COUNT) {
+		if (!slots_stay_one(placing, slot))
+			filter_refuse(placing, slot->slot);
+	} else if (has_machine(placing)) {
+		why = xasprintf("machine %s can no longer run the service: %s", slot->machine,
+				unfit);
+		remove_slot(placing->planning, placing->service->name, slot, why);
+	}
 }
 
 void slots_stay(struct placing *placing)
 {
-	/* If an invalid head repeats a slot number, only the first slot is used. */
-	for (size_t i = 0; i < placing->n_kept; i++)
-		if (!is_planned(placing, placing->kept[i]->slot))
-			stay(placing, placing->kept[i]);
+	for (size_t i = 0; i < placing->n_kept; i++) {
+		/* If an invalid head repeats a slot number, only the first slot is used. */
+		if (plan_has(placing, placing->kept[i]->slot))
+			continue;
+		if (is_global(placing->service))
+			stay_global(placing, placing->kept[i]);
+		else
+			slots_stay_one(placing, placing->kept[i]);
+	}
 }
 
-/* Returns why the slot moves to another machine; owned by the caller. Sets *ret_old to the slot's
- * old instance if that instance can be removed. */
-static char *why_moved(struct placing *placing, const struct slot *slot, const char **ret_old)
+/* Returns why the slot moves to another machine; owned by the caller. */
+static char *why_moved(struct placing *placing, const struct slot *slot)
 {
 	const struct host *host = host_find(placing->planning, slot->machine);
 	_cleanup_free_ char *unfit = NULL;
@@ -165,18 +162,25 @@ static char *why_moved(struct placing *placing, const struct slot *slot, const c
 
 	if (lost)
 		return lost;
-	if (host_instance(host, slot->instance))
-		*ret_old = slot->instance;
 	filter_host(placing, host, true, &unfit);
 	return xasprintf("cannot stay on machine %s: %s", slot->machine,
 			 unfit ? unfit : "the old and the new instance do not fit there together");
 }
 
-static void place(struct placing *placing, int64_t number, const struct slot *slot,
-		  struct host *host, const char *choice)
+/* Returns the slot's instance if a deploy can remove it, otherwise NULL. */
+static const char *removable(const struct planning *planning, const struct slot *slot)
 {
-	const char *old = NULL;
-	_cleanup_free_ char *moved = slot ? why_moved(placing, slot, &old) : NULL;
+	_cleanup_free_ char *lost = lost_machine(planning, slot->machine);
+
+	return !lost && host_instance(host_find(planning, slot->machine), slot->instance)
+		       ? slot->instance
+		       : NULL;
+}
+
+void slots_start(struct placing *placing, int64_t number, const struct slot *slot,
+		 struct host *host, const char *why)
+{
+	const char *old = slot ? removable(placing->planning, slot) : NULL;
 	struct plan_slot *row;
 
 	row = plan_add(placing->planning, placing->service->name, number,
@@ -185,29 +189,38 @@ static void place(struct placing *placing, int64_t number, const struct slot *sl
 	row->from =
 		slot && old && !streq(slot->machine, row->machine) ? xstrdup(slot->machine) : NULL;
 	row->digest = xstrdup(host_digest(host, placing));
-	row->why = xasprintf("%s; %s",
-			     moved	     ? moved
-			     : placing->head ? "new slot"
-					     : "new service",
-			     choice);
+	row->why = xstrdup(why);
 	if (old)
 		set_update(placing, row);
 	host_take(host, ns_of(placing), placing->service);
 	settle(placing, row);
 }
 
+static void place(struct placing *placing, int64_t number, const struct slot *slot,
+		  struct host *host, const char *choice)
+{
+	_cleanup_free_ char *moved = slot ? why_moved(placing, slot) : NULL;
+	_cleanup_free_ char *why = xasprintf("%s; %s",
+					     moved	     ? moved
+					     : placing->head ? "new slot"
+							     : "new service",
+					     choice);
+
+	slots_start(placing, number, slot, host, why);
+}
+
 static bool is_kept_on(const struct placing *placing, const char *machine)
 {
 	for (size_t i = 0; i < placing->n_kept; i++)
 		if (streq(placing->kept[i]->machine, machine) &&
-		    !is_planned(placing, placing->kept[i]->slot))
+		    !plan_has(placing, placing->kept[i]->slot))
 			return true;
 	return false;
 }
 
-/* Places one slot on each eligible machine. A machine is skipped with a warning if it is ineligible
- * only because of capacity, the image or a port. */
-static void place_global(struct placing *placing)
+/* A machine is skipped with a warning if it is ineligible only because of capacity, the image or a
+ * port. */
+bool slots_place_global(struct placing *placing)
 {
 	struct planning *planning = placing->planning;
 	int64_t number = 0;
@@ -230,23 +243,41 @@ static void place_global(struct placing *placing)
 		    filter == FILTER_CPUS)
 			plan_warn(planning, "service %s gets no instance on machine %s: %s",
 				  placing->service->name, host->view->member->id, why);
-		if (filter != FILTER_COUNT)
+		if (filter != FILTER_COUNT ||
+		    (planning->input->relocation && !quota_admits(placing, host->view->member->id)))
 			continue;
-		while (is_planned(placing, number))
+		while (plan_has(placing, number))
 			number++;
 		place(placing, number, NULL, host, "one on each eligible machine");
 		any = true;
 	}
-	if (!any)
-		filter_refuse(placing, -1);
+	return any;
 }
 
-/* If no machine is eligible, adds a refusal and returns false. */
+/* A global service that no machine is eligible for keeps the slots that it has. */
+static void place_global(struct placing *placing)
+{
+	const struct head_service *head = placing->head;
+
+	if (!head || !head->n_slots || has_machine(placing)) {
+		if (!slots_place_global(placing))
+			filter_refuse(placing, -1);
+		return;
+	}
+	for (size_t i = 0; i < head->n_slots; i++)
+		if (!plan_has(placing, head->slots[i].slot) &&
+		    !stuck_plan(placing, &head->slots[i]))
+			return;
+}
+
+/* If the slot can neither be placed nor stay, adds a refusal and returns false. */
 static bool place_slot(struct placing *placing, int64_t number, const struct slot *slot)
 {
 	_cleanup_free_ char *choice = NULL;
 	struct host *host = choose_host(placing, &choice);
 
+	if (!host && slot)
+		return stuck_plan(placing, slot);
 	if (!host) {
 		filter_refuse(placing, number);
 		return false;
@@ -257,36 +288,50 @@ static bool place_slot(struct placing *placing, int64_t number, const struct slo
 
 /* Places the kept slots that must move, then the slots on unavailable machines, then new slots with
  * the lowest free numbers. */
-void slots_place(struct placing *placing)
+static void place_replicas(struct placing *placing)
 {
 	int64_t replicas = placing->service->replicas, number = 0;
-	int64_t missing;
+	int64_t missing = replicas - (int64_t)count_planned(placing);
 
-	if (is_global(placing->service)) {
-		place_global(placing);
-		return;
-	}
-	missing = replicas - (int64_t)count_planned(placing);
 	for (size_t i = 0; missing && i < placing->n_kept; i++) {
-		if (is_planned(placing, placing->kept[i]->slot))
+		if (plan_has(placing, placing->kept[i]->slot))
 			continue;
 		if (!place_slot(placing, placing->kept[i]->slot, placing->kept[i]))
 			return;
 		missing--;
 	}
 	for (size_t i = 0; missing && i < placing->n_lost; i++) {
-		if (is_planned(placing, placing->lost[i]->slot))
+		if (plan_has(placing, placing->lost[i]->slot))
 			continue;
 		if (!place_slot(placing, placing->lost[i]->slot, placing->lost[i]))
 			return;
 		missing--;
 	}
 	for (; missing; missing--) {
-		while (is_planned(placing, number))
+		while (plan_has(placing, number))
 			number++;
 		if (!place_slot(placing, number, NULL))
 			return;
 	}
+}
+
+static bool keeps_instance(const struct plan *plan, const char *instance)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (streq(plan->slots[i].instance, instance))
+			return true;
+	return false;
+}
+
+void slots_place(struct placing *placing)
+{
+	if (is_global(placing->service))
+		place_global(placing);
+	else
+		place_replicas(placing);
+	for (size_t i = 0; i < placing->n_lost; i++)
+		if (!keeps_instance(placing->planning->plan, placing->lost[i]->instance))
+			give_up(placing->planning, placing->service->name, placing->lost[i]);
 }
 
 void slots_remove_services(struct planning *planning)

@@ -23,8 +23,73 @@ static bool has_data(const struct planning *planning, const char *volume, const 
 	return record && (!record->uncommitted || recorded(planning, volume, NULL)->uncommitted);
 }
 
-/* Returns the plan's entry for a volume on `machine` (on any machine if that is NULL), or NULL if
- * there is no such entry. */
+bool volume_binds(const struct planning *planning, const struct mount *mount)
+{
+	const struct volume *volume = mounted(planning, mount);
+
+	return volume && volume->mode != VOLUME_SHARED;
+}
+
+/* A previously shared volume has several records. Returns the one that committed slots have used
+ * since, or NULL. */
+static const struct head_volume *in_use(const struct planning *planning, const char *name)
+{
+	const struct manifest *before = planning->input->before;
+	const struct volume *volume = before ? manifest_volume(before, name) : NULL;
+
+	for (size_t i = 0; volume && volume->mode != VOLUME_SHARED && i < before->n_services; i++) {
+		const struct service *service = &before->services[i];
+		const struct head_service *head =
+			head_service(planning->input->head, service->name);
+
+		for (size_t j = 0; head && head->n_slots && j < service->n_mounts; j++)
+			if (streq(service->mounts[j].volume, name) &&
+			    has_data(planning, name, head->slots[0].machine))
+				return recorded(planning, name, head->slots[0].machine);
+	}
+	return NULL;
+}
+
+const struct head_volume *volume_home(const struct planning *planning, const char *name)
+{
+	const struct head_volume *record = in_use(planning, name);
+
+	return record ? record : recorded(planning, name, NULL);
+}
+
+const struct head_volume *volume_binding(const struct placing *placing)
+{
+	const struct head_volume *first = NULL;
+
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const struct mount *mount = &placing->service->mounts[i];
+		const struct head_volume *record =
+			volume_binds(placing->planning, mount)
+				? volume_home(placing->planning, mount->volume)
+				: NULL;
+		_cleanup_free_ char *lost =
+			record ? lost_machine(placing->planning, record->machine) : NULL;
+
+		if (lost)
+			return record;
+		first = first ? first : record;
+	}
+	return first;
+}
+
+const char *volume_shared(const struct placing *placing)
+{
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const struct mount *mount = &placing->service->mounts[i];
+
+		if (mount->volume && !volume_binds(placing->planning, mount))
+			return mount->volume;
+	}
+	return NULL;
+}
+
+/* Returns the plan's entry for a volume that is on `machine` or leaves it (on any machine if that
+ * is NULL), or NULL if there is no such entry. */
 static const struct plan_volume *planned(const struct planning *planning, const char *volume,
 					 const char *machine)
 {
@@ -32,7 +97,8 @@ static const struct plan_volume *planned(const struct planning *planning, const 
 
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		if (streq(plan->volumes[i].name, volume) &&
-		    (!machine || streq(plan->volumes[i].machine, machine)))
+		    (!machine || streq(plan->volumes[i].machine, machine) ||
+		     streq(plan->volumes[i].from, machine)))
 			return &plan->volumes[i];
 	return NULL;
 }
@@ -57,8 +123,11 @@ char *volume_elsewhere(const struct placing *placing, const char *machine)
 		row = planned(planning, volume->name, NULL);
 		if (row && !streq(row->machine, machine))
 			return located(planning, volume->name, row->machine);
+		record = row ? NULL : in_use(planning, volume->name);
+		if (record && !streq(record->machine, machine))
+			return located(planning, volume->name, record->machine);
 		/* A previously shared volume exists on several machines, any of which is
-		 * eligible. */
+		 * eligible at first. */
 		record = row ? NULL : recorded(planning, volume->name, NULL);
 		if (record && !has_data(planning, volume->name, machine))
 			return located(planning, volume->name, record->machine);
@@ -91,6 +160,18 @@ static void add_row(struct planning *planning, const struct volume *volume,
 		.generation = record ? record->generation : 1,
 		.new_ = !record,
 		.uncommitted = xstrdup(record ? record->uncommitted : NULL),
+	};
+}
+
+void volume_move(struct planning *planning, const struct head_volume *record, const char *to)
+{
+	*array_add(planning->plan->volumes, planning->plan->n_volumes) = (struct plan_volume){
+		.name = xstrdup(record->name),
+		.machine = xstrdup(to),
+		.mode = record->mode,
+		.driver = record->driver,
+		.generation = record->generation,
+		.from = xstrdup(record->machine),
 	};
 }
 
@@ -150,7 +231,7 @@ bool volumes_change(const struct planning *planning)
 	const struct plan *plan = planning->plan;
 
 	for (size_t i = 0; i < plan->n_volumes; i++)
-		if (plan->volumes[i].new_)
+		if (plan->volumes[i].new_ || plan->volumes[i].from)
 			return true;
 	return false;
 }

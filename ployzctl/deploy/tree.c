@@ -20,6 +20,10 @@ static void slot_line(const struct plan_slot *slot, struct strbuf *to)
 	if (slot->why)
 		strbuf_printf(to, ": %s", slot->why);
 	strbuf_puts(to, "\n");
+	if (slot->stays)
+		strbuf_printf(to, "        stays: %s%s%s\n", slot->stays,
+			      slot->stays_hint ? "; " : "",
+			      slot->stays_hint ? slot->stays_hint : "");
 	if (slot->action == SLOT_REPLACE && slot->update != UPDATE_DEFAULT)
 		strbuf_printf(to, "        %s%s%s\n", update_order_names[slot->update],
 			      slot->why_update ? ": " : "",
@@ -68,8 +72,13 @@ static void volumes(const struct plan *plan, struct strbuf *to)
 	for (size_t i = 0; i < plan->n_volumes; i++) {
 		const struct plan_volume *volume = &plan->volumes[i];
 
-		strbuf_printf(to, "    %s %s on %s%s", volume->new_ ? "+" : "=", volume->name,
-			      volume->machine, volume->new_ ? ": new, empty" : "");
+		strbuf_printf(to, "    %s %s on %s%s",
+			      volume->new_   ? "+"
+			      : volume->from ? "~"
+					     : "=",
+			      volume->name, volume->machine, volume->new_ ? ": new, empty" : "");
+		if (volume->from)
+			strbuf_printf(to, ": moves from %s", volume->from);
 		if (volume->uncommitted)
 			strbuf_printf(to,
 				      ": existing, kept from deploy %s, which has not committed",

@@ -32,6 +32,7 @@ struct world {
 	struct route_known routes;
 	struct pairs pins;
 	char **volumes; /* of the planned namespace's head, from the text */
+	struct policy *policy;
 	bool missing;
 };
 
@@ -104,6 +105,8 @@ static void machine_word(struct world *world, size_t i, const char *word)
 		probe->memory = probe->memory_free = bytes(value);
 	else if (streq(key, "free"))
 		probe->memory_free = bytes(value);
+	else if (streq(key, "disk"))
+		probe->disk_free = bytes(value);
 	else if (streq(key, "cpus"))
 		probe->cores = strtol(value, NULL, 10);
 	else if (streq(key, "arch"))
@@ -305,7 +308,7 @@ static void commit(struct world *world, const char *manifest, const char *runnin
 	world->before = before;
 }
 
-static void commit_other(struct world *world, const char *manifest, const char *running)
+static inline void commit_other(struct world *world, const char *manifest, const char *running)
 {
 	size_t i = world->n_others++;
 
@@ -335,6 +338,7 @@ static struct plan_input input_of(struct world *world, const struct manifest *ma
 		.entry = world->head ? 43 : 0,
 		.sequence = world->head ? 41 : 0,
 		.before = world->missing ? NULL : world->before,
+		.policy = world->policy,
 		.others = world->others,
 		.n_others = world->n_others,
 		.machines = world->views,
@@ -361,6 +365,7 @@ static void end_world(struct world *world)
 	for (size_t i = 0; i < world->n_claims; i++)
 		route_claim_free(world->claims[i]);
 	head_free(world->head);
+	policy_free(world->policy);
 	manifest_free(world->before);
 	pairs_free(&world->pins);
 	strv_free(world->volumes);

@@ -172,7 +172,7 @@ exits 1 'so there is something to deploy'
 ctl machine drain beta
 plan
 like "$out$err" 'cannot place slot 0 of service blog: beta: it is draining' 'a draining one gets none'
-like "$out$err" 'run .ployzctl machine activate MACHINE.' 'the next step is named'
+like "$out$err" 'run .ployzctl machine activate beta.' 'the next step is named'
 ctl machine standby beta
 plan
 like "$out$err" 'beta: it is standby' 'nor does one on standby'

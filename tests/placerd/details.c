@@ -140,11 +140,11 @@ static const struct row details[] = {
 	{ ROW("the hint is that of the filter that a machine came closest to passing",
 	      "m1 life=draining; m2 mem=1G; m3 engine=down", NULL, NULL, WEB(MEMORY("2G")),
 	      "image of web: id-web:1 on m1\n"
-	      "refused services.web.resources.memory: request less memory, remove another service, "
-	      "or set `update: stop-first` if the old and new instances do not fit together\n") },
+	      "refused services.web.resources.memory: deploy service web with less memory, or "
+	      "remove another service from machine m2\n") },
 	{ ROW("a region's hint", "m1; region r1=draining", NULL, NULL, WEB(""),
 	      "image of web: id-web:1 on m1\n"
-	      "refused services.web: run `ployzctl region set REGION compute`\n") },
+	      "refused services.web: run `ployzctl region set r1 compute`\n") },
 };
 
 #define TCP(port) ",'routes':[{'tcp':{'port':'http','listen':" #port "}}]"

@@ -35,11 +35,11 @@ static const struct row rows[] = {
 	      "refused services.db.mounts: cannot place slot 0 of service db: m1: volume data is "
 	      "on machine m2; m2: it did not answer: nobody listens\n"
 	      "warning: machine m2 did not answer: nobody listens\n") },
-	{ ROW("it drains", "m1; m2 life=draining", DB, "db.0@m2=ready", DB,
+	{ ROW("it drains", "m1; m2 life=draining; volume data=m2", NS "{}}", NULL, DB,
 	      "volume data m2\n"
 	      "refused services.db.mounts: cannot place slot 0 of service db: m1: volume data is "
 	      "on machine m2; m2: it is draining\n") },
-	{ ROW("its engine is down", "m1; m2 engine=refused", DB, "db.0@m2", DB,
+	{ ROW("its engine is down", "m1; m2 engine=refused", DB, "db.0@m2", DB2,
 	      "volume data m2\n"
 	      "refused services.db.mounts: cannot place slot 0 of service db: m1: volume data is "
 	      "on machine m2; m2: its container engine cannot be reached: refused\n"

@@ -1,0 +1,196 @@
+/* Hint (pure): words the next step for a slot or a volume that a machine cannot take. */
+#include "placerd/placerd.h"
+
+char *hint_redeploy(const struct planning *planning, const char *purpose)
+{
+	return xasprintf("run `ployzctl rollback %s --to %lld` %s", planning->plan->ns,
+			 (long long)planning->plan->revision, purpose);
+}
+
+static char *hint_away(const struct host *host)
+{
+	const char *id = host->view->member->id;
+
+	if (host->view->probe)
+		return xasprintf(
+			"start the container engine and agentd on machine %s, or " NEXT_STATUS, id);
+	return xasprintf("start machine %s, or " NEXT_STATUS, id);
+}
+
+static char *hint_placement(const struct placing *placing, const struct host *host)
+{
+	const char *name = placing->service->name, *id = host->view->member->id;
+
+	if (placing->planning->input->relocation || placing->with_volumes)
+		return xasprintf("first deploy service %s with a `placement` that also allows "
+				 "machine %s",
+				 name, id);
+	return xasprintf("change `placement` of service %s so that it allows a machine such as %s",
+			 name, id);
+}
+
+static char *hint_image(const struct placing *placing, const struct host *host)
+{
+	const char *id = host->view->member->id;
+
+	/* The name may refer to another image than the pinned one by now. */
+	if (placing->source)
+		return xasprintf("run `ployzctl image push %s --to %s` on machine %s",
+				 host_image_name(placing->source, placing->digest), id,
+				 placing->source->view->member->id);
+	if (placing->pinned)
+		return xasprintf("load image %s on machine %s, or deploy a manifest with an image "
+				 "that is available",
+				 placing->pinned, id);
+	return xasprintf("load image %s on machine %s, or set `pull: missing`",
+			 placing->service->image, id);
+}
+
+static bool runs_on(const struct placing *placing, const char *machine)
+{
+	for (size_t i = 0; i < placing->n_kept; i++)
+		if (streq(placing->kept[i]->machine, machine))
+			return true;
+	return false;
+}
+
+static char *hint_port(const struct placing *placing, const struct host *host)
+{
+	const char *name = placing->service->name;
+	_cleanup_free_ char *self = xasprintf("%s/%s", placing->planning->plan->ns, name);
+
+	/* Another port would not help against the service's own slot. */
+	for (size_t i = 0; i < host->n_claims; i++)
+		if (streq(host->claims[i].owner, self))
+			return xasprintf("each slot of service %s needs its own machine: deploy "
+					 "it with fewer replicas, or " NEXT_ADD_MACHINE,
+					 name);
+	return xasprintf("deploy service %s with another host_port, or stop the program that uses "
+			 "this port on machine %s",
+			 name, host->view->member->id);
+}
+
+static char *hint_room(const struct placing *placing, const struct host *host, const char *less)
+{
+	const char *id = host->view->member->id;
+	bool overlaps = placing->update == UPDATE_START_FIRST && runs_on(placing, id);
+
+	return xasprintf("deploy service %s with %s, or remove another service from machine %s%s",
+			 placing->service->name, less, id,
+			 overlaps ? "; set `update: stop-first` if the old and new instances do "
+				    "not fit together"
+				  : "");
+}
+
+char *hint_filter(const struct placing *placing, const struct host *host, enum filter filter)
+{
+	const struct member *member = host->view->member;
+	const struct relocation *relocation = placing->planning->input->relocation;
+
+	switch (filter) {
+	case FILTER_LIFE_CYCLE:
+		if (host->view->record_error)
+			return xstrdup("check that all machines run the same version of Ployz");
+		if (relocation && strv_contains(relocation->from, member->id))
+			return xstrdup(NEXT_ADD_MACHINE);
+		return xasprintf("run `ployzctl machine activate %s`", member->id);
+	case FILTER_REGION:
+		return xasprintf("run `ployzctl region set %s compute`", member->region);
+	case FILTER_ENGINE:
+		return hint_away(host);
+	case FILTER_PLACEMENT:
+	case FILTER_ARCH:
+		return hint_placement(placing, host);
+	case FILTER_VOLUME:
+		return xasprintf("put the volumes of service %s on one machine: mount them in "
+				 "separate services, and move one with `ployzctl migrate`",
+				 placing->service->name);
+	case FILTER_IMAGE:
+		return hint_image(placing, host);
+	case FILTER_PORT:
+		return hint_port(placing, host);
+	case FILTER_MEMORY:
+		return hint_room(placing, host, "less memory");
+	case FILTER_CPUS:
+		return hint_room(placing, host, "fewer CPUs");
+	case FILTER_COUNT:
+		break;
+	}
+	return NULL;
+}
+
+char *hint_lost_volume(const struct planning *planning, const struct head_volume *record)
+{
+	const struct host *host = host_find(planning, record->machine);
+	const char *ns = planning->plan->ns;
+
+	if (!host)
+		return xasprintf("if a member has the data, run `ployzctl volume adopt %s/%s --on "
+				 "MACHINE`; to start with an empty volume, run `ployzctl volume rm "
+				 "%s/%s`; then deploy again",
+				 ns, record->name, ns, record->name);
+	if (host->view->probe)
+		return hint_away(host);
+	return xasprintf("start machine %s; if it is lost with its data, run `ployzctl machine rm "
+			 "%s --force`",
+			 record->machine, record->machine);
+}
+
+/* Returns a machine that could take the service if its volumes were there, or NULL. */
+static const struct host *other_host(const struct placing *placing)
+{
+	struct placing moved = *placing;
+
+	moved.with_volumes = true;
+	moved.tolerated = NULL;
+	for (size_t i = 0; i < placing->planning->n_hosts; i++)
+		if (filter_host(&moved, &placing->planning->hosts[i], true, NULL) == FILTER_COUNT)
+			return &placing->planning->hosts[i];
+	return NULL;
+}
+
+static bool mounts(const struct service *service, const char *volume)
+{
+	for (size_t i = 0; service && i < service->n_mounts; i++)
+		if (streq(service->mounts[i].volume, volume))
+			return true;
+	return false;
+}
+
+/* A migration uses the committed manifest, whose `placement` must allow the target. */
+static char *hint_new_placement(const struct placing *placing, const struct head_volume *record)
+{
+	const struct host *to = other_host(placing);
+	const char *ns = placing->planning->plan->ns, *name = placing->service->name;
+
+	if (!to || volume_shared(placing) || placing->service->replicas == REPLICAS_GLOBAL)
+		return xasprintf("give service %s a `placement` that allows machine %s", name,
+				 record->machine);
+	if (mounts(placing->before, record->name) &&
+	    !filter_placement_key(&placing->before->placement, to->view->member))
+		return xasprintf("run `ployzctl migrate %s/%s --to %s` first", ns, name,
+				 to->view->member->id);
+	return xasprintf("deploy service %s with a `placement` that allows machines %s and %s, run "
+			 "`ployzctl migrate %s/%s --to %s`, then repeat this command",
+			 name, record->machine, to->view->member->id, ns, name,
+			 to->view->member->id);
+}
+
+char *hint_bound(const struct placing *placing)
+{
+	const struct head_volume *record = volume_binding(placing);
+	_cleanup_free_ char *lost =
+		record ? lost_machine(placing->planning, record->machine) : NULL;
+	const struct host *home;
+	enum filter filter;
+
+	if (!record)
+		return NULL;
+	if (lost)
+		return hint_lost_volume(placing->planning, record);
+	home = host_find(placing->planning, record->machine);
+	filter = filter_host(placing, home, true, NULL);
+	if (filter == FILTER_PLACEMENT || filter == FILTER_ARCH)
+		return hint_new_placement(placing, record);
+	return hint_filter(placing, home, filter);
+}

@@ -1,0 +1,142 @@
+/* Tests the plans of `ployzctl machine drain` and `ployzctl rebalance`. */
+#include "tests/lib/move-rows.h"
+
+#define DRAIN "{'from':['m1']}"
+#define ALL "{'from':['m1'],'volumes':true}"
+#define SPREAD "{'spread':true}"
+#define RUNS "db.0@m1=ready web.0@m1=ready"
+#define GLOBAL ",'replicas':'global'"
+#define SHARED(more) SHOP(SERVICE("db", MOUNTS("data") more), "'data':{'mode':'shared'}")
+#define PAIR(b)                                                                                   \
+	SHOP(SERVICE("a", MOUNTS("x")) "," SERVICE("b", MOUNTS("x") b), "'x':{'mode':'colocated'" \
+									"}")
+#define LEFT(state, service)                                    \
+	"warning: machine m1 " state ": instance shop." service \
+	".0.old of slot 0 of service " service                  \
+	" is left on that machine and will get no traffic\n"
+#define FOUR \
+	SHOP(SERVICE("a", "") "," SERVICE("b", "") "," SERVICE("c", "") "," SERVICE("d", ""), "")
+#define FOUR_RUN "a.0@m1=ready b.0@m1=ready c.0@m1=ready d.0@m1=ready"
+
+static const struct row drains[] = {
+	{ ROW("a slot without a volume leaves", "m1 life=draining; m2", DB_WEB("", ""), RUNS, DRAIN,
+	      "keep db.0 m1: volume data is on machine m1 => run `ployzctl machine drain m1 "
+	      "--all`\n"
+	      "replace web.0 m2 from m1\nvolume data m1\nneeds m1 m2") },
+	{ ROW("before the mark, to where the service is not", "m1; m2; m3", WEB(",'replicas':2"),
+	      "web.0@m1=ready web.1@m2=ready", DRAIN, "replace web.0 m3 from m1\nneeds m1 m2 m3") },
+	{ ROW("two machines", "m1; m2; m3", WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=failed",
+	      "{'from':['m1','m2']}",
+	      "replace web.0 m3 from m1\nreplace web.1 m3 from m2\nneeds m1 m2 m3") },
+	{ ROW("not another draining machine", "m1; m2 life=draining; m3", WEB(""), "web.0@m2=ready",
+	      DRAIN, "no changes\n") },
+	{ ROW("a global slot is removed", "m1; m2; m3", WEB(GLOBAL),
+	      "web.0@m1=ready web.1@m2=ready", DRAIN, "remove web.0 m1\nneeds m1 m2") },
+	{ ROW("on a dead machine too", "m1 unreachable; m2", WEB(GLOBAL), "web.0@m1 web.1@m2=ready",
+	      DRAIN, LEFT("did not answer", "web") "needs m2") },
+	{ ROW("the last one moves", "m1; m2", WEB(GLOBAL), "web.0@m1=ready", DRAIN,
+	      "replace web.0 m2 from m1\nneeds m1 m2") },
+	{ ROW("a dead machine: slots are replaced, volumes stay", "m1 unreachable; m2",
+	      DB_WEB("", ""), RUNS, ALL,
+	      "keep db.0 m1: volume data is on machine m1 and cannot move: volume data cannot be "
+	      "read: machine m1 did not answer => start machine m1; if it is lost with its data, "
+	      "run `ployzctl machine rm m1 --force`\nstart web.0 m2\nvolume data m1\n" LEFT(
+		      "did not answer", "web") "needs m2") },
+	{ ROW("no room for the second", "m1; m2 mem=3G", WEB(",'replicas':2" MEMORY("2G")),
+	      "web.0@m1=ready web.1@m1=ready", DRAIN,
+	      "replace web.0 m2 from m1\nkeep web.1 m1: no machine is eligible (m1: it is "
+	      "draining; "
+	      "m2: the service requests 2.0 GiB of memory, but only 1.0 GiB is available) => "
+	      "deploy "
+	      "service web with less memory, or remove another service from machine m2\n"
+	      "needs m1 m2") },
+	{ ROW("pinned", "m1; m2", WEB(ON("m1")), "web.0@m1=ready", DRAIN,
+	      "keep web.0 m1: no machine is eligible (m1: it is draining; m2: its name is m2, but "
+	      "the service requires m1) => first deploy service web with a `placement` that also "
+	      "allows machine m2\nno changes\n") },
+	{ ROW("the only machine", "m1", DB_WEB("", ""), RUNS, ALL,
+	      "keep db.0 m1: volume data is on machine m1 and cannot move: the cluster has no "
+	      "other "
+	      "machine => " NEXT_ADD_MACHINE "\nkeep web.0 m1: no machine is eligible (m1: it is "
+	      "draining) => " NEXT_ADD_MACHINE "\nvolume data m1\nno changes\n") },
+	{ ROW("a volume goes to the most free disk", "m1; m2 disk=10G; m3 disk=90G", DB_WEB("", ""),
+	      RUNS, ALL,
+	      "replace db.0 m3 from m1 stop-first\nreplace web.0 m2 from m1\n"
+	      "volume data m3 from m1, generation 2\nneeds m1 m2 m3") },
+	{ ROW("among the machines that suit all its services", "m1; m2; m3 disk=90G mem=1G",
+	      PAIR(MEMORY("2G")), "a.0@m1=ready b.0@m1=ready", ALL,
+	      "replace a.0 m2 from m1 stop-first\nreplace b.0 m2 from m1 stop-first\n"
+	      "volume x m2 from m1, generation 2\nneeds m1 m2") },
+	{ ROW("a volume that nothing mounts", "m1; m2; volume data=m1", SHOP("", ""), NULL, ALL,
+	      "volume data m2 from m1, generation 2\nneeds m1 m2") },
+	{ ROW("is named if it stays", "m1; m2; volume data=m1", SHOP("", ""), NULL, DRAIN,
+	      "warning: volume data is on machine m1; run `ployzctl machine drain m1 --all`\n"
+	      "no changes\n") },
+	{ ROW("an uncommitted volume stays", "m1; m2", SHOP("", ""), NULL, ALL,
+	      "warning: volume data is on machine m1 and cannot move: volume data is from deploy "
+	      "failed, which has not committed; deploy a service that mounts it, or run `ployzctl "
+	      "volume rm shop/data`\nno changes\n"),
+	  .edit = leave_volume },
+	{ ROW("a slot with a shared volume stays", "m1; m2", SHARED(""), "db.0@m1=ready", ALL,
+	      "keep db.0 m1: the shared volume data does not move with it => run `ployzctl "
+	      "rollback "
+	      "shop --to 3` to start the slot on another machine, with that machine's volume, "
+	      "which "
+	      "may be empty\nvolume data m1\nwarning: volume data stays on machine m1, because it "
+	      "is "
+	      "shared; once no slot there mounts it, run `ployzctl volume rm shop/data --on m1` to "
+	      "delete it\nno changes\n") },
+	{ ROW("a removed volume is not created again", "m2", DB_WEB("", ""),
+	      "db.0@m1 web.0@m2=ready", ALL,
+	      "keep db.0 m1: volume data has been removed => run `ployzctl rollback shop --to 3` "
+	      "to "
+	      "start with an empty volume\nno changes\n"),
+	  .edit = remove_volume },
+	{ ROW("a slot follows its adopted volume", "m2; m3", DB_WEB("", ""),
+	      "db.0@m1 web.0@m2=ready", DRAIN,
+	      "start db.0 m3\nvolume data m3\n" LEFT("is not a member", "db") "needs m2 m3"),
+	  .edit = adopt_volume },
+};
+
+static const struct row rebalances[] = {
+	{ ROW("replicas are spread", "m1; m2; m3", WEB(",'replicas':3"),
+	      "web.0@m1=ready web.1@m1=ready web.2@m2=ready", SPREAD,
+	      "replace web.1 m3 from m1\nneeds m1 m2 m3") },
+	{ ROW("over zones first", "m1 zone=a; m2 zone=a; m3 zone=b", WEB(",'replicas':2"),
+	      "web.0@m1=ready web.1@m2=ready", SPREAD,
+	      "replace web.0 m3 from m1\nneeds m1 m2 m3") },
+	{ ROW("unless the service spreads over machines", "m1 zone=a; m2 zone=a; m3 zone=b",
+	      WEB(",'replicas':2,'placement':{'spread':'machine'}"),
+	      "web.0@m1=ready web.1@m2=ready", SPREAD, "no changes\n") },
+	{ ROW("a new machine gets single replicas", "m1; m2", FOUR, FOUR_RUN, SPREAD,
+	      "replace a.0 m2 from m1\nreplace b.0 m2 from m1\nneeds m1 m2") },
+	{ ROW("not from a region for compute to one for data",
+	      "m1; m2 region=r2; region r1=compute; region r2=home_data", FOUR, FOUR_RUN, SPREAD,
+	      "no changes\n") },
+	{ ROW("only as many as fit", "m1 mem=8G; m2 mem=3G", WEB(",'replicas':4" MEMORY("2G")),
+	      "web.0@m1=ready web.1@m1=ready web.2@m1=ready web.3@m1=ready", SPREAD,
+	      "replace web.3 m2 from m1\nneeds m1 m2") },
+	{ ROW("a volume stays", "m1; m2", DB_WEB("", ""), RUNS, SPREAD,
+	      "replace web.0 m2 from m1\nvolume data m1\nneeds m1 m2") },
+	{ ROW("so does a shared one", "m1; m2", SHARED(",'replicas':2"),
+	      "db.0@m1=ready db.1@m1=ready", SPREAD, "volume data m1\nno changes\n") },
+	{ ROW("a slot leaves a machine that is not eligible", "m1 life=draining; m2", WEB(""),
+	      "web.0@m1=ready", SPREAD, "replace web.0 m2 from m1\nneeds m1 m2") },
+	{ ROW("a lost slot stays", "m1 unreachable; m2", WEB(""), "web.0@m1", SPREAD,
+	      "keep web.0 m1: machine m1 did not answer => run `ployzctl rollback shop --to 3` to "
+	      "replace the instance\nno changes\n") },
+	{ ROW("a global service gets its missing slots", "m1; m2; m3 life=draining", WEB(GLOBAL),
+	      "web.1@m2=ready", SPREAD, "start web.0 m1\nneeds m1 m2") },
+	{ ROW("within the quota", "m1; m2", WEB(GLOBAL), "web.0@m1=ready", SPREAD,
+	      "warning: service web gets no instance on machine m2: cannot deploy namespace shop: "
+	      "it would have 2 instances, but its quota is 1; request fewer resources, or raise "
+	      "the quota with `ployzctl ns policy shop instances=N`\nno changes\n"),
+	  .edit = limit_to_one },
+};
+
+int main(void)
+{
+	try_rows(drains, ARRAY_SIZE(drains));
+	try_rows(rebalances, ARRAY_SIZE(rebalances));
+	return tap_done();
+}
