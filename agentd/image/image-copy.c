@@ -12,7 +12,6 @@
 
 #include "agentd/image/image.h"
 #include "agentd/agentd.h"
-#include "lib/base/address.h"
 
 #define RECEIVE_BYTES (64u * 1024)
 #define RECEIVE_TURNS 4 /* reads per loop iteration */
@@ -456,29 +455,13 @@ static void on_idle(void *userdata)
 	broken(userdata, "the source machine has sent nothing for 20 s");
 }
 
-/* The peer supplies the address: accept only fd00::/8, or loopback if there is no mesh. */
-static bool may_connect(const struct copy *copy, const struct address *address)
-{
-	const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)&address->socket;
-
-	if (!copy->agentd->network.overlay)
-		return address_is_loopback(address);
-	return address->socket.ss_family == AF_INET6 && in6->sin6_addr.s6_addr[0] == 0xfd;
-}
-
 static int open_connection(struct copy *copy)
 {
-	struct address address;
-	int r = address_parse(copy->offer->address, 0, &address);
+	int fd = dial_socket(copy->agentd, copy->offer->address);
 
-	if (r < 0 || !may_connect(copy, &address))
-		return -EADDRNOTAVAIL;
-	copy->fd = socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (copy->fd < 0)
-		return -errno;
-	if (connect(copy->fd, (struct sockaddr *)&address.socket, address.length) < 0 &&
-	    errno != EINPROGRESS)
-		return -errno;
+	if (fd < 0)
+		return fd;
+	copy->fd = fd;
 	return sd_event_add_io(copy->agentd->daemon->loop, &copy->source, copy->fd,
 			       EPOLLIN | EPOLLOUT, on_io, copy);
 }

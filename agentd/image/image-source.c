@@ -13,17 +13,16 @@
 #include <stdio.h>
 #include <sys/epoll.h>
 #include <sys/sendfile.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "agentd/image/image.h"
 #include "agentd/agentd.h"
-#include "lib/base/address.h"
 
-#define SEND_BYTES (256u * 1024) /* bytes sent per loop iteration */
-#define LINE_BYTES 128		 /* maximum length of a request line */
-#define TOKEN_BYTES 16
+#define SEND_BYTES (256u * 1024)     /* bytes sent per loop iteration */
+#define LINE_BYTES 128		     /* maximum length of a request line */
 #define DISK_CHECK_BYTES (16u << 20) /* bytes written between free-space checks */
 #define TIDY_USEC (5 * 1000000ull)
 #define PART "part"
@@ -42,10 +41,6 @@ struct export
 	crypto_hash_sha256_state hash;
 	uint64_t unchecked; /* bytes written since the last free-space check */
 };
-struct permit {
-	char *id; /* image id */
-	uint64_t until;
-};
 struct connection {
 	LIST_ENTRY(connection) entry;
 	struct exports *exports;
@@ -53,21 +48,16 @@ struct connection {
 	sd_event_source *source;
 	struct timer *idle;
 	struct strbuf in;
-	char *id; /* image id from the token; NULL: no token received yet */
+	char *id; /* image id from the token */
 	int file; /* the file being sent, or -1 */
 	off_t at, end;
 };
 struct exports {
 	struct agentd *agentd;
 	char *directory;
-	struct map all;	   /* image id → struct export */
-	struct map tokens; /* token → struct permit */
+	struct map all; /* image id → struct export */
 	LIST_HEAD(, connection) connections;
 	size_t n_connections;
-	int listener; /* -1: none */
-	sd_event_source *source;
-	char *host;    /* listening address */
-	char *address; /* listening address with port */
 	struct timer *tidy;
 };
 
@@ -77,6 +67,7 @@ static void export_free(void *p)
 {
 	struct export *e = p;
 
+	tickets_revoke(e->exports->agentd->tickets, e);
 	engine_cancel(e->request);
 	if (e->file >= 0)
 		close(e->file);
@@ -266,27 +257,6 @@ static void on_idle(void *userdata)
 	connection_free(userdata);
 }
 
-static void permit_free(void *p)
-{
-	struct permit *permit = p;
-
-	free(permit->id);
-	free(permit);
-}
-
-/* A token is valid for one connection. */
-static bool take_token(struct connection *c, const char *text)
-{
-	struct permit *permit = map_remove(&c->exports->tokens, text);
-	bool valid = permit && permit->until > boot_now_usec();
-
-	if (valid)
-		c->id = steal(permit->id);
-	if (permit)
-		permit_free(permit);
-	return valid;
-}
-
 static bool take_request(struct connection *c, const char *line)
 {
 	struct export *e = map_get(&c->exports->all, c->id);
@@ -314,7 +284,7 @@ static bool take_lines(struct connection *c)
 		bool good;
 
 		*newline = '\0';
-		good = c->id ? take_request(c, c->in.text) : take_token(c, c->in.text);
+		good = take_request(c, c->in.text);
 		strbuf_consume(&c->in, (size_t)(newline - c->in.text) + 1);
 		if (!good)
 			return false;
@@ -354,8 +324,7 @@ static bool receive(struct connection *c)
 	strbuf_add(&c->in, data, (size_t)n);
 	if (!take_lines(c))
 		return false;
-	if (c->id)
-		timer_arm(c->idle, COPY_IDLE_USEC);
+	timer_arm(c->idle, COPY_IDLE_USEC);
 	return true;
 }
 
@@ -374,99 +343,36 @@ static int on_io(_unused_ sd_event_source *source, _unused_ int fd, uint32_t rev
 	return 0;
 }
 
-static int on_accept(_unused_ sd_event_source *source, int fd, _unused_ uint32_t revents,
-		     void *userdata)
+static void on_admitted(int fd, void *userdata)
 {
-	struct exports *exports = userdata;
-	int taken = accept4(fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+	const struct export *e = userdata;
+	struct exports *exports = e->exports;
 	struct connection *c;
 
-	if (taken < 0)
-		return 0;
 	if (exports->n_connections >= COPY_CONNECTIONS_MAX) {
-		close(taken);
-		return 0;
+		close(fd);
+		return;
 	}
 	c = xcalloc(1, sizeof(*c));
 	c->exports = exports;
-	c->fd = taken;
+	c->fd = fd;
+	c->id = xstrdup(e->id);
 	c->file = -1;
-	c->in.secret = true;
 	c->idle = timer_new(exports->agentd->daemon->loop, on_idle, c);
-	timer_arm(c->idle, COPY_HANDSHAKE_USEC);
+	timer_arm(c->idle, COPY_IDLE_USEC);
 	LIST_INSERT_HEAD(&exports->connections, c, entry);
 	exports->n_connections++;
-	if (sd_event_add_io(exports->agentd->daemon->loop, &c->source, taken, EPOLLIN, on_io, c) <
-	    0)
+	if (sd_event_add_io(exports->agentd->daemon->loop, &c->source, fd, EPOLLIN, on_io, c) < 0)
 		connection_free(c);
-	return 0;
-}
-
-/* --- the listener: on the overlay address, or on loopback if there is no mesh */
-
-static void stop_listening(struct exports *exports)
-{
-	sd_event_source_disable_unref(steal(exports->source));
-	if (exports->listener >= 0)
-		close(exports->listener);
-	exports->listener = -1;
-	free(steal(exports->host));
-	free(steal(exports->address));
-}
-
-static int listen_on(struct exports *exports, const char *host)
-{
-	struct address address;
-	int r = address_parse(host, 0, &address);
-
-	if (r < 0)
-		return r;
-	exports->listener =
-		socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (exports->listener < 0 ||
-	    bind(exports->listener, (struct sockaddr *)&address.socket, address.length) < 0 ||
-	    listen(exports->listener, SOMAXCONN) < 0 ||
-	    getsockname(exports->listener, (struct sockaddr *)&address.socket, &address.length) < 0)
-		return -errno;
-	exports->host = xstrdup(host);
-	exports->address = address_format(&address);
-	return sd_event_add_io(exports->agentd->daemon->loop, &exports->source, exports->listener,
-			       EPOLLIN, on_accept, exports);
-}
-
-static int ensure_listener(struct exports *exports)
-{
-	const char *overlay = exports->agentd->network.overlay;
-	const char *host = overlay ? overlay : "127.0.0.1";
-	int r;
-
-	if (streq(exports->host, host))
-		return 0;
-	stop_listening(exports);
-	r = listen_on(exports, host);
-	if (r < 0)
-		stop_listening(exports);
-	return r;
 }
 
 /* --- requests */
 
-static char *permit_new(struct exports *exports, const char *id)
-{
-	struct permit *permit = xcalloc(1, sizeof(*permit));
-	char *text = hex_random(TOKEN_BYTES);
-
-	permit->id = xstrdup(id);
-	permit->until = boot_now_usec() + COPY_TOKEN_USEC;
-	map_put(&exports->tokens, text, permit);
-	return text;
-}
-
 void exports_offer(struct exports *exports, const char *id, struct image_offered *ret)
 {
 	struct export *e = map_get(&exports->all, id);
-	const char *host = exports->agentd->network.overlay;
-	int r;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct ticket ticket;
 
 	/* A failed export is reported once and retried on the next request. */
 	if (!e) {
@@ -483,14 +389,13 @@ void exports_offer(struct exports *exports, const char *id, struct image_offered
 	}
 	if (ret->state != OFFERED_READY)
 		return;
-	r = ensure_listener(exports);
-	if (r == 0) {
-		ret->address = xstrdup(exports->address);
-		ret->token = permit_new(exports, id);
+	if (tickets_issue(exports->agentd->tickets, on_admitted, e, &ticket, &failure) == 0) {
+		ret->address = ticket.address;
+		ret->token = ticket.token;
 		return;
 	}
 	ret->state = OFFERED_FAILED;
-	ret->reason = xasprintf("cannot listen on %s: %s", host ? host : "loopback", strerror(-r));
+	ret->reason = steal(failure.message);
 }
 
 /* --- expiry and setup */
@@ -503,13 +408,8 @@ static void on_tidy(void *userdata)
 	for (struct map_item *i = NULL; (i = map_next(&exports->all, i));)
 		if (now - ((struct export *)i->value)->used > COPY_KEEP_USEC)
 			export_free(map_remove(&exports->all, i->key));
-	for (struct map_item *i = NULL; (i = map_next(&exports->tokens, i));)
-		if (((struct permit *)i->value)->until <= now)
-			permit_free(map_remove(&exports->tokens, i->key));
-	if (exports->all.count || exports->tokens.count)
+	if (exports->all.count)
 		timer_arm(exports->tidy, TIDY_USEC);
-	else if (!exports->n_connections)
-		stop_listening(exports);
 }
 
 /* Removes exports left by an earlier process. */
@@ -531,7 +431,6 @@ struct exports *exports_new(struct agentd *agentd)
 	struct exports *exports = xcalloc(1, sizeof(*exports));
 
 	exports->agentd = agentd;
-	exports->listener = -1;
 	exports->directory = xasprintf("%s/exports", agentd->config->daemon.state);
 	exports->tidy = timer_new(agentd->daemon->loop, on_tidy, exports);
 	LIST_INIT(&exports->connections);
@@ -546,8 +445,6 @@ void exports_free(struct exports *exports)
 	while (!LIST_EMPTY(&exports->connections))
 		connection_free(LIST_FIRST(&exports->connections));
 	map_clear(&exports->all, export_free);
-	map_clear(&exports->tokens, permit_free);
-	stop_listening(exports);
 	timer_free(exports->tidy);
 	free(exports->directory);
 	free(exports);

@@ -1,5 +1,5 @@
 /* Pulls images from registries, and copies them between machines. It may use engine/, output/,
- * network/, instance/ and lib/. */
+ * network/, instance/, stream/ and lib/. */
 #ifndef PLOYZ_AGENTD_IMAGE_H
 #define PLOYZ_AGENTD_IMAGE_H
 
@@ -7,6 +7,7 @@
 #include "agentd/instance/instance.h"
 #include "agentd/network/network.h"
 #include "agentd/output/output.h"
+#include "agentd/stream/stream.h"
 #include "lib/ployz.h"
 
 #define PULL_EVENT_USEC 200000ull /* minimum interval between progress reports of a pull */
@@ -25,8 +26,6 @@
 #define COPY_POLL_USEC 200000ull	      /* poll interval while the source exports the image */
 #define COPY_RETRY_USEC 1000000ull	      /* delay before reconnecting */
 #define COPY_OFFER_USEC (5 * 1000000ull)      /* timeout for an image.offer request */
-#define COPY_TOKEN_USEC (30 * 1000000ull)     /* lifetime of an offer's token */
-#define COPY_HANDSHAKE_USEC (5 * 1000000ull)  /* time for a new connection to send its token */
 #define COPY_KEEP_USEC (60 * 1000000ull)      /* an unused export is removed after this long */
 #define COPY_LOAD_USEC (30 * 60 * 1000000ull) /* time for the engine to unpack the layers */
 #define COPY_CONNECTIONS_MAX 256

@@ -662,12 +662,14 @@ int main(void)
 	make_image();
 	machine_start(&source);
 	machine_start(&target);
+	source.agentd.tickets = tickets_new(&source.agentd);
 	source.agentd.exports = exports_new(&source.agentd);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_row(&rows[i]);
 	lose_base();
 	strangers();
 	exports_free(source.agentd.exports);
+	tickets_free(source.agentd.tickets);
 	strcat(source.state, "/exports");
 	directory_remove(source.state);
 	*strrchr(source.state, '/') = '\0';

@@ -666,7 +666,7 @@ static void source_timeouts(void)
 
 	export_image();
 	fd = connect_source();
-	pass(COPY_HANDSHAKE_USEC - 1);
+	pass(TICKET_HANDSHAKE_USEC - 1);
 	send_text(fd, "x");
 	ok(is_silent(fd), "a client has 5 s to send its token");
 	pass(1);
@@ -675,7 +675,7 @@ static void source_timeouts(void)
 	for (unsigned late = 0; late <= 1; late++) {
 		pass(SECOND);
 		ask_offer(id);
-		pass(COPY_TOKEN_USEC - 1 + late);
+		pass(TICKET_USEC - 1 + late);
 		fd = connect_source();
 		send_text(fd, "%s\n%s 0\n", offered.token, base);
 		is_received(fd, "a token is valid for less than 30 s", "%s",
@@ -704,13 +704,13 @@ static void source_timeouts(void)
 
 static void listeners(void)
 {
-	int fds[COPY_CONNECTIONS_MAX + 1];
+	int fds[TICKET_HANDSHAKES_MAX + 1];
 
 	export_image();
 	for (size_t i = 0; i < ARRAY_SIZE(fds); i++)
 		fds[i] = connect_source();
-	is_received(fds[COPY_CONNECTIONS_MAX], "the number of connections is limited", "<closed>");
-	ok(is_silent(fds[COPY_CONNECTIONS_MAX - 1]), "the others stay open");
+	is_received(fds[TICKET_HANDSHAKES_MAX], "the number of connections is limited", "<closed>");
+	ok(is_silent(fds[TICKET_HANDSHAKES_MAX - 1]), "the others stay open");
 	agentd->network.overlay = xstrdup("127.0.0.2");
 	ask_offer(id);
 	ok(str_starts(offered.address, "127.0.0.2:"), "the listener follows the overlay address");
