@@ -7,15 +7,18 @@
  * Containers listen on their own addresses, which must be local to the machine: `ip route add local
  * 10.101.N.0/24 dev LINK`. Every image exists. Requests that are not implemented, such as exec, are
  * refused. The output of a container is the value of its variable OUTPUT; without that variable,
- * requests for its output are refused. A volume exists once a container that mounts it has been
- * created. A pre_deploy command succeeds at once.
+ * requests for its output are refused. A pre_deploy command succeeds at once. Each volume is a
+ * directory in FILE.data/volumes, or without FILE in SOCKET.data/volumes; no container writes to
+ * it.
  *
  * FILE stores the networks, volumes and containers; running containers run again after a restart.
  * PROGRAM is run as `PROGRAM BRIDGE GATEWAY SUBNET` to create the link of each network, also after
  * a restart. */
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <curl/curl.h>
 #include <errno.h>
+#include <ftw.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -33,9 +36,10 @@
 
 struct engine {
 	sd_event *loop;
-	struct map containers; /* id → struct container */
-	struct map networks;   /* name → json_t, as an inspection shows it */
-	char **volumes;
+	struct map containers;	    /* id → struct container */
+	struct map networks;	    /* name → json_t, as an inspection shows it */
+	struct map volumes;	    /* name → json_t, as an inspection shows it */
+	char *root;		    /* the data directory */
 	struct map listening;	    /* id of a connection that follows events → struct connection */
 	const char *file, *program; /* or NULL */
 };
@@ -394,19 +398,58 @@ static void wait_for(struct connection *c, struct container *container)
 	answer_json(c, 200, json_pack("{s:I}", "StatusCode", (json_int_t)container->exit_code));
 }
 
-static void make_volumes(struct engine *engine, const json_t *body)
+/* Returns the volume, which is created if it is missing, or NULL if that fails. */
+static json_t *volume_make(struct engine *engine, const char *name)
+{
+	_cleanup_free_ char *path = xasprintf("%s/volumes/%s/_data", engine->root, name);
+
+	if (!map_get(&engine->volumes, name) && isalnum((unsigned char)*name) &&
+	    !strchr(name, '/') && directory_make(path, 0755) >= 0)
+		map_put(&engine->volumes, name,
+			json_pack("{s:s, s:s, s:s}", "Name", name, "Driver", "local", "Mountpoint",
+				  path));
+	return map_get(&engine->volumes, name);
+}
+
+/* Returns the volumes in a creation request, as a list of containers shows them. */
+static json_t *mounts_of(const json_t *body)
 {
 	const json_t *mounts = json_object_get(json_object_get(body, "HostConfig"), "Mounts"),
 		     *mount;
+	json_t *all = json_array();
 	size_t i;
 
 	json_array_foreach (mounts, i, mount) {
 		const char *source = json_string_value(json_object_get(mount, "Source"));
 
-		if (source && streq(json_string_value(json_object_get(mount, "Type")), "volume") &&
-		    !strv_contains(engine->volumes, source))
-			strv_push(&engine->volumes, xstrdup(source));
+		if (source && streq(json_string_value(json_object_get(mount, "Type")), "volume"))
+			json_array_append_new(all, json_pack("{s:s, s:s, s:O*}", "Type", "volume",
+							     "Name", source, "Destination",
+							     json_object_get(mount, "Target")));
 	}
+	return all;
+}
+
+static void make_volumes(struct engine *engine, const json_t *body)
+{
+	_cleanup_json_ json_t *mounts = mounts_of(body);
+	const json_t *mount;
+	size_t i;
+
+	json_array_foreach (mounts, i, mount)
+		volume_make(engine, json_string_value(json_object_get(mount, "Name")));
+}
+
+static bool mounts_volume(const struct container *container, const char *name)
+{
+	_cleanup_json_ json_t *mounts = mounts_of(container->body);
+	const json_t *mount;
+	size_t i;
+
+	json_array_foreach (mounts, i, mount)
+		if (streq(json_string_value(json_object_get(mount, "Name")), name))
+			return true;
+	return false;
 }
 
 static void update(struct connection *c, struct container *container, const json_t *body)
@@ -419,12 +462,63 @@ static void update(struct connection *c, struct container *container, const json
 	answer_json(c, 200, json_pack("{s:[]}", "Warnings"));
 }
 
-static void volume(struct connection *c, const char *name)
+static int remove_entry(const char *path, _unused_ const struct stat *info, _unused_ int type,
+			_unused_ struct FTW *level)
 {
-	if (strv_contains(c->engine->volumes, name))
-		answer_json(c, 200, json_pack("{s:s, s:s}", "Name", name, "Driver", "local"));
+	return remove(path);
+}
+
+static void volume_delete(struct connection *c, const char *name)
+{
+	_cleanup_free_ char *path = xasprintf("%s/volumes/%s", c->engine->root, name);
+
+	for (struct map_item *i = NULL; (i = map_next(&c->engine->containers, i));)
+		if (mounts_volume(i->value, name)) {
+			refuse(c, 409, "volume is in use");
+			return;
+		}
+	if (nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS) < 0 && errno != ENOENT) {
+		refuse(c, 500, strerror(errno));
+		return;
+	}
+	json_decref(map_remove(&c->engine->volumes, name));
+	strbuf_puts(&c->out, DONE);
+}
+
+static void volume_create(struct connection *c, const json_t *body)
+{
+	const char *name = json_string_value(json_object_get(body, "Name"));
+	json_t *volume;
+
+	errno = EINVAL;
+	volume = volume_make(c->engine, name ? name : "");
+	if (volume)
+		answer_json(c, 201, json_incref(volume));
 	else
+		refuse(c, 500, strerror(errno));
+}
+
+static void volumes(struct connection *c, const struct request *request, const char *name)
+{
+	json_t *volume = map_get(&c->engine->volumes, name);
+
+	if (streq(request->method, "POST") && streq(name, "create"))
+		volume_create(c, request->body);
+	else if (!volume)
 		refuse(c, 404, "no such volume");
+	else if (streq(request->method, "DELETE"))
+		volume_delete(c, name);
+	else
+		answer_json(c, 200, json_incref(volume));
+}
+
+static void list_volumes(struct connection *c)
+{
+	json_t *all = json_array();
+
+	for (struct map_item *i = NULL; (i = map_next(&c->engine->volumes, i));)
+		json_array_append(all, i->value);
+	answer_json(c, 200, json_pack("{s:o}", "Volumes", all));
 }
 
 static void create(struct connection *c, const struct request *request)
@@ -489,11 +583,12 @@ static void list(struct connection *c, const struct request *request)
 
 		if (suits(filters, labels_of(container)))
 			json_array_append_new(
-				all, json_pack("{s:s, s:[s], s:O, s:O, s:s, s:[], s:o}", "Id",
+				all, json_pack("{s:s, s:[s], s:O, s:O, s:s, s:[], s:o, s:o}", "Id",
 					       container->id, "Names", container->name, "ImageID",
 					       json_object_get(container->body, "Image"), "Labels",
 					       labels_of(container), "State", container->state,
-					       "Ports", "NetworkSettings", networks_of(container)));
+					       "Ports", "NetworkSettings", networks_of(container),
+					       "Mounts", mounts_of(container->body)));
 	}
 	answer_json(c, 200, all);
 }
@@ -611,8 +706,10 @@ static void serve(struct connection *c, const struct request *request)
 	else if (streq(path, "/version"))
 		answer(c, 200, "{\"Version\":\"0.0\"}");
 	else if (streq(path, "/info"))
-		answer(c, 200,
-		       "{\"Architecture\":\"x86_64\",\"MemTotal\":68719476736,\"NCPU\":64}");
+		answer_json(c, 200,
+			    json_pack("{s:s, s:I, s:i, s:s}", "Architecture", "x86_64", "MemTotal",
+				      (json_int_t)64 << 30, "NCPU", 64, "DockerRootDir",
+				      c->engine->root));
 	else if (streq(path, "/events"))
 		follow_events(c);
 	else if (streq(path, "/containers/json"))
@@ -625,8 +722,10 @@ static void serve(struct connection *c, const struct request *request)
 		list_networks(c);
 	else if (str_starts(path, "/networks/"))
 		networks(c, request, path + strlen("/networks/"));
+	else if (streq(path, "/volumes"))
+		list_volumes(c);
 	else if (str_starts(path, "/volumes/"))
-		volume(c, path + strlen("/volumes/"));
+		volumes(c, request, path + strlen("/volumes/"));
 	else if (str_starts(path, "/images/"))
 		image(c, path);
 	else
@@ -654,8 +753,8 @@ static void save(const struct engine *engine)
 						c->address, "exit_code", (json_int_t)c->exit_code,
 						"body", c->body));
 	}
-	for (char **name = engine->volumes; name && *name; name++)
-		json_array_append_new(json_object_get(all, "volumes"), json_string(*name));
+	for (struct map_item *i = NULL; (i = map_next(&engine->volumes, i));)
+		json_array_append_new(json_object_get(all, "volumes"), json_string(i->key));
 	text = json_text(all);
 	if (file_write_atomic(engine->file, text, strlen(text), 0600) < 0)
 		fprintf(stderr, "engine: cannot write %s\n", engine->file);
@@ -701,7 +800,7 @@ static int load(struct engine *engine)
 	}
 	json_array_foreach (json_object_get(all, "volumes"), n, item)
 		if (json_is_string(item))
-			strv_push(&engine->volumes, xstrdup(json_string_value(item)));
+			volume_make(engine, json_string_value(item));
 	json_array_foreach (json_object_get(all, "containers"), n, item) {
 		r = container_load(engine, item);
 		if (r < 0)
@@ -807,6 +906,7 @@ int main(int argc, char **argv)
 		engine.file = argv[2];
 		engine.program = argv[3];
 	}
+	engine.root = xasprintf("%s.data", engine.file ? engine.file : argv[1]);
 	strncpy(to.sun_path, argv[1], sizeof(to.sun_path) - 1);
 	unlink(argv[1]);
 	r = loop_new(&engine.loop);
