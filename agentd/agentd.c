@@ -246,7 +246,9 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->aborts = abort_new(agentd);
 	agentd->facts = facts_new(agentd, &facts_ops);
 	agentd->images = images_new(agentd);
+	agentd->tickets = tickets_new(agentd);
 	agentd->exports = exports_new(agentd);
+	transfer_setup(agentd);
 	agentd->logs = logs_new(agentd);
 	agentd->runs = runs_new(agentd, adopt_begin);
 	r = filter_new(agentd, &filter_ops, &agentd->filter);
@@ -278,7 +280,9 @@ void agentd_free(struct agentd *agentd)
 	runs_free(agentd->runs);
 	logs_free(agentd->logs);
 	images_free(agentd->images);
+	transfer_teardown(agentd);
 	exports_free(agentd->exports);
+	tickets_free(agentd->tickets);
 	facts_free(agentd->facts);
 	network_free(&agentd->network);
 	policies_clear(&agentd->policies);

@@ -1,7 +1,7 @@
 /* agentd: controls this machine's containers and publishes their states as facts. The files at the
  * top start the daemon, adopt the existing containers, follow the log and serve the requests.
- * It may use engine/, output/, facts/, locks/, network/, volume/, instance/, image/, deploy/,
- * watch/ and lib/. */
+ * It may use engine/, output/, facts/, locks/, network/, volume/, instance/, stream/, image/,
+ * transfer/, deploy/, watch/ and lib/. */
 #ifndef PLOYZ_AGENTD_H
 #define PLOYZ_AGENTD_H
 
@@ -20,6 +20,8 @@
 #include "agentd/locks/locks.h"
 #include "agentd/network/network.h"
 #include "agentd/output/output.h"
+#include "agentd/stream/stream.h"
+#include "agentd/transfer/transfer.h"
 #include "agentd/volume/volume.h"
 #include "agentd/watch/watch.h"
 
@@ -114,7 +116,9 @@ struct agentd {
 	struct commands *commands;
 	struct queries *queries;
 	struct images *images;
+	struct tickets *tickets;
 	struct exports *exports;
+	struct transfers transfers;
 	struct logs *logs;
 	struct runs *runs;
 	struct bridge_watch bridge_watch;

@@ -526,6 +526,13 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_LOGS] = { execute_logs, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_COPY] = { execute_image_copy, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_OFFER] = { execute_image_offer, NEEDS_NOTHING, NULL },
+	[SUBJECT_COPY_LIST] = { catalog_serve, NEEDS_NOTHING, NULL },
+	[SUBJECT_COPY_RECEIVE] = { passes_receive, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_SEND] = { passes_send, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_CONFIRM] = { passes_confirm, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_ABORT] = { removals_abort, NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_ADOPT] = { adoption_serve, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_REMOVE] = { remover_serve, NEEDS_NOTHING, NULL },
 };
 
 static void take(struct bus_call *call, struct agentd *agentd, enum subject_id subject)
@@ -560,6 +567,13 @@ ENDPOINT(on_list, SUBJECT_AGENT_LIST)
 ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
 ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
 ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
+ENDPOINT(on_copy_list, SUBJECT_COPY_LIST)
+ENDPOINT(on_copy_receive, SUBJECT_COPY_RECEIVE)
+ENDPOINT(on_copy_send, SUBJECT_COPY_SEND)
+ENDPOINT(on_copy_confirm, SUBJECT_COPY_CONFIRM)
+ENDPOINT(on_copy_abort, SUBJECT_COPY_ABORT)
+ENDPOINT(on_copy_adopt, SUBJECT_COPY_ADOPT)
+ENDPOINT(on_copy_remove, SUBJECT_COPY_REMOVE)
 
 static void on_applied(struct bus_call *call, _unused_ void *object, void *userdata)
 {
@@ -593,15 +607,30 @@ static json_t *status(void *userdata)
 int agentd_serve(struct agentd *agentd)
 {
 	static const struct bus_endpoint verbs[] = {
-		{ SUBJECT_AGENT_LOCK, on_lock },	 { SUBJECT_AGENT_UNLOCK, on_unlock },
-		{ SUBJECT_AGENT_PREPARE, on_prepare },	 { SUBJECT_AGENT_START, on_start },
-		{ SUBJECT_AGENT_RUN, on_run },		 { SUBJECT_AGENT_PROBE, on_probe },
-		{ SUBJECT_AGENT_DRAIN, on_drain },	 { SUBJECT_AGENT_STOP, on_stop },
-		{ SUBJECT_AGENT_RESUME, on_resume },	 { SUBJECT_AGENT_REMOVE, on_remove },
-		{ SUBJECT_AGENT_FENCE, on_fence },	 { SUBJECT_AGENT_LIST, on_list },
-		{ SUBJECT_AGENT_LOGS, on_logs },	 { SUBJECT_IMAGE_COPY, on_image_copy },
-		{ SUBJECT_IMAGE_OFFER, on_image_offer }, { SUBJECT_AGENT_APPLIED, on_applied },
+		{ SUBJECT_AGENT_LOCK, on_lock },
+		{ SUBJECT_AGENT_UNLOCK, on_unlock },
+		{ SUBJECT_AGENT_PREPARE, on_prepare },
+		{ SUBJECT_AGENT_START, on_start },
+		{ SUBJECT_AGENT_RUN, on_run },
+		{ SUBJECT_AGENT_PROBE, on_probe },
+		{ SUBJECT_AGENT_DRAIN, on_drain },
+		{ SUBJECT_AGENT_STOP, on_stop },
+		{ SUBJECT_AGENT_RESUME, on_resume },
+		{ SUBJECT_AGENT_REMOVE, on_remove },
+		{ SUBJECT_AGENT_FENCE, on_fence },
+		{ SUBJECT_AGENT_LIST, on_list },
+		{ SUBJECT_AGENT_LOGS, on_logs },
+		{ SUBJECT_IMAGE_COPY, on_image_copy },
+		{ SUBJECT_IMAGE_OFFER, on_image_offer },
+		{ SUBJECT_AGENT_APPLIED, on_applied },
 		{ SUBJECT_AGENT_RESEAL, reseal_serve },
+		{ SUBJECT_COPY_LIST, on_copy_list },
+		{ SUBJECT_COPY_RECEIVE, on_copy_receive },
+		{ SUBJECT_COPY_SEND, on_copy_send },
+		{ SUBJECT_COPY_CONFIRM, on_copy_confirm },
+		{ SUBJECT_COPY_ABORT, on_copy_abort },
+		{ SUBJECT_COPY_ADOPT, on_copy_adopt },
+		{ SUBJECT_COPY_REMOVE, on_copy_remove },
 	};
 
 	agentd->daemon->health_ops = &agentd_health;

@@ -1,6 +1,6 @@
 /* The participant's side of the deploy protocol: admission of commands, policies, pre_deploy
  * commands, the last query before the commit, and presumed abort. It may use engine/, output/,
- * facts/, locks/, network/, volume/, instance/ and lib/. */
+ * facts/, locks/, network/, volume/, instance/, transfer/ and lib/. */
 #ifndef PLOYZ_AGENTD_DEPLOY_H
 #define PLOYZ_AGENTD_DEPLOY_H
 

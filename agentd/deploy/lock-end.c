@@ -7,6 +7,7 @@ void locks_ended(struct agentd *agentd)
 {
 	abort_unlocked(agentd->aborts);
 	runs_unlocked(agentd->runs);
+	transfers_unlocked(agentd);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
 		struct control *control = i->value;
 

@@ -72,6 +72,8 @@ static const struct codec_field ticket_fields[] = {
 	      .note = "address:port to connect to"),
 	FIELD(struct ticket, token, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "access token, valid for one connection"),
+	FIELD(struct ticket, pass, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "for a volume: 1 + the passes that the target has stored"),
 	FIELD_END,
 };
 const struct codec_schema ticket_schema = SCHEMA(ticket);

@@ -59,6 +59,8 @@ struct volume_order {
 struct ticket {
 	char *address; /* address:port to connect to */
 	char *token;
+	/* For a volume: 1 + the number of passes that the target has stored; otherwise 0. */
+	int64_t pass;
 };
 /* agentd.volume.send: one pass. A request that repeats `pass` returns the state of that pass. */
 struct volume_send {

@@ -8,7 +8,7 @@
 # from its folder. Every program is above lib/, and uses no other program.
 cat >"$work/table" <<'END'
 layers lib/base/ lib/crypto/ lib/codec/ lib/model/ lib/bus/ lib/store/ lib/daemon/
-layers agentd/engine/ agentd/output/ agentd/facts/ agentd/locks/ agentd/network/ agentd/volume/ agentd/instance/ agentd/image/ agentd/deploy/ agentd/watch/ agentd/
+layers agentd/engine/ agentd/output/ agentd/facts/ agentd/locks/ agentd/network/ agentd/volume/ agentd/instance/ agentd/stream/ agentd/image/ agentd/transfer/ agentd/deploy/ agentd/watch/ agentd/
 layers dnsd/
 layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/

@@ -1,0 +1,110 @@
+/* Adoption: makes data that this machine already has a confirmed copy, which a commit can then
+ * name. Another engine volume is copied, because the engine cannot rename it. */
+#include "agentd/transfer/transfer.h"
+#include "agentd/agentd.h"
+
+static void on_copied(const struct volume_step *step, void *userdata)
+{
+	if (step->state != VOLUME_STEP_DONE || transfer_store(userdata, COPY_CONFIRMED))
+		transfer_step(userdata, step);
+}
+
+static void on_created(struct transfer *transfer)
+{
+	const struct volume_job job = { .kind = JOB_COPY,
+					.path = transfer->path,
+					.source = transfer->source };
+
+	transfer->job = job_start(transfer->agentd, &job, -1, on_copied, transfer);
+}
+
+/* Of Ployz's own volumes, only a replaced copy or a complete copy of the same volume may be the
+ * source. Returns false after failing the task. */
+static bool may_copy(struct transfer *transfer)
+{
+	const struct volume_order *order = transfer->order;
+	_cleanup_(volume_copy_freep) struct volume_copy *own = codec_new(&volume_copy_schema);
+	const struct volume_copy *record;
+
+	if (!container_volume_parse(transfer->agentd->migrated, order->source, own))
+		return true;
+	record = copies_get(transfer->agentd->copies, own->ns, own->volume, own->generation);
+	if (record && record->state == COPY_RECEIVING)
+		transfer_fail(transfer, NULL, "%s is an incomplete copy", order->source);
+	else if (!(record && record->state == COPY_REPLACED) &&
+		 !(streq(own->ns, order->command.ns) && streq(own->volume, order->volume)))
+		transfer_fail(transfer, NULL, "%s holds the data of volume %s/%s", order->source,
+			      own->ns, own->volume);
+	return transfer->step.state == VOLUME_STEP_RUNNING;
+}
+
+static void on_source_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const char *name = transfer->order->source;
+	const struct engine_volume *source = transfer_find(transfer, volumes, error, name);
+	_cleanup_free_ char *hint = NULL;
+
+	transfer->inventory = NULL;
+	if (!source || !may_copy(transfer))
+		return;
+	if (source->running) {
+		hint = xasprintf("run `%s stop %s` on that machine, and " NEXT_REPEAT,
+				 steps_program(transfer->agentd), source->running);
+		transfer_fail(transfer, hint, "the running container %s mounts %s", source->running,
+			      name);
+		return;
+	}
+	transfer->source = xstrdup(source->path);
+	creation_start(transfer, volumes, error, on_created);
+}
+
+static void on_copy_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const struct volume_order *order = transfer->order;
+	const struct engine_volume *volume = volumes ? map_get(volumes, transfer->name) : NULL;
+	_cleanup_free_ char *hint = NULL;
+
+	transfer->inventory = NULL;
+	/* Nothing is copied, so any driver will do. */
+	if (!volume) {
+		transfer_find(transfer, volumes, error, transfer->name);
+	} else if (map_get(&transfer->agentd->transfers.removals, transfer->name)) {
+		transfer_fail(transfer, NULL, "the copy is being removed");
+	} else if (transfer_state(transfer) == COPY_RECEIVING) {
+		transfer_fail(transfer, NULL, "the copy is incomplete");
+	} else if (transfer_state(transfer) == COPY_REPLACED) {
+		hint = xasprintf("to use its old data, run `ployzctl volume adopt %s/%s --on %s "
+				 "--from %s`",
+				 order->command.ns, order->volume,
+				 transfer->agentd->config->daemon.machine, transfer->name);
+		transfer_fail(transfer, hint, "the copy has been replaced");
+	} else {
+		on_copied(&(const struct volume_step){ .state = VOLUME_STEP_DONE }, transfer);
+	}
+}
+
+void adoption_serve(struct bus_call *call, void *request, void *userdata)
+{
+	struct agentd *agentd = userdata;
+	struct transfer *transfer = transfers_take(agentd, call, request);
+
+	if (!transfer)
+		return;
+	if (transfer->task == TASK_NONE && !transfer->path) {
+		transfer_begin(transfer, TASK_ADOPT);
+		/* agentd may have restarted since it confirmed the copy. */
+		if (transfer_has_set(transfer, COPY_CONFIRMED))
+			transfer->step.state = VOLUME_STEP_DONE;
+		else
+			transfer->inventory = inventory_ask(
+				agentd->engine,
+				transfer->order->source ? on_source_listed : on_copy_listed,
+				transfer);
+	}
+	if (transfer->task == TASK_ADOPT)
+		bus_call_ok(call, &transfer->step);
+	else
+		steps_refuse(agentd, call, "adopt", request, NULL, "the deploy is moving the copy");
+}

@@ -1,0 +1,193 @@
+/* Catalog: lists the copies on this machine, from the engine's volumes and the stored states. */
+#include "agentd/transfer/transfer.h"
+#include "agentd/agentd.h"
+
+/* One request. */
+struct catalog {
+	LIST_ENTRY(catalog) entry;
+	struct agentd *agentd;
+	struct bus_call *call;
+	struct inventory *inventory; /* NULL: the engine has answered */
+	struct volume_listed listed;
+	struct pairs paths; /* engine name → directory, of the copies to measure */
+	struct timer *wait;
+};
+
+static void catalog_free(struct catalog *catalog)
+{
+	LIST_REMOVE(catalog, entry);
+	inventory_cancel(catalog->inventory);
+	codec_clear(&volume_listed_schema, &catalog->listed);
+	pairs_free(&catalog->paths);
+	timer_free(catalog->wait);
+	free(catalog);
+}
+
+/* --- the copies */
+
+/* Returns the new item, or NULL if the request does not ask for this copy. */
+static struct volume_copy *add(struct catalog *catalog, const struct volume_copy *from)
+{
+	const struct volume_list *request = bus_call_request(catalog->call);
+	struct volume_copy *copy;
+
+	if ((request->ns && !streq(request->ns, from->ns)) ||
+	    (request->volumes && !strv_contains(request->volumes, from->volume)))
+		return NULL;
+	copy = array_add(catalog->listed.copies, catalog->listed.n_copies);
+	codec_copy_into(&volume_copy_schema, copy, from);
+	copy->engine_name = container_volume(catalog->agentd->migrated, from->ns, from->volume,
+					     from->generation);
+	copy->bytes = copy->files = -1;
+	return copy;
+}
+
+static void add_volume(struct catalog *catalog, const char *name,
+		       const struct engine_volume *volume)
+{
+	const struct volume_list *request = bus_call_request(catalog->call);
+	_cleanup_(volume_copy_freep) struct volume_copy *live = codec_new(&volume_copy_schema);
+	const struct volume_copy *record;
+	struct volume_copy *copy;
+
+	if (!container_volume_parse(catalog->agentd->migrated, name, live))
+		return;
+	record = copies_get(catalog->agentd->copies, live->ns, live->volume, live->generation);
+	copy = add(catalog, record ? record : live);
+	if (!copy)
+		return;
+	copy->users = strv_copy(volume->users);
+	if (!copy->error)
+		copy->error = xstrdup(volume->error);
+	if (request->measure && volume->path)
+		pairs_add(&catalog->paths, copy->engine_name, volume->path);
+}
+
+static void add_missing(struct catalog *catalog, const struct volume_copy *record)
+{
+	struct volume_copy *copy;
+
+	if (volume_listed_find(&catalog->listed, record->ns, record->volume, record->generation))
+		return;
+	copy = add(catalog, record);
+	if (copy && !copy->error)
+		copy->error = xasprintf("the engine has no volume %s", copy->engine_name);
+}
+
+/* --- the helper's results */
+
+/* Returns false if a size is not known yet. */
+static bool take_size(struct catalog *catalog, struct volume_copy *copy)
+{
+	const char *path = pairs_get(&catalog->paths, copy->engine_name);
+	const struct volume_step *step;
+
+	if (!path || copy->bytes >= 0)
+		return true;
+	step = sizes_measure(catalog->agentd->transfers.sizes, path);
+	if (!step)
+		return false;
+	/* The helper also counts a volume that cannot move. */
+	if (step->state == VOLUME_STEP_DONE || step->files > 0) {
+		copy->bytes = step->total_bytes;
+		copy->files = step->files;
+	}
+	if (step->state == VOLUME_STEP_FAILED && !copy->error)
+		copy->error = xstrdup(step->reason);
+	return true;
+}
+
+static void take_check(struct volume_listed *listed, const struct volume_step *step)
+{
+	if (step->state == VOLUME_STEP_DONE || step->total_bytes > 0)
+		listed->free_bytes = step->total_bytes;
+	if (step->state == VOLUME_STEP_FAILED) {
+		listed->problem = xstrdup(step->reason);
+		listed->hint = xstrdup(step->hint);
+	}
+}
+
+/* Answers and frees the request if it is complete, or has waited long enough. Returns true after a
+ * complete answer. */
+static bool try_answer(struct catalog *catalog)
+{
+	const struct volume_step *check = sizes_check(catalog->agentd->transfers.sizes);
+	struct volume_listed *listed = &catalog->listed;
+	bool complete = check;
+
+	for (size_t i = 0; i < listed->n_copies; i++)
+		complete &= take_size(catalog, &listed->copies[i]);
+	if (!complete && timer_is_armed(catalog->wait))
+		return false;
+	listed->measuring = !complete;
+	if (check)
+		take_check(listed, check);
+	/* Without the engine's directory, the check has measured nothing. */
+	if (!catalog->agentd->engine->root)
+		listed->free_bytes = -1;
+	bus_call_ok(catalog->call, listed);
+	catalog_free(catalog);
+	return complete;
+}
+
+void catalog_poll(void *userdata)
+{
+	struct transfers *transfers = &((struct agentd *)userdata)->transfers;
+	struct catalog *catalog = LIST_FIRST(&transfers->catalogs), *next;
+	bool answered = false;
+
+	for (; catalog; catalog = next) {
+		next = LIST_NEXT(catalog, entry);
+		if (!catalog->inventory)
+			answered |= try_answer(catalog);
+	}
+	if (answered)
+		sizes_forget_check(transfers->sizes);
+}
+
+static void on_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct catalog *catalog = userdata;
+	struct agentd *agentd = catalog->agentd;
+	const struct map_item *cursor = NULL;
+	const struct copy_record *record;
+
+	catalog->inventory = NULL;
+	if (error) {
+		bus_call_failf(catalog->call, FAILURE_ENGINE, NEXT_ENGINE,
+			       "cannot list the volumes on machine %s: %s",
+			       agentd->config->daemon.machine, error);
+		catalog_free(catalog);
+		return;
+	}
+	for (struct map_item *i = NULL; (i = map_next(volumes, i));)
+		add_volume(catalog, i->key, i->value);
+	while ((record = copies_next(agentd->copies, &cursor)))
+		add_missing(catalog, &record->copy);
+	timer_arm(catalog->wait, TRANSFER_WAIT_USEC);
+	catalog_poll(agentd);
+}
+
+void catalog_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	struct catalog *catalog = xcalloc(1, sizeof(*catalog));
+	struct agentd *agentd = userdata;
+
+	catalog->agentd = agentd;
+	catalog->call = call;
+	catalog->wait = timer_new(agentd->daemon->loop, catalog_poll, agentd);
+	codec_init(&volume_listed_schema, &catalog->listed);
+	LIST_INSERT_HEAD(&agentd->transfers.catalogs, catalog, entry);
+	catalog->inventory = inventory_ask(agentd->engine, on_listed, catalog);
+}
+
+void catalog_clear(struct transfers *transfers)
+{
+	struct catalog *catalog = LIST_FIRST(&transfers->catalogs), *next;
+
+	for (; catalog; catalog = next) {
+		next = LIST_NEXT(catalog, entry);
+		bus_call_drop(catalog->call);
+		catalog_free(catalog);
+	}
+}

@@ -1,0 +1,137 @@
+/* Inventory: lists the engine's volumes, and then the containers that mount them. */
+#include "agentd/transfer/transfer.h"
+
+struct inventory {
+	struct engine *engine;
+	struct engine_request *request;
+	struct map volumes; /* name → struct engine_volume */
+	inventory_fn fn;
+	void *userdata;
+};
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+static void engine_volume_free(void *p)
+{
+	struct engine_volume *volume = p;
+
+	free(volume->path);
+	free(volume->error);
+	strv_free(volume->users);
+	free(volume->running);
+	free(volume);
+}
+
+void inventory_cancel(struct inventory *inventory)
+{
+	if (!inventory)
+		return;
+	engine_cancel(inventory->request);
+	map_clear(&inventory->volumes, engine_volume_free);
+	free(inventory);
+}
+
+/* The data of a volume with another driver or a device is not in its directory, at least while no
+ * container runs. */
+static void add_volume(struct map *volumes, const json_t *json)
+{
+	const char *name = text_of(json, "Name"), *driver = text_of(json, "Driver");
+	const char *device = text_of(json_object_get(json, "Options"), "device");
+	const char *path = text_of(json, "Mountpoint");
+	struct engine_volume *volume;
+
+	if (!name || map_get(volumes, name))
+		return;
+	volume = xcalloc(1, sizeof(*volume));
+	if (driver && !streq(driver, "local"))
+		volume->error = xasprintf(
+			"engine volume %s has the driver %s, and only local volumes can be copied",
+			name, driver);
+	else if (device)
+		volume->error = xasprintf("engine volume %s is a mount of %s, and only plain "
+					  "directories can be copied",
+					  name, device);
+	else if (!path || *path != '/')
+		volume->error = xasprintf("the engine reports no directory for volume %s", name);
+	else
+		volume->path = xstrdup(path);
+	map_put(volumes, name, volume);
+}
+
+static void add_user(struct map *volumes, const json_t *container)
+{
+	const char *name =
+		json_string_value(json_array_get(json_object_get(container, "Names"), 0));
+	const char *state = text_of(container, "State");
+	const json_t *mount;
+	size_t i;
+
+	if (!name)
+		return;
+	name += *name == '/';
+	json_array_foreach (json_object_get(container, "Mounts"), i, mount) {
+		const char *mounted = text_of(mount, "Name");
+		struct engine_volume *volume = mounted ? map_get(volumes, mounted) : NULL;
+
+		if (!volume)
+			continue;
+		strv_push_unique(&volume->users, xstrdup(name));
+		if (!volume->running && (streq(state, "running") || streq(state, "paused") ||
+					 streq(state, "restarting") || streq(state, "stopping")))
+			volume->running = xstrdup(name);
+	}
+}
+
+static void finish(struct inventory *inventory, const struct engine_answer *failed)
+{
+	_cleanup_free_ char *error = NULL;
+
+	if (failed)
+		error = xasprintf("the container engine does not list its volumes: %s",
+				  engine_ok(failed) ? "its answer is invalid" : failed->message);
+	inventory->fn(failed ? NULL : &inventory->volumes, error, inventory->userdata);
+	inventory_cancel(inventory);
+}
+
+static void on_containers(const struct engine_answer *answer, void *userdata)
+{
+	struct inventory *inventory = userdata;
+	const json_t *container;
+	size_t i;
+
+	inventory->request = NULL;
+	json_array_foreach (answer->json, i, container)
+		add_user(&inventory->volumes, container);
+	finish(inventory, engine_ok(answer) && json_is_array(answer->json) ? NULL : answer);
+}
+
+static void on_volumes(const struct engine_answer *answer, void *userdata)
+{
+	struct inventory *inventory = userdata;
+	/* An engine without volumes may send null. */
+	const json_t *list = json_object_get(answer->json, "Volumes"), *volume;
+	size_t i;
+
+	inventory->request = NULL;
+	if (!engine_ok(answer) || !(json_is_array(list) || json_is_null(list))) {
+		finish(inventory, answer);
+		return;
+	}
+	json_array_foreach (list, i, volume)
+		add_volume(&inventory->volumes, volume);
+	engine_ask(inventory->engine, "GET", "/containers/json?all=1", NULL, ENGINE_USEC,
+		   on_containers, inventory, &inventory->request);
+}
+
+struct inventory *inventory_ask(struct engine *engine, inventory_fn fn, void *userdata)
+{
+	struct inventory *inventory = xmalloc(sizeof(*inventory));
+
+	*inventory = (struct inventory){ .engine = engine, .fn = fn, .userdata = userdata };
+	engine_ask(engine, "GET", "/volumes", NULL, ENGINE_USEC, on_volumes, inventory,
+		   &inventory->request);
+	return inventory;
+}

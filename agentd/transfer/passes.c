@@ -1,0 +1,206 @@
+/* Passes: the two ends of a move. For each pass, the target issues a ticket and the source connects
+ * with it; both then give the connection to their helper. After the final pass, both confirm. */
+#include "agentd/transfer/transfer.h"
+#include "agentd/agentd.h"
+
+static void refuse(const struct transfer *transfer, struct bus_call *call, const char *verb,
+		   const char *reason)
+{
+	steps_refuse(transfer->agentd, call, verb, transfer->order, NEXT_REPEAT, reason);
+}
+
+static void on_pass(const struct volume_step *step, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	if (step->state == VOLUME_STEP_DONE) {
+		transfer->passes++;
+		transfer->complete = !transfer->send || transfer->send->final;
+	}
+	transfer_step(transfer, step);
+}
+
+/* --- the target */
+
+static void on_admitted(int fd, void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const struct volume_job job = { .kind = JOB_RECEIVE, .path = transfer->path };
+
+	transfer_begin(transfer, TASK_RECEIVE);
+	transfer->complete = false;
+	transfer->job = job_start(transfer->agentd, &job, fd, on_pass, transfer);
+}
+
+static void answer_ticket(struct transfer *transfer, struct bus_call *call)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct tickets *tickets = transfer->agentd->tickets;
+	struct ticket ticket;
+
+	tickets_revoke(tickets, transfer);
+	if (tickets_issue(tickets, on_admitted, transfer, &ticket, &failure) < 0) {
+		steps_refuse(transfer->agentd, call, "receive", transfer->order, failure.hint,
+			     failure.message);
+		return;
+	}
+	ticket.pass = transfer->passes + 1;
+	bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE, .ticket = &ticket });
+	codec_clear(&ticket_schema, &ticket);
+}
+
+static void on_created(struct transfer *transfer)
+{
+	transfer_step(transfer, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+}
+
+static void on_target_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	transfer->inventory = NULL;
+	creation_start(transfer, volumes, error, on_created);
+}
+
+void passes_receive(struct bus_call *call, void *request, void *userdata)
+{
+	struct agentd *agentd = userdata;
+	struct transfer *transfer = transfers_take(agentd, call, request);
+
+	if (!transfer)
+		return;
+	if (transfer->task == TASK_NONE && !transfer->path) {
+		transfer_begin(transfer, TASK_CREATE);
+		transfer->inventory = inventory_ask(agentd->engine, on_target_listed, transfer);
+	}
+	if (transfer->task == TASK_SEND || transfer->task == TASK_CONFIRM ||
+	    transfer->task == TASK_ADOPT) {
+		refuse(transfer, call, "receive", "the copy takes no more passes");
+	} else if (transfer->task == TASK_NONE || transfer->step.state == VOLUME_STEP_DONE) {
+		answer_ticket(transfer, call);
+	} else {
+		bus_call_ok(call, &transfer->step);
+		/* A receiver's failure is reported once, so that the pass can be repeated. */
+		if (transfer->task == TASK_RECEIVE && transfer->step.state == VOLUME_STEP_FAILED)
+			transfer->task = TASK_NONE;
+	}
+}
+
+/* --- the source */
+
+static void on_connected(int fd, void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const struct volume_job job = { .kind = JOB_SEND,
+					.path = transfer->path,
+					.listing = transfer->listing,
+					.rate = transfer->send->rate };
+
+	dial_free(steal(transfer->dial));
+	if (fd < 0)
+		transfer_fail(transfer, NEXT_STATUS, "cannot connect to %.100s: %s",
+			      transfer->send->ticket.address, strerror(-fd));
+	else
+		transfer->job = job_start(transfer->agentd, &job, fd, on_pass, transfer);
+}
+
+static void connect_target(struct transfer *transfer)
+{
+	int r = dial_new(transfer->agentd, &transfer->send->ticket, on_connected, transfer,
+			 &transfer->dial);
+
+	if (r < 0)
+		on_connected(r, transfer);
+}
+
+static void on_source_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const struct engine_volume *volume =
+		transfer_find(transfer, volumes, error, transfer->name);
+	_cleanup_free_ char *key =
+		xasprintf("%s %s", transfer->order->command.deploy, transfer->name);
+
+	transfer->inventory = NULL;
+	if (!volume)
+		return;
+	transfer->path = xstrdup(volume->path);
+	transfer->listing = hash_hex(key, strlen(key));
+	connect_target(transfer);
+}
+
+static void begin_pass(struct transfer *transfer, const struct volume_send *send)
+{
+	bool sealed = transfer_has_set(transfer, COPY_SEALED);
+
+	transfer_begin(transfer, TASK_SEND);
+	volume_send_free(transfer->send);
+	transfer->send = codec_copy(&volume_send_schema, send);
+	transfer->complete = false;
+	if (!sealed && transfer_state(transfer) != COPY_LIVE)
+		transfer_fail(transfer, NEXT_STATUS, "the copy is %s",
+			      copy_state_names[transfer_state(transfer)]);
+	else if (!sealed && send->final)
+		transfer_fail(transfer, NEXT_REPEAT, "the copy is not sealed for the final pass");
+	/* The files of that pass would never be sent again. */
+	else if (send->ticket.pass && send->ticket.pass <= transfer->passes)
+		transfer_fail(transfer, NEXT_REPEAT, "the target has not stored an earlier pass");
+	else if (transfer->path)
+		connect_target(transfer);
+	else
+		transfer->inventory =
+			inventory_ask(transfer->agentd->engine, on_source_listed, transfer);
+}
+
+void passes_send(struct bus_call *call, void *request, void *userdata)
+{
+	const struct volume_send *send = request;
+	const struct volume_order order = { send->command, send->volume, send->generation, NULL };
+	struct transfer *transfer = transfers_take(userdata, call, &order);
+
+	if (!transfer)
+		return;
+	if (transfer->task != TASK_SEND && (transfer->task != TASK_NONE || transfer->path)) {
+		refuse(transfer, call, "send", "the copy is the source of no more passes");
+		return;
+	}
+	if (transfer->send && send->pass < transfer->send->pass) {
+		refuse(transfer, call, "send", "a later pass has begun");
+		return;
+	}
+	if (!transfer->send || send->pass > transfer->send->pass)
+		begin_pass(transfer, send);
+	bus_call_ok(call, &transfer->step);
+}
+
+/* --- both */
+
+static void on_digest(const struct volume_step *step, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	if (step->state != VOLUME_STEP_DONE || transfer->send || transfer_store(transfer, COPY_CONFIRMED))
+		transfer_step(transfer, step);
+}
+
+void passes_confirm(struct bus_call *call, void *request, void *userdata)
+{
+	struct transfer *transfer = transfers_take(userdata, call, request);
+	struct volume_job job = { .kind = JOB_DIGEST };
+
+	if (!transfer)
+		return;
+	if (transfer->task == TASK_CONFIRM ||
+	    (transfer->task == TASK_RECEIVE && transfer->step.state != VOLUME_STEP_DONE)) {
+		bus_call_ok(call, &transfer->step);
+	} else if (!transfer->complete ||
+		   !transfer_has_set(transfer, transfer->send ? COPY_SEALED : COPY_RECEIVING)) {
+		refuse(transfer, call, "confirm",
+		       "no final pass has succeeded since agentd took the deploy's lock");
+	} else {
+		transfer_begin(transfer, TASK_CONFIRM);
+		job.path = transfer->path;
+		transfer->job = job_start(transfer->agentd, &job, -1, on_digest, transfer);
+		bus_call_ok(call, &transfer->step);
+	}
+}

@@ -1,0 +1,215 @@
+/* Removals: deletes the engine volume of a copy, and then its state. In the other order, a crash
+ * would leave old data that counts as live. */
+#include "agentd/transfer/transfer.h"
+#include "agentd/agentd.h"
+
+struct removal {
+	struct agentd *agentd;
+	struct volume_remove *copy;
+	char *name;   /* of the engine volume */
+	char *deploy; /* is notified of the end; may be NULL */
+	struct volume_step step;
+	unsigned attempts;
+	struct bus_call *call; /* waits for the end, or NULL */
+	struct timer *wait;    /* answers `call` */
+	struct timer *next;    /* begins an attempt, or forgets a failure */
+	struct inventory *inventory;
+	struct engine_request *request;
+};
+
+static void removal_free(void *p)
+{
+	struct removal *removal = p;
+
+	if (removal->call)
+		bus_call_drop(removal->call);
+	inventory_cancel(removal->inventory);
+	engine_cancel(removal->request);
+	timer_free(removal->wait);
+	timer_free(removal->next);
+	codec_clear(&volume_step_schema, &removal->step);
+	volume_remove_free(removal->copy);
+	free(removal->name);
+	free(removal->deploy);
+	free(removal);
+}
+
+static void forget(struct removal *removal)
+{
+	removal_free(map_remove(&removal->agentd->transfers.removals, removal->name));
+}
+
+static void answer(void *userdata)
+{
+	struct removal *removal = userdata;
+
+	if (removal->call)
+		bus_call_ok(steal(removal->call), &removal->step);
+}
+
+/* `reason` is NULL after success. A failure is kept for a client that is between two requests. */
+static void finish(struct removal *removal, const char *hint, const char *reason)
+{
+	const struct volume_remove *copy = removal->copy;
+	bool keep = reason && !removal->call;
+
+	removal->step.state = reason ? VOLUME_STEP_FAILED : VOLUME_STEP_DONE;
+	if (reason) {
+		removal->step.reason =
+			steps_reason(removal->agentd, "remove", copy->ns, copy->volume, reason);
+		removal->step.hint = xstrdup(hint);
+		log_warning("%s", removal->step.reason);
+	}
+	if (removal->deploy)
+		steps_notify(removal->agentd, removal->deploy, copy->ns, copy->volume,
+			     (enum step_state)removal->step.state);
+	answer(removal);
+	if (keep)
+		timer_arm(removal->next, REMOVAL_KEEP_USEC);
+	else
+		forget(removal);
+}
+
+static void drop_state(struct removal *removal)
+{
+	const struct volume_remove *copy = removal->copy;
+	int r = copies_drop(removal->agentd->copies, copy->ns, copy->volume, copy->generation);
+	_cleanup_free_ char *reason =
+		r < 0 ? xasprintf("cannot remove its state from %s: %s",
+				  removal->agentd->config->daemon.state, strerror(-r))
+		      : NULL;
+
+	finish(removal, failure_write_hint(r), reason);
+}
+
+static void on_deleted(const struct engine_answer *answer, void *userdata)
+{
+	struct removal *removal = userdata;
+
+	removal->request = NULL;
+	if (engine_ok(answer) || answer->status == 404) {
+		log_info("removed engine volume %s", removal->name);
+		drop_state(removal);
+	} else if (answer->error == 0 && ++removal->attempts < REMOVAL_ATTEMPTS) {
+		timer_arm(removal->next, REMOVAL_RETRY_USEC);
+	} else {
+		finish(removal, answer->error < 0 ? NEXT_ENGINE : NULL, answer->message);
+	}
+}
+
+static void fail_mounted(struct removal *removal, const char *container)
+{
+	_cleanup_free_ char *reason = xasprintf("container %s mounts it", container);
+	_cleanup_free_ char *hint =
+		xasprintf("if the container is no longer needed, run `%s rm -f %s` on that machine",
+			  steps_program(removal->agentd), container);
+
+	finish(removal, hint, reason);
+}
+
+static void on_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct removal *removal = userdata;
+	const struct engine_volume *volume = volumes ? map_get(volumes, removal->name) : NULL;
+	_cleanup_free_ char *path = xasprintf("/volumes/%s", removal->name);
+
+	removal->inventory = NULL;
+	if (error)
+		finish(removal, NEXT_ENGINE, error);
+	else if (!volume)
+		drop_state(removal);
+	else if (volume->users)
+		fail_mounted(removal, volume->users[0]);
+	else
+		engine_ask(removal->agentd->engine, "DELETE", path, NULL, REMOVAL_USEC, on_deleted,
+			   removal, &removal->request);
+}
+
+static void on_next(void *userdata)
+{
+	struct removal *removal = userdata;
+	struct agentd *agentd = removal->agentd;
+	struct transfer *transfer = map_get(&agentd->transfers.map, removal->name);
+
+	if (removal->step.state != VOLUME_STEP_RUNNING) {
+		forget(removal);
+		return;
+	}
+	if (transfer)
+		transfer_end(transfer);
+	if (transfer && transfer->creation)
+		timer_arm(removal->next, REMOVAL_RETRY_USEC);
+	else
+		removal->inventory = inventory_ask(agentd->engine, on_listed, removal);
+}
+
+static struct removal *removal_new(struct agentd *agentd, const struct volume_remove *copy,
+				   const char *name)
+{
+	struct removal *removal = xcalloc(1, sizeof(*removal));
+
+	removal->agentd = agentd;
+	removal->copy = codec_copy(&volume_remove_schema, copy);
+	removal->name = xstrdup(name);
+	removal->wait = timer_new(agentd->daemon->loop, answer, removal);
+	removal->next = timer_new(agentd->daemon->loop, on_next, removal);
+	map_put(&agentd->transfers.removals, name, removal);
+	on_next(removal);
+	return removal;
+}
+
+void removals_start(struct agentd *agentd, const struct volume_remove *copy, const char *deploy,
+		    struct bus_call *call)
+{
+	_cleanup_free_ char *name =
+		container_volume(agentd->migrated, copy->ns, copy->volume, copy->generation);
+	struct removal *removal = map_get(&agentd->transfers.removals, name);
+
+	if (!removal)
+		removal = removal_new(agentd, copy, name);
+	if (!call)
+		return;
+	answer(removal);
+	removal->call = call;
+	if (removal->step.state != VOLUME_STEP_RUNNING) {
+		answer(removal);
+		forget(removal);
+		return;
+	}
+	timer_arm(removal->wait, TRANSFER_WAIT_USEC);
+	if (!removal->deploy)
+		removal->deploy = xstrdup(deploy);
+}
+
+void removals_discard(const struct volume_copy *copy, void *userdata)
+{
+	const struct volume_remove which = { copy->ns, copy->volume, copy->generation };
+
+	removals_start(userdata, &which, NULL, NULL);
+}
+
+void removals_abort(struct bus_call *call, void *request, void *userdata)
+{
+	const struct volume_order *order = request;
+	const struct volume_remove copy = { order->command.ns, order->volume, order->generation };
+	struct agentd *agentd = userdata;
+	_cleanup_free_ char *reason = NULL;
+	int r;
+
+	transfers_abort(agentd, order);
+	r = copies_undo(agentd->copies, &order->command, order->volume, order->generation);
+	if (r > 0) {
+		removals_start(agentd, &copy, order->command.deploy, call);
+	} else if (r == 0) {
+		bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+	} else {
+		reason = xasprintf("cannot write its state to %s: %s", agentd->config->daemon.state,
+				   strerror(-r));
+		steps_refuse(agentd, call, "release", order, failure_write_hint(r), reason);
+	}
+}
+
+void removals_clear(struct transfers *transfers)
+{
+	map_clear(&transfers->removals, removal_free);
+}

@@ -1,0 +1,22 @@
+/* Sets up the parts of this folder, and releases them. */
+#include "agentd/transfer/transfer.h"
+#include "agentd/agentd.h"
+
+void transfer_setup(struct agentd *agentd)
+{
+	agentd->transfers.sizes = sizes_new(agentd, catalog_poll);
+	copies_on_discard(agentd->copies, removals_discard, agentd);
+}
+
+void transfer_teardown(struct agentd *agentd)
+{
+	struct transfers *transfers = &agentd->transfers;
+
+	catalog_clear(transfers);
+	remover_clear(transfers);
+	removals_clear(transfers);
+	transfers_clear(transfers);
+	sizes_free(transfers->sizes);
+	while (!LIST_EMPTY(&transfers->jobs))
+		job_cancel(LIST_FIRST(&transfers->jobs));
+}

@@ -1,0 +1,176 @@
+/* Lists, sends, receives, adopts and removes the copies of volumes. agentd has no access to their
+ * files: the engine creates and deletes volumes, and ployz-volume reads and writes them. It may use
+ * engine/, output/, locks/, volume/, stream/ and lib/. */
+#ifndef PLOYZ_AGENTD_TRANSFER_H
+#define PLOYZ_AGENTD_TRANSFER_H
+
+#include "agentd/engine/engine.h"
+#include "agentd/stream/stream.h"
+#include "lib/model/volume-job.h"
+#include "lib/ployz.h"
+
+/* A request waits this long for sizes or for a removal; then the client has to repeat it. */
+#define TRANSFER_WAIT_USEC 1000000ull
+#define JOB_BRIEF_USEC (30 * 1000000ull)	/* timeout for JOB_CHECK and JOB_FORGET */
+#define JOB_MEASURE_USEC (10 * 60 * 1000000ull) /* timeout for JOB_MEASURE */
+#define SIZES_JOBS_MAX 2			/* volumes that are measured at the same time */
+#define SIZES_KEEP_USEC (5 * 1000000ull)	/* sizes are kept this long after the last job */
+#define REMOVAL_USEC (30 * 60 * 1000000ull)	/* time for the engine to delete a volume */
+#define REMOVAL_KEEP_USEC (5 * 1000000ull)	/* an unreported failure is kept this long */
+#define REMOVAL_HEAD_USEC (2 * 1000000ull)	/* timeout for reading the head */
+/* A receiver that is being ended can still create files, and the deletion then fails. */
+#define REMOVAL_ATTEMPTS 4
+#define REMOVAL_RETRY_USEC 250000ull
+#define NEXT_ENGINE "run `docker info` on that machine to check the engine"
+#define NEXT_REPEAT "run the command again"
+
+struct agentd;
+
+/* --- job.c: the client of ployz-volume */
+/* `step` is borrowed. A failed step has a reason. After a final step, the job has been freed. */
+typedef void (*job_fn)(const struct volume_step *step, void *userdata);
+struct job;
+LIST_HEAD(jobs, job);
+/* Starts a job, and takes ownership of the TCP socket `stream` (-1: none). `fn` may be NULL. It is
+ * called for each step, after this function has returned. */
+struct job *job_start(struct agentd *agentd, const struct volume_job *order, int stream, job_fn fn,
+		      void *userdata);
+/* Ends the job without a final step. Accepts NULL. */
+void job_cancel(struct job *job);
+
+/* --- inventory.c: the engine's volumes, and the containers that mount them */
+struct engine_volume {
+	char *path;    /* its directory; NULL: its files cannot be copied */
+	char *error;   /* the reason if `path` is NULL */
+	char **users;  /* names of the containers */
+	char *running; /* one of them that is running, or NULL */
+};
+/* `volumes` maps names to struct engine_volume, and is borrowed. It is NULL if there is an `error`.
+ * The request has been freed. */
+typedef void (*inventory_fn)(const struct map *volumes, const char *error, void *userdata);
+struct inventory;
+/* `fn` is called once, after this function has returned. */
+struct inventory *inventory_ask(struct engine *engine, inventory_fn fn, void *userdata);
+void inventory_cancel(struct inventory *inventory);
+
+/* --- transfers.c: the work of a deploy on one copy */
+enum transfer_task { TASK_NONE, TASK_CREATE, TASK_RECEIVE, TASK_SEND, TASK_CONFIRM, TASK_ADOPT };
+struct transfer {
+	struct agentd *agentd;
+	struct volume_order *order; /* the deploy and the copy */
+	char *name;		    /* of the engine volume */
+	char *path;		    /* its directory; NULL: not known yet */
+	enum transfer_task task;    /* the current or last task */
+	struct volume_step step;    /* the state of that task */
+	bool ended;		    /* no more commands are executed */
+	int64_t passes;		    /* passes that have succeeded */
+	bool complete;		    /* the last pass has succeeded; on the source, it was final */
+	struct volume_send *send;   /* the last pass that was requested, or NULL */
+	char *listing;		    /* the helper's name for the state of the passes, or NULL */
+	char *source;		    /* the directory to adopt, or NULL */
+	struct inventory *inventory;
+	struct dial *dial;
+	struct job *job;
+	/* Only agentd's exit cancels this request, because the engine would still execute it. */
+	struct engine_request *creation;
+	void (*created)(struct transfer *transfer);
+};
+struct transfers {
+	struct map map;	     /* engine name → struct transfer */
+	struct map removals; /* engine name → struct removal */
+	struct jobs jobs;
+	struct sizes *sizes;
+	LIST_HEAD(, catalog) catalogs;
+	LIST_HEAD(, remover) removers;
+};
+/* Returns the command's transfer, which is created if necessary. Returns NULL after answering the
+ * call if the command cannot be executed. */
+struct transfer *transfers_take(struct agentd *agentd, struct bus_call *call,
+				const struct volume_order *order);
+/* Ends the command's transfer, so that the deploy's later commands about the copy fail. */
+void transfers_abort(struct agentd *agentd, const struct volume_order *order);
+/* Ends the transfers whose deploy no longer holds its lock. */
+void transfers_unlocked(struct agentd *agentd);
+void transfers_clear(struct transfers *transfers);
+/* Stops the transfer's work for good. */
+void transfer_end(struct transfer *transfer);
+bool transfer_is_busy(const struct transfer *transfer);
+/* Returns the copy's stored state. */
+enum copy_state transfer_state(const struct transfer *transfer);
+/* Whether the transfer's deploy has given the copy this state. */
+bool transfer_has_set(const struct transfer *transfer, enum copy_state state);
+/* Stores the copy's state. Returns false after failing the task. */
+bool transfer_store(struct transfer *transfer, enum copy_state state);
+void transfer_begin(struct transfer *transfer, enum transfer_task task);
+/* Takes a step of the current task, and notifies the deploy if the step is final. */
+void transfer_step(struct transfer *transfer, const struct volume_step *step);
+void transfer_fail(struct transfer *transfer, const char *hint, const char *format, ...)
+	_printf_(3, 4);
+/* Returns an engine volume that can be copied, or NULL after failing the task. The arguments are
+ * those of an inventory_fn. */
+const struct engine_volume *transfer_find(struct transfer *transfer, const struct map *volumes,
+					  const char *error, const char *name);
+
+/* --- steps.c: answers and events */
+/* Returns `cannot VERB volume NS/VOLUME on machine M: REASON`; owned by the caller. */
+char *steps_reason(const struct agentd *agentd, const char *verb, const char *ns,
+		   const char *volume, const char *reason);
+/* Returns the engine's command-line program, for hints. */
+const char *steps_program(const struct agentd *agentd);
+/* Answers a command with a failed step. */
+void steps_refuse(const struct agentd *agentd, struct bus_call *call, const char *verb,
+		  const struct volume_order *order, const char *hint, const char *reason);
+/* Notifies the deploy that a step has ended, so that it repeats its command at once. */
+void steps_notify(struct agentd *agentd, const char *deploy, const char *ns, const char *volume,
+		  enum step_state state);
+
+/* --- creation.c: the engine volume of a new copy */
+/* Stores COPY_RECEIVING, creates the volume, sets `path` and calls `created`; or fails the task.
+ * `volumes` and `error` are the arguments of an inventory_fn. */
+void creation_start(struct transfer *transfer, const struct map *volumes, const char *error,
+		    void (*created)(struct transfer *transfer));
+
+/* --- passes.c: agentd.volume.receive, send and confirm. `userdata` is the struct agentd. */
+void passes_receive(struct bus_call *call, void *request, void *userdata);
+void passes_send(struct bus_call *call, void *request, void *userdata);
+void passes_confirm(struct bus_call *call, void *request, void *userdata);
+
+/* --- adoption.c: agentd.volume.adopt */
+void adoption_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- removals.c: deletes copies, and serves agentd.volume.abort */
+/* Deletes the engine volume, and then the copy's state. `call` (may be NULL) gets a step, and
+ * `deploy` (may be NULL) an event at the end. */
+void removals_start(struct agentd *agentd, const struct volume_remove *copy, const char *deploy,
+		    struct bus_call *call);
+void removals_abort(struct bus_call *call, void *request, void *userdata);
+/* A copies_discard_fn; `userdata` is the struct agentd. */
+void removals_discard(const struct volume_copy *copy, void *userdata);
+void removals_clear(struct transfers *transfers);
+
+/* --- remover.c: agentd.volume.remove */
+void remover_serve(struct bus_call *call, void *request, void *userdata);
+void remover_clear(struct transfers *transfers);
+
+/* --- sizes.c: the recent results of JOB_MEASURE and JOB_CHECK */
+struct sizes;
+/* `changed` is called with `agentd` when a result has arrived. */
+struct sizes *sizes_new(struct agentd *agentd, loop_fn changed);
+void sizes_free(struct sizes *sizes);
+/* Both return the job's final step (borrowed), or NULL after making sure that the job will run. */
+const struct volume_step *sizes_measure(struct sizes *sizes, const char *path);
+const struct volume_step *sizes_check(struct sizes *sizes);
+/* Forgets a finished check, so that the next request sees a repair or a full disk at once. */
+void sizes_forget_check(struct sizes *sizes);
+
+/* --- catalog.c: agentd.volume.list */
+void catalog_serve(struct bus_call *call, void *request, void *userdata);
+/* Answers the requests that are complete. `userdata` is the struct agentd. */
+void catalog_poll(void *userdata);
+void catalog_clear(struct transfers *transfers);
+
+/* --- transfer.c */
+void transfer_setup(struct agentd *agentd);
+void transfer_teardown(struct agentd *agentd);
+
+#endif

@@ -1,0 +1,211 @@
+/* Transfers: what a deploy does with one copy. A transfer runs one task at a time, is not stored,
+ * and ends with the deploy's lock. */
+#include "agentd/transfer/transfer.h"
+#include "agentd/agentd.h"
+
+static const char *const verbs[] = {
+	[TASK_NONE] = "move", [TASK_CREATE] = "create",	  [TASK_RECEIVE] = "receive",
+	[TASK_SEND] = "send", [TASK_CONFIRM] = "confirm", [TASK_ADOPT] = "adopt",
+};
+
+/* --- the table */
+
+static void stop_work(struct transfer *transfer)
+{
+	tickets_revoke(transfer->agentd->tickets, transfer);
+	inventory_cancel(steal(transfer->inventory));
+	dial_free(steal(transfer->dial));
+	job_cancel(steal(transfer->job));
+}
+
+static void transfer_free(void *p)
+{
+	struct transfer *transfer = p;
+
+	stop_work(transfer);
+	engine_cancel(transfer->creation);
+	codec_clear(&volume_step_schema, &transfer->step);
+	volume_order_free(transfer->order);
+	volume_send_free(transfer->send);
+	free(transfer->name);
+	free(transfer->path);
+	free(transfer->listing);
+	free(transfer->source);
+	free(transfer);
+}
+
+void transfer_end(struct transfer *transfer)
+{
+	_cleanup_free_ char *listing = steal(transfer->listing);
+	const struct volume_job forget = { .kind = JOB_FORGET, .listing = listing };
+
+	stop_work(transfer);
+	transfer->ended = true;
+	if (listing)
+		job_start(transfer->agentd, &forget, -1, NULL, NULL);
+}
+
+void transfers_unlocked(struct agentd *agentd)
+{
+	struct map *map = &agentd->transfers.map;
+
+	for (struct map_item *i = NULL; (i = map_next(map, i));) {
+		struct transfer *transfer = i->value;
+		const struct agent_command *command = &transfer->order->command;
+
+		if (locks_held(locks_get(&agentd->locks, command->ns), command->deploy,
+			       boot_now_usec()))
+			continue;
+		transfer_end(transfer);
+		if (!transfer->creation)
+			transfer_free(map_remove(map, i->key));
+	}
+}
+
+void transfers_clear(struct transfers *transfers)
+{
+	map_clear(&transfers->map, transfer_free);
+}
+
+/* The result belongs to an earlier deploy only if it has ended. */
+static struct transfer *transfer_add(struct agentd *agentd, const struct volume_order *order)
+{
+	_cleanup_free_ char *name = container_volume(agentd->migrated, order->command.ns,
+						     order->volume, order->generation);
+	struct transfer *transfer;
+
+	transfers_unlocked(agentd);
+	transfer = map_get(&agentd->transfers.map, name);
+	if (transfer)
+		return transfer;
+	transfer = xcalloc(1, sizeof(*transfer));
+	transfer->agentd = agentd;
+	transfer->order = codec_copy(&volume_order_schema, order);
+	transfer->name = steal(name);
+	map_put(&agentd->transfers.map, transfer->name, transfer);
+	return transfer;
+}
+
+struct transfer *transfers_take(struct agentd *agentd, struct bus_call *call,
+				const struct volume_order *order)
+{
+	struct transfer *transfer = transfer_add(agentd, order);
+
+	if (!transfer->ended)
+		return transfer;
+	steps_refuse(agentd, call, verbs[transfer->task], order, NEXT_REPEAT,
+		     "the move has been given up");
+	return NULL;
+}
+
+void transfers_abort(struct agentd *agentd, const struct volume_order *order)
+{
+	struct transfer *transfer = transfer_add(agentd, order);
+
+	if (streq(transfer->order->command.deploy, order->command.deploy))
+		transfer_end(transfer);
+}
+
+/* --- the copy's state */
+
+static const struct volume_copy *record_of(const struct transfer *transfer)
+{
+	const struct volume_order *order = transfer->order;
+
+	return copies_get(transfer->agentd->copies, order->command.ns, order->volume,
+			  order->generation);
+}
+
+enum copy_state transfer_state(const struct transfer *transfer)
+{
+	const struct volume_copy *copy = record_of(transfer);
+
+	return copy ? (enum copy_state)copy->state : COPY_LIVE;
+}
+
+bool transfer_has_set(const struct transfer *transfer, enum copy_state state)
+{
+	const struct volume_copy *copy = record_of(transfer);
+
+	return copy && copy->state == (int)state &&
+	       streq(copy->deploy, transfer->order->command.deploy);
+}
+
+bool transfer_store(struct transfer *transfer, enum copy_state state)
+{
+	const struct volume_order *order = transfer->order;
+	int r = copies_set(transfer->agentd->copies, &order->command, order->volume,
+			   order->generation, state);
+
+	if (r == -EPERM)
+		transfer_fail(transfer, NEXT_REPEAT, "the copy is %s",
+			      copy_state_names[transfer_state(transfer)]);
+	else if (r < 0)
+		transfer_fail(transfer, failure_write_hint(r), "cannot write its state to %s: %s",
+			      transfer->agentd->config->daemon.state, strerror(-r));
+	return r >= 0;
+}
+
+/* --- tasks */
+
+bool transfer_is_busy(const struct transfer *transfer)
+{
+	return transfer->task != TASK_NONE && transfer->step.state == VOLUME_STEP_RUNNING;
+}
+
+void transfer_begin(struct transfer *transfer, enum transfer_task task)
+{
+	stop_work(transfer);
+	codec_clear(&volume_step_schema, &transfer->step);
+	transfer->step = (struct volume_step){ .state = VOLUME_STEP_RUNNING };
+	transfer->task = task;
+}
+
+void transfer_step(struct transfer *transfer, const struct volume_step *step)
+{
+	const struct volume_order *order = transfer->order;
+
+	codec_clear(&volume_step_schema, &transfer->step);
+	codec_copy_into(&volume_step_schema, &transfer->step, step);
+	if (step->state == VOLUME_STEP_RUNNING)
+		return;
+	transfer->job = NULL;
+	if (step->state == VOLUME_STEP_FAILED) {
+		free(transfer->step.reason);
+		transfer->step.reason =
+			steps_reason(transfer->agentd, verbs[transfer->task], order->command.ns,
+				     order->volume, step->reason);
+		log_warning("%s", transfer->step.reason);
+	}
+	steps_notify(transfer->agentd, order->command.deploy, order->command.ns, order->volume,
+		     (enum step_state)step->state);
+}
+
+void transfer_fail(struct transfer *transfer, const char *hint, const char *format, ...)
+{
+	struct volume_step step = { .state = VOLUME_STEP_FAILED, .hint = (char *)hint };
+	va_list args;
+
+	va_start(args, format);
+	step.reason = xvasprintf(format, args);
+	va_end(args);
+	transfer_step(transfer, &step);
+	free(step.reason);
+}
+
+const struct engine_volume *transfer_find(struct transfer *transfer, const struct map *volumes,
+					  const char *error, const char *name)
+{
+	const struct engine_volume *volume = volumes ? map_get(volumes, name) : NULL;
+	_cleanup_free_ char *hint =
+		xasprintf("run `%s volume ls` on that machine to list its volumes",
+			  steps_program(transfer->agentd));
+
+	if (error)
+		transfer_fail(transfer, NEXT_ENGINE, "%s", error);
+	else if (!volume)
+		transfer_fail(transfer, hint, "the engine has no volume %.200s", name);
+	else if (volume->error)
+		transfer_fail(transfer, NULL, "%s", volume->error);
+	return volume && !volume->error ? volume : NULL;
+}
