@@ -9,7 +9,8 @@
 
 #define TOKEN_BYTES 16
 #define TOKEN_LINE_BYTES (2 * TOKEN_BYTES + 1) /* hex digits and a newline */
-#define LISTEN_USEC (2 * TICKET_USEC) /* the listener is closed this long after the last ticket */
+/* The listener is closed this long after the last ticket was issued. */
+#define LISTEN_USEC (TICKET_USEC + TICKET_HANDSHAKE_USEC)
 
 struct permit {
 	ticket_fn fn;
