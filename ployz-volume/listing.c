@@ -1,0 +1,299 @@
+/* Finds what a pass must send, by merging a walk of the volume with the listing of the last pass.
+ *
+ * A listing is one byte that says whether its pass succeeded, and then a record for every path that
+ * the receiver may have, in the order of the walk. It is stored before the pass, because a pass
+ * that fails also creates files. It needs no sync: a record that is lost or old counts as changed.
+ */
+#include <fcntl.h>
+#include <malloc.h>
+#include <sys/file.h>
+#include <time.h>
+
+#include "ployz-volume/ployz-volume.h"
+
+#define PENDING 'p'
+#define COMMITTED 'c'
+#define DRAFT_NAME ".%s" /* a listing that is being written */
+#define EXPIRY_S (24 * 3600)
+/* A later change may get the same ctime, and a write() in progress has already set it. */
+#define YOUNG_S 2
+
+enum {
+	SENT = 1,	 /* part of this listing's pass */
+	YOUNG = 2,	 /* must also be part of the next pass */
+	GONE = 4,	 /* removed in this listing's pass */
+	LINKED = 8,	 /* has several names */
+	WAS_LINKED = 16, /* may have several names on the receiver until the pass succeeds */
+};
+
+struct record {
+	uint64_t device, inode;
+	struct timespec ctime;
+	uint32_t flags;
+	uint32_t length; /* of the path, which follows the record */
+};
+
+struct reader {
+	FILE *file; /* NULL: no listing */
+	bool committed;
+	bool valid; /* false at the end */
+	struct record record;
+	char path[WALK_PATH_MAX + 1];
+};
+
+struct merge {
+	struct reader old;
+	struct changes *changes;
+	struct inodes *linked; /* the changed inodes that have several names */
+	time_t begun;
+	char *renamed; /* "PATH/" of a directory that may have had another name meanwhile, or NULL
+			*/
+};
+
+static void reader_next(struct reader *r)
+{
+	r->valid = r->file && fread(&r->record, sizeof(r->record), 1, r->file) == 1 &&
+		   r->record.length <= WALK_PATH_MAX &&
+		   fread(r->path, r->record.length, 1, r->file) == 1;
+	if (r->valid)
+		r->path[r->record.length] = '\0';
+}
+
+static void reader_start(struct reader *r, FILE *file)
+{
+	r->file = file;
+	r->committed = file && fgetc(file) == COMMITTED;
+	reader_next(r);
+}
+
+/* Write errors are detected when the file is flushed. */
+static void write_record(const struct merge *m, const struct record *record, const char *path)
+{
+	fwrite(record, sizeof(*record), 1, m->changes->listing);
+	fwrite(path, record->length, 1, m->changes->listing);
+}
+
+/* Whether the receiver may have the current old path as a hard link. */
+static bool was_linked(const struct reader *old)
+{
+	return old->record.flags & (old->committed ? LINKED : LINKED | WAS_LINKED);
+}
+
+/* Removes the current old path from the receiver, unless an earlier pass has done so. */
+static void remove_old(struct merge *m)
+{
+	struct record record = m->old.record;
+
+	if (!(record.flags & GONE) || !m->old.committed) {
+		record.flags = GONE | (was_linked(&m->old) ? WAS_LINKED : 0);
+		write_record(m, &record, m->old.path);
+		removal_add(m->changes->removals, m->old.path);
+		m->changes->files++;
+	}
+	reader_next(&m->old);
+}
+
+static bool same_inode(const struct record *record, const struct stat *st)
+{
+	return record->device == st->st_dev && record->inode == st->st_ino;
+}
+
+static bool same_time(struct timespec a, struct timespec b)
+{
+	return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+/* Whether the receiver has the entry as it is now, given that the old record has the same path. */
+static bool is_current(const struct merge *m, const struct stat *st)
+{
+	const struct record *old = &m->old.record;
+
+	if (old->flags & (GONE | YOUNG))
+		return false;
+	/* rsync has not found the entry if a directory above it had another name at that time. */
+	if ((old->flags & SENT) && (!m->old.committed || m->renamed))
+		return false;
+	return same_inode(old, st) && same_time(old->ctime, st->st_ctim);
+}
+
+static void count_change(struct merge *m, const struct stat *st, bool linked)
+{
+	struct changes *changes = m->changes;
+	int64_t number = ++changes->files;
+
+	if (linked && inodes_add(&m->linked, st->st_dev, st->st_ino, number) != number)
+		return;
+	if (!S_ISREG(st->st_mode))
+		return;
+	changes->size_bytes += st->st_size;
+	changes->hole_bytes += MAX2(st->st_size - st->st_blocks * S_BLKSIZE, 0);
+	changes->largest_bytes = MAX2(changes->largest_bytes, st->st_size);
+}
+
+/* Compares the entry with its old record, and returns the flags that follow from that. */
+static unsigned compare(struct merge *m, const struct walk_entry *entry)
+{
+	const struct record *old = &m->old.record;
+	const struct stat *st = &entry->st;
+
+	if (is_current(m, st))
+		return 0;
+	/* A rename sets only the ctime of a directory; a change of its entries also sets the mtime.
+	 */
+	if (S_ISDIR(st->st_mode) && !m->renamed && !streq(entry->path, ".") &&
+	    !same_time(old->ctime, st->st_ctim) && !same_time(st->st_mtim, st->st_ctim))
+		m->renamed = xasprintf("%s/", entry->path);
+	if (!was_linked(&m->old))
+		return SENT;
+	/* rsync writes in place, and would also change the former other names of the file. */
+	if (!m->old.committed || !same_inode(old, st))
+		removal_add(m->changes->removals, entry->path);
+	return SENT | WAS_LINKED;
+}
+
+static int visit(const struct walk_entry *entry, void *userdata, _unused_ struct failure *failure)
+{
+	struct merge *m = userdata;
+	const struct stat *st = &entry->st;
+	struct record record = { st->st_dev, st->st_ino, st->st_ctim, SENT,
+				 (uint32_t)strlen(entry->path) };
+
+	if (m->renamed && !str_starts(entry->path, m->renamed))
+		free(steal(m->renamed));
+	while (m->old.valid && walk_compare(m->old.path, entry->path) < 0)
+		remove_old(m);
+	if (m->old.valid && streq(m->old.path, entry->path)) {
+		record.flags = compare(m, entry);
+		reader_next(&m->old);
+	}
+	if (!S_ISDIR(st->st_mode) && st->st_nlink > 1)
+		record.flags |= LINKED;
+	if (st->st_ctim.tv_sec >= m->begun - YOUNG_S)
+		record.flags |= YOUNG;
+	write_record(m, &record, entry->path);
+	if ((record.flags & SENT) && !streq(entry->path, "."))
+		count_change(m, st, record.flags & LINKED);
+	return 0;
+}
+
+/* Makes a written file readable from its start. Returns 0 or a negative errno. */
+static int finish_file(FILE *file)
+{
+	if (fflush(file) != 0 || ferror(file))
+		return -(errno ?: EIO);
+	rewind(file);
+	return 0;
+}
+
+/* Adds the other names of each changed inode, because rsync links only the names that it is given.
+ * Returns 0 or a negative errno. */
+static int write_paths(const struct merge *m)
+{
+	struct changes *changes = m->changes;
+	struct reader new;
+	int r = finish_file(changes->removals) ?: finish_file(changes->listing);
+
+	if (r < 0)
+		return r;
+	for (reader_start(&new, changes->listing); new.valid; reader_next(&new)) {
+		const struct record *record = &new.record;
+
+		if ((record->flags & SENT) ||
+		    ((record->flags & LINKED) &&
+		     inodes_contain(&m->linked, record->device, record->inode)))
+			fprintf(changes->paths, SANDBOX_NAME "%s%c", new.path + 1, '\0');
+	}
+	return ferror(changes->listing) ? -EIO : finish_file(changes->paths);
+}
+
+/* Returns NULL with errno set on failure. */
+static FILE *open_file(int state, const char *name, int flags)
+{
+	int fd = openat(state, name, flags | O_RDWR | O_CLOEXEC, 0600);
+
+	return fd < 0 ? NULL : fdopen(fd, "r+");
+}
+
+/* The lock shows listing_expire() that the listing is in use. Returns 0 or a negative errno. */
+static int create_files(int state, const char *draft, struct changes *changes)
+{
+	if (draft)
+		unlinkat(state, draft, 0);
+	changes->listing = open_file(state, draft ?: ".", draft ? O_CREAT | O_EXCL : O_TMPFILE);
+	if (!changes->listing || flock(fileno(changes->listing), LOCK_SH) < 0)
+		return -errno;
+	fputc(PENDING, changes->listing);
+	changes->paths = open_file(state, ".", O_TMPFILE);
+	changes->removals = open_file(state, ".", O_TMPFILE);
+	return changes->paths && changes->removals ? 0 : -errno;
+}
+
+int listing_compare(int state, const char *name, const char *top, struct changes *changes,
+		    struct failure *failure)
+{
+	_cleanup_free_ char *draft = name ? xasprintf(DRAFT_NAME, name) : NULL;
+	_cleanup_(fclosep) FILE *old = name ? open_file(state, name, 0) : NULL;
+	struct merge m = { .changes = changes };
+	int r;
+
+	if (name && !old && errno != ENOENT)
+		return fail_errno(failure, errno, "read the listing of the last pass");
+	r = create_files(state, draft, changes);
+	if (r < 0)
+		return fail_errno(failure, -r, "create a listing of the volume");
+	m.begun = time(NULL);
+	reader_start(&m.old, old);
+	r = walk_tree(top, visit, &m, failure);
+	if (r == 0) {
+		while (m.old.valid)
+			remove_old(&m);
+		r = old && ferror(old) ? -EIO : write_paths(&m);
+		if (r == 0 && name && renameat(state, draft, state, name) < 0)
+			r = -errno;
+		if (r < 0)
+			fail_errno(failure, -r, "store the listing of the volume");
+	}
+	inodes_free(m.linked);
+	free(m.renamed);
+	malloc_trim(0); /* rsync needs the memory next */
+	return r;
+}
+
+int listing_commit(const struct changes *changes, struct failure *failure)
+{
+	if (pwrite(fileno(changes->listing), &(char){ COMMITTED }, 1, 0) < 0)
+		return fail_errno(failure, errno, "store the listing of the volume");
+	return 0;
+}
+
+int listing_forget(int state, const char *name, struct failure *failure)
+{
+	_cleanup_free_ char *draft = xasprintf(DRAFT_NAME, name);
+
+	if ((unlinkat(state, draft, 0) < 0 && errno != ENOENT) ||
+	    (unlinkat(state, name, 0) < 0 && errno != ENOENT))
+		return fail_errno(failure, errno, "remove listing %s", name);
+	return 0;
+}
+
+void listing_expire(int state)
+{
+	_cleanup_(closedirp) DIR *dir = fdopendir(fcntl(state, F_DUPFD_CLOEXEC, 0));
+
+	for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+		_cleanup_close_ int fd =
+			openat(state, entry->d_name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+		struct stat st;
+
+		if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) &&
+		    time(NULL) - st.st_mtime > EXPIRY_S && flock(fd, LOCK_EX | LOCK_NB) == 0)
+			unlinkat(state, entry->d_name, 0);
+	}
+}
+
+void changes_clear(struct changes *changes)
+{
+	fclosep(&changes->listing);
+	fclosep(&changes->paths);
+	fclosep(&changes->removals);
+}

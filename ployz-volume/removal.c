@@ -1,0 +1,80 @@
+/* Removes paths from the receiver's copy before rsync starts.
+ *
+ * rsync cannot do this: --delete-missing-args aborts the transfer in several security updates of
+ * rsync, and no option removes a name before sending it. The stream therefore begins with the
+ * paths, each after its length as two bytes in network order. A length of zero ends them. */
+#include <arpa/inet.h>
+#include <ftw.h>
+#include <sys/socket.h>
+
+#include "ployz-volume/ployz-volume.h"
+
+#define OPEN_DIRECTORIES 64
+
+void removal_add(FILE *list, const char *path)
+{
+	uint16_t length = htons((uint16_t)strlen(path));
+
+	fwrite(&length, sizeof(length), 1, list);
+	fputs(path, list);
+}
+
+int removal_send(FILE *list, int stream, struct failure *failure)
+{
+	char buffer[BUFSIZ];
+	size_t size;
+	int r = 0;
+
+	while (r == 0 && (size = fread(buffer, 1, sizeof(buffer), list)) > 0)
+		r = fd_write(stream, buffer, size);
+	if (r == 0)
+		r = ferror(list) ? -EIO : fd_write(stream, &(uint16_t){ 0 }, sizeof(uint16_t));
+	return r < 0 ? fail_errno(failure, -r, "send the volume") : 0;
+}
+
+/* Returns 0 or a negative errno. */
+static int receive_all(int stream, void *bytes, size_t size)
+{
+	for (ssize_t got; size > 0; size -= (size_t)got, bytes = (char *)bytes + got) {
+		got = recv(stream, bytes, size, 0);
+		if (got <= 0)
+			return got < 0 ? -errno : -ECONNRESET;
+	}
+	return 0;
+}
+
+/* Returns the length of the path, or a negative errno. */
+static int receive_path(int stream, char path[WALK_PATH_MAX + 1])
+{
+	uint16_t length;
+	int r = receive_all(stream, &length, sizeof(length));
+
+	if (r < 0)
+		return r;
+	length = ntohs(length);
+	if (length > WALK_PATH_MAX)
+		return -EPROTO;
+	path[length] = '\0';
+	return receive_all(stream, path, length) ?: length;
+}
+
+static int remove_entry(const char *path, _unused_ const struct stat *st, _unused_ int kind,
+			_unused_ struct FTW *where)
+{
+	return remove(path);
+}
+
+/* Nothing else in the sandbox is writable, and the kernel follows no link in the volume. */
+int removal_receive(int stream, struct failure *failure)
+{
+	char path[WALK_PATH_MAX + 1];
+	int r;
+
+	if (chdir(SANDBOX_VOLUME) < 0)
+		return fail_errno(failure, errno, "open the volume");
+	while ((r = receive_path(stream, path)) > 0)
+		if (nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) < 0 &&
+		    !walk_is_race(errno))
+			return fail_errno(failure, errno, "remove %s", path);
+	return r < 0 ? fail_errno(failure, -r, "receive the volume") : 0;
+}

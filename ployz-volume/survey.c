@@ -1,0 +1,148 @@
+/* Computes the size of a tree, and a digest of the metadata that rsync copies. The digest leaves
+ * out what depends on the file system: inode numbers, link counts, blocks and sizes of directories.
+ */
+#include <endian.h>
+#include <fnmatch.h>
+#include <sodium.h>
+#include <sys/xattr.h>
+
+#include "ployz-volume/ployz-volume.h"
+
+/* Patterns of extended attributes. rsync.c has the same selection as filter rules. */
+static const char *const copied[] = { "user.*", "security.capability", "system.posix_acl_*", NULL };
+/* These belong to the machine's security policy or to the file system. */
+static const char *const local[] = { "security.selinux", "security.SMACK64*", "security.apparmor",
+				     "security.ima",	 "security.evm",      "system.*",
+				     "btrfs.*",		 "trusted.SGI_*",     NULL };
+
+struct surveying {
+	crypto_generichash_state hash;
+	struct survey *survey;
+	struct inodes *linked; /* each with the position of its first name */
+	int64_t position;
+	char buffer[XATTR_SIZE_MAX];
+};
+
+static bool matches(const char *const *patterns, const char *name)
+{
+	while (*patterns && fnmatch(*patterns, name, 0) != 0)
+		patterns++;
+	return *patterns;
+}
+
+static void hash_number(struct surveying *s, int64_t number)
+{
+	uint64_t bytes = htole64((uint64_t)number);
+
+	crypto_generichash_update(&s->hash, (const unsigned char *)&bytes, sizeof(bytes));
+}
+
+static void hash_bytes(struct surveying *s, const char *bytes, size_t size)
+{
+	hash_number(s, (int64_t)size);
+	crypto_generichash_update(&s->hash, (const unsigned char *)bytes, size);
+}
+
+static int by_name(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* Returns 0 or a negative errno. */
+static int hash_attributes(struct surveying *s, const char *path)
+{
+	_cleanup_(strv_freep) char **names = NULL;
+	/* Asking for the size first spares the kernel a large buffer for most files. */
+	ssize_t size = llistxattr(path, NULL, 0);
+	size_t count = 0;
+
+	if (size > 0)
+		size = llistxattr(path, s->buffer, sizeof(s->buffer));
+	if (size < 0 && errno != EOPNOTSUPP)
+		return -errno;
+	for (const char *name = s->buffer; name - s->buffer < size; name += strlen(name) + 1)
+		if (matches(copied, name))
+			strv_add(&names, &count, xstrdup(name));
+		else if (!matches(local, name) && !failure_is_set(&s->survey->obstacle))
+			failure_set(&s->survey->obstacle, FAILURE_REFUSED,
+				    "remove the attribute with `setfattr -x`",
+				    "cannot copy %s: its extended attribute %s needs CAP_SYS_ADMIN",
+				    path, name);
+	if (count)
+		qsort(names, count, sizeof(*names), by_name);
+	hash_number(s, (int64_t)count);
+	for (size_t i = 0; i < count; i++) {
+		size = lgetxattr(path, names[i], s->buffer, sizeof(s->buffer));
+		if (size < 0)
+			return -errno;
+		hash_bytes(s, names[i], strlen(names[i]));
+		hash_bytes(s, s->buffer, (size_t)size);
+	}
+	return 0;
+}
+
+/* Returns 0 or a negative errno. */
+static int hash_entry(struct surveying *s, const struct walk_entry *entry, int64_t first_name)
+{
+	const struct stat *st = &entry->st;
+
+	hash_bytes(s, entry->path, strlen(entry->path));
+	hash_number(s, st->st_mode);
+	hash_number(s, st->st_uid);
+	hash_number(s, st->st_gid);
+	hash_number(s, st->st_mtim.tv_sec);
+	hash_number(s, st->st_mtim.tv_nsec);
+	hash_number(s, first_name);
+	if (S_ISREG(st->st_mode))
+		hash_number(s, st->st_size);
+	if (S_ISCHR(st->st_mode) || S_ISBLK(st->st_mode))
+		hash_number(s, (int64_t)st->st_rdev);
+	if (S_ISLNK(st->st_mode)) {
+		ssize_t size = readlink(entry->path, s->buffer, sizeof(s->buffer));
+
+		if (size < 0)
+			return errno == EINVAL ? -ENOENT : -errno; /* EINVAL: it was replaced */
+		hash_bytes(s, s->buffer, (size_t)size);
+	}
+	return hash_attributes(s, entry->path);
+}
+
+static int visit(const struct walk_entry *entry, void *userdata, struct failure *failure)
+{
+	struct surveying *s = userdata;
+	const struct stat *st = &entry->st;
+	int64_t position = s->position++, first_name = position;
+	int r;
+
+	if (!S_ISDIR(st->st_mode) && st->st_nlink > 1)
+		first_name = inodes_add(&s->linked, st->st_dev, st->st_ino, position);
+	s->survey->files = position;
+	if (first_name == position) {
+		s->survey->disk_bytes += st->st_blocks * S_BLKSIZE;
+		s->survey->size_bytes += S_ISREG(st->st_mode) ? st->st_size : 0;
+	}
+	r = hash_entry(s, entry, first_name);
+	if (r < 0 && r != -ENODATA && !walk_is_race(-r))
+		return fail_errno(failure, -r, "read %s", entry->path);
+	return 0;
+}
+
+int survey_tree(const char *top, struct survey *survey, struct failure *failure)
+{
+	struct surveying s = { .survey = survey };
+	unsigned char digest[DIGEST_BYTES];
+	int r;
+
+	crypto_prepare();
+	crypto_generichash_init(&s.hash, NULL, 0, sizeof(digest));
+	r = walk_tree(top, visit, &s, failure);
+	inodes_free(s.linked);
+	crypto_generichash_final(&s.hash, digest, sizeof(digest));
+	sodium_bin2hex(survey->digest, sizeof(survey->digest), digest, sizeof(digest));
+	return r;
+}
+
+void survey_clear(struct survey *survey)
+{
+	failure_clear(&survey->obstacle);
+}

@@ -1,0 +1,100 @@
+/* Tells the errors of rsync from the effects of files that change during a pass (pure). */
+#include <sys/wait.h>
+
+#include "ployz-volume/ployz-volume.h"
+
+/* Exit codes of rsync. */
+enum { RSYNC_SOCKET = 10, RSYNC_STREAM = 12, RSYNC_PARTIAL = 23, RSYNC_VANISHED = 24 };
+
+const char *verdict_hint(int error)
+{
+	switch (error) {
+	case ENOSPC:
+	case EDQUOT:
+		return "free up space on that disk, and repeat the command";
+	case EPIPE:
+	case ECONNRESET:
+	case ETIMEDOUT:
+		return "run `ployzctl doctor` to check both machines, and repeat the command";
+	default:
+		return NULL;
+	}
+}
+
+int fail_errno(struct failure *failure, int error, const char *format, ...)
+{
+	_cleanup_free_ char *what = NULL;
+	va_list args;
+
+	va_start(args, format);
+	what = xvasprintf(format, args);
+	va_end(args);
+	failure_set(failure, FAILURE_FAILED, verdict_hint(error), "cannot %.600s: %s", what,
+		    strerror(error));
+	return -error;
+}
+
+/* rsync ends the message of a failed system call with "(ERRNO)". Returns 0 for other lines. */
+static int errno_of(const char *line)
+{
+	const char *open = strrchr(line, '(');
+	char *end;
+	long number = open ? strtol(open + 1, &end, 10) : 0;
+
+	return number > 0 && number < INT_MAX && streq(end, ")") ? (int)number : 0;
+}
+
+/* Whether the error arises when a listed file is removed, truncated or replaced by another type. */
+static bool is_race(const char *line, int error)
+{
+	if (walk_is_race(error))
+		return true;
+	return str_starts(line, "rsync: [sender] ") &&
+	       (error == ENODATA || error == EISDIR || error == ENXIO || error == EINVAL ||
+		error == ERANGE);
+}
+
+void verdict_read(struct verdict *verdict, const char *line)
+{
+	/* The receiver's lines begin with a date, a time and "[PID] ". */
+	const char *stamp = line[0] >= '0' && line[0] <= '9' ? strstr(line, "] ") : NULL;
+	const char *start = stamp ? stamp + 2 : line;
+	_cleanup_free_ char *text = xstrndup(start, strcspn(start, "\n"));
+	int error = str_starts(text, "file has vanished") ? ENOENT : errno_of(text);
+
+	if (verdict->error || is_race(text, error) || !text[0])
+		return;
+	/* The last line only names the exit code. */
+	if (verdict->message && str_starts(text, "rsync error: "))
+		return;
+	free(verdict->message);
+	verdict->message = steal(text);
+	verdict->error = error;
+}
+
+int verdict_judge(const struct verdict *verdict, int status, const char *verb,
+		  struct failure *failure)
+{
+	int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1, error = verdict->error;
+
+	if (!error && (code == 0 || code == RSYNC_PARTIAL || code == RSYNC_VANISHED))
+		return 0;
+	if (error == ENOSPC || error == EDQUOT)
+		return failure_set(failure, FAILURE_FAILED, verdict_hint(error),
+				   "cannot %s the volume: the disk of the new copy is full (%s)",
+				   verb, strerror(error));
+	if (code < 0)
+		return failure_set(failure, FAILURE_FAILED, "repeat the command",
+				   "cannot %s the volume: rsync was killed by signal %d", verb,
+				   WTERMSIG(status));
+	if (!error && (code == RSYNC_SOCKET || code == RSYNC_STREAM))
+		error = ECONNRESET;
+	return failure_set(failure, FAILURE_FAILED, verdict_hint(error),
+			   "cannot %s the volume: rsync exited with code %d: %s", verb, code,
+			   verdict->message ?: "no message");
+}
+
+void verdict_clear(struct verdict *verdict)
+{
+	free(verdict->message);
+}

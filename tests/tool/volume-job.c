@@ -1,0 +1,107 @@
+/* Sends jobs to ployz-volume as agentd does, and prints the answers.
+ *
+ *   volume-job SOCKET JOB               one job; JOB is JSON
+ *   volume-job SOCKET JOB SOCKET JOB    two jobs, each with one end of a loopback TCP connection
+ *
+ * Each line has the number of the job and one answer, or "closed" if no final answer came. The exit
+ * code is 0 if every job is done. */
+#include <netinet/in.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+#include "lib/base/base.h"
+#include "lib/model/volume-job.h"
+
+static int must(int result, const char *what)
+{
+	if (result < 0) {
+		perror(what);
+		exit(2);
+	}
+	return result;
+}
+
+static void connect_ends(int ends[2])
+{
+	struct sockaddr_in address = { .sin_family = AF_INET,
+				       .sin_addr = { htonl(INADDR_LOOPBACK) } };
+	socklen_t length = sizeof(address);
+	_cleanup_close_ int listener = must(socket(AF_INET, SOCK_STREAM, 0), "socket");
+
+	must(bind(listener, (struct sockaddr *)&address, length), "bind");
+	must(listen(listener, 1), "listen");
+	must(getsockname(listener, (struct sockaddr *)&address, &length), "getsockname");
+	ends[0] = must(socket(AF_INET, SOCK_STREAM, 0), "socket");
+	must(connect(ends[0], (struct sockaddr *)&address, length), "connect");
+	ends[1] = must(accept(listener, NULL, NULL), "accept");
+}
+
+/* Returns the connection to the helper, and closes `stream`. */
+static int send_job(const char *path, char *job, int stream)
+{
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = { 0 };
+	struct msghdr message = { .msg_iov = &(struct iovec){ job, strlen(job) }, .msg_iovlen = 1 };
+	int fd = must(socket(AF_UNIX, SOCK_SEQPACKET, 0), "socket");
+
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
+	must(connect(fd, (struct sockaddr *)&address, sizeof(address)), path);
+	if (stream >= 0) {
+		struct cmsghdr *header = (struct cmsghdr *)control;
+
+		*header = (struct cmsghdr){ CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS };
+		memcpy(CMSG_DATA(header), &stream, sizeof(int));
+		message.msg_control = control;
+		message.msg_controllen = sizeof(control);
+	}
+	must((int)sendmsg(fd, &message, 0), "sendmsg");
+	closep(&stream);
+	return fd;
+}
+
+/* Prints one answer, and returns its state. */
+static int print_answer(int number, int fd)
+{
+	_cleanup_(volume_step_freep) struct volume_step *step = NULL;
+	char text[VOLUME_MESSAGE_MAX];
+	ssize_t size = recv(fd, text, sizeof(text), 0);
+
+	if (size <= 0) {
+		printf("%d closed\n", number);
+		return VOLUME_STEP_FAILED;
+	}
+	printf("%d %.*s\n", number, (int)size, text);
+	must(codec_parse(&volume_step_schema, text, (size_t)size, CODEC_STRICT, (void **)&step,
+			 NULL),
+	     "the answer");
+	return step->state;
+}
+
+int main(int argc, char **argv)
+{
+	struct pollfd jobs[2] = { { -1, POLLIN, 0 }, { -1, POLLIN, 0 } };
+	int ends[2] = { -1, -1 }, code = 0;
+
+	if (argc != 3 && argc != 5) {
+		fputs("usage: volume-job SOCKET JOB [SOCKET JOB]\n", stderr);
+		return 2;
+	}
+	setlinebuf(stdout);
+	if (argc == 5)
+		connect_ends(ends);
+	for (int i = 0; i < argc / 2; i++)
+		jobs[i].fd = send_job(argv[2 * i + 1], argv[2 * i + 2], ends[i]);
+	while (jobs[0].fd >= 0 || jobs[1].fd >= 0) {
+		must(poll(jobs, ARRAY_SIZE(jobs), -1), "poll");
+		for (int i = 0; i < 2; i++) {
+			int state =
+				jobs[i].revents ? print_answer(i + 1, jobs[i].fd) : VOLUME_STEP_RUNNING;
+
+			if (state != VOLUME_STEP_RUNNING)
+				close(fd_steal(&jobs[i].fd));
+			code |= state == VOLUME_STEP_FAILED;
+		}
+	}
+	return code;
+}
