@@ -45,7 +45,7 @@ BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
 CC ?= cc
 DAEMONS := meshd leased placerd routed dnsd agentd
-PROGRAMS := $(DAEMONS) ployzctl
+PROGRAMS := $(DAEMONS) ployz-volume ployzctl
 PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables
 
 Q := $(if $(V),,@)
@@ -122,7 +122,7 @@ $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 # A test such as tests/routed/table.c is linked with the objects of routed, whose main is renamed to program_main.
-program_of = $(filter $(PROGRAMS),$(firstword $(subst /, ,$(subst -, ,$(1)))))
+program_of = $(filter $(PROGRAMS),$(sort $(firstword $(subst /, ,$(1))) $(firstword $(subst -, ,$(1)))))
 program_objects = $(if $(1),$(patsubst $(BUILD)/$(1)/$(1).o,$(BUILD)/$(1)/$(1).guest.o,$(call objects,$(1))))
 
 $(BUILD)/%.guest.o: $(BUILD)/%.o
@@ -396,7 +396,7 @@ format:
 install: all
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
 	install -m 755 $(BUILD)/bin/ployzctl $(DESTDIR)$(PREFIX)/bin/
-	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS)) $(DESTDIR)$(PREFIX)/lib/ployz/
+	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS) ployz-volume) $(DESTDIR)$(PREFIX)/lib/ployz/
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/docs $(wildcard docs/*.md)
 	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -m 755 examples/image $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/

@@ -6,6 +6,7 @@
 #include "ployzctl/dev/dev.h"
 
 #define CONFIGURATION "%s/etc/ployz.conf"
+#define VOLUME_SOCKET "%s/volume.sock"
 #define DEVICE "ployz-mesh" /* the WireGuard device */
 #define ENGINE_STOP_USEC 20000000ull
 /* By default, Go collects garbage when the heap has doubled. With a threshold of 20 %, the two
@@ -42,6 +43,7 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	strbuf_printf(&text, "subnet = %s\n", dev->config.subnet);
 	strbuf_printf(&text, "wireguard = %s\n", dev->config.wireguard);
 	strbuf_printf(&text, "engine = unix://%s\n", dev->engine);
+	strbuf_printf(&text, "volume-socket = " VOLUME_SOCKET "\n", dev->run);
 	strbuf_printf(&text, "bridge = %s\n", dev->config.bridge);
 	strbuf_printf(&text, "network = %s\n", dev->config.network);
 	strbuf_puts(&text, may_filter() ? "temporary-filter = yes\n" : "isolation = off\n");
@@ -133,7 +135,7 @@ static void add_daemon(struct dev *dev, const char *name, const char *also)
 		.name = name,
 		.argv = daemon_argv(dev, name),
 		.ready = SUPERVISE_NOTIFY,
-		.after = { "meshd", "bus", also },
+		.after = { "meshd", "bus", "volume", also },
 		.stop_usec = streq(name, "agentd") ? AGENTD_STOP_USEC : 0,
 	};
 
@@ -229,6 +231,20 @@ static void add_dockerd(struct dev *dev)
 	supervise_add(dev->supervise, &child);
 }
 
+/* Adds the equivalent of ployz-volume.socket. */
+static void add_volume_helper(struct dev *dev)
+{
+	const struct supervise_child child = {
+		.name = "volume",
+		.argv = argv(xasprintf("%s/ployz-volume", dev->programs), xstrdup("--listen"),
+			     xasprintf(VOLUME_SOCKET, dev->run), xstrdup("--state"),
+			     xasprintf("%s/state/volume", dev->dir)),
+		.ready = SUPERVISE_NOTIFY,
+	};
+
+	supervise_add(dev->supervise, &child);
+}
+
 static void add_gateway(struct dev *dev)
 {
 	const struct supervise_child child = {
@@ -310,6 +326,7 @@ int dev_children(struct dev *dev)
 	add_server(dev, "bus", "nats.conf", (int)dev->config.bus_port, "store");
 	add_prepare(dev, "table", "routed", "prepare");
 	add_gateway(dev);
+	add_volume_helper(dev);
 	{
 		const struct supervise_child meshd = {
 			.name = "meshd",

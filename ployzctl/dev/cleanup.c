@@ -20,7 +20,8 @@ static const char *const rendered[] = {
 	"haproxy-routes.map",	"haproxy.sock",	 "haproxy-master.sock",
 	"docker.sock",		"dockerd.pid",	 "haproxy-relay.sock",
 	"restart/nats",		"restart/store", "restart",
-	"remotes/remotes.conf", "remotes",	 "migration.pid"
+	"remotes/remotes.conf", "remotes",	 "migration.pid",
+	"volume.sock"
 };
 
 /* dockerd and containerd create these paths regardless of their configured directories. */
