@@ -14,6 +14,11 @@ const char *const step_state_names[] = { "running", "done", "failed", NULL };
 	FIELD(type, volume, CODEC_NAME, .flags = CODEC_REQUIRED),                     \
 		FIELD(type, generation, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1, \
 		      .max = INT64_MAX)
+/* The rows of a command about a copy. Its key `generation` is that of the store. */
+#define ORDER_FIELDS(type)                                                              \
+	COMMAND_FIELDS(type), FIELD(type, volume, CODEC_NAME, .flags = CODEC_REQUIRED), \
+		FIELD_KEY(type, generation, "volume_generation", CODEC_INT,             \
+			  .flags = CODEC_REQUIRED, .min = 1, .max = INT64_MAX)
 #define OPTIONAL_COUNT .flags = CODEC_OMIT, .min = -1, .max = INT64_MAX, .initial = -1
 
 static const struct codec_field volume_copy_fields[] = {
@@ -59,8 +64,7 @@ static const struct codec_field volume_listed_fields[] = {
 const struct codec_schema volume_listed_schema = SCHEMA(volume_listed);
 
 static const struct codec_field volume_order_fields[] = {
-	COMMAND_FIELDS(struct volume_order),
-	COPY_FIELDS(struct volume_order),
+	ORDER_FIELDS(struct volume_order),
 	FIELD(struct volume_order, source, CODEC_STRING,
 	      .note = "for adopt: the engine volume to copy; absent: the copy exists"),
 	FIELD_END,
@@ -79,8 +83,7 @@ static const struct codec_field ticket_fields[] = {
 const struct codec_schema ticket_schema = SCHEMA(ticket);
 
 static const struct codec_field volume_send_fields[] = {
-	COMMAND_FIELDS(struct volume_send),
-	COPY_FIELDS(struct volume_send),
+	ORDER_FIELDS(struct volume_send),
 	FIELD(struct volume_send, pass, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1,
 	      .max = INT32_MAX, .note = "a repeated number returns the state of that pass"),
 	FIELD(struct volume_send, final, CODEC_BOOL, .flags = CODEC_OMIT,
