@@ -45,6 +45,10 @@ void creation_start(struct transfer *transfer, const struct map *volumes, const 
 
 	if (!may_create(transfer, volumes, error) || !transfer_store(transfer, COPY_RECEIVING))
 		return;
+	/* Unless a volume has an explicit owner, Podman resets the owner and mode of its top
+	 * directory at the first mount. */
+	if (transfer->agentd->engine->podman)
+		json_object_set_new(body, "DriverOpts", json_pack("{s:s}", "o", "uid=0,gid=0"));
 	transfer->created = created;
 	engine_ask(transfer->agentd->engine, "POST", "/volumes/create", body, ENGINE_USEC,
 		   on_created, transfer, &transfer->creation);
