@@ -39,6 +39,8 @@ static void adopt(struct agentd *agentd, struct container_seen *seen)
 	}
 	control_set_container(control, seen->id);
 	control->paused = seen->paused;
+	if (!control->mounts)
+		control->mounts = steal(seen->volumes);
 	if (!control->service)
 		control->service = ordered_service(agentd, control->fact->id);
 	if (!control->service && seen->service)
@@ -148,6 +150,7 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 	runs_unlocked(agentd->runs);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		reconcile(i->value);
+	settle_refresh(agentd->settle, NULL);
 	if (first)
 		log_info("controlling %zu instances on this machine", agentd->controls.count);
 	deferred_schedule(agentd->changed);

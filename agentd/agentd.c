@@ -133,6 +133,7 @@ static void on_head(const struct head_seen *seen, const struct failure *failure,
 			      seen->head && seen->head->open ? seen->head->open->deploy : NULL))
 		agentd->locks.unsaved = true;
 	facts_generation(agentd->facts, admission_generation(seen->head));
+	settle_head(agentd->settle, seen);
 	locks_ended(agentd);
 	abort_head(agentd->aborts, seen);
 	commands_poll(agentd->commands);
@@ -155,10 +156,15 @@ static void on_changed(void *userdata)
 	update_status(agentd);
 }
 
+/* An inspection stops a barred instance, and on_changed() starts those that are no longer barred.
+ */
 static void on_copies_changed(void *userdata)
 {
 	struct agentd *agentd = userdata;
 
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
+		if (control_is_barred(i->value))
+			control_inspect(i->value);
 	deferred_schedule(agentd->changed);
 }
 
@@ -213,6 +219,7 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 
 	agentd->daemon = daemon;
 	agentd->config = config;
+	TAILQ_INIT(&agentd->seals);
 	agentd->key = secrets_key(config);
 	network_new(agentd, on_resource_ready);
 	r = http_new(daemon->loop, &agentd->http);
@@ -244,6 +251,7 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->commands = commands_new(agentd);
 	agentd->queries = queries_new(agentd);
 	agentd->aborts = abort_new(agentd);
+	agentd->settle = settle_new(agentd);
 	agentd->facts = facts_new(agentd, &facts_ops);
 	agentd->images = images_new(agentd);
 	agentd->tickets = tickets_new(agentd);
@@ -274,6 +282,8 @@ void agentd_free(struct agentd *agentd)
 	commands_free(agentd->commands);
 	queries_free(agentd->queries);
 	abort_free(agentd->aborts);
+	seal_free_all(agentd);
+	settle_free(agentd->settle);
 	map_clear(&agentd->readers, free);
 	heads_free(agentd->heads);
 	map_clear(&agentd->controls, control_free_value);
@@ -308,6 +318,7 @@ int agentd_start(struct agentd *agentd)
 	timer_arm(agentd->lapse, 0);
 	facts_load(agentd->facts);
 	follow_start(agentd);
+	settle_unlocked(agentd->settle);
 	update_status(agentd);
 	return agentd_serve(agentd);
 }

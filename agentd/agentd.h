@@ -125,6 +125,8 @@ struct agentd {
 	struct image_watch image_watch;
 	struct locks locks;
 	struct aborts *aborts;
+	struct seals seals;
+	struct settle *settle;
 	struct announcements announcements;
 	struct applied_queue applied;
 	struct map unconfirmed;	  /* machine id → uint64_t; see unconfirmed.c */

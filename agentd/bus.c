@@ -69,6 +69,21 @@ static bool is_within_policy(struct bus_call *call, const struct agentd *agentd,
 	return false;
 }
 
+/* Completes `generations`, to which `volumes` refers, and refuses a copy that is not usable. */
+static bool choose_copies(struct bus_call *call, const struct agentd *agentd,
+			  const struct agent_command *command, const struct service *service,
+			  const struct volume_set *volumes, struct pairs *generations)
+{
+	const struct head_seen *seen = heads_get(agentd->heads, command->ns);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	mounts_choose(service, seen->head, agentd->config->daemon.machine, generations);
+	if (mounts_permit(agentd, command, service, volumes, &failure) == 0)
+		return true;
+	bus_call_fail(call, &failure);
+	return false;
+}
+
 /* An instance is not started without a network, or if its fact cannot be published. */
 static bool may_start(struct bus_call *call, const struct agentd *agentd, const char *ns,
 		      const struct service *service)
@@ -285,7 +300,7 @@ static bool is_own_id(struct bus_call *call, const struct agent_start *order)
 static void execute_start(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
-	const struct agent_start *order = object;
+	struct agent_start *order = object;
 	const struct instance *fact = facts_get(agentd->facts, order->instance);
 	struct control *control = control_get(agentd, order->instance);
 	const struct failure *refused;
@@ -299,6 +314,9 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 			       order->instance, order->command.ns, fact->ns);
 		return;
 	}
+	if (!choose_copies(call, agentd, &order->command, order->service, VOLUME_SET(order),
+			   &order->generations))
+		return;
 	if (!control && !fact) {
 		if (!engine_available(call, agentd) ||
 		    !may_start(call, agentd, order->command.ns, order->service) ||
@@ -323,7 +341,7 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 static void execute_run(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
-	const struct agent_run *order = object;
+	struct agent_run *order = object;
 	_cleanup_free_ char *name = NULL;
 	struct agent_ran answer;
 
@@ -341,7 +359,9 @@ static void execute_run(struct bus_call *call, void *object, void *userdata)
 		return;
 	}
 	name = container_run_name(order);
-	if (is_removed(call, agentd, order->command.ns, name))
+	if (is_removed(call, agentd, order->command.ns, name) ||
+	    !choose_copies(call, agentd, &order->command, order->service, VOLUME_SET(order),
+			   &order->generations))
 		return;
 	runs_order(agentd->runs, order, &answer);
 	bus_call_ok(call, &answer);
@@ -423,6 +443,12 @@ static void execute_resume(struct bus_call *call, void *object, void *userdata)
 static void execute_remove(struct bus_call *call, void *object, void *userdata)
 {
 	command(call, userdata, object, EVENT_REMOVE);
+}
+
+static void execute_seal(struct bus_call *call, void *object, void *userdata)
+{
+	if (engine_available(call, userdata))
+		seal_serve(userdata, call, object);
 }
 
 static void execute_list(struct bus_call *call, void *object, void *userdata)
@@ -521,6 +547,7 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_STOP] = { execute_stop, NEEDS_LOCK, instance_of_ref },
 	[SUBJECT_AGENT_RESUME] = { execute_resume, NEEDS_LOCK | NEEDS_ORDER, NULL },
 	[SUBJECT_AGENT_REMOVE] = { execute_remove, 0, instance_of_ref },
+	[SUBJECT_COPY_SEAL] = { execute_seal, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_AGENT_FENCE] = { execute_fence, NEEDS_NO_EPOCH, NULL },
 	[SUBJECT_AGENT_LIST] = { execute_list, NEEDS_NOTHING, NULL },
 	[SUBJECT_AGENT_LOGS] = { execute_logs, NEEDS_NOTHING, NULL },
@@ -562,6 +589,7 @@ ENDPOINT(on_drain, SUBJECT_AGENT_DRAIN)
 ENDPOINT(on_stop, SUBJECT_AGENT_STOP)
 ENDPOINT(on_resume, SUBJECT_AGENT_RESUME)
 ENDPOINT(on_remove, SUBJECT_AGENT_REMOVE)
+ENDPOINT(on_copy_seal, SUBJECT_COPY_SEAL)
 ENDPOINT(on_fence, SUBJECT_AGENT_FENCE)
 ENDPOINT(on_list, SUBJECT_AGENT_LIST)
 ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
@@ -627,6 +655,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_COPY_LIST, on_copy_list },
 		{ SUBJECT_COPY_RECEIVE, on_copy_receive },
 		{ SUBJECT_COPY_SEND, on_copy_send },
+		{ SUBJECT_COPY_SEAL, on_copy_seal },
 		{ SUBJECT_COPY_CONFIRM, on_copy_confirm },
 		{ SUBJECT_COPY_ABORT, on_copy_abort },
 		{ SUBJECT_COPY_ADOPT, on_copy_adopt },

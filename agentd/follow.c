@@ -27,6 +27,7 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	policies_reloaded(&agentd->policies);
 	network_start(&agentd->network);
 	facts_generation(agentd->facts, stream_follow_seen(agentd->follow)->generation);
+	settle_refresh(agentd->settle, NULL);
 }
 
 static void on_restart(void *userdata)
@@ -61,8 +62,13 @@ static void on_filter_entry(const char *subject, uint64_t sequence, const char *
 			    void *userdata)
 {
 	const struct agentd *agentd = userdata;
+	const char *ns = strrchr(subject, '.') + 1;
+	_cleanup_free_ char *head = subject_make(SUBJECT_NAMESPACE, ns, NULL);
 
 	filter_take(agentd->filter, subject, sequence, data, size);
+	/* A machine that was cut off learns here that its copy of a volume is outdated. */
+	if (streq(subject, head))
+		settle_refresh(agentd->settle, ns);
 }
 
 static void on_filter_settled(const struct watermark *applied, void *userdata)

@@ -83,6 +83,7 @@ static void check(struct problem_list *list, void *userdata)
 	facts_check(agentd->facts, list);
 	check_network(agentd, list);
 	check_containers(agentd, list);
+	settle_check(agentd->settle, list);
 	image_watch_check(agentd, list);
 }
 

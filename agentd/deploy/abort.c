@@ -310,13 +310,35 @@ void abort_unlocked(struct aborts *aborts)
 	commit(aborts);
 }
 
+static bool has_seal(const struct agentd *agentd, const char *deploy)
+{
+	const struct map_item *cursor = NULL;
+
+	for (const struct copy_record *record; (record = copies_next(agentd->copies, &cursor));)
+		if (record->copy.state == COPY_SEALED && streq(record->copy.deploy, deploy))
+			return true;
+	return false;
+}
+
+/* An instance on a sealed copy stays in doubt while its deploy is open, because a write to the copy
+ * would be lost by a late commit. */
+static bool must_wait(const struct agentd *agentd, const struct stopped *stopped,
+		      enum aborting_event event)
+{
+	const struct control *control = control_get(agentd, stopped->instance);
+
+	return event == ABORTING_OPEN &&
+	       (control ? control_is_barred(control) : has_seal(agentd, stopped->deploy));
+}
+
 void abort_head(struct aborts *aborts, const struct head_seen *seen)
 {
 	struct lock *lock = locks_get(&aborts->agentd->locks, seen->ns);
 	enum aborting_event event;
 
 	for (size_t i = 0; lock && i < lock->n_stopped; i++)
-		if (aborting_head(&lock->stopped[i], seen->head, seen->sequence, &event))
+		if (aborting_head(&lock->stopped[i], seen->head, seen->sequence, &event) &&
+		    !must_wait(aborts->agentd, &lock->stopped[i], event))
 			feed(aborts, lock, &lock->stopped[i], event);
 	commit(aborts);
 }

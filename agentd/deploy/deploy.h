@@ -1,6 +1,7 @@
 /* The participant's side of the deploy protocol: admission of commands, policies, pre_deploy
- * commands, the last query before the commit, and presumed abort. It may use engine/, output/,
- * facts/, locks/, network/, volume/, instance/, transfer/ and lib/. */
+ * commands, the last query before the commit, presumed abort, and the sealing and settling of
+ * copies. It may use engine/, output/, facts/, locks/, network/, volume/, instance/, transfer/ and
+ * lib/. */
 #ifndef PLOYZ_AGENTD_DEPLOY_H
 #define PLOYZ_AGENTD_DEPLOY_H
 
@@ -122,6 +123,24 @@ void abort_settle(struct aborts *aborts);
 /* Resumes executing the saved decisions after the containers have been adopted. */
 void abort_begin(struct aborts *aborts);
 json_t *abort_status(const struct lock *lock);
+
+/* --- seal.c: agentd.volume.seal */
+TAILQ_HEAD(seals, seal);
+void seal_serve(struct agentd *agentd, struct bus_call *call, const struct volume_order *order);
+/* Drops the requests that have not been answered. */
+void seal_free_all(struct agentd *agentd);
+
+/* --- settle.c: brings the copies of volumes into line with the heads */
+struct settle;
+struct settle *settle_new(struct agentd *agentd);
+void settle_free(struct settle *settle);
+/* Polls the head for each unsettled copy whose deploy no longer holds its lock. */
+void settle_unlocked(struct settle *settle);
+/* Reads the head of a namespace (NULL: of each one) if it has volumes on this machine. */
+void settle_refresh(struct settle *settle, const char *ns);
+void settle_head(struct settle *settle, const struct head_seen *seen);
+/* Adds a problem for each copy that stays unsettled, or is replaced although the head names it. */
+void settle_check(const struct settle *settle, struct problem_list *list);
 
 /* --- policies.c: the resource policies, in a map keyed by namespace */
 void policies_clear(struct map *policies);

@@ -6,6 +6,7 @@
 void locks_ended(struct agentd *agentd)
 {
 	abort_unlocked(agentd->aborts);
+	settle_unlocked(agentd->settle);
 	runs_unlocked(agentd->runs);
 	transfers_unlocked(agentd);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {

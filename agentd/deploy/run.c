@@ -390,9 +390,15 @@ static void start(struct run *run)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", run->container);
 	struct filter *filter = run->runs->agentd->filter;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (run->cancelled) {
 		end(run, RAN_FAILED, -1, xstrdup(CANCELLED));
+		return;
+	}
+	if (mounts_permit(run->runs->agentd, &run->order->command, run->order->service,
+			  VOLUME_SET(run->order), &failure) < 0) {
+		end(run, RAN_FAILED, -1, xstrdup(failure.message));
 		return;
 	}
 	/* The wait does not count against the command's timeout. */
@@ -538,7 +544,7 @@ static void begin(struct run *run)
 	if (run->record_wanted)
 		return;
 	run->volumes = volume_check_new(agentd, run->order->command.ns, run->order->service,
-					run->order->new_volumes, on_volumes, run);
+					VOLUME_SET(run->order), on_volumes, run);
 	if (!run->volumes)
 		create(run);
 }

@@ -167,6 +167,16 @@ static void read_name(const json_t *json, struct container_seen *seen)
 	seen->name = xstrdup(name && *name == '/' ? name + 1 : name);
 }
 
+static void read_volumes(const json_t *json, struct container_seen *seen)
+{
+	const json_t *mounts = json_object_get(json, "Mounts"), *mount;
+	size_t i;
+
+	json_array_foreach (mounts, i, mount)
+		if (streq(text(mount, "Type"), "volume") && text(mount, "Name"))
+			strv_push_unique(&seen->volumes, xstrdup(text(mount, "Name")));
+}
+
 void container_read(const json_t *json, const char *network, struct container_seen *ret)
 {
 	const json_t *labels = json_object_get(json, "Labels"),
@@ -183,6 +193,7 @@ void container_read(const json_t *json, const char *network, struct container_se
 	run = label_get(labels, "run");
 	read_name(json, ret);
 	read_state(json, ret);
+	read_volumes(json, ret);
 	read_address(json, labels, network, ret);
 	ret->engine_restarts = read_restarts(json);
 	json_array_foreach (ports, i, port)
@@ -228,5 +239,6 @@ void container_clear(struct container_seen *seen)
 	for (size_t i = 0; i < seen->n_host_ports; i++)
 		codec_clear(&host_port_schema, &seen->host_ports[i]);
 	free(seen->host_ports);
+	strv_free(seen->volumes);
 	*seen = (struct container_seen){ 0 };
 }

@@ -193,6 +193,7 @@ struct container_seen {
 	int64_t exit_code;	      /* -1: the process has not exited */
 	struct host_port *host_ports; /* their `owner` fields are not set */
 	size_t n_host_ports;
+	char **volumes; /* names of the engine volumes that it mounts */
 };
 void container_read(const json_t *json, const char *network, struct container_seen *ret);
 void container_clear(struct container_seen *seen);

@@ -167,6 +167,22 @@ static void announce(struct control *control)
 						     control->fact->id, on_announced, control);
 }
 
+/* Returns true if the instance must not start on its copies. It waits for a copy that may become
+ * live, and fails on a replaced one. */
+static bool bar_start(struct control *control)
+{
+	const struct volume_copy *copy =
+		mounts_barring(control->agentd, control->mounts, control->fact->deploy);
+	_cleanup_free_ char *reason = NULL;
+
+	if (!copy || copy->state != COPY_REPLACED)
+		return copy || control->outdated;
+	reason = mounts_reason(control->agentd, copy);
+	control->start_wanted = false;
+	control_event(control, EVENT_REFUSED, reason);
+	return true;
+}
+
 void control_start(struct control *control)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -176,7 +192,7 @@ void control_start(struct control *control)
 	announce(control);
 	if (control->request || !control->container || !control->agentd->engine->up ||
 	    control->agentd->daemon->stopping || boot_now_usec() < control->start_after ||
-	    is_blocked(control) || !announce_is_done(control->announcement) ||
+	    bar_start(control) || is_blocked(control) || !announce_is_done(control->announcement) ||
 	    !filter_ensure(control->agentd->filter))
 		return;
 	if (secrets_open_again(control->agentd, control->fact->id, control->service, &failure) <
@@ -204,6 +220,8 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
 	control->engine_restarts = engine_ok(answer);
 	if (is_unanswered(answer))
 		return;
+	if (control_is_barred(control))
+		control_inspect(control);
 	records_set_restart(control->agentd->records, control->fact->id,
 			    !engine_ok(answer) && control->fact->state == INSTANCE_READY);
 	if (!engine_ok(answer))
@@ -227,7 +245,7 @@ void control_allow_restarts(struct control *control)
 	_cleanup_free_ char *path = NULL;
 	_cleanup_json_ json_t *body = NULL;
 
-	if (policy == RESTART_NO)
+	if (policy == RESTART_NO || control_is_barred(control))
 		return;
 	if (control->engine_restarts || control->policy)
 		return;
@@ -421,7 +439,7 @@ void control_create(struct control *control)
 		return;
 	control->volumes =
 		volume_check_new(agentd, control->order->command.ns, control->order->service,
-				 control->order->new_volumes, on_volumes, control);
+				 VOLUME_SET(control->order), on_volumes, control);
 	if (!control->volumes)
 		begin_create(control);
 }
@@ -539,7 +557,8 @@ static void on_stopped(const struct engine_answer *answer, void *userdata)
 		control->ending = true;
 		ask_remove(control);
 	} else if (control->want == WANT_STOP) {
-		control_event(control, EVENT_STOPPED, NULL);
+		if (control_event(control, EVENT_STOPPED, NULL) && control_is_barred(control))
+			control_inspect(control);
 	} else {
 		/* The instance was resumed in the meantime. */
 		control_next(control);

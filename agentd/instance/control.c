@@ -41,6 +41,7 @@ void control_free(struct control *control)
 	timer_free(control->restart);
 	service_free(control->service);
 	agent_start_free(control->order);
+	strv_free(control->mounts);
 	free(control->container);
 	free(control->started_at);
 	free(control->subscriber);
@@ -434,6 +435,10 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	bool restarted;
 
 	control->ended = !seen->running && !seen->restarting;
+	if (control_is_barred(control)) {
+		take_seen(control, seen);
+		return control_hold(control, seen);
+	}
 	mark_restarted(control, seen);
 	restarted = take_seen(control, seen);
 	/* The previous agentd process exited before it stored the state `ready`. Mark the instance
@@ -528,6 +533,9 @@ void control_order(struct control *control, const struct agent_start *order)
 		if (!control->service)
 			control_set_service(control, order->service);
 		conflicts_drop_shared(control->service, VOLUME_SET(order));
+		if (!control->mounts)
+			control->mounts = mounts_names(control->agentd, order->command.ns,
+						       order->service, VOLUME_SET(order));
 	}
 	if (!control->request)
 		control_event(control, EVENT_ORDERED, NULL);
@@ -560,7 +568,7 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	if (control->want != WANT_RUN)
 		control->start_wanted = false;
 	/* Only a resume cancels the pending stop of a failed instance's process. */
-	if (event == EVENT_RESUME)
+	if (event == EVENT_RESUME && !control_is_barred(control))
 		control->halt_wanted = false;
 	if (grace_ms >= 0)
 		control->grace_ms = grace_ms;
@@ -584,7 +592,10 @@ void control_next(struct control *control)
 {
 	if (control->request)
 		return;
-	if (control->want != WANT_RUN)
+	/* No other request shows whether a stopped container has been started again. */
+	if (control->inspect_again && control->want != WANT_REMOVE && control_is_barred(control))
+		control_inspect(control);
+	else if (control->want != WANT_RUN)
 		control_end(control);
 	else if (control->halt_wanted)
 		control_halt(control);
@@ -601,6 +612,7 @@ void control_continue(struct control *control)
 	if (control->request)
 		return;
 	control->ending = false;
+	control->inspect_again |= control->container && control_is_barred(control);
 	if (control->want != WANT_RUN || control->start_wanted || control->halt_wanted)
 		control_next(control);
 	else if (control->container)

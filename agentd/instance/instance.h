@@ -72,6 +72,8 @@ struct control {
 	enum event verdict;
 	char *verdict_reason;		/* reason for `verdict` */
 	struct engine_request *request; /* the pending engine request; at most one */
+	char **mounts;			/* the engine's names of the volumes that it mounts */
+	bool outdated;			/* the head names another copy of one of its volumes */
 	struct volume_check *volumes;
 	struct ownership *ownership;
 	/* The first start waits for it; NULL: not begun, or not needed. */
@@ -79,6 +81,7 @@ struct control {
 	bool volumes_owned;	       /* the owner and mode of its volumes are set */
 	struct engine_request *policy; /* pending update of the restart policy */
 	bool engine_restarts;	       /* the container has a restart policy */
+	bool policy_stuck;	       /* the engine has refused to clear the policy */
 	struct timer *restart;	       /* delay before agentd restarts the container itself */
 	/* Restart if the next inspection shows that the process has exited. */
 	bool restart_due;
@@ -140,6 +143,14 @@ void control_last_output(struct control *control, engine_fn fn);
 /* Returns the output fetched by control_last_output as a single line, owned by the caller, or NULL
  * if there is no output. */
 char *control_output(const struct engine_answer *answer);
+
+/* --- control-volumes.c: the instances whose copies are not live */
+/* Whether the container must not run on the copies that it mounts. */
+bool control_is_barred(const struct control *control);
+/* Applies an inspection of a barred instance: clears its restart policy, and requests the stop of
+ * its process. An instance that should run starts when it is no longer barred. Returns false if the
+ * control was freed. */
+bool control_hold(struct control *control, const struct container_seen *seen);
 
 /* --- orders.c: start requests, kept on disk with their secrets sealed */
 /* Returns 0 or a negative errno. */

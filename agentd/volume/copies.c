@@ -22,6 +22,7 @@ static const struct codec_field copy_record_fields[] = {
 	FIELD(struct copy_record, copy, CODEC_STRUCT, .flags = CODEC_REQUIRED,
 	      .schema = &volume_copy_schema),
 	FIELD(struct copy_record, store, CODEC_INT),
+	FIELD(struct copy_record, epoch, CODEC_INT),
 	FIELD(struct copy_record, before, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = copy_state_names),
 	FIELD_END,
@@ -194,6 +195,7 @@ int copies_drop(struct copies *copies, const char *ns, const char *volume, int64
 	if (directory < 0 || (unlinkat(directory, name, 0) < 0 && errno != ENOENT) ||
 	    fsync(directory) < 0)
 		return log_errno(LOG_ERR, -errno, "cannot remove %s/%s", copies->directory, name);
+	log_info("copy %lld of volume %s/%s is live or removed", (long long)generation, ns, volume);
 	record_free(map_remove(&copies->map, name));
 	copies->changed(copies->userdata);
 	return 0;
@@ -207,7 +209,7 @@ int copies_set(struct copies *copies, const struct agent_command *command, const
 	enum copy_state from = old ? (enum copy_state)old->copy.state : COPY_LIVE;
 	struct copy_record *record;
 
-	if (own && from == state)
+	if ((own && from == state) || (!old && state == COPY_CONFIRMED))
 		return 0;
 	if (!settling_permits(from, state, own))
 		return -EPERM;
@@ -215,6 +217,7 @@ int copies_set(struct copies *copies, const struct agent_command *command, const
 	record->copy.deploy = xstrdup(command->deploy);
 	record->copy.opened = command->opened;
 	record->store = command->generation;
+	record->epoch = command->epoch;
 	if (state == COPY_RECEIVING || from == COPY_RECEIVING)
 		record->before = COPY_RECEIVING;
 	else

@@ -16,3 +16,101 @@ bool settling_permits(enum copy_state from, enum copy_state to, bool own)
 	}
 	return false;
 }
+
+bool settling_may_run(const struct volume_copy *copy, const char *deploy)
+{
+	return !copy || (copy->state == COPY_CONFIRMED && streq(copy->deploy, deploy));
+}
+
+bool settling_is_named(const struct volume_copy *copy, const struct head *head, const char *machine)
+{
+	const struct head_volume *row = head ? head_volume(head, copy->volume, machine) : NULL;
+
+	return row && row->generation == copy->generation;
+}
+
+bool settling_is_outdated(const struct volume_copy *copy, const struct head *head,
+			  const char *machine)
+{
+	const struct head_volume *row = head_volume(head, copy->volume, NULL);
+
+	return row && row->mode == VOLUME_EXCLUSIVE && !settling_is_named(copy, head, machine);
+}
+
+/* What a head shows of the deploy that has set a copy's state. */
+enum outcome {
+	OUTCOME_OPEN,	 /* it may still commit */
+	OUTCOME_UNKNOWN, /* the head precedes its opening entry */
+	OUTCOME_FAILED,	 /* it is closed, and nothing was committed since it opened */
+	OUTCOME_CLOSED,	 /* it is closed; it or a later deploy has committed */
+	OUTCOME_LOST,	 /* it is closed in another store, which may have lost its commit */
+	OUTCOME_COUNT,
+};
+
+static enum outcome outcome_of(const struct copy_record *record, const struct settling_input *input)
+{
+	const struct head *head = input->head;
+	uint64_t opened = (uint64_t)record->copy.opened;
+	int64_t store = !head ? 0 : head->open ? head->open->generation : head->generation;
+
+	if (store > record->store)
+		return OUTCOME_LOST;
+	if (!head || store < record->store || input->sequence < opened)
+		return OUTCOME_UNKNOWN;
+	if (head->open && streq(head->open->deploy, record->copy.deploy))
+		return streq(input->failed, record->copy.deploy) ? OUTCOME_FAILED : OUTCOME_OPEN;
+	return head_committed(head, input->sequence) < opened ? OUTCOME_FAILED : OUTCOME_CLOSED;
+}
+
+enum kind { KIND_RECEIVING, KIND_RECEIVED, KIND_ADOPTED, KIND_SEALED, KIND_COUNT };
+
+static enum kind kind_of(const struct copy_record *record)
+{
+	if (record->copy.state == COPY_CONFIRMED)
+		return record->before == COPY_RECEIVING ? KIND_RECEIVED : KIND_ADOPTED;
+	return record->copy.state == COPY_SEALED ? KIND_SEALED : KIND_RECEIVING;
+}
+
+#define WAIT SETTLING_WAIT
+#define DOUBT SETTLING_DOUBT
+#define LIVE SETTLING_LIVE
+#define REPLACE SETTLING_REPLACE
+#define DISCARD SETTLING_DISCARD
+
+/* The first table is for a copy that the head does not name, the second for one that it names. A
+ * received copy is discarded only if its deploy cannot have committed, because it may otherwise
+ * have taken writes. A sealed copy is not live again in another store for the same reason. */
+/* clang-format off */
+static const enum settlement settlements[2][KIND_COUNT][OUTCOME_COUNT] = {
+	{	/*                   open  unknown failed   closed   lost */
+		[KIND_RECEIVING] = { WAIT, DOUBT,  DISCARD, DISCARD, DISCARD },
+		[KIND_RECEIVED]  = { WAIT, DOUBT,  DISCARD, REPLACE, DOUBT },
+		[KIND_ADOPTED]   = { WAIT, DOUBT,  REPLACE, REPLACE, DOUBT },
+		[KIND_SEALED]    = { WAIT, DOUBT,  REPLACE, REPLACE, DOUBT },
+	}, {
+		[KIND_RECEIVING] = { WAIT, DOUBT,  DOUBT,   DOUBT,   DOUBT },
+		[KIND_RECEIVED]  = { WAIT, DOUBT,  DOUBT,   LIVE,    LIVE },
+		[KIND_ADOPTED]   = { WAIT, DOUBT,  REPLACE, LIVE,    LIVE },
+		[KIND_SEALED]    = { WAIT, DOUBT,  LIVE,    LIVE,    DOUBT },
+	},
+};
+/* clang-format on */
+
+enum settlement settling_decide(const struct copy_record *record,
+				const struct settling_input *input)
+{
+	const struct volume_copy *copy = &record->copy;
+	enum outcome outcome = outcome_of(record, input);
+	enum kind kind = kind_of(record);
+	bool named = settling_is_named(copy, input->head, input->machine);
+
+	assert(copy->state != COPY_LIVE && copy->state != COPY_REPLACED);
+	/* Only this deploy or a later one can have made a generation above its epoch. */
+	if (outcome == OUTCOME_LOST && kind == KIND_SEALED) {
+		const struct head_volume *row = head_volume(input->head, copy->volume, NULL);
+
+		if (row && row->generation > MAX2(record->epoch, copy->generation))
+			return REPLACE;
+	}
+	return settlements[named][kind][outcome];
+}

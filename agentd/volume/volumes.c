@@ -5,8 +5,8 @@
 
 struct volume_check {
 	struct agentd *agentd;
-	char *ns;
-	char **names; /* volumes that must exist, named as in the manifest */
+	char **names;  /* volumes that must exist, named as in the manifest */
+	char **copies; /* their names in the engine */
 	size_t next;
 	struct engine_request *request;
 	volume_fn fn;
@@ -21,14 +21,14 @@ void volume_check_free(struct volume_check *check)
 		return;
 	engine_cancel(check->request);
 	strv_free(check->names);
-	free(check->ns);
+	strv_free(check->copies);
 	free(check);
 }
 
 static void missing(struct volume_check *check)
 {
 	const char *name = check->names[check->next];
-	_cleanup_free_ char *volume = container_volume(check->agentd->migrated, check->ns, name, 1);
+	const char *volume = check->copies[check->next];
 	_cleanup_free_ char *reason =
 		xasprintf("volume %s is recorded on this machine, but the engine has no volume %s; "
 			  "restore the volume under that name, then deploy again",
@@ -60,9 +60,7 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 
 static void ask(struct volume_check *check)
 {
-	_cleanup_free_ char *volume =
-		container_volume(check->agentd->migrated, check->ns, check->names[check->next], 1);
-	_cleanup_free_ char *path = xasprintf("/volumes/%s", volume);
+	_cleanup_free_ char *path = xasprintf("/volumes/%s", check->copies[check->next]);
 
 	engine_ask(check->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, check,
 		   &check->request);
@@ -82,17 +80,20 @@ char **volumes_required(const struct service *service, char *const *created)
 }
 
 struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
-				      const struct service *service, char *const *created,
-				      volume_fn fn, void *userdata)
+				      const struct service *service,
+				      const struct volume_set *volumes, volume_fn fn,
+				      void *userdata)
 {
-	char **names = volumes_required(service, created);
+	char **names = volumes_required(service, volumes->created);
 	struct volume_check *check;
 
 	if (!names)
 		return NULL;
 	check = xcalloc(1, sizeof(*check));
 	check->agentd = agentd;
-	check->ns = xstrdup(ns);
+	for (char **name = names; *name; name++)
+		strv_push(&check->copies, container_volume(agentd->migrated, ns, *name,
+							   volume_set_generation(volumes, *name)));
 	check->names = names;
 	check->fn = fn;
 	check->userdata = userdata;

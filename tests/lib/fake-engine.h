@@ -186,16 +186,32 @@ static json_t *networks_of(const struct container *c)
 			 c->address ? c->address : "");
 }
 
+/* The volumes, as given in the creation request. */
+static json_t *mounts_of(const struct container *c)
+{
+	const json_t *asked = json_object_get(json_object_get(c->body, "HostConfig"), "Mounts"),
+		     *mount;
+	json_t *mounts = json_array();
+	size_t i;
+
+	json_array_foreach (asked, i, mount)
+		json_array_append_new(mounts, json_pack("{s:O, s:O}", "Type",
+							json_object_get(mount, "Type"), "Name",
+							json_object_get(mount, "Source")));
+	return mounts;
+}
+
 static json_t *inspect(const struct container *c)
 {
 	_cleanup_free_ char *name = xasprintf("/%s", c->name);
 
-	return json_pack("{s:s, s:s, s:s, s:{s:s, s:b, s:I, s:s}, s:I, s:{s:{s:s}}, s:{s:O}, s:o}",
-			 "Id", c->id, "Name", name, "Image", c->image, "State", "Status", c->state,
-			 "OOMKilled", c->oom, "ExitCode", (json_int_t)c->exit_code, "StartedAt",
-			 c->started_at ? c->started_at : "0001-01-01T00:00:00Z", "RestartCount",
-			 (json_int_t)c->restarts, "HostConfig", "RestartPolicy", "Name", c->policy,
-			 "Config", "Labels", c->labels, "NetworkSettings", networks_of(c));
+	return json_pack(
+		"{s:s, s:s, s:s, s:{s:s, s:b, s:I, s:s}, s:I, s:{s:{s:s}}, s:{s:O}, s:o, s:o}",
+		"Id", c->id, "Name", name, "Image", c->image, "State", "Status", c->state,
+		"OOMKilled", c->oom, "ExitCode", (json_int_t)c->exit_code, "StartedAt",
+		c->started_at ? c->started_at : "0001-01-01T00:00:00Z", "RestartCount",
+		(json_int_t)c->restarts, "HostConfig", "RestartPolicy", "Name", c->policy, "Config",
+		"Labels", c->labels, "NetworkSettings", networks_of(c), "Mounts", mounts_of(c));
 }
 
 /* The published ports, as given in the creation request. */
@@ -227,11 +243,11 @@ static json_t *list_containers(void)
 	for (const struct container *c = engine.containers; c; c = c->next) {
 		_cleanup_free_ char *name = xasprintf("/%s", c->name);
 
-		json_array_append_new(all,
-				      json_pack("{s:s, s:[s], s:s, s:O, s:s, s:o, s:o}", "Id",
-						c->id, "Names", name, "ImageID", c->image, "Labels",
-						c->labels, "State", c->state, "Ports", ports_of(c),
-						"NetworkSettings", networks_of(c)));
+		json_array_append_new(
+			all, json_pack("{s:s, s:[s], s:s, s:O, s:s, s:o, s:o, s:o}", "Id", c->id,
+				       "Names", name, "ImageID", c->image, "Labels", c->labels,
+				       "State", c->state, "Ports", ports_of(c), "NetworkSettings",
+				       networks_of(c), "Mounts", mounts_of(c)));
 	}
 	return all;
 }

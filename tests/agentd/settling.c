@@ -1,0 +1,145 @@
+/* Tests the decisions about the state of a copy, and the names of copies in the engine. */
+#include "agentd/volume/volume.h"
+
+#include "tests/tap.h"
+
+#define OPENED 10
+
+/* The copies of deploy d1 (epoch 5, opened at entry 10 of store 2) on machine m1. */
+enum copy { RECEIVING, RECEIVED, ADOPTED, SEALED, COPIES };
+static const struct {
+	enum copy_state state, before;
+	int64_t generation;
+} copies[COPIES] = {
+	[RECEIVING] = { COPY_RECEIVING, COPY_RECEIVING, 6 },
+	[RECEIVED] = { COPY_CONFIRMED, COPY_RECEIVING, 6 },
+	[ADOPTED] = { COPY_CONFIRMED, COPY_REPLACED, 1 },
+	[SEALED] = { COPY_SEALED, COPY_LIVE, 1 },
+};
+
+static const struct row {
+	const char *name;
+	int64_t store, sequence, committed;
+	const char *open, *failed;
+	const char *machine; /* of the volume's row; NULL: it has none */
+	int64_t generation;
+	/* For each copy: wait, doubt (?), live, replace or discard. */
+	const char *expected;
+} rows[] = {
+	{ "the deploy is open, and names this machine", 2, 10, 3, "d1", NULL, "m1", 1, "wwww" },
+	{ "the deploy is open, and names another", 2, 10, 3, "d1", NULL, "m2", 1, "wwww" },
+	{ "it is open, but has failed", 2, 10, 3, "d1", "d1", "m1", 1, "ddrl" },
+	{ "an earlier deploy has failed", 2, 10, 3, "d1", "d0", "m1", 1, "wwww" },
+	{ "it is closed without a commit", 2, 11, 3, NULL, NULL, "m1", 1, "ddrl" },
+	{ "it is closed, and names another machine", 2, 11, 3, NULL, NULL, "m2", 1, "ddrr" },
+	{ "another deploy has closed it", 2, 11, 3, "d2", NULL, "m1", 1, "ddrl" },
+	{ "a commit names the new copy here", 2, 11, 0, NULL, NULL, "m1", 6, "?lrr" },
+	{ "a commit names a copy elsewhere", 2, 11, 0, NULL, NULL, "m2", 6, "drrr" },
+	{ "a later commit names the old copy", 2, 20, 15, NULL, NULL, "m1", 1, "drll" },
+	{ "a later commit has removed the volume", 2, 20, 15, NULL, NULL, NULL, 0, "drrr" },
+	{ "a head from before the opening entry", 2, 9, 3, NULL, NULL, "m1", 1, "????" },
+	{ "such a head names another machine", 2, 9, 3, NULL, NULL, "m2", 1, "????" },
+	{ "a head of an earlier store", 1, 50, 3, NULL, NULL, "m2", 1, "????" },
+	{ "no head", 0, 0, 0, NULL, NULL, NULL, 0, "????" },
+	{ "a restored store names the old copy", 3, 50, 3, NULL, NULL, "m1", 1, "d?l?" },
+	{ "a restored store names an older copy", 3, 5, 3, "d2", NULL, "m2", 4, "d???" },
+	{ "a restored store has no such volume", 3, 50, 3, NULL, NULL, NULL, 0, "d???" },
+	{ "a restored store calls the deploy failed", 3, 50, 3, NULL, "d1", "m1", 1, "d?l?" },
+	{ "a later store has the commit", 3, 11, 0, NULL, NULL, "m1", 6, "?l?r" },
+};
+
+static char decide(const struct row *row, enum copy copy)
+{
+	struct head_volume volume = { .name = (char *)"data",
+				      .machine = (char *)row->machine,
+				      .generation = row->generation };
+	struct open_deploy open = { .deploy = (char *)row->open, .generation = row->store };
+	const struct head head = { .revision = 1,
+				   .committed = row->committed,
+				   .generation = row->store,
+				   .volumes = &volume,
+				   .n_volumes = row->machine ? 1 : 0,
+				   .open = row->open ? &open : NULL };
+	const struct copy_record record = {
+		.copy = { .volume = (char *)"data",
+			  .generation = copies[copy].generation,
+			  .state = (int)copies[copy].state,
+			  .deploy = (char *)"d1",
+			  .opened = OPENED },
+		.store = 2,
+		.epoch = 5,
+		.before = (int)copies[copy].before,
+	};
+	const struct settling_input input = { row->store ? &head : NULL, (uint64_t)row->sequence,
+					      "m1", row->failed };
+
+	return "w?lrd"[settling_decide(&record, &input)];
+}
+
+static void heads(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		char got[COPIES + 1] = "";
+
+		for (enum copy copy = 0; copy < COPIES; copy++)
+			got[copy] = decide(&rows[i], copy);
+		is(got, rows[i].expected, rows[i].name);
+	}
+}
+
+static void commands(void)
+{
+	_cleanup_(strbuf_clear) struct strbuf all = STRBUF_INIT;
+
+	for (enum copy_state from = 0; from <= COPY_REPLACED; from++)
+		for (enum copy_state to = 0; to <= COPY_REPLACED; to++)
+			for (int own = 0; own < (from == COPY_LIVE ? 1 : 2); own++)
+				if (settling_permits(from, to, own))
+					strbuf_printf(&all, "%s%s>%s ", own ? "own " : "",
+						      copy_state_names[from], copy_state_names[to]);
+	is(all.text,
+	   "live>receiving live>confirmed live>sealed own receiving>confirmed confirmed>confirmed "
+	   "sealed>confirmed replaced>confirmed ",
+	   "the transitions that commands may make");
+}
+
+static void names(void)
+{
+	static char *const migrated[] = { (char *)"a", (char *)"a-b", (char *)"a.b-d", NULL };
+	static const char *const cases[][2] = {
+		{ "ployz.shop.data", "shop/data/1" },
+		{ "ployz.shop.data.7", "shop/data/7" },
+		{ "ployz.a.data.2", "a/data/2" },
+		{ "ployz-a-data", "a/data/1" },
+		{ "ployz-a-b-c", "a-b/c/1" },
+		{ "ployz-a-b-d", "a/b-d/1" },
+		{ "ployz.a.data", NULL },
+		{ "ployz-shop-data", NULL },
+		{ "ployz.shop.data.1", NULL },
+		{ "ployz.shop.data.07", NULL },
+		{ "ployz.shop.data.7.8", NULL },
+		{ "ployz.shop..data", NULL },
+		{ "ployz.Shop.data", NULL },
+		{ "other.shop.data", NULL },
+		{ "", NULL },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct volume_copy copy = { 0 };
+		_cleanup_free_ char *got = NULL;
+
+		if (container_volume_parse(migrated, cases[i][0], &copy))
+			got = xasprintf("%s/%s/%lld", copy.ns, copy.volume,
+					(long long)copy.generation);
+		is(got, cases[i][1], cases[i][0]);
+		codec_clear(&volume_copy_schema, &copy);
+	}
+}
+
+int main(void)
+{
+	heads();
+	commands();
+	names();
+	return tap_done();
+}
